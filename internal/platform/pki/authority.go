@@ -27,8 +27,8 @@ const (
 	backdate = 24 * time.Hour
 )
 
-// The CA certificates have fixed dates, so that they are byte-identical on every node and at any
-// time.
+// The CA certificates have a fixed validity period. Every node therefore generates byte-identical
+// CA certificates, regardless of when it does so.
 var (
 	authorityFrom  = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	authorityUntil = time.Date(2119, 12, 31, 23, 59, 59, 0, time.UTC)
@@ -65,8 +65,8 @@ func newAuthority(name string, seed []byte) (*authority, error) {
 	return a, nil
 }
 
-// keyFrom derives a private key from a seed. About one seed in 2^32 does not give a valid key;
-// keyFrom then hashes the seed and tries again.
+// keyFrom derives a private key from the SHA-256 hash of a seed. About one hash in 2^32 is not a
+// valid key. In that case, keyFrom hashes the result again.
 func keyFrom(seed []byte) (*ecdsa.PrivateKey, error) {
 	for range 8 {
 		sum := sha256.Sum256(seed)

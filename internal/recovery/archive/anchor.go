@@ -26,9 +26,10 @@ const (
 // Two logs with the same anchor are equal up to Last. The zero Anchor means that the history is
 // unknown.
 //
-// The fingerprint is a digest of the entries from First to Last. One entry is not always enough,
-// because some entries, such as no-ops, are identical in every history. The range therefore extends
-// backward to the nearest entry that contains a timestamp, which is unique to one history.
+// The fingerprint is a digest of the entries from First to Last. The entry at Last alone is not
+// always enough, because some entries, such as no-ops, are identical in every history. First is
+// therefore the nearest entry at or before Last that contains a timestamp. A timestamp is unique to
+// one history.
 type Anchor struct {
 	First  paxos.Instance `json:"first"`
 	Last   paxos.Instance `json:"last"`
@@ -127,9 +128,10 @@ func decodeLink(b [linkSize]byte) (Anchor, error) {
 var ErrMixed = hint.Add(errors.New("the archive mixes two histories of the cluster"),
 	"two clusters with the same ID have written to the target; restore an earlier point in time, or take a new full backup")
 
-// continuity verifies that the log objects read by a restore form one history, and that the
-// restored full backup belongs to that history. It uses each object's link: the anchor of the
-// instance just before the object's first entry. Objects written by earlier releases have no link.
+// continuity verifies that a restore does not mix two histories of the log. Each log object must
+// continue the objects before it, and the restored full backup must belong to the same history. To
+// check an object, continuity uses the object's link: a stored fingerprint (Anchor) of the entries
+// that precede the object. Objects written by earlier releases have no link.
 type continuity struct {
 	backup Anchor                      // see Manifest.Anchor
 	end    paxos.Instance              // last instance of the objects verified so far

@@ -64,8 +64,8 @@ type Progress struct {
 	// was idle then.
 	Through paxos.Instance `json:"through"`
 	At      time.Time      `json:"at"`
-	// End is the last instance written to the archive. It lets readers detect that the newest log
-	// objects are missing.
+	// End is the last log position written to the archive. If the stored log objects end before
+	// End, a reader knows that the newest objects have been lost.
 	End paxos.Instance `json:"end,omitempty"`
 	// Anchor is the fingerprint of the log's history through the instance End. Earlier releases
 	// omit it.

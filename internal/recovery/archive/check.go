@@ -46,9 +46,9 @@ type checker struct {
 	progress    func(done, total int64)
 	done, total int64
 	failed      map[string]error // by path
-	// wrongKey is the error from an object that could not be decrypted. If the secret keys have
-	// decrypted some other object (opened is true), this object's encryption header is damaged.
-	// Otherwise the keys are wrong.
+	// wrongKey is the error from an object that could not be decrypted. The field opened is true if
+	// the same keys have decrypted another object. In that case, the keys are correct, and the
+	// failed object has a damaged encryption header. Otherwise the keys are wrong.
 	wrongKey error
 	opened   bool
 }

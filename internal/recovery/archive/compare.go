@@ -15,7 +15,8 @@ type Relation int
 
 // Values of Relation.
 const (
-	// Unverified means that the archive is empty, or ends before the member's log begins.
+	// Unverified means that the archive could not be compared with the member's log, for example
+	// because the archive is empty, or ends before the member's log begins.
 	Unverified Relation = iota
 	// Prefix means that the archived log is a prefix of the member's log.
 	Prefix
@@ -102,10 +103,10 @@ func compareAnchor(log journal.Log, a Anchor) (Comparison, error) {
 	return Comparison{Prefix, a.Last}, nil
 }
 
-// compareTimes tests whether archived log objects (spans) match a member's log. It compares the
-// commit time in each object's name with the latest commit time of the same instances in the
-// member's log. It checks the objects that end after the given instance, newest first, until a
-// comparison is conclusive.
+// compareTimes tests whether archived log objects (spans) match a member's log. Each object's name
+// contains a commit time. compareTimes compares that time with the latest commit time that the
+// member's log has in the object's range of positions. It checks only objects that end after the
+// given position, newest first, and stops at the first conclusive comparison.
 //
 // A comparison can be inconclusive. An object's name holds the latest commit time in the whole log
 // up to the object's end, and that commit may be in an earlier object.
@@ -134,10 +135,11 @@ func compareTimes(log journal.Log, spans []Span, after paxos.Instance) (Comparis
 // maxCompared limits the spans that compareTimes reads.
 const maxCompared = 1024
 
-// timeIsOwnCommit reports whether the time in the name of log object s is certain to be the time of
-// a commit in that object. A name holds the latest commit time in the whole log up to the object's
-// end, so it may only repeat the time of the preceding object. The result is true if the given list
-// includes the object directly before s, and every listed object has an earlier time than s.
+// timeIsOwnCommit reports whether the commit time in the name of log object s certainly comes from
+// a transaction in s. A name holds the latest commit time in the whole log up to the object's end,
+// so that time can also come from an earlier object. The given list of earlier objects rules this
+// out if it includes the object directly before s, and all times in the list are earlier than the
+// time of s.
 func timeIsOwnCommit(s Span, earlier []Span) bool {
 	return slices.ContainsFunc(earlier, func(p Span) bool { return p.Last+1 == s.First }) &&
 		!slices.ContainsFunc(earlier, func(p Span) bool { return !p.Newest.Before(s.Newest) })

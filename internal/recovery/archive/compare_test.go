@@ -15,7 +15,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// memberLog is a chosen log that begins at instance 1.
+// memberLog is a member's log for tests. It begins at log position 1, and all its entries are
+// chosen.
 type memberLog []paxos.Entry
 
 func (l memberLog) First() paxos.Instance                            { return 1 }
@@ -90,8 +91,9 @@ func TestCompareDetectsDivergedLogHistory(t *testing.T) {
 		case len(archived) <= common:
 			check(second, Prefix)
 		case len(archived) <= len(second) && !anchors && skew < 0:
-			// The comparison may be inconclusive. The time in the name of the first log object may
-			// come from the part of the log that both histories share.
+			// Without fingerprints, Compare has only the commit times in the object names, and may
+			// be unable to decide. The time in the first object's name may come from the part of
+			// the log that both histories share.
 			check(second, Diverged, Unverified)
 		case len(archived) <= len(second):
 			check(second, Diverged)
@@ -101,7 +103,7 @@ func TestCompareDetectsDivergedLogHistory(t *testing.T) {
 	})
 }
 
-func TestRestoreRejectsMixedHistories(t *testing.T) {
+func TestRestoreRejectsArchiveThatMixesTwoLogHistories(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		common, first, second, _ := branches(t)
 		read := func(a *Archive, backup Anchor) error {

@@ -116,9 +116,11 @@ func endsBefore(end time.Time, m RecoveryTarget) error {
 }
 
 // Candidates returns the full backups that can restore a point in time, newest first. If there are
-// none, it returns an error that explains why. If the point in time is a GTID
-// (RecoveryTarget.Before), the result may include backups that already contain that transaction,
-// because Candidates reads neither the manifests nor the log.
+// none, it returns an error that explains why.
+//
+// The point in time can be "just before this GTID" (RecoveryTarget.Before). The result may then
+// include backups that are too new, because they already contain that transaction. Candidates
+// cannot detect this, because it reads neither the manifests nor the log.
 func (v *Inventory) Candidates(m RecoveryTarget) ([]Coverage, error) {
 	if len(v.FullBackups) == 0 {
 		return nil, ErrNoBackup
@@ -155,8 +157,9 @@ func (v *Inventory) CheckLatest() error {
 // Range is an interval in which every point in time can be restored.
 type Range struct{ From, To time.Time }
 
-// Ranges returns the intervals that can be restored, oldest first. It omits the daily, weekly and
-// monthly backups that have outlived the log after them; LongTerm lists those.
+// Ranges returns the intervals that can be restored, oldest first. It omits long-term backups: the
+// daily, weekly and monthly backups that are kept although the log after them has been deleted.
+// LongTerm lists those backups.
 func (v *Inventory) Ranges() []Range {
 	all := slices.DeleteFunc(v.Coverage(), func(c Coverage) bool { return c.To.IsZero() || v.longTerm[c.ID] })
 	slices.SortFunc(all, func(a, b Coverage) int { return a.Newest.Compare(b.Newest) })

@@ -105,8 +105,9 @@ func (h damagedArchive) restorable(i paxos.Instance) bool {
 	})
 }
 
-// After objects are lost or damaged, the inventory's restorable ranges and candidate backups must
-// match a model. Deleted objects must be detected without a decryption key.
+// The test deletes or corrupts random objects. The inventory must then report the same restorable
+// points in time as a simple model (damagedArchive.restorable). The inventory must detect deleted
+// objects without a decryption key.
 func TestInventoryListsRestorableRangesOfDamagedArchive(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		h := drawDamagedArchive(t)
@@ -125,7 +126,8 @@ func TestInventoryListsRestorableRangesOfDamagedArchive(t *testing.T) {
 		if err := v.CheckLatest(); (err == nil) != h.restorable(damagedArchiveEnd) {
 			t.Fatalf("the latest point: %v", err)
 		}
-		// Losing both the manifest and the data of the oldest backup looks like normal expiry.
+		// If the oldest backup has lost both its manifest and its data, no defect is required. That
+		// loss cannot be distinguished from the normal deletion of an expired backup.
 		expired := h.lost[h.copies[0].path()] && h.lost[partName(h.copies[0].name(), 1)]
 		if defects := v.Defects(); !expired && (len(defects) > 0) != (len(h.lost) > 0) {
 			t.Fatalf("lost %v, reported %v", h.lost, defects)
@@ -153,7 +155,7 @@ func TestPruningKeepsUsableBackupsInDamagedArchive(t *testing.T) {
 	})
 }
 
-func TestRestoringPastRowRepairRequiresNewerBackup(t *testing.T) {
+func TestRestoreToTimeAfterRowRepairRequiresNewerBackup(t *testing.T) {
 	a := Of(newMemStore(), "C")
 	putLog(t, a, 1, 20)
 	putCopy(t, a, 1, 2)

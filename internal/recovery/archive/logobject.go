@@ -7,7 +7,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// The content of a log object, before it is sealed. All integers are little-endian.
+// A log object has the following format before it is sealed (compressed and encrypted). All
+// integers are little-endian.
 //
 //	+-------------+------------+------------+-----------+-----------+
 //	| version     | size of    | the        | first     | number of |
@@ -54,7 +55,8 @@ type logObject struct {
 	entries []paxos.Entry
 }
 
-// openLog unseals a log object, and verifies that its content matches its name.
+// openLog decrypts and decompresses a log object. It verifies that the object belongs to the
+// cluster, and holds the log positions that its name states.
 func openLog(cluster string, s Span, sealed []byte, keys Keys) (logObject, error) {
 	link, b, err := unsealLinked(sealed, keys, maxLogContent)
 	if err != nil {

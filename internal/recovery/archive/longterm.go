@@ -46,9 +46,9 @@ func (r Retention) longTerm(all []Coverage) map[string]bool {
 	return ids
 }
 
-// longTermPath returns the path of the empty object that marks a backup as long-term. A long-term
-// backup is kept after the log that follows it has expired. Without the marker, that expired log
-// would be reported as a gap.
+// longTermPath returns the path of an empty marker object, which identifies a full backup as
+// long-term. A long-term backup is kept even after the later log has expired and been deleted.
+// Without the marker, the deleted log would be reported as a gap.
 func longTermPath(id string) string { return copiesFolder + "/" + longTermPrefix + id }
 
 // LongTerm returns the usable full backups that are kept without the later log, oldest first. Each

@@ -20,8 +20,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// AccessKeys authenticate requests to an object store. The web identity in the field Web is used
-// only if there are no static keys.
+// AccessKeys authenticate requests to an object store. If ID or Secret is empty, temporary keys are
+// obtained with the web identity in the field Web.
 type AccessKeys struct {
 	ID, Secret, Session string
 	Web                 WebIdentity
@@ -56,7 +56,8 @@ func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, err
 	if err != nil {
 		return nil, fmt.Errorf("open object store: %w", err)
 	}
-	// Without this call, the client rewrites every Amazon endpoint to its dual-stack form.
+	// Use a dual-stack (IPv4 and IPv6) endpoint only if the operator has configured one. By
+	// default, the S3 client rewrites every Amazon endpoint to its dual-stack form.
 	c.SetS3EnableDualstack(strings.Contains(p.Endpoint.Host, ".dualstack."))
 	if o.OnRetry == nil {
 		o.OnRetry = func(error) {}

@@ -22,8 +22,9 @@ func CheckOverwrite(ctx context.Context, store Store, name string) error {
 		return nil
 	}
 	name = "probes/" + name
-	// Continue even if this first write is rejected. An earlier call may have been unable to delete
-	// its test object, and this write is then already an overwrite.
+	// Continue even if this first write is rejected. The test object may still exist from an
+	// earlier call that could not delete it. In that case, the bucket may have rejected the write
+	// because it is an overwrite.
 	writeErr := b.Put(ctx, name, []byte("first"))
 	if b.transient(writeErr) {
 		return writeErr

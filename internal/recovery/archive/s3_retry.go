@@ -15,8 +15,8 @@ import (
 
 // Values for Options.RetryFor.
 const (
-	// RetryTransfer is the retry period for long transfers. It outlasts a typical outage of the
-	// store, so that hours of transfer are not discarded.
+	// RetryTransfer is the retry period for long transfers. It is longer than a typical outage of
+	// the store, so that such an outage does not abort a transfer that has run for hours.
 	RetryTransfer = 10 * time.Minute
 	// RetryInteractive is the retry period for commands whose user is waiting for the answer.
 	RetryInteractive = 3 * time.Second
@@ -64,9 +64,9 @@ func (b *bucket) transient(err error) bool {
 	}
 	switch r.Code {
 	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "SignatureDoesNotMatch":
-		// The store may reject the credentials only because they are being rotated. A retry can
-		// help if the store has accepted credentials before, and new ones can arrive: from the
-		// credentials file, or from the token service.
+		// The credentials may be invalid only briefly, during a key rotation. Retry if two
+		// conditions hold: the store has accepted an earlier request, and a retry can get new
+		// credentials from the credentials file or the token service.
 		return b.authorized.Load() && (b.options.CredentialsFile != "" || b.keys.temporary.Load())
 	case "RequestTimeout", "BadDigest", "IncompleteBody", "OperationAborted":
 		return true

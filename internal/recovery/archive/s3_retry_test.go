@@ -53,8 +53,8 @@ func openInProcess(t *testing.T, options string) (*fakeS3, *bucket) {
 	return s, store.(*bucket)
 }
 
-// The store simulates an outage for every request, including each page of a listing. Each request
-// must be retried until it succeeds.
+// The store fails for two minutes before it answers each request, including the request for each
+// page of a listing. Each request must be retried until it succeeds.
 func TestRequestsAreRetriedThroughOutages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, b := openInProcess(t, "")
@@ -75,7 +75,7 @@ func TestRequestsAreRetriedThroughOutages(t *testing.T) {
 	})
 }
 
-func TestRotatedKeysAreReloaded(t *testing.T) {
+func TestRotatedAccessKeysAreReloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, b := openInProcess(t, "")
 		if err := errors.Join(os.Remove(b.options.CredentialsFile), b.Put(t.Context(), "x", []byte("x"))); err != nil {

@@ -27,8 +27,9 @@ const stampLayout = "20060102T150405.000000Z"
 
 func stamp(t time.Time) string { return t.UTC().Format(stampLayout) }
 
-// name returns the object name, LAST-FIRST-TIME. The last instance comes first in the name, so that
-// a sorted listing can skip all objects that end before a given instance.
+// name returns the object's name, LAST-FIRST-TIME, where FIRST and LAST are the object's range of
+// log positions. The name begins with LAST, so that a sorted listing can skip all objects that end
+// before a given position.
 func (s Span) name() string {
 	return fmt.Sprintf("%020d-%020d-%s", s.Last, s.First, stamp(s.Newest))
 }
@@ -66,9 +67,10 @@ func (e *GapError) Error() string {
 // ErrorHint returns advice for the operator on what to do next.
 func (e *GapError) ErrorHint() string { return listHint }
 
-// Chain selects the log objects to read, from a list of spans that may overlap. It returns, in
-// order, the fewest spans that cover the log from the given instance up to the first gap. It also
-// returns that gap, or nil if there is none.
+// Chain selects which log objects to read, given a list of objects (spans) whose ranges may
+// overlap. It returns the fewest objects that cover the log without a gap, in order, starting at
+// the given log position. If a gap prevents it from reaching the later objects, Chain also returns
+// that gap.
 func Chain(spans []Span, next paxos.Instance) ([]Span, *GapError) {
 	spans = slices.SortedFunc(slices.Values(spans), func(x, y Span) int { return cmp.Compare(x.First, y.First) })
 	var list []Span

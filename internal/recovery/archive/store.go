@@ -49,11 +49,12 @@ type Options struct {
 	CredentialsFile string
 	// RetryFor is how long a request to a bucket is repeated after a transient failure.
 	RetryFor time.Duration
-	// OnRetry, if set, receives each failure that is retried, and nil when the retries end.
+	// OnRetry, if set, is called with the error before each retry. After the last retry, it is
+	// called with nil.
 	OnRetry func(error)
-	// InUse, if set, reports whether backups have been written to this target before. It serves to
-	// detect a file system that is not mounted: if InUse returns true and the target directory has
-	// no backups, every operation fails.
+	// InUse, if set, reports whether backups have been written to this target before. If so, and
+	// the target directory now has no backups, its file system is presumably not mounted. Every
+	// operation then fails.
 	InUse func() bool
 }
 

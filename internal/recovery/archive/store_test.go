@@ -140,7 +140,7 @@ func TestMemStoreSatisfiesStoreContract(t *testing.T) { checkStore(t, newMemStor
 
 // If the target's file system is not mounted, the store does not create its directory on the
 // underlying disk.
-func TestMissingFolderIsNotCreated(t *testing.T) {
+func TestMissingTargetDirectoryIsNotCreated(t *testing.T) {
 	s, err := Open(t.TempDir()+"/mnt", Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -153,7 +153,7 @@ func TestMissingFolderIsNotCreated(t *testing.T) {
 	}
 }
 
-func TestTargetsAreValidatedOffline(t *testing.T) {
+func TestBackupTargetIsValidatedWithoutAccessingIt(t *testing.T) {
 	for target, want := range map[string]string{
 		"/mnt/backup": "", "s3://b": "", "s3://b/some/folder?endpoint=http://127.0.0.1:9000&region=x": "", "s3://b?endpoint=127.0.0.1:9000": "",
 		"backup": "not an absolute path", "": "not an absolute path", "gs://b": "not a supported backup target", "s3://": "no bucket", "s3:///x": "no bucket",

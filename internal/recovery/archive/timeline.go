@@ -14,9 +14,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// Timeline is one history of a cluster. Each timeline has its own archive. A cluster begins a new
-// timeline when its log has diverged from the archived log, for example because its disks were
-// reverted to a snapshot.
+// Timeline is one version of a cluster's log history. Each timeline has its own archive. A cluster
+// begins a new timeline when its log no longer matches the archived log, for example because the
+// cluster's disks were reverted to a snapshot.
 type Timeline struct {
 	Cluster string
 	Number  int // the timeline's number, starting at 1
@@ -26,7 +26,7 @@ type Timeline struct {
 	Reason string
 }
 
-// timelineRecord is the content of an object in the clusters folder.
+// timelineRecord is the content of the object clusters/NAME, which registers a timeline in a store.
 type timelineRecord struct {
 	Format  int       `json:"format"`
 	Cluster string    `json:"cluster"`

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// defaultTimeout and minThroughput determine the deadline of an operation, so that a hung store
-	// causes an error.
+	// An operation times out after defaultTimeout plus the time to transfer its data at
+	// minThroughput. A hung store thus causes an error.
 	defaultTimeout = 30 * time.Second
 	minThroughput  = 128 << 10 // bytes per second
 	// maxInFlight limits the number of concurrent operations on a directory. An operation that has

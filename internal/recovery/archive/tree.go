@@ -12,7 +12,8 @@ import (
 )
 
 // WriteTree writes the contents of dir as a tar stream. The directory must not change meanwhile.
-// The callback wraps the reader of each file, and WriteTree reads the file through that wrapper.
+// WriteTree passes each open file to the callback, and reads from the reader that the callback
+// returns.
 func WriteTree(w io.Writer, dir string, read func(io.Reader) io.Reader) error {
 	t := tar.NewWriter(w)
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -49,9 +50,9 @@ func WriteTree(w io.Writer, dir string, read func(io.Reader) io.Reader) error {
 	return t.Close()
 }
 
-// ReadTree extracts a tar stream into dir, which it creates and which must not exist. Paths in the
-// stream cannot escape dir. When ReadTree returns nil, it has read the stream to its end and all
-// files are durable.
+// ReadTree creates the directory dir, which must not exist yet, and extracts a tar stream into it.
+// Paths in the stream cannot escape dir. When ReadTree returns nil, it has read the stream to its
+// end and all files are durable.
 func ReadTree(ctx context.Context, r io.Reader, dir string) error {
 	if err := os.Mkdir(dir, 0o750); err != nil {
 		return fmt.Errorf("unpack data: %w", err)

@@ -15,7 +15,8 @@ type Trial struct {
 	// LastSuccess is when the last successful test restore ended, or zero if there was none.
 	LastSuccess time.Time `json:"good,omitzero"`
 	Copy        string    `json:"copy"` // the ID of the full backup that was restored
-	// Partial is set if the comparison ended before it covered all rows.
+	// Partial is set if the test restore compared only some of the restored rows with the cluster's
+	// rows.
 	Partial bool `json:"partial,omitempty"`
 	// Failure describes why the test restore failed, and is empty on success. Failures counts the
 	// failed test restores since the last success.

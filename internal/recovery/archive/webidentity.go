@@ -17,7 +17,8 @@ import (
 
 const (
 	stsTimeout = 10 * time.Second
-	// stsPause is the time between two attempts to renew credentials that are still valid.
+	// stsPause is how long to wait after a failed renewal of the temporary keys before trying
+	// again. It applies only while the current keys are still valid.
 	stsPause       = 10 * time.Second
 	maxSTSResponse = 1 << 20
 )
@@ -53,7 +54,8 @@ type stsResponse struct {
 	Message string `xml:"Error>Message"`
 }
 
-// assume exchanges the current token for temporary keys.
+// assume sends the token in w.TokenFile to the token service, and returns the temporary access keys
+// that the service issues.
 func (w WebIdentity) assume(ctx context.Context, transport http.RoundTripper) (keys AccessKeys, expires time.Time, err error) {
 	text, err := readSmallFile(w.TokenFile)
 	if err != nil {

@@ -90,8 +90,8 @@ func TestRunRemovesLeftoverDirectories(t *testing.T) {
 	}
 }
 
-// A key change must request a new full backup, because the existing backups cannot be decrypted
-// with the new key alone.
+// A change of backup.public_key must request a new full backup, because the new secret key cannot
+// decrypt the existing backups.
 func TestChangingKeyTriggersFullBackup(t *testing.T) {
 	b := New(Options{})
 	c := config.Backup{Target: t.TempDir()}
@@ -112,7 +112,7 @@ func TestChangingKeyTriggersFullBackup(t *testing.T) {
 	}
 }
 
-// Adding or removing one kind of request does not affect the other.
+// A request for a full backup and a request for a test restore are added and removed independently.
 func TestRequestsForBackupAndTrialRestoreAreIndependent(t *testing.T) {
 	w := newPendingRequests()
 	w.add(requestSet{trial: true})

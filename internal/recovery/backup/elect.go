@@ -28,7 +28,7 @@ type Candidate struct {
 //  5. the master
 //
 // Members with the same view of the cluster elect the same sender. If their views differ, two
-// concurrent senders are harmless.
+// members may send backups at the same time, which is harmless.
 func Elect(all []Candidate) paxos.NodeID {
 	if len(all) == 0 {
 		return 0

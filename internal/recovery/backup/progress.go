@@ -5,9 +5,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxProgressSamples limits the number of samples in a progressSamples queue. At the limit, a new
-// sample replaces the newest queued sample. The reported point in time is then less precise, but
-// still correct.
+// maxProgressSamples limits the length of a progressSamples queue. When the queue is full, a new
+// sample replaces the newest queued sample. The reported restorable time then advances in larger
+// steps, but it is still safe to restore to that time.
 const maxProgressSamples = 1000
 
 // progressSamples determines which point in time the archive has reached. It is a queue of samples

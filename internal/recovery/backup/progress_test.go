@@ -8,7 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// An archive that always lags a busy master still reports the point in time that it has reached.
+// Under constant write load, the archive never catches up with the master. The latest restorable
+// time must advance nevertheless.
 func TestLaggingArchiveReportsLatestRestorableTime(t *testing.T) {
 	var m progressSamples
 	at := func(s int) time.Time { return time.Unix(int64(s), 0) }
@@ -29,8 +30,8 @@ func TestLaggingArchiveReportsLatestRestorableTime(t *testing.T) {
 	if got, ok := m.reached(2e9); !ok || !got.At.Equal(at(1e6+3*maxProgressSamples-1)) {
 		t.Errorf("got %+v, %v", got, ok)
 	}
-	// An idle cluster reports the same instance repeatedly. The archive must then report the latest
-	// of these times.
+	// In an idle cluster, successive samples have the same log position but later times. Once that
+	// position is archived, the result must be the latest of these times.
 	m.add(archive.Progress{Through: 3e9, At: at(2e6)})
 	m.add(archive.Progress{Through: 3e9, At: at(2e6 + 9)})
 	if got, ok := m.reached(3e9); !ok || !got.At.Equal(at(2e6+9)) || len(m.list) != 0 {

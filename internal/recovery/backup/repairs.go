@@ -35,9 +35,9 @@ type auditPass struct {
 	number uint64
 }
 
-// divergence holds the last time at which a table's rows were presumably identical on all servers.
-// Finding that time requires a search of the log (see lastExact). The result is cached, because the
-// repair of one table can span many log entries.
+// divergence caches the result of lastExact for one table in one run of a consistency check: the
+// last time at which the table's rows were presumably identical on all servers. The repair of one
+// table can span many log entries. Without the cache, each of them would cause a search of the log.
 type divergence struct {
 	pass  auditPass
 	table consistency.Table
@@ -72,14 +72,19 @@ func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Ti
 }
 
 // lastExact estimates the last time at which a repaired table's rows were identical on all servers.
-// Rows typically begin to differ at an ALTER TABLE, so it returns the time just before the earliest
-// ALTER that can be the cause. An earlier repair of the table limits the result too, because a
-// member may have missed that repair and then made a full backup. If lastExact finds neither, it
-// returns the given time.
+// It searches the log backward from the given position, where the repair begins, for two causes:
 //
-// The search runs backward from the given instance, where the repair begins, to the previous
-// consistency check in which the whole table matched on all members. A comparison round alone does
-// not end the search, because the log does not show which members took part in it.
+//   - An ALTER TABLE of the table. Rows typically begin to differ at such a statement.
+//   - An earlier repair of the table. A member may have missed that repair, and then made a full
+//     backup.
+//
+// The result is the time just before the earliest such ALTER TABLE, or just before the first
+// transaction after the earliest such repair, whichever is earlier. If there is neither, the result
+// is the given time.
+//
+// The search ends at the previous consistency check that found the whole table identical on all
+// members. That check must have been completed, because the log entry for a single comparison does
+// not show which members took part in it.
 func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, now time.Time) time.Time {
 	exact, firstRepair := now, notice
 	// Each run (pass) of a consistency check is tracked separately, because the log entries of
@@ -117,14 +122,16 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 	return exact
 }
 
-// beginsExactComparison reports whether a chunk is the first of its table, and has a checksum that
-// detects every kind of difference.
+// beginsExactComparison reports whether a chunk (a range of rows that a consistency check compares)
+// starts at the beginning of its table, and uses a checksum that detects every kind of difference.
+// CRC-32 does not qualify.
 func beginsExactComparison(c consistency.Chunk) bool {
 	return c.After == nil && c.Checksum != table.ChecksumCRC32
 }
 
-// completedPass reports whether v is the cluster event that ends a consistency check, and that check
-// has compared the rows on all members. Earlier releases show this only by an event without remarks.
+// completedPass reports whether v is the cluster event for the end of a consistency check that has
+// compared the rows on all members. The event states this in Audit.AllRows. Earlier releases do not
+// set that field, so an event with an empty Reason also counts.
 func completedPass(v entry.Value) (auditPass, bool) {
 	if v.Kind != entry.Event {
 		return auditPass{}, false
@@ -137,9 +144,10 @@ func completedPass(v entry.Value) (auditPass, bool) {
 }
 
 // lastApplied returns the last point in time that a follower is known to have reached before it
-// failed to apply the log. The two instances are the last entry that the follower applied, and the
-// entry that reports its failure. The result is the time just before the first transaction between
-// these entries, or the given time if there is no transaction. Trimmed entries are skipped.
+// failed to apply the log. It takes two log positions: the last entry that the follower applied,
+// and the entry that reports the failure. The result is the time just before the first transaction
+// between these positions, or the given time if there is no such transaction. Entries that have
+// been trimmed from the log are skipped.
 func lastApplied(log journal.Log, applied, notice paxos.Instance, now time.Time) time.Time {
 	for i := max(applied+1, log.First()); i < notice; i++ {
 		e, err := log.Read(i)
@@ -175,9 +183,9 @@ func replayFailed(v entry.Value) (applied paxos.Instance, failed bool) {
 	return e.Applied, err == nil && e.Kind == events.Rebuilt && e.Cause == events.CauseDiverged
 }
 
-// voids reports whether v is the settings change (journal.VoidKey) that cancels transactions which
-// an import has already written to the log. A restore from an earlier full backup may apply the
-// canceled transactions before it reaches this change.
+// voids reports whether v is a change of the setting journal.VoidKey. Such a change cancels
+// transactions that an import has already written to the log. A restore replays the log in order,
+// so it may apply those transactions before it learns that they were canceled.
 func voids(v entry.Value) bool {
 	if v.Kind != entry.Settings {
 		return false

@@ -17,12 +17,18 @@ import (
 
 var orders = consistency.Table{Schema: "shop", Name: "orders"}
 
-// scriptedLog is a test log that is written as one word per instance. "compare1" means that run 1
-// of a consistency check compares the table "orders", and "repair1" means that the run repairs that
-// table. "done1" means that the run has compared all members, and "partial1" that it has ended
-// without one of them. "doneRemark1" has a remark that does not concern rows, and "compareCRC1" uses
-// the CRC-32 checksum. Any other word, such as "users", is an ALTER TABLE of the table with that
-// name. Instance i commits at second i.
+// scriptedLog is a test log in which each word stands for one entry. Entry i commits at second i.
+// The digit at the end of a word is the number of a consistency check:
+//
+//   - compare1: check 1 compares the table "orders".
+//   - compareCRC1: the same, but with the CRC-32 checksum.
+//   - compareEnd1: the same, but only for the end of the table.
+//   - repair1: check 1 repairs that table.
+//   - done1: check 1 ends, and has compared all members.
+//   - doneRemark1: the same, but the check reports a difference that does not concern rows.
+//   - partial1: check 1 ends, but one member did not take part.
+//
+// Any other word, such as "users", is an ALTER TABLE of the table with that name.
 type scriptedLog struct {
 	*fakeLog
 	words []string
@@ -85,7 +91,7 @@ func TestRowRepairIsAttributedToPrecedingAlterTable(t *testing.T) {
 	}
 }
 
-func TestRebuildOfDivergedFollowerIndicatesLogReplayFailure(t *testing.T) {
+func TestRebuildCountsAsReplayFailureOnlyIfFollowerDiverged(t *testing.T) {
 	for cause, want := range map[events.Cause]bool{"": false, events.CauseDiverged: true} {
 		e := events.Event{ID: events.ID(2, "boot", 1), At: time.Unix(1, 0), Node: 2, Kind: events.Rebuilt, Cause: cause, Applied: 7}
 		if applied, got := replayFailed(entry.Value{Kind: entry.Event, Events: e.Encode()}); got != want || applied != 7 {
@@ -94,7 +100,7 @@ func TestRebuildOfDivergedFollowerIndicatesLogReplayFailure(t *testing.T) {
 	}
 }
 
-func TestRestorablePeriodEndsWhereReplayFailed(t *testing.T) {
+func TestRestorablePeriodEndsWhereFollowerFailedToApplyLog(t *testing.T) {
 	const now = 99
 	words := strings.Fields("a b compare1 c compare2 compare3")
 	for _, c := range []struct{ first, applied, want int64 }{{1, 1, 2}, {1, 2, 4}, {3, 1, 4}, {1, 4, now}} {

@@ -18,8 +18,8 @@ const (
 	maxIdle = time.Hour
 )
 
-// catchUpTimeout limits how long a sweep waits for this node's settings to catch up. At the limit,
-// the sweep deletes nothing.
+// catchUpTimeout limits how long the deletion of expired backups waits for this node's settings to
+// become current. If the wait times out, nothing is deleted.
 const catchUpTimeout = 10 * time.Second
 
 // makeCopies takes full backups and runs test restores when they are due or requested. It returns
@@ -92,9 +92,9 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 	return s.refreshInventory(ctx)
 }
 
-// configIsCurrent reports whether the session's settings are known to be those of the leader. A
-// member that returns after an outage has outdated settings until it has read the log. The call
-// waits up to catchUpTimeout for that.
+// configIsCurrent reports whether this session's backup settings are known to equal the leader's. A
+// member that returns after an outage has outdated settings until it has read the log entries that
+// it missed. configIsCurrent waits up to catchUpTimeout for the member to catch up.
 func (s *session) configIsCurrent(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
@@ -110,10 +110,10 @@ func (s *session) configIsCurrent(ctx context.Context) bool {
 	return err == nil && o.Config() == s.config
 }
 
-// untilDue returns the time until the next scheduled full backup. The completion time of the last
-// backup is taken from this node's clock or the store's clock, whichever is later. With only a slow
-// store clock, a backup that started on schedule (backup.time) could appear to precede the
-// scheduled time, and would be taken again.
+// untilDue returns the time until the next scheduled full backup, based on when the last backup was
+// completed. It reads that completion time from both this node's clock and the store's clock, and
+// uses the later value. The store's clock alone is not enough. If it is behind, a backup that
+// started at backup.time can appear to have finished before backup.time, and would be repeated.
 func (s *session) untilDue(newest archive.FullBackup) time.Duration {
 	last := newest.Completed
 	if s.copied.After(last) {
@@ -131,14 +131,14 @@ func (s *session) idleFor(newest archive.FullBackup) time.Duration {
 	return min(max(left, minIdle), maxIdle)
 }
 
-// replacementsPerHour limits how often an unusable full backup is replaced. Without the limit, full
-// backups could fill the target, for example if the store loses every upload, or if rows need
-// constant repair.
+// replacementsPerHour limits how many unscheduled full backups are taken to replace an unusable
+// backup. Without the limit, such backups could fill the target, for example if the store loses
+// every upload, or if consistency checks keep repairing rows.
 const replacementsPerHour = 10
 
-// replacement tracks whether an unscheduled full backup is needed, because the newest full backup
-// cannot restore the latest archived point in time, or precedes the current public key. It is safe
-// for concurrent use.
+// replacement tracks whether an unscheduled full backup is needed. One is needed if the newest full
+// backup cannot restore the latest archived point in time, or was taken before backup.public_key
+// last changed. It is safe for concurrent use.
 type replacement struct {
 	mu     sync.Mutex
 	needed bool

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// session is the state of the sender for one target.
+// session is the state of the member that uploads the backups (the sender), for one backup target.
 type session struct {
 	b      *Backup
 	config config.Backup
@@ -44,7 +44,8 @@ type session struct {
 	replacement replacement
 }
 
-// run sends backups until ctx ends, or until the archive turns out to hold a different history.
+// run uploads backups until ctx ends, or until it finds that another cluster has written a
+// different log history to the archive.
 func (s *session) run(ctx context.Context) error {
 	ctx, s.end = context.WithCancelCause(ctx)
 	defer s.end(nil)
@@ -111,8 +112,8 @@ func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
 }
 
 // advance records how far the log has been uploaded, first in the archive and then in the backup
-// status. The last argument is the caller's copy of the archive.Progress in the archive; advance
-// updates that copy after each write.
+// status. The last argument points to the archive.Progress that was last written to the archive.
+// advance updates it after each write.
 func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Progress) error {
 	if chosen, at, ok := s.b.o.Chosen(); ok {
 		s.chosen.add(archive.Progress{Through: chosen, At: at})

@@ -16,13 +16,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// aheadConfirmDelay is how long the master must keep reporting a log that is shorter than the
-// archived log, before the sender concludes that the cluster has lost entries. A single report is
-// not enough, because it may be stale.
+// aheadConfirmDelay applies when the master reports that its log is shorter than the archived log.
+// A single report may be stale. The cluster is therefore considered to have lost entries only if
+// the master keeps reporting a shorter log for this long.
 const aheadConfirmDelay = 5 * time.Second
 
-// errDiverged ends a session when another cluster has written a different history to the session's
-// timeline.
+// errDiverged stops the uploads when another cluster with the same ID, such as a copy of this
+// cluster, has written a different log history to this cluster's archive.
 var errDiverged = errors.New("another cluster with the same ID writes to the target")
 
 // enterTimeline selects the timeline whose archive matches this member's log. If no timeline
@@ -54,9 +54,9 @@ func (s *session) enterTimeline(ctx context.Context) error {
 	return nil
 }
 
-// findTimeline returns the newest timeline whose archive matches this member's log, or a new
-// timeline if no archive matches. The newest timeline also counts as a match if no comparison is
-// possible, for example because its archive is empty.
+// findTimeline returns the newest timeline (see archive.Timeline) whose archived log matches this
+// member's log. If none matches, it returns a new timeline. An archive that cannot be compared,
+// such as an empty one, counts as a match only if it belongs to the newest timeline.
 func (s *session) findTimeline(ctx context.Context) (t archive.Timeline, isNew bool, err error) {
 	all, err := archive.Timelines(ctx, s.store, s.timeline.Cluster)
 	if err != nil || len(all) == 0 {
@@ -137,8 +137,8 @@ func (s *session) verifyTimeline(ctx context.Context) error {
 	return nil
 }
 
-// checkTimelines reports a problem if a restore of the latest point in time would not use this
-// session's timeline.
+// checkTimelines reports a problem if a restore of the latest point in time would not automatically
+// select the timeline to which this member uploads.
 func (s *session) checkTimelines(ctx context.Context) error {
 	all, err := archive.Timelines(ctx, s.store, s.timeline.Cluster)
 	if err != nil || len(all) == 0 {

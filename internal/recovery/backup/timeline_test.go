@@ -55,7 +55,7 @@ func TestClusterRevertedToEarlierStateBeginsNewTimeline(t *testing.T) {
 	}
 }
 
-func TestArchivedPositionIsUnchangedWithoutMaster(t *testing.T) {
+func TestRecordedArchiveProgressIsKeptWhileThereIsNoMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		target := backedUp(t, dir)
@@ -72,7 +72,7 @@ func TestArchivedPositionIsUnchangedWithoutMaster(t *testing.T) {
 
 // The sender finds the archive intact when it starts. Later, a copy of the cluster writes a
 // different history there, and the sender must move to a new timeline.
-func TestConflictInArchiveStartsNewTimeline(t *testing.T) {
+func TestNewTimelineBeginsIfAnotherClusterWritesToArchive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		target := t.TempDir()
 		b, stop := runSender(t, t.TempDir(), target, &fakeLog{first: 1, end: 7, size: 10}, false)

@@ -37,8 +37,9 @@ const (
 	trialName = "trial"
 	// trialTimeout limits the duration of a test restore.
 	trialTimeout = 24 * time.Hour
-	// recordTimeout limits the wait for the consistency check. The test restore does not compare
-	// rows that the check has not reached by then.
+	// recordTimeout limits the wait for the consistency check that computes the expected row
+	// checksums. If the check takes longer, the test restore compares only the rows whose checksums
+	// have been computed.
 	recordTimeout = 2 * time.Hour
 	// minTrialBackoff is the first retry delay after a test restore could not be completed. It
 	// doubles each time, up to maxTrialBackoff.
@@ -102,8 +103,8 @@ func (s *session) planTrial(newest archive.FullBackup, asked bool) (try, newBack
 	case every == 0 || s.replacement.pending() || time.Now().Before(s.nextTrialAt):
 		return false, false
 	case s.config.Time != "" && s.trial.Failure == "":
-		// The setting backup.time fixes the time of day for full backups. Run a test restore only
-		// right after a full backup, so that the test restore also runs near that time.
+		// The operator has chosen a time of day for full backups (backup.time). Test restores
+		// should run near that time too, so start one only right after a full backup.
 		return decryptable && s.trial.Copy != newest.ID && time.Since(s.trial.At) >= every/2, false
 	}
 	return planTrial(s.trial, newest, decryptable, every, time.Now())
@@ -117,8 +118,8 @@ type trialResult struct {
 	err     error // why the test restore was not completed
 }
 
-// interrupted reports whether the test restore was aborted for a reason that a retry can overcome,
-// either after a new full backup or on another member.
+// interrupted reports whether the test restore was aborted, but a retry may succeed. The retry may
+// need a new full backup first, or may have to run on another member.
 func (r trialResult) interrupted() bool {
 	_, repaired := errors.AsType[*archive.InexactError](r.err)
 	return repaired || errors.Is(r.err, errCopyRequested) || errors.Is(r.err, archive.ErrKeyNotCached) ||

@@ -11,9 +11,10 @@ import (
 // maxRestarts limits how often a requested test restore starts again after an interruption.
 const maxRestarts = 3
 
-// Verify requests a test restore, and returns the time of the request. The caller can recognize the
-// result by that time, in api.Backup.Verification.Requested. The time is zero if this node is not
-// the backup sender.
+// Verify requests a test restore, and returns the time of the request. That time identifies the
+// request: the result appears in the backup status with the same time in
+// api.Backup.Verification.Requested. Verify returns the zero time if this node is not the member
+// that uploads the backups.
 func (b *Backup) Verify() (time.Time, error) {
 	if t := b.o.Trials; t.IsFollower != nil && !t.IsFollower() {
 		return time.Time{}, api.Refused("no_follower", "only a follower runs test restores, and none is available",
@@ -39,7 +40,8 @@ func (b *Backup) Verify() (time.Time, error) {
 }
 
 // takeRequests removes and returns the pending requests for a full backup or a test restore. If a
-// test restore is requested, the second result is its record in the backup status.
+// test restore was requested, it also returns the entry in the backup status that tracks this
+// request.
 func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -13,8 +13,8 @@ import (
 
 const (
 	verifyPoll = 500 * time.Millisecond
-	// verifyGrace is how long a requested test restore may be absent from the cluster's status
-	// before the request counts as lost.
+	// verifyGrace is how long the client keeps polling while the cluster's status does not show the
+	// requested test restore. After that, the client considers the request lost.
 	verifyGrace = 10 * time.Second
 	// verifyAttempts limits how often the request is repeated if the backup sender keeps changing.
 	verifyAttempts = 5

@@ -1,6 +1,6 @@
-// Package diskcopy assigns an identity to a data directory that was copied to another host. A node
-// refuses to start from a copied directory until Fork or Move has been called. Fork turns the copy
-// into a separate cluster. Move turns the copy into the original member at a new address. Both
+// Package diskcopy determines what becomes of a data directory that was copied to another host. A
+// node refuses to start from a copied directory until Fork or Move has been called. Fork turns the
+// copy into a separate cluster. Move turns the copy into the original member at a new address. Both
 // functions require a stopped node and are idempotent.
 //
 // Invariant: a fork never contacts the members of the original cluster, and never writes to a
@@ -83,11 +83,11 @@ func withDisk(cfg config.Config, f func(*disk) (Outcome, error)) (res Result, er
 type ForkOptions struct {
 	// From is the ID of the original cluster.
 	From string
-	// Keep is the host whose copied data directory provides the fork's data. It must be listed in
-	// bootstrap.members, and defaults to the first host there.
+	// Keep is the host whose copy of the data the new cluster keeps. The host must be listed in
+	// bootstrap.members. The default is the first host in that list.
 	Keep string
-	// SameHost confirms that the directory is a copy, even though this host has the same name as
-	// the host that the directory was copied from.
+	// SameHost is the operator's confirmation that the directory is a copy, and not the original.
+	// It is required if this host has the same name as the original host.
 	SameHost bool
 }
 
@@ -115,9 +115,9 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 	if err != nil {
 		return "", err
 	}
-	// On a node that is still joining a fork, the log can show the original cluster's ID, because
-	// the node replays entries from before the fork. Only its pending join request has the fork's
-	// cluster ID.
+	// A node that is still joining a fork replays log entries from before the fork, so its log can
+	// show the original cluster's ID. Also read the node's pending join request, which has the
+	// fork's cluster ID.
 	join, joins := pendingJoin.Get()
 	m, member := d.Members.Find(d.Self)
 	switch {
@@ -169,8 +169,9 @@ type MoveOptions struct {
 	Others map[paxos.NodeID]string
 }
 
-// Move records in a member's data directory that the member now has the peer address that its node
-// advertises. After the node has started, the cluster commits the new address to the membership.
+// Move changes the peer address that is recorded in a member's data directory to the address that
+// the node now advertises. After the node has started, the cluster commits the new address to the
+// membership.
 func Move(ctx context.Context, cfg config.Config, o MoveOptions) (Result, error) {
 	return withDisk(cfg, func(d *disk) (Outcome, error) { return d.move(ctx, o) })
 }

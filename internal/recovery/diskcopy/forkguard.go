@@ -38,8 +38,9 @@ const (
 // pendingFork is the content of fork.json. That file exists from the creation of a fork until the
 // fork has removed the settings that it inherited from the original cluster.
 //
-// The file is valid only if its Cluster field equals the cluster ID in the log. The IDs can differ
-// because the file is written first, and a crash can then keep the log from getting the new ID.
+// The file is valid only if its Cluster field equals the cluster ID in the log. Fork writes the
+// file first, and then changes the ID in the log. After a crash between these steps, the two IDs
+// differ.
 type pendingFork struct {
 	Format  int            `json:"format"` // 1
 	From    string         `json:"from"`

@@ -14,13 +14,14 @@ import (
 	"github.com/phxsql/phxsql/wal"
 )
 
-// reader holds the results of a first pass over the log files. It also serves as a minimal
-// write-ahead log for replica.Recover, which determines which entries are chosen.
+// reader holds the results of a first pass over the log files. It also implements the methods of a
+// write-ahead log that replica.Recover calls to determine which entries are chosen.
 type reader struct {
 	dir    string
 	states map[uint8][]byte
-	// latest maps each instance to the ordinal number of its last record in the log files. An
-	// instance can be written several times, and only its last record counts.
+	// latest maps each log position to the last record that was written for it, identified by its
+	// ordinal number in the log files. A position can be written several times, and only its last
+	// record counts.
 	latest map[uint64]int
 	trim   uint64 // the trim position: lower instances are no longer kept
 }
@@ -44,8 +45,8 @@ func (o *reader) Read(wal.Group, uint64) ([]byte, error) { return nil, wal.ErrNo
 // Append always fails, because the log is read-only.
 func (o *reader) Append(...wal.Record) (wal.LSN, error) { return 0, wal.ErrClosed }
 
-// Dump calls f for the entries in the log of a data directory, in the order in which they were
-// written, and for each damaged region.
+// Dump reads the log of a data directory. It calls f for each entry, in the order in which the
+// entries were written, and also for each damaged region.
 func Dump(dataDir string, from, to paxos.Instance, f func(api.LogEntry) error) error {
 	o, st, err := open(dataDir)
 	if err != nil {
@@ -100,8 +101,8 @@ func (o *reader) scan() error {
 }
 
 // print is the second pass over the log files. It calls f for the entries in the requested range.
-// It also decodes the entries outside the range, because describing an entry requires knowing which
-// master's epoch was current.
+// It also decodes the entries outside the range, in order to track the current epoch (the master's
+// term). The description of an entry depends on that epoch.
 func (o *reader) print(chosen, from, to paxos.Instance, f func(api.LogEntry) error) error {
 	var d api.Describer
 	n := 0
@@ -138,8 +139,8 @@ func describeRaw(d *api.Describer, r wal.Record, chosen paxos.Instance) api.LogE
 	if e.Instance <= chosen {
 		return d.Describe(e)
 	}
-	// This entry is not known to be chosen, so it must not change the current epoch. Describe it
-	// with a temporary Describer.
+	// The Describer d tracks the current epoch. This entry may never be chosen, so it must not
+	// change that epoch. Describe the entry with a temporary Describer.
 	var scratch api.Describer
 	le := scratch.Describe(e)
 	if le.Detail != "" {

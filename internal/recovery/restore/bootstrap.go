@@ -34,10 +34,10 @@ type bootstrapOptions struct {
 	Logger   *slog.Logger
 }
 
-// bootstrap creates a single-member cluster from existing data. The cluster's log begins after the
-// transactions that the data contains. The cluster gets a new ID, because its log will differ from
-// the old cluster's log at the same instances. The node must not be running. If bootstrap is
-// interrupted, the log must be removed before another attempt.
+// bootstrap creates a single-member cluster from existing data. The new log begins after the
+// transactions that the data contains. The cluster gets a new ID, because it will write different
+// entries than the old cluster at the same log positions. The node must not be running. If
+// bootstrap is interrupted, the log must be removed before another attempt.
 func bootstrap(o bootstrapOptions) (cluster string, err error) {
 	l, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.LogDir(o.Dir), Logger: o.Logger})
 	if err != nil {
@@ -62,8 +62,9 @@ func bootstrap(o bootstrapOptions) (cluster string, err error) {
 	if err := store.Write(b); err != nil {
 		return "", err
 	}
-	// Recover installs the start position and the membership from b in the empty write-ahead log,
-	// as if a snapshot had been installed. The directory is then a cluster member's data directory.
+	// The write-ahead log is still empty. Recover gives it the start position and the membership
+	// that were just stored, as if the node had installed a snapshot. The directory is then a valid
+	// data directory of a cluster member.
 	if _, err := store.Recover(); err != nil {
 		return "", err
 	}

@@ -15,8 +15,8 @@ import (
 )
 
 // A node that starts from the bootstrapped log is the only member, and its log begins after the
-// restored data. The old cluster's epoch (its master's term) must not carry over, so that the new
-// cluster's first epoch is valid.
+// restored data. The old cluster's epoch (its master's term) must be discarded. Otherwise the first
+// epoch of the new cluster would not be valid.
 func TestBootstrappedLogStartsAfterRestoredData(t *testing.T) {
 	set, err := gtid.ParseSet("0f0e0d0c-0b0a-0908-0706-050403020100:1-9")
 	if err != nil {

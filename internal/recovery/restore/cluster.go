@@ -53,9 +53,10 @@ func (r *restorer) createCluster(ctx context.Context, p *replay, res *Result) er
 }
 
 // persistGTIDs ensures that the server's gtid_executed still includes all completed transactions
-// after a restart. A replica holds some GTIDs only in memory, such as the GTID of an XA PREPARE,
-// and the new cluster has no log that could supply them again. persistGTIDs therefore kills and
-// restarts the server, and adds the GTIDs that are then missing to gtid_purged.
+// after a restart. A replica holds some GTIDs only in memory, such as the GTID of an XA PREPARE. A
+// restart loses them, and the new cluster's log does not contain those transactions. To find the
+// affected GTIDs, persistGTIDs kills and restarts the server. It then adds the missing GTIDs to
+// gtid_purged.
 //
 // The first set holds the completed transactions, and the second holds the XA transactions that are
 // still prepared.

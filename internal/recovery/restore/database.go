@@ -17,10 +17,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// DatabaseLoader restores a database into a running cluster, as an ordinary client. The database
-// must be absent or empty. The tables are first loaded and verified under temporary names. One
-// RENAME TABLE then gives them their final names, with their AUTO_INCREMENT counters, foreign keys
-// and triggers in place. Routines, views and scheduled events are created last.
+// DatabaseLoader restores a database into a running cluster, to which it connects as an ordinary
+// client. The database must be absent or empty. The tables are first loaded and verified under
+// temporary names, complete with their AUTO_INCREMENT counters, foreign keys and triggers. One
+// RENAME TABLE then gives all tables their final names. Routines, views and scheduled events are
+// created last.
 type DatabaseLoader struct {
 	*staging
 	into    string
@@ -160,8 +161,8 @@ func (l *DatabaseLoader) setCollation(collation string) string {
 	return "ALTER DATABASE " + sqltext.Name(l.into) + " COLLATE " + sqltext.Name(collation)
 }
 
-// createAll creates as many of the objects as it can, unless it is interrupted or the cluster is
-// unreachable.
+// createAll creates the objects, and continues with the others if the server rejects one. It stops
+// early only if it is interrupted or the cluster is unreachable.
 func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collation string) error {
 	rejected, err := catalog.CreateAll(objects, func(o object) error { return l.create(ctx, o, collation) },
 		func(err error) bool { return !errors.Is(err, catalog.ErrUnrepresentable) && reconnect.IsTransient(err) })
@@ -171,10 +172,12 @@ func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collat
 	return errors.Join(rejected...)
 }
 
-// create creates a view or stored program with its original session settings, such as sql_mode.
-// MySQL records the database's current collation in each stored program. If the original had a
-// different one, this method sets that collation with ALTER DATABASE, and sets the given collation
-// again afterward.
+// create creates a view or stored program with its original session settings, such as sql_mode. The
+// last argument is the database's collation.
+//
+// MySQL records in each stored program the collation that the database had when the program was
+// created. If the original program recorded a different collation, this method temporarily switches
+// the database to that collation with ALTER DATABASE.
 func (l *DatabaseLoader) create(ctx context.Context, o object, collation string) (err error) {
 	what := "create " + o.String()
 	if o.unusable != nil {

@@ -77,8 +77,8 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 	return d, nil
 }
 
-// readTable adds a table to d. The table's foreign keys refer to the final table names, not to the
-// temporary names used for staging.
+// readTable adds a table's definition to d. The definition creates the table under a temporary
+// name, but its foreign keys already refer to the final names of the parent tables.
 func (l *DatabaseLoader) readTable(ctx context.Context, source *tableSource, d *database, name table.Name) error {
 	t, err := source.describe(ctx, name)
 	if err != nil {
@@ -126,8 +126,9 @@ func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d 
 	return nil
 }
 
-// moveToStagedTable rewrites CREATE TRIGGER so that it refers to the temporary name under which its
-// table is loaded. RENAME TABLE later moves the trigger with the table.
+// moveToStagedTable rewrites a CREATE TRIGGER statement so that its ON clause has the temporary
+// name under which the table is loaded. The trigger stays with the table when RENAME TABLE later
+// gives the table its final name.
 func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
 	tokens := o.Tokens()
 	on := tokens.Find(0, "on")
@@ -140,10 +141,10 @@ func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
 	return true
 }
 
-// columnsOfTableNamedLikeSchema helps to interpret qualified names. If the database shop has a
-// table that is also named shop, then shop.price can be a column of that table rather than an
-// object of the database. The result holds the lowercase column names of that table, if the table
-// exists. It omits a column if the database also has an object of that name.
+// columnsOfTableNamedLikeSchema returns the lowercase column names of the table that has the same
+// name as its database, if there is such a table. For example, if the database shop has a table
+// named shop, then shop.price can mean a column of that table, and not an object in the database.
+// If the database also has an object named price, the name is ambiguous, and the column is omitted.
 func (d *database) columnsOfTableNamedLikeSchema(schema string) map[string]bool {
 	columns := map[string]bool{}
 	for _, t := range d.tables {
@@ -161,8 +162,10 @@ func (d *database) columnsOfTableNamedLikeSchema(schema string) map[string]bool 
 
 // qualifiesWith reports whether a statement may contain a name that is qualified with the given
 // schema, such as shop.orders. If the statement contains PREPARE, its string literals are searched
-// too. The last argument lists the columns of a table that has the same name as the schema: if it
-// includes price, then shop.price does not count.
+// too.
+//
+// A table can have the same name as its schema, so shop.price can also mean a column of the table
+// shop. The last argument lists the columns of that table. References to those columns are ignored.
 func qualifiesWith(tokens sqltext.Tokens, schema string, columns map[string]bool) bool {
 	dynamic := slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("prepare") })
 	for i, t := range tokens {

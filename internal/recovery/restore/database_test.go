@@ -138,8 +138,9 @@ func TestRestoreDatabaseReportsWhyItFails(t *testing.T) {
 	checkWarnings(t, s, conn)
 }
 
-// checkWarnings restores a database with an expired event, rows whose parent in another database is
-// gone, and a foreign key whose parent table is gone.
+// checkWarnings restores a database that causes three warnings. A scheduled event has expired, a
+// row refers to a missing parent row in another database, and a foreign key refers to a missing
+// table.
 func checkWarnings(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 	t.Helper()
 	run(t, conn, "DROP DATABASE a", "DROP DATABASE b", "CREATE DATABASE a", "CREATE DATABASE crm", "SET GLOBAL event_scheduler = OFF",

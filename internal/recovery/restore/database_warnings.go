@@ -32,8 +32,9 @@ func (l *DatabaseLoader) examine(ctx context.Context, res DatabaseResult) (Datab
 		return res, err
 	}
 	for _, k := range keys {
-		// Check only the foreign keys between the restored database and another database. Within
-		// the restored database, the parent and child tables are from the same point in time.
+		// Check only the foreign keys between the restored database and another database. If both
+		// tables are in the restored database, they are from the same point in time, so the restore
+		// cannot have caused a violation.
 		if strings.EqualFold(k.Child.Schema, l.into) == strings.EqualFold(k.Parent.Schema, l.into) {
 			continue
 		}

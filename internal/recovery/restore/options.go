@@ -22,8 +22,9 @@ import (
 // The result of a logged statement can depend on the server's time zone and options. The server
 // that replays the log must therefore have the values that the master had at each position.
 
-// clientOptions lists options that are equal on all members, but cannot affect a replay. Each of
-// them either concerns only client sessions, or is recorded in the binary log with every statement.
+// clientOptions lists mysqld options that must be equal on all members, but that a replay of the
+// log can ignore. Each of them either affects only client sessions, or is recorded in the binary
+// log with every statement.
 var clientOptions = []string{
 	"auto_increment_increment", "auto_increment_offset", "autocommit", "character_set_server", "collation_server",
 	"init_connect", "sql_mode", "transaction_isolation", "transaction_read_only",
@@ -47,18 +48,18 @@ type optionHistory struct {
 	periods []optionPeriod // in log order; never empty
 	epoch   paxos.Instance // the instance that began the newest epoch
 	applied config.Common  // the options of the running server
-	// restartedAt is the log instance whose options required the latest restart of the server. It
-	// is 0 if the server has not been restarted.
+	// restartedAt is the log position at which the server was last restarted to change its options.
+	// It is 0 if the server has not been restarted.
 	restartedAt paxos.Instance
-	// missingZone holds the value of default_time_zone if that value is a zone name that the
-	// server's time zone tables do not contain yet.
+	// missingZone is the value of default_time_zone, such as Europe/Paris, if the server could not
+	// use that zone at startup because its time zone tables lacked it.
 	missingZone string
 }
 
-// newOptionHistory returns a history of the master's server options that begins at the log position
-// of base. The second argument holds the first cluster-wide mysqld options that appear in the log,
-// or nil. These options also apply to the preceding log positions, because the master was already
-// running with them.
+// newOptionHistory returns a history of the master's server options, beginning at the given base
+// position. The second argument is the earliest record of the cluster-wide mysqld options in the
+// log, or nil. The history uses these options even for positions before that record, because the
+// master ran with the options before it recorded them.
 func newOptionHistory(file config.Config, first config.Common, base journal.Base) *optionHistory {
 	h := &optionHistory{file: file.WithCommon(first), epoch: base.Epoch.Instance}
 	h.observe(0, cmp.Or(base.Settings, &journal.Settings{}), false)
@@ -82,8 +83,9 @@ func (h *optionHistory) observe(i paxos.Instance, s *journal.Settings, newEpoch 
 	if running, ok := settings.Recorded(journal.Point{Instance: i, Epoch: h.epoch, Settings: s}); ok {
 		options = running.Override(options)
 	} else if !newEpoch && len(h.periods) > 0 {
-		// Earlier releases do not record the master's running options. Its startup options stay
-		// unchanged until the next epoch.
+		// The master ran an earlier release, which did not record the options in effect. An option
+		// that needs a restart cannot change during a master's epoch, so keep the previous values
+		// of such options.
 		options = mysqld.StartupOf(h.periods[len(h.periods)-1].options).Override(options)
 	}
 	if len(h.periods) == 0 || !maps.Equal(options, h.periods[len(h.periods)-1].options) {
@@ -99,13 +101,12 @@ func (h *optionHistory) at(i paxos.Instance) config.Common {
 }
 
 // differs reports whether the server that replays the log must restart, because its options differ
-// from the master's options at log instance i. It also returns true if the zone in
-// default_time_zone was unknown when the server started, but can be set now because the time zone
-// tables have been loaded.
+// from the master's options at log position i. A restart is also needed if the server could not use
+// the zone in default_time_zone at startup, and its time zone tables now contain that zone.
 //
-// The result is always false for instances up to h.restartedAt, the position of the latest restart.
-// The server may have lost transactions in that restart, and receiving them again must not cause
-// another one.
+// The result is always false for positions up to h.restartedAt, the position of the latest restart.
+// The server may have lost transactions in that restart, and then receives them again. These
+// repeated transactions must not cause another restart.
 func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i paxos.Instance) (bool, error) {
 	h.mu.Lock()
 	later, changed, zone := i > h.restartedAt, !maps.Equal(h.at(i), h.applied), h.missingZone
@@ -119,10 +120,10 @@ func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i pa
 // errUnknownTimeZone is ER_UNKNOWN_TIME_ZONE.
 const errUnknownTimeZone = 1298
 
-// setNamedZone sets the default time zone of a running server to a name such as Europe/Paris. It is
-// used instead of a startup option, because mysqld does not start if its time zone tables lack the
-// name. The tables are empty until a new cluster has loaded them. In that case, setNamedZone
-// returns false.
+// setNamedZone sets the default time zone of a running server to a name such as Europe/Paris. It
+// returns false if the server's time zone tables lack the name, as they do until a new cluster has
+// loaded them. The zone cannot be passed as a startup option, because mysqld would then refuse to
+// start with such tables.
 func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (known bool, err error) {
 	err = server.Exec(ctx, "set the default time zone", "SET GLOBAL time_zone = ?", zone)
 	if wire.HasCode(err, errUnknownTimeZone) {
@@ -131,10 +132,12 @@ func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (know
 	return err == nil, err
 }
 
-// use returns the master's options at log instance i, and records that the server that replays the
-// log is being started with them. On a restart, it also records i in h.restartedAt, which rules out
-// further restarts for earlier instances. It does not do so on the first start: the backup's data
-// can be older than instance i, so earlier instances may still need other options.
+// use returns the master's options at log position i. It also records that the server that replays
+// the log is about to start with these options.
+//
+// On a restart, use sets h.restartedAt to i, so that no position up to i causes another restart. On
+// the first start, h.restartedAt stays 0. The backup's data can be older than position i, so the
+// server may still have to replay earlier transactions with other options.
 func (h *optionHistory) use(i paxos.Instance) config.Common {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -145,9 +148,10 @@ func (h *optionHistory) use(i paxos.Instance) config.Common {
 	return maps.Clone(h.applied)
 }
 
-// start starts the server with the options that the master had at a log instance. The map holds the
-// server's own configuration. It supplies the options that never change during a replay:
-// clientOptions, and those that are fixed when a data directory is initialized.
+// start starts the server with the options that the master had at log position i. Two kinds of
+// options never change during a replay: clientOptions, and the options that are fixed when a data
+// directory is initialized. Their values come from the map, which holds the server's own
+// configuration.
 func (h *optionHistory) start(ctx context.Context, server *mysqld.Server, initial map[string]string, i paxos.Instance) error {
 	options := h.use(i)
 	zone := options[config.ZoneOption]

@@ -35,8 +35,9 @@ func TestRestoreFollowsTimeZoneChangesOfMaster(t *testing.T) {
 		t.Errorf("a backup taken before the change took effect has the time zone %s", got)
 	}
 
-	// The server first starts with the options that were in effect at the end of the backup. The
-	// backup's data can be older than that log position.
+	// The server first starts with the options of the backup's last log position, 41. The backup's
+	// data can be older than that, so position 31 must still cause a restart with the earlier
+	// options.
 	h.use(41)
 	if differs, _ := h.differs(t.Context(), nil, 31); !differs {
 		t.Error("a transaction before the end of the backup is applied with later options")

@@ -19,9 +19,9 @@ const (
 )
 
 // prepared describes the XA transactions that are prepared, but not committed or rolled back, at
-// the restored point in time. The new cluster's log must begin with these transactions, because
-// mysqld rolls them back when it restarts as a replica, and must then receive them again. The zero
-// value has no transactions.
+// the restored point in time. mysqld rolls these transactions back when it restarts as a replica.
+// The new cluster's log therefore begins with them, so that mysqld receives and prepares them
+// again. The zero value has no transactions.
 type prepared struct {
 	log   journal.Log
 	start journal.Base         // a log position before the first of the transactions

@@ -16,8 +16,8 @@ import (
 const (
 	// maxUnreadable limits how many tables an error names.
 	maxUnreadable = 10
-	// codeTablespaceDiscarded is the error for a table after DISCARD TABLESPACE. Such a table was
-	// unreadable in the old cluster too.
+	// codeTablespaceDiscarded is the error for reading a table after DISCARD TABLESPACE. It does
+	// not fail the restore, because such a table was unreadable in the old cluster too.
 	codeTablespaceDiscarded = 1814
 )
 

@@ -40,8 +40,9 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 		return res, cmp.Or(context.Cause(ctx), err)
 	}
 	_, _, res.Newest = p.log.Progress()
-	// Check again that this backup can restore the requested point in time, which fails after a row
-	// repair, for example. If that point was given as a GTID, its commit time is known only now.
+	// A backup may be usable only up to a certain time (from.To), for example because rows were
+	// repaired later. Check that limit again. If the recovery target is a GTID, its commit time was
+	// unknown before the replay.
 	if from.Limit != nil && res.Newest.After(from.To) {
 		return res, from.Limit
 	}
@@ -68,9 +69,10 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 			end <- last
 		}
 	}()
-	// The server must start with the options that the master had at the backup's last instance
-	// (Through), so wait until the log has been read that far. The error is ignored, because the
-	// log ends earlier if the requested point in time precedes that instance.
+	// The server must start with the options that the master had at the backup's last log position
+	// (Through), so wait until the log has been read that far. The wait fails if the recovery
+	// target precedes that position, because reading then stops early. That case is valid, so the
+	// error is ignored.
 	_ = p.log.WaitChosen(reading, p.from.Through)
 	if err := p.journal.Advance(ctx); err != nil {
 		return nil, err
@@ -150,7 +152,8 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 		Variables: p.server.Variables, VariableColumns: p.server.Replica.VariableColumns, EndPartialRevokes: p.server.Accounts.EndPartialRevokes,
 		Options: p, Batches: p.server.Batches, BatchedApply: func() bool { return r.batched },
 		Logger: r.o.Logger,
-		// The server starts once the log has reached the backup's last instance, or has ended before it.
+		// The log counts as up to date at the backup's last position, or at the end of the log if
+		// that comes first. The server is started only after the log has been read that far.
 		CaughtUp: func() (paxos.Instance, bool) { return min(p.from.Through, p.log.Chosen()), true },
 		// Accept all errant transactions, that is, transactions that the server has but the log
 		// lacks. They come from statements that ran only on the backed-up server and changed no

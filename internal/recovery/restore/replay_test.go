@@ -20,9 +20,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// A backup of a lagging follower is labeled with a later instance than its data has reached, so the
-// log can be cut before that instance. The backup's errant transactions must still be accepted.
-func TestBackupWithErrantGTIDIsRestoredToBeforeItsLastInstance(t *testing.T) {
+// A backup of a lagging follower is labeled with a later log position than its data has reached. A
+// restore from it can therefore end before the labeled position. Even then, the restore must accept
+// the backup's errant transactions (those that the log lacks).
+func TestErrantGTIDIsAcceptedIfRestoreEndsBeforeBackupPosition(t *testing.T) {
 	ctx, fail := context.WithCancelCause(sqltest.Context(t))
 	defer fail(nil)
 	server := managed.Start(t, mysqld.Config{})

@@ -30,13 +30,14 @@ type Options struct {
 	Cluster string // a cluster ID or a timeline ID; may be empty if the store has one cluster
 	Moment  archive.RecoveryTarget
 	Keys    archive.Keys
-	// AllowInexact permits a restore whose data lacks the row repairs that a consistency check has
-	// made (see archive.Repair), or that contains unreadable tables.
+	// AllowInexact lets the restore succeed in two cases that are otherwise errors: the restored
+	// data lacks row repairs that a consistency check has made (see archive.Repair), or some
+	// restored tables cannot be read.
 	AllowInexact bool
 	// Backup, if set, is the ID of the only full backup to use.
 	Backup string
-	// AtBackup, if true, restores the point in time of the full backup whose ID is in
-	// Options.Backup. Options.Moment is then ignored.
+	// AtBackup, if true, restores to the time at which the full backup in Options.Backup was taken.
+	// Options.Moment is then ignored.
 	AtBackup bool
 	Config   config.Config // configuration of the new node; its data directory must be empty or absent
 	Group    paxos.Group
@@ -47,10 +48,10 @@ type Options struct {
 	OnProgress func(Progress)
 	// Adjust, if set, modifies the configuration of the server that applies the log.
 	Adjust func(*mysqld.Config)
-	// AtAudit, if set, lets a test restore compare rows. It is called at each log entry
-	// (entry.Audit) at which a consistency check compared the cluster's rows, and receives that
-	// entry's text. At the time of the call, the server has been sent exactly the transactions
-	// before that entry. An error aborts the restore.
+	// AtAudit, if set, lets a test restore compare rows. A consistency check writes an entry
+	// (entry.Audit) to the log at each position where it compares the cluster's rows. The replay
+	// calls AtAudit with the text of each such entry. At that time, the server has been sent all
+	// transactions before the entry, and none after it. An error aborts the restore.
 	AtAudit func(ctx context.Context, s *mysqld.Server, text []byte) error
 	Logger  *slog.Logger
 }
@@ -118,9 +119,9 @@ func (r *restorer) run(ctx context.Context, finish finisher) (Result, error) {
 	return r.execute(ctx, from, finish)
 }
 
-// sourceTimeout is replica_net_timeout during a restore, in seconds. It is long because the
-// replication source sends nothing while it waits for the store, or while a test restore compares
-// rows.
+// sourceTimeout is replica_net_timeout during a restore, in seconds. It is long because the server
+// can receive nothing for a long time: the replay pauses during downloads from the backup target,
+// and while a test restore compares rows.
 const sourceTimeout = "86400"
 
 // prepare sets up the data directory. The directory must be empty, or contain only an interrupted

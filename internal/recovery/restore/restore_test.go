@@ -64,7 +64,7 @@ func sampleArchive(t *testing.T) archive.Store {
 // A restore starts from the newest full backup that meets two conditions: the backup contains
 // nothing after the requested point in time, and the archived log continues from the backup without
 // a gap.
-func TestNewestBackupBeforeTargetIsChosen(t *testing.T) {
+func TestNewestBackupBeforeRecoveryTargetIsChosen(t *testing.T) {
 	store := sampleArchive(t)
 	before := func(text string) archive.RecoveryTarget {
 		set, err := gtid.ParseSet(server + ":" + text)

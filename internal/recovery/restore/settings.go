@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// inheritedSettings returns the settings that carry over to the new cluster. It omits the old cluster's
-// tokens and accounts. It also omits the backup settings and the virtual IP, because the old
-// cluster may still be using them, or the backup target may have been lost.
+// inheritedSettings returns the settings that carry over to the new cluster. It omits the old
+// cluster's tokens and accounts. It also omits the backup settings and the virtual IP, because the
+// old cluster may still be using them. Besides, the backup target may no longer exist.
 func inheritedSettings(s *journal.Settings) *journal.Settings {
 	n := &journal.Settings{At: s.At, Values: map[string]journal.Setting{}}
 	for key, v := range s.Values {
@@ -30,10 +30,10 @@ func pauseEvents(s *journal.Settings) {
 	s.Values[config.RunEventsKey] = journal.Setting{Value: "false", Instance: s.At, Time: time.Now().UTC(), By: "restore"}
 }
 
-// adoptDataOptions copies the options with which the backup's data directory was initialized, such
-// as lower_case_table_names, into the given map. mysqld refuses to start if these options differ
-// from the data directory's. The second argument is the encoded setting settings.CommonKey, which
-// holds the old cluster's mysqld options.
+// adoptDataOptions copies some of the old cluster's mysqld options into the given map: the options
+// that are fixed when a data directory is initialized, such as lower_case_table_names. With other
+// values, mysqld would refuse to start on the backup's data. The second argument holds the old
+// cluster's options, as the encoded value of the setting settings.CommonKey.
 func adoptDataOptions(options map[string]string, recorded string) error {
 	if recorded == "" {
 		return nil
@@ -50,11 +50,11 @@ func adoptDataOptions(options map[string]string, recorded string) error {
 	return nil
 }
 
-// firstCommon returns the encoded cluster-wide mysqld options (settings.CommonKey) at the given log
-// position. A backup taken just after the cluster was created may precede the first record of these
-// options. In that case, firstCommon returns the first record in the later log, or "" if there is
-// none. An unreadable log entry ends the search without an error, because the restore may not need
-// that entry.
+// firstCommon returns the cluster-wide mysqld options at the given log position, as the encoded
+// value of the setting settings.CommonKey. If the backup was taken just after the cluster was
+// created, that setting may not exist yet. firstCommon then searches the later log for the
+// setting's first value, and returns "" if there is none. An unreadable log entry ends the search
+// without an error, because the restore may not need that entry.
 func (r *restorer) firstCommon(ctx context.Context, base journal.Base) string {
 	if value := commonValue(base.Settings); value != "" {
 		return value

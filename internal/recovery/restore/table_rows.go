@@ -108,9 +108,9 @@ var errRowCount = errors.New("another session has changed the staged table")
 func (s *staging) insert(ctx context.Context, t *tableCopy, g table.Group) error {
 	target, want := t.source.As(t.staged), t.copied+int64(len(g.Rows))
 	err := s.once(ctx, "write rows", func() error {
-		// A new div_precision_increment affects generated columns only after the server has closed
-		// the table. If Reopen must force that, it runs this ALTER TABLE, which changes nothing.
-		// FLUSH TABLES would also work, but needs a global privilege.
+		// The server reads div_precision_increment only when it opens a table. If a generated
+		// column depends on that variable, Reopen closes the table by running this ALTER TABLE,
+		// which changes nothing. FLUSH TABLES would also work, but needs a global privilege.
 		if err := g.Reopen(ctx, s.session.Conn, target, "ALTER TABLE "+t.staged.Quoted()+" COMMENT = "+sqltext.Text(t.status.Comment)); err != nil {
 			return err
 		}

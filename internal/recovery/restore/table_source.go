@@ -60,9 +60,10 @@ func (s *tableSource) describe(ctx context.Context, name table.Name) (*tableCopy
 	return &tableCopy{source: d, status: status}, err
 }
 
-// standaloneDefinition returns the CREATE TABLE statement for a copy of a table that can coexist
-// with the original. Constraint names must be unique within a schema. The statement is therefore
-// derived from CREATE TABLE ... LIKE, which omits foreign keys and renames check constraints.
+// standaloneDefinition returns a CREATE TABLE statement for a copy of a table. The copy may be
+// created in the same schema as the original, where constraint names must be unique. The statement
+// is therefore derived from CREATE TABLE ... LIKE, which omits foreign keys and renames check
+// constraints.
 func (s *tableSource) standaloneDefinition(ctx context.Context, t *tableCopy) (string, error) {
 	clone := table.Name{Schema: "phxsql_restoring", Name: t.staged.Name}
 	statements := []string{

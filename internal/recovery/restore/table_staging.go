@@ -35,8 +35,9 @@ type staging struct {
 }
 
 const (
-	// markerComment is the table comment that identifies a marker table. Older releases put this
-	// comment on the staged table itself.
+	// markerComment is the table comment that identifies a restore's marker table; see the type
+	// staging. Older releases had no separate marker table, and put this comment on the table that
+	// was being loaded.
 	markerComment  = "phxsql restore: not complete"
 	cleanUpTimeout = 2 * time.Minute
 	// clusterSession holds the session settings for writing to the cluster. It disables foreign key
@@ -83,9 +84,9 @@ func (s *staging) exec(ctx context.Context, statements ...string) error {
 	return table.Exec(ctx, s.session.Conn, statements...)
 }
 
-// once makes f take effect exactly once, retrying it across failovers. An attempt can fail even
-// though it took effect, if only the response was lost. Before each retry, this method therefore
-// calls the second callback, which reports whether f has already taken effect.
+// once makes f take effect exactly once, retrying it across failovers. If only the server's
+// response is lost, f returns an error although it has taken effect. Before each retry, this method
+// therefore calls the second callback, which reports whether f has already taken effect.
 func (s *staging) once(ctx context.Context, what string, f func() error, done func() (bool, error)) error {
 	tried := false
 	return s.session.Retry(ctx, what, func(*sql.Conn) error {
@@ -166,9 +167,10 @@ func (s *staging) publish(ctx context.Context, tables []*tableCopy) error {
 	for _, t := range tables {
 		renames = append(renames, t.staged.Quoted()+" TO "+t.final.Quoted())
 	}
-	// Rename each child table to its temporary name and back, to make the server load its foreign
-	// keys. This works around a defect of MySQL 8.4: if a parent table gets its final name after
-	// its child table, the server does not enforce the foreign key until the next restart.
+	// Work around a defect of MySQL 8.4: if a child table gets its final name before its parent
+	// table does, the server does not enforce the foreign key until the next restart. Renaming each
+	// child table once more, to its temporary name and back, makes the server load the foreign
+	// keys.
 	for _, t := range tables {
 		if strings.Contains(t.create, " FOREIGN KEY ") {
 			renames = append(renames, t.final.Quoted()+" TO "+t.staged.Quoted(), t.staged.Quoted()+" TO "+t.final.Quoted())

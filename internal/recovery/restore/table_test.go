@@ -47,8 +47,8 @@ func sum(t *testing.T, conn *sql.Conn, name table.Name) consistency.Sum {
 	return got
 }
 
-// failingConn is a connection that fails after a given number of writes. If late is set, the server
-// still receives the last write, and only the response is lost.
+// failingConn is a connection that fails after a given number of writes. If its "late" field is
+// true, the server still receives the last write, and only the response is lost.
 type failingConn struct {
 	net.Conn
 	left int

@@ -39,7 +39,8 @@ func TrialConfig(member config.Config, dir string) config.Config {
 
 // Trial describes the checks of a test restore.
 type Trial struct {
-	// Want holds the checksums that a member computed at positions of the archived log.
+	// Want holds the expected row checksums. A member computed them during a consistency check,
+	// each at a position of the log that the test restore replays.
 	Want *consistency.Recording
 	// Serve starts the restored node, commits a write through its read-write port and stops it.
 	Serve func(context.Context, config.Config) error

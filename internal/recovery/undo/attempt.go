@@ -34,9 +34,9 @@ var errRestart = errors.New("restart the undo")
 
 var hashSeed = maphash.MakeSeed()
 
-// exclusions lists the rows that an undo must leave unchanged. It maps a hash of the table name and
-// the row's key to the reason. If one change of a row conflicts, all changes of that row are
-// skipped.
+// exclusions lists the rows that an undo must leave unchanged. The map key is a hash of the table
+// name and the row's key, and the value is the reason. If one change of a row conflicts, all
+// changes of that row are skipped.
 type exclusions map[uint64]string
 
 func rowHash(name table.Name, key string) uint64 {

@@ -23,8 +23,8 @@ type ChangesOptions struct {
 	Server        Server
 	ServerVersion string
 	Peers         *peers.Peers
-	// Cascades, if set, returns the child tables to which foreign keys cascade the changes of each
-	// parent table.
+	// Cascades, if set, returns a map from each parent table to the child tables whose foreign keys
+	// cascade its changes.
 	Cascades func(ctx context.Context) (map[string][]string, error)
 	// SpoolDir is the directory for the temporary file of an undo.
 	SpoolDir string

@@ -19,8 +19,9 @@ type collector struct {
 	spool    *spool
 	targets  []*target
 	byName   map[table.Name]*target
-	// described is set once the table definitions have been read from the server. Any further DDL
-	// invalidates those definitions.
+	// described is set once the table definitions have been read from the server. If the collector
+	// then finds more DDL on one of the tables, the definitions are outdated, and the undo is
+	// refused.
 	described    bool
 	record       []byte
 	last         gtid.GTID // GTID of the transaction that was most recently written to the spool file
@@ -58,8 +59,8 @@ func (c *collector) Statement(schema, text string) error {
 }
 
 // Row implements rowevent.Handler. It writes one record per row change to the spool file. The
-// record holds the transaction's sequential number, the position of the logged table definition in
-// target.layouts, and the before and after images.
+// record holds a sequential number for the transaction, an index into target.layouts that
+// identifies the table's definition at the time of the change, and the before and after images.
 func (c *collector) Row(change *rowevent.RawChange) error {
 	name := table.Name{Schema: change.Table.Schema, Name: change.Table.Name}
 	switch {

@@ -5,27 +5,28 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// maxDeletionBytes limits the memory for the keys of the rows that one transaction has deleted; see
-// the type deletions. Beyond the limit, the keys are forgotten, and a foreign key cascade can then
-// be reported as a conflict.
+// maxDeletionBytes limits the memory in which the type deletions tracks the rows that one
+// transaction has deleted. Beyond the limit, the tracked rows are forgotten. The undo may then
+// report a false conflict for a row that a foreign key cascade has changed.
 const maxDeletionBytes = 16 << 20
 
-// deletions tracks which rows a transaction deletes after the change that is currently being
-// examined. It holds the keys of those rows.
+// deletions holds the keys of the rows that a transaction deletes. An undo examines the
+// transaction's changes from last to first, so it can tell for each change whether the row was
+// deleted afterward.
 //
-// This prevents a false conflict when a foreign key cascade leads back to the row that is being
-// deleted. For example, a row refers to itself with ON DELETE SET NULL. MySQL first logs the
-// cascaded update of that row. It then logs the deletion, with a row image from before the update.
-// The two images do not fit together, although no other transaction can have changed the locked row
-// in between.
+// This prevents a false conflict when a foreign key cascade changes the row that is being deleted.
+// For example, a row refers to itself with ON DELETE SET NULL. MySQL first logs the cascaded update
+// of that row. It then logs the deletion, but with a row image from before the update. The update's
+// after-image thus differs from the deletion's before-image, which normally indicates a conflict.
+// Here it does not, because the row was locked, and no other transaction can have changed it.
 type deletions struct {
 	transaction uint64
 	keys        map[string]bool
 	size        int
 }
 
-// mark sets s.superseded if the transaction that made the row change s later deleted the same row.
-// It must be called for the row changes of a table in reverse log order.
+// mark sets s.superseded if the row that s changes is deleted later in the same transaction. It
+// must be called for the row changes of a table in reverse log order.
 func (d *deletions) mark(s *step, key []int) {
 	if d.transaction != s.transaction || d.size > maxDeletionBytes {
 		*d = deletions{transaction: s.transaction, keys: map[string]bool{}}

@@ -33,9 +33,9 @@ type reference struct {
 	// tuples holds the key values to check: values that the undo has written to the child table, or
 	// has removed from the parent table.
 	tuples stack
-	// displaced is true if the undo could not give a parent row its former key back, because of a
-	// conflict. An unrelated row may have that key now, so restored child rows could refer to the
-	// wrong parent.
+	// displaced is true if a conflict has kept the undo from restoring a parent row's former key.
+	// An unrelated row may now have that key, so restored child rows could refer to the wrong
+	// parent.
 	displaced bool
 }
 
@@ -92,8 +92,9 @@ func (r *reference) tuple(of row) string {
 	return strings.Join(values, ",")
 }
 
-// record saves the foreign key value that the undo of one row change adds to a child table or
-// removes from a parent table. The saved values are checked after all rows have been written.
+// record saves a foreign key value that must be checked after all rows have been written. In a
+// child table, this is the value that the action writes. In a parent table, it is the value that
+// the action removes.
 func (r *reference) record(a *action) error {
 	if a.skipped {
 		r.displaced = r.displaced || a.restored != nil && r.tuple(a.restored) != r.tuple(a.expected)
@@ -109,8 +110,9 @@ func (r *reference) record(a *action) error {
 	return r.tuples.push([]byte(tuple))
 }
 
-// checkCascades refuses to revert a change of a parent row if that change may have caused cascades
-// that were not logged.
+// checkCascades refuses to revert a change of a parent row if that change may have cascaded to
+// child rows. It is called if the server did not log cascades, in which case the undo could not
+// revert the child rows.
 func (t *target) checkCascades(s *step) error {
 	for _, r := range t.references {
 		if !r.isParent() || s.to == nil || !slices.ContainsFunc(r.columns, func(i int) bool { return s.changed[i] }) {
@@ -159,9 +161,9 @@ func (k *foreignKey) checkAll(ctx context.Context, s table.Session, tuples *stac
 }
 
 // check returns an error if one of the given foreign key values occurs in the child table, but not
-// in the parent table. It queries all values at once: they are valid if the parent table has all of
-// them, or the child table has none. Otherwise check splits the values in half and checks each
-// half.
+// in the parent table. It first queries all values together. There is no violation if the parent
+// table has all of the values, or if the child table has none of them. Otherwise check calls itself
+// for each half of the values.
 func (k *foreignKey) check(ctx context.Context, s table.Session, tuples []string) error {
 	if parents, err := k.parent.count(ctx, s, tuples, len(tuples)); err != nil || parents == len(tuples) {
 		return err

@@ -15,8 +15,9 @@ import (
 
 func (f *fixture) images(name string) []string { return tablegen.Images(f, f.conn, "test", name) }
 
-// testGenerated checks that undoing deletes, inserts and updates restores the stored bytes, and that
-// a single changed value is a conflict.
+// testGenerated checks that undoing deletes, inserts and updates restores the stored bytes of a
+// generated table. It also checks that the undo reports a conflict if a later statement has changed
+// a single value.
 func testGenerated(f *fixture, g *tablegen.Table) {
 	g.Load(f, f.conn, "test")
 	d, _ := table.Describe(f.Context(), f.conn, table.Name{Schema: "test", Name: g.Name})
@@ -61,7 +62,8 @@ func (f *fixture) checkIndexes(name string) {
 	}
 }
 
-// testHistories reverts random statements that keep reusing a few rows and unique values.
+// testHistories runs random statements and reverts them. The statements use only a few rows and
+// unique key values, so that each row changes many times.
 func testHistories(t *testing.T, s servers) {
 	r := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	for _, keys := range []string{"PRIMARY KEY (id), UNIQUE (u)", "PRIMARY KEY (u, id)", "UNIQUE (id)", "UNIQUE (u)", "KEY (n)"} {

@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
-// These are the prefixes of a marker. A marker is a text that an undo transaction writes to the
-// log, to name the reverted transactions. It consists of a prefix and a GTID set. It is not valid
-// SQL, so a client's statement cannot be mistaken for a marker. Markers are stored in the log, so
-// their format must not change.
+// An undo transaction writes a marker to the log to name the transactions that it reverts. A marker
+// is one of these prefixes, followed by a GTID set. The text is not valid SQL, so a client's
+// statement cannot be mistaken for a marker. Markers are stored in the log, so their format must
+// not change.
 const (
 	completeMarker = "PHXSQL UNDO OF "
 	partialMarker  = "PHXSQL PARTIAL UNDO OF "
@@ -111,8 +111,8 @@ func (h *history) Annotation(text string) error {
 }
 
 // WantsRows implements rowevent.Handler. It returns true for the selected transactions, although
-// only their statements are needed. If it returned false, the decoder would skip not only the row
-// events, but also the statements that follow them.
+// the type history needs only their statements and not their rows. Otherwise the decoder would skip
+// both the row events and any statements that follow them.
 func (h *history) WantsRows() bool { return h.selected.Contains(h.current) }
 
 // Row implements rowevent.Handler.

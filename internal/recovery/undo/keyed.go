@@ -138,9 +138,9 @@ func (k keyed) lockRows(ctx context.Context, actions []action, columns []int) (m
 	return rows, nil
 }
 
-// decide determines whether one row change can be reverted, given the table's current rows by key.
-// If so, it appends the row change to write to the list of edits, and updates the map of rows.
-// Otherwise it marks the action as skipped.
+// decide determines whether one row change can be reverted. The map holds the table's current rows
+// by key. If the change can be reverted, decide appends the inverse change to the edits, and
+// applies it to the map. Otherwise decide marks the action as skipped.
 func (k keyed) decide(a *action, rows map[string]row, edits *[]edit) error {
 	found, key := a.from, a.fromKey
 	if rows[key] == nil {
@@ -221,11 +221,13 @@ func (k keyed) skip(a *action, reason string) {
 	k.excluded.add(reason, k.name, a.fromKey, a.toKey)
 }
 
-// keepsTimestamp reports whether column i is an ON UPDATE CURRENT_TIMESTAMP column that must keep
-// its current value. For example, the UPDATE that is being reverted changed a price, and thereby
-// the timestamp. A later UPDATE of another column changed the timestamp again. The undo then
-// reverts only the price, and reports no conflict. If the reverted UPDATE changed no ordinary
-// column, it assigned the timestamp explicitly, and the result is false.
+// keepsTimestamp reports whether column i is an ON UPDATE CURRENT_TIMESTAMP column that the undo
+// must leave at its current value. For example, the UPDATE that is being reverted changed a price,
+// which also set the timestamp. A later UPDATE of another column set the timestamp again. The undo
+// then reverts only the price, and reports no conflict.
+//
+// The result is false if the reverted UPDATE changed only such timestamps and generated columns.
+// That UPDATE must have assigned the timestamp explicitly.
 func (k keyed) keepsTimestamp(a *action, i int) bool {
 	if !k.columns[i].OnUpdate || a.from == nil || a.to == nil || a.before[i] == a.expected[i] {
 		return false
@@ -243,8 +245,8 @@ func (k keyed) reverts(a *action, i int) bool {
 	return a.changed[i] && (a.conflict != "" || !k.keepsTimestamp(a, i))
 }
 
-// keepsLaterChanges reports whether the reverted row will differ from the logged before-image,
-// because a later transaction has changed columns that the undo does not write.
+// keepsLaterChanges reports whether the row will still differ from its logged before-image after
+// the undo. This happens if a later transaction has changed columns that the undo does not write.
 func (k keyed) keepsLaterChanges(a *action) bool {
 	for i := range k.columns {
 		if !k.columns[i].Generated && !k.reverts(a, i) && a.before[i] != a.restored[i] {

@@ -23,11 +23,13 @@ const (
 	unpackBytes = 128 << 10
 )
 
-// keyless reverts the changes of a table without a unique NOT NULL key, in which a row is
-// identified by all its columns. It computes the net effect of a batch, deletes the surplus rows
-// with one Delete_rows event, and inserts the missing rows. It avoids Update_rows events, because
-// the server applies their rows in table order rather than in event order, which can violate a
-// nullable unique key.
+// keyless reverts the changes of a table without a unique NOT NULL key. In such a table, a row is
+// identified by all its columns. For each batch, keyless computes which rows must be removed and
+// which must be added. It removes the former with one Delete_rows event, and then inserts the
+// latter.
+//
+// It does not use Update_rows events. The server applies the rows of such an event in table order
+// rather than in event order, which can violate a nullable unique key.
 type keyless struct {
 	*attempt
 	*target
@@ -142,9 +144,9 @@ func (k keyless) writeNet(ctx context.Context, batch []pair) error {
 			missing = append(missing, p.to)
 		}
 	}
-	// Delete with the default session variables, such as the default time zone. Followers use the
-	// defaults when they search for the deleted rows, and would fail at a row that the master found
-	// only with other values.
+	// Delete with the default session variables, such as the default time zone, because followers
+	// use the defaults to search for the deleted rows. With other values, the master could find a
+	// row that the followers cannot find, and replication would fail.
 	if err := k.apply(ctx, k.target, surplus, table.Variables{}); err != nil {
 		return err
 	}

@@ -16,7 +16,8 @@ type logReader interface {
 	Read(ctx context.Context, v journal.Visitor) error
 }
 
-// logCursor decodes the log for the rowevent.Handler that embeds it.
+// logCursor reads the log, and passes the decoded events to a rowevent.Handler. Each handler embeds
+// a logCursor.
 type logCursor struct {
 	reader  logReader
 	decoder *rowevent.Decoder

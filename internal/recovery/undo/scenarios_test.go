@@ -23,7 +23,8 @@ const (
 type scenario struct {
 	name, setup, mistake, later string
 	overwrite, partial          bool
-	// cascades marks a scenario that is refused unless the server logs cascades.
+	// cascades is true if the scenario needs a server that logs foreign key cascades. On other
+	// servers, the undo must be refused.
 	cascades bool
 	// After the undo, the SQL in the "query" field (allRows by default) must return the text in the
 	// "want" field. If the "failure" field is set, the undo must instead fail with an error that
@@ -180,7 +181,8 @@ var foreignKeyScenarios = []scenario{
 	},
 }
 
-// retyped returns a scenario that restores a value after its column's type has been changed.
+// retyped returns a scenario in which a column's type changes after the mistake, so the undo must
+// restore a value into the new type.
 func retyped(from, value, to, want, failure string) scenario {
 	return scenario{
 		name: from + " to " + to, setup: "CREATE TABLE t (id INT PRIMARY KEY, c " + from + "); INSERT t VALUES (1, " + value + ")",

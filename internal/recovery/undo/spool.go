@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	// chunkSize is how much a stack buffers before it writes to the spool.
+	// chunkSize is how many bytes of records the type stack buffers in memory before it writes them
+	// to the spool file.
 	chunkSize = 32 << 10
 	// spoolStep is how much the spool file may grow before free disk space is checked again.
 	spoolStep = 64 << 20

@@ -17,10 +17,10 @@ type layout struct {
 	unloggedCascades  bool
 	removed, modified []string // removed lists the columns that later DDL has dropped or renamed; modified lists the redefined columns
 
-	// These two slices have one element per logged column. The slice position holds the column's
-	// number in the current table definition, or -1 if the undo does not write the column. For -1,
-	// the slice lost holds the reason, such as "was dropped or renamed", or nil for a generated
-	// column that the server computes.
+	// These two slices have one element per logged column. position[n] is the index of logged
+	// column n in the current table definition, or -1 if the undo does not write that column. If it
+	// is -1, lost[n] is the reason, such as "was dropped or renamed". The reason is nil for a
+	// generated column, which the server computes.
 	position []int
 	lost     []error
 }
@@ -50,21 +50,21 @@ func (t *target) schemaChanged(column string, how error) error {
 
 // step is the inverse of a logged row change, encoded for the table's current definition.
 type step struct {
-	// The step replaces the row image step.from with step.to. The image step.from shows the row
-	// after the logged change, and step.to shows the row before that change. If step.from is nil,
-	// the step inserts a row. If step.to is nil, the step deletes a row.
+	// step.from is the row after the logged change, and step.to is the row before that change. The
+	// step replaces step.from with step.to. If step.from is nil, the step inserts a row. If step.to
+	// is nil, the step deletes a row.
 	from, to rowevent.Image
 	// changed is true for each column that the logged change wrote.
 	changed []bool
-	// lost, if not nil, explains why the row images lack a column, for example because later DDL
-	// has dropped it. It is set only for a column that the logged change left unmodified; otherwise
-	// the undo is refused.
+	// lost, if not nil, explains why a logged column is missing from step.from and step.to, for
+	// example because later DDL has dropped the column. This is allowed only if the logged change
+	// did not modify that column. Otherwise the undo is refused.
 	lost error
 	// transaction is a number that all steps of one transaction share.
 	transaction uint64
-	// superseded is set if the transaction that made this change later deleted the same row. A
-	// difference between the stored row and step.from is then not a conflict, because a foreign key
-	// cascade can cause it; see the type deletions.
+	// superseded is set if the row was deleted later in the same transaction. The stored row may
+	// then differ from step.from without a conflict, because a foreign key cascade can cause such a
+	// difference; see the type deletions.
 	superseded bool
 }
 

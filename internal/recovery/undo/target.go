@@ -62,8 +62,8 @@ func (t *target) describe(ctx context.Context, s table.Session) (err error) {
 	return t.chooseKey(ctx, s)
 }
 
-// members returns the permitted values of an ENUM or SET column. It takes them from the log, or
-// from the server if later DDL may have changed them.
+// members returns the permitted values of an ENUM or SET column. It normally takes them from the
+// logged table definition. If later DDL may have changed the values, it reads them from the server.
 func (t *target) members(ctx context.Context, s table.Session, c table.Column) ([]string, error) {
 	if c.DataType != "enum" && c.DataType != "set" {
 		return nil, nil
@@ -86,7 +86,8 @@ func (t *target) isLogged(i int) bool {
 	return !slices.ContainsFunc(t.layouts, func(l *layout) bool { return !slices.Contains(l.position, i) })
 }
 
-// chooseKey selects the first visible unique key whose columns are NOT NULL and in the log.
+// chooseKey selects the key by which the undo finds rows: the first visible unique key whose
+// columns are NOT NULL and present in all logged changes.
 func (t *target) chooseKey(ctx context.Context, s table.Session) error {
 	keys, err := table.Keys(ctx, s, t.name)
 	unusable := func(i int) bool { return i < 0 || t.columns[i].Nullable || !t.isLogged(i) }
@@ -177,10 +178,12 @@ func (t *target) read(ctx context.Context, s table.Session, columns []int, filte
 	})
 }
 
-// equals returns an SQL condition that tests a column for a value. It works around a problem with
-// FLOAT(M,D): the server can round the type's maximum up to a power of ten when it stores it, and
-// an index lookup for that value then fails as out of range. For a power of ten such as 1e+09, the
-// condition therefore searches a narrow range, and compares the value as a DOUBLE.
+// equals returns an SQL condition that tests a column for a value.
+//
+// A power of ten, such as 1e+09, needs a workaround for FLOAT(M,D) columns. The server can store
+// the maximum of such a type rounded up to a power of ten. An index lookup for the stored value
+// then fails, because that value is out of the type's range. The condition therefore searches a
+// narrow range around the value, and then compares the column as a DOUBLE.
 func equals(column, literal string) string {
 	if !strings.Contains(literal, "e+") {
 		return column + "=" + literal

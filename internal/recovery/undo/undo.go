@@ -97,9 +97,9 @@ func run(ctx context.Context, env environment, req api.UndoRequest) (res api.Und
 	if res.Committed = req.Commit && (res.Changed == 0 || req.Partial); !res.Committed {
 		return res, table.Exec(ctx, u.conn, "ROLLBACK")
 	}
-	// Commit with the non-default session variables, such as time_zone, that were used to write the
-	// rows. Followers compute generated columns in the time zone that the session has at the
-	// commit.
+	// Followers compute generated columns in the time zone that the session has at the commit.
+	// Therefore commit with the same non-default session variables, such as time_zone, with which
+	// the rows were written.
 	if err := u.logged.With(ctx, u.conn, func() error { return table.Exec(ctx, u.conn, "COMMIT") }); err != nil {
 		return res, fmt.Errorf("%w: %w", errOutcome, err)
 	}
@@ -206,9 +206,10 @@ func readCharsets(ctx context.Context, s table.Session) (rowevent.Charsets, erro
 
 // revert reverts all changes and leaves the transaction open.
 //
-// A partial undo must skip all changes of a conflicting row, but it may detect the conflict only
-// after it has reverted a later change of that row. It then rolls back and starts over, until an
-// attempt finds no new conflicts.
+// A partial undo skips conflicting rows, and must skip all changes of such a row. Changes are
+// reverted from last to first, so some changes of a row may already be reverted when an earlier
+// change turns out to conflict. The undo then rolls back and starts over, until an attempt finds no
+// new conflicts.
 func (u *undo) revert(ctx context.Context) (api.UndoResult, error) {
 	prefix := completeMarker
 	for n := 0; n < maxAttempts+len(u.incomplete); n++ {
