@@ -64,10 +64,10 @@ func withinLag(m api.MemberStatus, limit time.Duration) bool {
 
 func (*Server) live(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, "") }
 
-// HandleReadiness serves api.GetReadiness. A node is ready if it serves clients, so that a
-// scheduler such as Kubernetes may safely restart another member. The function notReady must return
-// the reason why the node is not ready, or "" if it is ready. Even unauthenticated callers can see
-// the reason.
+// HandleReadiness serves api.GetReadiness. A node is ready if it serves clients, and if a scheduler
+// such as Kubernetes may also safely restart another member. The function notReady must return the
+// reason why the node is not ready, or "" if it is ready. Even unauthenticated callers can see the
+// reason.
 func HandleReadiness(notReady func(context.Context) string) Handler {
 	return Handler{api.GetReadiness.Route, func(_ *Server, w http.ResponseWriter, r *http.Request) { writeProbe(w, r, notReady(r.Context())) }}
 }

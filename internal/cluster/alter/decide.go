@@ -73,9 +73,9 @@ func next(v view) (step, error) {
 	case v.blocked > blockLimit && (!v.commutes || !v.inOrder):
 		return 0, errBlocks
 	case v.blocked > blockLimit+v.running-v.blocked:
-		// Give up on the concurrent ALTER TABLE. The statement has finished its work, but cannot
-		// commit yet, and blocks replication while it waits. That wait has now lasted longer than
-		// the work, so it is cheaper to roll the statement back and run it again later.
+		// Give up on the concurrent ALTER TABLE. It has now blocked replication for longer than its
+		// own work took, plus blockLimit. Further waiting would cost more than rolling the
+		// statement back and running it again later.
 		return 0, errAhead
 	}
 	return keepWaiting, nil

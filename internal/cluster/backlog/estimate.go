@@ -135,9 +135,8 @@ func (e *estimator) follow(o observation) (api.Operation, api.Estimate) {
 		}
 		return op, known(left)
 	}
-	// The remaining time is unknown, unless the transaction has not started its work because it is
-	// waiting for a lock. Such a transaction is assumed to be short, and its remaining time counts
-	// as zero.
+	// The remaining time is unknown. The exception is a short transaction that has done nothing but
+	// wait for a lock: its remaining time counts as zero.
 	return op, api.Estimate{Complete: o.lock != "" && elapsed == 0}
 }
 

@@ -60,8 +60,8 @@ func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
 
 // obstacle returns the reason why this node must not create a cluster, if there is one. The
 // arguments before and now hold the hosts' responses to two consecutive queries. Every host must
-// have no data, and must not have restarted between the two queries. Together, these conditions
-// prove that all hosts were empty at the same instant.
+// have responded to both queries without restarting in between, and must have no data. Together,
+// these conditions prove that all hosts were empty at the same instant.
 func obstacle(self api.Discovery, before, now reports) api.Problem {
 	var used, silent, differing, changed []string
 	var former api.Discovery

@@ -180,8 +180,8 @@ func (a *Auditor) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	a.altered.update(t, func() bool {
 		wanted, urgent, t.due = without(without(others, t.agreed), c.failed), t.urgent, time.Now().Add(alteredAfter)
 		// Keep tracking the table while some member still has to be compared. After a failed
-		// repair, also keep tracking it for alteredMemberTimeout. That keeps the member whose
-		// repair failed from becoming the master before it has learned that it must be rebuilt.
+		// repair, also keep tracking it for alteredMemberTimeout. That prevents a switchover to the
+		// member whose repair failed, while that member learns that it must be rebuilt.
 		return len(wanted) > 0 || time.Since(c.failure) < alteredMemberTimeout
 	})
 	wanted = slices.DeleteFunc(wanted, func(n paxos.NodeID) bool { return !a.alive(n) })

@@ -15,8 +15,9 @@
 //
 // Invariants:
 //
-//   - The master is never repaired. If followers match each other but not the master, and no DDL is
-//     the cause, no member is repaired or rebuilt for that table until an operator has decided.
+//   - The master is never repaired. If followers outvote the master (see Difference.Outvoted) and
+//     no DDL is the cause, no member is repaired or rebuilt for that table until an operator has
+//     decided.
 //   - Before a repair changes a table, the member goes out of service and records that on disk. It
 //     returns to service after a comparison of the whole table has found no difference.
 //   - Before a repair commits, it saves a copy of the rows that it removes.

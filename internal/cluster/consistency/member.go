@@ -138,8 +138,8 @@ func (m *roundTracker) of(id string) *localRound {
 
 // Hold performs this member's part of a comparison round. The text argument is the log entry that
 // announces the round. Hold is called when the local server has been sent all transactions before
-// that entry, and none after it. Replication stays paused until Hold returns. Hold returns once it
-// has taken a snapshot and made any requested repairs, or when it fails.
+// that entry, and none after it. Replication stays paused until Hold returns. Hold returns after
+// taking a snapshot, after repairing rows, or after a failure.
 func (a *Auditor) Hold(ctx context.Context, text []byte) {
 	r, err := DecodeRound(text)
 	if err != nil {

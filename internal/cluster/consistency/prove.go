@@ -26,9 +26,10 @@ import (
 // A cluster that replicates from an external server has no master. The leader then verifies new
 // data, and the full check follows once the leader serves as the master.
 
-// verifyRetries is the number of retries in two situations. While the master verifies a member's
-// new data, it retries a failed comparison this many times per request. The master also reads a
-// chunk again this many times if a member could not compute the chunk's checksum.
+// verifyRetries limits the retries in two situations. While the master verifies a member's new
+// data, it retries a failed comparison up to this many times per request. Unless pass.noRetry is
+// set, a chunk is also compared again up to this many times if a member could not compute the
+// chunk's checksum.
 const verifyRetries = 3
 
 // verifyLimit returns the timeout for one request to verify part of a member's new data. The
