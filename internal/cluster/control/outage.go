@@ -117,10 +117,10 @@ func (s *Snapshot) AnnouncedOutage(now time.Time) *peers.Outage {
 // the method Unconfirmed returns the time of that master's last announcement.
 func (s *Snapshot) LastService() Service { return s.outage.latest }
 
-// Unconfirmed returns the time at which the master last announced that it accepts writes. If the
-// master has failed and the control loop has not noticed yet, this time is the best estimate for
-// the start of the outage. The result ok is false if the loop has detected an outage, or if this
-// node is the master.
+// Unconfirmed returns the time at which the most recent master last announced that it accepts
+// writes. If that master has failed and the control loop has not noticed yet, this time is the best
+// estimate for the start of the outage. The result ok is false if the loop has detected an outage,
+// or if the most recent master is this node.
 func (s *Snapshot) Unconfirmed() (announced time.Time, ok bool) {
 	return s.outage.announced, !s.outage.active && !s.outage.announced.IsZero()
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// A statement that is run with PREPARE and EXECUTE must also have the global values of pinned
-// variables (see pinned) if it opens a table that depends on them. The node knows the statement's
-// text only if PREPARE gives it as a string literal. Otherwise, as in PREPARE s FROM @sql, the node
-// assumes that the statement opens every table.
+// Both PREPARE and EXECUTE open the tables of a prepared statement. If one of those tables depends
+// on a pinned variable (see pinned), the session must have the variable's global value at both
+// times. The node knows the statement's text only if PREPARE gives it as a string literal.
+// Otherwise, as in PREPARE s FROM @sql, the node assumes that the statement opens every table.
 
 // These constants limit the number and the length of the prepared statement texts that are stored
 // per session, in proxy.GuardedSession.Named. A statement beyond these limits is assumed to open

@@ -190,9 +190,10 @@ func (s *Rebuilder) findDonor(ctx context.Context) (offer, error) {
 	return o, nil
 }
 
-// pendingDonor returns a follower that is worth waiting for, as an alternative to cloning the
-// master. The follower must be up, have data, and run the master's MySQL series. The result is zero
-// if there is no such follower.
+// pendingDonor returns a follower that may soon be available as a donor, as an alternative to
+// cloning the master. The follower must be up, have data, and run the master's MySQL series. It
+// must not need a rebuild itself, or have reached maxDonorFailures. The result is zero if there is
+// no such follower.
 func (s *Rebuilder) pendingDonor(master offer, offers []offer, failures map[paxos.NodeID]int) paxos.NodeID {
 	for _, m := range s.o.Group.Leader().Members.List {
 		if m.ID == s.o.Self || m.ID == master.Node || m.Role == paxos.Witness || failures[m.ID] >= maxDonorFailures {
