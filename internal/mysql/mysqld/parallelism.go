@@ -19,8 +19,8 @@ const (
 // is cached: one per core, but at least 2 and at most 16. More would only add context switches.
 func cpuBoundWorkers() int { return min(max(2, proc.CPUs()), 16) }
 
-// applierWorkers returns the number of replication worker threads. There are more workers than CPU
-// cores, because each worker issues at most one disk read at a time.
+// applierWorkers returns the number of replication worker threads. It is higher than
+// cpuBoundWorkers, because each worker issues at most one disk read at a time.
 func applierWorkers() int { return min(4*cpuBoundWorkers(), 32) }
 
 // Parallelism returns a function that reports how many transactions the server should apply

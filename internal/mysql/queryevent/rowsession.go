@@ -8,8 +8,8 @@ import (
 
 // RowSession is the session state in which a replica applies the row events that follow a BEGIN.
 type RowSession struct {
-	// Settings is an encoding of all session settings except the time zone. It serves to compare
-	// sessions.
+	// Settings is an encoding of the session settings in the event, except the time zone. It serves
+	// to compare sessions.
 	Settings string
 	// TimeZone is the name of the time zone, and shares memory with the event. It is nil if the
 	// transaction does not depend on a time zone.

@@ -71,8 +71,8 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 //
 // Meanwhile, only read_only is set, so a client with CONNECTION_ADMIN could write. To keep such a
 // write from committing, clearSuperReadOnly enables semi-sync. The client's commit then waits for
-// an acknowledgement that never arrives, and blocks SET GLOBAL super_read_only = ON. The returned
-// function kills the server, and the next start rolls the write back.
+// an acknowledgement that never arrives, and blocks SET GLOBAL super_read_only = ON. In that case,
+// the returned function kills the server, and the next start rolls the write back.
 //
 // A client's FLUSH can get the server killed too, because it can block the applier while it waits
 // for an acknowledgement. To avoid these kills, the proxy refuses both writes and such FLUSH

@@ -18,9 +18,9 @@ const (
 	// retryCount is the number of reconnection attempts, one per second. The number is large enough
 	// for any outage.
 	retryCount = 1_000_000_000
-	// waitStep is the timeout of each SQL statement that waits for a GTID set. A longer wait
-	// repeats the statement. After the caller cancels, the statement therefore runs on the server
-	// for at most this time.
+	// waitStep is the timeout of the SQL statement with which Replica.waitFor waits for a GTID set.
+	// A longer wait repeats the statement. After the caller cancels, the statement therefore runs
+	// on the server for at most this time.
 	waitStep = 2 * time.Second
 )
 
