@@ -72,8 +72,8 @@ func (d *dispatcher) exchange(payload []byte) *Exchange {
 
 // preparedAsText converts the execution of a prepared KILL or FLUSH PRIVILEGES to a COM_QUERY
 // payload with the statement's text. For any other command, it returns nil. The conversion is
-// needed because the master's Interceptor does not recognize prepared statements. It does not
-// change the client's response.
+// needed because the master's Interceptor recognizes these two statements only as text. The client
+// gets the same response either way.
 func (d *dispatcher) preparedAsText(c *state.Command) []byte {
 	text := []byte(c.PreparedText(statement.Kill, statement.Other))
 	if !(Killer{}).Handles(wire.ComQuery, text) && !(Reloader{}).Handles(wire.ComQuery, text) {

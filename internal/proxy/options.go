@@ -98,9 +98,9 @@ type Options struct {
 	// that port, and must be cheap. If it is nil, only the server refuses writes.
 	Writable func() bool
 	// WritesLocally reports whether this follower has cleared super_read_only so that the node can
-	// make changes of its own. The proxy then refuses writes on the read-only port, as for
-	// Writable. It also refuses statements that the server would write to its binary log, such as
-	// FLUSH STATUS.
+	// make changes of its own. The proxy then refuses writes on the read-only port. It also refuses
+	// statements that the server would write to its binary log, such as FLUSH STATUS. Like
+	// Writable, it must be cheap, and may be nil.
 	WritesLocally func() bool
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.

@@ -206,8 +206,8 @@ func (c *Compressed) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// appendChunk appends a chunk with its header to c.out. It compresses the chunk if that saves
-// space.
+// appendChunk appends a chunk with its header to c.out. It compresses the chunk if the chunk has at
+// least minCompressSize bytes, and compression saves space.
 func (c *Compressed) appendChunk(chunk []byte) error {
 	at := c.out.Len()
 	c.out.Write(make([]byte, compressedHeader))

@@ -6,7 +6,7 @@
 //   - The public authority signs the certificates that clients see. Its certificate is the single
 //     CA file that verifies every node.
 //   - The inner authority signs the certificates that members and their servers present to each
-//     other when forwarding clients. Such a certificate identifies a member that acts for a client.
+//     other behind the client ports. Such a certificate identifies a member that acts for a client.
 //     It repeats the subject and issuer of the client's certificate, so that accounts with REQUIRE
 //     X509, SUBJECT or ISSUER work.
 //

@@ -35,8 +35,8 @@ const (
 	componentName = "file://component_validate_password"
 )
 
-// MayBeGlobal is a quick test that examines only the first bytes of a text. If it returns false,
-// ParseGlobal would return nil for that text.
+// MayBeGlobal is a quick test of whether ParseGlobal might accept a text. It examines only the
+// first bytes.
 func MayBeGlobal[T string | []byte](text T) bool {
 	for i := 0; i+3 <= len(text); i++ {
 		switch c := text[i]; {

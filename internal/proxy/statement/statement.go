@@ -119,8 +119,8 @@ type Statement struct {
 	Collation string
 	// Tables lists the tables that a CreateTemporary or DropTable statement names.
 	Tables []Table
-	// Lock is the name of a user-level lock that the statement requests with a single call of
-	// GET_LOCK(). Unlock is the name of a user-level lock that the statement is certain to release.
+	// Lock is the name of a user-level lock that the statement requests at most once. Unlock is the
+	// name of a user-level lock that the statement is certain to release.
 	Lock, Unlock string
 	UnlockAll    bool
 	// Name depends on Kind. For Prepare, Execute and Deallocate, it is the prepared statement's

@@ -27,9 +27,9 @@ const (
 // unknown.
 //
 // The fingerprint is a digest of the entries from First to Last. The entry at Last alone is not
-// always enough, because some entries, such as no-ops, are identical in every history. First is
-// therefore the nearest entry at or before Last that contains a timestamp. A timestamp is unique to
-// one history.
+// always enough, because some entries, such as no-ops, are identical in every history. The range
+// therefore extends backward to the nearest entry that contains a timestamp, which is unique to one
+// history. It stops sooner at the start of the log, or at the limits anchorEntries and anchorBytes.
 type Anchor struct {
 	First  paxos.Instance `json:"first"`
 	Last   paxos.Instance `json:"last"`
