@@ -10,8 +10,8 @@ import (
 )
 
 // The leader sends new entries to the fastest follower at once, and delays those for the other
-// follower. Proposals must therefore never wait for a delayed message. When the fastest follower
-// fails, the leader must switch to the other follower after a single delay.
+// follower. While the fastest follower works, no proposal may wait for a delayed message. When that
+// follower fails, the leader must switch to the other follower after a single delay.
 func TestMessageBatchingDoesNotDelayProposals(t *testing.T) {
 	net, nodes := startThree(t, onDisk(t))
 	leader := waitLeader(t, nodes...)

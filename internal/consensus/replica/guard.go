@@ -117,8 +117,8 @@ type guard struct {
 
 	started bool // true once the ID of the current process start has been added to startIDs
 	// token is the random ID of this member's request to resume voting after a loss of durable
-	// state; see proposeRecovery. It is never written to disk, because restoring a disk snapshot
-	// could then bring back the token of an earlier loss.
+	// state; see proposeRecovery. The guard keeps it only in memory. If the guard saved it,
+	// restoring a disk snapshot could bring back the token of an earlier loss.
 	token uint64
 
 	durable    mark // this member's state on disk; only this mark may be reported to peers

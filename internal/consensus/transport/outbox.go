@@ -12,13 +12,15 @@ const (
 	// urgentLimit limits the bytes queued in the outbox's urgent (high-priority) lane. Further
 	// frames are dropped.
 	urgentLimit = 4 << 20
-	// smallReserve is the number of bytes by which messages without log entries, such as
-	// heartbeats, may exceed the limit of the queue for ordered messages. They can therefore be
-	// queued even when log entries have filled the queue.
+	// smallReserve is the room, in bytes, that the queue for ordered messages reserves for messages
+	// without log entries, such as heartbeats. Messages with entries can fill the queue up to its
+	// limit plus MaxMessage (see outbox.fits). The reserve is in addition to that, so heartbeats
+	// can be queued even when entries have filled the queue.
 	smallReserve = 1 << 20
-	// chunkSize is roughly how many bytes of ordered messages, such as log entries, go into one
-	// write (a chunk). Urgent messages, such as votes, are written between two chunks. A message
-	// larger than chunkSize forms a chunk of its own.
+	// chunkSize is the maximum number of bytes of ordered messages, such as log entries, that are
+	// passed to the writer at a time. Small messages are collected in chunks of up to this size,
+	// and urgent messages, such as votes, can be written between two chunks. A larger message is
+	// written in several pieces, and urgent messages wait until its last piece has been written.
 	chunkSize = 256 << 10
 	// refData is a size threshold, in bytes. If the entries of a message are at least this large on
 	// average, their data is not copied into the queue, but written straight from the sender's

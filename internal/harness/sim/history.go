@@ -116,8 +116,7 @@ func (h *history) recordRead(w *world, n *node, began simTime, through paxos.Ins
 }
 
 // check verifies that the history of each list is linearizable. It omits each append whose value
-// was never chosen. Such an append had no effect on any list, and its client never received a
-// result.
+// was never chosen. Such an append had no effect on any list, and was never acknowledged.
 func (h *history) check(w *world) {
 	if !h.on {
 		return

@@ -31,9 +31,9 @@ var fixedSeeds = []uint64{
 	3533333340032,
 	// With this seed, the old and the new membership each had a leader that held a lease.
 	80000045586,
-	// With these seeds, two members' logs had diverged, and a third member learned entries from
-	// both logs. That member's running checksum did not yet have a checkpoint at which it could be
-	// compared.
+	// With these seeds, the members' logs had diverged, and one member learned entries from both
+	// versions of the log. That member's running checksum did not yet have a checkpoint at which it
+	// could be compared.
 	1502103, 3708703, 14047882,
 }
 
