@@ -18,8 +18,8 @@ import (
 // write of that value and all reads that returned the value. One bound is the earliest end of these
 // operations, and the other is their latest start. If the earliest end comes first, the register
 // must hold the value throughout the interval. For example, a write that ends at time 2 and a read
-// that starts at time 5 require the value from 2 to 5. Otherwise all the operations overlap, and
-// the register must hold the value at only one moment in the interval.
+// that starts at time 5 require the value from 2 to 5. Otherwise all the operations overlap, and it
+// is enough that the register holds the value at some moment in the interval.
 type zone struct {
 	written, firstReturn, lastCall int64
 }

@@ -144,9 +144,9 @@ func (t *target) addition(group []Grant, have *Account) []string {
 	case g.Level == DefaultRole:
 		return nil
 	case g.Level == PartialRevoke:
-		// Skip a partial revoke on the mysql schema if the account does not have the global
-		// privilege yet. That privilege will be granted with GRANT ... AS root@localhost, which
-		// adds the partial revoke automatically.
+		// Skip a partial revoke on the mysql schema if root@localhost has the same partial revoke,
+		// and the account does not have the global privilege yet. That privilege will be granted
+		// with GRANT ... AS root@localhost, which adds the partial revoke automatically.
 		group = slices.DeleteFunc(group, func(g Grant) bool { return g.Schema == "mysql" && inherits(g) && !have.HasGlobal(g.Privilege) })
 		if len(group) == 0 {
 			return nil

@@ -122,8 +122,8 @@ func convertLocked(ctx context.Context, conn *sql.Conn) (Conversion, error) {
 	}
 	// Ignore cancellation, so that both statements run. The first statement is replicated, and
 	// makes the followers turn partial_revokes off. The second statement turns the variable off on
-	// this server. Without it, this server would differ from its followers. The call cannot hang
-	// forever, because the statements fail when the server stops.
+	// this server. Without it, this server would differ from its followers. The statements end at
+	// the latest when the server stops.
 	if err := execAll(context.WithoutCancel(ctx), conn, []string{recordStage(stageSwitched), "SET GLOBAL partial_revokes = OFF"}); err != nil {
 		return Conversion{}, err
 	}

@@ -15,8 +15,8 @@ import (
 const secretSize = 16
 
 // loadSecret reads the password of the agent account from a file. If the file does not exist, it
-// generates a new password. Losing the file is harmless, because every start of the server
-// recreates the account with the password that is then in the file.
+// generates a new password. Losing the file is harmless, because the server's next start assigns
+// the new password to the account.
 func loadSecret(path string) (string, error) {
 	b, err := os.ReadFile(path)
 	if s := strings.TrimSpace(string(b)); err == nil && len(s) == 2*secretSize && isHex(s) {

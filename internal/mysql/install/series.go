@@ -62,9 +62,9 @@ func FindPreferred(ctx context.Context, o Options, series ...string) (Install, e
 }
 
 // FindUpgrade returns the MySQL installation to which the given release should be upgraded. It
-// selects the latest installed series to which MySQL supports a direct upgrade. If an upgrade to
-// any of the later installed series would skip an LTS series, FindUpgrade still returns one of
-// them, and the caller must refuse the upgrade (see CheckUpgrade). If no later series is installed,
+// selects the latest installed series to which MySQL supports a direct upgrade. If later series are
+// installed, but each of them would skip an LTS series, FindUpgrade still returns one of them, and
+// the caller must refuse the upgrade (see CheckUpgrade). If no later series is installed,
 // FindUpgrade behaves like Find.
 func FindUpgrade(ctx context.Context, o Options, from string) (Install, error) {
 	const last = 1 << 30 // greater than the numeric value of any series
