@@ -184,8 +184,9 @@ func replayFailed(v entry.Value) (applied paxos.Instance, failed bool) {
 }
 
 // voids reports whether v is a change of the setting journal.VoidKey. Such a change cancels
-// transactions that an import has already written to the log. A restore replays the log in order,
-// so it may apply those transactions before it learns that they were canceled.
+// transactions that an import has already written to the log. A restore from an earlier full backup
+// replays the log in order, so it may apply those transactions before it learns that they were
+// canceled.
 func voids(v entry.Value) bool {
 	if v.Kind != entry.Settings {
 		return false

@@ -133,8 +133,8 @@ func TestDDLOnExcludedObjectsStopsFailback(t *testing.T) {
 
 // For a failback, row events are converted for the server that the cluster was migrated from. The
 // result must not depend on how the stream is split into parts. Intact events must get a valid
-// checksum, and damaged events must keep an invalid one. Only the rows of the cluster's internal
-// tables must be ignored.
+// checksum, and damaged events must keep an invalid one. The rows of the cluster's internal tables
+// must be ignored, and no other rows.
 func TestRowEventsAreConvertedForFailback(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stream, ignored, damaged := beginTransaction(), []bool{false}, []bool{false}

@@ -543,8 +543,7 @@ func tailReportsStopReason(t *testing.T, r *rig) {
 	r.attach()
 	// Rotate the binary log, which makes mysqld persist the GTIDs of statements that changed no
 	// rows. Otherwise the kill below would lose those GTIDs, and the server would lack a part of
-	// the log.
-	// Only a follower receives such statements again, from a Source.
+	// the log. Only a follower receives such statements again, from a Source.
 	r.master.exec("FLUSH BINARY LOGS")
 	r.drain()
 	r.master.Kill()
