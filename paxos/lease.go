@@ -55,8 +55,8 @@ type grants struct {
 	// unexpired lease that this member has granted is longer than bound.
 	bound time.Duration
 	// durableBound is the longest lease that this member may grant without waiting for a sync.
-	// After a restart, a member honors its forgotten leases by waiting for the duration in the
-	// newest RecordLease on disk. A crash may lose unsynced records, so durableBound is the
+	// After a restart, a member honors its forgotten leases by waiting for at least the duration in
+	// the newest RecordLease on disk. A crash may lose unsynced records, so durableBound is the
 	// shortest duration that could be found there. It can be lower than grants.bound.
 	durableBound time.Duration
 	records      uint64 // sequence number of the newest RecordLease since the start
@@ -106,8 +106,8 @@ func (g *grants) setLength(d time.Duration) {
 
 // persistBound writes the current lease duration to disk, in a RecordLease, if it exceeds the
 // duration that was last recorded. It must be called before a lease of the new duration is granted.
-// After a restart, this member rejects all candidates for the recorded duration, which must cover
-// every lease that it has granted.
+// After a restart, this member rejects all candidates for at least the recorded duration, which
+// must cover every lease that it has granted.
 func (g *grants) persistBound() {
 	if d := g.longest(); g.bound < d {
 		g.recordBound(d)
@@ -208,8 +208,8 @@ func (g *grants) renounce(b Ballot) {
 }
 
 // reserve gives the successor time to win the election, after this member has transferred
-// leadership. For one grace period (grants.grace), this member rejects all candidates except the
-// successor. The argument b is the ballot under which this member led.
+// leadership. For one grace period (grants.grace), this member rejects the candidacy of every other
+// member except the successor. The argument b is the ballot under which this member led.
 func (g *grants) reserve(b Ballot) { g.to, g.end = b, g.env.now.Add(g.grace()) }
 
 // release ends the lease that this member granted most recently, if the given member holds it.

@@ -102,7 +102,8 @@ type Message struct {
 	// First is an instance whose meaning depends on the kind of message. In MsgPrepare, MsgPromise,
 	// MsgLearn and MsgAsk, it is the start of the range. In MsgAccept, it is the instance of
 	// Entries[0], or the next instance to send if there are no entries. In MsgAccepted, it is the
-	// instance after the entries of the MsgAccept that is being answered.
+	// leader's next instance to send: normally the instance after the entries of the MsgAccept that
+	// is being answered.
 	First    Instance
 	Through  Instance // in MsgAccepted: all entries up to this instance are durable under Ballot
 	Received Instance // in MsgAccepted: all entries up to this instance were received under Ballot, but might not be durable yet

@@ -101,10 +101,10 @@ const (
 	// instance share one record, so that a crash cannot separate them.
 	RecordMembers RecordKind = 4
 	// RecordLease stores the duration of the longest lease that the member may have granted. After
-	// a restart, the member rejects all candidates for that long. Like the promised ballot, the
-	// duration is stored separately from the entries. The record must be durable before a lease of
-	// that duration is granted. A shorter duration replaces it only after all longer leases have
-	// expired.
+	// a restart, the member rejects all candidates for at least that long. Like the promised
+	// ballot, the duration is stored separately from the entries. The record must be durable before
+	// a lease of that duration is granted. A shorter duration replaces it only after all longer
+	// leases have expired.
 	RecordLease RecordKind = 5
 )
 

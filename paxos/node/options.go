@@ -64,7 +64,8 @@ type Group struct {
 	// while a member is down.
 	Retain uint64
 	// Delay is how long this member waits before it campaigns when there is no leader. It acts as a
-	// priority: the member with the shortest delay campaigns first.
+	// priority: the member with the shortest delay normally campaigns first, although each member
+	// adds a random delay.
 	Delay time.Duration
 	// Never, if true, prevents this member from becoming the leader until SetCandidacy allows it.
 	// The member still votes.

@@ -33,7 +33,7 @@ type result struct {
 }
 
 // sample is one measurement of a workload. Its CPU and disk figures also cover the time after the
-// workload ends, until the followers have caught up.
+// workload ends, until the followers have caught up and background work has subsided.
 type sample struct {
 	result
 	backlog float64     // seconds that the followers needed to catch up

@@ -127,9 +127,9 @@ func rejoin(t *testing.T, c *drill.Cluster, x cell, number int) outcome {
 		if a.begin() {
 			break
 		}
-		// Not all statements had reached their commit when the node failed, so try again. The
-		// abandoned attempt leaves the data unchanged: the node was partitioned, so it has
-		// replicated none of the statements.
+		// Some statements were not waiting in their commit, so the failure was not injected. Try
+		// again. The abandoned attempt leaves the data unchanged: the node was partitioned, so it
+		// has replicated none of the statements.
 		a.abandon()
 	}
 	began := a.revive()
