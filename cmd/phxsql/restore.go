@@ -153,7 +153,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	printRestoreNotes(io, res, path)
 	fmt.Fprintf(io.out, "start it:  phxsql server --config %s\n", path)
 	if o.config != "" {
-		fmt.Fprintln(io.out, "or, with the packaged service:  systemctl start phxsql")
+		fmt.Fprintln(io.out, "or, with the packaged service:  systemctl enable --now phxsql")
 	}
 	fmt.Fprintln(io.out, "backups are not enabled; to enable them:  phxsql config set backup.target TARGET backup.public_key KEY")
 	return nil

@@ -250,6 +250,6 @@ func (c *cluster) restore(t *testing.T) {
 		"phxsql config set backup.public_key $(phxsql backup key backup.key | grep -om1 'age1[a-z0-9]*') backup.target /mnt/backup")
 	c.db1.await(t, "phxsql backup check --from /mnt/backup --key backup.key")
 	c.db4.run(t, loseDisk+"; rm /etc/phxsql/{node.toml,cluster.secret}; scp -p db1:backup.key .; phxsql setup --members db4 --buffer-pool 32MiB --no-start")
-	c.db4.run(t, "phxsql restore --from /mnt/backup --latest --key backup.key --config /etc/phxsql/node.toml; systemctl start phxsql")
+	c.db4.run(t, "phxsql restore --from /mnt/backup --latest --key backup.key --config /etc/phxsql/node.toml; systemctl enable --now phxsql")
 	c.db4.await(t, "phxsql status | grep 'master node1'")
 }
