@@ -125,7 +125,8 @@ func (a *Agent) freshReads(reads *freshness.Reads) func(ctx context.Context, lag
 			return err
 		}
 		if _, replicates := a.journal.upstreamAddr(); replicates {
-			return errors.New("the cluster replicates asynchronously from a source server; read through the read-write port, or set @phxsql_reads = 'any'")
+			return errors.New("the cluster replicates asynchronously from a source server; " +
+				"read through the read-write port, or send SET @phxsql_reads = 'any' as a command of its own")
 		}
 		return nil
 	}

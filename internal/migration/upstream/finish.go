@@ -49,14 +49,15 @@ type Ended struct {
 // cutover checks and performs the cut-over on the leader.
 type cutover struct {
 	*node
-	account      *sourceAccount
-	comparison   *comparison
-	mirror       *mirror
-	progress     *progress
-	status       func() *api.FollowStatus
-	verifyAnchor func(context.Context, State, *source) error
-	altered      alterations
-	stream       atomic.Pointer[stream] // the latest stream; nil until this node has connected to the source
+	account             *sourceAccount
+	comparison          *comparison
+	mirror              *mirror
+	progress            *progress
+	status              func() *api.FollowStatus
+	verifyAnchor        func(context.Context, State, *source) error
+	checkNothingFollows func(context.Context, State, *source, binlogPos) error
+	altered             alterations
+	stream              atomic.Pointer[stream] // the latest stream; nil until this node has connected to the source
 
 	mu        sync.Mutex
 	demanded  time.Time // the cut-over requires a row comparison that started after this time
@@ -80,7 +81,7 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 			cancel(errStateChanged)
 		}
 	}()
-	stopped, err := c.drain(ctx, st, r, src, done)
+	last, stopped, err := c.drain(ctx, st, r, src, done)
 	if err == nil {
 		err = c.compareRemaining(ctx, st)
 	}
@@ -89,7 +90,7 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 		h, err = c.mirror.synchronize(ctx, st, stopped)
 	}
 	if err == nil && !st.Force {
-		err = c.checkNothingFollows(ctx, st, r, src)
+		err = c.checkNothingFollows(ctx, st, src, last)
 	}
 	if err == nil && stopped && !r.readsCluster() {
 		h.notices = append(h.notices, src.persistReadOnly(ctx)...)
@@ -117,38 +118,27 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 }
 
 // drain waits until this node's server has applied everything that the source has committed. The
-// first result tells whether the source has stopped accepting writes.
-func (c *cutover) drain(ctx context.Context, st State, r *stream, src *source, done <-chan error) (stopped bool, err error) {
-	if stopped, err = c.awaitLastTransaction(ctx, st, r, src); err != nil {
-		return false, err
+// first two results are those of awaitLastTransaction.
+func (c *cutover) drain(ctx context.Context, st State, r *stream, src *source, done <-chan error) (last binlogPos, stopped bool, err error) {
+	if last, stopped, err = c.awaitLastTransaction(ctx, st, r, src); err != nil {
+		return last, false, err
 	}
 	_ = r.conn.Close()
 	if err := <-done; errors.As(err, new(*pauseError)) {
-		return false, err
+		return last, false, err
 	}
 	if err := c.confirm(ctx, r.feed); err != nil {
-		return false, err
+		return last, false, err
 	}
 	if err := c.applyNow(ctx, cutoverTimeout, r.voidedAt); err != nil {
-		return false, err
+		return last, false, err
 	}
 	if stopped && !st.Force {
 		if a, err := src.info(ctx); err != nil || !a.readOnly {
-			return false, errors.Join(err, errors.New("the source did not stay read-only"))
+			return last, false, errors.Join(err, errors.New("the source did not stay read-only"))
 		}
 	}
-	return stopped, nil
-}
-
-// checkNothingFollows returns an error if the source has logged anything since drain. Read-only mode
-// does not stop replication appliers, nor, without super_read_only, privileged accounts.
-func (c *cutover) checkNothingFollows(ctx context.Context, st State, r *stream, src *source) error {
-	end, err := src.end(ctx)
-	if err != nil || c.logContains(st, end, r) {
-		return err
-	}
-	return api.Refused("source_writes", fmt.Sprintf("the source's binary log has grown to %s:%d although it is read-only", end.file, end.position),
-		"find the writer with SHOW BINLOG EVENTS there, stop it, and repeat the command")
+	return last, stopped, nil
 }
 
 // isUnreachable reports whether an error means that the source did not answer.
@@ -158,8 +148,9 @@ func isUnreachable(err error) bool {
 }
 
 // awaitLastTransaction makes the source read-only, and waits until the cluster's log has the
-// source's last transaction.
-func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream, src *source) (stopped bool, err error) {
+// source's last transaction. It returns the position after that transaction, which a forced cut-over
+// may not know, and whether the source has stopped accepting writes.
+func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream, src *source) (last binlogPos, stopped bool, err error) {
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
 	defer context.AfterFunc(r.ended, func() { lost(context.Cause(r.ended)) })()
@@ -173,21 +164,22 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 		// cut-over uses this set to report which transactions the cluster lacks.
 		_, _ = c.progress.pollSource(ctx, src)
 		a, queryErr := src.info(ctx)
-		return queryErr == nil && a.readOnly, wrapWaitError(err)
+		return last, queryErr == nil && a.readOnly, wrapWaitError(err)
 	}
 	if err != nil {
-		return false, err
+		return last, false, err
 	}
 	if err := c.verifyAnchor(ctx, st, src); errors.Is(err, errLogReset) {
-		return false, hint.Add(err, recopyHint)
+		return last, false, hint.Add(err, recopyHint)
 	} else if err != nil {
-		return false, err
+		return last, false, err
 	}
-	last, err := src.end(ctx)
+	end, err := src.end(ctx)
 	if err != nil {
-		return false, err
+		return last, false, err
 	}
-	return true, wrapWaitError(await(ctx, cutoverTimeout, func() bool { return c.logContains(st, last, r) || c.voidedAt() != r.voidedAt }))
+	err = await(ctx, cutoverTimeout, func() bool { return c.logContains(st, end, r) || c.voidedAt() != r.voidedAt })
+	return binlogPos{file: end.file, position: end.position}, true, wrapWaitError(err)
 }
 
 func wrapWaitError(err error) error {

@@ -74,11 +74,7 @@ func (r *stream) run(ctx context.Context) error {
 		if inside, err = r.event(h, head, inside); err != nil {
 			return err
 		}
-		// Track the position in the current file. Skip rotate events, because the position in their
-		// header refers to the previous file.
-		if h.LogPos != 0 && h.Flags&binlog.FlagArtificial == 0 && h.Type != binlog.Heartbeat && h.Type != binlog.Rotate {
-			r.moveTo(h.LogPos)
-		}
+		r.advance(h)
 		if r.events.txn.complete {
 			r.events.txn.complete = false
 			if err := r.barrier.wait(ctx, binlogPos{file: r.file, position: r.pos}, r.feed.flush); err != nil {
@@ -94,6 +90,14 @@ func (r *stream) run(ctx context.Context) error {
 			r.doneAnchor, r.ofCluster = r.anchor(), r.events.trusted
 			r.mu.Unlock()
 		}
+	}
+}
+
+// advance moves the stream's position past an event. It skips rotate events, because the position
+// in their header refers to the previous file.
+func (r *stream) advance(h binlog.Header) {
+	if h.LogPos != 0 && h.Flags&binlog.FlagArtificial == 0 && h.Type != binlog.Heartbeat && h.Type != binlog.Rotate {
+		r.moveTo(h.LogPos)
 	}
 }
 

@@ -105,7 +105,7 @@ func New(o Options) *Replicator {
 	f.applier = applier{node: n, writer: writer{to: o.Log}}
 	f.mirror = mirror{node: n, account: &f.account, applier: &f.applier}
 	f.cutover = cutover{node: n, account: &f.account, comparison: &f.comparison, mirror: &f.mirror, progress: &f.progress, status: f.Status,
-		verifyAnchor: f.verifyAnchor}
+		verifyAnchor: f.verifyAnchor, checkNothingFollows: f.checkNothingFollows}
 	f.register()
 	return f
 }

@@ -81,7 +81,8 @@ func (l *Log) checkClock(i paxos.Instance, keep int) error {
 		if (c.instance > i || c.instance == i && c.index >= keep) && l.moment.At.Sub(c.committed) > maxClockSkew {
 			return hint.Add(fmt.Errorf("%w: instance %d was committed after %v, but the later instance %d at %v",
 				ErrClockStep, i, l.moment, c.instance, RecoveryTarget{At: c.committed.In(l.moment.At.Location())}),
-				"a master's clock was wrong; select the position with --before, using a GTID from 'phxsql log find' or 'phxsql log dump'")
+				"a master's clock was wrong, or the log was imported from MySQL 5.7, which records when statements begin; "+
+					"select the position with --before, using a GTID from 'phxsql log find' or 'phxsql log dump'")
 		}
 	}
 	return nil

@@ -135,4 +135,13 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	m.refused("has not taken over", "import", "finish")
 	m.run("import", "abort", "--remove")
 	m.has("SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'blog'", "0")
+
+	// A log rotation after the last transaction is harmless. So is a write to a table that is not
+	// imported, such as a hosted service's heartbeat table.
+	m.run("import", "--from", "mover@"+addr, "--include", "blog")
+	err = finishAfter([]string{stopWrites, "mysql.user"},
+		"FLUSH BINARY LOGS", "SET GLOBAL super_read_only = OFF", "UPDATE shop.u SET c = c + 1", "FLUSH BINARY LOGS", stopWrites)
+	if err != nil {
+		t.Fatal(err)
+	}
 }
