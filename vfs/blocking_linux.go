@@ -10,7 +10,7 @@ import (
 // call is short. The calling goroutine then keeps its processor (P) until the runtime's monitor
 // thread (sysmon) finds it in the same call on two checks. With GOMAXPROCS=1, no other goroutine
 // runs during that time. Both functions are internal to the runtime, which keeps them available for
-// go:linkname.
+// the go:linkname directive.
 
 //go:linkname enterBlocking runtime.entersyscallblock
 func enterBlocking()
