@@ -42,7 +42,7 @@ func (a anchor) pos() binlogPos { return binlogPos{file: a.File, position: a.Pos
 // cannot be compared.
 func (a anchor) beyond(end binlogEnd) bool {
 	base := func(file string) string { return strings.TrimSuffix(file, path.Ext(file)) }
-	return base(a.File) == base(end.file) && a.pos().after(binlogPos{file: end.file, position: end.position})
+	return base(a.File) == base(end.file) && a.pos().after(end.pos())
 }
 
 // newestAnchor holds the latest point in the source's binary log that this node has read. It is
@@ -111,7 +111,7 @@ func (f *Replicator) verifyAnchor(ctx context.Context, st State, src *source) er
 // the stream is in that state. After a successful check, it stores the end position in *verified,
 // and does not check again until the end position changes.
 func (f *Replicator) verifyIfStalled(ctx context.Context, st State, r *stream, src *source, end binlogEnd, verified *binlogPos) error {
-	at := binlogPos{file: end.file, position: end.position}
+	at := end.pos()
 	if _, idle := r.age(); !idle || at == f.anchor.get(st).pos() || at == *verified {
 		return nil
 	}

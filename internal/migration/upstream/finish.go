@@ -179,7 +179,7 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 		return last, false, err
 	}
 	err = await(ctx, cutoverTimeout, func() bool { return c.logContains(st, end, r) || c.voidedAt() != r.voidedAt })
-	return binlogPos{file: end.file, position: end.position}, true, wrapWaitError(err)
+	return end.pos(), true, wrapWaitError(err)
 }
 
 func wrapWaitError(err error) error {
@@ -207,7 +207,7 @@ func (c *cutover) release(ctx context.Context, st State) error {
 func (n *node) logContains(st State, last binlogEnd, r *stream) bool {
 	if st.byPosition() {
 		file, pos := r.reached()
-		return !binlogPos{file: last.file, position: last.position}.after(binlogPos{file: file, position: pos}) && r.feed.empty()
+		return !last.pos().after(binlogPos{file: file, position: pos}) && r.feed.empty()
 	}
 	have, err := st.initial()
 	if err != nil {

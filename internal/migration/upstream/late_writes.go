@@ -18,7 +18,7 @@ func (f *Replicator) checkNothingFollows(ctx context.Context, st State, src *sou
 	if err != nil {
 		return err
 	}
-	end := binlogPos{file: e.file, position: e.position}
+	end := e.pos()
 	if !end.after(last) {
 		return nil
 	}

@@ -78,6 +78,8 @@ type binlogEnd struct {
 	executed *gtid.Set
 }
 
+func (e binlogEnd) pos() binlogPos { return binlogPos{file: e.file, position: e.position} }
+
 // end queries the current end of the binary log.
 func (s *source) end(ctx context.Context) (binlogEnd, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
