@@ -1,6 +1,7 @@
 package rowevent
 
 import (
+	"encoding/binary"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -200,7 +201,8 @@ func (k *KeylessRewriter) rows() error {
 	// table.
 	if ok && k.maps > 1 && !k.referenced && r.flags&rowsNoForeignKeys == 0 && binlog.Verify(k.event) {
 		r.flags |= rowsNoForeignKeys
-		setFlags(k.event, r.flags)
+		binary.LittleEndian.PutUint16(k.event[rowsFlagsAt:], r.flags)
+		k.event.UpdateChecksum()
 	}
 	// The variable unordered is true if this event may be reordered relative to the events of other
 	// tables. That is safe if no foreign key is involved: either the statement changes no parent

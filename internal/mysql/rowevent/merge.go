@@ -2,7 +2,6 @@ package rowevent
 
 import (
 	"bytes"
-	"encoding/binary"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -13,17 +12,26 @@ import (
 const maxMergedTables = 32
 
 // Merger merges consecutive row-based statements into one statement, so that a replica opens and
-// locks their tables only once. The row events keep their order. The zero value is ready to use.
+// locks their tables only once. The changes of each table keep their order; see appendCombined.
+// The zero value is ready to use.
 type Merger struct {
 	tables tableTraits
 	mapped map[uint64]*Table // table maps by ID; scratch space for Check
+	update RawChange         // scratch space for Check
 
 	// The statement that is being built.
-	maps    []binlog.Event
-	rows    []byte
-	lastRow int // offset in rows of the last row event
-	flags   uint16
-	closed  bool // the merged statement accepts no further statements, because its events do not all have the same flags
+	maps   []mergedMap
+	rows   []mergedEvent
+	flags  uint16
+	closed bool // the merged statement accepts no further statements, because its events do not all have the same flags
+}
+
+// mergedMap is a table map of a merged statement.
+type mergedMap struct {
+	event binlog.Event
+	head  MapHead
+	table *Table
+	group int // the index of the statement's first map with the same table name
 }
 
 // Check reports whether the events are complete statements that may be merged with the statements
@@ -59,11 +67,13 @@ func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 			if t == nil || kind != binlog.WriteRows && t.key == nil {
 				return 0, false
 			}
-			if kind == binlog.UpdateRows && (referenced && r.flags&(rowsCascades|rowsNoForeignKeys) == 0 || m.changesKey(event)) {
+			if kind == binlog.UpdateRows && (referenced && r.flags&(rowsCascades|rowsNoForeignKeys) == 0 || m.changesKey(t, event)) {
 				return 0, false
 			}
 			rowEvents, ended = rowEvents+1, r.flags&rowsEnd != 0
-			referenced = referenced && !ended
+			if referenced = referenced && !ended; ended {
+				clear(m.mapped) // a table map is valid only within its statement
+			}
 		} else if kind != binlog.RowsQuery {
 			return 0, false
 		}
@@ -72,8 +82,8 @@ func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 }
 
 // changesKey reports whether an UPDATE event changes a primary key, or cannot be parsed.
-func (m *Merger) changesKey(event binlog.Event) (changed bool) {
-	err := parseRows(binlog.UpdateRows, event.Body(), m.mapped, func(c *RawChange) error {
+func (m *Merger) changesKey(t *Table, event binlog.Event) (changed bool) {
+	err := m.update.parse(binlog.UpdateRows, event.Body(), t, func(c *RawChange) error {
 		changed = changed || c.changedKeyPart() >= 0
 		return nil
 	})
@@ -105,7 +115,7 @@ func (m *Merger) examine(events []byte) (size int, fits bool) {
 		size += len(event)
 		if head, ok := ReadMapHead(event); ok {
 			known := m.mapOf(head)
-			fits = fits && (known == nil || bytes.Equal(known.Body(), event.Body()))
+			fits = fits && (known < 0 || bytes.Equal(m.maps[known].event.Body(), event.Body()))
 		} else if r, ok := readRowsHead(event); ok {
 			if fits = fits && mergedFlags(r.flags) == m.flags; r.flags&rowsEnd != 0 {
 				break
@@ -115,44 +125,39 @@ func (m *Merger) examine(events []byte) (size int, fits bool) {
 	return size, fits
 }
 
-// mapOf searches the merged statement for a table map with the same table ID or the same table name
-// as head. Table IDs alone are unreliable: a master assigns a new ID when it reopens a table, and
-// after a failover the new master uses the same IDs for other tables.
-func (m *Merger) mapOf(head MapHead) binlog.Event {
-	for _, event := range m.maps {
-		if known, _ := ReadMapHead(event); known.ID == head.ID || bytes.Equal(known.Name, head.Name) && bytes.Equal(known.Schema, head.Schema) {
-			return event
-		}
-	}
-	return nil
+// mapOf returns the index of the merged statement's first table map with the same table ID or the
+// same table name as head, or -1. Table IDs alone are unreliable: a master assigns a new ID when it
+// reopens a table, and after a failover the new master uses the same IDs for other tables.
+func (m *Merger) mapOf(head MapHead) int {
+	return slices.IndexFunc(m.maps, func(known mergedMap) bool {
+		return known.head.ID == head.ID || bytes.Equal(known.head.Name, head.Name) && bytes.Equal(known.head.Schema, head.Schema)
+	})
 }
 
 func (m *Merger) add(event binlog.Event) {
-	if event.Type() == binlog.TableMap {
-		if !slices.ContainsFunc(m.maps, func(known binlog.Event) bool { return bytes.Equal(known.Body(), event.Body()) }) {
-			m.maps = append(m.maps, event)
+	if head, ok := ReadMapHead(event); ok {
+		if !slices.ContainsFunc(m.maps, func(known mergedMap) bool { return bytes.Equal(known.event.Body(), event.Body()) }) {
+			m.maps = append(m.maps, mergedMap{event: event, head: head, table: m.tables.of(event).table})
+			m.maps[len(m.maps)-1].group = m.mapOf(head)
 		}
-		return
-	}
-	if r, ok := readRowsHead(event); ok {
+	} else if r, ok := readRowsHead(event); ok {
 		flags := mergedFlags(r.flags)
-		m.closed = m.closed || len(m.rows) > 0 && flags != m.flags
-		m.lastRow, m.flags = len(m.rows), flags
-		m.rows = append(m.rows, event...)
-		setFlags(m.rows[m.lastRow:], flags)
+		m.closed, m.flags = m.closed || len(m.rows) > 0 && flags != m.flags, flags
+		known := m.maps[slices.IndexFunc(m.maps, func(known mergedMap) bool { return known.head.ID == r.table })]
+		m.rows = append(m.rows, mergedEvent{Event: event, flags: flags, table: known.table, group: known.group})
 	}
 }
 
 // End finishes the merged statement, and appends it to b.
 func (m *Merger) End(b []byte) []byte {
 	if len(m.rows) > 0 {
-		setFlags(m.rows[m.lastRow:], m.flags|rowsEnd)
-		for _, event := range m.maps {
-			b = append(b, event...)
+		for _, known := range m.maps {
+			b = append(b, known.event...)
 		}
-		b = append(b, m.rows...)
+		b = appendCombined(b, m.rows)
 	}
 	clear(m.maps)
+	clear(m.rows)
 	m.maps, m.rows, m.closed = m.maps[:0], m.rows[:0], false
 	return b
 }
@@ -167,9 +172,4 @@ func mergedFlags(flags uint16) uint16 {
 		flags |= rowsNoForeignKeys
 	}
 	return flags &^ rowsEnd
-}
-
-func setFlags(event binlog.Event, flags uint16) {
-	binary.LittleEndian.PutUint16(event[rowsFlagsAt:], flags)
-	event.UpdateChecksum()
 }

@@ -69,39 +69,46 @@ func (m bitmap) has(i int) bool { return i/8 < len(m) && m[i/8]&(1<<(i%8)) != 0 
 // An update has a second bitmap for the after image. Each image is a NULL bitmap followed by the
 // values. A partial image is preceded by a bitmap of the JSON columns that hold diffs.
 func parseRows(kind binlog.Type, body []byte, tables map[uint64]*Table, f func(*RawChange) error) error {
-	c := wire.Cursor{Rest: body}
-	t := tables[readTableID(&c)]
+	t := tables[TableID(body)]
 	if t == nil {
 		return fmt.Errorf("parse rows: no preceding table map: %w", binlog.ErrMalformed)
 	}
-	flags := c.U16()
-	c.Bytes(int(c.U16()) - 2)
-	if n := c.Lenenc(); n != uint64(len(t.Columns)) {
+	return new(RawChange).parse(kind, body, t, f)
+}
+
+// parse is like parseRows, but reads each row into the receiver, and reuses the memory of its
+// images. The receiver must always be used for the same kind of event.
+func (c *RawChange) parse(kind binlog.Type, body []byte, t *Table, f func(*RawChange) error) error {
+	in := wire.Cursor{Rest: body}
+	readTableID(&in)
+	flags := in.U16()
+	in.Bytes(int(in.U16()) - 2)
+	if n := in.Lenenc(); n != uint64(len(t.Columns)) {
 		return fmt.Errorf("parse rows of %s.%s: %d columns, the table has %d: %w", t.Schema, t.Name, n, len(t.Columns), binlog.ErrMalformed)
 	}
-	first := bitmap(c.Bytes((len(t.Columns) + 7) / 8))
+	first := bitmap(in.Bytes((len(t.Columns) + 7) / 8))
 	second := first
 	if isUpdate(kind) {
-		second = c.Bytes(len(first))
+		second = in.Bytes(len(first))
 	}
-	ch := RawChange{Table: t, Whole: t.whole(first) && t.whole(second), UnloggedCascades: flags&(rowsNoForeignKeys|rowsCascades) == 0}
-	for !c.Bad && len(c.Rest) > 0 {
-		rest := c.Rest
+	c.Table, c.Whole, c.UnloggedCascades = t, t.whole(first) && t.whole(second), flags&(rowsNoForeignKeys|rowsCascades) == 0
+	for !in.Bad && len(in.Rest) > 0 {
+		rest := in.Rest
 		if kind != binlog.WriteRows {
-			ch.Before = t.readImage(ch.Before[:0], &c, first, false)
+			c.Before = t.readImage(c.Before[:0], &in, first, false)
 		}
 		if kind != binlog.DeleteRows {
-			ch.After = t.readImage(ch.After[:0], &c, second, kind == binlog.PartialUpdateRows)
+			c.After = t.readImage(c.After[:0], &in, second, kind == binlog.PartialUpdateRows)
 		}
-		if c.Bad || len(c.Rest) == len(rest) {
+		if in.Bad || len(in.Rest) == len(rest) {
 			break
 		}
-		ch.logged = rest[:len(rest)-len(c.Rest)]
-		if err := f(&ch); err != nil {
+		c.logged = rest[:len(rest)-len(in.Rest)]
+		if err := f(c); err != nil {
 			return err
 		}
 	}
-	if c.Bad || len(c.Rest) > 0 {
+	if in.Bad || len(in.Rest) > 0 {
 		return fmt.Errorf("parse rows of %s.%s: truncated: %w", t.Schema, t.Name, binlog.ErrMalformed)
 	}
 	return nil

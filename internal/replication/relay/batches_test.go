@@ -74,6 +74,7 @@ func TestBatchedApply(t *testing.T) {
 		t.Error("too few transactions were batched")
 	}
 	b.checkFullText()
+	b.checkDefaultRows()
 	b.checkBounds()
 	b.checkRenewalUnderLocks()
 	b.checkSetting()
@@ -108,6 +109,7 @@ func newBatchRig(t *testing.T) *batchRig {
 	for _, table := range batchTables {
 		b.master.exec("CREATE TABLE " + table.name + " " + table.definition)
 	}
+	b.master.exec("CREATE TABLE " + taggedTable)
 	b.master.exec("CREATE TRIGGER removed AFTER DELETE ON plain FOR EACH ROW INSERT INTO history (old) VALUES (OLD.k)")
 	b.restartReplication()
 	b.catchUp()
@@ -295,6 +297,23 @@ func (b *batchRig) checkFullText() {
 	const query = "SELECT GROUP_CONCAT(id ORDER BY id) FROM b.moved WHERE MATCH (s) AGAINST ('word*' IN BOOLEAN MODE)"
 	if got, want := b.one(query), b.master.one(query); got != want {
 		b.t.Errorf("the follower finds the rows %s, the master %s", got, want)
+	}
+}
+
+// checkDefaultRows inserts rows that consist of default values. With minimal row images, each of
+// their events has no row data at all.
+func (b *batchRig) checkDefaultRows() {
+	must(b.t, b.follower.Replica.Stop(b.ctx, true))
+	b.master.exec("CREATE TABLE b.defaults (v INT DEFAULT 100)")
+	b.master.exec("SET binlog_row_image = MINIMAL")
+	for range 20 {
+		b.master.exec("INSERT INTO b.defaults VALUES ()")
+	}
+	b.master.exec("SET binlog_row_image = DEFAULT")
+	b.drain()
+	b.restartReplication()
+	if b.catchUp(); b.one("SELECT SUM(v) FROM b.defaults") != "2000" {
+		b.t.Errorf("the follower has %s of 20 rows", b.one("SELECT COUNT(*) FROM b.defaults"))
 	}
 }
 

@@ -21,17 +21,29 @@ var batchTables = []struct{ name, definition string }{
 	{"history", "(id INT PRIMARY KEY AUTO_INCREMENT, old INT)"},
 	{"keyless", "(k INT, v INT)"},
 	{"parts", "(id INT PRIMARY KEY, k INT, v INT AS (k * 2) VIRTUAL, KEY (v)) PARTITION BY HASH (id) PARTITIONS 3"},
-	{"docs", "(id INT PRIMARY KEY, j JSON, b LONGBLOB)"},
+	{"docs", "(id INT PRIMARY KEY, j JSON, b LONGBLOB, n INT AS (LENGTH(b)), KEY (n))"},
 	{"words", "(id INT PRIMARY KEY, s TEXT, FULLTEXT (s))"},
 	{"numbered", "(FTS_DOC_ID BIGINT UNSIGNED NOT NULL PRIMARY KEY, s TEXT, FULLTEXT (s))"},
+	{"renewed", "(id VARCHAR(9) PRIMARY KEY, n INT AUTO_INCREMENT, u INT UNIQUE, g INT AS (u + 1) STORED, h INT AS (u * 3) VIRTUAL, " +
+		"at TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6), hidden INT INVISIBLE DEFAULT 7, KEY (n), KEY (h), KEY twice ((u * 2)))"},
 	{"zoned", "(id INT PRIMARY KEY, ts TIMESTAMP, KEY day ((DATE(ts))))"},
 }
+
+// taggedTable is compared by indexQueries, because CHECKSUM TABLE returns random values for a table
+// with a multi-valued index.
+const taggedTable = "tagged (id INT PRIMARY KEY, j JSON, KEY tags ((CAST(j AS UNSIGNED ARRAY))))"
 
 // indexQueries read the secondary indexes, which CHECKSUM TABLE does not cover.
 var indexQueries = []string{
 	"SELECT SUM(CRC32(CONCAT(id, '/', k))) FROM b.plain FORCE INDEX (k)",
 	"SELECT SUM(CRC32(CONCAT(id, '/', u))) FROM b.uniq FORCE INDEX (u)",
 	"SELECT SUM(CRC32(CONCAT(id, '/', v))) FROM b.parts FORCE INDEX (v) WHERE v >= 0",
+	"SELECT SUM(CRC32(CONCAT(id, '/', h))) FROM b.renewed FORCE INDEX (h) WHERE h >= 0",
+	"SELECT SUM(CRC32(CONCAT(id, '/', n))) FROM b.docs FORCE INDEX (n) WHERE n >= 0",
+	"SELECT SUM(CRC32(CONCAT(id, '/', j))) FROM b.tagged",
+	"SELECT SUM(CRC32(id)) FROM b.tagged FORCE INDEX (tags) WHERE JSON_OVERLAPS(j, '[0, 1, 2]')",
+	"SELECT SUM(CRC32(id)) FROM b.renewed FORCE INDEX (twice) WHERE u * 2 >= 0",
+	"SELECT SUM(CRC32(CONCAT(id, '/', s))) FROM b.words WHERE MATCH (s) AGAINST ('word1*' IN BOOLEAN MODE)",
 	"SELECT SUM(CRC32(id)) FROM b.zoned FORCE INDEX (day) WHERE DATE(ts) = '2020-01-01'",
 }
 
@@ -39,6 +51,7 @@ var sessionChanges = []string{
 	"SET time_zone = '+09:00'", "SET time_zone = '-07:00'", "SET time_zone = DEFAULT", "SET NAMES latin1", "SET NAMES utf8mb4",
 	"SET sql_mode = ''", "SET sql_mode = DEFAULT", "SET unique_checks = 1", "SET binlog_rows_query_log_events = ON",
 	"SET binlog_rows_query_log_events = OFF", "SET binlog_row_value_options = PARTIAL_JSON", "SET binlog_row_value_options = ''",
+	"SET binlog_row_image = MINIMAL", "SET binlog_row_image = NOBLOB", "SET binlog_row_image = FULL",
 }
 
 // batchWriter is a client session that generates load. Each of its ordinary transactions inserts
@@ -68,8 +81,11 @@ func (w *batchWriter) change() string {
 		"INSERT INTO parent VALUES (%[1]d DIV 5, 0) ON DUPLICATE KEY UPDATE v = v + 1", "INSERT INTO child VALUES (%[1]d, %[2]d DIV 5)",
 		"DELETE FROM parent WHERE id = %[1]d", "UPDATE parent SET id = %[2]d DIV 5 WHERE id = %[1]d", "INSERT INTO keyless VALUES (%[1]d DIV 9, %[2]d)",
 		"REPLACE INTO parts (id, k) VALUES (%[1]d, %[2]d)", "UPDATE parts SET id = %[2]d WHERE id = %[1]d",
-		"REPLACE INTO docs VALUES (%[1]d DIV 9, JSON_OBJECT('a', %[2]d, 'b', REPEAT('y', 99)), REPEAT('z', %[2]d * 30))",
-		"REPLACE INTO words VALUES (%[1]d DIV 9, 'word%[2]d')",
+		"REPLACE INTO docs (id, j, b) VALUES (%[1]d DIV 9, JSON_OBJECT('a', %[2]d, 'b', REPEAT('y', 99)), REPEAT('z', %[2]d * 30))",
+		"REPLACE INTO words VALUES (%[1]d DIV 9, 'word%[2]d')", "INSERT INTO keyless VALUES () /* %[1]d */",
+		"UPDATE docs SET b = REPEAT('z', %[2]d), j = JSON_OBJECT('a', %[2]d) WHERE id = %[1]d DIV 99",
+		"INSERT INTO tagged VALUES (%[1]d DIV 30, '[0]') ON DUPLICATE KEY UPDATE j = JSON_ARRAY(%[1]d MOD 9, %[2]d MOD 9)",
+		"UPDATE renewed SET u = %[2]d WHERE id = %[1]d DIV 10",
 	}
 	rare := []string{
 		"DELETE FROM keyless WHERE k = %[1]d DIV 9", "UPDATE docs SET j = JSON_SET(j, '$.a', %[2]d) WHERE id = %[1]d DIV 9", "SAVEPOINT s%[1]d",
@@ -79,6 +95,20 @@ func (w *batchWriter) change() string {
 		common = rare
 	}
 	return fmt.Sprintf(common[w.rng.IntN(len(common))], a, b)
+}
+
+// reinsert returns two statements that delete a row, and insert a row with the same primary key.
+func (w *batchWriter) reinsert() []string {
+	rows := []struct{ table, values string }{
+		{"plain", "VALUES (%[1]d, %[2]d, 'again')"}, {"parent", "VALUES (%[1]d, %[2]d)"}, {"child", "VALUES (%[1]d, %[2]d DIV 5)"},
+		{"uniq", "VALUES (%[1]d, %[2]d, 0)"}, {"parts", "(id, k) VALUES (%[1]d, %[2]d)"}, {"words", "VALUES (%[1]d, CONCAT('word', %[2]d MOD 3))"},
+		{"docs", "(id, j, b) VALUES (%[1]d, JSON_OBJECT('a', %[2]d), NULL)"}, {"renewed", "(id, u) VALUES (%[1]d, NULLIF(%[2]d DIV 3, 0))"},
+	}
+	row, id := rows[w.rng.IntN(len(rows))], w.rng.IntN(30)
+	return []string{
+		fmt.Sprintf("DELETE FROM %s WHERE id = '%d'", row.table, id),
+		fmt.Sprintf("INSERT INTO "+row.table+" "+row.values, id, w.rng.IntN(300)),
+	}
 }
 
 // step runs one transaction or changes the session's state. A transaction that conflicts with
@@ -111,6 +141,9 @@ func (w *batchWriter) step(ctx context.Context) error {
 		statements = []string{"BEGIN"}
 		for range 1 + w.rng.IntN(3) {
 			statements = append(statements, w.change())
+		}
+		if w.rng.IntN(3) == 0 {
+			statements = append(statements, w.reinsert()...)
 		}
 		statements = append(statements, mark, "COMMIT")
 	}
