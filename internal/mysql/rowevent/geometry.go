@@ -76,6 +76,17 @@ func (f *GeometryFinder) read(b []byte) error {
 	return nil
 }
 
+// MayHaveGeometry reports whether a GeometryFinder could find a table in a complete transaction. It
+// is much cheaper than the search itself.
+func MayHaveGeometry(events []byte) bool {
+	for event, err := range binlog.Events(events) {
+		if err != nil || event.Type() == binlog.TransactionPayload || event.Type() == binlog.TableMap && hasGeometry(event.Body()) {
+			return true
+		}
+	}
+	return false
+}
+
 // hasGeometry reports whether a table map has a geometry column. It avoids the allocations of
 // parseTable.
 func hasGeometry(body []byte) bool {

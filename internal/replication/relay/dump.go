@@ -276,7 +276,7 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 			return d.sendEmpty(events)
 		}
 	}
-	if err := d.prepareIndexes(events, func() io.Reader { return bytes.NewReader(events) }); err != nil {
+	if err := d.prepareIndexes(events, t.Size, func() io.Reader { return bytes.NewReader(events) }); err != nil {
 		return err
 	}
 	d.isDDL = queryevent.IsStatement(events) || queryevent.MayBeXA(events)
@@ -339,7 +339,7 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	if empty {
 		return errors.Join(d.sendEmpty(events), d.finishTxn(&t))
 	}
-	if err := d.prepareIndexes(events, func() io.Reader { return d.cursor.Chunks() }); err != nil {
+	if err := d.prepareIndexes(events, t.Size, func() io.Reader { return d.cursor.Chunks() }); err != nil {
 		return err
 	}
 	d.isDDL = queryevent.IsStatement(events) || queryevent.MayBeXA(events)

@@ -51,9 +51,9 @@ func (d *dump) guardSpatialIndexes() (end func()) {
 }
 
 // prepareIndexes hides or shows the replica's SPATIAL indexes as needed before a transaction is
-// sent. The parameter "first" holds the transaction's first events. Each call of the function
-// "open" returns a new reader of all the transaction's events.
-func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
+// sent. The parameter "first" holds the transaction's first events, and size is the size of all its
+// events. Each call of the function "open" returns a new reader of all the transaction's events.
+func (d *dump) prepareIndexes(first []byte, size uint64, open func() io.Reader) error {
 	indexes, g := d.s.o.SpatialIndexes, &d.spatial
 	if indexes == nil {
 		return nil
@@ -62,8 +62,10 @@ func (d *dump) prepareIndexes(first []byte, open func() io.Reader) error {
 		clear(g.ready)
 		return d.showIndexes()
 	}
-	if _, err := io.Copy(g.finder, open()); err != nil {
-		return fmt.Errorf("find tables with geometry columns: %w", err)
+	if uint64(len(first)) < size || rowevent.MayHaveGeometry(first) {
+		if _, err := io.Copy(g.finder, open()); err != nil {
+			return fmt.Errorf("find tables with geometry columns: %w", err)
+		}
 	}
 	var tables []table.Name
 	for _, t := range g.finder.End() {
