@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -99,4 +100,58 @@ func TestMasterRecordsSessionVariables(t *testing.T) {
 	expect("after a migration to another member", changed)
 	c.expectOK(1, wire.ComReset, "")
 	expect("after a reset", nil)
+}
+
+// The proxy shortens the server's list of tracked variables with one SET statement. The client must
+// not notice that statement, and later changes of variables must still be tracked.
+func TestShorteningTrackedListKeepsSessionState(t *testing.T) {
+	n := startNodes(t)
+	c := n.logIn(t, n.all[1].rw, wire.CapMultiStatements)
+	defer c.conn.Close()
+	expect := func(query, want string) {
+		t.Helper()
+		if got := c.query(query); got[1:] != want {
+			t.Errorf("%s: got %q, want %q", query, got[1:], want)
+		}
+	}
+	const questions = "SELECT variable_value FROM performance_schema.session_status WHERE variable_name = 'Questions'"
+	run := func(statements ...string) (added int) {
+		before, _ := strconv.Atoi(c.query(questions)[1:])
+		for _, text := range statements {
+			c.expectOK(1, wire.ComQuery, text)
+		}
+		after, _ := strconv.Atoi(c.query(questions)[1:])
+		return after - before - 1 - len(statements)
+	}
+	c.expectOK(1, wire.ComQuery, "CREATE TABLE listed (id INT PRIMARY KEY AUTO_INCREMENT)")
+	for name, statements := range map[string][]string{
+		"row counts":                  slices.Repeat([]string{"INSERT INTO listed VALUES ()"}, 50),
+		"warnings":                    slices.Repeat([]string{"DO 1 / 0"}, 50),
+		"an invalid condition number": slices.Repeat([]string{"GET DIAGNOSTICS CONDITION 99 @x = MESSAGE_TEXT"}, 50),
+		"a transaction":               slices.Concat([]string{"BEGIN"}, slices.Repeat([]string{"DO 1"}, 50)),
+	} {
+		if added := run(statements...); added != 0 {
+			t.Errorf("%s: the proxy added %d statements", name, added)
+		}
+		c.expectOK(1, wire.ComQuery, "SET sql_notes = 0")
+		c.expectOK(1, wire.ComQuery, "ROLLBACK")
+	}
+	if added := run(slices.Repeat([]string{"BEGIN", "COMMIT"}, 100)...); added != 1 {
+		t.Errorf("the proxy added %d statements, want 1", added)
+	}
+
+	c.expectOK(1, wire.ComQuery, "SET default_week_format = 3")
+	c.query("SELECT SQL_CALC_FOUND_ROWS 1 FROM listed LIMIT 1")
+	for range 50 {
+		c.expectOK(1, wire.ComQuery, "COMMIT")
+	}
+	expect("SELECT CONCAT_WS(' ', FOUND_ROWS(), LAST_INSERT_ID(), ROW_COUNT())", "50 50 0")
+	c.expectOK(1, wire.ComQuery, "SET group_concat_max_len = 77")
+	n.switchOver(t)
+	expect("SELECT CONCAT_WS(' ', @@sql_notes, @@default_week_format, @@group_concat_max_len)", "0 3 77")
+
+	c.expectOK(1, wire.ComQuery, "SET optimizer_trace = 'enabled=on'")
+	if added := run(slices.Repeat([]string{"BEGIN", "COMMIT"}, 50)...); added != 0 {
+		t.Errorf("the proxy added %d statements to a traced session", added)
+	}
 }

@@ -240,7 +240,7 @@ func (c *Command) Admit(conn Conn, programs Programs) error {
 		return err
 	}
 	if !s.prepared.moved && s.last.lost == 0 {
-		return nil
+		return c.shortenTrackedList(server)
 	}
 	if missing := s.prepared.hasMissingName(); missing || s.last.lost != 0 {
 		reads := c.Analysis.Effects | c.Indirect(programs)

@@ -88,6 +88,10 @@ type trackers struct {
 	// statement only if the session's recorded settings still equal unsettledIn at that time.
 	unsettled   *prepared
 	unsettledIn *settings
+
+	// These fields decide when Command.shortenTrackedList runs.
+	longList     bool // the server has reported variables since then
+	quietResults int  // the number of results since the last report of a variable
 }
 
 // expected reports whether the client expects to be told of a state change that command c has
@@ -162,6 +166,7 @@ func (t *trackers) check() error {
 // client's command, absorb also removes the reports that the client does not expect.
 func (s *Session) absorb(r *protocol.Result, c *Command) {
 	s.tx.reported(r.Status)
+	s.trackers.quietResults++
 	if s.trackers.pending = r.EOF; !s.tracked || r.Changes == nil {
 		return
 	}
@@ -172,6 +177,7 @@ func (s *Session) absorb(r *protocol.Result, c *Command) {
 		switch change.Tracker {
 		case protocol.TrackVariable:
 			if string(change.Name) != "statement_id" {
+				s.trackers.longList, s.trackers.quietResults = true, 0
 				s.variableChanged(string(change.Name), string(change.Value), transient)
 			}
 		case protocol.TrackSchema:
