@@ -69,6 +69,6 @@ func (g *Group) bootstrap(ms paxos.Members) error {
 	r.Step(now, paxos.Event{Kind: paxos.EventLease, Lease: g.rep.Core().LeaseLength()})
 	g.rep.Abandon()
 	g.rep = r
-	g.host.requestSync()
+	g.host.requestSync(false)
 	return nil
 }

@@ -209,7 +209,7 @@ func (g *Group) turn() error {
 	g.deliver(now, out.Messages)
 	if out.Sync {
 		g.awaitsSync.Store(true) // set the flag first, so that it is visible when the sync completes
-		g.host.requestSync()
+		g.host.requestSync(len(out.Messages) > 0)
 	}
 	for i := range out.Answers {
 		out.Answers[i].Deliver()

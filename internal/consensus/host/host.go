@@ -89,6 +89,7 @@ type Host struct {
 	memory memory
 
 	kick       notify.Wakeup // asks the syncer for a sync
+	sending    atomic.Bool   // a group has queued messages together with its request for a sync
 	wakeTicker notify.Wakeup // makes the ticker check again which groups are due
 	nextWake   atomic.Int64  // when the ticker wakes next
 	stop       chan struct{}
@@ -212,8 +213,11 @@ func (h *Host) syncer() {
 		// Yield, so that the network goroutines send new entries to the other members before the
 		// local sync starts. All members then write to their disks in parallel. Without the yield,
 		// the syncer would run first, because the Go scheduler prefers the most recently woken
-		// goroutine.
-		runtime.Gosched()
+		// goroutine. A follower does not yield, because the leader waits for its sync, and the
+		// other goroutines only process entries that are already chosen.
+		if h.sending.Swap(false) {
+			runtime.Gosched()
+		}
 		if !h.sync() {
 			return
 		}
@@ -348,4 +352,9 @@ func (h *Host) rescheduleTicker(due paxos.Time) {
 	h.wakeTicker.Send()
 }
 
-func (h *Host) requestSync() { h.kick.Send() }
+func (h *Host) requestSync(sending bool) {
+	if sending {
+		h.sending.Store(true)
+	}
+	h.kick.Send()
+}
