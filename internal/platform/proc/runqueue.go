@@ -7,6 +7,7 @@ import (
 	"sync"
 	"syscall"
 	"time"
+	"unsafe"
 )
 
 // runQueueMaxAge is how long Saturated caches its result.
@@ -40,8 +41,9 @@ func Saturated() bool {
 	if now := time.Now(); now.Sub(q.read) >= runQueueMaxAge {
 		var text [128]byte
 		loadavg, cpus := machine()
-		n, err := syscall.Pread(loadavg, text[:], 0)
-		q.long, q.read = err == nil && cpus > 0 && runnable(text[:n]) > 2*cpus, now
+		// The read never blocks, so it bypasses Go's scheduler; see package socket.
+		n, _, errno := syscall.RawSyscall6(syscall.SYS_PREAD64, uintptr(loadavg), uintptr(unsafe.Pointer(&text[0])), uintptr(len(text)), 0, 0, 0)
+		q.long, q.read = errno == 0 && cpus > 0 && runnable(text[:n]) > 2*cpus, now
 	}
 	return q.long
 }
