@@ -87,7 +87,11 @@ func (o *joinOptions) serve(ctx context.Context, cfg config.Config, io stdio) er
 	defer stop(nil)
 	go func() {
 		var refused *refusedError
-		if err := showProgress(ctx, io.out, c, cfg.Node.ID, o.Role); errors.As(err, &refused) {
+		replaces := ""
+		if o.Replace != 0 {
+			replaces = fmt.Sprint(o.Replace)
+		}
+		if err := showProgress(ctx, io.out, c, cfg.Node.ID, o.Role, replaces); errors.As(err, &refused) {
 			stop(err)
 		}
 	}()

@@ -291,8 +291,15 @@ func TestJoinProgressShowsStepsAndProblems(t *testing.T) {
 		{func() { m.Role = "voter" }, progress{step: "done", line: "node2 is a voter of cluster " + st.Cluster + " now: follower", done: true}},
 	} {
 		c.change()
-		if got := progressOf(st, 2, "voter"); got != c.want {
+		if got := progressOf(st, 2, "voter", ""); got != c.want {
 			t.Errorf("got %+v, want %+v", got, c.want)
+		}
+	}
+
+	m.Role = "learner" // a learner has its role before the member that it replaces is removed
+	for replaces, done := range map[string]bool{"3": false, "node3": false, "7": true, "node2": true} {
+		if got := progressOf(st, 2, "learner", replaces); got.done != done {
+			t.Errorf("as the replacement of %s: got %+v", replaces, got)
 		}
 	}
 }

@@ -87,7 +87,7 @@ func addMember(ctx context.Context, c *api.Client, req api.AddRequest, wait bool
 	if res, err = api.AddMember.Call(ctx, c, req); err != nil || !wait {
 		return res, err
 	}
-	if err := showProgress(ctx, progress, c, req.ID, req.Role); err != nil {
+	if err := showProgress(ctx, progress, c, req.ID, req.Role, req.Replace); err != nil {
 		return res, err
 	}
 	return listMembers(ctx, c)

@@ -37,12 +37,15 @@ func (e *refusedError) Error() string     { return "the cluster refuses to admit
 func (e *refusedError) ErrorHint() string { return e.Hint }
 
 // progressOf derives the progress of a joining node from a cluster status. The status may come from
-// the joining node itself or from an existing member.
-func progressOf(st api.Status, id paxos.NodeID, role string) progress {
-	m := api.MemberStatus{ID: id, State: api.StateJoining}
+// the joining node itself or from an existing member. If the node replaces a member, given by name
+// or ID, the join is complete only when that member has been removed.
+func progressOf(st api.Status, id paxos.NodeID, role, replaces string) progress {
+	m, replacing := api.MemberStatus{ID: id, State: api.StateJoining}, false
 	for _, o := range st.Members {
 		if o.ID == id {
 			m = o
+		} else if replaces != "" && (o.Name == replaces || fmt.Sprint(o.ID) == replaces) {
+			replacing = true
 		}
 	}
 	who := m.DisplayName()
@@ -62,7 +65,7 @@ func progressOf(st api.Status, id paxos.NodeID, role string) progress {
 		return progress{step: "admission", line: who + ": requesting admission"}
 	case m.Rebuild != nil:
 		return progress{step: m.Rebuild.Phase, line: who + ": " + rebuildProgressText(*m.Rebuild) + lagText(m)}
-	case m.Role == role && serves:
+	case m.Role == role && serves && !replacing:
 		return progress{step: "done", line: fmt.Sprintf("%s is a %s of cluster %s now: %s", m.DisplayName(), role, st.Cluster, m.State), done: true}
 	}
 	return progress{step: string(m.State), line: fmt.Sprintf("%s: %s, %s%s", who, orDash(m.Role), m.State, lagText(m))}
@@ -93,14 +96,14 @@ func (p *progressPrinter) print(step, line string) {
 
 // showProgress prints the progress of a joining node until the node is running in the given role,
 // or until ctx ends.
-func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.NodeID, role string) error {
+func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.NodeID, role, replaces string) error {
 	printer := &progressPrinter{w: w}
 	for retry.Sleep(ctx, progressEvery) == nil {
 		st, err := c.Status(ctx)
 		if err != nil {
 			continue // retry, because the node may be starting or stopping
 		}
-		p := progressOf(st, id, role)
+		p := progressOf(st, id, role, replaces)
 		if p.refused.Name != "" {
 			return &refusedError{p.refused}
 		}
