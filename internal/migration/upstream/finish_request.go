@@ -87,7 +87,7 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	} else {
 		notices, _ = rowsDiffer.judge(staleRows(st), namesOf(st.Stale)) // cannot fail, because all stale tables are passed as accepted
 	}
-	readOnly, hadReadOnly, err := c.checkFencing(ctx, st, req.Force)
+	found, err := c.checkFencing(ctx, st, req.Force)
 	if err != nil && !req.Force {
 		return 0, api.Refused("not_taken_over", err.Error(), hint.Of(err))
 	}
@@ -99,7 +99,7 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 		// Remember whether the source was read-only before the cut-over. If an earlier cut-over
 		// attempt may have made it read-only, keep the values that the earlier attempt recorded.
 		if fenced := cur.Release || cur.Finishing && !cur.ReadOnly; !fenced {
-			cur.ReadOnly, cur.HadReadOnly = readOnly || err != nil, hadReadOnly
+			cur.ReadOnly, cur.HadReadOnly, cur.HadPersisted = found.readOnly || err != nil, found.hadReadOnly, found.hadPersisted
 		}
 		cur.Finishing, cur.Force, cur.Accept, cur.Since = true, req.Force, req.Accept, time.Now().UTC()
 		cur.Release, cur.Refused, cur.Hint, cur.Notices = false, "", "", notices
@@ -107,29 +107,38 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	})
 }
 
+// fencing describes the source's read-only mode before a cut-over.
+type fencing struct {
+	// readOnly is true if writes have already stopped: either super_read_only is on, or read_only is
+	// on and even the import's account lacks the privilege to change it, as on a hosted service.
+	readOnly     bool
+	hadReadOnly  bool // the current value of read_only
+	hadPersisted bool // super_read_only = ON is persisted
+}
+
 // checkFencing checks that writes on the source have stopped, or that the cut-over can stop them.
-// The result readOnly is true if they have already stopped: either super_read_only is on, or
-// read_only is on and even the import's account lacks the privilege to change it, as on a hosted
-// service. The result hadReadOnly is the source's current value of read_only.
-func (c *cutover) checkFencing(ctx context.Context, st State, force bool) (readOnly, hadReadOnly bool, err error) {
+func (c *cutover) checkFencing(ctx context.Context, st State, force bool) (f fencing, err error) {
 	err = c.account.withSource(st, func(src *source) error {
 		if err := src.checkSoleWriter(ctx); err != nil && !force {
 			return err
 		}
 		a, err := src.info(ctx)
-		if readOnly, hadReadOnly = a.superRO, a.readOnly; err != nil || readOnly {
+		if f.readOnly, f.hadReadOnly = a.superRO, a.readOnly; err != nil || f.readOnly {
+			return err
+		}
+		if f.hadPersisted, err = src.persistsReadOnly(ctx); err != nil {
 			return err
 		}
 		err = src.mayQuiesce(ctx)
-		switch readOnly = a.readOnly && wire.HasCode(err, wire.CodePrivilegeNeeded); {
-		case err != nil && !readOnly:
+		switch f.readOnly = a.readOnly && wire.HasCode(err, wire.CodePrivilegeNeeded); {
+		case err != nil && !f.readOnly:
 			return readOnlyHint(err)
-		case readOnly || force:
+		case f.readOnly || force:
 			return nil
 		}
 		return src.checkIdle(ctx)
 	})
-	return readOnly, hadReadOnly, err
+	return f, err
 }
 
 // check runs the checks that precede a cut-over, while the source stays writable. It returns

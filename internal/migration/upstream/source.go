@@ -121,6 +121,19 @@ func (s *source) quiesce(ctx context.Context) error {
 	return nil
 }
 
+// persistsReadOnly reports whether the source has persisted super_read_only = ON. The result is
+// false for a server that cannot show persisted variables, such as MySQL 5.7.
+func (s *source) persistsReadOnly(ctx context.Context) (persisted bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	err = s.db.QueryRowContext(ctx, `SELECT COUNT(*) > 0 FROM performance_schema.persisted_variables
+		WHERE variable_name = 'super_read_only' AND variable_value IN ('ON', '1')`).Scan(&persisted)
+	if err != nil && !wire.IsServerError(err) {
+		return false, fmt.Errorf("read the source's persisted variables: %w", err)
+	}
+	return persisted, nil
+}
+
 // persistReadOnly keeps the source read-only across restarts, and returns a notice if it cannot, as
 // on MySQL 5.7. Otherwise, an application that still connects to the source could make writes that
 // are never replicated. The statement does not change the current value, because another leader may
@@ -243,6 +256,9 @@ func (s *source) release(ctx context.Context, st State) error {
 	// Ignore a missing privilege: in that case, quiesce has failed too, so there is nothing to undo.
 	if _, err := s.db.ExecContext(ctx, statement); err != nil && !wire.HasCode(err, wire.CodePrivilegeNeeded) {
 		return hint.Add(fmt.Errorf("make the source writable again: %w", err), "this is retried; or run '"+statement+"' on the source")
+	}
+	if st.HadPersisted {
+		return nil
 	}
 	// Ignore a refusal: such a server has refused SET PERSIST too.
 	if _, err := s.db.ExecContext(ctx, "RESET PERSIST IF EXISTS super_read_only"); err != nil && !wire.IsServerError(err) {

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"errors"
 	"fmt"
 	"testing"
 
@@ -36,6 +37,20 @@ func TestPersistedReadOnlyModeIsUndoneByRelease(t *testing.T) {
 		t.Error("a writable source is not reported")
 	}
 	expect("0 OFF")
+
+	// An operator has made the server start read-only, and has then made it writable.
+	for _, want := range []bool{false, true} {
+		if got, err := src.persistsReadOnly(ctx); got != want || err != nil {
+			t.Fatalf("persistsReadOnly = %v, want %v: %v", got, want, err)
+		}
+		if _, err := server.DB.ExecContext(ctx, "SET PERSIST_ONLY super_read_only = ON"); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := errors.Join(src.quiesce(ctx), src.release(ctx, State{HadPersisted: true})); err != nil {
+		t.Fatal(err)
+	}
+	expect("0 ON")
 }
 
 func TestGroupMemberIsNotFenced(t *testing.T) {

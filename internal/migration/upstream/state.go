@@ -83,6 +83,9 @@ type State struct {
 	// HadReadOnly means that the source had read_only on, but not super_read_only, before the
 	// cut-over. If the cut-over is undone, read_only stays on.
 	HadReadOnly bool `json:"had_read_only,omitempty"`
+	// HadPersisted means that the operator had already persisted super_read_only = ON on the source.
+	// If the cut-over is undone, that value stays.
+	HadPersisted bool `json:"had_persisted,omitempty"`
 	// Aborting is true if the operator has aborted the import. The import ends once the leader's
 	// server has applied the whole log.
 	Aborting bool `json:"aborting,omitempty"`
