@@ -38,7 +38,8 @@ func (r *RowSessions) Read(event binlog.Event) (s RowSession, ok bool) {
 			return s, false
 		case b[0] == statusTimeZone:
 			s.TimeZone = b[2:n]
-		case b[0] != statusMicroseconds && b[0] != statusDatabases:
+		case b[0] == statusMicroseconds, b[0] == statusDatabases, b[0] == statusUpdatedTables: // these describe the first statement
+		default:
 			r.scratch = append(r.scratch, b[:n]...)
 		}
 		b = b[n:]

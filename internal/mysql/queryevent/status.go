@@ -24,6 +24,7 @@ const (
 
 	statusOptions           = 0  // u32 option bits
 	statusAutoIncrement     = 3  // u16 increment, u16 offset
+	statusUpdatedTables     = 9  // u64: which tables of an UPDATE statement are changed
 	statusMicroseconds      = 13 // u24: microseconds of the start time
 	statusExplicitDefaults  = 16 // u8
 	statusUTF8MB4Collation  = 18 // u16
@@ -33,7 +34,7 @@ const (
 
 // statusSizes holds the value sizes of the fixed-length status variables.
 var statusSizes = map[byte]int{
-	statusOptions: 4, statusSQLMode: 8, statusAutoIncrement: 4, statusCharset: 6, 7: 2, 8: 2, 9: 8, 10: 4, statusMicroseconds: 3,
+	statusOptions: 4, statusSQLMode: 8, statusAutoIncrement: 4, statusCharset: 6, 7: 2, 8: 2, statusUpdatedTables: 8, 10: 4, statusMicroseconds: 3,
 	statusExplicitDefaults: 1, statusXID: 8, statusUTF8MB4Collation: 2, statusRequirePrimaryKey: 1, statusDefaultEncryption: 1,
 }
 
