@@ -91,6 +91,8 @@ type Output interface {
 	// holds these GTIDs, and label is the last of them. If Reserve reports false, the transactions
 	// are written one by one instead of as a batch.
 	Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error)
+	// IsPlain reports whether statements on a table may be merged; see rowevent.Merger.Add.
+	IsPlain(t *rowevent.Table) bool
 	// Write receives a batch or a single transaction, as its GTID event and its remaining events.
 	// The last_committed and sequence_number in the GTID event are already renumbered for the
 	// replica. Both slices are valid only during the call.
@@ -127,7 +129,7 @@ func (w *Window) write(txns []transaction, clock *binlog.Clock, serial bool, out
 			return err
 		}
 		if ok {
-			return out.Write(clock.Write(last.gtidEvent, serial, orders...), w.merge(txns, slot, all))
+			return out.Write(clock.Write(last.gtidEvent, serial, orders...), w.merge(txns, slot, all, out.IsPlain))
 		}
 	}
 	for i := range txns {
@@ -140,7 +142,7 @@ func (w *Window) write(txns []transaction, clock *binlog.Clock, serial bool, out
 
 // merge combines transactions into one batch. It returns all events of the batch except the GTID
 // event.
-func (w *Window) merge(txns []transaction, slot int, all *gtid.Set) []byte {
+func (w *Window) merge(txns []transaction, slot int, all *gtid.Set, isPlain func(*rowevent.Table) bool) []byte {
 	last := &txns[len(txns)-1]
 	begin := last.begin
 	for i := range txns {
@@ -150,7 +152,7 @@ func (w *Window) merge(txns []transaction, slot int, all *gtid.Set) []byte {
 	}
 	b := append(w.merged[:0], begin...)
 	for i := range txns {
-		b = w.merger.Add(b, txns[i].statements)
+		b = w.merger.Add(b, txns[i].statements, isPlain)
 	}
 	commit := binlog.Event(last.commitEvent).Header()
 	h := binlog.Header{Timestamp: commit.Timestamp, ServerID: commit.ServerID}

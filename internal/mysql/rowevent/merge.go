@@ -12,12 +12,13 @@ import (
 const maxMergedTables = 32
 
 // Merger merges consecutive row-based statements into one statement, so that a replica opens and
-// locks their tables only once. The changes of each table keep their order; see appendCombined.
-// The zero value is ready to use.
+// locks their tables only once. The changes of each table keep their order; see combiner. The zero
+// value is ready to use.
 type Merger struct {
-	tables tableTraits
-	mapped map[uint64]*Table // table maps by ID; scratch space for Check
-	update RawChange         // scratch space for Check
+	tables   tableTraits
+	mapped   map[uint64]*Table // table maps by ID; scratch space for Check
+	update   RawChange         // scratch space for Check
+	combiner combiner
 
 	// The statement that is being built.
 	maps   []mergedMap
@@ -93,36 +94,47 @@ func (m *Merger) changesKey(t *Table, event binlog.Event) (changed bool) {
 // Add merges the events into the statement being built. The events must have passed Check, and must
 // not change until End is called. Whenever a merged statement is finished, Add appends that
 // statement to b.
-func (m *Merger) Add(b, events []byte) []byte {
+//
+// Only statements on plain tables are merged; any other is appended unchanged. A plain table is a
+// user's table with neither generated columns nor FULLTEXT, SPATIAL or functional indexes. For those,
+// the result depends on the division into statements and events. For example, InnoDB does not remove
+// a deleted row from a FULLTEXT index if the same statement has updated a row without changing its text.
+func (m *Merger) Add(b, events []byte, isPlain func(*Table) bool) []byte {
 	for len(events) > 0 {
-		size, fits := m.examine(events)
-		if !fits {
+		size, plain, fits := m.examine(events, isPlain)
+		if !plain || !fits {
 			b = m.End(b)
 		}
-		for event := range binlog.LeadingEvents(events[:size]) {
-			m.add(event)
+		if plain {
+			for event := range binlog.LeadingEvents(events[:size]) {
+				m.add(event)
+			}
+		} else {
+			b = append(b, events[:size]...)
 		}
 		events = events[size:]
 	}
 	return b
 }
 
-// examine returns the size in bytes of the first statement in events, and whether it can be merged
-// into the statement being built.
-func (m *Merger) examine(events []byte) (size int, fits bool) {
-	fits = !m.closed && len(m.maps) < maxMergedTables
+// examine returns the size in bytes of the first statement in events, whether all its tables are
+// plain, and whether it is compatible with the statement being built.
+func (m *Merger) examine(events []byte, isPlain func(*Table) bool) (size int, plain, fits bool) {
+	plain, fits = true, !m.closed && len(m.maps) < maxMergedTables
 	for event := range binlog.LeadingEvents(events) {
 		size += len(event)
 		if head, ok := ReadMapHead(event); ok {
 			known := m.mapOf(head)
-			fits = fits && (known < 0 || bytes.Equal(m.maps[known].event.Body(), event.Body()))
+			if known < 0 || !bytes.Equal(m.maps[known].event.Body(), event.Body()) {
+				plain, fits = isPlain(m.tables.of(event).table) && plain, fits && known < 0
+			}
 		} else if r, ok := readRowsHead(event); ok {
 			if fits = fits && mergedFlags(r.flags) == m.flags; r.flags&rowsEnd != 0 {
 				break
 			}
 		}
 	}
-	return size, fits
+	return size, plain, fits
 }
 
 // mapOf returns the index of the merged statement's first table map with the same table ID or the
@@ -154,7 +166,7 @@ func (m *Merger) End(b []byte) []byte {
 		for _, known := range m.maps {
 			b = append(b, known.event...)
 		}
-		b = appendCombined(b, m.rows)
+		b = m.combiner.appendEvents(b, m.rows)
 	}
 	clear(m.maps)
 	clear(m.rows)

@@ -1,6 +1,7 @@
 package rowevent
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"maps"
@@ -90,14 +91,14 @@ func familyStatement(table string, id byte, kind binlog.Type, flags byte, images
 	return append(binlog.AppendEvent(nil, binlog.Header{Type: binlog.TableMap}, body, 0), rows...)
 }
 
-func mergeAll(t *testing.T, m *Merger, statements [][]byte) []byte {
+func mergeAll(t *testing.T, m *Merger, statements [][]byte, notPlain ...string) []byte {
 	t.Helper()
 	var merged []byte
 	for _, events := range statements {
 		if _, ok := m.Check(events); !ok {
 			t.Fatalf("cannot merge %x", events)
 		}
-		merged = m.Add(merged, events)
+		merged = m.Add(merged, events, func(table *Table) bool { return !slices.Contains(notPlain, table.Name) })
 	}
 	return m.End(merged)
 }
@@ -139,7 +140,8 @@ func TestMergedStatementsGiveSameRows(t *testing.T) {
 				statements = append(statements, familyStatement(table, ids[table], kind, flags, images...))
 			}
 		}
-		if saved += len(statements) - replica.apply(t, mergeAll(t, &m, statements)); !maps.EqualFunc(master, replica, maps.Equal) {
+		merged := mergeAll(t, &m, statements, []string{"", "", "p", "c"}[round%4])
+		if saved += len(statements) - replica.apply(t, merged); !maps.EqualFunc(master, replica, maps.Equal) {
 			t.Fatalf("round %d: the replica has %v, the master %v", round, replica, master)
 		}
 	}
@@ -161,27 +163,26 @@ func TestEventsAreGroupedByTableOnlyWithoutForeignKeyChecks(t *testing.T) {
 	}
 }
 
-// The replica evaluates column defaults at the time of the event, and extra data names a partition.
-func TestEventsWithDifferentHeadsStaySeparate(t *testing.T) {
-	edit := func(statement []byte, change func(h *binlog.Header, body []byte) []byte) []byte {
-		tableMap, rows, _ := binlog.Cut(statement)
-		h := binlog.Event(rows).Header()
-		body := change(&h, slices.Clone(binlog.Event(rows).Body()))
-		return binlog.AppendEvent(slices.Clone(tableMap), h, body, 0)
+func TestReinsertionBecomesUpdate(t *testing.T) {
+	statement := func(kind binlog.Type, rows ...pair) []byte {
+		return familyStatement("p", 1, kind, rowsCascades|rowsNoForeignKeys, rows...)
 	}
-	later := func(h *binlog.Header, body []byte) []byte { h.Timestamp++; return body }
-	partitioned := func(_ *binlog.Header, body []byte) []byte {
+	partitioned := func(statement []byte) []byte {
 		const at = rowsHeadEnd - binlog.HeaderSize
+		tableMap, rows, _ := binlog.Cut(statement)
+		body := slices.Insert(slices.Clone(binlog.Event(rows).Body()), at+2, 1, 7, 0)
 		binary.LittleEndian.PutUint16(body[at:], 5)
-		return slices.Insert(body, at+2, 1, 7, 0)
+		return binlog.AppendEvent(slices.Clone(tableMap), binlog.Event(rows).Header(), body, 0)
 	}
-	statement := func(kind binlog.Type, key uint32) []byte {
-		return familyStatement("p", 1, kind, rowsCascades, pair{key, key})
+	deletion, insertion := statement(binlog.DeleteRows, pair{1, 1}), statement(binlog.WriteRows, pair{1, 2})
+	if got, want := mergeAll(t, new(Merger), [][]byte{deletion, insertion}), statement(binlog.UpdateRows, pair{1, 1}, pair{1, 2}); !bytes.Equal(got, want) {
+		t.Errorf(" got %x\nwant %x", got, want)
 	}
-	statements := [][]byte{
-		statement(binlog.WriteRows, 1), edit(statement(binlog.WriteRows, 2), partitioned), edit(statement(binlog.WriteRows, 3), later), statement(binlog.WriteRows, 4),
+	if got := mergeAll(t, new(Merger), [][]byte{deletion, insertion}, "p"); !bytes.Equal(got, slices.Concat(deletion, insertion)) {
+		t.Errorf("the statements of a table that is not plain were changed: %x", got)
 	}
-	if events := newFamily().apply(t, mergeAll(t, new(Merger), statements)); events != len(statements) {
-		t.Errorf("%d events, want %d", events, len(statements))
+	f := family{"p": {1: 1}}
+	if events := f.apply(t, mergeAll(t, new(Merger), [][]byte{partitioned(deletion), partitioned(insertion)})); events != 2 {
+		t.Errorf("%d events for a partitioned table, want 2", events)
 	}
 }

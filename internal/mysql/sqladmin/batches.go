@@ -3,12 +3,14 @@ package sqladmin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/batch"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -58,6 +60,26 @@ func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream
 	}
 	announced.Union(executed)
 	return b.Ledger().Attach(announced), nil
+}
+
+// IsPlain reports whether statements on a table may be merged; see rowevent.Merger.Add. The answer
+// is known only if the server has executed the given GTID set, and has the table.
+func (b *Batches) IsPlain(ctx context.Context, executed string, name table.Name) (plain, known bool, err error) {
+	if name.Schema == "mysql" { // some system tables cannot be locked together with other tables
+		return false, true, nil
+	}
+	const here = "table_schema = ? AND table_name = ?"
+	db := b.replica.db
+	err = db.QueryRowContext(ctx, "SELECT GTID_SUBSET(?, @@GLOBAL.gtid_executed)", executed).Scan(&known)
+	if err == nil && known {
+		err = db.QueryRowContext(ctx, `SELECT COUNT(*) > 0, COUNT(NULLIF(generation_expression, '')) = 0 AND NOT EXISTS (
+			SELECT 1 FROM information_schema.statistics WHERE `+here+` AND (index_type <> 'BTREE' OR expression IS NOT NULL))
+			FROM information_schema.columns WHERE `+here, name.Schema, name.Name, name.Schema, name.Name).Scan(&known, &plain)
+	}
+	if err != nil {
+		return false, false, fmt.Errorf("read the definition of %v: %w", name, err)
+	}
+	return plain, known, nil
 }
 
 // store adds the transactions of all committed batches to gtid_executed.

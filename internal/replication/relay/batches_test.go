@@ -39,6 +39,7 @@ type batchRig struct {
 	source   *Source
 	from     sqladmin.Source
 	enabled  atomic.Bool
+	cached   atomic.Bool // if not set, the applier sometimes counts as reading from disk
 	rng      *rand.Rand
 
 	marked  []gtid.GTID // the transactions that insert into b.marks, in the order of the log
@@ -74,7 +75,8 @@ func TestBatchedApply(t *testing.T) {
 		t.Error("too few transactions were batched")
 	}
 	b.checkFullText()
-	b.checkDefaultRows()
+	b.checkStatementState()
+	b.checkPlainTables()
 	b.checkBounds()
 	b.checkRenewalUnderLocks()
 	b.checkSetting()
@@ -96,7 +98,8 @@ func newBatchRig(t *testing.T) *batchRig {
 		User: b.from.User, Password: b.from.Password, ServerID: 4242, ServerUUID: gtid.UUID{0xc1}, ServerVersion: mysqltest.Engine(t).Version.Release(),
 		CaughtUp: func() (paxos.Instance, bool) { return b.log.Chosen(), true }, RewriteCascades: rowevent.RewriteCascades, Logger: quiet(),
 		OnRefuse: func(err error) { t.Errorf("the follower was refused: %v", err) },
-		Workers:  func() (int, bool) { return 4, b.source.Stats().Dumps%7 == 0 }, Batches: b.follower.Batches, BatchedApply: b.enabled.Load,
+		Workers:  func() (int, bool) { return 4, !b.cached.Load() && b.source.Stats().Dumps%7 == 0 },
+		Batches:  b.follower.Batches, BatchedApply: b.enabled.Load,
 	})
 	b.source.renewAfter = 40
 	ctx, cancel := context.WithCancel(b.ctx)
@@ -297,23 +300,6 @@ func (b *batchRig) checkFullText() {
 	const query = "SELECT GROUP_CONCAT(id ORDER BY id) FROM b.moved WHERE MATCH (s) AGAINST ('word*' IN BOOLEAN MODE)"
 	if got, want := b.one(query), b.master.one(query); got != want {
 		b.t.Errorf("the follower finds the rows %s, the master %s", got, want)
-	}
-}
-
-// checkDefaultRows inserts rows that consist of default values. With minimal row images, each of
-// their events has no row data at all.
-func (b *batchRig) checkDefaultRows() {
-	must(b.t, b.follower.Replica.Stop(b.ctx, true))
-	b.master.exec("CREATE TABLE b.defaults (v INT DEFAULT 100)")
-	b.master.exec("SET binlog_row_image = MINIMAL")
-	for range 20 {
-		b.master.exec("INSERT INTO b.defaults VALUES ()")
-	}
-	b.master.exec("SET binlog_row_image = DEFAULT")
-	b.drain()
-	b.restartReplication()
-	if b.catchUp(); b.one("SELECT SUM(v) FROM b.defaults") != "2000" {
-		b.t.Errorf("the follower has %s of 20 rows", b.one("SELECT COUNT(*) FROM b.defaults"))
 	}
 }
 

@@ -22,7 +22,9 @@ var batchTables = []struct{ name, definition string }{
 	{"keyless", "(k INT, v INT)"},
 	{"parts", "(id INT PRIMARY KEY, k INT, v INT AS (k * 2) VIRTUAL, KEY (v)) PARTITION BY HASH (id) PARTITIONS 3"},
 	{"docs", "(id INT PRIMARY KEY, j JSON, b LONGBLOB, n INT AS (LENGTH(b)), KEY (n))"},
-	{"words", "(id INT PRIMARY KEY, s TEXT, FULLTEXT (s))"},
+	{"words", "(id INT PRIMARY KEY, s TEXT, n INT DEFAULT 0, FULLTEXT (s))"},
+	{"typed", "(id VARCHAR(9) PRIMARY KEY, n INT AUTO_INCREMENT, u INT UNIQUE, s TEXT, j JSON, d DECIMAL(9, 2), bits BIT(5), e ENUM('a', 'b'), " +
+		"at TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6), hidden INT INVISIBLE DEFAULT 7, KEY (n), KEY (s(4)), CHECK (d >= 0))"},
 	{"numbered", "(FTS_DOC_ID BIGINT UNSIGNED NOT NULL PRIMARY KEY, s TEXT, FULLTEXT (s))"},
 	{"renewed", "(id VARCHAR(9) PRIMARY KEY, n INT AUTO_INCREMENT, u INT UNIQUE, g INT AS (u + 1) STORED, h INT AS (u * 3) VIRTUAL, " +
 		"at TIMESTAMP(6) DEFAULT NOW(6) ON UPDATE NOW(6), hidden INT INVISIBLE DEFAULT 7, KEY (n), KEY (h), KEY twice ((u * 2)))"},
@@ -40,6 +42,9 @@ var indexQueries = []string{
 	"SELECT SUM(CRC32(CONCAT(id, '/', v))) FROM b.parts FORCE INDEX (v) WHERE v >= 0",
 	"SELECT SUM(CRC32(CONCAT(id, '/', h))) FROM b.renewed FORCE INDEX (h) WHERE h >= 0",
 	"SELECT SUM(CRC32(CONCAT(id, '/', n))) FROM b.docs FORCE INDEX (n) WHERE n >= 0",
+	"SELECT COUNT(*) FROM b.words WHERE MATCH (s) AGAINST ('word*' IN BOOLEAN MODE)", // counts index entries without reading rows
+	"SELECT SUM(CRC32(CONCAT(id, '/', n))) FROM b.typed FORCE INDEX (n)",
+	"SELECT SUM(CRC32(id)) FROM b.typed FORCE INDEX (s) WHERE s >= ''",
 	"SELECT SUM(CRC32(CONCAT(id, '/', j))) FROM b.tagged",
 	"SELECT SUM(CRC32(id)) FROM b.tagged FORCE INDEX (tags) WHERE JSON_OVERLAPS(j, '[0, 1, 2]')",
 	"SELECT SUM(CRC32(id)) FROM b.renewed FORCE INDEX (twice) WHERE u * 2 >= 0",
@@ -82,7 +87,9 @@ func (w *batchWriter) change() string {
 		"DELETE FROM parent WHERE id = %[1]d", "UPDATE parent SET id = %[2]d DIV 5 WHERE id = %[1]d", "INSERT INTO keyless VALUES (%[1]d DIV 9, %[2]d)",
 		"REPLACE INTO parts (id, k) VALUES (%[1]d, %[2]d)", "UPDATE parts SET id = %[2]d WHERE id = %[1]d",
 		"REPLACE INTO docs (id, j, b) VALUES (%[1]d DIV 9, JSON_OBJECT('a', %[2]d, 'b', REPEAT('y', 99)), REPEAT('z', %[2]d * 30))",
-		"REPLACE INTO words VALUES (%[1]d DIV 9, 'word%[2]d')", "INSERT INTO keyless VALUES () /* %[1]d */",
+		"UPDATE words SET n = n + 1 WHERE id = %[1]d DIV 9", "DELETE FROM words WHERE id = %[1]d DIV 4",
+		"UPDATE typed SET s = REPEAT(%[2]d, %[2]d DIV 9), u = NULL WHERE id = %[1]d DIV 10",
+		"REPLACE INTO words (id, s) VALUES (%[1]d DIV 9, 'word%[2]d')", "INSERT INTO keyless VALUES () /* %[1]d */",
 		"UPDATE docs SET b = REPEAT('z', %[2]d), j = JSON_OBJECT('a', %[2]d) WHERE id = %[1]d DIV 99",
 		"INSERT INTO tagged VALUES (%[1]d DIV 30, '[0]') ON DUPLICATE KEY UPDATE j = JSON_ARRAY(%[1]d MOD 9, %[2]d MOD 9)",
 		"UPDATE renewed SET u = %[2]d WHERE id = %[1]d DIV 10",
@@ -101,7 +108,8 @@ func (w *batchWriter) change() string {
 func (w *batchWriter) reinsert() []string {
 	rows := []struct{ table, values string }{
 		{"plain", "VALUES (%[1]d, %[2]d, 'again')"}, {"parent", "VALUES (%[1]d, %[2]d)"}, {"child", "VALUES (%[1]d, %[2]d DIV 5)"},
-		{"uniq", "VALUES (%[1]d, %[2]d, 0)"}, {"parts", "(id, k) VALUES (%[1]d, %[2]d)"}, {"words", "VALUES (%[1]d, CONCAT('word', %[2]d MOD 3))"},
+		{"uniq", "VALUES (%[1]d, %[2]d, 0)"}, {"parts", "(id, k) VALUES (%[1]d, %[2]d)"}, {"words", "(id, s) VALUES (%[1]d, 'word1')"},
+		{"typed", "(id, u, s, j, d, bits, e) VALUES (%[1]d, %[2]d, REPEAT(%[2]d, %[2]d), JSON_ARRAY(%[2]d), %[2]d / 7, %[2]d MOD 32, 1 + %[2]d MOD 2)"},
 		{"docs", "(id, j, b) VALUES (%[1]d, JSON_OBJECT('a', %[2]d), NULL)"}, {"renewed", "(id, u) VALUES (%[1]d, NULLIF(%[2]d DIV 3, 0))"},
 	}
 	row, id := rows[w.rng.IntN(len(rows))], w.rng.IntN(30)

@@ -382,6 +382,7 @@ func (d *dump) finishTxn(t *entry.Txn) error {
 		d.sentThroughDDL, d.isDDL = d.sent.Clone(), false
 		d.s.sentThroughDDL.Store(d.sentThroughDDL)
 		d.omitter.Forget()
+		clear(d.batcher.plain.tables)
 	}
 	d.s.txns.Add(1)
 	d.s.bytes.Add(t.Size)
