@@ -24,8 +24,11 @@ type transaction struct {
 	order                          binlog.Order
 }
 
-// Window gathers consecutive transactions that can be part of a batch. The zero value is empty.
+// Window gathers consecutive transactions that can be part of a batch.
 type Window struct {
+	// KindOf must be set. Its result for a table of a gathered transaction must not change before Flush.
+	KindOf func(*rowevent.Table) rowevent.TableKind
+
 	txns     []transaction
 	block    []byte // buffer to which the next transaction is appended
 	size     int
@@ -70,7 +73,7 @@ func (w *Window) parse(events []byte) (t transaction, ok bool) {
 	}
 	end := len(t.statements) - commitSize
 	t.gtid, t.statements, t.commitEvent = head.GTID, t.statements[:end], t.statements[end:]
-	if t.rowEvents, ok = w.merger.Check(t.statements); !ok {
+	if t.rowEvents, ok = w.merger.Check(t.statements, w.KindOf); !ok {
 		return t, false
 	}
 	if _, _, ok = cutEvent(t.commitEvent, binlog.XID); !ok {
@@ -91,8 +94,6 @@ type Output interface {
 	// holds these GTIDs, and label is the last of them. If Reserve reports false, the transactions
 	// are written one by one instead of as a batch.
 	Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error)
-	// IsPlain reports whether statements on a table may be merged; see rowevent.Merger.Add.
-	IsPlain(t *rowevent.Table) bool
 	// Write receives a batch or a single transaction, as its GTID event and its remaining events.
 	// The last_committed and sequence_number in the GTID event are already renumbered for the
 	// replica. Both slices are valid only during the call.
@@ -129,7 +130,7 @@ func (w *Window) write(txns []transaction, clock *binlog.Clock, serial bool, out
 			return err
 		}
 		if ok {
-			return out.Write(clock.Write(last.gtidEvent, serial, orders...), w.merge(txns, slot, all, out.IsPlain))
+			return out.Write(clock.Write(last.gtidEvent, serial, orders...), w.merge(txns, slot, all))
 		}
 	}
 	for i := range txns {
@@ -142,7 +143,7 @@ func (w *Window) write(txns []transaction, clock *binlog.Clock, serial bool, out
 
 // merge combines transactions into one batch. It returns all events of the batch except the GTID
 // event.
-func (w *Window) merge(txns []transaction, slot int, all *gtid.Set, isPlain func(*rowevent.Table) bool) []byte {
+func (w *Window) merge(txns []transaction, slot int, all *gtid.Set) []byte {
 	last := &txns[len(txns)-1]
 	begin := last.begin
 	for i := range txns {
@@ -152,7 +153,7 @@ func (w *Window) merge(txns []transaction, slot int, all *gtid.Set, isPlain func
 	}
 	b := append(w.merged[:0], begin...)
 	for i := range txns {
-		b = w.merger.Add(b, txns[i].statements, isPlain)
+		b = w.merger.Add(b, txns[i].statements, w.KindOf)
 	}
 	commit := binlog.Event(last.commitEvent).Header()
 	h := binlog.Header{Timestamp: commit.Timestamp, ServerID: commit.ServerID}

@@ -11,13 +11,30 @@ import (
 // list of tables for each event.
 const maxMergedTables = 32
 
+// TableKind tells how the changes of a table may be combined with other changes. It depends on
+// indexes and generated columns, which a table map does not show.
+type TableKind uint8
+
+const (
+	// Unbatchable, the zero value, means that each transaction must commit separately. This applies
+	// to a table with a FULLTEXT index. InnoDB collects the changes of such an index until the commit,
+	// and omits some of them, or even crashes, if a transaction combines certain changes.
+	Unbatchable TableKind = iota
+	// Unmergeable means that transactions may be combined, but statements must stay unchanged. This
+	// applies to system tables, some of which cannot be locked together with other tables. It also
+	// applies to generated columns and to SPATIAL and functional indexes, whose values can depend on
+	// the division into events.
+	Unmergeable
+	// Plain is any other table.
+	Plain
+)
+
 // Merger merges consecutive row-based statements into one statement, so that a replica opens and
 // locks their tables only once. The changes of each table keep their order; see combiner. The zero
 // value is ready to use.
 type Merger struct {
 	tables   tableTraits
 	mapped   map[uint64]*Table // table maps by ID; scratch space for Check
-	update   RawChange         // scratch space for Check
 	combiner combiner
 
 	// The statement that is being built.
@@ -35,23 +52,22 @@ type mergedMap struct {
 	group int // the index of the statement's first map with the same table name
 }
 
-// Check reports whether the events are complete statements that may be merged with the statements
-// of other transactions. It also counts their row events. It rejects updates and deletions in
-// tables without a key, and partial JSON updates. It also rejects two kinds of change that are
-// unsafe for a FULLTEXT index unless all earlier changes have been committed:
+// Check reports whether the events are complete statements that may commit together with the
+// statements of other transactions. It also counts their row events. It rejects:
 //
+//   - Changes to an Unbatchable table. Updates and deletions are rejected too if they may cause
+//     foreign key cascades that are not in the binary log, because those may reach such a table.
 //   - Changes to a table with an FTS_DOC_ID column. InnoDB limits how far a new ID may be from the last
 //     committed ID.
-//   - Changes of a primary key. InnoDB can fail to index a row if one transaction changes first its
-//     text and then its key. Table maps do not show FULLTEXT indexes, so this rule applies to all
-//     tables. It also applies to updates that may cause foreign key cascades that are not in the
-//     binary log.
-func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
+//   - Updates and deletions in tables without a key, and partial JSON updates.
+//
+// Check calls kindOf for every table map, even after it has found an Unbatchable table.
+func (m *Merger) Check(events []byte, kindOf func(*Table) TableKind) (rowEvents int, ok bool) {
 	if m.mapped == nil {
 		m.mapped = map[uint64]*Table{}
 	}
 	clear(m.mapped)
-	ended, referenced := false, false
+	ended, referenced, batchable := false, false, true
 	for event, err := range binlog.Events(events) {
 		if err != nil {
 			return 0, false
@@ -62,13 +78,11 @@ func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 			if traits.table == nil || !traits.table.Named || traits.documentID {
 				return 0, false
 			}
+			batchable = kindOf(traits.table) != Unbatchable && batchable
 			m.mapped[head.ID], ended, referenced = traits.table, false, referenced || event[rowsFlagsAt]&mapReferenced != 0
 		} else if r, ok := readRowsHead(event); ok && kind != binlog.PartialUpdateRows {
 			t := m.mapped[r.table]
-			if t == nil || kind != binlog.WriteRows && t.key == nil {
-				return 0, false
-			}
-			if kind == binlog.UpdateRows && (referenced && r.flags&(rowsCascades|rowsNoForeignKeys) == 0 || m.changesKey(t, event)) {
+			if t == nil || kind != binlog.WriteRows && (t.key == nil || referenced && r.flags&(rowsCascades|rowsNoForeignKeys) == 0) {
 				return 0, false
 			}
 			rowEvents, ended = rowEvents+1, r.flags&rowsEnd != 0
@@ -79,29 +93,15 @@ func (m *Merger) Check(events []byte) (rowEvents int, ok bool) {
 			return 0, false
 		}
 	}
-	return rowEvents, ended
-}
-
-// changesKey reports whether an UPDATE event changes a primary key, or cannot be parsed.
-func (m *Merger) changesKey(t *Table, event binlog.Event) (changed bool) {
-	err := m.update.parse(binlog.UpdateRows, event.Body(), t, func(c *RawChange) error {
-		changed = changed || c.changedKeyPart() >= 0
-		return nil
-	})
-	return changed || err != nil
+	return rowEvents, ended && batchable
 }
 
 // Add merges the events into the statement being built. The events must have passed Check, and must
 // not change until End is called. Whenever a merged statement is finished, Add appends that
-// statement to b.
-//
-// Only statements on plain tables are merged; any other is appended unchanged. A plain table is a
-// user's table with neither generated columns nor FULLTEXT, SPATIAL or functional indexes. For those,
-// the result depends on the division into statements and events. For example, InnoDB does not remove
-// a deleted row from a FULLTEXT index if the same statement has updated a row without changing its text.
-func (m *Merger) Add(b, events []byte, isPlain func(*Table) bool) []byte {
+// statement to b. A statement is appended unchanged unless all its tables are Plain.
+func (m *Merger) Add(b, events []byte, kindOf func(*Table) TableKind) []byte {
 	for len(events) > 0 {
-		size, plain, fits := m.examine(events, isPlain)
+		size, plain, fits := m.examine(events, kindOf)
 		if !plain || !fits {
 			b = m.End(b)
 		}
@@ -119,14 +119,14 @@ func (m *Merger) Add(b, events []byte, isPlain func(*Table) bool) []byte {
 
 // examine returns the size in bytes of the first statement in events, whether all its tables are
 // plain, and whether it is compatible with the statement being built.
-func (m *Merger) examine(events []byte, isPlain func(*Table) bool) (size int, plain, fits bool) {
+func (m *Merger) examine(events []byte, kindOf func(*Table) TableKind) (size int, plain, fits bool) {
 	plain, fits = true, !m.closed && len(m.maps) < maxMergedTables
 	for event := range binlog.LeadingEvents(events) {
 		size += len(event)
 		if head, ok := ReadMapHead(event); ok {
 			known := m.mapOf(head)
 			if known < 0 || !bytes.Equal(m.maps[known].event.Body(), event.Body()) {
-				plain, fits = isPlain(m.tables.of(event).table) && plain, fits && known < 0
+				plain, fits = plain && kindOf(m.tables.of(event).table) == Plain, fits && known < 0
 			}
 		} else if r, ok := readRowsHead(event); ok {
 			if fits = fits && mergedFlags(r.flags) == m.flags; r.flags&rowsEnd != 0 {

@@ -93,12 +93,18 @@ func familyStatement(table string, id byte, kind binlog.Type, flags byte, images
 
 func mergeAll(t *testing.T, m *Merger, statements [][]byte, notPlain ...string) []byte {
 	t.Helper()
+	kindOf := func(table *Table) TableKind {
+		if slices.Contains(notPlain, table.Name) {
+			return Unmergeable
+		}
+		return Plain
+	}
 	var merged []byte
 	for _, events := range statements {
-		if _, ok := m.Check(events); !ok {
+		if _, ok := m.Check(events, kindOf); !ok {
 			t.Fatalf("cannot merge %x", events)
 		}
-		merged = m.Add(merged, events, func(table *Table) bool { return !slices.Contains(notPlain, table.Name) })
+		merged = m.Add(merged, events, kindOf)
 	}
 	return m.End(merged)
 }
@@ -126,6 +132,9 @@ func TestMergedStatementsGiveSameRows(t *testing.T) {
 			for range 1 + rng.IntN(5)/4 {
 				key := 1 + rng.Uint32N(3)
 				before, after := pair{key, master[table][key]}, pair{key, 1 + rng.Uint32N(4)}
+				if rng.IntN(8) == 0 && flags != 0 { // the model has no ON UPDATE action
+					after[0] = 1 + rng.Uint32N(3)
+				}
 				switch kind {
 				case binlog.WriteRows:
 					before = pair{}

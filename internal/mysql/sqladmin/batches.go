@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/batch"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -62,24 +63,32 @@ func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream
 	return b.Ledger().Attach(announced), nil
 }
 
-// IsPlain reports whether statements on a table may be merged; see rowevent.Merger.Add. The answer
-// is known only if the server has executed the given GTID set, and has the table.
-func (b *Batches) IsPlain(ctx context.Context, executed string, name table.Name) (plain, known bool, err error) {
-	if name.Schema == "mysql" { // some system tables cannot be locked together with other tables
-		return false, true, nil
+// TableKind waits until the server has executed the GTID set. It then returns how the changes of a
+// table may be batched. It is an error if the table does not exist.
+func (b *Batches) TableKind(ctx context.Context, executed string, name table.Name) (rowevent.TableKind, error) {
+	if err := b.replica.AwaitExecuted(ctx, executed); err != nil {
+		return rowevent.Unbatchable, err
 	}
-	const here = "table_schema = ? AND table_name = ?"
-	db := b.replica.db
-	err = db.QueryRowContext(ctx, "SELECT GTID_SUBSET(?, @@GLOBAL.gtid_executed)", executed).Scan(&known)
-	if err == nil && known {
-		err = db.QueryRowContext(ctx, `SELECT COUNT(*) > 0, COUNT(NULLIF(generation_expression, '')) = 0 AND NOT EXISTS (
-			SELECT 1 FROM information_schema.statistics WHERE `+here+` AND (index_type <> 'BTREE' OR expression IS NOT NULL))
-			FROM information_schema.columns WHERE `+here, name.Schema, name.Name, name.Schema, name.Name).Scan(&known, &plain)
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	const here = " WHERE table_schema = ? AND table_name = ?"
+	var exists, generated, fullText, special bool
+	err := b.replica.db.QueryRowContext(ctx, `SELECT * FROM
+		(SELECT COUNT(*) > 0 a, COUNT(NULLIF(generation_expression, '')) > 0 b FROM information_schema.columns`+here+`) columns,
+		(SELECT COUNT(IF(index_type = 'FULLTEXT', 1, NULL)) > 0 c, COUNT(IF(index_type = 'BTREE', expression, 1)) > 0 d
+			FROM information_schema.statistics`+here+`) indexes`,
+		name.Schema, name.Name, name.Schema, name.Name).Scan(&exists, &generated, &fullText, &special)
+	switch {
+	case err != nil:
+		return rowevent.Unbatchable, fmt.Errorf("read the definition of %v: %w", name, err)
+	case !exists:
+		return rowevent.Unbatchable, fmt.Errorf("read the definition of %v: the table does not exist", name)
+	case fullText:
+		return rowevent.Unbatchable, nil
+	case generated, special, name.Schema == "mysql":
+		return rowevent.Unmergeable, nil
 	}
-	if err != nil {
-		return false, false, fmt.Errorf("read the definition of %v: %w", name, err)
-	}
-	return plain, known, nil
+	return rowevent.Plain, nil
 }
 
 // store adds the transactions of all committed batches to gtid_executed.

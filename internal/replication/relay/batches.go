@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/batch"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -40,9 +41,9 @@ type Batches interface {
 	// GTID for each batch that it has received or executed. Attach adds the other GTIDs of those
 	// batches to the set.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
-	// IsPlain reports whether a table is plain, as defined by rowevent.Merger.Add. The answer is known
-	// only if the replica has the table, and has executed the given GTID set.
-	IsPlain(ctx context.Context, executed string, name table.Name) (plain, known bool, err error)
+	// TableKind waits until the replica has executed the given GTID set. It then reads the definition
+	// of a table, and returns how the table may be batched.
+	TableKind(ctx context.Context, executed string, name table.Name) (rowevent.TableKind, error)
 	// ResetRetrievedSet waits until the replica has executed the given GTID set. It then restarts
 	// replication to clear Retrieved_Gtid_Set, which gains a gap with each batch.
 	ResetRetrievedSet(ctx context.Context, executed string) error
@@ -55,7 +56,7 @@ type Batches interface {
 type batcher struct {
 	stream batch.Stream
 	window batch.Window
-	plain  plainTables
+	kinds  tableKinds
 	sent   int // batches since the last renewal
 	// The field due implements a leaky bucket that measures the write load. It is the time at which
 	// the bucket will be empty. Sending a transaction adds idleSpacing to this time.

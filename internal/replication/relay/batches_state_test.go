@@ -4,30 +4,34 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"testing"
 
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // statementStateCases have results that depend on state which MySQL resets only at the end of a row
-// event or of a statement. The changes are repeated with the numbers from 1 in place of "#".
+// event or of a statement. The changes are passed to repeatChanges.
 var statementStateCases = []struct {
-	name    string
-	setUp   []string
-	before  []string // statements that precede the changes in the same backlog
-	changes []string
-	query   string
+	name     string
+	setUp    []string
+	before   []string // statements that precede the changes in the same backlog
+	changes  []string
+	query    string
+	separate bool // the changes must not be batched
 }{{
-	name:    "a deletion after an update that leaves the FULLTEXT index unchanged",
-	setUp:   []string{"CREATE TABLE t (id INT PRIMARY KEY, n INT, s TEXT, FULLTEXT (s))", "INSERT INTO t SELECT id, 0, 'apple' FROM numbers"},
-	changes: []string{"UPDATE t SET n = # WHERE id = 100", "DELETE FROM t WHERE id = #"},
-	query:   "SELECT COUNT(*) FROM b.t WHERE MATCH (s) AGAINST ('apple')",
+	name:     "a deletion after an update that leaves the FULLTEXT index unchanged",
+	setUp:    []string{"CREATE TABLE t (id INT PRIMARY KEY, n INT, s TEXT, FULLTEXT (s))", "INSERT INTO t SELECT id, 0, 'apple' FROM numbers"},
+	changes:  []string{"UPDATE t SET n = # WHERE id = 100", "DELETE FROM t WHERE id = #"},
+	query:    "SELECT COUNT(*) FROM b.t WHERE MATCH (s) AGAINST ('apple')",
+	separate: true,
 }, {
-	name:    "the same, with an index that is added after the table has been changed in batches",
-	setUp:   []string{"CREATE TABLE t (id INT PRIMARY KEY, n INT, s TEXT)", "INSERT INTO t SELECT id, 0, 'apple' FROM numbers"},
-	before:  append(slices.Repeat([]string{"UPDATE t SET n = n - 1 WHERE id = 100"}, 40), "CREATE FULLTEXT INDEX s ON t (s)"),
-	changes: []string{"UPDATE t SET n = # WHERE id = 100", "DELETE FROM t WHERE id = #"},
-	query:   "SELECT COUNT(*) FROM b.t WHERE MATCH (s) AGAINST ('apple')",
+	name:     "the same, with an index that is added after the table has been changed in batches",
+	setUp:    []string{"CREATE TABLE t (id INT PRIMARY KEY, n INT, s TEXT)", "INSERT INTO t SELECT id, 0, 'apple' FROM numbers"},
+	before:   append(slices.Repeat([]string{"UPDATE t SET n = n - 1 WHERE id = 100"}, 40), "CREATE FULLTEXT INDEX s ON t (s)"),
+	changes:  []string{"UPDATE t SET n = # WHERE id = 100", "DELETE FROM t WHERE id = #"},
+	query:    "SELECT COUNT(*) FROM b.t WHERE MATCH (s) AGAINST ('apple')",
+	separate: true,
 }, {
 	name:    "a system table that cannot be locked together with other tables",
 	setUp:   []string{"CREATE TABLE t (id INT PRIMARY KEY)"},
@@ -66,32 +70,57 @@ func longValues(n int) string {
 	return strings.Join(values, ", ")
 }
 
-// checkStatementState runs each case as a backlog, so that its changes are applied in batches.
-func (b *batchRig) checkStatementState() {
+// This test covers a server that does not log cascades, such as MySQL 8.4. There, ON
+// DELETE SET NULL removes a row from the FULLTEXT index of the changed column. A second removal in
+// the same transaction crashes the server. In a later transaction, it keeps other rows from being indexed.
+func TestBatchesWithUnloggedCascades(t *testing.T) {
+	b := newBatchRig(t, "loose_innodb_native_foreign_keys")
+	b.applyAsBacklog("CREATE TABLE p (k VARCHAR(9) PRIMARY KEY)",
+		"CREATE TABLE c (id INT PRIMARY KEY, k VARCHAR(9), s TEXT, FULLTEXT (k, s), FOREIGN KEY (k) REFERENCES p (k) ON DELETE SET NULL)",
+		"INSERT INTO p SELECT id FROM numbers", "INSERT INTO c SELECT id, id, 'apple' FROM numbers", "DELETE FROM p WHERE k = '100'")
+	const query = "SELECT COUNT(*) FROM b.c WHERE MATCH (k, s) AGAINST ('pear')"
+	for _, changes := range [][]string{
+		append([]string{"DELETE FROM c WHERE id = 100"}, repeatChanges("INSERT INTO c VALUES (1000 + #, NULL, 'pear')")...),
+		repeatChanges("DELETE FROM p WHERE k = '#'", "DELETE FROM c WHERE id = #"),
+	} {
+		if b.applyAsBacklog(changes...); b.one(query) != b.master.one(query) {
+			b.t.Errorf("the follower finds %s rows, the master %s", b.one(query), b.master.one(query))
+		}
+	}
+}
+
+// repeatChanges repeats statements with the numbers from 1 to 60 in place of "#".
+func repeatChanges(statements ...string) (changes []string) {
+	for n := range 60 {
+		for _, statement := range statements {
+			changes = append(changes, strings.ReplaceAll(statement, "#", fmt.Sprint(n+1)))
+		}
+	}
+	return changes
+}
+
+func (b *batchRig) applyAsBacklog(statements ...string) {
 	b.cached.Store(true)
 	defer b.cached.Store(false)
-	backlog := func(statements ...string) {
-		must(b.t, b.follower.Replica.Stop(b.ctx, true))
-		for _, statement := range statements {
-			b.master.exec(statement)
-		}
-		b.drain()
-		b.restartReplication()
-		b.catchUp()
+	must(b.t, b.follower.Replica.Stop(b.ctx, true))
+	for _, statement := range statements {
+		b.master.exec(statement)
 	}
-	backlog("CREATE TABLE numbers (id INT PRIMARY KEY AUTO_INCREMENT)", "INSERT INTO numbers VALUES ()"+strings.Repeat(", ()", 99))
+	b.drain()
+	b.restartReplication()
+	b.catchUp()
+}
+
+// checkStatementState runs each case as a backlog, so that its changes are applied in batches.
+func (b *batchRig) checkStatementState() {
 	for _, c := range statementStateCases {
-		var changes []string
-		for n := range 60 {
-			for _, change := range c.changes {
-				changes = append(changes, strings.ReplaceAll(change, "#", fmt.Sprint(n+1)))
-			}
-		}
-		backlog(c.setUp...)
+		changes := repeatChanges(c.changes...)
+		b.applyAsBacklog(c.setUp...)
 		before := b.source.Stats()
-		backlog(slices.Concat(c.before, changes)...)
-		if now := b.source.Stats(); now.Batched-before.Batched < uint64(len(changes))/2 || now.Dumps != before.Dumps+1 {
-			b.t.Errorf("%s: %d transactions were batched, in %d attempts", c.name, now.Batched-before.Batched, now.Dumps-before.Dumps)
+		b.applyAsBacklog(slices.Concat(c.before, changes)...)
+		now := b.source.Stats()
+		if batched := int(now.Batched - before.Batched); (batched < len(changes)/2) != c.separate || now.Dumps != before.Dumps+1 {
+			b.t.Errorf("%s: %d transactions were batched, in %d attempts", c.name, batched, now.Dumps-before.Dumps)
 		}
 		if got, want := b.one(c.query), b.master.one(c.query); got != want {
 			b.t.Errorf("%s: the follower has %s, the master %s", c.name, got, want)
@@ -101,27 +130,21 @@ func (b *batchRig) checkStatementState() {
 	}
 }
 
-func (b *batchRig) checkPlainTables() {
+func (b *batchRig) checkTableKinds() {
 	b.master.exec("CREATE TABLE b.shapes (id INT PRIMARY KEY, g POINT NOT NULL SRID 0, SPATIAL (g))")
 	b.master.exec("CREATE TABLE b.`Größe` (id INT PRIMARY KEY, s TEXT, j JSON, n INT DEFAULT (id + 1), KEY (s(9)))")
 	b.catchUp()
-	ask := func(executed, name string) [2]bool {
-		plain, known, err := b.follower.Batches.IsPlain(b.ctx, executed, table.Name{Schema: "b", Name: name})
-		must(b.t, err)
-		return [2]bool{known, known && plain}
-	}
-	for want, names := range map[[2]bool][]string{
-		{true, true}:   {"plain", "uniq", "child", "keyless", "Größe"},
-		{true, false}:  {"parts", "words", "zoned", "tagged", "shapes"},
-		{false, false}: {"missing", "PLAIN"},
+	executed := b.journal.Executed().String()
+	for want, names := range map[rowevent.TableKind][]string{
+		rowevent.Plain:       {"plain", "uniq", "child", "keyless", "Größe"},
+		rowevent.Unmergeable: {"parts", "zoned", "tagged", "shapes"},
+		rowevent.Unbatchable: {"words", "PLAIN"},
 	} {
 		for _, name := range names {
-			if got := ask(b.journal.Executed().String(), name); got != want {
-				b.t.Errorf("table %s: known and plain are %v, want %v", name, got, want)
+			got, err := b.follower.Batches.TableKind(b.ctx, executed, table.Name{Schema: "b", Name: name})
+			if got != want || (err != nil) != (name == "PLAIN") {
+				b.t.Errorf("table %s has the kind %v, want %v: %v", name, got, want, err)
 			}
 		}
-	}
-	if got := ask(gtid.UUID{1}.String()+":1", "plain"); got[0] {
-		b.t.Error("a definition counts as known, although the follower lacks a transaction")
 	}
 }

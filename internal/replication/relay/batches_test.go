@@ -76,19 +76,24 @@ func TestBatchedApply(t *testing.T) {
 	}
 	b.checkFullText()
 	b.checkStatementState()
-	b.checkPlainTables()
+	b.checkTableKinds()
 	b.checkBounds()
 	b.checkRenewalUnderLocks()
 	b.checkSetting()
 	b.checkFailure()
 }
 
-func newBatchRig(t *testing.T) *batchRig {
+// newBatchRig starts the servers, with the given boolean options turned on.
+func newBatchRig(t *testing.T, enabled ...string) *batchRig {
 	// Set a short lock wait timeout. MySQL does not detect a deadlock between a row lock and FLUSH
 	// TABLES, so only the timeout ends it.
-	master := newRig(t, "--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0", "--innodb-lock-wait-timeout=5")
+	args, options := []string{"--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0", "--innodb-lock-wait-timeout=5"}, map[string]string{}
+	for _, name := range enabled {
+		args, options[name] = append(args, "--"+name+"=ON"), "ON"
+	}
+	master := newRig(t, args...)
 	b := &batchRig{rig: master, dir: mysqltest.Dir(t), rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
-	b.follower = managed.Start(t, mysqld.Config{Dir: b.dir, ServerID: 102,
+	b.follower = managed.Start(t, mysqld.Config{Dir: b.dir, ServerID: 102, Options: options,
 		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
@@ -113,6 +118,8 @@ func newBatchRig(t *testing.T) *batchRig {
 		b.master.exec("CREATE TABLE " + table.name + " " + table.definition)
 	}
 	b.master.exec("CREATE TABLE " + taggedTable)
+	b.master.exec("CREATE TABLE numbers (id INT PRIMARY KEY AUTO_INCREMENT)")
+	b.master.exec("INSERT INTO numbers VALUES ()" + strings.Repeat(", ()", 99))
 	b.master.exec("CREATE TRIGGER removed AFTER DELETE ON plain FOR EACH ROW INSERT INTO history (old) VALUES (OLD.k)")
 	b.restartReplication()
 	b.catchUp()

@@ -87,9 +87,8 @@ func (w *batchWriter) change() string {
 		"DELETE FROM parent WHERE id = %[1]d", "UPDATE parent SET id = %[2]d DIV 5 WHERE id = %[1]d", "INSERT INTO keyless VALUES (%[1]d DIV 9, %[2]d)",
 		"REPLACE INTO parts (id, k) VALUES (%[1]d, %[2]d)", "UPDATE parts SET id = %[2]d WHERE id = %[1]d",
 		"REPLACE INTO docs (id, j, b) VALUES (%[1]d DIV 9, JSON_OBJECT('a', %[2]d, 'b', REPEAT('y', 99)), REPEAT('z', %[2]d * 30))",
-		"UPDATE words SET n = n + 1 WHERE id = %[1]d DIV 9", "DELETE FROM words WHERE id = %[1]d DIV 4",
 		"UPDATE typed SET s = REPEAT(%[2]d, %[2]d DIV 9), u = NULL WHERE id = %[1]d DIV 10",
-		"REPLACE INTO words (id, s) VALUES (%[1]d DIV 9, 'word%[2]d')", "INSERT INTO keyless VALUES () /* %[1]d */",
+		"INSERT INTO keyless VALUES () /* %[1]d */",
 		"UPDATE docs SET b = REPEAT('z', %[2]d), j = JSON_OBJECT('a', %[2]d) WHERE id = %[1]d DIV 99",
 		"INSERT INTO tagged VALUES (%[1]d DIV 30, '[0]') ON DUPLICATE KEY UPDATE j = JSON_ARRAY(%[1]d MOD 9, %[2]d MOD 9)",
 		"UPDATE renewed SET u = %[2]d WHERE id = %[1]d DIV 10",
@@ -98,8 +97,16 @@ func (w *batchWriter) change() string {
 		"DELETE FROM keyless WHERE k = %[1]d DIV 9", "UPDATE docs SET j = JSON_SET(j, '$.a', %[2]d) WHERE id = %[1]d DIV 9", "SAVEPOINT s%[1]d",
 		"UPDATE plain SET v = REPEAT('w', 200), k = %[2]d", "INSERT /*+ SET_VAR(foreign_key_checks = 0) */ INTO child VALUES (%[1]d, 1000)",
 	}
-	if !w.uniform && w.rng.IntN(100) == 0 {
+	fullText := []string{
+		"REPLACE INTO words (id, s) VALUES (%[1]d DIV 9, 'word%[2]d')", "UPDATE words SET n = n + 1 WHERE id = %[1]d DIV 9",
+		"DELETE FROM words WHERE id = %[1]d DIV 6", "UPDATE words SET s = 'word%[2]d' WHERE id = %[1]d DIV 9",
+	}
+	switch n := w.rng.IntN(100); {
+	case w.uniform:
+	case n == 0:
 		common = rare
+	case n < 12:
+		common = fullText
 	}
 	return fmt.Sprintf(common[w.rng.IntN(len(common))], a, b)
 }
@@ -108,7 +115,7 @@ func (w *batchWriter) change() string {
 func (w *batchWriter) reinsert() []string {
 	rows := []struct{ table, values string }{
 		{"plain", "VALUES (%[1]d, %[2]d, 'again')"}, {"parent", "VALUES (%[1]d, %[2]d)"}, {"child", "VALUES (%[1]d, %[2]d DIV 5)"},
-		{"uniq", "VALUES (%[1]d, %[2]d, 0)"}, {"parts", "(id, k) VALUES (%[1]d, %[2]d)"}, {"words", "(id, s) VALUES (%[1]d, 'word1')"},
+		{"uniq", "VALUES (%[1]d, %[2]d, 0)"}, {"parts", "(id, k) VALUES (%[1]d, %[2]d)"},
 		{"typed", "(id, u, s, j, d, bits, e) VALUES (%[1]d, %[2]d, REPEAT(%[2]d, %[2]d), JSON_ARRAY(%[2]d), %[2]d / 7, %[2]d MOD 32, 1 + %[2]d MOD 2)"},
 		{"docs", "(id, j, b) VALUES (%[1]d, JSON_OBJECT('a', %[2]d), NULL)"}, {"renewed", "(id, u) VALUES (%[1]d, NULLIF(%[2]d DIV 3, 0))"},
 	}

@@ -49,6 +49,7 @@ type dump struct {
 	omitter        *rowevent.ColumnOmitter
 	sentThroughDDL *gtid.Set // the GTIDs sent up to the latest statement (such as DDL) or XA transaction
 	isDDL          bool      // the current transaction is a statement or XA transaction
+	isStatement    bool      // the current transaction is a statement
 	spatial        spatialGuard
 	batcher        batcher
 }
@@ -77,7 +78,7 @@ func (s *Source) dump(ctx context.Context, w *framer, r dumpRequest, period time
 	}
 	d := s.newDump(ctx, w, r, period)
 	d.omitter, d.sentThroughDDL = rowevent.NewColumnOmitter(d.out.write, d.variableColumns), r.executed.Clone()
-	d.batcher.stream = stream
+	d.batcher.stream, d.batcher.window.KindOf = stream, d.batcher.kinds.of
 	s.sentThroughDDL.Store(d.sentThroughDDL)
 	d.cursor, d.keyless = cursor, rowevent.NewKeylessRewriter(d.omitter.Write, s.o.ServerVersion)
 	defer d.keyless.Close()
@@ -259,6 +260,9 @@ func (d *dump) sendWhole(v *entry.Value) error {
 		if err := d.finishTxn(t); err != nil {
 			return err
 		}
+		if err := d.lookUpTables(); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -279,7 +283,7 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	if err := d.prepareIndexes(events, t.Size, func() io.Reader { return bytes.NewReader(events) }); err != nil {
 		return err
 	}
-	d.isDDL = queryevent.IsStatement(events) || queryevent.MayBeXA(events)
+	d.classify(events)
 	if err := d.setVariables(events); err != nil {
 		return err
 	}
@@ -300,6 +304,12 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 		return d.writeGathered()
 	}
 	return nil
+}
+
+// classify records the kind of the current transaction for finishTxn, given its first events.
+func (d *dump) classify(events []byte) {
+	d.isStatement = queryevent.IsStatement(events)
+	d.isDDL = d.isStatement || queryevent.MayBeXA(events)
 }
 
 // sendVoided sends an empty transaction in place of a transaction that an import has canceled; see
@@ -342,7 +352,7 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	if err := d.prepareIndexes(events, t.Size, func() io.Reader { return d.cursor.Chunks() }); err != nil {
 		return err
 	}
-	d.isDDL = queryevent.IsStatement(events) || queryevent.MayBeXA(events)
+	d.classify(events)
 	if err := d.setVariables(events); err != nil {
 		return err
 	}
@@ -382,7 +392,10 @@ func (d *dump) finishTxn(t *entry.Txn) error {
 		d.sentThroughDDL, d.isDDL = d.sent.Clone(), false
 		d.s.sentThroughDDL.Store(d.sentThroughDDL)
 		d.omitter.Forget()
-		clear(d.batcher.plain.tables)
+	}
+	if d.isStatement {
+		d.isStatement = false
+		d.batcher.kinds.forget()
 	}
 	d.s.txns.Add(1)
 	d.s.bytes.Add(t.Size)
