@@ -186,6 +186,13 @@ func (f *Follower) Statement(g gtid.GTID, events []byte, given *gtid.Set) <-chan
 	return a.done
 }
 
+// Active implements relay.Alters.
+func (f *Follower) Active() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.newest() != nil
+}
+
 // Applied implements relay.Alters.
 func (f *Follower) Applied(ctx context.Context, g gtid.GTID) (bool, error) {
 	marker, released := f.markers.pairs()[g]

@@ -63,17 +63,24 @@ func (b *Batches) Attach(ctx context.Context, announced *gtid.Set) (batch.Stream
 	return b.Ledger().Attach(announced), nil
 }
 
-// TableKind waits until the server has executed the GTID set. It then returns how the changes of a
-// table may be batched. It is an error if the table does not exist.
-func (b *Batches) TableKind(ctx context.Context, executed string, name table.Name) (rowevent.TableKind, error) {
-	if err := b.replica.AwaitExecuted(ctx, executed); err != nil {
+// TableKind returns how the changes of a table may be batched. If the server has not executed the
+// GTID set yet, TableKind either waits or fails. It also fails if the table does not exist.
+func (b *Batches) TableKind(ctx context.Context, executed string, wait bool, name table.Name) (rowevent.TableKind, error) {
+	late, err := b.replica.waitOnce(ctx, executed, time.Millisecond)
+	switch {
+	case late && wait:
+		err = b.replica.AwaitExecuted(ctx, executed)
+	case late:
+		err = fmt.Errorf("read the definition of %v: the server still has DDL to apply", name)
+	}
+	if err != nil {
 		return rowevent.Unbatchable, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
 	const here = " WHERE table_schema = ? AND table_name = ?"
 	var exists, generated, fullText, special bool
-	err := b.replica.db.QueryRowContext(ctx, `SELECT * FROM
+	err = b.replica.db.QueryRowContext(ctx, `SELECT * FROM
 		(SELECT COUNT(*) > 0 a, COUNT(NULLIF(generation_expression, '')) > 0 b FROM information_schema.columns`+here+`) columns,
 		(SELECT COUNT(IF(index_type = 'FULLTEXT', 1, NULL)) > 0 c, COUNT(IF(index_type = 'BTREE', expression, 1)) > 0 d
 			FROM information_schema.statistics`+here+`) indexes`,

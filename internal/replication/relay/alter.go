@@ -29,6 +29,8 @@ type Alters interface {
 	// Statement is called before the Source sends a transaction that consists of one statement. If
 	// the returned channel is not nil, the Source waits until the channel is closed.
 	Statement(g gtid.GTID, events []byte, given *gtid.Set) <-chan struct{}
+	// Active reports whether the replica is executing an announced statement, or is about to.
+	Active() bool
 	// Applied reports whether the replica has already executed the statement with GTID g,
 	// concurrently with the master. If so, only the GTID remains to be sent.
 	Applied(ctx context.Context, g gtid.GTID) (bool, error)

@@ -17,6 +17,7 @@ type noticeRecorder chan string
 func (r noticeRecorder) Notice(_ paxos.Instance, text []byte, _ *gtid.Set)    { r <- string(text) }
 func (noticeRecorder) NewEpoch(paxos.Instance)                                {}
 func (noticeRecorder) Statement(gtid.GTID, []byte, *gtid.Set) <-chan struct{} { return nil }
+func (noticeRecorder) Active() bool                                           { return true }
 func (noticeRecorder) Applied(context.Context, gtid.GTID) (bool, error)       { return false, nil }
 
 // A replica that has lost a GTID in a restart reads the log again from that transaction. That part

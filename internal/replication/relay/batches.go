@@ -41,9 +41,9 @@ type Batches interface {
 	// GTID for each batch that it has received or executed. Attach adds the other GTIDs of those
 	// batches to the set.
 	Attach(ctx context.Context, announced *gtid.Set) (batch.Stream, error)
-	// TableKind waits until the replica has executed the given GTID set. It then reads the definition
-	// of a table, and returns how the table may be batched.
-	TableKind(ctx context.Context, executed string, name table.Name) (rowevent.TableKind, error)
+	// TableKind reads the definition of a table, and returns how the table may be batched. If the
+	// replica has not executed the given GTID set yet, TableKind either waits or fails.
+	TableKind(ctx context.Context, executed string, wait bool, name table.Name) (rowevent.TableKind, error)
 	// ResetRetrievedSet waits until the replica has executed the given GTID set. It then restarts
 	// replication to clear Retrieved_Gtid_Set, which gains a gap with each batch.
 	ResetRetrievedSet(ctx context.Context, executed string) error

@@ -70,9 +70,9 @@ func longValues(n int) string {
 	return strings.Join(values, ", ")
 }
 
-// This test covers a server that does not log cascades, such as MySQL 8.4. There, ON
-// DELETE SET NULL removes a row from the FULLTEXT index of the changed column. A second removal in
-// the same transaction crashes the server. In a later transaction, it keeps other rows from being indexed.
+// On a server that does not log cascades, such as MySQL 8.4, ON DELETE SET NULL removes a row from
+// the FULLTEXT index of the changed column. A second removal in the same transaction crashes the
+// server. In a later transaction, it keeps other rows from being indexed.
 func TestBatchesWithUnloggedCascades(t *testing.T) {
 	b := newBatchRig(t, "loose_innodb_native_foreign_keys")
 	b.applyAsBacklog("CREATE TABLE p (k VARCHAR(9) PRIMARY KEY)",
@@ -80,7 +80,8 @@ func TestBatchesWithUnloggedCascades(t *testing.T) {
 		"INSERT INTO p SELECT id FROM numbers", "INSERT INTO c SELECT id, id, 'apple' FROM numbers", "DELETE FROM p WHERE k = '100'")
 	const query = "SELECT COUNT(*) FROM b.c WHERE MATCH (k, s) AGAINST ('pear')"
 	for _, changes := range [][]string{
-		append([]string{"DELETE FROM c WHERE id = 100"}, repeatChanges("INSERT INTO c VALUES (1000 + #, NULL, 'pear')")...),
+		// A table's first change is never batched, so the deletion comes second.
+		slices.Insert(repeatChanges("INSERT INTO c VALUES (1000 + #, NULL, 'pear')"), 1, "DELETE FROM c WHERE id = 100"),
 		repeatChanges("DELETE FROM p WHERE k = '#'", "DELETE FROM c WHERE id = #"),
 	} {
 		if b.applyAsBacklog(changes...); b.one(query) != b.master.one(query) {
@@ -141,10 +142,14 @@ func (b *batchRig) checkTableKinds() {
 		rowevent.Unbatchable: {"words", "PLAIN"},
 	} {
 		for _, name := range names {
-			got, err := b.follower.Batches.TableKind(b.ctx, executed, table.Name{Schema: "b", Name: name})
+			got, err := b.follower.Batches.TableKind(b.ctx, executed, true, table.Name{Schema: "b", Name: name})
 			if got != want || (err != nil) != (name == "PLAIN") {
 				b.t.Errorf("table %s has the kind %v, want %v: %v", name, got, want, err)
 			}
 		}
+	}
+	const missing = "00000000-0000-0000-0000-000000000001:1"
+	if _, err := b.follower.Batches.TableKind(b.ctx, missing, false, table.Name{Schema: "b", Name: "plain"}); err == nil {
+		b.t.Error("a definition was read although the follower lacks a transaction")
 	}
 }
