@@ -22,7 +22,8 @@ func (c *Command) shortenTrackedList(server server) error {
 		return nil
 	case !t.enabled, t.refused, t.pending, t.outdated(), s.tx.open(), s.tx.aborted, s.tx.characteristics != "":
 		return nil
-	case last.rowCount != 0, last.warnings != 0, last.unknown&(statement.ReadsRowCount|statement.ReadsDiagnostics) != 0, last.pendingFoundRows, last.ranOnFollower:
+	case last.rowCount != 0, last.warnings != 0, last.unknown&(statement.ReadsRowCount|statement.ReadsDiagnostics) != 0,
+		last.pendingFoundRows, last.ranOnFollower:
 		return nil
 	}
 	t.longList = false
