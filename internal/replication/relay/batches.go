@@ -21,6 +21,10 @@ const (
 	// maxGatherTime is how long transactions may accumulate for a batch while the CPUs are
 	// saturated. It exceeds gatherTime because larger batches need less CPU time per transaction.
 	maxGatherTime = 4 * gatherTime
+	// saturationMemory is the number of checks for which the CPUs count as saturated after a check
+	// has found them so. A check sees only an instant, and even a busy machine has short run queues
+	// at times.
+	saturationMemory = 3
 	// idleSpacing and idleBurst are the parameters of a leaky bucket that detects heavy load. The
 	// bucket drains one transaction per idleSpacing. The load is heavy while the bucket holds at
 	// least idleBurst transactions.
@@ -61,6 +65,8 @@ type batcher struct {
 	// The field due implements a leaky bucket that measures the write load. It is the time at which
 	// the bucket will be empty. Sending a transaction adds idleSpacing to this time.
 	due time.Time
+	// busyChecks is the number of upcoming checks at which the CPUs still count as saturated.
+	busyChecks int
 }
 
 // errRenewed ends a dump after replication was restarted. The replica then reconnects.
@@ -78,7 +84,8 @@ func (d *dump) gather(events []byte) bool {
 // while the CPUs are saturated. It ends as soon as another goroutine starts to wait for the replica
 // to catch up.
 func (d *dump) gatherMore() {
-	if time.Until(d.batcher.due) < idleBurst*idleSpacing {
+	b := &d.batcher
+	if time.Until(b.due) < idleBurst*idleSpacing {
 		return
 	}
 	urgent := d.s.o.Batches.Ledger().WaiterArrived()
@@ -93,8 +100,13 @@ func (d *dump) gatherMore() {
 		case <-d.ctx.Done():
 			return
 		}
-		if d.s.o.Saturated == nil || !d.s.o.Saturated() {
+		switch {
+		case d.s.o.Saturated != nil && d.s.o.Saturated():
+			b.busyChecks = saturationMemory
+		case b.busyChecks == 0:
 			return
+		default:
+			b.busyChecks--
 		}
 	}
 }

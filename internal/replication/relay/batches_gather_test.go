@@ -27,7 +27,6 @@ func TestBatchingDelayGrowsWhileCPUsAreSaturated(t *testing.T) {
 		"few transactions":        {false, never, never, 0},
 		"idle CPUs":               {true, 0, never, gatherTime},
 		"saturated CPUs":          {true, never, never, maxGatherTime},
-		"the saturation ends":     {true, gatherTime * 3 / 2, never, 2 * gatherTime},
 		"a caller begins to wait": {true, never, gatherTime * 3 / 2, gatherTime * 3 / 2},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -42,4 +41,25 @@ func TestBatchingDelayGrowsWhileCPUsAreSaturated(t *testing.T) {
 			}
 		})
 	}
+}
+
+// One check that finds short run queues does not shorten the delay, but several in a row do.
+func TestBatchingDelayOutlastsBriefIdlePeriods(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		checks := []bool{true, false, false, true}
+		saturated := func() (is bool) {
+			if len(checks) > 0 {
+				is, checks = checks[0], checks[1:]
+			}
+			return is
+		}
+		d := &dump{ctx: t.Context(), s: &Source{o: SourceOptions{Batches: &ledgerOnly{}, Saturated: saturated}}}
+		d.batcher.due = time.Now().Add(time.Hour)
+		for i, want := range []time.Duration{maxGatherTime, (saturationMemory + 1) * gatherTime, gatherTime} {
+			began := time.Now()
+			if d.gatherMore(); time.Since(began) != want {
+				t.Errorf("batch %d: gathered for %v, want %v", i, time.Since(began), want)
+			}
+		}
+	})
 }
