@@ -42,6 +42,9 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 		if n := (ddl.Name{Schema: schema, Name: name}); !slices.Contains(r.txn.written, n) {
 			r.txn.written = append(r.txn.written, n)
 		}
+		if !r.trusted {
+			rowevent.AssumeReferenced(event)
+		}
 		m.events = append(m.events, event...)
 		return nil
 	}

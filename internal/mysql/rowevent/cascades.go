@@ -5,6 +5,20 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
+// mapReferenced is a table map flag. It is set if the statement may change the parent table of a
+// foreign key.
+const mapReferenced = 0x02
+
+// AssumeReferenced marks a valid table map as that of a statement that may change the parent table
+// of a foreign key. Followers then keep any cascades that they must execute themselves.
+//
+// Table maps from servers outside a cluster need this. MySQL sets the flag only when it executes
+// an SQL statement, and not when it applies row events, as a replica or a group member does.
+func AssumeReferenced(tableMap binlog.Event) {
+	tableMap[rowsFlagsAt] |= mapReferenced
+	tableMap.UpdateChecksum()
+}
+
 // RewriteCascades corrects the row events that MySQL logs for foreign key cascades, so that
 // replicas accept them. The input is a complete transaction without its GTID event. The second
 // result is false if the events should be sent unchanged. cascadeRewriter and DeleteMarker describe

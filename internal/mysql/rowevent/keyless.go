@@ -37,10 +37,6 @@ const (
 	exactUpdates = 90704
 	// maxKnownMaps limits the cache of table maps, in bytes. At the limit it is emptied.
 	maxKnownMaps = 1 << 20
-
-	// mapReferenced is a table map flag. It is set if the statement may change the parent table of
-	// a foreign key.
-	mapReferenced = 0x02
 )
 
 // KeylessRewriter rewrites a stream of events so that a replica needs only one table scan for each
