@@ -71,7 +71,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_reader_behind_bytes", "Size of the binary log after the position of a registered reader.", []string{"reader"}},
 		{"phxsql_reader_reads", "1 while the registered reader is connected to any member.", []string{"reader"}},
 		{"phxsql_relay_transactions_total", "Transactions that this node has sent to its own mysqld to apply.", nil},
-		{"phxsql_relay_batched_transactions_total", "Transactions that this node has sent to its own mysqld as part of a batch.", nil},
+		{"phxsql_relay_batched_transactions_total", "Transactions that this node has sent to its own mysqld in batches of several.", nil},
 		{"phxsql_relay_batches_total", "Batches that this node has sent to its own mysqld.", nil},
 		{"phxsql_mysql_queries_total", "Statements that mysqld has executed for clients since it started.", nil},
 		{"phxsql_mysql_slow_queries_total", "Statements that took longer than long_query_time.", nil},

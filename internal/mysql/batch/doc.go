@@ -6,4 +6,8 @@
 // divides transactions into batches and builds the batches. When a batch commits, the server adds
 // only the label to gtid_executed. Ledger tracks each batch until its other GTIDs have been added
 // too.
+//
+// A single transaction with several statements can be a batch as well, because merging its
+// statements saves much of the same work. It needs no row in Table. Ledger still tracks it, so that
+// it is sent again unchanged if the applier stops with an error.
 package batch

@@ -10,12 +10,13 @@ const (
 	// time.
 	maxTransactions = 256
 	maxBytes        = 512 << 10
-	// minTransactions is the smallest number of transactions worth batching. Each batch has a cost,
-	// because its GTIDs must be added to gtid_executed later. minUrgent is the minimum while a
-	// caller is waiting for the replica to apply transactions. During such a wait, gtid_executed is
-	// updated after every batch. Each batch then costs more, so minUrgent is higher.
-	minTransactions = 4
-	minUrgent       = 16
+	// minBatch is the smallest number of transactions worth batching, and the smallest number of row
+	// events for which a single transaction is. Each batch has a cost, because the Ledger must learn
+	// when it has committed. minUrgent is the minimum while a caller is waiting for the replica to
+	// apply transactions. During such a wait, gtid_executed is updated after every batch. Each batch
+	// then costs more, so minUrgent is higher.
+	minBatch  = 4
+	minUrgent = 16
 )
 
 // These constants estimate how long the applier takes for each operation, in microseconds. Only
@@ -36,11 +37,14 @@ type Applier struct {
 	DiskBound bool // the applier reads rows from disk
 	Behind    bool // the applier has not kept up with the batches so far
 	Urgent    bool // a caller is waiting for the applier
-	Serial    bool // batches must not overlap with other transactions
+	Serial    bool // batches of several transactions must not overlap with others
 }
 
-// unit is a batch or a single transaction, as the index range [from, to).
-type unit struct{ from, to int }
+// unit is what the applier commits at once, as the index range [from, to) of transactions.
+type unit struct {
+	from, to int
+	isBatch  bool // the statements are merged; false only for a single transaction
+}
 
 // plan divides transactions into units (batches or single transactions). Large batches need the
 // least CPU time, but are more likely to depend on each other, which prevents parallel apply. plan
@@ -48,7 +52,7 @@ type unit struct{ from, to int }
 // the apply time for smaller batch sizes, and picks a smaller size if that saves more than 20%. The
 // result may contain no batch at all.
 func plan(txns []transaction, a Applier) []unit {
-	minSize := minTransactions
+	minSize := minBatch
 	if a.Urgent {
 		minSize = minUrgent
 	}
@@ -66,12 +70,13 @@ func plan(txns []transaction, a Applier) []unit {
 	return best
 }
 
-// divide splits txns into units of either one transaction or minSize to maxSize transactions.
+// divide splits txns into units of either one transaction or minSize to maxSize transactions. A
+// single transaction is a batch if it has at least minSize row events.
 func divide(txns []transaction, minSize, maxSize int) []unit {
 	var units []unit
 	for from := 0; from < len(txns); {
 		to, size, zone := from+1, len(txns[from].statements), txns[from].session.TimeZone
-		for ; to < min(len(txns), from+maxSize) && size < maxBytes; to++ {
+		for ; to < min(len(txns), from+maxSize) && size+len(txns[to].statements) <= maxBytes; to++ {
 			s := txns[to].session
 			if zone == nil {
 				zone = s.TimeZone
@@ -84,7 +89,7 @@ func divide(txns []transaction, minSize, maxSize int) []unit {
 		if to-from < minSize {
 			to = from + 1
 		}
-		units = append(units, unit{from, to})
+		units = append(units, unit{from, to, to-from > 1 || txns[from].rowEvents >= minSize})
 		from = to
 	}
 	return units
@@ -102,10 +107,12 @@ func duration(txns []transaction, units []unit, a Applier) int {
 	}
 	start, barrier := 0, -1
 	for i, u := range units {
-		cost, after, isBatch := commitCost, int64(0), u.to-u.from > 1
-		perEvent := eventCost + statementCost
-		if isBatch {
-			cost, perEvent = cost+recordCost, eventCost
+		cost, perEvent, after, several := commitCost, eventCost, int64(0), u.to-u.from > 1
+		if several {
+			cost += recordCost
+		}
+		if !u.isBatch {
+			perEvent += statementCost
 		}
 		if a.DiskBound {
 			perEvent += diskReadCost
@@ -121,7 +128,7 @@ func duration(txns []transaction, units []unit, a Applier) int {
 			return int(txns[u.from].order.Sequence - sequence)
 		})
 		start = max(start, committedAt(needed-1), committedAt(i-max(1, a.Workers)), committedAt(barrier))
-		if isBatch && a.Serial {
+		if several && a.Serial {
 			start, barrier = committedAt(i-1), i
 		}
 		committed[i] = max(start+cost, committedAt(i-1))

@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -42,11 +43,32 @@ func TestBatchIsSplitWhenSessionVariablesChange(t *testing.T) {
 	txns := chain(20, 1)
 	txns[2].session.TimeZone, txns[6].session.TimeZone, txns[9].session.TimeZone = []byte("UTC"), []byte("UTC"), []byte("+09:00")
 	txns[15].session.Settings = "other"
-	want := []unit{{0, 9}, {9, 15}, {15, 16}, {16, 20}}
+	want := []unit{{0, 9, true}, {9, 15, true}, {15, 16, true}, {16, 20, true}}
 	got := plan(txns, Applier{})
 	for i := range want {
 		if len(got) != len(want) || got[i] != want[i] {
 			t.Fatalf("units %v, want %v", got, want)
 		}
+	}
+}
+
+func TestSingleTransactionIsBatchIfItHasEnoughRowEvents(t *testing.T) {
+	txns := chain(3, 1)
+	txns[0].rowEvents, txns[1].rowEvents, txns[2].rowEvents = minBatch-1, minBatch, minUrgent
+	for urgent, want := range map[bool][]unit{
+		false: {{0, 1, false}, {1, 2, true}, {2, 3, true}},
+		true:  {{0, 1, false}, {1, 2, false}, {2, 3, true}},
+	} {
+		if got := plan(txns, Applier{Urgent: urgent}); !slices.Equal(got, want) {
+			t.Errorf("urgent %t: units %v, want %v", urgent, got, want)
+		}
+	}
+}
+
+func TestBatchStaysWithinSizeLimit(t *testing.T) {
+	txns := chain(9, 1)
+	txns[4].statements = make([]byte, maxBytes-1000)
+	if got, want := plan(txns, Applier{}), []unit{{0, 4, true}, {4, 5, true}, {5, 9, true}}; !slices.Equal(got, want) {
+		t.Errorf("units %v, want %v", got, want)
 	}
 }

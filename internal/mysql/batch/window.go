@@ -45,8 +45,11 @@ func (w *Window) Full() bool { return len(w.txns) >= windowTransactions || w.siz
 
 // Add copies a complete transaction into the window. It reports false if the transaction cannot be
 // part of a batch. To qualify, a transaction must consist of an untagged GTID event, BEGIN, row
-// events that can be merged, and an XID event.
+// events that can be merged, and an XID event, and must fit into a batch.
 func (w *Window) Add(events []byte) bool {
+	if len(events) > maxBytes {
+		return false
+	}
 	const blockSize = 256 << 10
 	if cap(w.block)-len(w.block) < len(events) {
 		w.block = make([]byte, 0, max(blockSize, len(events)))
@@ -109,7 +112,7 @@ func (w *Window) Flush(clock *binlog.Clock, a Applier, out Output) error {
 		txns[i].order = clock.Read(txns[i].gtidEvent)
 	}
 	for _, u := range plan(txns, a) {
-		if err := w.write(txns[u.from:u.to], clock, a.Serial, out); err != nil {
+		if err := w.write(txns[u.from:u.to], u.isBatch, clock, a.Serial, out); err != nil {
 			return err
 		}
 	}
@@ -118,8 +121,8 @@ func (w *Window) Flush(clock *binlog.Clock, a Applier, out Output) error {
 	return nil
 }
 
-func (w *Window) write(txns []transaction, clock *binlog.Clock, serial bool, out Output) error {
-	if last := &txns[len(txns)-1]; len(txns) > 1 {
+func (w *Window) write(txns []transaction, isBatch bool, clock *binlog.Clock, serial bool, out Output) error {
+	if last := &txns[len(txns)-1]; isBatch {
 		all, orders := &gtid.Set{}, make([]binlog.Order, len(txns))
 		for i := range txns {
 			all.Add(txns[i].gtid)
@@ -130,7 +133,7 @@ func (w *Window) write(txns []transaction, clock *binlog.Clock, serial bool, out
 			return err
 		}
 		if ok {
-			return out.Write(clock.Write(last.gtidEvent, serial, orders...), w.merge(txns, slot, all))
+			return out.Write(clock.Write(last.gtidEvent, serial && len(txns) > 1, orders...), w.merge(txns, slot, all))
 		}
 	}
 	for i := range txns {
@@ -155,8 +158,10 @@ func (w *Window) merge(txns []transaction, slot int, all *gtid.Set) []byte {
 	for i := range txns {
 		b = w.merger.Add(b, txns[i].statements, w.KindOf)
 	}
-	commit := binlog.Event(last.commitEvent).Header()
-	h := binlog.Header{Timestamp: commit.Timestamp, ServerID: commit.ServerID}
-	w.merged = append(appendRecord(w.merger.End(b), h, slot, all), last.commitEvent...)
+	if b = w.merger.End(b); len(txns) > 1 { // the server records the GTID of a single transaction itself
+		commit := binlog.Event(last.commitEvent).Header()
+		b = appendRecord(b, binlog.Header{Timestamp: commit.Timestamp, ServerID: commit.ServerID}, slot, all)
+	}
+	w.merged = append(b, last.commitEvent...)
 	return w.merged
 }

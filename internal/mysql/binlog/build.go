@@ -38,10 +38,10 @@ func open(b []byte, h Header) ([]byte, int) {
 	return h.appendTo(b), len(b)
 }
 
-// seal completes the event that begins at b[start]: it fills in the size and end position, and
+// Seal completes the event that begins at b[start]: it fills in the size and end position, and
 // appends the CRC32. The parameter pos is the event's offset in its binary log file, or 0 if the
 // event belongs to no file.
-func seal(b []byte, start int, pos uint32) []byte {
+func Seal(b []byte, start int, pos uint32) []byte {
 	le := binary.LittleEndian
 	size := uint32(len(b) - start + ChecksumSize)
 	le.PutUint32(b[start+9:], size)
@@ -77,7 +77,7 @@ func AppendFormatDescription(b []byte, serverVersion string, serverID uint32, no
 	b = append(b, HeaderSize)
 	b = append(b, postHeaderLengths[:]...)
 	b = append(b, checksumCRC32)
-	return seal(b, start, position)
+	return Seal(b, start, position)
 }
 
 // AppendPreviousGTIDs appends the event that lists the GTIDs of all earlier binary log files. The
@@ -86,7 +86,7 @@ func AppendPreviousGTIDs(b []byte, set []byte, serverID uint32, now time.Time, p
 	h := Header{Timestamp: unix(now), Type: PreviousGTIDs, ServerID: serverID, Flags: FlagIgnorable}
 	b, start := open(b, h)
 	b = append(b, set...)
-	return seal(b, start, position)
+	return Seal(b, start, position)
 }
 
 // RestartFile returns the contents of a binary log file that makes a starting server roll back

@@ -50,7 +50,7 @@ func AppendRotate(b []byte, file string, position uint64, serverID uint32) []byt
 	b, start := open(b, h)
 	b = binary.LittleEndian.AppendUint64(b, position)
 	b = append(b, file...)
-	return seal(b, start, 0)
+	return Seal(b, start, 0)
 }
 
 // AppendHeartbeat appends the heartbeat event that an idle source sends. The event holds the binary
@@ -61,7 +61,7 @@ func AppendHeartbeat(b []byte, file string, position uint32, serverID uint32) []
 	h := Header{Type: Heartbeat, ServerID: serverID, LogPos: position}
 	b, start := open(b, h)
 	b = append(b, file...)
-	return seal(b, start, 0)
+	return Seal(b, start, 0)
 }
 
 // These are the field IDs of a version 2 heartbeat. Each field is encoded as its ID, length and
@@ -88,7 +88,7 @@ func AppendHeartbeatV2(b []byte, file string, position uint64, serverID uint32) 
 	b = append(b, byte(len(wire.AppendLenenc(nil, position))))
 	b = wire.AppendLenenc(b, position)
 	b = append(b, heartbeatEnd)
-	return seal(b, start, 0)
+	return Seal(b, start, 0)
 }
 
 // ParseHeartbeat reads a heartbeat event of version 1 or 2.

@@ -332,7 +332,7 @@ func AppendGTID(b []byte, t Transaction, serverID uint32, now time.Time, positio
 	b = append(b, micros[:7]...)
 	b = wire.AppendLenenc(b, t.Length)
 	b = le.AppendUint32(b, 80400) // server version that the transaction needs
-	return seal(b, start, position)
+	return Seal(b, start, position)
 }
 
 // AppendEvent appends an event with the given header and body. It fills in the size and the CRC32.
@@ -340,5 +340,5 @@ func AppendGTID(b []byte, t Transaction, serverID uint32, now time.Time, positio
 func AppendEvent(b []byte, h Header, body []byte, position uint32) []byte {
 	b, start := open(b, h)
 	b = append(b, body...)
-	return seal(b, start, position)
+	return Seal(b, start, position)
 }

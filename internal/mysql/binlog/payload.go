@@ -68,7 +68,7 @@ func Pack(b, gtidEvent, others []byte) ([]byte, bool) {
 		b = append(b, event[:n]...)
 		le.PutUint32(b[at+9:], uint32(n))
 	}
-	return seal(b, start, 0), true
+	return Seal(b, start, 0), true
 }
 
 // packedSize returns the total size of the events without their checksums. It reports false unless
@@ -128,5 +128,5 @@ func AppendWithLength(b, event []byte, rest int) ([]byte, bool) {
 		n++
 	}
 	b = append(wire.AppendLenenc(b, others+n), c.Rest...)
-	return seal(b, start, 0), true
+	return Seal(b, start, 0), true
 }

@@ -54,14 +54,14 @@ func (c *combiner) appendEvents(b []byte, events []mergedEvent) []byte {
 			continue
 		}
 		if open >= 0 {
-			b = finishEvent(b, open)
+			b = binlog.Seal(b, open, 0)
 		}
 		open = len(b)
 		b = append(b, e.Event[:len(e.Event)-binlog.ChecksumSize]...)
 		binary.LittleEndian.PutUint16(b[open+rowsFlagsAt:], e.flags)
 	}
 	b[open+rowsFlagsAt] |= rowsEnd
-	return finishEvent(b, open)
+	return binlog.Seal(b, open, 0)
 }
 
 // continues reports whether the rows of e can be appended to the open event. The two events must
@@ -79,14 +79,6 @@ func hasAllColumns(e mergedEvent, prefix []byte) bool {
 	size := (len(e.table.Columns) + 7) / 8
 	whole := func(end int) bool { return end >= size && e.table.whole(prefix[end-size:end]) }
 	return whole(len(prefix)) && (!isUpdate(e.Type()) || whole(len(prefix)-size))
-}
-
-// finishEvent sets the size and the checksum of the event that begins at the given offset of b.
-func finishEvent(b []byte, start int) []byte {
-	b = append(b, make([]byte, binlog.ChecksumSize)...)
-	binary.LittleEndian.PutUint32(b[start+9:], uint32(len(b)-start))
-	binlog.Event(b[start:]).UpdateChecksum()
-	return b
 }
 
 // replacesRow reports whether the first event deletes one small row, and the second inserts one row

@@ -76,7 +76,7 @@ var errRenewed = errors.New("replication was restarted to discard its relay logs
 // next. It reports whether it succeeded.
 func (d *dump) gather(events []byte) bool {
 	o := &d.s.o
-	return o.Batches != nil && len(events) <= maxPacked && !d.cursor.InGap() && o.BatchedApply() && d.batcher.window.Add(events)
+	return o.Batches != nil && !d.cursor.InGap() && o.BatchedApply() && d.batcher.window.Add(events)
 }
 
 // gatherMore pauses sending to the replica under heavy load, so that transactions accumulate and
@@ -144,9 +144,11 @@ func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool,
 		changed := ledger.Changed()
 		switch slot, err = ledger.Reserve(d.batcher.stream, label, all); {
 		case err == nil:
-			d.batcher.sent++
-			d.s.batches.Add(1)
-			d.s.batched.Add(all.Count())
+			if n := all.Count(); n > 1 { // a batch of one transaction leaves no gap in the replica's GTID sets
+				d.batcher.sent++
+				d.s.batches.Add(1)
+				d.s.batched.Add(n)
+			}
 			return slot, true, nil
 		case errors.Is(err, batch.ErrSuspended):
 			return 0, false, nil

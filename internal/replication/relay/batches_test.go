@@ -74,6 +74,7 @@ func TestBatchedApply(t *testing.T) {
 	if t.Logf("%d faults, %d with gaps; %+v", *batchFaults, b.gaps, stats); stats.Batched < stats.Transactions/10 {
 		t.Error("too few transactions were batched")
 	}
+	b.checkLongTransactions()
 	b.checkFullText()
 	b.checkStatementState()
 	b.checkTableKinds()

@@ -280,10 +280,10 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 			return d.sendEmpty(events)
 		}
 	}
+	d.classify(events)
 	if err := d.prepareIndexes(events, t.Size, func() io.Reader { return bytes.NewReader(events) }); err != nil {
 		return err
 	}
-	d.classify(events)
 	if err := d.setVariables(events); err != nil {
 		return err
 	}
@@ -306,7 +306,7 @@ func (d *dump) sendEvents(t *entry.Txn, events []byte) error {
 	return nil
 }
 
-// classify records the kind of the current transaction for finishTxn, given its first events.
+// classify records the kind of the current transaction, given its first events.
 func (d *dump) classify(events []byte) {
 	d.isStatement = queryevent.IsStatement(events)
 	d.isDDL = d.isStatement || queryevent.MayBeXA(events)
@@ -349,10 +349,10 @@ func (d *dump) sendChunks(t entry.Txn) error {
 	if empty {
 		return errors.Join(d.sendEmpty(events), d.finishTxn(&t))
 	}
+	d.classify(events)
 	if err := d.prepareIndexes(events, t.Size, func() io.Reader { return d.cursor.Chunks() }); err != nil {
 		return err
 	}
-	d.classify(events)
 	if err := d.setVariables(events); err != nil {
 		return err
 	}

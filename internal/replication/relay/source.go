@@ -117,7 +117,7 @@ type SourceStats struct {
 	Replicas     int    // active dumps
 	Dumps        uint64 // dumps started
 	Transactions uint64
-	Batched      uint64 // transactions that were sent as part of a batch
+	Batched      uint64 // transactions that were sent in batches of several
 	Batches      uint64
 	Bytes        uint64 // total size of the events sent
 	Through      paxos.Instance

@@ -58,7 +58,7 @@ func (d *dump) prepareIndexes(first []byte, size uint64, open func() io.Reader) 
 	if indexes == nil {
 		return nil
 	}
-	if queryevent.IsStatement(first) { // a statement may change or copy a table definition, so the indexes must be visible
+	if d.isStatement { // a statement may change or copy a table definition, so the indexes must be visible
 		clear(g.ready)
 		return d.showIndexes()
 	}
