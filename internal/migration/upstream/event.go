@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -29,8 +30,9 @@ type eventReader struct {
 	txn       *transaction
 
 	// foreignKeys returns the foreign keys that the cluster has just before the current
-	// transaction.
-	foreignKeys func() (foreignKeys, error)
+	// transaction. It fails if this node's server needs longer than the limit to get there.
+	foreignKeys func(limit time.Duration) (foreignKeys, error)
+	parents     parentTables
 }
 
 func (r *eventReader) input() io.Reader {

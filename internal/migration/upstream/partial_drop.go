@@ -1,13 +1,9 @@
 package upstream
 
 import (
-	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -31,45 +27,6 @@ const (
 // transactions that precede a partly failed DROP TABLE.
 const foreignKeysTimeout = 10 * time.Minute
 
-// foreignKeys holds the foreign keys of a server at one log position.
-type foreignKeys struct {
-	children map[table.Name][]table.Name // the referencing tables, by referenced table
-	fold     bool                        // names are stored in lowercase
-}
-
-func (f foreignKeys) name(schema, name string) table.Name {
-	if f.fold {
-		schema, name = strings.ToLower(schema), strings.ToLower(name)
-	}
-	return table.Name{Schema: schema, Name: name}
-}
-
-// foreignKeysAfter returns the cluster's foreign keys as of the stream's current position. It first
-// waits until this node's server has applied all transactions that the stream has added to the log.
-func (n *node) foreignKeysAfter(ctx context.Context, r *stream) (foreignKeys, error) {
-	keys := foreignKeys{children: map[table.Name][]table.Name{}}
-	if err := n.confirm(ctx, r.feed); err != nil {
-		return keys, err
-	}
-	if err := n.awaitApplied(ctx, foreignKeysTimeout, r.voidedAt); err != nil {
-		return keys, err
-	}
-	own, end, err := n.o.Server.Session(ctx)
-	if err != nil {
-		return keys, err
-	}
-	defer end()
-	if err := own.QueryRowContext(ctx, "SELECT @@lower_case_table_names <> 0").Scan(&keys.fold); err != nil {
-		return keys, fmt.Errorf("read lower_case_table_names: %w", err)
-	}
-	all, err := catalog.ForeignKeys(ctx, own)
-	for _, k := range all {
-		parent := keys.name(k.Parent.Schema, k.Parent.Name)
-		keys.children[parent] = append(keys.children[parent], keys.name(k.Child.Schema, k.Child.Name))
-	}
-	return keys, err
-}
-
 // effectOfDrop handles a DROP TABLE that partly failed on the source because of a foreign key. It
 // rewrites the statement to name only the tables that were dropped, and reports false if no table
 // was dropped. If the dropped tables cannot be determined, the statement keeps its error code,
@@ -83,7 +40,7 @@ func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err err
 	if queryevent.ErrorCode(q.event) != errReferenced || !dropsTables || !undecided || !r.filter.Empty() {
 		return q, true, nil
 	}
-	keys, err := r.foreignKeys()
+	keys, err := r.foreignKeys(foreignKeysTimeout)
 	if err != nil {
 		return q, false, err
 	}

@@ -42,8 +42,8 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 		if n := (ddl.Name{Schema: schema, Name: name}); !slices.Contains(r.txn.written, n) {
 			r.txn.written = append(r.txn.written, n)
 		}
-		if !r.trusted {
-			rowevent.AssumeReferenced(event)
+		if !r.trusted && r.mayBeParent(event, schema, name) {
+			rowevent.MarkReferenced(event)
 		}
 		m.events = append(m.events, event...)
 		return nil
@@ -115,6 +115,7 @@ func (r *eventReader) payload(h binlog.Header, head []byte) error {
 	if inner.unpacked, err = events.content(); err != nil {
 		return err
 	}
+	defer func() { r.parents = inner.parents }()
 	for inner.checksum = false; !r.txn.ended; {
 		h, head, err := inner.header()
 		if err == nil {

@@ -224,6 +224,9 @@ func (r *stream) committed() error {
 		return err
 	}
 	r.fresh = false
+	if t.mayDefine() {
+		r.events.parents.known = nil
+	}
 	if t.tableDDL != nil {
 		if err := r.altered(*t.tableDDL, t.named); err != nil {
 			return err

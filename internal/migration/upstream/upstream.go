@@ -292,7 +292,7 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 	f.cutover.track(ctx, st, r)
 	r.feed, r.skipped, r.events.dir = to, f.skipped, f.o.Dir
 	r.events.filter, r.events.protected = st.Filter, st.Protected
-	r.events.foreignKeys = func() (foreignKeys, error) { return f.foreignKeysAfter(r.ended, r) }
+	r.events.foreignKeys = func(limit time.Duration) (foreignKeys, error) { return f.foreignKeysAfter(r.ended, r, limit) }
 	return r, src, nil
 }
 

@@ -9,12 +9,9 @@ import (
 // foreign key.
 const mapReferenced = 0x02
 
-// AssumeReferenced marks a valid table map as that of a statement that may change the parent table
-// of a foreign key. Followers then keep any cascades that they must execute themselves.
-//
-// Table maps from servers outside a cluster need this. MySQL sets the flag only when it executes
-// an SQL statement, and not when it applies row events, as a replica or a group member does.
-func AssumeReferenced(tableMap binlog.Event) {
+// MarkReferenced marks a valid table map as that of a statement that may change the parent table of
+// a foreign key. Followers then keep any cascades that they must execute themselves.
+func MarkReferenced(tableMap binlog.Event) {
 	tableMap[rowsFlagsAt] |= mapReferenced
 	tableMap.UpdateChecksum()
 }

@@ -33,6 +33,12 @@ func ReadMapHead(event binlog.Event) (MapHead, bool) {
 	return m, !c.Bad
 }
 
+// HasFullMetadata reports whether a valid table map was written with binlog_row_metadata=FULL.
+func HasFullMetadata(tableMap binlog.Event) bool {
+	t, err := parseTable(tableMap.Body())
+	return err == nil && t.Named
+}
+
 // Reinsertion builds a transaction that makes a replica store the rows of a table in a given order,
 // without changing any values. The input is the row events of two INSERT statements. Each statement
 // copies all rows of the target table into a scratch table with the same columns. Reinsertion
