@@ -71,14 +71,14 @@ func continues(open []byte, e mergedEvent, prefix []byte) bool {
 	return binlog.Event(open).Type() == e.Type() &&
 		bytes.Equal(open[binlog.HeaderSize:rowsFlagsAt], e.Event[binlog.HeaderSize:rowsFlagsAt]) &&
 		binary.LittleEndian.Uint16(open[rowsFlagsAt:]) == e.flags &&
-		bytes.HasPrefix(open[rowsHeadEnd:], prefix[rowsHeadEnd-binlog.HeaderSize:]) && hasAllColumns(e, prefix)
+		bytes.HasPrefix(open[rowsHeadEnd:], prefix[rowsHeadEnd-binlog.HeaderSize:]) && e.table.namesAllColumns(e.Type(), prefix)
 }
 
-// hasAllColumns reports whether the column bitmaps at the end of an event's prefix name all columns.
-func hasAllColumns(e mergedEvent, prefix []byte) bool {
-	size := (len(e.table.Columns) + 7) / 8
-	whole := func(end int) bool { return end >= size && e.table.whole(prefix[end-size:end]) }
-	return whole(len(prefix)) && (!isUpdate(e.Type()) || whole(len(prefix)-size))
+// namesAllColumns reports whether the column bitmaps at the end of an event's prefix name all columns.
+func (t *Table) namesAllColumns(kind binlog.Type, prefix []byte) bool {
+	size := (len(t.Columns) + 7) / 8
+	whole := func(end int) bool { return end >= size && t.whole(prefix[end-size:end]) }
+	return whole(len(prefix)) && (!isUpdate(kind) || whole(len(prefix)-size))
 }
 
 // replacesRow reports whether the first event deletes one small row, and the second inserts one row

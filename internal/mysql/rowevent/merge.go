@@ -57,6 +57,8 @@ type mergedMap struct {
 //
 //   - Changes to an Unbatchable table. Updates and deletions are rejected too if they may cause
 //     foreign key cascades that are not in the binary log, because those may reach such a table.
+//   - Updates with partial images in a statement on a parent table. The replica's foreign key checks
+//     must detect a stale image there; see cascadeRewriter.
 //   - Changes to a table with an FTS_DOC_ID column. InnoDB limits how far a new ID may be from the last
 //     committed ID.
 //   - Updates and deletions in tables without a key, and partial JSON updates.
@@ -82,7 +84,7 @@ func (m *Merger) Check(events []byte, kindOf func(*Table) TableKind) (rowEvents 
 			m.mapped[head.ID], ended, referenced = traits.table, false, referenced || event[rowsFlagsAt]&mapReferenced != 0
 		} else if r, ok := readRowsHead(event); ok && kind != binlog.PartialUpdateRows {
 			t := m.mapped[r.table]
-			if t == nil || kind != binlog.WriteRows && (t.key == nil || referenced && r.flags&(rowsCascades|rowsNoForeignKeys) == 0) {
+			if t == nil || kind != binlog.WriteRows && (t.key == nil || referenced && needsForeignKeys(event, r.flags, t)) {
 				return 0, false
 			}
 			rowEvents, ended = rowEvents+1, r.flags&rowsEnd != 0
@@ -94,6 +96,16 @@ func (m *Merger) Check(events []byte, kindOf func(*Table) TableKind) (rowEvents 
 		}
 	}
 	return rowEvents, ended && batchable
+}
+
+// needsForeignKeys reports whether the replica must cascade or check foreign keys for an UPDATE or
+// DELETE event, in a statement that may change a parent table.
+func needsForeignKeys(event binlog.Event, flags uint16, t *Table) bool {
+	if flags&rowsNoForeignKeys != 0 {
+		return false
+	}
+	kind := event.Type()
+	return flags&rowsCascades == 0 || isUpdate(kind) && !t.namesAllColumns(kind, t.rowsPrefix(kind, event.Body()))
 }
 
 // Add merges the events into the statement being built. The events must have passed Check, and must

@@ -38,6 +38,13 @@ var statementStateCases = []struct {
 	changes: []string{"INSERT INTO t VALUES (#)", "INSERT INTO mysql.help_keyword VALUES (90000 + #, 'keyword #')"},
 	query:   "SELECT COUNT(*) FROM mysql.help_keyword WHERE help_keyword_id > 90000",
 }, {
+	name: "minimal images of a parent table, whose foreign keys the follower must check",
+	setUp: []string{"CREATE TABLE t (id INT PRIMARY KEY, p INT, n INT, FOREIGN KEY (p) REFERENCES t (id))", "INSERT INTO t SELECT id, NULL, 0 FROM numbers",
+		"SET binlog_row_image = MINIMAL"},
+	changes:  []string{"UPDATE t SET p = 100 WHERE id = #"},
+	query:    "SELECT SUM(p) FROM b.t",
+	separate: true,
+}, {
 	name:    "events without row data",
 	setUp:   []string{"CREATE TABLE t (v INT DEFAULT 100)", "SET binlog_row_image = MINIMAL"},
 	changes: []string{"INSERT INTO t VALUES () /* # */"},
