@@ -72,6 +72,9 @@ type Ledger struct {
 	used    uint64    // bitmap of the rows of Table that pending batches use
 	stream  Stream
 	changed notify.Broadcast
+	// single is the last batch of one transaction, until it is known to have committed. Such a
+	// batch leaves no gap in gtid_executed, so it is not pending. It matters only to Fail.
+	single gtid.GTID
 
 	suspended   int       // calls of Suspend that have not ended
 	paused      int       // calls of Pause that have not ended
@@ -127,12 +130,19 @@ func (l *Ledger) complete(set *gtid.Set) {
 }
 
 // Reserve records a batch before it is sent, and returns the row of Table in which the batch stores
-// its GTIDs.
+// its GTIDs. A batch of one transaction needs no row, and never has to wait.
 func (l *Ledger) Reserve(s Stream, label gtid.GTID, all *gtid.Set) (slot int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s != l.stream || l.suspended > 0 || l.failed != nil {
 		return 0, ErrSuspended
+	}
+	if all.Count() == 1 {
+		if l.single.GNO == 0 {
+			l.changed.Send()
+		}
+		l.single = label
+		return 0, nil
 	}
 	if l.paused > 0 {
 		return 0, l.holdOrSplit(all.Count())
@@ -193,14 +203,17 @@ func (l *Ledger) Stored(executed *gtid.Set) {
 		l.stored = nil
 		l.reading.Unlock()
 	}
+	if executed.Contains(l.single) {
+		l.single = gtid.GTID{}
+	}
 	if l.failed != nil && executed.ContainsSet(l.failed) {
 		l.failed = nil
 	}
 }
 
-// Next returns the label (last GTID) of a pending batch. The caller should wait until the replica
-// has committed this batch, and then add the GTIDs of all committed batches to gtid_executed. Next
-// returns false if no batch is pending.
+// Next returns the label (last GTID) of a batch in progress. The caller should wait until the
+// replica has committed this batch, and then add the GTIDs of all committed batches to
+// gtid_executed. Next returns false if no batch is in progress.
 func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -210,7 +223,14 @@ func (l *Ledger) Next() (label gtid.GTID, ok bool) {
 	case len(l.pending) > 0:
 		return l.pending[0].label, true
 	}
-	return gtid.GTID{}, false
+	return l.single, l.single.GNO != 0
+}
+
+// InProgress reports whether any batch is pending, or is a single transaction that may not have
+// committed yet.
+func (l *Ledger) InProgress() bool {
+	_, ok := l.Next()
+	return ok
 }
 
 // ShouldStoreNow reports whether the GTIDs of committed batches should be added to gtid_executed
@@ -271,16 +291,23 @@ func (l *Ledger) increment(counter *int) (undo func()) {
 
 // Fail records that the replica's applier has stopped with an error. An error in a batch does not
 // show which of its transactions has failed. Fail therefore disables batching, so that the
-// transactions of the pending batches are sent again one by one. If the error recurs, it identifies
-// the transaction. Batching resumes once all of those transactions have been executed.
+// transactions of the batches in progress are sent again one by one. If the error recurs, it
+// identifies the transaction. Batching resumes once all of those transactions have been executed.
 func (l *Ledger) Fail() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	failed := &gtid.Set{}
+	if l.single.GNO != 0 {
+		failed.Add(l.single)
+	}
 	for _, p := range l.pending {
-		if l.failed == nil {
-			l.failed = &gtid.Set{}
-		}
-		l.failed.Union(p.all)
+		failed.Union(p.all)
+	}
+	if l.failed != nil {
+		failed.Union(l.failed)
+	}
+	if !failed.Empty() {
+		l.failed = failed
 	}
 }
 

@@ -102,3 +102,27 @@ func TestLargeBacklogWaitsForBatchingToResume(t *testing.T) {
 		expect("after the pauses", 257, 512, nil)
 	})
 }
+
+// Batches of one transaction neither use rows nor delay readers of gtid_executed. After an error,
+// batching stays off until the last of them has been executed.
+func TestSingleTransactionsAreTrackedOnlyForFailures(t *testing.T) {
+	var l Ledger
+	s := l.Attach(&gtid.Set{})
+	const last = 10 * slots
+	for n := range int64(last) {
+		if _, err := reserve(&l, s, n+1, n+1); err != nil {
+			t.Fatalf("transaction %d: %v", n+1, err)
+		}
+	}
+	if l.Pending() != 0 || !l.InProgress() {
+		t.Errorf("%d batches are pending; in progress: %t", l.Pending(), l.InProgress())
+	}
+	l.Fail()
+	l.Stored(span(1, last-1))
+	if _, err := reserve(&l, s, last, last); !errors.Is(err, ErrSuspended) {
+		t.Errorf("after a failure: %v", err)
+	}
+	if l.Stored(span(1, last)); l.Failed() || l.InProgress() {
+		t.Errorf("at the end: failed %t, in progress %t", l.Failed(), l.InProgress())
+	}
+}

@@ -10,13 +10,14 @@ const (
 	// time.
 	maxTransactions = 256
 	maxBytes        = 512 << 10
-	// minBatch is the smallest number of transactions worth batching, and the smallest number of row
-	// events for which a single transaction is. Each batch has a cost, because the Ledger must learn
-	// when it has committed. minUrgent is the minimum while a caller is waiting for the replica to
-	// apply transactions. During such a wait, gtid_executed is updated after every batch. Each batch
-	// then costs more, so minUrgent is higher.
-	minBatch  = 4
-	minUrgent = 16
+	// minTransactions is the smallest number of transactions worth batching. Each batch has a cost,
+	// because its GTIDs must be added to gtid_executed later. minUrgent is the minimum while a
+	// caller is waiting for the replica to apply transactions. During such a wait, gtid_executed is
+	// updated after every batch. Each batch then costs more, so minUrgent is higher.
+	minTransactions = 4
+	minUrgent       = 16
+	// minRowEvents is the number of row events from which a single transaction is a batch of its own.
+	minRowEvents = 4
 )
 
 // These constants estimate how long the applier takes for each operation, in microseconds. Only
@@ -52,7 +53,7 @@ type unit struct {
 // the apply time for smaller batch sizes, and picks a smaller size if that saves more than 20%. The
 // result may contain no batch at all.
 func plan(txns []transaction, a Applier) []unit {
-	minSize := minBatch
+	minSize := minTransactions
 	if a.Urgent {
 		minSize = minUrgent
 	}
@@ -70,8 +71,7 @@ func plan(txns []transaction, a Applier) []unit {
 	return best
 }
 
-// divide splits txns into units of either one transaction or minSize to maxSize transactions. A
-// single transaction is a batch if it has at least minSize row events.
+// divide splits txns into units of either one transaction or minSize to maxSize transactions.
 func divide(txns []transaction, minSize, maxSize int) []unit {
 	var units []unit
 	for from := 0; from < len(txns); {
@@ -89,7 +89,7 @@ func divide(txns []transaction, minSize, maxSize int) []unit {
 		if to-from < minSize {
 			to = from + 1
 		}
-		units = append(units, unit{from, to, to-from > 1 || txns[from].rowEvents >= minSize})
+		units = append(units, unit{from, to, to-from > 1 || txns[from].rowEvents >= minRowEvents})
 		from = to
 	}
 	return units

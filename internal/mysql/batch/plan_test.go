@@ -53,15 +53,10 @@ func TestBatchIsSplitWhenSessionVariablesChange(t *testing.T) {
 }
 
 func TestSingleTransactionIsBatchIfItHasEnoughRowEvents(t *testing.T) {
-	txns := chain(3, 1)
-	txns[0].rowEvents, txns[1].rowEvents, txns[2].rowEvents = minBatch-1, minBatch, minUrgent
-	for urgent, want := range map[bool][]unit{
-		false: {{0, 1, false}, {1, 2, true}, {2, 3, true}},
-		true:  {{0, 1, false}, {1, 2, false}, {2, 3, true}},
-	} {
-		if got := plan(txns, Applier{Urgent: urgent}); !slices.Equal(got, want) {
-			t.Errorf("urgent %t: units %v, want %v", urgent, got, want)
-		}
+	txns := chain(2, 1)
+	txns[0].rowEvents, txns[1].rowEvents = minRowEvents-1, minRowEvents
+	if got, want := plan(txns, Applier{}), []unit{{0, 1, false}, {1, 2, true}}; !slices.Equal(got, want) {
+		t.Errorf("units %v, want %v", got, want)
 	}
 }
 

@@ -102,7 +102,7 @@ func (b *Batches) TableKind(ctx context.Context, executed string, wait bool, nam
 func (b *Batches) store(ctx context.Context) error {
 	b.storing.Lock()
 	defer b.storing.Unlock()
-	if b.Ledger().Pending() == 0 && !b.Ledger().Failed() {
+	if !b.Ledger().InProgress() && !b.Ledger().Failed() {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
@@ -123,7 +123,7 @@ func (b *Batches) Run(ctx context.Context) {
 	ledger := b.Ledger()
 	for ctx.Err() == nil {
 		changed := ledger.Changed()
-		if ledger.Pending() == 0 && !ledger.Failed() {
+		if !ledger.InProgress() && !ledger.Failed() {
 			await(ctx, changed, nil)
 			continue
 		}
@@ -189,7 +189,7 @@ func (b *Batches) noteDeadlocks(ctx context.Context) error {
 // several transactions as one batch. Replica.Status hides such an error, because retrySeparately is
 // about to apply the transactions one by one.
 func (b *Batches) mayHaveFailed(st ReplicaStatus) bool {
-	return st.IO && st.SQLErrno != 0 && b.Ledger().Pending() > 0 && !b.Ledger().Failed()
+	return st.IO && st.SQLErrno != 0 && b.Ledger().InProgress() && !b.Ledger().Failed()
 }
 
 func (b *Batches) retrySeparately(ctx context.Context) error {

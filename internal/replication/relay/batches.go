@@ -137,8 +137,8 @@ type batchOutput struct{ *dump }
 
 // Reserve records a new batch in the ledger (batch.Ledger), which tracks the GTIDs of the batches
 // in progress. It returns the batch's slot in the ledger. Reserve waits while too many batches are
-// in progress, or while batching is paused. It returns false if batching is suspended; the
-// transactions must then be sent one by one.
+// in progress, or while batching is paused. It returns false if batching is suspended, or if the
+// dump must not wait; the transactions must then be sent one by one.
 func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool, err error) {
 	for ledger := d.s.o.Batches.Ledger(); ; {
 		changed := ledger.Changed()
@@ -150,7 +150,7 @@ func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool,
 				d.s.batched.Add(n)
 			}
 			return slot, true, nil
-		case errors.Is(err, batch.ErrSuspended):
+		case errors.Is(err, batch.ErrSuspended), !d.mayAwaitApplier():
 			return 0, false, nil
 		}
 		if err := d.idleUntil(changed); err != nil {
@@ -158,6 +158,11 @@ func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool,
 		}
 	}
 }
+
+// mayAwaitApplier reports whether the dump may wait until the replica has applied what it was sent.
+// It may not during a concurrent ALTER TABLE, because that statement can block the applier until
+// later log entries arrive.
+func (d *dump) mayAwaitApplier() bool { return d.s.o.Alters == nil || !d.s.o.Alters.Active() }
 
 func (d batchOutput) Write(gtidEvent, rest []byte) error {
 	if !d.pack(gtidEvent, rest) {
@@ -169,7 +174,7 @@ func (d batchOutput) Write(gtidEvent, rest []byte) error {
 // renewWhenDue restarts replication after every renewAfter batches. It is called between two log
 // entries.
 func (d *dump) renewWhenDue() error {
-	if d.batcher.sent < d.s.renewAfter {
+	if d.batcher.sent < d.s.renewAfter || !d.mayAwaitApplier() {
 		return nil
 	}
 	d.batcher.sent = 0

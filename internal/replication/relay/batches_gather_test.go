@@ -1,11 +1,13 @@
 package relay
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/batch"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 )
 
 type ledgerOnly struct {
@@ -61,5 +63,25 @@ func TestBatchingDelayOutlastsBriefIdlePeriods(t *testing.T) {
 				t.Errorf("batch %d: gathered for %v, want %v", i, time.Since(began), want)
 			}
 		}
+	})
+}
+
+// A concurrent ALTER TABLE can block the applier until the dump delivers the master's decision.
+// The dump must then wait neither for a row of the batch table, nor for a restart of replication.
+func TestDumpDoesNotWaitForBatchesDuringConcurrentAlter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		batches := &ledgerOnly{}
+		d := &dump{ctx: ctx, s: &Source{o: SourceOptions{Batches: batches, Alters: noticeRecorder(nil)}, renewAfter: 1}}
+		d.batcher.stream = batches.ledger.Attach(&gtid.Set{})
+		for n, ok := int64(1), true; ok; n += 2 {
+			all, label := &gtid.Set{}, gtid.GTID{GNO: n + 1}
+			all.AddInterval(label.Source, gtid.Interval{First: n, Last: n + 1})
+			var err error
+			_, ok, err = batchOutput{d}.Reserve(label, all)
+			must(t, err)
+		}
+		must(t, d.renewWhenDue())
 	})
 }

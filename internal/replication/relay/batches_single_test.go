@@ -1,8 +1,10 @@
 package relay
 
 import (
+	"slices"
 	"strconv"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
@@ -32,6 +34,19 @@ func (b *batchRig) checkLongTransactions() {
 	if opened := b.tablesOpened() - before; opened > updates/4 {
 		b.t.Errorf("the follower has opened %d tables for %d statements", opened, updates)
 	}
+	b.compare()
+}
+
+// checkBlockedApplier checks that single transactions reach the relay log while the applier is
+// blocked. A promotion and a concurrent ALTER TABLE rely on that.
+func (b *batchRig) checkBlockedApplier() {
+	release := b.lock("LOCK TABLES b.plain READ")
+	for range 100 {
+		b.master.mustSession(slices.Concat([]string{"BEGIN"}, slices.Repeat([]string{"UPDATE b.plain SET k = k + 1 WHERE id = 1"}, 4), []string{"COMMIT"})...)
+		b.drain()
+		testenv.Eventually(b.t, "the log has been sent", func() bool { return b.source.Stats().Through >= b.log.Chosen() })
+	}
+	release()
 	b.compare()
 }
 

@@ -75,6 +75,7 @@ func TestBatchedApply(t *testing.T) {
 		t.Error("too few transactions were batched")
 	}
 	b.checkLongTransactions()
+	b.checkBlockedApplier()
 	b.checkFullText()
 	b.checkStatementState()
 	b.checkTableKinds()

@@ -37,14 +37,11 @@ func (k *tableKinds) forget() { clear(k.known) }
 // lookUpTables reads the definitions that are due from the replica, after the replica has applied all
 // DDL that was sent to it. It is called between two transactions. A table whose definition cannot be
 // read stays unbatched until the next attempt.
-//
-// During a concurrent ALTER TABLE, the dump does not wait for the replica. That statement depends on
-// later log entries, and can block the applier until they arrive.
 func (d *dump) lookUpTables() error {
 	k := &d.batcher.kinds
 	for ; len(k.due) > 0; k.due = k.due[1:] {
 		var kind rowevent.TableKind
-		name, wait := k.due[0], d.s.o.Alters == nil || !d.s.o.Alters.Active()
+		name, wait := k.due[0], d.mayAwaitApplier()
 		failed, err := d.withHeartbeats(func(ctx context.Context, _ string) (err error) {
 			kind, err = d.s.o.Batches.TableKind(ctx, d.sentThroughDDL.String(), wait, name)
 			return err
