@@ -4,6 +4,8 @@ package managed
 
 import (
 	"cmp"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
@@ -32,6 +34,11 @@ func Open(t testing.TB, cfg mysqld.Config) *mysqld.Server {
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {
 			t.Error(err)
+		}
+		if t.Failed() {
+			const shown = 16 << 10 // enough for the stack trace of a crash
+			log, _ := os.ReadFile(filepath.Join(cfg.Dir, "error.log"))
+			t.Logf("end of the error log of server %d:\n%s", cfg.ServerID, log[max(0, len(log)-shown):])
 		}
 	})
 	return s
