@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -30,8 +29,8 @@ type eventReader struct {
 	txn       *transaction
 
 	// foreignKeys returns the foreign keys that the cluster has just before the current
-	// transaction. It fails if this node's server needs longer than the limit to get there.
-	foreignKeys func(limit time.Duration) (foreignKeys, error)
+	// transaction. It is nil if the events do not enter the log.
+	foreignKeys func() (foreignKeys, error)
 	parents     parentTables
 }
 

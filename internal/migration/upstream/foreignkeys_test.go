@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -36,5 +37,8 @@ func TestTableMapsOfPossibleParentsAreMarked(t *testing.T) {
 	}
 	if want := []bool{false, true, true}; !slices.Equal(marked, want) {
 		t.Errorf("marked: %v, want %v", marked, want)
+	}
+	if after := r.events.parents.after.String(); !strings.HasSuffix(after, ":3") {
+		t.Errorf("the foreign keys are read after %s, and not after the DDL", after)
 	}
 }

@@ -40,7 +40,7 @@ func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err err
 	if queryevent.ErrorCode(q.event) != errReferenced || !dropsTables || !undecided || !r.filter.Empty() {
 		return q, true, nil
 	}
-	keys, err := r.foreignKeys(foreignKeysTimeout)
+	keys, err := r.foreignKeys()
 	if err != nil {
 		return q, false, err
 	}

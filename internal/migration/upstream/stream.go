@@ -224,8 +224,8 @@ func (r *stream) committed() error {
 		return err
 	}
 	r.fresh = false
-	if t.mayDefine() {
-		r.events.parents.known = nil
+	if t.mayAddParents() {
+		r.events.parents.forget(t.logGTID)
 	}
 	if t.tableDDL != nil {
 		if err := r.altered(*t.tableDDL, t.named); err != nil {

@@ -292,7 +292,9 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 	f.cutover.track(ctx, st, r)
 	r.feed, r.skipped, r.events.dir = to, f.skipped, f.o.Dir
 	r.events.filter, r.events.protected = st.Filter, st.Protected
-	r.events.foreignKeys = func(limit time.Duration) (foreignKeys, error) { return f.foreignKeysAfter(r.ended, r, limit) }
+	r.events.foreignKeys = func() (foreignKeys, error) { return f.foreignKeysAfter(r.ended, r) }
+	r.events.parents.after = r.history.executed.Clone()
+	r.events.parents.read = func(after *gtid.Set) (foreignKeys, error) { return f.foreignKeysIfExecuted(r.ended, after) }
 	return r, src, nil
 }
 
