@@ -24,7 +24,7 @@ func newReplicator(a *Agent) *upstream.Replicator {
 	lag := func() time.Duration { return min(o.last().Lag, time.Since(started)) } // cap the lag at the uptime, because an unknown lag is reported as infinite
 	f := upstream.New(upstream.Options{
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, UUID: deriveUUID(a.secret, "follower"), Log: a.intake, Journal: a.journal.Journal,
-		Peers: a.peers, Secret: a.secret, Server: a.db,
+		Peers: a.peers, Secret: a.secret, Server: a.db, Tables: a.db.Replica,
 		Audit: func() config.Audit { return a.settings.Now().Audit }, Leads: o.leads, Transfer: a.group.Transfer,
 		Behind: func() uint64 { return o.last().View.Engine.Behind }, Lag: lag, Expedite: a.db.WaitExecuted,
 		Replicates: o.replicates, KeepsData: o.keepsData, WhyNotPromotable: o.unfit,

@@ -42,7 +42,7 @@ func (r *eventReader) tableMap(h binlog.Header, head []byte) error {
 		if n := (ddl.Name{Schema: schema, Name: name}); !slices.Contains(r.txn.written, n) {
 			r.txn.written = append(r.txn.written, n)
 		}
-		if !r.trusted && r.mayBeParent(event, schema, name) {
+		if !r.trusted && r.mayBeParent(event, table.Name{Schema: schema, Name: name}) {
 			rowevent.MarkReferenced(event)
 		}
 		m.events = append(m.events, event...)

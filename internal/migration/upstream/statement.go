@@ -70,6 +70,7 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 			return nil
 		}
 		t.addChange()
+		r.noteStatement(event)
 		if t.tx.Statements = true; q.storesRows() {
 			d := q.ddl
 			t.tableDDL = &d

@@ -224,9 +224,6 @@ func (r *stream) committed() error {
 		return err
 	}
 	r.fresh = false
-	if t.mayAddParents() {
-		r.events.parents.forget(t.logGTID)
-	}
 	if t.tableDDL != nil {
 		if err := r.altered(*t.tableDDL, t.named); err != nil {
 			return err

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/tabledef"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -47,6 +48,8 @@ type Options struct {
 	Secret  *identity.Secret
 	// Server is this node's mysqld. Its rows are compared with the source's rows.
 	Server consistency.Database
+	// Tables reads table definitions from the same server.
+	Tables tabledef.Replica
 	// Audit returns the interval and rate of row comparisons.
 	Audit func() config.Audit
 	// Leads returns the epoch (term) in which this node is the leader and may propose the source's
@@ -293,8 +296,7 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 	r.feed, r.skipped, r.events.dir = to, f.skipped, f.o.Dir
 	r.events.filter, r.events.protected = st.Filter, st.Protected
 	r.events.foreignKeys = func() (foreignKeys, error) { return f.foreignKeysAfter(r.ended, r) }
-	r.events.parents.after = r.history.executed.Clone()
-	r.events.parents.read = func(after *gtid.Set) (foreignKeys, error) { return f.foreignKeysIfExecuted(r.ended, after) }
+	r.events.parents = parentTables{ctx: r.ended, replica: f.o.Tables, awaited: r.history.executed.String()}
 	return r, src, nil
 }
 

@@ -1,11 +1,15 @@
 package relay
 
-import "context"
+import (
+	"context"
+
+	"github.com/phxsql/phxsql/internal/mysql/tabledef"
+)
 
 // Applier has all the controls of a replica that a Source uses; see mysqld.Server.Applier. The fields of
 // SourceOptions describe its methods.
 type Applier interface {
-	Tables
+	tabledef.Replica
 	Batches
 	SpatialIndexes
 	Variables

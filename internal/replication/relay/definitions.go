@@ -25,14 +25,6 @@ const (
 	ddlWaitStep = time.Second
 )
 
-// Tables reads table definitions from the replica; see sqladmin.Replica.
-type Tables interface {
-	// HasExecuted waits up to the given time for the replica to execute the GTID set.
-	HasExecuted(ctx context.Context, set string, limit time.Duration) (bool, error)
-	ShowCreate(ctx context.Context, name table.Name) (string, error)
-	Children(ctx context.Context, parent table.Name) ([]table.Name, error)
-}
-
 // definitions holds the definitions of the replica's tables, as of the transaction that a dump is about
 // to send. It implements rowevent.Catalog, and reads from the replica what it lacks.
 type definitions struct {
@@ -99,7 +91,7 @@ func (f *definitions) tryToRead(name table.Name, read func(tabledef.Server) erro
 		return
 	}
 	err := f.read(f.d.mayAwaitApplier(), func(ctx context.Context) error {
-		return read(replicaTables{ctx, f.d.s.o.Tables, definitionTimeout})
+		return read(tabledef.Query(ctx, f.d.s.o.Tables, definitionTimeout))
 	})
 	if err != nil {
 		f.retryAt = time.Now().Add(definitionBackoff)
@@ -115,7 +107,7 @@ func (f *definitions) variableColumns(t *rowevent.Table) ([]string, error) {
 	found := f.cache.Definition(name)
 	if found == nil && f.d.s.o.Tables != nil {
 		err := f.read(true, func(ctx context.Context) (err error) {
-			found, err = f.cache.ReadDefinition(replicaTables{ctx, f.d.s.o.Tables, requiredTimeout}, name)
+			found, err = f.cache.ReadDefinition(tabledef.Query(ctx, f.d.s.o.Tables, requiredTimeout), name)
 			return err
 		})
 		if err != nil && !errors.Is(err, table.ErrNotFound) {
@@ -149,23 +141,4 @@ func (f *definitions) read(wait bool, query func(context.Context) error) error {
 		}
 		return query(ctx)
 	})
-}
-
-// replicaTables implements tabledef.Server.
-type replicaTables struct {
-	ctx     context.Context
-	tables  Tables
-	timeout time.Duration // for each query
-}
-
-func (r replicaTables) ShowCreate(name table.Name) (string, error) {
-	ctx, cancel := context.WithTimeout(r.ctx, r.timeout)
-	defer cancel()
-	return r.tables.ShowCreate(ctx, name)
-}
-
-func (r replicaTables) Children(parent table.Name) ([]table.Name, error) {
-	ctx, cancel := context.WithTimeout(r.ctx, r.timeout)
-	defer cancel()
-	return r.tables.Children(ctx, parent)
 }

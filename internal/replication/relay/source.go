@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/tabledef"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -101,7 +102,7 @@ type SourceOptions struct {
 	// with the same mysqld startup options as the master.
 	Options ServerOptions
 	// Tables, if set, reads the replica's table definitions. Without it, nothing is batched.
-	Tables Tables
+	Tables tabledef.Replica
 
 	Logger *slog.Logger
 }
