@@ -242,12 +242,12 @@ reader-drill: ## replicas and binlog libraries resume across READER_FAULTS fault
 	done
 
 batch-drill: ## BATCH_FAULTS faults of a follower that applies batches; checks its rows and GTIDs after each
-	$(LONG) $(GO_ENV) $(GO) test ./internal/replication/relay -count=1 -v -timeout 6h -run TestBatchedApply \
+	$(LONG) $(GO_ENV) $(GO) test ./internal/replication/relay/source -count=1 -v -timeout 6h -run TestBatchedApply \
 	  -batch-faults $(BATCH_FAULTS) -batch-native-keys=$(NATIVE_KEYS) \
 	  -engine-series '$(FOLLOWER_SERIES)'
 
 catch-up-drill: ## WORKLOADS generated backlogs, some beside locking readers; checks the rows and the time to catch up
-	$(GO_ENV) $(GO) test ./internal/replication/relay -count=1 -v -timeout 6h -run TestCatchUpDrill \
+	$(GO_ENV) $(GO) test ./internal/replication/relay/source -count=1 -v -timeout 6h -run TestCatchUpDrill \
 	  -catch-up-workloads $(WORKLOADS) -catch-up-seed $(WORKLOAD_SEED) -engine-series '$(FOLLOWER_SERIES)'
 
 migration-drill: ## MIGRATION_RUNS generated migrations from seed MIGRATION_SEED on; needs micromamba

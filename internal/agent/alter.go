@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/alter"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/replication/entry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/source"
 )
 
 // newAlterFollower builds the component that starts a long ALTER TABLE on this follower while the
@@ -14,7 +14,7 @@ import (
 func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 	return alter.NewFollower(ctx, alter.Options{
 		Dir: a.cfg.Node.DataDir, Server: a.db.Server, Executed: a.db.ExecutedSet, Logged: a.journal.Executed, ServerUUID: a.db.ServerUUID,
-		Source: relay.SourceOptions{
+		Source: source.Options{
 			User: sourceUser, ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "alter"), ServerVersion: a.install.Version.Release(),
 		},
 		Logger: a.component("alter"),

@@ -3,13 +3,13 @@ package agent
 import (
 	"context"
 
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/tail"
 )
 
 // localCommits exposes this node's commits to the health checks.
 type localCommits struct {
 	db       *localServer
-	tail     *relay.Tails
+	tail     *tail.Tails
 	gateOpen func() bool
 }
 

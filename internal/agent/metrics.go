@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/internal/proxy/state"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/source"
 )
 
 // countersTimeout is the timeout of the query for mysqld's status counters. If the query times out,
@@ -28,7 +28,7 @@ type nodeMetrics struct {
 	split    func() map[uint64]uint64
 	readers  func() []api.KeptReader
 	rules    func() map[string]api.RuleCounts
-	source   func() relay.SourceStats
+	source   func() source.Stats
 	counters func(ctx context.Context, names ...string) (map[string]float64, error)
 	telemetry.Descriptions
 }

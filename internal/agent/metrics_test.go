@@ -10,7 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/source"
 )
 
 // The metrics for disks, clients and statements must exist and be documented in
@@ -22,7 +22,7 @@ func TestNodeMetricsAreExportedAndDocumented(t *testing.T) {
 		disks:   map[string]string{"log": t.TempDir()},
 		clients: func() proxy.Stats { return proxy.Stats{RW: proxy.PortStats{Open: 3, Cut: 2}} },
 		split:   func() map[uint64]uint64 { return map[uint64]uint64{2: 5} },
-		source:  func() relay.SourceStats { return relay.SourceStats{Transactions: 9, Batched: 8, Batches: 2} },
+		source:  func() source.Stats { return source.Stats{Transactions: 9, Batched: 8, Batches: 2} },
 		readers: func() []api.KeptReader { return []api.KeptReader{{Name: "cdc", File: "binlog.000001", Behind: 7}} },
 		rules:   func() map[string]api.RuleCounts { return map[string]api.RuleCounts{"report": {Matched: 4}} },
 		counters: func(_ context.Context, names ...string) (map[string]float64, error) {

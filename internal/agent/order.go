@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/source"
 )
 
 // orderCheckEvery is the interval at which a follower checks for a skipped transaction.
@@ -22,7 +22,7 @@ const orderCheckEvery = 250 * time.Millisecond
 type orderWatcher struct {
 	loop    *control.Control
 	journal journalAdapter
-	source  *relay.Source
+	source  *source.Source
 	db      *localServer
 }
 
@@ -48,7 +48,7 @@ func (w orderWatcher) Run(ctx context.Context) {
 		}
 		err, checked = w.source.CheckOrder(ctx, executed), executed
 		switch {
-		case !errors.Is(err, relay.ErrSkipped):
+		case !errors.Is(err, source.ErrSkipped):
 			suspicion = ""
 		case err.Error() == suspicion:
 			w.loop.Skipped(suspicion)
@@ -68,7 +68,7 @@ const expediteAfter = 300 * time.Millisecond
 // so that the applier uses a better index.
 type scanExpediter struct {
 	loop   *control.Control
-	source *relay.Source
+	source *source.Source
 	db     *localServer
 	log    *slog.Logger
 }

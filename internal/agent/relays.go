@@ -27,7 +27,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/journal"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/source"
+	"github.com/phxsql/phxsql/internal/replication/relay/tail"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/wal"
 )
@@ -45,9 +46,9 @@ const sourceUser = "phxsql_source"
 // relays holds the components that carry transactions between the server and the log.
 type relays struct {
 	journal  journalAdapter
-	source   *relay.Source
+	source   *source.Source
 	sourceLn net.Listener
-	tail     *relay.Tails
+	tail     *tail.Tails
 	intake   *flowcontrol.Throttle
 
 	inspector *sqladmin.Inspector
@@ -127,7 +128,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	a.sourceLn = ln
 	password := rand.Text()
 	a.db.source = sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: sourceUser, Password: password}
-	a.source = relay.NewSource(a.group, a.journal.Journal, relay.SourceOptions{
+	a.source = source.New(a.group, a.journal.Journal, source.Options{
 		User: sourceUser, Password: password,
 		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.install.Version.Release(),
 		Alters: a.db.alters, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply }, Saturated: proc.Saturated,
@@ -147,7 +148,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		},
 		Logger: a.log,
 	})
-	a.tail = relay.NewTails(ctx, func(epoch uint64) *relay.Tail { return a.newTail(ctx, epoch) }, a.db.releaseCommits)
+	a.tail = tail.NewTails(ctx, func(epoch uint64) *tail.Tail { return a.newTail(ctx, epoch) }, a.db.releaseCommits)
 	return nil
 }
 
@@ -197,14 +198,14 @@ func syncChosen(ctx context.Context, log *wal.Log, through paxos.Instance) error
 func (a *Agent) sourceRefused(err error) {
 	if _, ok := errors.AsType[*journal.TrimmedError](err); ok {
 		go a.loop.Refused(err.Error())
-	} else if errors.Is(err, relay.ErrSkipped) {
+	} else if errors.Is(err, source.ErrSkipped) {
 		go a.loop.Skipped(err.Error())
 	}
 }
 
-func (a *Agent) newTail(ctx context.Context, epoch uint64) *relay.Tail {
+func (a *Agent) newTail(ctx context.Context, epoch uint64) *tail.Tail {
 	user, password := a.db.Agent()
-	return relay.NewTail(a.intake, a.journal, relay.TailOptions{
+	return tail.New(a.intake, a.journal, tail.Options{
 		Socket: a.db.Socket(), User: user, Password: password, ReplicaID: tailServerID, ReplicaUUID: deriveUUID(a.secret, "tail"),
 		Epoch: epoch, Node: uint64(a.cfg.Node.ID), Errant: a.db.errant.Harmless, Amender: a.inputs.NewAmender(ctx), Logger: a.component("tail"),
 		ExpandDeletions: true, Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && proc.Saturated() },

@@ -66,7 +66,7 @@ func (a *Agent) distrustSessions() {
 	a.inspector.RenewSessions()
 }
 
-// replicaOptions implements relay.ServerOptions for the node's server.
+// replicaOptions implements source.ServerOptions for the node's server.
 type replicaOptions struct {
 	*settings.Shared
 	agent *Agent

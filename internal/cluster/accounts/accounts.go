@@ -30,7 +30,7 @@ type Role interface {
 }
 
 // Source is the replication source that the PhxSQL agent runs for the local mysqld; see
-// relay.Source. During a password rotation, mysqld can log in to it with either the old or the new
+// source.Source. During a password rotation, mysqld can log in to it with either the old or the new
 // password.
 type Source interface {
 	SetPassword(password string)

@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/source"
 )
 
 const (
@@ -90,7 +90,7 @@ func (a *attempt) run() error {
 	o := a.f.o.Source
 	o.Password = rand.Text()
 	events := a.notice.Statement.Transaction(marker, o.ServerID)
-	servers.Go(func() { _ = relay.ServeTransaction(serving, ln, events, o) }) // the error can be ignored: if serving fails, the statement never starts
+	servers.Go(func() { _ = source.ServeTransaction(serving, ln, events, o) }) // the error can be ignored: if serving fails, the statement never starts
 	held, err := a.hold(sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: o.User, Password: o.Password})
 	if err != nil {
 		return a.cause(err)

@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/source"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -35,12 +35,12 @@ type Options struct {
 	ServerUUID func() gtid.UUID
 	// Source holds the identity and server version of the replication source that sends the
 	// statement to the local server.
-	Source relay.SourceOptions
+	Source source.Options
 	Logger *slog.Logger
 }
 
 // Follower executes announced statements on the local server, one at a time. It implements
-// relay.Alters and is safe for concurrent use.
+// source.Alters and is safe for concurrent use.
 type Follower struct {
 	o       Options
 	ctx     context.Context
@@ -61,7 +61,7 @@ func NewFollower(ctx context.Context, o Options) (*Follower, error) {
 	return &Follower{o: o, ctx: ctx, markers: m}, err
 }
 
-// Notice implements relay.Alters.
+// Notice implements source.Alters.
 func (f *Follower) Notice(at paxos.Instance, text []byte, given *gtid.Set) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -145,7 +145,7 @@ func (f *Follower) startPending() {
 	}()
 }
 
-// NewEpoch implements relay.Alters.
+// NewEpoch implements source.Alters.
 func (f *Follower) NewEpoch(at paxos.Instance) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -155,7 +155,7 @@ func (f *Follower) NewEpoch(at paxos.Instance) {
 	}
 }
 
-// Statement implements relay.Alters.
+// Statement implements source.Alters.
 func (f *Follower) Statement(g gtid.GTID, events []byte, given *gtid.Set) <-chan struct{} {
 	logged, parsed := queryevent.ParseLogged(events)
 	f.mu.Lock()
@@ -186,14 +186,14 @@ func (f *Follower) Statement(g gtid.GTID, events []byte, given *gtid.Set) <-chan
 	return a.done
 }
 
-// Active implements relay.Alters.
+// Active implements source.Alters.
 func (f *Follower) Active() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.newest() != nil
 }
 
-// Applied implements relay.Alters.
+// Applied implements source.Alters.
 func (f *Follower) Applied(ctx context.Context, g gtid.GTID) (bool, error) {
 	marker, released := f.markers.pairs()[g]
 	if !released {

@@ -1,4 +1,4 @@
-// Package flowcontrol throttles the master's transactions between relay.Tail, which reads them from
+// Package flowcontrol throttles the master's transactions between tail.Tail, which reads them from
 // the server, and the replicated log.
 //
 // The package limits the sustained write rate to what the followers can apply, and can block writes

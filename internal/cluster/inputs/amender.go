@@ -20,7 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/tail"
 )
 
 const (
@@ -30,8 +30,8 @@ const (
 )
 
 // Amender adds to the master's transactions the values that followers need but MySQL does not write
-// to the binary log, such as session variables. It implements relay.Amender for one epoch. Only the
-// goroutine that reads the master's binary log (relay.Tail) may call it.
+// to the binary log, such as session variables. It implements tail.Amender for one epoch. Only the
+// goroutine that reads the master's binary log (tail.Tail) may call it.
 type Amender struct {
 	m *Master
 	// Both maps are keyed by the result of tableKey. For emptyTables, the key is in lowercase.
@@ -50,11 +50,11 @@ func tableKey(b []byte, schema, name []byte) []byte {
 // amend adds to a transaction what followers need to reproduce it but MySQL does not log, such as
 // session variables. The parameter logged holds the binary log events as written, and events holds
 // the same events after decompression.
-func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) (relay.Amendment, error) {
+func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) (tail.Amendment, error) {
 	first, ok := queryevent.First(events)
 	if !ok {
 		clear(a.emptyTables)
-		return relay.Amendment{}, nil
+		return tail.Amendment{}, nil
 	}
 	rest := events[len(first):]
 	next, _, _ := binlog.Cut(rest) // nil if there is no complete event
@@ -79,7 +79,7 @@ func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) 
 	default:
 		amended, err = a.statement(ctx, first, len(rest) > 0)
 	}
-	var amendment relay.Amendment
+	var amendment tail.Amendment
 	if amended != nil {
 		amendment.Events = slices.Concat(amended, rest)
 		amendment.Growth = len(amendment.Events) - len(logged)

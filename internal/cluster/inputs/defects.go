@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/tail"
 )
 
 // This file detects two defects of MySQL that make the master's tables differ from its binary log.
@@ -50,7 +50,7 @@ type defectCheck struct {
 // examine checks a row-based transaction for the two MySQL defects that are described at the top of
 // this file. If InnoDB has rolled the whole transaction back, the returned amendment replaces it
 // with an empty transaction. The parameter begin is the transaction's BEGIN event.
-func (a *Amender) examine(ctx context.Context, amendment relay.Amendment, logged, begin, rest []byte, whole bool) (relay.Amendment, error) {
+func (a *Amender) examine(ctx context.Context, amendment tail.Amendment, logged, begin, rest []byte, whole bool) (tail.Amendment, error) {
 	e := defectCheck{a: a, begin: begin, received: !whole}
 	h := binlog.Event(begin).Header()
 	recursive := func(m rowevent.MapHead) bool { return a.traitsOf(ctx, m.Schema, m.Name).recursive }
@@ -79,7 +79,7 @@ func (a *Amender) examine(ctx context.Context, amendment relay.Amendment, logged
 	if empty {
 		at := time.Unix(int64(h.Timestamp), 0)
 		events := queryevent.Append(queryevent.Append(nil, "BEGIN", h.ServerID, at, 0), "COMMIT", h.ServerID, at, 0)
-		amendment = relay.Amendment{Events: events, Growth: len(events) - len(logged)}
+		amendment = tail.Amendment{Events: events, Growth: len(events) - len(logged)}
 	}
 	return amendment, err
 }
@@ -102,7 +102,7 @@ func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
 	return err != nil || a.noteConflicts(connection, count)
 }
 
-// Reconnected implements relay.Amender. It discards the stored counts of lock conflicts. After a
+// Reconnected implements tail.Amender. It discards the stored counts of lock conflicts. After a
 // reconnect, mysqld may send a transaction for the second time. The count would be unchanged since
 // the first time, so mayHaveDeadlocked would wrongly rule out a deadlock.
 func (a *Amender) Reconnected() { clear(a.conflicts) }

@@ -16,7 +16,7 @@
 // non-global value of a pinned variable cannot use the tables whose expressions depend on that
 // variable. Every member enforces this rule.
 //
-// The type Master has two roles. It provides the relay.Amender for the binary log reader (the
+// The type Master has two roles. It provides the tail.Amender for the binary log reader (the
 // tail), which reads a session's variables while that session's commit waits. Master also
 // implements proxy.Guard, which checks client commands before they run. If a command may number
 // rows, Master keeps the ALTER TABLE from committing until the log has the table's row order and

@@ -33,7 +33,7 @@ type Options struct {
 }
 
 // Master holds the state that is shared between the master's client sessions and the reader of its
-// binary log (relay.Tail). It is safe for concurrent use.
+// binary log (tail.Tail). It is safe for concurrent use.
 type Master struct {
 	o             Options
 	scratchPrefix string // name prefix of this process's scratch tables

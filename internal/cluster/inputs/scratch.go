@@ -10,12 +10,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/tail"
 )
 
 // Followers may need a table's row order and AUTO_INCREMENT counter to repeat an ALTER TABLE. The
 // node logs both by writing to a scratch table, which exists only on the master. The binary log
-// reader (relay.Tail) then rewrites the resulting events so that they refer to the real table. The
+// reader (tail.Tail) then rewrites the resulting events so that they refer to the real table. The
 // node cannot write to the real table itself: ALTER TABLE has locked it, and writes would fire its
 // triggers.
 
@@ -70,10 +70,10 @@ func (m *Master) targetOf(scratch string) (target, error) {
 // redirectRows rewrites the row events that sqladmin.Scratch.LogRows has produced on a scratch
 // table. On followers, the rewritten events delete the rows of the real table, and insert them
 // again in the master's order.
-func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Amendment, error) {
+func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (tail.Amendment, error) {
 	t, err := m.targetOf(string(scratch.Name))
 	if err != nil {
-		return relay.Amendment{}, err
+		return tail.Amendment{}, err
 	}
 	// Mark the table's row order and AUTO_INCREMENT counter as logged now, before this transaction
 	// commits. Waiting until Scratch.LogRows returns could be too late, because the waiting ALTER
@@ -81,7 +81,7 @@ func (m *Master) redirectRows(scratch rowevent.MapHead, events []byte) (relay.Am
 	t.watch.setPrepared(t.table, true)
 	r, growth := rowevent.NewReinsertion(scratch, t.table.Schema, t.table.Name)
 	events, err = r.Rewrite(events)
-	return relay.Amendment{Events: events, Growth: growth, Rest: r.Rewrite}, err
+	return tail.Amendment{Events: events, Growth: growth, Rest: r.Rewrite}, err
 }
 
 // redirectCounter rewrites the statement ALTER TABLE ... AUTO_INCREMENT = n that

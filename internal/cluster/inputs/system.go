@@ -14,7 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/systemschema"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/tail"
 )
 
 // systemCheck refuses a transaction in which a client changes the mysql schema. It reads the
@@ -25,15 +25,15 @@ type systemCheck struct {
 	connection uint32 // the transaction's connection; clients cannot set the ID that the server logs
 }
 
-// Amend implements relay.Amender.
-func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (relay.Amendment, error) {
+// Amend implements tail.Amender.
+func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (tail.Amendment, error) {
 	a.closeScanner()
 	events := binlog.Uncompressed(logged)
 	if first, _, err := binlog.Cut(events); whole && err == nil && first.Type() != binlog.TransactionPayload {
 		check := systemCheck{m: a.m}
 		for event := range binlog.LeadingEvents(events) {
 			if err := check.event(ctx, event); err != nil {
-				return relay.Amendment{}, err
+				return tail.Amendment{}, err
 			}
 		}
 		return a.amend(ctx, logged, events, whole)
@@ -41,7 +41,7 @@ func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (relay.A
 	check := &systemCheck{m: a.m}
 	a.scanner = rowevent.NewScanner(func(event binlog.Event) error { return check.event(ctx, event) })
 	if err := a.scan(logged, whole); err != nil {
-		return relay.Amendment{}, err
+		return tail.Amendment{}, err
 	}
 	amendment, err := a.amend(ctx, logged, events, whole)
 	observe := amendment.Observe
@@ -115,7 +115,7 @@ func (c *systemCheck) admit(change systemschema.Change) error {
 }
 
 // refuse sends e to the client whose commit is being refused. It returns a corresponding error,
-// with a hint, for the binary log reader (relay.Tail).
+// with a hint, for the binary log reader (tail.Tail).
 func (c *systemCheck) refuse(e *wire.Error) error {
 	c.m.o.Refuse(c.connection, e)
 	return errors.New(strings.TrimPrefix(e.Message, "phxsql: ") + eventRemedy)

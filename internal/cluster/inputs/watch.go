@@ -76,7 +76,7 @@ func (w *watch) isPrepared(t table.Name) bool {
 	return w.prepared[foldedName(t)]
 }
 
-// beforeCommit is called by the binary log reader (relay.Tail) when the monitored command is about
+// beforeCommit is called by the binary log reader (tail.Tail) when the monitored command is about
 // to commit DDL on table t. It reports whether the table's row order and AUTO_INCREMENT counter
 // have been logged for followers. It is safe to call on a nil watch.
 //

@@ -69,7 +69,7 @@ func (sh *Shared) notePinned(applied *effective) {
 // applyPinned brings the global values of table.PinnedVariables up to date on a follower's server.
 // It runs before the server receives the transactions at the given log position, because they may
 // create a table that depends on a new value. The replication applier adopts the new global value
-// when it receives that DDL; see relay.Variables.
+// when it receives that DDL; see source.Variables.
 func (sh *Shared) applyPinned(ctx context.Context, at journal.Point) error {
 	if c, _ := Resolve(*sh.o.File, at.Settings); maps.Equal(pinnedValues(&c), *sh.pinned.Load()) {
 		return nil

@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/journal"
-	"github.com/phxsql/phxsql/internal/replication/relay"
+	"github.com/phxsql/phxsql/internal/replication/relay/source"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -92,7 +92,7 @@ type replay struct {
 	server  *mysqld.Server
 	log     *archive.Log
 	journal *journal.Journal
-	source  *relay.Source
+	source  *source.Source
 	address sqladmin.Source // where the server finds the source
 	options *optionHistory
 	restart chan paxos.Instance // requests a restart with the options of an instance
@@ -117,7 +117,7 @@ func (r *restorer) restartServer(ctx context.Context, p *replay, i paxos.Instanc
 	return r.startServer(ctx, p, i)
 }
 
-// NeedsRestart implements relay.ServerOptions.
+// NeedsRestart implements source.ServerOptions.
 func (p *replay) NeedsRestart(ctx context.Context, at journal.Point) (bool, error) {
 	if err := p.journal.WaitThrough(ctx, at.Instance); err != nil {
 		return false, err
@@ -125,7 +125,7 @@ func (p *replay) NeedsRestart(ctx context.Context, at journal.Point) (bool, erro
 	return p.options.differs(ctx, p.server, at.Instance)
 }
 
-// Change implements relay.ServerOptions.
+// Change implements source.ServerOptions.
 func (p *replay) Change(ctx context.Context, executed string, at journal.Point) error {
 	if err := p.server.Replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
@@ -145,7 +145,7 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 		return sqladmin.Source{}, fmt.Errorf("listen for the server: %w", err)
 	}
 	src := sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "phxsql_source", Password: rand.Text()}
-	options := relay.SourceOptions{
+	options := source.Options{
 		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release(),
 		Options: p, BatchedApply: func() bool { return r.batched },
 		Logger: r.o.Logger,
@@ -165,7 +165,7 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqla
 			}
 		}
 	}
-	p.source = relay.NewSource(p.log, p.journal, options.For(p.server.Applier()))
+	p.source = source.New(p.log, p.journal, options.For(p.server.Applier()))
 	go func() { _ = p.source.Serve(ctx, ln) }()
 	return src, nil
 }

@@ -13,7 +13,7 @@ import "github.com/phxsql/phxsql/internal/mysql/gtid"
 // The master and the followers all commit in log order. A server that has a later transaction must
 // therefore have executed the statement whose GTID it lacks. Such a server is sent only an empty
 // transaction with that GTID. This reasoning does not apply to a transaction with rows: a server
-// that lacks the GTID also lacks the rows; see relay.ErrSkipped. The rules for XA transactions are
+// that lacks the GTID also lacks the rows; see source.ErrSkipped. The rules for XA transactions are
 // in prepared.go.
 
 // gaps detects the gaps in a replica's GTID set while the log is read in order for that replica.

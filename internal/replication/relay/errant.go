@@ -2,12 +2,8 @@ package relay
 
 import (
 	"context"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/mysql/semisync"
-	"github.com/phxsql/phxsql/internal/replication/entry"
 )
 
 // Even a read-only server writes some statements to its binary log (observed on 9.7.4). These
@@ -27,40 +23,11 @@ import (
 // diverged.
 type ErrantFunc func(ctx context.Context, extra *gtid.Set) (*gtid.Set, error)
 
-// harmless returns the errant transactions that are known to change no data. If f is nil, the
+// Harmless returns the errant transactions that are known to change no data. If f is nil, the
 // result is empty.
-func (f ErrantFunc) harmless(ctx context.Context, extra *gtid.Set) (*gtid.Set, error) {
+func (f ErrantFunc) Harmless(ctx context.Context, extra *gtid.Set) (*gtid.Set, error) {
 	if f == nil || extra.Empty() {
 		return &gtid.Set{}, nil
 	}
 	return f(ctx, extra)
-}
-
-// proposeEmpty adds an empty transaction to the log for each GTID in the set. These are the errant
-// GTIDs that the master's mysqld created earlier, while it was a follower.
-func (t *Tail) proposeEmpty(set *gtid.Set) error {
-	var bl entry.Builder
-	flush := func() error {
-		if !bl.Started() {
-			return nil
-		}
-		size := bl.Len()
-		data := bl.Finish()
-		return t.propose(data, bl.Txns(), semisync.Position{}, size)
-	}
-	for g := range set.All() {
-		events := queryevent.EmptyTransaction(g, t.o.ReplicaID, time.Now(), 0)
-		if !bl.Started() {
-			bl.Start(t.o.Epoch, t.o.Node, len(events))
-		}
-		bl.Append(events)
-		bl.EndTxn(entry.Txn{GTID: g, Size: uint64(len(events))})
-		t.proposed.Add(g)
-		if bl.Len() >= t.o.GroupSize {
-			if err := flush(); err != nil {
-				return err
-			}
-		}
-	}
-	return flush()
 }
