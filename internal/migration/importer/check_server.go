@@ -202,8 +202,10 @@ func (c *checker) cluster(ctx context.Context) error {
 	if err == nil {
 		err = c.schemaDefaults(ctx, record)
 	}
-	c.report.addFor(others, Finding{Name: "not_empty", Severity: Note, What: "the cluster has other objects, which are kept",
-		Do: "no action is needed; they are read-only until the cut-over"})
+	c.otherObjects(others)
+	if record != nil {
+		c.earlierCopy(record)
+	}
 	return err
 }
 

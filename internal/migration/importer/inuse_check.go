@@ -9,19 +9,41 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 )
 
-// residents reports how the import would affect what the cluster already has. It follows the check
-// that lists those objects as not_empty.
+// otherObjects reports the objects of a cluster in which no table is in use.
+func (c *checker) otherObjects(names []string) {
+	if c.source.Beside != nil {
+		return
+	}
+	advice := "they hold no rows; do not use them before the cut-over, because the read-write ports lead to the source server"
+	if c.facts.CopyOnly {
+		advice = "no action is needed"
+	}
+	c.report.addFor(names, Finding{Name: "not_empty", Severity: Note, What: "the cluster has other objects, which are kept", Do: advice})
+}
+
+// earlierCopy reports the databases that an unfinished import has copied, and that this import does not
+// select. It would drop them, although applications may have begun to use them.
+func (c *checker) earlierCopy(record *Record) {
+	var unselected []string
+	for id := range record.created {
+		if id.Kind == catalog.Table && !c.source.Filter.Schema(id.Schema) && !slices.Contains(unselected, id.Schema) {
+			unselected = append(unselected, id.Schema)
+		}
+	}
+	slices.Sort(unselected)
+	c.report.addFor(unselected, Finding{
+		Name: "earlier_copy", Severity: Blocker,
+		What: "databases that an unfinished import has copied, and that this import would drop because it does not select them",
+		Do:   "keep them with 'phxsql import finish --force'; or accept this if nothing uses them",
+	})
+}
+
+// residents reports how the import would affect the data that lives in the cluster.
 func (c *checker) residents(ctx context.Context) error {
 	live := c.source.Beside
 	if live == nil {
-		advice := "they hold no rows; do not use them before the cut-over, because the read-write ports lead to the source server"
-		if c.facts.CopyOnly {
-			advice = "no action is needed"
-		}
-		c.report.amend("not_empty", func(f *Finding) { f.Do = advice })
 		return nil
 	}
-	c.report.Findings = slices.DeleteFunc(c.report.Findings, func(f Finding) bool { return f.Name == "not_empty" })
 	if !c.facts.CopyOnly {
 		c.report.addFor(live.Databases, Finding{
 			Name: ClusterInUse, Severity: Blocker, Do: InUseHint,

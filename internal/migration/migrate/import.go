@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -130,11 +131,28 @@ func (i *Import) restored(ctx context.Context, c *api.Client) (at importer.Posit
 		return at, hint.Add(errors.New("the cluster has taken over from "+st.Ended.Source+", and would send its clients to the source server"),
 			"restore a new cluster from the backups; or, if the other cluster has taken over from this one, run 'phxsql import back'")
 	}
+	var own *gtid.Set
 	err = withTarget(ctx, c, func(to *importer.Cluster) (err error) {
-		at, err = importer.Restored(ctx, i.src, to)
+		at, own, err = importer.Restored(ctx, i.src, to)
 		return err
 	})
-	return at, err
+	if err != nil || own.Empty() {
+		return at, err
+	}
+	return at, refuseOwnWrites(ctx, c, own)
+}
+
+// refuseOwnWrites fails if one of the given transactions has changed rows of an application.
+func refuseOwnWrites(ctx context.Context, c *api.Client, own *gtid.Set) error {
+	return api.FindChanges.Call(ctx, c, api.LogQuery{GTIDs: own.String(), Summary: true}, func(change api.LogChange) error {
+		schema, _, _ := strings.Cut(change.Table, ".")
+		if change.Table == "" || importer.IsSystemSchema(schema) {
+			return nil
+		}
+		return hint.Add(fmt.Errorf("%s: clients have changed %s since the restore, and the cluster would send them to the source server",
+			importer.ClusterInUse, change.Table),
+			"restore a new cluster from the backups; 'phxsql log find --gtid "+change.GTID+"' shows the first change")
+	})
 }
 
 // load checks the source server and copies its data to all members of the cluster.

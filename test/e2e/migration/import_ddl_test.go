@@ -134,6 +134,7 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	m.run("import", "--from", "mover@"+addr, "--include", "blog")
 	m.run("import", "abort")
 	m.refused("has not taken over", "import", "finish")
+	m.refused("earlier_copy", "import", "--from", "mover@"+addr, "--copy-only", "--include", "shop")
 	m.run("import", "abort", "--remove")
 	m.has("SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'blog'", "0")
 

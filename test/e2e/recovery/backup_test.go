@@ -39,6 +39,23 @@ func attachAsStandby(t *testing.T, s *fixture.Backup, n *drill.Node) {
 		out, _ := s.Cluster.Run(context.Background(), "import", "status", "--config", n.Config())
 		t.Errorf("%v\n%s\n%s", err, out, n.LogTail())
 	}
+	refuseStandbyInUse(t, s, n)
+}
+
+// refuseStandbyInUse checks that a restored cluster with writes of its own cannot become a standby.
+func refuseStandbyInUse(t *testing.T, s *fixture.Backup, n *drill.Node) {
+	t.Helper()
+	ctx := fixture.Timeout(t, time.Minute)
+	fixture.MustRun(t, ctx, s.Cluster, "import", "abort", "--config", n.Config())
+	db, err := s.Cluster.Open(n.RW, "site")
+	fixture.NoError(t, err)
+	defer db.Close()
+	_, err = db.ExecContext(ctx, "REPLACE INTO t VALUES (8)")
+	fixture.NoError(t, err)
+	out, err := s.Cluster.Run(ctx, "import", "--config", n.Config(), "--from", s.Cluster.User+"@"+s.Cluster.Nodes[0].RW, "--no-copy")
+	if err == nil || !strings.Contains(err.Error(), "clients have changed site.t") {
+		t.Errorf("a cluster in use was not refused: %v\n%s", err, out)
+	}
 }
 
 // restoreTable restores one table into the running cluster, as of the point in time that
