@@ -84,7 +84,7 @@ func (q *LogQuery) Check() error {
 		return badGTIDs(q.GTIDs)
 	}
 	if !q.From.IsZero() && !q.To.IsZero() && q.To.Before(q.From) {
-		return BadRequest("bad_range", fmt.Sprintf("%s is after %s", q.From.Format(time.RFC3339), q.To.Format(time.RFC3339)), "")
+		return BadRequest("bad_range", fmt.Sprintf("from %s is after to %s", q.From.Format(time.RFC3339), q.To.Format(time.RFC3339)), "")
 	}
 	for _, t := range q.Tables {
 		if schema, table, ok := strings.Cut(t, "."); !ok || schema == "" || table == "" {

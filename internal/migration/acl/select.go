@@ -41,6 +41,26 @@ func (s Selection) Split(all []Account) (selected []Account, shadowing, global [
 	return selected, shadowing, global
 }
 
+// Reaching returns the new accounts among the selected ones that could use other databases of the
+// cluster: through global privileges, privileges on those databases, or a role that the cluster
+// already has, whose privileges there are not those of the source's role.
+func (s Selection) Reaching(selected []Account, databases []string) (names []Name) {
+	others := Selection{Schemas: databases}
+	reaches := withGrantees(selected, func(a *Account) bool {
+		return slices.Contains(s.Existing, a.Name) || a.HasGlobal(dataPrivileges...) ||
+			slices.ContainsFunc(a.Grants, func(g Grant) bool { return others.covers(g, a.Patterns) })
+	})
+	for _, a := range selected {
+		if reaches[a.Name] && a.Imports() && !a.Locked && !slices.Contains(s.Existing, a.Name) {
+			names = append(names, a.Name)
+		}
+	}
+	return names
+}
+
+// dataPrivileges are the privileges with which an account can read or destroy rows.
+var dataPrivileges = []string{"SELECT", "INSERT", "UPDATE", "DELETE", "DROP", "ALTER"}
+
 func (s Selection) members(all []Account) map[Name]bool {
 	belongs := withGrantees(all, func(a *Account) bool {
 		return slices.ContainsFunc(a.Grants, func(g Grant) bool { return s.covers(g, a.Patterns) })

@@ -33,3 +33,23 @@ func TestSelectionKeepsLoginsOfExistingAccounts(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestAccountsThatReachOtherDatabasesAreFound(t *testing.T) {
+	account := func(user string, grants ...Grant) Account {
+		blog := Grant{Level: Schema, Schema: "blog", Privilege: "SELECT"}
+		return Account{Name: Name{user, "%"}, Grants: sorted(append(grants, blog)), Patterns: true}
+	}
+	s := Selection{Schemas: []string{"blog"}, Existing: []Name{{"rw", "%"}}}
+	got := s.Reaching([]Account{
+		account("global", Grant{Privilege: "DELETE"}),
+		account("member", Grant{Level: Role, Role: Name{"rw", "%"}}),
+		account("monitor", Grant{Privilege: "PROCESS"}),
+		account("other", Grant{Level: Schema, Schema: "wiki", Privilege: "SELECT"}),
+		account("pattern", Grant{Level: Schema, Schema: "sh%", Privilege: "SELECT"}),
+		account("rw"),
+		account("table", Grant{Level: Table, Schema: "shop", Object: "orders", Privilege: "SELECT"}),
+	}, []string{"shop"})
+	if want := "[global@% member@% pattern@% table@%]"; fmt.Sprint(got) != want {
+		t.Errorf("got %v, want %s", got, want)
+	}
+}

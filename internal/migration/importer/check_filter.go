@@ -29,7 +29,11 @@ func (c *checker) selection(ctx context.Context) error {
 			unmatched = append(unmatched, pattern)
 		}
 	}
-	c.report.addFor(unmatched, Finding{Name: "filter_unmatched", Severity: Warning, What: "patterns that match nothing on the source server",
+	severity := Warning
+	if len(c.objects) == 0 { // the import would succeed without copying anything
+		severity = Blocker
+	}
+	c.report.addFor(unmatched, Finding{Name: "filter_unmatched", Severity: severity, What: "patterns that match nothing on the source server",
 		Do: "check their spelling and letter case"})
 	excluded := map[table.Name]bool{}
 	for _, t := range tables {
@@ -59,8 +63,8 @@ func (c *checker) selection(ctx context.Context) error {
 		Do: "select both tables or neither, or drop the foreign key",
 	})
 	c.report.addFor(slices.Compact(code), Finding{
-		Name: "filter_references", Severity: Warning, What: "views and stored programs that use excluded tables fail in the cluster",
-		Do: "select those tables too, --exclude the view, or change the program after the cut-over",
+		Name: "filter_references", Severity: Warning, What: "views and stored programs that use excluded tables fail in the cluster, unless it has those tables",
+		Do: "select those tables too, --exclude the view, or change the program in the cluster",
 	})
 	return nil
 }

@@ -198,7 +198,8 @@ func (c *checker) cluster(ctx context.Context) error {
 	}
 	taken, others, err := cmp.Or(record, &Record{}).foreign(ctx, c.target.db, c.objects)
 	c.report.addFor(taken, Finding{Name: "names_taken", Severity: Blocker,
-		What: "the cluster has objects with the same names; an import never replaces them", Do: "drop or rename them in the cluster"})
+		What: "the cluster has objects with the same names; an import never replaces them",
+		Do:   "if an earlier import has copied them, nothing is left to do; otherwise drop or rename them in the cluster"})
 	if err == nil {
 		err = c.schemaDefaults(ctx, record)
 	}

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -52,7 +53,8 @@ func (c *checker) residents(ctx context.Context) error {
 		return nil
 	}
 	c.besideLiveData(live)
-	return c.omittedAccounts(ctx, live)
+	c.liveReferences(live)
+	return c.accountsBesideLiveData(ctx, live)
 }
 
 func (c *checker) besideLiveData(live *Residents) {
@@ -78,14 +80,45 @@ func (c *checker) besideLiveData(live *Residents) {
 	}
 }
 
-// omittedAccounts reports the accounts that an application may need, but that are not copied into a
-// cluster with live data.
-func (c *checker) omittedAccounts(ctx context.Context, live *Residents) error {
+// otherDatabases returns the cluster's databases that are in use, and that the import does not select.
+func (c *checker) otherDatabases(live *Residents) []string {
+	return slices.DeleteFunc(slices.Clone(live.Databases), func(name string) bool {
+		return slices.ContainsFunc(c.objects, func(o Object) bool { return o.ID == schemaID(name) })
+	})
+}
+
+// liveReferences reports the objects that would read or change the cluster's own data. On the source
+// server, they may have used an unrelated database of the same name.
+func (c *checker) liveReferences(live *Residents) {
+	others := c.otherDatabases(live)
+	var found []string
+	for _, o := range c.objects {
+		for _, name := range references(o) {
+			if slices.Contains(others, name.Schema) {
+				found = append(found, fmt.Sprintf("%v refers to %v", o, name))
+			}
+		}
+	}
+	c.report.addFor(slices.Compact(found), Finding{
+		Name: "live_references", Severity: Blocker, What: "objects that would use databases that are in use in the cluster",
+		Do: "accept this if these are the same databases as on the source server; otherwise change the objects first",
+	})
+}
+
+// accountsBesideLiveData reports the accounts that an application may need but that are not copied, and
+// those that would have access to the cluster's own data.
+func (c *checker) accountsBesideLiveData(ctx context.Context, live *Residents) error {
 	all, _, err := readAccounts(ctx, c.conn)
 	if err != nil {
 		return err
 	}
-	_, shadowing, global := live.accountsOf(c.objects).Split(all)
+	selection := live.accountsOf(c.objects)
+	selected, shadowing, global := selection.Split(all)
+	c.report.addFor(accountNames(selection.Reaching(selected, c.otherDatabases(live))), Finding{
+		Name: "live_privileges", Severity: Blocker,
+		What: "new accounts that could use the cluster's other databases, through their privileges or through a role that the cluster already has",
+		Do:   "accept this if they may; otherwise revoke those privileges, or rename the role, on the source server",
+	})
 	c.report.addFor(accountNames(shadowing), Finding{
 		Name: "account_conflicts", Severity: Blocker,
 		What: "accounts that are not copied, because they would take over logins of the cluster's accounts with another host",
@@ -94,7 +127,7 @@ func (c *checker) omittedAccounts(ctx context.Context, live *Residents) error {
 	c.report.addFor(accountNames(global), Finding{
 		Name: "global_accounts", Severity: Warning,
 		What: "accounts that are not copied, because they have only global privileges, which would include the cluster's other databases",
-		Do:   "if the application uses one, first grant it a privilege on its database on the source server; or create an account in the cluster",
+		Do:   "if the application uses one, create an account for it in the cluster",
 	})
 	return nil
 }

@@ -18,6 +18,8 @@ func (m importFixture) refusesReplicationBesideLiveData(addr string) {
 	m.refused("nothing was copied: cluster_in_use", append(second, "--accept", "cluster_in_use")...)
 	m.refused("has taken over", append(second, "--no-copy")...)
 
+	m.refusesAccessToLiveData(addr)
+
 	// The record that an interrupted 'import finish' leaves behind gives no command the right to
 	// drop the tables.
 	for _, command := range [][]string{second, {"import", "abort", "--remove"}} {
@@ -40,6 +42,19 @@ func (m importFixture) refusesReplicationBesideLiveData(addr string) {
 	fixture.NoError(t, m.c.Exec(t.Context(), "DROP DATABASE phxsql_import", "DELETE FROM shop.u", "DELETE FROM shop.days"))
 	m.refused("cluster_in_use", second...) // the source would accept writes to these empty tables
 	fixture.NoError(t, m.c.Exec(t.Context(), "DROP DATABASE shop"))
+}
+
+// refusesAccessToLiveData checks that a copy brings no object or account that can use the database shop
+// without being accepted, and that a selection of nothing is no success.
+func (m importFixture) refusesAccessToLiveData(addr string) {
+	copyOf := func(schema string) []string {
+		return []string{"import", "--from", "mover@" + addr, "--copy-only", "--include", schema}
+	}
+	m.refused("filter_unmatched", copyOf("nosuch")...)
+	m.source.exec("CREATE VIEW blog.v AS SELECT * FROM shop.u", "CREATE USER reporter",
+		"GRANT SELECT ON blog.* TO reporter", "GRANT DELETE ON *.* TO reporter")
+	m.refused("live_references, live_privileges", copyOf("blog")...)
+	m.source.exec("DROP VIEW blog.v", "DROP USER reporter")
 }
 
 // emptyRecord creates the tables in which an import keeps its record.
