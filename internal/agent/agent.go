@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/activity"
 	"github.com/phxsql/phxsql/internal/cluster/backlog"
 	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
+	"github.com/phxsql/phxsql/internal/cluster/clients/readforward"
 	"github.com/phxsql/phxsql/internal/cluster/consistency"
 	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/eventlog"
@@ -116,7 +117,7 @@ type Agent struct {
 	readers   *binlogReaders
 	virtualIP *virtualip.Keeper
 	staleness *freshness.Monitor
-	forwarder *readForwarder
+	forwarder *readforward.Forwarder
 	fullText  fullTextRebuilder
 
 	// Failover and switchover.

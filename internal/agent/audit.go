@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -71,7 +71,7 @@ func (d *localServer) Executed(ctx context.Context) (*gtid.Set, error) { return 
 func (d *localServer) Repair(ctx context.Context, f func(*sql.Conn, func([]string) error) error) error {
 	d.role.Lock()
 	defer d.role.Unlock()
-	return d.Server.Repairs.Rows(ctx, func(conn *sql.Conn, p sqladmin.SaveCleanup) error { return f(conn, p) })
+	return d.Server.Repairs.Rows(ctx, func(conn *sql.Conn, p applier.SaveCleanup) error { return f(conn, p) })
 }
 
 // auditLog implements consistency.Log with the journal and flow control.

@@ -26,8 +26,8 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -100,7 +100,7 @@ func (a *Agent) build(ctx context.Context) error {
 	a.activity = newActivity(a)
 	a.rules = newRules(a)
 	a.warmer = newWarmer(a)
-	a.resources, a.tables = activity.NewResourceMeter(a.db.Sessions, a.db.PID), newTableReporter(a)
+	a.resources, a.tables = activity.NewResourceMeter(a.db.Diagnostics, a.db.PID), newTableReporter(a)
 	return nil
 }
 
@@ -238,7 +238,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	a.readers = newBinlogReaders(a)
 	reloader := proxy.Reloader{Execute: func(ctx context.Context, text string) error { return a.db.Exec(ctx, "reload the grant tables", text) }}
 	po.Interceptor, po.Binder = proxy.Interceptors{a.readers, proxy.Killer{}, reloader}, a.readers
-	po.ShownTables = proxy.RowEditor{Edit: sqladmin.Unhidden, Warning: sqladmin.UnhiddenWarning}
+	po.ShownTables = proxy.RowEditor{Edit: applier.Unhidden, Warning: applier.UnhiddenWarning}
 	po.Members, po.Evicting = sessions.Members{Peers: a.peers}, a.db.evicting.Load
 	a.frontend.configureProxy(&po)
 	reads := freshness.New(a.group, a.journal, a.db)
@@ -246,7 +246,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Outage = a.describeOutage
 	po.Credentials = a.frontend.serveCredentials()
 	po.Writable, po.WritesLocally = func() bool { return g.term() != paxos.Ballot{} }, a.db.WritesLocally
-	a.staleness, a.forwarder = freshness.NewMonitor(a.group, a.appliedThrough), newReadForwarder(a)
+	a.staleness = freshness.NewMonitor(a.group, a.appliedThrough)
 	po.Staleness = func() time.Duration {
 		if g.allows() { // the master has every acknowledged write
 			return 0
@@ -263,6 +263,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 		return nil, err
 	}
 	a.proxy, g.proxy = p, p
+	a.forwarder = newReadForwarder(a)
 	a.sessions = sessions.New(a.cfg.Node.ID, p, a.db.Server, a.peers)
 	return g, nil
 }

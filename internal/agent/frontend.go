@@ -15,6 +15,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/clients/connlog"
+	"github.com/phxsql/phxsql/internal/cluster/clients/passwords"
 	"github.com/phxsql/phxsql/internal/cluster/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
@@ -43,9 +45,9 @@ type frontend struct {
 	ports         *pki.Ports        // nil if TLS is passed through to mysqld
 	options       map[string]string // mysqld's options
 	notices       []api.Problem     // see api.MemberStatus.Notices
-	passwords     *sharedPasswords
+	passwords     *passwords.Shared
 	addresses     *clientaddr.Addresses
-	connLog       *connectionLog
+	connLog       *connlog.Log
 	passAddresses atomic.Bool // value of the setting proxy.client_addresses, which lets mysqld see client addresses
 }
 
@@ -62,17 +64,17 @@ func (d *frontend) open(advertised config.Addresses, witness bool) error {
 // attach gives the frontend the components that do not exist yet when open is called.
 func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, t *transport.Transport, k *membership.Keys) {
 	d.db, d.peers, d.transport, d.keys = db, p, t, k
-	d.connLog = newConnectionLog(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
+	d.connLog = connlog.New(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
 		id, _ := d.peers.MemberAt(addr)
 		return id
 	})
-	d.passwords = openPasswords(d.cfg, d.secret, p, d.log)
+	d.passwords = passwords.Open(d.cfg, d.secret, p, d.log)
 }
 
 // configureProxy sets the proxy options that the frontend provides.
 func (d *frontend) configureProxy(o *proxy.Options) {
-	o.TLS, o.NeedsTLS, o.Passwords, o.Member = d.security(), d.needsTLS, d.passwords.cache, d.mayBeMember
-	o.OnConnection = d.connLog.enqueue
+	o.TLS, o.NeedsTLS, o.Passwords, o.Member = d.security(), d.needsTLS, d.passwords.Cache(), d.mayBeMember
+	o.OnConnection = d.connLog.Enqueue
 	o.Peer = d.peer
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)
 	o.Trusted, _ = d.cfg.Proxy.Trusted() // validated when the configuration was loaded
@@ -167,7 +169,7 @@ func (d *frontend) renew() {
 			d.writeCACertificate()
 		}
 	}
-	d.passwords.reseal.Send()
+	d.passwords.Reseal()
 }
 
 // parseTLSVersions returns the lowest and highest version in mysqld's list of TLS versions. A

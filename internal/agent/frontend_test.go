@@ -13,7 +13,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/pki"
-	"github.com/phxsql/phxsql/internal/proxy/authcache"
 )
 
 func testFrontend(t *testing.T, options map[string]string) *frontend {
@@ -130,28 +129,5 @@ func TestTruncatedCACertificateIsRewritten(t *testing.T) {
 		if b, err := os.ReadFile(path); err != nil || string(b) != want {
 			t.Errorf("%q became %q, %v", was, b, err)
 		}
-	}
-}
-
-// Stored passwords can be loaded again, and the file is unreadable without the secret.
-func TestPasswordFileIsEncryptedAndReloadable(t *testing.T) {
-	d := &sharedPasswords{path: filepath.Join(t.TempDir(), passwordsFile), secret: testFrontend(t, nil).secret}
-	want := []authcache.Record{{User: "app", Verifier: bytes.Repeat([]byte{1}, 32), Sealed: []byte("sealed")}}
-	if err := d.store(want); err != nil {
-		t.Fatal(err)
-	}
-	got, err := d.load()
-	if err != nil || len(got) != 1 || got[0].User != "app" || digestOf(got) != digestOf(want) {
-		t.Errorf("%v, %v", got, err)
-	}
-	b, err := os.ReadFile(d.path)
-	if err != nil || bytes.Contains(b, []byte("app")) {
-		t.Errorf("the file reveals user names: %q, %v", b, err)
-	}
-	if d.secret, err = identity.NewSecret(bytes.Repeat([]byte("x"), 32)); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := d.load(); err == nil {
-		t.Errorf("another secret opens it: %v", got)
 	}
 }

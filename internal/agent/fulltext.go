@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/health"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -25,7 +26,7 @@ const (
 // healthChecks adds damaged FULLTEXT indexes to the problems that affect elections.
 type healthChecks struct {
 	*health.Checks
-	fullText *sqladmin.FullTextIndexes
+	fullText *applier.FullTextIndexes
 }
 
 func (h healthChecks) Problems(passed time.Duration) []decide.Problem {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -70,7 +71,7 @@ func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	if err == nil {
 		d.xa.killing.Store(true)
 		err = d.ReconcilePrepared(ctx, logged)
-		d.xa.killing.Store(errors.Is(err, sqladmin.ErrPreparedLost))
+		d.xa.killing.Store(errors.Is(err, applier.ErrPreparedLost))
 	}
 	d.xa.done.Store(err == nil)
 	return err

@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/rebuild"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -85,10 +86,11 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		a.log.Warn("reading the whole log", telemetry.KeyError, err)
 	}
 	a.journal = journalAdapter{journal.FromSnapshot(a.group, base, snapshot, a.component("journal"))}
-	a.db.dropped, a.db.events.disabled = a.journal.Dropped, a.disabledEvents
+	a.db.dropped, a.db.events.Disabled = a.journal.Dropped, a.disabledEvents
 	a.db.xa.log = a.journal.Journal
-	a.db.events.allowed = eventsAllowed(a.journal.Journal, a.cfg.Engine.RunEvents)
-	a.db.events.offAsOnSource = func() bool {
+	a.db.events.Events, a.db.events.Logger = a.db.Events, a.db.log
+	a.db.events.Allowed = eventsAllowed(a.journal.Journal, a.cfg.Engine.RunEvents)
+	a.db.events.OffAsOnSource = func() bool {
 		s, _ := a.journal.Settings()
 		return upstream.SchedulerOffAsOnSource(s)
 	}
@@ -97,7 +99,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	}
 	a.db.Spatial.Interrupt = func() { a.db.alters.Cancel() }
 	a.db.Variables.Interrupt = a.db.Spatial.Interrupt
-	if a.inspector, err = a.db.Alters.NewInspector(); err != nil {
+	if a.inspector, err = a.db.NewInspector(); err != nil {
 		return err
 	}
 	a.inputs = inputs.New(inputs.Options{
@@ -127,7 +129,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	}
 	a.sourceLn = ln
 	password := rand.Text()
-	a.db.source = sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: sourceUser, Password: password}
+	a.db.source = applier.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: sourceUser, Password: password}
 	a.source = source.New(a.group, a.journal.Journal, source.Options{
 		User: sourceUser, Password: password,
 		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.install.Version.Release(),

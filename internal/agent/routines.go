@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
@@ -48,9 +48,9 @@ func (d *localServer) removeLeftoverGrants(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	list := make([]sqladmin.Routine, len(found))
+	list := make([]applier.Routine, len(found))
 	for i, r := range found {
-		list[i] = sqladmin.Routine(r)
+		list[i] = applier.Routine(r)
 	}
 	return d.Repairs.CompleteDrops(ctx, list)
 }

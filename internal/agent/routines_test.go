@@ -10,10 +10,10 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/alter"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
@@ -26,7 +26,7 @@ func TestReplicaCompletesInterruptedDropOfStoredRoutine(t *testing.T) {
 	s := managed.Open(t, mysqld.Config{MaxConnections: 20})
 	var asked int
 	refusal := journal.ErrLogBehind
-	d := &localServer{Server: s, alters: &alter.Follower{}, source: sqladmin.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}}
+	d := &localServer{Server: s, alters: &alter.Follower{}, source: applier.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}}
 	d.dropped = func(context.Context, *gtid.Set) ([]queryevent.Routine, error) {
 		asked++
 		return []queryevent.Routine{{Type: queryevent.Procedure, Schema: "d", Name: "p"}}, refusal
@@ -55,7 +55,7 @@ func TestReplicaCompletesInterruptedDropOfStoredRoutine(t *testing.T) {
 	follows("when the log is long enough", 1)
 	follows("afterwards", 1)
 	left, err := s.Repairs.OrphanedGrants(ctx)
-	if want := []sqladmin.Routine{{Type: "FUNCTION", Schema: "d", Name: "p"}}; err != nil || !slices.Equal(left, want) {
+	if want := []applier.Routine{{Type: "FUNCTION", Schema: "d", Name: "p"}}; err != nil || !slices.Equal(left, want) {
 		t.Errorf("remaining grants %v, %v, want %v", left, err, want)
 	}
 	if err := d.StopReplica(ctx); err != nil {

@@ -13,6 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/control"
 	"github.com/phxsql/phxsql/internal/cluster/decide"
 	"github.com/phxsql/phxsql/internal/cluster/errant"
+	"github.com/phxsql/phxsql/internal/cluster/failover/eventscheduler"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
@@ -25,7 +27,7 @@ import (
 type localServer struct {
 	*mysqld.Server
 	log    *slog.Logger
-	events scheduledEvents
+	events eventscheduler.Scheduler
 	// configure, if not nil, gives the server the cluster's current options before each start.
 	configure func(context.Context)
 	// chooseForeignKeys, if not nil, derives the default implementation of foreign keys from the
@@ -42,7 +44,7 @@ type localServer struct {
 	skipped func(reason string)
 	errant  *errant.Keeper  // nil if there is no log to compare with
 	alters  *alter.Follower // set before the server first starts
-	source  sqladmin.Source // the replication source that serves the node's log as a binary log; guarded by the role mutex
+	source  applier.Source  // the replication source that serves the node's log as a binary log; guarded by the role mutex
 	uuid    atomic.Pointer[gtid.UUID]
 
 	process atomic.Pointer[serverProcess] // the running process; nil during a deliberate restart, so that the old process's exit is not reported
@@ -174,7 +176,7 @@ func (d *localServer) exitCause() error {
 	e, _ := d.LastExit()
 	switch c := d.Crashes(); {
 	case e.Requested && d.xa.killing.Load():
-		return control.HarmlessError{Err: sqladmin.ErrPreparedLost}
+		return control.HarmlessError{Err: applier.ErrPreparedLost}
 	case !e.Requested && c.Reason != "":
 		return errors.New(c.Reason)
 	}
@@ -349,7 +351,7 @@ func (d *localServer) Fence(ctx context.Context) error {
 // setting super_read_only would otherwise wait for them. The proxy has already disconnected the
 // clients of those sessions. A session that is waiting for its commit to finish is not interrupted.
 func (d *localServer) MakeReadOnly(ctx context.Context) error {
-	d.events.stop()
+	d.events.Stop()
 	d.role.Lock()
 	defer d.role.Unlock()
 	if _, err := d.Sessions.KillClients(ctx); err != nil {
@@ -436,7 +438,7 @@ func (d *localServer) Observe(ctx context.Context) (control.Observation, error) 
 		o.Replica = decide.ReplicaOff
 	case broken != nil && st.SQLErrno != 0 && d.Evicted():
 		d.xa.killing.Store(true)
-		return o, errors.Join(sqladmin.ErrPreparedLost, d.Server.Kill())
+		return o, errors.Join(applier.ErrPreparedLost, d.Server.Kill())
 	case broken != nil:
 		o.Replica, o.ReplicaError = decide.ReplicaBroken, broken.Error()
 	default:

@@ -86,7 +86,7 @@ func (a *Agent) member() api.MemberStatus {
 		m.Backlog = report.Backlog
 	}
 	if m.Master {
-		m.Problems = slices.Concat(m.Problems, a.db.events.problems(), a.accounts.Problems())
+		m.Problems = slices.Concat(m.Problems, a.db.events.Problems(), a.accounts.Problems())
 		m.Commit, m.Flow = api.Seconds(a.intake.CommitTime()), a.intake.Flow()
 	}
 	if s.View.Lead.Self {

@@ -13,8 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testtools"
 	"github.com/phxsql/phxsql/internal/lab/drill"
-	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // backups compares the backup and restore times of a cluster with those of mysqldump and mydumper,
@@ -309,7 +309,7 @@ func (b *backups) dump(ctx context.Context) error {
 }
 
 func (b *backups) runMydumper(ctx context.Context) error {
-	tool, err := install.FetchTool(ctx, mydumperTool)
+	tool, err := testtools.FetchTool(ctx, mydumperTool)
 	if err != nil {
 		return err
 	}

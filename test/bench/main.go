@@ -26,6 +26,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/harness/testtools"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
@@ -61,7 +62,7 @@ type environment struct {
 	settings
 	dir     string // temporary directory of the run
 	install install.Install
-	tool    install.Tool // sysbench
+	tool    testtools.Tool // sysbench
 
 	mysqlData, mariaData string // data directories with the data set
 
@@ -93,7 +94,7 @@ func run(ctx context.Context) (err error) {
 	if e.install, err = install.Ensure(ctx, install.Options{Progress: func(l string) { fmt.Println(l) }}); err != nil {
 		return err
 	}
-	if e.tool, err = install.FetchTool(ctx, "sysbench"); err != nil {
+	if e.tool, err = testtools.FetchTool(ctx, "sysbench"); err != nil {
 		return err
 	}
 	fmt.Printf("engine: %s; sysbench: %s\n", e.install, e.tool.Path)

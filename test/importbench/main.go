@@ -24,6 +24,7 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/harness/testtools"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/test/mysqlsuite"
@@ -276,7 +277,7 @@ func (b *bench) mysqldump(ctx context.Context, addr string) error {
 }
 
 func (b *bench) mydumper(ctx context.Context, addr string) error {
-	tool, err := install.FetchTool(ctx, "mydumper")
+	tool, err := testtools.FetchTool(ctx, "mydumper")
 	if err != nil {
 		return err
 	}

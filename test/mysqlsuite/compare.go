@@ -11,13 +11,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/harness/testtools"
 )
 
 // Compare runs tests on a cluster and on a single server. It passes each result to the report
 // callback, and stops when the callback returns false. If a test's two outputs differ, they are
 // kept in dir, as TEST.cluster and TEST.single.
-func Compare(ctx context.Context, suite install.Regression, cluster, single Server, tests []Test, dir string, report func(Result) bool) error {
+func Compare(ctx context.Context, suite testtools.Regression, cluster, single Server, tests []Test, dir string, report func(Result) bool) error {
 	var sessions [2]*session
 	for i, s := range []Server{cluster, single} {
 		one, err := s.open(ctx, filepath.Join(dir, fmt.Sprintf("socket%d", i)))
@@ -51,7 +51,7 @@ func Compare(ctx context.Context, suite install.Regression, cluster, single Serv
 
 // compare runs a test on both servers. If the outputs differ, it runs the test again, because some
 // tests are not deterministic.
-func compare(ctx context.Context, suite install.Regression, servers [2]*session, t Test, dir string) (Result, error) {
+func compare(ctx context.Context, suite testtools.Regression, servers [2]*session, t Test, dir string) (Result, error) {
 	first, err := runOnBoth(ctx, suite, servers, t, dir)
 	if err != nil {
 		return Result{}, err
@@ -102,7 +102,7 @@ func judgeRuns(first, second [2]outcome) (verdict Verdict, reason string) {
 }
 
 // runOnBoth runs a test on both servers at the same time.
-func runOnBoth(ctx context.Context, suite install.Regression, servers [2]*session, t Test, dir string) (outcomes [2]outcome, err error) {
+func runOnBoth(ctx context.Context, suite testtools.Regression, servers [2]*session, t Test, dir string) (outcomes [2]outcome, err error) {
 	var errs [2]error
 	var running sync.WaitGroup
 	for i, s := range servers {

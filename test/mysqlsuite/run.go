@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/harness/testtools"
 )
 
 // testTimeout limits the duration of one test. A test that exceeds this limit on the single server
@@ -30,7 +30,7 @@ type outcome struct {
 }
 
 // run runs a test on a server. dir is a private directory for the files that the test writes.
-func (s *session) run(ctx context.Context, suite install.Regression, t Test, dir string) (outcome, error) {
+func (s *session) run(ctx context.Context, suite testtools.Regression, t Test, dir string) (outcome, error) {
 	if err := s.clean(ctx); err != nil {
 		return outcome{}, fmt.Errorf("clean the %s: %w", s.Name, err)
 	}

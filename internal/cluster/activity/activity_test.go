@@ -15,7 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -35,7 +35,7 @@ func TestStatementStatisticsMatchModel(t *testing.T) {
 	var s statements
 	var all []execution
 	text := strings.Repeat("é", 600)
-	server, now := map[string]sqladmin.Digest{}, start
+	server, now := map[string]diagnostics.Digest{}, start
 	for round := range 400 {
 		if now = now.Add(time.Duration(1+rng.IntN(1+rng.IntN(1200))) * time.Second); rng.IntN(100) == 0 {
 			clear(server)
@@ -47,12 +47,12 @@ func TestStatementStatisticsMatchModel(t *testing.T) {
 			}
 			d, ok := server[e.digest]
 			if !ok {
-				d = sqladmin.Digest{Digest: e.digest, Text: text, FirstSeen: float64(round)}
+				d = diagnostics.Digest{Digest: e.digest, Text: text, FirstSeen: float64(round)}
 			}
 			d.Count, d.Picoseconds = d.Count+1, d.Picoseconds+uint64(e.seconds*1e12)
 			server[e.digest], all = d, append(all, e)
 		}
-		var digests []sqladmin.Digest
+		var digests []diagnostics.Digest
 		for _, d := range server {
 			digests = append(digests, d)
 		}
@@ -99,7 +99,7 @@ func TestStatementStatisticsMatchModel(t *testing.T) {
 
 func TestClassificationOfStatementDigests(t *testing.T) {
 	var s statements
-	overflow := []sqladmin.Digest{{Count: 1, FirstSeen: 1}}
+	overflow := []diagnostics.Digest{{Count: 1, FirstSeen: 1}}
 	if !s.add(start, overflow) || s.add(start, overflow) {
 		t.Error("only a growing overflow row means that the table is full")
 	}
@@ -107,7 +107,7 @@ func TestClassificationOfStatementDigests(t *testing.T) {
 		"SELECT @@GLOBAL . `gtid_executed`": true, "SELECT `id` FROM `information_schema` . `processlist`": true,
 		"SELECT `WAIT_FOR_EXECUTED_GTID_SET` (...)": true, "SELECT `SLEEP` (?)": false, "SELECT * FROM `shop` . `mysql`": false,
 	} {
-		if identify(sqladmin.Digest{Text: text}).System != system || identify(sqladmin.Digest{Schema: "shop", Text: text}).System {
+		if identify(diagnostics.Digest{Text: text}).System != system || identify(diagnostics.Digest{Schema: "shop", Text: text}).System {
 			t.Errorf("%s is misclassified", text)
 		}
 	}
@@ -115,7 +115,7 @@ func TestClassificationOfStatementDigests(t *testing.T) {
 		"BEGIN": true, "ALTER TABLE `t` FORCE": true, "XA START ?": true,
 		"START TRANSACTION": false, "CREATE TEMPORARY TABLE `t` LIKE `u`": false, "SELECT * FROM `t`": false,
 	} {
-		d := sqladmin.Digest{Schema: "shop", Text: text}
+		d := diagnostics.Digest{Schema: "shop", Text: text}
 		onMaster := identify(d)
 		if d.ReadOnly = true; onMaster.System || identify(d).System != applied {
 			t.Errorf("%s is misclassified", text)
@@ -170,7 +170,7 @@ func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 	for i := range members {
 		members[i].ID = paxos.NodeID(i)
 	}
-	wide := new(sqladmin.Latency)
+	wide := new(diagnostics.Latency)
 	for i := range wide {
 		wide[i] = 1000
 	}
@@ -179,13 +179,13 @@ func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 		r.history.add(now, members)
 	}
 	for now, n := start, 0; now.Before(end); now = now.Add(statementResolutions[finest(statementResolutions, now, end)].step) {
-		digests := make([]sqladmin.Digest, 2*keptPerStep)
+		digests := make([]diagnostics.Digest, 2*keptPerStep)
 		if end.Sub(now) <= digestsEvery {
-			digests = make([]sqladmin.Digest, 2000)
+			digests = make([]diagnostics.Digest, 2000)
 		}
 		for i := range digests {
 			n++
-			digests[i] = sqladmin.Digest{Schema: fmt.Sprintf("%64d", n), Digest: fmt.Sprintf("%64d", n), Text: fmt.Sprintf("%1000d", n), Count: 1}
+			digests[i] = diagnostics.Digest{Schema: fmt.Sprintf("%64d", n), Digest: fmt.Sprintf("%64d", n), Text: fmt.Sprintf("%1000d", n), Count: 1}
 			if i < keptPerStep {
 				digests[i].Picoseconds, digests[i].Latency = 1, wide
 			}

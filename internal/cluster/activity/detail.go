@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -20,7 +20,7 @@ import (
 // It serves api.GetStatement.
 func (r *Recorder) Statement(ctx context.Context, req api.StatementQuery) (api.StatementDetail, error) {
 	q := newTopQuery(req.TimeRange, time.Now())
-	if q.Digest = strings.ToLower(req.Digest); !digestPrefix.MatchString(q.Digest) && q.Digest != sqladmin.PreparedDigest {
+	if q.Digest = strings.ToLower(req.Digest); !digestPrefix.MatchString(q.Digest) && q.Digest != diagnostics.PreparedDigest {
 		return api.StatementDetail{}, badDigest(req.Digest)
 	}
 	all, incomplete := r.rank(ctx, q)
@@ -122,13 +122,13 @@ func (r *Recorder) ownPlan(ctx context.Context, _ paxos.NodeID, q api.PlanQuery)
 		return api.StatementPlan{}, err
 	}
 	res := api.StatementPlan{Member: r.o.Self}
-	if identify(sqladmin.Digest{Schema: q.Schema, Text: sample.Normalized}).System || !dataStatement.MatchString(sample.Normalized) {
+	if identify(diagnostics.Digest{Schema: q.Schema, Text: sample.Normalized}).System || !dataStatement.MatchString(sample.Normalized) {
 		res.Unexplained = "only the application's statements that read or change rows have a sample"
 		return res, nil
 	}
 	res.Sample, res.SampleTime, res.SampleSeconds = rowdata.Value(sample.Text), sample.Seen, sample.Seconds
 	plan, err := r.o.Server.Explain(ctx, sample)
-	if why, ok := errors.AsType[sqladmin.Unexplainable](err); ok {
+	if why, ok := errors.AsType[diagnostics.Unexplainable](err); ok {
 		res.Unexplained = string(why)
 	} else if err != nil {
 		res.Unexplained, res.Error = "EXPLAIN has failed", rowdata.Message(err.Error())

@@ -5,12 +5,12 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 )
 
 func TestDigestPrefixMustSelectOneDigest(t *testing.T) {
 	var s statements
-	s.add(start, []sqladmin.Digest{
+	s.add(start, []diagnostics.Digest{
 		{Schema: "a", Digest: "abcd01", Text: "SELECT ?", Count: 1},
 		{Schema: "b", Digest: "abcd01", Text: "SELECT ?", Count: 1},
 		{Schema: "a", Digest: "abcd02", Text: "x" + strings.Repeat("表", maxText), Count: 1},

@@ -5,16 +5,16 @@ import (
 	"math"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 )
 
-// histogram is a compact, immutable sqladmin.Latency. It lists the buckets that are not empty:
+// histogram is a compact, immutable diagnostics.Latency. It lists the buckets that are not empty:
 //
 //	| bucket (1 byte) | count (uvarint) | ...
 type histogram []byte
 
 // pack converts l to a histogram. It returns nil if l is nil or empty.
-func pack(l *sqladmin.Latency) histogram {
+func pack(l *diagnostics.Latency) histogram {
 	if l == nil {
 		return nil
 	}
@@ -27,8 +27,8 @@ func pack(l *sqladmin.Latency) histogram {
 	return append(histogram(nil), b...) // drop the spare capacity
 }
 
-// unpack converts h to a sqladmin.Latency. It stops at the first malformed entry.
-func (h histogram) unpack() (l sqladmin.Latency) {
+// unpack converts h to a diagnostics.Latency. It stops at the first malformed entry.
+func (h histogram) unpack() (l diagnostics.Latency) {
 	for len(h) > 0 && int(h[0]) < len(l) {
 		n, size := binary.Uvarint(h[1:])
 		if size <= 0 {
@@ -79,7 +79,7 @@ func (h histogram) percentiles() *api.Percentiles {
 		for ; bucket < len(l)-1 && l[bucket] < rank; bucket++ {
 			rank -= l[bucket]
 		}
-		return sqladmin.LatencyBound(bucket)
+		return diagnostics.LatencyBound(bucket)
 	}
 	return &api.Percentiles{Executions: total, P50: bound(50), P95: bound(95), P99: bound(99), Max: bound(100)}
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
@@ -56,7 +56,7 @@ type Options struct {
 	Peers *peers.Peers
 	Proxy *proxy.Proxy
 	// Server queries this node's mysqld. It is nil on a witness.
-	Server *sqladmin.Sessions
+	Server *diagnostics.Queries
 	// Status returns this node's view of the cluster.
 	Status func(context.Context) (api.Status, error)
 	// CommitTime returns the 95th percentile of the recent waits for a quorum.

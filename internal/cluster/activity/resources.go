@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -24,7 +25,7 @@ const (
 // ResourceMeter measures this member's api.Resources. It has its own goroutine, so a mysqld that
 // hangs delays nothing else.
 type ResourceMeter struct {
-	server *sqladmin.Sessions
+	server *diagnostics.Queries
 	pid    func() int
 	latest atomic.Pointer[measurement]
 
@@ -48,7 +49,7 @@ type resourceSample struct {
 
 // NewResourceMeter returns a meter for a server. The function pid returns the server's process ID,
 // or 0 if the server is not running.
-func NewResourceMeter(server *sqladmin.Sessions, pid func() int) *ResourceMeter {
+func NewResourceMeter(server *diagnostics.Queries, pid func() int) *ResourceMeter {
 	return &ResourceMeter{server: server, pid: pid}
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -49,7 +50,7 @@ func readReference(t *testing.T, db *sql.DB, pid int) (r reference) {
 			r.read, r.written = r.read+field(file, "read_bytes:"), r.written+field(file, "write_bytes:")
 		}
 	}
-	status, err := sqladmin.SessionsOf(db).Counters(t.Context(),
+	status, err := (&diagnostics.Queries{Sessions: sqladmin.SessionsOf(db)}).Counters(t.Context(),
 		"Innodb_buffer_pool_reads", "Innodb_buffer_pool_pages_total", "Innodb_buffer_pool_pages_free", "Innodb_page_size")
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +81,7 @@ func TestResourceUsageMatchesIndependentMeasurements(t *testing.T) {
 	}
 	text, _ := os.ReadFile(pidFile)
 	pid, _ := strconv.Atoi(strings.TrimSpace(string(text)))
-	m := NewResourceMeter(sqladmin.SessionsOf(db), func() int { return pid })
+	m := NewResourceMeter(&diagnostics.Queries{Sessions: sqladmin.SessionsOf(db)}, func() int { return pid })
 	measure := func() *api.Resources {
 		m.measure(t.Context())
 		return m.AddTo(&api.Load{}).Resources

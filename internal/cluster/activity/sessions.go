@@ -11,7 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/sessions"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
@@ -25,7 +25,7 @@ const minReuse, reusePerSession = time.Second, 2 * time.Millisecond
 // the server does not grow with the number of callers.
 type sessionCache struct {
 	self    paxos.NodeID
-	server  *sqladmin.Sessions
+	server  *diagnostics.Queries
 	clients func() []proxy.Client
 
 	mu    sync.Mutex
@@ -70,7 +70,7 @@ func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err er
 	if locks.Unattributed {
 		res.Incomplete = []string{fmt.Sprintf(
 			"member %d: more than %d transactions wait for row locks, so their blockers are not looked up; "+
-				"the oldest other transactions are listed first", c.self, sqladmin.MaxRowWaits)}
+				"the oldest other transactions are listed first", c.self, diagnostics.MaxRowWaits)}
 	}
 	if locks.Approximate {
 		res.Incomplete = []string{fmt.Sprintf(

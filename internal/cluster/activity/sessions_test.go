@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/proxy"
 )
@@ -88,7 +89,7 @@ func TestBlockingSessionsAreIdentifiedOnRealServer(t *testing.T) {
 	}
 	defer own.Close()
 	c := &contended{t: t, db: db}
-	c.cache = &sessionCache{self: 1, server: sqladmin.SessionsOf(own), clients: func() (all []proxy.Client) {
+	c.cache = &sessionCache{self: 1, server: &diagnostics.Queries{Sessions: sqladmin.SessionsOf(own)}, clients: func() (all []proxy.Client) {
 		for _, id := range c.ids {
 			all = append(all, proxy.Client{Connection: id})
 		}
@@ -131,14 +132,14 @@ func TestBlockingSessionsAreIdentifiedOnRealServer(t *testing.T) {
 	c.end()
 
 	// All sessions that wait for one row are blocked by the session that holds the row lock. The
-	// holder is listed first, even if more than sqladmin.MaxRowWaits sessions wait.
+	// holder is listed first, even if more than diagnostics.MaxRowWaits sessions wait.
 	holder := c.start("BEGIN", update, "DO 1")
-	for _, waiting := range []int{20, sqladmin.MaxRowWaits + 1} {
+	for _, waiting := range []int{20, diagnostics.MaxRowWaits + 1} {
 		for len(c.ids) <= waiting {
 			c.start(update)
 		}
 		list := c.await(waiting)
-		if first, many := list.Sessions[0], waiting > sqladmin.MaxRowWaits; first.ID != holder ||
+		if first, many := list.Sessions[0], waiting > diagnostics.MaxRowWaits; first.ID != holder ||
 			first.Suspect != many || !many && first.Blocks != waiting || many == (list.Incomplete == nil) {
 			t.Errorf("%d waiting: %+v, %q", waiting, first, list.Incomplete)
 		}
@@ -165,7 +166,7 @@ func TestBlockingSessionsAreIdentifiedOnRealServer(t *testing.T) {
 	}
 	testenv.EventuallyNil(t, "the prepared statement", func() error {
 		digests, err := c.cache.server.Digests(t.Context(), time.Hour)
-		if digests = slices.DeleteFunc(digests, func(d sqladmin.Digest) bool {
+		if digests = slices.DeleteFunc(digests, func(d diagnostics.Digest) bool {
 			return d.Count != 1 || d.RowsSent != 3 || !strings.HasPrefix(d.Text, "EXECUTE")
 		}); len(digests) != 1 {
 			return fmt.Errorf("%+v: %w", digests, err)

@@ -11,7 +11,7 @@ import (
 	"unique"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -113,7 +113,7 @@ type statements struct {
 
 // reading holds the cumulative counters of a digest.
 type reading struct {
-	sqladmin.Digest
+	diagnostics.Digest
 	// latency is nil unless the histogram has been read since the counters last changed.
 	latency histogram
 }
@@ -124,7 +124,7 @@ type reading struct {
 // In the agent's first sample, a digest that mysqld saw before the agent started is its own
 // baseline. Its growth is then zero, so executions that an earlier agent process has recorded are
 // not counted twice.
-func (s *statements) before(d sqladmin.Digest) reading {
+func (s *statements) before(d diagnostics.Digest) reading {
 	if s.last == nil && !s.started.IsZero() && d.FirstSeen < float64(s.started.UnixMicro())/1e6 {
 		return reading{Digest: d}
 	}
@@ -136,20 +136,20 @@ func (s *statements) before(d sqladmin.Digest) reading {
 
 // busiest returns the application's digests that have taken the most time since the last sample.
 // Latency histograms are read only for these digests, because each histogram has 450 rows.
-func (s *statements) busiest(digests []sqladmin.Digest) []*sqladmin.Digest {
-	took := map[*sqladmin.Digest]float64{}
+func (s *statements) busiest(digests []diagnostics.Digest) []*diagnostics.Digest {
+	took := map[*diagnostics.Digest]float64{}
 	for i, d := range digests {
-		if before := s.before(d); d.Count != before.Count && d.Digest != "" && d.Digest != sqladmin.PreparedDigest && !identify(d).System {
+		if before := s.before(d); d.Count != before.Count && d.Digest != "" && d.Digest != diagnostics.PreparedDigest && !identify(d).System {
 			took[&digests[i]] = difference(d, before.Digest).Seconds
 		}
 	}
-	list := slices.SortedFunc(maps.Keys(took), func(a, b *sqladmin.Digest) int { return cmp.Compare(took[b], took[a]) })
+	list := slices.SortedFunc(maps.Keys(took), func(a, b *diagnostics.Digest) int { return cmp.Compare(took[b], took[a]) })
 	return list[:min(len(list), histogramsPerSample)]
 }
 
 // add records how the digests have changed since the last call. It returns true if the server's
 // digest table has overflowed.
-func (s *statements) add(now time.Time, digests []sqladmin.Digest) (full bool) {
+func (s *statements) add(now time.Time, digests []diagnostics.Digest) (full bool) {
 	changed, last, readOnly := totals{}, make(map[digestKey]reading, len(digests)), false
 	for _, d := range digests {
 		before := s.before(d)
@@ -186,7 +186,7 @@ func (s *statements) add(now time.Time, digests []sqladmin.Digest) (full bool) {
 	return full
 }
 
-func identify(d sqladmin.Digest) api.Statement {
+func identify(d diagnostics.Digest) api.Statement {
 	if d.Text == "" {
 		return api.Statement{}
 	}
@@ -196,7 +196,7 @@ func identify(d sqladmin.Digest) api.Statement {
 	// Their default database does not identify them, because the applier uses the same default
 	// database as the client that ran the statement on the master.
 	applied := d.ReadOnly && appliedStatement.MatchString(text) && !temporaryTable.MatchString(text)
-	if applied || d.Schema == sqladmin.OwnSchema || d.Schema == "" && systemStatement.MatchString(text) || proxyStatement.MatchString(text) {
+	if applied || d.Schema == diagnostics.OwnSchema || d.Schema == "" && systemStatement.MatchString(text) || proxyStatement.MatchString(text) {
 		s.Schema, s.System = "", true
 	}
 	return s
@@ -209,7 +209,7 @@ func truncated(text string) bool { return len(text) > maxText-utf8.UTFMax }
 
 // difference returns how much a digest's counters have grown. It subtracts modulo 2^64, because the
 // total time in picoseconds wraps around within days on a busy server.
-func difference(d, before sqladmin.Digest) api.StatementTotals {
+func difference(d, before diagnostics.Digest) api.StatementTotals {
 	return api.StatementTotals{
 		Executions: d.Count - before.Count, Seconds: float64(d.Picoseconds-before.Picoseconds) / 1e12,
 		LockSeconds:  float64(d.LockPicoseconds-before.LockPicoseconds) / 1e12,

@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -42,7 +42,7 @@ func executions(r *Recorder, last time.Duration, now time.Time) (n uint64) {
 func TestHistorySurvivesCrashesWithoutCountingTwice(t *testing.T) {
 	rng, dir, now := mathrand.New(mathrand.NewPCG(2, 2)), t.TempDir(), start
 	r, load, recorded := restarted(dir, 1, now), history{}, map[time.Time]uint64{}
-	var d sqladmin.Digest
+	var d diagnostics.Digest
 	for round := range 40 {
 		since := now
 		now = now.Add(time.Duration(1+rng.IntN(5)) * time.Minute)
@@ -51,14 +51,14 @@ func TestHistorySurvivesCrashesWithoutCountingTwice(t *testing.T) {
 			r = restarted(dir, 1, since.Add(time.Second))
 		}
 		if serverCrashed {
-			d = sqladmin.Digest{Digest: "abcd", Text: "SELECT ?", FirstSeen: float64(since.Unix() + 2)}
+			d = diagnostics.Digest{Digest: "abcd", Text: "SELECT ?", FirstSeen: float64(since.Unix() + 2)}
 		}
 		n := 1 + rng.Uint64N(100)
 		if d.Count += n; !agentCrashed || serverCrashed {
 			recorded[now] = n
 		}
 		members := []api.MemberLoad{{ID: 1, Load: api.Load{Queries: float64(round)}}}
-		r.statements.add(now, []sqladmin.Digest{d})
+		r.statements.add(now, []diagnostics.Digest{d})
 		r.history.add(now, members)
 		load.add(now, members)
 		if err := r.save(since, now); err != nil {
@@ -97,7 +97,7 @@ func TestDamagedHistoryFileDoesNotAffectOtherFiles(t *testing.T) {
 	r := restarted(dir, 1, now)
 	for i := range uint64(3) {
 		now = now.Add(digestsEvery)
-		r.statements.add(now, []sqladmin.Digest{{Digest: "abcd", Text: "SELECT ?", FirstSeen: float64(now.Unix()), Count: 1 << i}})
+		r.statements.add(now, []diagnostics.Digest{{Digest: "abcd", Text: "SELECT ?", FirstSeen: float64(now.Unix()), Count: 1 << i}})
 	}
 	now = now.Add(time.Second)
 	err := r.save(start, now)
@@ -126,9 +126,9 @@ func TestDiskUseIsBounded(t *testing.T) {
 		rand.Read(b)
 		return base64.StdEncoding.EncodeToString(b)[:n]
 	}
-	dir, digests := t.TempDir(), make([]sqladmin.Digest, 2*keptPerStep)
+	dir, digests := t.TempDir(), make([]diagnostics.Digest, 2*keptPerStep)
 	for i := range digests {
-		digests[i] = sqladmin.Digest{Schema: random(64), Digest: random(64), Text: random(maxText), FirstSeen: math.MaxInt32, Latency: new(sqladmin.Latency)}
+		digests[i] = diagnostics.Digest{Schema: random(64), Digest: random(64), Text: random(maxText), FirstSeen: math.MaxInt32, Latency: new(diagnostics.Latency)}
 		for bucket := range digests[i].Latency {
 			digests[i].Latency[bucket] = mathrand.Uint64N(1000)
 			digests[i].Count += digests[i].Latency[bucket]
@@ -156,7 +156,7 @@ func TestDiskUseIsBounded(t *testing.T) {
 
 func TestLatencyPercentilesCoverOnlyRequestedTimeRange(t *testing.T) {
 	var s statements
-	d, total := sqladmin.Digest{Digest: "abcd", Text: "SELECT ?"}, sqladmin.Latency{}
+	d, total := diagnostics.Digest{Digest: "abcd", Text: "SELECT ?"}, diagnostics.Latency{}
 	// A time step's latencies are the difference between two readings of a cumulative histogram.
 	// The test skips the reading in the third step, so neither the third nor the fourth step has
 	// latencies.
@@ -168,11 +168,11 @@ func TestLatencyPercentilesCoverOnlyRequestedTimeRange(t *testing.T) {
 		if c.measured {
 			d.Latency = &total
 		}
-		s.add(start.Add(time.Duration(step)*digestsEvery), []sqladmin.Digest{d})
+		s.add(start.Add(time.Duration(step)*digestsEvery), []diagnostics.Digest{d})
 	}
 	end := start.Add(time.Minute)
 	list, _ := s.read(topQuery{TimeRange: api.TimeRange{From: start.Add(digestsEvery), To: end}, Step: digestsEvery, Digest: "abcd"}, 1)
-	fast, slow := sqladmin.LatencyBound(10), sqladmin.LatencyBound(50)
+	fast, slow := diagnostics.LatencyBound(10), diagnostics.LatencyBound(50)
 	if got := *list[0].Latency.percentiles(); got != (api.Percentiles{Executions: 200, P50: fast, P95: fast, P99: slow, Max: slow}) {
 		t.Errorf("got %+v", got)
 	}

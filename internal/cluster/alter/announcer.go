@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -24,7 +25,7 @@ const (
 
 // Announcer announces the long ALTER TABLE statements of a master, one at a time.
 type Announcer struct {
-	Server *sqladmin.Alters
+	Server *applier.Alters
 	Engine string // the server's version
 	// Active reports whether this node is the master and may write notices to the log.
 	Active func() bool
@@ -33,23 +34,23 @@ type Announcer struct {
 	// Refuses, if not nil, is called before a statement is announced, and can prevent the
 	// announcement by returning an error. Followers then receive the statement through ordinary
 	// replication, after the master has committed it.
-	Refuses func(ctx context.Context, l sqladmin.TableLock, text string) error
+	Refuses func(ctx context.Context, l applier.TableLock, text string) error
 	Logger  *slog.Logger
 
-	previous []sqladmin.TableLock // the result of the last poll
-	refused  map[sqladmin.StatementID]bool
+	previous []applier.TableLock // the result of the last poll
+	refused  map[applier.StatementID]bool
 	current  *announced
 }
 
 type announced struct {
-	lock   sqladmin.TableLock
+	lock   applier.TableLock
 	notice notice
 	placed time.Time
 }
 
 // Run announces statements until ctx ends.
 func (a *Announcer) Run(ctx context.Context) {
-	a.refused = map[sqladmin.StatementID]bool{}
+	a.refused = map[applier.StatementID]bool{}
 	for range retry.Every(ctx, pollInterval) {
 		if !a.Active() && a.current == nil {
 			a.previous = nil
@@ -81,12 +82,12 @@ func (a *Announcer) poll(ctx context.Context) error {
 	if len(locks) == 0 {
 		clear(a.refused)
 	}
-	working := slices.DeleteFunc(slices.Clone(locks), func(l sqladmin.TableLock) bool {
-		return a.refused[l.Statement] || !slices.ContainsFunc(previous, func(p sqladmin.TableLock) bool { return inSameLongPhase(p, l) })
+	working := slices.DeleteFunc(slices.Clone(locks), func(l applier.TableLock) bool {
+		return a.refused[l.Statement] || !slices.ContainsFunc(previous, func(p applier.TableLock) bool { return inSameLongPhase(p, l) })
 	})
 	if a.current == nil && len(working) > 0 {
 		first := working[0].Statement
-		if err := a.choose(ctx, slices.DeleteFunc(working, func(l sqladmin.TableLock) bool { return l.Statement != first })); err != nil {
+		if err := a.choose(ctx, slices.DeleteFunc(working, func(l applier.TableLock) bool { return l.Statement != first })); err != nil {
 			return err
 		}
 	}
@@ -101,22 +102,22 @@ func (a *Announcer) poll(ctx context.Context) error {
 
 // inSameLongPhase reports whether the locks from two consecutive polls show the same statement in
 // the same long-running phase: an in-place ALTER, or a phase that blocks writes.
-func inSameLongPhase(first, second sqladmin.TableLock) bool {
-	return stillHeld([]sqladmin.TableLock{second}, first) && first.Type == second.Type && first.InPlace() == second.InPlace() &&
+func inSameLongPhase(first, second applier.TableLock) bool {
+	return stillHeld([]applier.TableLock{second}, first) && first.Type == second.Type && first.InPlace() == second.InPlace() &&
 		(second.InPlace() || second.Type == sqladmin.LockNoWrite)
 }
 
 // stillHeld reports whether the statement that held lock l still has a lock, of any type, on the
 // same table.
-func stillHeld(locks []sqladmin.TableLock, l sqladmin.TableLock) bool {
-	return slices.ContainsFunc(locks, func(o sqladmin.TableLock) bool {
+func stillHeld(locks []applier.TableLock, l applier.TableLock) bool {
+	return slices.ContainsFunc(locks, func(o applier.TableLock) bool {
 		return o.Statement == l.Statement && o.Schema == l.Schema && o.Table == l.Table
 	})
 }
 
 // choose selects the statement that holds the given metadata locks as the next one to announce. If
 // followers cannot execute that statement concurrently, choose records it as refused instead.
-func (a *Announcer) choose(ctx context.Context, owned []sqladmin.TableLock) error {
+func (a *Announcer) choose(ctx context.Context, owned []applier.TableLock) error {
 	statement, undescribed := a.Server.Describe(ctx, owned[0])
 	locks, err := a.Server.Locks(ctx)
 	if err != nil || !stillHeld(locks, owned[0]) {

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -91,7 +92,7 @@ func (a *attempt) run() error {
 	o.Password = rand.Text()
 	events := a.notice.Statement.Transaction(marker, o.ServerID)
 	servers.Go(func() { _ = source.ServeTransaction(serving, ln, events, o) }) // the error can be ignored: if serving fails, the statement never starts
-	held, err := a.hold(sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: o.User, Password: o.Password})
+	held, err := a.hold(applier.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: o.User, Password: o.Password})
 	if err != nil {
 		return a.cause(err)
 	}
@@ -131,13 +132,13 @@ func (a *attempt) prepare() (gtid.GTID, error) {
 
 // hold starts the ALTER TABLE on the local server, retrying while the server is busy. The statement
 // does its work, but cannot commit until the caller releases the returned HeldAlter.
-func (a *attempt) hold(src sqladmin.Source) (*sqladmin.HeldAlter, error) {
+func (a *attempt) hold(src applier.Source) (*applier.HeldAlter, error) {
 	for interval := time.Duration(0); ; interval = slowPoll {
 		if err := a.pause(interval); err != nil {
 			return nil, err
 		}
 		held, err := a.f.o.Server.Alters.Hold(a.ctx, a.notice.Schema, a.notice.Table, src)
-		if errors.Is(err, sqladmin.ErrNotReplicating) { // give up, because this node may have been promoted; notices still arrive briefly after a promotion
+		if errors.Is(err, applier.ErrNotReplicating) { // give up, because this node may have been promoted; notices still arrive briefly after a promotion
 			return nil, errCanceled
 		}
 		if !errors.Is(err, sqladmin.ErrBusy) {
@@ -164,7 +165,7 @@ func (a *attempt) pause(d time.Duration) error {
 
 // supervise monitors the running statement. It returns nil once the statement has committed, or an
 // error that says why the statement must be rolled back.
-func (a *attempt) supervise(held *sqladmin.HeldAlter, marker gtid.GTID) error {
+func (a *attempt) supervise(held *applier.HeldAlter, marker gtid.GTID) error {
 	var waiting, blocked stopwatch
 	began, preparing, released := time.Now(), a.plan.passPreparation, false
 	for {

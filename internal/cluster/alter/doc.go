@@ -3,7 +3,7 @@
 //
 // The master's Announcer detects the statement by its metadata lock, and announces it in the
 // replicated log with an entry called a notice. Each Follower executes the statement alongside
-// ordinary replication, and holds it before its commit (see sqladmin.HeldAlter). When the master's
+// ordinary replication, and holds it before its commit (see applier.HeldAlter). When the master's
 // transaction arrives in the log, the Follower releases its own statement, that is, lets it commit.
 // The follower's server then receives an empty transaction with the master's GTID. In every other
 // case, the Follower rolls the statement back and leaves it to ordinary replication.

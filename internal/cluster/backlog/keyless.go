@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -36,7 +36,7 @@ func (k *Keyless) Tables() *api.KeylessTables { return k.tables.Load() }
 
 // Run refreshes the list of tables without a key until ctx ends. If the server does not respond,
 // the previous list is kept.
-func (k *Keyless) Run(ctx context.Context, server *sqladmin.Tables, log *slog.Logger) {
+func (k *Keyless) Run(ctx context.Context, server *diagnostics.Tables, log *slog.Logger) {
 	var due time.Time
 	var before time.Duration
 	for now := range retry.Every(ctx, keylessPeriod) {
@@ -54,7 +54,7 @@ func (k *Keyless) Run(ctx context.Context, server *sqladmin.Tables, log *slog.Lo
 	}
 }
 
-func summarize(list []sqladmin.TableRows) *api.KeylessTables {
+func summarize(list []diagnostics.TableRows) *api.KeylessTables {
 	if len(list) == 0 {
 		return nil
 	}

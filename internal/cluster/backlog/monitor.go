@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -43,7 +43,7 @@ type Options struct {
 	State   func() State
 	Journal *journal.Journal
 	Log     journal.Log
-	Replica *sqladmin.Replica
+	Replica *applier.Replica
 	Logger  *slog.Logger
 }
 
@@ -109,7 +109,7 @@ func (m *Monitor) measure(ctx context.Context, s State) (r Report, err error) {
 	if s.Alter != m.alter {
 		m.alter, m.alterSince, m.alterRan = s.Alter, time.Now(), false
 	}
-	var appliers []sqladmin.Applier
+	var appliers []applier.Thread
 	if s.Alter != nil || s.Lagging {
 		if appliers, err = m.o.Replica.Appliers(ctx); err != nil {
 			return r, err
@@ -146,7 +146,7 @@ func (m *Monitor) measure(ctx context.Context, s State) (r Report, err error) {
 // readCommittedAlter records in o the progress and lock waits of an ALTER TABLE that this follower
 // started early, and that the master has now committed. The statement is part of the backlog from
 // then on, because ordinary replication waits for it to finish.
-func (m *Monitor) readCommittedAlter(ctx context.Context, o *observation, alter sqladmin.Applier) error {
+func (m *Monitor) readCommittedAlter(ctx context.Context, o *observation, alter applier.Thread) error {
 	if !alter.WaitsForLock {
 		o.completed, o.total, o.began = alter.Completed, alter.Estimated, m.alterSince
 		return nil
@@ -155,15 +155,15 @@ func (m *Monitor) readCommittedAlter(ctx context.Context, o *observation, alter 
 		o.completed, o.total, o.began = 1, 1, m.alterSince
 	}
 	holder, err := m.o.Replica.LockHolder(ctx, alter.Session)
-	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(sqladmin.LockTolerance)
+	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(applier.LockTolerance)
 	return err
 }
 
 // splitAlter separates the applier worker that runs the concurrent ALTER TABLE from the workers of
 // ordinary replication.
-func splitAlter(appliers []sqladmin.Applier) (alter sqladmin.Applier, others []sqladmin.Applier) {
+func splitAlter(appliers []applier.Thread) (alter applier.Thread, others []applier.Thread) {
 	for _, a := range appliers {
-		if a.Channel == sqladmin.AlterChannel {
+		if a.Channel == applier.AlterChannel {
 			alter = a
 		} else {
 			others = append(others, a)
@@ -215,7 +215,7 @@ func (m *Monitor) oldest(ctx context.Context, executed *gtid.Set) (*transaction,
 
 // readProgress queries the progress of the current transaction, and whether the applier is waiting
 // for a lock.
-func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []sqladmin.Applier) (err error) {
+func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []applier.Thread) (err error) {
 	if o.current.cause == api.CauseStatement {
 		for _, a := range appliers {
 			if a.Estimated > 0 {
@@ -228,29 +228,29 @@ func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []s
 			return err
 		}
 		if o.total = o.current.changes; waits {
-			o.lock, o.lockDelay = "a row lock", known(sqladmin.LockTolerance)
+			o.lock, o.lockDelay = "a row lock", known(applier.LockTolerance)
 		}
 	}
-	i := slices.IndexFunc(appliers, func(a sqladmin.Applier) bool { return a.WaitsForLock })
+	i := slices.IndexFunc(appliers, func(a applier.Thread) bool { return a.WaitsForLock })
 	if i < 0 {
 		return nil
 	}
 	holder, err := m.o.Replica.LockHolder(ctx, appliers[i].Session)
-	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(sqladmin.LockTolerance)
+	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(applier.LockTolerance)
 	if m.alter != nil { // the delay is unknown: the concurrent ALTER TABLE may hold the lock, and a promotion kills only client sessions that hold locks
 		o.lock, o.lockDelay = metadataLock(holder)+" while an ALTER TABLE runs", api.Estimate{}
 	}
 	return err
 }
 
-func metadataLock(h sqladmin.LockHolder) string {
+func metadataLock(h applier.LockHolder) string {
 	if h.Session == 0 {
 		return "a metadata lock"
 	}
 	return "a metadata lock on " + tableText(h.Table.Schema, h.Table.Name)
 }
 
-func heldBy(h sqladmin.LockHolder) string {
+func heldBy(h applier.LockHolder) string {
 	if h.Session == 0 {
 		return ""
 	}

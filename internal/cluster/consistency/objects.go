@@ -74,7 +74,7 @@ func object(kind, view, columns, condition string) source {
 
 // normalized maps information_schema columns to SQL expressions that are selected in their place,
 // to remove harmless differences. For example, a follower can make a SPATIAL index invisible
-// temporarily (see sqladmin.SpatialIndexes), so the expression for is_visible returns YES for that
+// temporarily (see applier.SpatialIndexes), so the expression for is_visible returns YES for that
 // index.
 var normalized = map[string]string{
 	"column_default": "IF(t.extra LIKE '%DEFAULT_GENERATED%' OR t.data_type = 'timestamp', t.column_default IS NULL, t.column_default)",

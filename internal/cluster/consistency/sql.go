@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -23,7 +23,7 @@ const Settings = table.Settings + `, transaction_isolation = 'REPEATABLE-READ', 
 
 // markAsOwn is a statement that selects the agent's schema as the default database. The session's
 // later statements are then attributed to the agent, and not to the application.
-const markAsOwn = "USE " + sqladmin.OwnSchema
+const markAsOwn = "USE " + diagnostics.OwnSchema
 
 // systemSchemas lists the schemas of the server and the agent.
 var systemSchemas = sqltext.TextList(catalog.SystemSchemas)

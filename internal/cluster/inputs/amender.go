@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -108,7 +109,7 @@ func createdTable(event []byte) (table.Name, bool) {
 // see Amender.session.
 func (a *Amender) withSession(ctx context.Context, event []byte, tables ...table.Name) []byte {
 	values := maps.Clone(a.session(ctx, queryevent.Connection(event), DDLVariables, tables))
-	delete(values, sqladmin.ReadThreads)
+	delete(values, applier.ReadThreads)
 	return withValues(event, values)
 }
 
@@ -230,13 +231,13 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	n, numbers := rewrite.NumberingOf(q.Text, q.Mode)
 	if numbers && !empty {
 		n.Column = q.ToUTF8(n.Column)
-		if err := a.checkNumbering(ctx, subject, n, prepared, values[sqladmin.ReadThreads] == "1"); err != nil {
+		if err := a.checkNumbering(ctx, subject, n, prepared, values[applier.ReadThreads] == "1"); err != nil {
 			a.m.o.Refuse(connection, refusal("the statement is rolled back: "+err.Error()))
 			return nil, err
 		}
 	}
-	if !numbers || n.Copies || values[sqladmin.ReadThreads] != "1" {
-		delete(values, sqladmin.ReadThreads)
+	if !numbers || n.Copies || values[applier.ReadThreads] != "1" {
+		delete(values, applier.ReadThreads)
 	}
 	return withValues(event, values), nil
 }

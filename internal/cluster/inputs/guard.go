@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -185,7 +186,7 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 	// clause to a statement that is run indirectly. The previous value is not restored afterward,
 	// because another SET statement would reset the command's ROW_COUNT() and warnings.
 	if len(hidden) > 0 {
-		if _, err := c.Query("SET SESSION " + sqladmin.ReadThreads + " = 1"); err != nil {
+		if _, err := c.Query("SET SESSION " + applier.ReadThreads + " = 1"); err != nil {
 			return nil, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -28,7 +29,7 @@ var (
 	rowVariables = []string{timeZone}
 	// DDLVariables names the session variables that the Amender adds to DDL. The proxy must record
 	// their changes; see Options.Variables.
-	DDLVariables = append([]string{timeZone, sqladmin.ReadThreads}, sqladmin.DDLVariables...)
+	DDLVariables = append([]string{timeZone, applier.ReadThreads}, applier.DDLVariables...)
 )
 
 // reading holds the values of variables at a point in time.

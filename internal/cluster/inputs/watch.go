@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -281,7 +282,7 @@ func (w *watch) close() {
 // Refuses returns an error if an ALTER TABLE assigns AUTO_INCREMENT values that depend on the
 // master's row order or AUTO_INCREMENT counter. Followers must not run such a statement
 // concurrently with the master. The method implements alter.Announcer.Refuses.
-func (m *Master) Refuses(ctx context.Context, l sqladmin.TableLock, text string) error {
+func (m *Master) Refuses(ctx context.Context, l applier.TableLock, text string) error {
 	t := table.Name{Schema: l.Schema, Name: l.Table}
 	n, ok := numberingOn(t, text)
 	if !ok {

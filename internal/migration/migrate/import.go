@@ -144,7 +144,7 @@ func (i *Import) restored(ctx context.Context, c *api.Client) (at importer.Posit
 
 // refuseOwnWrites fails if one of the given transactions has changed rows of an application.
 func refuseOwnWrites(ctx context.Context, c *api.Client, own *gtid.Set) error {
-	return api.FindChanges.Call(ctx, c, api.LogQuery{GTIDs: own.String(), Summary: true}, func(change api.LogChange) error {
+	err := api.FindChanges.Call(ctx, c, api.LogQuery{GTIDs: own.String(), Summary: true}, func(change api.LogChange) error {
 		schema, _, _ := strings.Cut(change.Table, ".")
 		if change.Table == "" || importer.IsSystemSchema(schema) {
 			return nil
@@ -153,6 +153,10 @@ func refuseOwnWrites(ctx context.Context, c *api.Client, own *gtid.Set) error {
 			importer.ClusterInUse, change.Table),
 			"restore a new cluster from the backups; 'phxsql log find --gtid "+change.GTID+"' shows the first change")
 	})
+	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Name == "no_such_transaction" {
+		return nil // the restore's own transactions precede the searchable log
+	}
+	return err
 }
 
 // load checks the source server and copies its data to all members of the cluster.

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -18,7 +19,7 @@ const SecretSize = 2 * secretSize
 
 // Agents manages the accounts that agents use on this server, and their passwords.
 type Agents struct {
-	server     *sqladmin.Admin
+	server     *applier.Controls
 	supervisor sqladmin.Supervisor
 	files      Files
 
@@ -41,7 +42,7 @@ type Files struct {
 }
 
 // OpenAgents reads the agent's password, or generates it on first use. It does not use the server.
-func OpenAgents(server *sqladmin.Admin, supervisor sqladmin.Supervisor, files Files) (*Agents, error) {
+func OpenAgents(server *applier.Controls, supervisor sqladmin.Supervisor, files Files) (*Agents, error) {
 	secret, err := loadSecret(files.Secret)
 	if err != nil {
 		return nil, err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
@@ -63,7 +64,7 @@ func TestAgentPasswordRotation(t *testing.T) {
 	set := sqltest.Executed(t, s)
 
 	// The server remains a replica, and nothing is written to the binary log.
-	if err := s.Replica.Start(sqltest.Context(t), sqladmin.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}); err != nil {
+	if err := s.Replica.Start(sqltest.Context(t), applier.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}); err != nil {
 		t.Fatal(err)
 	}
 	rotate(t, s, secretA)
@@ -160,7 +161,7 @@ func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 func TestServerIsNotKilledWhenClientBlocksAccountChange(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
-	if err := s.Replica.Start(sqltest.Context(t), sqladmin.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}); err != nil {
+	if err := s.Replica.Start(sqltest.Context(t), applier.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}); err != nil {
 		t.Fatal(err)
 	}
 	pid := s.PID()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -38,11 +39,11 @@ func CheckUserName(name string) error {
 // Clients manages client accounts.
 type Clients struct {
 	server  *sqladmin.Client
-	replica *sqladmin.Replica
+	replica *applier.Replica
 }
 
 // NewClients returns a Clients that manages the client accounts of a server.
-func NewClients(server *sqladmin.Admin) *Clients { return &Clients{server.Client, server.Replica} }
+func NewClients(server *applier.Controls) *Clients { return &Clients{server.Client, server.Replica} }
 
 // Create creates a client account with GRANT OPTION and every privilege that does not endanger the
 // cluster. The account's host is '%', because the server sees all clients on its Unix socket. The

@@ -6,12 +6,12 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 )
 
 // Server wraps a mysqld.Server for the tests of this package.
 type Server struct {
-	*sqladmin.Admin
+	*applier.Controls
 	sqltest.Process
 	Accounts *Clients
 	Agents   *Agents
@@ -26,7 +26,7 @@ type donor interface {
 func startServer(t *testing.T, cfg sqltest.Config) *Server {
 	t.Helper()
 	c := sqltest.StartComponents(t, cfg)
-	return &Server{c.Admin.(*sqladmin.Admin), c.Process, c.Accounts.(*Clients), c.Agents.(*Agents), c.Copies.(donor)}
+	return &Server{c.Controls.(*applier.Controls), c.Process, c.Accounts.(*Clients), c.Agents.(*Agents), c.Copies.(donor)}
 }
 
 // pair starts a writable server without semi-sync, and a replica of it.
@@ -34,7 +34,7 @@ func pair(t *testing.T) (source, replica *Server) {
 	t.Helper()
 	source, replica = startServer(t, sqltest.Config{}), startServer(t, sqltest.Config{ServerID: 8})
 	sqltest.SetWritable(t, source, true)
-	at := sqladmin.Source{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, source)}
+	at := applier.Source{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, source)}
 	at.User, at.Password = source.Agent()
 	if err := replica.Replica.Start(sqltest.Context(t), at); err != nil {
 		t.Fatal(err)

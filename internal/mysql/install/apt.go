@@ -147,21 +147,21 @@ func (a *apt) pretendInstalled() string {
 
 // download fetches the Debian packages that t lists into the private apt's cache, and returns the
 // paths of the .deb files. It includes their dependencies unless t.skipDeps is set.
-func (a *apt) download(ctx context.Context, o Options, t tree) ([]string, error) {
+func (a *apt) download(ctx context.Context, o Options, t Tree) ([]string, error) {
 	o.progress("reading the package list of Debian %s from this system's mirror", suite)
 	if err := a.run(ctx, o, "update"); err != nil {
 		return nil, err
 	}
 	args := []string{"--download-only", "install"}
-	if t.skipDeps {
+	if t.SkipDeps {
 		args = []string{"download"}
 	}
-	if err := a.run(ctx, o, append(args, t.packages...)...); err != nil {
+	if err := a.run(ctx, o, append(args, t.Packages...)...); err != nil {
 		return nil, err
 	}
 	debs, err := filepath.Glob(filepath.Join(a.dir, "cache/archives/*.deb"))
 	if err != nil || len(debs) == 0 {
-		return nil, fmt.Errorf("download %s: apt left no packages", strings.Join(t.packages, ", "))
+		return nil, fmt.Errorf("download %s: apt left no packages", strings.Join(t.Packages, ", "))
 	}
 	return debs, nil
 }

@@ -50,12 +50,12 @@ func Pinned(series string) string {
 // necessary. Unlike Ensure, it accepts releases that are too old for a node, because tests use them
 // as migration sources.
 func FetchRelease(ctx context.Context, o Options, release string) (Install, error) {
-	m := manifest{Name: engineTree.name, Version: release + "-conda", Suite: condaChannel}
-	t := tree{name: m.Name, fill: func(ctx context.Context, work, root string) (manifest, error) {
+	m := manifest{Name: engineTree.Name, Version: release + "-conda", Suite: condaChannel}
+	t := Tree{Name: m.Name, fill: func(ctx context.Context, work, root string) (manifest, error) {
 		return m, createEnvironment(ctx, o, release, work, root, m.root(filepath.Dir(work)))
 	}}
 	var in Install
-	_, err := fetchTree(ctx, o, t, func(root string) (err error) {
+	_, err := FetchTree(ctx, o, t, func(root string) (err error) {
 		if found, err := readManifest(root); err != nil || found.Version != m.Version {
 			return errOtherTree
 		}

@@ -17,20 +17,20 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// tree describes how to download one installation into the cache directory, where it is called a
+// Tree describes how to download one installation into the cache directory, where it is called a
 // "private tree". It gives the installation's name, the packages to download, and the files to
 // remove. The version of the first package becomes the version of the installation.
-type tree struct {
-	name     string
-	packages []string
-	drop     []string        // shell patterns of the paths to remove, relative to the root
+type Tree struct {
+	Name     string
+	Packages []string
+	Drop     []string        // shell patterns of the paths to remove, relative to the root
 	keepBin  map[string]bool // programs of usr/bin to keep; nil keeps all
-	// skipDeps omits the dependencies of the packages. The installation then lacks its own C
+	// SkipDeps omits the dependencies of the packages. The installation then lacks its own C
 	// library and dynamic loader.
-	skipDeps bool
-	// only restricts unpacking to the files that match these tar patterns. If it is nil, all files
+	SkipDeps bool
+	// Only restricts unpacking to the files that match these tar patterns. If it is nil, all files
 	// are unpacked.
-	only []string
+	Only []string
 	// fill, if set, is called instead of downloading Debian's packages. Its parameter root is the
 	// directory for the tree, and work is a directory for temporary files.
 	fill func(ctx context.Context, work, root string) (manifest, error)
@@ -40,10 +40,10 @@ type tree struct {
 // contents.
 var errOtherTree = errors.New("the tree has other contents")
 
-var engineTree = tree{
-	name:     "engine",
-	packages: []string{"mysql-server-core", "mysql-client-core"},
-	drop: []string{
+var engineTree = Tree{
+	Name:     "engine",
+	Packages: []string{"mysql-server-core", "mysql-client-core"},
+	Drop: []string{
 		"usr/share/man", "usr/share/locale", "usr/share/lintian", "usr/share/gdb",
 		"usr/share/perl*", "usr/share/gcc", "usr/lib/*/perl*", "etc/perl",
 		"usr/lib/mysql/plugin/*test*.so", "usr/lib/mysql/plugin/*example*.so", "usr/lib/mysql/plugin/debug",
@@ -58,11 +58,11 @@ var engineTree = tree{
 // it.
 const lockPoll = 200 * time.Millisecond
 
-// fetchDebian returns the MySQL installation made from Debian's packages, and downloads it if
+// FetchDebian returns the MySQL installation made from Debian's packages, and downloads it if
 // necessary.
-func fetchDebian(ctx context.Context, o Options) (Install, error) {
+func FetchDebian(ctx context.Context, o Options) (Install, error) {
 	var in Install
-	_, err := fetchTree(ctx, o, engineTree, func(root string) (err error) {
+	_, err := FetchTree(ctx, o, engineTree, func(root string) (err error) {
 		if in, err = o.open(ctx, root); err == nil && !in.Private() {
 			return errOtherTree
 		}
@@ -71,11 +71,11 @@ func fetchDebian(ctx context.Context, o Options) (Install, error) {
 	return in, err
 }
 
-// fetchTree returns the root directory of an installation in the cache directory (a private tree),
+// FetchTree returns the root directory of an installation in the cache directory (a private tree),
 // and downloads the installation if it does not exist. The callback check verifies a download
 // twice: in its temporary directory, and again at its final path. If several processes call
-// fetchTree concurrently, one downloads and the others wait.
-func fetchTree(ctx context.Context, o Options, t tree, check func(root string) error) (string, error) {
+// FetchTree concurrently, one downloads and the others wait.
+func FetchTree(ctx context.Context, o Options, t Tree, check func(root string) error) (string, error) {
 	cache, err := o.cacheDir()
 	if err != nil {
 		return "", err
@@ -83,12 +83,12 @@ func fetchTree(ctx context.Context, o Options, t tree, check func(root string) e
 	if err := os.MkdirAll(cache, 0o755); err != nil {
 		return "", fmt.Errorf("create the cache directory: %w", err)
 	}
-	unlock, err := lock(ctx, o, filepath.Join(cache, t.name+".lock"))
+	unlock, err := lock(ctx, o, filepath.Join(cache, t.Name+".lock"))
 	if err != nil {
 		return "", err
 	}
 	defer unlock()
-	roots, err := findTrees(cache, t.name)
+	roots, err := findTrees(cache, t.Name)
 	if err != nil {
 		return "", err
 	}
@@ -99,7 +99,7 @@ func fetchTree(ctx context.Context, o Options, t tree, check func(root string) e
 	}
 	root, err := t.build(ctx, o, cache, check)
 	if err != nil {
-		return "", fmt.Errorf("fetch %s: %w", t.name, err)
+		return "", fmt.Errorf("fetch %s: %w", t.Name, err)
 	}
 	o.progress("ready in %s", root)
 	return root, check(root)
@@ -108,8 +108,8 @@ func fetchTree(ctx context.Context, o Options, t tree, check func(root string) e
 // build downloads and unpacks an installation in a temporary directory, and then renames it to its
 // final path in the cache directory. The caller holds the file lock NAME.lock, where NAME is
 // t.name.
-func (t tree) build(ctx context.Context, o Options, cache string, check func(root string) error) (string, error) {
-	work := filepath.Join(cache, ".tmp-"+t.name)
+func (t Tree) build(ctx context.Context, o Options, cache string, check func(root string) error) (string, error) {
+	work := filepath.Join(cache, ".tmp-"+t.Name)
 	if err := os.RemoveAll(work); err != nil { // remove the remains of an interrupted fetch
 		return "", fmt.Errorf("remove an unfinished fetch: %w", err)
 	}
@@ -134,7 +134,7 @@ func (t tree) build(ctx context.Context, o Options, cache string, check func(roo
 	return moveIntoPlace(root, m.root(cache))
 }
 
-func (t tree) populate(ctx context.Context, o Options, work, root string) (manifest, error) {
+func (t Tree) populate(ctx context.Context, o Options, work, root string) (manifest, error) {
 	if t.fill != nil {
 		return t.fill(ctx, work, root)
 	}
@@ -166,13 +166,13 @@ func moveIntoPlace(root, final string) (string, error) {
 	return final, nil
 }
 
-func (t tree) unpack(ctx context.Context, root string, debs []string) error {
+func (t Tree) unpack(ctx context.Context, root string, debs []string) error {
 	for _, deb := range debs {
 		cmd := t.extract(ctx, root, deb)
 		cmd.Dir = root // do not inherit the current directory, which this user may be unable to enter
 		out, err := cmd.CombinedOutput()
 		if err != nil {
-			return fmt.Errorf("unpack %s: %w: %s", filepath.Base(deb), err, firstLine(out))
+			return fmt.Errorf("unpack %s: %w: %s", filepath.Base(deb), err, FirstLine(out))
 		}
 		if err := os.Remove(deb); err != nil {
 			return fmt.Errorf("unpack %s: %w", filepath.Base(deb), err)
@@ -182,19 +182,19 @@ func (t tree) unpack(ctx context.Context, root string, debs []string) error {
 }
 
 // extract returns the command that unpacks one package.
-func (t tree) extract(ctx context.Context, root, deb string) *exec.Cmd {
-	if t.only == nil {
+func (t Tree) extract(ctx context.Context, root, deb string) *exec.Cmd {
+	if t.Only == nil {
 		return exec.CommandContext(ctx, "dpkg-deb", "-x", deb, root)
 	}
 	script := `set -o pipefail; deb=$1 root=$2; shift 2; dpkg-deb --fsys-tarfile "$deb" | tar -x -C "$root" --wildcards "$@"`
-	return exec.CommandContext(ctx, "bash", append([]string{"-c", script, "bash", deb, root}, t.only...)...)
+	return exec.CommandContext(ctx, "bash", append([]string{"-c", script, "bash", deb, root}, t.Only...)...)
 }
 
 // trim removes the unneeded files from a downloaded installation. It keeps the packages' copyright
 // files.
-func (t tree) trim(root string) error {
+func (t Tree) trim(root string) error {
 	var unneeded []string
-	for _, pattern := range append([]string{"usr/share/doc/*/[!c]*"}, t.drop...) {
+	for _, pattern := range append([]string{"usr/share/doc/*/[!c]*"}, t.Drop...) {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			return fmt.Errorf("trim tree: %w", err)
@@ -220,12 +220,12 @@ func (t tree) trim(root string) error {
 // manifest returns the manifest of an installation that is made from the given .deb files. It takes
 // the version from the main package's file name, which is NAME_VERSION_ARCH.deb with ':' written as
 // %3a.
-func (t tree) manifest(debs []string) manifest {
-	m := manifest{Name: t.name, Version: "0", Suite: suite}
+func (t Tree) manifest(debs []string) manifest {
+	m := manifest{Name: t.Name, Version: "0", Suite: suite}
 	for _, deb := range debs {
 		base := strings.TrimSuffix(filepath.Base(deb), ".deb")
 		m.Packages = append(m.Packages, base)
-		if f := strings.Split(base, "_"); len(f) == 3 && f[0] == t.packages[0] {
+		if f := strings.Split(base, "_"); len(f) == 3 && f[0] == t.Packages[0] {
 			_, v, epoch := strings.Cut(f[1], "%3a")
 			if !epoch {
 				v = f[1]

@@ -38,8 +38,8 @@ const EnvBasedir = "PHXSQL_ENGINE"
 // still be able to download MySQL.
 var ErrNotFound = errors.New("no suitable MySQL server is installed")
 
-// versionTimeout bounds one run of "mysqld --version".
-const versionTimeout = 20 * time.Second
+// VersionTimeout bounds one run of "mysqld --version".
+const VersionTimeout = 20 * time.Second
 
 // Options controls the search for a MySQL installation (an engine). The zero value selects the
 // default search.
@@ -177,7 +177,7 @@ func (o Options) candidates() ([]string, error) {
 	if err != nil {
 		return paths, err
 	}
-	roots, err := findTrees(cache, engineTree.name)
+	roots, err := findTrees(cache, engineTree.Name)
 	return append(paths, roots...), err
 }
 
@@ -213,7 +213,7 @@ func download(ctx context.Context, o Options, s system) (Install, error) {
 	}
 	release := Pinned(o.Series)
 	if release == "" && s["ID"] == "debian" {
-		return fetchDebian(ctx, o)
+		return FetchDebian(ctx, o)
 	}
 	if o.Series == "" {
 		release = Pinned(defaultSeries)
@@ -282,7 +282,7 @@ func inspect(ctx context.Context, path string) (Install, error) {
 		return Install{}, fmt.Errorf("open engine %s: mysqld was not found (hint: specify the directory that contains bin/mysqld or sbin/mysqld)", path)
 	}
 	in := Install{Server: server, Basedir: filepath.Dir(filepath.Dir(server))}
-	if root := filepath.Dir(in.Basedir); root != "/" && loaderOf(root) != "" {
+	if root := filepath.Dir(in.Basedir); root != "/" && LoaderOf(root) != "" {
 		in.Root = root
 	}
 	return in.identify(ctx)
@@ -290,7 +290,7 @@ func inspect(ctx context.Context, path string) (Install, error) {
 
 // identify runs the server program to read its version and its AppArmor profile.
 func (in Install) identify(ctx context.Context) (Install, error) {
-	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, VersionTimeout)
 	defer cancel()
 	in.file = idOf(in.Server)
 	var out bytes.Buffer
@@ -302,7 +302,7 @@ func (in Install) identify(ctx context.Context) (Install, error) {
 		err = cmd.Wait()
 	}
 	if err != nil {
-		return Install{}, fmt.Errorf("run %s --version: %w: %s%s", in.Server, err, firstLine(out.Bytes()), thisSystem().libraryHint(out.String()))
+		return Install{}, fmt.Errorf("run %s --version: %w: %s%s", in.Server, err, FirstLine(out.Bytes()), thisSystem().libraryHint(out.String()))
 	}
 	if in.Version, err = parseVersion(out.String()); err != nil {
 		return Install{}, err
@@ -353,7 +353,7 @@ func (in Install) serverPaths() []string {
 }
 
 func (in Install) program(ctx context.Context, path string, args []string) *exec.Cmd {
-	return treeCommand(ctx, in.Root, path, args)
+	return TreeCommand(ctx, in.Root, path, args)
 }
 
 func isProgram(path string) bool {
@@ -361,7 +361,7 @@ func isProgram(path string) bool {
 	return err == nil && st.Mode().IsRegular() && st.Mode()&0o111 != 0
 }
 
-func firstLine(b []byte) string {
+func FirstLine(b []byte) string {
 	line, _, _ := strings.Cut(strings.TrimSpace(string(b)), "\n")
 	return line
 }

@@ -17,7 +17,7 @@ func (in Install) PluginDir(ctx context.Context) (string, error) {
 	if in.Private() {
 		return filepath.Join(in.Basedir, treePlugins), nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, VersionTimeout)
 	defer cancel()
 	out, err := in.Command(ctx, "mysqld", "--no-defaults", "--verbose", "--help").Output()
 	if m := pluginDirLine.FindSubmatch(out); m != nil {

@@ -64,7 +64,7 @@ func OpenTarball(ctx context.Context, location, sum string) (io.ReadCloser, erro
 // to that series.
 func FetchTarball(ctx context.Context, o Options, from Tarball) (Install, error) {
 	var m manifest
-	t := tree{name: engineTree.name, fill: func(ctx context.Context, work, root string) (manifest, error) {
+	t := Tree{Name: engineTree.Name, fill: func(ctx context.Context, work, root string) (manifest, error) {
 		file := filepath.Join(work, "archive")
 		sum, err := from.save(file)
 		if err != nil {
@@ -77,11 +77,11 @@ func FetchTarball(ctx context.Context, o Options, from Tarball) (Install, error)
 			return m, fmt.Errorf("unpack tarball: %w: %s", err, lastLines(string(out), 3))
 		}
 		in, err := o.open(ctx, root)
-		m = manifest{Name: engineTree.name, Version: in.Version.Release() + "-" + sum[:12], Suite: tarballSuite, Packages: []string{"sha256:" + sum}}
+		m = manifest{Name: engineTree.Name, Version: in.Version.Release() + "-" + sum[:12], Suite: tarballSuite, Packages: []string{"sha256:" + sum}}
 		return m, err
 	}}
 	var in Install
-	_, err := fetchTree(ctx, o, t, func(root string) (err error) {
+	_, err := FetchTree(ctx, o, t, func(root string) (err error) {
 		if m.Version == "" { // the version is unknown until the tarball has been read
 			return errOtherTree
 		}

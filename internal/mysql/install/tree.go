@@ -53,9 +53,9 @@ var platforms = map[string]platform{
 	"arm64": {"arm64", "aarch64-linux-gnu", "ld-linux-aarch64.so.1", "linux-aarch64"},
 }
 
-// loaderOf returns the path of the dynamic loader in the downloaded installation at root, or "" if
+// LoaderOf returns the path of the dynamic loader in the downloaded installation at root, or "" if
 // it has none.
-func loaderOf(root string) string {
+func LoaderOf(root string) string {
 	p, ok := platforms[runtime.GOARCH]
 	if !ok {
 		return ""
@@ -72,7 +72,7 @@ func loaderOf(root string) string {
 func loaderArgs(root, path string) []string {
 	loader := ""
 	if root != "" {
-		loader = loaderOf(root)
+		loader = LoaderOf(root)
 	}
 	if loader == "" {
 		return nil
@@ -80,7 +80,7 @@ func loaderArgs(root, path string) []string {
 	return []string{loader, "--library-path", filepath.Dir(loader), "--argv0", path}
 }
 
-func treeCommand(ctx context.Context, root, path string, args []string) *exec.Cmd {
+func TreeCommand(ctx context.Context, root, path string, args []string) *exec.Cmd {
 	line := append(append(loaderArgs(root, path), path), args...)
 	return exec.CommandContext(ctx, line[0], line[1:]...)
 }

@@ -45,7 +45,7 @@ func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) 
 }
 
 func updateDebian(ctx context.Context, o Options, cache string, old Install) (in Install, isNew bool, err error) {
-	unlock, err := lock(ctx, o, filepath.Join(cache, engineTree.name+".lock"))
+	unlock, err := lock(ctx, o, filepath.Join(cache, engineTree.Name+".lock"))
 	if err != nil {
 		return old, false, err
 	}
@@ -54,7 +54,7 @@ func updateDebian(ctx context.Context, o Options, cache string, old Install) (in
 	if err != nil {
 		return old, false, fmt.Errorf("look for a newer engine: %w", err)
 	}
-	if root := filepath.Join(cache, engineTree.name+"-"+version); compareReleases(filepath.Base(old.Root), filepath.Base(root)) >= 0 {
+	if root := filepath.Join(cache, engineTree.Name+"-"+version); compareReleases(filepath.Base(old.Root), filepath.Base(root)) >= 0 {
 		return old, false, nil
 	}
 	root, err := engineTree.build(ctx, o, cache, func(root string) error {
@@ -83,11 +83,11 @@ func latestVersion(ctx context.Context, o Options, cache string) (string, error)
 	if err := a.run(ctx, o, "update"); err != nil {
 		return "", err
 	}
-	uris, err := a.output(ctx, "--print-uris", "download", engineTree.packages[0])
+	uris, err := a.output(ctx, "--print-uris", "download", engineTree.Packages[0])
 	if err != nil {
 		return "", err
 	}
-	return parseOfferedVersion(uris, engineTree.packages[0])
+	return parseOfferedVersion(uris, engineTree.Packages[0])
 }
 
 // parseOfferedVersion reads the version from a line such as 'URI' NAME_VERSION_ARCH.deb SIZE HASH.
@@ -97,7 +97,7 @@ func parseOfferedVersion(uris, name string) (string, error) {
 			return engineTree.manifest([]string{field}).Version, nil
 		}
 	}
-	return "", fmt.Errorf("read the mirror's package list: %q does not contain %s", firstLine([]byte(uris)), name)
+	return "", fmt.Errorf("read the mirror's package list: %q does not contain %s", FirstLine([]byte(uris)), name)
 }
 
 // compareReleases compares names in natural order, so that engine-9.7.4-2 precedes engine-9.7.4-10.

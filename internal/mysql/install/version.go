@@ -66,7 +66,7 @@ var versionPattern = regexp.MustCompile(`Ver\s+(\d{1,4})\.(\d{1,4})\.(\d{1,4})`)
 func parseVersion(line string) (Version, error) {
 	m := versionPattern.FindStringSubmatch(line)
 	if m == nil {
-		return Version{}, fmt.Errorf("parse server version from %q", firstLine([]byte(line)))
+		return Version{}, fmt.Errorf("parse server version from %q", FirstLine([]byte(line)))
 	}
 	var v Version
 	for i, field := range []*int{&v.Major, &v.Minor, &v.Patch} {

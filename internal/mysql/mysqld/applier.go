@@ -3,15 +3,15 @@ package mysqld
 import (
 	"context"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 )
 
 // Applier combines the controls that a replication source needs to feed this server.
 type Applier struct {
-	*sqladmin.Replica
-	*sqladmin.Batches
-	*sqladmin.SpatialIndexes
-	*sqladmin.ApplierVariables
+	*applier.Replica
+	*applier.Batches
+	*applier.SpatialIndexes
+	*applier.Variables
 
 	server  *Server
 	workers func() (int, bool)
@@ -20,7 +20,7 @@ type Applier struct {
 // Applier returns the controls of the server's replication applier. They remain valid when the server
 // restarts.
 func (s *Server) Applier() *Applier {
-	return &Applier{Replica: s.Replica, Batches: s.Batches, SpatialIndexes: s.Spatial, ApplierVariables: s.Variables, server: s, workers: s.Parallelism()}
+	return &Applier{Replica: s.Replica, Batches: s.Batches, SpatialIndexes: s.Spatial, Variables: s.Variables, server: s, workers: s.Parallelism()}
 }
 
 // Workers returns how many transactions the server should apply concurrently; see Server.Parallelism.

@@ -36,7 +36,7 @@ type Config struct {
 	// because they are in the replicated log.
 	StrictFlush bool
 	// FullTextRebuildLimit limits the total size, in bytes, of the tables whose FULLTEXT indexes
-	// are rebuilt when the server starts; see sqladmin.FullTextIndexes. Zero means
+	// are rebuilt when the server starts; see applier.FullTextIndexes. Zero means
 	// DefaultFullTextRebuildLimit.
 	FullTextRebuildLimit int64
 	// Options are additional server options. Options that could compromise safety are rejected. An

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 )
 
 const (
@@ -51,10 +51,10 @@ func pickErrors(text string) string {
 	var all, marked []string
 	for line := range strings.Lines(text) {
 		line = strings.TrimSpace(line)
-		// Skip the errors of sqladmin.AlterChannel. A follower uses this replication channel to run
+		// Skip the errors of applier.AlterChannel. A follower uses this replication channel to run
 		// an ALTER TABLE before the master has committed it, so errors are expected whenever the
 		// master rolls the ALTER back.
-		if line == "" || strings.Contains(line, "'"+sqladmin.AlterChannel+"'") {
+		if line == "" || strings.Contains(line, "'"+applier.AlterChannel+"'") {
 			continue
 		}
 		all = append(all, line)

@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/mysql/account"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -24,21 +26,23 @@ var (
 )
 
 // Server is the MySQL server of one directory. The methods of Server and of the embedded supervisor
-// manage the process lifecycle; all other operations belong to Admin and the other components. All
+// manage the process lifecycle; all other operations belong to Controls and the other components. All
 // methods may be called from any goroutine. Initialize, Start and Shutdown are mutually exclusive;
 // Kill aborts any of them.
 type Server struct {
 	*supervisor
-	*sqladmin.Admin
+	*applier.Controls
 	cfg  Config
 	lock *os.File
 
-	Data     *Data    // the data directory and replaced data
-	Clones   *Clones  // cloning, as recipient and as donor
-	Options  *Options // options that can change at run time
-	Logs     *Logs    // the error log and the query logs
-	Accounts *account.Clients
-	Agents   *account.Agents
+	Tables      *diagnostics.Tables // client tables
+	Diagnostics *diagnostics.Queries
+	Data        *Data    // the data directory and replaced data
+	Clones      *Clones  // cloning, as recipient and as donor
+	Options     *Options // options that can change at run time
+	Logs        *Logs    // the error log and the query logs
+	Accounts    *account.Clients
+	Agents      *account.Agents
 }
 
 // Open locks the server's directory, and creates the agent's secret if necessary. It also cleans up
@@ -91,14 +95,18 @@ func open(cfg Config) (*Server, error) {
 	}
 	life := &supervisor{log: cfg.Logger, errorLog: cfg.path(errorLogName), plugins: pluginLink{cfg: cfg}}
 	s := &Server{supervisor: life, cfg: cfg, Data: &Data{cfg}}
-	if s.Admin, err = sqladmin.Open(s.adminConfig(), life.forAdmin()); err != nil {
+	admin, err := sqladmin.Open(s.adminConfig(), life.forAdmin())
+	if err != nil {
 		return nil, err
 	}
+	s.Controls = applier.New(admin)
+	s.Tables = &diagnostics.Tables{Client: s.Client}
+	s.Diagnostics = &diagnostics.Queries{Sessions: s.Sessions}
 	files := account.Files{Secret: cfg.path(secretName), InitFile: cfg.path(accountsName)}
-	if s.Agents, err = account.OpenAgents(s.Admin, life.forAdmin(), files); err != nil {
+	if s.Agents, err = account.OpenAgents(s.Controls, life.forAdmin(), files); err != nil {
 		return nil, errors.Join(err, s.DB().Close())
 	}
-	s.Accounts = account.NewClients(s.Admin)
+	s.Accounts = account.NewClients(s.Controls)
 	s.Clones = &Clones{Client: s.Client, cfg: cfg, life: life, data: s.Data, agents: s.Agents}
 	s.Options = &Options{Client: s.Client, cfg: cfg, life: life}
 	s.Logs = &Logs{Client: s.Client, cfg: cfg, seen: map[string]os.FileInfo{}}

@@ -28,7 +28,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.work.Unlock()
 	p := s.current()
 	// Kill the server if it is executing an ALTER TABLE that must not commit yet
-	// (sqladmin.HeldAlter). Only the locks of other sessions keep that ALTER from committing, and a
+	// (applier.HeldAlter). Only the locks of other sessions keep that ALTER from committing, and a
 	// normal shutdown would end those sessions.
 	if p == nil || s.Alters.Holding() {
 		return s.Kill()

@@ -28,7 +28,7 @@ const (
 
 // survivesRestart reports whether a normal shutdown and restart would preserve all GTIDs of the
 // running server. It returns false if the server has prepared XA transactions, or if
-// sqladmin.Admin.EvictPrepared has rolled any back, because their GTIDs might be lost.
+// applier.Controls.EvictPrepared has rolled any back, because their GTIDs might be lost.
 func (s *Server) survivesRestart(ctx context.Context) bool {
 	prepared, err := s.Prepared(ctx)
 	return err == nil && len(prepared) == 0 && !s.Evicted()

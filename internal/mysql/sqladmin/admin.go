@@ -1,8 +1,9 @@
 // Package sqladmin administers a running MySQL server through SQL, as the agent, over its Unix socket.
 //
-// It controls replication, the binary log and read-only mode, and inspects sessions, locks and
-// tables. It does not start the server: package mysqld does, and provides a Supervisor. The caller
-// decides when to run each operation; this package has no access to the replicated log.
+// It provides the agent's connections and writes that bypass the binary log. It controls the binary log,
+// read-only mode, sessions, scheduled events, time zones and the buffer pool, and inspects and locks a
+// master's tables while a transaction commits. Packages applier and diagnostics build on it. It does not
+// start the server: package mysqld does, and provides a Supervisor.
 //
 // The changes that this package makes are not written to the binary log. The exceptions are Events,
 // TimeZones, Scratch and Binlog.ExecuteEmpty.
@@ -78,7 +79,7 @@ type ServerProcess struct {
 	Kill   func() error    // kills this process; never kills a server that was started later
 }
 
-func (p *ServerProcess) running() bool {
+func (p *ServerProcess) Running() bool {
 	select {
 	case <-p.Exited:
 		return false
@@ -87,44 +88,33 @@ func (p *ServerProcess) running() bool {
 	}
 }
 
-// lifecycle extends Supervisor. It remembers which server process, if any, may be executing a
+// Lifecycle extends Supervisor. It remembers which server process, if any, may be executing a
 // HeldAlter: an ALTER TABLE that this follower runs before the master has committed it.
-type lifecycle struct {
+type Lifecycle struct {
 	Supervisor
 	held atomic.Pointer[ServerProcess]
 }
 
-// altering reports whether a HeldAlter may be running.
-func (l *lifecycle) altering() bool {
+// Altering reports whether a HeldAlter may be running.
+func (l *Lifecycle) Altering() bool {
 	p := l.held.Load()
-	return p != nil && p.running()
+	return p != nil && p.Running()
 }
 
-func (l *lifecycle) setAltering(p *ServerProcess) { l.held.Store(p) }
+func (l *Lifecycle) SetAltering(p *ServerProcess) { l.held.Store(p) }
 
 // Admin provides the administrative operations on one server, grouped into components. It remains
 // valid when the server restarts.
 type Admin struct {
 	*Client
-	life  *lifecycle
-	local *localWriter
-	// evicted is set when EvictPrepared rolls back prepared XA transactions. It is cleared at the
-	// server's next start.
-	evicted atomic.Bool
+	Life  *Lifecycle
+	Local *LocalWriter
 
-	Replica   *Replica          // replication, whose source is the node's own agent
-	Batches   *Batches          // batches: groups of transactions that are applied as one
-	Variables *ApplierVariables // the session variables of the replication applier
-	Spatial   *SpatialIndexes   // indexes that are hidden from the applier
-	Binlog    *Binlog           // the binary log, read-only mode and semi-sync
-	GTIDTable *GTIDTable        // the table mysql.gtid_executed of a writable server
-	Sessions  *Sessions         // client sessions
-	Events    *Events           // scheduled events
-	Zones     *TimeZones        // the time zone tables
-	Tables    *Tables           // client tables
-	Repairs   *Repairs          // data changes that are local to this server
-	Alters    *Alters           // ALTER TABLE statements that run on the master and its followers at once
-	FullText  *FullTextIndexes  // indexes that are rebuilt after a crash
+	Binlog    *Binlog    // the binary log, read-only mode and semi-sync
+	GTIDTable *GTIDTable // the table mysql.gtid_executed of a writable server
+	Sessions  *Sessions  // client sessions
+	Events    *Events    // scheduled events
+	Zones     *TimeZones // the time zone tables
 }
 
 // Open prepares the connection pool without connecting. The caller must close the pool, which the
@@ -135,42 +125,15 @@ func Open(cfg Config, supervisor Supervisor) (*Admin, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, life := &Client{cfg: cfg, db: db}, &lifecycle{Supervisor: supervisor}
+	c := &Client{cfg: cfg, db: db, defaults: defaults}
+	life := &Lifecycle{Supervisor: supervisor}
 	binlog := &Binlog{Client: c}
 	s := &Admin{
-		Client: c, life: life, local: &localWriter{Client: c, life: life, binlog: binlog},
-		Binlog: binlog, Sessions: &Sessions{c}, Events: &Events{c}, Zones: &TimeZones{Client: c}, Tables: &Tables{c},
+		Client: c, Life: life, Local: &LocalWriter{Client: c, life: life, binlog: binlog},
+		Binlog: binlog, Sessions: &Sessions{c}, Events: &Events{c}, Zones: &TimeZones{Client: c},
 	}
-	s.FullText = &FullTextIndexes{Client: c, local: s.local}
-	s.GTIDTable = &GTIDTable{Client: c, life: life, local: s.local}
-	s.Spatial = &SpatialIndexes{server: s}
-	s.Replica = &Replica{Client: c, sessions: s.Sessions, spatial: s.Spatial}
-	s.Variables = &ApplierVariables{replica: s.Replica, defaults: defaults}
-	s.Batches = &Batches{replica: s.Replica, life: life}
-	s.Replica.variables, s.Replica.batched = s.Variables, s.Batches
-	s.Repairs = &Repairs{Client: c, life: life, local: s.local, replica: s.Replica}
-	s.FullText.repairs = s.Repairs
-	s.Alters = &Alters{Client: c, life: life, defaults: defaults, replica: s.Replica}
+	s.GTIDTable = &GTIDTable{Client: c, life: life, local: s.Local}
 	return s, nil
-}
-
-// ResetProcessState clears the state that belongs to the previous server process. The supervisor
-// calls it after launching a new process, while holding Supervisor.Work.
-func (s *Admin) ResetProcessState() {
-	s.Binlog.resetState()
-	s.evicted.Store(false)
-	s.FullText.record = nil
-}
-
-// Recover prepares a newly started server to become a master or a follower. It removes leftover
-// replication channels, makes hidden indexes visible, rebuilds damaged FULLTEXT indexes, and
-// installs missing SQL functions such as MD5(). The caller holds Supervisor.Work.
-func (s *Admin) Recover(ctx context.Context) error {
-	if err := errors.Join(s.Replica.removeLeftovers(ctx), s.Spatial.showAtStart(ctx), s.FullText.RecoverAtStart(ctx)); err != nil {
-		return err
-	}
-	s.installFunctions(ctx)
-	return nil
 }
 
 // WriteLocally calls f with a connection that bypasses the binary log. On a replica,
@@ -178,10 +141,10 @@ func (s *Admin) Recover(ctx context.Context) error {
 // be set again afterward, WriteLocally kills the server. The caller holds Supervisor.Work, and must
 // ensure that the server's role does not change.
 func (s *Admin) WriteLocally(ctx context.Context, f func(*sql.Conn) error) error {
-	return s.local.write(ctx, f)
+	return s.Local.Write(ctx, f)
 }
 
 // WritesLocally reports whether super_read_only is cleared, or is about to be cleared, for a write
 // that is local to this server. If a privileged client wrote during that time, the agent would have
-// to kill the server to roll the write back; see localWriter.clearSuperReadOnly.
-func (s *Admin) WritesLocally() bool { return s.local.active.Load() > 0 }
+// to kill the server to roll the write back; see LocalWriter.clearSuperReadOnly.
+func (s *Admin) WritesLocally() bool { return s.Local.active.Load() > 0 }

@@ -10,7 +10,7 @@ import (
 type Binlog struct {
 	*Client
 
-	// switching is held by DisableSemiSync, and by a localWriter while it changes semi-sync and
+	// switching is held by DisableSemiSync, and by a LocalWriter while it changes semi-sync and
 	// super_read_only. It keeps their statements from interleaving.
 	switching sync.Mutex
 
@@ -20,8 +20,8 @@ type Binlog struct {
 	readOnlyAt binlogPosition
 }
 
-// resetState clears the state that belongs to the previous server process.
-func (b *Binlog) resetState() {
+// ResetState clears the state that belongs to the previous server process.
+func (b *Binlog) ResetState() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.readOnlyAt = binlogPosition{}

@@ -151,7 +151,7 @@ func (b BufferPool) tablespaces(ctx context.Context) (map[uint64]tablespace, err
 	spaces := map[uint64]tablespace{}
 	const query = "SELECT space, name, path FROM information_schema.innodb_tablespaces_brief " +
 		"WHERE path LIKE '%.ibd' AND name <> 'mysql' AND name NOT LIKE 'mysql/%'"
-	err := b.inspect(ctx, "list tablespaces", query, nil, func(row *sql.Rows) error {
+	err := b.QueryRows(ctx, "list tablespaces", query, nil, func(row *sql.Rows) error {
 		var id uint64
 		var space tablespace
 		err := row.Scan(&id, &space.name, &space.path)

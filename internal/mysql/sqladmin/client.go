@@ -57,7 +57,7 @@ func socketConfig(socket, user, password string) *mysql.Config {
 	c.Timeout = dialTimeout
 	c.InterpolateParams = true
 	c.Logger = &mysql.NopLogger{} // disable the driver's logging, because the driver also returns these errors
-	c.Params = agentSessionVariables()
+	c.Params = AgentSessionVariables()
 	return c
 }
 
@@ -66,8 +66,30 @@ type Client struct {
 	cfg Config
 	db  *sql.DB // connects as AgentUser
 
+	defaults  *sessionDefaults
 	batches   batch.Ledger
 	passwords passwordValidation
+}
+
+// Separate returns a Client with a connection pool of its own, which the caller must close.
+func (c *Client) Separate() (*Client, error) {
+	db, err := openPool(c.cfg, c.defaults)
+	if err != nil {
+		return nil, err
+	}
+	return &Client{cfg: c.cfg, db: db, defaults: c.defaults}, nil
+}
+
+// Config returns the description of the server.
+func (c *Client) Config() Config { return c.cfg }
+
+// Ledger records the batches whose GTIDs the server may not have stored yet.
+func (c *Client) Ledger() *batch.Ledger { return &c.batches }
+
+// DisplaceDefaults must be called with the original values of global variables before they are changed
+// for the applier. The caller calls the returned function after it has restored the variables.
+func (c *Client) DisplaceDefaults(values map[string]string) (restored func()) {
+	return c.defaults.displace(values)
 }
 
 // Socket is the path of the server's Unix socket.
@@ -136,7 +158,7 @@ func (c *Client) Ping(ctx context.Context) error {
 // form without whitespace. If the replica has committed several transactions as one batch, the set
 // includes all of their GTIDs, even those that are not in gtid_executed yet.
 func (c *Client) GTIDExecuted(ctx context.Context) (string, error) {
-	set, _, err := c.executed(ctx)
+	set, _, err := c.ExecutedInBatches(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -145,11 +167,12 @@ func (c *Client) GTIDExecuted(ctx context.Context) (string, error) {
 
 // ExecutedSet is like GTIDExecuted, but returns the parsed set. The caller may change it.
 func (c *Client) ExecutedSet(ctx context.Context) (*gtid.Set, error) {
-	set, _, err := c.executed(ctx)
+	set, _, err := c.ExecutedInBatches(ctx)
 	return set, err
 }
 
-func (c *Client) executed(ctx context.Context) (all, missing *gtid.Set, err error) {
+// ExecutedInBatches is like ExecutedSet, and also returns the GTIDs that gtid_executed still lacks.
+func (c *Client) ExecutedInBatches(ctx context.Context) (all, missing *gtid.Set, err error) {
 	return c.batches.Executed(func() (*gtid.Set, error) {
 		var text string
 		if err := c.QueryRow(ctx, "read gtid_executed", "SELECT @@GLOBAL.gtid_executed", &text); err != nil {
@@ -182,16 +205,16 @@ func (s *Admin) Flush(ctx context.Context) (executed string, err error) {
 	if executed, err = s.GTIDExecuted(ctx); err != nil {
 		return "", err
 	}
-	if err := s.flush(ctx); err != nil {
+	if err := s.SyncRedoLog(ctx); err != nil {
 		return "", err
 	}
 	return executed, nil
 }
 
-// flush makes committed changes durable, by syncing InnoDB's redo log. Changes that were made with
+// SyncRedoLog makes committed changes durable, by syncing InnoDB's redo log. Changes that were made with
 // sql_log_bin = 0 need this: they are not in the replicated log, so nothing could restore them
 // after a power failure.
-func (c *Client) flush(ctx context.Context) error {
+func (c *Client) SyncRedoLog(ctx context.Context) error {
 	return c.Exec(ctx, "flush the engine's log", "FLUSH LOCAL ENGINE LOGS")
 }
 
@@ -213,10 +236,10 @@ func (c *Client) Session(ctx context.Context) (session *sql.Conn, end func(), er
 	return conn, func() { reconnect.Discard(conn) }, nil
 }
 
-// agentSessionVariables returns the settings of the agent's sessions. User settings in
+// AgentSessionVariables returns the settings of the agent's sessions. User settings in
 // the option file, such as max_execution_time or autocommit, must not interrupt or change the
 // agent's statements.
-func agentSessionVariables() map[string]string {
+func AgentSessionVariables() map[string]string {
 	return map[string]string{
 		"autocommit":            "1",
 		"completion_type":       "'NO_CHAIN'",

@@ -14,10 +14,10 @@ import (
 // installs the components, because INSTALL COMPONENT is not replicated and clients may not run it.
 var movedFunctions = []string{"component_classic_hashing"}
 
-// installFunctions installs each component in movedFunctions, if this MySQL version includes it and
+// InstallFunctions installs each component in movedFunctions, if this MySQL version includes it and
 // it is not installed yet. It affects only this server, which must be read-only and not
 // replicating. Failures are only logged.
-func (s *Admin) installFunctions(ctx context.Context) {
+func (s *Admin) InstallFunctions(ctx context.Context) {
 	var dir string
 	if err := s.QueryRow(ctx, "read the plugin directory", "SELECT @@GLOBAL.plugin_dir", &dir); err != nil {
 		s.cfg.Logger.Warn("functions not installed", telemetry.KeyError, err)
@@ -31,7 +31,7 @@ func (s *Admin) installFunctions(ctx context.Context) {
 		var known int
 		err := s.QueryRow(ctx, "look for a component", "SELECT COUNT(*) FROM mysql.component WHERE component_urn = '"+urn+"'", &known)
 		if err == nil && known == 0 {
-			err = s.local.write(ctx, func(conn *sql.Conn) error {
+			err = s.Local.Write(ctx, func(conn *sql.Conn) error {
 				return ExecOn(ctx, conn, "install component", "INSTALL COMPONENT '"+urn+"'")
 			})
 		}

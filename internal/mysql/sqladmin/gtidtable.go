@@ -18,8 +18,8 @@ import (
 // so the table can be restored from it.
 type GTIDTable struct {
 	*Client
-	life  *lifecycle
-	local *localWriter
+	life  *Lifecycle
+	local *LocalWriter
 
 	mu   sync.Mutex // held during each operation
 	pid  int        // the process that is protected; 0 if none
@@ -83,7 +83,7 @@ func (g *GTIDTable) Restore(ctx context.Context) error {
 	if !g.protected() {
 		return nil
 	}
-	if err := g.local.write(ctx, func(conn *sql.Conn) error { return g.replaceRows(ctx, conn) }); err != nil {
+	if err := g.local.Write(ctx, func(conn *sql.Conn) error { return g.replaceRows(ctx, conn) }); err != nil {
 		return fmt.Errorf("restore mysql.gtid_executed: %w", err)
 	}
 	return nil
@@ -115,7 +115,7 @@ func (g *GTIDTable) inMemory(ctx context.Context) (executed, committing *gtid.Se
 	if committing, err = parseOwned(owned); err != nil {
 		return nil, nil, err
 	}
-	executed, _, err = g.executed(ctx)
+	executed, _, err = g.ExecutedInBatches(ctx)
 	return executed, committing, err
 }
 

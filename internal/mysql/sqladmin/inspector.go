@@ -43,18 +43,18 @@ type Inspector struct {
 
 // NewInspector returns an inspector, which the caller must close. The inspector remains valid when
 // the server restarts.
-func (a *Alters) NewInspector() (*Inspector, error) {
-	db, err := openPool(a.cfg, a.defaults)
+func (c *Client) NewInspector() (*Inspector, error) {
+	own, err := c.Separate()
 	if err != nil {
 		return nil, err
 	}
-	db.SetMaxOpenConns(0) // unlimited; callers limit the number of TableHold sessions
-	monitor, err := openPool(a.cfg, a.defaults)
+	own.db.SetMaxOpenConns(0) // unlimited; callers limit the number of TableHold sessions
+	monitor, err := openPool(c.cfg, c.defaults)
 	if err != nil {
-		return nil, errors.Join(err, db.Close())
+		return nil, errors.Join(err, own.db.Close())
 	}
 	monitor.SetMaxOpenConns(1)
-	return &Inspector{Client: &Client{cfg: a.cfg, db: db}, monitor: monitor}, nil
+	return &Inspector{Client: own, monitor: monitor}, nil
 }
 
 // Close closes the connections.
@@ -125,26 +125,26 @@ func (i *Inspector) SessionVariables(ctx context.Context, connection uint32, nam
 	if err := i.QueryRow(ctx, "find session", fmt.Sprintf("SELECT PS_THREAD_ID(%d)", connection), &thread); err != nil {
 		return nil, err
 	}
-	values, err := threadVariables(ctx, i.db, thread, names...)
+	values, err := ThreadVariables(ctx, i.db, thread, names...)
 	if err == nil && len(values) == 0 {
 		err = fmt.Errorf("read variables: connection %d has ended", connection)
 	}
 	return values, err
 }
 
-// threadVariables returns the named session variables of another thread, or all of them if no name
+// ThreadVariables returns the named session variables of another thread, or all of them if no name
 // is given.
 //
 // The query has a short time limit and is retried, because it can cause a deadlock that the server
 // does not detect. The cycle has three steps. The inspected thread's commit waits for mutexes that
 // the query holds. The query waits for the ACL cache lock, which a statement such as GRANT holds
 // until it has committed. The GRANT cannot commit before the inspected thread does.
-func threadVariables(ctx context.Context, db *sql.DB, thread uint64, names ...string) (map[string]string, error) {
+func ThreadVariables(ctx context.Context, db *sql.DB, thread uint64, names ...string) (map[string]string, error) {
 	const minLimit, maxLimit = 50 * time.Millisecond, 400 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
 	for limit := minLimit; ; limit = min(2*limit, maxLimit) {
-		values, err := readVariables(ctx, db, fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(%d) */ VARIABLE_NAME, VARIABLE_VALUE "+
+		values, err := ReadVariables(ctx, db, fmt.Sprintf("SELECT /*+ MAX_EXECUTION_TIME(%d) */ VARIABLE_NAME, VARIABLE_VALUE "+
 			"FROM performance_schema.variables_by_thread WHERE THREAD_ID = %d AND VARIABLE_NAME", limit.Milliseconds(), thread), names)
 		if !wire.HasCode(err, wire.CodeQueryTimeout) {
 			return values, err
@@ -155,7 +155,7 @@ func threadVariables(ctx context.Context, db *sql.DB, thread uint64, names ...st
 // GlobalVariables returns the global values of the named variables, which are the values that a new
 // session gets.
 func (i *Inspector) GlobalVariables(ctx context.Context, names ...string) (map[string]string, error) {
-	return readVariables(ctx, i.db, "SHOW GLOBAL VARIABLES WHERE Variable_name", names)
+	return ReadVariables(ctx, i.db, "SHOW GLOBAL VARIABLES WHERE Variable_name", names)
 }
 
 // Activity returns the default schema of a connection, and at least the first 64 KiB of its current
@@ -200,7 +200,7 @@ func (i *Inspector) Interrupt(ctx context.Context, connection uint32) error {
 // Disconnect kills a connection. If the connection is in a commit that waits for a semi-sync
 // acknowledgement, that commit continues to wait.
 func (i *Inspector) Disconnect(ctx context.Context, connection uint32) error {
-	return (&Sessions{i.Client}).end(ctx, []uint64{uint64(connection)})
+	return (&Sessions{i.Client}).EndAll(ctx, []uint64{uint64(connection)})
 }
 
 // StoredName returns a table's name as the server stores it, according to lower_case_table_names.

@@ -10,33 +10,32 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// localWriter writes only to this server, bypassing the binary log and super_read_only.
-type localWriter struct {
+// LocalWriter writes only to this server, bypassing the binary log and super_read_only.
+type LocalWriter struct {
 	*Client
-	life   *lifecycle
+	life   *Lifecycle
 	binlog *Binlog
 	active atomic.Int32 // number of callers that have cleared super_read_only, or are about to
 }
 
-// cleanupTimeout limits steps that must run even after the caller has given up, such as setting
+// CleanupTimeout limits steps that must run even after the caller has given up, such as setting
 // super_read_only again.
-const cleanupTimeout = 10 * time.Second
+const CleanupTimeout = 10 * time.Second
 
-// acceptDefinitions relaxes the session's settings before a local ALTER TABLE. The server validates
+// AcceptDefinitions relaxes the session's settings before a local ALTER TABLE. The server validates
 // the whole table definition again, and strict settings could reject an existing table.
-const acceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_strict_mode = OFF, " +
+const AcceptDefinitions = "SET SESSION sql_mode = 'ALLOW_INVALID_DATES', innodb_strict_mode = OFF, " +
 	"sql_require_primary_key = OFF, sql_generate_invisible_primary_key = OFF"
 
-// write calls f with a connection that bypasses the binary log and super_read_only. The caller must
+// Write calls f with a connection that bypasses the binary log and super_read_only. The caller must
 // ensure that the server's role does not change meanwhile.
-func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err error) {
+func (w *LocalWriter) Write(ctx context.Context, f func(*sql.Conn) error) (err error) {
 	// Refuse while this follower runs an ALTER TABLE that must not commit yet (a HeldAlter). That
 	// statement would block the SET GLOBAL super_read_only = ON at the end of the write.
-	if w.life.altering() {
+	if w.life.Altering() {
 		return ErrBusy
 	}
 	conn, err := w.db.Conn(ctx)
@@ -53,7 +52,7 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 		return err
 	}
 	if readOnly {
-		restore, failed := w.clearSuperReadOnly(ctx, conn)
+		restore, failed := w.ClearSuperReadOnly(ctx, conn)
 		defer func() { err = errors.Join(err, restore()) }()
 		if failed != nil {
 			return failed
@@ -62,15 +61,15 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 	if err := f(conn); err != nil {
 		return err
 	}
-	return w.flush(ctx)
+	return w.SyncRedoLog(ctx)
 }
 
-// clearSuperReadOnly clears super_read_only on a read-only server. The caller must call the returned
+// ClearSuperReadOnly clears super_read_only on a read-only server. The caller must call the returned
 // function even after an error, because the statement may have taken effect. That function sets
 // super_read_only again, or else kills the server.
 //
 // Meanwhile, only read_only is set, so a client with CONNECTION_ADMIN could write. To keep such a
-// write from committing, clearSuperReadOnly enables semi-sync. The client's commit then waits for
+// Write from committing, clearSuperReadOnly enables semi-sync. The client's commit then waits for
 // an acknowledgement that never arrives, and blocks SET GLOBAL super_read_only = ON. In that case,
 // the returned function kills the server, and the next start rolls the write back.
 //
@@ -80,12 +79,12 @@ func (w *localWriter) write(ctx context.Context, f func(*sql.Conn) error) (err e
 //
 // All statements run to their end even if ctx is canceled. Otherwise the server might execute an
 // abandoned statement after the call has returned.
-func (w *localWriter) clearSuperReadOnly(ctx context.Context, conn *sql.Conn) (restore func() error, err error) {
+func (w *LocalWriter) ClearSuperReadOnly(ctx context.Context, conn *sql.Conn) (restore func() error, err error) {
 	w.active.Add(1)
 	w.binlog.switching.Lock()
 	defer w.binlog.switching.Unlock()
 	ctx = context.WithoutCancel(ctx)
-	limited, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	limited, cancel := context.WithTimeout(ctx, CleanupTimeout)
 	defer cancel()
 	var waited bool
 	if err := conn.QueryRowContext(limited, "SELECT @@GLOBAL.rpl_semi_sync_source_enabled").Scan(&waited); err != nil {
@@ -104,11 +103,11 @@ func (w *localWriter) clearSuperReadOnly(ctx context.Context, conn *sql.Conn) (r
 
 // restoreReadOnly executes the statements that undo clearSuperReadOnly. If that fails, it kills the
 // server.
-func (w *localWriter) restoreReadOnly(ctx context.Context, conn *sql.Conn, statements []string) error {
+func (w *LocalWriter) restoreReadOnly(ctx context.Context, conn *sql.Conn, statements []string) error {
 	defer w.active.Add(-1)
 	w.binlog.switching.Lock()
 	defer w.binlog.switching.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, cleanupTimeout)
+	ctx, cancel := context.WithTimeout(ctx, CleanupTimeout)
 	defer cancel()
 	err := table.Exec(ctx, conn, statements...)
 	if err != nil && ctx.Err() == nil { // retry on another connection, because the caller's cancellation may have closed this one
@@ -120,21 +119,3 @@ func (w *localWriter) restoreReadOnly(ctx context.Context, conn *sql.Conn, state
 	w.cfg.Logger.Error("killing mysqld: it cannot be made read-only again", telemetry.KeyError, err)
 	return errors.Join(fmt.Errorf("set super_read_only: %w", err), w.life.Kill())
 }
-
-// ExecOn executes a statement on one connection. The parameter what describes the action in error
-// messages.
-func ExecOn(ctx context.Context, conn *sql.Conn, what, query string, args ...any) error {
-	if _, err := conn.ExecContext(ctx, query, args...); err != nil {
-		return fmt.Errorf("%s: %w", what, err)
-	}
-	return nil
-}
-
-// IsLockTimeout reports whether err is a lock wait timeout.
-func IsLockTimeout(err error) bool {
-	return wire.HasCode(err, wire.CodeLockWaitTimeout)
-}
-
-// ShortLockWait limits a session's lock waits to one second. For example, the agent uses it when it
-// changes an account on a follower, so that super_read_only stays off only briefly.
-const ShortLockWait = "SET SESSION lock_wait_timeout = 1"

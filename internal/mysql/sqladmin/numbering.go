@@ -32,7 +32,7 @@ type Layout struct {
 
 // Layout reads the committed definition of a table, and waits for no lock on it.
 func (i *Inspector) Layout(ctx context.Context, name table.Name) (l Layout, err error) {
-	err = eachRow(ctx, i.db, `SELECT column_name, data_type, column_type, COALESCE(collation_name, ''), is_nullable = 'YES', column_key = 'PRI',
+	err = EachRow(ctx, i.db, `SELECT column_name, data_type, column_type, COALESCE(collation_name, ''), is_nullable = 'YES', column_key = 'PRI',
 		extra LIKE '%auto_increment%' FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`,
 		[]any{name.Schema, name.Name}, func(rows *sql.Rows) error {
 			var column, dataType, definition, collation string
@@ -82,7 +82,7 @@ type TableLocks struct {
 
 // TableLocks reads the locks on a table.
 func (i *Inspector) TableLocks(ctx context.Context, name table.Name, connection uint32) (c TableLocks, err error) {
-	err = eachRow(ctx, i.db, `SELECT t.PROCESSLIST_ID <=> ?, l.LOCK_STATUS = 'GRANTED', `+lockType+`
+	err = EachRow(ctx, i.db, `SELECT t.PROCESSLIST_ID <=> ?, l.LOCK_STATUS = 'GRANTED', `+LockType+`
 		FROM performance_schema.metadata_locks l LEFT JOIN performance_schema.threads t ON t.THREAD_ID = l.OWNER_THREAD_ID
 		WHERE l.OBJECT_TYPE = 'TABLE' AND l.OBJECT_SCHEMA = ? AND l.OBJECT_NAME = ?`, []any{connection, name.Schema, name.Name}, func(rows *sql.Rows) error {
 		var own, granted bool
@@ -107,8 +107,8 @@ func (i *Inspector) TableLocks(ctx context.Context, name table.Name, connection 
 // TableHold is a session that keeps DDL on a table from committing, and can still read the table
 // meanwhile. Its methods are not safe for concurrent use.
 type TableHold struct {
-	tableLocker
-	*holder
+	TableLocker
+	*Holder
 }
 
 // Hold opens a session that requests a shared metadata lock on a table, which keeps DDL on the
@@ -116,9 +116,9 @@ type TableHold struct {
 // granted yet. Hold fails if the table does not exist, unless another statement, which might be
 // creating the table, holds a metadata lock on that name.
 func (i *Inspector) Hold(ctx context.Context, name table.Name) (*TableHold, error) {
-	h := &TableHold{tableLocker: tableLocker{i.Client, name.Schema, name.Name}}
+	h := &TableHold{TableLocker: TableLocker{i.Client, name.Schema, name.Name}}
 	var err error
-	if h.holder, err = h.lock(ctx, ""); err != nil {
+	if h.Holder, err = h.Lock(ctx, ""); err != nil {
 		return nil, err
 	}
 	return h, nil
@@ -133,11 +133,11 @@ func (h *TableHold) Failed() bool { return h.ended() && h.err != nil }
 
 // Close releases the lock, and aborts any statement that the session is still executing.
 func (h *TableHold) Close() {
-	_ = (&Sessions{h.client}).end(context.Background(), []uint64{h.connection}) // if KILL fails, closing the socket ends the session
-	h.close()
+	_ = (&Sessions{h.Client}).EndAll(context.Background(), []uint64{h.connection}) // if KILL fails, closing the socket ends the session
+	h.Close()
 }
 
-func (h *TableHold) name() table.Name { return table.Name{Schema: h.schema, Name: h.table} }
+func (h *TableHold) name() table.Name { return table.Name{Schema: h.Schema, Name: h.Table} }
 
 // HasRows reports whether the table has at least n rows.
 func (h *TableHold) HasRows(ctx context.Context, n int) (has bool, err error) {
@@ -161,7 +161,7 @@ type Scratch struct {
 
 // NewScratch creates a scratch table, whose name begins with ScratchPrefix. The caller must drop it.
 func (h *TableHold) NewScratch(ctx context.Context, name string, l Layout) (*Scratch, error) {
-	conn, end, err := h.client.Session(ctx)
+	conn, end, err := h.Client.Session(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +192,7 @@ func (s *Scratch) LogCounter(ctx context.Context) error {
 	err := table.Exec(ctx, s.hold.conn, "SET information_schema_stats_expiry = 0")
 	if err == nil {
 		err = s.hold.conn.QueryRowContext(ctx, "SELECT COALESCE(auto_increment, 1) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?",
-			s.hold.schema, s.hold.table).Scan(&counter)
+			s.hold.Schema, s.hold.Table).Scan(&counter)
 	}
 	if err == nil {
 		err = table.Exec(ctx, s.conn, "SET sql_log_bin = ON", fmt.Sprintf("ALTER TABLE %s AUTO_INCREMENT = %d", s.name, counter))
@@ -234,7 +234,7 @@ func (s *Scratch) Drop() {
 // whose names begin with the given prefix.
 func (i *Inspector) DropScratchTables(ctx context.Context, keep string) error {
 	statements := []string{"SET sql_log_bin = OFF, lock_wait_timeout = 1"}
-	err := eachRow(ctx, i.db, "SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_name LIKE ? AND table_name NOT LIKE ?",
+	err := EachRow(ctx, i.db, "SELECT table_name FROM information_schema.tables WHERE table_schema = ? AND table_name LIKE ? AND table_name NOT LIKE ?",
 		[]any{ScratchSchema, ScratchPrefix + "%", keep + "%"}, func(rows *sql.Rows) error {
 			var name string
 			err := rows.Scan(&name)

@@ -113,7 +113,7 @@ func (c *Client) passwordPolicy(ctx context.Context) (PasswordPolicy, error) {
 	for name := range anyPassword {
 		names = append(names, passwordPrefix+name)
 	}
-	values, err := readVariables(ctx, c.db, "SELECT variable_name, variable_value FROM performance_schema.global_variables WHERE variable_name", names)
+	values, err := ReadVariables(ctx, c.db, "SELECT variable_name, variable_value FROM performance_schema.global_variables WHERE variable_name", names)
 	p := PasswordPolicy{}
 	for name, value := range values {
 		p[strings.TrimPrefix(name, passwordPrefix)] = value
@@ -146,9 +146,9 @@ func (c *Client) enforcePasswordPolicy(ctx context.Context) {
 	}
 }
 
-// relaxPasswordPolicy makes the server accept every password. The policy is enforced again when
+// RelaxPasswordPolicy makes the server accept every password. The policy is enforced again when
 // ApplyPasswordPolicy is called while the server is writable.
-func (c *Client) relaxPasswordPolicy(ctx context.Context) error {
+func (c *Client) RelaxPasswordPolicy(ctx context.Context) error {
 	v := &c.passwords
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -170,7 +170,7 @@ func (c *Client) WithoutPasswordPolicy(ctx context.Context, f func() error) erro
 		c.passwords.suspended += n
 	}
 	suspend(1)
-	err := c.relaxPasswordPolicy(ctx)
+	err := c.RelaxPasswordPolicy(ctx)
 	if err == nil {
 		err = f()
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // sessionDefaults keeps the applier's variable values out of the agent's own sessions.
-// ApplierVariables temporarily sets global variables to the applier's values, and this type holds
+// applier.Variables temporarily sets global variables to the applier's values, and this type holds
 // the original values meanwhile. An agent session that begins during that time is reset to the
 // original values. Otherwise the session would keep the applier's values, and the tables that it
 // opens would compute their generated columns with them.
@@ -35,7 +35,7 @@ func (d *sessionDefaults) displace(values map[string]string) (restored func()) {
 }
 
 // since returns the variables that a new session must reset, with their original values. The
-// argument is the time at which the session began to log in. If ApplierVariables had already
+// argument is the time at which the session began to log in. If applier.Variables had already
 // restored the global variables by then, the session has inherited no temporary values, and the
 // result is nil.
 func (d *sessionDefaults) since(began time.Time) map[string]string {
@@ -48,7 +48,7 @@ func (d *sessionDefaults) since(began time.Time) map[string]string {
 }
 
 // agentConnector opens the agent's sessions, and resets any variables that they inherited from a
-// temporary change by ApplierVariables.
+// temporary change by applier.Variables.
 type agentConnector struct {
 	driver.Connector
 	defaults *sessionDefaults

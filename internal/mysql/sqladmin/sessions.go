@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// errNoSuchThread is the error code of KILL for a session that has ended.
-const errNoSuchThread = 1094
+// CodeNoSuchThread is the error code of KILL for a session that has ended.
+const CodeNoSuchThread = 1094
 
 // Sessions inspects and kills client sessions.
 type Sessions struct{ *Client }
@@ -27,7 +27,7 @@ func SessionsOf(db *sql.DB) *Sessions {
 // InTransaction returns the connection IDs of the sessions with an open InnoDB transaction. A
 // transaction that has not accessed any table yet is not included. The result may be 100 ms old.
 func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
-	ids, err := s.ids(ctx, "SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_mysql_thread_id <> 0")
+	ids, err := s.IDs(ctx, "SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_mysql_thread_id <> 0")
 	if err != nil {
 		return nil, fmt.Errorf("list open transactions: %w", err)
 	}
@@ -44,27 +44,27 @@ func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
 // therefore also check Host, which is never empty for a client, and Command, which is never Daemon
 // for a client.
 const (
-	isApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
+	IsApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
 	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"
-	isReplicationSession = "(" + isApplierSession + " OR " + isReceiverSession + ")"
+	isReplicationSession = "(" + IsApplierSession + " OR " + isReceiverSession + ")"
 	isAgentSession       = "(user = '" + AgentUser + "' AND host = '" + AgentHost + "')"
-	isClientSession      = "NOT (" + isReplicationSession + " OR " + isAgentSession + " OR command = 'Daemon')"
+	IsClientSession      = "NOT (" + isReplicationSession + " OR " + isAgentSession + " OR command = 'Daemon')"
 )
 
 // KillClients kills all client sessions, and returns their number. It spares the agent's sessions
 // and the server's own threads. If a killed session is waiting in a commit, its client is
 // disconnected, but the commit keeps waiting.
 func (s *Sessions) KillClients(ctx context.Context) (int, error) {
-	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession)
+	ids, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+IsClientSession)
 	if err != nil {
 		return 0, fmt.Errorf("list sessions: %w", err)
 	}
-	return len(ids), s.end(ctx, ids)
+	return len(ids), s.EndAll(ctx, ids)
 }
 
-// waitsForLock is the SQL condition for a thread that waits for a table, metadata or global lock,
+// WaitsForLock is the SQL condition for a thread that waits for a table, metadata or global lock,
 // but not for a row lock.
-const waitsForLock = "state LIKE 'Waiting for %lock'"
+const WaitsForLock = "state LIKE 'Waiting for %lock'"
 
 // EndLockWaiters kills the client sessions that have waited at least the given time for a table,
 // metadata or global lock, and returns their number. It acts only if replication is also waiting
@@ -78,25 +78,25 @@ func (s *Sessions) EndLockWaiters(ctx context.Context, longer time.Duration) (in
 // endLockWaiters implements EndLockWaiters. The last parameter is the SQL condition that selects
 // the replication threads.
 func (s *Sessions) endLockWaiters(ctx context.Context, longer time.Duration, replication string) (int, error) {
-	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE "+isClientSession+" AND "+waitsForLock+" AND time >= "+
+	ids, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+IsClientSession+" AND "+WaitsForLock+" AND time >= "+
 		strconv.Itoa(int(longer.Seconds()))+
-		" AND EXISTS (SELECT 1 FROM information_schema.processlist WHERE "+replication+" AND "+waitsForLock+")")
+		" AND EXISTS (SELECT 1 FROM information_schema.processlist WHERE "+replication+" AND "+WaitsForLock+")")
 	if err != nil {
 		return 0, fmt.Errorf("list sessions that wait for locks: %w", err)
 	}
 	if len(ids) > 0 {
 		s.cfg.Logger.Warn("sessions terminated: they were deadlocked with replication", telemetry.KeyCount, len(ids))
 	}
-	return len(ids), s.end(ctx, ids)
+	return len(ids), s.EndAll(ctx, ids)
 }
 
-// end kills sessions, and ignores those that have already ended.
-func (s *Sessions) end(ctx context.Context, ids []uint64) error {
+// EndAll kills sessions, and ignores those that have already ended.
+func (s *Sessions) EndAll(ctx context.Context, ids []uint64) error {
 	for _, id := range ids {
 		ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 		_, err := s.db.ExecContext(ctx, "KILL CONNECTION ?", id)
 		cancel()
-		if err != nil && !wire.HasCode(err, errNoSuchThread) {
+		if err != nil && !wire.HasCode(err, CodeNoSuchThread) {
 			return fmt.Errorf("kill session %d: %w", id, err)
 		}
 	}
@@ -106,15 +106,15 @@ func (s *Sessions) end(ctx context.Context, ids []uint64) error {
 // Committing returns the number of sessions whose commits have begun but have not reached the
 // binary log. It excludes sessions that wait for an acknowledgement or for a client's lock.
 func (s *Sessions) Committing(ctx context.Context) (int, error) {
-	ids, err := s.ids(ctx, "SELECT id FROM information_schema.processlist WHERE state = 'waiting for handler commit'")
+	ids, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE state = 'waiting for handler commit'")
 	if err != nil {
 		return 0, fmt.Errorf("count commits: %w", err)
 	}
 	return len(ids), nil
 }
 
-func (c *Client) ids(ctx context.Context, query string) ([]uint64, error) {
-	return collectRows(ctx, c.db, query, nil, func(id *uint64) []any { return []any{id} })
+func (c *Client) IDs(ctx context.Context, query string) ([]uint64, error) {
+	return CollectRows(ctx, c.db, query, nil, func(id *uint64) []any { return []any{id} })
 }
 
 // Process is a row of the server's process list.
@@ -123,14 +123,14 @@ type Process struct {
 	Seconds                                 int64
 }
 
-// maxStatement is how much of a running statement Processes returns, in characters.
-const maxStatement = 1000
+// MaxStatement is how much of a running statement Processes returns, in characters.
+const MaxStatement = 1000
 
 // Processes returns the server's sessions by connection ID.
 func (s *Sessions) Processes(ctx context.Context) (map[uint32]Process, error) {
 	all := map[uint32]Process{}
-	err := s.inspect(ctx, "list sessions", `SELECT id, COALESCE(user, ''), COALESCE(db, ''), command, COALESCE(state, ''), COALESCE(LEFT(info, ?), ''), time
-		FROM information_schema.processlist`, []any{maxStatement}, func(row *sql.Rows) error {
+	err := s.QueryRows(ctx, "list sessions", `SELECT id, COALESCE(user, ''), COALESCE(db, ''), command, COALESCE(state, ''), COALESCE(LEFT(info, ?), ''), time
+		FROM information_schema.processlist`, []any{MaxStatement}, func(row *sql.Rows) error {
 		var id uint32
 		var p Process
 		err := row.Scan(&id, &p.User, &p.Schema, &p.Command, &p.State, &p.Statement, &p.Seconds)
@@ -142,12 +142,12 @@ func (s *Sessions) Processes(ctx context.Context) (map[uint32]Process, error) {
 
 // End kills one session. It is not an error if the session has already ended.
 func (s *Sessions) End(ctx context.Context, id uint64) error {
-	return s.end(ctx, []uint64{id})
+	return s.EndAll(ctx, []uint64{id})
 }
 
 // Interrupt ends the current statement of a session, if there is one.
 func (s *Sessions) Interrupt(ctx context.Context, id uint32) error {
-	return ignoreCode(s.Exec(ctx, "kill statement", "KILL QUERY ?", id), errNoSuchThread)
+	return IgnoreCode(s.Exec(ctx, "kill statement", "KILL QUERY ?", id), CodeNoSuchThread)
 }
 
 // EndDumps speeds up the shutdown of a former master, by killing the binlog dump thread of its
@@ -158,8 +158,8 @@ func (s *Sessions) EndDumps(ctx context.Context) {
 	defer cancel()
 	backoff := retry.Backoff{Min: 2 * time.Millisecond, Max: 100 * time.Millisecond}
 	for {
-		ids, err := s.ids(ctx, dumpThreads)
-		if err != nil || len(ids) == 0 || s.end(ctx, ids) != nil || retry.Sleep(ctx, backoff.Next()) != nil {
+		ids, err := s.IDs(ctx, dumpThreads)
+		if err != nil || len(ids) == 0 || s.EndAll(ctx, ids) != nil || retry.Sleep(ctx, backoff.Next()) != nil {
 			return
 		}
 	}

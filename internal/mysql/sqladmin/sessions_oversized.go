@@ -39,7 +39,7 @@ func (s *Sessions) Oversized(ctx context.Context, rows int) ([]uint32, error) {
 	}
 	var ids []uint32
 	quoted := false
-	err = s.inspect(ctx, "list sessions", "SELECT id, "+isClientSession+", COALESCE(state, ''), COALESCE(LEFT(info, 4000), '') "+
+	err = s.QueryRows(ctx, "list sessions", "SELECT id, "+IsClientSession+", COALESCE(state, ''), COALESCE(LEFT(info, 4000), '') "+
 		"FROM information_schema.processlist", nil, func(row *sql.Rows) error {
 		var id uint32
 		var client bool

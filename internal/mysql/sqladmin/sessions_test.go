@@ -26,7 +26,7 @@ func TestLockWaitersAreKilledOnlyWhileReplicationIsBlocked(t *testing.T) {
 		ended <- err
 	}()
 	testenv.Eventually(t, "the other one waits", func() bool {
-		ids, err := s.ids(sqltest.Context(t), "SELECT id FROM information_schema.processlist WHERE "+waitsForLock)
+		ids, err := s.IDs(sqltest.Context(t), "SELECT id FROM information_schema.processlist WHERE "+WaitsForLock)
 		return err == nil && len(ids) == 1
 	})
 	if n, err := s.Sessions.EndLockWaiters(sqltest.Context(t), 0); err != nil || n != 0 {

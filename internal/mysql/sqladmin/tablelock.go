@@ -4,22 +4,23 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// tableLocker opens sessions that hold a shared metadata lock on a table. They keep DDL on that
-// table from committing, because the commit needs the exclusive lock.
-type tableLocker struct {
-	client        *Client // has its own pool, so that nothing else delays or closes these sessions
-	schema, table string
+// TableLocker opens sessions that hold a shared metadata lock on a table. They keep DDL on that
+// Table from committing, because the commit needs the exclusive lock.
+type TableLocker struct {
+	Client        *Client // has its own pool, so that nothing else delays or closes these sessions
+	Schema, Table string
 }
 
-// holder is a session that has, or waits for, a shared metadata lock on a table, in order to keep
+// Holder is a session that has, or waits for, a shared metadata lock on a table, in order to keep
 // DDL on that table from committing.
-type holder struct {
+type Holder struct {
 	conn               *sql.Conn
 	thread, connection uint64
 	abort              context.CancelFunc
@@ -28,7 +29,7 @@ type holder struct {
 }
 
 // ended reports whether the lock request has succeeded or failed.
-func (h *holder) ended() bool {
+func (h *Holder) ended() bool {
 	select {
 	case <-h.granted:
 		return true
@@ -37,25 +38,25 @@ func (h *holder) ended() bool {
 	}
 }
 
-func (h *holder) close() {
+func (h *Holder) Close() {
 	h.abort()
 	<-h.granted
 	reconnect.Discard(h.conn)
 }
 
-// lock requests a shared metadata lock in a new session. It returns when
+// Lock requests a shared metadata lock in a new session. It returns when
 // performance_schema.metadata_locks shows the request with the given LOCK_STATUS, which is GRANTED
 // or PENDING. An empty status matches both. The session has no read view, so it does not delay
 // InnoDB's purge.
-func (h *tableLocker) lock(ctx context.Context, status string) (*holder, error) {
+func (h *TableLocker) Lock(ctx context.Context, status string) (*Holder, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	conn, err := h.client.db.Conn(ctx)
+	conn, err := h.Client.db.Conn(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("lock table: %w", err)
 	}
 	request, abort := context.WithCancel(context.WithoutCancel(ctx))
-	s := &holder{conn: conn, abort: abort, granted: make(chan struct{})}
+	s := &Holder{conn: conn, abort: abort, granted: make(chan struct{})}
 	_, err = conn.ExecContext(ctx,
 		"SET binlog_transaction_compression = OFF, autocommit = 0, wait_timeout = ?, lock_wait_timeout = ?", maxSessionTimeout, maxSessionTimeout)
 	if err == nil {
@@ -66,21 +67,21 @@ func (h *tableLocker) lock(ctx context.Context, status string) (*holder, error) 
 	} else {
 		go func() {
 			defer close(s.granted)
-			_, s.err = conn.ExecContext(request, "SELECT 1 FROM "+sqltext.Name(h.schema)+"."+sqltext.Name(h.table)+" LIMIT 0")
+			_, s.err = conn.ExecContext(request, "SELECT 1 FROM "+sqltext.Name(h.Schema)+"."+sqltext.Name(h.Table)+" LIMIT 0")
 		}()
 		err = h.awaitLock(ctx, s, status)
 	}
 	if err != nil {
-		s.close()
+		s.Close()
 		return nil, fmt.Errorf("lock table: %w", err)
 	}
 	return s, nil
 }
 
-func (h *tableLocker) awaitLock(ctx context.Context, s *holder, status string) error {
+func (h *TableLocker) awaitLock(ctx context.Context, s *Holder, status string) error {
 	for {
 		ended := s.ended()
-		found, err := h.lockStatus(ctx, s)
+		found, err := h.LockStatus(ctx, s)
 		switch {
 		case err != nil:
 			return err
@@ -91,16 +92,43 @@ func (h *tableLocker) awaitLock(ctx context.Context, s *holder, status string) e
 		case ended:
 			return fmt.Errorf("the Performance Schema shows no %s lock", status)
 		}
-		if err := retry.Sleep(ctx, lockPoll); err != nil {
+		if err := retry.Sleep(ctx, LockPoll); err != nil {
 			return err
 		}
 	}
 }
 
-// lockStatus returns GRANTED or PENDING, or "" if the session has not requested its lock.
-func (h *tableLocker) lockStatus(ctx context.Context, s *holder) (status string, err error) {
-	err = eachRow(ctx, h.client.db, `SELECT LOCK_STATUS FROM performance_schema.metadata_locks
+// LockStatus returns GRANTED or PENDING, or "" if the session has not requested its lock.
+func (h *TableLocker) LockStatus(ctx context.Context, s *Holder) (status string, err error) {
+	err = EachRow(ctx, h.Client.db, `SELECT LOCK_STATUS FROM performance_schema.metadata_locks
 		WHERE OWNER_THREAD_ID = ? AND OBJECT_TYPE = 'TABLE' AND OBJECT_SCHEMA = ? AND OBJECT_NAME = ?`,
-		[]any{s.thread, h.schema, h.table}, func(rows *sql.Rows) error { return rows.Scan(&status) })
+		[]any{s.thread, h.Schema, h.Table}, func(rows *sql.Rows) error { return rows.Scan(&status) })
 	return status, err
 }
+
+// The lock types that only DDL takes.
+const (
+	LockUpgradable = "SHARED_UPGRADABLE" // permits reads and writes
+	LockNoWrite    = "SHARED_NO_WRITE"   // permits reads
+	LockExclusive  = "EXCLUSIVE"
+)
+
+// LockType is an SQL expression for the actual type of a metadata lock. The query must use the
+// aliases l for performance_schema.metadata_locks and t for performance_schema.threads.
+//
+// The column LOCK_TYPE is not enough. An ALTER TABLE with ALGORITHM=COPY upgrades its lock to
+// SHARED_NO_WRITE, but MySQL 8.4 still shows SHARED_UPGRADABLE. The expression therefore infers the
+// upgrade if the ALTER is copying rows, or has locked the tablespace of its temporary table.
+const LockType = `IF(l.LOCK_TYPE = '` + LockUpgradable + `' AND (t.PROCESSLIST_STATE = 'copy to tmp table' OR EXISTS (
+		SELECT 1 FROM performance_schema.metadata_locks s
+		WHERE s.OWNER_THREAD_ID = t.THREAD_ID AND s.OBJECT_TYPE = 'TABLESPACE' AND s.LOCK_TYPE = 'EXCLUSIVE'
+			AND s.OBJECT_NAME LIKE CONCAT('%/#sql-%!_', LOWER(HEX(t.PROCESSLIST_ID)), '%') ESCAPE '!' AND s.OBJECT_NAME NOT LIKE '%/#sql-ib%')),
+	'` + LockNoWrite + `', l.LOCK_TYPE)`
+
+const (
+	// LockPoll is the interval at which a HeldAlter checks whether its lock request or KILL has
+	// taken effect.
+	LockPoll = 2 * time.Millisecond
+	// maxSessionTimeout is the maximum of wait_timeout and lock_wait_timeout, in seconds.
+	maxSessionTimeout = 365 * 24 * 3600
+)

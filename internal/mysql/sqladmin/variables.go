@@ -1,6 +1,9 @@
 package sqladmin
 
 import (
+	"context"
+	"database/sql"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,4 +48,26 @@ func GlobalValue(v string) any {
 		}
 	}
 	return v
+}
+
+// ReadVariables returns the values of the named variables. The query must select a name and a
+// value, and end in an incomplete condition, as in "SHOW GLOBAL VARIABLES WHERE Variable_name".
+// ReadVariables appends "IN (...)" with the names. If names is nil, it returns all variables.
+func ReadVariables(ctx context.Context, db *sql.DB, query string, names []string) (map[string]string, error) {
+	values := map[string]string{}
+	condition := " IN ('" + strings.Join(names, "', '") + "')"
+	if names == nil {
+		condition = " IS NOT NULL"
+	}
+	err := EachRow(ctx, db, query+condition, nil, func(rows *sql.Rows) error {
+		var name string
+		var value sql.NullString
+		err := rows.Scan(&name, &value)
+		values[name] = value.String
+		return err
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read variables: %w", err)
+	}
+	return values, nil
 }

@@ -16,7 +16,7 @@ func (i *Inspector) LacksKey(ctx context.Context, name table.Name) (lacks bool, 
 // SearchesSpatial reports whether a table has no key, and a replica's applier would search a
 // SPATIAL index to find the table's rows.
 func (i *Inspector) SearchesSpatial(ctx context.Context, name table.Name) (bool, error) {
-	indexes, err := searchedSpatial(ctx, i.db, name)
+	indexes, err := SearchedSpatial(ctx, i.db, name)
 	return len(indexes) > 0, err
 }
 

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/settings"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay/source"
@@ -93,7 +93,7 @@ type replay struct {
 	log     *archive.Log
 	journal *journal.Journal
 	source  *source.Source
-	address sqladmin.Source // where the server finds the source
+	address applier.Source // where the server finds the source
 	options *optionHistory
 	restart chan paxos.Instance // requests a restart with the options of an instance
 }
@@ -139,12 +139,12 @@ func (p *replay) Change(ctx context.Context, executed string, at journal.Point) 
 }
 
 // serve starts a replication source that serves the archived log to the server.
-func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (sqladmin.Source, error) {
+func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (applier.Source, error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return sqladmin.Source{}, fmt.Errorf("listen for the server: %w", err)
+		return applier.Source{}, fmt.Errorf("listen for the server: %w", err)
 	}
-	src := sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "phxsql_source", Password: rand.Text()}
+	src := applier.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "phxsql_source", Password: rand.Text()}
 	options := source.Options{
 		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release(),
 		Options: p, BatchedApply: func() bool { return r.batched },

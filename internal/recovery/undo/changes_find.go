@@ -2,12 +2,16 @@ package undo
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
 )
 
@@ -28,6 +32,7 @@ func (r *Changes) FindChanges(ctx context.Context, q api.LogQuery, f func(api.Lo
 		}
 		query.Key = append(query.Key, rowsearch.Match{Column: column, Text: value})
 	}
+	r.awaitReadableLog(ctx)
 	absent, err := rowsearch.Search(ctx, r.o.Journal, query, func(x rowsearch.Found) error { return f(describeFound(x)) })
 	if err != nil {
 		return err
@@ -83,4 +88,19 @@ func describeRow(row rowevent.Row) []api.LogValue {
 		list = append(list, v)
 	}
 	return list
+}
+
+// readableLogWait limits how long a search waits after a restore or a clone. The member can read its log
+// only once a binary log file has begun, which it requests within seconds.
+const readableLogWait = 25 * time.Second
+
+func (r *Changes) awaitReadableLog(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, readableLogWait)
+	defer cancel()
+	for {
+		_, err := journal.ReadFor(r.o.Journal, &gtid.Set{})
+		if !errors.Is(err, journal.ErrNoFiles) || retry.Sleep(ctx, 100*time.Millisecond) != nil {
+			return
+		}
+	}
 }

@@ -99,6 +99,7 @@ func (r *copyRun) run(t *testing.T) {
 	r.from.createApplication(t, r.schema, r.seed)
 	before := r.state()
 	r.requireRefused("cluster_in_use|cannot replicate from MariaDB", slices.DeleteFunc(r.args(), func(a string) bool { return a == "--copy-only" })...)
+	r.requireRefused("live_privileges", r.command()...)
 	if r.random.IntN(2) == 0 {
 		_, _ = r.to.Run(t.Context(), r.args("--check")...) // the copy reports the same findings
 	}
@@ -131,8 +132,14 @@ func (r *copyRun) run(t *testing.T) {
 	r.dropApplication()
 }
 
+// command returns the command that copies the application.
+func (r *copyRun) command() []string {
+	return []string{"import", "--from", moverUser + "@" + r.from.addr, "--copy-only", "--include", r.schema}
+}
+
+// args extends command. It accepts the global privileges of the account that defines the application's objects.
 func (r *copyRun) args(more ...string) []string {
-	return append([]string{"import", "--from", moverUser + "@" + r.from.addr, "--copy-only", "--include", r.schema}, more...)
+	return slices.Concat(r.command(), []string{"--accept", "live_privileges"}, more)
 }
 
 // disturbedCopy runs the copy, and disturbs it when the cluster has its first rows.

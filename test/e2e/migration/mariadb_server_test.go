@@ -18,6 +18,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/php"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/harness/testtools"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -43,7 +44,7 @@ func stableMariaDB(t *testing.T, packages ...string) (mariaDBRelease, php.Tree) 
 
 // unstableMariaDB fetches the server of Debian unstable into the user's cache directory.
 func unstableMariaDB(t *testing.T) mariaDBRelease {
-	tool, err := install.EnsureTool(t.Context(), "mariadb", install.Options{PrivateOnly: true})
+	tool, err := testtools.EnsureTool(t.Context(), "mariadb", install.Options{PrivateOnly: true})
 	fixture.NoError(t, err)
 	tool.Path = tool.Root + "/usr/sbin/mariadbd"
 	return mariaDBRelease{tool.Root, tool.Command}

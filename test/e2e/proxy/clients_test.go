@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/harness/testtools"
 	"github.com/phxsql/phxsql/internal/lab/drill"
-	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -125,7 +125,7 @@ func dumpAndReload(t *testing.T, ctx context.Context, c *drill.Cluster) {
 }
 
 func sysbench(t *testing.T, ctx context.Context, c *drill.Cluster) {
-	tool, err := install.FetchTool(ctx, "sysbench")
+	tool, err := testtools.FetchTool(ctx, "sysbench")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/harness/testtools"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -109,7 +110,7 @@ func runSuiteSample(t *testing.T, c *drill.Cluster) {
 // schemas.
 func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, wanted func(test string) bool, report func(mysqlsuite.Result) bool) {
 	t.Helper()
-	suite, err := install.FetchRegression(ctx, install.Options{Progress: func(l string) { t.Log(l) }})
+	suite, err := testtools.FetchRegression(ctx, install.Options{Progress: func(l string) { t.Log(l) }})
 	if err != nil {
 		t.Fatal(err)
 	}

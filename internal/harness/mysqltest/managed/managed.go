@@ -80,5 +80,5 @@ func StartComponents(t *testing.T, c sqltest.Config) sqltest.Components {
 		cfg.PerformanceSchema = mysqld.PerformanceSchemaLean
 	}
 	s := Start(t, cfg)
-	return sqltest.Components{Process: s, Admin: s.Admin, Accounts: s.Accounts, Agents: s.Agents, Copies: s.Clones}
+	return sqltest.Components{Process: s, Admin: s.Admin, Controls: s.Controls, Accounts: s.Accounts, Agents: s.Agents, Copies: s.Clones}
 }

@@ -47,8 +47,8 @@ type Config struct {
 // Components holds the fields of a running mysqld.Server. Most fields have the type any, because
 // importing their real types would create an import cycle.
 type Components struct {
-	Process                         Process
-	Admin, Accounts, Agents, Copies any
+	Process                                   Process
+	Admin, Controls, Accounts, Agents, Copies any
 }
 
 // StartComponents starts a server. It is for the internal tests of packages that cannot import

@@ -37,7 +37,7 @@ const (
 
 // Batches maintains the gtid_executed of a replica that applies transactions in batches. A batch is
 // several transactions merged into one, for which the replica records only one GTID. Batches adds
-// the other GTIDs; see sqladmin.Batches.
+// the other GTIDs; see applier.Batches.
 type Batches interface {
 	Ledger() *batch.Ledger
 	// Attach begins a stream of batches for a replica. The parameter announced is the GTID set from

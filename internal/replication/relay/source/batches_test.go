@@ -20,9 +20,9 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -39,7 +39,7 @@ type batchRig struct {
 	follower *mysqld.Server
 	dir      string
 	source   *Source
-	from     sqladmin.Source
+	from     applier.Source
 	enabled  atomic.Bool
 	cached   atomic.Bool // if not set, the applier sometimes counts as reading from disk
 	rng      *rand.Rand
@@ -108,7 +108,7 @@ func newBatchRig(t *testing.T, instruments mysqld.PerformanceSchema, enabled ...
 		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
-	b.from = sqladmin.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "repl", Password: "relay-secret"}
+	b.from = applier.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "repl", Password: "relay-secret"}
 	b.enabled.Store(true)
 	sourceOptions := Options{
 		User: b.from.User, Password: b.from.Password, ServerID: 4242, ServerUUID: gtid.UUID{0xc1}, ServerVersion: mysqltest.Engine(t).Version.Release(),
@@ -391,7 +391,7 @@ func (b *batchRig) checkFailure() {
 		must(b.t, err)
 	}
 	b.restartReplication()
-	var status sqladmin.ReplicaStatus
+	var status applier.ReplicaStatus
 	testenv.Eventually(b.t, "replication stops", func() bool {
 		status, err = b.follower.Replica.Status(b.ctx)
 		must(b.t, err)

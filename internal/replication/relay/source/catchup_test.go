@@ -18,8 +18,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -263,7 +263,7 @@ func (b *batchRig) endReaders() (ended *atomic.Int64, stop func()) {
 	ctx, cancel := context.WithCancel(b.ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
-		b.follower.Replica.EndBlockingReaders(ctx, sqladmin.ReaderPolicy{
+		b.follower.Replica.EndBlockingReaders(ctx, applier.ReaderPolicy{
 			MaxDelay: func() time.Duration { return readerDelay },
 			Disconnect: func(_ uint32, _, pause time.Duration) {
 				ended.Add(1)

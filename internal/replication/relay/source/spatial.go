@@ -13,7 +13,7 @@ import (
 
 // SpatialIndexes keeps a replica from using a SPATIAL index to find the row that a row event
 // updates or deletes. A search through a SPATIAL index never finds the row; see
-// sqladmin.SpatialIndexes. The methods Hide and Show first wait until the replica has executed the
+// applier.SpatialIndexes. The methods Hide and Show first wait until the replica has executed the
 // given GTID set.
 type SpatialIndexes interface {
 	// Hide makes the SPATIAL indexes of the given tables invisible, if the replica would otherwise

@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-// Variables controls the session variables of a replica's applier; see sqladmin.ApplierVariables.
+// Variables controls the session variables of a replica's applier; see applier.Variables.
 type Variables interface {
 	// Use sets the given session variables for the replica's applier, and resets all other
 	// variables to their global values. If any variable has to change, Use first waits until the

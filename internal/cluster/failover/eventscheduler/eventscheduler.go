@@ -1,0 +1,160 @@
+// Package eventscheduler runs the scheduled events on the master, as engine.run_events permits.
+package eventscheduler
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+// maxEventRetryDelay is the maximum backoff between attempts to enable scheduled events.
+const maxEventRetryDelay = 15 * time.Second
+
+// Scheduler enables the server's scheduled events while the server is the master. The work is
+// done in the background, so that an event that cannot be enabled never blocks a promotion.
+type Scheduler struct {
+	Events *sqladmin.Events
+	Logger *slog.Logger
+	// Disabled returns a function that reports whether a given scheduled event must stay disabled.
+	// The field is set before the server first starts.
+	Disabled func(ctx context.Context) (func(schema, name string) bool, error)
+	// Allowed returns engine.run_events and a channel that is closed when the settings change.
+	Allowed func() (bool, <-chan struct{})
+	// OffAsOnSource reports whether the event scheduler must stay off, because it was off on the
+	// server that the cluster was imported from. The ENABLE or DISABLE status of each event is
+	// restored anyway.
+	OffAsOnSource func() bool
+
+	mu      sync.Mutex
+	end     context.CancelFunc // cancels the background goroutine; nil if none is running
+	ended   chan struct{}
+	problem error // why some events are off, or nil
+}
+
+// Start begins to enable the scheduled events. It retries failures until Stop is called, or until the
+// channel is closed because the server has exited.
+func (e *Scheduler) Start(exited <-chan struct{}) {
+	e.Stop()
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan struct{})
+	e.mu.Lock()
+	e.end, e.ended = cancel, ended
+	e.mu.Unlock()
+	go func() {
+		select {
+		case <-exited:
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+	go func() {
+		defer close(ended)
+		e.keepEnabling(ctx)
+		cancel()
+	}()
+}
+
+// keepEnabling starts or stops the event scheduler according to the setting engine.run_events,
+// until ctx ends.
+func (e *Scheduler) keepEnabling(ctx context.Context) {
+	backoff := retry.Backoff{Min: time.Second, Max: maxEventRetryDelay}
+	for enabled := false; ctx.Err() == nil; {
+		allowed, changed := e.Allowed()
+		var err error
+		if !allowed {
+			err = e.pauseEvents(ctx)
+		} else if !enabled {
+			err = e.enableEvents(ctx)
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		if was := e.report(err); err != nil && (was == nil || err.Error() != was.Error()) {
+			e.Logger.Warn("events not enabled", telemetry.KeyError, err)
+		}
+		var again <-chan time.Time
+		if enabled = allowed && err == nil; !enabled {
+			again = time.After(backoff.Next())
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-again:
+		}
+	}
+}
+
+var errEventsPaused = hint.Add(errors.New(config.RunEventsKey+" is false, as it is after a restore, or an import from a server whose scheduler was off"),
+	"to run them: phxsql config set "+config.RunEventsKey+" true")
+
+// pauseEvents stops the event scheduler. It returns errEventsPaused if any events exist.
+func (e *Scheduler) pauseEvents(ctx context.Context) error {
+	if err := e.Events.Disable(ctx); err != nil {
+		return err
+	}
+	if e.OffAsOnSource() {
+		disabled, err := e.Disabled(ctx)
+		if err == nil {
+			err = e.Events.RestoreStatus(ctx, disabled)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if n, err := e.Events.Count(ctx); err != nil || n == 0 {
+		return err
+	}
+	return errEventsPaused
+}
+
+func (e *Scheduler) enableEvents(ctx context.Context) error {
+	disabled, err := e.Disabled(ctx)
+	if err != nil {
+		return err
+	}
+	return e.Events.Enable(ctx, disabled)
+}
+
+// Stop cancels the goroutine that Start started, and waits for it.
+func (e *Scheduler) Stop() {
+	e.mu.Lock()
+	end, ended := e.end, e.ended
+	e.end, e.problem = nil, nil
+	e.mu.Unlock()
+	if end != nil {
+		end()
+		<-ended
+	}
+}
+
+// report records the result of the latest attempt to enable the scheduled events, and returns the
+// previous attempt's result.
+func (e *Scheduler) report(err error) (was error) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	was, e.problem = e.problem, err
+	return was
+}
+
+// Problems returns a problem if scheduled events are not running on the master.
+func (e *Scheduler) Problems() []api.Problem {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.problem == nil {
+		return nil
+	}
+	return []api.Problem{{
+		Name: "events_off", Reason: "scheduled events are not running on this master: " + e.problem.Error(),
+		Hint: cmp.Or(hint.Of(e.problem), "retried automatically; an event in a read-only schema can be enabled when the schema is writable"),
+	}}
+}

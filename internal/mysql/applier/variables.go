@@ -1,0 +1,270 @@
+package applier
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// DDLVariables are the session variables that can change the result of DDL, and that MySQL does not log.
+var DDLVariables = []string{
+	"block_encryption_mode", "default_week_format", "div_precision_increment", "innodb_ft_enable_stopword",
+	"innodb_ft_user_stopword_table", "max_sort_length", "old_alter_table", "restrict_fk_on_non_standard_key", "sql_quote_show_create",
+}
+
+// ReadThreads is the name of a session variable that MySQL does not write to the binary log. It
+// affects only DDL that assigns values to existing rows, such as adding an AUTO_INCREMENT column.
+const ReadThreads = "innodb_parallel_read_threads"
+
+// Variables sets the session variables of the replication applier. An applier thread copies
+// the global variables when it starts. Variables therefore changes the global variables,
+// restarts the applier, and then restores the global variables.
+//
+// The innodb_* variables are an exception, because a thread copies them on first use rather than at
+// its start. Their global values are therefore restored only when the applier next stops or
+// restarts. Until then, new client sessions inherit the applier's values, which is harmless because
+// these variables do not affect query results.
+type Variables struct {
+	// Interrupt, if set, aborts a running HeldAlter: an ALTER TABLE that this follower has started
+	// before the master has committed it. Variables.Use calls Interrupt when the applier
+	// needs values other than the global ones, because a HeldAlter always runs with the global
+	// values.
+	Interrupt func()
+
+	replica *Replica
+
+	restarting sync.RWMutex // held during a restart, so that Replica.Status waits
+	mu         sync.Mutex   // serializes restarts with other starts and stops, and guards the fields below
+	requested  map[string]string
+	current    map[string]string // the running applier's value of each variable
+	displaced  map[string]string // the original global values of the overridden variables
+	overridden atomic.Bool       // the applier's values differ from the global ones
+}
+
+// Overridden reports whether the applier uses values that differ from the global ones.
+func (v *Variables) Overridden() bool { return v.overridden.Load() }
+
+// Use sets the applier's session variables to the given values, where an empty value stands for
+// NULL. All other variables get their global values. A change requires a restart of the applier.
+// Before that restart, Use waits until the server has executed the given GTID set.
+func (v *Variables) Use(ctx context.Context, executed string, values map[string]string) error {
+	v.mu.Lock()
+	global, wanted, err := v.resolve(ctx, values)
+	unchanged := maps.Equal(wanted, v.current)
+	v.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	if v.Interrupt != nil && (!unchanged || !maps.Equal(wanted, global)) {
+		v.Interrupt()
+	}
+	if unchanged {
+		return nil
+	}
+	if err := v.replica.AwaitExecuted(ctx, executed); err != nil {
+		return err
+	}
+	return v.restart(ctx, values)
+}
+
+func (v *Variables) restart(ctx context.Context, values map[string]string) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if st, err := v.replica.Status(ctx); err != nil || !st.SQL {
+		return cmp.Or(err, ErrNotReplicating)
+	}
+	v.restarting.Lock()
+	defer v.restarting.Unlock()
+	ctx = context.WithoutCancel(ctx)
+	err := v.replica.stopApplier(ctx)
+	// If the stop has failed, the applier may still be running with its former values. Restart it
+	// with those values.
+	if err != nil {
+		values = v.requested
+	}
+	start := func() error {
+		ctx, cancel := context.WithTimeout(ctx, sqladmin.CleanupTimeout)
+		defer cancel()
+		return v.startLocked(ctx, values, v.startApplier)
+	}
+	failed := start()
+	// A timeout means that the node has stalled. Retry once, so that the applier does not stay
+	// stopped.
+	if errors.Is(failed, context.DeadlineExceeded) {
+		if failed = v.replica.stopApplier(ctx); failed == nil {
+			failed = start()
+		}
+	}
+	return errors.Join(err, failed)
+}
+
+func (v *Variables) startApplier(ctx context.Context) error {
+	return v.replica.Exec(ctx, "start the applier", "START REPLICA SQL_THREAD FOR CHANNEL ''")
+}
+
+// resume starts a stopped applier with the session variables that it had before it stopped.
+func (v *Variables) resume(ctx context.Context) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.startLocked(ctx, v.requested, v.startApplier)
+}
+
+// start calls f to start the applier. The applier's session variables get the server's global
+// values.
+func (v *Variables) start(ctx context.Context, f func(context.Context) error) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.startLocked(ctx, nil, f)
+}
+
+func (v *Variables) startLocked(ctx context.Context, values map[string]string, f func(context.Context) error) (err error) {
+	if err := v.restoreGlobals(ctx); err != nil {
+		return err
+	}
+	global, wanted, err := v.resolve(ctx, values)
+	if err != nil {
+		return err
+	}
+	v.requested, v.current = values, wanted
+	if v.overridden.Store(!maps.Equal(global, wanted)); !v.Overridden() {
+		return f(ctx)
+	}
+	var newest uint64
+	if err := v.replica.QueryRow(ctx, "list sessions",
+		"SELECT MAX(id) FROM information_schema.processlist WHERE user <> 'unauthenticated user'", &newest); err != nil {
+		return err
+	}
+	afterward, own := maps.Clone(global), map[string]string{}
+	v.displaced = map[string]string{}
+	for _, name := range sqladmin.ChangedOptions(global, wanted) {
+		if v.displaced[name] = global[name]; strings.HasPrefix(name, "innodb_") {
+			afterward[name] = wanted[name]
+		} else if sqladmin.AgentSessionVariables()[name] == "" {
+			own[name] = global[name]
+		}
+	}
+	defer v.replica.DisplaceDefaults(own)()
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sqladmin.CleanupTimeout)
+		defer cancel()
+		if !maps.Equal(wanted, afterward) {
+			failed := v.setGlobals(ctx, wanted, afterward)
+			if failed == nil { // if the globals could not be restored, the applier's next start or stop tries again
+				maps.DeleteFunc(v.displaced, func(name, value string) bool { return afterward[name] == value })
+			}
+			err = errors.Join(err, failed, v.endClientsAfter(ctx, newest))
+		}
+		if own["div_precision_increment"] != "" || own["block_encryption_mode"] != "" {
+			err = errors.Join(err, v.closeTables(ctx))
+		}
+	}()
+	if err := v.setGlobals(ctx, global, wanted); err != nil {
+		return err
+	}
+	return f(ctx)
+}
+
+// endClientsAfter kills the client sessions whose connection IDs are greater than the given ID.
+// These sessions may have begun while the global variables were temporarily set to the applier's
+// values.
+func (v *Variables) endClientsAfter(ctx context.Context, newest uint64) error {
+	ids, err := v.replica.sessions.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+sqladmin.IsClientSession+" AND id > "+strconv.FormatUint(newest, 10))
+	return errors.Join(err, v.replica.sessions.EndAll(ctx, ids))
+}
+
+// closeTables runs FLUSH TABLES, so that generated columns are not computed with stale session
+// variables. A table in the table cache keeps some variables, such as div_precision_increment, from
+// the session that opened it. All other sessions then compute its generated columns with those
+// values.
+func (v *Variables) closeTables(ctx context.Context) error {
+	conn, end, err := v.replica.Session(ctx)
+	if err != nil {
+		return fmt.Errorf("close open tables: %w", err)
+	}
+	defer end()
+	// Ignore a lock wait timeout. The server closes the tables that are still in use as soon as the
+	// statements that use them end.
+	if err := table.Exec(ctx, conn, sqladmin.ShortLockWait, "FLUSH LOCAL TABLES"); err != nil && !wire.HasCode(err, wire.CodeLockWaitTimeout) {
+		return fmt.Errorf("close open tables: %w", err)
+	}
+	return nil
+}
+
+// stop calls f to stop the applier, and then restores the global variables.
+func (v *Variables) stop(ctx context.Context, f func() error) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if err := f(); err != nil {
+		return err
+	}
+	return v.restoreGlobals(ctx)
+}
+
+func (v *Variables) restoreGlobals(ctx context.Context) error {
+	if len(v.displaced) == 0 {
+		return nil
+	}
+	global, _, err := v.resolve(ctx, nil)
+	for name := range v.displaced {
+		if err == nil {
+			err = v.setGlobal(ctx, name, global[name])
+		}
+	}
+	if err == nil {
+		v.displaced = nil
+	}
+	return err
+}
+
+// resolve computes the variables with which the applier should start. The first result holds the
+// server's global values. The second holds the same variables, overridden by the given values.
+// Variables that this server lacks are omitted. The caller holds v.mu.
+func (v *Variables) resolve(ctx context.Context, values map[string]string) (global, wanted map[string]string, err error) {
+	names := append(slices.Clone(DDLVariables), ReadThreads)
+	for name := range values {
+		if !slices.Contains(names, name) {
+			return nil, nil, fmt.Errorf("set variable %q for replication: this release does not support it (hint: upgrade this node)", name)
+		}
+	}
+	if global, err = sqladmin.ReadVariables(ctx, v.replica.DB(), "SHOW GLOBAL VARIABLES WHERE Variable_name", names); err != nil {
+		return nil, nil, err
+	}
+	for name, own := range v.displaced {
+		if global[name] == v.current[name] { // restore the original value only if the variable has not been reconfigured meanwhile
+			global[name] = own
+		}
+	}
+	wanted = maps.Clone(global)
+	for name, value := range values {
+		if _, known := global[name]; known {
+			wanted[name] = value
+		}
+	}
+	return global, wanted, nil
+}
+
+func (v *Variables) setGlobals(ctx context.Context, from, to map[string]string) (err error) {
+	for _, name := range sqladmin.ChangedOptions(from, to) {
+		err = errors.Join(err, v.setGlobal(ctx, name, to[name]))
+	}
+	return err
+}
+
+func (v *Variables) setGlobal(ctx context.Context, name, text string) error {
+	var value any
+	if text != "" {
+		value = sqladmin.GlobalValue(text)
+	}
+	return v.replica.Exec(ctx, "set "+name, "SET GLOBAL "+name+" = ?", value)
+}

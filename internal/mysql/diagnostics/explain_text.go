@@ -1,0 +1,162 @@
+package diagnostics
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// Unexplainable is the reason why a sample statement cannot be explained. The reason never contains
+// a literal from the statement.
+type Unexplainable string
+
+func (u Unexplainable) Error() string { return string(u) }
+
+const (
+	errTruncated = Unexplainable("the sample is truncated; see performance_schema_max_sql_text_length")
+	errMisread   = Unexplainable("the sample depends on the sql_mode or the character set of its session")
+)
+
+// beforeParenthesis lists the words that may precede "(" in a statement that is passed to EXPLAIN.
+// They are keywords, and built-in functions that have no side effect and do not wait. Other
+// functions are refused, because even EXPLAIN evaluates a function whose arguments are constant.
+// The list also omits functions that multiply the length of a string, such as HEX, because nested
+// calls of them could build a huge value.
+var beforeParenthesis = strings.Fields(`all and as between by case distinct div else from having in index interval join key like mod not of on
+	or over partition regexp rlike row select straight_join then using when where xor
+	binary cast char convert datetime decimal coalesce greatest if ifnull isnull least nullif
+	any_value avg bit_and bit_or bit_xor count group_concat grouping json_arrayagg json_objectagg max min std stddev sum variance
+	dense_rank first_value lag last_value lead ntile rank row_number
+	abs ceil ceiling conv crc32 exp floor ln log pow power rand round sign sqrt truncate
+	ascii bin_to_uuid char_length concat concat_ws elt field find_in_set format inet6_aton inet6_ntoa inet_aton inet_ntoa instr lcase left
+	length locate lower ltrim md5 position regexp_like reverse right rtrim sha1 sha2 strcmp substr substring substring_index trim
+	ucase unhex upper uuid_to_bin
+	adddate convert_tz curdate current_date current_timestamp curtime date date_add date_format date_sub datediff day dayofmonth dayofweek
+	extract from_unixtime hour last_day minute month now quarter second str_to_date subdate sysdate time timediff timestamp timestampadd
+	timestampdiff to_days unix_timestamp utc_date utc_timestamp week weekday year yearweek
+	json_array json_contains json_contains_path json_extract json_length json_object json_overlaps json_type json_unquote json_value`)
+
+// maxNesting limits the depth of parentheses in a statement that is explained. Nested function
+// calls can build huge strings, and the server cannot be interrupted while it compares such
+// strings.
+const maxNesting = 10
+
+// timeLimitHint matches an optimizer hint that has no effect on the plan.
+var timeLimitHint = regexp.MustCompile(`(?i)/\*\+\s*MAX_EXECUTION_TIME\s*\(\s*\d+\s*\)\s*\*/`)
+
+// selectOf builds the SELECT that is explained in place of a sampled statement. It checks all
+// tokens first, so the result has no comment, subquery, variable or locking clause, and calls only
+// the functions in beforeParenthesis. The second result is true if the sampled statement is an
+// UPDATE or a DELETE.
+func selectOf(x Sample) (query string, converted bool, err error) {
+	if strings.HasPrefix(x.Normalized, "PREPARE ") || strings.HasPrefix(x.Normalized, "EXECUTE ") {
+		return "", false, Unexplainable("it is a prepared statement, whose parameters MySQL does not record")
+	}
+	tokens, err := sampleTokens(x)
+	if err != nil {
+		return "", false, err
+	}
+	if !tokens.Is(0, "select", "update", "delete", "with", "(") {
+		return "", false, Unexplainable("only SELECT, UPDATE and DELETE are explained")
+	}
+	if err := checkTokens(tokens, x.Normalized); err != nil {
+		return "", false, err
+	}
+	// Omit a locking clause, because the optimizer would otherwise lock the rows that it reads.
+	for i := range tokens {
+		if tokens.Match(i, "for", "update") || tokens.Match(i, "for", "share") || tokens.Match(i, "lock", "in") {
+			tokens = tokens[:i]
+			break
+		}
+	}
+	tokens = slices.DeleteFunc(tokens, func(t sqltext.Token) bool { // these modifiers are not allowed inside parentheses or in a SELECT
+		return t.Is("high_priority", "low_priority", "sql_calc_found_rows")
+	})
+	switch {
+	case tokens.Is(0, "delete"):
+		query = "SELECT * " + tokens.From(max(0, tokens.Find(0, "from"))).Join()
+	case tokens.Is(0, "update"):
+		first := tokens.Skip(1, "ignore")
+		set := max(first, tokens.Find(first, "set"))
+		rest := tokens.Find(set, "where", "order", "limit")
+		if query = "SELECT * FROM " + tokens[first:set].Join(); rest >= 0 {
+			query += " " + tokens[rest:].Join()
+		}
+	default:
+		return tokens.Join(), false, nil
+	}
+	return query, true, nil
+}
+
+// sampleTokens returns the tokens of a complete sample, without a final semicolon.
+func sampleTokens(x Sample) (tokens sqltext.Tokens, err error) {
+	if x.Truncated || strings.HasSuffix(x.Text, "...") {
+		return nil, errTruncated
+	}
+	lexer, end := sqltext.NewLexer(x.Text, sqltext.Mode{}), 0
+	for {
+		t, skipped := lexer.Next(), x.Text[end:]
+		if t.Kind != sqltext.End {
+			skipped = x.Text[end:t.From]
+		}
+		if skipped = timeLimitHint.ReplaceAllString(skipped, ""); strings.Contains(skipped, "/*!") || strings.Contains(skipped, "/*+") {
+			return nil, Unexplainable("it has an optimizer hint or an executable comment")
+		}
+		if t.Kind == sqltext.End {
+			break
+		}
+		tokens, end = append(tokens, t), t.To()
+	}
+	if lexer.Unterminated() || !utf8.ValidString(x.Text) {
+		return nil, errMisread
+	}
+	if tokens.Is(len(tokens)-1, ";") {
+		tokens = tokens[:len(tokens)-1]
+	}
+	return tokens, nil
+}
+
+// checkTokens returns an error if the tokens contain anything that the optimizer might execute. The
+// error must not reveal the client's literals, and an apparent function name might be part of a
+// misparsed literal. The error therefore names a function only if the name also appears in
+// normalized, the statement's DIGEST_TEXT, which has no literals.
+func checkTokens(tokens sqltext.Tokens, normalized string) error {
+	depth := 0
+	for i, t := range tokens {
+		switch {
+		case t.Is("("):
+			name := tokens.At(i - 1)
+			if depth++; depth > maxNesting {
+				return Unexplainable("its parentheses are nested too deeply")
+			}
+			if i == 0 || name.Kind == sqltext.Symbol || name.Is(beforeParenthesis...) && !tokens.Is(i-2, ".") ||
+				tokens.Is(i+1, "select", "with", "table", "values") {
+				continue
+			}
+			if !name.IsName() || !strings.Contains(strings.ToLower(normalized), name.Lower()) {
+				return Unexplainable("it calls a function that EXPLAIN might execute")
+			}
+			return Unexplainable("it calls " + name.Value() + "(), which EXPLAIN might execute")
+		case t.Is(")"):
+			if depth--; depth < 0 {
+				return errMisread
+			}
+		case depth > 0 && t.Is("select", "table", "values"):
+			return Unexplainable("it has a subquery, which EXPLAIN might execute")
+		case t.Is("@", "@@", ":=", "into"):
+			return Unexplainable("it uses a variable or INTO")
+		case t.Is(";"):
+			return Unexplainable("the sample has several statements")
+		case t.Kind == sqltext.Symbol && !strings.Contains(",.*+-/%=<>!~^&|", t.Text),
+			t.Is("-") && tokens.Is(i+1, "-") && tokens[i+1].From == t.To(): // "--" followed by a space would begin a comment
+			return Unexplainable("it has unusual syntax")
+		}
+	}
+	if depth != 0 {
+		return errMisread
+	}
+	return nil
+}

@@ -1,0 +1,50 @@
+package diagnostics
+
+import (
+	"database/sql"
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// The queries that inspect tables for the node's status must work without the Performance Schema,
+// and must not wait for locked tables.
+func TestKeylessTablesAreFoundWithoutOpeningThem(t *testing.T) {
+	s := startServer(t, sqltest.Config{})
+	client := sql.OpenDB(sqltest.Connector(t, s))
+	defer client.Close()
+	client.SetMaxOpenConns(1)
+	statements := []string{"SET GLOBAL read_only = OFF", "SET sql_log_bin = 0", "CREATE DATABASE `d-é`", "USE `d-é`"}
+	for name, definition := range map[string]string{
+		"`no key é`":    "(a INT, KEY (a))",
+		"nullable":      "(a INT, UNIQUE (a))",
+		"partitioned":   "(a INT) PARTITION BY HASH (a) PARTITIONS 2",
+		"with_primary":  "(a INT PRIMARY KEY)",
+		"with_not_null": "(a INT NOT NULL, UNIQUE (a))",
+	} {
+		statements = append(statements, "CREATE TABLE "+name+definition, "INSERT INTO "+name+" VALUES (1), (2), (3), (4)", "ANALYZE TABLE "+name)
+	}
+	statements = append(statements, "CREATE DATABASE e", "CREATE TABLE e.tree (a INT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a))",
+		"CREATE TABLE tree (a INT AUTO_INCREMENT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a))")
+	statements = append(statements, "CREATE TABLE small (a INT)", "LOCK TABLES nullable WRITE, partitioned WRITE")
+	if err := table.Exec(t.Context(), client, statements...); err != nil {
+		t.Fatal(err)
+	}
+	tables := Tables{s.Client}
+	var want []TableRows
+	for _, name := range []string{"no key é", "nullable", "partitioned"} {
+		want = append(want, TableRows{table.Name{Schema: "d-é", Name: name}, 4})
+	}
+	if got, err := tables.Keyless(t.Context(), 3); err != nil || !slices.Equal(got, want) {
+		t.Errorf("got %v, %v; want %v", got, err, want)
+	}
+	if _, err := tables.AutoIncrementColumn(t.Context(), "e", "tree"); !errors.Is(err, ErrCascades) {
+		t.Errorf("self-referencing foreign key: %v", err)
+	}
+	if column, err := tables.AutoIncrementColumn(t.Context(), "d-é", "tree"); err != nil || column != "a" {
+		t.Errorf("foreign key to a table of the same name in another schema: %q, %v", column, err)
+	}
+}
