@@ -12,8 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/rolling"
-	"github.com/phxsql/phxsql/internal/cluster/setup"
+	"github.com/phxsql/phxsql/internal/cluster/members/rolling"
+	"github.com/phxsql/phxsql/internal/cluster/members/setup"
 	"github.com/phxsql/phxsql/internal/mysql/defects"
 	"github.com/phxsql/phxsql/internal/mysql/defects/scratch"
 	"github.com/phxsql/phxsql/internal/mysql/install"
@@ -106,11 +106,11 @@ func (o *engineCheck) run(ctx context.Context, io stdio) error {
 // cluster returns nil if there is no cluster to check.
 func (o *engineCheck) cluster() (*api.Client, error) {
 	if o.noCluster {
-		return nil, nil //nolint:nilnil // see above
+		return nil, nil // see above
 	}
 	c, err := o.connect()
 	if hint.IsUsage(err) && o.config == "" && o.token == "" && len(o.addrs) == 0 {
-		return nil, nil //nolint:nilnil // no configuration was found
+		return nil, nil // no configuration was found
 	}
 	return c, err
 }

@@ -75,7 +75,7 @@ func importResumeCommand(io stdio, action string, cmd *cobra.Command) *cobra.Com
 				"the import is still paused; see 'phxsql import status'")
 		}
 		return st, err
-	}, renderFollow)
+	}, renderImport)
 	cmd.Flags().StringVar(&req.GTID, "gtid", "", "refuse unless the import is paused at this transaction")
 	if action == api.ResumeRetry {
 		cmd.Flags().StringVar(&req.Statement, "before", "", "a DDL `statement` to execute in the cluster first, for example to correct a table")

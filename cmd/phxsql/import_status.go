@@ -22,10 +22,10 @@ transaction at which it is paused, if any. The initial copy reports its progress
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.FollowStatus, error) {
 		return api.GetFollowStatus.Call(ctx, c)
-	}, renderFollow)
+	}, renderImport)
 }
 
-func renderFollow(w io.Writer, st api.FollowStatus) error {
+func renderImport(w io.Writer, st api.FollowStatus) error {
 	if st.State == api.FollowNone {
 		fmt.Fprintln(w, "the cluster is not replicating from a source server")
 		if e := st.Ended; e != nil {

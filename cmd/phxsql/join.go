@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/setup"
+	"github.com/phxsql/phxsql/internal/cluster/members/setup"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 

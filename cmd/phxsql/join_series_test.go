@@ -9,7 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 )
 
 func TestJoinChecksMySQLSeriesBeforeJoining(t *testing.T) {

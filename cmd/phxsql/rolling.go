@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/rolling"
+	"github.com/phxsql/phxsql/internal/cluster/members/rolling"
 )
 
 func rollingRestartCommand(io stdio) *cobra.Command {

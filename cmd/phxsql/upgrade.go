@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/rolling"
-	"github.com/phxsql/phxsql/internal/cluster/setup"
+	"github.com/phxsql/phxsql/internal/cluster/members/rolling"
+	"github.com/phxsql/phxsql/internal/cluster/members/setup"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 

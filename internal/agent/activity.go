@@ -3,7 +3,7 @@ package agent
 import (
 	"path/filepath"
 
-	"github.com/phxsql/phxsql/internal/cluster/activity"
+	"github.com/phxsql/phxsql/internal/cluster/insight/activity"
 )
 
 func newActivity(a *Agent) *activity.Recorder {

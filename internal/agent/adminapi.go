@@ -40,7 +40,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.HandleStream(api.DumpLog, func(ctx context.Context, r api.LogRange, send func(api.LogEntry) error) error {
 			return a.LogDump(ctx, r.From, r.To, send)
 		}),
-		apiserver.HandleStream(api.FindOrphans, a.auditor.FindOrphans),
+		apiserver.HandleStream(api.FindOrphans, a.checker.FindOrphans),
 		apiserver.HandleStream(api.FindChanges, a.changes.FindChanges),
 		apiserver.Handle(api.Undo, a.changes.Undo),
 		apiserver.HandleResource(api.ListReaders, a.listReaders),
@@ -60,7 +60,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.Handle(api.Promote, a.switchovers.Promote),
 		apiserver.Handle(api.Pause, a.settings.Pause),
 		apiserver.Handle(api.SetReadOnly, a.readOnly.SetReadOnly),
-		apiserver.Handle(api.RunAudit, a.auditor.Now),
+		apiserver.Handle(api.RunAudit, a.checker.Now),
 
 		apiserver.Handle(api.InitCluster, a.members.Init),
 		apiserver.Handle(api.AddMember, a.members.AddMember),

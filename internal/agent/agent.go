@@ -10,30 +10,30 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/accounts"
-	"github.com/phxsql/phxsql/internal/cluster/activity"
-	"github.com/phxsql/phxsql/internal/cluster/backlog"
-	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
+	"github.com/phxsql/phxsql/internal/cluster/clients/accountadmin"
 	"github.com/phxsql/phxsql/internal/cluster/clients/readforward"
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
-	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/eventlog"
-	"github.com/phxsql/phxsql/internal/cluster/health"
-	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/clients/rules"
+	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
+	"github.com/phxsql/phxsql/internal/cluster/failover/backlog"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/health"
+	"github.com/phxsql/phxsql/internal/cluster/failover/placement"
+	"github.com/phxsql/phxsql/internal/cluster/failover/virtualip"
+	"github.com/phxsql/phxsql/internal/cluster/failover/warmup"
+	"github.com/phxsql/phxsql/internal/cluster/insight/activity"
+	"github.com/phxsql/phxsql/internal/cluster/insight/eventlog"
+	"github.com/phxsql/phxsql/internal/cluster/insight/tables"
+	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
+	"github.com/phxsql/phxsql/internal/cluster/members/membership"
+	"github.com/phxsql/phxsql/internal/cluster/members/noderestart"
+	"github.com/phxsql/phxsql/internal/cluster/members/rebuild"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/cluster/placement"
-	"github.com/phxsql/phxsql/internal/cluster/rebuild"
-	"github.com/phxsql/phxsql/internal/cluster/restart"
 	"github.com/phxsql/phxsql/internal/cluster/retention"
-	"github.com/phxsql/phxsql/internal/cluster/rules"
-	"github.com/phxsql/phxsql/internal/cluster/sessions"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
-	"github.com/phxsql/phxsql/internal/cluster/tables"
-	"github.com/phxsql/phxsql/internal/cluster/virtualip"
-	"github.com/phxsql/phxsql/internal/cluster/warmup"
+	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
-	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/migration/replicator"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -141,7 +141,7 @@ type Agent struct {
 	bootstrap   *bootstrap.Manager
 
 	// Verification and recovery of data.
-	auditor *consistency.Auditor
+	checker *consistency.Checker
 	rebuild *rebuild.Rebuilder
 	salvage *eventlog.Salvage
 	backups *backups
@@ -155,12 +155,12 @@ type Agent struct {
 	rules      *rules.Rules
 	resources  *activity.ResourceMeter
 	tables     *tables.Reporter
-	accounts   *accounts.Keeper
-	restart    *restart.Restarter
+	accounts   *accountadmin.Keeper
+	restart    *noderestart.Restarter
 	readOnly   *readOnlyMode
 	gates      *gates
-	replicator *upstream.Replicator
-	failback   *upstream.Failback
+	replicator *replicator.Replicator
+	failback   *replicator.Failback
 }
 
 // check validates the machine, the secret and the MySQL installation before anything is modified.

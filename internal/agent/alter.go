@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/phxsql/phxsql/internal/cluster/alter"
-	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/relay/source"
 )

@@ -11,21 +11,21 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/accounts"
-	"github.com/phxsql/phxsql/internal/cluster/activity"
-	"github.com/phxsql/phxsql/internal/cluster/bootstrap"
-	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/cluster/inputs"
-	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/clients/accountadmin"
+	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/insight/activity"
+	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
+	"github.com/phxsql/phxsql/internal/cluster/members/membership"
+	"github.com/phxsql/phxsql/internal/cluster/members/noderestart"
+	"github.com/phxsql/phxsql/internal/cluster/members/rebuild"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/cluster/rebuild"
-	"github.com/phxsql/phxsql/internal/cluster/restart"
 	"github.com/phxsql/phxsql/internal/cluster/retention"
-	"github.com/phxsql/phxsql/internal/cluster/sessions"
+	"github.com/phxsql/phxsql/internal/cluster/verify/determinism"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
-	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/migration/replicator"
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
@@ -74,7 +74,7 @@ func (a *Agent) build(ctx context.Context) error {
 	if err := a.buildEvents(); err != nil {
 		return err
 	}
-	a.buildAudits(ctx)
+	a.buildChecks(ctx)
 	if a.fork, err = newForkGuard(a); err != nil {
 		return err
 	}
@@ -224,7 +224,7 @@ func (a *Agent) checkMembership() error {
 // the proxy's clients.
 func (a *Agent) buildProxy() (*gates, error) {
 	a.frontend.attach(a.db.Server, a.peers, a.transport, a.keys)
-	g := &gates{busy: busySessions(a.db.Server), addr: a.peers.RWAddr, outside: a.journal.upstreamAddr,
+	g := &gates{busy: busySessions(a.db.Server), addr: a.peers.RWAddr, importSource: a.journal.importSourceAddr,
 		lease: a.group.LeaseValid, term: func() paxos.Ballot { return a.group.Leader().Term }, serves: a.frontend.writeCACertificate}
 	po := proxy.Options{
 		Socket: a.db.Socket(), Gate: g.allows, Key: serverKey(filepath.Join(filepath.Dir(a.db.Socket()), "data", "private_key.pem")),
@@ -233,7 +233,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 		MaxSessions: a.cfg.Proxy.MaxConnections, ServerSessions: a.db.Options.ClientLimit, Logger: a.component("proxy"),
 		SpareSessions: mysqld.SpareConnections, MayUseSpare: a.mayUseSpare, SetGlobals: a.setGlobals,
 	}
-	a.failback = upstream.NewFailback(a.journal.Journal, a.peers, a.settings.Change)
+	a.failback = replicator.NewFailback(a.journal.Journal, a.peers, a.settings.Change)
 	po.NativeHash = a.failback.NativeHash
 	a.readers = newBinlogReaders(a)
 	reloader := proxy.Reloader{Execute: func(ctx context.Context, text string) error { return a.db.Exec(ctx, "reload the grant tables", text) }}
@@ -257,7 +257,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
 	po.Programs, po.Guard, po.Split = a.programs, a.inputs, splitOptions(a, reads)
-	po.RecordedVariables = inputs.DDLVariables
+	po.RecordedVariables = determinism.DDLVariables
 	p, err := proxy.New(po)
 	if err != nil {
 		return nil, err
@@ -282,7 +282,7 @@ func (a *Agent) buildControlLoop(g *gates) {
 	unproved := a.needsVerification()
 	a.loop = control.New(control.Options{
 		Self: a.cfg.Node.ID, Consensus: consensusAdapter{a.group}, Journal: a.journal, Server: a.db, Tail: a.tail, Gate: g, Restorer: a.rebuild,
-		Peers: a.peers.Table, HealthChecks: healthChecks{a.canaries, a.db.FullText}, Findings: &a.auditor.Eligibility, Reporter: a.reporter(), Logger: a.log,
+		Peers: a.peers.Table, HealthChecks: healthChecks{a.canaries, a.db.FullText}, Findings: &a.checker.Eligibility, Reporter: a.reporter(), Logger: a.log,
 		AwaitCatchUp: func(ctx context.Context, next paxos.NodeID) bool {
 			return a.intake.AwaitCatchUp(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })
 		},
@@ -291,7 +291,7 @@ func (a *Agent) buildControlLoop(g *gates) {
 		Rank:            a.rank,
 		FailoverBlocked: func() bool { return a.settings.FailoverBlocked() },
 		ReadOnly:        func() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() },
-		ExternalSource:  func() decide.ExternalSource { return upstream.Outside(a.journal.Journal) },
+		ImportState:     func() decide.ImportState { return replicator.ImportState(a.journal.Journal) },
 		Busy: func() (time.Duration, bool) {
 			s, err := proc.StatOf(a.db.PID())
 			return s.Busy, err == nil
@@ -303,7 +303,7 @@ func (a *Agent) buildControlLoop(g *gates) {
 
 // buildMembers builds the components that manage membership or operate on individual members.
 func (a *Agent) buildMembers() {
-	a.switchovers = (&switchovers{peers: a.peers, loop: a.loop, auditor: a.auditor, settings: a.settings.Now, members: func() []api.MemberStatus {
+	a.switchovers = (&switchovers{peers: a.peers, loop: a.loop, checker: a.checker, settings: a.settings.Now, members: func() []api.MemberStatus {
 		st, _ := a.Status(context.Background()) // never fails
 		return st.Members
 	}, preference: a.preference}).register()
@@ -326,13 +326,13 @@ func (a *Agent) buildMembers() {
 		Known:    func(id paxos.NodeID) bool { _, ok := a.group.Leader().Members.Find(id); return ok },
 		Replayed: func() bool { return a.journal.Through() >= chosenAtStart },
 	})
-	a.restart = restart.New(restart.Options{
+	a.restart = noderestart.New(noderestart.Options{
 		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Find: a.switchovers.find, Serves: a.gateOpen,
 		Check: a.opt.Restart, Runs: a.engineRelease(), Config: nextConfig(a), Logger: a.log,
 		Install: a.install, Server: a.db.Server, Settings: a.journal, TrialDir: config.UpgradeTrialDirOf(&a.cfg),
 		Settle: func(ctx context.Context) (func(), error) { return a.db.alters.Settle(ctx) },
 	})
-	a.accounts = accounts.New(accounts.Options{
+	a.accounts = accountadmin.New(accountadmin.Options{
 		Self: a.cfg.Node.ID, Clients: a.db.Accounts, Agents: a.db.Agents,
 		Role: roleGuard{a}, Source: a.source, Journal: a.journal, Peers: a.peers, Key: a.key,
 		Members: func() []paxos.Member { return a.group.Leader().Members.List },

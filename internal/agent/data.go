@@ -3,8 +3,8 @@ package agent
 import (
 	"context"
 
-	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/cluster/rebuild"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/members/rebuild"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -59,7 +59,7 @@ func (d localData) Inherit(harmless *gtid.Set) { d.db.errant.Inherit(harmless) }
 func (d localData) Replaced() {
 	d.db.uuid.Store(nil)
 	d.retention.Forget()
-	d.auditor.Eligibility.Replaced()
+	d.checker.Eligibility.Replaced()
 }
 
 func (d localData) Lacks(oldest paxos.Instance) { d.loop.Lacks(oldest) }

@@ -3,7 +3,7 @@ package agent
 import (
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 )
 
 // A leader whose epoch is not chosen yet may serve as a clone donor, but only if its data needs no

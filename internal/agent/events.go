@@ -5,9 +5,9 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/eventlog"
-	"github.com/phxsql/phxsql/internal/cluster/health"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/health"
+	"github.com/phxsql/phxsql/internal/cluster/insight/eventlog"
 )
 
 // buildEvents builds the event log, and the component that saves a copy of rolled-back

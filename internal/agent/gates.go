@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -26,16 +26,16 @@ type gates struct {
 	addr  func(paxos.NodeID) (string, bool)
 	lease func() bool
 	term  func() paxos.Ballot // returns the term in which this node is the leader, or zero
-	// outside returns the address of the source server that the cluster replicates from.
-	outside func() (string, bool)
-	serves  func() // called when the local server begins to serve
+	// importSource returns the address of the source server that the cluster replicates from.
+	importSource func() (string, bool)
+	serves       func() // called when the local server begins to serve
 
-	held          clientHold
-	open          atomic.Pointer[paxos.Ballot] // the term for which the gate is open; nil if it is closed
-	drained       atomic.Bool
-	undrain       context.CancelFunc
-	cut           chan struct{} // closed when the latest call of Close has disconnected all sessions; nil before the first call
-	routesOutside bool          // the read-write port forwards to an external server
+	held           clientHold
+	open           atomic.Pointer[paxos.Ballot] // the term for which the gate is open; nil if it is closed
+	drained        atomic.Bool
+	undrain        context.CancelFunc
+	cut            chan struct{} // closed when the latest call of Close has disconnected all sessions; nil before the first call
+	routesToSource bool          // the read-write port forwards to an external server
 }
 
 // allows reports whether the proxy may forward data from the server to a client. The proxy calls it
@@ -119,12 +119,12 @@ func (g *gates) CloseReads(reason string) { g.proxy.SetLocal(false, reason) }
 
 // RouteTo routes new sessions to the master.
 func (g *gates) RouteTo(r decide.Route) {
-	wasOutside := g.routesOutside
-	g.routesOutside = r.Kind == decide.RouteExternal
+	wasImporting := g.routesToSource
+	g.routesToSource = r.Kind == decide.RouteExternal
 	switch r.Kind {
 	case decide.RouteExternal:
-		if addr, ok := g.outside(); ok {
-			g.setRoute(proxy.Outside(addr))
+		if addr, ok := g.importSource(); ok {
+			g.setRoute(proxy.ToSource(addr))
 			return
 		}
 		g.setRoute(proxy.None("the cluster's source server is not known"))
@@ -138,7 +138,7 @@ func (g *gates) RouteTo(r decide.Route) {
 		g.setRoute(proxy.None("the master has not announced its address"))
 	default:
 		g.setRoute(proxy.None("no master is known"))
-		if wasOutside { // close the sessions that were forwarded to the import's source server, because that server is now read-only
+		if wasImporting { // close the sessions that were forwarded to the import's source server, because that server is now read-only
 			go g.proxy.Cut("the cluster is taking over from its source server")
 		}
 	}

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/cluster/health"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/health"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
@@ -120,7 +120,7 @@ func (a *Agent) start() {
 			t.cancel(err)
 		}
 	})
-	t.start(a.backups.Run, a.fork.Run, a.replicator.Run, a.accounts.Run, a.db.errant.Run, a.auditor.Serve)
+	t.start(a.backups.Run, a.fork.Run, a.replicator.Run, a.accounts.Run, a.db.errant.Run, a.checker.Serve)
 
 	// Monitor and assist mysqld. A witness has no mysqld.
 	if !a.witness() {

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -79,7 +79,7 @@ func newScanExpediter(a *Agent) scanExpediter { return scanExpediter{a.loop, a.s
 func (e scanExpediter) Run(ctx context.Context) {
 	waits := func() bool {
 		s := e.loop.Last()
-		if s == nil || !s.View.Lead.Self || s.View.ExternalSource != decide.OutsideNone || s.View.Engine.Lagging < expediteAfter {
+		if s == nil || !s.View.Lead.Self || s.View.ImportState != decide.ImportNone || s.View.Engine.Lagging < expediteAfter {
 			return false
 		}
 		executed, err := e.db.ExecutedSet(ctx)

@@ -3,7 +3,7 @@ package agent
 import (
 	"context"
 
-	"github.com/phxsql/phxsql/internal/cluster/placement"
+	"github.com/phxsql/phxsql/internal/cluster/failover/placement"
 	"github.com/phxsql/phxsql/paxos"
 )
 

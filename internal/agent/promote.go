@@ -33,7 +33,7 @@ func (s *switchovers) onPromote(ctx context.Context, _ paxos.NodeID, req api.Pro
 	// evidence of the skipped transaction. Without the mark, a promotion that fails midway could
 	// leave no trace of the loss.
 	if last := s.loop.Last(); req.AcceptDataLoss && last != nil && last.Skipped != "" {
-		if err := s.auditor.Eligibility.MarkUnverified(ctx, last.Skipped); err != nil {
+		if err := s.checker.Eligibility.MarkUnverified(ctx, last.Skipped); err != nil {
 			return api.PromoteResult{}, err
 		}
 	}

@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
-	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/migration/replicator"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -67,7 +67,7 @@ func (m *readOnlyMode) SetReadOnly(ctx context.Context, req api.ReadOnlyRequest)
 }
 
 func (m *readOnlyMode) onRequest(ctx context.Context, _ paxos.NodeID, req api.ReadOnlyRequest) (api.ReadOnlyResult, error) {
-	if upstream.Outside(m.journal) != decide.OutsideNone {
+	if replicator.ImportState(m.journal) != decide.ImportNone {
 		return api.ReadOnlyResult{}, api.Refused("is_replica", "the cluster replicates from another server, and its read-write ports forward to it",
 			"stop the writes on that server, or make this cluster the primary with 'phxsql import finish'")
 	}

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -69,7 +69,7 @@ func (p readyProbe) NotReady(context.Context) string {
 		lagging: !a.witness() && s.Lag > peers.NearLag, barred: a.group.ElectableIn() > 0, hasMaster: a.group.LeaseValid(),
 	}
 	if leader, alive := a.peers.Alive(lead.Leader); alive && a.peers.Reaches(lead.Leader) {
-		v.hasMaster = leader.Member.Master || s.View.ExternalSource != decide.OutsideNone
+		v.hasMaster = leader.Member.Master || s.View.ImportState != decide.ImportNone
 		for _, id := range slices.Sorted(maps.Keys(leader.Connected)) {
 			if m, _ := lead.Members.Find(id); m.Votes() && !a.peers.Reaches(id) {
 				v.unconnected = append(v.unconnected, id)

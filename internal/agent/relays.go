@@ -9,13 +9,13 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
-	"github.com/phxsql/phxsql/internal/cluster/errant"
-	"github.com/phxsql/phxsql/internal/cluster/flowcontrol"
-	"github.com/phxsql/phxsql/internal/cluster/inputs"
-	"github.com/phxsql/phxsql/internal/cluster/rebuild"
+	"github.com/phxsql/phxsql/internal/cluster/failover/flowcontrol"
+	"github.com/phxsql/phxsql/internal/cluster/members/rebuild"
+	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
+	"github.com/phxsql/phxsql/internal/cluster/verify/determinism"
+	"github.com/phxsql/phxsql/internal/cluster/verify/errant"
 	"github.com/phxsql/phxsql/internal/consensus/replica"
-	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/migration/replicator"
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -53,7 +53,7 @@ type relays struct {
 	intake   *flowcontrol.Throttle
 
 	inspector *sqladmin.Inspector
-	inputs    *inputs.Master
+	inputs    *determinism.Master
 }
 
 // journalAdapter adapts a journal.Journal to the control loop's interface.
@@ -92,7 +92,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	a.db.events.Allowed = eventsAllowed(a.journal.Journal, a.cfg.Engine.RunEvents)
 	a.db.events.OffAsOnSource = func() bool {
 		s, _ := a.journal.Settings()
-		return upstream.SchedulerOffAsOnSource(s)
+		return replicator.SchedulerOffAsOnSource(s)
 	}
 	if a.db.alters, err = newAlterFollower(ctx, a); err != nil {
 		return err
@@ -102,8 +102,8 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	if a.inspector, err = a.db.NewInspector(); err != nil {
 		return err
 	}
-	a.inputs = inputs.New(inputs.Options{
-		Server: a.inspector, Suspect: func(tables []table.Name) { a.auditor.Suspect(tables) }, FillsZones: a.db.Zones.IsLoader,
+	a.inputs = determinism.New(determinism.Options{
+		Server: a.inspector, Suspect: func(tables []table.Name) { a.checker.Suspect(tables) }, FillsZones: a.db.Zones.IsLoader,
 		Refuse: func(connection uint32, e *wire.Error) { a.proxy.Refuse(connection, e) }, Logger: a.component("inputs"),
 		Variables: func(connection uint32) proxy.Variables { return a.proxy.Variables(connection) },
 	})
@@ -120,7 +120,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	}
 	a.intake = flowcontrol.New(ctx, flowcontrol.Options{
 		Self: a.cfg.Node.ID, Log: a.group, Peers: a.peers.Table, Members: func() []paxos.Member { return a.group.Leader().Members.List },
-		Serves: func() bool { _, reads := upstreamEpoch(a.loop.Last()); return reads || a.gateOpen() },
+		Serves: func() bool { _, reads := importEpoch(a.loop.Last()); return reads || a.gateOpen() },
 		MaxLag: func() time.Duration { return a.settings.Now().Flow.MaxLag.D() }, Logger: a.log,
 	})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -138,7 +138,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		Options:     replicaOptions{a.settings, a},
 		SyncLog:     func(ctx context.Context) error { return syncChosen(ctx, a.wal, a.group.Chosen()) },
 		CaughtUp:    a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused,
-		HoldForAudit: func(ctx context.Context, text []byte) { a.auditor.Hold(ctx, text) }, Logger: a.component("source"),
+		HoldForCheck: func(ctx context.Context, text []byte) { a.checker.Hold(ctx, text) }, Logger: a.component("source"),
 	}.For(a.db.Applier()))
 	a.rebuild = rebuild.New(rebuild.Options{
 		Self: a.cfg.Node.ID, Version: a.install.Version.Release(), Admin: a.advertised.Admin, Credentials: a.creds,
@@ -146,7 +146,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		Verification: rebuild.VerificationFile(filepath.Join(a.cfg.Node.DataDir, "verification.json")),
 		Base:         a.bases, Peers: a.peers, Node: localData{a}, CommitTime: a.intake.CommitTime, KeepRole: roleGuard{a}.Keep,
 		Compare: func(ctx context.Context, master paxos.NodeID, from *consistency.Cursor) (consistency.VerifyAnswer, error) {
-			return a.auditor.Verify(ctx, master, from)
+			return a.checker.Verify(ctx, master, from)
 		},
 		Logger: a.log,
 	})

@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"github.com/phxsql/phxsql/internal/cluster/rules"
+	"github.com/phxsql/phxsql/internal/cluster/clients/rules"
 )
 
 func newRules(a *Agent) *rules.Rules {

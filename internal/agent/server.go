@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/alter"
-	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/cluster/errant"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/failover/eventscheduler"
+	"github.com/phxsql/phxsql/internal/cluster/verify/errant"
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/install"
@@ -37,7 +37,7 @@ type localServer struct {
 	// becomes writable.
 	recordOptions func(context.Context) error
 	// retries reports whether restarting the applier is enough to recover from a replication error;
-	// see upstream.Replicator.Retries. The field is set before the server first starts.
+	// see replicator.Replicator.Retries. The field is set before the server first starts.
 	retries func(executed *gtid.Set, errno int, message string) bool
 	// skipped is called to report that the server has skipped a transaction of the log. It must be
 	// set if the field errant is set.
@@ -279,7 +279,7 @@ func (d *localServer) StartReplica(ctx context.Context) error {
 }
 
 // StopReplica stops replication, as the first step of every promotion. It waits until no account
-// change is in progress; see package accounts.
+// change is in progress; see package accountadmin.
 func (d *localServer) StopReplica(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()

@@ -12,9 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
-	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/migration/replicator"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -29,7 +29,7 @@ func (a *Agent) buildSettings() (err error) {
 	a.settings = settings.New(settings.Options{
 		Self: a.cfg.Node.ID, File: &a.cfg, Own: a.commonOptions, Journal: a.journal.Journal, Group: a.group, Peers: a.peers, Server: a.db.Server,
 		Install: a.install, Witness: a.witness(),
-		Describe: upstream.Descriptions(),
+		Describe: replicator.Descriptions(),
 		Check: func(ctx context.Context, set map[string]string) error {
 			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]), a.checkVirtualIP(ctx, set))
 		},

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/activity"
-	"github.com/phxsql/phxsql/internal/cluster/backlog"
-	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/decide"
-	"github.com/phxsql/phxsql/internal/cluster/placement"
-	"github.com/phxsql/phxsql/internal/migration/upstream"
+	"github.com/phxsql/phxsql/internal/cluster/failover/backlog"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/placement"
+	"github.com/phxsql/phxsql/internal/cluster/insight/activity"
+	"github.com/phxsql/phxsql/internal/migration/replicator"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
@@ -75,7 +75,7 @@ func (a *Agent) member() api.MemberStatus {
 		Problems: apiProblems(s.Problems), Ineligible: rowdata.Message(s.View.Ineligible()),
 	}
 	if i, why := slices.IndexFunc(m.Problems, func(p api.Problem) bool { return p.Name == decide.RowsDiffer }),
-		a.auditor.Eligibility.RecheckWaits(); i >= 0 && why != "" {
+		a.checker.Eligibility.RecheckWaits(); i >= 0 && why != "" {
 		m.Problems[i].Reason += "; the repair is waiting: " + why
 	}
 	if s.View.Engine.Behind > 0 {
@@ -126,7 +126,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.SettingsAt, m.AccountsAt = &at, a.accounts.Rotated()
 	m.Problems = append(m.Problems, a.retention.Problems(m.Log, s.Serves())...)
 	m.Rebuild, m.Load, m.Split = a.rebuild.Progress(), a.resources.AddTo(a.activity.Load()), a.activity.SplitReads()
-	m.Repaired, m.Audit = a.auditor.Repaired(), a.auditor.Progress()
+	m.Repaired, m.Audit = a.checker.Repaired(), a.checker.Progress()
 	if m.Follow = a.replicator.Status(); m.Follow != nil && m.Follow.Problem != nil {
 		m.Problems = append(m.Problems, *m.Follow.Problem)
 	}
@@ -135,7 +135,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.Problems = append(m.Problems, a.bootstrap.Risks()...)
 	m.Secrets = a.keys.Secrets()
 	for _, problem := range []func() (api.Problem, bool){a.pendingJoin.Problem, a.keys.Problem,
-		a.bootstrap.Problem, a.fork.Problem, a.auditor.Eligibility.Problem} {
+		a.bootstrap.Problem, a.fork.Problem, a.checker.Eligibility.Problem} {
 		if p, ok := problem(); ok {
 			m.Problems = append(m.Problems, p)
 		}
@@ -169,7 +169,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	}
 	slices.SortFunc(st.Members, func(x, y api.MemberStatus) int { return cmp.Compare(x.ID, y.ID) })
 	clarifyNoLeader(st.Members)
-	if !master && upstream.Outside(a.journal.Journal) == decide.OutsideNone {
+	if !master && replicator.ImportState(a.journal.Journal) == decide.ImportNone {
 		if st.Partition == nil && belongs {
 			st.Outage = outageOf(a, st.Members, now)
 		}

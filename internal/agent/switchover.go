@@ -11,11 +11,11 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
-	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/placement"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/cluster/placement"
+	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -32,7 +32,7 @@ type switchoverRequest struct {
 type switchovers struct {
 	peers      *peers.Peers
 	loop       *control.Control
-	auditor    *consistency.Auditor
+	checker    *consistency.Checker
 	settings   func() *config.Config
 	members    func() []api.MemberStatus
 	preference *placement.Preference
@@ -48,7 +48,7 @@ func (s *switchovers) register() *switchovers {
 func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req switchoverRequest) (peers.Nothing, error) {
 	deadline := time.Now().Add(consistency.SettleLimit)
 	for {
-		target, err := s.auditor.AwaitSwitchoverTarget(ctx, req.To, deadline)
+		target, err := s.checker.AwaitSwitchoverTarget(ctx, req.To, deadline)
 		if err != nil {
 			return peers.Nothing{}, err
 		}
@@ -82,7 +82,7 @@ func (s *switchovers) retriable(refusal *api.Error) bool {
 // if a table was altered, and the member's copy of the table has not been verified since. The
 // method implements control.Options.Veto.
 func (s *switchovers) objection(to paxos.NodeID) decide.Problem {
-	if refusal := s.auditor.Unverified(to); refusal != nil {
+	if refusal := s.checker.Unverified(to); refusal != nil {
 		return decide.Problem{Name: refusal.Name, Reason: refusal.Reason, Hint: refusal.Hint}
 	}
 	return decide.Problem{}

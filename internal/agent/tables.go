@@ -1,7 +1,7 @@
 package agent
 
 import (
-	"github.com/phxsql/phxsql/internal/cluster/tables"
+	"github.com/phxsql/phxsql/internal/cluster/insight/tables"
 )
 
 func newTableReporter(a *Agent) *tables.Reporter {

@@ -3,8 +3,8 @@ package agent
 import (
 	"context"
 
+	"github.com/phxsql/phxsql/internal/cluster/failover/warmup"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/cluster/warmup"
 	"github.com/phxsql/phxsql/paxos"
 )
 

@@ -3,7 +3,7 @@ package proxy
 import (
 	"crypto/rand"
 	"crypto/rsa"
-	"crypto/sha1" //nolint:gosec // the protocol's OAEP uses SHA-1
+	"crypto/sha1" // the protocol's OAEP uses SHA-1
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/binary"
@@ -116,7 +116,7 @@ func encryptPassword(tb testing.TB, k *rsa.PublicKey, password string, nonce []b
 	for i := range plain {
 		plain[i] ^= nonce[i%len(nonce)]
 	}
-	blob, err := rsa.EncryptOAEP(sha1.New(), rand.Reader, k, plain, nil) //nolint:gosec // see the import
+	blob, err := rsa.EncryptOAEP(sha1.New(), rand.Reader, k, plain, nil) // see the import
 	if err != nil {
 		tb.Fatal(err)
 	}

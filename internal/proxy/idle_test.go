@@ -108,7 +108,7 @@ func (f *fakeServer) logInTo(t *testing.T, addr string, number uint32, secure bo
 	if secure {
 		write(t, client, wire.AppendPacket(nil, 1, login[wire.HeaderSize:][:wire.TLSRequestSize]))
 		client = tls.Client(client, &tls.Config{InsecureSkipVerify: true,
-			CurvePreferences: []tls.CurveID{tls.X25519}}) //nolint:gosec // like MySQL's clients; the proxy belongs to the test
+			CurvePreferences: []tls.CurveID{tls.X25519}}) // like MySQL's clients; the proxy belongs to the test
 		login[3]++
 	}
 	write(t, client, login)

@@ -26,10 +26,10 @@ func Local() Route { return Route{Kind: RouteLocal} }
 // Remote returns the route to another member's port. For the read-write port, that member is the master.
 func Remote(addr string) Route { return Route{Kind: RouteRemote, Addr: addr} }
 
-// Outside returns the route for use while the cluster replicates from an external server. Traffic
+// ToSource returns the route for use while the cluster replicates from an external server. Traffic
 // is not parsed: TLS passes through to that server, and sessions do not migrate. If addr is a
 // comma-separated list, the first address that responds is used.
-func Outside(addr string) Route { return Route{Kind: RouteExternal, Addr: addr} }
+func ToSource(addr string) Route { return Route{Kind: RouteExternal, Addr: addr} }
 
 // isRemote reports whether the target is another member or an external server.
 func (r Route) isRemote() bool { return r.Kind == RouteRemote || r.Kind == RouteExternal }

@@ -97,7 +97,7 @@ func (m *machine) start(t *testing.T, args []string, within func(func() error) e
 	for _, dir := range cgroups(t, m.name) {
 		script += "echo $$ >'" + dir + "/cgroup.procs'; "
 	}
-	cmd := exec.Command("sh", append([]string{"-ec", script + `exec "$@"`, "sh"}, args...)...) //nolint:noctx // the test's cleanup stops the container
+	cmd := exec.Command("sh", append([]string{"-ec", script + `exec "$@"`, "sh"}, args...)...) // the test's cleanup stops the container
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}                         // stops the container even if a test timeout skips the cleanup
 	var console bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &console, &console

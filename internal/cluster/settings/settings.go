@@ -16,9 +16,9 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/accounts"
-	"github.com/phxsql/phxsql/internal/cluster/control"
-	"github.com/phxsql/phxsql/internal/cluster/membership"
+	"github.com/phxsql/phxsql/internal/cluster/clients/accountadmin"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/mysql/install"
@@ -268,7 +268,7 @@ func (sh *Shared) SettingsHistory(context.Context) (api.SettingsHistory, error) 
 			switch {
 			case config.IsShared(key):
 				public = append(public, key)
-			case key == string(accounts.RotationKey), key == string(membership.CompromisedKey), membership.NodeKey.Matches(key):
+			case key == string(accountadmin.RotationKey), key == string(membership.CompromisedKey), membership.NodeKey.Matches(key):
 				set[key] = "new"
 			case sh.o.Describe[key] != nil:
 				set[key] = sh.o.Describe[key](v)

@@ -101,7 +101,7 @@ var rules = []rule{
 		[]string{"os", "net", "net/", "sync", "sync/", "context", "log", "log/", "wal", "vfs"}, nil},
 	{"protocol packages know no consensus", []string{"internal/mysql/binlog", "internal/mysql/semisync", "internal/mysql/gtid",
 		"internal/replication/entry"}, []string{"paxos", "wal", "internal/consensus/host", "internal/consensus/replica"}, nil},
-	{"decisions have no I/O", []string{"internal/cluster/decide"},
+	{"decisions have no I/O", []string{"internal/cluster/failover/decide"},
 		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
 	{"events are values", []string{"internal/admin/events"},
 		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"},
@@ -109,26 +109,26 @@ var rules = []rule{
 	{"the simulator must own every goroutine and clock", []string{"internal/consensus/replica"},
 		[]string{"sync", "sync/", "context", "os", "net", "net/", "internal/"}, nil},
 	{"package peers only transports decisions", []string{"internal/cluster/peers"},
-		[]string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/mysql/sqladmin", "internal/replication/relay",
-			"internal/replication/journal", "internal/cluster/membership", "internal/cluster/rebuild", "wal"}, nil},
-	{"flow control must not depend on the log or on MySQL", []string{"internal/cluster/flowcontrol"},
-		[]string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/mysql/sqladmin", "internal/replication/relay",
+		[]string{"internal/cluster/failover/decide", "internal/cluster/failover/control", "internal/mysql/mysqld", "internal/mysql/sqladmin", "internal/replication/relay",
+			"internal/replication/journal", "internal/cluster/members/membership", "internal/cluster/members/rebuild", "wal"}, nil},
+	{"flow control must not depend on the log or on MySQL", []string{"internal/cluster/failover/flowcontrol"},
+		[]string{"internal/cluster/failover/decide", "internal/cluster/failover/control", "internal/mysql/mysqld", "internal/mysql/sqladmin", "internal/replication/relay",
 			"internal/replication/journal", "internal/consensus/host", "internal/consensus/transport", "wal"}, nil},
-	{"membership must not depend on MySQL or on the control loop", []string{"internal/cluster/membership"},
-		[]string{"internal/cluster/decide", "internal/cluster/control", "internal/mysql/mysqld", "internal/mysql/sqladmin",
-			"internal/cluster/rebuild", "wal"}, nil},
-	{"package rebuild must not depend on decision logic", []string{"internal/cluster/rebuild"},
-		[]string{"internal/cluster/decide", "internal/cluster/control", "internal/cluster/membership"}, nil},
-	{"the event log must not depend on event sources", []string{"internal/cluster/eventlog"},
-		[]string{"internal/cluster/decide", "internal/cluster/control", "internal/cluster/membership", "internal/mysql/mysqld", "internal/mysql/sqladmin",
-			"internal/cluster/rebuild", "wal"}, nil},
-	{"the control loop must use its own interfaces", []string{"internal/cluster/control"}, []string{
-		"os", "os/", "net", "net/", "internal/consensus/host", "internal/cluster/membership",
+	{"membership must not depend on MySQL or on the control loop", []string{"internal/cluster/members/membership"},
+		[]string{"internal/cluster/failover/decide", "internal/cluster/failover/control", "internal/mysql/mysqld", "internal/mysql/sqladmin",
+			"internal/cluster/members/rebuild", "wal"}, nil},
+	{"package rebuild must not depend on decision logic", []string{"internal/cluster/members/rebuild"},
+		[]string{"internal/cluster/failover/decide", "internal/cluster/failover/control", "internal/cluster/members/membership"}, nil},
+	{"the event log must not depend on event sources", []string{"internal/cluster/insight/eventlog"},
+		[]string{"internal/cluster/failover/decide", "internal/cluster/failover/control", "internal/cluster/members/membership", "internal/mysql/mysqld", "internal/mysql/sqladmin",
+			"internal/cluster/members/rebuild", "wal"}, nil},
+	{"the control loop must use its own interfaces", []string{"internal/cluster/failover/control"}, []string{
+		"os", "os/", "net", "net/", "internal/consensus/host", "internal/cluster/members/membership",
 		"internal/mysql/mysqld", "internal/mysql/sqladmin", "internal/proxy",
-		"internal/cluster/rebuild", "internal/replication/relay", "internal/replication/journal", "internal/consensus/transport", "wal",
+		"internal/cluster/members/rebuild", "internal/replication/relay", "internal/replication/journal", "internal/consensus/transport", "wal",
 	}, nil},
 	{"relay and proxy declare what they need", []string{"internal/replication/relay", "internal/replication/journal",
-		"internal/proxy"}, []string{"internal/consensus/host", "internal/agent", "internal/cluster/decide", "internal/mysql/mysqld", "internal/mysql/sqladmin",
+		"internal/proxy"}, []string{"internal/consensus/host", "internal/agent", "internal/cluster/failover/decide", "internal/mysql/mysqld", "internal/mysql/sqladmin",
 		"internal/consensus/transport", "wal"}, nil},
 	{"the harness is test support, and the layers do not cover the program", []string{"cmd/phxsql"}, []string{"internal/harness/"}, nil},
 }
@@ -176,7 +176,7 @@ func TestOnlyMainImportsAgent(t *testing.T) {
 // TestFeaturePackagesDoNotImportAPIServer checks that only packages that open an HTTP port import
 // package apiserver. Other packages can get the admin API's types and errors from package api.
 func TestFeaturePackagesDoNotImportAPIServer(t *testing.T) {
-	servers := map[string]bool{"internal/agent": true, "internal/cluster/bootstrap": true, "internal/admin/console": true}
+	servers := map[string]bool{"internal/agent": true, "internal/cluster/members/bootstrap": true, "internal/admin/console": true}
 	for name, p := range packages(t) {
 		if p.imports[module+"internal/admin/apiserver"] && !servers[name] {
 			t.Errorf("%s imports internal/admin/apiserver: return the types and errors of package api instead", name)
@@ -185,7 +185,7 @@ func TestFeaturePackagesDoNotImportAPIServer(t *testing.T) {
 }
 
 // clockFree lists the packages that receive the time as an argument and never read a clock.
-var clockFree = []string{"paxos", "internal/consensus/replica", "internal/cluster/decide"}
+var clockFree = []string{"paxos", "internal/consensus/replica", "internal/cluster/failover/decide"}
 
 // The packages in clockFree may use durations, but must not read the clock, which counts as I/O.
 func TestDeterministicPackagesDoNotReadClock(t *testing.T) {

@@ -68,7 +68,7 @@ var compositeTypes = []struct {
 	dir, name string
 	parts     int // minimum number of parts
 }{
-	{"internal/cluster/control", "loop", 5},
+	{"internal/cluster/failover/control", "loop", 5},
 	{"internal/consensus/host", "Group", 3},
 	{"internal/harness/sim", "world", 6},
 	{"paxos", "Core", 6},

@@ -84,7 +84,7 @@ func Diff(want, got Inventory) (differences []string) {
 // queries return nothing.
 type reader struct {
 	Options
-	ctx   context.Context //nolint:containedctx // lives for one call of Take
+	ctx   context.Context // lives for one call of Take
 	conn  *sql.Conn
 	facts Inventory
 	err   error

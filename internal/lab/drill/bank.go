@@ -59,12 +59,12 @@ func startBank(ctx context.Context, s Env) (Load, error) {
 			}
 		}
 		for _, addr := range []string{p.RW, p.RO} {
-			if err := b.startAuditor(p.Node, addr, sumAtOnce); err != nil {
+			if err := b.startChecker(p.Node, addr, sumAtOnce); err != nil {
 				return nil, err
 			}
 		}
 		if p.Split != "" {
-			if err := b.startAuditor(p.Node, p.Split, sumInTransaction); err != nil {
+			if err := b.startChecker(p.Node, p.Split, sumInTransaction); err != nil {
 				return nil, err
 			}
 		}
@@ -124,7 +124,7 @@ func sumInTransaction(ctx context.Context, conn *sql.Conn) (n, total int64, err 
 	return n, total, nil
 }
 
-func (b *bank) startAuditor(node int, addr string, sum summation) error {
+func (b *bank) startChecker(node int, addr string, sum summation) error {
 	where := fmt.Sprintf("node %d, %s", node, addr)
 	return b.client(b.env, addr, bankSchema, auditPause, func(conn *sql.Conn) error { return b.audit(conn, where, sum) })
 }

@@ -1,6 +1,6 @@
 // Package importer checks a running MySQL server, copies a consistent snapshot of it into a cluster,
 // and compares the rows of both. The copy covers rows, accounts, routines, views, triggers and events.
-// Package upstream replicates later changes, starting at the Position of the snapshot.
+// Package replicator replicates later changes, starting at the Position of the snapshot.
 //
 // The package reaches the source and the cluster only through SQL connections, so it need not run
 // on a member of the cluster.

@@ -27,7 +27,7 @@ type Reader struct {
 	reading atomic.Pointer[tableRead]
 	// interrupted is a context that is canceled when the reader must no longer be used.
 	// context.Cause returns the reason.
-	interrupted context.Context //nolint:containedctx // a signal, not the scope of a call
+	interrupted context.Context // a signal, not the scope of a call
 	interrupt   context.CancelCauseFunc
 }
 

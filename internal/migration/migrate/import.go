@@ -1,6 +1,6 @@
 // Package migrate runs the steps of a migration on behalf of the operator: the import, its cut-over
 // or abort, and the failback. It is a client of the admin API, and coordinates the packages importer
-// and failback. Package upstream is the part that runs on the nodes.
+// and failback. Package replicator is the part that runs on the nodes.
 package migrate
 
 import (

@@ -3,7 +3,7 @@ package client
 import (
 	"bytes"
 	"crypto/rsa"
-	"crypto/sha1" //nolint:gosec // required by mysql_native_password
+	"crypto/sha1" // required by mysql_native_password
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -80,7 +80,7 @@ func scrambleNative(password string, nonce []byte) []byte {
 	if password == "" {
 		return nil
 	}
-	once := sha1.Sum([]byte(password)) //nolint:gosec // see the import
+	once := sha1.Sum([]byte(password)) // see the import
 	return wire.NativeScramble(once[:], nonce)
 }
 

@@ -21,7 +21,7 @@ import (
 
 // Lock the main goroutine to the main thread, so that the goroutine in which TestMain calls Launch
 // runs on a different thread.
-func init() { runtime.LockOSThread() } //nolint:gochecknoinits // only init is certain to run on the main thread
+func init() { runtime.LockOSThread() } // only init is certain to run on the main thread
 
 func TestMain(m *testing.M) {
 	launched := make(chan struct{})

@@ -1,7 +1,7 @@
 package credential
 
 import (
-	"crypto/sha1" //nolint:gosec // required by mysql_native_password
+	"crypto/sha1" // required by mysql_native_password
 	"fmt"
 	"slices"
 	"testing"
@@ -20,7 +20,7 @@ func TestAccountWithMostSpecificHostIsSelected(t *testing.T) {
 }
 
 func TestPasswordSHA1IsRecoveredOnlyFromValidScramble(t *testing.T) {
-	digest := sha1.Sum([]byte("right")) //nolint:gosec // see the import
+	digest := sha1.Sum([]byte("right")) // see the import
 	hash, _ := wire.BridgedPassword("right")
 	a, nonce := Account{Plugin: wire.NativePassword, Hashes: [][]byte{fmt.Appendf(nil, "*%X", hash)}}, wire.NewNonce()
 	if got, ok := a.NativeDigest(nonce, wire.NativeScramble(digest[:], nonce)); !ok || !slices.Equal(got, digest[:]) {

@@ -3,7 +3,7 @@ package credential
 import (
 	"bytes"
 	"crypto/rand"
-	"crypto/sha1" //nolint:gosec // required by mysql_native_password
+	"crypto/sha1" // required by mysql_native_password
 	"crypto/sha256"
 	"fmt"
 	"strconv"
@@ -27,8 +27,8 @@ func Matches(plugin, hash, password string) bool {
 	case hash == "" || password == "":
 		return hash == password
 	case plugin == wire.NativePassword:
-		first := sha1.Sum([]byte(password))                                    //nolint:gosec // see above
-		return strings.EqualFold(hash, fmt.Sprintf("*%X", sha1.Sum(first[:]))) //nolint:gosec // see above
+		first := sha1.Sum([]byte(password))                                    // see above
+		return strings.EqualFold(hash, fmt.Sprintf("*%X", sha1.Sum(first[:]))) // see above
 	case plugin == "sha256_password" && len(hash) > 4+saltLength:
 		return hash[4+saltLength:] == shaCrypt(password, hash[3:3+saltLength], rounds)
 	case plugin == wire.CachingSHA2 && len(hash) > 7+saltLength:

@@ -35,7 +35,7 @@ func (e Endpoint) tlsConfig() (conf *tls.Config, required bool, err error) {
 		conf, required = &tls.Config{MinVersion: tls.VersionTLS12}, true
 		conf.ServerName, _, err = net.SplitHostPort(e.Addrs[0])
 	case e.TLS == "", e.TLS == TLSPreferred, e.TLS == TLSUnverified:
-		//nolint:gosec // as in MySQL's clients; MySQL 5.7 may support only TLS 1.1 or older
+		// as in MySQL's clients; MySQL 5.7 may support only TLS 1.1 or older
 		conf, required = &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10}, e.TLS == TLSUnverified
 	default:
 		err = fmt.Errorf("the TLS mode %q is not preferred, true, skip-verify or false", e.TLS)

@@ -14,7 +14,7 @@ import (
 //
 // ALGORITHM=COPY is enough if the table has a primary key, or a unique key that serves as InnoDB's
 // clustered index. For other tables, followers must first delete the rows and insert them again in
-// the master's order; see package inputs.
+// the master's order; see package determinism.
 
 // numbering forces ALGORITHM=COPY on an ALTER TABLE that adds an AUTO_INCREMENT column. Its
 // argument is the tokens after the table name.

@@ -1,7 +1,7 @@
 package wire
 
 import (
-	"crypto/sha1" //nolint:gosec // mysql_native_password is defined with SHA-1
+	"crypto/sha1" // mysql_native_password is defined with SHA-1
 	"crypto/subtle"
 	"encoding/hex"
 	"slices"
@@ -18,8 +18,8 @@ const NativePassword = "mysql_native_password"
 // At each login, RecoverBridgedPassword computes the derived password from the hash and the
 // client's authentication response. The hash alone does not reveal the derived password.
 func BridgedPassword(p string) (hash []byte, derived string) {
-	once := sha1.Sum([]byte(p)) //nolint:gosec // see the import
-	twice := sha1.Sum(once[:])  //nolint:gosec // see the import
+	once := sha1.Sum([]byte(p)) // see the import
+	twice := sha1.Sum(once[:])  // see the import
 	return twice[:], derivedPassword(once[:])
 }
 
@@ -33,9 +33,9 @@ func RecoverBridgedPassword(hash, nonce, scramble []byte) string {
 // RecoverNativeDigest recovers SHA1(p) from a client's scramble for a password p, given the
 // account's hash SHA1(SHA1(p)). It reports whether the scramble is right.
 func RecoverNativeDigest(hash, nonce, scramble []byte) (digest []byte, ok bool) {
-	once := sha1.Sum(slices.Concat(nonce, hash)) //nolint:gosec // see the import
+	once := sha1.Sum(slices.Concat(nonce, hash)) // see the import
 	subtle.XORBytes(once[:], once[:], scramble)
-	twice := sha1.Sum(once[:]) //nolint:gosec // see the import
+	twice := sha1.Sum(once[:]) // see the import
 	return once[:], subtle.ConstantTimeCompare(twice[:], hash) == 1
 }
 
@@ -46,8 +46,8 @@ func NativeScramble(digest, nonce []byte) []byte {
 	if len(digest) == 0 {
 		return nil
 	}
-	twice := sha1.Sum(digest)                       //nolint:gosec // see the import
-	out := sha1.Sum(slices.Concat(nonce, twice[:])) //nolint:gosec // see the import
+	twice := sha1.Sum(digest)                       // see the import
+	out := sha1.Sum(slices.Concat(nonce, twice[:])) // see the import
 	subtle.XORBytes(out[:], out[:], digest)
 	return out[:]
 }

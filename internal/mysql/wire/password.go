@@ -3,7 +3,7 @@ package wire
 import (
 	"crypto/rand"
 	"crypto/rsa"
-	"crypto/sha1" //nolint:gosec // the protocol's OAEP uses SHA-1
+	"crypto/sha1" // the protocol's OAEP uses SHA-1
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -65,7 +65,7 @@ func EncryptPassword(key *rsa.PublicKey, password, nonce []byte) ([]byte, error)
 	for i := range plain {
 		plain[i] ^= nonce[i%NonceSize]
 	}
-	blob, err := rsa.EncryptOAEP(sha1.New(), rand.Reader, key, plain, nil) //nolint:gosec // see the import
+	blob, err := rsa.EncryptOAEP(sha1.New(), rand.Reader, key, plain, nil) // see the import
 	if err != nil {
 		return nil, fmt.Errorf("encrypt password: %w", err)
 	}
@@ -77,7 +77,7 @@ func DecryptPassword(key *rsa.PrivateKey, blob, nonce []byte) ([]byte, error) {
 	if len(nonce) != NonceSize {
 		return nil, fmt.Errorf("decrypt password: nonce of %d bytes, want %d", len(nonce), NonceSize)
 	}
-	plain, err := rsa.DecryptOAEP(sha1.New(), nil, key, blob, nil) //nolint:gosec // see the import
+	plain, err := rsa.DecryptOAEP(sha1.New(), nil, key, blob, nil) // see the import
 	if err != nil {
 		return nil, fmt.Errorf("decrypt password: %w", err)
 	}

@@ -17,7 +17,7 @@ func SignedBy(authorities []byte) (*tls.Config, error) {
 	}
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS12,
-		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection verifies everything except the name
+		InsecureSkipVerify: true, // VerifyConnection verifies everything except the name
 		VerifyConnection: func(cs tls.ConnectionState) error {
 			if len(cs.PeerCertificates) == 0 {
 				return errors.New("the server presented no certificate")

@@ -100,7 +100,7 @@ func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Er
 	}
 	switch own, ok := errors.AsType[*wire.Error](err); {
 	case ok && offset == 0 && (own.Code == codeSyntax || own.Code == codeTableDenied && dml):
-		return nil, nil //nolint:nilnil // no refusal
+		return nil, nil // no refusal
 	case ok && own.Code == codeSyntax: // the earlier statements can change privileges and syntax, so the command must not be sent whole
 		return own, nil
 	}

@@ -19,7 +19,7 @@ import (
 type Inventory struct {
 	FullBackups []FullBackup // full backups that have a manifest, oldest first
 	Progress    Progress
-	Trial       Trial
+	TestRestore TestRestore
 	// CopyBytes and LogBytes are the stored sizes.
 	CopyBytes, LogBytes int64
 	Objects             int
@@ -56,7 +56,7 @@ func (a *Archive) list(ctx context.Context) (*Inventory, error) {
 		return nil, v.currentErr
 	}
 	var err error
-	if v.Trial, err = a.Trial(ctx); err != nil {
+	if v.TestRestore, err = a.TestRestore(ctx); err != nil {
 		return nil, err
 	}
 	if err := v.listFolder(ctx, copiesFolder, v.addCopy); err != nil {

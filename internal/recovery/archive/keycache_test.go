@@ -96,23 +96,23 @@ func TestWriterDecryptsUploadedObjectsWithCachedKeys(t *testing.T) {
 	}
 }
 
-func TestResultOfTrialRestoreIsStored(t *testing.T) {
+func TestResultOfTestRestoreIsStored(t *testing.T) {
 	ctx, store := t.Context(), folder{root: t.TempDir()}
 	a := Of(store, "SHOP")
-	if got, err := a.Trial(ctx); err != nil || got != (Trial{}) {
+	if got, err := a.TestRestore(ctx); err != nil || got != (TestRestore{}) {
 		t.Errorf("before the first one: %+v, %v", got, err)
 	}
-	want := Trial{At: time.Unix(9, 0).UTC(), LastSuccess: time.Unix(5, 0).UTC(), Copy: "ABC", Failure: "damaged", Failures: 2}
-	if err := a.PutTrial(ctx, want); err != nil {
+	want := TestRestore{At: time.Unix(9, 0).UTC(), LastSuccess: time.Unix(5, 0).UTC(), Copy: "ABC", Failure: "damaged", Failures: 2}
+	if err := a.PutTestRestore(ctx, want); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := a.Trial(ctx); err != nil || got != want {
+	if got, err := a.TestRestore(ctx); err != nil || got != want {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if err := store.Put(ctx, "SHOP/"+trialName, []byte("{")); err != nil {
+	if err := store.Put(ctx, "SHOP/"+testRestoreName, []byte("{")); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := a.Trial(ctx); err != nil || got != (Trial{}) {
+	if got, err := a.TestRestore(ctx); err != nil || got != (TestRestore{}) {
 		t.Errorf("a corrupt record: %+v, %v", got, err)
 	}
 }

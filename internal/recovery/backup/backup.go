@@ -93,9 +93,9 @@ type Options struct {
 	CaughtUp func() (paxos.Instance, bool)
 	// Pace throttles the upload of a full backup; see rebuild.Rebuilder.BeginBackup.
 	Pace func() (pace func(ctx context.Context, bytes int), done func())
-	// Trials configures test restores. The zero value disables them.
-	Trials Trials
-	Logger *slog.Logger
+	// TestRestores configures test restores. The zero value disables them.
+	TestRestores TestRestores
+	Logger       *slog.Logger
 }
 
 // Backup uploads backups while this node is the elected sender. It is safe for concurrent use.
@@ -131,7 +131,7 @@ func New(o Options) *Backup {
 
 // Run uploads backups whenever this node is the sender, until ctx is canceled.
 func (b *Backup) Run(ctx context.Context) {
-	for _, dir := range []string{b.cloneDir(), b.trialDir(), filepath.Join(b.serverDir(), cloneName), filepath.Join(b.dataDir(), trialName)} {
+	for _, dir := range []string{b.cloneDir(), b.testRestoreDir(), filepath.Join(b.serverDir(), cloneName), filepath.Join(b.dataDir(), testRestoreName)} {
 		_ = os.RemoveAll(dir) // remove what a crash may have left; on error, the next full backup or test restore tries again
 	}
 	b.loadUsedTarget()
@@ -248,7 +248,7 @@ func (b *Backup) stopSending() {
 	defer b.mu.Unlock()
 	b.status = nil
 	clear(b.failing)
-	b.requests.remove(requestSet{trial: true})
+	b.requests.remove(requestSet{testRestore: true})
 }
 
 // Status returns the backup status, or nil if this node is not the sender.
@@ -277,7 +277,7 @@ var problems = []problem{
 	{"store", api.ProblemBackupStopped, problemDelay, stoppedHint},
 	{"survey", api.ProblemBackupStopped, problemDelay, stoppedHint},
 	{"copy", api.ProblemBackupStopped, problemDelay, "retried automatically; older full backups remain usable until they expire"},
-	{"restore", "backup_not_restorable", 0, trialHint},
+	{"restore", "backup_not_restorable", 0, testRestoreHint},
 	{"archive", "backup_not_restorable", 0, "a new full backup starts automatically"},
 	{"timelines", "backup_ambiguous", 0, "see \"Timelines\" in docs/recover/backup.md"},
 	{"trial", "backup_not_tried", 15 * time.Minute, "retried automatically; backup.verify sets the interval of test restores"},

@@ -75,7 +75,7 @@ func open(t *testing.T, target string) archive.Store {
 func TestRunRemovesLeftoverDirectories(t *testing.T) {
 	data := t.TempDir()
 	b := New(Options{Server: downServer{filepath.Join(data, "mysqld")}})
-	for _, dir := range []string{b.cloneDir(), b.trialDir()} {
+	for _, dir := range []string{b.cloneDir(), b.testRestoreDir()} {
 		if err := os.MkdirAll(filepath.Join(dir, "shop"), 0o750); err != nil {
 			t.Fatal(err)
 		}
@@ -83,7 +83,7 @@ func TestRunRemovesLeftoverDirectories(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	b.Run(ctx)
-	for _, dir := range []string{b.cloneDir(), b.trialDir()} {
+	for _, dir := range []string{b.cloneDir(), b.testRestoreDir()} {
 		if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) || !strings.HasPrefix(dir, data) {
 			t.Errorf("%s is left: %v", dir, err)
 		}
@@ -113,14 +113,14 @@ func TestChangingKeyTriggersFullBackup(t *testing.T) {
 }
 
 // A request for a full backup and a request for a test restore are added and removed independently.
-func TestRequestsForBackupAndTrialRestoreAreIndependent(t *testing.T) {
+func TestRequestsForBackupAndTestRestoreAreIndependent(t *testing.T) {
 	w := newPendingRequests()
-	w.add(requestSet{trial: true})
+	w.add(requestSet{testRestore: true})
 	w.add(requestSet{copy: true})
 	if err := w.await(t.Context(), time.Hour); err != nil {
 		t.Fatal(err)
 	}
-	w.remove(requestSet{trial: true})
+	w.remove(requestSet{testRestore: true})
 	if got := w.get(); got != (requestSet{copy: true}) {
 		t.Errorf("pending: %+v", got)
 	}

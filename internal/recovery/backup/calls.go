@@ -65,7 +65,7 @@ func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCl
 		for _, defect := range c.Defects() {
 			e.Defects = append(e.Defects, defect.Error())
 		}
-		e.Trial, e.Unrestorable = trialStatus(c.Trial), errorText(c.CheckLatest())
+		e.Trial, e.Unrestorable = testRestoreStatus(c.TestRestore), errorText(c.CheckLatest())
 		list = append(list, e)
 	}
 	return list, nil

@@ -19,7 +19,7 @@ func TestStagingDirectoryIsCheckedAndUsed(t *testing.T) {
 	if err := b.checkFreeSpace(1 << 60); err == nil || !strings.Contains(err.Error(), mount) {
 		t.Errorf("without space: %v", err)
 	}
-	if !strings.HasPrefix(b.cloneDir(), mount) || !strings.HasPrefix(b.trialDir(), mount) {
-		t.Errorf("staged in %s and %s", b.cloneDir(), b.trialDir())
+	if !strings.HasPrefix(b.cloneDir(), mount) || !strings.HasPrefix(b.testRestoreDir(), mount) {
+		t.Errorf("staged in %s and %s", b.cloneDir(), b.testRestoreDir())
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
-	"github.com/phxsql/phxsql/internal/cluster/consistency"
+	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -29,8 +29,8 @@ import (
 // maxRepairScan limits how many bytes of the log are searched for the cause of a repair.
 const maxRepairScan = 1 << 30
 
-// auditPass identifies one pass of a consistency check.
-type auditPass struct {
+// checkRun identifies one pass of a consistency check.
+type checkRun struct {
 	master paxos.NodeID
 	number uint64
 }
@@ -39,7 +39,7 @@ type auditPass struct {
 // last time at which the table's rows were presumably identical on all servers. The repair of one
 // table can span many log entries. Without the cache, each of them would cause a search of the log.
 type divergence struct {
-	pass  auditPass
+	pass  checkRun
 	table consistency.Table
 	exact time.Time
 }
@@ -50,12 +50,12 @@ type divergence struct {
 // of imported transactions. The last argument is the newest commit time so far.
 func (w *logWriter) recordRepair(ctx context.Context, e paxos.Entry, now time.Time) error {
 	v := valueOf(e)
-	round, ok := auditRound(v)
+	round, ok := checkRound(v)
 	applied, failed := replayFailed(v)
 	if (!ok || !round.Repair) && !failed && !voids(v) {
 		return nil
 	}
-	repair, pass := archive.Repair{Instance: e.Instance, Exact: now}, auditPass{round.Master, round.Pass}
+	repair, pass := archive.Repair{Instance: e.Instance, Exact: now}, checkRun{round.Master, round.Pass}
 	if applied != 0 {
 		repair.Exact = lastApplied(w.log, applied, e.Instance, now)
 	}
@@ -89,7 +89,7 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 	exact, firstRepair := now, notice
 	// Each run (pass) of a consistency check is tracked separately, because the log entries of
 	// several runs can be interleaved.
-	complete, differed := map[auditPass]bool{}, map[auditPass]bool{}
+	complete, differed := map[checkRun]bool{}, map[checkRun]bool{}
 	for i, size := notice, 0; i >= max(log.First(), 1) && size < maxRepairScan; i-- {
 		e, err := log.Read(i)
 		if err != nil {
@@ -100,17 +100,17 @@ func lastExact(log journal.Log, notice paxos.Instance, table consistency.Table, 
 		if at, ok := firstAlter(v, table); ok {
 			exact = at.Add(-time.Microsecond)
 		}
-		if pass, ok := completedPass(v); ok {
+		if pass, ok := completedRun(v); ok {
 			complete[pass] = true
 		}
-		round, ok := auditRound(v)
+		round, ok := checkRound(v)
 		if !ok || !slices.ContainsFunc(round.Chunks, func(p consistency.Chunk) bool { return p.Table == table }) {
 			continue
 		}
 		if round.Repair {
 			firstRepair = i
 		}
-		pass := auditPass{round.Master, round.Pass}
+		pass := checkRun{round.Master, round.Pass}
 		begins := slices.ContainsFunc(round.Chunks, func(p consistency.Chunk) bool { return p.Table == table && beginsExactComparison(p) })
 		if differed[pass] = differed[pass] || round.Repair || round.Confirm; begins && complete[pass] && !differed[pass] {
 			break
@@ -129,18 +129,18 @@ func beginsExactComparison(c consistency.Chunk) bool {
 	return c.After == nil && c.Checksum != table.ChecksumCRC32
 }
 
-// completedPass reports whether v is the cluster event for the end of a consistency check that has
+// completedRun reports whether v is the cluster event for the end of a consistency check that has
 // compared the rows on all members. The event states this in Audit.AllRows. Earlier releases do not
 // set that field, so an event with an empty Reason also counts.
-func completedPass(v entry.Value) (auditPass, bool) {
+func completedRun(v entry.Value) (checkRun, bool) {
 	if v.Kind != entry.Event {
-		return auditPass{}, false
+		return checkRun{}, false
 	}
 	e, err := events.Decode(v.Events, 0)
 	if err != nil || e.Kind != events.Audited || e.Audit == nil || !e.Audit.AllRows && e.Reason != "" {
-		return auditPass{}, false
+		return checkRun{}, false
 	}
-	return auditPass{e.Node, e.Audit.Round}, true
+	return checkRun{e.Node, e.Audit.Round}, true
 }
 
 // lastApplied returns the last point in time that a follower is known to have reached before it
@@ -195,7 +195,7 @@ func voids(v entry.Value) bool {
 	return err == nil && c.Set[string(journal.VoidKey)] != ""
 }
 
-func auditRound(v entry.Value) (consistency.Round, bool) {
+func checkRound(v entry.Value) (consistency.Round, bool) {
 	if v.Kind != entry.Audit {
 		return consistency.Round{}, false
 	}

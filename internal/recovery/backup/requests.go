@@ -16,7 +16,7 @@ type pendingRequests struct {
 	added   notify.Wakeup
 }
 
-type requestSet struct{ copy, trial bool }
+type requestSet struct{ copy, testRestore bool }
 
 func newPendingRequests() *pendingRequests { return &pendingRequests{added: notify.NewWakeup()} }
 
@@ -24,7 +24,7 @@ func newPendingRequests() *pendingRequests { return &pendingRequests{added: noti
 func (w *pendingRequests) add(more requestSet) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.pending.copy, w.pending.trial = w.pending.copy || more.copy, w.pending.trial || more.trial
+	w.pending.copy, w.pending.testRestore = w.pending.copy || more.copy, w.pending.testRestore || more.testRestore
 	w.added.Send()
 }
 
@@ -39,7 +39,7 @@ func (w *pendingRequests) get() requestSet {
 func (w *pendingRequests) remove(done requestSet) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.pending.copy, w.pending.trial = w.pending.copy && !done.copy, w.pending.trial && !done.trial
+	w.pending.copy, w.pending.testRestore = w.pending.copy && !done.copy, w.pending.testRestore && !done.testRestore
 }
 
 // await returns when a request is added or the timeout expires.

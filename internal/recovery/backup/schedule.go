@@ -28,11 +28,11 @@ func (s *session) makeCopies(ctx context.Context) error {
 	if _, err := s.awaitThrough(ctx, 1); err != nil { // wait until archiving of the log has begun, because a full backup is useless without the log
 		return err
 	}
-	t, err := s.archive.Trial(ctx)
+	t, err := s.archive.TestRestore(ctx)
 	if err != nil {
 		return err
 	}
-	if s.setTrial(t); t.Failure != "" {
+	if s.setTestRestore(t); t.Failure != "" {
 		s.b.recordResult("restore", errors.New(t.Failure))
 	}
 	for {
@@ -43,11 +43,11 @@ func (s *session) makeCopies(ctx context.Context) error {
 			return err
 		}
 		s.b.recordResult("copy", nil)
-		if try, _ := s.planTrial(newest, asked.trial); try {
-			s.completeRequest(request, s.runTrial(ctx, newest))
+		if try, _ := s.planTestRestore(newest, asked.testRestore); try {
+			s.completeRequest(request, s.runTestRestore(ctx, newest))
 			continue // do not wait, because a failed test restore calls for a new full backup
 		}
-		s.completeRequest(request, trialResult{err: errNoFollower})
+		s.completeRequest(request, testRestoreResult{err: errNoFollower})
 		if err := s.b.requests.await(ctx, s.idleFor(newest)); err != nil {
 			return err
 		}
@@ -61,9 +61,9 @@ func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Full
 		return archive.FullBackup{}, err
 	}
 	newest := newestCopy(v)
-	_, forTrial := s.planTrial(newest, asked.trial)
-	replace := s.replacement.due() || asked.trial && s.replacement.pending()
-	if !asked.copy && !forTrial && !replace && (len(v.FullBackups) == 0 || s.untilDue(newest) > 0) {
+	_, forTestRestore := s.planTestRestore(newest, asked.testRestore)
+	replace := s.replacement.due() || asked.testRestore && s.replacement.pending()
+	if !asked.copy && !forTestRestore && !replace && (len(v.FullBackups) == 0 || s.untilDue(newest) > 0) {
 		return newest, nil
 	}
 	if err := s.makeCopy(ctx, v); err != nil {
@@ -125,7 +125,7 @@ func (s *session) untilDue(newest archive.FullBackup) time.Duration {
 // idleFor returns the time until the next full backup or the next retry of a test restore.
 func (s *session) idleFor(newest archive.FullBackup) time.Duration {
 	left := s.untilDue(newest)
-	if again := time.Until(s.nextTrialAt); again > 0 {
+	if again := time.Until(s.nextTestRestoreAt); again > 0 {
 		left = min(left, again)
 	}
 	return min(max(left, minIdle), maxIdle)

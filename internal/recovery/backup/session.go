@@ -31,11 +31,11 @@ type session struct {
 	archived atomic.Pointer[archive.Span] // Last and Newest describe the end of the archived log
 	chosen   progressSamples              // samples of the master's chosen position; owned by the goroutine that sends the log
 
-	trial        archive.Trial // the result of the latest test restore; owned by the goroutine that takes full backups
-	copied       time.Time     // when this session completed its last full backup
-	nextTrialAt  time.Time     // no automatic test restore starts before this time
-	trialBackoff time.Duration // current delay before an incomplete test restore is retried; see minTrialBackoff
-	restarts     int           // number of restarts of the requested test restore
+	testRestore        archive.TestRestore // the result of the latest test restore; owned by the goroutine that takes full backups
+	copied             time.Time           // when this session completed its last full backup
+	nextTestRestoreAt  time.Time           // no automatic test restore starts before this time
+	testRestoreBackoff time.Duration       // current delay before an incomplete test restore is retried; see minTestRestoreBackoff
+	restarts           int                 // number of restarts of the requested test restore
 
 	rewriting   sync.Mutex // held while log objects are rewritten, so that the cached key matches the stored object
 	surveying   sync.Mutex // serializes the surveys of the target, and guards hadBackup

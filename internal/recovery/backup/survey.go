@@ -57,7 +57,7 @@ func (s *session) refreshInventory(ctx context.Context) (*archive.Inventory, err
 	reason := v.CheckLatest()
 	s.restorable.Store(reason == nil)
 	s.publish(v, reason)
-	s.hadBackup = s.hadBackup || len(v.FullBackups) > 0 || !v.Trial.At.IsZero()
+	s.hadBackup = s.hadBackup || len(v.FullBackups) > 0 || !v.TestRestore.At.IsZero()
 	if errors.Is(reason, archive.ErrNoBackup) && !s.hadBackup {
 		reason = nil // waiting for the first full backup is not a problem
 	}

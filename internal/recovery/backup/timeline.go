@@ -37,7 +37,7 @@ func (s *session) enterTimeline(ctx context.Context) error {
 	}
 	if isNew {
 		s.b.o.Logger.Warn("backups continue in a new timeline", telemetry.KeyName, t.ID(), telemetry.KeyReason, t.Reason)
-		if publish := s.b.o.Trials.Publish; publish != nil {
+		if publish := s.b.o.TestRestores.Publish; publish != nil {
 			publish(events.Event{Kind: events.BackupTimeline,
 				Reason: fmt.Sprintf("backups continue in the new timeline %s, and the earlier ones are kept: %s", t.ID(), t.Reason)})
 		}

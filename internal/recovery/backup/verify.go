@@ -16,7 +16,7 @@ const maxRestarts = 3
 // api.Backup.Verification.Requested. Verify returns the zero time if this node is not the member
 // that uploads the backups.
 func (b *Backup) Verify() (time.Time, error) {
-	if t := b.o.Trials; t.IsFollower != nil && !t.IsFollower() {
+	if t := b.o.TestRestores; t.IsFollower != nil && !t.IsFollower() {
 		return time.Time{}, api.Refused("no_follower", "only a follower runs test restores, and none is available",
 			"see the members in 'phxsql status', or run 'phxsql restore' on another machine")
 	}
@@ -35,7 +35,7 @@ func (b *Backup) Verify() (time.Time, error) {
 	status := *b.status
 	status.Verification = &api.BackupVerification{Requested: time.Now()}
 	b.status = &status
-	b.requests.add(requestSet{trial: true})
+	b.requests.add(requestSet{testRestore: true})
 	return status.Verification.Requested, nil
 }
 
@@ -46,7 +46,7 @@ func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	asked := b.requests.get()
-	if b.requests.remove(asked); !asked.trial {
+	if b.requests.remove(asked); !asked.testRestore {
 		return asked, nil
 	}
 	return asked, b.status.Verification
@@ -54,13 +54,13 @@ func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 
 // completeRequest puts the result of a requested test restore into the backup status. If the test
 // restore was interrupted, the request is queued again instead, up to maxRestarts times.
-func (s *session) completeRequest(request *api.BackupVerification, r trialResult) {
+func (s *session) completeRequest(request *api.BackupVerification, r testRestoreResult) {
 	if request == nil {
 		return
 	}
 	if r.interrupted() && s.restarts < maxRestarts {
 		s.restarts++
-		s.b.requests.add(requestSet{trial: true})
+		s.b.requests.add(requestSet{testRestore: true})
 		return
 	}
 	s.restarts = 0

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/cluster/rebuild"
+	"github.com/phxsql/phxsql/internal/cluster/members/rebuild"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -82,7 +82,7 @@ func (r *restorer) open(ctx context.Context) (err error) {
 	if defects := r.inventory.Defects(); len(defects) > 0 {
 		r.o.Logger.Warn("the archive has missing or damaged objects", telemetry.KeyCount, len(defects), telemetry.KeyError, defects[len(defects)-1])
 	}
-	if wrong := r.inventory.Trial.Failure; wrong != "" {
+	if wrong := r.inventory.TestRestore.Failure; wrong != "" {
 		r.o.Logger.Warn("the last test restore failed", telemetry.KeyReason, wrong)
 	}
 	r.inventory.IgnoreDamageMarkers()

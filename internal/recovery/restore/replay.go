@@ -158,9 +158,9 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (appl
 		Errant:   func(_ context.Context, extra *gtid.Set) (*gtid.Set, error) { return extra, nil },
 		OnRefuse: fail,
 	}
-	if r.o.AtAudit != nil {
-		options.HoldForAudit = func(ctx context.Context, text []byte) {
-			if err := r.o.AtAudit(ctx, p.server, text); err != nil {
+	if r.o.AtCheck != nil {
+		options.HoldForCheck = func(ctx context.Context, text []byte) {
+			if err := r.o.AtCheck(ctx, p.server, text); err != nil {
 				fail(err)
 			}
 		}

@@ -48,11 +48,11 @@ type Options struct {
 	OnProgress func(Progress)
 	// Adjust, if set, modifies the configuration of the server that applies the log.
 	Adjust func(*mysqld.Config)
-	// AtAudit, if set, lets a test restore compare rows. A consistency check writes an entry
+	// AtCheck, if set, lets a test restore compare rows. A consistency check writes an entry
 	// (entry.Audit) to the log at each position where it compares the cluster's rows. The replay
-	// calls AtAudit with the text of each such entry. At that time, the server has been sent all
+	// calls AtCheck with the text of each such entry. At that time, the server has been sent all
 	// transactions before the entry, and none after it. An error aborts the restore.
-	AtAudit func(ctx context.Context, s *mysqld.Server, text []byte) error
+	AtCheck func(ctx context.Context, s *mysqld.Server, text []byte) error
 	Logger  *slog.Logger
 }
 

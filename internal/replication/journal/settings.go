@@ -20,7 +20,7 @@ import (
 const maxHistory = 100
 
 // MarkKey is the setting that records how far the cluster has replicated from an external server;
-// see package upstream. The setting changes often, and would fill Settings.History. Of consecutive
+// see package replicator. The setting changes often, and would fill Settings.History. Of consecutive
 // changes that set only this key, the history therefore keeps only the last.
 const MarkKey = "follow.at"
 

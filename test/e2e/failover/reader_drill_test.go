@@ -174,7 +174,7 @@ func watchIdentity(t *testing.T, ctx context.Context, c *drill.Cluster) func(swi
 			fixture.NoError(t, err)
 			t.Cleanup(func() { _ = conn.Close() })
 			const query = "SELECT CONCAT(@@server_id, @@server_uuid)"
-			s, err := conn.PrepareContext(ctx, query) //nolint:sqlclosecheck // closed with its connection
+			s, err := conn.PrepareContext(ctx, query) // closed with its connection
 			fixture.NoError(t, err)
 			_, err = conn.ExecContext(ctx, "PREPARE named FROM '"+query+"'")
 			fixture.NoError(t, err)

@@ -28,7 +28,7 @@ type writeLedger struct {
 	t *testing.T
 	// onSource is an SQL condition that is true on the source server.
 	onSource string
-	ctx      context.Context //nolint:containedctx // canceling it stops the writers
+	ctx      context.Context // canceling it stops the writers
 	stop     func()
 	writers  sync.WaitGroup
 	hurried  atomic.Bool

@@ -241,8 +241,8 @@ func (m *migration) resetPasswords() {
 	}
 	passwords := map[string]string{}
 	for _, password := range append([]string{sourcePassword}, statements.Passwords...) {
-		once := sha1.Sum([]byte(password))                          //nolint:gosec // mysql_native_password uses SHA-1
-		passwords[fmt.Sprintf("*%X", sha1.Sum(once[:]))] = password //nolint:gosec // mysql_native_password uses SHA-1
+		once := sha1.Sum([]byte(password))                          // mysql_native_password uses SHA-1
+		passwords[fmt.Sprintf("*%X", sha1.Sum(once[:]))] = password // mysql_native_password uses SHA-1
 	}
 	rows, err := m.from.own.QueryContext(m.ctx,
 		"SELECT CONCAT(user, '@', host), authentication_string FROM mysql.user WHERE plugin = 'mysql_native_password' AND account_locked = 'N'")

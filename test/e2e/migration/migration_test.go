@@ -133,7 +133,7 @@ func (p migrationPlan) String() string {
 type migration struct {
 	migrationPlan
 	t      *testing.T
-	ctx    context.Context //nolint:containedctx // bounds the run
+	ctx    context.Context // bounds the run
 	random *rand.Rand
 
 	from   *migrationSource

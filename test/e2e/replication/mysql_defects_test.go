@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/inputs"
+	"github.com/phxsql/phxsql/internal/cluster/verify/determinism"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -92,14 +92,14 @@ func omittedFullTextRows(t *testing.T, c *drill.Cluster) {
 	}
 }
 
-// unindexedTables lists the tables for which a node has logged inputs.UnindexedWarning.
+// unindexedTables lists the tables for which a node has logged determinism.UnindexedWarning.
 func unindexedTables(t *testing.T, n *drill.Node) (tables []string) {
 	text, err := os.ReadFile(n.Log())
 	if err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.Lines(string(text)) {
-		if _, name, ok := strings.Cut(line, " name="); ok && strings.Contains(line, inputs.UnindexedWarning) {
+		if _, name, ok := strings.Cut(line, " name="); ok && strings.Contains(line, determinism.UnindexedWarning) {
 			tables = append(tables, strings.Fields(name)[0])
 		}
 	}

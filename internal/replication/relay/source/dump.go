@@ -218,7 +218,7 @@ func (d *dump) heartbeat() error {
 }
 
 // sendNext reads the next log entry, and sends the replica any transactions that end in this entry. An
-// entry may instead announce a consistency check, which is passed to Options.HoldForAudit,
+// entry may instead announce a consistency check, which is passed to Options.HoldForCheck,
 // or a concurrent ALTER TABLE, which is passed to Options.Alters.
 func (d *dump) sendNext() error {
 	v, err := d.cursor.Read()
@@ -236,8 +236,8 @@ func (d *dump) sendNext() error {
 			return err
 		}
 		return eachMissing(d.cursor, v, d.send)
-	case v.Kind == entry.Audit && d.s.o.HoldForAudit != nil:
-		d.s.o.HoldForAudit(d.ctx, v.Events)
+	case v.Kind == entry.Audit && d.s.o.HoldForCheck != nil:
+		d.s.o.HoldForCheck(d.ctx, v.Events)
 	case v.Kind == entry.Alter && d.s.o.Alters != nil && !d.cursor.InGap():
 		// The announcement of an ALTER TABLE is skipped if the replica already has later
 		// transactions (InGap), because the replica may have executed the statement. If the

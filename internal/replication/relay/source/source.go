@@ -81,12 +81,12 @@ type Options struct {
 	// transactions with empty transactions, and does not reject the replica with ErrSkipped.
 	OmitSkipped func() bool
 
-	// HoldForAudit, if set, is called for each log entry that announces the position at which a
+	// HoldForCheck, if set, is called for each log entry that announces the position at which a
 	// consistency check compares the members' data, and receives the announcement's text. At the
 	// time of the call, the replica has been sent exactly the transactions before that entry. The
 	// source sends nothing more until the function returns, so the function must return within
 	// seconds.
-	HoldForAudit func(ctx context.Context, text []byte)
+	HoldForCheck func(ctx context.Context, text []byte)
 	// Alters, if set, can run an ALTER TABLE on the replica before the source sends that statement.
 	Alters Alters
 	// SpatialIndexes, if set, lets the replica apply row changes to tables that have a SPATIAL

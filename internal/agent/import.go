@@ -1,0 +1,144 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/migration/replicator"
+	"github.com/phxsql/phxsql/internal/proxy/freshness"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// newReplicator builds the component that replicates from an external source server.
+func newReplicator(a *Agent) *replicator.Replicator {
+	o := importNode{self: a.cfg.Node.ID, advertised: a.advertised, loop: a.loop, group: a.group, peers: a.peers}
+	started := time.Now()
+	lag := func() time.Duration { return min(o.last().Lag, time.Since(started)) } // cap the lag at the uptime, because an unknown lag is reported as infinite
+	f := replicator.New(replicator.Options{
+		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, UUID: deriveUUID(a.secret, "follower"), Log: a.intake, Journal: a.journal.Journal,
+		Peers: a.peers, Secret: a.secret, Server: a.db, Tables: a.db.Replica,
+		Audit: func() config.Audit { return a.settings.Now().Audit }, Leads: o.leads, Transfer: a.group.Transfer,
+		Behind: func() uint64 { return o.last().View.Engine.Behind }, Lag: lag, Expedite: a.db.WaitExecuted,
+		Replicates: o.replicates, KeepsData: o.keepsData, WhyNotPromotable: o.unfit,
+		Members: func() []paxos.Member { return a.group.Leader().Members.List },
+		Clients: func() replicator.Clients {
+			rw := a.proxy.Stats().RW
+			return replicator.Clients{Sessions: rw.Open + rw.Waiting, Bytes: rw.FromClient}
+		},
+		Change: a.settings.Change, CheckSupport: o.checkMembersSupportImport, IsOwnAddr: o.isMemberAddr,
+		Record: a.events.Record, Logger: a.component("follower"),
+	})
+	a.db.retries = f.Retries
+	return f
+}
+
+// importNode exposes this node's state to package replicator, which replicates from an external
+// source server.
+type importNode struct {
+	self       paxos.NodeID
+	advertised config.Addresses
+	loop       *control.Control
+	group      *host.Group
+	peers      *peers.Peers
+}
+
+// last returns the control loop's latest snapshot, which is empty before the first iteration.
+func (n importNode) last() *control.Snapshot {
+	if s := n.loop.Last(); s != nil {
+		return s
+	}
+	return &control.Snapshot{}
+}
+
+// replicates reports whether the server is applying the log, or is about to retry.
+func (n importNode) replicates() bool {
+	e := n.last().View.Engine
+	return e.State == decide.EngineRunning && e.Replica != decide.ReplicaOff && (e.Replica != decide.ReplicaBroken || e.Retrying)
+}
+
+// keepsData reports whether this node has a server whose data is not about to be replaced. It is
+// true while the node starts.
+func (n importNode) keepsData() bool {
+	v := &n.last().View
+	return v.Role != paxos.Witness && (v.Rebuild.Need == decide.NeedNothing || v.Rebuild.Need == decide.NeedReposition)
+}
+
+// unfit returns the reason why this node cannot become the master, or "" if it can.
+func (n importNode) unfit() string {
+	s := n.last()
+	if s.View.Candidacy.Electable {
+		return ""
+	}
+	if len(s.Problems) > 0 {
+		return s.Problems[0].Reason
+	}
+	return "it is starting or stopping"
+}
+
+// checkMembersSupportImport returns an error unless every member is known to support imports. All
+// members need that support, because any member could become the master during the import. A member
+// that is down counts as lacking support, because it may run an older release.
+func (n importNode) checkMembersSupportImport(filtered bool) error {
+	return n.peers.Require(peers.Capability{
+		Name: "this import", Has: func(an peers.Announcement) bool { return an.ExternalReplication && (!filtered || an.Filters) }, IfDown: peers.AssumeLacking,
+	})
+}
+
+func (n importNode) leads() (uint64, bool) { return importEpoch(n.loop.Last()) }
+
+// importEpoch returns the epoch in which this node appends the transactions of an external source
+// server to the log. The second result is true if the node may append them now. That requires that
+// the cluster replicates from such a server, this node is the leader of the newest epoch, and the
+// local mysqld accepts no writes.
+func importEpoch(s *control.Snapshot) (uint64, bool) {
+	if s == nil {
+		return 0, false
+	}
+	v := &s.View
+	quiet := v.ImportState != decide.ImportNone && v.Tail == decide.TailOff && !v.Engine.Dirty
+	return v.Epoch.Own, quiet && v.Lead.Self && v.Lead.Ready &&
+		v.Epoch.State == decide.EpochChosen && v.Epoch.Newest == v.Epoch.Own && v.Epoch.Node == v.Self
+}
+
+// importSourceAddr returns the address of the source server that the cluster replicates from; see
+// proxy.ToSource.
+func (j journalAdapter) importSourceAddr() (string, bool) {
+	s, _ := j.Settings()
+	st, ok := replicator.ReadState(s)
+	return strings.Join(st.Addrs(), ","), ok && st.Host != ""
+}
+
+// freshReads returns the value of proxy.Options.Fresh. It refuses a fresh read while the cluster
+// replicates from a source server. The read-write ports then forward writes to the source, which
+// acknowledges them before they are in this cluster's log.
+func (a *Agent) freshReads(reads *freshness.Reads) func(ctx context.Context, lag time.Duration) error {
+	return func(ctx context.Context, lag time.Duration) error {
+		if err := reads.Wait(ctx, lag); err != nil || lag > 0 {
+			return err
+		}
+		if _, replicates := a.journal.importSourceAddr(); replicates {
+			return errors.New("the cluster replicates asynchronously from a source server; " +
+				"read through the read-write port, or send SET @phxsql_reads = 'any' as a command of its own")
+		}
+		return nil
+	}
+}
+
+// isMemberAddr reports whether addr is a client port of a member.
+func (n importNode) isMemberAddr(addr string) bool {
+	port := func(m api.MemberStatus) bool { return addr == m.RWAddr || addr == m.ROAddr }
+	for _, m := range n.group.Leader().Members.List {
+		if an, _, ok := n.peers.Get(m.ID, time.Now()); ok && port(an.Member) {
+			return true
+		}
+	}
+	return addr == n.advertised.RW || addr == n.advertised.RO
+}

@@ -1,0 +1,123 @@
+package accountadmin
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	// grantsRetryDelay is how long the master waits before it retries a failed conversion of the
+	// grants that earlier releases created. The delay is long because a client's lock can make the
+	// statements fail indefinitely.
+	grantsRetryDelay = 10 * time.Second
+	// conversionTimeout limits one attempt to convert the grants that earlier releases created.
+	// Clients' account statements are blocked during an attempt. After a timeout, the next attempt
+	// resumes the work.
+	conversionTimeout = time.Minute
+	// announcementWait is how long CreateFirst waits for the members of a new cluster to announce
+	// which PhxSQL release they run.
+	announcementWait = 3 * time.Second
+	// maxObstacles limits how many obstacles the status lists. An obstacle is a grant or an object
+	// that prevents the conversion of grants.
+	maxObstacles = 5
+)
+
+// converter converts the grants of a cluster that an earlier PhxSQL release created with
+// partial_revokes=ON. On the master, it turns partial_revokes off, and changes the grants so that
+// each account keeps its access; see account.Clients.Convert.
+type converter struct {
+	done     bool           // true once this node has seen the conversion complete since it became the master
+	through  paxos.Instance // log position of the last attempt
+	upgraded bool           // whether all members supported the conversion at the last attempt
+	pause    time.Time
+}
+
+// step makes one attempt to convert the grants, if an attempt is due. If the previous attempt left
+// the conversion unfinished, a new attempt is due once the log position (through) or the result of
+// Keeper.upgraded has changed. If the previous attempt returned an error, a new attempt is due
+// after grantsRetryDelay.
+func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
+	if !a.o.Master() {
+		*c = converter{}
+		return
+	}
+	upgraded := a.upgraded()
+	if c.done || through == c.through && upgraded == c.upgraded || time.Now().Before(c.pause) {
+		return
+	}
+	done, err := a.convert(ctx, upgraded)
+	if err != nil {
+		c.pause = time.Now().Add(grantsRetryDelay)
+		a.o.Logger.Warn("grants not converted yet", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
+		return
+	}
+	*c = converter{done: done, through: through, upgraded: upgraded}
+}
+
+// upgraded reports whether all members are known to run a release that supports turning
+// partial_revokes off; see converter. A member that is down does not count as upgraded, because it
+// could be running an earlier release.
+func (a *Keeper) upgraded() bool {
+	return a.o.Peers.Require(peers.Capability{Has: func(an peers.Announcement) bool { return an.ConvertsGrants }, IfDown: peers.AssumeLacking}) == nil
+}
+
+func (a *Keeper) convert(ctx context.Context, upgraded bool) (done bool, err error) {
+	a.converting.Lock()
+	defer a.converting.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, conversionTimeout)
+	defer cancel()
+	if err := a.o.Clients.RenewAdmins(ctx); err != nil {
+		return false, err
+	}
+	result, err := a.o.Clients.Convert(ctx, upgraded)
+	if err == nil {
+		a.obstacles.Store(&result.Obstacles)
+	}
+	return result.Done, err
+}
+
+// CreateFirst creates the first client account of a new cluster, on the master. It turns
+// partial_revokes off beforehand, so that clients never see partial_revokes=ON. The variable stays
+// on if a member runs an earlier PhxSQL release.
+func (a *Keeper) CreateFirst(ctx context.Context, name, password string) error {
+	wait, cancel := context.WithTimeout(ctx, announcementWait)
+	defer cancel()
+	for range retry.Every(wait, accountsEvery/10) {
+		if a.upgraded() {
+			break
+		}
+	}
+	if _, err := a.convert(ctx, a.upgraded()); err != nil {
+		return err
+	}
+	a.converting.Lock()
+	defer a.converting.Unlock()
+	return a.o.Clients.Create(ctx, name, password)
+}
+
+// Problems reports the grants and database objects that prevent the master from turning
+// partial_revokes off, in a cluster that an earlier PhxSQL release created.
+func (a *Keeper) Problems() []api.Problem {
+	found := a.obstacles.Load()
+	if found == nil || len(*found) == 0 {
+		return nil
+	}
+	list := strings.Join((*found)[:min(len(*found), maxObstacles)], "; ")
+	if more := len(*found) - maxObstacles; more > 0 {
+		list += fmt.Sprintf("; and %d more", more)
+	}
+	return []api.Problem{{
+		Name:   "grants_not_converted",
+		Reason: "grants on patterns do not work as in MySQL, because partial_revokes cannot be turned off: " + list,
+		Hint: "replace such privileges with grants on the schemas that the accounts need, and drop or redefine such objects; " +
+			"the master then converts all grants",
+	}}
+}

@@ -1,0 +1,142 @@
+package rules
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
+	"github.com/phxsql/phxsql/internal/proxy/limit"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// changed is the leader's response to a change of a rule: the rule, and the log position of the
+// change.
+type changed struct {
+	Rule api.Rule       `json:"rule"`
+	At   paxos.Instance `json:"at"`
+}
+
+// Add creates or replaces a rule for the whole cluster. It serves api.AddRule.
+func (r *Rules) Add(ctx context.Context, req api.RuleRequest) (api.RuleResult, error) {
+	if err := r.normalize(ctx, &req.Rule); err != nil {
+		return api.RuleResult{}, err
+	}
+	return r.request(ctx, callAdd, req)
+}
+
+// SetMode sets whether a rule is enforced or only counts its matches. It serves api.SetRuleMode.
+func (r *Rules) SetMode(ctx context.Context, req api.RuleModeRequest) (api.RuleResult, error) {
+	return r.request(ctx, callMode, req)
+}
+
+// Remove deletes a rule. It serves api.RemoveRule.
+func (r *Rules) Remove(ctx context.Context, req api.RuleTarget) (api.RuleResult, error) {
+	return r.request(ctx, callRemove, req)
+}
+
+// request asks the leader to change a rule, and waits briefly until the change is in effect on all
+// members.
+func (r *Rules) request(ctx context.Context, method string, req any) (api.RuleResult, error) {
+	var c changed
+	if err := r.o.Peers.CallLeader(ctx, method, req, &c); err != nil {
+		return api.RuleResult{}, err
+	}
+	_, incomplete := r.collect(ctx, c.At)
+	return api.RuleResult{Rule: c.Rule, Incomplete: incomplete}, nil
+}
+
+// normalize replaces a rule's statement or digest with a pattern, and fills in the defaults.
+func (r *Rules) normalize(ctx context.Context, rule *api.Rule) (err error) {
+	if rule.Wait == nil && (rule.Concurrency > 0 || rule.Rate > 0) {
+		rule.Wait = new(api.Seconds(api.DefaultRuleWait))
+	}
+	var pattern fingerprint.Pattern
+	switch {
+	case rule.Statement != "":
+		pattern, err = fingerprint.Parse(rule.Statement)
+	case rule.Digest != "":
+		var found api.Statement
+		if found, err = r.o.Statement(ctx, rule.Digest); err != nil {
+			return err
+		}
+		rule.Digest = found.Digest
+		pattern, err = fingerprint.ParseDigestText(found.Text, found.Truncated)
+	}
+	if err != nil {
+		return api.BadRequest("bad_rule", err.Error(), "")
+	}
+	if rule.Statement = string(pattern); limit.Releases(rule.Statement) {
+		return api.BadRequest("bad_rule", "a rule cannot hold back a statement that ends transactions, locks or other statements",
+			"limit the statements that begin the work instead")
+	}
+	return nil
+}
+
+func (r *Rules) onAdd(ctx context.Context, _ paxos.NodeID, req api.RuleRequest) (changed, error) {
+	if err := r.o.Peers.Require(peers.Capability{Name: "rules", Has: func(an peers.Announcement) bool { return an.Rules }}); err != nil {
+		return changed{}, err
+	}
+	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*api.Rule, error) {
+		switch _, exists := all[req.Name]; {
+		case exists && !req.Replace:
+			return nil, api.Refused("rule_exists", fmt.Sprintf("a rule named %s exists", req.Name), "choose another name, or use --replace")
+		case !exists && len(all) >= api.MaxRules:
+			return nil, api.Refused("too_many_rules", fmt.Sprintf("the cluster already has %d rules", api.MaxRules),
+				"remove one with 'phxsql rule remove NAME'")
+		}
+		return &req.Rule, nil
+	})
+}
+
+func (r *Rules) onMode(ctx context.Context, _ paxos.NodeID, req api.RuleModeRequest) (changed, error) {
+	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*api.Rule, error) {
+		rule, exists := all[req.Name]
+		if !exists {
+			return nil, noSuchRule(req.Name)
+		}
+		rule.CountOnly = *req.CountOnly
+		return &rule.Rule, nil
+	})
+}
+
+func (r *Rules) onRemove(ctx context.Context, _ paxos.NodeID, req api.RuleTarget) (changed, error) {
+	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*api.Rule, error) {
+		if _, exists := all[req.Name]; !exists {
+			return nil, noSuchRule(req.Name)
+		}
+		return nil, nil // no rule is the new value
+	})
+}
+
+func noSuchRule(name string) error {
+	return api.NotFound("no_such_rule", "there is no rule named "+name, "'phxsql rule' lists the rules")
+}
+
+// change calls compute with the existing rules, and stores the resulting rule. If compute returns
+// nil, change removes the named rule instead.
+func (r *Rules) change(ctx context.Context, name, by string, compute func(all map[string]stored) (*api.Rule, error)) (res changed, err error) {
+	s, err := r.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
+		all, c := maps.Collect(Keys.All(now)), entry.Change{By: by}
+		rule, err := compute(all)
+		switch {
+		case err != nil:
+		case rule == nil:
+			res.Rule = all[name].Rule
+			Keys.Key(name).Unset(&c, now)
+		default:
+			res.Rule = *rule
+			err = Keys.Key(name).Set(&c, stored{Rule: *rule, Changed: time.Now().UTC().Truncate(time.Second), By: by})
+		}
+		return c, err
+	})
+	if err == nil {
+		res.At = s.At
+	}
+	return res, err
+}

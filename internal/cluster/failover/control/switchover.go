@@ -1,0 +1,255 @@
+package control
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Timeouts of the switchover at shutdown.
+const (
+	stopDrainLimit = 2 * time.Second // how long open transactions may continue before they are aborted
+	stopGrace      = 2 * time.Second // how long Stop waits beyond the shutdown deadline, so that the loop can act on the deadline first
+)
+
+// ErrStopped is returned for requests to a node that is shutting down.
+var ErrStopped = errors.New("this node is shutting down")
+
+// requests holds the pending operator requests: a switchover, a forced promotion, and a shutdown.
+type requests struct {
+	switchover *switchover    // nil if no switchover is requested
+	promotion  *promotion     // nil if no forced promotion is requested
+	quietAt    paxos.Instance // the log's end when the server became read-only for a switchover
+	stopping   bool
+	stopAt     time.Time
+}
+
+// switchover is a switchover request in progress.
+type switchover struct {
+	target     paxos.NodeID // zero means the best follower
+	accepted   bool
+	deadline   time.Time
+	drain      time.Duration // how long transactions may stay open once the target has caught up
+	drainUntil time.Time     // zero until the target has caught up
+	drainLimit time.Time     // the latest time to which drainUntil may be extended
+	begun      time.Time
+	approach   context.CancelFunc // non-nil while the target is catching up
+	far        bool               // the target did not catch up in time
+	appliedBy  paxos.NodeID       // the target's ID once the target has applied the whole log; zero until then
+	answer     chan error         // capacity 1
+}
+
+func (p *requests) ask(s *switchover)       { p.switchover = s }
+func (p *requests) quiet(at paxos.Instance) { p.quietAt = at }
+func (p *requests) stop(at time.Time)       { p.stopping, p.stopAt = true, at }
+func (p *requests) accepted() bool          { return p.switchover != nil && p.switchover.accepted }
+
+func (p *requests) accept(target paxos.NodeID) {
+	p.switchover.accepted, p.switchover.target, p.quietAt = true, target, 0
+}
+
+// begin starts the first phase of a switchover, in which the target applies most of its backlog
+// while clients continue to write. That shortens the later pause in writes. A target that has not
+// caught up after half of the timeout counts as too far behind.
+func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time.Time) {
+	if o.AwaitCatchUp == nil {
+		s.approached(false, now)
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, until(s.deadline, now)/2)
+	s.approach = cancel
+	go func() {
+		defer cancel()
+		near := o.AwaitCatchUp(ctx, s.target)
+		loop.post(func() { s.approached(!near, time.Now()) })
+	}()
+}
+
+// approached records the result of the target's catch-up.
+func (s *switchover) approached(far bool, now time.Time) {
+	s.approach, s.far, s.drainUntil = nil, far, now.Add(s.drain)
+	s.drainLimit = now.Add(until(s.deadline, now) / 2)
+}
+
+// extendDrain postpones the drain deadline while sessions are still migrating, because thousands of
+// sessions take seconds to migrate. The extension is limited, so that half of the switchover's time
+// remains for the later steps.
+func (p *requests) extendDrain(progress time.Time) {
+	if s := p.switchover; s != nil && !s.drainUntil.IsZero() {
+		extension := min(progress.Add(s.drain/4).Sub(s.drainUntil), s.drainLimit.Sub(s.drainUntil))
+		s.drainUntil = s.drainUntil.Add(max(extension, 0))
+	}
+}
+
+// end clears the pending switchover request, and returns that request.
+func (p *requests) end() *switchover {
+	s := p.switchover
+	if s.approach != nil {
+		s.approach()
+	}
+	p.switchover, p.quietAt = nil, 0
+	return s
+}
+
+// hasApplied reports whether a member has applied the log through the position at which this master
+// stopped accepting writes. The parameter applied is the position that the member last announced.
+// The result is also true if the member is the target of a switchover, and has confirmed directly
+// that it has applied the log that far.
+func (p *requests) hasApplied(id paxos.NodeID, applied paxos.Instance, alive bool) bool {
+	return alive && p.quietAt != 0 && applied >= p.quietAt || p.switchover != nil && p.switchover.appliedBy == id
+}
+
+// at returns the switchover's state at the given time, for decide.View. It returns nil if no
+// switchover is requested.
+func (p *requests) at(now time.Time) *decide.Switchover {
+	s := p.switchover
+	if s == nil {
+		return nil
+	}
+	v := &decide.Switchover{Target: s.target, Accepted: s.accepted,
+		CatchingUp: s.approach != nil, TooFarBehind: s.far, Left: until(s.deadline, now), DrainLeft: s.drain}
+	if !s.drainUntil.IsZero() {
+		v.DrainLeft = until(s.drainUntil, now)
+	}
+	return v
+}
+
+// stopped reports whether a requested shutdown is complete.
+func (p *requests) stopped(busy decide.Kind, server decide.EngineState) bool {
+	if !p.stopping || busy != "" {
+		return false
+	}
+	return server == decide.EngineAbsent || server == decide.EngineStopped || server == decide.EngineCrashed
+}
+
+// timeout returns the time limit for a long-running action of the given kind. The limit is
+// shortened if a pending shutdown or switchover has an earlier deadline.
+func (p *requests) timeout(k decide.Kind, now time.Time) time.Duration {
+	limit := actionTimeouts[k]
+	switch {
+	case p.stopping && k != decide.KindStopEngine: // the shutdown deadline does not apply to stopping the server; see Control.Stop
+		return min(limit, max(time.Second, until(p.stopAt, now)))
+	case k == decide.KindMakeReadOnly && p.switchover != nil:
+		return min(limit, max(100*time.Millisecond, until(p.switchover.deadline, now)))
+	}
+	return limit
+}
+
+// Switchover makes the given member the master, and returns when the switchover has finished.
+// Member 0 means the best follower. The parameter limit is the timeout for the whole switchover,
+// and drain is how long open transactions may continue before they are aborted.
+func (c *Control) Switchover(ctx context.Context, to paxos.NodeID, limit, drain time.Duration) error {
+	l := c.l
+	answer := make(chan error, 1)
+	err := l.ask(ctx, func() {
+		if l.requests.switchover != nil {
+			answer <- api.Refused("busy", "another switchover is in progress", "wait until it has finished")
+			return
+		}
+		now := time.Now()
+		l.requests.ask(&switchover{target: to, begun: now, deadline: now.Add(limit), drain: drain, answer: answer})
+	})
+	if err != nil {
+		return err
+	}
+	select {
+	case err := <-answer:
+		return err
+	case <-l.done:
+		return ErrStopped
+	case <-ctx.Done():
+		return ctx.Err() // the switchover continues without the caller, and its outcome is logged
+	}
+}
+
+func (l *loop) endSwitchover(p decide.Problem) {
+	sw := l.requests.end()
+	l.work.clearFailure()
+	took := time.Since(sw.begun)
+	if p.Name == "" {
+		l.log.Info("planned switchover done", telemetry.KeyTo, uint64(sw.target), telemetry.KeyDuration, took)
+		sw.answer <- nil
+		return
+	}
+	l.log.Warn("planned switchover failed", telemetry.KeyTo, uint64(sw.target), telemetry.KeyProblem, p.Name,
+		telemetry.KeyReason, p.Reason, telemetry.KeyDuration, took)
+	l.report.record(events.Event{Kind: events.SwitchoverFailed, Epoch: l.lead.epoch.Newest, Peer: sw.target, Reason: p.Name + ": " + p.Reason})
+	sw.answer <- api.Refused(p.Name, p.Reason, p.Hint)
+}
+
+// writesDrained is called when the master has stopped writing. It records where the log ends.
+// During a switchover, it also asks the future master to confirm when it has applied the log
+// through that position.
+func (l *loop) writesDrained() {
+	at := l.o.Consensus.Chosen()
+	l.requests.quiet(at)
+	if !l.requests.accepted() {
+		return
+	}
+	sw := l.requests.switchover
+	if l.o.Veto != nil {
+		if p := l.o.Veto(sw.target); p.Name != "" {
+			l.endSwitchover(p)
+			return
+		}
+	}
+	l.log.Info("writes drained", telemetry.KeyInstance, uint64(at), telemetry.KeyDuration, l.now.Sub(sw.begun))
+	go func() {
+		ctx, cancel := context.WithDeadline(l.ctx, sw.deadline)
+		defer cancel()
+		if err := l.o.AwaitApplied(ctx, sw.target, at); err != nil {
+			l.log.Debug("target did not confirm the switchover", telemetry.KeyTo, uint64(sw.target), telemetry.KeyError, err)
+			return // ignore the failure: the target also reports its position in its periodic announcements
+		}
+		l.post(func() { sw.appliedBy = sw.target })
+	}()
+}
+
+// Stop shuts the node down: it transfers leadership if another member is able to lead, then stops
+// the server. Stop returns when Run is about to return, or when the time limit expires. If the
+// server is in the middle of its shutdown at the time limit, Stop waits for the shutdown to finish.
+func (c *Control) Stop(limit time.Duration) {
+	l := c.l
+	at := time.Now().Add(limit)
+	ctx, cancel := context.WithDeadline(context.Background(), at)
+	defer cancel()
+	leads := false
+	if l.ask(ctx, func() {
+		leads = l.lead.view.Self && l.clients.gate == decide.GateOpen
+		l.report.leave(leads)
+	}) != nil {
+		return
+	}
+	if leads {
+		if err := c.Switchover(ctx, 0, limit/2, min(stopDrainLimit, limit/4)); err != nil {
+			l.log.Info("leadership not transferred before shutdown", telemetry.KeyReason, err.Error())
+		}
+	}
+	l.post(func() {
+		l.requests.stop(at)
+		if l.work.busy == decide.KindFetchCopy {
+			l.work.abort() // abort the clone: it would delay the shutdown, and would have to start over after a restart anyway
+		}
+	})
+	ended := func(within time.Duration) bool {
+		select {
+		case <-l.done:
+			return true
+		case <-time.After(within):
+			return false
+		}
+	}
+	if ended(time.Until(at) + stopGrace) {
+		return
+	}
+	if s := c.Last(); s != nil && s.View.Busy == decide.KindStopEngine && ended(actionTimeouts[decide.KindStopEngine]) {
+		return // the server shut down after the deadline, for example because it had to flush a large buffer pool
+	}
+	l.log.Error("shutdown timed out: killing mysqld", telemetry.KeyHint, "no data is lost; mysqld's error log shows what it was waiting for")
+}

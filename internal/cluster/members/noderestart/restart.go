@@ -1,0 +1,211 @@
+// Package noderestart gracefully restarts the nodes of a cluster, one at a time. A node is restarted
+// only if the other nodes form a quorum. The package also serves the checks before an upgrade of
+// MySQL.
+package noderestart
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// The peer calls of a rolling restart.
+const (
+	callRestart     = "member_restart"  // takes a restartRequest; sent to the leader, which restarts one member at a time
+	callRestartSelf = "restart_self"    // tells a member to restart itself; no argument or result
+	callNextEngine  = "next_engine"     // returns the called member's api.MemberEngine; no argument
+	callAllowSeries = "allow_series"    // takes an api.SeriesRequest; permits the called member to upgrade MySQL
+	callPutBack     = "put_back_series" // takes an api.SeriesRequest; withdraws that permission
+	callFindings    = "engine_findings" // takes an api.EngineQuery; sent to the master, which returns an api.EngineReport
+	callTryOptions  = "engine_options"  // takes an api.EngineQuery; returns why that series rejects the member's options, or ""
+	callTrial       = "engine_trial"    // takes an api.TrialRequest; returns an api.TrialResult
+)
+
+type restartRequest struct {
+	ID paxos.NodeID `json:"id"`
+}
+
+const (
+	// restartDelay is the wait between accepting a restart request and shutting down, so that the
+	// response can be sent first.
+	restartDelay = 100 * time.Millisecond
+	// restartTimeout is how long the leader waits for a restarted member to return before it allows
+	// other members to restart.
+	restartTimeout = 2 * time.Minute
+)
+
+// Group is the replicated log; see host.Group.
+type Group interface {
+	Leader() host.View
+}
+
+// Settings provides the replicated settings; see journal.Journal.
+type Settings interface {
+	Settings() (*journal.Settings, <-chan struct{})
+}
+
+// Options configures a Restarter.
+type Options struct {
+	Self  paxos.NodeID
+	Group Group
+	Peers *peers.Peers
+	// Find looks up a member by name or ID.
+	Find func(who string) (paxos.NodeID, error)
+	// Serves reports whether clients may write on this node. The node refuses to restart while
+	// Serves returns true.
+	Serves func() bool
+	// Check verifies that the node could restart with the executable and the configuration that are
+	// now on disk. If Check is nil, the node cannot restart itself.
+	Check func(ctx context.Context) error
+	// Runs is the MySQL release that this node runs, or empty if the node does not use MySQL.
+	Runs string
+	// Config returns the configuration that the node would restart with.
+	Config func() (config.Config, error)
+	// Settings provides the cluster's settings, which complete that configuration.
+	Settings Settings
+	// Install is the MySQL installation that runs Server.
+	Install install.Install
+	Server  *mysqld.Server
+	// TrialDir is the directory for the trial of a later series.
+	TrialDir string
+	// Settle waits until the server's data can be cloned, and keeps it so until end is called.
+	Settle func(ctx context.Context) (end func(), err error)
+	Logger *slog.Logger
+}
+
+// Restarter coordinates restarts on the leader, and restarts this node on request. It is safe for
+// concurrent use.
+type Restarter struct {
+	o         Options
+	requested chan struct{} // closed when this node must restart
+	once      sync.Once
+	trial     sync.Mutex // held during the trial of a later series
+
+	mu         sync.Mutex // held while the leader decides whether a member may restart
+	restarting paxos.NodeID
+	boot       string // the boot ID of the process that was told to restart
+	until      time.Time
+}
+
+// New returns the Restarter of a node, and registers the peer calls.
+func New(o Options) *Restarter {
+	// Resolve links now, because an upgrade may point them to the later series.
+	if server, err := filepath.EvalSymlinks(o.Install.Server); err == nil {
+		o.Install.Server = server
+	}
+	r := &Restarter{o: o, requested: make(chan struct{})}
+	r.removeTrial()
+	peers.Handle(o.Peers, callRestart, r.onRestart)
+	peers.Handle(o.Peers, callRestartSelf, r.onRestartSelf)
+	peers.Handle(o.Peers, callAllowSeries, r.onAllowSeries)
+	peers.Handle(o.Peers, callPutBack, r.onPutBack)
+	peers.Handle(o.Peers, callFindings, r.onFindings)
+	peers.Handle(o.Peers, callTryOptions, r.onTryOptions)
+	peers.Handle(o.Peers, callTrial, r.onTrial)
+	peers.Handle(o.Peers, callNextEngine, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (api.MemberEngine, error) {
+		return r.ownEngine(ctx), nil
+	})
+	return r
+}
+
+// Asked returns a channel that is closed when this node must restart.
+func (r *Restarter) Asked() <-chan struct{} { return r.requested }
+
+func (r *Restarter) ask() { r.once.Do(func() { close(r.requested) }) }
+
+// RestartMember restarts a member. It can be called on any member.
+func (r *Restarter) RestartMember(ctx context.Context, who string) error {
+	id, err := r.o.Find(who)
+	if err != nil {
+		return err
+	}
+	return r.o.Peers.CallLeader(ctx, callRestart, restartRequest{id}, nil)
+}
+
+// onRestart restarts a member, provided that the other members form a quorum and no other member is
+// restarting.
+func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRequest) (peers.Nothing, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ms := r.o.Group.Leader().Members
+	m, ok := ms.Find(req.ID)
+	switch {
+	case !ok:
+		return peers.Nothing{}, api.NotFound("unknown_member", fmt.Sprintf("%d is not a member", req.ID), "'phxsql member list' shows the members")
+	case req.ID == r.o.Self:
+		return peers.Nothing{}, api.Refused("leads", fmt.Sprintf("member %d is the leader", req.ID), "run 'phxsql switchover' first")
+	case r.restarting != 0 && r.restarting != req.ID && !r.isBack(r.restarting, r.boot) && time.Now().Before(r.until):
+		return peers.Nothing{}, api.Refused("other_restart", fmt.Sprintf("member %d is restarting", r.restarting), "wait until it has restarted")
+	}
+	if err := r.checkQuorumWithout(ctx, ms, m); err != nil {
+		return peers.Nothing{}, err
+	}
+	an, _, _ := r.o.Peers.Get(req.ID, time.Now())
+	if err := r.o.Peers.Call(ctx, req.ID, callRestartSelf, peers.Nothing{}, nil); err != nil {
+		return peers.Nothing{}, err
+	}
+	r.restarting, r.boot, r.until = req.ID, an.Boot, time.Now().Add(restartTimeout)
+	r.o.Logger.Info("member restarting", telemetry.KeyMember, uint64(req.ID))
+	return peers.Nothing{}, nil
+}
+
+// isBack reports whether a member is up again after a restart. The parameter boot identifies the
+// member's process from before the restart; the member must now run a different process.
+func (r *Restarter) isBack(id paxos.NodeID, boot string) bool {
+	said, alive := r.o.Peers.Alive(id)
+	return alive && said.Boot != boot
+}
+
+// checkQuorumWithout rejects the restart of a voter if the other live voters are not a majority.
+func (r *Restarter) checkQuorumWithout(ctx context.Context, ms paxos.Members, away paxos.Member) error {
+	if !away.Votes() {
+		return nil
+	}
+	votes, up := 0, 0
+	var rest []paxos.Member
+	for _, m := range ms.List {
+		if !m.Votes() {
+			continue
+		}
+		votes++
+		if m.ID != away.ID {
+			rest = append(rest, m)
+		}
+	}
+	up = len(r.o.Peers.Answering(ctx, rest))
+	if up <= votes/2 {
+		return api.Refused("would_lose_majority",
+			fmt.Sprintf("without member %d only %d of the %d voters are up: the cluster would lose its quorum", away.ID, up, votes),
+			"start the others first; a cluster of one or two voters cannot be restarted without downtime: stop and start its nodes manually")
+	}
+	return nil
+}
+
+// onRestartSelf checks that this node can restart, and schedules the restart.
+func (r *Restarter) onRestartSelf(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (peers.Nothing, error) {
+	if r.o.Check == nil {
+		return peers.Nothing{}, api.Refused("cannot_restart", "this node cannot restart itself", "restart its service manually")
+	}
+	if r.o.Serves() {
+		return peers.Nothing{}, api.Refused("is_master", "this node is the master", "run 'phxsql switchover' first")
+	}
+	if err := r.o.Check(ctx); err != nil {
+		return peers.Nothing{}, api.Refused("restart_would_fail", "this node would fail to restart: "+err.Error(),
+			"correct its configuration or its executable; it keeps running unchanged").Because(err)
+	}
+	time.AfterFunc(restartDelay, r.ask)
+	return peers.Nothing{}, nil
+}

@@ -1,0 +1,32 @@
+package noderestart
+
+import (
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+)
+
+// A member counts as restarted when a new process announces itself with the member's ID.
+func TestRestartIsConfirmedWhenNewProcessReportsStatus(t *testing.T) {
+	r := &Restarter{o: Options{Peers: &peers.Peers{Table: peers.NewTable()}}}
+	if r.isBack(2, "old") {
+		t.Error("back without any announcement")
+	}
+	r.o.Peers.Put(2, peers.Announcement{Boot: "old", Member: api.MemberStatus{ID: 2}}, time.Now())
+	if r.isBack(2, "old") {
+		t.Error("back while the old process is running")
+	}
+	r.o.Peers.Put(2, peers.Announcement{Boot: "new", Member: api.MemberStatus{ID: 2}}, time.Now())
+	if !r.isBack(2, "old") {
+		t.Error("not back after a new process has announced itself")
+	}
+}
+
+func TestRestartRequestIsIdempotent(t *testing.T) {
+	r := Restarter{requested: make(chan struct{})}
+	r.ask()
+	r.ask()
+	<-r.Asked()
+}

@@ -1,0 +1,123 @@
+package noderestart
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/defects"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// A later series changes the data irreversibly when it opens it, and a package upgrade may already
+// have removed the earlier series. A member therefore tries the later series on a copy first.
+
+// The server of a trial runs beside the member's own, and must use few resources.
+const (
+	trialBufferPool  = 64 << 20
+	trialConnections = 10
+)
+
+// TryEngine has a member resolve all objects. It can be called on any member.
+func (r *Restarter) TryEngine(ctx context.Context, req api.TrialRequest) (api.TrialResult, error) {
+	var res api.TrialResult
+	err := r.o.Peers.Call(ctx, req.Member, callTrial, req, &res)
+	return res, explainOldRelease(err)
+}
+
+func (r *Restarter) onTrial(ctx context.Context, _ paxos.NodeID, req api.TrialRequest) (api.TrialResult, error) {
+	switch {
+	case r.o.Runs == "":
+		return api.TrialResult{}, api.Refused("no_server", "the member runs no MySQL", "")
+	case !req.Later:
+		return resolveAll(ctx, r.o.Server)
+	case !r.trial.TryLock():
+		return api.TrialResult{}, api.Refused("trial_running", "the member is still running an earlier trial", "repeat the command when it has ended")
+	}
+	defer r.trial.Unlock()
+	defer r.removeTrial()
+	later, err := r.copyForTrial(ctx)
+	if err != nil {
+		return api.TrialResult{}, api.Refused("no_trial", err.Error(),
+			"correct this and repeat the command; --no-trial upgrades without a copy").Because(err)
+	}
+	res, err := tryServer(ctx, later)
+	if err != nil {
+		reason, _ := hint.Split(err) // the hint names a file that is about to be removed
+		return res, api.Refused("trial_failed", fmt.Sprintf("%v fails on a copy of the data: %s", later.Install.Version, reason),
+			"no member has changed; "+r.keepTrialLog()).Because(err)
+	}
+	return res, nil
+}
+
+// copyForTrial clones the member's data, and returns the configuration of a later server for it.
+func (r *Restarter) copyForTrial(ctx context.Context) (mysqld.Config, error) {
+	later, err := r.laterServer(ctx)
+	if err != nil {
+		return later, err
+	}
+	if !install.NewerSeries(later.Install.Version.Release(), r.o.Runs) {
+		return later, errors.New("no later series of MySQL is installed")
+	}
+	later.Dir = r.o.TrialDir
+	later.BufferPool = trialBufferPool
+	later.MaxConnections = trialConnections
+	later.FullTextRebuildLimit = 1 // nobody searches the copy
+	size, err := r.o.Server.Data.Size()
+	if err = errors.Join(err, os.MkdirAll(later.Dir, 0o750)); err != nil {
+		return later, err
+	}
+	if err := datadir.CheckFreeSpace(later.Dir, size, "free space on that disk, or set backup.staging_dir"); err != nil {
+		return later, err
+	}
+	end, err := r.o.Settle(ctx)
+	if err != nil {
+		return later, err
+	}
+	defer end()
+	return later, r.o.Server.Clones.CopyTo(ctx, later)
+}
+
+func tryServer(ctx context.Context, c mysqld.Config) (api.TrialResult, error) {
+	s, err := mysqld.Open(c)
+	if err != nil {
+		return api.TrialResult{}, err
+	}
+	defer s.Close() //nolint:errcheck // its data is discarded
+	if err := s.Start(ctx); err != nil {
+		return api.TrialResult{}, err
+	}
+	return resolveAll(ctx, s)
+}
+
+func resolveAll(ctx context.Context, s *mysqld.Server) (api.TrialResult, error) {
+	session, end, err := s.Session(ctx)
+	if err != nil {
+		return api.TrialResult{}, err
+	}
+	defer end()
+	unresolved, err := defects.Unresolved(ctx, session)
+	return api.TrialResult{Unresolved: unresolved}, err
+}
+
+// keepTrialLog moves the error log out of the trial's directory, and says where it is.
+func (r *Restarter) keepTrialLog() string {
+	kept := r.o.TrialDir + ".log"
+	if err := os.Rename(r.o.TrialDir+"/error.log", kept); err != nil {
+		return "the server has left no error log"
+	}
+	return "the error log was moved to " + kept + " on the member's machine"
+}
+
+func (r *Restarter) removeTrial() {
+	if err := os.RemoveAll(r.o.TrialDir); err != nil {
+		r.o.Logger.Warn("copy of an upgrade trial not removed", telemetry.KeyDir, r.o.TrialDir, telemetry.KeyError, err)
+	}
+}

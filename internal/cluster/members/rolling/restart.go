@@ -1,0 +1,248 @@
+// Package rolling restarts or upgrades the members of a cluster one at a time, without downtime. It
+// is a client of the admin API; package noderestart is the part that runs on each node.
+package rolling
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	pollInterval = 200 * time.Millisecond // the polling interval for a restarting node
+	// maxLag is the replication lag, in transactions, up to which a node counts as caught up.
+	// Under load, the lag is never zero.
+	maxLag = 1000
+	// switchTries is the number of switchover attempts. Retrying helps because a target whose lag
+	// is slightly too high often catches up a moment later.
+	switchTries = 5
+	// restartedTries is the number of switchover attempts if the intended new master has just
+	// restarted. A restarted member cannot be elected until one lease duration has passed. The
+	// attempts are one second apart, and together must last longer than the longest configurable
+	// lease.
+	restartedTries = 65
+)
+
+// Restarted is the result for one node.
+type Restarted struct {
+	Node paxos.NodeID `json:"node"`
+	Name string       `json:"name"`
+	Took api.Seconds  `json:"took_seconds"`
+}
+
+// Result lists the restarts that have completed, even if a later restart has failed.
+type Result struct {
+	Restarted []Restarted  `json:"restarted"`
+	Master    paxos.NodeID `json:"master"`
+	Took      api.Seconds  `json:"took_seconds"`
+}
+
+// Options are the settings of a rolling restart.
+type Options struct {
+	Timeout time.Duration // maximum time for each restarted node to return to service
+	Out     io.Writer     // receives a line for each completed step
+}
+
+// Restart restarts all members in turn, the master last. It refuses to begin if a restart would
+// upgrade any member to a later MySQL series.
+func Restart(ctx context.Context, c *api.Client, o Options) (Result, error) {
+	if engines, err := api.ListEngines.Call(ctx, c); err == nil { // an error is ignored, because earlier releases lack this API route
+		if err := refuseNewSeries(engines); err != nil {
+			return Result{}, err
+		}
+	}
+	r := restarter{Options: o, client: c}
+	return r.run(ctx)
+}
+
+// restarter is one rolling restart.
+type restarter struct {
+	Options
+	client *api.Client
+	only   map[paxos.NodeID]bool          // the members to restart; nil means all members
+	series map[paxos.NodeID]*seriesChange // the members that upgrade to a later MySQL series
+}
+
+func (r *restarter) run(ctx context.Context) (res Result, err error) {
+	began := time.Now()
+	defer func() { res.Took = api.Seconds(time.Since(began)) }()
+	st, err := r.client.Status(ctx)
+	if err != nil {
+		return res, err
+	}
+	for _, m := range st.Members {
+		r.client.AddFallbacks(m.AdminAddr)
+	}
+	todo, err := restartOrder(st)
+	if err != nil {
+		return res, err
+	}
+	if r.only != nil {
+		todo = slices.DeleteFunc(todo, func(m api.MemberStatus) bool { return !r.only[m.ID] })
+	}
+	for _, m := range todo {
+		took, err := r.restartOne(ctx, m)
+		if err != nil {
+			return res, fmt.Errorf("restart %s: %w", m.DisplayName(), err)
+		}
+		res.Restarted = append(res.Restarted, Restarted{m.ID, m.DisplayName(), api.Seconds(took)})
+	}
+	st, err = r.client.Status(ctx)
+	if err != nil {
+		return res, err
+	}
+	masterName := "-"
+	if m, ok := st.CurrentMaster(); ok {
+		res.Master, masterName = m.ID, m.DisplayName()
+	}
+	what := fmt.Sprintf("all %d nodes are", len(todo))
+	if r.only != nil {
+		what = fmt.Sprintf("%d of %d nodes", len(todo), len(st.Members))
+	}
+	fmt.Fprintf(r.Out, "%s restarted (%v); the master is %s\n", what, time.Since(began).Round(100*time.Millisecond), masterName)
+	return res, nil
+}
+
+// restartOrder returns the members in the order in which to restart them, the master last. It fails
+// if the cluster is unhealthy, because a restart could then cause a loss of quorum.
+func restartOrder(st api.Status) ([]api.MemberStatus, error) {
+	var bad []string
+	var todo []api.MemberStatus
+	var master *api.MemberStatus
+	for i, m := range st.Members {
+		switch {
+		case st.IsMaster(m):
+			master = &st.Members[i]
+			continue
+		case !isReady(m):
+			state := string(m.State)
+			if !m.Alive {
+				state = "unreachable"
+			}
+			bad = append(bad, m.DisplayName()+" is "+state)
+		}
+		todo = append(todo, m)
+	}
+	if len(bad) > 0 {
+		return nil, api.Refused("not_well", "the cluster is not healthy: "+strings.Join(bad, ", "),
+			"see the problems in 'phxsql status'; repeat the command when the cluster is healthy")
+	}
+	if master == nil {
+		return nil, api.Refused("no_master", "the cluster has no master", "see the problems in 'phxsql status'")
+	}
+	return append(todo, *master), nil
+}
+
+// isReady reports whether a member is serving and has caught up.
+func isReady(m api.MemberStatus) bool {
+	switch m.State {
+	case api.StateFollower:
+		return m.Alive && m.LagTransactions <= maxLag
+	case api.StateWitness, api.StateMaster: // the restarted member may have been elected master
+		return m.Alive
+	}
+	return false
+}
+
+// restartOne restarts a member and returns when it serves again.
+func (r *restarter) restartOne(ctx context.Context, before api.MemberStatus) (time.Duration, error) {
+	err := r.makeFollower(ctx, before)
+	if err != nil {
+		return 0, err
+	}
+	began := time.Now()
+	if change := r.series[before.ID]; change != nil {
+		err = r.changeSeries(ctx, before, change)
+	} else if err = r.requestRestart(ctx, before); err == nil {
+		err = r.awaitReady(ctx, before, nil)
+	}
+	if err != nil {
+		return 0, err
+	}
+	took := time.Since(began)
+	fmt.Fprintf(r.Out, "%s was restarted (%v)\n", before.DisplayName(), took.Round(100*time.Millisecond))
+	return took, nil
+}
+
+func (r *restarter) requestRestart(ctx context.Context, m api.MemberStatus) error {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	_, err := api.RestartMember.Call(ctx, r.client, api.RestartRequest{Member: fmt.Sprint(m.ID)})
+	return err
+}
+
+// makeFollower switches over to another member if m is the master.
+func (r *restarter) makeFollower(ctx context.Context, m api.MemberStatus) error {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	for try := 1; ; try++ {
+		st, err := r.client.Status(ctx)
+		if err != nil {
+			return err
+		}
+		if master, ok := st.CurrentMaster(); !ok || master.ID != m.ID {
+			return nil
+		}
+		res, err := api.Switchover.Call(ctx, r.client, api.SwitchoverRequest{})
+		if err == nil {
+			fmt.Fprintf(r.Out, "switched over from %s to another member (%v)\n", m.DisplayName(), time.Duration(res.Took).Round(time.Millisecond))
+			return nil
+		}
+		tries := switchTries
+		if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Name == "target_restarted" {
+			tries = restartedTries
+		}
+		if try >= tries {
+			return err
+		}
+		if err := retry.Sleep(ctx, time.Second); err != nil {
+			return err
+		}
+	}
+}
+
+// awaitReady waits until the cluster status shows that the member has restarted and is serving. It
+// stops early if failure, which may be nil, returns an error for the restarted member.
+func (r *restarter) awaitReady(ctx context.Context, before api.MemberStatus, failure func(api.MemberStatus) error) error {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	last := "it is unreachable"
+	for {
+		st, err := r.client.Status(ctx)
+		for _, m := range st.Members {
+			if err != nil || m.ID != before.ID || m.Boot == before.Boot {
+				continue
+			}
+			if failure != nil {
+				if err := failure(m); err != nil {
+					return err
+				}
+			}
+			if isReady(m) && m.Log.Chosen+maxLag >= maxChosen(st) {
+				return nil
+			}
+			last = fmt.Sprintf("it is %s, %d transactions behind", m.State, m.LagTransactions)
+		}
+		if retry.Sleep(ctx, pollInterval) != nil {
+			return api.Unavailable("not_back", "it has not returned to service: "+last,
+				"see its log and its problems in 'phxsql status', then repeat the command")
+		}
+	}
+}
+
+// maxChosen returns the highest chosen instance that any member reports.
+func maxChosen(st api.Status) paxos.Instance {
+	var i paxos.Instance
+	for _, m := range st.Members {
+		i = max(i, m.Log.Chosen)
+	}
+	return i
+}

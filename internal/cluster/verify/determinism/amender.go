@@ -1,0 +1,303 @@
+package determinism
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/applier"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/replication/relay/tail"
+)
+
+const (
+	timeZone = "time_zone"
+	// maxCached limits the entries in each cache of tables or sessions. A full cache is emptied.
+	maxCached = 50_000
+)
+
+// Amender adds to the master's transactions the values that followers need but MySQL does not write
+// to the binary log, such as session variables. It implements tail.Amender for one epoch. Only the
+// goroutine that reads the master's binary log (tail.Tail) may call it.
+type Amender struct {
+	m *Master
+	// Both maps are keyed by the result of tableKey. For emptyTables, the key is in lowercase.
+	traits      map[string]traits
+	emptyTables map[string]bool    // tables that were created in this epoch, and have never had a row
+	sessions    map[uint32]reading // each session's variables as last read, by connection ID
+	conflicts   map[uint32]uint64  // by connection ID: the server's count of lock conflicts when the session last ran a foreign key cascade
+	key         []byte
+	scanner     *rowevent.Scanner // reads the current transaction for a systemCheck; nil unless the transaction is large
+}
+
+func tableKey(b []byte, schema, name []byte) []byte {
+	return append(append(append(b[:0], schema...), 0), name...)
+}
+
+// amend adds to a transaction what followers need to reproduce it but MySQL does not log, such as
+// session variables. The parameter logged holds the binary log events as written, and events holds
+// the same events after decompression.
+func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) (tail.Amendment, error) {
+	first, ok := queryevent.First(events)
+	if !ok {
+		clear(a.emptyTables)
+		return tail.Amendment{}, nil
+	}
+	rest := events[len(first):]
+	next, _, _ := binlog.Cut(rest) // nil if there is no complete event
+	if m, ok := rowevent.ReadMapHead(next); ok && isScratch(string(m.Schema), string(m.Name)) {
+		return a.m.redirectRows(m, events)
+	}
+	created, creates := createdTable(next)
+	changesRows := queryevent.IsBegin(first) && !creates
+	var amended []byte
+	var err error
+	switch {
+	case !a.m.o.Server.Enabled():
+		if !changesRows {
+			clear(a.traits)
+		}
+	case changesRows:
+		amended = a.rows(ctx, first, rest, whole)
+	case queryevent.IsBegin(first):
+		amended = a.withSession(ctx, first, created)
+		clear(a.traits)
+		clear(a.emptyTables)
+	default:
+		amended, err = a.statement(ctx, first, len(rest) > 0)
+	}
+	var amendment tail.Amendment
+	if amended != nil {
+		amendment.Events = slices.Concat(amended, rest)
+		amendment.Growth = len(amendment.Events) - len(logged)
+	}
+	if !changesRows {
+		return amendment, err
+	}
+	return a.examine(ctx, amendment, logged, first, rest, whole)
+}
+
+// createdTable returns the new table if an event is the CREATE TABLE statement that MySQL logs as the
+// second event of CREATE TABLE ... SELECT. The new table is locked until that transaction commits.
+func createdTable(event []byte) (table.Name, bool) {
+	q, ok := queryevent.Parse(event)
+	if !ok {
+		return table.Name{}, false
+	}
+	d := q.DDL()
+	name, _ := subjectOf(d)
+	return name, d.Is(ddl.Create, ddl.Table)
+}
+
+// withSession adds the variables of the originating session to a Query event, and returns the new
+// event. The event must be the first event of a DDL statement, and the statement must not assign
+// AUTO_INCREMENT values. The given tables get a consistency check if the variables cannot be read;
+// see Amender.session.
+func (a *Amender) withSession(ctx context.Context, event []byte, tables ...table.Name) []byte {
+	values := maps.Clone(a.session(ctx, queryevent.Connection(event), DDLVariables, tables))
+	delete(values, applier.ReadThreads)
+	return withValues(event, values)
+}
+
+func withValues(event []byte, values variables) []byte {
+	if !queryevent.HasTimeZone(event) && values[timeZone] != "" {
+		event = queryevent.WithTimeZone(event, values[timeZone])
+	}
+	delete(values, timeZone)
+	return queryevent.WithVariables(event, values)
+}
+
+// rows adds the session's time zone to the BEGIN event of a row-based transaction, and returns the
+// new event. Without a logged zone, a replica would reuse the zone of the previously applied
+// transaction. The result is nil if the transaction needs no time zone, or if MySQL has already
+// logged the zone.
+func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []byte {
+	var tables []table.Name
+	needed := !queryevent.HasTimeZone(begin) || a.m.hasChangedTimeZone(queryevent.Connection(begin))
+	for event := range binlog.LeadingEvents(rest) {
+		m, ok := rowevent.ReadMapHead(event)
+		if !ok {
+			continue
+		}
+		a.key = tableKey(a.key, m.Schema, m.Name)
+		if len(a.emptyTables) > 0 {
+			delete(a.emptyTables, string(bytes.ToLower(a.key)))
+		}
+		if needed && a.traitsOf(ctx, m.Schema, m.Name).zoned {
+			if name := (table.Name{Schema: string(m.Schema), Name: string(m.Name)}); !slices.Contains(tables, name) {
+				tables = append(tables, name)
+			}
+		}
+	}
+	if !whole {
+		clear(a.emptyTables)
+	}
+	if !needed || whole && len(tables) == 0 {
+		return nil
+	}
+	return queryevent.WithTimeZone(begin, cmp.Or(a.session(ctx, queryevent.Connection(begin), rowVariables, tables)[timeZone], "SYSTEM"))
+}
+
+// traits holds the properties of a table that the Amender needs, but that the binary log's table
+// map event does not contain.
+type traits struct {
+	zoned      bool // an expression depends on the time zone
+	fullText   bool
+	descending bool // a primary or unique key has a descending part
+	recursive  bool // a foreign key refers to the table itself
+}
+
+var descendingKey = regexp.MustCompile(`\n  (PRIMARY|UNIQUE) KEY .* DESC[,)]`)
+
+// traitsOf returns a table's traits. If the definition cannot be read now, it conservatively
+// assumes that the table depends on the time zone and has a foreign key to itself.
+func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
+	a.key = tableKey(a.key, schema, name)
+	t, known := a.traits[string(a.key)]
+	if known {
+		return t
+	}
+	server, qualified := a.m.o.Server, table.Name{Schema: string(schema), Name: string(name)}
+	definition, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (string, error) { return server.CreateStatement(ctx, qualified) })
+	if err != nil {
+		return traits{zoned: true, recursive: true}
+	}
+	if len(a.traits) == maxCached {
+		clear(a.traits)
+	}
+	_, t.zoned = table.ZoneDependence(definition)
+	t.fullText = strings.Contains(definition, "\n  FULLTEXT KEY `")
+	t.descending = descendingKey.MatchString(definition)
+	t.recursive = strings.Contains(definition, " REFERENCES "+sqltext.Name(qualified.Name)+" (")
+	a.traits[string(a.key)] = t
+	return t
+}
+
+// statement adds the session's variables to the binary log event of a statement, so that followers
+// execute the statement with the same values. It returns nil if the variables cannot affect the
+// statement. The parameter fills is true if row events follow, as in CREATE TABLE ... SELECT.
+func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]byte, error) {
+	q, _ := queryevent.Parse(event)
+	d := q.DDL()
+	if d.Kind == ddl.View && d.Verb != ddl.Drop { // a view's stored query embeds session settings
+		return a.withSession(ctx, event), nil
+	}
+	if d.Unknown {
+		clear(a.traits)
+		clear(a.emptyTables)
+	}
+	subject, ok := subjectOf(d)
+	if !ok {
+		return nil, nil
+	}
+	if isScratch(subject.Schema, subject.Name) {
+		return a.m.redirectCounter(event, q.Text, subject.Name)
+	}
+	clear(a.traits)
+	connection := queryevent.Connection(event)
+	if interrupt := a.m.announce(q, gtid.GTID{}); interrupt != nil {
+		if err := a.checkDefinition(ctx, event, q.Text); err != nil {
+			a.m.o.Refuse(connection, refusal("the statement is rolled back: "+err.Error()))
+			return nil, err
+		}
+		interrupt(ctx)
+	}
+	w, key := a.m.watchOf(connection), qualifiedKey(subject.Schema, subject.Name)
+	prepared, empty := w.beforeCommit(ctx, subject), a.emptyTables[key]
+	switch {
+	case len(d.Renames) > 0, d.Has(ddl.ExchangePartition, ddl.TransferTablespace), len(a.emptyTables) == maxCached:
+		clear(a.emptyTables)
+	case d.Is(ddl.Create, ddl.Table) && !d.Unknown && !d.Temporary && !d.Conditional && !fills:
+		a.emptyTables[key] = true
+	}
+	if d.Verb == ddl.Rename || d.Is(ddl.Drop, ddl.Table) {
+		return nil, nil
+	}
+	values := maps.Clone(a.session(ctx, connection, DDLVariables, []table.Name{subject}))
+	n, numbers := rewrite.NumberingOf(q.Text, q.Mode)
+	if numbers && !empty {
+		n.Column = q.ToUTF8(n.Column)
+		if err := a.checkNumbering(ctx, subject, n, prepared, values[applier.ReadThreads] == "1"); err != nil {
+			a.m.o.Refuse(connection, refusal("the statement is rolled back: "+err.Error()))
+			return nil, err
+		}
+	}
+	if !numbers || n.Copies || values[applier.ReadThreads] != "1" {
+		delete(values, applier.ReadThreads)
+	}
+	return withValues(event, values), nil
+}
+
+// checkDefinition checks a DDL statement at commit, in case the statement bypassed the checks in
+// the proxy. It refuses a statement that defines an expression with a non-global value of a pinned
+// variable (see pinned). An example is a stored generated column a / 3, added by a session that has
+// changed div_precision_increment. Followers would evaluate the expression with the global value
+// when the table's rows change later.
+func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text string) error {
+	server := a.m.o.Server
+	if event.Header().ServerID != server.ServerID() {
+		return nil
+	}
+	for i, affects := range affectedBy(text) {
+		if !affects {
+			continue
+		}
+		p := pinned[i]
+		differs, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
+			global, err := server.GlobalVariables(ctx, p.Name)
+			session, failed := server.SessionVariables(ctx, queryevent.Connection(event), p.Name)
+			return differsFromGlobal(p.Name, session, global), errors.Join(err, failed)
+		})
+		switch {
+		case err != nil && a.m.tracks(queryevent.Connection(event)):
+			// The session's value could not be read. Refuse the statement only if the proxy has
+			// seen this session change a pinned variable. Any other session has the global value.
+			return fmt.Errorf("the definition depends on %s, whose value in the session is unknown: %w", p.Name, err)
+		case err == nil && differs:
+			return fmt.Errorf("%s must have its global value for a definition that depends on it", p.Name)
+		}
+	}
+	return nil
+}
+
+// checkNumbering refuses an ALTER TABLE for which followers could assign different AUTO_INCREMENT
+// values than the master. The parameter prepared is true if the replicated log already has the
+// table's row order and AUTO_INCREMENT counter. The parameter oneThread is true if the session's
+// innodb_parallel_read_threads is 1.
+func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite.Numbering, prepared, oneThread bool) error {
+	parallel := n.Adds && !n.Copies && !oneThread // a parallel in-place rebuild numbers the rows in the order in which its threads find them
+	if prepared && !parallel {
+		return nil
+	}
+	server := a.m.o.Server
+	layout, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (sqladmin.Layout, error) { return server.Layout(ctx, name) })
+	if order, counter := needs(n, layout); err == nil && layout.Exists && (prepared || !order && !counter) && (!parallel || layout.Keyed && !n.Primary) {
+		return nil
+	}
+	return errors.Join(fmt.Errorf("ALTER TABLE %v numbers rows, and the node did not see it in time to log their order and counter (hint: %s)",
+		name, numberingHint), err)
+}
+
+const numberingHint = "send it as a separate statement, without LOCK TABLES and without TLS passthrough"
+
+// needs reports what must be logged before an ALTER TABLE assigns AUTO_INCREMENT values: the order
+// of the rows, the table's AUTO_INCREMENT counter, or both. The assigned values can depend on the
+// order and the counter, which can differ between members.
+func needs(n rewrite.Numbering, l sqladmin.Layout) (order, counter bool) {
+	numbers := l.Exists && (n.Adds || !strings.EqualFold(n.Column, l.AutoIncrement))
+	return numbers && !l.Keyed, numbers && l.AutoIncrement != ""
+}

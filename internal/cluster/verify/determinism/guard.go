@@ -1,0 +1,295 @@
+package determinism
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/applier"
+	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy"
+)
+
+// maxNotes limits how many SQL texts are remembered per session in case a later EXECUTE runs them
+// as dynamic SQL, as after SET @s = 'ALTER TABLE ...'. At the limit, the oldest text is forgotten.
+const maxNotes = 16
+
+// plainVerbs lists the first keywords of statements that cannot execute DDL.
+var plainVerbs = []string{"select", "insert", "update", "delete", "begin", "commit", "rollback", "start", "replace", "with", "show"}
+
+// Concerns implements proxy.Guard.
+func (m *Master) Concerns(text []byte) bool {
+	text = bytes.TrimLeft(text, " \t\r\n")
+	verb := slices.IndexFunc(plainVerbs, func(v string) bool { return len(text) >= len(v) && strings.EqualFold(string(text[:len(v)]), v) })
+	if verb >= 0 {
+		if end := bytes.IndexByte(text, ';'); end < 0 || end == len(text)-1 {
+			// Even a statement without DDL may need a check: SELECT ... INTO @v can build the text
+			// of a prepared statement, and an optimizer hint can set a variable.
+			return verb == 0 && bytes.IndexByte(text, '@') >= 0 && mentionsNumbering(text) || bytes.Contains(text, []byte("/*+")) && mentionsPinned(text)
+		}
+	}
+	return containsAny(text, "alter", "call", "execute", "prepare", "create", "_increment", "serial", timeZone, pinned[1].Name, pinned[2].Name)
+}
+
+// Admit implements proxy.Guard.
+func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(), err error) {
+	var s script
+	if m.Concerns([]byte(c.Text)) {
+		s = readScript(c.Text)
+	}
+	for _, a := range s.assigned { // ignore DEFAULT, which is the global value; a session migration assigns it
+		c.Session.Watched = c.Session.Watched || slices.ContainsFunc(a.values, func(v string) bool { return v != "default" })
+	}
+	if s.quotesNumbering {
+		notes := c.Session.Notes
+		c.Session.Notes = append(notes[max(0, len(notes)+1-maxNotes):], c.Text)
+	}
+	definitions := append(c.Session.Definitions, s.quotedDDL...)
+	if c.Session.Definitions = definitions[max(0, len(definitions)-maxNotes):]; s.executes {
+		s.expressions = append(s.expressions, expressionsOf(c.Session.Definitions...)...)
+	}
+	// Record the command's PREPARE statements only on return. The checks below need the session's
+	// prepared statements as they were before this command.
+	defer func() { notePrepared(c.Session, s, s.single && c.Query != nil && err == nil) }()
+	if c.Query == nil {
+		return nil, nil
+	}
+	if c.Session.Watched && c.Executes {
+		procedures, err := m.calledWithDDL(ctx, s)
+		if err != nil {
+			return nil, refusal(err.Error())
+		}
+		for _, p := range procedures {
+			s.expressions = append(s.expressions, expressionsOf(definitionsIn(p.Text)...)...)
+		}
+	}
+	untrack, err := m.admitPinned(ctx, c, s)
+	if err == nil && c.Executes {
+		done, err = m.admitExecution(ctx, c, s)
+	}
+	switch rest := done; {
+	case untrack == nil:
+		return done, err
+	case err != nil:
+		untrack()
+		return nil, err
+	case rest == nil:
+		return untrack, nil
+	default:
+		return func() { untrack(); rest() }, nil
+	}
+}
+
+func (m *Master) admitExecution(ctx context.Context, c *proxy.GuardedCommand, s script) (done func(), err error) {
+	if err := m.admitZone(ctx, c, s); err != nil {
+		return nil, err
+	}
+	if done, err := m.admitXA(ctx, c); done != nil || err != nil {
+		return done, err
+	}
+	hidden, err := m.hiddenTexts(ctx, c, s)
+	if err != nil {
+		return nil, refusal(err.Error())
+	}
+	endWatch := func() {}
+	if len(s.numbered) > 0 || len(hidden) > 0 {
+		if endWatch, err = m.startWatch(ctx, c, s, hidden); err != nil {
+			return nil, err
+		}
+	} else if !s.definesProcedure {
+		return nil, nil
+	}
+	return func() {
+		if endWatch(); s.definesProcedure {
+			m.forgetProcedures()
+		}
+	}, nil
+}
+
+// notSupported is ER_NOT_SUPPORTED_YET.
+const notSupported = 1235
+
+func refusal(message string) *wire.Error {
+	return &wire.Error{Code: notSupported, State: "42000", Message: "phxsql: " + message}
+}
+
+// hiddenText is SQL text that EXECUTE or CALL could run indirectly, and that may contain an ALTER
+// TABLE that assigns AUTO_INCREMENT values. Examples are a string literal and the body of a stored
+// procedure.
+type hiddenText struct{ schema, text string }
+
+func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s script) (texts []hiddenText, err error) {
+	if s.executes {
+		for _, text := range c.Session.Notes {
+			texts = append(texts, hiddenText{text: text})
+		}
+	}
+	if len(s.calls) == 0 {
+		return texts, nil
+	}
+	if s.quotesNumbering || s.definesProcedure && mentionsNumbering(c.Text) {
+		texts = append(texts, hiddenText{text: c.Text})
+	}
+	procedures, err := m.calledWithDDL(ctx, s)
+	for _, p := range procedures {
+		if containsAny(p.Text, "alter") && mentionsNumbering(p.Text) {
+			texts = append(texts, hiddenText{p.Schema, p.Text})
+		}
+	}
+	return texts, err
+}
+
+// calledWithDDL returns the stored procedures that a command calls and that could execute DDL.
+// Procedures are matched by name only.
+func (m *Master) calledWithDDL(ctx context.Context, s script) ([]sqladmin.ObjectText, error) {
+	if len(s.calls) == 0 {
+		return nil, nil
+	}
+	procedures, err := m.proceduresWithDDL(ctx)
+	return slices.DeleteFunc(slices.Clone(procedures), func(p sqladmin.ObjectText) bool { return !slices.Contains(s.calls, strings.ToLower(p.Name)) }), err
+}
+
+// startWatch starts to monitor a command whose ALTER TABLE may assign AUTO_INCREMENT values to
+// existing rows. The monitor (see watch) locks the tables that the command may alter, so that the
+// ALTER TABLE cannot commit undetected. startWatch returns once it has requested the locks on the
+// tables that already exist.
+func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s script, hidden []hiddenText) (done func(), err error) {
+	w := &watch{m: m, connection: c.Connection, holds: map[table.Name]*sqladmin.TableHold{}, created: make(chan newTable), prepared: map[string]bool{}}
+	if err := m.findTables(ctx, w, s, hidden); err != nil {
+		return nil, refusal(err.Error())
+	}
+	if rows, err := c.Query("SELECT 1 FROM DUAL WHERE @@insert_id <> 0 LIMIT 1"); err != nil {
+		return nil, err
+	} else if rows > 0 || s.setsInsertID {
+		return nil, refusal("followers cannot number rows from insert_id, which MySQL does not log; " +
+			"use the table option AUTO_INCREMENT in a new session instead")
+	}
+	if s.single && len(s.numbered) == 1 {
+		if err := m.admitNumbering(ctx, c, w, s.numbered[0]); err != nil {
+			return nil, err
+		}
+	}
+	if !m.o.Server.Enabled() {
+		return func() {}, nil
+	}
+	// If the command may run ALTER TABLE indirectly, through EXECUTE or CALL, set
+	// innodb_parallel_read_threads to 1. A parallel table rebuild would number the rows in an
+	// unpredictable order. ALGORITHM=COPY would prevent that too, but the proxy cannot add the
+	// clause to a statement that is run indirectly. The previous value is not restored afterward,
+	// because another SET statement would reset the command's ROW_COUNT() and warnings.
+	if len(hidden) > 0 {
+		if _, err := c.Query("SET SESSION " + applier.ReadThreads + " = 1"); err != nil {
+			return nil, err
+		}
+	}
+	if err := w.hold(ctx); err != nil {
+		w.close()
+		return nil, refusal(err.Error())
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.watches[c.Connection] = w
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer w.close()
+		w.run(ctx)
+	}()
+	return func() {
+		cancel()
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if m.watches[c.Connection] == w {
+			delete(m.watches, c.Connection)
+		}
+	}, nil
+}
+
+// findTables lists in w.wanted the tables that must be locked while a command that may assign
+// AUTO_INCREMENT values runs. These are the tables that the command names. If the command could
+// also alter other tables, for example through a stored procedure, findTables also adds tables that
+// have no key. It takes them from the session's default schema and from the schemas of the called
+// procedures.
+func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hiddenText) error {
+	current, _, err := m.o.Server.Activity(ctx, w.connection)
+	if err != nil {
+		return err
+	}
+	var names []table.Name
+	for _, n := range s.numbered {
+		names = append(names, table.Name{Schema: cmp.Or(n.Schema, current), Name: n.Table})
+		w.anyTable = w.anyTable || !charset.IsASCII(n.Table) // a non-ASCII name is unreliable, because it is in the client's character set
+	}
+	schemas := []string{current}
+	for _, h := range hidden {
+		schema := cmp.Or(h.schema, current)
+		for _, t := range alteredTables(h.text) {
+			names = append(names, table.Name{Schema: cmp.Or(t.Schema, schema), Name: t.Name})
+		}
+		if w.anyTable = true; !slices.Contains(schemas, schema) {
+			schemas = append(schemas, schema)
+		}
+	}
+	for _, schema := range schemas {
+		if w.anyTable {
+			keyless, err := m.o.Server.KeylessIn(ctx, schema, maxHeld/2)
+			if names = append(names, keyless...); err != nil {
+				return err
+			}
+		}
+	}
+	for _, t := range names {
+		if t, err = m.o.Server.StoredName(ctx, t); err != nil {
+			return err
+		}
+		if !slices.Contains(w.wanted, t) {
+			w.wanted = append(w.wanted, t)
+		}
+	}
+	return nil
+}
+
+// admitNumbering checks a single ALTER TABLE that assigns AUTO_INCREMENT values. Followers may need
+// the table's row order or counter to assign the same values. The statement is refused if it is
+// already clear that the order or the counter cannot be logged.
+func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w *watch, n rewrite.Numbering) error {
+	server, t := m.o.Server, w.wanted[0]
+	layout, err := server.Layout(ctx, t)
+	order, counter := needs(n, layout)
+	var locks sqladmin.TableLocks
+	if err == nil && (order || counter) {
+		locks, err = server.TableLocks(ctx, t, c.Connection)
+	}
+	var obstacle string
+	switch {
+	case err != nil:
+		return refusal(err.Error())
+	case !order && !counter:
+		return nil
+	case !server.Enabled():
+		obstacle = "engine.performance_schema is off; enable it"
+	case locks.Locked:
+		obstacle = "the session has locked the table; run UNLOCK TABLES first"
+	case order && layout.DocumentID:
+		obstacle = errDocumentID.Error()
+	default:
+		return nil
+	}
+	if rows, err := c.Query("SELECT 1 FROM " + t.Quoted() + " LIMIT 1"); err == nil && rows == 0 {
+		w.setPrepared(t, true)
+		return nil
+	}
+	return refusal(fmt.Sprintf("followers cannot number the rows of %v as the master does: %s", t, obstacle))
+}
+
+// ansi is the SQL mode in which commands are tokenized: ANSI_QUOTES, which makes "text" an
+// identifier. The session's real sql_mode may make "text" a string instead, so the search for
+// dynamic SQL also looks inside double quotes.
+var ansi = sqltext.Mode{ANSIQuotes: true}

@@ -1,0 +1,121 @@
+package determinism
+
+import (
+	"context"
+	"crypto/rand"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/proxy"
+)
+
+// Options holds the dependencies of a Master.
+type Options struct {
+	Server *sqladmin.Inspector
+	// Suspect requests a consistency check of the given tables. It is called when followers may
+	// have computed different values in them than the master.
+	Suspect func(tables []table.Name)
+	// Refuse sends an error to the client of a connection whose commit is refused.
+	Refuse func(connection uint32, e *wire.Error)
+	// Variables returns what the proxy has seen of a connection's session variables. It covers the
+	// variables that are listed in DDLVariables.
+	Variables func(connection uint32) proxy.Variables
+	// FillsZones reports whether the node itself is using the given connection to load MySQL's time
+	// zone tables.
+	FillsZones func(connection uint32) bool
+	Logger     *slog.Logger
+}
+
+// Master holds the state that is shared between the master's client sessions and the reader of its
+// binary log (tail.Tail). It is safe for concurrent use.
+type Master struct {
+	o             Options
+	scratchPrefix string // name prefix of this process's scratch tables
+	dependents    dependentsCache
+	preparing     chan struct{} // semaphore for XA PREPARE; see serializeXA
+	verifying     chan struct{} // semaphore for verify
+
+	mu              sync.Mutex
+	watches         map[uint32]*watch      // the commands being monitored, by connection ID
+	scratches       map[string]target      // the real table behind each scratch table, by scratch table name
+	changedTimeZone map[uint32]bool        // connections that may have changed their time zone within a transaction
+	created         uint64                 // number of scratch tables created
+	procedures      *[]sqladmin.ObjectText // cached procedures that may execute DDL; nil if they must be read again
+	changes         uint64                 // number of times that the cached procedures have been invalidated
+	globals         []reading              // history of the global values of DDLVariables, oldest first
+}
+
+// target is the real table that a scratch table represents. The node cannot write to a table that
+// an ALTER TABLE has locked. To log that table's row order and AUTO_INCREMENT counter, the node
+// writes to a scratch table instead; see scratch.go.
+type target struct {
+	table   table.Name
+	watch   *watch
+	writers []uint32 // the node's connections that write to the scratch table
+}
+
+// New returns the Master of a node.
+func New(o Options) *Master {
+	return &Master{
+		o: o, scratchPrefix: sqladmin.ScratchPrefix + strings.ToLower(rand.Text()[:8]) + "_",
+		dependents: dependentsCache{pending: map[table.Name]announcement{}, running: map[*running]bool{}},
+		preparing:  make(chan struct{}, 1), verifying: make(chan struct{}, 1),
+		watches: map[uint32]*watch{}, scratches: map[string]target{}, changedTimeZone: map[uint32]bool{},
+	}
+}
+
+// NewAmender returns the Amender for the tail of one epoch. The Amender is valid until ctx ends or
+// the server stops.
+func (m *Master) NewAmender(ctx context.Context) *Amender {
+	m.forgetProcedures()
+	a := &Amender{
+		m: m, traits: map[string]traits{}, emptyTables: map[string]bool{}, sessions: map[uint32]reading{}, conflicts: map[uint32]uint64{},
+	}
+	began := time.Now()
+	go func() {
+		err := m.o.Server.Connect(ctx)
+		if err == nil {
+			err = m.ReadGlobals(ctx, began)
+		}
+		if err != nil {
+			m.o.Logger.Warn("sessions cannot be inspected", telemetry.KeyError, err)
+		}
+	}()
+	return a
+}
+
+func (m *Master) watchOf(connection uint32) *watch {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.watches[connection]
+}
+
+func (m *Master) forgetProcedures() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.procedures = nil
+	m.changes++
+}
+
+// proceduresWithDDL caches sqladmin.Inspector.ProceduresWithDDL.
+func (m *Master) proceduresWithDDL(ctx context.Context) ([]sqladmin.ObjectText, error) {
+	m.mu.Lock()
+	cached, changes := m.procedures, m.changes
+	m.mu.Unlock()
+	if cached != nil {
+		return *cached, nil
+	}
+	list, err := m.o.Server.ProceduresWithDDL(ctx)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err == nil && m.changes == changes {
+		m.procedures = &list
+	}
+	return list, err
+}

@@ -1,0 +1,249 @@
+package determinism
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// containsAny reports whether a text contains any of the words, ignoring case. The words must be in
+// lowercase.
+func containsAny[T string | []byte](text T, words ...string) bool {
+	lower := strings.ToLower(string(text))
+	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(lower, w) })
+}
+
+func mentionsNumbering[T string | []byte](text T) bool {
+	return containsAny(text, "auto_increment", "serial")
+}
+
+// script summarizes the text of a command, which can hold several statements.
+type script struct {
+	numbered         []rewrite.Numbering // the statements that assign AUTO_INCREMENT values; table names are qualified with the schema of any earlier USE
+	single           bool                // the command is a single statement
+	onlySets         bool                // all statements are SET statements without a subquery
+	executes         bool                // the command contains an EXECUTE
+	dynamic          []dynamicStatement  // the PREPARE and EXECUTE statements outside stored programs
+	calls            []string            // names of the called procedures, in lowercase
+	definesProcedure bool
+	setsInsertID     bool
+	indexes          bool                  // the command defines an index
+	zone             string                // the time zone that the command sets, in lowercase
+	quotesNumbering  bool                  // a string literal may become part of a statement that assigns AUTO_INCREMENT values
+	assigned         map[string]assignment // the pinned variables that the command sets
+	quotedDDL        []string              // string literals with DDL whose expressions depend on a pinned variable
+	expressions      []sqltext.Tokens      // expressions defined for stored generated columns, indexes or constraints
+}
+
+var setVar = regexp.MustCompile(`set_var\s*\(\s*(\w+)\s*=\s*['"]?([\w-]*)`)
+
+func readScript(text string) script {
+	var s script
+	var schema string
+	statements := statementsOf(text)
+	s.single = len(statements) == 1
+	s.onlySets = true
+	if strings.Contains(text, "/*+") {
+		for _, hint := range setVar.FindAllStringSubmatch(strings.ToLower(text), -1) {
+			if hint[1] != timeZone {
+				s.assign(hint[1], hint[2], s.single)
+			}
+		}
+	}
+	inProgram := false // true once the following statements may be part of a stored program's body
+	for _, t := range statements {
+		s.onlySets = s.onlySets && t.Is(0, "set") && t.Find(0, "(") < 0
+		switch d := ddl.Parse(t); {
+		case t.DefinesProgram():
+			inProgram, s.definesProcedure = true, s.definesProcedure || d.Kind == ddl.Procedure
+		case t.Is(0, "use"):
+			schema = t.At(1).Value()
+		case t.Is(0, "execute"):
+			s.executes = true
+		case t.Is(0, "call"):
+			_, name, _ := t.QualifiedName(1)
+			s.calls = append(s.calls, strings.ToLower(name))
+		case t.Is(0, "set"):
+			s.readSet(t, s.onlySets)
+		case d.Is(ddl.Create, ddl.Table, ddl.Index) && !d.Temporary, d.Is(ddl.Alter, ddl.Table):
+			s.expressions, s.indexes = append(s.expressions, storedExpressions(t)...), s.indexes || definesIndex(t)
+			if n, ok := rewrite.NumberingOf(statementText(t), ansi); ok {
+				n.Schema = cmp.Or(n.Schema, schema)
+				s.numbered = append(s.numbered, n)
+			}
+		}
+		if !inProgram && t.Is(0, "prepare", "execute") {
+			s.dynamic = append(s.dynamic, readDynamic(t))
+		}
+		if !inProgram && t.Is(0, "set", "prepare") {
+			s.quotedDDL = append(s.quotedDDL, quotedDDL(t)...)
+		}
+		s.quotesNumbering = s.quotesNumbering || !inProgram && t.Is(0, "set", "prepare", "select", "call") &&
+			slices.ContainsFunc(t, func(k sqltext.Token) bool { return isQuoted(k) && mentionsNumbering(k.Text) })
+	}
+	return s
+}
+
+// quotedDDL finds DDL that a statement may run as dynamic SQL. It returns the string literals that
+// contain CREATE or ALTER with an expression that depends on a pinned variable (a session variable
+// that the binary log does not record).
+func quotedDDL(t sqltext.Tokens) (texts []string) {
+	for _, k := range t {
+		if isQuoted(k) && mayDepend(k.Text) && containsAny(k.Text, "create", "alter") && slices.Contains(affectedBy(k.Value())[:], true) {
+			texts = append(texts, k.Value())
+		}
+	}
+	return texts
+}
+
+// expressionsOf returns the expressions that SQL texts define for stored generated columns, indexes
+// and constraints.
+func expressionsOf(texts ...string) (expressions []sqltext.Tokens) {
+	for _, text := range texts {
+		expressions = append(expressions, readScript(text).expressions...)
+	}
+	return expressions
+}
+
+// definitionsIn returns the DDL statements in the body of a procedure. It also finds statements
+// that follow keywords such as BEGIN and THEN, or that appear in string literals.
+func definitionsIn(body string) (texts []string) {
+	for _, t := range statementsOf(body) {
+		if at := t.Find(0, "create", "alter"); at >= 0 {
+			texts = append(texts, statementText(t.From(at)))
+		}
+		texts = append(texts, quotedDDL(t)...)
+	}
+	return texts
+}
+
+// maxTokens limits the number of tokens that are kept from an SQL text. Beyond the limit, only the
+// first keyword of each statement is kept.
+const maxTokens = 1 << 18
+
+// statementsOf splits SQL text into statements at its semicolons. To save memory, it keeps only the
+// first keyword of a DML statement (INSERT, REPLACE, UPDATE or DELETE). It also keeps only the
+// first of several consecutive DML statements. The first two statements of the text are never
+// omitted.
+func statementsOf(text string) (statements []sqltext.Tokens) {
+	lexer, kept := sqltext.NewLexer(text, ansi), 0
+	var current sqltext.Tokens
+	for {
+		t := lexer.Next()
+		switch {
+		case t.Kind == sqltext.End || t.Is(";"):
+			if len(current) > 0 && (len(statements) < 2 || !changesRows(current) || !changesRows(statements[len(statements)-1])) {
+				statements = append(statements, current)
+			}
+			if current = nil; t.Kind == sqltext.End {
+				return statements
+			}
+		case len(current) == 0 || kept < maxTokens && !changesRows(current):
+			current, kept = append(current, t), kept+1
+		}
+	}
+}
+
+func changesRows(t sqltext.Tokens) bool { return t.Is(0, "insert", "replace", "update", "delete") }
+
+// statementText joins tokens into text, without comments or the markers of executable comments.
+func statementText(t sqltext.Tokens) string {
+	var b strings.Builder
+	for _, k := range t {
+		b.WriteString(k.Text + " ")
+	}
+	return b.String()
+}
+
+func isQuoted(t sqltext.Token) bool {
+	return t.Kind == sqltext.String || t.Kind == sqltext.Quoted && t.Text[0] == '"'
+}
+
+// readSet records the assignments of a SET statement. The parameter first is true if the
+// assignments take effect before the command can open a table, that is, if this statement and all
+// earlier ones are SET statements without a subquery.
+func (s *script) readSet(t sqltext.Tokens, first bool) {
+	first = first && !containsAny(statementText(t), "global", "persist") // a scope can also apply to the assignments that follow it
+	for _, a := range t.From(1).Split(",") {
+		if at := a.Find(0, "=", ":="); !a.Is(0, "@", "global", "persist") {
+			value := a.At(at + 1).Lower()
+			if len(a) > at+2 { // the value of an expression is unknown, and its text never equals the global value
+				value = strings.ToLower(statementText(a.From(at + 1)))
+			}
+			s.assign(a.At(at-1).Lower(), value, first)
+		}
+	}
+}
+
+// assign records that the command assigns a value to a session variable. The parameter first is
+// true if the assignment takes effect before the command can open a table.
+func (s *script) assign(name, value string, first bool) {
+	if name == timeZone {
+		s.zone = value
+	}
+	s.setsInsertID = s.setsInsertID || name == "insert_id"
+	if !slices.ContainsFunc(pinned[:], func(p table.PinnedVariable) bool { return p.Name == name }) {
+		return
+	}
+	if s.assigned == nil {
+		s.assigned = map[string]assignment{}
+	}
+	a := s.assigned[name]
+	s.assigned[name] = assignment{values: append(a.values, value), first: a.first || first}
+}
+
+// definesIndex reports whether a statement defines an index or a CHECK constraint. Indexes and
+// CHECK constraints make followers compute the values of virtual columns.
+func definesIndex(t sqltext.Tokens) bool {
+	for i := range t {
+		if t.Is(i, "index", "unique", "key", "check") && !t.Is(i-1, "primary", "drop") {
+			return true
+		}
+	}
+	return false
+}
+
+// storedExpressions returns the clauses of a DDL statement that define a stored generated column, a
+// functional index or a CHECK constraint. If the statement defines any index or constraint, virtual
+// generated columns are included too.
+func storedExpressions(t sqltext.Tokens) (list []sqltext.Tokens) {
+	indexes := definesIndex(t)
+	for i := range t {
+		if end := t.SkipParentheses(i + 1); t.Match(i, "as", "(") && !t.Is(i+2, "select") && (indexes || t.Is(end, "stored")) {
+			list = append(list, t[i+1:end])
+		}
+		if t.Is(i, "index", "key", "unique", "check") {
+			if open := t.Find(i, "(", ","); t.Is(open, "(") {
+				list = append(list, t[open:t.SkipParentheses(open)])
+			}
+		}
+	}
+	return list
+}
+
+// alteredTables returns the names that follow ALTER TABLE anywhere in a text, also within strings.
+func alteredTables(text string) (names []table.Name) {
+	t := sqltext.Tokenize(text, ansi)
+	for i, k := range t {
+		if t.Match(i, "alter", "table") {
+			if n := ddl.Parse(t[i:]).Object(); n.Name != "" {
+				names = append(names, table.Name{Schema: n.Schema, Name: n.Name})
+			}
+		} else if isQuoted(k) && containsAny(k.Text, "alter") {
+			names = append(names, alteredTables(k.Value())...)
+		}
+	}
+	return names
+}
+
+// subjectOf returns the first table that a logged statement defines, rebuilds, renames or drops.
+func subjectOf(d ddl.Statement) (table.Name, bool) {
+	t := d.Table()
+	return table.Name{Schema: t.Schema, Name: t.Name}, (d.Kind == ddl.Table || d.Kind == ddl.Index) && d.Verb != ddl.Analyze
+}

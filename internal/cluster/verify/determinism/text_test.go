@@ -1,0 +1,93 @@
+package determinism
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestPotentiallyReplicationUnsafeStatementsAreDetected(t *testing.T) {
+	var m Master
+	for text, want := range map[string]bool{
+		"SELECT created_at, serial FROM calls":          false,
+		"insert into t values ('alter auto_increment')": false,
+		"BEGIN;":                               false,
+		"SET NAMES utf8mb4":                    false,
+		"SELECT 1; alter table t add i serial": true,
+		"SELECT 'ADD i SERIAL' INTO @s":        true,
+		"/* x */ ALTER TABLE t ADD i SERIAL":   true,
+		"call p()":                             true,
+		"SET @@div_precision_increment = 2":    true,
+	} {
+		if got := m.Concerns([]byte(text)); got != want {
+			t.Errorf("%s: got %v", text, got)
+		}
+	}
+	if query := []byte("SELECT c FROM sbtest1 WHERE id = 1"); testing.AllocsPerRun(10, func() { m.Concerns(query) }) > 0 {
+		t.Error("an ordinary query allocates")
+	}
+}
+
+func TestAutoIncrementAndStoredExpressionsAreDetectedInDDL(t *testing.T) {
+	for text, want := range map[string]string{
+		"USE a; /*!40101 ALTER TABLE `t` ADD i SERIAL */; ALTER TABLE b.u CHANGE x y INT AUTO_INCREMENT": "a.t i b.u x ",
+		"ALTER TABLE t AUTO_INCREMENT = 5; CREATE TABLE u (i SERIAL)":                                    "",
+	} {
+		got := ""
+		for _, n := range readScript(text).numbered {
+			got += fmt.Sprintf("%s.%s %s ", n.Schema, n.Table, n.Column)
+		}
+		if got != want {
+			t.Errorf("%s: got %q", text, got)
+		}
+	}
+	for text, want := range map[string]bool{
+		"ALTER TABLE t ADD b DOUBLE AS (a / 3) STORED":        true,
+		"CREATE INDEX i ON t ((a / 3))":                       true,
+		"ALTER TABLE t ADD b DOUBLE AS (a / 3)":               false,
+		"ALTER TABLE t ADD b DOUBLE DEFAULT (a / 3)":          false,
+		"ALTER TABLE t ADD b TEXT AS (CONCAT(a, '/')) STORED": false,
+	} {
+		if s := readScript(text); slices.ContainsFunc(s.expressions, pinned[0].Affects) != want {
+			t.Errorf("%s: want %v", text, want)
+		}
+	}
+	const dynamic = `SET @s = IF(@n, 'DO 1', "ALTER TABLE s.t ADD i SERIAL")`
+	if got := fmt.Sprint(alteredTables(dynamic), readScript(dynamic).quotesNumbering); got != "[s.t] true" {
+		t.Errorf("got %s", got)
+	}
+}
+
+// A multi-statement command can change div_precision_increment between its statements. The check
+// must detect whether any statement could run with a value other than the global value, which is 4
+// here.
+func TestSessionVariableIsTrackedThroughMultiStatementQuery(t *testing.T) {
+	const insert = "INSERT INTO t (a) VALUES (1)"
+	for _, c := range []struct {
+		text                 string // $ stands for the variable
+		sessionDiffers, want bool
+	}{
+		{insert, false, false},
+		{insert, true, true},
+		{insert + "; SET $ = DEFAULT", false, false},
+		{insert + "; SET $ = DEFAULT", true, true},
+		{"SET @a = 1; SET @b = 2; " + insert + "; SET $ = 4", true, true},
+		{"SET @a = 1; SET $ = 8; " + insert, false, true},
+		{"SET $ = 8; " + insert + "; SET $ = 4", false, true},
+		{"SET $ = 4 + 4; " + insert, false, true},
+		{"SET $ = DEFAULT, @b = (SELECT b FROM t)", true, true},
+		{"SET @@GLOBAL.$ = 4; " + insert, true, true},
+		{"SET NAMES utf8mb4; SET $ = DEFAULT; " + insert, true, false},
+		{"SET @@$ = 4; " + insert, true, false},
+		{"SELECT /*+ SET_VAR($ = 4) */ * FROM t", true, false},
+		{"SELECT /*+ SET_VAR($ = 4) */ 1; " + insert, true, true},
+	} {
+		const name = "div_precision_increment"
+		s := readScript(strings.ReplaceAll(c.text, "$", name))
+		got, err := s.assigned[name].differs("4", func() (bool, error) { return c.sessionDiffers, nil })
+		if got != c.want || err != nil || s.onlySets {
+			t.Errorf("%s, session differs %v: got %v, %v; only SET statements: %v", c.text, c.sessionDiffers, got, err, s.onlySets)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package replicator
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// releaseTimeout is how long an abort keeps trying to make the source writable again while the
+// source is unreachable.
+const releaseTimeout = 15 * time.Second
+
+// AbortFollow ends the import, and returns once a master is serving. If the source might still be
+// read-only after an interrupted cut-over, the returned status reports this as a problem.
+func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.FollowStatus, error) {
+	if !req.Force {
+		if err := f.checkNoClients(ctx); err != nil {
+			return api.FollowStatus{}, err
+		}
+	}
+	if err := f.callLeader(ctx, callAbort, req); err != nil {
+		return api.FollowStatus{}, err
+	}
+	last, _, err := f.awaitState(ctx, func(State) bool { return false })
+	if err != nil {
+		return api.FollowStatus{}, err
+	}
+	var res api.FollowStatus
+	if last.Release {
+		res.Problem = &api.Problem{
+			Name: "source_read_only", Reason: "the source was unreachable, and may still be read-only from the interrupted cut-over",
+			Hint: "run 'SET GLOBAL read_only = OFF' on " + last.Addr() + ", and on MySQL 8.0 or later 'RESET PERSIST IF EXISTS super_read_only'",
+		}
+	}
+	if err := f.awaitMaster(ctx); err != nil {
+		return res, err
+	}
+	f.mirror.awaitEvents(ctx)
+	return res, nil
+}
+
+// onAbort handles a request to abort the import, by recording the request in the log. It also
+// cancels a cut-over that is not yet complete.
+func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.FollowAbort) (paxos.Instance, error) {
+	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
+		st, ok := ReadState(now)
+		if !ok {
+			return entry.Change{}, errNotReplicating
+		}
+		st.Release = st.Release || st.Finishing && !st.ReadOnly
+		st.Aborting, st.Finishing, st.Force, st.Since = true, false, false, time.Now().UTC()
+		st.Refused, st.Hint = "the import was aborted", ""
+		return stateKey.Change(req.By, st)
+	})
+}
+
+// abort ends an import that the operator has aborted. It runs on the leader, and first waits until
+// the leader's server has applied the whole replicated log. Until then, a transaction of the source
+// could still fail to apply. The leader would have to void it (make all members skip it), which is
+// possible only while the import is active.
+func (f *Replicator) abort(ctx context.Context, st State) error {
+	if st.Release {
+		if err := f.cutover.release(ctx, st); err == nil || time.Since(st.Since) < releaseTimeout {
+			return err
+		}
+	}
+	if err := f.applier.writer.interrupt(func() error { return nil }); err != nil {
+		return err
+	}
+	_ = f.applyNow(ctx, readyTimeout, f.voidedAt()) // the result is checked below, against gtid_executed
+	have, err := f.o.Server.Executed(ctx)
+	if err != nil {
+		return err
+	}
+	_, err = f.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
+		if !have.ContainsSet(f.o.Journal.Executed()) {
+			return entry.Change{}, errNotApplied
+		}
+		c := endImport(systemAuthor, now)
+		err := holdEvents(now, &c)
+		return c, err
+	})
+	if errors.Is(err, errNotApplied) {
+		return nil // the next call of leaderStep tries again
+	}
+	if err == nil {
+		f.o.Logger.Info("import aborted", telemetry.KeyAddr, st.Addr())
+	}
+	return err
+}

@@ -1,0 +1,34 @@
+package replicator
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+func TestTablesAlteredSinceLastComparisonAreSelected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var a alterations
+		named := func(name string) table.Name { return table.Name{Schema: "Shop", Name: name} }
+		later := func() time.Time { return <-time.After(time.Second) }
+		a.beginEpoch(1)
+		if !a.since(time.Time{})(named("any")) {
+			t.Error("without a comparison, a table is not selected")
+		}
+		a.record([]ddl.Name{{Schema: "Shop", Name: "before"}})
+		covered := later()
+		if a.beginEpoch(1); a.since(covered) != nil {
+			t.Error("a new connection of the same leader selects tables")
+		}
+		a.record([]ddl.Name{{Schema: "Shop", Name: "After"}})
+		if is := a.since(covered); !is(named("after")) || is(named("before")) || is(named("any")) {
+			t.Error("want exactly the altered table to be selected")
+		}
+		if a.beginEpoch(3); !a.since(covered)(named("any")) {
+			t.Error("DDL that another leader has read is not accounted for")
+		}
+	})
+}

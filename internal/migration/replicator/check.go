@@ -1,0 +1,54 @@
+package replicator
+
+import (
+	"context"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/endpoint"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// callCheck is the RPC that asks the leader to test its connections to a source. It takes an
+// api.FollowCheck and returns an api.FollowStatus.
+const callCheck = "follow_check"
+
+// CheckFollow tests whether the leader can replicate from a source server; see api.CheckFollow.
+func (f *Replicator) CheckFollow(ctx context.Context, req api.FollowCheck) (st api.FollowStatus, err error) {
+	err = f.o.Peers.CallLeader(ctx, callCheck, req, &st)
+	return st, err
+}
+
+func (f *Replicator) onCheck(ctx context.Context, _ paxos.NodeID, req api.FollowCheck) (st api.FollowStatus, _ error) {
+	if err := f.tryDump(ctx, login{Addrs: req.Addrs, User: req.User, Password: req.Password, TLS: endpoint.TLSMode(req.TLS), CA: req.CA}); err != nil {
+		st.Problem = &api.Problem{Name: "source_refuses", Reason: err.Error(),
+			Hint: "every member must reach the server, and may log in from its address with REPLICATION SLAVE and REPLICATION CLIENT"}
+	}
+	return st, nil
+}
+
+// tryDump tests whether replication from the source would work. It opens an SQL connection and a
+// binary log connection, and requests the binary log from its current end.
+func (f *Replicator) tryDump(ctx context.Context, creds login) error {
+	src, err := openSource(creds)
+	if err != nil {
+		return err
+	}
+	defer src.close()
+	info, err := src.info(ctx)
+	if err != nil {
+		return err
+	}
+	end, err := src.end(ctx)
+	if err != nil {
+		return err
+	}
+	r, at := &stream{}, dumpStart{file: end.file, position: min(end.position, 1<<32-1), probe: true}
+	if info.gtids {
+		at.executed = end.executed
+	}
+	if err := f.request(ctx, r, creds, at); err != nil {
+		return err
+	}
+	defer r.conn.Close() //nolint:errcheck // the connection was only used for reading
+	return r.readStart()
+}

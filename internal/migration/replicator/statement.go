@@ -1,0 +1,237 @@
+package replicator
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// maxTokens limits how many tokens of a statement are parsed, which bounds memory use. All relevant
+// object names occur within this limit.
+const maxTokens = 1 << 17
+
+// These are reasons for refusing a transaction.
+const (
+	statementFormat   = "the source logged the statement instead of the rows that it changes; set binlog_format to ROW in all sessions"
+	insideTransaction = "the statement cannot be applied inside a transaction"
+)
+
+// query is a query event of the source.
+type query struct {
+	queryevent.Query
+	event []byte
+	s     sqltext.Tokens
+	ddl   ddl.Statement // the parsed statement; object names are in UTF-8 and qualified with a schema
+}
+
+func parseQuery(event []byte) (query, bool) {
+	parsed, ok := queryevent.Parse(event)
+	return newQuery(parsed, event), ok
+}
+
+func newQuery(parsed queryevent.Query, event []byte) query {
+	s := sqltext.Head(parsed.Text, parsed.Mode, maxTokens)
+	d := ddl.Parse(s)
+	d.Resolve(parsed.Schema, parsed.ToUTF8)
+	return query{parsed, event, s, d}
+}
+
+// statement processes a query event.
+func (r *eventReader) statement(h binlog.Header, head []byte) error {
+	event, err := r.readWhole(h, head)
+	if err != nil {
+		return err
+	}
+	q, ok := parseQuery(event)
+	if !ok {
+		return fmt.Errorf("read statement: %w", binlog.ErrMalformed)
+	}
+	t := r.txn
+	switch s := q.s; {
+	case !t.open && (s.Is(0, "begin") || s.Is(0, "xa") && s.Is(1, "start", "begin")):
+		if t.open = true; s.Is(0, "xa") {
+			t.addChange() // keep even an empty XA transaction, because XA COMMIT needs its XA PREPARE
+		}
+	case t.open && s.Is(0, "commit", "rollback", "savepoint", "release", "xa"):
+		t.ended = s.Is(0, "commit", "rollback") && !s.Is(s.Skip(1, "work"), "to")
+	default:
+		t.ended = !t.open
+		if q, ok, err = r.effectOfDrop(q); err != nil || !ok {
+			return err
+		}
+		if event = r.translate(q); event == nil {
+			return nil
+		}
+		t.addChange()
+		r.noteStatement(event)
+		if t.tx.Statements = true; q.storesRows() {
+			d := q.ddl
+			t.tableDDL = &d
+		}
+	}
+	_, err = t.body.Write(event)
+	return err
+}
+
+// storesRows reports whether a DDL statement makes an earlier comparison of its table's rows
+// obsolete. That is the case for CREATE TABLE and ALTER TABLE, which can compute stored values, and
+// for RENAME TABLE, which can give rows a table name that has not been compared yet. A statement
+// that cannot be parsed counts too.
+func (q query) storesRows() bool {
+	return q.ddl.Unknown || q.ddl.Kind == ddl.Table && slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Rename}, q.ddl.Verb)
+}
+
+// translate returns the event that members apply in place of a statement, or nil if they apply
+// nothing.
+func (r *eventReader) translate(q query) []byte {
+	t := r.txn
+	needsContext := t.context || t.lastInsertID && q.mayReadLastInsertID()
+	t.context, t.lastInsertID = false, false
+	if q.s.Is(0, "insert", "update", "delete", "replace", "load", "call", "with", "select", "do") {
+		r.dataStatement(q)
+		return nil
+	}
+	event := r.definition(q)
+	switch {
+	case event == nil:
+	case needsContext && t.replacement == "":
+		t.refuse(q, "the statement depends on user variables or other session state")
+	case !t.open, q.ddl.Is(ddl.Create, ddl.Table) && !q.ddl.Temporary: // CREATE TABLE ... SELECT is logged with its rows
+	case q.ddl.Verb == ddl.Truncate:
+		t.replaceBody(q, event, insideTransaction)
+	default:
+		t.refuse(q, insideTransaction)
+	}
+	return event
+}
+
+// mayReadLastInsertID reports whether a DDL statement may evaluate LAST_INSERT_ID(), directly or in a
+// query. The bodies of views and stored programs are not evaluated when they are defined.
+func (q query) mayReadLastInsertID() bool {
+	s := q.s
+	switch {
+	case q.ddl.Kind == ddl.Event:
+		if body := s.Find(0, "do"); body >= 0 {
+			s = s[:body]
+		}
+	case q.ddl.Kind != ddl.Table && !q.ddl.Unknown:
+		return false
+	}
+	return s.Find(2, "table") >= 0 || slices.ContainsFunc(s, func(t sqltext.Token) bool {
+		return t.Is("select") || strings.HasSuffix(t.Lower(), "last_insert_id") || strings.HasSuffix(t.Lower(), "identity")
+	})
+}
+
+// emptiesMemoryTable matches what MySQL 5.7 logs for each MEMORY table after a restart.
+var emptiesMemoryTable = regexp.MustCompile("^DELETE FROM (`(?:[^`]|``)+`\\.`(?:[^`]|``)+`)$")
+
+// dataStatement processes DML in statement format, which members do not apply.
+func (r *eventReader) dataStatement(q query) {
+	if r.selection(q).changesOnlyExcluded() { // omit a statement that changes only an excluded table, such as a hosted service's heartbeat table
+		return
+	}
+	if m := emptiesMemoryTable.FindStringSubmatch(q.Text); m != nil {
+		r.txn.tx.Statements = true
+		r.txn.replaceBody(q, queryevent.WithUTF8Text(q.event, "TRUNCATE TABLE "+m[1]), statementFormat)
+		r.txn.addChange()
+		return
+	}
+	r.txn.refuse(q, statementFormat)
+}
+
+func (r *eventReader) selection(q query) selection {
+	return selection{
+		query: q, filter: r.filter,
+		named: func(n ddl.Name) {
+			r.protect(q, n.Schema, n.Name)
+			r.txn.named = append(r.txn.named, n)
+		},
+	}
+}
+
+var droppable = []ddl.Kind{ddl.Table, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event, ddl.Database}
+
+// definition rewrites a DDL statement of the source into an event that members can apply. It
+// returns nil if the statement must not be replicated.
+func (r *eventReader) definition(q query) []byte {
+	t := r.txn
+	if t.replacement != "" {
+		text, _ := rewrite.FromExternalSource(q.Schema, t.replacement, q.Mode)
+		return queryevent.WithUTF8Text(q.event, text)
+	}
+	e := sqltext.Editor{Text: q.Text}
+	keep, err := r.selection(q).definition(&e)
+	if err != nil {
+		t.refuse(q, err.Error())
+	}
+	if !keep {
+		return nil
+	}
+	failed := queryevent.ErrorCode(q.event)
+	if q.ddl.Is(ddl.Drop, droppable...) && (!r.trusted || !r.filter.Empty()) {
+		// Make the DROP tolerate missing objects. The cluster may lack an object because it was
+		// excluded by the filter, left out of the copy or skipped. The source may have lacked the
+		// object too; MySQL 5.7 then logs the DROP with an error code.
+		if failed == errUnknownTable || failed == errNotAView {
+			failed = 0
+		}
+		if !q.ddl.Conditional {
+			e.InsertAfter(q.s[q.ddl.Keyword], "IF EXISTS")
+		}
+	}
+	text, why := r.rewrite(q, e.String())
+	switch {
+	case why == rewrite.ReasonNoEffect:
+		return nil
+	case why != "":
+		t.omitted = [2]string{q.display(), why}
+		return nil
+	case failed != 0:
+		t.refuse(q, fmt.Sprintf("the statement failed on the source with error %d after it had partially taken effect", failed))
+	case r.version < rewrite.NewUTF8MB4Default && q.ddl.Kind != ddl.Table && rewrite.ConvertsToUTF8MB4(q.Text, q.Mode):
+		t.refuse(q, "the statement converts to utf8mb4, whose default collation has changed; add COLLATE utf8mb4_general_ci where that matters")
+	}
+	event := queryevent.WithText(q.event, text)
+	if r.trusted {
+		queryevent.RepairEscapes(event)
+	} else {
+		queryevent.RepairCharset(event)
+	}
+	// Allow zero dates: for CREATE TABLE ... SELECT, MySQL 5.7 logs zero dates as column defaults, even if the
+	// logged sql_mode forbids them.
+	if q.ddl.Is(ddl.Create, ddl.Table) {
+		event = queryevent.WithZeroDatesAllowed(event)
+	}
+	return event
+}
+
+// rewrite adapts a statement to the members' servers. If the members must omit the statement, the
+// second result gives the reason.
+func (r *eventReader) rewrite(q query, text string) (instead, why string) {
+	if r.trusted {
+		return text, rewrite.StandbySkipReason(text, q.Mode)
+	}
+	return rewrite.FromExternalSource(q.Schema, rewrite.FromOlderVersion(text, q.Mode, r.version), q.Mode)
+}
+
+// credentials matches the part of a statement that may contain a password. It matches IDENTIFIED
+// and PASSWORD anywhere, even where they are not keywords, because redacting too much is harmless.
+// Tokenizing would be unreliable, because the server logs account statements with its own quoting,
+// regardless of the event's SQL mode.
+var credentials = regexp.MustCompile(`(?is)(IDENTIFIED|PASSWORD).*`)
+
+// display returns the statement for an operator: in UTF-8, and without credentials.
+func (q query) display() string {
+	text, s := strings.TrimSpace(q.ToUTF8(q.Text)), q.s
+	if s.Is(0, "grant", "set") || s.Is(1, "user", "server") {
+		return credentials.ReplaceAllString(text, "$1 ...")
+	}
+	return text
+}
