@@ -129,7 +129,9 @@ func (a *acceptor) ackLearned(leader NodeID, able bool) {
 	if !a.ackDue {
 		a.acknowledge(Message{Kind: MsgAccepted, To: leader, Ballot: a.ballot, Able: able})
 	}
-	a.ack.Received, a.ack.Through, a.ack.Chosen = a.held, a.held, a.log.chosen
+	a.ack.Received = a.held
+	a.ack.Through = a.held
+	a.ack.Chosen = a.log.chosen
 	a.ack.First = max(a.ack.First, a.held+1)
 }
 

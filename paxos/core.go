@@ -320,7 +320,7 @@ func (c *Core) onPreVote(m *Message) {
 	r := c.rejectReason(m)
 	c.env.send(Message{Kind: MsgPreVoteResp, To: m.From, Ballot: m.Ballot, Reject: r,
 		Promised: c.acceptor.promised, Chosen: c.log.chosen, Able: c.candidate.able})
-	if _, ok := c.log.members.Find(m.From); r == RejectBehind || r != RejectNone && !ok {
+	if _, ok := c.log.members.Find(m.From); r == RejectBehind || (r != RejectNone && !ok) {
 		c.log.sendChosen(m.From, m.Chosen+1) // send the chosen entries: the candidate is behind, or was removed and must learn of its removal
 	}
 }

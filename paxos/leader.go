@@ -123,10 +123,14 @@ func (l *leadership) adopt(try *attempt) {
 // under the previous ballot no longer count. A promise states up to which instance its sender has
 // the chosen entries, and replication to that sender resumes after that instance.
 func (l *leadership) restart(positions []position) {
-	l.raising, l.barrier, l.last = false, 0, l.log.chosen
+	l.raising = false
+	l.barrier = 0
+	l.last = l.log.chosen
 	for i := range l.peers {
 		p := &l.peers[i]
-		p.match, p.shipped, p.probing = 0, 0, p.id != l.env.cfg.Self
+		p.match = 0
+		p.shipped = 0
+		p.probing = p.id != l.env.cfg.Self
 		for _, q := range positions {
 			if q.id == p.id {
 				p.next, p.probing = q.chosen+1, false
@@ -312,9 +316,15 @@ func (l *leadership) adjustNext(p *peer, m *Message) {
 	switch {
 	case m.From == l.env.cfg.Self:
 	case p.probing:
-		p.next, p.probing, p.resetAt, p.shipped = m.Received+1, false, l.env.now, 0
+		p.next = m.Received + 1
+		p.probing = false
+		p.resetAt = l.env.now
+		p.shipped = 0
 	case m.Received+1 < m.First && m.Sent > p.resetAt && !p.fetching:
-		p.next, p.resetAt, p.shipped, p.window = min(p.next, m.Received+1), l.env.now, 0, 0
+		p.next = min(p.next, m.Received+1)
+		p.resetAt = l.env.now
+		p.shipped = 0
+		p.window = 0
 	case m.Received+1 > p.next && m.Received <= l.last:
 		p.next = m.Received + 1 // the member has learned the entries from another source
 	}
@@ -361,7 +371,7 @@ func (l *leadership) tick() {
 		if l.env.now >= max(p.sentAt, l.since).Add(2*l.grants.grace()) {
 			p.probing = true
 		}
-		if l.env.now >= p.lastSend.Add(l.env.cfg.Heartbeat) || p.chosenSent < l.log.chosen && !p.probing {
+		if l.env.now >= p.lastSend.Add(l.env.cfg.Heartbeat) || (p.chosenSent < l.log.chosen && !p.probing) {
 			l.sendAccept(p, nil)
 			if p.match == l.last { // no entries are in flight that could delay this heartbeat
 				p.asked = l.env.now

@@ -32,7 +32,9 @@ func newLeaderOfThree(t testing.TB, cfg Config) (*Core, Time) {
 					a.Kind = MsgPromise
 				case m.Kind == MsgAccept:
 					a.Kind, a.First = MsgAccepted, m.First+Instance(len(m.Entries))
-					a.Through, a.Received, a.Sent = a.First-1, a.First-1, m.Sent
+					a.Through = a.First - 1
+					a.Received = a.First - 1
+					a.Sent = m.Sent
 				default:
 					continue
 				}
@@ -86,7 +88,8 @@ func TestSendWindowShrinksAfterFollowerReportsGap(t *testing.T) {
 	rounds := 1
 	for ; last.First < c.LastProposed(); rounds++ {
 		held = last.First
-		if answer(RejectNone); n == 0 {
+		answer(RejectNone)
+		if n == 0 {
 			t.Fatalf("nothing is sent although everything through %d has arrived", held)
 		}
 	}

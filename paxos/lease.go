@@ -184,7 +184,7 @@ func (g *grants) valid() bool { return g.env.now < g.end }
 // that sent m. An unexpired lease blocks all candidates, with two exceptions: the lease's holder,
 // and a successor to which the holder has transferred leadership.
 func (g *grants) blocks(m *Message) bool {
-	return g.env.now < g.end && leaseBlocks(g.to, m) || g.env.now < g.earlierEnd && leaseBlocks(g.earlierTo, m)
+	return (g.env.now < g.end && leaseBlocks(g.to, m)) || (g.env.now < g.earlierEnd && leaseBlocks(g.earlierTo, m))
 }
 
 func leaseBlocks(lease Ballot, m *Message) bool {

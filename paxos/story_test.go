@@ -126,7 +126,9 @@ func (s *story) command(d *datadriven.TestData, n *storyNode) error {
 	switch d.Cmd {
 	case "campaign", "lead":
 		g := &n.core.grants
-		n.core.candidate.at, g.end, g.barred = s.now, min(g.end, s.now), min(g.barred, s.now)
+		n.core.candidate.at = s.now
+		g.end = min(g.end, s.now)
+		g.barred = min(g.barred, s.now)
 		s.step(n, Event{Kind: EventTick})
 		for try := 0; d.Cmd == "lead" && try < 5; try++ { // the candidate may have to learn missing entries before it can win
 			s.settle()
@@ -172,7 +174,10 @@ func (s *story) command(d *datadriven.TestData, n *storyNode) error {
 	case "able":
 		s.step(n, Event{Kind: EventCandidacy, Able: !d.HasArg("no")})
 	case "crash":
-		n.pending, n.acks, n.up, n.lead = nil, nil, false, Leadership{}
+		n.pending = nil
+		n.acks = nil
+		n.up = false
+		n.lead = Leadership{}
 	case "restart":
 		lease, err := durationArg(d, "lease")
 		if err != nil {
@@ -446,7 +451,9 @@ func (s *story) take(d *datadriven.TestData) []Message {
 		fmt.Sscan(v, &count) // an invalid count is visible in the story's output
 	}
 	match := func(m Message) bool {
-		from, to, kind := numbers(d, "from"), numbers(d, "to"), arg(d, "kind")
+		from := numbers(d, "from")
+		to := numbers(d, "to")
+		kind := arg(d, "kind")
 		return (len(from) == 0 || slices.Contains(from, m.From)) && (len(to) == 0 || slices.Contains(to, m.To)) && (kind == "" || kind == m.Kind.String())
 	}
 	var taken, rest []Message

@@ -87,11 +87,15 @@ func (w *window) drop(i Instance) {
 	}
 	if i >= w.last() {
 		w.head = w.end(i)
-		w.ents, w.ends, w.base = nil, nil, i
+		w.ents = nil
+		w.ends = nil
+		w.base = i
 		return
 	}
 	n := int(i - w.base)
 	w.head = w.ends[n-1]
 	clear(w.ents[:n]) // lets the garbage collector free the entries' data while the array is still in use
-	w.ents, w.ends, w.base = w.ents[n:], w.ends[n:], i
+	w.ents = w.ents[n:]
+	w.ends = w.ends[n:]
+	w.base = i
 }

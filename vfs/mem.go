@@ -110,7 +110,8 @@ func (m *Mem) Spoil(name string, off int64, blank bool) {
 	from := off &^ (SectorSize - 1)
 	for _, b := range [][]byte{n.cur, n.synced} {
 		for i := from; i < min(from+SectorSize, int64(len(b))); i++ {
-			if b[i] = byte(i) | 0x81; blank {
+			b[i] = byte(i) | 0x81
+			if blank {
 				b[i] = 0
 			}
 		}

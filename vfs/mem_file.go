@@ -108,7 +108,7 @@ func (f *memFile) resize(op string, size int64, shrink bool) error {
 	if size < 0 {
 		return pathError(op, f.name, fs.ErrInvalid)
 	}
-	if size == n.size || size < n.size && !shrink {
+	if size == n.size || (size < n.size && !shrink) {
 		return nil
 	}
 	if err := f.grow(op, size); err != nil {

@@ -355,7 +355,8 @@ func TestFaultInjectionTreatsVectoredWriteAsOneOperation(t *testing.T) {
 		if op.Kind != vfs.OpWrite {
 			return vfs.Fault{}
 		}
-		if ops++; op.Size != 6 {
+		ops++
+		if op.Size != 6 {
 			t.Errorf("a write of %d bytes, want 6", op.Size)
 		}
 		return vfs.Fault{Err: syscall.EIO, Short: 4}

@@ -25,7 +25,11 @@ func TestLogIsSafeForConcurrentUse(t *testing.T) {
 }
 
 func concurrent(t *testing.T, opt wal.Options) {
-	const groups, entries, kept = 4, 700, 200
+	const (
+		groups  = 4
+		entries = 700
+		kept    = 200
+	)
 	l := open(t, opt)
 	var work, readers sync.WaitGroup
 	payload := func(g uint32, i uint64) string { return fmt.Sprintf("%d/%d/%0100d", g, i, i) }

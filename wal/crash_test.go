@@ -181,7 +181,9 @@ func (w *world) checkPrefix() {
 		w.t.Fatalf("log is not a prefix of the appended records, from %d (synced) to %d:\nsynced records only: %s\nall: %s",
 			w.durable, len(w.done), first, diff)
 	}
-	w.base, w.done, w.durable = m, nil, 0
+	w.base = m
+	w.done = nil
+	w.durable = 0
 }
 
 func (w *world) crash() {

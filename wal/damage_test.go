@@ -184,7 +184,8 @@ func TestCorruptionAmongZerosIsNotMistakenForTornWrite(t *testing.T) {
 			appendSync(t, l, entry(1, 2, value))
 			fs.Kill()
 			change(t, fs, firstName, headerBytes+512+test.off, func(p []byte) {
-				if p[0] ^= 4; test.torn {
+				p[0] ^= 4
+				if test.torn {
 					clear(p)
 				}
 			}, test.n)

@@ -84,7 +84,8 @@ func dumpBatch(f vfs.File, name string, b foundBatch, yield func(Raw, error) boo
 			if flaws[0].known {
 				r.Record = flaws[0].head.record(nil)
 			}
-			if flaws = flaws[1:]; !yield(r, nil) {
+			flaws = flaws[1:]
+			if !yield(r, nil) {
 				return false
 			}
 		}

@@ -67,7 +67,7 @@ func (m *modelLog) verify() {
 		for i := max(1, m.Trimmed(group)); i <= m.last[g]; i++ {
 			got, err := m.Read(group, i)
 			payload, exists := want[i]
-			if string(got) != payload || exists && err != nil || !exists && !errors.Is(err, ErrNotFound) {
+			if string(got) != payload || (exists && err != nil) || (!exists && !errors.Is(err, ErrNotFound)) {
 				m.t.Fatalf("entry %d of group %d is %q, %v; want %q", i, g, got, err, payload)
 			}
 			if exists && lowest == 0 {
@@ -83,7 +83,8 @@ func (m *modelLog) verify() {
 func (m *modelLog) residentPages() (resident, all int) {
 	for _, g := range m.groups.byID {
 		for _, p := range g.pages {
-			if all++; p.locations != nil {
+			all++
+			if p.locations != nil {
 				resident++
 			}
 		}

@@ -233,7 +233,10 @@ func (h recordHead) put(b []byte, s seeds, off int64) {
 	le.PutUint32(b[8:], uint32(h.length))
 	le.PutUint32(b[12:], uint32(off/align))
 	le.PutUint32(b[16:], h.group)
-	b[20], b[21], b[22], b[23] = byte(h.kind), h.key, 0, 0
+	b[20] = byte(h.kind)
+	b[21] = h.key
+	b[22] = 0
+	b[23] = 0
 	le.PutUint64(b[24:], h.index)
 	le.PutUint32(b, crc32.Update(s.record, castagnoli, b[4:recordHeader]))
 }

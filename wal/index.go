@@ -93,7 +93,9 @@ func (g *groupIndex) empty() bool { return g.first > g.last }
 // although they are not added yet. The parameter call is a number that identifies the Append.
 func (g *groupIndex) plan(call, index, gap uint64) error {
 	if g.planCall != call {
-		g.planCall, g.planFirst, g.planLast = call, g.first, g.last
+		g.planCall = call
+		g.planFirst = g.first
+		g.planLast = g.last
 	}
 	lo, hi := g.planFirst, g.planLast
 	fresh := hi == 0
@@ -102,7 +104,7 @@ func (g *groupIndex) plan(call, index, gap uint64) error {
 		return fmt.Errorf("entry with index %d: %w", index, ErrInvalid)
 	case index < g.trim:
 		return fmt.Errorf("entry %d is below %d: %w", index, g.trim, ErrTrimmed)
-	case !fresh && (index > hi+gap || lo <= hi && index+gap < lo):
+	case !fresh && (index > hi+gap || (lo <= hi && index+gap < lo)):
 		return fmt.Errorf("entry %d is more than %d away from %d to %d: %w", index, gap, lo, hi, ErrInvalid)
 	}
 	if lo > hi {

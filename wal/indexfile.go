@@ -96,7 +96,9 @@ func (x *segmentIndex) each(f func(foundRecord)) error {
 		if field[3] > MaxPayload {
 			return fmt.Errorf("a record has %d bytes", field[3])
 		}
-		r.head.group, r.head.kind, r.head.length = Group(field[0]>>1), KindEntry, int(field[3])
+		r.head.group = Group(field[0] >> 1)
+		r.head.kind = KindEntry
+		r.head.length = int(field[3])
 		if field[0]&1 != 0 {
 			r.head.kind = KindTrim
 		}
@@ -131,7 +133,9 @@ func (r *recovery) fromIndex(seg *segment) (bool, error) {
 	if err := r.batch(seg, &foundBatch{off: segmentHeader, end: end, head: batchHead{seq: x.firstSeq}}); err != nil {
 		return false, err
 	}
-	r.expect, r.tailSeg, r.tail = x.lastSeq+1, seg, end
+	r.expect = x.lastSeq + 1
+	r.tailSeg = seg
+	r.tail = end
 	var pages evictable
 	err := x.each(func(rec foundRecord) {
 		r.apply(seg, rec)
@@ -149,7 +153,7 @@ func (r *recovery) fromIndex(seg *segment) (bool, error) {
 // therefore relies on the copies of the state records at the start of the next segment. The error
 // means that those copies are missing.
 func (r *recovery) requireStates() error {
-	if r.indexed == 0 || r.indexed < r.appender.active().number && r.appender.segment(uint32(r.indexed+1)).durable {
+	if r.indexed == 0 || (r.indexed < r.appender.active().number && r.appender.segment(uint32(r.indexed+1)).durable) {
 		return nil
 	}
 	return &CorruptError{

@@ -243,8 +243,9 @@ func TestFirstWriteToAPageCoversTheWholePage(t *testing.T) {
 	fs := &vfs.Faulty{FS: vfs.NewMem(), Inject: func(op vfs.Op) vfs.Fault {
 		mu.Lock()
 		defer mu.Unlock()
-		if end := op.Offset + op.Size; op.Kind == vfs.OpWrite && op.Offset > 0 && op.Size < 4*page {
-			if end > size || end > reached[op.Name] && end%page != 0 && end != size {
+		end := op.Offset + op.Size
+		if op.Kind == vfs.OpWrite && op.Offset > 0 && op.Size < 4*page {
+			if end > size || (end > reached[op.Name] && end%page != 0 && end != size) {
 				t.Errorf("a write to %s ends at %d", op.Name, end)
 			}
 			reached[op.Name] = max(reached[op.Name], end)

@@ -67,7 +67,10 @@ func (p *preparer) take(number uint64) (vfs.File, int64, error) {
 
 // adopt takes an unused segment that Open found, and uses it as the spare segment.
 func (p *preparer) adopt(seg *segment) {
-	p.file, p.number, p.size, p.zeroed = seg.file, seg.number, seg.size, segmentHeader
+	p.file = seg.file
+	p.number = seg.number
+	p.size = seg.size
+	p.zeroed = segmentHeader
 }
 
 // makeSpare creates the file of a segment, with its header, and makes it durable. The caller holds
@@ -85,7 +88,11 @@ func (p *preparer) makeSpare(number uint64) error {
 		f.Close()
 		return p.fail(fmt.Errorf("sync directory of new segment %d: %w", number, err))
 	}
-	p.file, p.number, p.size, p.zeroed, p.warned = f, number, p.segmentSize, segmentHeader, false
+	p.file = f
+	p.number = number
+	p.size = p.segmentSize
+	p.zeroed = segmentHeader
+	p.warned = false
 	return nil
 }
 
@@ -144,7 +151,9 @@ func (p *preparer) synced(end int64, atOnce bool) {
 // runs out of work.
 func (p *preparer) start(position int64, next func() (uint64, float64), after func()) {
 	p.seen = position
-	p.kick, p.stop, p.done = make(chan struct{}, 1), make(chan struct{}), make(chan struct{})
+	p.kick = make(chan struct{}, 1)
+	p.stop = make(chan struct{})
+	p.done = make(chan struct{})
 	p.kick <- struct{}{}
 	go func() {
 		defer close(p.done)

@@ -229,7 +229,9 @@ func (r *recovery) accept() error {
 	if b == nil {
 		return nil
 	}
-	r.last, r.lastOff, r.lastEnd = nil, b.off, b.end
+	r.last = nil
+	r.lastOff = b.off
+	r.lastEnd = b.end
 	seg.index.addBatch(b.head.seq)
 	for _, f := range b.flaws {
 		r.damage(seg, f)
@@ -386,7 +388,9 @@ func (r *recovery) classifyTail() error {
 		r.expect = max(r.expect, 1) + 1
 		// Mark the segment as full, so that appending continues in the next segment. The damaged
 		// bytes stay for inspection, and each Open reports them.
-		seg.end, seg.used, seg.durable = s.size, true, true
+		seg.end = s.size
+		seg.used = true
+		seg.durable = true
 	}
 	return nil
 }
@@ -503,5 +507,5 @@ func (r *recovery) resolved(d Damage) bool {
 		return false // the damage is in a segment header, which no record can replace
 	}
 	at, ok := g.get(d.Record.Index)
-	return d.Record.Index < g.trim || ok && (segmentName(r.opt.Dir, uint64(at.segment)) != d.File || at.offset() != d.Offset)
+	return d.Record.Index < g.trim || (ok && (segmentName(r.opt.Dir, uint64(at.segment)) != d.File || at.offset() != d.Offset))
 }

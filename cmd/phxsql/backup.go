@@ -204,7 +204,8 @@ func checkBackups(ctx context.Context, io stdio, store archive.Store, keys archi
 		for _, d := range damages {
 			fmt.Fprintf(io.out, "cluster %s: %v\n", name, d)
 		}
-		if damaged += len(damages); len(damages) == 0 {
+		damaged += len(damages)
+		if len(damages) == 0 {
 			fmt.Fprintf(io.out, "cluster %s: all backups are intact\n", name)
 		}
 	}

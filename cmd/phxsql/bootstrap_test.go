@@ -15,7 +15,7 @@ func TestBootstrapChecksPreconditionsOfNewCluster(t *testing.T) {
 	cfg.Bootstrap.PasswordFile, cfg.Backup.Target = filepath.Join(t.TempDir(), "password"), t.TempDir()
 	check := func(want string) {
 		t.Helper()
-		if err := (origin{cfg: cfg}).Check(t.Context()); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+		if err := (origin{cfg: cfg}).Check(t.Context()); (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}

@@ -155,7 +155,9 @@ func runSoak(ctx context.Context, o drillOptions, chunk int, io stdio) error {
 		Dir: o.dir, Faults: o.faults, Chunk: chunk, For: o.duration, Logf: first.Cluster.Logf,
 		Plan: func(seed uint64, faults int) (drill.Plan, error) {
 			one := o
-			one.seed, one.faults, one.duration = seed, faults, 0
+			one.seed = seed
+			one.faults = faults
+			one.duration = 0
 			if len(o.kinds) == 0 && seed%2 == 1 {
 				one.kinds = drill.FamiliesWithoutDisks()
 			}

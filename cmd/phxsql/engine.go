@@ -204,7 +204,9 @@ func execProgram(cmd *exec.Cmd, name string, io stdio) error {
 		}
 		return fmt.Errorf("run %s: %w", name, proc.Exec(cmd.Path, cmd.Args, env))
 	}
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = io.in, io.out, io.err
+	cmd.Stdin = io.in
+	cmd.Stdout = io.out
+	cmd.Stderr = io.err
 	err := cmd.Run()
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() > 0 {
 		return &exitError{exit.ExitCode()}

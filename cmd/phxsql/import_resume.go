@@ -67,7 +67,8 @@ func importResumeCommand(io stdio, action string, cmd *cobra.Command) *cobra.Com
 		if err != nil {
 			return st, err
 		}
-		if req.By = c.By; req.GTID == "" && before.Paused != nil {
+		req.By = c.By
+		if req.GTID == "" && before.Paused != nil {
 			req.GTID = before.Paused.GTID
 		}
 		if st, err = api.ResumeFollow.Call(ctx, c, req); err == nil && st.Paused != nil && st.Paused.GTID == req.GTID {

@@ -245,7 +245,7 @@ func valueText(v api.LogValue) string {
 		return "NULL"
 	}
 	plain := func(r rune) bool {
-		return r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || strings.ContainsRune("+-.:_@", r)
+		return (r >= '0' && r <= '9') || (r >= 'a' && r <= 'z') || (r >= 'A' && r <= 'Z') || strings.ContainsRune("+-.:_@", r)
 	}
 	if text := *v.Value; text == "" || text == "NULL" || strings.ContainsFunc(text, func(r rune) bool { return !plain(r) }) {
 		return quoteValue(text)

@@ -30,7 +30,8 @@ func (t foundTransaction) add(c api.LogChange) foundTransaction {
 // is unknown for a statement, such as TRUNCATE TABLE, or with a note, so these always count.
 func (t foundTransaction) reaches(rows int) bool {
 	for _, c := range t {
-		if rows -= c.Rows; c.Table == "" {
+		rows -= c.Rows
+		if c.Table == "" {
 			return true
 		}
 	}

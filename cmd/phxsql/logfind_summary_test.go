@@ -66,7 +66,8 @@ func TestLogFindDefaults(t *testing.T) {
 		"JSON":      {findOptions{output: formatJSON}, true, false, false, 0},
 		"pipe":      {findOptions{output: formatText}, false, false, false, 0},
 	} {
-		if c.options.applyDefaults(c.terminal, c.hasLimit); c.options.summary != c.summary || c.options.limit != c.limit {
+		c.options.applyDefaults(c.terminal, c.hasLimit)
+		if c.options.summary != c.summary || c.options.limit != c.limit {
 			t.Errorf("%s: %+v", name, c.options)
 		}
 	}

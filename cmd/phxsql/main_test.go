@@ -196,7 +196,7 @@ func TestEventsFollowReportsGapWhenNodeChangesOrRestarts(t *testing.T) {
 		for i := range c.has {
 			stored = append(stored, telemetry.Event{Seq: uint64(i + 1), Time: time.Unix(c.process, int64(i))})
 		}
-		if got, gap, err := cursor.next(0); err != nil || gap != c.interrupted || len(got) != c.want || c.want > 0 && got[c.want-1].Seq != uint64(c.has) {
+		if got, gap, err := cursor.next(0); err != nil || gap != c.interrupted || len(got) != c.want || (c.want > 0 && got[c.want-1].Seq != uint64(c.has)) {
 			t.Errorf("%+v: got %v, gap %v, error %v", c, got, gap, err)
 		}
 	}
@@ -284,10 +284,17 @@ func TestJoinProgressShowsStepsAndProblems(t *testing.T) {
 			m.Problems = []api.Problem{{Name: "id_taken", Reason: "member 2 is another machine"}}
 		}, progress{step: "refused", line: "node2: id_taken", refused: api.Problem{Name: "id_taken", Reason: "member 2 is another machine"}}},
 		{func() {
-			m.State, m.Role, m.Problems, m.LagTransactions = api.StateStarting, "learner", nil, 7
+			m.State = api.StateStarting
+			m.Role = "learner"
+			m.Problems = nil
+			m.LagTransactions = 7
 			m.Rebuild = &api.RebuildProgress{Phase: "applying", Donor: 1, Bytes: 5 << 20}
 		}, progress{step: "applying", line: "node2: has cloned member 1 (5.0 MiB), and is applying the rest of the log, lag 7 trx"}},
-		{func() { m.Rebuild, m.State, m.LagTransactions = nil, api.StateFollower, 0 }, progress{step: "follower", line: "node2: learner, follower"}},
+		{func() {
+			m.Rebuild = nil
+			m.State = api.StateFollower
+			m.LagTransactions = 0
+		}, progress{step: "follower", line: "node2: learner, follower"}},
 		{func() { m.Role = "voter" }, progress{step: "done", line: "node2 is a voter of cluster " + st.Cluster + " now: follower", done: true}},
 	} {
 		c.change()
@@ -578,7 +585,7 @@ func TestParseSettingKeyValuePairs(t *testing.T) {
 		"": "", "a.b": "", "a.b=1 c.d": "", "a.b=1 a.b=2": "", "a.b 1 a.b 2": "",
 	} {
 		got, err := settingPairs(strings.Fields(args))
-		if err == nil != (want != "") || err == nil && fmt.Sprint(got) != want {
+		if err == nil != (want != "") || (err == nil && fmt.Sprint(got) != want) {
 			t.Errorf("%q: %v, %v", args, got, err)
 		}
 	}

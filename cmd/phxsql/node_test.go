@@ -201,7 +201,9 @@ func healthy() Status {
 			RWAddr: fmt.Sprintf("127.0.0.1:61%d6", id), ROAddr: fmt.Sprintf("127.0.0.1:61%d7", id), Problems: []api.Problem{},
 		}
 		if id == 2 {
-			m.State, m.Master, m.Lease.Remaining = api.StateMaster, true, ms(850)
+			m.State = api.StateMaster
+			m.Master = true
+			m.Lease.Remaining = ms(850)
 		}
 		st.Members = append(st.Members, m)
 	}
@@ -213,10 +215,16 @@ func failing() Status {
 	st := healthy()
 	st.Problems = []api.Problem{{Name: "no_master", Reason: "no member currently accepts writes", Hint: "see the problems of the members"}}
 	m := &st.Members[1]
-	m.Alive, m.Heard, m.State, m.Master = false, ms(72_000), api.StateUnknown, false
+	m.Alive = false
+	m.Heard = ms(72_000)
+	m.State = api.StateUnknown
+	m.Master = false
 	m.Problems = []api.Problem{{Name: "unreachable", Reason: "there has been no recent contact with this member", Hint: "start its agent"}}
 	m = &st.Members[2]
-	m.State, m.Log.Applied, m.LagTransactions, m.LagSeconds = api.StatePromoting, 1190, 14, ms(1300)
+	m.State = api.StatePromoting
+	m.Log.Applied = 1190
+	m.LagTransactions = 14
+	m.LagSeconds = ms(1300)
 	m.Lease = api.Lease{Holder: 3, Remaining: ms(400)}
 	m.Engine.State, m.Engine.Reason = "crashed", "signal: killed"
 	m.Problems = []api.Problem{{Name: "engine_crashed", Reason: "signal: killed"}}
@@ -233,7 +241,10 @@ func partitioned() Status {
 	st.Members[0].Problems = []api.Problem{{Name: "no_leader", Reason: "there is no leader"}}
 	for i, heard := range []api.Seconds{ms(10_000), ms(-1000)} {
 		m := &st.Members[i+1]
-		m.Alive, m.Heard, m.State, m.Master = false, heard, api.StateUnknown, false
+		m.Alive = false
+		m.Heard = heard
+		m.State = api.StateUnknown
+		m.Master = false
 		m.Problems = []api.Problem{{Name: "unreachable", Reason: "there has been no recent contact with this member"}}
 	}
 	return st
@@ -245,7 +256,10 @@ func takenOver() Status {
 	st := healthy()
 	st.Members[1].Heard = ms(1200)
 	m := &st.Members[0]
-	m.State, m.Master, m.Epoch, m.Lease = api.StateMaster, true, 5, api.Lease{Holder: 1, Remaining: ms(900)}
+	m.State = api.StateMaster
+	m.Master = true
+	m.Epoch = 5
+	m.Lease = api.Lease{Holder: 1, Remaining: ms(900)}
 	return st
 }
 

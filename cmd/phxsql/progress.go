@@ -88,9 +88,11 @@ type progressPrinter struct {
 }
 
 func (p *progressPrinter) print(step, line string) {
-	if step != p.step || line != p.line && time.Since(p.at) >= progressPace {
+	if step != p.step || (line != p.line && time.Since(p.at) >= progressPace) {
 		fmt.Fprintln(p.w, line)
-		p.step, p.line, p.at = step, line, time.Now()
+		p.step = step
+		p.line = line
+		p.at = time.Now()
 	}
 }
 
@@ -107,7 +109,8 @@ func showProgress(ctx context.Context, w io.Writer, c *api.Client, id paxos.Node
 		if p.refused.Name != "" {
 			return &refusedError{p.refused}
 		}
-		if printer.print(p.step, p.line); p.done {
+		printer.print(p.step, p.line)
+		if p.done {
 			return nil
 		}
 	}

@@ -83,7 +83,9 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 		fmt.Fprintln(t, "\nLOG KEPT FOR\tAT\tBEHIND\tSTATE")
 	}
 	for _, r := range list.Kept {
-		at, behind, state := "-", "-", readsText(r)
+		at := "-"
+		behind := "-"
+		state := readsText(r)
 		if r.File != "" {
 			at, behind = fmt.Sprintf("%s:%d", r.File, r.Position), display.Size(int64(r.Behind))
 		}

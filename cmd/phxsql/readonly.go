@@ -24,7 +24,7 @@ Use it before a planned switchover to a standby cluster. 'phxsql standby promote
 standby has taken over, and after a failback, 'off' is refused: both sides would accept writes.`,
 		ValidArgs: []string{"on", "off"},
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) != 1 || args[0] != "on" && args[0] != "off" {
+			if len(args) != 1 || (args[0] != "on" && args[0] != "off") {
 				return hint.Usage("expected on or off", "'phxsql status' shows whether the cluster is read-only")
 			}
 			return nil

@@ -96,7 +96,8 @@ func recoverNode(ctx context.Context, cfg config.Config, abandon string, lost []
 		return res, err
 	}
 	defer func() {
-		if cerr := s.Close(); err == nil {
+		cerr := s.Close()
+		if err == nil {
 			err = cerr
 		}
 	}()

@@ -203,7 +203,7 @@ func row(st api.Status, m api.MemberStatus) []string {
 		strconv.FormatUint(uint64(m.ID), 10), m.DisplayName(), orDash(m.Role), string(m.State), number(m.Epoch), lease(m),
 		number(uint64(m.Log.Chosen)), number(uint64(m.Log.Applied)), lag(m), engineCell(m), orDash(m.RWAddr), orDash(m.ROAddr),
 	}
-	if !m.Alive || m.Master && !st.IsMaster(m) { // the member's last reported status is stale
+	if !m.Alive || (m.Master && !st.IsMaster(m)) { // the member's last reported status is stale
 		cells[3] = lastContactText(m)
 		for _, i := range []int{4, 5, 6, 7, 8, 9} {
 			cells[i] = "-"

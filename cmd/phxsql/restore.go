@@ -270,7 +270,7 @@ func (o *restoreOptions) node() (string, error) {
 	if o.dir != "" && o.config != "" {
 		return "", hint.Usage("--dir and --config are mutually exclusive", choices)
 	}
-	if o.basePort != 0 && o.config != "" || o.basePort < 0 || o.basePort > 65532 {
+	if (o.basePort != 0 && o.config != "") || o.basePort < 0 || o.basePort > 65532 {
 		return "", hint.Usage(fmt.Sprintf("--base-port %d is invalid", o.basePort),
 			"it requires --dir, and must be between 1 and 65532; with --config, the file sets the ports")
 	}

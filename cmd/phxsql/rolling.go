@@ -29,7 +29,8 @@ series. The command is safe to interrupt and repeat.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return t.use(func(c *api.Client) error {
-				if o.Out = io.out; output == formatJSON {
+				o.Out = io.out
+				if output == formatJSON {
 					o.Out = io.err
 				}
 				res, err := rolling.Restart(cmd.Context(), c, o)

@@ -81,7 +81,8 @@ the rule takes effect, running queries above its limit are ended; running writes
 	f.BoolVar(&req.Replace, "replace", false, "replace the rule with this name, if there is one")
 	cmd.Args = cobra.MatchAll(oneArg, checkRuleFlags)
 	return apiCommand(cmd, io.out, func(ctx context.Context, c *api.Client, args []string) (api.RuleResult, error) {
-		if req.Name, req.By = args[0], c.By; f.Changed("wait") {
+		req.Name, req.By = args[0], c.By
+		if f.Changed("wait") {
 			req.Wait = (*api.Seconds)(&wait)
 		}
 		return api.AddRule.Call(ctx, c, req)

@@ -56,7 +56,9 @@ type memberSecrets struct {
 
 func secretsIn(st api.Status) secretStatus {
 	res := secretStatus{Members: []memberSecrets{}}
-	active, both, unknown := map[string]bool{}, false, ""
+	active := map[string]bool{}
+	both := false
+	unknown := ""
 	for _, m := range st.Members {
 		if m.Role == "" {
 			continue // skip a former member

@@ -43,10 +43,12 @@ func renderTables(w io.Writer, r api.TableReport) error {
 	t := newTable(w)
 	fmt.Fprintf(t, "Tables on member %d: %d, %s\n", r.Member, r.Tables, display.Size(int64(r.Bytes)))
 	section := func(title string, listed, total int, header string) {
-		if fmt.Fprintf(t, "\n%s: %d", title, listed); listed < total {
+		fmt.Fprintf(t, "\n%s: %d", title, listed)
+		if listed < total {
 			fmt.Fprintf(t, " of %d", total)
 		}
-		if fmt.Fprintln(t); listed > 0 {
+		fmt.Fprintln(t)
+		if listed > 0 {
 			fmt.Fprintln(t, header)
 		}
 	}

@@ -20,7 +20,7 @@ func TestParseTimestampAcceptsOnlyUnambiguousTimes(t *testing.T) {
 		"2026-03-29 01:30": "", "2026-10-25 01:30": "", "2026-10-25 01:30 BST": "00:30",
 	} {
 		got, err := parseTimestamp(text, london)
-		if (err != nil) != (utc == "") || err == nil && got.UTC().Format("15:04") != utc {
+		if (err != nil) != (utc == "") || (err == nil && got.UTC().Format("15:04") != utc) {
 			t.Errorf("%q: got %v, %v; want %q", text, got, err, utc)
 		}
 	}

@@ -88,7 +88,8 @@ func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err
 	for _, s := range list {
 		total += s.Seconds
 	}
-	if res.Top.Statements = list[:min(len(list), o.limit)]; o.output == formatJSON {
+	res.Top.Statements = list[:min(len(list), o.limit)]
+	if o.output == formatJSON {
 		return printJSON(w, res)
 	}
 	t := newTable(w)

@@ -21,7 +21,8 @@ type memberResources struct {
 func resourcesOf(st api.Status) []memberResources {
 	list := make([]memberResources, len(st.Members))
 	for i, m := range st.Members {
-		if list[i].ID, list[i].Name = m.ID, m.Name; m.Alive && m.Load != nil && m.Load.Resources != nil {
+		list[i].ID, list[i].Name = m.ID, m.Name
+		if m.Alive && m.Load != nil && m.Load.Resources != nil {
 			list[i].Resources = *m.Load.Resources
 		}
 	}

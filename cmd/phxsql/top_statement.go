@@ -82,7 +82,9 @@ func peak(values []float64) float64 { return slices.Max(append([]float64{0}, val
 
 // sparkline draws one bar for each value, and a space for zero.
 func sparkline(values []float64) string {
-	bars, highest, line := []rune("▁▂▃▄▅▆▇█"), peak(values), []rune{'['}
+	bars := []rune("▁▂▃▄▅▆▇█")
+	highest := peak(values)
+	line := []rune{'['}
 	for _, v := range values {
 		if v > 0 {
 			line = append(line, bars[int(v/highest*float64(len(bars)-1))])

@@ -121,7 +121,7 @@ func undoSummary(res api.UndoResult, partial bool) string {
 	switch {
 	case res.Committed:
 		return "row changes reverted: " + counts
-	case res.Rows == 0 || res.Changed > 0 && !partial:
+	case res.Rows == 0 || (res.Changed > 0 && !partial):
 		return "nothing would be reverted"
 	}
 	return "row changes to revert: " + counts + "\nadd --yes to commit"

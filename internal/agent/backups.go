@@ -169,7 +169,7 @@ func (b *backups) askSender(ctx context.Context, call string, req api.BackupRequ
 	now := time.Now()
 	for _, m := range b.a.group.Leader().Members.List {
 		an, age, ok := b.a.peers.Get(m.ID, now)
-		if m.ID == b.a.cfg.Node.ID && b.Status() != nil || m.ID != b.a.cfg.Node.ID && ok && age < peers.AliveFor && an.Member.Backup != nil {
+		if (m.ID == b.a.cfg.Node.ID && b.Status() != nil) || (m.ID != b.a.cfg.Node.ID && ok && age < peers.AliveFor && an.Member.Backup != nil) {
 			return res, b.a.peers.Call(ctx, m.ID, call, req, &res)
 		}
 	}

@@ -47,7 +47,7 @@ const (
 func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
 	for range retry.Every(ctx, fileCheckInterval) {
 		req, served := beginFileRequest{Through: b.journal.Through()}, b.journal.Binlog()
-		if need, sure := b.caughtUp(); !sure || req.Through < need || len(served.Files) > 0 && !served.Partial {
+		if need, sure := b.caughtUp(); !sure || req.Through < need || (len(served.Files) > 0 && !served.Partial) {
 			continue
 		}
 		if len(served.Files) > 0 {

@@ -61,7 +61,9 @@ func (a *Agent) build(ctx context.Context) error {
 	if err := checkAndRecordSeries(a); err != nil {
 		return err
 	}
-	a.frontend.cfg, a.frontend.secret, a.frontend.log = &a.cfg, a.secret, a.component("proxy")
+	a.frontend.log = a.component("proxy")
+	a.frontend.cfg = &a.cfg
+	a.frontend.secret = a.secret
 	if err := a.frontend.open(a.advertised, a.witness()); err != nil {
 		return err
 	}
@@ -173,7 +175,9 @@ func (a *Agent) buildLog() (base journal.Base, err error) {
 		Failed: func(err error) { a.tasks.cancel(fmt.Errorf("the log has failed: %w", err)) },
 	})
 	pc := paxos.Defaults(a.cfg.Node.ID, randBelow)
-	pc.Lease, pc.Heartbeat, pc.ClockError = time.Duration(a.cfg.Consensus.Lease), time.Duration(a.cfg.Consensus.Heartbeat), a.cfg.Consensus.ClockError
+	pc.Lease = time.Duration(a.cfg.Consensus.Lease)
+	pc.Heartbeat = time.Duration(a.cfg.Consensus.Heartbeat)
+	pc.ClockError = a.cfg.Consensus.ClockError
 	a.group, err = a.host.Start(datadir.LogGroup, pc)
 	return base, err
 }
@@ -256,7 +260,9 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.PublishGTIDsEagerly = a.db.Batches.Ledger().AddWaiter
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
-	po.Programs, po.Guard, po.Split = a.programs, a.inputs, splitOptions(a, reads)
+	po.Programs = a.programs
+	po.Guard = a.inputs
+	po.Split = splitOptions(a, reads)
 	po.RecordedVariables = determinism.DDLVariables
 	p, err := proxy.New(po)
 	if err != nil {

@@ -49,7 +49,7 @@ func (a *Agent) checkState() consistency.State {
 	}
 	_, reads := importEpoch(s)
 	st := consistency.State{Master: s.State() == api.StateMaster, Unverified: s.Unverified}
-	st.IsReference = st.Master || reads && !st.Unverified && s.View.Rebuild.Differs == ""
+	st.IsReference = st.Master || (reads && !st.Unverified && s.View.Rebuild.Differs == "")
 	switch {
 	case s.View.Engine.State != decide.EngineRunning:
 		st.Unable = "its server is not running"

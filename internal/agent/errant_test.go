@@ -104,7 +104,7 @@ func TestReusedGTIDCountsAsSkippedTransaction(t *testing.T) {
 		for _, step := range c.steps {
 			step()
 		}
-		if len(reports) != c.reports || c.reports > 0 && !strings.HasSuffix(reports[0], g.String()) {
+		if len(reports) != c.reports || (c.reports > 0 && !strings.HasSuffix(reports[0], g.String())) {
 			t.Errorf("%s: reported %q, want %d reports of %v", c.name, reports, c.reports, g)
 		}
 	}

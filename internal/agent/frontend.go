@@ -63,7 +63,10 @@ func (d *frontend) open(advertised config.Addresses, witness bool) error {
 
 // attach gives the frontend the components that do not exist yet when open is called.
 func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, t *transport.Transport, k *membership.Keys) {
-	d.db, d.peers, d.transport, d.keys = db, p, t, k
+	d.db = db
+	d.peers = p
+	d.transport = t
+	d.keys = k
 	d.connLog = connlog.New(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
 		id, _ := d.peers.MemberAt(addr)
 		return id
@@ -73,7 +76,10 @@ func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, t *transport.Transp
 
 // configureProxy sets the proxy options that the frontend provides.
 func (d *frontend) configureProxy(o *proxy.Options) {
-	o.TLS, o.NeedsTLS, o.Passwords, o.Member = d.security(), d.needsTLS, d.passwords.Cache(), d.mayBeMember
+	o.TLS = d.security()
+	o.NeedsTLS = d.needsTLS
+	o.Passwords = d.passwords.Cache()
+	o.Member = d.mayBeMember
 	o.OnConnection = d.connLog.Enqueue
 	o.Peer = d.peer
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)
@@ -269,7 +275,7 @@ func (d *frontend) writeCACertificate() {
 	}
 	path, whole := d.authorityPath(), d.ports.Authority()
 	b, err := os.ReadFile(path)
-	if err == nil && (bytes.Equal(b, whole) || !bytes.HasPrefix(whole, b) && !pki.IsAuthority(b)) {
+	if err == nil && (bytes.Equal(b, whole) || (!bytes.HasPrefix(whole, b) && !pki.IsAuthority(b))) {
 		return
 	}
 	if err == nil || errors.Is(err, fs.ErrNotExist) {

@@ -22,7 +22,9 @@ func testFrontend(t *testing.T, options map[string]string) *frontend {
 		t.Fatal(err)
 	}
 	c := config.Default()
-	c.Node.ID, c.Node.DataDir, c.Engine.Options = 1, t.TempDir(), options
+	c.Node.ID = 1
+	c.Node.DataDir = t.TempDir()
+	c.Engine.Options = options
 	if err := os.MkdirAll(filepath.Join(c.Node.DataDir, "mysqld", "data"), 0o700); err != nil {
 		t.Fatal(err)
 	}

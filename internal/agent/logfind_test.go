@@ -38,7 +38,8 @@ func makeKinds(t *testing.T, conn *sql.Conn) {
 
 // logFormatExpr returns an SQL expression that formats a column the way a log search does.
 func logFormatExpr(name, kind string) string {
-	switch name = "`" + name + "`"; kind {
+	name = "`" + name + "`"
+	switch kind {
 	case "binary", "varbinary", "tinyblob", "blob", "mediumblob", "longblob":
 		return "CONCAT('0x', HEX(" + name + "))"
 	case "geometry", "point":
@@ -95,7 +96,7 @@ func compareFound(t *testing.T, ctx context.Context, conn *sql.Conn, key string,
 	if v.Value != nil {
 		got = *v.Value
 	}
-	if want.Valid != (v.Value != nil) || got != want.String && !sameNumbers(kind, got, want.String) {
+	if want.Valid != (v.Value != nil) || (got != want.String && !sameNumbers(kind, got, want.String)) {
 		t.Errorf("%s %s of row %s is %.100q in the log, and %.100q %v in the server", kind, v.Column, key, got, want.String, want.Valid)
 	}
 }

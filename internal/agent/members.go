@@ -62,7 +62,7 @@ func (a *Agent) witness() bool {
 //   - It is joining, and has not yet been given the role that it requested, such as voter.
 func (a *Agent) arriving(s *control.Snapshot) bool {
 	w := a.pendingJoin.Role()
-	return (s.Unverified || s.Repairing() || w != 0 && w != paxos.Witness) &&
+	return (s.Unverified || s.Repairing() || (w != 0 && w != paxos.Witness)) &&
 		s.Intact() && s.View.Engine.Replica == decide.ReplicaRunning
 }
 

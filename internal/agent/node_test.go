@@ -36,7 +36,9 @@ func realConfig(t *testing.T) config.Config {
 	mysqltest.Engine(t)
 	dir := t.TempDir()
 	c := config.Default()
-	c.Node.ID, c.Node.DataDir, c.Cluster.SecretFile = 1, filepath.Join(dir, "n"), filepath.Join(dir, "secret")
+	c.Node.ID = 1
+	c.Node.DataDir = filepath.Join(dir, "n")
+	c.Cluster.SecretFile = filepath.Join(dir, "secret")
 	c.Engine.BufferPoolSize, c.Engine.MaxConnections = 32<<20, 50
 	ports, err := netlab.FreePorts(netlab.Loopback(), 4)
 	if err != nil {
@@ -201,7 +203,8 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	}
 	kinds, uuids := map[string]int{}, []string{}
 	err = api.DumpLog.Call(ctx, n.client, api.LogRange{}, func(e api.LogEntry) error {
-		if kinds[e.Kind]++; e.Kind == "epoch" {
+		kinds[e.Kind]++
+		if e.Kind == "epoch" {
 			uuids = append(uuids, e.ServerUUID)
 		}
 		return nil

@@ -43,7 +43,7 @@ func (w orderWatcher) Run(ctx context.Context) {
 			continue
 		}
 		executed, err := w.db.executed(ctx)
-		if err != nil || executed.ContainsSet(expected) || suspicion == "" && checked != nil && checked.Equal(executed) {
+		if err != nil || executed.ContainsSet(expected) || (suspicion == "" && checked != nil && checked.Equal(executed)) {
 			continue
 		}
 		err, checked = w.source.CheckOrder(ctx, executed), executed

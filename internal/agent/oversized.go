@@ -24,7 +24,8 @@ func (a *Agent) refuseOversizedTransactions(ctx context.Context) {
 			pause = time.Second
 			continue
 		}
-		if pause = sizeCheckInterval; !a.serves() {
+		pause = sizeCheckInterval
+		if !a.serves() {
 			continue
 		}
 		limited, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)

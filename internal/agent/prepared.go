@@ -60,7 +60,7 @@ func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set
 // succeeded and its result is still valid. The server must be read-only with its applier stopped,
 // and the caller holds d.role.
 func (d *localServer) reconcilePrepared(ctx context.Context) error {
-	if d.xa.done.Load() && !d.Evicted() || d.xa.log == nil {
+	if (d.xa.done.Load() && !d.Evicted()) || d.xa.log == nil {
 		return nil
 	}
 	executed, err := d.executed(ctx)

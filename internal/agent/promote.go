@@ -48,7 +48,7 @@ func noEligibleMember(members []api.MemberStatus) (api.Problem, bool) {
 	for _, m := range members {
 		switch {
 		case api.RoleOf(m.Role) != paxos.Voter:
-		case !m.Alive || m.Ineligible == "" && m.State == api.StateFaulty:
+		case !m.Alive || (m.Ineligible == "" && m.State == api.StateFaulty):
 			down = append(down, fmt.Sprint("node ", m.ID))
 		case m.Ineligible == "":
 			return api.Problem{}, false

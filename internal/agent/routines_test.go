@@ -100,7 +100,8 @@ func checkSemiSyncIsEnabledLast(t *testing.T, ctx context.Context, d *localServe
 	if err := d.Binlog.SetReadOnly(ctx, true); err != nil {
 		t.Fatal(err)
 	}
-	if d.releaseCommits(ctx); file() == written {
+	d.releaseCommits(ctx)
+	if file() == written {
 		t.Error("the next tail has to wait until the server has read everything in " + written)
 	}
 	if err := d.Binlog.CheckSemiSync(ctx); err == nil {

@@ -82,7 +82,8 @@ func (a *Agent) member() api.MemberStatus {
 		m.LagSeconds = api.Seconds(lagOf(s.Seen.Lag, s.Lag))
 	}
 	report := a.backlog.Report()
-	if m.ConcurrentAlter = report.Alter; m.LagTransactions > 0 {
+	m.ConcurrentAlter = report.Alter
+	if m.LagTransactions > 0 {
 		m.Backlog = report.Backlog
 	}
 	if m.Master {
@@ -125,7 +126,9 @@ func (a *Agent) member() api.MemberStatus {
 	at := a.settings.At()
 	m.SettingsAt, m.AccountsAt = &at, a.accounts.Rotated()
 	m.Problems = append(m.Problems, a.retention.Problems(m.Log, s.Serves())...)
-	m.Rebuild, m.Load, m.Split = a.rebuild.Progress(), a.resources.AddTo(a.activity.Load()), a.activity.SplitReads()
+	m.Rebuild = a.rebuild.Progress()
+	m.Load = a.resources.AddTo(a.activity.Load())
+	m.Split = a.activity.SplitReads()
 	m.Repaired, m.Audit = a.checker.Repaired(), a.checker.Progress()
 	if m.Follow = a.replicator.Status(); m.Follow != nil && m.Follow.Problem != nil {
 		m.Problems = append(m.Problems, *m.Follow.Problem)

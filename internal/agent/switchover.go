@@ -72,10 +72,10 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 // retriable reports whether a failed switchover is worth retrying. A retry can succeed if the
 // switchover failed only because the target's data must first be compared or repaired.
 func (s *switchovers) retriable(refusal *api.Error) bool {
-	return refusal.Name == consistency.UnverifiedName || refusal.Name == "target_lost" && slices.ContainsFunc(s.members(), func(m api.MemberStatus) bool {
+	return refusal.Name == consistency.UnverifiedName || (refusal.Name == "target_lost" && slices.ContainsFunc(s.members(), func(m api.MemberStatus) bool {
 		an, alive := s.peers.Alive(m.ID)
 		return alive && an.Repairing
-	})
+	}))
 }
 
 // objection returns a problem if the given member must not become the master yet. That is the case
@@ -115,7 +115,7 @@ func (s *switchovers) awaitNewMaster(ctx context.Context, former, target paxos.N
 	_, _ = retry.Within(ctx, peers.AnnouncedWithin, 10*time.Millisecond, func() (bool, error) {
 		st := api.Status{Members: s.members()}
 		m, ok := st.CurrentMaster()
-		return ok && (m.ID == target || target == 0 && m.ID != former), nil
+		return ok && (m.ID == target || (target == 0 && m.ID != former)), nil
 	})
 }
 

@@ -22,7 +22,8 @@ func TestSwitchoverWaitsUntilStatusShowsNewMaster(t *testing.T) {
 					{ID: 2, Alive: true, Master: time.Since(began) >= 200*time.Millisecond},
 				}
 			}}
-			if s.awaitNewMaster(t.Context(), 1, target); time.Since(began) != want {
+			s.awaitNewMaster(t.Context(), 1, target)
+			if time.Since(began) != want {
 				t.Errorf("target %d: waited for %v, want %v", target, time.Since(began), want)
 			}
 		})

@@ -16,7 +16,9 @@ import (
 func TestFirstFailingComponentStopsAllOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		parent, requestStop := context.WithCancel(t.Context())
-		tasks, fail, disk := newTasks(parent), make(chan error), make(chan struct{})
+		tasks := newTasks(parent)
+		fail := make(chan error)
+		disk := make(chan struct{})
 		defer close(disk)
 		tasks.startDetached(func(context.Context) { <-disk })
 		tasks.startCritical(

@@ -57,5 +57,5 @@ func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 // A running statement counts even while it waits for a lock, because it would block other clients
 // as soon as the lock is granted.
 func mayBeInTransaction(c *protocol.Conversation) bool {
-	return !c.Streaming() && (c.Status()&wire.StatusInTransaction != 0 || c.ClientBusy() && c.Status()&wire.StatusAutocommit == 0)
+	return !c.Streaming() && (c.Status()&wire.StatusInTransaction != 0 || (c.ClientBusy() && c.Status()&wire.StatusAutocommit == 0))
 }

@@ -28,8 +28,12 @@ func TestIdleTransactionFromUnreachableMemberIsRolledBack(t *testing.T) {
 		return p
 	}
 	const inTransaction = wire.StatusInTransaction
-	abandoned, active, direct := open(follower.rw, inTransaction), open(follower.rw, inTransaction), open(master.rw, inTransaction)
-	committed, beginning, slow := open(follower.rw, 0), open(follower.rw, 0), open(follower.rw, wire.StatusAutocommit)
+	abandoned := open(follower.rw, inTransaction)
+	active := open(follower.rw, inTransaction)
+	direct := open(master.rw, inTransaction)
+	committed := open(follower.rw, 0)
+	beginning := open(follower.rw, 0)
+	slow := open(follower.rw, wire.StatusAutocommit)
 	for _, p := range []pair{beginning, slow} {
 		write(t, p.client, command(wire.ComQuery, "DO SLEEP(100)"))
 		readPacket(t, p.server)

@@ -68,18 +68,21 @@ func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 			cost = m.links
 		}
 		if current != nil && current.member == f.ID {
-			if cost -= 2; now.Sub(current.opened) < minLinkAge {
+			cost -= 2
+			if now.Sub(current.opened) < minLinkAge {
 				cost = -1
 			}
 		}
-		if !now.Before(m.avoidUntil) && (best == nil || cost < lowest || cost == lowest && current != nil && current.member != f.ID) {
-			chosen, best, lowest = f, m, cost
+		if !now.Before(m.avoidUntil) && (best == nil || cost < lowest || (cost == lowest && current != nil && current.member != f.ID)) {
+			chosen = f
+			best = m
+			lowest = cost
 		}
 	}
 	// Use the master if the follower is saturated and the master runs fewer queries. A follower is
 	// saturated when it runs one query per processor; assume that it has as many processors as this
 	// node.
-	if best == nil || best.running >= runtime.GOMAXPROCS(0) && b.load(master).running < best.running {
+	if best == nil || (best.running >= runtime.GOMAXPROCS(0) && b.load(master).running < best.running) {
 		return Follower{}, false
 	}
 	best.running++
@@ -95,7 +98,8 @@ func (b *balancer) finish(id uint64, answered, failed bool, took time.Duration) 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m := b.load(id)
-	switch m.running--; {
+	m.running--
+	switch {
 	case answered:
 		b.reads[id]++
 		b.followerReads++
@@ -113,7 +117,8 @@ func (b *balancer) useMaster() (done func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m := b.load(master)
-	if m.running++; master != 0 {
+	m.running++
+	if master != 0 {
 		b.reads[master]++
 	}
 	return func() {

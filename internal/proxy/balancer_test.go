@@ -30,7 +30,8 @@ func TestBalancerAvoidsFollowerAfterFailedOrSlowAttempts(t *testing.T) {
 			if _, ok := b.choose(nil); !ok {
 				t.Fatalf("step %d: the follower is still avoided", i)
 			}
-			if b.finish(2, c.answered, c.failed, c.took); c.avoided > 0 {
+			b.finish(2, c.answered, c.failed, c.took)
+			if c.avoided > 0 {
 				time.Sleep(c.avoided - time.Nanosecond)
 				if _, ok := b.choose(nil); ok {
 					t.Fatalf("step %d: the follower is used again before %v", i, c.avoided)

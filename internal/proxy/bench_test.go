@@ -82,7 +82,9 @@ func BenchmarkFollow(b *testing.B) {
 		answer []byte
 	}{{"point select", pointAnswer}, {"1 MiB of 120-byte rows", bulkAnswer}} {
 		b.Run(c.name, func(b *testing.B) {
-			k, session, command := protocol.NewConversation(capsNew, 0, false), state.Session{}, state.Command{}
+			k := protocol.NewConversation(capsNew, 0, false)
+			session := state.Session{}
+			command := state.Command{}
 			session.LoggedIn(&protocol.Handshake{Caps: capsNew, Config: protocol.Config{Track: true}}, state.TrackerSettings{})
 			b.SetBytes(int64(len(c.answer)))
 			b.ReportAllocs()

@@ -81,7 +81,7 @@ func (d *dispatcher) substitutePrepare(c *state.Command) error {
 // reads.
 func (d *dispatcher) followNamed(payload []byte) (variables []string) {
 	if d.s.port.proxy.opt.Binder == nil || payload[0] != wire.ComQuery || d.s.target.Kind != RouteLocal || len(payload) == wire.MaxPayload ||
-		len(d.bound.byName) == 0 && !bytes.Contains(payload, []byte(boundPrefix)) {
+		(len(d.bound.byName) == 0 && !bytes.Contains(payload, []byte(boundPrefix))) {
 		return nil
 	}
 	at, ok := protocol.ArgumentOffset(payload, d.s.handshake.Caps)
@@ -91,7 +91,8 @@ func (d *dispatcher) followNamed(payload []byte) (variables []string) {
 	const maxTokens = 1 << 12
 	named := d.boundHere().byName
 	for _, s := range sqltext.Head(string(payload[at:]), sqltext.Mode{}, maxTokens).Split(";") {
-		switch name := s.At(1).Lower(); {
+		name := s.At(1).Lower()
+		switch {
 		case s.Is(0, "execute"):
 			variables = append(variables, named[name]...)
 		case s.Is(0, "prepare"):
@@ -137,7 +138,8 @@ func (d *dispatcher) sendBound(payload []byte, c *state.Command, o protocol.Obse
 	if d.bound.server != d.server {
 		return d.forward(payload, o)
 	}
-	switch id, _ := protocol.StatementID(payload); payload[0] {
+	id, _ := protocol.StatementID(payload)
+	switch payload[0] {
 	case wire.ComStmtExecute:
 		variables = d.bound.byID[id]
 	case wire.ComStmtClose:

@@ -81,7 +81,8 @@ func (s *session) connect() ([]byte, bool) {
 func (s *session) resolveRoute(localOnly bool) resolvedRoute {
 	w := s.port.routeFor(localOnly || s.forwarded())
 	if !s.awaitedHop && (w.route.Kind == RouteRemote || s.port.maybeMember(s.socket.RemoteAddr())) {
-		if s.awaitedHop = true; s.awaitHeader(hopHeaderTimeout) {
+		s.awaitedHop = true
+		if s.awaitHeader(hopHeaderTimeout) {
 			return s.resolveRoute(localOnly)
 		}
 	}
@@ -148,12 +149,14 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	ctx, cancel := context.WithDeadline(context.Background(), limit)
 	defer cancel()
 	s.mu.Lock()
-	s.attempt, s.target, s.serverSeenAddr = cancel, w.route, netip.AddrPort{}
+	s.attempt = cancel
+	s.target = w.route
+	s.serverSeenAddr = netip.AddrPort{}
 	if s.port.proxy.preservesClientAddrs() && w.route.Kind == RouteLocal {
 		s.serverSeenAddr = s.address(s.socket)
 	}
 	shown := s.serverSeenAddr
-	over := s.ending != nil || s.isForwarded() && w.route.isRemote()
+	over := s.ending != nil || (s.isForwarded() && w.route.isRemote())
 	s.mu.Unlock()
 	if over || s.port.currentVersion() != w.version {
 		return nil, errInterrupted
@@ -200,24 +203,34 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ending != nil || s.isForwarded() && w.route.isRemote() || s.port.currentVersion() != w.version {
+	if s.ending != nil || (s.isForwarded() && w.route.isRemote()) || s.port.currentVersion() != w.version {
 		return errInterrupted
 	}
 	h, m := &s.handshake, &s.migration
-	if m.closedByServer && m.version == w.version || m.stage == detached && w.route.Kind == RouteExternal {
+	if (m.closedByServer && m.version == w.version) || (m.stage == detached && w.route.Kind == RouteExternal) {
 		return errEnded
 	}
-	h.Key, h.Passwords, h.OverTCP, h.NativeHash = nil, nil, false, opt.NativeHash
+	h.Key = nil
+	h.Passwords = nil
+	h.OverTCP = false
+	h.NativeHash = opt.NativeHash
 	switch w.route.Kind {
 	case RouteLocal:
-		h.Key, h.Passwords, h.OverTCP = opt.Key, opt.Passwords, conn.LocalAddr().Network() == "tcp"
+		h.Key = opt.Key
+		h.Passwords = opt.Passwords
+		h.OverTCP = conn.LocalAddr().Network() == "tcp"
 	case RouteExternal:
 		h.Phase = protocol.PhaseOpaque
 	}
 	h.TerminatesTLS, h.RequireTLS = opt.TLS != nil && !w.passesTLS, s.port.proxy.requireTLS.Load()
 	socket.Pair(s.socket, conn)
-	s.server, s.serverReader, s.attempt, s.viaMember, s.connected = conn, down, nil, w.hop >= header.Markers, time.Now()
-	if m.version, m.closedByServer = w.version, false; m.stage == attached {
+	s.server = conn
+	s.serverReader = down
+	s.attempt = nil
+	s.viaMember = w.hop >= header.Markers
+	s.connected = time.Now()
+	m.version, m.closedByServer = w.version, false
+	if m.stage == attached {
 		close(s.opened)
 	}
 	return nil

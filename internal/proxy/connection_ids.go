@@ -93,7 +93,7 @@ func (l *connectionIDs) register(s *session, greeting []byte, w resolvedRoute) e
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	held := master != nil && master.has(g.Connection) || slices.Contains(l.ended, g.Connection)
+	held := (master != nil && master.has(g.Connection)) || slices.Contains(l.ended, g.Connection)
 	if other := l.byID[g.Connection]; (held || other != nil) && other != s && s.ids.refused != g.Connection {
 		s.ids.refused = g.Connection
 		return errIDInUse
@@ -216,7 +216,8 @@ func (l *connectionIDs) add(s *session, id uint32) {
 	if l.byID == nil {
 		l.byID = map[uint32]*session{}
 	}
-	if l.byID[id] = s; slices.Contains(s.ids.known, id) {
+	l.byID[id] = s
+	if slices.Contains(s.ids.known, id) {
 		return
 	}
 	if len(s.ids.known) == maxSessionIDs {

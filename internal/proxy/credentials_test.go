@@ -35,7 +35,10 @@ func TestSessionMigrationCausesNoFailedLogin(t *testing.T) {
 			connect := func(node int, password, tls string) *sql.Conn {
 				t.Helper()
 				conn, err := openDB(t, n.all[node].rw, "web", func(c *mysql.Config) {
-					c.Passwd, c.DBName, c.TLSConfig, c.AllowNativePasswords = password, "", tls, true
+					c.Passwd = password
+					c.DBName = ""
+					c.TLSConfig = tls
+					c.AllowNativePasswords = true
 				}).Conn(t.Context())
 				if err != nil {
 					t.Fatal(err)

@@ -113,7 +113,8 @@ func (d *dispatcher) submit(packet []byte) bool {
 			d.packet = append(d.packet[:0], packet...)
 		}
 		err := d.dispatch(draining)
-		if d.release(err); err == nil {
+		d.release(err)
+		if err == nil {
 			return true
 		}
 	}
@@ -122,7 +123,9 @@ func (d *dispatcher) submit(packet []byte) bool {
 // dispatch forwards the current command to the server, or answers it in the proxy. If dispatch
 // returns errDetached, the command was neither forwarded nor answered.
 func (d *dispatcher) dispatch(draining bool) error {
-	s, c, payload := d.s, &d.command, d.packet[wire.HeaderSize:]
+	s := d.s
+	c := &d.command
+	payload := d.packet[wire.HeaderSize:]
 	if s.isLink() {
 		return d.serveLink(payload)
 	}
@@ -202,7 +205,8 @@ func (d *dispatcher) dispatch(draining bool) error {
 }
 
 func (d *dispatcher) describe(payload []byte) error {
-	if d.state.Describe(&d.command, payload); !d.command.NeedsTracking() {
+	d.state.Describe(&d.command, payload)
+	if !d.command.NeedsTracking() {
 		return nil
 	}
 	err := d.state.Track(d)
@@ -239,13 +243,16 @@ func (d *dispatcher) relay(payload []byte) error {
 // forward sends the current command to the server, with the given payload in place of the client's
 // original payload.
 func (d *dispatcher) forward(payload []byte, o protocol.Observer) error {
-	s, packet, code := d.s, d.packet, byte(0)
+	s := d.s
+	packet := d.packet
+	code := byte(0)
 	if err := d.admitToTransaction(payload); err != nil {
 		return err
 	}
 	d.watchTableLocks(payload)
 	if len(payload) > 0 {
-		if code = payload[0]; &payload[0] != &packet[wire.HeaderSize] {
+		code = payload[0]
+		if &payload[0] != &packet[wire.HeaderSize] {
 			packet = wire.AppendPacket(nil, packet[3], payload)
 		}
 	}
@@ -344,7 +351,9 @@ func (d *dispatcher) roundTrip(payload []byte, o protocol.Observer) (*protocol.R
 	if len(payload) >= wire.MaxPayload {
 		return nil, &state.Obstacle{Reason: state.TooLarge, Detail: "its state does not fit into a packet"}
 	}
-	s, r, packet := d.s, new(protocol.Response), wire.AppendPacket(nil, 0, payload)
+	s := d.s
+	r := new(protocol.Response)
+	packet := wire.AppendPacket(nil, 0, payload)
 	socket.HandOff(s.socket)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -174,7 +174,8 @@ func (pt *port) sweep(ctx context.Context, busy Busy, asked *time.Time) (left in
 	for _, s := range pt.all() {
 		s.mu.Lock()
 		if s.drainer.counts() {
-			if left++; s.drainer.sweep(grace) {
+			left++
+			if s.drainer.sweep(grace) {
 				opaque = append(opaque, s)
 			}
 		}

@@ -63,7 +63,7 @@ func (l *load) end(t *testing.T, mayRace func(failures int64) bool) {
 	first := *l.first.Load()
 	t.Logf("%d of %d units of work failed; the first: %v", n, l.work.Load(), first)
 	var serverErr *mysql.MySQLError
-	lost := errors.Is(first, mysql.ErrInvalidConn) || errors.As(first, &serverErr) && strings.Contains(serverErr.Message, "nothing was done")
+	lost := errors.Is(first, mysql.ErrInvalidConn) || (errors.As(first, &serverErr) && strings.Contains(serverErr.Message, "nothing was done"))
 	if !mayRace(n) || !lost {
 		t.Error("the clients saw errors")
 	}

@@ -29,7 +29,7 @@ type drainer struct {
 func (d *drainer) active() bool {
 	s := d.s
 	drain := d.s.port.drain.Load()
-	return s.conversation.Upstream.Draining || drain != nil && (drain.all || s.target.Kind == RouteLocal)
+	return s.conversation.Upstream.Draining || (drain != nil && (drain.all || s.target.Kind == RouteLocal))
 }
 
 // migrates reports whether the session should now try to move to the next master because of a
@@ -53,7 +53,8 @@ const retryIdle = 1500 * time.Millisecond
 // migration. Another attempt helps only if the client can remove the obstacle, for example by
 // releasing a lock. For any other obstacle, postpone marks the session to be closed.
 func (d *drainer) postpone(o *state.Obstacle) {
-	if d.retryAt, d.activity = time.Now().Add(retryIdle), d.s.activity; !o.Reason.Releasable() {
+	d.retryAt, d.activity = time.Now().Add(retryIdle), d.s.activity
+	if !o.Reason.Releasable() {
 		d.closing = o
 	}
 }
@@ -63,7 +64,7 @@ func (d *drainer) postpone(o *state.Obstacle) {
 // still have to rebuild the response to an interrupted command from the replicated log.
 func (d *drainer) counts() bool {
 	s := d.s
-	if s.server == nil && s.migration.interrupted == nil || s.target.Kind != RouteLocal && !s.port.draining().all {
+	if (s.server == nil && s.migration.interrupted == nil) || (s.target.Kind != RouteLocal && !s.port.draining().all) {
 		return false
 	}
 	select {
@@ -80,7 +81,9 @@ func (d *drainer) counts() bool {
 func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	s, dispatcher := d.s, &d.s.dispatcher
 	if d.activity != s.activity || d.quietSince.IsZero() {
-		d.activity, d.quietSince, d.retryAt = s.activity, time.Now(), time.Time{}
+		d.activity = s.activity
+		d.quietSince = time.Now()
+		d.retryAt = time.Time{}
 	}
 	switch quiet, phase := time.Since(d.quietSince), s.handshake.Phase; {
 	case s.ending != nil || s.migration.stage != attached:

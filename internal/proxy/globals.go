@@ -87,7 +87,8 @@ func (d *dispatcher) globalOf(payload []byte, c *state.Command) *statement.Globa
 	if s.port.proxy.opt.SetGlobals == nil || s.target.Kind != RouteLocal || len(payload) == 0 || len(payload) == wire.MaxPayload {
 		return nil
 	}
-	switch id, _ := protocol.StatementID(payload); payload[0] {
+	id, _ := protocol.StatementID(payload)
+	switch payload[0] {
 	case wire.ComQuery, wire.ComStmtPrepare:
 		if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && statement.MayBeGlobal(payload[at:]) {
 			return statement.ParseGlobal(string(payload[at:]), d.syntax())
@@ -126,7 +127,8 @@ func (d *dispatcher) substitute(code byte, g *statement.Global) []byte {
 			text += ", IFNULL(HEX(CONVERT((" + a.Value + ") USING utf8mb4)), '" + nullValue + "'), ','"
 		}
 	}
-	if text += ")"; code == wire.ComQuery {
+	text += ")"
+	if code == wire.ComQuery {
 		return protocol.Query(text, d.s.handshake.Caps)
 	}
 	return append([]byte{code}, text...)
@@ -284,7 +286,8 @@ func (o *prepareObserver) Result(*protocol.Result) {}
 
 // Prepared implements protocol.Observer.
 func (o *prepareObserver) Prepared(id uint32, parameters int, warnings uint16) uint32 {
-	if o.record(id); o.Observer == nil {
+	o.record(id)
+	if o.Observer == nil {
 		return id
 	}
 	return o.Observer.Prepared(id, parameters, warnings)

@@ -87,7 +87,8 @@ func (g *guardState) observePrepare(text string, concerns bool) protocol.Observe
 		if g.prepared == nil {
 			g.prepared, g.concerning = map[uint32]string{}, map[uint32]string{}
 		}
-		if g.prepared[id] = text; concerns {
+		g.prepared[id] = text
+		if concerns {
 			g.concerning[id] = text
 		}
 	}}
@@ -153,7 +154,8 @@ func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Ob
 // otherwise.
 func (d *dispatcher) guardedText(guard Guard, payload []byte, c *state.Command) string {
 	var text []byte
-	switch id, _ := protocol.StatementID(payload); payload[0] {
+	id, _ := protocol.StatementID(payload)
+	switch payload[0] {
 	case wire.ComQuery:
 		if at, ok := protocol.ArgumentOffset(payload, d.s.handshake.Caps); ok {
 			text = payload[at:]
@@ -176,7 +178,7 @@ func (d *dispatcher) guardedText(guard Guard, payload []byte, c *state.Command) 
 	case wire.ComReset, wire.ComChangeUser:
 		d.guard.prepared, d.guard.concerning = nil, nil
 	}
-	if d.guard.Watched || len(text) > 0 && guard.Concerns(text) {
+	if d.guard.Watched || (len(text) > 0 && guard.Concerns(text)) {
 		return string(text)
 	}
 	return ""

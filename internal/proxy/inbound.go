@@ -97,7 +97,8 @@ func (in *inbound) readHeader(src *connReader, buf []byte) ([]byte, error) {
 			return nil, err
 		}
 		if n > 0 {
-			if in.identify(o); n < len(buf) {
+			in.identify(o)
+			if n < len(buf) {
 				return buf[n:], nil
 			}
 			return src.next()
@@ -131,7 +132,8 @@ func (in *inbound) identify(o origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.origin = o
-	if close(in.identified); !o.isForwarded() {
+	close(in.identified)
+	if !o.isForwarded() {
 		return
 	}
 	s.port.stats.hops.Add(1)
@@ -163,9 +165,12 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 	s := in.s
 	s.mu.Lock()
 	s.activity++
-	phase, server, local := s.handshake.Phase, s.server, s.target.Kind == RouteLocal
+	phase := s.handshake.Phase
+	server := s.server
+	local := s.target.Kind == RouteLocal
 	if ended := s.ending != nil; ended || phase == protocol.PhaseOpaque {
-		if s.mu.Unlock(); ended {
+		s.mu.Unlock()
+		if ended {
 			return b, false
 		}
 		if local {

@@ -93,7 +93,7 @@ func (x *Exchange) run() (forward []byte, err error) {
 		return nil, errDetached
 	}
 	d.intercepting, d.last = true, x.Command
-	d.peerOpaque = d.peerOpaque || protocol.IsStream(x.Command) && s.hop.Version < header.Notices
+	d.peerOpaque = d.peerOpaque || (protocol.IsStream(x.Command) && s.hop.Version < header.Notices)
 	s.mu.Unlock()
 	ctx, cancel := s.context(math.MaxInt64)
 	defer cancel()

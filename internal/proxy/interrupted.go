@@ -34,7 +34,9 @@ type interruption struct {
 // resolve searches the replicated log for commits of the command whose response was lost. If the
 // command has committed, resolve responds to the client in place of the lost server.
 func (m *migration) resolve() error {
-	s, d, i := m.s, &m.s.dispatcher, m.interrupted
+	s := m.s
+	d := &m.s.dispatcher
+	i := m.interrupted
 	if i == nil || i.resolved {
 		return nil
 	}
@@ -67,7 +69,8 @@ func (m *migration) resolve() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i.resolved = true; c.Analysis.Has(statement.XA) { // a prepared XA transaction is not rolled back when its server is lost
+	i.resolved = true
+	if c.Analysis.Has(statement.XA) { // a prepared XA transaction is not rolled back when its server is lost
 		return &state.Obstacle{Reason: state.Transaction, Detail: "an XA statement is not repeated"}
 	}
 	return nil

@@ -56,7 +56,9 @@ func startFailoverFixture(t *testing.T) *failoverFixture {
 		opt.Key = l.key
 		l.withTLSTermination(&opt)
 		l.withTracking(t, &opt)
-		opt.Passwords, opt.Outcomes, opt.Guard = passwords, &l.outcomes, &l.guard
+		opt.Passwords = passwords
+		opt.Outcomes = &l.outcomes
+		opt.Guard = &l.guard
 		return startNode(t, opt)
 	}
 	l.master, l.other = start(), start()
@@ -193,7 +195,7 @@ func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
 		l.awaitRunning(t, c.query)
 		l.loseMaster()
 		err := <-done
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("%s %s, of which the log has %d: %v, want %q", c.begin, c.query, c.found, err, c.want)
 		}
 		if asked := l.outcomes.asked.Load(); asked == nil || asked.Epoch == 0 || asked.After < asked.Epoch || asked.Connection == 0 {
@@ -224,7 +226,8 @@ func TestCommandOutcomeIsReportedDuringShutdownDrain(t *testing.T) {
 		drained := make(chan int)
 		go func() { drained <- l.other.DrainAll(t.Context(), nil) }()
 		testenv.Eventually(t, "the drain has begun", func() bool { return l.other.Proxy.rw.draining().all })
-		if l.loseMaster(); !l.other.Proxy.rw.draining().all {
+		l.loseMaster()
+		if !l.other.Proxy.rw.draining().all {
 			t.Error("the new route has ended the drain")
 		}
 		if err := <-done; err == nil || !strings.Contains(err.Error(), c.want) {
@@ -309,10 +312,10 @@ func TestReadsWaitForFreshData(t *testing.T) {
 	} {
 		lags, fail = nil, c.fails
 		_, err := conn.ExecContext(t.Context(), c.query)
-		if c.fails != (err != nil) || err != nil && !strings.Contains(err.Error(), "3024") {
+		if c.fails != (err != nil) || (err != nil && !strings.Contains(err.Error(), "3024")) {
 			t.Errorf("%s: %v", c.query, err)
 		}
-		if want := []time.Duration{time.Duration(c.waits) * time.Millisecond}; c.waits < 0 && len(lags) > 0 || c.waits >= 0 && !slices.Equal(lags, want) {
+		if want := []time.Duration{time.Duration(c.waits) * time.Millisecond}; (c.waits < 0 && len(lags) > 0) || (c.waits >= 0 && !slices.Equal(lags, want)) {
 			t.Errorf("%s waits for %v, want %d ms", c.query, lags, c.waits)
 		}
 	}

@@ -54,7 +54,7 @@ func (p *Proxy) ExpectKill(k Kill) []Client {
 		return p.expectKill(k)
 	}
 	return append(p.expectKill(k), slices.DeleteFunc(p.Clients(), func(c Client) bool {
-		return c.Connection != k.ID || !k.ReadOnly && (c.Port != p.ro.name || !c.KnowsID)
+		return c.Connection != k.ID || (!k.ReadOnly && (c.Port != p.ro.name || !c.KnowsID))
 	})...)
 }
 
@@ -263,7 +263,7 @@ func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (tar
 		// caller's port, because a driver sends its KILL to the port that gave it the ID. An ID
 		// from CONNECTION_ID() may be used on any port.
 		candidates = slices.DeleteFunc(candidates, func(c Client) bool {
-			return c.User != caller.User || c.Addr.Addr() != caller.Addr.Addr() || c.Port != caller.Port && !c.KnowsID
+			return c.User != caller.User || c.Addr.Addr() != caller.Addr.Addr() || (c.Port != caller.Port && !c.KnowsID)
 		})
 	}
 	if len(candidates) != 1 {

@@ -166,7 +166,7 @@ func TestKillOfReusedConnectionIDIsRefused(t *testing.T) {
 		id := connectionID(t, conn)
 		ids.hold(ids.heldBefore(n.all[0].Proxy, 0), reporter, []uint32{id})
 		_, err = openDB(t, n.all[0].rw, "sha2", nil).ExecContext(t.Context(), fmt.Sprint("KILL QUERY ", id))
-		if (err != nil) != want || want && !strings.Contains(err.Error(), "can mean several sessions") {
+		if (err != nil) != want || (want && !strings.Contains(err.Error(), "can mean several sessions")) {
 			t.Errorf("reported by member %d: %v", reporter, err)
 		}
 	}
@@ -239,7 +239,9 @@ func TestKillIsExecutedOnlyIfItsTargetIsUnambiguous(t *testing.T) {
 		return Client{Connection: now, Port: "rw", Addr: netip.MustParseAddrPort(addr), Via: via, User: user}
 	}
 	readOnly := func(c Client) Client { c.Port = "ro"; return c }
-	app, app2, root := client(1, "10.0.0.1:100", "app", 63), client(2, "10.0.0.1:101", "app", 57), client(3, "10.0.0.9:100", "root", 57)
+	app := client(1, "10.0.0.1:100", "app", 63)
+	app2 := client(2, "10.0.0.1:101", "app", 57)
+	root := client(3, "10.0.0.9:100", "root", 57)
 	moved, dba := client(2, "10.0.0.2:100", "app", 64), client(1, "10.0.0.7:1", "dba", 99)
 	reader, elsewhere := readOnly(app2), readOnly(client(3, "10.0.0.1:102", "app", 57))
 	asked := func(c Client) Client { c.KnowsID = true; return c }
@@ -272,7 +274,7 @@ func TestKillIsExecutedOnlyIfItsTargetIsUnambiguous(t *testing.T) {
 	} {
 		k := Kill{ID: 57, Query: true, ReadOnly: c.caller.Port == "ro"}
 		got, local, ok := resolveKillTarget(killCaller{c.caller, c.listed}, k, c.known, c.here)
-		if reached := local && ok; reached != (c.want != 0) || reached && got.Connection != c.want {
+		if reached := local && ok; reached != (c.want != 0) || (reached && got.Connection != c.want) {
 			t.Errorf("%s: %d, %v, %v, want %d", c.name, got.Connection, local, ok, c.want)
 		}
 	}
@@ -308,7 +310,9 @@ func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 	}
 	n.all[1].SetLocal(true, "")
 	reader := open(n.all[1].ro)
-	victim, killer, id := open(n.all[2].rw), open(n.all[2].rw), uint32(0)
+	victim := open(n.all[2].rw)
+	killer := open(n.all[2].rw)
+	id := uint32(0)
 	for _, c := range n.all[1].Clients() {
 		if c.Port == "ro" {
 			id = c.Connection

@@ -93,7 +93,9 @@ func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
 	s.mu.Lock()
 	s.split.link = l
 	password, err := s.migration.password()
-	login, version, wanted := s.handshake.Relogin(), s.handshake.Greeting.Version, d.connected() && !s.split.killed && !s.split.recalled
+	login := s.handshake.Relogin()
+	version := s.handshake.Greeting.Version
+	wanted := d.connected() && !s.split.killed && !s.split.recalled
 	l.caps = s.handshake.Caps
 	s.mu.Unlock()
 	if err != nil || !wanted {
@@ -241,7 +243,8 @@ func (l *link) query(o *state.Offload, keepAlive func() error) (r followerResult
 			return nil
 		}
 		r.Response, err = l.response(in, payload[0])
-		if l.waiting = nil; err == nil {
+		l.waiting = nil
+		if err == nil {
 			r.through, err = position(in, protocol.ComConfirm)
 		}
 		return err

@@ -56,7 +56,7 @@ func (s *session) advanceLink(code byte) (position uint64, err error) {
 
 // serveLink dispatches a command that a splitting port has sent to this follower.
 func (d *dispatcher) serveLink(payload []byte) error {
-	if len(payload) != 1 || payload[0] != protocol.ComFresh && payload[0] != protocol.ComConfirm {
+	if len(payload) != 1 || (payload[0] != protocol.ComFresh && payload[0] != protocol.ComConfirm) {
 		if d.linkWatch == nil {
 			d.s.mu.Lock()
 			d.linkWatch = time.AfterFunc(livenessInterval, d.killIfAbandoned)
@@ -83,7 +83,9 @@ func (d *dispatcher) serveLink(payload []byte) error {
 func (d *dispatcher) killIfAbandoned() {
 	s, opt := d.s, &d.s.port.proxy.opt
 	s.mu.Lock()
-	running, id, abandoned := s.conversation.Pending(), s.handshake.Greeting.Connection, s.ending != nil || hungUp(s.socket)
+	running := s.conversation.Pending()
+	id := s.handshake.Greeting.Connection
+	abandoned := s.ending != nil || hungUp(s.socket)
 	if running && !abandoned {
 		d.linkWatch.Reset(livenessInterval)
 	}

@@ -119,7 +119,9 @@ func (s *realServer) needsTLS(ctx context.Context, user string) bool {
 
 // withTLSTermination makes the proxy terminate TLS.
 func (s *realServer) withTLSTermination(opt *Options) {
-	opt.TLS, opt.NeedsTLS, opt.Passwords = s.ports, s.needsTLS, authcache.New()
+	opt.TLS = s.ports
+	opt.NeedsTLS = s.needsTLS
+	opt.Passwords = authcache.New()
 }
 
 // flushAuthCache empties the server's password cache, so that the next login to a
@@ -219,7 +221,11 @@ func masterNode(tb testing.TB, change func(*Options)) (*node, *realServer) {
 func openDB(tb testing.TB, addr, user string, change func(*mysql.Config)) *sql.DB {
 	tb.Helper()
 	cfg := mysql.NewConfig()
-	cfg.Net, cfg.Addr, cfg.User, cfg.Passwd, cfg.DBName = "tcp", addr, user, user, "t"
+	cfg.Net = "tcp"
+	cfg.Addr = addr
+	cfg.User = user
+	cfg.Passwd = user
+	cfg.DBName = "t"
 	cfg.Timeout = testLimit
 	cfg.AllowNativePasswords = false
 	cfg.Logger = &mysql.NopLogger{}

@@ -73,7 +73,7 @@ func (m *migration) inProgress() bool {
 func (m *migration) applies() bool {
 	s := m.s
 	return s.port.rw && !s.isForwarded() && s.ending == nil && !s.inbound.eof && !s.conversation.Ending() &&
-		(s.handshake.Track && s.handshake.Phase == protocol.PhaseCommand || s.handshake.Resumable())
+		((s.handshake.Track && s.handshake.Phase == protocol.PhaseCommand) || s.handshake.Resumable())
 }
 
 // detach closes the server's connection. The caller holds mu.
@@ -83,7 +83,10 @@ func (m *migration) detach() {
 		s.server = t.transport // close the underlying connection instead, because closing TLS can block
 	}
 	_ = s.server.Close()
-	s.server, s.conversation, s.position, s.drainer.closing = nil, protocol.Conversation{}, 0, nil
+	s.server = nil
+	s.conversation = protocol.Conversation{}
+	s.position = 0
+	s.drainer.closing = nil
 	s.kill.listed = false
 	s.split.dropLink()
 	s.port.proxy.tableLocks.release(s)
@@ -173,7 +176,8 @@ func (m *migration) serverClosed() {
 	s := m.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch stage := m.stage; {
+	stage := m.stage
+	switch {
 	case s.server == nil, !s.port.rw:
 	case m.applies():
 		m.closedByServer = m.evict("the connection to the master is lost") && stage != restoring
@@ -195,7 +199,7 @@ func (m *migration) handleDrainMarker() {
 		s.conclude(ending{kind: endDrained, failure: notExecuted("the member that served it is shutting down")})
 		return
 	}
-	if !m.applies() || c.ClientBusy() && (!c.Unanswered() || len(s.dispatcher.packet) > wire.MaxPayload) || c.Streaming() {
+	if !m.applies() || (c.ClientBusy() && (!c.Unanswered() || len(s.dispatcher.packet) > wire.MaxPayload)) || c.Streaming() {
 		s.conclude(ending{kind: endDrained, failure: notExecuted("the master is changing")})
 		return
 	}
@@ -220,7 +224,7 @@ func (m *migration) failure(kind endKind, err error) ending {
 		o = &state.Obstacle{Reason: state.Unavailable, Detail: err.Error()}
 	}
 	m.s.port.stats.notMigrated[slices.Index(state.Reasons[:], o.Reason)].Add(1)
-	if m.interrupted != nil && !m.interrupted.resolved || m.s.conversation.ClientBusy() {
+	if (m.interrupted != nil && !m.interrupted.resolved) || m.s.conversation.ClientBusy() {
 		return ending{kind: kind, failure: outcomeUnknown(o.Error())}
 	}
 	return ending{kind: kind, failure: notExecuted(o.Error()), always: true}

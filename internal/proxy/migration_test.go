@@ -465,7 +465,7 @@ func TestMigrationRetriesLoginAfterTimeout(t *testing.T) {
 	stall.Store(true)
 	n.switchOver(t)
 	var got int
-	if err := conn.QueryRowContext(t.Context(), "SELECT @v").Scan(&got); got != 7 || stall.Load() {
+	if err := conn.QueryRowContext(t.Context(), "SELECT @v").Scan(&got); err != nil || got != 7 || stall.Load() {
 		t.Errorf("got %d, %v; the login has timed out: %v", got, err, !stall.Load())
 	}
 }

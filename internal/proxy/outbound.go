@@ -64,7 +64,8 @@ func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
 	marks := s.hop.Version >= header.Markers
 	again = marks && s.serverSeenAddr.IsValid() && s.serverSeenAddr != s.hop.Client && s.ending == nil
-	if s.greeted = !again; again {
+	s.greeted = !again
+	if again {
 		_ = s.server.Close()
 		s.server, s.handshake = nil, protocol.Handshake{}
 		s.opened, s.lateHop = make(chan struct{}), make(chan struct{})
@@ -99,7 +100,9 @@ func (s *session) deliver(b []byte) bool {
 	}
 	client, server := s.client, s.server
 	step := s.parseServerBytes(b, chosen)
-	out, ends, stays := step.ToClient, s.ending != nil, s.server != nil
+	out := step.ToClient
+	ends := s.ending != nil
+	stays := s.server != nil
 	if ends {
 		out = s.lastPacket(out)
 	}

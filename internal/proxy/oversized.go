@@ -96,7 +96,7 @@ func (s *session) refuseTransaction(check uint64, rows int) {
 // transaction, admitToTransaction ends the session and returns errDetached.
 func (d *dispatcher) admitToTransaction(payload []byte) error {
 	s, refusal := d.s, d.size.refusal.Load()
-	if refusal == nil || len(payload) == 0 || payload[0] != wire.ComQuery && payload[0] != wire.ComStmtExecute {
+	if refusal == nil || len(payload) == 0 || (payload[0] != wire.ComQuery && payload[0] != wire.ComStmtExecute) {
 		return nil
 	}
 	s.mu.Lock()

@@ -67,8 +67,8 @@ func (d *dispatcher) acquirePermits(matched []*limit.Active) error {
 // server has not received the statement yet, and ignores KILL QUERY for an idle session. The caller
 // holds mu.
 func (s *session) canceledSince(began time.Time) bool {
-	return s.kill.queries > 0 && s.kill.announced.After(began) || s.dispatcher.rules.killedAt.After(began) ||
-		time.Since(began) > RuleInterval && hungUp(s.socket)
+	return (s.kill.queries > 0 && s.kill.announced.After(began)) || s.dispatcher.rules.killedAt.After(began) ||
+		(time.Since(began) > RuleInterval && hungUp(s.socket))
 }
 
 // takePermits waits until the given rules admit the statement on this node. It stores the acquired
@@ -84,7 +84,7 @@ func (d *dispatcher) takePermits(into *[]*limit.Active, rules []*limit.Active, y
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			canceled = s.canceledSince(began)
-			return canceled || !d.connected() || yields && s.drainer.active()
+			return canceled || !d.connected() || (yields && s.drainer.active())
 		})
 		if err == nil && r.Concurrency > 0 {
 			taken = append(taken, r)
@@ -106,7 +106,8 @@ func (d *dispatcher) takePermits(into *[]*limit.Active, rules []*limit.Active, y
 	if !d.connected() {
 		err = errDetached
 	}
-	if *into = taken; err != nil {
+	*into = taken
+	if err != nil {
 		release(into)
 	}
 	return err

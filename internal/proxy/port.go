@@ -85,7 +85,8 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 	case pt.rw && w.route.Kind == RouteLocal && !pt.proxy.opt.Gate():
 		w.route, w.poll = None("this node has no valid lease"), true
 	case w.route.Kind == RouteRemote:
-		if w.hop, w.passesTLS = pt.proxy.opt.Peer(w.route.Addr); !pt.rw {
+		w.hop, w.passesTLS = pt.proxy.opt.Peer(w.route.Addr)
+		if !pt.rw {
 			w.hop = header.Markers // with a later hop version, the target would expect this node to track the session's state
 		}
 	}

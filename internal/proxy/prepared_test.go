@@ -48,7 +48,9 @@ func statementCommand(cmd byte, id uint32, rest string) []byte {
 
 // execution returns a COM_STMT_EXECUTE packet with one string parameter.
 func (c *testClient) execution(id uint32, typed bool, text string) []byte {
-	flags, count, types := "\x00", "", "\x00"
+	flags := "\x00"
+	count := ""
+	types := "\x00"
 	if c.caps&wire.CapQueryAttributes != 0 {
 		flags, count = "\x08", "\x01"
 	}

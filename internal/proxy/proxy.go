@@ -55,7 +55,9 @@ func New(opt Options) (*Proxy, error) {
 	}
 	opt = opt.withDefaults()
 	p := &Proxy{opt: opt, log: opt.Logger, done: make(chan struct{}), listeners: map[net.Listener]struct{}{}}
-	p.inspections.inspector, p.inspections.log, p.inspections.queries.Pause = opt.Inspector, opt.Logger, pauseAfterInspection
+	p.inspections.inspector = opt.Inspector
+	p.inspections.log = opt.Logger
+	p.inspections.queries.Pause = pauseAfterInspection
 	p.balancer.cluster = opt.Split.Cluster
 	p.SetLimits(opt.MaxSessions, opt.HoldLimit)
 	p.SetReads(Reads{})

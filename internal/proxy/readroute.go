@@ -38,7 +38,9 @@ func (p *Proxy) SetLocal(ok bool, reason string) {
 		case !ok:
 			r.local = None(reason)
 		case r.local.Kind != RouteLocal:
-			r.local, r.opened, r.forward = Local(), time.Now(), ""
+			r.local = Local()
+			r.opened = time.Now()
+			r.forward = ""
 		}
 	})
 	if !ok {
@@ -58,11 +60,13 @@ func (p *Proxy) changeReadRoute(change func(*readRoute)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := r.local
-	if change(r); r.forward == "" {
+	change(r)
+	if r.forward == "" {
 		p.ro.setRoute(r.local)
 		return
 	}
-	if p.ro.setRoute(Remote(r.forward)); r.local != before { // the route of sessions that are not forwarded has changed
+	p.ro.setRoute(Remote(r.forward))
+	if r.local != before { // the route of sessions that are not forwarded has changed
 		p.ro.mu.Lock()
 		defer p.ro.mu.Unlock()
 		p.ro.signal()

@@ -61,7 +61,9 @@ func (r *readNodes) open(t *testing.T, through, servedBy int, change func(*mysql
 
 func TestReadOnlyPortForwardsNewSessions(t *testing.T) {
 	r := startReadNodes(t)
-	a, b, c := r.all[0], r.all[1], r.all[2]
+	a := r.all[0]
+	b := r.all[1]
+	c := r.all[2]
 	local := r.open(t, 0, 0, nil)
 	a.ForwardReads(b.ro)
 	var forwarded []*sql.Conn
@@ -171,7 +173,7 @@ func TestReadsAreRefusedBeyondStalenessLimit(t *testing.T) {
 		}
 		for range 2 { // a refusal must not count as the start of a transaction
 			_, err := conn.ExecContext(t.Context(), read)
-			if c.refused != (err != nil) || err != nil && (!wire.HasCode(err, codeTimeout) || !strings.Contains(err.Error(), "SET @phxsql_reads = 'any'")) {
+			if c.refused != (err != nil) || (err != nil && (!wire.HasCode(err, codeTimeout) || !strings.Contains(err.Error(), "SET @phxsql_reads = 'any'"))) {
 				t.Errorf("%+v: %v", c, err)
 			}
 		}

@@ -139,7 +139,9 @@ func (m *migration) logIn(greeting []byte) error {
 	if s.server != server || s.ending != nil {
 		return errDetached
 	}
-	s.server, s.serverReader, s.conversation = secured, newConnReader(secured), protocol.NewConversation(h.Caps, 0, s.viaMember)
+	s.server = secured
+	s.serverReader = newConnReader(secured)
+	s.conversation = protocol.NewConversation(h.Caps, 0, s.viaMember)
 	s.dispatcher.resetVariables()
 	step := h.Moved(g, secured != server, ok)
 	s.authenticated(step)
@@ -169,7 +171,8 @@ func (s *session) logInAt(r Route, server net.Conn, greeting []byte, login wire.
 	if missing := h.Caps &^ (g.Capabilities | wire.CapSSL); missing != 0 {
 		return g, nil, nil, fmt.Errorf("capabilities %#x are missing: %w", missing, client.ErrProtocol)
 	}
-	if login.AuthResponse = wire.Scramble(password, g.Nonce); digest != nil {
+	login.AuthResponse = wire.Scramble(password, g.Nonce)
+	if digest != nil {
 		login.Plugin, login.AuthResponse = wire.NativePassword, wire.NativeScramble(digest, g.Nonce)
 	}
 	if server, err = s.secure(r, conn, server, &login); err != nil {

@@ -88,7 +88,7 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 		for i, q := range statements {
 			_, err := db.Exec(q)
 			if want := c.refused && i == len(statements)-1; want != (err != nil) ||
-				want && !(wire.HasCode(err, 1235) && strings.Contains(err.Error(), "followers")) {
+				(want && !(wire.HasCode(err, 1235) && strings.Contains(err.Error(), "followers"))) {
 				t.Errorf("%q: %s: got %v, want a refusal: %v", c.statements, q, err, want)
 			}
 		}

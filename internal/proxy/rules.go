@@ -75,14 +75,14 @@ func (s *session) match(set *limit.Set, c *state.Command) []*limit.Active {
 // the client. Without rules, applyRules does not lock anything.
 func (d *dispatcher) applyRules(c *state.Command) error {
 	s, set := d.s, d.s.port.proxy.rules.Load()
-	if set == nil && !d.rules.permits.upstream.Load() || c.Code() == wire.ComPing {
+	if (set == nil && !d.rules.permits.upstream.Load()) || c.Code() == wire.ComPing {
 		return nil
 	}
 	s.mu.Lock()
 	admitted := d.rules.set != nil // true if an already admitted command is dispatched again in a rewritten form
 	d.rules.commands++
 	s.mu.Unlock()
-	if admitted || c.Code() != wire.ComQuery && c.Code() != wire.ComStmtExecute {
+	if admitted || (c.Code() != wire.ComQuery && c.Code() != wire.ComStmtExecute) {
 		return nil
 	}
 	matched := s.match(set, c)
@@ -97,7 +97,8 @@ func (d *dispatcher) applyRules(c *state.Command) error {
 		return err
 	}
 	for _, r := range matched {
-		if r.Matched.Add(1); r.Refuse && r.CountOnly {
+		r.Matched.Add(1)
+		if r.Refuse && r.CountOnly {
 			r.Refused.Add(1)
 		}
 	}

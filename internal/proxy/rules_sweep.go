@@ -101,7 +101,8 @@ func (w *sweep) running(s *session) {
 			continue
 		}
 		c.overdue = append(c.overdue, r)
-		if r.Ended.Add(1); !r.CountOnly {
+		r.Ended.Add(1)
+		if !r.CountOnly {
 			c.interruption = ruleError(codeTimeout, stateGeneral, r, fmt.Sprintf("has ended the statement after %v", r.Timeout))
 		}
 	}
@@ -153,7 +154,9 @@ func maxSurvivors(r *limit.Active) int {
 // interruptCommand ends the running command, so that its client gets the error e. A write that has
 // reached its commit cannot be interrupted, and succeeds. The caller holds mu.
 func (s *session) interruptCommand(e *wire.Error) {
-	d, programs, queryOnly := &s.dispatcher, s.port.proxy.opt.Programs, true
+	d := &s.dispatcher
+	programs := s.port.proxy.opt.Programs
+	queryOnly := true
 	switch d.rules.attempts++; {
 	case s.split.running:
 		s.split.killed = true
@@ -190,10 +193,12 @@ func (w *sweep) idle(s *session) {
 			go func() { d.release(d.state.Refresh(d)) }()
 			return
 		}
-		if idle.counted = append(idle.counted, r); !holds {
+		idle.counted = append(idle.counted, r)
+		if !holds {
 			continue
 		}
-		if r.Ended.Add(1); !r.CountOnly {
+		r.Ended.Add(1)
+		if !r.CountOnly {
 			s.stop(ending{kind: endClosed, always: true, failure: *ruleError(codeIdle, stateGeneral, r,
 				fmt.Sprintf("has closed the session and rolled back its transaction, which was idle for %v", r.IdleTransaction))})
 			return

@@ -100,7 +100,10 @@ func newSession(pt *port, c net.Conn) *session {
 		opened: make(chan struct{}), lateHop: make(chan struct{}), done: make(chan struct{}), gone: make(chan struct{}),
 	}
 	s.inbound = inbound{s: s, trusted: pt.proxy.trusts(c), identified: make(chan struct{}), loginSent: make(chan struct{}), stopped: make(chan struct{})}
-	s.changed.L, s.dispatcher.s, s.migration.s, s.drainer.s = &s.mu, s, s, s
+	s.changed.L = &s.mu
+	s.dispatcher.s = s
+	s.migration.s = s
+	s.drainer.s = s
 	return s
 }
 

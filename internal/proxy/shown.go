@@ -46,7 +46,8 @@ func (d *dispatcher) executeEdited(payload []byte, editor RowEditor) error {
 		if len(rows) == 0 || !bytes.Equal(p, rows[0]) {
 			continue
 		}
-		if rows = rows[1:]; len(p) > head {
+		rows = rows[1:]
+		if len(p) > head {
 			r.Payloads[i] = slices.Concat(p[:head], protocol.EditFields(p[head:], editor.Edit))
 			warns = warns || !bytes.Equal(r.Payloads[i], p)
 		}

@@ -121,7 +121,8 @@ func (d *dispatcher) offload(c *state.Command) (answered bool, err error) {
 			return answered, err
 		}
 	}
-	if split.masterUsed = time.Now(); !protocol.HasResponse(c.Code()) {
+	split.masterUsed = time.Now()
+	if !protocol.HasResponse(c.Code()) {
 		return false, nil
 	}
 	if err := d.state.CatchUp(d); err != nil {
@@ -145,7 +146,9 @@ func shapeOf(o *state.Offload) (hash uint32) {
 
 // tryFollower runs a query on a follower, and sends a valid result to the client.
 func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered bool, err error) {
-	s, split, p := d.s, &d.s.split, d.s.port.proxy
+	s := d.s
+	split := &d.s.split
+	p := d.s.port.proxy
 	if o.InSnapshot && o.Floor() != 0 && !p.opt.Split.Changes.Unchanged(o.Names, o.Floor()) {
 		return false, nil
 	}
@@ -165,12 +168,18 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 		failure, err = d.joinTransaction(o, r.from, generation)
 	}
 	s.mu.Lock()
-	killed, connected, code, interruption := split.killed, d.connected(), d.command.Code(), d.rules.interruption
+	killed := split.killed
+	connected := d.connected()
+	code := d.command.Code()
+	interruption := d.rules.interruption
 	took := time.Since(began)
 	if !connected || killed || split.recalled {
 		followerFailed, took = false, 0
 	}
-	split.running, split.killed, split.recalled, d.last = false, false, false, code
+	split.running = false
+	split.killed = false
+	split.recalled = false
+	d.last = code
 	s.mu.Unlock()
 	refusal, refused := errors.AsType[*wire.Error](failure)
 	if refused || time.Now().Before(split.excluded[shapeOf(o)]) {
@@ -184,7 +193,7 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 		return false, errDetached
 	case failure == nil:
 		return true, d.respond(o.Finish(r.Response, r.foundRows))
-	case refused && (refusal.Code == errKilled.Code || refusal.Code == state.RolledBack.Code && r.Response != nil && r.Err == nil):
+	case refused && (refusal.Code == errKilled.Code || (refusal.Code == state.RolledBack.Code && r.Response != nil && r.Err == nil)):
 		// Do not retry the query on the master if it was killed, or if acquiring its locks on the
 		// master caused a deadlock.
 	case refused && refusal.Code == codeTimeout && hungUp(s.socket):
@@ -288,7 +297,7 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint6
 	if err == nil && r.Err == nil {
 		r.foundRows, err = o.FoundRows(l, r.Response)
 	}
-	unsuitable := errors.Is(err, errTooLarge) || errors.Is(err, errUnconfirmed) || err == nil && (r.Result.Warnings > 0 || r.foundRows > state.MaxRows)
+	unsuitable := errors.Is(err, errTooLarge) || errors.Is(err, errUnconfirmed) || (err == nil && (r.Result.Warnings > 0 || r.foundRows > state.MaxRows))
 	if unsuitable {
 		s.split.exclude(o)
 	}
@@ -341,7 +350,8 @@ func (p *Proxy) killQueryNotOnMaster(id uint32) {
 	if s.handshake.Greeting.Connection != id {
 		return
 	}
-	if s.dispatcher.rules.killedAt = time.Now(); s.split.running {
+	s.dispatcher.rules.killedAt = time.Now()
+	if s.split.running {
 		s.split.killed = true
 		s.split.dropLink()
 	}

@@ -38,7 +38,7 @@ func (p *Proxy) TablesLockedUntil() uint64 {
 // is called before the local server, as the master, executes the command.
 func (d *dispatcher) watchTableLocks(payload []byte) {
 	s, t := d.s, &d.s.port.proxy.tableLocks
-	if !s.port.rw || s.target.Kind != RouteLocal || len(payload) == 0 || !d.locksTables && (payload[0] != wire.ComQuery || !mentionsLock(payload)) {
+	if !s.port.rw || s.target.Kind != RouteLocal || len(payload) == 0 || (!d.locksTables && (payload[0] != wire.ComQuery || !mentionsLock(payload))) {
 		return
 	}
 	acquires, releases := false, payload[0] == wire.ComReset || payload[0] == wire.ComChangeUser

@@ -104,7 +104,7 @@ func TestOneCAVerifiesAllNodes(t *testing.T) {
 			addr := strings.Replace(n.rw, "127.0.0.1", "localhost", 1)
 			out, err := mysqlClient(t, s, addr, user, "--protocol=tcp", "--ssl-mode=VERIFY_IDENTITY", "--ssl-ca="+ca, "-e",
 				"SELECT v FROM t.k WHERE id=2; SHOW STATUS LIKE 'Ssl_cipher'")
-			if err != nil || !strings.HasPrefix(out, "two") || user == "tls" && !strings.Contains(out, "TLS") {
+			if err != nil || !strings.HasPrefix(out, "two") || (user == "tls" && !strings.Contains(out, "TLS")) {
 				t.Errorf("%s: %q, %v", user, out, err)
 			}
 		}

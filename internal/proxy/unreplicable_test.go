@@ -121,7 +121,7 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 				prepared.Close()
 			}
 			refusal, _ := errors.AsType[*mysql.MySQLError](err)
-			if c.refused && (refusal == nil || !strings.Contains(refusal.Message, "(hint: ")) || !c.refused && err != nil {
+			if (c.refused && (refusal == nil || !strings.Contains(refusal.Message, "(hint: "))) || (!c.refused && err != nil) {
 				t.Errorf("%s, as %s: %v", c.statement, form, err)
 			}
 			if c.refused && strings.HasPrefix(c.before, "XA") { // after a disconnect, the server frees the XID asynchronously
@@ -164,7 +164,7 @@ func TestPreparedDDLIsRefusedAfterSessionVariablesChange(t *testing.T) {
 			} else {
 				_, err = conn.ExecContext(t.Context(), "EXECUTE s")
 			}
-			if wire.HasCode(err, 1235) != c.refused || !c.refused && err != nil {
+			if wire.HasCode(err, 1235) != c.refused || (!c.refused && err != nil) {
 				t.Errorf("%s after SET %s, binary %v: %v", c.column, c.change, binary, err)
 			}
 			prepared.Close()

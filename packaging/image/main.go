@@ -151,7 +151,11 @@ func addFile(w *tar.Writer, path, to string) error {
 	if err != nil {
 		return err
 	}
-	h.Name, h.Uid, h.Gid, h.Uname, h.Gname = to, 0, 0, "", ""
+	h.Name = to
+	h.Uid = 0
+	h.Gid = 0
+	h.Uname = ""
+	h.Gname = ""
 	if err := w.WriteHeader(h); err != nil || !info.Mode().IsRegular() {
 		return err
 	}

@@ -124,7 +124,7 @@ func check(t *testing.T, r run) {
 	}
 	out, took := do(t, dir, "./pan", search...)
 	states := regexp.MustCompile(`(\S+) states, stored`).FindStringSubmatch(out)
-	if states == nil || r.fault == "" && r.depth == "" && strings.Contains(out, "max search depth") {
+	if states == nil || (r.fault == "" && r.depth == "" && strings.Contains(out, "max search depth")) {
 		t.Fatalf("the search did not end:\n%s", out)
 	}
 	found := strings.Contains(out, "assertion violated")

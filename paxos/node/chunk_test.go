@@ -214,7 +214,7 @@ func TestLargeValueIsAtomicAcrossLeadershipTransfer(t *testing.T) {
 		if first == nil {
 			first = all[id].got
 		}
-		if got := all[id].got; len(got) != len(first) || err == nil && len(got) != 2 || errors.Is(err, ErrNotLeader) && len(got) != 1 {
+		if got := all[id].got; len(got) != len(first) || (err == nil && len(got) != 2) || (errors.Is(err, ErrNotLeader) && len(got) != 1) {
 			t.Fatalf("node %d applied %d values, its proposer got %v", id, len(got), err)
 		}
 	}

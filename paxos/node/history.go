@@ -31,7 +31,9 @@ const maxHistory = 16
 // begin resets the history. Its arguments are the state machine's applied instance, the log's last
 // chosen instance, and the membership in effect at that chosen instance.
 func (h *history) begin(at, chosen paxos.Instance, ms paxos.Members) {
-	h.base, h.known, h.unread = at, chosen, chosen+1
+	h.base = at
+	h.known = chosen
+	h.unread = chosen + 1
 	h.list = append(h.list[:0], membership{at, ms})
 }
 

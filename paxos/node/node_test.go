@@ -260,7 +260,7 @@ func TestProposeReturnsApplyResult(t *testing.T) {
 	}
 	wg.Wait()
 	for k := 1; k <= 200; k++ {
-		if results[k] == 0 || k > 1 && results[k] <= results[k-1] {
+		if results[k] == 0 || (k > 1 && results[k] <= results[k-1]) {
 			t.Fatalf("the %dth applied value was answered with instance %d, the one before with %d", k, results[k], results[k-1])
 		}
 	}

@@ -190,7 +190,8 @@ const snapshotTimeout = 30 * time.Second
 func (g *group) restore(s Snapshotter, from paxos.NodeID, o offer) error {
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
-	if g.applyWaiting(); g.stopped() {
+	g.applyWaiting()
+	if g.stopped() {
 		return ErrClosed
 	}
 	if at := paxos.Instance(g.machineAt.Load()); o.Through < at {

@@ -81,7 +81,12 @@ func (a *snapshotRecorder) Restore(_ context.Context, through paxos.Instance, re
 
 func newSnapshotCluster(t *testing.T) (*cluster, *snapshotStore) {
 	s := &snapshotStore{copies: map[paxos.NodeID]savedState{}}
-	return newCluster(t, func(c *cluster) { c.every, c.retain, c.keep, c.machine = 10, 20, 512, s.open }), s
+	return newCluster(t, func(c *cluster) {
+		c.every = 10
+		c.retain = 20
+		c.keep = 512
+		c.machine = s.open
+	}), s
 }
 
 // proposeUntilTrimmed proposes values until all running nodes have trimmed instance i.

@@ -83,7 +83,7 @@ func (s *server) get(ctx context.Context, w http.ResponseWriter, r *http.Request
 }
 
 func (s *server) change(ctx context.Context, w http.ResponseWriter, r *http.Request, c change) {
-	if !utf8.ValidString(c.Key) || !utf8.ValidString(c.Value) || c.If != nil && !utf8.ValidString(*c.If) {
+	if !utf8.ValidString(c.Key) || !utf8.ValidString(c.Value) || (c.If != nil && !utf8.ValidString(*c.If)) {
 		http.Error(w, "keys and values must be valid UTF-8", http.StatusBadRequest) // JSON would replace the invalid bytes
 		return
 	}

@@ -75,7 +75,9 @@ func openStore(dir, url string) (*store, error) {
 func (s *store) load(snap snapshot) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.at, s.saved, s.data = snap.Applied, snap.Applied, snap.Data
+	s.at = snap.Applied
+	s.saved = snap.Applied
+	s.data = snap.Data
 	if s.data == nil {
 		s.data = map[string]string{}
 	}

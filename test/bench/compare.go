@@ -187,7 +187,8 @@ func (b *bench) measureOnce(ctx context.Context, sys system, test string, thread
 		return s, fmt.Errorf("drain %s: %w", sys.name(), err)
 	}
 	s.backlog = time.Since(ended).Seconds()
-	if s.drained = s.transactions / (s.transactions/s.tps + s.backlog); b.backlog > 0 {
+	s.drained = s.transactions / (s.transactions/s.tps + s.backlog)
+	if b.backlog > 0 {
 		s.drained = s.transactions / s.backlog
 	}
 	drained, err := usageOf(pids)

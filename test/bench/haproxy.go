@@ -106,7 +106,9 @@ func (b *bench) startHAProxies(ctx context.Context, path, dir string, backend *s
 	if err != nil {
 		return nil, stop, err
 	}
-	plain, tlsServer, tlsClient := ports[0], ports[1], ports[2]
+	plain := ports[0]
+	tlsServer := ports[1]
+	tlsClient := ports[2]
 	server := fmt.Sprintf("127.0.0.1:%d", backend.ports[0])
 	for _, text := range []string{
 		fmt.Sprintf(haproxyConfig, plain, "", server),
@@ -171,7 +173,9 @@ func writeCertificates(dir string) (string, error) {
 		if signer == nil {
 			signer = key
 		}
-		c.template.SerialNumber, c.template.NotBefore, c.template.NotAfter = big.NewInt(int64(i+1)), time.Now().Add(-time.Hour), time.Now().Add(24*time.Hour)
+		c.template.SerialNumber = big.NewInt(int64(i + 1))
+		c.template.NotBefore = time.Now().Add(-time.Hour)
+		c.template.NotAfter = time.Now().Add(24 * time.Hour)
 		der, err := x509.CreateCertificate(rand.Reader, c.template, ca, key.Public(), signer)
 		secret, kerr := x509.MarshalPKCS8PrivateKey(key)
 		if err = errors.Join(err, kerr); err != nil {

@@ -157,7 +157,8 @@ func readFlags() (settings, error) {
 	flag.Float64Var(&s.cores, "cores", 0, "limit each node to this much CPU time, in cores; needs root and cgroup v1")
 	flag.IntVar(&s.backlog, "backlog", 0, "stop one follower during this many transactions; the drained rate is then that of its catch-up")
 	preset := flag.String("preset", "", presetHelp)
-	if flag.Parse(); *preset != "" {
+	flag.Parse()
+	if *preset != "" {
 		if err := applyPreset(*preset); err != nil {
 			return s, err
 		}

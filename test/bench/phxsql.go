@@ -67,7 +67,9 @@ type phxsql struct {
 }
 
 func (e *environment) startPhxSQL(ctx context.Context, label, dir string, v variant) (*phxsql, error) {
-	v.Dir, v.Program, v.BufferPool = dir, cmp.Or(v.Program, e.program), e.bufferPool.String()
+	v.Dir = dir
+	v.Program = cmp.Or(v.Program, e.program)
+	v.BufferPool = e.bufferPool.String()
 	if e.roundTrip > 0 {
 		v.Namespaces, v.delay = true, e.roundTrip/2
 	}

@@ -21,7 +21,11 @@ func (b *bench) measureIdleSessions(ctx context.Context, p *phxsql) error {
 			return err
 		}
 		cfg := mysql.NewConfig()
-		cfg.User, cfg.Passwd, cfg.Net, cfg.Addr, cfg.TLSConfig = p.c.User, p.c.Password, "tcp", p.master.RW, tls
+		cfg.User = p.c.User
+		cfg.Passwd = p.c.Password
+		cfg.Net = "tcp"
+		cfg.Addr = p.master.RW
+		cfg.TLSConfig = tls
 		db, err := sql.Open("mysql", cfg.FormatDSN())
 		if err != nil {
 			return err

@@ -27,7 +27,11 @@ type response struct {
 // simulate a disk without a write cache. Concurrent syncs are delayed in parallel, not one after
 // another. It needs root and Linux 5.19.
 func delaySyncs(delay time.Duration) error {
-	const load, jumpIfEqual, ret = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, unix.BPF_RET | unix.BPF_K
+	const (
+		load        = unix.BPF_LD | unix.BPF_W | unix.BPF_ABS
+		jumpIfEqual = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
+		ret         = unix.BPF_RET | unix.BPF_K
+	)
 	filter := []unix.SockFilter{
 		{Code: load}, // the number of the system call
 		{Code: jumpIfEqual, K: unix.SYS_FSYNC, Jt: 1},

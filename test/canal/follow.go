@@ -24,7 +24,7 @@ type follower struct {
 func (f *follower) OnRow(e *canal.RowsEvent) error {
 	for i, row := range e.Rows {
 		sign := "+"
-		if e.Action == canal.DeleteAction || e.Action == canal.UpdateAction && i%2 == 0 {
+		if e.Action == canal.DeleteAction || (e.Action == canal.UpdateAction && i%2 == 0) {
 			sign = "-"
 		}
 		line := sign + " " + e.Table.Name

@@ -61,7 +61,9 @@ func main() {
 
 func newConfig() *canal.Config {
 	cfg := canal.NewDefaultConfig()
-	cfg.Addr, cfg.User, cfg.Password = os.Getenv("DB_ADDR"), os.Getenv("DB_USER"), os.Getenv("DB_PASSWORD")
+	cfg.Addr = os.Getenv("DB_ADDR")
+	cfg.User = os.Getenv("DB_USER")
+	cfg.Password = os.Getenv("DB_PASSWORD")
 	cfg.Dump.ExecutionPath = "" // skip the initial mysqldump
 	cfg.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
 	return cfg

@@ -19,7 +19,10 @@ type target struct {
 
 func open(t target) (*sql.DB, error) {
 	c := mysql.NewConfig()
-	c.User, c.Passwd, c.Net, c.Addr = t.user, t.password, "tcp", net.JoinHostPort(t.host, t.port)
+	c.User = t.user
+	c.Passwd = t.password
+	c.Net = "tcp"
+	c.Addr = net.JoinHostPort(t.host, t.port)
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
 		return nil, err

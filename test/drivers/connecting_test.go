@@ -32,7 +32,8 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	if flag.Parse(); *connecting {
+	flag.Parse()
+	if *connecting {
 		fixture.Main(m)
 	} else {
 		m.Run()

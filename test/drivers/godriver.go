@@ -27,7 +27,9 @@ type goClient struct {
 
 func runGoClient() error {
 	c := mysql.NewConfig()
-	c.User, c.Passwd, c.DBName = os.Getenv("DB_USER"), os.Getenv("DB_PASSWORD"), "drivers"
+	c.User = os.Getenv("DB_USER")
+	c.Passwd = os.Getenv("DB_PASSWORD")
+	c.DBName = "drivers"
 	c.Net, c.Addr = "tcp", net.JoinHostPort(os.Getenv("DB_HOST"), os.Getenv("DB_PORT"))
 	if path := os.Getenv("DB_CA"); path != "" {
 		pem, err := os.ReadFile(path)

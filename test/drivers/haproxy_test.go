@@ -80,7 +80,7 @@ func TestConnectingThroughHAProxy(t *testing.T) {
 			t.Errorf("port %s: the server sees %s, want %s", port, user, want)
 		}
 		_, err := db.ExecContext(t.Context(), "CREATE DATABASE d"+port)
-		if refused, ok := errors.AsType[*mysql.MySQLError](err); (port == "3307") != (ok && refused.Number == 1290) || !ok && err != nil {
+		if refused, ok := errors.AsType[*mysql.MySQLError](err); (port == "3307") != (ok && refused.Number == 1290) || (!ok && err != nil) {
 			t.Errorf("port %s: a write returns %v", port, err)
 		}
 	}

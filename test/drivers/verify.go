@@ -258,7 +258,9 @@ func (p *pool) verify(stored map[int64]string) (violations []string) {
 	expectedParts := []string{"1", "1", "1,2", "", ""}
 	counted, maybe := 0, 0
 	check := func(id int64, o outcome) {
-		counts, parts, want := id%5 == 3, stored[id], expectedParts[id%5]
+		counts := id%5 == 3
+		parts := stored[id]
+		want := expectedParts[id%5]
 		switch {
 		case counts && o == done:
 			counted++

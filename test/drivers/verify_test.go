@@ -12,7 +12,11 @@ func TestClientResultsAreCheckedAgainstStoredRows(t *testing.T) {
 		}
 		return p
 	}
-	const carriedOut, nothing, lost = "it was carried out", "nothing was done", "Lost connection"
+	const (
+		carriedOut = "it was carried out"
+		nothing    = "nothing was done"
+		lost       = "Lost connection"
+	)
 	for _, x := range []struct {
 		id     int64
 		result string

@@ -124,9 +124,15 @@ func secretValue(t *testing.T, key string) []byte {
 // connect returns a connection pool for a Service, and verifies the Service's certificate.
 func connect(t *testing.T, service string, roots *x509.CertPool) *sql.DB {
 	c := mysql.NewConfig()
-	c.User, c.Passwd, c.Net, c.Addr = "app", string(secretValue(t, "password")), "tcp", get(t, "service/"+service, ".spec.clusterIP")+":3306"
+	c.User = "app"
+	c.Passwd = string(secretValue(t, "password"))
+	c.Net = "tcp"
+	c.Addr = get(t, "service/"+service, ".spec.clusterIP") + ":3306"
 	c.TLS, c.Logger = &tls.Config{RootCAs: roots, ServerName: writeHost}, &mysql.NopLogger{}
-	c.Timeout, c.ReadTimeout, c.MultiStatements, c.InterpolateParams = time.Second, 15*time.Second, true, true
+	c.Timeout = time.Second
+	c.ReadTimeout = 15 * time.Second
+	c.MultiStatements = true
+	c.InterpolateParams = true
 	connector, err := mysql.NewConnector(c)
 	check(t, err)
 	db := sql.OpenDB(connector)

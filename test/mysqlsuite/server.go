@@ -44,7 +44,11 @@ type session struct {
 // a password.
 func (s Server) open(ctx context.Context, socket string) (*session, error) {
 	c := mysql.NewConfig()
-	c.User, c.Passwd, c.Net, c.Addr, c.TLSConfig = s.User, s.Password, s.network(), s.Addr, "preferred"
+	c.User = s.User
+	c.Passwd = s.Password
+	c.Net = s.network()
+	c.Addr = s.Addr
+	c.TLSConfig = "preferred"
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
 		return nil, err

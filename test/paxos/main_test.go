@@ -25,7 +25,8 @@ var program string
 func TestMain(m *testing.M) { os.Exit(run(m)) }
 
 func run(m *testing.M) int {
-	if flag.Parse(); testing.Short() {
+	flag.Parse()
+	if testing.Short() {
 		return m.Run() // skip building the program, because no short test runs it
 	}
 	dir, err := os.MkdirTemp("", "phxkvbin")

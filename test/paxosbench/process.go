@@ -167,7 +167,9 @@ func (c *cluster) measure(j job) (sample, error) {
 	if err := json.Unmarshal([]byte(text), &s.result); err != nil {
 		return sample{}, fmt.Errorf("read result: %w", err)
 	}
-	s.CPU, s.Leader, s.Memory = after.cpu-before.cpu, after.leader-before.leader, after.peak
+	s.CPU = after.cpu - before.cpu
+	s.Leader = after.leader - before.leader
+	s.Memory = after.peak
 	s.Disk = (after.written - before.written) / nodes
 	s.Others = max(0, float64(allAfter-all-s.CPU)/float64(s.Time))
 	return s, nil

@@ -24,7 +24,7 @@ func TestTimeRangeQueriesAreParsed(t *testing.T) {
 		if err == nil {
 			err = r.resolve(now)
 		}
-		if got := [2]time.Duration{now.Sub(r.From), now.Sub(r.To)}; (err != nil) != (want[0] == 0) || err == nil && got != want {
+		if got := [2]time.Duration{now.Sub(r.From), now.Sub(r.To)}; (err != nil) != (want[0] == 0) || (err == nil && got != want) {
 			t.Errorf("%q: %v, %v", query, got, err)
 		}
 	}

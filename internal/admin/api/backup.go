@@ -78,7 +78,7 @@ func (s *Status) BackupRestorable() (restorable, known bool) {
 			continue
 		}
 		stopped := slices.ContainsFunc(m.Problems, func(p Problem) bool { return p.Name == ProblemBackupStopped })
-		if stopped || b.Unrestorable != "" || b.Trial != nil && b.Trial.Defect != "" {
+		if stopped || b.Unrestorable != "" || (b.Trial != nil && b.Trial.Defect != "") {
 			return false, true
 		}
 		known = known || !b.At.IsZero()

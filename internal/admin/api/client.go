@@ -125,7 +125,7 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 			return resp, nil
 		}
 		failed = append(failed, fmt.Errorf("query %s: %w", addr, cause(err)))
-		if !neverSent(err) && !errors.Is(err, errNoResponse) || ctx.Err() != nil {
+		if (!neverSent(err) && !errors.Is(err, errNoResponse)) || ctx.Err() != nil {
 			break
 		}
 	}
@@ -223,7 +223,7 @@ func neverSent(err error) bool {
 	var op *net.OpError
 	var ve *tls.CertificateVerificationError
 	var ua x509.UnknownAuthorityError
-	return notTLS(err) || handshakeTimedOut(err) || errors.As(err, &op) && (op.Op == "dial" || op.Op == "remote error") ||
+	return notTLS(err) || handshakeTimedOut(err) || (errors.As(err, &op) && (op.Op == "dial" || op.Op == "remote error")) ||
 		errors.As(err, &ve) || errors.As(err, &ua) ||
 		errors.Is(err, identity.ErrOtherCluster) || expired(err)
 }
@@ -245,8 +245,8 @@ func notTLS(err error) bool {
 func expired(err error) bool {
 	var ci x509.CertificateInvalidError
 	var op *net.OpError
-	return errors.As(err, &ci) && ci.Reason == x509.Expired ||
-		errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Error(), "expired certificate")
+	return (errors.As(err, &ci) && ci.Reason == x509.Expired) ||
+		(errors.As(err, &op) && op.Op == "remote error" && strings.Contains(op.Error(), "expired certificate"))
 }
 
 // otherMemberHint is the hint for a node that does not respond.

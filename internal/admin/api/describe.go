@@ -38,7 +38,10 @@ func (d *Describer) value(le *LogEntry, data []byte) {
 		le.Kind, le.Detail = "unreadable", err.Error()
 		return
 	}
-	le.Kind, le.Epoch, le.Node, le.Last = v.Kind.String(), v.Epoch, paxos.NodeID(v.Node), v.Last
+	le.Kind = v.Kind.String()
+	le.Epoch = v.Epoch
+	le.Node = paxos.NodeID(v.Node)
+	le.Last = v.Last
 	if v.Kind.Notice() || v.Kind == entry.Settings {
 		le.Detail = display.Prefix(string(v.Events), maxQuoted)
 		return

@@ -93,7 +93,10 @@ type bodyRequest[Request any] interface {
 // forgotten. A forgotten Route.Role field would default to AccessOpen, which admits unauthenticated
 // callers.
 func declare(method, path string, role Access, timeout time.Duration, r Route) *Route {
-	r.Method, r.Path, r.Role, r.Timeout = method, path, role, timeout
+	r.Method = method
+	r.Path = path
+	r.Role = role
+	r.Timeout = timeout
 	routes = append(routes, &r)
 	return &r
 }
@@ -118,7 +121,9 @@ func stream[Request, Item any, P queryRequest[Request]](path string, role Access
 
 // post declares a route that changes state.
 func post[Request, Response any, P bodyRequest[Request]](path string, role Access, timeout time.Duration, r Route) Endpoint[Request, Response] {
-	r.params, r.body, r.response = paramNames(new(Request)), reflect.TypeFor[Request](), reflect.TypeFor[Response]()
+	r.params = paramNames(new(Request))
+	r.body = reflect.TypeFor[Request]()
+	r.response = reflect.TypeFor[Response]()
 	return Endpoint[Request, Response]{typedRoute[Request]{
 		Route:    declare(http.MethodPost, path, role, timeout, r),
 		check:    func(req *Request) error { return P(req).check() },

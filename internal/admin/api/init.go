@@ -64,5 +64,5 @@ func (r *InitRequest) checkUser() error {
 }
 
 func reserved(user string) bool {
-	return user == "root" || len(user) >= 6 && (user[:6] == "mysql." || user[:6] == "phxsql")
+	return user == "root" || (len(user) >= 6 && (user[:6] == "mysql." || user[:6] == "phxsql"))
 }

@@ -81,8 +81,10 @@ func (s schemas) fields(t reflect.Type) object {
 			continue
 		}
 		schema := s.of(f.Type)
-		if k := f.Type.Kind(); !s.request && !strings.Contains(options, "omit") {
-			if required = append(required, name); k == reflect.Pointer || k == reflect.Slice || k == reflect.Map {
+		k := f.Type.Kind()
+		if !s.request && !strings.Contains(options, "omit") {
+			required = append(required, name)
+			if k == reflect.Pointer || k == reflect.Slice || k == reflect.Map {
 				schema = object{"oneOf": []any{schema, object{"type": "null"}}}
 			}
 		}
@@ -133,7 +135,8 @@ func (s schemas) describe(r *Route) object {
 	if parameters != nil && r != Discover.Route { // Discover's parameter is internal to the nodes, so it is not documented
 		out["parameters"] = parameters
 	}
-	if s.request = true; r.body != nil {
+	s.request = true
+	if r.body != nil {
 		out["requestBody"] = object{"required": true, "content": s.content(r.body)}
 	}
 	return out

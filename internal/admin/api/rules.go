@@ -109,7 +109,7 @@ func (r *Rule) fault() string {
 	isName := func(s string) bool {
 		return len(s) <= maxRuleSubject && utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 	}
-	isTime := func(s Seconds) bool { return s == 0 || s >= Seconds(minRuleTime) && s <= Seconds(maxRuleTime) }
+	isTime := func(s Seconds) bool { return s == 0 || (s >= Seconds(minRuleTime) && s <= Seconds(maxRuleTime)) }
 	byStatement, throttles := r.Statement != "" || r.Digest != "", r.Concurrency != 0 || r.Rate != 0
 	switch {
 	case len(r.Statement) > maxRuleText:

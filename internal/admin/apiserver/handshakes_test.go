@@ -82,7 +82,7 @@ func TestOnlyCertificateErrorsInHandshakesCauseWarnings(t *testing.T) {
 		var out lockedBuffer
 		h := &handshakeLog{log: slog.New(slog.NewTextHandler(&out, nil))}
 		fmt.Fprint(h, text+"\n")
-		if got := out.String(); want == "" && got != "" || !strings.Contains(got, want) {
+		if got := out.String(); (want == "" && got != "") || !strings.Contains(got, want) {
 			t.Errorf("%s: %s", text, got)
 		}
 	}

@@ -62,7 +62,8 @@ func (l *limitedListener) add(c *limitedConn) *limitedConn {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	list := append(l.held[c.host], c)
-	if l.held[c.host] = list; len(list) <= api.MaxConnections {
+	l.held[c.host] = list
+	if len(list) <= api.MaxConnections {
 		return nil
 	}
 	return list[slices.IndexFunc(list, func(c *limitedConn) bool { return !c.busy.Load() })]

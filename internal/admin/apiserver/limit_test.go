@@ -79,7 +79,8 @@ func TestConnectionLimitClosesIdleConnectionsFirst(t *testing.T) {
 		t.Error("the limit is exceeded, or a request is interrupted")
 	}
 	other, excess := open("b", http.StateNew)
-	if other.Close(); excess != nil || len(l.held) != 1 {
+	other.Close()
+	if excess != nil || len(l.held) != 1 {
 		t.Errorf("another address is refused or not released: %v", l.held)
 	}
 }

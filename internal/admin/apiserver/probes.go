@@ -20,7 +20,7 @@ func (s *Server) health(w http.ResponseWriter, r *http.Request) {
 // source.
 func (s *Server) primary(w http.ResponseWriter, r *http.Request) {
 	m := s.self(r)
-	writeHealth(w, r, m, m.Master || m.Follow != nil && m.Follow.Connected && m.Follow.State == api.FollowRunning)
+	writeHealth(w, r, m, m.Master || (m.Follow != nil && m.Follow.Connected && m.Follow.State == api.FollowRunning))
 }
 
 // replica responds with 200 if this node is a follower, its mysqld is responsive, and its lag is

@@ -52,7 +52,7 @@ func TestCommandsWorkDuringSecretRotation(t *testing.T) {
 			c.Close()
 			// A command may have two secrets. It must succeed if either one is the secret from
 			// which the node's current certificate is derived, and must fail otherwise.
-			mustFail := at < 2 && i == 3 || at > 1 && i == 0
+			mustFail := (at < 2 && i == 3) || (at > 1 && i == 0)
 			if (err == nil) == mustFail {
 				t.Errorf("the node is at step %d, the files are at step %d: %v", at, i, err)
 			}

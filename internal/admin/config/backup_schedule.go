@@ -72,7 +72,7 @@ func (b Backup) checkSchedule(k *checker) {
 	}{{"backup.keep_daily", b.KeepDaily}, {"backup.keep_weekly", b.KeepWeekly}, {"backup.keep_monthly", b.KeepMonthly}} {
 		k.add(keep.n >= 0 && keep.n <= maxPeriods, keep.key, fmt.Sprintf("is %d, must be between 0 and %d", keep.n, maxPeriods), "")
 	}
-	k.add(b.Member == "" || namePattern.MatchString(b.Member) || strings.Trim(b.Member, "0123456789") == "" && b.Member[0] != '0', "backup.member",
+	k.add(b.Member == "" || namePattern.MatchString(b.Member) || (strings.Trim(b.Member, "0123456789") == "" && b.Member[0] != '0'), "backup.member",
 		fmt.Sprintf("%q is not the ID or name of one member", b.Member), "")
 	if b.Time == "" {
 		return

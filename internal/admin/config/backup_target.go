@@ -86,7 +86,7 @@ func parseS3(text string) (*Bucket, error) {
 		endpoint = "https://" + endpoint
 	}
 	p.Endpoint, err = url.Parse(endpoint)
-	if err != nil || p.Endpoint.Host == "" || p.Endpoint.Scheme != "http" && p.Endpoint.Scheme != "https" || strings.Trim(p.Endpoint.Path, "/") != "" {
+	if err != nil || p.Endpoint.Host == "" || (p.Endpoint.Scheme != "http" && p.Endpoint.Scheme != "https") || strings.Trim(p.Endpoint.Path, "/") != "" {
 		return nil, hint.Add(fmt.Errorf("%q is not a valid object store endpoint", endpoint), form)
 	}
 	return p, p.resolveAddressing()

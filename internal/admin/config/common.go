@@ -114,7 +114,7 @@ func IsOption(key string) bool {
 func IsCommon(key string) bool {
 	name, option := optionKey(key)
 	_, common := mysqld.CommonOption(name)
-	return option && common || key == zoneKey
+	return (option && common) || key == zoneKey
 }
 
 // SharedOptions extracts the mysqld options from cluster-wide settings. It omits

@@ -404,7 +404,7 @@ func (c *Config) Advertised() (Addresses, error) {
 			return whole
 		}
 		h, port, ok := splitAddr(listen)
-		if !ok || !isWildcard(h) && (!named || h != bound) {
+		if !ok || (!isWildcard(h) && (!named || h != bound)) {
 			return listen
 		}
 		if host == "" && err == nil {

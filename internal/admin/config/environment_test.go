@@ -84,7 +84,8 @@ func TestNodeFindsItselfAmongBootstrapMembers(t *testing.T) {
 	}
 	own := firstLabel(machine) + ".example"
 	c := Config{Bootstrap: Bootstrap{Members: "other.example, " + own}}
-	if c.adoptListedName(); c.Advertise.Host != own {
+	c.adoptListedName()
+	if c.Advertise.Host != own {
 		t.Errorf("the host is %q, want %q", c.Advertise.Host, own)
 	}
 }

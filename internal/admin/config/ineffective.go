@@ -93,7 +93,7 @@ func ignoredVariables(environ []string) (faults Faults) {
 		}
 		section, key := splitVariable(rest, tables)
 		_, known := tables[section]
-		used := known && key != "" || slices.Contains(otherVariables, rest) || section == "test"
+		used := (known && key != "") || slices.Contains(otherVariables, rest) || section == "test"
 		if !used || !strings.HasPrefix(name, envPrefix) {
 			faults = append(faults, Fault{name, "this variable has no effect", suggestVariable(rest)})
 		}

@@ -37,6 +37,6 @@ const minMaxStaleness = 5 * time.Second
 func (r *ReadPort) check(k *checker) {
 	k.add(slices.Contains([]string{ForwardNever, ForwardStale, ForwardMaster}, r.Forward), ForwardKey,
 		fmt.Sprintf("is %q, must be %s, %s or %s", r.Forward, ForwardNever, ForwardStale, ForwardMaster), "")
-	k.add(r.MaxStaleness == 0 || r.MaxStaleness.D() >= minMaxStaleness && r.MaxStaleness.D() <= time.Hour, MaxStalenessKey,
+	k.add(r.MaxStaleness == 0 || (r.MaxStaleness.D() >= minMaxStaleness && r.MaxStaleness.D() <= time.Hour), MaxStalenessKey,
 		fmt.Sprintf("is %v, must be between %v and 1h, or 0s for no limit", r.MaxStaleness, minMaxStaleness), "for a lower limit, set proxy.reads")
 }

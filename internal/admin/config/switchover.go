@@ -32,7 +32,7 @@ func (s *Switchover) checkPreference(k *checker) {
 	_, err := s.Preferred()
 	k.add(err == nil, "switchover.prefer", fmt.Sprint(err), "use member IDs, such as \"1,2\"")
 	k.zone(PreferZoneKey, s.PreferZone)
-	k.add(s.ReturnAfter == 0 || s.ReturnAfter.D() >= minReturnAfter && s.ReturnAfter.D() <= 24*time.Hour, ReturnAfterKey,
+	k.add(s.ReturnAfter == 0 || (s.ReturnAfter.D() >= minReturnAfter && s.ReturnAfter.D() <= 24*time.Hour), ReturnAfterKey,
 		fmt.Sprintf("is %v, must be between %v and 24h, or 0s for never", s.ReturnAfter, minReturnAfter), "")
 }
 

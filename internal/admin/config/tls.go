@@ -36,7 +36,8 @@ func ClientTLSOf(c *Config) ClientTLS {
 		switch path := files[plain]; {
 		case path != nil:
 			if *path == "" && value != "" {
-				if *path = value; !filepath.IsAbs(value) {
+				*path = value
+				if !filepath.IsAbs(value) {
 					*path = filepath.Join(filepath.Dir(c.SocketPath()), "data", value)
 				}
 			}

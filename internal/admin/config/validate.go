@@ -94,7 +94,7 @@ func (c *Config) checkShared(k *checker) {
 	k.add(err == nil, "proxy.reads", fmt.Sprint(err), "")
 	k.add(c.Replication.MaxReaderDelay == 0 || c.Replication.MaxReaderDelay.D() >= time.Second, "replication.max_reader_delay",
 		fmt.Sprintf("is %v, must be at least 1s, or 0s for no limit", c.Replication.MaxReaderDelay), "")
-	k.add(c.Flow.MaxLag == 0 || c.Flow.MaxLag.D() >= 2*time.Second && c.Flow.MaxLag.D() <= 10*time.Minute, "flow.max_lag",
+	k.add(c.Flow.MaxLag == 0 || (c.Flow.MaxLag.D() >= 2*time.Second && c.Flow.MaxLag.D() <= 10*time.Minute), "flow.max_lag",
 		fmt.Sprintf("is %v, must be between 2s and 10m, or 0s for no limit", c.Flow.MaxLag), "")
 	k.add(c.Flow.MaxTransactionRows == 0 || c.Flow.MaxTransactionRows >= minTransactionRows, MaxTransactionRowsKey,
 		fmt.Sprintf("is %d, must be at least %d, or 0 for no limit", c.Flow.MaxTransactionRows, minTransactionRows), "")

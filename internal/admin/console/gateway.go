@@ -82,7 +82,7 @@ func (g *Gateway) Serve(ctx context.Context) error {
 func sameSite(next http.Handler) http.Handler {
 	return http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host, _, err := net.SplitHostPort(r.Host)
-		if err != nil || host != "localhost" && !net.ParseIP(host).IsLoopback() {
+		if err != nil || (host != "localhost" && !net.ParseIP(host).IsLoopback()) {
 			http.Error(w, "open the console at 127.0.0.1 or localhost", http.StatusForbidden)
 			return
 		}
@@ -123,7 +123,8 @@ func (g *Gateway) forward(w http.ResponseWriter, r *http.Request) {
 	var body any
 	if r.Method == http.MethodPost {
 		b, err := io.ReadAll(r.Body)
-		if body = json.RawMessage(b); err != nil || !json.Valid(b) {
+		body = json.RawMessage(b)
+		if err != nil || !json.Valid(b) {
 			apiserver.WriteError(w, r, api.BadRequest("bad_request", "the request is not JSON of at most 1 MiB", ""))
 			return
 		}

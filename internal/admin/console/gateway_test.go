@@ -32,14 +32,16 @@ func startGateway(t *testing.T, lifetime time.Duration) (request func(method, pa
 	done := make(chan error)
 	go func() { done <- g.Serve(ctx) }()
 	t.Cleanup(func() {
-		if cancel(); <-done != nil {
+		cancel()
+		if <-done != nil {
 			t.Error("the gateway did not stop cleanly")
 		}
 	})
 	_, code, _ = strings.Cut(g.Link(), "#code=")
 	return func(method, path, secret string, header ...string) (int, string) {
 		r, _ := http.NewRequest(method, "http://"+g.listener.Addr().String()+path, strings.NewReader("{}"))
-		if r.Header.Set("Authorization", "Bearer "+secret); len(header) > 0 && header[0] == "Host" {
+		r.Header.Set("Authorization", "Bearer "+secret)
+		if len(header) > 0 && header[0] == "Host" {
 			r.Host = header[1]
 		} else if len(header) > 0 {
 			r.Header.Set(header[0], header[1])

@@ -235,7 +235,9 @@ func (e Event) Encode() []byte {
 	if e.Audit != nil {
 		a := *e.Audit
 		a.Differ, a.Nodes = a.Differ[:min(len(a.Differ), maxList)], a.Nodes[:min(len(a.Nodes), maxList)]
-		a.Table, a.Range, a.PreviousRowsFile = display.Clip(a.Table, maxReason), display.Clip(a.Range, maxReason), display.Clip(a.PreviousRowsFile, maxReason)
+		a.Table = display.Clip(a.Table, maxReason)
+		a.Range = display.Clip(a.Range, maxReason)
+		a.PreviousRowsFile = display.Clip(a.PreviousRowsFile, maxReason)
 		e.Audit = &a
 	}
 	b, err := json.Marshal(e)

@@ -103,9 +103,11 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 			a.Sessions = a.Sessions.plus(*e.Sessions)
 		case !past, e.Kind == MasterEnded && resumed(e, list):
 			continue
-		case e.Node == a.Old && (e.Kind == MasterEnded && oldReport.Kind != MasterEnded || e.Kind == MasterRestarted && oldReport.Kind == ""):
+		case e.Node == a.Old && ((e.Kind == MasterEnded && oldReport.Kind != MasterEnded) || (e.Kind == MasterRestarted && oldReport.Kind == "")):
 			oldReport = e
-			a.Cause, a.Reason, a.Reporter = e.Cause, e.Reason, e.Node
+			a.Cause = e.Cause
+			a.Reason = e.Reason
+			a.Reporter = e.Node
 		case e.Kind == Discarded && e.Discard != nil:
 			a.Rollbacks = append(a.Rollbacks, Rollback{Node: e.Node, Discard: *e.Discard, Clean: e.Discard.Clean(), Description: e.Discard.Description()})
 		case e.Kind == SwitchoverRequested || e.Kind == SwitchoverFailed || e.Kind == UnfitForMaster || e.Kind == MasterEnded || e.Kind == MasterRestarted:

@@ -67,7 +67,7 @@ func (a *Announcer) Run(ctx context.Context) {
 
 func (a *Announcer) poll(ctx context.Context) error {
 	locks, err := a.Server.Locks(ctx)
-	if c := a.current; c != nil && (!a.Active() || err == nil && !stillHeld(locks, c.lock)) {
+	if c := a.current; c != nil && (!a.Active() || (err == nil && !stillHeld(locks, c.lock))) {
 		// Tell the followers that the statement has ended. Losing this message is harmless: the
 		// master no longer repeats its announcement of the statement, so the followers roll back
 		// their own execution of it after a timeout.

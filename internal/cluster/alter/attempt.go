@@ -167,7 +167,9 @@ func (a *attempt) pause(d time.Duration) error {
 // error that says why the statement must be rolled back.
 func (a *attempt) supervise(held *applier.HeldAlter, marker gtid.GTID) error {
 	var waiting, blocked stopwatch
-	began, preparing, released := time.Now(), a.plan.passPreparation, false
+	began := time.Now()
+	preparing := a.plan.passPreparation
+	released := false
 	for {
 		state, failure := held.State(a.ctx)
 		executed, err := a.f.o.Executed(a.ctx)
@@ -183,7 +185,9 @@ func (a *attempt) supervise(held *applier.HeldAlter, marker gtid.GTID) error {
 		}
 		now := time.Now()
 		v, statement := a.observe(executed)
-		v.preparing, v.released, v.running = preparing, released, now.Sub(began)
+		v.preparing = preparing
+		v.released = released
+		v.running = now.Sub(began)
 		v.waiting, v.blocked = waiting.update(state.Waiting, now), blocked.update(state.ApplierBlocked, now)
 		step, err := next(v)
 		switch {
@@ -200,7 +204,7 @@ func (a *attempt) supervise(held *applier.HeldAlter, marker gtid.GTID) error {
 			return err
 		}
 		interval := slowPoll
-		if preparing && v.running < time.Second || v.chosen && v.waiting > 0 && v.waiting < time.Second {
+		if (preparing && v.running < time.Second) || (v.chosen && v.waiting > 0 && v.waiting < time.Second) {
 			interval = fastPoll
 		}
 		if err := retry.Sleep(a.ctx, interval); err != nil {

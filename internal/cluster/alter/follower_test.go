@@ -17,7 +17,9 @@ import (
 // statement a second time. The test provides no server, so starting the statement would panic.
 func TestAlterIsNotRepeatedAfterFollowerCrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dir, statement, executed := t.TempDir(), gtidOf(1), &gtid.Set{}
+		dir := t.TempDir()
+		statement := gtidOf(1)
+		executed := &gtid.Set{}
 		before, err := openMarkers(dir)
 		if err != nil {
 			t.Fatal(err)
@@ -70,10 +72,12 @@ func TestFollowerCanBeClonedOnceItHasMastersGTIDOfAlter(t *testing.T) {
 	if err := f.markers.record(statement, marker); err != nil {
 		t.Fatal(err)
 	}
-	if executed.Add(marker); !f.Unsettled(t.Context()) {
+	executed.Add(marker)
+	if !f.Unsettled(t.Context()) {
 		t.Error("data that lacks the master's GTID may be cloned")
 	}
-	if executed.Add(statement); f.Unsettled(t.Context()) {
+	executed.Add(statement)
+	if f.Unsettled(t.Context()) {
 		t.Error("data with both GTIDs may not be cloned")
 	}
 }

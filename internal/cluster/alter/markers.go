@@ -66,7 +66,7 @@ func (m *markers) allocate(server gtid.UUID, used *gtid.Set) (gtid.GTID, error) 
 	return marker, m.update(func(of map[gtid.GTID]gtid.GTID) {
 		maps.DeleteFunc(of, func(_, old gtid.GTID) bool {
 			superseded := old.UUID != marker.UUID && marker.GNO > 1 // a marker with the server's current UUID has committed
-			return old == marker || len(of) >= keptMarkers && (superseded || old.UUID == marker.UUID && old.GNO <= marker.GNO-keptMarkers)
+			return old == marker || (len(of) >= keptMarkers && (superseded || (old.UUID == marker.UUID && old.GNO <= marker.GNO-keptMarkers)))
 		})
 	})
 }
@@ -81,7 +81,8 @@ func (m *markers) update(change func(map[gtid.GTID]gtid.GTID)) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := maps.Clone(m.of)
-	if change(next); maps.Equal(next, m.of) {
+	change(next)
+	if maps.Equal(next, m.of) {
 		return nil
 	}
 	texts := map[string]string{}

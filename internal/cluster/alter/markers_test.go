@@ -33,7 +33,7 @@ func TestGTIDOfFailedAlterIsReusedSafely(t *testing.T) {
 				t.Fatalf("%v would pass for the marker of %v before it is released", marker, statement)
 			}
 		}
-		if n > 1 && !executed.Contains(m.pairs()[last]) || len(m.pairs()) > keptMarkers {
+		if (n > 1 && !executed.Contains(m.pairs()[last])) || len(m.pairs()) > keptMarkers {
 			t.Fatalf("after statement %v, the pairs are %v", last, m.pairs())
 		}
 		if err := m.record(gtidOf(n), marker); err != nil {

@@ -79,7 +79,7 @@ func sameName(written, locked string) bool {
 // versions, and so can differ between members.
 func mayBeInstant(d ddl.Statement) bool {
 	return d.Has(ddl.AddColumn, ddl.DropColumn) && !d.Has(ddl.AddIndex, ddl.AddSearchIndex, ddl.AddUniqueKey, ddl.AddPrimaryKey) &&
-		!slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return rebuilds(c) || c.Op == ddl.Algorithm && c.Name == "inplace" })
+		!slices.ContainsFunc(d.Clauses, func(c ddl.Clause) bool { return rebuilds(c) || (c.Op == ddl.Algorithm && c.Name == "inplace") })
 }
 
 // keepsRows reports whether an ALTER TABLE clause changes neither the row format nor any
@@ -102,7 +102,7 @@ func keepsRows(c ddl.Clause) bool {
 // rebuilds reports whether a clause only rebuilds the table.
 func rebuilds(c ddl.Clause) bool {
 	s := c.Tokens
-	return s.Is(0, "force") && len(s) == 1 || s.Is(0, "engine") && isAlone(c) && s[len(s)-1].Lower() == "innodb"
+	return (s.Is(0, "force") && len(s) == 1) || (s.Is(0, "engine") && isAlone(c) && s[len(s)-1].Lower() == "innodb")
 }
 
 // isAlone reports whether a clause consists of one option and its value.

@@ -14,7 +14,11 @@ func noticeOf(text string, inPlace, blocksWrites bool) notice {
 }
 
 func TestPlanForConcurrentAlterDependsOnStatement(t *testing.T) {
-	const refused, ordered, commutes = "refused", "ordered", "commutes"
+	const (
+		refused  = "refused"
+		ordered  = "ordered"
+		commutes = "commutes"
+	)
 	result := func(n notice) string {
 		switch p, err := planOf(n); {
 		case err != nil:
@@ -66,7 +70,8 @@ func TestPlanForConcurrentAlterDependsOnStatement(t *testing.T) {
 		if got := result(n); got != c.copying {
 			t.Errorf("%q copying: %s, want %s", c.text, got, c.copying)
 		}
-		if n.Statement.ForeignKeyChecks = false; result(n) == commutes {
+		n.Statement.ForeignKeyChecks = false
+		if result(n) == commutes {
 			t.Errorf("%q commutes without foreign key checks", c.text)
 		}
 	}

@@ -117,7 +117,8 @@ func (c *AddressCheck) Run(ctx context.Context) {
 		for _, s := range c.peers.o.Transport.Status().Peers {
 			if reason := c.check(ctx, s); reason != "" {
 				f, known := c.failed[s.ID]
-				if f.reason = reason; !known {
+				f.reason = reason
+				if !known {
 					f.since = time.Now()
 				}
 				failed[s.ID] = f
@@ -141,7 +142,7 @@ func (c *AddressCheck) check(ctx context.Context, s transport.PeerStatus) string
 		return ""
 	case !s.Connected:
 		return fmt.Sprintf("peer address %s: %s", s.Addr, s.LastError)
-	case c.verified[s.ID] == a.Boot || !s.Indirect && sameHost(rw, s.Addr):
+	case c.verified[s.ID] == a.Boot || (!s.Indirect && sameHost(rw, s.Addr)):
 		return ""
 	}
 	conn, err := c.dial(ctx, "tcp", rw)

@@ -60,7 +60,7 @@ func TestUnreachableAdvertisedAddressesAreReported(t *testing.T) {
 					break
 				}
 			}
-			if ps := check.Problems(); (len(ps) > 0) != (c.problem != "") || len(ps) > 0 && !strings.Contains(ps[0].Reason, c.problem) {
+			if ps := check.Problems(); (len(ps) > 0) != (c.problem != "") || (len(ps) > 0 && !strings.Contains(ps[0].Reason, c.problem)) {
 				t.Errorf("%s: %+v", name, ps)
 			}
 			if route, _ := p.RWAddr(2); route != c.route {

@@ -199,7 +199,10 @@ func (p *Peers) announceOnce(seq uint64) {
 	if !ok {
 		return
 	}
-	a.Boot, a.Seq, a.Cluster, a.Connected = p.o.Boot, seq, cluster, p.connected()
+	a.Boot = p.o.Boot
+	a.Seq = seq
+	a.Cluster = cluster
+	a.Connected = p.connected()
 	p.own.Store(&a)
 	b, err := a.encode()
 	if err != nil {

@@ -36,7 +36,7 @@ func (p *Peers) Require(c Capability) error {
 	var old, down []string
 	now := time.Now()
 	for _, m := range p.o.Group.Leader().Members.List {
-		if m.ID == p.o.Self || c.DataOnly && m.Role == paxos.Witness {
+		if m.ID == p.o.Self || (c.DataOnly && m.Role == paxos.Witness) {
 			continue
 		}
 		switch a, age, known := p.Get(m.ID, now); {

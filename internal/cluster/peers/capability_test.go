@@ -36,7 +36,7 @@ func TestFeatureIsRefusedIfAnyMemberLacksSupport(t *testing.T) {
 		}
 		for policy, want := range c.refused {
 			err := p.Require(Capability{Name: "rules", Has: func(a Announcement) bool { return a.Rules }, DataOnly: true, IfDown: DownPolicy(policy)})
-			if e, refused := errors.AsType[*api.Error](err); refused != want || refused && e.Name != "old_release" {
+			if e, refused := errors.AsType[*api.Error](err); refused != want || (refused && e.Name != "old_release") {
 				t.Errorf("%s, policy %d: got %v, want a refusal: %v", c.name, policy, err, want)
 			}
 		}

@@ -22,7 +22,11 @@ const (
 )
 
 // These error names mean that the request was not executed, because no leader was ready.
-const noLeader, leaderMoved, noMaster = "no_leader", "leader_moved", "no_master"
+const (
+	noLeader    = "no_leader"
+	leaderMoved = "leader_moved"
+	noMaster    = "no_master"
+)
 
 // LeaderMoved returns the error with which a node refuses a request after it has lost leadership.
 func LeaderMoved() *api.Error {

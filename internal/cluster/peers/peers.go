@@ -103,7 +103,7 @@ func (p *Peers) Disconnected(id paxos.NodeID) bool {
 func (p *Peers) ConnectedSince(id paxos.NodeID, t time.Time) bool { return lastedSince(p.link(id), t) }
 
 func lastedSince(s transport.PeerStatus, t time.Time) bool {
-	return s.Connected && !s.Since.After(t) || s.Accepted && !s.AcceptedSince.After(t)
+	return (s.Connected && !s.Since.After(t)) || (s.Accepted && !s.AcceptedSince.After(t))
 }
 
 // LostAt estimates when a node failed, given the time of its last announcement. The node must have

@@ -155,7 +155,8 @@ func (r *Retention) Run(ctx context.Context) {
 		}
 		u := r.measure()
 		b, flushAfter := budgetFor(r.o.Limits(), u), flushEvery
-		if wait = retainEvery; b.urgent {
+		wait = retainEvery
+		if b.urgent {
 			wait, flushAfter = urgentEvery, urgentEvery
 		}
 		r.updateDurable(ctx, flushAfter)
@@ -246,7 +247,7 @@ func (r *Retention) updateDurable(ctx context.Context, flushAfter time.Duration)
 			return
 		}
 		set := s.Seen.Executed
-		if set == nil || r.flushedSet != nil && r.flushedSet.Equal(set) && r.o.Journal.TrimmableThrough(set) <= paxos.Instance(r.durable.Load()) {
+		if set == nil || (r.flushedSet != nil && r.flushedSet.Equal(set) && r.o.Journal.TrimmableThrough(set) <= paxos.Instance(r.durable.Load())) {
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, flushTimeout)
@@ -272,7 +273,10 @@ func (r *Retention) updateDurable(ctx context.Context, flushAfter time.Duration)
 func (r *Retention) trim(u usage, b budget) {
 	defer r.publishExtent(b)
 	hs := r.memberPositions()
-	size, limit, keep, expired := r.o.WAL.Size(), b.limit, uint64(b.keep), r.expired(b)
+	size := r.o.WAL.Size()
+	limit := b.limit
+	keep := uint64(b.keep)
+	expired := r.expired(b)
 	readers := r.o.Readers(keep)
 	through := min(lowest(hs), r.o.Archived())
 	for _, needs := range readers {
@@ -368,7 +372,7 @@ func (h *memberPosition) setAnnounced(an *peers.Announcement, age time.Duration,
 		return
 	}
 	progressing := w.progresses(an, now)
-	h.copying = h.alive && progressing && (rebuilding || an.Unverified && an.CatchingUp && !an.Member.EngineStalled())
+	h.copying = h.alive && progressing && (rebuilding || (an.Unverified && an.CatchingUp && !an.Member.EngineStalled()))
 }
 
 // rebuildWatch tracks the progress of another member's rebuild.

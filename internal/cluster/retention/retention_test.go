@@ -67,9 +67,13 @@ func TestForcedTrimWithUnverifiedCloneAfterRestart(t *testing.T) {
 		{name: "it verifies", rebuild: &api.RebuildProgress{}, later: func(an *peers.Announcement) { an.Member.Rebuild.Rows++ }, third: 80, want: 50},
 	} {
 		an := peers.Announcement{Unverified: true, CatchingUp: c.replicating}
-		an.Member.State, an.Member.Log.Durable, an.Member.Problems = api.StateStarting, 50, c.problems
+		an.Member.State = api.StateStarting
+		an.Member.Log.Durable = 50
+		an.Member.Problems = c.problems
 		an.Member.Rebuild = c.rebuild
-		clone, watch, now := memberPosition{engine: true}, rebuildWatch{}, time.Now()
+		clone := memberPosition{engine: true}
+		watch := rebuildWatch{}
+		now := time.Now()
 		clone.setAnnounced(&an, c.age, &watch, now)
 		if c.later != nil {
 			c.later(&an)

@@ -49,12 +49,15 @@ func (s *space) note(now time.Time, u usage, limit int64, retained, purged bool)
 // lackingSpace returns the members whose lack of disk space prevents commits. It returns nil if the
 // other members can still commit, because a minority with full volumes must not stop the cluster.
 func lackingSpace(hs []memberPosition) (ids []paxos.NodeID) {
-	votes, able, engines := 0, 0, 0
+	votes := 0
+	able := 0
+	engines := 0
 	for _, h := range hs {
 		if !h.engine && !h.witness {
 			continue
 		}
-		switch votes++; {
+		votes++
+		switch {
 		case !h.alive:
 		case h.exhausted:
 			ids = append(ids, h.id)

@@ -29,7 +29,8 @@ func TestNearlyFullDiskIsReportedOnlyIfLogCannotBePurged(t *testing.T) {
 		{"nothing is left to purge", time.Second, 150 * mib, 128 * mib, false, false, false},
 	} {
 		now = now.Add(step.after)
-		if s.note(now, usage{size: gib, free: step.free, log: 512 * mib}, step.limit, step.retained, step.purged); s.exhausted != step.exhausted {
+		s.note(now, usage{size: gib, free: step.free, log: 512 * mib}, step.limit, step.retained, step.purged)
+		if s.exhausted != step.exhausted {
 			t.Fatalf("%s: exhausted is %v", step.what, s.exhausted)
 		}
 	}

@@ -26,7 +26,8 @@ func TestSetGlobalIsConvertedToClusterSettings(t *testing.T) {
 		}
 	}
 	req := api.SettingsRequest{Set: map[string]string{"engine.options.collation_server": "latin1_bin"}}
-	if followCollation(&req); req.Set["engine.options.character_set_server"] != "latin1" {
+	followCollation(&req)
+	if req.Set["engine.options.character_set_server"] != "latin1" {
 		t.Errorf("a collation becomes %v", req.Set)
 	}
 }

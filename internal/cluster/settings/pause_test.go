@@ -19,7 +19,7 @@ func TestFailoverPauseExpires(t *testing.T) {
 	} {
 		s := &journal.Settings{Values: map[string]journal.Setting{string(pauseKey): {Value: text, Instance: 7}}}
 		p, at, ok := pauseOf(s, now)
-		if ok != want || ok && (p.Master != 1 || at != 7) {
+		if ok != want || (ok && (p.Master != 1 || at != 7)) {
 			t.Errorf("%s: %+v at %d, %v", text, p, at, ok)
 		}
 	}

@@ -224,17 +224,25 @@ func (sh *Shared) Settings(context.Context) (api.SettingsResult, error) {
 		s := api.Setting{Key: key, Description: config.Description(key), Value: now.SharedValue(key), Default: std.SharedValue(key), From: "default"}
 		own := sh.o.File.SharedValue(key)
 		if v, ok := now.log.Values[key]; ok {
-			s.From, s.Instance, s.Changed, s.By = "cluster", v.Instance, &v.Time, v.By
+			s.From = "cluster"
+			s.Instance = v.Instance
+			s.Changed = &v.Time
+			s.By = v.By
 			if own != s.Default && own != s.Value {
 				s.File = own
 			}
-		} else if v := CommonKey.Stored(now.log); CommonKey.IsSet(now.log) && config.IsCommon(key) {
-			s.From, s.Instance, s.Changed = "members", v.Instance, &v.Time
-			if own != s.Value && own != "" {
-				s.File = own
+		} else {
+			v := CommonKey.Stored(now.log)
+			if CommonKey.IsSet(now.log) && config.IsCommon(key) {
+				s.From = "members"
+				s.Instance = v.Instance
+				s.Changed = &v.Time
+				if own != s.Value && own != "" {
+					s.File = own
+				}
+			} else if own != s.Default {
+				s.From = "file"
 			}
-		} else if own != s.Default {
-			s.From = "file"
 		}
 		res.Settings = append(res.Settings, s)
 	}
@@ -298,7 +306,8 @@ func (sh *Shared) ChangeSettings(ctx context.Context, req api.SettingsRequest) (
 // the given log position. It returns the members that are not known to have applied it.
 func (sh *Shared) awaitMembers(ctx context.Context, at paxos.Instance) (waiting []paxos.NodeID) {
 	_, _ = retry.Within(ctx, peers.AnnouncedWithin, effectPoll, func() (bool, error) { // the change is made even if the wait ends early
-		if waiting = sh.behindSettings(at); sh.At() < at {
+		waiting = sh.behindSettings(at)
+		if sh.At() < at {
 			waiting = append(waiting, sh.o.Self)
 		}
 		return !slices.ContainsFunc(waiting, func(id paxos.NodeID) bool {

@@ -71,7 +71,8 @@ func (sh *Shared) keepRunning(c *entry.Change) error {
 	at := sh.o.Journal.Point()
 	running := sh.effectiveStartup(at)
 	at.Instance++
-	if at.Settings = at.Settings.After(at.Instance, *c); maps.Equal(running, sh.effectiveStartup(at)) {
+	at.Settings = at.Settings.After(at.Instance, *c)
+	if maps.Equal(running, sh.effectiveStartup(at)) {
 		return nil
 	}
 	return RunningKey.Set(c, running)
@@ -118,7 +119,9 @@ func (sh *Shared) pinForStart() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	at := r.requested
-	r.settings, r.since, r.requested = nil, at.Instance, journal.Point{}
+	r.settings = nil
+	r.since = at.Instance
+	r.requested = journal.Point{}
 	switch {
 	case at.Instance != 0:
 		sh.o.Server.Options.Pin(sh.effectiveStartup(at))
@@ -137,7 +140,7 @@ func (sh *Shared) NeedsRestart(ctx context.Context, at journal.Point) (bool, err
 	r := &sh.replica
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if at.Settings == r.settings && at.Epoch == r.epoch || at.Instance < r.since {
+	if (at.Settings == r.settings && at.Epoch == r.epoch) || at.Instance < r.since {
 		return false, nil
 	}
 	if !maps.Equal(sh.effectiveStartup(at), sh.o.Server.Options.Running()) {

@@ -16,7 +16,8 @@ func TestTimeZoneDataVersionIsRecordedAfterLoading(t *testing.T) {
 	var steps []string
 	failOnce := func(step string) error {
 		again := slices.Contains(steps, step)
-		if steps = append(steps, step); again {
+		steps = append(steps, step)
+		if again {
 			return nil
 		}
 		return errors.New(step + " failed")

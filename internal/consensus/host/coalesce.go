@@ -71,7 +71,8 @@ func (c *coalescer) mayDelay(to paxos.NodeID, msgs []paxos.Message) bool {
 			delay = false
 		}
 	}
-	if c.reading = slices.DeleteFunc(c.reading, func(id paxos.NodeID) bool { return id == to }); reading {
+	c.reading = slices.DeleteFunc(c.reading, func(id paxos.NodeID) bool { return id == to })
+	if reading {
 		c.reading = append(c.reading, to)
 	}
 	return delay

@@ -63,7 +63,8 @@ func TestMessageBatchingDoesNotDelayProposals(t *testing.T) {
 	for chosen := false; !chosen; {
 		select {
 		case err := <-done:
-			if chosen = true; err != nil {
+			chosen = true
+			if err != nil {
 				t.Fatal(err)
 			}
 		case <-time.After(10 * time.Millisecond):
@@ -92,7 +93,8 @@ func TestMessagesToFastestMajorityAreNotDelayed(t *testing.T) {
 		for i, match := range step.match {
 			progress = append(progress, Progress{ID: paxos.NodeID(i + 2), Match: match})
 		}
-		if c.choose(members, progress); !slices.Equal(slices.Sorted(slices.Values(c.fastest)), step.want) {
+		c.choose(members, progress)
+		if !slices.Equal(slices.Sorted(slices.Values(c.fastest)), step.want) {
 			t.Errorf("at %v: chose %v, want %v", step.match, c.fastest, step.want)
 		}
 	}

@@ -126,7 +126,9 @@ func startNode(t testing.TB, net *network, id paxos.NodeID, fs vfs.FS, dir strin
 	}
 	h := New(Options{Log: l, Sender: port{net, id}, SendLater: port{net, id}.SendLater, Logger: slog.New(slog.DiscardHandler)})
 	cfg := paxos.Defaults(id, jitter(t, id))
-	cfg.Lease, cfg.Heartbeat, cfg.Spread = longLease, 100*time.Millisecond, 100*time.Millisecond
+	cfg.Lease = longLease
+	cfg.Heartbeat = 100 * time.Millisecond
+	cfg.Spread = 100 * time.Millisecond
 	if net.lease > 0 {
 		cfg.Lease = net.lease
 	}

@@ -27,7 +27,7 @@ func TestProposalQueueBehavesLikePlainSlice(t *testing.T) {
 				}
 				bytes += len(p.data)
 			}
-			if more != (len(batch) < len(want)) || len(batch) < min(count, len(want)) && bytes < limit {
+			if more != (len(batch) < len(want)) || (len(batch) < min(count, len(want)) && bytes < limit) {
 				t.Fatalf("took %d of %d, %d bytes, limits %d and %d, more: %v", len(batch), len(want), bytes, count, limit, more)
 			}
 			back := rapid.IntRange(0, len(batch)).Draw(t, "back")

@@ -84,12 +84,17 @@ func (c *skewedClock) read(s Skew) paxos.Time {
 	defer c.mu.Unlock()
 	now := c.real()
 	if !c.begun {
-		c.begun, c.skew, c.since, c.shown = true, s, now, now
+		c.begun = true
+		c.skew = s
+		c.since = now
+		c.shown = now
 	}
 	shown := c.at(now)
 	if s != c.skew {
 		shown += paxos.Time(max(0, s.Ahead-c.skew.Ahead))
-		c.skew, c.since, c.shown = s, now, shown
+		c.skew = s
+		c.since = now
+		c.shown = shown
 	}
 	return shown
 }

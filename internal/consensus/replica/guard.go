@@ -177,7 +177,11 @@ func (g *guard) attach(r *Replica, now paxos.Time) {
 func (r *Replica) Reconnected(id paxos.NodeID) {
 	if g := r.guard; g != nil {
 		p := g.peer(id)
-		p.challenge, p.verified, p.sentAt, p.ahead, g.dueAt = g.randomID(), false, 0, nil, 0
+		p.challenge = g.randomID()
+		p.verified = false
+		p.sentAt = 0
+		p.ahead = nil
+		g.dueAt = 0
 	}
 }
 
@@ -283,7 +287,8 @@ func (g *guard) onReport(now paxos.Time, p *peer, rep *report) {
 }
 
 func (g *guard) setConflict(p *peer, at paxos.Instance) {
-	if p.conflict = at; at != 0 {
+	p.conflict = at
+	if at != 0 {
 		g.urgent, g.changed = true, true
 	}
 }
@@ -295,7 +300,8 @@ func (g *guard) add(e *paxos.Entry) {
 	g.history.add(e)
 	for _, p := range g.peers {
 		if h := p.ahead; h != nil && h.through == g.history.through && p.conflict == 0 {
-			if g.setConflict(p, g.history.conflict(h)); p.conflict == 0 {
+			g.setConflict(p, g.history.conflict(h))
+			if p.conflict == 0 {
 				g.history.extendBack(h)
 			}
 			p.ahead = nil
@@ -353,7 +359,9 @@ func (g *guard) covers(m mark) bool {
 func (g *guard) abstain(now paxos.Time, by paxos.NodeID) {
 	g.lostBy, g.token = by, g.randomID()
 	g.durable, g.pending = mark{}, mark{}
-	g.urgent, g.changed, g.dueAt = true, true, 0
+	g.urgent = true
+	g.changed = true
+	g.dueAt = 0
 	g.r.core.Step(now, paxos.Event{Kind: paxos.EventAbstain})
 }
 
@@ -417,7 +425,10 @@ func (g *guard) maintain(now paxos.Time, ms paxos.Members) error {
 	}
 	if g.lostBy != 0 {
 		if self, _ := ms.Find(r.self); self.Recovery == g.token {
-			g.lostBy, g.recovered, g.urgent, g.changed = 0, r.core.Chosen(), true, true
+			g.lostBy = 0
+			g.recovered = r.core.Chosen()
+			g.urgent = true
+			g.changed = true
 			r.core.Step(now, paxos.Event{Kind: paxos.EventResume})
 		}
 	}
@@ -425,7 +436,7 @@ func (g *guard) maintain(now paxos.Time, ms paxos.Members) error {
 	if due {
 		g.forgetNonMembers(ms)
 	}
-	if g.urgent || due && (g.unsaved || g.recorded != g.history.through) {
+	if g.urgent || (due && (g.unsaved || g.recorded != g.history.through)) {
 		if err := g.save(); err != nil {
 			return err
 		}
@@ -453,7 +464,9 @@ func (g *guard) forgetNonMembers(ms paxos.Members) {
 	for _, p := range g.peers {
 		if _, ok := ms.Find(p.id); !ok && p.peerRecord != (peerRecord{id: p.id}) {
 			if p.conflict != 0 {
-				p.challenge, p.verified, g.changed = g.randomID(), false, true
+				p.challenge = g.randomID()
+				p.verified = false
+				g.changed = true
 			}
 			p.peerRecord, g.unsaved = peerRecord{id: p.id}, true
 		}
@@ -472,6 +485,8 @@ func (g *guard) save() error {
 		return fmt.Errorf("persist marks of group %d: %w", g.r.group, err)
 	}
 	g.r.appended, g.r.out.Sync = lsn, g.r.out.Sync || g.urgent
-	g.unsaved, g.urgent, g.recorded = false, false, g.history.through
+	g.unsaved = false
+	g.urgent = false
+	g.recorded = g.history.through
 	return nil
 }

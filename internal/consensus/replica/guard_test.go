@@ -58,7 +58,8 @@ func TestMemberStartedFromSnapshotAdoptsChecksumsOfMatchingPeer(t *testing.T) {
 	}
 	late := sumAfter(4, mixed[:6])
 	for _, other := range []string{log[:5], log[:7], "a.bcdX"} {
-		if late.extendBack(sumAfter(0, other)); late.from != 6 {
+		late.extendBack(sumAfter(0, other))
+		if late.from != 6 {
 			t.Fatalf("%s was adopted", other)
 		}
 	}

@@ -34,7 +34,8 @@ func ForceMembership(log SyncedLog, group wal.Group, ms paxos.Members) error {
 		recs = append(recs, wal.Record{Group: group, Kind: wal.KindEntry, Index: uint64(e.Instance), Payload: paxos.AppendEntry(nil, e)})
 	}
 	for _, e := range st.Entries {
-		if last = e.Instance; e.Kind == paxos.Membership {
+		last = e.Instance
+		if e.Kind == paxos.Membership {
 			e.Data = data
 			put(e)
 		}

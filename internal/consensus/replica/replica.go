@@ -314,7 +314,9 @@ func (r *Replica) persist(eff *paxos.Effects) error {
 			rec.Kind, rec.Key = wal.KindState, stateBallot
 		case paxos.RecordAccept:
 			b = paxos.AppendEntryHeader(b, &x.Entry)
-			rec.Kind, rec.Index, rec.Payload = wal.KindEntry, uint64(x.Entry.Instance), x.Entry.Data
+			rec.Kind = wal.KindEntry
+			rec.Index = uint64(x.Entry.Instance)
+			rec.Payload = x.Entry.Data
 		case paxos.RecordChosen:
 			b = binary.LittleEndian.AppendUint64(b, uint64(x.Chosen))
 			rec.Kind, rec.Key = wal.KindState, stateChosen
@@ -323,7 +325,9 @@ func (r *Replica) persist(eff *paxos.Effects) error {
 			rec.Kind, rec.Key = wal.KindState, stateLease
 		case paxos.RecordMembers:
 			b = binary.LittleEndian.AppendUint64(b, uint64(x.Chosen))
-			rec.Kind, rec.Key, rec.Payload = wal.KindState, stateMembers, x.Members.Encode()
+			rec.Kind = wal.KindState
+			rec.Key = stateMembers
+			rec.Payload = x.Members.Encode()
 		}
 		rec.Head = b[from:]
 		r.recs = append(r.recs, rec)

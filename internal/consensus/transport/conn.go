@@ -108,7 +108,9 @@ func (t *Transport) handshake(ctx context.Context, raw net.Conn, dial paxos.Node
 		if err != nil {
 			return nil, err
 		}
-		c.stream, c.peer, c.tlsState = sec, peer, &proof
+		c.stream = sec
+		c.peer = peer
+		c.tlsState = &proof
 	}
 	c.frames = newFrameReader(c.stream)
 	return c, nil

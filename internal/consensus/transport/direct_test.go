@@ -84,7 +84,8 @@ func TestDirectWriteRequiresIdleConnection(t *testing.T) {
 	for o.take() != nil {
 	}
 	o.putMessages(0, vote()) // queued after the last take
-	if o.release(now); !woken() {
+	o.release(now)
+	if !woken() {
 		t.Fatal("the writer was not woken for data queued during the write")
 	}
 	if o.tryLockDirect(now+directWriteGap-1) || !woken() {
@@ -94,7 +95,8 @@ func TestDirectWriteRequiresIdleConnection(t *testing.T) {
 		t.Fatal("no direct write after the connection became idle")
 	}
 	o.rest = o.take() // simulate data that the sender could not write
-	if o.release(now); !woken() || o.tryLockDirect(now+directWriteGap) || !woken() {
+	o.release(now)
+	if !woken() || o.tryLockDirect(now+directWriteGap) || !woken() {
 		t.Fatal("a partial write was not left to the writer")
 	}
 	if !o.tryLock() || o.take() == nil || o.take() != nil {
@@ -102,7 +104,8 @@ func TestDirectWriteRequiresIdleConnection(t *testing.T) {
 	}
 	o.release(now)
 	o.putMessages(0, accepts(1, 2, 1, directWriteLimit))
-	if woken(); o.tryLockDirect(now+directWriteGap) || !woken() {
+	woken()
+	if o.tryLockDirect(now+directWriteGap) || !woken() {
 		t.Fatal("the sender wrote a large message directly")
 	}
 }

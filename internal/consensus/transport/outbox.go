@@ -87,7 +87,7 @@ func newOutbox(limit int, contiguous bool) *outbox {
 // sent, in its field First. If it overtook earlier entries, the receiver would conclude that those
 // entries were lost. A MsgHandover stays in order because it should be the leader's last message.
 func urgentMessage(m *paxos.Message) bool {
-	return m.Kind == paxos.MsgHistory || len(m.Entries) == 0 && m.Kind != paxos.MsgAccept && m.Kind != paxos.MsgHandover
+	return m.Kind == paxos.MsgHistory || (len(m.Entries) == 0 && m.Kind != paxos.MsgAccept && m.Kind != paxos.MsgHandover)
 }
 
 // putMessages queues messages, and returns the number and total size of the messages that it
@@ -275,7 +275,9 @@ func (o *outbox) takePieces() [][]byte {
 		o.piece = make([]byte, 0, chunkSize)
 	}
 	o.burst = o.burst[:0]
-	copied, from, size := o.piece[:0], 0, 0
+	copied := o.piece[:0]
+	from := 0
+	size := 0
 	for len(o.large) > 0 && (size < chunkSize || len(o.large[0]) == 0) { // consume trailing empty buffers too, to avoid an empty write
 		n := min(chunkSize-size, len(o.large[0]))
 		part := o.large[0][:n]
@@ -354,5 +356,8 @@ func (o *outbox) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.closed = true
-	o.urgent, o.ordered, o.free, o.waiting = nil, nil, nil, 0
+	o.urgent = nil
+	o.ordered = nil
+	o.free = nil
+	o.waiting = 0
 }

@@ -139,7 +139,7 @@ func TestLargeDataIsNotCopied(t *testing.T) {
 				size += len(p)
 				got = append(got, p...)
 			}
-			if size > chunkSize || contiguous && len(b) != 1 {
+			if size > chunkSize || (contiguous && len(b) != 1) {
 				t.Errorf("contiguous %v: %d bytes in %d pieces", contiguous, size, len(b))
 			}
 		}

@@ -145,7 +145,7 @@ func (p *peer) connect(addr string) (time.Duration, error) {
 	// Set PeerStatus.Indirect if this connection uses a fallback IP address because the peer's host
 	// name failed. The flag stays set for later connections to the same IP address, so that callers
 	// of Status can continue to use that address in place of the host name.
-	p.ip, p.indirect = ip, addr != p.addr || p.indirect && ip == p.ip
+	p.ip, p.indirect = ip, addr != p.addr || (p.indirect && ip == p.ip)
 	p.mu.Unlock()
 	start := time.Now()
 	err = p.serve(c)
@@ -267,8 +267,14 @@ func (p *peer) sendApp(payload []byte) error {
 func (p *peer) fill(ps *PeerStatus) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ps.Addr, ps.Connected, ps.Since, ps.IP, ps.Indirect = p.addr, p.sess != nil, p.since, p.ip, p.indirect
+	ps.Addr = p.addr
+	ps.Connected = p.sess != nil
+	ps.Since = p.since
+	ps.IP = p.ip
+	ps.Indirect = p.indirect
 	if p.lastErr != nil {
-		ps.Reason, ps.LastError, ps.LastErrorAt = Reason(p.lastErr), p.lastErr.Error(), p.lastErrAt
+		ps.Reason = Reason(p.lastErr)
+		ps.LastError = p.lastErr.Error()
+		ps.LastErrorAt = p.lastErrAt
 	}
 }

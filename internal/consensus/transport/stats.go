@@ -95,7 +95,9 @@ func (r *refusals) add(n Refusal) bool {
 	for i := range r.list {
 		o := r.list[i]
 		if o.Remote == n.Remote && o.Node == n.Node && o.Reason == n.Reason {
-			o.Last, o.Count, o.Error = n.Last, o.Count+1, n.Error
+			o.Last = n.Last
+			o.Count = o.Count + 1
+			o.Error = n.Error
 			r.list = append(append(r.list[:i], r.list[i+1:]...), o)
 			return false
 		}

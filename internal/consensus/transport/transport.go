@@ -332,7 +332,9 @@ func (t *Transport) clock() int64 { return int64(time.Since(t.start)) }
 // self returns this node's hello.
 func (t *Transport) self() Hello {
 	h := t.opt.Self()
-	h.Version, h.Node, h.Boot = Version, t.opt.Node, t.boot
+	h.Version = Version
+	h.Node = t.opt.Node
+	h.Boot = t.boot
 	return h
 }
 

@@ -92,7 +92,10 @@ func (g *greetingRecorder) connectionID() string {
 // connect logs in over TCP. The client is nil if the login has failed.
 func connect(ctx context.Context, address, user, password string) (*client, outcome) {
 	c, cfg := &client{}, mysql.NewConfig()
-	cfg.Net, cfg.Addr, cfg.User, cfg.Passwd = "tcp", address, user, password
+	cfg.Net = "tcp"
+	cfg.Addr = address
+	cfg.User = user
+	cfg.Passwd = password
 	cfg.ReadTimeout, cfg.Logger = responseTimeout, &mysql.NopLogger{}
 	cfg.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, address)

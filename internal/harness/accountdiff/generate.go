@@ -58,7 +58,9 @@ func (g *generator) maybe(p int, text string) string {
 // Generate returns the sequence that a seed determines.
 func Generate(seed uint64) Sequence {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0))}
-	g.seed, g.node, g.passwords = seed, g.IntN(60), g.percent(25)
+	g.seed = seed
+	g.node = g.IntN(60)
+	g.passwords = g.percent(25)
 	g.tracked = g.passwords && g.percent(30)
 	name := func(prefix string) string { return fmt.Sprint(prefix, seed) }
 	g.users = []account{{name("a_"), "%"}, {name("b_"), pick(g, "%", "127.%")}, {name(pick(g, "a_", "c_")), "127.%"}}

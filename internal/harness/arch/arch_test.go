@@ -40,7 +40,7 @@ var parsePackages = sync.OnceValues(func() (map[string]*pkg, error) {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && (d.Name() == "testdata" || strings.HasPrefix(d.Name(), ".") && name != root) {
+		if d.IsDir() && (d.Name() == "testdata" || (strings.HasPrefix(d.Name(), ".") && name != root)) {
 			return fs.SkipDir
 		}
 		if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
@@ -71,7 +71,8 @@ func (p *pkg) read(f *ast.File) {
 		imported, _ := strconv.Unquote(i.Path.Value)
 		p.imports[imported] = true
 		if imported == "time" {
-			if clock = path.Base(imported); i.Name != nil {
+			clock = path.Base(imported)
+			if i.Name != nil {
 				clock = i.Name.Name
 			}
 		}
@@ -140,7 +141,7 @@ func (r rule) forbids(imp string) bool {
 		}
 	}
 	for _, b := range r.bans {
-		if imp == b || strings.HasSuffix(b, "/") && strings.HasPrefix(imp, b) {
+		if imp == b || (strings.HasSuffix(b, "/") && strings.HasPrefix(imp, b)) {
 			return true
 		}
 	}

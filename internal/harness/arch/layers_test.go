@@ -44,7 +44,8 @@ func TestPackagesDoNotImportHigherLayers(t *testing.T) {
 	l, exists := documentedLayers(t), map[string]bool{}
 	for name, p := range packages(t) {
 		g := group(name)
-		if exists[g] = true; g != "" && l[g] == 0 {
+		exists[g] = true
+		if g != "" && l[g] == 0 {
 			t.Errorf("%s is in none of the groups of docs/internals/architecture.md", name)
 			continue
 		}

@@ -223,7 +223,8 @@ func fetch(ctx context.Context, conn *sql.Conn, text string) (res result, err er
 		}
 		row := make([]string, len(values))
 		for i, v := range values {
-			if row[i] = v.String; !v.Valid {
+			row[i] = v.String
+			if !v.Valid {
 				row[i] = null
 			}
 		}

@@ -81,7 +81,9 @@ func (g *generator) cascades(s *Scene) {
 // storedColumns generates a scene with columns that store the result of an expression. The writers
 // have different session settings, and so compute different results.
 func (g *generator) storedColumns(s *Scene) {
-	a, b, form := pick(g, expressions...), pick(g, expressions...), pick(g, "AS (%s) STORED", "DEFAULT (%s)")
+	a := pick(g, expressions...)
+	b := pick(g, expressions...)
+	form := pick(g, "AS (%s) STORED", "DEFAULT (%s)")
 	if g.oneIn(3) {
 		b, form = pick(g, expressions[:3]...), "AS (%s) VIRTUAL"
 	}

@@ -106,7 +106,11 @@ func Logins(addr string, passwords []string) Part {
 
 func login(ctx context.Context, addr, user, password string) (answer string, err error) {
 	config := mysql.NewConfig()
-	config.Net, config.Addr, config.User, config.Passwd, config.Logger = "tcp", addr, user, password, &mysql.NopLogger{}
+	config.Net = "tcp"
+	config.Addr = addr
+	config.User = user
+	config.Passwd = password
+	config.Logger = &mysql.NopLogger{}
 	connector, err := mysql.NewConnector(config)
 	if err != nil {
 		return "", err

@@ -45,8 +45,8 @@ func (r *reader) tableRows(table string, columns []record) string {
 			isJSON[len(selected)] = true
 		}
 		selected = append(selected, name)
-		if isString := strings.HasSuffix(c["data_type"], "char") || strings.HasSuffix(c["data_type"], "binary"); isString &&
-			c["column_default"] != null && !strings.Contains(c["extra"], "GENERATED") || hasTimestampDefault(c) {
+		if isString := strings.HasSuffix(c["data_type"], "char") || strings.HasSuffix(c["data_type"], "binary"); (isString &&
+			c["column_default"] != null && !strings.Contains(c["extra"], "GENERATED")) || hasTimestampDefault(c) {
 			selected = append(selected, "DEFAULT("+name+")")
 		}
 	}

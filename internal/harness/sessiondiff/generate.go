@@ -32,7 +32,9 @@ func Generate(seed uint64, skip *regexp.Regexp) Session { return generate(seed, 
 
 func generate(seed uint64, skip *regexp.Regexp, reader bool) Session {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0x5e55)), skip: skip}
-	g.seed, g.node, g.favorite = seed, pick(g, 0, 1, 1, 2, 2), pick(g, topics...)
+	g.seed = seed
+	g.node = pick(g, 0, 1, 1, 2, 2)
+	g.favorite = pick(g, topics...)
 	for _, c := range capabilities {
 		if g.percent(c.percent) && !g.skips(c.name) {
 			g.caps |= c.flag
@@ -149,7 +151,10 @@ func (g *generator) use(p command) {
 		g.add(pick(g, command{op: comClose, slot: p.slot}, command{op: comResetStmt, slot: p.slot}, command{op: comFetch, slot: p.slot, number: 9}))
 		return
 	}
-	p.op, p.text, p.number, p.bind = comExecute, "", g.IntN(10), pick[byte](g, 0, 0, 0, typeLongLong, typeString)
+	p.op = comExecute
+	p.text = ""
+	p.number = g.IntN(10)
+	p.bind = pick[byte](g, 0, 0, 0, typeLongLong, typeString)
 	g.add(p)
 	if p.cursor {
 		g.add(command{op: comFetch, slot: p.slot, number: pick(g, 1, 9)})
@@ -231,7 +236,7 @@ func (g *generator) withoutGapLock(text string) string {
 		text = "SELECT k, v FROM sd.t WHERE s = $s ORDER BY v, k"
 	}
 	g.serializable, g.scansGaps = g.serializable || strings.Contains(text, "SERIALIZABLE"), g.scansGaps || scansGaps.MatchString(text)
-	g.appended = g.appended || g.hasSavepoint && appends.MatchString(text)
+	g.appended = g.appended || (g.hasSavepoint && appends.MatchString(text))
 	g.hasSavepoint = g.hasSavepoint || strings.HasPrefix(text, "SAVEPOINT")
 	if g.appended && strings.HasSuffix(text, " sp") && strings.HasPrefix(text, "ROLLBACK") {
 		return "RELEASE SAVEPOINT sp"

@@ -124,12 +124,14 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	// session state information, so the server then sends the information with a later response.
 	previous, deferred := 0, false
 	for i, e := range r.delivered() {
-		switch cmd := r.session.commands[i]; e.claim() {
+		cmd := r.session.commands[i]
+		switch e.claim() {
 		case answered:
 			t.rebuilt = len(e.packets) == 1 && r.killed(e.sent, e.answered)
 			t.fromLog, t.selects = r.killed(0, e.sent), cmd.op == comInitDB || selectsSchema.MatchString(cmd.text)
 			t.migrated, t.repeats = e.answered > 0, cmd.op == comPing || cmd.op == comInitDB || cmd.op == comSetOption
-			t.tracker = t.tracker || deferred && (previous < 2*len(r.faults) && e.answered > 0 || strings.Contains(cmd.text+texts[cmd.slot], "session_track_"))
+			t.tracker = t.tracker ||
+				(deferred && ((previous < 2*len(r.faults) && e.answered > 0) || strings.Contains(cmd.text+texts[cmd.slot], "session_track_")))
 			if cmd.op == comPrepare {
 				texts[cmd.slot] = cmd.text
 			}
@@ -152,7 +154,7 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 			// mentions a session_track_* variable and its response did not end with an OK packet.
 			// In that case, a stock server reports the command's state changes in a later response,
 			// but the proxy does not.
-			t.tracker = t.tracker || deferred && cmd.op == comQuery && strings.Contains(cmd.text, "session_track_")
+			t.tracker = t.tracker || (deferred && cmd.op == comQuery && strings.Contains(cmd.text, "session_track_"))
 		case executed:
 			c.do(cmd)
 			t.tracker = true
@@ -171,7 +173,7 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 // records whether a result set was sent.
 func disturbsTransactionTracker(cmd command, r response) bool {
 	inTransaction := slices.ContainsFunc(r.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
-	return strings.Contains(cmd.text, "session_track_transaction_info") || inTransaction && strings.Contains(cmd.text, "session_track_")
+	return strings.Contains(cmd.text, "session_track_transaction_info") || (inTransaction && strings.Contains(cmd.text, "session_track_"))
 }
 
 // simulateDeadlock puts the session into the state that it would have if the command had failed
@@ -192,7 +194,7 @@ func simulateDeadlock(c *conn, cmd command, message string) {
 // savepoint by releasing it, so the savepoint no longer exists afterward.
 func inTransaction(c *conn) bool {
 	r := c.do(command{op: comPing})
-	return r.err == nil && r.packets[0].status&statusInTransaction != 0 || c.do(query("RELEASE SAVEPOINT sp")).err == nil
+	return (r.err == nil && r.packets[0].status&statusInTransaction != 0) || c.do(query("RELEASE SAVEPOINT sp")).err == nil
 }
 
 // pinned reports whether the session has state that cannot migrate to another server, such as a

@@ -162,7 +162,10 @@ func (r *reader) terminator(raw []byte) uint64 {
 		r.add(p, d)
 		return p.status
 	}
-	p.affected, p.insertID, p.status, p.warnings = d.integer(), d.integer(), d.fixed(2), d.fixed(2)
+	p.affected = d.integer()
+	p.insertID = d.integer()
+	p.status = d.fixed(2)
+	p.warnings = d.fixed(2)
 	if len(d.rest) > 0 {
 		p.info = string(d.text())
 	}
@@ -239,7 +242,12 @@ func (r *reader) rows(op opcode) (status uint64) {
 
 func (r *reader) prepare(slot int) {
 	d := decoder{rest: r.next()}
-	_, id, columns, parameters, _, warnings := d.fixed(1), d.fixed(4), d.fixed(2), d.fixed(2), d.fixed(1), d.fixed(2)
+	_ = d.fixed(1)
+	id := d.fixed(4)
+	columns := d.fixed(2)
+	parameters := d.fixed(2)
+	_ = d.fixed(1)
+	warnings := d.fixed(2)
 	metadata := !r.conn.has(capOptionalMetadata) || d.fixed(1) != 0
 	r.add(packet{kind: "prepared", text: fmt.Sprint("columns=", columns, " parameters=", parameters, " warnings=", warnings, " metadata=", metadata)}, d)
 	r.columns(parameters, metadata)

@@ -204,7 +204,9 @@ const inDoubt = ^wal.LSN(0)
 // entries have survived. The parameter damaged lists the entries that were found corrupt. The node
 // must know that each of those entries was chosen.
 func (l *logTracker) reopened(log *wal.Log, damaged []paxos.Instance) {
-	l.log, l.written, l.damaged = log, paxos.Ballot{}, damaged
+	l.log = log
+	l.written = paxos.Ballot{}
+	l.damaged = damaged
 	// Treat all state records in the newly opened log as durable. This includes records that were
 	// unsynced at the crash, but have survived it.
 	if b, ok := log.State(0, keyPromise); ok {

@@ -52,7 +52,7 @@ func (l *network) isolate(n *node) {
 	in, out := w.rng.IntN(3) > 0, w.rng.IntN(3) > 0
 	some := w.rng.IntN(3) == 0
 	for i := range w.nodes {
-		if i == n.index || some && w.rng.IntN(2) == 0 {
+		if i == n.index || (some && w.rng.IntN(2) == 0) {
 			continue
 		}
 		l.cut[i][n.index] = in
@@ -70,7 +70,7 @@ func (l *network) send(from *node, m *paxos.Message) {
 	w.print.sent(w.now, m)
 	cut := l.cut[from.index][to.index]
 	held := cut && w.chance(w.p.hold)
-	lost := cut && !held || !w.faultsOff && w.chance(w.p.loss)
+	lost := (cut && !held) || (!w.faultsOff && w.chance(w.p.loss))
 	if w.script != nil && !lost {
 		lost = !w.script.passes(m)
 	}
@@ -89,7 +89,7 @@ func (l *network) send(from *node, m *paxos.Message) {
 func (l *network) deliver(from, to *node, m *paxos.Message, late bool) {
 	w := l.w
 	d := w.between(w.p.delayMin, w.p.delayMax)
-	if late || !w.faultsOff && w.chance(w.p.stale) {
+	if late || (!w.faultsOff && w.chance(w.p.stale)) {
 		d = w.between(w.p.delayMin, w.p.staleMax)
 		late = true
 	}

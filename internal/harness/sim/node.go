@@ -22,7 +22,9 @@ func (c *clock) read(t simTime) paxos.Time {
 }
 
 func (c *clock) setRate(t simTime, rate float64) {
-	c.base, c.since, c.rate = c.read(t), t, rate
+	c.base = c.read(t)
+	c.since = t
+	c.rate = rate
 }
 
 type proposal struct {
@@ -108,7 +110,10 @@ func (n *node) inject(op vfs.Op) vfs.Fault {
 // start opens the log and runs a replica on it, unless a disk fault prevents that.
 func (n *node) start() {
 	w := n.w
-	n.opsLeft, n.powerFailed, n.failNextSync, n.failed = -1, false, false, false
+	n.opsLeft = -1
+	n.powerFailed = false
+	n.failNextSync = false
+	n.failed = false
 	n.configure()
 	log, err := wal.Open(wal.Options{
 		FS: &vfs.Faulty{FS: n.mem, Inject: n.inject}, Dir: "/log", SegmentSize: w.p.segment,
@@ -150,9 +155,20 @@ func (n *node) start() {
 	}
 	n.rep, n.up = rep, true
 	n.waiting = nil
-	n.urgent, n.seeking, n.pendingSnapshot = nil, false, nil
-	n.inbox, n.cmds, n.queue, n.ticked, n.turnScheduled, n.syncing, n.syncAgain, n.durable = nil, nil, nil, false, false, false, false, 0
-	n.lead, n.lease, n.reads = paxos.Leadership{}, 0, map[uint64]readRequest{}
+	n.urgent = nil
+	n.seeking = false
+	n.pendingSnapshot = nil
+	n.inbox = nil
+	n.cmds = nil
+	n.queue = nil
+	n.ticked = false
+	n.turnScheduled = false
+	n.syncing = false
+	n.syncAgain = false
+	n.durable = 0
+	n.lead = paxos.Leadership{}
+	n.lease = 0
+	n.reads = map[uint64]readRequest{}
 	w.checker.restarted(n, rep)
 	n.command(paxos.Event{Kind: paxos.EventCandidacy, Able: n.able})
 	w.queue.push(item{at: w.now + simTime(w.between(0, w.p.tick)), kind: itemTick, node: n.index, incarnation: n.incarnation})
@@ -192,7 +208,10 @@ func (n *node) stop(power bool) {
 	} else {
 		n.mem.Kill()
 	}
-	n.up, n.paused, n.full, n.rep = false, false, false, nil
+	n.up = false
+	n.paused = false
+	n.full = false
+	n.rep = nil
 	n.incarnation++
 	n.lease = 0
 }
@@ -252,8 +271,12 @@ func (n *node) turn() {
 	if n.paused {
 		return
 	}
-	first, cmds, ticked := n.urgent, n.cmds, n.ticked
-	n.urgent, n.cmds, n.ticked = nil, nil, false
+	first := n.urgent
+	cmds := n.cmds
+	ticked := n.ticked
+	n.urgent = nil
+	n.cmds = nil
+	n.ticked = false
 	msgs := n.takeInbox()
 	now := n.now()
 	n.rep.Synced(now, n.durable)

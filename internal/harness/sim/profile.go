@@ -153,7 +153,9 @@ func (p *profile) makeDisk(rng *rand.Rand) {
 // leases that it has granted.
 func (p *profile) makeLengths(rng *rand.Rand) {
 	p.lengths, p.mixed = true, rng.IntN(3) == 0
-	p.loss, p.trimEagerly, p.bitRot = oneOf(rng, 0, 0.01, 0.05), false, false
+	p.loss = oneOf(rng, 0, 0.01, 0.05)
+	p.trimEagerly = false
+	p.bitRot = false
 	p.weights = [numFaultKinds]int{
 		faultLeaseLength: 16, faultIsolateLeader: 8, faultPartition: 6, faultHealNet: 6, faultCrash: 3, faultRestart: 10,
 		faultCrashLeader: 2, faultPause: 3, faultTransfer: 2, faultClock: 3, faultOneWay: 2,
@@ -166,7 +168,10 @@ func (p *profile) makeLengths(rng *rand.Rand) {
 // lease time, which is the lease duration minus the allowance for clock error. A round trip
 // therefore completes before the lease expires.
 func (p *profile) makeFar(rng *rand.Rand) {
-	p.clockError, p.ordered, p.loss, p.stale = oneOf(rng, 0.01, 0.01, 0.1), true, oneOf(rng, 0, 0.01), 0
+	p.clockError = oneOf(rng, 0.01, 0.01, 0.1)
+	p.ordered = true
+	p.loss = oneOf(rng, 0, 0.01)
+	p.stale = 0
 	p.syncMax, p.syncSlow = oneOf(rng, time.Millisecond, 10*time.Millisecond), 0
 	counted := time.Duration(float64(p.lease) * (1 - p.clockError) / (1 + p.clockError))
 	p.delayMax = between(rng, 130*time.Millisecond, counted*4/10)
@@ -194,7 +199,9 @@ func (p *profile) makeForget(rng *rand.Rand) {
 // makeReshuffle configures a schedule of membership changes, during which leaders are partitioned.
 // Three of five nodes vote, and the set of voters keeps changing.
 func (p *profile) makeReshuffle(rng *rand.Rand) {
-	p.reshuffle, p.members, p.spares = true, 5, 0
+	p.reshuffle = true
+	p.members = 5
+	p.spares = 0
 	p.loss, p.dup = oneOf(rng, 0, 0.01), 0
 	p.weights = [numFaultKinds]int{
 		faultPartition: 6, faultIsolateLeader: 6, faultHealNet: 6, faultMembers: 8, faultTransfer: 1, faultRestart: 2, faultOneWay: 2,

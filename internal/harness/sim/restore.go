@@ -61,7 +61,11 @@ func (r *restorer) endWatch() { r.witnessed = r.watching }
 // partitioned.
 func (p *profile) makeRestore(rng *rand.Rand) {
 	p.guard, p.restore = true, oneOf(rng, witnessed, unwitnessed)
-	p.spares, p.bitRot, p.loss, p.stale, p.syncSlow = 0, false, 0, 0, 0
+	p.spares = 0
+	p.bitRot = false
+	p.loss = 0
+	p.stale = 0
+	p.syncSlow = 0
 	p.weights = [numFaultKinds]int{
 		faultRestore: 10, faultPartition: 5, faultIsolateLeader: 4, faultHealNet: 4, faultCrash: 4, faultCrashLeader: 3,
 		faultRestart: 2, faultTransfer: 1, faultPause: 1, faultTrim: 2, faultReconnect: 1,
@@ -71,9 +75,13 @@ func (p *profile) makeRestore(rng *rand.Rand) {
 	switch {
 	case p.restore == unwitnessed:
 		p.weights[faultRestore] = 30
-		p.trimEagerly, p.reads, p.weights[faultTrim] = false, false, 0
+		p.trimEagerly = false
+		p.reads = false
+		p.weights[faultTrim] = 0
 	case rng.IntN(3) == 0:
-		p.reshuffle, p.members, p.weights[faultMembers] = true, 5, 3
+		p.reshuffle = true
+		p.members = 5
+		p.weights[faultMembers] = 3
 	}
 }
 
@@ -81,7 +89,9 @@ func (p *profile) makeRestore(rng *rand.Rand) {
 // steps are: copy the disk, let the other nodes see a newer state of that node, and restore the
 // copy.
 func (t *faultInjector) restoreStep() {
-	w, r, n := t.w, &t.restore, t.victim
+	w := t.w
+	r := &t.restore
+	n := t.victim
 	switch {
 	case r.copy == nil:
 		if n.up && t.bootstrapped(nil) {
@@ -130,7 +140,8 @@ func (t *faultInjector) witness() {
 	w.net.healAll()
 	t.victim.stop(false)
 	for _, n := range w.nodes {
-		if n.paused = false; !n.up {
+		n.paused = false
+		if !n.up {
 			n.restart()
 		}
 		n.wake()
@@ -140,14 +151,19 @@ func (t *faultInjector) witness() {
 }
 
 func (t *faultInjector) restoreDisk() {
-	w, r, n := t.w, &t.restore, t.victim
+	w := t.w
+	r := &t.restore
+	n := t.victim
 	n.stop(true)
 	back, current := r.copy, n.copyDisk()
 	w.checker.replacedDisks = append(w.checker.replacedDisks, current.disk)
 	if w.rng.IntN(3) == 0 {
 		r.copy, r.witnessed = current, false
 	}
-	n.mem, n.disk, n.app, n.values = back.mem.CrashClone(w.rng), back.disk, back.app, slices.Clone(back.values)
+	n.mem = back.mem.CrashClone(w.rng)
+	n.disk = back.disk
+	n.app = back.app
+	n.values = slices.Clone(back.values)
 	n.disk.copies = slices.Clone(n.disk.copies)
 	w.checker.suspended = w.p.restore == unwitnessed
 	w.stats.Restores++
@@ -190,7 +206,7 @@ func (n *node) noteValue(i paxos.Instance, sum uint64) {
 // held reports whether a node has stored the given value at instance i. The value may be on the
 // node's current disk, or on an earlier disk that the simulator has since replaced with a copy.
 func (j *checker) held(n *node, i paxos.Instance, sum uint64) bool {
-	return n.disk.holds(i, sum) || n == j.w.faults.victim && slices.ContainsFunc(j.replacedDisks, func(l logTracker) bool { return l.holds(i, sum) })
+	return n.disk.holds(i, sum) || (n == j.w.faults.victim && slices.ContainsFunc(j.replacedDisks, func(l logTracker) bool { return l.holds(i, sum) }))
 }
 
 // recovery reports whether data encodes the membership change that a node requests in order to vote
@@ -214,7 +230,8 @@ func (j *checker) integrity(n *node, in replica.Integrity) {
 		if n != t.victim || j.w.stats.Restores == 0 {
 			j.w.fail("false-alarm", "node %d abstains because of node %d, although its disk was never restored", n.id, in.LostBy)
 		}
-		if t.restore.abortWatch(); n.integrity.LostBy == 0 {
+		t.restore.abortWatch()
+		if n.integrity.LostBy == 0 {
 			j.w.stats.Abstained++
 		}
 	}

@@ -39,7 +39,9 @@ func jsonImage(kind byte, data cursor) string {
 }
 
 func containerImage(kind byte, data cursor) string {
-	word, isObject, header := 2+2*int(kind&1), kind < 2, data
+	word := 2 + 2*int(kind&1)
+	isObject := kind < 2
+	header := data
 	items := make([]string, header.number(word))
 	header.take(word) // total size
 	for i := 0; isObject && i < len(items); i++ {

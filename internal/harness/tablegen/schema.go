@@ -44,7 +44,8 @@ func Generate(seed uint64) *Table {
 func (g *Table) addColumn(r *rand.Rand, i int) {
 	c := column{dataType: pick(r, dataTypes...)(r), notNull: oneIn(r, 3)}
 	c.name = sqltext.Name(fmt.Sprintf("c%d%s", i, pick(r, "", "", "", " `ü", "?'")))
-	if c.attributes = " NULL"; c.notNull {
+	c.attributes = " NULL"
+	if c.notNull {
 		c.attributes = " NOT NULL"
 	}
 	if c.defaults != "" && oneIn(r, 3) {

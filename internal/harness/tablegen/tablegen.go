@@ -152,7 +152,8 @@ func (g *Table) Inserts(schema string) []string {
 			names, values = append(names, c.name), append(values, c.randomValue(r))
 		}
 		insert := fmt.Sprintf("INSERT IGNORE INTO %s (%s) VALUES (%s)", g.Quoted(schema), strings.Join(names, ", "), strings.Join(values, ", "))
-		if inserts = append(inserts, insert); oneIn(r, 6) {
+		inserts = append(inserts, insert)
+		if oneIn(r, 6) {
 			inserts = append(inserts, insert)
 		}
 	}

@@ -107,7 +107,8 @@ func randomBytes(r *rand.Rand) string { return fmt.Sprintf("x'%016x'", r.Uint64(
 
 func stringType(r *rand.Rand) dataType {
 	t := dataType{sqlType: pick(r, "CHAR(12)", "CHAR(100)", "VARCHAR(12)", "VARCHAR(150)", "TINYTEXT", "TEXT", "MEDIUMTEXT", "LONGTEXT"), indexable: true}
-	if t.defaults = "'a''b'"; strings.HasSuffix(t.sqlType, "TEXT") {
+	t.defaults = "'a''b'"
+	if strings.HasSuffix(t.sqlType, "TEXT") {
 		t.prefix, t.defaults = "(5)", "('a')"
 	}
 	t.sqlType += " CHARACTER SET " + pick(r, "binary", "utf8mb4", "utf8mb4 COLLATE utf8mb4_bin",

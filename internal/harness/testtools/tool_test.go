@@ -24,7 +24,7 @@ func TestFetchedToolRuns(t *testing.T) {
 	cmd := tool.Command(ctx, "oltp_insert", "help")
 	cmd.Dir = t.TempDir()
 	out, err := cmd.CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "--table_size") && !strings.Contains(string(out), "--table-size") {
+	if err != nil || (!strings.Contains(string(out), "--table_size") && !strings.Contains(string(out), "--table-size")) {
 		t.Fatalf("oltp_insert help: %v: %s", err, out)
 	}
 }

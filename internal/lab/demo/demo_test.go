@@ -87,7 +87,8 @@ func TestSplittingPortsDoNotConflictWithOtherDemos(t *testing.T) {
 		var all []string
 		for _, base := range []int{6100, 6100 + distance} {
 			for _, n := range (Layout{Nodes: MaxNodes, BasePort: base}).nodes() {
-				if all = append(all, n.RW, n.RO, n.Peer, n.Admin); withSplit {
+				all = append(all, n.RW, n.RO, n.Peer, n.Admin)
+				if withSplit {
 					all = append(all, n.Split)
 				}
 			}

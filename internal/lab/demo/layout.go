@@ -111,7 +111,7 @@ func Open(dir string, nodes, basePort int) (Layout, error) {
 	if err != nil {
 		return l, err
 	}
-	if nodes != 0 && nodes != l.Nodes || basePort != 0 && basePort != l.BasePort {
+	if (nodes != 0 && nodes != l.Nodes) || (basePort != 0 && basePort != l.BasePort) {
 		return l, hint.Add(fmt.Errorf("the demo in %s has %d nodes and base port %d", dir, l.Nodes, l.BasePort),
 			"start it without --nodes and --base-port, remove it with 'phxsql demo clean --dir "+dir+"', or use another --dir")
 	}
@@ -171,7 +171,7 @@ func (l Layout) mustBeEmpty() error {
 		return fmt.Errorf("read demo directory: %w", err)
 	}
 	for _, e := range es {
-		if info, err := e.Info(); err != nil || e.Name() != lockName || info.Size() > 0 && l.runner() == 0 {
+		if info, err := e.Info(); err != nil || e.Name() != lockName || (info.Size() > 0 && l.runner() == 0) {
 			return hint.Add(fmt.Errorf("%s is not empty and does not contain a demo", l.Dir), "use another --dir")
 		}
 	}

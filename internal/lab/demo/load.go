@@ -18,7 +18,11 @@ import (
 
 // The numbers of products, customers and orders in the demo's shop workload. Orders beyond the
 // limit are deleted, oldest first.
-const shopProducts, shopCustomers, shopOrders = 200, 900, 20_000
+const (
+	shopProducts  = 200
+	shopCustomers = 900
+	shopOrders    = 20_000
+)
 
 const shopNumbers = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < ?) "
 
@@ -135,8 +139,14 @@ func report() []step {
 
 func openPort(addr, password, schema string) (*sql.DB, error) {
 	c := mysql.NewConfig()
-	c.Net, c.Addr, c.User, c.Passwd, c.DBName = "tcp", addr, clientUser, password, schema
-	c.InterpolateParams, c.Logger, c.ReadTimeout = true, &mysql.NopLogger{}, time.Minute
+	c.Net = "tcp"
+	c.Addr = addr
+	c.User = clientUser
+	c.Passwd = password
+	c.DBName = schema
+	c.InterpolateParams = true
+	c.Logger = &mysql.NopLogger{}
+	c.ReadTimeout = time.Minute
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)

@@ -190,7 +190,7 @@ func Detach(ctx context.Context, o Options, args []string) error {
 func waitReady(ctx context.Context, l Layout) (link string, err error) {
 	for {
 		b, err := os.ReadFile(l.path(readyFile))
-		if link, complete := strings.CutSuffix(string(b), "\n"); complete || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if link, complete := strings.CutSuffix(string(b), "\n"); complete || (err != nil && !errors.Is(err, fs.ErrNotExist)) {
 			return link, err
 		}
 		if err := retry.Sleep(ctx, 20*time.Millisecond); err != nil {

@@ -82,7 +82,8 @@ func (b *backups) injectFaults() {
 	}
 	for {
 		for _, n := range b.random.Perm(len(faults)) {
-			if b.pause(); b.ctx.Err() != nil {
+			b.pause()
+			if b.ctx.Err() != nil {
 				return
 			}
 			if b.err = faults[n](); b.err != nil {

@@ -96,7 +96,10 @@ func (p *plainServer) Ports() []Ports {
 // Open returns a pool for the port.
 func (p *plainServer) Open(addr, database string, with ...Setting) (*sql.DB, error) {
 	cfg := mysql.NewConfig()
-	cfg.User, cfg.Net, cfg.Addr, cfg.DBName = "root", "tcp", addr, database
+	cfg.User = "root"
+	cfg.Net = "tcp"
+	cfg.Addr = addr
+	cfg.DBName = database
 	return openPool(cfg, with)
 }
 

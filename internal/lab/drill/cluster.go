@@ -376,7 +376,11 @@ func (c *Cluster) Heal() error {
 // DSN returns the go-sql-driver data source name for a port.
 func (c *Cluster) DSN(addr, database string) string {
 	cfg := mysql.NewConfig()
-	cfg.User, cfg.Passwd, cfg.Net, cfg.Addr, cfg.DBName = c.User, c.Password, "tcp", addr, database
+	cfg.User = c.User
+	cfg.Passwd = c.Password
+	cfg.Net = "tcp"
+	cfg.Addr = addr
+	cfg.DBName = database
 	cfg.AllowNativePasswords = true
 	cfg.Timeout = 12 * time.Second
 	return cfg.FormatDSN()

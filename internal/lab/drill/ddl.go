@@ -47,7 +47,9 @@ const createTableStep = 1
 
 // steps returns the statements of round n. Each round creates and changes its own set of objects.
 func (d *ddl) steps(n int) []string {
-	t, u, other := fmt.Sprintf("t%d", n), fmt.Sprintf("'storm%d'@'%%'", n), fmt.Sprintf("%s%d", ddlSchema, n)
+	t := fmt.Sprintf("t%d", n)
+	u := fmt.Sprintf("'storm%d'@'%%'", n)
+	other := fmt.Sprintf("%s%d", ddlSchema, n)
 	return []string{
 		// The table does not exist yet, so this DROP normally does nothing. But if a member applied
 		// it after the following CREATE TABLE, the table would be missing there. The DROP thus

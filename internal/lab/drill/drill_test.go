@@ -43,7 +43,8 @@ func TestScheduleIsDeterministic(t *testing.T) {
 	seen, row := map[string]bool{}, 0
 	for _, d := range draw(3) {
 		seen[d.kind] = true
-		if row++; d.overlap == NoOverlap {
+		row++
+		if d.overlap == NoOverlap {
 			row = 0
 		}
 		if row >= maxEpisodeFaults {

@@ -61,7 +61,7 @@ func needsNamespaces(o Options) string {
 func FindKinds(names []string, o Options) ([]Kind, error) {
 	var out []Kind
 	for _, k := range Kinds {
-		if k.ViolatedAssumption == "" && (len(names) == 0 && !k.OnRequest || slices.Contains(names, k.Family)) {
+		if k.ViolatedAssumption == "" && ((len(names) == 0 && !k.OnRequest) || slices.Contains(names, k.Family)) {
 			if k.unsupportedReason(o) == "" {
 				out = append(out, k)
 			}

@@ -58,7 +58,7 @@ func breakDisk(name, part string, f powerloss.Fault, at victimSelector) func(*ra
 				for _, n := range victims {
 					if n.disk != nil { // a node created by Cluster.Add has no simulated disk
 						n.disk.Set(part, f)
-						n.dataWasFull = n.dataWasFull || f.Full && part != LogPart
+						n.dataWasFull = n.dataWasFull || (f.Full && part != LogPart)
 					}
 				}
 				return nil
@@ -97,7 +97,9 @@ func init() {
 			who string
 			at  victimSelector
 		}{{"master", onMaster}, {"follower", onFollower}} {
-			text, who, at := p.text+" of a "+w.who, w.who, w.at
+			text := p.text + " of a " + w.who
+			who := w.who
+			at := w.at
 			add(p.name+"-sticks-"+who, 6, long, breakDisk(text+" hangs", p.part, powerloss.Fault{Stuck: true}, at))
 			add(p.name+"-full-"+who, 6, long, breakDisk(text+" is full", p.part, powerloss.Fault{Full: true}, at))
 			add(p.name+"-slow-"+who, 4, long, breakDisk(text+" is slow", p.part, powerloss.Fault{Delay: 300 * time.Millisecond}, at))

@@ -136,7 +136,8 @@ func killInSwitchover(rng *rand.Rand) Fault {
 		Name: "kill the master or its successor during a switchover", Outage: true,
 		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			successor := shuffled(c, m, rng)[0]
-			if victim = m; rng.IntN(2) == 0 {
+			victim = m
+			if rng.IntN(2) == 0 {
 				victim = successor
 			}
 			delay := time.Duration(rng.IntN(600)) * time.Millisecond

@@ -191,7 +191,8 @@ func (c *clientGroup) client(s Env, addr, database string, pause time.Duration, 
 			}
 			for err == nil && c.ctx.Err() == nil {
 				wait(c.ctx, rand.N(pause))
-				if s.Pace.wait(c.ctx); c.ctx.Err() == nil {
+				s.Pace.wait(c.ctx)
+				if c.ctx.Err() == nil {
 					err = step(conn)
 				}
 			}

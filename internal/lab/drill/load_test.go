@@ -33,7 +33,9 @@ func TestClientStartsNewSessionAfterFailedStep(t *testing.T) {
 	const steps = 3
 	for keep, want := range map[bool]int{false: steps, true: 1} {
 		synctest.Test(t, func(t *testing.T) {
-			target, group, done := &countingTarget{}, newClientGroup(t.Context()), 0
+			target := &countingTarget{}
+			group := newClientGroup(t.Context())
+			done := 0
 			group.keepSessions = keep
 			err := group.client(Env{Target: target}, "", "", time.Millisecond, func(*sql.Conn) error {
 				if done++; done == steps {

@@ -104,7 +104,9 @@ func (n *Node) run(args ...string) error {
 	if err != nil {
 		return fmt.Errorf("start node %d: %w", n.ID, err)
 	}
-	n.agent, n.paused, n.hung = agent, false, false
+	n.agent = agent
+	n.paused = false
+	n.hung = false
 	return nil
 }
 

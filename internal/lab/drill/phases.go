@@ -39,7 +39,7 @@ func addFirstCommits(fs []Failover, begun time.Time, acks []int64) {
 	for i := range fs {
 		open := int64(fs[i].Open.Sub(begun))
 		at, _ := slices.BinarySearch(acks, open)
-		if at == len(acks) || i+1 < len(fs) && acks[at] > int64(fs[i+1].Open.Sub(begun)) {
+		if at == len(acks) || (i+1 < len(fs) && acks[at] > int64(fs[i+1].Open.Sub(begun))) {
 			continue
 		}
 		took := time.Duration(acks[at] - open).Round(10 * time.Microsecond)

@@ -85,7 +85,9 @@ func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Register
 	if err != nil {
 		return nil, err
 	}
-	r.clientGroup, r.begun, r.lastResponse = newClientGroup(ctx), time.Now(), map[string]int64{}
+	r.clientGroup = newClientGroup(ctx)
+	r.begun = time.Now()
+	r.lastResponse = map[string]int64{}
 	r.keepSessions = true // a session must not read stale data after an error either
 	env := Env{Target: r.target, Rec: r.rec, Pace: r.pacer}
 	r.ports, r.lastOperation = r.target.Ports(), map[int]int64{}
@@ -136,7 +138,8 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 		_, err = conn.ExecContext(ctx, fmt.Sprintf("INSERT INTO r VALUES (%d, %d) ON DUPLICATE KEY UPDATE v = %d", op.key, op.value, op.value))
 	} else {
 		form := r.readFormOf(port, client)
-		if got, err = readRegister(ctx, conn, op.key, form); form == readInTransaction {
+		got, err = readRegister(ctx, conn, op.key, form)
+		if form == readInTransaction {
 			// If the ROLLBACK fails, the read's result is still checked, because the client has
 			// already seen it. The ROLLBACK's error is returned, so that the client reconnects now.
 			// Otherwise its next operation would fail on the broken connection, possibly during an
@@ -148,7 +151,8 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 	r.record(op, call, end, got, err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.noteOutcome(port, client, cmp.Or(err, unfinished)); err == nil {
+	r.noteOutcome(port, client, cmp.Or(err, unfinished))
+	if err == nil {
 		r.lastResponse[port] = max(r.lastResponse[port], end)
 	}
 	switch {

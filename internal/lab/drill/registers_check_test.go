@@ -28,7 +28,8 @@ func TestLinearizabilityCheckAgreesWithExhaustiveSearch(t *testing.T) {
 			history = append(history, o)
 		}
 		want := porcupine.CheckOperations(registerModel, history)
-		if verdicts[want]++; linearizable(history) != want {
+		verdicts[want]++
+		if linearizable(history) != want {
 			t.Fatalf("want %v for %+v", want, history)
 		}
 	}

@@ -49,7 +49,8 @@ func (r *run) drillWithBackups(ctx context.Context) error {
 // checkRestores stops the cluster under test, restores its backups to several points in time, and
 // checks each result. Plan.Restores is the number of points.
 func (r *run) checkRestores(ctx context.Context, b *backups) (err error) {
-	if b.Stop(); b.err != nil {
+	b.Stop()
+	if b.err != nil {
 		return fmt.Errorf("inject a fault into the backup target: %w", b.err)
 	}
 	all := restores{backups: b, end: time.Now()}
@@ -152,7 +153,8 @@ func (r *restores) restore(ctx context.Context, dir string, at time.Time) (err e
 		return err
 	}
 	defer func() {
-		if c.Close(); err == nil {
+		c.Close()
+		if err == nil {
 			err = os.RemoveAll(dir)
 		}
 	}()

@@ -57,7 +57,10 @@ func results(faults []FaultRecord) []Result {
 			r.Fault += " (refused)"
 		}
 		for _, o := range faults[first:i] {
-			r.Fault, r.Family, r.Outage, r.Pause = overlapping, overlapping, true, max(r.Pause, o.Pause)
+			r.Fault = overlapping
+			r.Family = overlapping
+			r.Outage = true
+			r.Pause = max(r.Pause, o.Pause)
 		}
 		rs = append(rs, r)
 		first = i + 1

@@ -254,7 +254,8 @@ func (r *run) injectFaults(ctx context.Context) bool {
 			if n++; r.done(n) {
 				p.Overlap = NoOverlap
 			}
-			if episode = append(episode, p); p.Overlap == NoOverlap {
+			episode = append(episode, p)
+			if p.Overlap == NoOverlap {
 				break
 			}
 		}
@@ -266,7 +267,7 @@ func (r *run) injectFaults(ctx context.Context) bool {
 }
 
 func (r *run) done(n int) bool {
-	return r.interrupted() || r.plan.Faults > 0 && n >= r.plan.Faults || r.plan.For > 0 && time.Since(r.start) >= r.plan.For
+	return r.interrupted() || (r.plan.Faults > 0 && n >= r.plan.Faults) || (r.plan.For > 0 && time.Since(r.start) >= r.plan.For)
 }
 
 // waitAck waits until a write that begins after this call is acknowledged.

@@ -141,7 +141,10 @@ func (s Soak) chunk(ctx context.Context, st *SoakState, seed uint64, faults int)
 	if err := s.save(*st); err != nil {
 		return nil, err
 	}
-	p.Seed, p.Faults, p.For, p.Out = seed, faults, 0, filepath.Join(s.Dir, fmt.Sprint(seed))
+	p.Seed = seed
+	p.Faults = faults
+	p.For = 0
+	p.Out = filepath.Join(s.Dir, fmt.Sprint(seed))
 	v, err := Run(ctx, p)
 	if ctx.Err() != nil && len(v.Faults) == 0 {
 		st.Running = ""
@@ -198,7 +201,9 @@ func (st SoakState) String() string {
 func (st SoakState) total() string {
 	var b strings.Builder
 	var took time.Duration
-	bad, acked, failovers := 0, 0, 0
+	bad := 0
+	acked := 0
+	failovers := 0
 	for _, c := range st.Chunks {
 		took += c.Took
 		failovers += c.Failovers

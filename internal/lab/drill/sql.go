@@ -73,7 +73,8 @@ func (o *sqlLoad) session(conn *sql.Conn, client int, s statements.Session) erro
 	o.log.session(client, s.Scenarios)
 	for _, step := range s.Steps {
 		wait(o.ctx, rand.N(sqlPause))
-		if o.env.Pace.wait(o.ctx); o.ctx.Err() != nil {
+		o.env.Pace.wait(o.ctx)
+		if o.ctx.Err() != nil {
 			return o.ctx.Err()
 		}
 		if outcome, err := o.step(conn, client, step); outcome == Unknown {

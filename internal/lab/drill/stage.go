@@ -175,7 +175,11 @@ func (s *Stage) Ports() []Ports {
 // Open returns a pool for a port.
 func (s *Stage) Open(addr, database string, with ...Setting) (*sql.DB, error) {
 	cfg := mysql.NewConfig()
-	cfg.User, cfg.Passwd, cfg.Net, cfg.Addr, cfg.DBName = s.User, s.password, "tcp", addr, database
+	cfg.User = s.User
+	cfg.Passwd = s.password
+	cfg.Net = "tcp"
+	cfg.Addr = addr
+	cfg.DBName = database
 	cfg.Timeout = 12 * time.Second
 	return openPool(cfg, with)
 }
@@ -238,7 +242,8 @@ func (s *Stage) ownServers(ctx context.Context) (map[string]int, error) {
 		if other, ok := own[id]; ok {
 			return nil, fmt.Errorf("the read-only ports of %s and %s lead to the same server; see read_port.forward", s.Nodes[other].Name, n.Name)
 		}
-		if errs = append(errs, err); err == nil {
+		errs = append(errs, err)
+		if err == nil {
 			own[id] = i
 		}
 	}

@@ -90,7 +90,8 @@ func (t timeline) compare(ctx context.Context, c Target, at time.Time) error {
 	var errs []error
 	for load := range t.writes {
 		violations, err := timelineChecks[load](ctx, c, c.Ports()[0], t.asOf(load, at))
-		if errs = append(errs, err); len(violations) > 0 {
+		errs = append(errs, err)
+		if len(violations) > 0 {
 			errs = append(errs, fmt.Errorf("workload %s: %s", load, strings.Join(violations, "; ")))
 		}
 	}

@@ -95,7 +95,9 @@ func startWorkload(ctx context.Context, w *Workload) (*Workload, error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx)
-	w.cancel, w.outcomes, w.errs = cancel, map[int64]Outcome{}, map[string]int{}
+	w.cancel = cancel
+	w.outcomes = map[int64]Outcome{}
+	w.errs = map[string]int{}
 	base := time.Now().UnixMilli() * 1_000
 	for _, p := range w.target.Ports() {
 		for i := range int64(max(w.perNode, 1)) {

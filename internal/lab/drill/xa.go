@@ -252,7 +252,9 @@ func checkXA(node int, txns map[int64]*xaTxn, rows map[int64]int64, prepared map
 		}
 	}
 	for id, t := range txns {
-		there, half, waits := rows[id] == xaParts, rows[id] != 0 && rows[id] != xaParts, prepared[id]
+		there := rows[id] == xaParts
+		half := rows[id] != 0 && rows[id] != xaParts
+		waits := prepared[id]
 		note(id, half, "partially applied")
 		note(id, waits && rows[id] != 0, "prepared but already visible")
 		note(id, t.prepared == Refused && (there || waits), ghostRows)

@@ -69,7 +69,7 @@ func TestXACheckFindsViolations(t *testing.T) {
 			prepared[id] = true
 		}
 		wrong := checkXA(1, txns, c.rows, prepared)
-		if c.want == "" && len(wrong) > 0 || c.want != "" && !slices.ContainsFunc(wrong, func(w string) bool { return strings.Contains(w, c.want) }) {
+		if (c.want == "" && len(wrong) > 0) || (c.want != "" && !slices.ContainsFunc(wrong, func(w string) bool { return strings.Contains(w, c.want) })) {
 			t.Errorf("%s: %q", c.name, wrong)
 		}
 	}
@@ -95,7 +95,7 @@ func TestLargeTransactionCheckFindsViolations(t *testing.T) {
 		{"never written", map[int64]int64{2: 10, 9: 1}, "never written, such as [9]"},
 	} {
 		wrong := l.check(1, c.good)
-		if c.want == "" && len(wrong) > 0 || c.want != "" && (len(wrong) != 1 || !strings.Contains(wrong[0], c.want)) {
+		if (c.want == "" && len(wrong) > 0) || (c.want != "" && (len(wrong) != 1 || !strings.Contains(wrong[0], c.want))) {
 			t.Errorf("%s: %q", c.name, wrong)
 		}
 	}

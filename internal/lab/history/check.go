@@ -82,7 +82,8 @@ func (b *analysis) lostUpdates() {
 			if _, known := read[o.Key]; o.Append == 0 && !known && !wrote[o.Key] {
 				read[o.Key] = len(o.Read)
 			}
-			if _, known := read[o.Key]; o.Append != 0 && !wrote[o.Key] {
+			_, known := read[o.Key]
+			if o.Append != 0 && !wrote[o.Key] {
 				wrote[o.Key] = true
 				if known {
 					s := state{o.Key, read[o.Key]}
@@ -98,7 +99,7 @@ func (b *analysis) lostUpdates() {
 		}
 	}
 	sort.Slice(states, func(i, j int) bool {
-		return states[i].key < states[j].key || states[i].key == states[j].key && states[i].len < states[j].len
+		return states[i].key < states[j].key || (states[i].key == states[j].key && states[i].len < states[j].len)
 	})
 	for _, s := range states {
 		is := by[s]

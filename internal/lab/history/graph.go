@@ -162,7 +162,9 @@ type frame struct {
 
 func (s *tarjan) enter(v int32) frame {
 	s.next++
-	s.num[v], s.low[v], s.on[v] = s.next, s.next, true
+	s.num[v] = s.next
+	s.low[v] = s.next
+	s.on[v] = true
 	s.stack = append(s.stack, v)
 	return frame{v, 0}
 }

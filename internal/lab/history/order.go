@@ -199,7 +199,9 @@ func (b *analysis) checkReads(i int) {
 		case known[k] && !slices.Equal(o.Read[:before], read[k]):
 			b.found.add(Internal, "list %d was %s, and after its own append %s: T%d %v", k, shorten(read[k]), shorten(o.Read), i, t)
 		}
-		read[k], known[k], own[k] = o.Read, true, nil
+		read[k] = o.Read
+		known[k] = true
+		own[k] = nil
 		b.checkRead(i, o)
 	}
 }

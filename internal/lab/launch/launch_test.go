@@ -20,7 +20,7 @@ func TestClusterReadinessDependsOnMemberStates(t *testing.T) {
 		"node 1 is promoting":           {{ID: 1, State: api.StatePromoting}, follower},
 		"nodes 1 and 2 are both master": {master, {ID: 2, State: api.StateMaster, Master: true}},
 	} {
-		if got, err := Serving(members); fmt.Sprint(err) != want || err == nil && got.ID != master.ID {
+		if got, err := Serving(members); fmt.Sprint(err) != want || (err == nil && got.ID != master.ID) {
 			t.Errorf("got node %d and %v, want %s", got.ID, err, want)
 		}
 	}

@@ -176,7 +176,7 @@ func TestLinkShapingDeterminesWhenFramesArrive(t *testing.T) {
 		var l lane
 		for i, size := range c.sizes {
 			due, ok := l.due(c.shape, size, begin, 0.5)
-			if got := due.Sub(begin); ok != (c.want[i] > 0) || ok && c.want[i] > 1 && got != c.want[i] {
+			if got := due.Sub(begin); ok != (c.want[i] > 0) || (ok && c.want[i] > 1 && got != c.want[i]) {
 				t.Errorf("%s: frame %d is due after %v (%v), want %v", c.name, i, got, ok, c.want[i])
 			}
 		}

@@ -71,7 +71,9 @@ func Mount(opt Options) (*Disk, error) {
 
 // mount mounts the FUSE file system.
 func (d *Disk) mount() error {
-	d.dirs, d.frozen, d.cutting = map[uint64][]fuse.DirEntry{}, false, false
+	d.dirs = map[uint64][]fuse.DirEntry{}
+	d.frozen = false
+	d.cutting = false
 	// Child processes must not inherit the FUSE descriptor, so prevent forks until it is marked
 	// close-on-exec. If a child held the descriptor when this process died, requests to the disk
 	// would hang instead of failing. Processes that use the disk could then not be killed, even

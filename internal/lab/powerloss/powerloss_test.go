@@ -210,7 +210,7 @@ func TestRandomPowerCutNeverTearsSectors(t *testing.T) {
 				if n >= 10 {
 					old++
 				}
-			case s[0] == 'b' && n >= 10 || s[0] == 0 && n >= sectors:
+			case (s[0] == 'b' && n >= 10) || (s[0] == 0 && n >= sectors):
 				fresh++
 			default:
 				t.Fatalf("seed %d: sector %d of %d holds %q", seed, n, len(b)/sectorSize, s[0])

@@ -194,7 +194,7 @@ func (t *tree) sync(n *inode) {
 	}
 	rest := t.pending[:0:0]
 	for _, c := range t.pending {
-		if c.touches(n, "") || journal && (c[0].dir.area == n.area || slices.Contains(t.journal, "")) {
+		if c.touches(n, "") || (journal && (c[0].dir.area == n.area || slices.Contains(t.journal, ""))) {
 			t.commit([]change{c})
 		} else {
 			rest = append(rest, c)

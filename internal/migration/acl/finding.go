@@ -90,7 +90,7 @@ func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 	accounts := map[string][]string{"dormant_grants": t.dormant}
 	reachable := map[string]bool{}
 	for _, a := range j.Source {
-		reachable[a.User] = reachable[a.User] || !a.Locked && t.matchesClients(a.Host)
+		reachable[a.User] = reachable[a.User] || (!a.Locked && t.matchesClients(a.Host))
 	}
 	for i := range j.Source {
 		a := &j.Source[i]
@@ -120,7 +120,7 @@ func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (names []string) {
 	have := t.accounts[a.Name]
 	managed := j.manages(a, have)
-	same := have != nil && (have.Credentials == a.Credentials || have.convertedFrom(a) || a.verifiable() && a.Hash == "" && have.Hash == "")
+	same := have != nil && (have.Credentials == a.Credentials || have.convertedFrom(a) || (a.verifiable() && a.Hash == "" && have.Hash == ""))
 	if !managed && have != nil && !a.root() && !j.Replicated && t.lacks(have, a) {
 		names = append(names, "own_privileges")
 	}

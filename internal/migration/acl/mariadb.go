@@ -200,7 +200,7 @@ func fromMariaDB(tables map[string][]row) ([]Account, error) {
 			return nil, fmt.Errorf("read the attributes of %v: %w", name, err)
 		}
 		a := p.account(name)
-		packaged := a.User == "mariadb.sys" || name == Name{"mysql", "localhost"} && a.Plugin == socketPlugin
+		packaged := a.User == "mariadb.sys" || (name == Name{"mysql", "localhost"} && a.Plugin == socketPlugin)
 		if !packaged && !a.reserved() {
 			m[name], defaultRoles[name] = &a, p.DefaultRole
 		}
@@ -261,7 +261,8 @@ func (m mariaDBAccounts) nameRoles() {
 		if name.Host != "" {
 			continue
 		}
-		if a.Host = "%"; m[a.Name] != nil {
+		a.Host = "%"
+		if m[a.Name] != nil {
 			a.Host = "role.invalid"
 			a.Lost = append(a.Lost, "the role's name without a host, which belongs to a user")
 		}

@@ -42,7 +42,8 @@ func (a *Account) mark() mark {
 // withMark returns an attribute with its mark replaced.
 func withMark(attribute string, m mark) string {
 	object := decode(attribute)
-	if delete(object, markKey); m != (mark{}) {
+	delete(object, markKey)
+	if m != (mark{}) {
 		object[markKey] = m
 	}
 	return encode(object)
@@ -84,7 +85,8 @@ func fingerprint(secret string, converted Credentials) string {
 func decode(attribute string) map[string]any {
 	var object map[string]any
 	d := json.NewDecoder(strings.NewReader(attribute))
-	if d.UseNumber(); d.Decode(&object) != nil || object == nil {
+	d.UseNumber()
+	if d.Decode(&object) != nil || object == nil {
 		return map[string]any{}
 	}
 	return object

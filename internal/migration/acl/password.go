@@ -24,7 +24,7 @@ func (c Credentials) verifiable() bool {
 
 // accepts reports whether a password matches the primary or the secondary hash.
 func (c Credentials) accepts(password string) bool {
-	return credential.Matches(c.Plugin, c.Hash, password) || c.Secondary != "" && credential.Matches(c.Plugin, c.Secondary, password)
+	return credential.Matches(c.Plugin, c.Hash, password) || (c.Secondary != "" && credential.Matches(c.Plugin, c.Secondary, password))
 }
 
 // hashPassword returns caching_sha2_password credentials for a password. The hash is computed here

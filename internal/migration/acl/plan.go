@@ -216,7 +216,8 @@ func alter(have, want *Account) []string {
 		clauses += map[bool]string{true: " ACCOUNT LOCK", false: " ACCOUNT UNLOCK"}[want.Locked]
 	}
 	patch := mergePatch(decode(have.Attribute), decode(want.Attribute))
-	if delete(patch, patternsKey); len(patch) > 0 {
+	delete(patch, patternsKey)
+	if len(patch) > 0 {
 		clauses += " ATTRIBUTE " + sqltext.Text(encode(patch))
 	}
 	if clauses != "" {

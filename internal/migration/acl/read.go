@@ -94,7 +94,7 @@ func (r row) privileges() []string {
 // added to ALL.
 func (r row) allPrivileges() bool {
 	for column, value := range r {
-		if column == "create_role_priv" || strings.HasSuffix(column, "_priv") && column != "grant_priv" && value != "Y" {
+		if column == "create_role_priv" || (strings.HasSuffix(column, "_priv") && column != "grant_priv" && value != "Y") {
 			return false
 		}
 	}

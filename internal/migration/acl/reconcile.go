@@ -47,7 +47,9 @@ func (r Refusal) Error() string { return r.Err.Error() }
 func (r Refusal) Unwrap() error { return r.Err }
 
 // owns reports whether an account in the cluster was created by this import.
-func (j *Job) owns(a *Account) bool { return j.Copied[a.Name] || j.ID != "" && a.mark().Source == j.ID }
+func (j *Job) owns(a *Account) bool {
+	return j.Copied[a.Name] || (j.ID != "" && a.mark().Source == j.ID)
+}
 
 // Imports reports whether a source account is imported automatically, without an explicit request.
 func (a *Account) Imports() bool { return !a.root() }
@@ -131,7 +133,9 @@ func (r *Reconciler) steps(ctx context.Context, j *Job, t *target, requested map
 		case requested[source.Name]:
 			want := *have
 			c, fingerprint, _ := r.credentials(j, t, source)
-			want.Credentials, want.Locked, want.Expired = c, source.Locked, source.Expired
+			want.Credentials = c
+			want.Locked = source.Locked
+			want.Expired = source.Expired
 			want.Attribute = withMark(have.Attribute, mark{Source: have.mark().Source, Password: fingerprint})
 			steps = append(steps, t.plan(have, &want)...)
 		}
@@ -156,7 +160,9 @@ func (j *Job) manages(source, have *Account) bool {
 
 // desired returns the account that the cluster should have for a source account.
 func (r *Reconciler) desired(ctx context.Context, j *Job, t *target, source *Account) (*Account, error) {
-	want, m, usable := *source, mark{}, false
+	want := *source
+	m := mark{}
+	usable := false
 	want.Credentials, m.Password, usable = r.credentials(j, t, source)
 	want.Locked = source.Locked || !usable
 	if !j.Copied[source.Name] {
@@ -240,14 +246,14 @@ var (
 // accepted, but only if the name identifies a single account.
 func (r *Reconciler) SetPassword(ctx context.Context, j Job, name Name, password string) ([]Name, error) {
 	named := slices.DeleteFunc(slices.Clone(j.Source), func(a Account) bool {
-		return a.User != name.User || name.Host != "" && !strings.EqualFold(a.Host, name.Host) || name.Host == "" && a.Name == restricted
+		return a.User != name.User || (name.Host != "" && !strings.EqualFold(a.Host, name.Host)) || (name.Host == "" && a.Name == restricted)
 	})
 	if len(named) == 0 {
 		return nil, ErrNoAccount
 	}
 	requested := map[Name]bool{}
 	for _, a := range named {
-		if a.verifiable() && a.accepts(password) || !a.verifiable() && len(named) == 1 {
+		if (a.verifiable() && a.accepts(password)) || (!a.verifiable() && len(named) == 1) {
 			r.cachePassword(&a, password)
 			requested[a.Name] = true
 		}

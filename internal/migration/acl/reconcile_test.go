@@ -40,7 +40,11 @@ var objects = []string{
 
 func open(t *testing.T, socket, user, password string) *sql.DB {
 	c := mysql.NewConfig()
-	c.Net, c.Addr, c.User, c.Passwd, c.Logger = "unix", socket, user, password, &mysql.NopLogger{}
+	c.Net = "unix"
+	c.Addr = socket
+	c.User = user
+	c.Passwd = password
+	c.Logger = &mysql.NopLogger{}
 	connector, err := mysql.NewConnector(c)
 	if err != nil {
 		t.Fatal(err)

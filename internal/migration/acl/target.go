@@ -38,7 +38,8 @@ func readTarget(ctx context.Context, q Queryer) (*target, error) {
 	}
 	for i := range accounts {
 		a := &accounts[i]
-		if t.accounts[a.Name] = a; a.mark().Password != "" {
+		t.accounts[a.Name] = a
+		if a.mark().Password != "" {
 			t.converted = append(t.converted, a)
 		}
 	}

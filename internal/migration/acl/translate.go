@@ -40,7 +40,7 @@ func (t *target) translate(a *Account) []Grant {
 func (t *target) globalGrants(a *Account) []Grant {
 	var all []Grant
 	for _, g := range append(a.grantsAt(Global), a.grantsAt(Dynamic)...) {
-		grantable := g.Grantable || g.Level == Global && a.HasGlobal(grantOption)
+		grantable := g.Grantable || (g.Level == Global && a.HasGlobal(grantOption))
 		for _, p := range allowed(g.Privilege) {
 			switch {
 			case t.privileges != nil && !t.privileges[p]:

@@ -84,7 +84,8 @@ func (s *Server) CheckAppliesAll(ctx context.Context) error {
 	for _, v := range variables {
 		options = append(options, newTerms.Replace(v[0])+" = "+v[1])
 	}
-	if slices.Sort(options); len(options) == 0 {
+	slices.Sort(options)
+	if len(options) == 0 {
 		return nil
 	}
 	return hint.Add(fmt.Errorf("%w: %s", ErrDiscards, strings.Join(slices.Compact(options), ", ")),

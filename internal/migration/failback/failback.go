@@ -120,7 +120,7 @@ func (p Position) before(o Position) bool {
 	if p.File == o.File {
 		return p.Offset < o.Offset
 	}
-	return len(p.File) < len(o.File) || len(p.File) == len(o.File) && p.File < o.File
+	return len(p.File) < len(o.File) || (len(p.File) == len(o.File) && p.File < o.File)
 }
 
 // Replica is the state of the server's replication.
@@ -260,7 +260,7 @@ func (s *Server) await(ctx context.Context, through Position, starting bool) (Re
 			return r, err
 		case r.Configured && !r.Applied.before(through):
 			return r, nil
-		case r.Problem != "" || !r.Running && !starting:
+		case r.Problem != "" || (!r.Running && !starting):
 			return r, r.stopped()
 		}
 		if err := retry.Sleep(ctx, pollInterval); err != nil {

@@ -38,13 +38,16 @@ func parseGlob(text string) (g glob, rest string, err error) {
 			}
 			return append(g, part), text, nil
 		case text[0] == '*':
-			g, part, text = append(g, part), "", text[1:]
+			g = append(g, part)
+			part = ""
+			text = text[1:]
 		case text[0] == '`':
 			quoted, after, closed := strings.Cut(text[1:], "`")
 			if !closed {
 				return nil, "", errors.New("a backtick is not closed")
 			}
-			if part, text = part+quoted, after; strings.HasPrefix(after, "`") {
+			part, text = part+quoted, after
+			if strings.HasPrefix(after, "`") {
 				part += "`"
 			}
 		default:

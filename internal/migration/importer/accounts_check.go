@@ -25,7 +25,9 @@ func (c *checker) accounts(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		job.Cluster, job.ID, job.Copied = c.target.db, imported.ID, imported.Accounts
+		job.Cluster = c.target.db
+		job.ID = imported.ID
+		job.Copied = imported.Accounts
 	}
 	c.primaryGrants(source)
 	findings, err := acl.Examine(ctx, job)

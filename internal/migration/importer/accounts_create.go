@@ -20,7 +20,8 @@ func (m *objectCreator) accounts(ctx context.Context, objects []Object) (locked 
 		if err := json.Unmarshal([]byte(o.Text), &a); err != nil {
 			return nil, fmt.Errorf("decode account %s@%s: %w", o.Name, o.Schema, err)
 		}
-		if job.Source = append(job.Source, a.Account); a.Self {
+		job.Source = append(job.Source, a.Account)
+		if a.Self {
 			job.Self = a.Name
 		}
 	}

@@ -95,7 +95,9 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 		if source.Supports(true) != nil {
 			return r, nil
 		}
-		list, facts.CopyOnly, facts.Findings = mariaDBChecks, true, nil
+		list = mariaDBChecks
+		facts.CopyOnly = true
+		facts.Findings = nil
 	} else if source.Version.Before(5, 7, 0) {
 		r.add(unsupportedVersion(source))
 		return r, nil
@@ -218,7 +220,7 @@ func (c *checker) privileges(ctx context.Context) error {
 	if len(lacks) > 0 {
 		c.report.add(Finding{Name: "privileges", Severity: Blocker, What: "the account lacks " + strings.Join(lacks, ", "), Do: grantPrivilegesHint})
 	}
-	if pauses := have["ALL PRIVILEGES"] || have["LOCK TABLES"] && (have["RELOAD"] || have["FLUSH_TABLES"]); !pauses {
+	if pauses := have["ALL PRIVILEGES"] || (have["LOCK TABLES"] && (have["RELOAD"] || have["FLUSH_TABLES"])); !pauses {
 		c.report.add(Finding{
 			Name: "snapshot_wait", Severity: Note, What: "without RELOAD and LOCK TABLES, a snapshot can start only during a gap in the writes",
 			Do: "no action is needed; if the import keeps retrying, grant both ON *.*, or stop writes for a second",
@@ -316,7 +318,7 @@ func (c *checker) retention(context.Context) error {
 	}
 	retention := time.Duration(c.source.number("binlog_expire_logs_seconds")) * time.Second
 	change := "SET GLOBAL binlog_expire_logs_seconds = "
-	if days := c.source.number("expire_logs_days"); retention == 0 && days > 0 || c.source.Version.Before(8, 0, 0) {
+	if days := c.source.number("expire_logs_days"); (retention == 0 && days > 0) || c.source.Version.Before(8, 0, 0) {
 		retention, change = time.Duration(days)*24*time.Hour, "SET GLOBAL expire_logs_days = "
 	}
 	need := time.Duration(c.report.Bytes/minCopyRate)*time.Second + time.Hour

@@ -32,7 +32,8 @@ func (c *checker) engine(ctx context.Context) error {
 		reasons = append(reasons, f.Affected...)
 		summaries = append(summaries, f.Summary)
 	}
-	if c.report.Series = latestSeries; len(reasons) > 0 && (c.source.Version.MariaDB || c.source.Version.Before(9, 0, 0)) {
+	c.report.Series = latestSeries
+	if len(reasons) > 0 && (c.source.Version.MariaDB || c.source.Version.Before(9, 0, 0)) {
 		c.report.Series = compatibleSeries
 	}
 	if c.report.Series == compatibleSeries && !strings.HasPrefix(c.variables["version"], "8.") {

@@ -91,5 +91,5 @@ func (c *checker) unknownLogFormats() (options []string) {
 // later: the account would just see no scheduled events.
 func MayFailBack(ctx context.Context, server table.Queryer) (bool, error) {
 	has, err := globalPrivileges(ctx, server)
-	return has["ALL PRIVILEGES"] || has["RELOAD"] && has["EVENT"] && (has["SUPER"] || has["REPLICATION_SLAVE_ADMIN"]), err
+	return has["ALL PRIVILEGES"] || (has["RELOAD"] && has["EVENT"] && (has["SUPER"] || has["REPLICATION_SLAVE_ADMIN"])), err
 }

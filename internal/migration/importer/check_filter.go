@@ -49,7 +49,8 @@ func (c *checker) selection(ctx context.Context) error {
 	var keys, code []string
 	for _, o := range c.objects {
 		for _, name := range references(o) {
-			switch text := fmt.Sprintf("%v refers to %v", o, name); {
+			text := fmt.Sprintf("%v refers to %v", o, name)
+			switch {
 			case !excluded[name]:
 			case o.Kind == catalog.Table:
 				keys = append(keys, text)

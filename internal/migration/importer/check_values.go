@@ -38,7 +38,8 @@ func (c *checker) asciiColumns(ctx context.Context) error {
 	for _, r := range columns {
 		found, err := c.list(ctx, "SELECT /*+ MAX_EXECUTION_TIME("+scanMilliseconds+") */ 1 FROM "+table.Name{Schema: r[0], Name: r[1]}.Quoted()+
 			" WHERE "+nonASCII(sqltext.Name(r[2]))+" LIMIT 1")
-		switch name := strings.Join(r, "."); {
+		name := strings.Join(r, ".")
+		switch {
 		case wire.HasCode(err, wire.CodeQueryTimeout):
 			unknown = append(unknown, name)
 		case err != nil && !catalog.IsDropped(err):

@@ -217,7 +217,9 @@ func (c *Comparison) skip(s Skip) {
 
 // nextTable advances to the next table.
 func (c *Comparison) nextTable() {
-	c.remaining, c.cursor, c.failures = c.remaining[1:], table.Range{}, 0
+	c.remaining = c.remaining[1:]
+	c.cursor = table.Range{}
+	c.failures = 0
 }
 
 // compareNextChunk compares the next chunk of a table.
@@ -250,7 +252,8 @@ func (c *Comparison) compareNextChunk(ctx context.Context, v View, current catal
 	default:
 		c.Differ = append(c.Differ, d)
 	}
-	if c.cursor = chunk.Rest(); chunk.Through == nil || d.What != "" {
+	c.cursor = chunk.Rest()
+	if chunk.Through == nil || d.What != "" {
 		c.Tables++
 		c.nextTable()
 	}
@@ -334,7 +337,8 @@ func (d *Difference) count(left map[table.Digest]int, keys map[table.Digest]stri
 	for _, n := range left {
 		there, here = there+max(n, 0), here-min(n, 0)
 	}
-	if d.Rows = max(there, here); len(keys) == 0 {
+	d.Rows = max(there, here)
+	if len(keys) == 0 {
 		return
 	}
 	for _, k := range keys {

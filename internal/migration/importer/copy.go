@@ -157,7 +157,11 @@ func (c *copier) begin(ctx context.Context) (*Record, error) {
 	if r == nil {
 		r = &Record{created: map[catalog.ID]string{}}
 	}
-	r.Source, r.Address, r.InitialGTIDs, r.Position, r.Kept = source, c.source.address, c.source.executed(), nil, nil
+	r.Source = source
+	r.Address = c.source.address
+	r.InitialGTIDs = c.source.executed()
+	r.Position = nil
+	r.Kept = nil
 	r.PriorCutover = c.o.PriorCutover
 	return r, nil
 }

@@ -124,7 +124,7 @@ func (o *Source) tables(ctx context.Context, from table.Queryer) ([]catalog.Tabl
 		return nil, fmt.Errorf("examine the source server: %w", err)
 	}
 	return slices.DeleteFunc(all, func(t catalog.TableStatus) bool {
-		return t.Type != catalog.BaseTable && t.Type != "SYSTEM VERSIONED" || !o.selects(t.Table.Schema, t.Table.Name)
+		return (t.Type != catalog.BaseTable && t.Type != "SYSTEM VERSIONED") || !o.selects(t.Table.Schema, t.Table.Name)
 	}), nil
 }
 

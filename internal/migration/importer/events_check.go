@@ -19,7 +19,8 @@ func (c *checker) events(ctx context.Context) error {
 	}
 	var enabled, replicated []string
 	for _, e := range events {
-		switch name := e.Schema + "." + e.Name; {
+		name := e.Schema + "." + e.Name
+		switch {
 		case !c.source.selects(e.Schema, ""), e.Status == "DISABLED":
 		case e.Status == "ENABLED":
 			enabled = append(enabled, name)

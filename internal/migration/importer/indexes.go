@@ -49,7 +49,7 @@ func splitIndexes(text string) (rest string, indexes []string) {
 		}
 		previous, s = end, s[n+1:]
 	}
-	if firstKeyColumn == "" || autoIncrement != "" && autoIncrement != firstKeyColumn {
+	if firstKeyColumn == "" || (autoIncrement != "" && autoIncrement != firstKeyColumn) {
 		return text, nil // defer nothing, because an AUTO_INCREMENT column needs its index when the table is created
 	}
 	return e.String(), indexes

@@ -43,7 +43,8 @@ func (o *Source) dialect() dialect {
 // id identifies the source server in the Record of an import. It is the server_uuid. MariaDB has no
 // server_uuid, so the ID of a MariaDB server is a hash of its host name, port and data directory.
 func (o *Source) id() string {
-	if v := o.variables; o.Version.MariaDB {
+	v := o.variables
+	if o.Version.MariaDB {
 		return fmt.Sprintf("mariadb-%.12x", sha256.Sum256([]byte(v["hostname"]+":"+v["port"]+":"+v["datadir"])))
 	}
 	return o.variables["server_uuid"]
@@ -98,7 +99,10 @@ func (o *Source) fromMariaDB(d Object) (_ Object, changes []mariadb.Change) {
 	default:
 		var p mariadb.Program
 		p, changes = mariadb.Program{Text: d.Text, Mode: d.Mode(), SQLMode: d.SQLMode, Collation: d.Collation, SchemaCollation: d.SchemaCollation}.Translate()
-		d.Text, d.SQLMode, d.Collation, d.SchemaCollation = p.Text, p.SQLMode, p.Collation, p.SchemaCollation
+		d.Text = p.Text
+		d.SQLMode = p.SQLMode
+		d.Collation = p.Collation
+		d.SchemaCollation = p.SchemaCollation
 	}
 	if general && rewrite.ConvertsToUTF8MB4(d.Text, d.Mode()) && d.Kind != catalog.Table {
 		changes = append(changes, mariadb.Change{

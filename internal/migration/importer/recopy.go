@@ -147,7 +147,9 @@ func (c *tableRecopy) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	c.source.size, c.autoIncrement, c.planner = chunkRows(status.RowLength, maxCompared), status.AutoIncrement, table.NewPlanner(c.copied)
+	c.source.size = chunkRows(status.RowLength, maxCompared)
+	c.autoIncrement = status.AutoIncrement
+	c.planner = table.NewPlanner(c.copied)
 	if err := c.redefine(ctx); err != nil {
 		return err
 	}
@@ -207,7 +209,8 @@ func (c *tableRecopy) replace(ctx context.Context, chunks []differingChunk) (equ
 			chunks = []differingChunk{{task: task{sourceTable: c.source}}}
 		}
 	}
-	if each(c.insertMissing); err == nil {
+	each(c.insertMissing)
+	if err == nil {
 		err = c.flush(ctx)
 	}
 	if err == nil && c.autoIncrement > 1 {

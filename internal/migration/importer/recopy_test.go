@@ -44,7 +44,9 @@ func TestRecopyingRandomTablesRestoresSourceValues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	here, replica, applier := sessions[0].Conn, sessions[1].Conn, sessions[2].Conn
+	here := sessions[0].Conn
+	replica := sessions[1].Conn
+	applier := sessions[2].Conn
 	apply := func(ctx context.Context, c Change) error {
 		if c.Rows == nil {
 			return table.Exec(ctx, applier, c.Statement)
@@ -69,7 +71,7 @@ func TestRecopyingRandomTablesRestoresSourceValues(t *testing.T) {
 		}
 		want, got := tablegen.Images(t, there, "d", g.Name), tablegen.Images(t, here, "d", g.Name)
 		pinned := pinnedExpression.MatchString(strings.Join(g.Definitions("d"), ""))
-		if equal := slices.Equal(want, got); res.Equal != equal || !equal && !pinned {
+		if equal := slices.Equal(want, got); res.Equal != equal || (!equal && !pinned) {
 			t.Errorf("reported as equal: %t\nsource %.2000q\nreplica %.2000q", res.Equal, want, got)
 		}
 	})

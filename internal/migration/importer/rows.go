@@ -140,7 +140,7 @@ func (m *chunkCopier) attempt(ctx context.Context, conn *sql.Conn, t task, clean
 		}
 	}
 	warning, err := m.writeRows(ctx, conn, t)
-	if err != nil || warning == "" && !m.verify {
+	if err != nil || (warning == "" && !m.verify) {
 		return err
 	}
 	same, _, err := t.chunkMatches(ctx, m.from.Conn, conn)

@@ -60,7 +60,9 @@ func (b *batch) flush(ctx context.Context) error {
 	m.rows += rows
 	m.done.rows.Add(rows)
 	m.done.bytes.Add(int64(len(m.buf) + b.insertBytes))
-	b.buffered, b.inserts, b.insertBytes = 0, nil, 0
+	b.buffered = 0
+	b.inserts = nil
+	b.insertBytes = 0
 	if m.buf = m.buf[:0]; cap(m.buf) > 4*batchBytes {
 		m.buf = nil // release the memory of a large row
 	}

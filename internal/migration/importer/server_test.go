@@ -58,7 +58,9 @@ func startSeries(t *testing.T, series string, options ...string) *sourceServer {
 	args := []string{"--server-id=7", "--log-bin=old", "--max-allowed-packet=1G", "--secure-file-priv=", "--performance-schema=ON"}
 	s := mysqltest.Start(t, mysqltest.Options{Template: template, TCP: true, Args: append(args, options...)})
 	o := &sourceServer{Config: mysql.NewConfig(), db: s.DB, server: s}
-	o.User, o.Net, o.Addr = "root", "unix", s.Socket
+	o.User = "root"
+	o.Net = "unix"
+	o.Addr = s.Socket
 	return o
 }
 

@@ -63,7 +63,9 @@ func (o *Source) readDefinitions(ctx context.Context) (r definitionsReading, err
 		return r, err
 	}
 	last, ownLast, err := countDDL(ctx, conn)
-	r.first, r.last, r.own = first, last, ownLast-ownFirst
+	r.first = first
+	r.last = last
+	r.own = ownLast - ownFirst
 	return r, err
 }
 

@@ -145,5 +145,5 @@ func (r *tableRead) mayBlock(waiter []string) bool {
 		return slices.ContainsFunc(s, func(t sqltext.Token) bool { return strings.EqualFold(t.Value(), name) })
 	}
 	return waiter[1] == "Waiting for table flush" || len(waiter[2]) == table.ShownBytes || names(r.table.Name) ||
-		d.Kind == ddl.Database && names(r.table.Schema) || d.Is(ddl.Drop, ddl.Trigger)
+		(d.Kind == ddl.Database && names(r.table.Schema)) || d.Is(ddl.Drop, ddl.Trigger)
 }

@@ -138,7 +138,8 @@ func checkSnapshots(t *testing.T, old *sourceServer, from *Source, write func() 
 				t.Errorf("a reader sees %d new rows, but %d transactions precede %+v (%v)", rows-rowsAtFirst, want, s.at, err)
 			}
 		}
-		if before, _ := gtid.ParseSet(first.at.GTIDs); s.at.GTIDs != "" {
+		before, _ := gtid.ParseSet(first.at.GTIDs)
+		if s.at.GTIDs != "" {
 			if set, _ := gtid.ParseSet(s.at.GTIDs); int(set.Count()-before.Count()) != want {
 				t.Errorf("the GTID set %v does not have %d more transactions than %v", set, want, before)
 			}
@@ -223,7 +224,8 @@ func checkAbandonedPause(t *testing.T, old *sourceServer, from *Source) {
 	}
 	run(t, old.db, "SET SESSION lock_wait_timeout = 3", "INSERT INTO app.t VALUES ()")
 	const errLockWaitTimeout = 1205
-	if <-p.requests[0].done; !wire.HasCode(p.requests[0].err, errLockWaitTimeout) {
+	<-p.requests[0].done
+	if !wire.HasCode(p.requests[0].err, errLockWaitTimeout) {
 		t.Errorf("the lock request ended with %v; it must never be granted", p.requests[0].err)
 	}
 }

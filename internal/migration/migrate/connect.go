@@ -44,12 +44,17 @@ func (s Source) startReplication(ctx context.Context, c *api.Client, at importer
 	if req.Port, err = strconv.Atoi(port); err != nil {
 		return api.FollowStatus{}, hint.Usage(fmt.Sprintf("%q is not a port number", port), "")
 	}
-	req.Host, req.User, req.Password = host, e.User, e.Password
-	req.CA, req.Others, req.By = e.CA, e.Addrs[1:], c.By
+	req.Host = host
+	req.User = e.User
+	req.Password = e.Password
+	req.CA = e.CA
+	req.Others = e.Addrs[1:]
+	req.By = c.By
 	if e.TLS != endpoint.TLSPreferred { // omit the default, because earlier releases reject the field
 		req.TLS = string(e.TLS)
 	}
-	if req.GTIDs = at.GTIDs; at.GTIDs == "" {
+	req.GTIDs = at.GTIDs
+	if at.GTIDs == "" {
 		req.File, req.Position = at.File, at.Offset
 	}
 	return api.StartFollow.Call(ctx, c, req)

@@ -40,7 +40,8 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 		return res, err
 	}
 	about, password := s.About, link.Password
-	if about.By = c.By; s.NeedsNativePassword() {
+	about.By = c.By
+	if s.NeedsNativePassword() {
 		about.NativeHash, password = wire.BridgedPassword(link.Password)
 	}
 	cutover, err := api.SetFormerSource.Call(ctx, c, about)

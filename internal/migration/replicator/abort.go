@@ -53,8 +53,11 @@ func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.Follow
 		if !ok {
 			return entry.Change{}, errNotReplicating
 		}
-		st.Release = st.Release || st.Finishing && !st.ReadOnly
-		st.Aborting, st.Finishing, st.Force, st.Since = true, false, false, time.Now().UTC()
+		st.Release = st.Release || (st.Finishing && !st.ReadOnly)
+		st.Aborting = true
+		st.Finishing = false
+		st.Force = false
+		st.Since = time.Now().UTC()
 		st.Refused, st.Hint = "the import was aborted", ""
 		return stateKey.Change(req.By, st)
 	})

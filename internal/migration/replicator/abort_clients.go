@@ -35,7 +35,7 @@ func (f *Replicator) onClients(ctx context.Context, _ paxos.NodeID, _ peers.Noth
 	before := f.o.Clients()
 	err := retry.Sleep(ctx, observeFor)
 	after := f.o.Clients()
-	return before.Sessions > 0 && after.Sessions > 0 || after.Bytes > before.Bytes, err
+	return (before.Sessions > 0 && after.Sessions > 0) || after.Bytes > before.Bytes, err
 }
 
 // checkNoClients refuses to abort the import while clients use the cluster's read-write ports.

@@ -89,7 +89,7 @@ func (c *cutover) remainingTables(st State, unlogged suspectTables) func(table.N
 		return nil
 	}
 	return func(n table.Name) bool {
-		return skipped[n] || altered != nil && altered(n) && !slices.Contains(st.Accept, n.String())
+		return skipped[n] || (altered != nil && altered(n) && !slices.Contains(st.Accept, n.String()))
 	}
 }
 

@@ -20,14 +20,16 @@ func TestTablesAlteredSinceLastComparisonAreSelected(t *testing.T) {
 		}
 		a.record([]ddl.Name{{Schema: "Shop", Name: "before"}})
 		covered := later()
-		if a.beginEpoch(1); a.since(covered) != nil {
+		a.beginEpoch(1)
+		if a.since(covered) != nil {
 			t.Error("a new connection of the same leader selects tables")
 		}
 		a.record([]ddl.Name{{Schema: "Shop", Name: "After"}})
 		if is := a.since(covered); !is(named("after")) || is(named("before")) || is(named("any")) {
 			t.Error("want exactly the altered table to be selected")
 		}
-		if a.beginEpoch(3); !a.since(covered)(named("any")) {
+		a.beginEpoch(3)
+		if !a.since(covered)(named("any")) {
 			t.Error("DDL that another leader has read is not accounted for")
 		}
 	})

@@ -196,7 +196,8 @@ func (f *Replicator) checkUnusedGTIDs(ctx context.Context, st State, src *source
 	}
 	own := gtid.Source{UUID: uuid}
 	unused := renamed(historyOf(f.o.Journal).inEffect(), own, own)
-	if unused.Subtract(has.executed); unused.Empty() {
+	unused.Subtract(has.executed)
+	if unused.Empty() {
 		return nil
 	}
 	return api.Refused("gtids_reused",

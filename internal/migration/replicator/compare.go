@@ -35,7 +35,9 @@ const (
 	// same transactions on the source and on this node's server. Each attempt can hold up
 	// replication, so the delay doubles up to maxAlignBackoff. While a cut-over waits for the
 	// comparison, the delay is at most awaitedAlignBackoff.
-	minAlignBackoff, maxAlignBackoff, awaitedAlignBackoff = time.Second, time.Minute, 2 * time.Second
+	minAlignBackoff     = time.Second
+	maxAlignBackoff     = time.Minute
+	awaitedAlignBackoff = 2 * time.Second
 	// comparePollInterval is the interval at which the leader checks whether a comparison is due.
 	comparePollInterval = 200 * time.Millisecond
 	// recheckTimeout is how long a cut-over waits for known differences to be compared again.
@@ -73,7 +75,8 @@ type comparison struct {
 func (c *comparison) demand(since time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.asked = time.Now(); since.After(c.demanded) {
+	c.asked = time.Now()
+	if since.After(c.demanded) {
 		c.demanded = since
 	}
 }
@@ -86,7 +89,7 @@ func (c *comparison) backOff(ctx context.Context, delay time.Duration) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		awaited := time.Since(c.asked) < readyTimeout || c.recheckRequested()
-		return time.Since(began) >= delay || awaited && time.Since(began) >= awaitedAlignBackoff
+		return time.Since(began) >= delay || (awaited && time.Since(began) >= awaitedAlignBackoff)
 	})
 }
 
@@ -142,7 +145,9 @@ func (c *comparison) startPass() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.began.IsZero() || c.demanded.After(c.began) {
-		c.rows, c.began, c.running = importer.Comparison{Differ: c.rows.Differ}, time.Now(), nil
+		c.rows = importer.Comparison{Differ: c.rows.Differ}
+		c.began = time.Now()
+		c.running = nil
 	}
 }
 
@@ -165,9 +170,15 @@ func (c *comparison) begin(st State, inherited []api.RowDifference) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.source.sameSource(st) {
-		c.source, c.rows, c.inherited, c.status = st, importer.Comparison{}, inherited, api.FollowCompared{}
+		c.source = st
+		c.rows = importer.Comparison{}
+		c.inherited = inherited
+		c.status = api.FollowCompared{}
 		c.status.SetDifferences(inherited)
-		c.began, c.covered, c.skipped, c.complete = time.Time{}, time.Time{}, nil, nil
+		c.began = time.Time{}
+		c.covered = time.Time{}
+		c.skipped = nil
+		c.complete = nil
 	}
 }
 
@@ -176,17 +187,24 @@ func (c *comparison) publish(done bool, problem error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &c.status
-	s.Rows, s.RowsTotal, s.Tables = c.rows.Rows, max(c.rows.Rows, c.rows.About), c.rows.Tables
-	if s.Problem = ""; problem != nil {
+	s.RowsTotal = max(c.rows.Rows, c.rows.About)
+	s.Rows = c.rows.Rows
+	s.Tables = c.rows.Tables
+	s.Problem = ""
+	if problem != nil {
 		s.Problem = rowdata.Message(problem.Error())
 	}
 	if done {
-		c.skipped, s.Done, c.inherited = c.rows.Skipped, time.Now().UTC(), nil
+		c.skipped = c.rows.Skipped
+		s.Done = time.Now().UTC()
+		c.inherited = nil
 		s.Skipped = nil
 		for _, skip := range c.skipped[:min(len(c.skipped), maxSkipped)] {
 			s.Skipped = append(s.Skipped, rowdata.Message(skip.String()))
 		}
-		c.covered, c.complete, c.began = c.began, c.running, time.Time{}
+		c.covered = c.began
+		c.complete = c.running
+		c.began = time.Time{}
 	}
 	list := slices.Clone(c.inherited)
 	for _, d := range c.rows.Confirmed() {
@@ -299,7 +317,7 @@ func openImporterSource(ctx context.Context, creds login) (*importer.Source, err
 func (c *comparer) due() bool {
 	status, o := c.compared(c.st), c.f.o.Audit()
 	return c.recheckRequested() || c.urgent() || len(c.f.cutover.dueForRecopy(c.st)) > 0 ||
-		o.Enabled && status != nil && (status.Done.IsZero() || time.Since(status.Done) > o.Interval.D() || c.rows.Rows > 0)
+		(o.Enabled && status != nil && (status.Done.IsZero() || time.Since(status.Done) > o.Interval.D() || c.rows.Rows > 0))
 }
 
 // checkLag returns an error if this node's server is too far behind the source for a comparison of
@@ -319,7 +337,8 @@ func (c *comparer) checkLag(ctx context.Context) error {
 	}
 	late := time.Since(c.since)
 	if have.ContainsSet(c.sent) {
-		if c.sent = nil; late < alignTimeout/2 {
+		c.sent = nil
+		if late < alignTimeout/2 {
 			return nil
 		}
 	}
@@ -332,7 +351,8 @@ func (c *comparer) compareOnce(ctx context.Context) error {
 	if stale := c.f.cutover.dueForRecopy(c.st); len(stale) > 0 {
 		return c.recopy(ctx, stale)
 	}
-	if c.startPass(); c.running == nil && !c.r.readsCluster() {
+	c.startPass()
+	if c.running == nil && !c.r.readsCluster() {
 		at := time.Now()
 		activity, err := c.src.Activity(ctx, nil)
 		if err != nil {

@@ -11,18 +11,22 @@ func TestCutOverRestartsOutdatedRowComparison(t *testing.T) {
 	var st State
 	c.startPass()
 	c.began, c.rows.Rows = c.began.Add(-time.Hour), 5
-	if c.startPass(); c.rows.Rows != 5 || c.urgent() || c.outdated() {
+	c.startPass()
+	if c.rows.Rows != 5 || c.urgent() || c.outdated() {
 		t.Fatal("a pass is restarted without a demand")
 	}
 	since := time.Now().Add(-time.Minute)
-	if c.demand(since); !c.urgent() || !c.outdated() {
+	c.demand(since)
+	if !c.urgent() || !c.outdated() {
 		t.Fatal("an earlier pass meets the demand")
 	}
-	if c.startPass(); c.rows.Rows != 0 || c.outdated() || c.coveredFrom(st).After(since) {
+	c.startPass()
+	if c.rows.Rows != 0 || c.outdated() || c.coveredFrom(st).After(since) {
 		t.Fatal("the pass is not restarted")
 	}
 	c.publish(true, nil)
-	if c.demand(since); c.urgent() || !c.coveredFrom(st).After(since) {
+	c.demand(since)
+	if c.urgent() || !c.coveredFrom(st).After(since) {
 		t.Fatal("a later pass does not meet the demand")
 	}
 }
@@ -42,7 +46,8 @@ func TestBackoffIsShortenedWhileCutOverWaits(t *testing.T) {
 		if d := waited(); d < awaitedAlignBackoff || d > awaitedAlignBackoff+time.Second {
 			t.Errorf("the delay during a request is %v", d)
 		}
-		if time.Sleep(readyTimeout); waited() < maxAlignBackoff {
+		time.Sleep(readyTimeout)
+		if waited() < maxAlignBackoff {
 			t.Error("the delay stays short after the operator has given up")
 		}
 	})

@@ -44,7 +44,8 @@ var (
 func (k mismatchKind) judge(found []mismatch, accept []string) ([]api.Problem, error) {
 	var all, refused, names []string
 	for _, m := range found {
-		if all = append(all, m.text); !slices.Contains(accept, m.object) {
+		all = append(all, m.text)
+		if !slices.Contains(accept, m.object) {
 			refused, names = append(refused, m.text), append(names, m.object)
 		}
 	}

@@ -54,12 +54,14 @@ func TestLastReadBinlogPositionOnlyMovesForward(t *testing.T) {
 	st := State{Own: "a", Anchor: anchor{"s", "log.000002", 100, 7}}
 	var n newestAnchor
 	for _, a := range []anchor{{}, {"s", "log.000001", 900, 8}, {"s", "log.000002", 900, 8}} {
-		if n.advance(st, a); n.get(st) != st.Anchor {
+		n.advance(st, a)
+		if n.get(st) != st.Anchor {
 			t.Errorf("the anchor has moved to %v", a)
 		}
 	}
 	next := anchor{"s", "log.000003", 4, 9}
-	if n.advance(st, next); n.get(st) != next || n.get(State{Own: "b"}) != (anchor{}) {
+	n.advance(st, next)
+	if n.get(st) != next || n.get(State{Own: "b"}) != (anchor{}) {
 		t.Errorf("the anchor is %v", n.get(st))
 	}
 }

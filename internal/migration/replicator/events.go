@@ -53,8 +53,9 @@ func (m *mirror) readScheduler(ctx context.Context, s *mirrorSessions) (eventSta
 		return eventState{}, fmt.Errorf("read the source's event_scheduler: %w", err)
 	}
 	now, _ := m.o.Journal.Settings()
-	transient := s.cluster && (readOnly || off && m.sawScheduler)
-	if m.sawScheduler = !off || readOnly; transient || eventsKey.Get(now).SchedulerOff == off {
+	transient := s.cluster && (readOnly || (off && m.sawScheduler))
+	m.sawScheduler = !off || readOnly
+	if transient || eventsKey.Get(now).SchedulerOff == off {
 		return eventsKey.Get(now), nil
 	}
 	now, err := m.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
@@ -106,7 +107,7 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final b
 		// A source that is a PhxSQL cluster can report an event as neither ENABLED nor DISABLED.
 		// Leave such an event alone, so that the replicated statements determine its status. Also
 		// leave alone the events that the cluster had before the import.
-		if undecided := found && s.cluster && !enable && status != "DISABLED"; undecided || es.owns(e) || !found && !final {
+		if undecided := found && s.cluster && !enable && status != "DISABLED"; undecided || es.owns(e) || (!found && !final) {
 			continue
 		}
 		if enable && es.SchedulerOff {

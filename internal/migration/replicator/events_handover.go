@@ -81,7 +81,7 @@ func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 	return func(now *journal.Settings, c *entry.Change) error {
 		eventsKey.Unset(c, now)
 		was := now.Values[config.RunEventsKey]
-		if run == "false" && was.Value != run || run == "true" && was.Value == "false" && (was.By == systemAuthor || was.By == "restore") {
+		if (run == "false" && was.Value != run) || (run == "true" && was.Value == "false" && (was.By == systemAuthor || was.By == "restore")) {
 			c.Assign(config.RunEventsKey, run)
 		}
 		return nil
@@ -133,7 +133,7 @@ func (m *mirror) disableImported(ctx context.Context, es eventState) error {
 	if err != nil {
 		return err
 	}
-	events = slices.DeleteFunc(events, func(e sqladmin.Event) bool { return es.owns(e) || !m.enabled(e) && e.Status != "ENABLED" })
+	events = slices.DeleteFunc(events, func(e sqladmin.Event) bool { return es.owns(e) || (!m.enabled(e) && e.Status != "ENABLED") })
 	return sqladmin.AlterEvents(ctx, own, events, func(sqladmin.Event) bool { return false })
 }
 

@@ -91,7 +91,9 @@ func (b *Failback) FormerSource() *binlogserver.FormerSource {
 		f.Migrated = former.Left.Migrated
 	}
 	if v, err := importer.ParseVersion(former.Version); err == nil {
-		f.UUID, f.GTIDs, f.Version = former.UUID, former.GTIDs, v.Major*10000+v.Minor*100+v.Patch
+		f.UUID = former.UUID
+		f.GTIDs = former.GTIDs
+		f.Version = v.Major*10000 + v.Minor*100 + v.Patch
 		f.Users = []string{failback.User, former.User}
 	}
 	return f

@@ -117,7 +117,7 @@ func (a *applier) observe(executed *gtid.Set, errno int, message string) bool {
 	a.failure.mu.Lock()
 	defer a.failure.mu.Unlock()
 	cur := &a.failure.now
-	if cur.executed != nil && !cur.executed.Equal(executed) || wire.IsTransientApplierError(errno) {
+	if (cur.executed != nil && !cur.executed.Equal(executed)) || wire.IsTransientApplierError(errno) {
 		*cur = applyFailure{}
 	}
 	if errno == 0 || wire.IsTransientApplierError(errno) {
@@ -205,7 +205,7 @@ func (a *applier) askMembers(ctx context.Context, g gtid.GTID, failingFor time.D
 	for _, r := range peers.CallEach[verdict](ctx, a.o.Peers, up, callFailure, g.String()) {
 		unknown := r.Err != nil || r.Value.Unknown
 		all.Applied = all.Applied || r.Value.Applied
-		all.Pending = all.Pending || r.Value.Pending || unknown && failingFor < unknownTimeout
+		all.Pending = all.Pending || r.Value.Pending || (unknown && failingFor < unknownTimeout)
 	}
 	return all
 }
@@ -230,7 +230,7 @@ func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
 	if err != nil || !found {
 		return err
 	}
-	if g, named := failedGTID(cur.message); named && g != first.GTID || journal.Voided(a.o.Journal).Contains(first.GTID) {
+	if g, named := failedGTID(cur.message); (named && g != first.GTID) || journal.Voided(a.o.Journal).Contains(first.GTID) {
 		return nil // the applier will get past this transaction when it restarts
 	}
 	all := a.askMembers(ctx, first.GTID, time.Since(cur.since))

@@ -19,7 +19,8 @@ func TestGenericCoordinatorErrorDoesNotHideWorkerError(t *testing.T) {
 		errno         int
 		message, want string
 	}{{1032, generic, generic}, {1032, specific, specific}, {1032, generic, specific}, {1062, generic, generic}} {
-		if f.setError(step.errno, step.message); f.errno != step.errno || f.message != step.want {
+		f.setError(step.errno, step.message)
+		if f.errno != step.errno || f.message != step.want {
 			t.Errorf("step %d: error %d, %q", i+1, f.errno, f.message)
 		}
 	}

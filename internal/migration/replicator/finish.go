@@ -313,7 +313,10 @@ func (c *cutover) fail(ctx context.Context, why error) {
 	err := c.update(ctx, func(st *State) bool {
 		was := st.Finishing
 		st.Release = !st.ReadOnly
-		st.Finishing, st.Force, st.Refused, st.Hint = false, false, why.Error(), hint.Of(why)
+		st.Finishing = false
+		st.Force = false
+		st.Refused = why.Error()
+		st.Hint = hint.Of(why)
 		return was
 	})
 	if err != nil {

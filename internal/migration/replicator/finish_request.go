@@ -98,11 +98,19 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 		}
 		// Remember whether the source was read-only before the cut-over. If an earlier cut-over
 		// attempt may have made it read-only, keep the values that the earlier attempt recorded.
-		if fenced := cur.Release || cur.Finishing && !cur.ReadOnly; !fenced {
-			cur.ReadOnly, cur.HadReadOnly, cur.HadPersisted = found.readOnly || err != nil, found.hadReadOnly, found.hadPersisted
+		if fenced := cur.Release || (cur.Finishing && !cur.ReadOnly); !fenced {
+			cur.ReadOnly = found.readOnly || err != nil
+			cur.HadReadOnly = found.hadReadOnly
+			cur.HadPersisted = found.hadPersisted
 		}
-		cur.Finishing, cur.Force, cur.Accept, cur.Since = true, req.Force, req.Accept, time.Now().UTC()
-		cur.Release, cur.Refused, cur.Hint, cur.Notices = false, "", "", notices
+		cur.Finishing = true
+		cur.Force = req.Force
+		cur.Accept = req.Accept
+		cur.Since = time.Now().UTC()
+		cur.Release = false
+		cur.Refused = ""
+		cur.Hint = ""
+		cur.Notices = notices
 		return stateKey.Change(req.By, cur)
 	})
 }
@@ -221,7 +229,8 @@ func (c *cutover) comparisonStart(now time.Time, status *api.FollowCompared, may
 	if now.Sub(c.lastAttempt) > attemptsWithin {
 		c.firstAttempt = now
 	}
-	if c.lastAttempt = now; now.Sub(c.requested) <= repeatedWithin {
+	c.lastAttempt = now
+	if now.Sub(c.requested) <= repeatedWithin {
 		return c.demanded
 	}
 	switch c.demanded = c.altered.last(); {
@@ -243,11 +252,12 @@ func (c *cutover) requireComparison(ctx context.Context, st State, accept []stri
 		// Read the state again, because the comparison restarts whenever the list of tables to copy
 		// again (State.Stale) changes.
 		now, _ := c.state()
-		return c.comparison.coveredFrom(now).After(since) && len(c.dueForRecopy(now)) == 0 || c.paused() != nil
+		return (c.comparison.coveredFrom(now).After(since) && len(c.dueForRecopy(now)) == 0) || c.paused() != nil
 	})
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.requested = (time.Time{}); err == nil {
+	c.requested = (time.Time{})
+	if err == nil {
 		return nil
 	}
 	c.requested = time.Now()

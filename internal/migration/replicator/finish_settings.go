@@ -42,7 +42,8 @@ func (c *cutover) checkSettings(ctx context.Context, st State, accept []string) 
 		return err
 	})
 	const zone = importer.TimeZoneSetting
-	switch slices.Sort(changed); {
+	slices.Sort(changed)
+	switch {
 	case err != nil || len(changed) == 0:
 		return nil, err
 	case slices.Contains(changed, zone) && !slices.Contains(accept, zone):

@@ -51,7 +51,7 @@ func (f *Replicator) checkNothingFollows(ctx context.Context, st State, src *sou
 		}
 		r.advance(h)
 		// A transaction without BEGIN is DDL or an account statement.
-		if txn.changes > 0 || txn.refused != nil || txn.complete && !txn.open {
+		if txn.changes > 0 || txn.refused != nil || (txn.complete && !txn.open) {
 			return api.Refused("source_writes",
 				fmt.Sprintf("the source has committed a transaction after %s:%d although it is read-only", last.file, last.position),
 				"find the writer with SHOW BINLOG EVENTS there, stop it, and repeat the command")

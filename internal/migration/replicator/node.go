@@ -62,7 +62,8 @@ func (n *node) awaitState(ctx context.Context, met func(State) bool) (last State
 		if !ok {
 			return last, false, nil
 		}
-		if last = st; met(st) {
+		last = st
+		if met(st) {
 			return st, true, nil
 		}
 		select {
@@ -115,7 +116,7 @@ func (n *node) awaitApplied(ctx context.Context, limit time.Duration, voidedAt p
 	err := await(ctx, limit, func() bool {
 		var have *gtid.Set
 		have, queryErr = n.o.Server.Executed(ctx)
-		return queryErr == nil && have.ContainsSet(all) || n.voidedAt() != voidedAt
+		return (queryErr == nil && have.ContainsSet(all)) || n.voidedAt() != voidedAt
 	})
 	if n.voidedAt() != voidedAt {
 		return errStateChanged

@@ -65,7 +65,9 @@ func pausedProblem(p *api.FollowPause) *api.Problem {
 func pauseAt(q query, reason string) *api.FollowPause {
 	p := &api.FollowPause{Reason: rowdata.Message(reason)}
 	if q.event != nil {
-		p.Statement, p.Schema, p.Replaceable = rowdata.Value(q.display()), q.Schema, isDefinition(q.s)
+		p.Statement = rowdata.Value(q.display())
+		p.Schema = q.Schema
+		p.Replaceable = isDefinition(q.s)
 	}
 	return p
 }
@@ -101,7 +103,8 @@ func firstStatement(events []byte) query {
 // pause is recorded by a change of the replicated settings. The callback, if not nil, can add other
 // settings to the same change.
 func (n *node) pause(ctx context.Context, p api.FollowPause, with func(*entry.Change) error) error {
-	if p.Since = time.Now().UTC(); p.Committed.IsZero() {
+	p.Since = time.Now().UTC()
+	if p.Committed.IsZero() {
 		p.Committed = p.Since
 	}
 	st, _ := n.state()
@@ -201,7 +204,7 @@ func (f *Replicator) checkResume(p *api.FollowPause, req api.FollowResume) error
 	}
 	s := sqltext.Tokenize(req.Statement, sqltext.Mode{})
 	_, why := rewrite.FromExternalSource(p.Schema, req.Statement, sqltext.Mode{})
-	if semicolon := s.Find(0, ";"); !isDefinition(s) || why != "" || !s.DefinesProgram() && semicolon >= 0 && semicolon < len(s)-1 {
+	if semicolon := s.Find(0, ";"); !isDefinition(s) || why != "" || (!s.DefinesProgram() && semicolon >= 0 && semicolon < len(s)-1) {
 		return api.BadRequest("bad_statement", "the statement must be one DDL statement on a database or an object in it", "")
 	}
 	return nil

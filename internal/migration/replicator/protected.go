@@ -17,7 +17,7 @@ type protected map[string][]string
 func (p protected) has(schema, name string) bool {
 	names, ok := p[schema]
 	_, found := slices.BinarySearch(names, name)
-	return found || ok && len(names) == 0
+	return found || (ok && len(names) == 0)
 }
 
 // protectedAtStart lists the objects in the cluster that replication from the source must not
@@ -54,7 +54,8 @@ func (p protected) shortened() protected {
 	for {
 		total, largest := 0, ""
 		for schema, names := range p {
-			if total += len(names); len(names) > len(p[largest]) {
+			total += len(names)
+			if len(names) > len(p[largest]) {
 				largest = schema
 			}
 		}
@@ -72,7 +73,7 @@ func (r *eventReader) protect(q query, schema, name string) {
 	if r.filter.IgnoreCase {
 		schema, name = strings.ToLower(schema), strings.ToLower(name)
 	}
-	if _, some := r.protected[schema]; some && name == "" || r.protected.has(schema, name) {
+	if _, some := r.protected[schema]; (some && name == "") || r.protected.has(schema, name) {
 		r.txn.refuse(q, "it would change data that the cluster had before the import: "+strings.TrimSuffix(schema+"."+name, "."))
 	}
 }

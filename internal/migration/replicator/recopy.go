@@ -107,7 +107,8 @@ func (c *cutover) track(ctx context.Context, st State, r *stream) {
 		// If the source is a PhxSQL cluster, its binary log includes the session variables that DDL
 		// depends on. The members then compute the same values as the source, so the table need not
 		// be noted in State.Computed.
-		if c.altered.record(tables); r.events.trusted {
+		c.altered.record(tables)
+		if r.events.trusted {
 			return nil
 		}
 		return c.recordComputed(ctx, d)
@@ -169,7 +170,9 @@ func (n *node) markStale(ctx context.Context, tables []table.Name) (marked bool,
 		marked = false
 		for _, name := range computed {
 			if !slices.Contains(st.Stale, name) && len(st.Stale) < maxStale {
-				st.Stale, st.Recopies, marked = append(st.Stale, name), st.Recopies+1, true
+				st.Stale = append(st.Stale, name)
+				st.Recopies = st.Recopies + 1
+				marked = true
 			}
 		}
 		return marked

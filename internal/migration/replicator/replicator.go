@@ -293,7 +293,9 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 	}
 	f.cutover.altered.beginEpoch(epoch)
 	f.cutover.track(ctx, st, r)
-	r.feed, r.skipped, r.events.dir = to, f.skipped, f.o.Dir
+	r.feed = to
+	r.skipped = f.skipped
+	r.events.dir = f.o.Dir
 	r.events.filter, r.events.protected = st.Filter, st.Protected
 	r.events.foreignKeys = func() (foreignKeys, error) { return f.foreignKeysAfter(r.ended, r) }
 	r.events.parents = parentTables{ctx: r.ended, replica: f.o.Tables, awaited: r.history.executed.String()}
@@ -314,7 +316,10 @@ func (f *Replicator) dump(ctx context.Context, st State, creds login, a sourceIn
 		if r.assignedUUID, err = gtid.ParseUUID(st.Numbers); err != nil {
 			return nil, fmt.Errorf("resume replication: %w", err)
 		}
-		r.number, r.file, r.pos, at = m.Number, m.File, m.Position, dumpStart{file: m.File, position: m.Position}
+		r.number = m.Number
+		r.file = m.File
+		r.pos = m.Position
+		at = dumpStart{file: m.File, position: m.Position}
 	} else {
 		if at.executed, err = st.initial(); err != nil {
 			return nil, fmt.Errorf("resume replication: %w", err)
@@ -344,7 +349,9 @@ func (f *Replicator) request(ctx context.Context, r *stream, creds login, at dum
 // requested, watch calls the given function to stop the background comparison of rows and the
 // reconciliation of accounts and events. It then performs the cut-over.
 func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source, done <-chan error, endComparing func()) error {
-	asked, marked, answered := time.Now(), time.Now(), time.Now()
+	asked := time.Now()
+	marked := time.Now()
+	answered := time.Now()
 	var unmarked pendingMark
 	var verified binlogPos
 	tick := time.NewTicker(checkInterval)
@@ -375,7 +382,7 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 			}
 			if errors.Is(err, errLogReset) {
 				return err
-			} else if err == nil || len(st.Others) == 0 && !isUnreachable(err) {
+			} else if err == nil || (len(st.Others) == 0 && !isUnreachable(err)) {
 				answered = asked
 			} else if asked.Sub(answered) > readTimeout { // reconnect, because a partitioned member of a source cluster gets no new transactions
 				return fmt.Errorf("the source no longer reports its position: %w", err)

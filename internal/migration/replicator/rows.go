@@ -71,7 +71,8 @@ func (r *eventReader) rows(h binlog.Header, head []byte) error {
 	}
 	t := r.txn
 	m := t.maps
-	if t.maps.written = len(m.excluded) == 0; prefix[6]&endsRowsFlag != 0 {
+	t.maps.written = len(m.excluded) == 0
+	if prefix[6]&endsRowsFlag != 0 {
 		t.maps = tableMaps{events: m.events[:0]}
 	}
 	if m.excluded[rowevent.TableID(prefix)] {

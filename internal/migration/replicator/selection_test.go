@@ -18,7 +18,11 @@ func selectionOf(text string) selection {
 }
 
 func TestExcludedObjectsAreRemovedFromDDL(t *testing.T) {
-	const same, omitted, refused = "same", "omitted", "refused"
+	const (
+		same    = "same"
+		omitted = "omitted"
+		refused = "refused"
+	)
 	for text, want := range map[string]string{
 		"CREATE TABLE t LIKE mysql.user":                           same,
 		"CREATE TABLE IF NOT EXISTS x (a INT)":                     omitted,

@@ -197,7 +197,7 @@ func (s *source) inGroup(ctx context.Context) (member bool, err error) {
 	if err != nil && !wire.HasCode(err, wire.CodeNoSuchTable) {
 		return false, fmt.Errorf("read the source's group membership: %w", err)
 	}
-	return err == nil && member || len(galera) > 0, nil
+	return (err == nil && member) || len(galera) > 0, nil
 }
 
 // checkSoleWriter returns an error if the source receives transactions from other servers, which

@@ -55,8 +55,9 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	}
 	t := r.txn
 	switch s := q.s; {
-	case !t.open && (s.Is(0, "begin") || s.Is(0, "xa") && s.Is(1, "start", "begin")):
-		if t.open = true; s.Is(0, "xa") {
+	case !t.open && (s.Is(0, "begin") || (s.Is(0, "xa") && s.Is(1, "start", "begin"))):
+		t.open = true
+		if s.Is(0, "xa") {
 			t.addChange() // keep even an empty XA transaction, because XA COMMIT needs its XA PREPARE
 		}
 	case t.open && s.Is(0, "commit", "rollback", "savepoint", "release", "xa"):
@@ -71,7 +72,8 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 		}
 		t.addChange()
 		r.noteStatement(event)
-		if t.tx.Statements = true; q.storesRows() {
+		t.tx.Statements = true
+		if q.storesRows() {
 			d := q.ddl
 			t.tableDDL = &d
 		}
@@ -85,14 +87,14 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 // for RENAME TABLE, which can give rows a table name that has not been compared yet. A statement
 // that cannot be parsed counts too.
 func (q query) storesRows() bool {
-	return q.ddl.Unknown || q.ddl.Kind == ddl.Table && slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Rename}, q.ddl.Verb)
+	return q.ddl.Unknown || (q.ddl.Kind == ddl.Table && slices.Contains([]ddl.Verb{ddl.Create, ddl.Alter, ddl.Rename}, q.ddl.Verb))
 }
 
 // translate returns the event that members apply in place of a statement, or nil if they apply
 // nothing.
 func (r *eventReader) translate(q query) []byte {
 	t := r.txn
-	needsContext := t.context || t.lastInsertID && q.mayReadLastInsertID()
+	needsContext := t.context || (t.lastInsertID && q.mayReadLastInsertID())
 	t.context, t.lastInsertID = false, false
 	if q.s.Is(0, "insert", "update", "delete", "replace", "load", "call", "with", "select", "do") {
 		r.dataStatement(q)

@@ -71,8 +71,11 @@ func (f *Replicator) Status() *api.FollowStatus {
 // member's announcement. An announcement can be outdated, and it omits the details of a pause to
 // stay small.
 func withPause(s api.FollowStatus, p *api.FollowPause) api.FollowStatus {
-	if s.Paused = p; p != nil {
-		s.Connected, s.Lag, s.Problem = false, pausedLag(p), pausedProblem(p)
+	s.Paused = p
+	if p != nil {
+		s.Connected = false
+		s.Lag = pausedLag(p)
+		s.Problem = pausedProblem(p)
 	} else if s.Problem != nil && s.Problem.Name == problemPaused {
 		s.Problem = nil
 	}
@@ -90,9 +93,13 @@ func pausedLag(p *api.FollowPause) api.Seconds {
 func (p *progress) setIdle(importActive bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.status.Connected, p.status.Problem, p.unreachableSince = false, nil, time.Time{}
+	p.status.Connected = false
+	p.status.Problem = nil
+	p.unreachableSince = time.Time{}
 	if !importActive {
-		p.status, p.known, p.knownAt = api.FollowStatus{}, nil, time.Time{}
+		p.status = api.FollowStatus{}
+		p.known = nil
+		p.knownAt = time.Time{}
 	}
 }
 
@@ -107,7 +114,10 @@ func (p *progress) setSourceInfo(a sourceInfo) {
 func (p *progress) setConnected() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.status.Connected, p.status.Problem, p.status.Transactions = true, nil, 0; !p.permanent {
+	p.status.Connected = true
+	p.status.Problem = nil
+	p.status.Transactions = 0
+	if !p.permanent {
 		p.unreachableSince = time.Time{}
 	}
 }
@@ -141,7 +151,8 @@ func (p *progress) recordPosition(r *stream) {
 		s.File, s.Position = end.file, end.position
 	}
 	s.Transactions = uint64(txns)
-	if s.Lag = api.Seconds(lag); idle {
+	s.Lag = api.Seconds(lag)
+	if idle {
 		s.Lag = 0
 	}
 }
@@ -159,7 +170,8 @@ func (p *progress) setError(err error) {
 	} else if isPermanent(err) {
 		next = "run 'phxsql import abort', then the same 'phxsql import' again"
 	}
-	if p.permanent = isPermanent(err); p.unreachableSince.IsZero() {
+	p.permanent = isPermanent(err)
+	if p.unreachableSince.IsZero() {
 		p.unreachableSince = time.Now()
 	}
 	p.status.Connected, p.status.Problem = false, &api.Problem{Name: "not_followed", Reason: err.Error(), Hint: next}

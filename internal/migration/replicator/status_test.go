@@ -31,11 +31,13 @@ func TestLagKeepsGrowingAfterPermanentError(t *testing.T) {
 	r := &stream{feed: &feed{}}
 	p.setError(ErrPurged)
 	p.setConnected()
-	if p.recordPosition(r); p.unreachableSince.IsZero() {
+	p.recordPosition(r)
+	if p.unreachableSince.IsZero() {
 		t.Error("a new connection resets the lag")
 	}
 	r.recordLag(0, true)
-	if p.recordPosition(r); !p.unreachableSince.IsZero() {
+	p.recordPosition(r)
+	if !p.unreachableSince.IsZero() {
 		t.Error("a heartbeat does not reset the lag")
 	}
 }

@@ -173,7 +173,9 @@ func (r *stream) readRotate(h binlog.Header, head []byte) error {
 	if len(event) <= name || len(event) > name+binlog.MaxFileName {
 		return fmt.Errorf("read rotate event of %d bytes: %w", len(event), binlog.ErrMalformed)
 	}
-	r.file, r.pos, r.created = string(event[name:]), binary.LittleEndian.Uint64(event[binlog.HeaderSize:]), 0
+	r.file = string(event[name:])
+	r.pos = binary.LittleEndian.Uint64(event[binlog.HeaderSize:])
+	r.created = 0
 	return nil
 }
 
@@ -290,7 +292,9 @@ func (r *stream) readsCluster() bool {
 func (r *stream) recordLag(lag time.Duration, idle bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lag, r.lastReceived, r.idle = max(0, lag), time.Now(), idle
+	r.lag = max(0, lag)
+	r.lastReceived = time.Now()
+	r.idle = idle
 }
 
 // idleSince reports whether the last message from the source was a heartbeat that arrived after

@@ -52,7 +52,8 @@ func (o *fakeBinlog) packet(event []byte) {
 	for {
 		n := min(len(payload), wire.MaxPayload)
 		o.out.Write(wire.AppendPacket(nil, 0, payload[:n]))
-		if payload = payload[n:]; n < wire.MaxPayload {
+		payload = payload[n:]
+		if n < wire.MaxPayload {
 			return
 		}
 	}
@@ -158,7 +159,8 @@ func transactions(t *testing.T, l *fakeLog) (names []string, events [][]binlog.T
 			t.Fatalf("a value of epoch %d and node %d", v.Epoch, v.Node)
 		}
 		if v.Kind == entry.Chunk {
-			if large = append(large, v.Events...); v.Last {
+			large = append(large, v.Events...)
+			if v.Last {
 				one(v.Txns[0], large)
 				large = nil
 			}
@@ -299,7 +301,11 @@ func TestImportPausesOnDMLInStatementFormat(t *testing.T) {
 // whole transaction. If the transaction has another change, which would be lost, the import must
 // pause.
 func TestImportPausesIfTransactionMixesTruncateWithOtherChanges(t *testing.T) {
-	const deleteAll, truncate, rows = "DELETE FROM `shop`.`m`", "TRUNCATE TABLE `shop`.`m`", "rows"
+	const (
+		deleteAll = "DELETE FROM `shop`.`m`"
+		truncate  = "TRUNCATE TABLE `shop`.`m`"
+		rows      = "rows"
+	)
 	for _, changes := range [][]string{
 		{deleteAll}, {deleteAll, rows}, {rows, deleteAll}, {deleteAll, "DELETE FROM `shop`.`n`"},
 		{truncate}, {truncate, rows}, {rows, truncate}, {truncate, deleteAll},
@@ -391,7 +397,8 @@ func TestLagIsUnknownBeforeFirstEvent(t *testing.T) {
 	if r.lagWithin(time.Second) || !r.lagWithin(3*time.Second) {
 		t.Error("want a lag of 2s")
 	}
-	if r.recordLag(0, true); !r.lagWithin(0) {
+	r.recordLag(0, true)
+	if !r.lagWithin(0) {
 		t.Error("want no lag when the source is idle")
 	}
 }

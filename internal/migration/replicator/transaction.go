@@ -181,7 +181,8 @@ func (t *transaction) finish(isolated bool) ([]byte, error) {
 	head := t.tagged // keep the source's GTID event; its length field may be wrong now, but replicas find the end of a transaction from its events
 	if t.logGTID.Tag == "" {
 		tx := t.tx
-		if tx.GTID = t.logGTID; isolated || t.soleEvent != nil {
+		tx.GTID = t.logGTID
+		if isolated || t.soleEvent != nil {
 			tx.LastCommitted, tx.SequenceNumber = 0, 0
 		}
 		head = gtidEvent(tx, t.serverID, t.at, t.body.size)

@@ -27,7 +27,9 @@ const (
 	// As a precaution, the cut-over compares some tables again even if nothing suggests that they
 	// were changed without binary logging. It chooses among the tables that have logged changes,
 	// smallest first. These constants limit the total number of tables, rows and bytes.
-	precautionaryTables, precautionaryRows, precautionaryBytes = 20, 10_000, 8 << 20
+	precautionaryTables = 20
+	precautionaryRows   = 10_000
+	precautionaryBytes  = 8 << 20
 	// clockSlack covers the resolution of the source's timestamps, and the time to read them.
 	clockSlack = 2 * time.Second
 )
@@ -78,7 +80,9 @@ func suspect(before, now importer.Activity, logged func(table.Name) bool) (s sus
 			s.required, s.rows = append(s.required, name), s.rows+t.Rows
 		case !changed:
 		case len(s.precautionary) < precautionaryTables && spent.Rows+t.Rows <= precautionaryRows && spent.Bytes+t.Bytes <= precautionaryBytes:
-			s.precautionary, spent.Rows, spent.Bytes = append(s.precautionary, name), spent.Rows+t.Rows, spent.Bytes+t.Bytes
+			s.precautionary = append(s.precautionary, name)
+			spent.Rows = spent.Rows + t.Rows
+			spent.Bytes = spent.Bytes + t.Bytes
 		case !now.Observes(before):
 			s.unchecked = append(s.unchecked, name)
 		}

@@ -161,7 +161,8 @@ func (a *Agents) AllowCopies(ctx context.Context, on bool) error {
 		if err != nil {
 			return err
 		}
-		if a.EndCopies(); on {
+		a.EndCopies()
+		if on {
 			a.copies.Store(new(a.server.Batches.Ledger().Suspend()))
 		}
 		return nil

@@ -178,7 +178,7 @@ func TestServerIsNotKilledWhenClientBlocksAccountChange(t *testing.T) {
 		}
 		for _, on := range []bool{true, false} {
 			err := s.Agents.AllowCopies(sqltest.Context(t), on)
-			if copies && err != nil || !copies && on && !errors.Is(err, sqladmin.ErrBusy) {
+			if (copies && err != nil) || (!copies && on && !errors.Is(err, sqladmin.ErrBusy)) {
 				t.Errorf("%s: allow copies %v: %v", lock, on, err)
 			}
 			if got := s.Copies.PrepareDonor(sqltest.Context(t)) == nil; got != (on && copies) {

@@ -79,7 +79,8 @@ func (e *grantee) set(schema string, want privileges) (statements []string) {
 	if gained := want &^ have; gained != 0 {
 		statements = append(statements, "GRANT "+strings.Join(gained.names(), ", ")+on+"TO "+e.name)
 	}
-	if e.grants[schema] = want; want == 0 {
+	e.grants[schema] = want
+	if want == 0 {
 		delete(e.grants, schema)
 	}
 	return statements
@@ -120,10 +121,13 @@ func isSystemSchema(name string) bool {
 // interrupted.
 func (g *grantTables) completeRevokes() (statements []string) {
 	for _, e := range g.grantees {
-		recorded, own, changes := e.noted("p"), e.noted("o"), map[string]privileges{}
+		recorded := e.noted("p")
+		own := e.noted("o")
+		changes := map[string]privileges{}
 		for _, schema := range g.literals(e) {
 			_, before := g.matching(recorded, schema)
-			if _, now := g.matching(e.grants, schema); !isSystemSchema(schema) {
+			_, now := g.matching(e.grants, schema)
+			if !isSystemSchema(schema) {
 				statements = append(statements, e.set(schema, e.grants[schema]&^(before&^now&^own[schema]))...)
 			}
 		}
@@ -227,7 +231,7 @@ func (g *grantTables) prepare() (statements []string) {
 	hidden := map[string]bool{}
 	for _, e := range g.grantees {
 		for _, schema := range g.literals(e) {
-			hidden[schema] = hidden[schema] || e.inRoles && !g.isExpansion(e, schema)
+			hidden[schema] = hidden[schema] || (e.inRoles && !g.isExpansion(e, schema))
 		}
 	}
 	for _, e := range g.grantees {

@@ -123,7 +123,7 @@ func (a *Alters) readCollations(ctx context.Context, variables map[string]string
 				e.ClientCollations = append(e.ClientCollations, id)
 			}
 			for i := range names {
-				if names[i] == name || i == 0 && ofClient && isDefault {
+				if names[i] == name || (i == 0 && ofClient && isDefault) {
 					e.Collations[i] = id
 				}
 			}
@@ -152,7 +152,11 @@ func (a *Alters) readText(ctx context.Context, connection uint64, e *queryevent.
 		for i := range values {
 			into[i] = &values[i]
 		}
-		const id, schema, text = 0, 3, 7
+		const (
+			id     = 0
+			schema = 3
+			text   = 7
+		)
 		if err := rows.Scan(into...); err != nil {
 			return err
 		}

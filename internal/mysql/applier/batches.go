@@ -94,7 +94,8 @@ func (b *Batches) Run(ctx context.Context) {
 		if err != nil {
 			b.replica.Logger().Debug("GTIDs of batches not stored", telemetry.KeyError, err)
 		}
-		if pause := time.After(storeEvery); err != nil || ledger.Pending() == 0 && ledger.Failed() {
+		pause := time.After(storeEvery)
+		if err != nil || (ledger.Pending() == 0 && ledger.Failed()) {
 			await(ctx, nil, pause)
 		} else {
 			for changed = ledger.Changed(); !ledger.ShouldStoreNow() && await(ctx, changed, pause); {

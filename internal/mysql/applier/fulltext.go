@@ -68,7 +68,7 @@ type fullTextRecord struct {
 }
 
 func (r fullTextRecord) mayBeDamaged(t fullTextTable) bool {
-	return slices.Contains(r.Unrepaired, t.id) || !r.Clean && (t.file == nil || !r.Intact[t.id].Equal(t.file.ModTime()))
+	return slices.Contains(r.Unrepaired, t.id) || (!r.Clean && (t.file == nil || !r.Intact[t.id].Equal(t.file.ModTime())))
 }
 
 // fullTextTable is a table with a FULLTEXT index.
@@ -88,7 +88,7 @@ func (f *FullTextIndexes) Unrepaired() (errs []error) {
 	defer f.mu.Unlock()
 	f.unrepaired = slices.DeleteFunc(f.unrepaired, func(t fullTextTable) bool { // forget tables that were rebuilt or dropped
 		now, err := os.Stat(t.path)
-		return t.file != nil && (errors.Is(err, os.ErrNotExist) || err == nil && !os.SameFile(now, t.file))
+		return t.file != nil && (errors.Is(err, os.ErrNotExist) || (err == nil && !os.SameFile(now, t.file)))
 	})
 	for _, t := range f.unrepaired {
 		errs = append(errs, fmt.Errorf("%v: %w", t.name, t.err))

@@ -149,7 +149,8 @@ func (r *Replica) removeLeftovers(ctx context.Context) error {
 func (r *Replica) WithoutApplier(ctx context.Context, f func(context.Context) error) error {
 	r.variables.mu.Lock()
 	err := r.stopApplier(ctx)
-	if r.variables.mu.Unlock(); err == nil {
+	r.variables.mu.Unlock()
+	if err == nil {
 		err = f(ctx)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sqladmin.CleanupTimeout)

@@ -89,7 +89,7 @@ func checkNoStoredCredentials(t *testing.T, s *Server, secrets ...string) {
 				t.Fatal(err)
 			}
 			for i, v := range values {
-				if slices.Contains(secrets, v.String) || columns[i] == "User_password" && v.String != "" {
+				if slices.Contains(secrets, v.String) || (columns[i] == "User_password" && v.String != "") {
 					t.Errorf("mysql.%s has %s = %q", table, columns[i], v.String)
 				}
 			}

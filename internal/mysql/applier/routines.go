@@ -34,11 +34,11 @@ func (r *Repairs) OrphanedGrants(ctx context.Context) ([]Routine, error) {
 		return nil, err
 	} else if known {
 		libraries = `EXISTS (SELECT 1 FROM information_schema.libraries l WHERE p.routine_type = 'LIBRARY'
-			AND l.library_schema = p.DB() AND l.library_name = p.routine_name)`
+			AND l.library_schema = p.db AND l.library_name = p.routine_name)`
 	}
-	list, err := table.Collect(ctx, r.DB(), `SELECT DISTINCT p.routine_type, p.DB(), p.routine_name COLLATE utf8mb3_bin FROM mysql.procs_priv p
+	list, err := table.Collect(ctx, r.DB(), `SELECT DISTINCT p.routine_type, p.db, p.routine_name COLLATE utf8mb3_bin FROM mysql.procs_priv p
 		WHERE @@GLOBAL.automatic_sp_privileges AND NOT `+libraries+` AND NOT EXISTS (
-			SELECT 1 FROM information_schema.routines r WHERE r.routine_schema = p.DB()
+			SELECT 1 FROM information_schema.routines r WHERE r.routine_schema = p.db
 			AND r.routine_type = p.routine_type AND r.routine_name = p.routine_name)`,
 		nil, func(routine *Routine) []any { return []any{&routine.Type, &routine.Schema, &routine.Name} })
 	if err != nil {

@@ -168,7 +168,7 @@ func (s *SpatialIndexes) hide(ctx context.Context, name table.Name, indexes []st
 	// Hidden. If Hidden still returns false, the cancellation came early enough to prevent the
 	// change.
 	s.hidden.Store(true)
-	if st, err := s.server.Replica.Status(ctx); err != nil || !st.IO && !st.SQL {
+	if st, err := s.server.Replica.Status(ctx); err != nil || (!st.IO && !st.SQL) {
 		return err // hide nothing if replication has stopped, because the server may become the master at any time
 	}
 	record, err := s.record(ctx, name)

@@ -137,7 +137,8 @@ func (v *Variables) startLocked(ctx context.Context, values map[string]string, f
 		return err
 	}
 	v.requested, v.current = values, wanted
-	if v.overridden.Store(!maps.Equal(global, wanted)); !v.Overridden() {
+	v.overridden.Store(!maps.Equal(global, wanted))
+	if !v.Overridden() {
 		return f(ctx)
 	}
 	var newest uint64
@@ -148,7 +149,8 @@ func (v *Variables) startLocked(ctx context.Context, values map[string]string, f
 	afterward, own := maps.Clone(global), map[string]string{}
 	v.displaced = map[string]string{}
 	for _, name := range sqladmin.ChangedOptions(global, wanted) {
-		if v.displaced[name] = global[name]; strings.HasPrefix(name, "innodb_") {
+		v.displaced[name] = global[name]
+		if strings.HasPrefix(name, "innodb_") {
 			afterward[name] = wanted[name]
 		} else if sqladmin.AgentSessionVariables()[name] == "" {
 			own[name] = global[name]

@@ -247,7 +247,7 @@ func (l *Ledger) InProgress() bool {
 func (l *Ledger) ShouldStoreNow() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.pending) >= slots/2 || len(l.pending) > 0 && l.urgent()
+	return len(l.pending) >= slots/2 || (len(l.pending) > 0 && l.urgent())
 }
 
 // Stream returns the ID of the replica's current connection, as assigned by the latest Attach.

@@ -122,7 +122,8 @@ func TestSingleTransactionsAreTrackedOnlyForFailures(t *testing.T) {
 	if _, err := reserve(&l, s, last, last); !errors.Is(err, ErrSuspended) {
 		t.Errorf("after a failure: %v", err)
 	}
-	if l.Stored(span(1, last)); l.Failed() || l.InProgress() {
+	l.Stored(span(1, last))
+	if l.Failed() || l.InProgress() {
 		t.Errorf("at the end: failed %t, in progress %t", l.Failed(), l.InProgress())
 	}
 }
@@ -137,7 +138,8 @@ func TestDelayContinuesWhenTransactionsAreSentAgain(t *testing.T) {
 			l.Sent(s, gtid.GTID{Source: source, GNO: n + 1}, time.Now())
 			time.Sleep(time.Second)
 		}
-		if l.Stored(span(1, 1)); l.Delay() != 2*time.Second || !l.Applier().Behind {
+		l.Stored(span(1, 1))
+		if l.Delay() != 2*time.Second || !l.Applier().Behind {
 			t.Errorf("the delay is %v", l.Delay())
 		}
 		s = l.Attach(span(1, 1))
@@ -148,7 +150,8 @@ func TestDelayContinuesWhenTransactionsAreSentAgain(t *testing.T) {
 		if l.Delay() != 2*time.Second {
 			t.Errorf("after the restart, the delay is %v", l.Delay())
 		}
-		if l.Stored(span(1, 3)); l.Delay() != 0 || l.Unconfirmed() {
+		l.Stored(span(1, 3))
+		if l.Delay() != 0 || l.Unconfirmed() {
 			t.Errorf("at the end, the delay is %v", l.Delay())
 		}
 	})

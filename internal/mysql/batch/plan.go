@@ -75,13 +75,15 @@ func plan(txns []transaction, a Applier) []unit {
 func divide(txns []transaction, minSize, maxSize int) []unit {
 	var units []unit
 	for from := 0; from < len(txns); {
-		to, size, zone := from+1, len(txns[from].statements), txns[from].session.TimeZone
+		to := from + 1
+		size := len(txns[from].statements)
+		zone := txns[from].session.TimeZone
 		for ; to < min(len(txns), from+maxSize) && size+len(txns[to].statements) <= maxBytes; to++ {
 			s := txns[to].session
 			if zone == nil {
 				zone = s.TimeZone
 			}
-			if s.Settings != txns[from].session.Settings || s.TimeZone != nil && !bytes.Equal(s.TimeZone, zone) {
+			if s.Settings != txns[from].session.Settings || (s.TimeZone != nil && !bytes.Equal(s.TimeZone, zone)) {
 				break
 			}
 			size += len(txns[to].statements)

@@ -41,7 +41,9 @@ func TestBatchSizeIsLimitedToPreserveParallelism(t *testing.T) {
 
 func TestBatchIsSplitWhenSessionVariablesChange(t *testing.T) {
 	txns := chain(20, 1)
-	txns[2].session.TimeZone, txns[6].session.TimeZone, txns[9].session.TimeZone = []byte("UTC"), []byte("UTC"), []byte("+09:00")
+	txns[2].session.TimeZone = []byte("UTC")
+	txns[6].session.TimeZone = []byte("UTC")
+	txns[9].session.TimeZone = []byte("+09:00")
 	txns[15].session.Settings = "other"
 	want := []unit{{0, 9, true}, {9, 15, true}, {15, 16, true}, {16, 20, true}}
 	got := plan(txns, Applier{})

@@ -81,7 +81,9 @@ func (w *Window) parse(events []byte, catalog rowevent.Catalog) (t transaction, 
 		return t, false
 	}
 	end := len(t.statements) - commitSize
-	t.gtid, t.statements, t.commitEvent = head.GTID, t.statements[:end], t.statements[end:]
+	t.gtid = head.GTID
+	t.commitEvent = t.statements[end:]
+	t.statements = t.statements[:end]
 	if t.rowEvents, ok = w.merger.Check(t.statements, catalog); !ok {
 		return t, false
 	}
@@ -132,7 +134,8 @@ func (w *Window) Flush(clock *binlog.Clock, a Applier, known rowevent.Catalog, o
 }
 
 func (w *Window) write(txns []transaction, isBatch bool, clock *binlog.Clock, serial bool, out Output) error {
-	if last := &txns[len(txns)-1]; isBatch {
+	last := &txns[len(txns)-1]
+	if isBatch {
 		all, orders := &gtid.Set{}, make([]binlog.Order, len(txns))
 		for i := range txns {
 			all.Add(txns[i].gtid)
@@ -168,7 +171,8 @@ func (w *Window) merge(txns []transaction, slot int, all *gtid.Set) []byte {
 	for i := range txns {
 		b = w.merger.Add(b, txns[i].statements, w.known)
 	}
-	if b = w.merger.End(b); len(txns) > 1 { // the server records the GTID of a single transaction itself
+	b = w.merger.End(b)
+	if len(txns) > 1 { // the server records the GTID of a single transaction itself
 		commit := binlog.Event(last.commitEvent).Header()
 		b = appendRecord(b, binlog.Header{Timestamp: commit.Timestamp, ServerID: commit.ServerID}, slot, all)
 	}

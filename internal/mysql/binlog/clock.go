@@ -139,7 +139,8 @@ func (c *Clock) numberOf(sequence, first, number int64) int64 {
 	}
 	for i := c.written - 1; i >= max(0, c.written-len(c.recent)); i-- {
 		earlier := c.recent[i%len(c.recent)]
-		if number = earlier.number; sequence >= earlier.first {
+		number = earlier.number
+		if sequence >= earlier.first {
 			return number
 		}
 	}
@@ -147,12 +148,13 @@ func (c *Clock) numberOf(sequence, first, number int64) int64 {
 }
 
 func setNumbers(event Event, after, sequence int64) {
-	t, _ := ParseGTID(event)                                                        // cannot fail, because Clock.Read has already parsed the event
-	if after == t.LastCommitted && sequence == t.SequenceNumber || !Verify(event) { // a corrupt event must keep its bad checksum
+	t, _ := ParseGTID(event)                                                          // cannot fail, because Clock.Read has already parsed the event
+	if (after == t.LastCommitted && sequence == t.SequenceNumber) || !Verify(event) { // a corrupt event must keep its bad checksum
 		return
 	}
 	le := binary.LittleEndian
-	if b := event.Body(); event.Type() == GTID {
+	b := event.Body()
+	if event.Type() == GTID {
 		le.PutUint64(b[lastCommittedAt:], uint64(after))
 		le.PutUint64(b[sequenceAt:], uint64(sequence))
 	} else if !putTagged(b, after, sequence) {

@@ -16,7 +16,9 @@ func CommitTime(events []byte) (time.Time, error) {
 	if err != nil {
 		return time.Time{}, fmt.Errorf("read commit time: %w", err)
 	}
-	b, micros, ok := event.Body(), uint64(0), false
+	b := event.Body()
+	micros := uint64(0)
+	ok := false
 	if event.Type() != GTIDTagged {
 		if ok = len(b) >= classicFixed+7; ok {
 			micros = binary.LittleEndian.Uint64(b[classicFixed-1:]) >> 8 &^ (1 << 55)

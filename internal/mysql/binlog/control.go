@@ -111,7 +111,8 @@ func ParseHeartbeat(event []byte) (file string, position uint64, err error) {
 			file = string(value)
 		case heartbeatPosition:
 			v := wire.Cursor{Rest: value}
-			if position = v.Lenenc(); v.Bad {
+			position = v.Lenenc()
+			if v.Bad {
 				return "", 0, malformed
 			}
 		}

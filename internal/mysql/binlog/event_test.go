@@ -11,7 +11,8 @@ import (
 // collect returns the events that Events yields for b, and the error at which it stopped, if any.
 func collect(b []byte) (events []Event, last error) {
 	for event, err := range Events(b) {
-		if last = err; err == nil {
+		last = err
+		if err == nil {
 			events = append(events, event)
 		}
 	}
@@ -102,7 +103,7 @@ func FuzzIterators(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		events, err := collect(b)
 		all := slices.Concat(events...)
-		if !bytes.HasPrefix(b, all) || (err == nil) != (len(all) == len(b)) || err != nil && !errors.Is(err, ErrMalformed) {
+		if !bytes.HasPrefix(b, all) || (err == nil) != (len(all) == len(b)) || (err != nil && !errors.Is(err, ErrMalformed)) {
 			t.Fatalf("events of %d bytes in %d: %v", len(all), len(b), err)
 		}
 		if leading := slices.Collect(LeadingEvents(b)); len(leading) != len(events) {

@@ -90,7 +90,8 @@ func parseClassic(b []byte) (Transaction, error) {
 	}
 	t := parseFixed(b)
 	c := wire.Cursor{Rest: b[lengthAt(b):]}
-	if t.Length = c.Lenenc(); c.Bad {
+	t.Length = c.Lenenc()
+	if c.Bad {
 		return Transaction{}, fmt.Errorf("no transaction length: %w", ErrMalformed)
 	}
 	return t, nil
@@ -157,7 +158,7 @@ func parseTagged(b []byte) (Transaction, error) {
 		}
 	}
 	const needed = 1<<fieldUUID | 1<<fieldGNO | 1<<fieldTag | 1<<fieldLength
-	if r.bad || seen&needed != needed || t.GTID.Tag != "" && !gtid.ValidTag(t.GTID.Tag) {
+	if r.bad || seen&needed != needed || (t.GTID.Tag != "" && !gtid.ValidTag(t.GTID.Tag)) {
 		return Transaction{}, fmt.Errorf("fields are missing or truncated: %w", ErrMalformed)
 	}
 	return t, nil

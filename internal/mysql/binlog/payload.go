@@ -32,7 +32,7 @@ func parsePayload(body []byte) (compression uint64, events []byte, err error) {
 			compression = value.Lenenc()
 		}
 	}
-	if c.Bad || compression != compressionZstd && compression != compressionNone {
+	if c.Bad || (compression != compressionZstd && compression != compressionNone) {
 		return 0, nil, fmt.Errorf("read payload: compression of type %d: %w", compression, ErrMalformed)
 	}
 	return compression, c.Rest, nil
@@ -117,7 +117,8 @@ func AppendWithLength(b, event []byte, rest int) ([]byte, bool) {
 	end := len(event) - ChecksumSize
 	at := HeaderSize + lengthAt(event[HeaderSize:end])
 	c := wire.Cursor{Rest: event[at:end]}
-	if c.Lenenc(); c.Bad {
+	c.Lenenc()
+	if c.Bad {
 		return b, false
 	}
 	start := len(b)

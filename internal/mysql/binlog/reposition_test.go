@@ -26,7 +26,8 @@ func TestChangingEventPositionUpdatesChecksum(t *testing.T) {
 			if h, err := ParseHeader(event); err != nil || h.LogPos != pos || !Verify(event) {
 				t.Fatalf("event of %d bytes moved to %d: %+v, %v, checksum right: %v", n, pos, h, err, Verify(event))
 			}
-			if event[len(event)/2] ^= 0x10; Verify(event) {
+			event[len(event)/2] ^= 0x10
+			if Verify(event) {
 				t.Fatalf("damage in an event of %d bytes does not show", n)
 			}
 		}

@@ -30,7 +30,8 @@ func (s *Splitter) Split(b []byte, begin func(h Header, head []byte) error, body
 		}
 		n := copy(s.head[s.nhead:], b)
 		s.nhead += n
-		if b = b[n:]; s.nhead < HeaderSize {
+		b = b[n:]
+		if s.nhead < HeaderSize {
 			return nil
 		}
 		h, err := ParseHeader(s.head[:])

@@ -19,7 +19,8 @@ func TestSplitterHandlesAnyChunkSize(t *testing.T) {
 		for rest := stream; len(rest) > 0; {
 			n := min(size, len(rest))
 			err := s.Split(rest[:n], func(h Header, head []byte) error {
-				if events++; h.Type != Query || s.Left() != h.Size-HeaderSize {
+				events++
+				if h.Type != Query || s.Left() != h.Size-HeaderSize {
 					t.Errorf("in chunks of %d: %+v has %d bytes to come", size, h, s.Left())
 				}
 				got = append(got, head...)

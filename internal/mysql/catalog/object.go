@@ -30,7 +30,12 @@ var ErrHidden = errors.New("the account lacks the privilege to read its definiti
 
 // IsDropped reports whether an error means that an object, or its schema, no longer exists.
 func IsDropped(err error) bool {
-	const unknownSchema, unknownRoutine, unknownTrigger, unknownEvent = 1049, 1305, 1360, 1539
+	const (
+		unknownSchema  = 1049
+		unknownRoutine = 1305
+		unknownTrigger = 1360
+		unknownEvent   = 1539
+	)
 	return errors.Is(err, table.ErrNotFound) ||
 		wire.HasCode(err, unknownSchema, wire.CodeNoSuchTable, unknownRoutine, unknownTrigger, unknownEvent)
 }
@@ -70,7 +75,8 @@ func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
 	if err != nil {
 		return o, err
 	}
-	if o.Text = rewrite.PrintedProgram(text, o.Mode()); id.Kind == Event && o.eventStatus() == nil {
+	o.Text = rewrite.PrintedProgram(text, o.Mode())
+	if id.Kind == Event && o.eventStatus() == nil {
 		return o, errSyntax // Object.Statements needs the status clause, to replace it with DISABLE
 	}
 	return o, nil

@@ -33,7 +33,7 @@ func IsUTF8(id uint16) bool {
 	case 33, 45, 46, 76, 83, 223:
 		return true
 	}
-	return id >= 192 && id <= 215 || id >= 224 && id <= 247 || id >= 255 && id <= 323
+	return (id >= 192 && id <= 215) || (id >= 224 && id <= 247) || (id >= 255 && id <= 323)
 }
 
 // storedSet returns the encoding for a column's collation. It covers the client character sets, and

@@ -56,7 +56,8 @@ type singleByte [256]rune
 func withUpperHalf(characters string) *singleByte {
 	var s singleByte
 	for b := range s {
-		if s[b] = utf8.RuneError; b < utf8.RuneSelf {
+		s[b] = utf8.RuneError
+		if b < utf8.RuneSelf {
 			s[b] = rune(b)
 		}
 	}

@@ -94,7 +94,11 @@ func TestServerSeesClientAddress(t *testing.T) {
 func openFor(t *testing.T, a *Addresses, client, tls string, dialed *net.Conn) *sql.DB {
 	t.Helper()
 	cfg := mysql.NewConfig()
-	cfg.User, cfg.Net, cfg.Addr, cfg.TLSConfig, cfg.Logger = "app", "tcp", "server", tls, &mysql.NopLogger{}
+	cfg.User = "app"
+	cfg.Net = "tcp"
+	cfg.Addr = "server"
+	cfg.TLSConfig = tls
+	cfg.Logger = &mysql.NopLogger{}
 	cfg.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		c, err := a.Dial(ctx, netip.MustParseAddrPort(client))
 		if dialed != nil {

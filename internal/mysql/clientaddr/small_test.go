@@ -116,7 +116,8 @@ func TestClientAddressesWorkAfterEveryServerStart(t *testing.T) {
 		testenv.Eventually(t, "the check", func() bool { return !errors.Is(a.Err(), errNotRunning) })
 		err := a.Err()
 		_ = cmd.Process.Kill()
-		if _ = cmd.Wait(); err != nil {
+		_ = cmd.Wait()
+		if err != nil {
 			t.Fatalf("start %d: %v", i, err)
 		}
 	}

@@ -163,11 +163,19 @@ func clause(s sqltext.Tokens) Clause {
 	case s.Is(0, "alter"):
 		c.Op, c.Name = AlterColumn, name
 	case s.Is(0, "modify"):
-		c.Op, c.Name, c.NewName, c.Definition = ModifyColumn, name, name, s.From(column)
+		c.Op = ModifyColumn
+		c.Name = name
+		c.NewName = name
+		c.Definition = s.From(column)
 	case s.Is(0, "change"):
-		c.Op, c.Name, c.NewName, c.Definition = ModifyColumn, name, s.At(column+1).Value(), s.From(column+1)
+		c.Op = ModifyColumn
+		c.Name = name
+		c.NewName = s.At(column + 1).Value()
+		c.Definition = s.From(column + 1)
 	case s.Match(0, "rename", "column"):
-		c.Op, c.Name, c.NewName = RenameColumn, name, s.At(column+2).Value()
+		c.Op = RenameColumn
+		c.Name = name
+		c.NewName = s.At(column + 2).Value()
 	case s.Is(0, "rename"):
 		c.Op = RenameTable
 	case s.Is(0, "algorithm"):

@@ -66,7 +66,8 @@ var statements = map[string]string{
 func TestParseDDLStatements(t *testing.T) {
 	for text, want := range statements {
 		d := ParseText(text, sqltext.Mode{})
-		if d.Resolve("d", nil); summary(d) != want {
+		d.Resolve("d", nil)
+		if summary(d) != want {
 			t.Errorf("%s: got %q, want %q", text, summary(d), want)
 		}
 	}
@@ -111,7 +112,7 @@ func FuzzParse(f *testing.F) {
 			t.Errorf("%q has no objects", text)
 		}
 		for _, n := range slices.Concat(d.Objects, d.Tables()) {
-			if n.From <= d.Keyword || n.To < n.From || n.To > len(s) || d.Kind != Database && s[n.To-1].Value() != n.Name {
+			if n.From <= d.Keyword || n.To < n.From || n.To > len(s) || (d.Kind != Database && s[n.To-1].Value() != n.Name) {
 				t.Errorf("%q has the name %+v", text, n)
 			}
 		}
@@ -127,7 +128,7 @@ func TestTimeOfLastDDLIsTrackedPerTable(t *testing.T) {
 	var tracker Tracker
 	check := func(schema, table string, want int64) {
 		t.Helper()
-		if got := tracker.LastOf(schema, table); tracker.Changed(schema, table) != (want > 0) || want > 0 && got.Unix() != want {
+		if got := tracker.LastOf(schema, table); tracker.Changed(schema, table) != (want > 0) || (want > 0 && got.Unix() != want) {
 			t.Errorf("%s.%s: changed at %v, want second %d", schema, table, got, want)
 		}
 	}

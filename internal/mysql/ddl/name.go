@@ -71,7 +71,7 @@ func (n Name) MayBe(schema, table string) bool {
 // MayName reports whether an identifier, as written in a statement, can refer to the given name. It
 // ignores case. An identifier that could not be converted to UTF-8 can refer to any non-ASCII name.
 func MayName(written, name string) bool {
-	return strings.EqualFold(written, name) || isGarbled(written) && !charset.IsASCII(name)
+	return strings.EqualFold(written, name) || (isGarbled(written) && !charset.IsASCII(name))
 }
 
 // isGarbled reports whether a name is invalid UTF-8 or contains the replacement character.

@@ -118,7 +118,9 @@ func (g *generator) pick(choices ...string) string { return choices[g.rng.IntN(l
 
 // begin chooses the session's settings and the objects for a scenario.
 func (g *generator) begin() {
-	g.mode.ANSIQuotes, g.current, g.objects = g.rng.IntN(2) == 0, g.pick(schemas...), map[string]object{}
+	g.mode.ANSIQuotes = g.rng.IntN(2) == 0
+	g.current = g.pick(schemas...)
+	g.objects = map[string]object{}
 	names := slices.Concat(quotedNames, plainNames)
 	g.rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	for i, variable := range []string{"$t", "$u", "$v", "$w", "$c", "$d", "$g"} {
@@ -156,7 +158,9 @@ func (g *generator) word(w string) string {
 	case w == "$c", w == "$d", (w == "$o" || o.schema == g.current) && g.rng.IntN(3) > 0:
 		return g.identifier(o.name)
 	}
-	schema, dot, name := g.identifier(o.schema), g.pick(".", " . "), g.identifier(o.name)
+	schema := g.identifier(o.schema)
+	dot := g.pick(".", " . ")
+	name := g.identifier(o.name)
 	if schema != o.schema && name == "1st" { // after a quoted schema, the server would read ".1" as a number
 		dot = ". "
 	}
@@ -253,7 +257,7 @@ func covers(d ddl.Statement, o object, description string) bool {
 	case o.kind == "trigger" && !d.Is(ddl.Drop, ddl.Trigger): // a trigger is created on a table, or dropped with its table
 		return in(d.Tables(), strings.TrimPrefix(description, "|")) && (d.Verb == ddl.Drop || in(d.Objects, o.name))
 	}
-	return o.kind == string(d.Kind) && (in(d.Objects, o.name) || len(d.Renames) > 0 && in([]ddl.Name{d.Renames[0].New}, o.name))
+	return o.kind == string(d.Kind) && (in(d.Objects, o.name) || (len(d.Renames) > 0 && in([]ddl.Name{d.Renames[0].New}, o.name)))
 }
 
 // readCatalog returns the server's current objects. Each table's description includes a checksum of

@@ -278,7 +278,8 @@ func (d *Statement) readOn(s sqltext.Tokens) bool {
 	if on < 0 || !ok {
 		return false
 	}
-	switch d.On = table; {
+	d.On = table
+	switch {
 	case d.Kind == Trigger && table.Schema == "": // an unqualified table is in the trigger's schema
 		d.On.Schema = d.Object().Schema
 	case d.Is(Create, Index):

@@ -91,7 +91,7 @@ func explainOn(ctx context.Context, conn *sql.Conn, x Sample, query string) ([]P
 	// query, the digest includes the semicolon that follows the statement.
 	var same bool
 	err = conn.QueryRowContext(ctx, "SELECT STATEMENT_DIGEST(?) = ?", x.Text, x.Digest).Scan(&same)
-	if err == nil && !same || wire.HasCode(err, errDigestParse, errDigestParseSilent) {
+	if (err == nil && !same) || wire.HasCode(err, errDigestParse, errDigestParseSilent) {
 		return nil, errMisread
 	} else if err != nil {
 		return nil, fmt.Errorf("compute the digest: %w", err)
@@ -156,7 +156,8 @@ func lockBaseTables(ctx context.Context, conn *sql.Conn, explain, query string) 
 		var engine string
 		err := conn.QueryRowContext(ctx, "SELECT COALESCE(engine, '') FROM information_schema.tables WHERE table_schema = ? AND table_name = ?",
 			o.schema, o.name).Scan(&engine)
-		switch name := (table.Name{Schema: o.schema, Name: o.name}).Quoted(); {
+		name := (table.Name{Schema: o.schema, Name: o.name}).Quoted()
+		switch {
 		case err != nil:
 			return fmt.Errorf("read the type of %s: %w", name, err)
 		case engine == "":

@@ -82,7 +82,8 @@ func selectOf(x Sample) (query string, converted bool, err error) {
 		first := tokens.Skip(1, "ignore")
 		set := max(first, tokens.Find(first, "set"))
 		rest := tokens.Find(set, "where", "order", "limit")
-		if query = "SELECT * FROM " + tokens[first:set].Join(); rest >= 0 {
+		query = "SELECT * FROM " + tokens[first:set].Join()
+		if rest >= 0 {
 			query += " " + tokens[rest:].Join()
 		}
 	default:
@@ -132,7 +133,7 @@ func checkTokens(tokens sqltext.Tokens, normalized string) error {
 			if depth++; depth > maxNesting {
 				return Unexplainable("its parentheses are nested too deeply")
 			}
-			if i == 0 || name.Kind == sqltext.Symbol || name.Is(beforeParenthesis...) && !tokens.Is(i-2, ".") ||
+			if i == 0 || name.Kind == sqltext.Symbol || (name.Is(beforeParenthesis...) && !tokens.Is(i-2, ".")) ||
 				tokens.Is(i+1, "select", "with", "table", "values") {
 				continue
 			}

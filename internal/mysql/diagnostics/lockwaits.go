@@ -65,7 +65,7 @@ func (s Queries) Contention(ctx context.Context, processes map[uint32]sqladmin.P
 		return c, err
 	}
 	for _, p := range processes {
-		if p.State == "User lock" || strings.HasPrefix(p.State, "Waiting for ") && strings.HasSuffix(p.State, "lock") {
+		if p.State == "User lock" || (strings.HasPrefix(p.State, "Waiting for ") && strings.HasSuffix(p.State, "lock")) {
 			return c, s.MetadataWaits(ctx, c.Waits)
 		}
 	}
@@ -88,7 +88,8 @@ func (s Queries) rowWaits(ctx context.Context, c *Contention) error {
 				age   int64
 			)
 			err := row.Scan(&trx, &id, &waits, &age)
-			if sessionOf[trx], c.Transactions[id] = id, age; waits {
+			sessionOf[trx], c.Transactions[id] = id, age
+			if waits {
 				c.Waits[id] = LockWait{Lock: RowLock}
 			}
 			return err

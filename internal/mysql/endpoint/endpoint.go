@@ -59,7 +59,11 @@ func (e Endpoint) Config() (*mysql.Config, error) {
 		return nil, err
 	}
 	c := mysql.NewConfig()
-	c.User, c.Passwd, c.Net, c.Addr, c.Timeout = e.User, e.Password, "tcp", e.Addrs[0], Timeout
+	c.User = e.User
+	c.Passwd = e.Password
+	c.Net = "tcp"
+	c.Addr = e.Addrs[0]
+	c.Timeout = Timeout
 	c.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return e.connect(ctx) }
 	c.TLS, c.AllowFallbackToPlaintext = conf, !required
 	return c, nil

@@ -72,7 +72,7 @@ func TestConnectionsToMySQL57UseRequestedTLSModeAndCharset(t *testing.T) {
 			t.Errorf("%q: the cipher is %q: %v", mode, cipher, err)
 		}
 		var length int
-		if err := db.QueryRow("SELECT CHAR_LENGTH('订单')").Scan(&length); length != 2 {
+		if err := db.QueryRow("SELECT CHAR_LENGTH('订单')").Scan(&length); err != nil || length != 2 {
 			t.Errorf("%q: two characters arrive as %d: %v", mode, length, err)
 		}
 	}

@@ -49,7 +49,7 @@ func read(lexer *sqltext.Lexer, b []byte) (f form, more bool) {
 		if t.Is(";") && !compound {
 			return f, true
 		}
-		compound = compound || t.Is("begin") && (bytes.HasPrefix(f, []byte(" create ")) || bytes.HasPrefix(f, []byte(" alter ")))
+		compound = compound || (t.Is("begin") && (bytes.HasPrefix(f, []byte(" create ")) || bytes.HasPrefix(f, []byte(" alter "))))
 		following := lexer.Next()
 		if t.Is("@") && following.From == t.To() && (following.Kind != sqltext.Symbol || following.Is("?")) { // a user variable or a host
 			following = lexer.Next()
@@ -64,8 +64,8 @@ func read(lexer *sqltext.Lexer, b []byte) (f form, more bool) {
 
 // introduces reports whether a token is the prefix of a literal, as in X'1F' or _binary 'a'.
 func introduces(t, next sqltext.Token) bool {
-	return t.Kind == sqltext.Word && (t.Text[0] == '_' && (next.Kind == sqltext.String || next.Kind == sqltext.Number || next.Is("x", "b")) ||
-		next.Kind == sqltext.String && t.To() == next.From && t.Is("x", "b", "n"))
+	return t.Kind == sqltext.Word && ((t.Text[0] == '_' && (next.Kind == sqltext.String || next.Kind == sqltext.Number || next.Is("x", "b"))) ||
+		(next.Kind == sqltext.String && t.To() == next.From && t.Is("x", "b", "n")))
 }
 
 func (f form) ends(suffix string) bool {
@@ -140,7 +140,7 @@ func (f form) addName(t sqltext.Token) form {
 		if c >= 'A' && c <= 'Z' {
 			c += 'a' - 'A'
 		}
-		plain = plain && (c >= 'a' && c <= 'z' || c >= '0' && c <= '9' || c == '_' || c == '$')
+		plain = plain && ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_' || c == '$')
 		f = append(f, c)
 	}
 	if !plain {

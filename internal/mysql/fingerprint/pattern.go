@@ -84,7 +84,8 @@ func ParseDigestText(text string, cut bool) (Pattern, error) {
 	}
 	size := 0
 	for _, t := range sqltext.Tokenize(singleTokens.Replace(text), sqltext.Mode{}) {
-		if size += 2; t.Kind == sqltext.Quoted {
+		size += 2
+		if t.Kind == sqltext.Quoted {
 			size += 2 + len(t.Value())
 		}
 	}

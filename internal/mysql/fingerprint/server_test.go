@@ -87,13 +87,15 @@ func TestPatternOfDigestTextMatchesStatement(t *testing.T) {
 		if server.DB.QueryRow(fmt.Sprintf("SELECT STATEMENT_DIGEST_TEXT(_utf8mb4 X'%x')", statement)).Scan(&digestText) != nil {
 			continue // a syntax error
 		}
-		if compared++; !matches(t, digestText, statement, mode) {
+		compared++
+		if !matches(t, digestText, statement, mode) {
 			if failures++; failures == 30 {
 				t.FailNow()
 			}
 		}
 	}
-	if t.Logf("%d of %d statements are valid", compared, len(statements)); compared < 3000 {
+	t.Logf("%d of %d statements are valid", compared, len(statements))
+	if compared < 3000 {
 		t.Error("too few")
 	}
 }
@@ -136,7 +138,7 @@ func checkPrepared(t *testing.T, db *sql.DB, mode sqltext.Mode) {
 		err = db.QueryRow("SELECT GROUP_CONCAT(digest_text SEPARATOR '|') FROM performance_schema.events_statements_summary_by_digest " +
 			"WHERE digest_text LIKE '%`marker`%'").Scan(&texts)
 	}
-	if err != nil || !texts.Valid && mode.Version >= 90700 {
+	if err != nil || (!texts.Valid && mode.Version >= 90700) {
 		t.Fatalf("the prepared statement has no digest: %v", err)
 	}
 	for _, text := range strings.FieldsFunc(texts.String, func(r rune) bool { return r == '|' }) {

@@ -128,7 +128,7 @@ func ValidTag(s string) bool {
 		return false
 	}
 	for i, c := range []byte(s) {
-		letter := c >= 'a' && c <= 'z' || c == '_'
+		letter := (c >= 'a' && c <= 'z') || c == '_'
 		if !letter && (i == 0 || c < '0' || c > '9') {
 			return false
 		}

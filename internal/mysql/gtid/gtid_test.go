@@ -134,7 +134,9 @@ func TestSetAgreesWithNaiveModel(t *testing.T) {
 		if !ma.equals(a) || !mb.equals(b) {
 			t.Fatal("add differs from the model")
 		}
-		sub, union, within := a.Clone(), a.Clone(), true
+		sub := a.Clone()
+		union := a.Clone()
+		within := true
 		sub.Subtract(b)
 		union.Union(b)
 		msub, munion := model{}, model{}

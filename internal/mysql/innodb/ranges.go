@@ -154,7 +154,9 @@ func (t *Tablespace) chooseOrder(ctx context.Context, x *IndexRanges, wanted Bit
 			}
 		}
 		if score > best {
-			best, x.Order, found = score, order, pages
+			best = score
+			x.Order = order
+			found = pages
 		}
 	}
 	return found, nil

@@ -50,7 +50,7 @@ func Open(ctx context.Context, file io.ReaderAt, size int64) (*Tablespace, error
 	}
 	flags := header.u32(offsetFlags)
 	compressed, shift := flags>>1&15 != 0, flags>>6&15
-	if compressed || shift != 0 && (shift < 3 || shift > 7) {
+	if compressed || (shift != 0 && (shift < 3 || shift > 7)) {
 		return t, nil
 	}
 	if shift != 0 {

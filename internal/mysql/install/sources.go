@@ -48,7 +48,9 @@ func parseList(text string) []source {
 		if len(f) < 3 {
 			continue
 		}
-		s.URI, s.Suite, s.Components = f[0], f[1], f[2:]
+		s.URI = f[0]
+		s.Suite = f[1]
+		s.Components = f[2:]
 		out = append(out, s)
 	}
 	return out

@@ -44,7 +44,7 @@ func (v Version) vendorOptions() []string {
 
 // AtLeast reports whether v is release major.minor or newer.
 func (v Version) AtLeast(major, minor int) bool {
-	return v.Major > major || v.Major == major && v.Minor >= minor
+	return v.Major > major || (v.Major == major && v.Minor >= minor)
 }
 
 func (v Version) check() error {

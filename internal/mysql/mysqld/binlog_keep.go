@@ -50,7 +50,7 @@ func (s *Server) keepBinlog() {
 func (s *Server) readBinlogs() {
 	paths := s.binlogs()
 	for _, path := range paths[:min(len(paths), maxReadBinlogs)] {
-		if info, err := os.Stat(path); s.cfg.ReadBinlog == nil || err == nil && info.Size() > maxReadBinlogSize {
+		if info, err := os.Stat(path); s.cfg.ReadBinlog == nil || (err == nil && info.Size() > maxReadBinlogSize) {
 			return
 		}
 		content, err := os.ReadFile(path)

@@ -300,7 +300,9 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	o.applying.Lock()
 	defer o.applying.Unlock()
 	o.mu.Lock()
-	applied, want, proc := o.applied, newRuntimeOptions(o.wanted(), o.zone), o.life.current()
+	applied := o.applied
+	want := newRuntimeOptions(o.wanted(), o.zone)
+	proc := o.life.current()
 	want.connections, want.persisted = o.wantedConnections(), o.persisted
 	o.mu.Unlock()
 	if proc == nil {
@@ -318,7 +320,7 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 		switch {
 		case errors.As(err, &refused):
 			static := refused.Number == errReadOnlyVariable || refused.Number == wire.CodeUnknownVariable
-			left, restart = append(left, name), restart || static && !slices.Contains(TokenOptions(), name)
+			left, restart = append(left, name), restart || (static && !slices.Contains(TokenOptions(), name))
 			continue
 		case err != nil:
 			return left, restart, err
@@ -341,7 +343,9 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.life.current() == proc {
-		o.applied.options, o.applied.connections, o.applied.persisted = now, connections, want.persisted
+		o.applied.options = now
+		o.applied.connections = connections
+		o.applied.persisted = want.persisted
 	}
 	return left, restart, err
 }

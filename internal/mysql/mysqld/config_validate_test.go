@@ -25,7 +25,7 @@ func TestValidateReportsMysqldErrors(t *testing.T) {
 			c := testConfig(t)
 			c.Dir, c.Options = filepath.Join(c.Dir, "absent"), tt.options
 			err := c.Validate(sqltest.Context(t))
-			if tt.want == "" && err != nil || tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want)) {
+			if (tt.want == "" && err != nil) || (tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want))) {
 				t.Errorf("got %v, want %q", err, tt.want)
 			}
 		})

@@ -45,7 +45,9 @@ func withKeyring(t *testing.T, in install.Install) install.Install {
 	link("usr/sbin/mysqld")
 	write(t, filepath.Join(root, "usr/sbin/mysqld.my"), `{"read_local_manifest": true}`)
 	write(t, filepath.Join(root, "usr/lib/mysql/plugin/component_keyring_file.cnf"), `{"read_local_config": true}`)
-	in.Root, in.Basedir, in.Server = root, filepath.Join(root, "usr"), filepath.Join(root, "usr/sbin/mysqld")
+	in.Root = root
+	in.Basedir = filepath.Join(root, "usr")
+	in.Server = filepath.Join(root, "usr/sbin/mysqld")
 	return in
 }
 

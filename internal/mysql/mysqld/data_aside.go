@@ -96,7 +96,8 @@ func (c Config) replaceData(from string, keep bool) error {
 	}
 	_, err := os.Stat(c.path(dataOldName))
 	old := err == nil
-	switch aside := dataOldName; {
+	aside := dataOldName
+	switch {
 	case old && c.unproved() && !keep:
 		if err := c.discard(dataName); err != nil {
 			return err

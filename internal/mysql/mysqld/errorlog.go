@@ -58,7 +58,8 @@ func pickErrors(text string) string {
 			continue
 		}
 		all = append(all, line)
-		if strings.Contains(line, "[ERROR]") && !abortNotice.MatchString(line) || strings.Contains(line, "mysqld: ") && !strings.Contains(line, "[System]") {
+		if (strings.Contains(line, "[ERROR]") && !abortNotice.MatchString(line)) ||
+			(strings.Contains(line, "mysqld: ") && !strings.Contains(line, "[System]")) {
 			marked = append(marked, line)
 		}
 	}

@@ -43,7 +43,7 @@ type marker struct {
 func (c Config) checkData() error {
 	data := c.path(dataName)
 	m, found, err := datadir.Load[marker](filepath.Join(data, markerName))
-	if errors.Is(err, datadir.ErrCorrupt) || found && m.Format != 1 {
+	if errors.Is(err, datadir.ErrCorrupt) || (found && m.Format != 1) {
 		return fmt.Errorf("open data directory %s: read %s: %w", data, markerName, ErrForeignData)
 	}
 	if found {
@@ -105,7 +105,7 @@ func syncTree(dir string) error {
 		return nil
 	}
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || !d.IsDir() && !d.Type().IsRegular() {
+		if err != nil || (!d.IsDir() && !d.Type().IsRegular()) {
 			return ignoreMissing(err)
 		}
 		return ignoreMissing(datadir.Sync(path))

@@ -43,7 +43,7 @@ func (l *Logs) rotate(ctx context.Context, kind, path string, limit int64) error
 		return err
 	}
 	now, err := os.Stat(path)
-	if before := l.seen[kind]; err != nil || before != nil && !os.SameFile(before, now) {
+	if before := l.seen[kind]; err != nil || (before != nil && !os.SameFile(before, now)) {
 		if err := l.Exec(ctx, "reopen "+path, "FLUSH LOCAL "+kind+" LOGS"); err != nil {
 			return err
 		}

@@ -31,7 +31,7 @@ func TestLogsAreRotated(t *testing.T) {
 		sqltest.Exec(t, s, "DO '"+mark+"'")
 		sqltest.Exec(t, s, "DO 0") // the slow log is written after the response
 		for _, path := range logs {
-			if text, err := os.ReadFile(path); err != nil || path != s.errorLog && !strings.Contains(string(text), mark) {
+			if text, err := os.ReadFile(path); err != nil || (path != s.errorLog && !strings.Contains(string(text), mark)) {
 				t.Errorf("%s lacks %q: %v", path, mark, err)
 			}
 			if !serverHasOpen(t, s, path) {

@@ -9,7 +9,11 @@ import (
 
 func TestOnlyAllowedComponentsCanBeInstalledAtRunTime(t *testing.T) {
 	t.Parallel()
-	const errCannotOpenLibrary, errPermanentPlugin, errCannotLoadComponent = 1126, 1702, 3529
+	const (
+		errCannotOpenLibrary   = 1126
+		errPermanentPlugin     = 1702
+		errCannotLoadComponent = 3529
+	)
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{"plugin_load_add": "mysql_no_login.so", "mysql_no_login": "FORCE"}
 	s := startServer(t, cfg)

@@ -41,7 +41,9 @@ func withProgressTimeout(ctx context.Context, timeout time.Duration, sample func
 	go func() {
 		t := time.NewTicker(timeout / 10)
 		defer t.Stop()
-		last, at, idle := sample(), time.Now(), time.Duration(0)
+		last := sample()
+		at := time.Now()
+		idle := time.Duration(0)
 		for {
 			select {
 			case <-ctx.Done():
@@ -50,10 +52,12 @@ func withProgressTimeout(ctx context.Context, timeout time.Duration, sample func
 			}
 			now := sample()
 			took := time.Since(at)
-			if idle += took; now.progressed(last, took) {
+			idle += took
+			if now.progressed(last, took) {
 				idle = 0
 			}
-			if last, at = now, time.Now(); idle >= timeout {
+			last, at = now, time.Now()
+			if idle >= timeout {
 				cancel(ErrNoProgress)
 				return
 			}

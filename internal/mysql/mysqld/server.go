@@ -219,7 +219,9 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	if cmd.Env, err = s.Options.environment(cmd.Env); err != nil {
 		return nil, 0, err
 	}
-	cmd.Dir, cmd.Stdout, cmd.Stderr = s.cfg.Dir, log, log
+	cmd.Dir = s.cfg.Dir
+	cmd.Stdout = log
+	cmd.Stderr = log
 	if s.cfg.Wrap != nil {
 		defer s.cfg.Wrap(cmd)()
 	}

@@ -36,7 +36,7 @@ func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) 
 	s.Options.Pin(nil)
 	list, err := s.Prepared(ctx)
 	outdated := s.Options.outdated() || s.Options.ForeignKeysOutdated()
-	if err != nil || len(list) == 0 && !outdated {
+	if err != nil || (len(list) == 0 && !outdated) {
 		return false, err
 	}
 	executed, err := s.finalGTIDs(ctx)

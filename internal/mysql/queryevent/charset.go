@@ -89,7 +89,7 @@ func (st queryStatus) escapeLetters(part string) string {
 func unescapeHead(text []byte, mode sqltext.Mode, mayBeUnescaped bool) {
 	head := sqltext.Head(string(text), mode, headTokens)
 	open := head.Find(0, "(")
-	if kind := ddl.Parse(head).Kind; kind != ddl.Procedure && kind != ddl.Function || open < 0 {
+	if kind := ddl.Parse(head).Kind; (kind != ddl.Procedure && kind != ddl.Function) || open < 0 {
 		return
 	}
 	parts, _ := routineParts(string(text), head[open].From, mode)
@@ -191,7 +191,7 @@ func RepairCharset(b []byte) {
 	body := event.Body()
 	text := queryBytes(body)
 	escapes := bytes.HasPrefix(text, []byte("CREATE ")) && bytes.IndexByte(text, '\\') >= 0
-	if !escapes && charset.IsASCII(text) || !binlog.Verify(event) {
+	if (!escapes && charset.IsASCII(text)) || !binlog.Verify(event) {
 		return
 	}
 	st := readStatus(body)

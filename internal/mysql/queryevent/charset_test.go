@@ -22,7 +22,11 @@ func queryOf(text string, client byte) []byte {
 // declares to UTF-8. RepairCharset changes nothing else in the event, and leaves other events
 // unchanged.
 func TestQueryEventsOfServerGeneratedStatementsDeclareUTF8(t *testing.T) {
-	const latin1, gbk, utf8mb3 = 8, 28, 33
+	const (
+		latin1  = 8
+		gbk     = 28
+		utf8mb3 = 33
+	)
 	for _, c := range loggedStatements {
 		for _, client := range []byte{latin1, gbk, utf8mb3, wire.CharsetUTF8MB4} {
 			before := queryOf(c.text, client)
@@ -54,7 +58,11 @@ func TestQueryEventsOfServerGeneratedStatementsDeclareUTF8(t *testing.T) {
 // The server-generated parts of a view or routine, such as the definer and the name, are converted
 // to the client's character set. The rest of the text and its length are unchanged.
 func TestDefinerAndObjectNameAreConvertedToClientCharset(t *testing.T) {
-	const latin1, gbk, dec8 = 8, 28, 3
+	const (
+		latin1 = 8
+		gbk    = 28
+		dec8   = 3
+	)
 	for _, c := range []struct {
 		client       byte
 		before, want string

@@ -24,7 +24,7 @@ func IsStatement(events []byte) bool {
 // Use it only for statements that a read-only server has written to its binary log.
 func ChangesNothing(text string) bool {
 	s := sqltext.Head(text, queryStatus{}.mode(), 2)
-	return s.Is(0, "flush", "analyze", "optimize", "repair", "check") || s.Is(0, "create", "drop") && s.Is(1, "temporary")
+	return s.Is(0, "flush", "analyze", "optimize", "repair", "check") || (s.Is(0, "create", "drop") && s.Is(1, "temporary"))
 }
 
 // DDLOf describes the DDL statement of a transaction, given the transaction's first events; see

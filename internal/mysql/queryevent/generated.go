@@ -30,7 +30,7 @@ func isServerGenerated(text string, mode sqltext.Mode) bool {
 	}
 	switch s, _ := tokenize(text, mode, false, headTokens); {
 	case s.Is(0, "create"):
-		return s.Is(1, "user") || s.Is(1, "table") && isGeneratedCreateTable(text)
+		return s.Is(1, "user") || (s.Is(1, "table") && isGeneratedCreateTable(text))
 	case s.Match(0, "alter", "user"): // DEFAULT ROLE is logged verbatim
 		account := s.From(s.SkipIfExists(2))
 		return len(account) > 0 && !account.Is(1, "default") && !(account.Is(1, "@") && account.Is(3, "default"))
@@ -45,7 +45,7 @@ func isServerGenerated(text string, mode sqltext.Mode) bool {
 // server generates the text for a table with a generated invisible primary key, and for CREATE
 // TABLE ... SELECT.
 func isGeneratedCreateTable(text string) bool {
-	return utf8.ValidString(text) && (strings.HasPrefix(text, "CREATE TABLE `") && strings.Contains(text, generatedKeyColumn) || isCreateSelect(text))
+	return utf8.ValidString(text) && ((strings.HasPrefix(text, "CREATE TABLE `") && strings.Contains(text, generatedKeyColumn)) || isCreateSelect(text))
 }
 
 // isCreateSelect reports whether the text is the CREATE TABLE statement that the server logs in

@@ -23,7 +23,7 @@ func RoutineOf(events []byte) (Routine, RoutineChange) {
 	}
 	st := readStatus(body)
 	r, change := parseRoutine(string(text), st.mode(), cut)
-	if change == RoutineUntouched || change == RoutineDropped && !st.effective {
+	if change == RoutineUntouched || (change == RoutineDropped && !st.effective) {
 		return Routine{}, RoutineUntouched
 	}
 	if r.Schema == "" {

@@ -45,7 +45,7 @@ func TestCreatedAndDroppedRoutinesAreRecognized(t *testing.T) {
 		{"DROP PROCEDURE IF p", RoutineUnreadable, Routine{}},
 		{"CREATE DEFINER `u` PROCEDURE p()", RoutineUnreadable, Routine{}},
 	} {
-		if got, change := parseRoutine(c.text, sqltext.Mode{}, false); change != c.change || change != RoutineUnreadable && got != c.want {
+		if got, change := parseRoutine(c.text, sqltext.Mode{}, false); change != c.change || (change != RoutineUnreadable && got != c.want) {
 			t.Errorf("%q: %d, %+v", c.text, change, got)
 		}
 	}
@@ -79,7 +79,7 @@ func FuzzParseRoutine(f *testing.F) {
 		if change != RoutineDropped && change != RoutineCreated {
 			return
 		}
-		if r.Name == "" || r.Type != Procedure && r.Type != Function && r.Type != Library {
+		if r.Name == "" || (r.Type != Procedure && r.Type != Function && r.Type != Library) {
 			t.Fatalf("%q: %+v", text, r)
 		}
 		quote := func(s string) string { return "`" + strings.ReplaceAll(s, "`", "``") + "`" }

@@ -130,7 +130,7 @@ func (st queryStatus) mode() sqltext.Mode {
 // readable reports whether a name can be used as UTF-8 without conversion. That is the case if the
 // name is ASCII, or if it is valid UTF-8 from a client whose character set is UTF-8.
 func (st queryStatus) readable(name string) bool {
-	return charset.IsASCII(name) || utf8.ValidString(name) && st.isUTF8()
+	return charset.IsASCII(name) || (utf8.ValidString(name) && st.isUTF8())
 }
 
 // isUTF8 reports whether the client's character set is utf8mb3 or utf8mb4, according to the logged

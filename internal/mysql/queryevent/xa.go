@@ -52,7 +52,9 @@ func (x *XAReader) Close() { x.payloads.Close() }
 // Read reads a transaction's events from r, and returns the transaction's XA identifier and kind.
 // For a non-XA transaction, it stops at the first event after the GTID event.
 func (x *XAReader) Read(r io.Reader) (id string, kind XAKind, err error) {
-	x.id, x.kind, x.rows = "", XANone, false
+	x.id = ""
+	x.kind = XANone
+	x.rows = false
 	if err := x.events(binlog.NewReader(r)); err != nil {
 		return "", XANone, fmt.Errorf("read XA transaction: %w", err)
 	}
@@ -104,7 +106,8 @@ func (x *XAReader) event(r *binlog.Reader, h binlog.Header) (more bool, err erro
 		if err != nil || len(onePhase) == 0 {
 			return false, cmp.Or(err, binlog.ErrTruncated)
 		}
-		if x.kind = XAPrepared; onePhase[0] != 0 {
+		x.kind = XAPrepared
+		if onePhase[0] != 0 {
 			x.kind = XAOnePhase
 		}
 		return false, nil

@@ -115,7 +115,7 @@ func (s *Session) Retry(ctx context.Context, what string, f func(*sql.Conn) erro
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if !IsTransient(err) || s.o.IsPermanent != nil && s.o.IsPermanent(err) || time.Since(began) > RetryTimeout {
+		if !IsTransient(err) || (s.o.IsPermanent != nil && s.o.IsPermanent(err)) || time.Since(began) > RetryTimeout {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 		s.Close()

@@ -63,14 +63,16 @@ func (s *Session) trackPump(items []setItem) {
 		return slices.EqualFunc(items, names, func(item setItem, name string) bool { return item.name == name })
 	}
 	if !matches(pumpHeader[s.pump]) {
-		if s.pump = 0; !matches(pumpHeader[0]) {
+		s.pump = 0
+		if !matches(pumpHeader[0]) {
 			return
 		}
 	}
 	if s.pump++; int(s.pump) < len(pumpHeader) {
 		return
 	}
-	if s.pump = 0; items[0].value.At(0).Text == `"NO_AUTO_VALUE_ON_ZERO"` {
+	s.pump = 0
+	if items[0].value.At(0).Text == `"NO_AUTO_VALUE_ON_ZERO"` {
 		s.saved |= 1 << markerSQLMode
 	}
 }

@@ -17,7 +17,8 @@ func Kill(text string) (operand string, query, ok bool) {
 	for ; t.Is("("); t = l.Next() {
 		open++
 	}
-	switch operand = t.Text; {
+	operand = t.Text
+	switch {
 	case t.Is("@"):
 		name := l.Next()
 		operand, ok = operand+name.Text, name.IsName() || name.Kind == sqltext.String

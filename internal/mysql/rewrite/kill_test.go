@@ -25,7 +25,7 @@ func TestKillStatementIsParsed(t *testing.T) {
 		{"", "", false},
 	} {
 		operand, query, ok := Kill(c.text)
-		if ok != (c.operand != "") || ok && (operand != c.operand || query != c.query) {
+		if ok != (c.operand != "") || (ok && (operand != c.operand || query != c.query)) {
 			t.Errorf("%q: %q, %v, %v", c.text, operand, query, ok)
 		}
 	}

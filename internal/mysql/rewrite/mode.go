@@ -45,7 +45,9 @@ func (m *modeTracker) apply(mode sqltext.Mode, items []setItem) sqltext.Mode {
 		case item.scope != scopeSession:
 		case item.name == "sql_mode":
 			value, ok := m.evaluate(item)
-			mode.ANSIQuotes, mode.NoBackslashEscapes, m.sqlModeUnknown = value.ANSIQuotes, value.NoBackslashEscapes, !ok
+			mode.ANSIQuotes = value.ANSIQuotes
+			mode.NoBackslashEscapes = value.NoBackslashEscapes
+			m.sqlModeUnknown = !ok
 		case item.name == "character_set_client":
 			value, ok := m.evaluate(item)
 			mode.Encoding, m.charsetUnknown = value.Encoding, !ok

@@ -25,8 +25,10 @@ func (r *rewriter) numbering(s sqltext.Tokens) {
 	}
 	specified := false
 	for _, c := range clauses {
-		if value := c.Tokens.Skip(1, "="); c.Op == ddl.Algorithm {
-			if specified = true; c.Tokens.Is(value, "inplace", "default") {
+		value := c.Tokens.Skip(1, "=")
+		if c.Op == ddl.Algorithm {
+			specified = true
+			if c.Tokens.Is(value, "inplace", "default") {
 				r.replace(c.Tokens[value:value+1], "COPY", ruleNumbering)
 			}
 		}
@@ -68,10 +70,12 @@ func NumberingOf(text string, mode sqltext.Mode) (n Numbering, ok bool) {
 	d := ddl.Parse(alterTable(text, mode))
 	n.Schema, n.Table = d.Object().Schema, d.Object().Name
 	for _, c := range d.Clauses {
-		n.Copies = n.Copies || c.Op == ddl.Algorithm && c.Name == "copy"
+		n.Copies = n.Copies || (c.Op == ddl.Algorithm && c.Name == "copy")
 		n.Primary = n.Primary || slices.ContainsFunc(c.Tokens, func(t sqltext.Token) bool { return t.Is("primary", "key", "drop") })
 		if hasAutoIncrement(c) {
-			ok, n.Adds, n.Column = true, c.Op == ddl.AddColumn, c.Name
+			ok = true
+			n.Adds = c.Op == ddl.AddColumn
+			n.Column = c.Name
 		}
 	}
 	return n, ok

@@ -27,7 +27,7 @@ func TestAddingAutoIncrementColumnForcesTableCopy(t *testing.T) {
 		if got, warnings := Prepared(c.in, sqltext.Mode{}); got != c.out || (len(warnings) > 0) != (got != c.in) {
 			t.Errorf("%s is prepared as %s, with %q", c.in, got, warnings)
 		}
-		if n, ok := NumberingOf(c.out, sqltext.Mode{}); ok != (c.table != "") || ok && n.Schema+"."+n.Table != c.table {
+		if n, ok := NumberingOf(c.out, sqltext.Mode{}); ok != (c.table != "") || (ok && n.Schema+"."+n.Table != c.table) {
 			t.Errorf("%s numbers the table %+v, want %q", c.out, n, c.table)
 		}
 	}

@@ -23,7 +23,7 @@ func FromOlderVersion(text string, mode sqltext.Mode, version int) string {
 		if from == to {
 			return text
 		}
-		switch first := s.Is(from-1, "(") || s.Is(0, "alter") && from == ddl.Parse(s).Next; {
+		switch first := s.Is(from-1, "(") || (s.Is(0, "alter") && from == ddl.Parse(s).Next); {
 		case s.Is(from-1, ","):
 			from--
 		case first && s.Is(to, ","):

@@ -31,7 +31,8 @@ func (r *rewriter) program(head stmt) (end int) {
 		r.session = Session{}
 		return len(text)
 	}
-	if head.to = s.to; skipped {
+	head.to = s.to
+	if skipped {
 		r.skip(head, ruleSystemSchema)
 	}
 	return s.to

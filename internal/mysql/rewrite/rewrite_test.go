@@ -56,7 +56,7 @@ func checkedRewrite(t *testing.T, s *Session, text string, c Context) (string, [
 	t.Helper()
 	again := *s
 	got, warnings := s.Rewrite(text, c)
-	if got == text && len(warnings) > 0 || got != text && len(warnings) == 0 && !strings.Contains(got, "SIGNAL SQLSTATE") {
+	if (got == text && len(warnings) > 0) || (got != text && len(warnings) == 0 && !strings.Contains(got, "SIGNAL SQLSTATE")) {
 		t.Errorf("%q becomes %q with warnings %q", text, got, warnings)
 	}
 	if twice, _ := again.Rewrite(got, c); twice != got {
@@ -321,7 +321,9 @@ func TestEveryRuleIsDocumented(t *testing.T) {
 		t.Fatalf("the table has %d rows for %d rules", len(rows), numRules)
 	}
 	for r := range numRules {
-		example, when, message := rows[r][1], rows[r][2], rows[r][3]
+		example := rows[r][1]
+		when := rows[r][2]
+		message := rows[r][3]
 		for _, s := range []Session{{}, {saved: 1}} {
 			want := when == "always" || s.inDump()
 			if got := fmt.Sprint(checkedRewrite(t, &s, example, Context{})); message != messages[r] || strings.Contains(got, r.warning()) != want {

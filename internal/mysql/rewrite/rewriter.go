@@ -43,7 +43,7 @@ func (r *rewriter) run() {
 	text := r.editor.Text
 	for from := 0; from < len(text); {
 		s := r.read(from)
-		if r.lexer.Unterminated() || r.lexer.InExecutableComment() && !s.DefinesProgram() || r.modes.ambiguous(text[s.from:s.to]) {
+		if r.lexer.Unterminated() || (r.lexer.InExecutableComment() && !s.DefinesProgram()) || r.modes.ambiguous(text[s.from:s.to]) {
 			r.session = Session{}
 			return
 		}
@@ -90,7 +90,7 @@ func (r *rewriter) read(from int) stmt {
 
 func (r *rewriter) needsTokens(verb sqltext.Token) bool {
 	if verb.Is("insert", "replace") {
-		return r.session.inDump() && r.Schema == systemSchema || r.depth > 0
+		return (r.session.inDump() && r.Schema == systemSchema) || r.depth > 0
 	}
 	return r.depth > 0 || verb.Is(rewrittenVerbs...) || verb.Is("drop", "use", "execute")
 }
@@ -100,7 +100,7 @@ func (r *rewriter) apply(s stmt) {
 		r.session.pump = 0
 	}
 	switch {
-	case r.session.inDump() && (r.systemObject(s) || !s.truncated && r.account(s)):
+	case r.session.inDump() && (r.systemObject(s) || (!s.truncated && r.account(s))):
 	case r.session.inDump() && r.mariaDBTable(s):
 	case s.Is(0, "create", "alter"):
 		r.definition(s.Tokens)

@@ -109,7 +109,8 @@ func TestOnlyStorageEnginesAreRewrittenInRandomScripts(t *testing.T) {
 			}
 		}
 	}
-	if t.Logf("the server accepted %d of %d scripts", accepted, scripts); accepted < scripts/3 {
+	t.Logf("the server accepted %d of %d scripts", accepted, scripts)
+	if accepted < scripts/3 {
 		t.Error("too few scripts are valid")
 	}
 }
@@ -160,7 +161,7 @@ func TestRewritingKeepsEncryptionOfMariaDBTables(t *testing.T) {
 		"ALTER TABLE d.t ENCRYPTED=NO":                                                   false,
 	} {
 		rewritten, _ := new(rewrite.Session).Rewrite(text, rewrite.Context{})
-		if _, err := server.DB.ExecContext(t.Context(), rewritten); encrypted && !wire.HasCode(err, noMasterKey) || !encrypted && err != nil {
+		if _, err := server.DB.ExecContext(t.Context(), rewritten); (encrypted && !wire.HasCode(err, noMasterKey)) || (!encrypted && err != nil) {
 			t.Errorf("%s becomes %s: %v", text, rewritten, err)
 		}
 	}

@@ -60,7 +60,7 @@ func parseSetItem(s sqltext.Tokens, in scope) setItem {
 // copies reports whether the right side of the assignment consists only of the given session
 // variable, as in @@name or @@session.name.
 func (i setItem) copies(variable string) bool {
-	return len(i.value) == 2 && i.value.Match(0, "@@", variable) || len(i.value) == 4 && i.value.Match(0, "@@", "session", ".", variable)
+	return (len(i.value) == 2 && i.value.Match(0, "@@", variable)) || (len(i.value) == 4 && i.value.Match(0, "@@", "session", ".", variable))
 }
 
 // mentions reports whether the right side of the assignment refers to the given user variable.

@@ -5,7 +5,9 @@ import "github.com/phxsql/phxsql/internal/mysql/sqltext"
 // Split divides tokens into statements. The definition of a stored program counts as one statement,
 // even if its body contains semicolons.
 func Split(tokens sqltext.Tokens) (statements []sqltext.Tokens) {
-	from, to, depth := 0, 0, 0
+	from := 0
+	to := 0
+	depth := 0
 	for _, s := range tokens.Split(";") {
 		if depth > 0 {
 			depth += depthChange(s, 0)

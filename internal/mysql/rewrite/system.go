@@ -42,7 +42,7 @@ func definesSystemObject(s sqltext.Tokens, current string) bool {
 	if d.Kind == ddl.Database {
 		return d.Object().Schema == systemSchema
 	}
-	single := d.Verb == ddl.Create || d.Verb == ddl.Drop && len(d.Objects) == 1 && d.Next == len(s)
+	single := d.Verb == ddl.Create || (d.Verb == ddl.Drop && len(d.Objects) == 1 && d.Next == len(s))
 	return single && !d.Unknown && d.Is(d.Verb, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event) &&
 		cmp.Or(d.Object().Schema, current) == systemSchema
 }
@@ -58,7 +58,8 @@ func loadsSystemTable(s sqltext.Tokens, current string) bool {
 	if schema != "" || current != systemSchema || !isSystemTable(name) {
 		return false
 	}
-	switch rest := s.From(next); {
+	rest := s.From(next)
+	switch {
 	case s.Match(0, "create", "table"):
 		return rest.Is(0, "(")
 	case s.Match(0, "drop", "table"):

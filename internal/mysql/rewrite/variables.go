@@ -82,7 +82,7 @@ func (r *rewriter) restrictedVariable(s stmt, item setItem) {
 
 func keepsDefault(item setItem) bool {
 	values, fixed := fixedVariables[item.name]
-	return fixed && (values == nil || len(item.value) == 1 && (item.value.Is(0, "default") || slices.Contains(values, item.value[0].Lower())))
+	return fixed && (values == nil || (len(item.value) == 1 && (item.value.Is(0, "default") || slices.Contains(values, item.value[0].Lower()))))
 }
 
 // procedureArgument converts the value of a SET assignment to an argument for a procedure call. It

@@ -34,7 +34,7 @@ func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguo
 		before, after := n.table.checksum(c.Before), n.table.checksum(c.After)
 		image := string(n.table.appendImage(nil, c.Before))
 		for _, earlier := range [...]string{images[before], results[before]} {
-			ambiguous = ambiguous || earlier != "" && earlier != image
+			ambiguous = ambiguous || (earlier != "" && earlier != image)
 		}
 		if n.table.hasJSON() {
 			result := string(n.table.appendImage(nil, c.After))
@@ -43,7 +43,8 @@ func (n *netChange) batches(kind binlog.Type, body []byte) (sizes []int, ambiguo
 			}
 			results[after] = result
 		}
-		if images[before] = image; len(sizes) == 0 || b.conflicts(c, before, after) {
+		images[before] = image
+		if len(sizes) == 0 || b.conflicts(c, before, after) {
 			sizes = append(sizes, 0)
 			clear(b.searched)
 			clear(b.produced)

@@ -83,7 +83,8 @@ func (m *cascadeRewriter) head(h binlog.Header, head []byte) error {
 		m.event = append(slices.Grow(m.event[:0], int(h.Size)), head...)
 		return nil
 	}
-	if m.history = (rowHistory{incomplete: h.Type.IsRows()}); !h.Type.IsRows() { // clear the history: this unexamined event may reinsert a deleted row
+	m.history = (rowHistory{incomplete: h.Type.IsRows()})
+	if !h.Type.IsRows() { // clear the history: this unexamined event may reinsert a deleted row
 		m.tables = m.tables[:0]
 		if cap(m.event) > 1<<20 {
 			m.event = nil
@@ -214,7 +215,7 @@ func (m *cascadeRewriter) keyedTable(id uint64) *Table {
 // larger than the original.
 func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, corrected bool) {
 	kind := m.header.Type
-	if m.history.size == 0 && (kind == binlog.WriteRows || isUpdate(kind) && r.flags&rowsEnd != 0) {
+	if m.history.size == 0 && (kind == binlog.WriteRows || (isUpdate(kind) && r.flags&rowsEnd != 0)) {
 		return nil, false
 	}
 	t := m.keyedTable(r.table)
@@ -230,13 +231,15 @@ func (m *cascadeRewriter) correct(r rowsHead, body []byte) (bodies [][]byte, cor
 		}
 		was := m.history.record(c, m.events, refreshable)
 		stale := was.event != 0 && !was.deleted && c.After != nil && was.hash != t.hashKeyable(c.Before)
-		m.mayBeStale = m.mayBeStale || stale && m.sameSize
+		m.mayBeStale = m.mayBeStale || (stale && m.sameSize)
 		switch {
 		case was.deleted && c.After == nil:
 			corrected = true
 		case stale && !m.sameSize:
-			m.mayBeStale = m.mayBeStale || was.event != m.events && !t.hasKeyable(c.Before)
-			bodies, corrected, open = append(bodies, changedColumns(kind, t.rowsPrefix(kind, body), c)), true, false
+			m.mayBeStale = m.mayBeStale || (was.event != m.events && !t.hasKeyable(c.Before))
+			bodies = append(bodies, changedColumns(kind, t.rowsPrefix(kind, body), c))
+			corrected = true
+			open = false
 		case open:
 			bodies[len(bodies)-1] = append(bodies[len(bodies)-1], c.logged...)
 		default:
@@ -300,7 +303,8 @@ func (h *rowHistory) record(c *RawChange, event int, keepCells bool) rowState {
 	t := c.Table
 	if c.Before == nil {
 		key, ok := t.rowKey(c.After, nil)
-		if h.forget(key); !ok {
+		h.forget(key)
+		if !ok {
 			*h = rowHistory{}
 		}
 		return rowState{}

@@ -61,7 +61,9 @@ func mayNeedRewrite(events []byte) bool {
 			case first != 0 && first != r.table, event.Type() == binlog.DeleteRows && !isolated:
 				return true
 			case r.flags&rowsEnd != 0:
-				first, maps, isolated = 0, 0, false
+				first = 0
+				maps = 0
+				isolated = false
 			default:
 				first = r.table
 			}

@@ -91,7 +91,8 @@ func TestCascadeEventsThatStopReplicasAreCorrected(t *testing.T) {
 		if !bytes.Equal(before, logged) {
 			t.Error("the input was modified")
 		}
-		if fmt.Fprintln(out, map[bool]string{true: "corrected", false: "as logged"}[ok]); !ok {
+		fmt.Fprintln(out, map[bool]string{true: "corrected", false: "as logged"}[ok])
+		if !ok {
 			rewritten = logged
 		}
 		out.events(t, rewritten)
@@ -112,7 +113,8 @@ func TestCascadeEventsAreCorrectedInLargeTransactions(t *testing.T) {
 			for _, input := range [][]byte{logged, rewritten} {
 				var got changes
 				out, err := rewrite(input, size, maxPending)
-				if got.events(t, out); err != nil || got.String() != want.String() {
+				got.events(t, out)
+				if err != nil || got.String() != want.String() {
 					t.Fatalf("transaction %d in parts of %d bytes: %v\n%s", i, size, err, got.String())
 				}
 			}
@@ -150,7 +152,8 @@ func TestCascadeCorrectionForExternalReadersKeepsEventSizes(t *testing.T) {
 		for size := 1; size < len(logged); size += 7 {
 			var got changes
 			corrected := correct(t, logged, size)
-			if got.events(t, corrected); got.String() != want || !slices.Equal(eventSizes(corrected), eventSizes(logged)) {
+			got.events(t, corrected)
+			if got.String() != want || !slices.Equal(eventSizes(corrected), eventSizes(logged)) {
 				t.Fatalf("transaction %d in parts of %d bytes: sizes %v, were %v\n%s", i, size, eventSizes(corrected), eventSizes(logged), got.String())
 			}
 		}
@@ -173,7 +176,8 @@ func TestForeignKeyChecksStayEnabledWhenTooManyRowsChange(t *testing.T) {
 		}
 	}
 	var got changes
-	if got.events(t, out); !strings.HasSuffix(got.String(), "0x0011 late (1, 50, old) (1, 50, new)\n") {
+	got.events(t, out)
+	if !strings.HasSuffix(got.String(), "0x0011 late (1, 50, old) (1, 50, new)\n") {
 		t.Errorf("got\n%s", got.String())
 	}
 }

@@ -54,7 +54,7 @@ func (col *Column) encodeValue(v []byte) ([]byte, error) {
 	case typeJSON:
 		return encodeJSON(v)
 	}
-	if size := col.prefixSize(); size < 4 && len(v) >= 1<<(8*size) || col.length > 0 && int64(len(v)) > col.length {
+	if size := col.prefixSize(); (size < 4 && len(v) >= 1<<(8*size)) || (col.length > 0 && int64(len(v)) > col.length) {
 		return nil, errors.New("the value is too long")
 	}
 	return v, nil

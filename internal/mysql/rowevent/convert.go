@@ -103,7 +103,7 @@ func (col *Column) encodeDecimal(text string) ([]byte, error) {
 func (col *Column) convertMembers(old *Column, v uint64) ([]byte, error) {
 	var out uint64
 	for i, member := range old.members {
-		if col.kind == typeEnum && v != uint64(i+1) || col.kind == typeSet && v>>i&1 == 0 {
+		if (col.kind == typeEnum && v != uint64(i+1)) || (col.kind == typeSet && v>>i&1 == 0) {
 			continue
 		}
 		at := i // prefer the same position, because member names can repeat
@@ -126,11 +126,11 @@ func (col *Column) convertMembers(old *Column, v uint64) ([]byte, error) {
 // both character sets, and must fit into the new column; otherwise convertString fails.
 func (col *Column) convertString(old *Column, b []byte, from, to string) ([]byte, error) {
 	extendsASCII := func(set string) bool { return set == "ascii" || set == "latin1" || strings.HasPrefix(set, "utf8") }
-	sameBytes := from == to || from == "utf8mb3" && to == "utf8mb4" || extendsASCII(from) && extendsASCII(to) && charset.IsASCII(b)
+	sameBytes := from == to || (from == "utf8mb3" && to == "utf8mb4") || (extendsASCII(from) && extendsASCII(to) && charset.IsASCII(b))
 	switch {
 	case !sameBytes:
 		return nil, fmt.Errorf("has the character set %s instead of %s", to, from)
-	case col.kind == typeString && (old.kind != typeString || to == "binary" && col.meta != old.meta):
+	case col.kind == typeString && (old.kind != typeString || (to == "binary" && col.meta != old.meta)):
 		return nil, errType // padding would change the value
 	case from == to && col.kind == old.kind && col.meta >= old.meta && col.kind != typeVector:
 		return b, nil

@@ -177,7 +177,10 @@ func (d *Decoder) statement(body []byte) error {
 // passes that statement to the handler. See binlog.PreparedFile for the event's layout.
 func (d *Decoder) prepare(body []byte) error {
 	c := wire.Cursor{Rest: body}
-	onePhase, format, global, branch := c.U8(), c.U32(), c.U32(), c.U32()
+	onePhase := c.U8()
+	format := c.U32()
+	global := c.U32()
+	branch := c.U32()
 	id := binlog.XAID{Format: int32(format), Global: string(c.Bytes(int(global))), Branch: string(c.Bytes(int(branch)))}
 	switch {
 	case c.Bad:

@@ -86,7 +86,7 @@ func (m *DeleteMarker) next(b []byte) (n int, flip byte) {
 // enter is called for each row event. It reports whether foreign key checks must be disabled in
 // that event, and remembers whether the current statement has deleted rows.
 func (m *DeleteMarker) enter(kind binlog.Type, flags byte) bool {
-	affected := kind == binlog.DeleteRows || kind == binlog.WriteRows && m.deleted
+	affected := kind == binlog.DeleteRows || (kind == binlog.WriteRows && m.deleted)
 	m.deleted = (m.deleted || kind == binlog.DeleteRows) && flags&rowsEnd == 0
 	return affected && flags&(rowsCascades|rowsNoForeignKeys) == rowsCascades
 }

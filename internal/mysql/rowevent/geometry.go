@@ -46,7 +46,9 @@ func (f *GeometryFinder) End() []*Table {
 func (f *GeometryFinder) Close() { f.expander.payload.close() }
 
 func (f *GeometryFinder) head(h binlog.Header, _ []byte) error {
-	f.kind, f.want, f.body = h.Type, 0, f.body[:0]
+	f.kind = h.Type
+	f.want = 0
+	f.body = f.body[:0]
 	switch {
 	case h.Type == binlog.TableMap && h.Size <= maxCollected:
 		f.want = int(h.Size) - binlog.HeaderSize - binlog.ChecksumSize
@@ -65,7 +67,8 @@ func (f *GeometryFinder) read(b []byte) error {
 	}
 	id := TableID(f.body)
 	if f.kind == binlog.TableMap {
-		if delete(f.mapped, id); hasGeometry(f.body) {
+		delete(f.mapped, id)
+		if hasGeometry(f.body) {
 			if t, err := parseTable(f.body); err == nil && t.key == nil { // ignore a corrupt table map; the replica reports it
 				f.mapped[id] = t
 			}
@@ -80,7 +83,7 @@ func (f *GeometryFinder) read(b []byte) error {
 // is much cheaper than the search itself.
 func MayHaveGeometry(events []byte) bool {
 	for event, err := range binlog.Events(events) {
-		if err != nil || event.Type() == binlog.TransactionPayload || event.Type() == binlog.TableMap && hasGeometry(event.Body()) {
+		if err != nil || event.Type() == binlog.TransactionPayload || (event.Type() == binlog.TableMap && hasGeometry(event.Body())) {
 			return true
 		}
 	}

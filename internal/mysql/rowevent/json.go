@@ -48,7 +48,8 @@ func formatJSON(b []byte) string {
 		return "null" // INSERT IGNORE can store an empty value
 	}
 	j := jsonText{budget: 32*len(b) + 64}
-	if j.value(b[0], b[1:], 0); j.bad {
+	j.value(b[0], b[1:], 0)
+	if j.bad {
 		return hexText(b)
 	}
 	return j.out.String()
@@ -153,9 +154,15 @@ func (j *jsonText) container(kind byte, b []byte, depth int) {
 	}
 	number := func(at int) int { return int(littleEndian(b[at : at+word])) }
 	n, keys := number(0), 2*word
-	values, open, end, codes := keys, "[", "]", &j.elementCodes
+	values := keys
+	open := "["
+	end := "]"
+	codes := &j.elementCodes
 	if object {
-		values, open, end, codes = keys+n*(word+2), "{", "}", &j.memberCodes
+		values = keys + n*(word+2)
+		open = "{"
+		end = "}"
+		codes = &j.memberCodes
 	}
 	if n > len(b) || !j.need(b, values+n*(1+word)) {
 		j.bad = true
@@ -192,7 +199,7 @@ func (j *jsonText) container(kind byte, b []byte, depth int) {
 
 // inlined reports whether a value is stored directly in its entry, in place of an offset.
 func inlined(kind byte, word int) bool {
-	return kind == jsonLiteral || kind == jsonInt16 || kind == jsonUint16 || word == 4 && (kind == jsonInt32 || kind == jsonUint32)
+	return kind == jsonLiteral || kind == jsonInt16 || kind == jsonUint16 || (word == 4 && (kind == jsonInt32 || kind == jsonUint32))
 }
 
 func (j *jsonText) quoted(s string) {

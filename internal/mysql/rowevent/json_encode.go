@@ -110,7 +110,8 @@ func containerPart(n table.JSONNode) (part jsonPart, err error) {
 			}
 		}
 	}
-	if part.kind = jsonSmallArray; n.Text[0] == '{' {
+	part.kind = jsonSmallArray
+	if n.Text[0] == '{' {
 		part.kind = jsonSmallObject
 	}
 	if part.data = layOut(keys, values, 2); len(part.data) > math.MaxUint16 {
@@ -130,7 +131,8 @@ func layOut(keys []string, values []jsonPart, word int) []byte {
 		entries, data = number(number(entries, head+len(data), word), len(key), 2), append(data, key...)
 	}
 	for _, v := range values {
-		if entries = append(entries, v.kind); !inlined(v.kind, word) {
+		entries = append(entries, v.kind)
+		if !inlined(v.kind, word) {
 			entries, data = number(entries, head+len(data), word), append(data, v.data...)
 			continue
 		}

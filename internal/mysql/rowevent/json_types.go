@@ -27,7 +27,8 @@ func typedJSON(b []byte) []byte {
 		return []byte(formatJSON(b))
 	}
 	j := jsonText{budget: 32*len(b) + 64}
-	if j.value(b[0], b[1:], 0); j.bad {
+	j.value(b[0], b[1:], 0)
+	if j.bad {
 		return b
 	}
 	return slices.Concat([]byte(j.out.String()), []byte{0, typeCode(b[0], b[1:])}, j.memberCodes, j.elementCodes)

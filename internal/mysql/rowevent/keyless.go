@@ -126,7 +126,7 @@ func (k *KeylessRewriter) MayRewrite(events []byte) bool {
 
 func (k *KeylessRewriter) head(h binlog.Header, head []byte) error {
 	k.buffered = h.Size > binlog.HeaderSize && h.Size <= maxCollected &&
-		(h.Type == binlog.TableMap || h.Type.IsRows() && len(k.tables) > 0)
+		(h.Type == binlog.TableMap || (h.Type.IsRows() && len(k.tables) > 0))
 	if !k.buffered || h.Type == binlog.TableMap {
 		if err := k.flush(false); err != nil {
 			return err
@@ -141,7 +141,8 @@ func (k *KeylessRewriter) head(h binlog.Header, head []byte) error {
 			k.event = nil
 		}
 	}
-	if k.header = h; !k.buffered {
+	k.header = h
+	if !k.buffered {
 		return k.out(head)
 	}
 	k.event = append(slices.Grow(k.event[:0], int(h.Size)), head...)
@@ -160,7 +161,8 @@ func (k *KeylessRewriter) body(b []byte) error {
 	}
 	id, flags, t := k.readMap(k.event)
 	k.maps++
-	if k.referenced = k.referenced || flags&mapReferenced != 0; t != nil {
+	k.referenced = k.referenced || flags&mapReferenced != 0
+	if t != nil {
 		k.tables[id] = &netChange{id: id, table: t, store: &k.store}
 	}
 	return k.out(k.event)
@@ -210,7 +212,7 @@ func (k *KeylessRewriter) rows() error {
 		}
 		return nil
 	}
-	if !ok || end || !unordered || n != nil && len(n.rows) > 0 || k.store.size >= k.limit {
+	if !ok || end || !unordered || (n != nil && len(n.rows) > 0) || k.store.size >= k.limit {
 		if err := k.flush(false); err != nil {
 			return err
 		}
@@ -260,7 +262,7 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 		// events. A replica treats two rows as equal if they differ only in the type of a JSON
 		// value, such as DECIMAL 1.5 and DOUBLE 1.5. If the events stayed separate, a later event
 		// could therefore match a row that this event has already updated.
-		many := r.flags&rowsEnd == 0 && (len(k.event) >= largeEvent || n.scans > maxScans || isUpdate(kind) && n.table.hasJSON())
+		many := r.flags&rowsEnd == 0 && (len(k.event) >= largeEvent || n.scans > maxScans || (isUpdate(kind) && n.table.hasJSON()))
 		if !many && (kind == binlog.DeleteRows || k.updatesInPlace(n, body)) {
 			return false
 		}
@@ -268,7 +270,8 @@ func (k *KeylessRewriter) collect(n *netChange, r rowsHead) bool {
 	if !binlog.Verify(k.event) || !n.add(kind, body) { // pass a corrupt event on unchanged, so that the replica reports the error
 		return false
 	}
-	if n.header, n.flags = k.header, r.flags; first {
+	n.header, n.flags = k.header, r.flags
+	if first {
 		k.pending = append(k.pending, n)
 	}
 	return true

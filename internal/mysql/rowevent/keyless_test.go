@@ -99,7 +99,7 @@ func (m multiset) apply(t *testing.T, events []byte) (scans int) {
 			scans++
 		}
 		err = parseRows(event.Type(), event[binlog.HeaderSize:len(event)-binlog.ChecksumSize], map[uint64]*Table{1: pairs}, func(c *RawChange) error {
-			if c.Before != nil && !m.remove(pairOf(c.Before)) || c.After != nil && !m.insert(pairOf(c.After)) {
+			if (c.Before != nil && !m.remove(pairOf(c.Before))) || (c.After != nil && !m.insert(pairOf(c.After))) {
 				return errors.New("missing row or duplicate key")
 			}
 			return nil
@@ -203,7 +203,7 @@ func TestKeylessRewriterChangesEventsOnlyIfNecessaryAndSafe(t *testing.T) {
 			t.Errorf("%s: rewritten: want %v: %v", name, c.rewritten, err)
 		}
 		k := NewKeylessRewriter(nil, "9.7.4")
-		if c.rewritten && !k.MayRewrite(events) || name == "key" && k.MayRewrite(events) {
+		if (c.rewritten && !k.MayRewrite(events)) || (name == "key" && k.MayRewrite(events)) {
 			t.Errorf("%s: MayRewrite is wrong", name)
 		}
 	}
@@ -250,7 +250,8 @@ func TestSmallKeylessUpdateBecomesDeleteAndInsertOnlyIfNecessary(t *testing.T) {
 			follower[c.rows[i]]++
 		}
 		master.apply(t, events)
-		if follower.apply(t, out); !maps.Equal(master, follower) {
+		follower.apply(t, out)
+		if !maps.Equal(master, follower) {
 			t.Errorf("%s: got %v, want %v", name, follower, master)
 		}
 	}

@@ -162,7 +162,7 @@ func (m *Merger) examine(events []byte, catalog Catalog) (size int, plain, fits 
 // reopens a table, and after a failover the new master uses the same IDs for other tables.
 func (m *Merger) mapOf(head MapHead) int {
 	return slices.IndexFunc(m.maps, func(known mergedMap) bool {
-		return known.head.ID == head.ID || bytes.Equal(known.head.Name, head.Name) && bytes.Equal(known.head.Schema, head.Schema)
+		return known.head.ID == head.ID || (bytes.Equal(known.head.Name, head.Name) && bytes.Equal(known.head.Schema, head.Schema))
 	})
 }
 
@@ -174,7 +174,7 @@ func (m *Merger) add(event binlog.Event) {
 		}
 	} else if r, ok := readRowsHead(event); ok {
 		flags := mergedFlags(r.flags)
-		m.closed, m.flags = m.closed || len(m.rows) > 0 && flags != m.flags, flags
+		m.closed, m.flags = m.closed || (len(m.rows) > 0 && flags != m.flags), flags
 		known := m.maps[slices.IndexFunc(m.maps, func(known mergedMap) bool { return known.head.ID == r.table })]
 		m.rows = append(m.rows, mergedEvent{Event: event, flags: flags, table: known.table, group: known.group})
 	}
@@ -190,7 +190,9 @@ func (m *Merger) End(b []byte) []byte {
 	}
 	clear(m.maps)
 	clear(m.rows)
-	m.maps, m.rows, m.closed = m.maps[:0], m.rows[:0], false
+	m.maps = m.maps[:0]
+	m.rows = m.rows[:0]
+	m.closed = false
 	return b
 }
 

@@ -29,14 +29,15 @@ func (f family) change(table string, before, after pair, foreignKeys bool) error
 		return errors.New("the row does not exist")
 	}
 	for key, value := range rows {
-		if key != before[0] && (key == after[0] || table == "p" && value == after[1]) {
+		if key != before[0] && (key == after[0] || (table == "p" && value == after[1])) {
 			return errors.New("duplicate key")
 		}
 	}
 	if _, ok := f["p"][after[1]]; foreignKeys && table == "c" && after[0] != 0 && !ok {
 		return errors.New("the parent row does not exist")
 	}
-	if delete(rows, before[0]); after[0] != 0 {
+	delete(rows, before[0])
+	if after[0] != 0 {
 		rows[after[0]] = after[1]
 	} else if foreignKeys && table == "p" {
 		maps.DeleteFunc(f["c"], func(_, parent uint32) bool { return parent == before[0] })
@@ -168,7 +169,8 @@ func TestMergedStatementsGiveSameRows(t *testing.T) {
 			}
 		}
 		merged := mergeAll(t, &m, statements, []string{"", "", "p", "c"}[round%4])
-		if saved += len(statements) - replica.apply(t, merged); !maps.EqualFunc(master, replica, maps.Equal) {
+		saved += len(statements) - replica.apply(t, merged)
+		if !maps.EqualFunc(master, replica, maps.Equal) {
 			t.Fatalf("round %d: the replica has %v, the master %v", round, replica, master)
 		}
 	}

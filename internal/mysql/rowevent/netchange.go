@@ -123,7 +123,8 @@ func (n *netChange) flush(out func([]byte) error, end bool) error {
 	}
 	for i, e := range events {
 		h, flags := n.header, n.flags&^rowsEnd|rowsNoForeignKeys
-		if h.Type = e.kind; end && i == len(events)-1 {
+		h.Type = e.kind
+		if end && i == len(events)-1 {
 			flags |= rowsEnd
 		}
 		if err := binlog.StreamEvent(out, h, n.body(flags, e.images)); err != nil {

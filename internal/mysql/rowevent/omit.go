@@ -63,7 +63,7 @@ func (o *ColumnOmitter) head(h binlog.Header, head []byte) error {
 				return err
 			}
 		}
-		relevant = relevant || searches && len(m.omitted) > 0
+		relevant = relevant || (searches && len(m.omitted) > 0)
 	}
 	if o.header, o.buffered = h, h.Size >= rowsHeadEnd+binlog.ChecksumSize && h.Size <= maxEvent && (relevant || h.Type == binlog.TableMap); !o.buffered {
 		return o.out(head)
@@ -117,7 +117,8 @@ func (o *ColumnOmitter) noteMap(id uint64, body []byte) {
 		}
 		o.known[string(signature)], o.size = m, o.size+len(signature)
 	}
-	if delete(o.mapped, id); m != nil {
+	delete(o.mapped, id)
+	if m != nil {
 		o.mapped[id] = m
 	}
 }
@@ -149,7 +150,8 @@ func (m *omission) rewrite(kind binlog.Type, body []byte) ([]byte, bool) {
 			image[i] = Cell{}
 		}
 		out = t.appendImage(out, image)
-		if from := c.Rest; after != nil && !c.Bad {
+		from := c.Rest
+		if after != nil && !c.Bad {
 			image = t.readImage(image[:0], &c, after, kind == binlog.PartialUpdateRows)
 			out = append(out, consumed(from)...)
 		}

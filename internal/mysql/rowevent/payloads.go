@@ -11,7 +11,8 @@ type Payloads struct{ expander expander }
 func (p *Payloads) Measure(payload []byte) (size int, corrected bool, err error) {
 	c := NewCorrector(func([]byte) error { return nil })
 	err = p.Expand(payload, func(b []byte) error {
-		if size += len(b); corrected {
+		size += len(b)
+		if corrected {
 			return nil
 		}
 		err := c.Write(b)

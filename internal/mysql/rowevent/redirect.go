@@ -96,7 +96,8 @@ func (r *Reinsertion) head(h binlog.Header, head []byte) error {
 func (r *Reinsertion) body(b []byte) error {
 	left := int(r.split.Left())
 	if r.header.Type == binlog.TableMap {
-		if r.tableMap = append(r.tableMap, b...); len(b) < left {
+		r.tableMap = append(r.tableMap, b...)
+		if len(b) < left {
 			return nil
 		}
 		return r.rename()

@@ -91,7 +91,9 @@ func (c *RawChange) parse(kind binlog.Type, body []byte, t *Table, f func(*RawCh
 	if isUpdate(kind) {
 		second = in.Bytes(len(first))
 	}
-	c.Table, c.Whole, c.UnloggedCascades = t, t.whole(first) && t.whole(second), flags&(rowsNoForeignKeys|rowsCascades) == 0
+	c.Table = t
+	c.Whole = t.whole(first) && t.whole(second)
+	c.UnloggedCascades = flags&(rowsNoForeignKeys|rowsCascades) == 0
 	for !in.Bad && len(in.Rest) > 0 {
 		rest := in.Rest
 		if kind != binlog.WriteRows {
@@ -120,7 +122,8 @@ func (t *Table) rowsPrefix(kind binlog.Type, body []byte) []byte {
 	c := wire.Cursor{Rest: body[rowsHeadEnd-binlog.HeaderSize:]}
 	c.Bytes(int(c.U16()) - 2)
 	c.Lenenc()
-	if c.Bytes((len(t.Columns) + 7) / 8); isUpdate(kind) {
+	c.Bytes((len(t.Columns) + 7) / 8)
+	if isUpdate(kind) {
 		c.Bytes((len(t.Columns) + 7) / 8)
 	}
 	n := len(body) - len(c.Rest)

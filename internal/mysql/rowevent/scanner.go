@@ -28,7 +28,8 @@ func (s *Scanner) Write(b []byte) error { return s.expander.write(b) }
 func (s *Scanner) Close() { s.expander.payload.close() }
 
 func (s *Scanner) head(h binlog.Header, head []byte) error {
-	if s.event = s.event[:0]; h.Type == binlog.TableMap || h.Type == binlog.Query {
+	s.event = s.event[:0]
+	if h.Type == binlog.TableMap || h.Type == binlog.Query {
 		s.event = append(s.event, head...)
 	}
 	return nil
@@ -38,7 +39,8 @@ func (s *Scanner) body(b []byte) error {
 	if len(s.event) == 0 {
 		return nil
 	}
-	if s.event = append(s.event, b...); len(b) < int(s.split.Left()) {
+	s.event = append(s.event, b...)
+	if len(b) < int(s.split.Left()) {
 		return nil
 	}
 	return s.visit(s.event)

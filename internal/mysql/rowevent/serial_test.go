@@ -51,7 +51,8 @@ func TestRowsFromScratchTableAreReinsertedIntoRealTable(t *testing.T) {
 		}
 		for part := range slices.Chunk(events, size) {
 			b, err := r.Rewrite(part)
-			if out = append(out, b...); err != nil {
+			out = append(out, b...)
+			if err != nil {
 				return nil, err
 			}
 		}

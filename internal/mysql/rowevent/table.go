@@ -119,7 +119,8 @@ func parseTable(body []byte) (*Table, error) {
 	for !c.Bad && len(c.Rest) > 0 {
 		kind := c.U8()
 		value := wire.Cursor{Rest: c.LenencBytes()}
-		if t.option(kind, &value); value.Bad {
+		t.option(kind, &value)
+		if value.Bad {
 			c.Bad = true
 		}
 	}

@@ -61,7 +61,7 @@ func (col *Column) padded(b []byte) []byte {
 // formatFloat returns the shortest text that parses back to the same value. MySQL formats a DOUBLE
 // in the same way, but shows only six digits of a FLOAT.
 func formatFloat(v float64, bits int) string {
-	if a := math.Abs(v); a == 0 || a >= 1e-5 && a < 1e15 {
+	if a := math.Abs(v); a == 0 || (a >= 1e-5 && a < 1e15) {
 		return strconv.FormatFloat(v, 'f', -1, bits)
 	}
 	text := strconv.FormatFloat(v, 'e', -1, bits)
@@ -137,7 +137,8 @@ func formatDecimal(raw []byte, precision, scale int) string {
 	}
 	var digits strings.Builder
 	group := func(n int) {
-		if size := decimalSize(n); n > 0 {
+		size := decimalSize(n)
+		if n > 0 {
 			fmt.Fprintf(&digits, "%0*d", n, bigEndian(b[:size]))
 			b = b[size:]
 		}

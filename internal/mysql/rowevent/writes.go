@@ -15,11 +15,17 @@ import (
 // "recursive" must report whether a table has a self-referencing foreign key.
 func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 	var target MapHead // the first table
-	maps, referenced, others, changes, deletes, ended := 0, false, false, false, !whole, false
+	maps := 0
+	referenced := false
+	others := false
+	changes := false
+	deletes := !whole
+	ended := false
 	for event := range binlog.LeadingEvents(events) {
 		kind := event.Type()
 		if m, ok := ReadMapHead(event); ok {
-			if maps++; ended {
+			maps++
+			if ended {
 				return false
 			} else if maps == 1 {
 				target = m
@@ -35,7 +41,7 @@ func MayCascade(events []byte, whole bool, recursive func(MapHead) bool) bool {
 			return false
 		}
 	}
-	return referenced && (others && changes || maps > 1 && !whole || deletes && recursive(target))
+	return referenced && ((others && changes) || (maps > 1 && !whole) || (deletes && recursive(target)))
 }
 
 // maxWritten limits the number of rows in Writes.written, which remembers the rows whose text

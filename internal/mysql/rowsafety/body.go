@@ -143,7 +143,8 @@ func (b *body) update(s sqltext.Tokens, schema string) {
 func (b *body) insert(s sqltext.Tokens, schema string, replace bool) {
 	table, _ := nameAt(s, 0, schema)
 	tables := []reference{{table, table.name}}
-	if b.add(tables, "", inserts, ""); replace {
+	b.add(tables, "", inserts, "")
+	if replace {
 		b.add(tables, "", deletes, "")
 	}
 	if i := s.Find(0, "update"); s.Is(i-1, "key") {

@@ -76,7 +76,9 @@ func (c *catalog) loadTriggers() {
 
 func (c *catalog) loadSettings() {
 	for _, r := range c.list("", "0 /*!90600 + 1 - @@GLOBAL.innodb_native_foreign_keys */", "@@lower_case_table_names", "0 /*!90000 + 1 */") {
-		c.logsCascades, c.foldsNames, c.inlineKeys = r[0] != "0", r[1] != "0", r[2] != "0"
+		c.logsCascades = r[0] != "0"
+		c.foldsNames = r[1] != "0"
+		c.inlineKeys = r[2] != "0"
 	}
 }
 

@@ -42,7 +42,8 @@ func (s Session) CheckDefinitions(text string) (reason string, err error) {
 	c.load()
 	known := c.cycles() // existing cycles must not block unrelated definitions
 	for _, statement := range statements {
-		if c.apply(statement); !mayCloseCycle(statement) {
+		c.apply(statement)
+		if !mayCloseCycle(statement) {
 			continue
 		}
 		for _, found := range c.cycles() {

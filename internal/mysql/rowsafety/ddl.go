@@ -33,7 +33,8 @@ func (c *catalog) apply(s sqltext.Tokens) {
 	}
 	d := ddl.Parse(s)
 	d.Resolve(c.session.Schema, nil)
-	switch n := nameOf(d.Object()); {
+	n := nameOf(d.Object())
+	switch {
 	case d.Unknown: // the statement is invalid, or irrelevant to the catalog
 	case d.Kind == ddl.Trigger:
 		n.schema = c.table(n).schema
@@ -46,7 +47,8 @@ func (c *catalog) apply(s sqltext.Tokens) {
 			c.triggers = append(c.triggers, trigger{n, table, s.Is(d.Next, "before"), s.At(d.Next + 1).Lower(), readBody(rewrite.Body(s), n.schema)})
 		}
 	case d.Kind == ddl.Procedure, d.Kind == ddl.Function:
-		if r := (routine{n.ofRoutine(), string(d.Kind)}); d.Verb == ddl.Drop {
+		r := (routine{n.ofRoutine(), string(d.Kind)})
+		if d.Verb == ddl.Drop {
 			delete(c.routines, r)
 		} else if d.Verb == ddl.Create && c.routines[r] == nil {
 			c.routines[r] = readBody(rewrite.Body(s), n.schema)

@@ -72,7 +72,8 @@ func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
 		if s.Is(0, "use") {
 			schema = s.At(1).Value()
 		}
-		if f.statement(s, schema); s.DefinesProgram() {
+		f.statement(s, schema)
+		if s.DefinesProgram() {
 			d := ddl.Parse(s)
 			d.Resolve(schema, nil)
 			f.body(rewrite.Body(s), d.Object().Schema)

@@ -70,7 +70,7 @@ func TestChangesToTheSystemSchemaAreRecognized(t *testing.T) {
 	} {
 		for _, text := range texts {
 			refusal, err := s.CheckSystemSchema(text)
-			if err != nil || (refusal == nil) != (code == 0) || refusal != nil && refusal.Code != code {
+			if err != nil || (refusal == nil) != (code == 0) || (refusal != nil && refusal.Code != code) {
 				t.Errorf("%s: %v, %v; want error %d", text, refusal, err, code)
 			}
 		}

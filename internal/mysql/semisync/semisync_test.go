@@ -43,7 +43,7 @@ func at(n int) Position { return Position{"binlog.000001", uint64(n)} }
 func expect(t *testing.T, tr *Tracker, want int) {
 	t.Helper()
 	got, ok := tr.Next()
-	if ok != (want != 0) || ok && got != at(want) {
+	if ok != (want != 0) || (ok && got != at(want)) {
 		t.Fatalf("next acknowledgement %v, %v; want %d", got, ok, want)
 	}
 }
@@ -112,7 +112,9 @@ func TestAckNeverExceedsCommittedPosition(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var tr Tracker
 		var inFlight []int
-		sent, chosen, acked := 0, 0, 0
+		sent := 0
+		chosen := 0
+		acked := 0
 		for range rapid.IntRange(0, 3000).Draw(t, "steps") {
 			switch rapid.IntRange(0, 4).Draw(t, "step") {
 			case 0, 1:

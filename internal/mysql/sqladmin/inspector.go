@@ -113,7 +113,7 @@ func (i *Inspector) waits(ctx context.Context) (waits bool) {
 	defer cancel()
 	sessions, err := table.Records[map[string]string](ctx, i.monitor, "SHOW PROCESSLIST")
 	for _, s := range sessions {
-		waits = waits || s["user"] == AgentUser && (s["state"] == "Waiting for acl cache lock" || s["state"] == "Waiting for table flush")
+		waits = waits || (s["user"] == AgentUser && (s["state"] == "Waiting for acl cache lock" || s["state"] == "Waiting for table flush"))
 	}
 	return waits || err != nil
 }

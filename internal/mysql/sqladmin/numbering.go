@@ -38,7 +38,10 @@ func (i *Inspector) Layout(ctx context.Context, name table.Name) (l Layout, err 
 			var column, dataType, definition, collation string
 			var nullable, key, counter bool
 			err := rows.Scan(&column, &dataType, &definition, &collation, &nullable, &key, &counter)
-			if l.Exists, l.Keyed, l.DocumentID = true, l.Keyed || key, l.DocumentID || column == "FTS_DOC_ID"; counter {
+			l.Exists = true
+			l.Keyed = l.Keyed || key
+			l.DocumentID = l.DocumentID || column == "FTS_DOC_ID"
+			if counter {
 				l.AutoIncrement = column
 			}
 			if collation != "" {
@@ -90,11 +93,11 @@ func (i *Inspector) TableLocks(ctx context.Context, name table.Name, connection 
 		err := rows.Scan(&own, &granted, &kind)
 		denied := !granted && (kind == LockExclusive || kind == "SHARED_NO_READ_WRITE")
 		if own {
-			c.Alters = c.Alters || granted && (kind == LockUpgradable || kind == LockNoWrite || kind == LockExclusive)
-			c.Excludes = c.Excludes || granted && kind == LockNoWrite || denied
-			c.Locked, c.Waits = c.Locked || granted && kind == "SHARED_NO_READ_WRITE", c.Waits || denied
+			c.Alters = c.Alters || (granted && (kind == LockUpgradable || kind == LockNoWrite || kind == LockExclusive))
+			c.Excludes = c.Excludes || (granted && kind == LockNoWrite) || denied
+			c.Locked, c.Waits = c.Locked || (granted && kind == "SHARED_NO_READ_WRITE"), c.Waits || denied
 		} else {
-			c.Written, c.Awaited = c.Written || granted && strings.HasPrefix(kind, "SHARED_WRITE"), c.Awaited || denied
+			c.Written, c.Awaited = c.Written || (granted && strings.HasPrefix(kind, "SHARED_WRITE")), c.Awaited || denied
 		}
 		return err
 	})

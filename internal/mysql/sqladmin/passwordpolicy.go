@@ -81,7 +81,7 @@ func (c *Client) ApplyPasswordPolicy(ctx context.Context) error {
 	if p := v.wanted.Load(); p != nil {
 		want = *p
 	}
-	if want == nil && !v.enforced || v.suspended > 0 {
+	if (want == nil && !v.enforced) || v.suspended > 0 {
 		return nil
 	}
 	if readOnly, err := c.AnyReadOnly(ctx); err != nil || readOnly {
@@ -98,7 +98,8 @@ func (c *Client) ApplyPasswordPolicy(ctx context.Context) error {
 		v.enforced = err != nil
 		return err
 	}
-	if v.enforced = true; len(have) == 0 {
+	v.enforced = true
+	if len(have) == 0 {
 		err = c.changeComponent(ctx, "INSTALL")
 	}
 	if err != nil || maps.Equal(have, want) {
@@ -153,7 +154,7 @@ func (c *Client) RelaxPasswordPolicy(ctx context.Context) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	err := c.Exec(ctx, "suspend the password policy", anyPassword.statement())
-	absent := wire.HasCode(err, wire.CodeUnknownVariable) || !v.enforced && wire.IsServerError(err) // the component is not installed
+	absent := wire.HasCode(err, wire.CodeUnknownVariable) || (!v.enforced && wire.IsServerError(err)) // the component is not installed
 	if err != nil && !absent {
 		return err
 	}

@@ -55,7 +55,9 @@ func (s *Sessions) Inspect(ctx context.Context) (map[uint32]*Inventory, error) {
 		return nil, fmt.Errorf("inspect sessions: %w", err)
 	}
 	defer rows.Close()
-	byThread, byConnection, temporary := map[uint64]*Inventory{}, map[uint32]*Inventory{}, map[uint32]bool{}
+	byThread := map[uint64]*Inventory{}
+	byConnection := map[uint32]*Inventory{}
+	temporary := map[uint32]bool{}
 	for rows.Next() {
 		var owner uint64
 		var kind, name, text string

@@ -87,7 +87,7 @@ func (h *TableLocker) awaitLock(ctx context.Context, s *Holder, status string) e
 			return err
 		case ended && s.err != nil:
 			return s.err
-		case (found == status || status == "") && (ended && found == "GRANTED" || found == "PENDING"):
+		case (found == status || status == "") && ((ended && found == "GRANTED") || found == "PENDING"):
 			return nil
 		case ended:
 			return fmt.Errorf("the Performance Schema shows no %s lock", status)

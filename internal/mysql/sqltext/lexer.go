@@ -46,7 +46,8 @@ func (l *Lexer) InExecutableComment() bool { return l.executable }
 // Next returns the next token. At the end of the text, it keeps returning a token of kind End.
 func (l *Lexer) Next() Token {
 	previous, before := l.context, l.at
-	if l.skipIgnored(); l.at != before {
+	l.skipIgnored()
+	if l.at != before {
 		previous = afterOther
 	}
 	t := Token{From: l.at, encoding: l.Mode.Encoding}
@@ -133,7 +134,8 @@ func (l *Lexer) skipPast(end string) (found bool) {
 // comment skips a /* */ comment. For an executable comment that the server would execute, it skips
 // only the opening marker, so that the contents are tokenized.
 func (l *Lexer) comment() {
-	if l.at += 2; l.peek(0) != '!' {
+	l.at += 2
+	if l.peek(0) != '!' {
 		l.unterminated = !l.skipPast("*/")
 		return
 	}
@@ -147,7 +149,8 @@ func (l *Lexer) comment() {
 		n = 5
 	}
 	version, _ := strconv.Atoi(l.text[l.at : l.at+n]) // cannot fail: the text is only digits
-	if l.at += n; version <= l.Mode.Version || l.Mode.Version == 0 && version < 100000 {
+	l.at += n
+	if version <= l.Mode.Version || (l.Mode.Version == 0 && version < 100000) {
 		l.executable = true
 		return
 	}
@@ -190,7 +193,7 @@ func (l *Lexer) quoted(quote byte, escapes bool) {
 
 func (l *Lexer) dollarQuoted() bool {
 	tag := dollarTag(l.text[l.at:])
-	if tag == "" || l.Mode.Version != 0 && l.Mode.Version < dollarQuotesVersion {
+	if tag == "" || (l.Mode.Version != 0 && l.Mode.Version < dollarQuotesVersion) {
 		return false
 	}
 	l.at += len(tag)
@@ -262,7 +265,7 @@ func (l *Lexer) radixLiteral() int {
 
 func (l *Lexer) word(dots bool) {
 	text, i := l.text, l.at
-	for ; i < len(text) && (wordBytes[text[i]] || dots && text[i] == '.'); i++ {
+	for ; i < len(text) && (wordBytes[text[i]] || (dots && text[i] == '.')); i++ {
 		if text[i] >= 0x80 {
 			if l.isSpace(text[i]) {
 				break
@@ -290,7 +293,7 @@ const noBreakSpace = 0xa0
 
 // MayBeSpace reports whether MySQL treats a byte as white space in any character set. It is for
 // quick checks that decide whether a text needs the lexer.
-func MayBeSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' || c == noBreakSpace }
+func MayBeSpace(c byte) bool { return c == ' ' || (c >= '\t' && c <= '\r') || c == noBreakSpace }
 
 func (l *Lexer) isSpace(c byte) bool {
 	return MayBeSpace(c) && (c != noBreakSpace || l.Mode.Encoding == Latin1)
@@ -301,7 +304,7 @@ func isDigit(c byte) bool { return c >= '0' && c <= '9' }
 // wordBytes marks the bytes of unquoted identifiers.
 var wordBytes = func() (table [256]bool) {
 	for c := range table {
-		table[c] = c|0x20 >= 'a' && c|0x20 <= 'z' || isDigit(byte(c)) || c == '_' || c == '$' || c >= 0x80
+		table[c] = (c|0x20 >= 'a' && c|0x20 <= 'z') || isDigit(byte(c)) || c == '_' || c == '$' || c >= 0x80
 	}
 	return table
 }()

@@ -40,7 +40,8 @@ func TestLexerSplitsTextAccordingToMode(t *testing.T) {
 func TestLexerDetectsUnterminatedText(t *testing.T) {
 	for text, want := range map[string]bool{"'a": true, `'a\'`: true, "`a``": true, "/*/": true, "/*! a": true, "$$ a": true, "# '": false, "/**/": false} {
 		l := NewLexer(text, Mode{})
-		if l.Take(10); l.Unterminated() != want {
+		l.Take(10)
+		if l.Unterminated() != want {
 			t.Errorf("%q: Unterminated is %v", text, !want)
 		}
 	}

@@ -94,11 +94,11 @@ func (e Encoding) Width(text string) int {
 	low, pair := trail >= 0x40 && trail <= 0x7e, false
 	switch e {
 	case GBK:
-		pair = lead >= 0x81 && lead <= 0xfe && (low || trail >= 0x80 && trail <= 0xfe)
+		pair = lead >= 0x81 && lead <= 0xfe && (low || (trail >= 0x80 && trail <= 0xfe))
 	case Big5:
-		pair = lead >= 0xa1 && lead <= 0xf9 && (low || trail >= 0xa1 && trail <= 0xfe)
+		pair = lead >= 0xa1 && lead <= 0xf9 && (low || (trail >= 0xa1 && trail <= 0xfe))
 	case ShiftJIS:
-		pair = (lead >= 0x81 && lead <= 0x9f || lead >= 0xe0 && lead <= 0xfc) && (low || trail >= 0x80 && trail <= 0xfc)
+		pair = ((lead >= 0x81 && lead <= 0x9f) || (lead >= 0xe0 && lead <= 0xfc)) && (low || (trail >= 0x80 && trail <= 0xfc))
 	}
 	if pair {
 		return 2

@@ -28,7 +28,7 @@ func (m Mode) quote(text string, quote byte, escapes bool) string {
 	b.Grow(len(text) + 2)
 	b.WriteByte(quote)
 	for text != "" {
-		if c := text[0]; c == quote || c == '\\' && escapes {
+		if c := text[0]; c == quote || (c == '\\' && escapes) {
 			b.WriteByte(c)
 		}
 		n := m.Encoding.Width(text)

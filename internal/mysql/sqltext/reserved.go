@@ -42,13 +42,13 @@ func NewlyReserved(s Tokens, from, to int) (words []Token) {
 func isOldKeyword(s Tokens, i int) bool {
 	switch s[i].Lower() {
 	case "row":
-		return s.Is(i-1, "each") || s.Is(i+1, "(") && !s.Is(i-1, "table", "exists", "into", "key", "index", "references")
+		return s.Is(i-1, "each") || (s.Is(i+1, "(") && !s.Is(i-1, "table", "exists", "into", "key", "index", "references"))
 	case "rows":
-		return s.Is(i+1, "identified") || s.Is(i-2, "ignore") && s.At(i-1).Kind == Number
+		return s.Is(i+1, "identified") || (s.Is(i-2, "ignore") && s.At(i-1).Kind == Number)
 	case "cube":
 		return s.Is(i-1, "with")
 	case "function":
-		return i == s.Object() || s.Is(i-1, "create", "show") || s.Is(i-1, "alter", "drop", "on") && s.At(i+1).IsName() && !s.Match(0, "alter", "table")
+		return i == s.Object() || s.Is(i-1, "create", "show") || (s.Is(i-1, "alter", "drop", "on") && s.At(i+1).IsName() && !s.Match(0, "alter", "table"))
 	}
 	return false
 }

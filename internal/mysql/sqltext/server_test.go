@@ -143,7 +143,7 @@ func TestRoutineNameComparisonAgreesWithServer(t *testing.T) {
 		if other, ok := byWeight[weight]; ok && other != folded {
 			t.Errorf("%c becomes %s, but equals %s", r, folded, other)
 		}
-		if other, ok := byFolded[folded]; ok && other != weight && (r < 0x200 || r >= 0x400 && r < 0x460 || r >= 0x3040 && r < 0xa000) {
+		if other, ok := byFolded[folded]; ok && other != weight && (r < 0x200 || (r >= 0x400 && r < 0x460) || (r >= 0x3040 && r < 0xa000)) {
 			t.Errorf("%c becomes %s, but differs from it", r, folded)
 		}
 		byWeight[weight] = folded

@@ -237,8 +237,8 @@ func (s Tokens) Object() int {
 // DefinesProgram reports whether the tokens begin the definition of a stored program, whose body
 // can contain other statements.
 func (s Tokens) DefinesProgram() bool {
-	return s.Is(0, "create") && s.Is(s.Object(), "procedure", "function", "trigger", "event") ||
-		s.Is(0, "alter") && s.Is(s.Object(), "event")
+	return (s.Is(0, "create") && s.Is(s.Object(), "procedure", "function", "trigger", "event")) ||
+		(s.Is(0, "alter") && s.Is(s.Object(), "event"))
 }
 
 // Join returns the text of the tokens, with one space in place of white space and comments.

@@ -74,7 +74,8 @@ func Definitions(s sqltext.Tokens, current string) (changes []Change) {
 		add(command, current, "")
 	}
 	for i := range s {
-		switch schema, table, _ := s.QualifiedName(i + 1); {
+		schema, table, _ := s.QualifiedName(i + 1)
+		switch {
 		case d.Unknown:
 			add(command, schema, table)
 		case d.Kind == ddl.Table && s.Match(i, "references"): // an unqualified parent table is in the child table's schema

@@ -44,7 +44,7 @@ func Withheld(s sqltext.Tokens, current string) (withheld []Privilege) {
 	}
 	on := s.Find(1, "on")
 	level := s.Skip(on+1, "table")
-	if on < 0 || !s.Is(level, "*") || !s.Is(level+1, ".") && current != "" {
+	if on < 0 || !s.Is(level, "*") || (!s.Is(level+1, ".") && current != "") {
 		return nil
 	}
 	for _, item := range s[1:on].Split(",") {

@@ -45,9 +45,13 @@ func (d Definition) RowChecksum(version Checksum) string {
 	}
 	// ChecksumSHA256Raw uses CONCAT_WS, which skips NULL values. That is unambiguous: a NULL adds
 	// nothing to the hashed text, whereas every other value adds at least one character.
-	concat, field, parts := "CONCAT_WS", "%s, ','", []string{"_binary''"}
+	concat := "CONCAT_WS"
+	field := "%s, ','"
+	parts := []string{"_binary''"}
 	if version == ChecksumSHA256 {
-		concat, field, parts = "CONCAT", "COALESCE(%s, 'N'), ','", []string{"''"}
+		concat = "CONCAT"
+		field = "COALESCE(%s, 'N'), ','"
+		parts = []string{"''"}
 	}
 	for _, c := range d.Stored() {
 		for _, part := range d.checksummed(c, version) {

@@ -57,7 +57,7 @@ func (d Definition) chunkKeyOf(key Key) chunkKey {
 		if i := slices.IndexFunc(stored, func(c Column) bool { return c.Name == p.Column }); i >= 0 {
 			part.Column = stored[i]
 		}
-		suitable := keyIntegers[part.DataType] || keyTexts[part.DataType] && part.sortsSameInMySQL() || keyBinaries[part.DataType]
+		suitable := keyIntegers[part.DataType] || (keyTexts[part.DataType] && part.sortsSameInMySQL()) || keyBinaries[part.DataType]
 		if k.partial = !suitable || p.Nullable || len(k.parts) == MaxKeyColumns; k.partial {
 			break
 		}
@@ -131,7 +131,8 @@ func (k chunkKey) expressions() (list []string) {
 func (k chunkKey) query() (columns, condition, order string) {
 	selected, ordered := k.expressions(), make([]string, len(k.parts))
 	for i, p := range k.parts {
-		if ordered[i] = sqltext.Name(p.Name); p.descending {
+		ordered[i] = sqltext.Name(p.Name)
+		if p.descending {
 			ordered[i] += " DESC"
 		}
 		if charset, _, _ := strings.Cut(p.Collation, "_"); charset != "" && !strings.HasPrefix(charset, "utf8") {

@@ -83,7 +83,8 @@ func (c *Chunker) Exact() bool { return c.key.exact() }
 // chunk. The last chunk has no upper bound.
 func (c *Chunker) Next(ctx context.Context, s Session, rest Range, size int) (r Range, rows int, err error) {
 	if r.Key = c.key.names(); len(r.Key) > 0 {
-		if r.Secondary = c.key.index != PrimaryKey; rest.fits(c.key.parts) {
+		r.Secondary = c.key.index != PrimaryKey
+		if rest.fits(c.key.parts) {
 			r.After = rest.After
 		}
 		if r.Through, err = c.bound(ctx, s, r, size); err != nil {
@@ -112,7 +113,9 @@ func (c *Chunker) bound(ctx context.Context, s Session, r Range, size int) (key 
 		// rest of the table. The unsorted order of the index is good enough, because the chunk size
 		// need not be exact. Any key value above the chunk's lower bound is a valid upper bound.
 		advances, more := r.boundsOf(c.key.expressions())
-		where, args, order = where+" AND "+advances, append(args, more...), ""
+		where = where + " AND " + advances
+		args = append(args, more...)
+		order = ""
 	}
 	query := c.Select(columns, Filter{Where: where + condition, Index: c.key.index}) + order
 	err = Each(ctx, s, query+" LIMIT 1 OFFSET "+strconv.Itoa(size-1), args, func(rows *sql.Rows) (err error) {

@@ -31,7 +31,7 @@ func (d Definition) withExactDefault(ctx context.Context, s Session, create stri
 	i := tokens.Find(1, "default") + 1
 	shown := tokens.At(i)
 	isText := c.class() == classString || c.class() == classEnum
-	if i == 0 || shown.Kind != sqltext.String || c.DataType != "float" && !(isText && mayBeConverted(shown.Text)) {
+	if i == 0 || shown.Kind != sqltext.String || (c.DataType != "float" && !(isText && mayBeConverted(shown.Text))) {
 		return create, nil
 	}
 	stored, err := d.storedDefault(ctx, s, c)
@@ -42,7 +42,7 @@ func (d Definition) withExactDefault(ctx context.Context, s Session, create stri
 	if !isText {
 		exact = sqltext.Text(stored)
 	}
-	if isText && stored == shown.Value() && strings.HasPrefix(c.Collation, "utf8") || !isText && sameFloat(stored, shown.Value()) {
+	if (isText && stored == shown.Value() && strings.HasPrefix(c.Collation, "utf8")) || (!isText && sameFloat(stored, shown.Value())) {
 		return create, nil
 	}
 	return strings.Replace(create, clauseStart+clause, clauseStart+clause[:shown.From]+exact+clause[shown.To():], 1), nil

@@ -120,7 +120,8 @@ func (p *Planner) Plan(ctx context.Context, s Session, rows []Row) (groups []Gro
 // original table's columns. It omits the indexes and partitions, because temporary tables do not
 // support every kind.
 func (p *Planner) prepare(ctx context.Context, s Session) error {
-	if p.opened = -1; p.create != "" {
+	p.opened = -1
+	if p.create != "" {
 		return nil
 	}
 	create, err := p.table.CreateStatement(ctx, s)

@@ -81,7 +81,9 @@ func (p *Planner) tryDefaults(ctx context.Context, s Session, rows []Row) (posit
 	if err := (Variables{}).With(ctx, s, func() error { return scratch.Write(ctx, s, Insert, rows) }); err != nil {
 		return nil, nil, err
 	}
-	positions, columns, i := map[*[]byte]int{}, scratch.Stored(), 0
+	positions = map[*[]byte]int{}
+	columns := scratch.Stored()
+	i := 0
 	err = scratch.Read(ctx, s, Filter{Index: PrimaryKey}, func(row Row) error {
 		wanted, differs := row.Clone(), false // start from the row as the server prints it, for example with ZEROFILL padding
 		for n, c := range columns {

@@ -64,7 +64,7 @@ func (b *statement) document(v []byte) error {
 func (b *statement) jsonValue(v *jsonValue) error {
 	plain := len(v.children) == 0 && v.typeCode() == jsonAsText
 	switch {
-	case plain || !b.canonical && v.roundTripsAsText():
+	case plain || (!b.canonical && v.roundTripsAsText()):
 		b.add("CAST(")
 		b.utf8(v.text)
 		b.add(" AS JSON)")

@@ -55,7 +55,7 @@ func (l LoadFormat) Append(b []byte, row Row) ([]byte, bool) {
 
 func (c Column) loadable(v []byte) bool {
 	class := c.class()
-	if c.Generated || class == classUnknown || class == classOpaque && v != nil && len(v) == 0 {
+	if c.Generated || class == classUnknown || (class == classOpaque && v != nil && len(v) == 0) {
 		return false
 	}
 	if class == classJSON && v != nil {

@@ -37,9 +37,9 @@ var localizedFormat = regexp.MustCompile(`%[MWab]`)
 // string, even if it was tokenized as an identifier.
 func (v PinnedVariable) Affects(expression sqltext.Tokens) bool {
 	isLocalized := func(t sqltext.Token) bool {
-		return (t.Kind == sqltext.String || t.Kind == sqltext.Quoted && t.Text[0] == '"') && localizedFormat.MatchString(t.Text)
+		return (t.Kind == sqltext.String || (t.Kind == sqltext.Quoted && t.Text[0] == '"')) && localizedFormat.MatchString(t.Text)
 	}
-	return applies(expression, v.operations) || applies(expression, v.formatters) && slices.ContainsFunc(expression, isLocalized)
+	return applies(expression, v.operations) || (applies(expression, v.formatters) && slices.ContainsFunc(expression, isLocalized))
 }
 
 // applies reports whether an expression uses one of the given operations, which are operators or

@@ -43,7 +43,7 @@ func (r Range) Rest() Range { return Range{Key: r.Key, After: r.Through} }
 
 // String describes the range for display.
 func (r Range) String() string {
-	if len(r.Key) == 0 || r.After == nil && r.Through == nil {
+	if len(r.Key) == 0 || (r.After == nil && r.Through == nil) {
 		return "all rows"
 	}
 	if r.After == nil {

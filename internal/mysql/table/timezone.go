@@ -43,7 +43,7 @@ func dependence(definition string, operations ...string) (columns []string, depe
 	}
 	converts := func(expression sqltext.Tokens) bool {
 		return slices.ContainsFunc(expression, func(k sqltext.Token) bool {
-			return k.Is(operations...) || k.Kind == sqltext.Quoted && slices.Contains(inputs, k.Lower())
+			return k.Is(operations...) || (k.Kind == sqltext.Quoted && slices.Contains(inputs, k.Lower()))
 		})
 	}
 	for _, c := range clauses {

@@ -141,7 +141,8 @@ func (c *Compressed) begin() error {
 }
 
 func (c *Compressed) end() {
-	if c.chunk = nil; c.release != nil {
+	c.chunk = nil
+	if c.release != nil {
 		c.release()
 		c.release = nil
 	}
@@ -223,7 +224,9 @@ func (c *Compressed) appendChunk(chunk []byte) error {
 		unpacked = 0
 	}
 	h, size := c.out.Bytes()[at:], c.out.Len()-at-compressedHeader
-	h[0], h[1], h[2] = byte(size), byte(size>>8), byte(size>>16)
+	h[0] = byte(size)
+	h[1] = byte(size >> 8)
+	h[2] = byte(size >> 16)
 	binary.LittleEndian.PutUint32(h[3:], uint32(unpacked)<<8|uint32(byte(c.sequence.Add(1))))
 	return nil
 }

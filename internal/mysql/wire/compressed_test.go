@@ -44,7 +44,8 @@ func TestCompressionRoundTrip(t *testing.T) {
 			if i > 0 {
 				want = append(want, b...)
 			}
-			if w.LoggedIn(); i == 2 && from.out.Len() > 10_000 {
+			w.LoggedIn()
+			if i == 2 && from.out.Len() > 10_000 {
 				t.Errorf("%s: %d bytes are packed into %d", name, len(want), from.out.Len())
 			}
 		}

@@ -42,7 +42,8 @@ func TestLengthEncodedNumbersRoundTrip(t *testing.T) {
 			t.Errorf("%d: got %d from %x", n, got, b)
 		}
 		c = Cursor{Rest: b[:len(b)-1]}
-		if c.Lenenc(); !c.Bad {
+		c.Lenenc()
+		if !c.Bad {
 			t.Errorf("%d: a truncated number was accepted", n)
 		}
 	}

@@ -20,7 +20,7 @@ func CheckClaim(dir string, node paxos.NodeID, automatic bool) error {
 	}
 	owner, err := Owner(dir)
 	switch {
-	case err != nil || automatic && has(dir, discardName):
+	case err != nil || (automatic && has(dir, discardName)):
 		return err
 	case owner == 0:
 		return checkUnused(dir)

@@ -51,7 +51,7 @@ func Claim(dir string, node paxos.NodeID) error {
 // Owner returns the node that has claimed a data directory, or 0.
 func Owner(dir string) (paxos.NodeID, error) {
 	f, found, err := Load[nodeFile](filepath.Join(dir, nodeFileName))
-	if errors.Is(err, ErrCorrupt) || found && (f.Format != 1 || f.Node == 0) {
+	if errors.Is(err, ErrCorrupt) || (found && (f.Format != 1 || f.Node == 0)) {
 		return 0, hint.Add(fmt.Errorf("open data directory %s: %s was not written by phxsql", dir, nodeFileName), "set node.data_dir to another directory")
 	}
 	if err != nil {

@@ -83,7 +83,7 @@ func findLink(ip netip.Addr) (*netlink.LinkAttrs, error) {
 	switch {
 	case found == nil:
 		return nil, hint.Add(ErrNoNetwork, remedy)
-	case smallest.Bits() < ip.BitLen()-1 && (ip == smallest.Masked().Addr() || ip.Is4() && !smallest.Contains(ip.Next())):
+	case smallest.Bits() < ip.BitLen()-1 && (ip == smallest.Masked().Addr() || (ip.Is4() && !smallest.Contains(ip.Next()))):
 		return nil, hint.Add(fmt.Errorf("it is a reserved address of the network %s", smallest.Masked()), remedy)
 	}
 	return found, nil

@@ -94,9 +94,13 @@ func isLocal(mac net.HardwareAddr) bool {
 // open returns a nonblocking socket for ARP or ICMPv6 on the interface.
 func (a Address) open() (int, error) {
 	const flags = unix.SOCK_CLOEXEC | unix.SOCK_NONBLOCK
-	domain, kind, protocol := unix.AF_PACKET, unix.SOCK_DGRAM, 0
+	domain := unix.AF_PACKET
+	kind := unix.SOCK_DGRAM
+	protocol := 0
 	if a.ip.Is6() {
-		domain, kind, protocol = unix.AF_INET6, unix.SOCK_RAW, unix.IPPROTO_ICMPV6
+		domain = unix.AF_INET6
+		kind = unix.SOCK_RAW
+		protocol = unix.IPPROTO_ICMPV6
 	}
 	fd, err := unix.Socket(domain, kind|flags, protocol)
 	if err != nil {

@@ -24,7 +24,9 @@ func TestKeyIsCreatedOnce(t *testing.T) {
 	if _, err := LoadKey(one); !errors.Is(err, fs.ErrNotExist) || KeyIn(one)() != nil {
 		t.Errorf("there is a key: %v", err)
 	}
-	a, b, c := makeKey(t, one), makeKey(t, one), makeKey(t, two)
+	a := makeKey(t, one)
+	b := makeKey(t, one)
+	c := makeKey(t, two)
 	if a.Public() != b.Public() || a.Public() == c.Public() || !a.Public().Valid() {
 		t.Errorf("%q, %q, %q", a.Public(), b.Public(), c.Public())
 	}
@@ -55,7 +57,9 @@ func TestKeyIsCreatedOnce(t *testing.T) {
 }
 
 func TestTwoNodesDeriveSameSharedKey(t *testing.T) {
-	a, b, c := makeKey(t, t.TempDir()), makeKey(t, t.TempDir()), makeKey(t, t.TempDir())
+	a := makeKey(t, t.TempDir())
+	b := makeKey(t, t.TempDir())
+	c := makeKey(t, t.TempDir())
 	shared := func(k, with *Key, use string) string {
 		t.Helper()
 		key, err := k.Shared(with.Public(), use)

@@ -68,7 +68,7 @@ func (s *Secret) AuthorityKey() ed25519.PublicKey {
 // be derived from the primary secret or, during a rotation, from the second secret.
 func (s *Secret) HasAuthority(authority ed25519.PublicKey) bool {
 	second := s.Second()
-	return s.AuthorityKey().Equal(authority) || second != nil && second.AuthorityKey().Equal(authority)
+	return s.AuthorityKey().Equal(authority) || (second != nil && second.AuthorityKey().Equal(authority))
 }
 
 // ClientConfig returns the TLS configuration for a node that has only a token. It accepts only

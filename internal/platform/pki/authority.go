@@ -105,9 +105,13 @@ func (a *authority) issue(tmpl *x509.Certificate, parent *tls.Certificate, now t
 		tmpl.NotBefore, tmpl.NotAfter = now.Add(-backdate), now.Add(lifetime)
 	}
 	tmpl.BasicConstraintsValid = true
-	issuer, signer, chain := a.cert, crypto.Signer(a.key), [][]byte(nil)
+	issuer := a.cert
+	signer := crypto.Signer(a.key)
+	chain := [][]byte(nil)
 	if parent != nil {
-		issuer, signer, chain = parent.Leaf, parent.PrivateKey.(crypto.Signer), parent.Certificate
+		issuer = parent.Leaf
+		signer = parent.PrivateKey.(crypto.Signer)
+		chain = parent.Certificate
 	}
 	der, err := x509.CreateCertificate(rand.Reader, tmpl, issuer, key.Public(), signer)
 	if err != nil {

@@ -12,7 +12,11 @@ func TestPortsAcceptOldAndNewSecretDuringRotation(t *testing.T) {
 	old := Source{derive, "old"}
 	fresh := Source{func(l string) []byte { return derive("new " + l) }, "new"}
 	ports := func(own Source, second *Source) *Ports {
-		return newPorts(t, func(o *Options) { o.Derive, o.Cluster, o.Accepted = own.Derive, own.Cluster, second })
+		return newPorts(t, func(o *Options) {
+			o.Derive = own.Derive
+			o.Cluster = own.Cluster
+			o.Accepted = second
+		})
 	}
 	lived := ports(old, nil) // this node goes through all steps of the rotation
 	for _, second := range []*Source{&old, nil} {

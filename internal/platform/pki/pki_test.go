@@ -61,7 +61,8 @@ func handshake(t *testing.T, p *Ports, client *tls.Config) (server, peer tls.Con
 		_, err = c.Read(make([]byte, 1))
 	}
 	_ = b.Close()
-	if serr := <-done; err == nil {
+	serr := <-done
+	if err == nil {
 		err = serr
 	}
 	return s.ConnectionState(), c.ConnectionState(), err
@@ -171,7 +172,9 @@ func TestCertificateFilesAreReloaded(t *testing.T) {
 	write("first", "cert.pem", "key.pem")
 	var reported []error
 	p := newPorts(t, func(o *Options) {
-		o.Cert, o.Key, o.Now = cert, key, func() time.Time { return now }
+		o.Cert = cert
+		o.Key = key
+		o.Now = func() time.Time { return now }
 		o.ReloadFailed = func(err error) { reported = append(reported, err) }
 	})
 	shown := func() string {
@@ -242,7 +245,8 @@ func TestClientCertificateIsVerifiedOnTLSResumption(t *testing.T) {
 			}
 			write(cluster)
 			p := newPorts(t, func(o *Options) {
-				if o.GeneratedDir, o.Now = dir, func() time.Time { return now }; signer == "user" {
+				o.GeneratedDir, o.Now = dir, func() time.Time { return now }
+				if signer == "user" {
 					o.ClientCA = path
 					write(users)
 				}

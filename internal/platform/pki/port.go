@@ -154,7 +154,10 @@ func (p *Ports) Renew(first Source, second *Source) error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.signers, p.issued, p.member, p.server = g, nil, nil, nil
+	p.signers = g
+	p.issued = nil
+	p.member = nil
+	p.server = nil
 	return nil
 }
 
@@ -289,7 +292,9 @@ func (p *Ports) Client(cs tls.ConnectionState, forwarded bool) (*x509.Certificat
 	if len(cs.PeerCertificates) == 0 {
 		return nil, nil
 	}
-	by, leaf, intermediates := p.current(), cs.PeerCertificates[0], x509.NewCertPool()
+	by := p.current()
+	leaf := cs.PeerCertificates[0]
+	intermediates := x509.NewCertPool()
 	for _, c := range cs.PeerCertificates[1:] {
 		intermediates.AddCert(c)
 	}
@@ -404,7 +409,9 @@ func (p *Ports) reloadIfDue() {
 // user replaces them, the current pair stays in use. The caller holds mu.
 func (p *Ports) reload() error {
 	p.lastReload = p.opt.Now()
-	cert, key, ca := p.opt.Cert, p.opt.Key, p.opt.ClientCA
+	cert := p.opt.Cert
+	key := p.opt.Key
+	ca := p.opt.ClientCA
 	made := cert == "" && p.opt.GeneratedDir != ""
 	if made {
 		cert, key = filepath.Join(p.opt.GeneratedDir, "server-cert.pem"), filepath.Join(p.opt.GeneratedDir, "server-key.pem")

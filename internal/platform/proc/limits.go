@@ -32,7 +32,7 @@ func Memory() int64 { return memory(os.DirFS("/proc"), MemoryLimit()) }
 func memory(proc fs.FS, limit int64) int64 {
 	b, _ := fs.ReadFile(proc, "meminfo") // if this fails, only the cgroup limit is used
 	var kib int64
-	if _, err := fmt.Sscanf(string(b), "MemTotal: %d kB", &kib); err != nil || limit > 0 && limit < kib<<10 {
+	if _, err := fmt.Sscanf(string(b), "MemTotal: %d kB", &kib); err != nil || (limit > 0 && limit < kib<<10) {
 		return limit
 	}
 	return kib << 10

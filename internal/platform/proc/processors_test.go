@@ -37,7 +37,8 @@ func TestGOMAXPROCSFollowsLoadWithHysteresis(t *testing.T) {
 	at := func(used float64, samples int, one bool) {
 		t.Helper()
 		for i := range samples {
-			if l.observe(used); i < samples-1 && l.one == one && samples == idleSamples {
+			l.observe(used)
+			if i < samples-1 && l.one == one && samples == idleSamples {
 				t.Fatalf("changed after %d samples at %v", i+1, used)
 			}
 		}

@@ -27,7 +27,7 @@ func TestDialConnectsToFirstReachableAddress(t *testing.T) {
 		t.Errorf("connected to %s of %v", got, addrs)
 	}
 	for _, none := range [][]string{nil, {addrs[0]}} {
-		if _, err := DialFirst(t.Context(), &net.Dialer{}, none...); err == nil || len(none) > 0 && !strings.Contains(err.Error(), none[0]) {
+		if _, err := DialFirst(t.Context(), &net.Dialer{}, none...); err == nil || (len(none) > 0 && !strings.Contains(err.Error(), none[0])) {
 			t.Errorf("%v: %v", none, err)
 		}
 	}

@@ -125,7 +125,9 @@ func (t *transfer) write(fd uintptr) bool {
 func (t *transfer) run(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.b, t.n, t.err = b, 0, nil
+	t.b = b
+	t.n = 0
+	t.err = nil
 	err := t.poll(t.try)
 	t.b = nil
 	if err == nil {

@@ -127,7 +127,9 @@ func (w *Watched) HandOff() {
 // false, onRead may stop after a read that does not fill its buffer.
 func (w *Watched) ServeReads(onRead func(all bool) bool) error {
 	w.mu.Lock()
-	w.onRead, w.busy, w.again = onRead, true, false
+	w.onRead = onRead
+	w.busy = true
+	w.again = false
 	w.mu.Unlock()
 	w.serve(true, 0)
 	for {
@@ -159,7 +161,8 @@ func (w *Watched) serve(all bool, worker uint64) {
 			w.mu.Unlock()
 			continue
 		}
-		if w.busy = false; !keepGoing {
+		w.busy = false
+		if !keepGoing {
 			w.onRead = nil
 		}
 		tell := !keepGoing || w.endErr(&w.in) != nil
@@ -381,7 +384,8 @@ func (d *direction) set(t time.Time, onExpiry func()) {
 	left := time.Until(t)
 	over := !t.IsZero() && left <= 0
 	d.expired.Store(over)
-	switch set := d.sets; {
+	set := d.sets
+	switch {
 	case over:
 		onExpiry()
 	case !t.IsZero():

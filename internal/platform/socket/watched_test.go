@@ -40,7 +40,9 @@ func lend(c net.Conn, take func(b []byte) bool) (got chan string, over chan erro
 	go func() {
 		over <- w.ServeReads(func(all bool) bool {
 			for {
-				buf, n, err := make([]byte, 100), 0, error(nil)
+				buf := make([]byte, 100)
+				n := 0
+				err := error(nil)
 				if cerr := w.Control(func(fd uintptr) { n, err = Read(fd, buf) }); cerr != nil || errors.Is(err, unix.EAGAIN) {
 					return cerr == nil
 				}

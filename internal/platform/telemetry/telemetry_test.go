@@ -7,7 +7,6 @@ import (
 	"os"
 	"regexp"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -90,10 +89,21 @@ func TestEventBufferDropsOldestEvent(t *testing.T) {
 func TestNewEventWakesReaders(t *testing.T) {
 	es := NewEvents(0)
 	_, changed := es.After(0)
-	var wg sync.WaitGroup
-	wg.Go(func() { <-changed })
+	woken := func() bool {
+		select {
+		case <-changed:
+			return true
+		default:
+			return false
+		}
+	}
+	if woken() {
+		t.Error("readers are woken without an event")
+	}
 	es.add(Event{})
-	wg.Wait()
+	if got, _ := es.After(0); !woken() || len(got) != 1 {
+		t.Errorf("after an event, readers are woken: %t; they get %d events", woken(), len(got))
+	}
 }
 
 func TestEventTextIsTruncated(t *testing.T) {

@@ -116,7 +116,7 @@ func (p *Cache) Merge(records []Record) bool {
 	added := false
 	for _, r := range records {
 		known := p.byUser[r.User]
-		if len(r.Verifier) != sha256.Size || len(r.Sealed) > 2*maxPassword || len(known) == 0 && len(p.byUser) >= maxPasswordUsers ||
+		if len(r.Verifier) != sha256.Size || len(r.Sealed) > 2*maxPassword || (len(known) == 0 && len(p.byUser) >= maxPasswordUsers) ||
 			slices.ContainsFunc(known, func(k Record) bool { return bytes.Equal(k.Verifier, r.Verifier) }) {
 			continue
 		}

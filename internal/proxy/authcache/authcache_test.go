@@ -26,7 +26,7 @@ func TestCachedPasswordIsReturnedOnlyForValidScramble(t *testing.T) {
 		ok             bool
 	}{{"app", "first", true}, {"app", "second", true}, {"app", "third", false}, {"root", "first", false}, {"app", "", false}} {
 		got, ok := other.Find(c.user, nonce, wire.Scramble(c.password, nonce))
-		if ok != c.ok || ok && string(got) != c.password {
+		if ok != c.ok || (ok && string(got) != c.password) {
 			t.Errorf("%s with %q: %q, %v", c.user, c.password, got, ok)
 		}
 	}

@@ -49,7 +49,7 @@ func (c *Confirmer) Confirm(ctx context.Context, applied uint64) (through uint64
 		c.mu.Lock()
 		last, request := c.last, c.pending
 		confirmed, locked := last.Through >= through, last.LockedUntil > applied
-		if request == nil && (!confirmed || locked && !asked) {
+		if request == nil && (!confirmed || (locked && !asked)) {
 			request = &round{done: make(chan struct{})}
 			c.pending = request
 			go c.ask(request)
@@ -79,7 +79,8 @@ func (c *Confirmer) ask(request *round) {
 	confirmation, err := c.Ask(ctx, c.Chosen())
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if request.err, c.pending = err, nil; err == nil {
+	request.err, c.pending = err, nil
+	if err == nil {
 		c.last = confirmation
 	}
 	close(request.done)

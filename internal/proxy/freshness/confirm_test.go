@@ -30,7 +30,8 @@ func TestConcurrentReadsShareOneRequestToMaster(t *testing.T) {
 		}
 		expect := func(wantRequests, wantConfirmed uint64) {
 			t.Helper()
-			if synctest.Wait(); requests.Load() != wantRequests || confirmed.Load() != wantConfirmed {
+			synctest.Wait()
+			if requests.Load() != wantRequests || confirmed.Load() != wantConfirmed {
 				t.Fatalf("%d requests and %d confirmed reads, want %d and %d", requests.Load(), confirmed.Load(), wantRequests, wantConfirmed)
 			}
 		}

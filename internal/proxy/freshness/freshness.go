@@ -150,7 +150,9 @@ func (r *Reads) runRound() error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.freshAsOf, r.through, r.pid = began, through, pid
+	r.freshAsOf = began
+	r.through = through
+	r.pid = pid
 	return nil
 }
 

@@ -55,7 +55,7 @@ func ParseBalancer(b []byte) (netip.AddrPort, int, error) {
 	if f[1] == "UNKNOWN" {
 		return none, end + 2, nil
 	}
-	if len(f) != 6 || f[1] != "TCP4" && f[1] != "TCP6" {
+	if len(f) != 6 || (f[1] != "TCP4" && f[1] != "TCP6") {
 		return none, 0, fmt.Errorf("read PROXY protocol header: %q: %w", b[:end], ErrRefused)
 	}
 	from, err := netip.ParseAddrPort(net.JoinHostPort(f[2], f[4]))

@@ -94,7 +94,7 @@ func FuzzHop(f *testing.F) {
 	f.Add(b)
 	f.Add([]byte(hopSignature))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if _, n, err := ParseHop(b, keysOfNodes(hopSecret)); n > len(b) || n > 0 && err != nil {
+		if _, n, err := ParseHop(b, keysOfNodes(hopSecret)); n > len(b) || (n > 0 && err != nil) {
 			t.Fatalf("%d of %d bytes, %v", n, len(b), err)
 		}
 	})

@@ -38,7 +38,8 @@ type gate struct {
 func (g *gate) setLimit(r Rule) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.limit = r.Concurrency; r.CountOnly {
+	g.limit = r.Concurrency
+	if r.CountOnly {
 		g.limit = 0
 	}
 	g.admitQueued()
@@ -94,7 +95,9 @@ func (a *Active) reserve() (time.Duration, error) {
 	if a.Rate == 0 {
 		return 0, nil
 	}
-	g, now, interval := a.gate, time.Now(), a.interval()
+	g := a.gate
+	now := time.Now()
+	interval := a.interval()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	burst := max(time.Second, interval)

@@ -150,7 +150,7 @@ func (s *Set) Match(c Command) (matched []*Active) {
 	}
 	add := func(statement []byte, exempt bool) {
 		for _, a := range candidates {
-			if (a.Statement == "" && !exempt || a.Statement != "" && a.Statement.Matches(statement)) && !slices.Contains(matched, a) {
+			if ((a.Statement == "" && !exempt) || (a.Statement != "" && a.Statement.Matches(statement))) && !slices.Contains(matched, a) {
 				matched = append(matched, a)
 			}
 		}

@@ -75,7 +75,7 @@ func TestLimitsHoldUnderRandomLoad(t *testing.T) {
 							continue
 						}
 						n := admitted.Add(1)
-						if running.Add(1) > int64(r.Concurrency) || r.Rate > 0 && float64(n) > max(r.Rate, 1)+r.Rate*time.Since(start).Seconds()+0.01 {
+						if running.Add(1) > int64(r.Concurrency) || (r.Rate > 0 && float64(n) > max(r.Rate, 1)+r.Rate*time.Since(start).Seconds()+0.01) {
 							t.Errorf("%+v: %d running, %d admitted after %v", r.Rule, running.Load(), n, time.Since(start))
 						}
 						time.Sleep(time.Duration(rng.IntN(300)) * time.Millisecond)

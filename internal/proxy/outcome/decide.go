@@ -50,7 +50,7 @@ func Decide(s Statement, d Done) (Verdict, protocol.Result) {
 	}
 	t := sqltext.Tokenize(s.Text[:min(len(s.Text), maxText)], s.Mode).Split(";")[0]
 	switch {
-	case kind == statement.Commit && !s.Chains && (len(t) == 1 || len(t) == 2 && t.Is(1, "work")), kind == statement.XA:
+	case kind == statement.Commit && !s.Chains && (len(t) == 1 || (len(t) == 2 && t.Is(1, "work"))), kind == statement.XA:
 		return Rebuilt, none
 	case s.InTransaction: // the statement may have committed the open transaction implicitly, and then failed
 		return Partial, none
@@ -104,7 +104,8 @@ func (s Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok b
 	rest, r.AffectedRows = rest[next:], d.Inserted+d.Updated+d.Deleted
 	switch {
 	case t.Is(0, "insert") && d.Inserted == r.AffectedRows && !contains(rest, "duplicate", "select", "table", "row"):
-		if r.InsertID = d.First; d.Inserted > 1 {
+		r.InsertID = d.First
+		if d.Inserted > 1 {
 			r.Info = fmt.Appendf(nil, "Records: %d  Duplicates: 0  Warnings: 0", d.Inserted)
 		}
 		return r, d.Inserted == 1 || d.Column == "" // with several rows, the log does not show which AUTO_INCREMENT values were generated

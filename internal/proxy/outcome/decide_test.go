@@ -8,8 +8,16 @@ import (
 )
 
 func TestVerdictAndResponseForInterruptedCommand(t *testing.T) {
-	rows := func(d Done) Done { d.Transactions, d.Rows, d.Schema, d.Table = 1, true, "s", "k"; return d }
-	one, row, keyed := Done{Transactions: 1}, rows(Done{Inserted: 1, Column: "id", First: 9}), rows(Done{Updated: 1, Column: "ID", KeyedByAutoIncrement: true})
+	rows := func(d Done) Done {
+		d.Transactions = 1
+		d.Rows = true
+		d.Schema = "s"
+		d.Table = "k"
+		return d
+	}
+	one := Done{Transactions: 1}
+	row := rows(Done{Inserted: 1, Column: "id", First: 9})
+	keyed := rows(Done{Updated: 1, Column: "ID", KeyedByAutoIncrement: true})
 	open, found := Statement{InTransaction: true}, Statement{FoundRows: true}
 	const update = "UPDATE k SET a = 1 WHERE "
 	for _, c := range []struct {
@@ -49,7 +57,9 @@ func TestVerdictAndResponseForInterruptedCommand(t *testing.T) {
 	} {
 		for _, text := range c.texts {
 			s := c.session
-			s.Text, s.Schema, s.Analysis = text, "s", new(statement.Analysis)
+			s.Text = text
+			s.Schema = "s"
+			s.Analysis = new(statement.Analysis)
 			s.Analysis.Analyze(text, s.Mode, true)
 			v, r := Decide(s, c.done)
 			if got := [...]string{"not executed", fmt.Sprint(r.AffectedRows, r.InsertID), "executed", "partial"}[v]; got != c.want {

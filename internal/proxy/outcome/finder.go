@@ -172,7 +172,7 @@ func (f *Finder) countRows(ctx context.Context, g gtid.GTID, d *Done) {
 	singleTable := true
 	_, err := rowsearch.Search(ctx, f.journal, rowsearch.Query{GTIDs: one}, func(x rowsearch.Found) error {
 		c := x.Change
-		if c == nil || table.Table != "" && (c.Schema != table.Schema || c.Table != table.Table) {
+		if c == nil || (table.Table != "" && (c.Schema != table.Schema || c.Table != table.Table)) {
 			singleTable = false
 			return nil
 		}

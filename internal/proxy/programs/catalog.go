@@ -84,7 +84,9 @@ func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.observed) >= maxObserved {
-		c.gaps, c.complete, defined = c.gaps+1, false, nil
+		c.gaps = c.gaps + 1
+		c.complete = false
+		defined = nil
 	}
 	for _, p := range defined {
 		c.observed, c.effects = append(c.observed, definition{Program: p}), nil
@@ -137,7 +139,10 @@ func (c *Catalog) load(ctx context.Context, began time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.current()
-	c.loaded, c.observed, c.effects, c.complete = loaded, slices.Clone(c.observed[observed:]), nil, gaps == c.gaps
+	c.loaded = loaded
+	c.observed = slices.Clone(c.observed[observed:])
+	c.effects = nil
+	c.complete = gaps == c.gaps
 	for name, schemas := range before {
 		for schema, effects := range schemas {
 			if o, gone := (object{schema, name}), effects&statement.ChangesSession&^c.current()[name][schema]; gone != 0 {

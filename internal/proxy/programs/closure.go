@@ -53,7 +53,8 @@ func closure(all []definition) effectsByName {
 			if d.Effects&^result[d.Name][d.schema] == 0 {
 				continue
 			}
-			if changed = true; result[d.Name] == nil {
+			changed = true
+			if result[d.Name] == nil {
 				result[d.Name] = map[statement.Name]statement.Effects{}
 			}
 			result[d.Name][d.schema] |= d.Effects

@@ -48,6 +48,8 @@ func packetSize(b []byte) int {
 
 // truncate shortens a packet to a payload of n bytes.
 func truncate(packet []byte, n int) []byte {
-	packet[0], packet[1], packet[2] = byte(n), byte(n>>8), byte(n>>16)
+	packet[0] = byte(n)
+	packet[1] = byte(n >> 8)
+	packet[2] = byte(n >> 16)
 	return packet[:wire.HeaderSize+n]
 }

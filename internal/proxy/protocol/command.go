@@ -54,13 +54,15 @@ func ArgumentOffset(payload []byte, caps uint32) (int, bool) {
 	}
 	c := wire.Cursor{Rest: payload[1:]}
 	count := int(min(c.Lenenc(), uint64(len(payload))))
-	if c.Lenenc(); count > 0 {
+	c.Lenenc()
+	if count > 0 {
 		nulls := c.Bytes((count + 7) / 8)
 		c.U8()
 		types := wire.Cursor{Rest: readTypes(&c, count, true)}
 		for i := 0; i < count && !c.Bad; i++ {
 			kind := byte(types.U16())
-			if types.LenencBytes(); nulls[i/8]&(1<<(i%8)) == 0 {
+			types.LenencBytes()
+			if nulls[i/8]&(1<<(i%8)) == 0 {
 				skipValue(&c, kind)
 			}
 		}
@@ -71,7 +73,8 @@ func ArgumentOffset(payload []byte, caps uint32) (int, bool) {
 func readTypes(c *wire.Cursor, count int, named bool) []byte {
 	all := c.Rest
 	for i := 0; i < count && !c.Bad; i++ {
-		if c.U16(); named {
+		c.U16()
+		if named {
 			c.LenencBytes()
 		}
 	}
@@ -151,7 +154,7 @@ func ParseBinding(payload []byte, parameters int, caps uint32) (b Binding, ok bo
 	if c.U8() != 0 {
 		b.Types = readTypes(&c, parameters, named)
 	}
-	return b, !c.Bad && (count == parameters || count > parameters && b.Types != nil)
+	return b, !c.Bad && (count == parameters || (count > parameters && b.Types != nil))
 }
 
 // WithTypes inserts parameter types into a COM_STMT_EXECUTE payload that lacks them, and returns

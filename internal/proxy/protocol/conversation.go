@@ -42,7 +42,11 @@ func NewConversation(caps uint32, status uint16, viaMember bool) Conversation {
 // to the client.
 func (c *Conversation) Begin(packet []byte, o Observer, capture *Response) {
 	p := &c.parser
-	p.command, p.observer, p.capture, p.interruption, p.failsAnyway = 0, o, capture, nil, false
+	p.command = 0
+	p.observer = o
+	p.capture = capture
+	p.interruption = nil
+	p.failsAnyway = false
 	if len(packet) > wire.HeaderSize {
 		p.command = packet[wire.HeaderSize]
 	}
@@ -52,7 +56,9 @@ func (c *Conversation) Begin(packet []byte, o Observer, capture *Response) {
 	case HasResponse(p.command):
 		p.stage = stageFirst
 	}
-	c.begun, c.seq, c.uploading = false, packet[3], wire.PayloadLen(packet) == wire.MaxPayload
+	c.begun = false
+	c.seq = packet[3]
+	c.uploading = wire.PayloadLen(packet) == wire.MaxPayload
 }
 
 // Continue registers a client packet that belongs to the current command: a further part of a long
@@ -155,7 +161,9 @@ func (c *Conversation) passData(b []byte) int {
 			}
 			p.data(nil)
 		}
-		c.begun, c.seq, c.continued = true, b[at+3], n == wire.MaxPayload
+		c.begun = true
+		c.seq = b[at+3]
+		c.continued = n == wire.MaxPayload
 		at += wire.HeaderSize + n
 	}
 	c.skip = max(at-len(b), 0)
@@ -196,7 +204,8 @@ func (c *Conversation) control(b []byte) (used int, kept []byte, err error) {
 	default:
 		kept = truncate(b, len(payload))
 	}
-	if c.begun, c.seq = c.Pending(), b[3]; !c.Pending() {
+	c.begun, c.seq = c.Pending(), b[3]
+	if !c.Pending() {
 		c.Upstream.Current, p.capture = false, nil
 	}
 	return size, kept, nil

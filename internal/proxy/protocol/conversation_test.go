@@ -152,7 +152,7 @@ func converse(t *testing.T, caps uint32, steps []step, chunk int) {
 		if open := c.Status()&(wire.StatusInTransaction|wire.StatusCursor) != 0; c.Idle() != s.idle || open != s.trans {
 			t.Errorf("step %d: idle %v, in transaction %v", i, c.Idle(), open)
 		}
-		if seq, ok := c.ErrorSeq(); !s.idle && (ok && int(seq) != s.seq || !ok && s.seq != -1) {
+		if seq, ok := c.ErrorSeq(); !s.idle && ((ok && int(seq) != s.seq) || (!ok && s.seq != -1)) {
 			t.Errorf("step %d: error packet %d %v, want %d", i, seq, ok, s.seq)
 		}
 		if len(in) > len(s.b) && c.Upstream != (Upstream{Position: position, Current: true, Draining: true}) {
@@ -228,7 +228,8 @@ func FuzzConversation(f *testing.F) {
 func TestContinuationPacketGetsCorrectSequenceNumber(t *testing.T) {
 	c, tail := NewConversation(capsNew, 0, false), wire.AppendPacket(nil, 7, nil)
 	c.Begin(command(wire.ComQuery, strings.Repeat("x", wire.MaxPayload-1)), nil, nil)
-	if c.Renumber(tail); tail[3] != 1 {
+	c.Renumber(tail)
+	if tail[3] != 1 {
 		t.Errorf("sequence number %d", tail[3])
 	}
 }

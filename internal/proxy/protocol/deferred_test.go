@@ -34,7 +34,9 @@ func TestSessionStateChangesCanBeAddedToOKPackets(t *testing.T) {
 		}
 		return b
 	}
-	old, newer, other := variable("a", "old"), variable("a", "new"), variable("b", "1")
+	old := variable("a", "old")
+	newer := variable("a", "new")
+	other := variable("b", "1")
 	want := response(newer, old, slices.Concat(old, other), newer)
 	for cut := range len(response(newer, nil, other, newer)) {
 		b, c := response(newer, nil, other, newer), NewConversation(wire.CapSessionTrack, 0, false)

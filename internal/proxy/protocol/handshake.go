@@ -114,7 +114,9 @@ func (h *Handshake) serverPacket(payload []byte, step *Step) []byte {
 	if h.Phase == PhaseGreeting {
 		h.Phase = PhaseOpaque // stop parsing, unless the packet turns out below to be a valid greeting
 		if g, ok := wire.ParseGreeting(payload); ok {
-			h.Greeting, h.Phase, a.nonce = g, PhaseLogin, g.Nonce
+			h.Greeting = g
+			h.Phase = PhaseLogin
+			a.nonce = g.Nonce
 		}
 		return payload
 	}
@@ -127,7 +129,9 @@ func (h *Handshake) serverPacket(payload []byte, step *Step) []byte {
 		step.Refused, _ = wire.ParseError(payload)
 	case wire.MarkEOF, wire.MarkNextFactor:
 		if plugin, nonce, ok := bytes.Cut(payload[1:], []byte{0}); ok {
-			a.plugin, a.nonce, a.full = string(plugin), bytes.Clone(wire.TrimNUL(nonce)), false
+			a.plugin = string(plugin)
+			a.nonce = bytes.Clone(wire.TrimNUL(nonce))
+			a.full = false
 		}
 	case wire.MarkMore:
 		a.full = a.plugin == wire.CachingSHA2 && bytes.Equal(payload[1:], []byte{wire.PerformFullAuth})
@@ -147,7 +151,9 @@ func (h *Handshake) loggedIn(payload []byte) []byte {
 		h.Phase = PhaseOpaque
 		return payload
 	}
-	h.Phase, h.Status, h.Schema = PhaseCommand, r.Status, h.Login.Database
+	h.Phase = PhaseCommand
+	h.Status = r.Status
+	h.Schema = h.Login.Database
 	r.FilterChanges(func(c Change) bool {
 		if c.Tracker == TrackSchema {
 			h.Schema = string(c.Value)
@@ -185,7 +191,9 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 	case !l.TLS && !h.Secure && h.RequireTLS:
 		return h.refuse(codeInsecure, "HY000", "connections without TLS are not allowed (proxy.require_tls); connect with --ssl-mode=REQUIRED")
 	}
-	h.Login, h.Phase, h.Caps = l, PhaseAuth, l.Capabilities&h.Greeting.Capabilities
+	h.Login = l
+	h.Phase = PhaseAuth
+	h.Caps = l.Capabilities & h.Greeting.Capabilities
 	h.auth.plugin, h.auth.response = l.Plugin, l.AuthResponse
 	step := h.forward(packet)
 	if !ok || l.TLS {
@@ -227,14 +235,18 @@ func (h *Handshake) TLSRequest(login []byte) []byte {
 // TLSStarted records that TLS has started with the client. The parameter toServer is true if TLS
 // has also started with the server.
 func (h *Handshake) TLSStarted(toServer bool) {
-	if h.Secure, h.serverTLS = true, toServer; !toServer {
+	h.Secure, h.serverTLS = true, toServer
+	if !toServer {
 		h.auth.shift = 1
 	}
 }
 
 // ChangeUser begins the authentication for a COM_CHANGE_USER.
 func (h *Handshake) ChangeUser(payload []byte) {
-	h.Login, h.Phase, h.seq, h.clientWaiting = wire.ParseChangeUser(payload, h.Caps), PhaseAuth, 0, true
+	h.Login = wire.ParseChangeUser(payload, h.Caps)
+	h.Phase = PhaseAuth
+	h.seq = 0
+	h.clientWaiting = true
 	h.auth = authentication{change: true, nonce: h.auth.nonce, plugin: h.Login.Plugin, response: h.Login.AuthResponse}
 }
 
@@ -252,7 +264,8 @@ func (h *Handshake) Resumable() bool {
 // default schema, because the proxy restores the session's current schema afterward.
 func (h *Handshake) Relogin() wire.Login {
 	l := h.Login
-	if l.Capabilities, l.Plugin = h.Caps&^wire.CapSSL, wire.CachingSHA2; h.Track {
+	l.Capabilities, l.Plugin = h.Caps&^wire.CapSSL, wire.CachingSHA2
+	if h.Track {
 		l.Capabilities |= wire.CapSessionTrack
 	}
 	if !h.Resumable() {
@@ -265,7 +278,9 @@ func (h *Handshake) Relogin() wire.Login {
 // OK packet. If the client is still waiting for the result of its first login (see Resumable), the
 // returned step completes that login.
 func (h *Handshake) Moved(g wire.Greeting, serverTLS bool, ok []byte) (step Step) {
-	h.Greeting, h.serverTLS, h.in = g, serverTLS, Assembler{}
+	h.Greeting = g
+	h.serverTLS = serverTLS
+	h.in = Assembler{}
 	if !h.Resumable() {
 		return step
 	}

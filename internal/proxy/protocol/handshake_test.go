@@ -17,7 +17,8 @@ func TestEncryptedOrCompressedTrafficIsRelayedUnparsed(t *testing.T) {
 		h := Handshake{Config: Config{PassCompression: true, Track: true}}
 		h.FromServer(greetingPacket(1, capsNew|wire.CapSSL|wire.CapCompress, wire.CachingSHA2))
 		step, err := h.FromClient(login)
-		if h.FromServer(okPacket(2, 2)); err != nil || h.Phase != PhaseOpaque || !bytes.Equal(step.ToServer, login) {
+		h.FromServer(okPacket(2, 2))
+		if err != nil || h.Phase != PhaseOpaque || !bytes.Equal(step.ToServer, login) {
 			t.Errorf("%s: phase %d, %x, %v", name, h.Phase, step.ToServer, err)
 		}
 	}

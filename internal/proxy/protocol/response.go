@@ -86,7 +86,8 @@ func (p *parser) data(payload []byte) {
 }
 
 func (p *parser) expectColumns(n int) {
-	switch p.left = n; {
+	p.left = n
+	switch {
 	case n > 0:
 		p.stage = stageColumns
 	case p.caps&wire.CapDeprecateEOF == 0:
@@ -168,7 +169,12 @@ func (p *parser) first(payload []byte) []byte {
 //	00 | statement u32 | columns u16 | parameters u16 | 00 | warnings u16 | definitions follow u8
 func (p *parser) prepared(payload []byte) []byte {
 	c := wire.Cursor{Rest: payload}
-	mark, id, columns, parameters, _, warnings := c.U8(), c.U32(), int(c.U16()), int(c.U16()), c.U8(), c.U16()
+	mark := c.U8()
+	id := c.U32()
+	columns := int(c.U16())
+	parameters := int(c.U16())
+	_ = c.U8()
+	warnings := c.U16()
 	if mark != wire.MarkOK || c.Bad {
 		return nil
 	}
@@ -200,7 +206,8 @@ func (p *parser) endResult(payload []byte) []byte {
 		r.eachChange(p.record)
 	}
 	if p.observer != nil {
-		if p.observer.Result(r); p.failsAnyway && r.Failure == nil {
+		p.observer.Result(r)
+		if p.failsAnyway && r.Failure == nil {
 			r.Failure = p.interruption
 		}
 		if r.Failure != nil {
@@ -213,7 +220,8 @@ func (p *parser) endResult(payload []byte) []byte {
 		p.capture.Result = *r
 	}
 	r.Info, r.Changes = nil, nil // drop these references, so that an idle session does not keep the read buffer alive
-	if p.stage = stageFirst; r.Status&wire.StatusMoreResults == 0 {
+	p.stage = stageFirst
+	if r.Status&wire.StatusMoreResults == 0 {
 		p.finish(0)
 	}
 	return payload
@@ -232,7 +240,8 @@ func (p *parser) record(change Change, _ []byte) {
 }
 
 func (p *parser) finish(code uint16) {
-	if p.stage, p.failed = stageDone, code != 0; p.observer != nil {
+	p.stage, p.failed = stageDone, code != 0
+	if p.observer != nil {
 		p.observer.Done(code)
 	}
 }

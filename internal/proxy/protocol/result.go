@@ -33,7 +33,10 @@ func (r *Result) parse(payload []byte) bool {
 		r.Warnings, r.Status = c.U16(), c.U16()
 		return true
 	}
-	r.AffectedRows, r.InsertID, r.Status, r.Warnings = c.Lenenc(), c.Lenenc(), c.U16(), c.U16()
+	r.AffectedRows = c.Lenenc()
+	r.InsertID = c.Lenenc()
+	r.Status = c.U16()
+	r.Warnings = c.U16()
 	if len(c.Rest) > 0 {
 		r.Info = c.LenencBytes()
 	}
@@ -50,7 +53,8 @@ func (r *Result) Append(b []byte) []byte {
 	if r.ResultSet {
 		mark = wire.MarkEOF
 	}
-	if b = append(b, mark); r.EOF {
+	b = append(b, mark)
+	if r.EOF {
 		return le.AppendUint16(le.AppendUint16(b, r.Warnings), r.Status)
 	}
 	b = wire.AppendLenenc(wire.AppendLenenc(b, r.AffectedRows), r.InsertID)
@@ -111,7 +115,8 @@ func (r *Result) FilterChanges(keep func(Change) bool) {
 			kept = append(kept, encoded...)
 		}
 	})
-	if r.Changes = kept; len(kept) == 0 {
+	r.Changes = kept
+	if len(kept) == 0 {
 		r.Changes, r.Status = nil, r.Status&^wire.StatusStateChanged
 	}
 }

@@ -45,7 +45,7 @@ func (r *review) warnOfHostName(t sqltext.Tokens) error {
 	var hosts []string
 	for i := range t {
 		if host := t.At(i + 1).Lower(); t.Is(i, "@") && hostName.MatchString(host) &&
-			(t.Match(0, "create", "user") || t.Match(0, "rename", "user") && t.Is(i-2, "to")) {
+			(t.Match(0, "create", "user") || (t.Match(0, "rename", "user") && t.Is(i-2, "to"))) {
 			hosts = append(hosts, host)
 		}
 	}

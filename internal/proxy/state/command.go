@@ -64,7 +64,11 @@ func (s *Session) Describe(c *Command, payload []byte) {
 			c.notices, c.payload = notices, append(payload[:1:1], text...)
 		}
 	case c.Code() == wire.ComStmtExecute && p != nil:
-		c.Analysis, c.Text, c.Mode, c.Schema, c.settings = p.analysis, p.text, p.settings.mode, p.settings.schema, p.settings
+		c.Analysis = p.analysis
+		c.Text = p.text
+		c.Mode = p.settings.mode
+		c.Schema = p.settings.schema
+		c.settings = p.settings
 		c.notices = p.notices
 	}
 }
@@ -79,7 +83,9 @@ func (c *Command) describeQuery() {
 	c.Text = string(c.payload[at:])
 	text, notices := c.rewriter.Rewrite(c.Text, rewrite.Context{Mode: c.Mode, Schema: c.Schema, MultiStatements: s.multi})
 	if text != c.Text && at+len(text) < wire.MaxPayload {
-		c.Text, c.notices, c.payload = text, notices, append(c.payload[:at:at], text...)
+		c.Text = text
+		c.notices = notices
+		c.payload = append(c.payload[:at:at], text...)
 	}
 	c.analyzeQuery()
 }
@@ -126,7 +132,8 @@ func (c *Command) includeExecuted() {
 				include(analysis)
 			}
 		case executed == nil && p != nil:
-			if executed = p.analysis; p.missing && c.prepared == nil {
+			executed = p.analysis
+			if p.missing && c.prepared == nil {
 				a.Effects |= statement.ReadsPrepared
 			}
 		}
@@ -227,7 +234,7 @@ func (c *Command) Admit(conn Conn, programs Programs) error {
 			return err
 		}
 	}
-	if p := c.prepared; p != nil && p.missing && (p.existenceUnknown || p.text == "" && c.Analysis.Kind() == statement.Execute) {
+	if p := c.prepared; p != nil && p.missing && (p.existenceUnknown || (p.text == "" && c.Analysis.Kind() == statement.Execute)) {
 		return errLostStatement
 	}
 	if err := c.protectSystemSchema(server, programs); err != nil {
@@ -291,7 +298,9 @@ func (c *Command) prepareMissing(server server) error {
 // Send returns the payload that must be sent to the server. The caller must pass the response to
 // the command's protocol.Observer methods.
 func (c *Command) Send() (payload []byte, err error) {
-	ps, p, payload := &c.session.prepared, c.prepared, c.payload
+	ps := &c.session.prepared
+	p := c.prepared
+	payload = c.payload
 	id, ok := protocol.StatementID(payload)
 	switch {
 	case c.Code() == protocol.ComInspect, c.Code() == protocol.ComPermit: // clients may not use these commands; send a code that the server rejects as unknown

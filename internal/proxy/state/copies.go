@@ -38,7 +38,7 @@ func (r *review) checkCreateTableSelect(t sqltext.Tokens, d ddl.Statement) error
 		return nil
 	}
 	values, err := r.values("@@sql_mode", "@@character_set_database", "@@collation_database")
-	if values == nil || !r.ansi && !hasANSI(values[0]) {
+	if values == nil || (!r.ansi && !hasANSI(values[0])) {
 		return err
 	}
 	harmless := []string{"engine", "innodb", "default", "character", "set", "charset", "collate", "=", ","}
@@ -169,7 +169,7 @@ func (r *review) checkCreateTableLike(source sqltext.Tokens) error {
 	if err != nil || definition == "" {
 		return err
 	}
-	if ansi || !utf8 && !charset.IsASCII(definition) || literal && strings.Contains(definition, `\`) {
+	if ansi || (!utf8 && !charset.IsASCII(definition)) || (literal && strings.Contains(definition, `\`)) {
 		return unreplicable("CREATE TABLE ... LIKE of this temporary table is not replicated exactly in this SQL mode and character set",
 			"use utf8mb4 without ANSI and NO_BACKSLASH_ESCAPES, or specify the definition explicitly")
 	}

@@ -99,10 +99,10 @@ func nameText(t sqltext.Tokens) string {
 // mayCopy reports whether a query may select a column: it names the column, or selects all columns.
 func mayCopy(query sqltext.Tokens, column sqltext.Token) bool {
 	for i, t := range query {
-		all := t.Is("table") || t.Is("*") && query.Is(i+1, "from", ",") || t.Is("like") && i <= 1
+		all := t.Is("table") || (t.Is("*") && query.Is(i+1, "from", ",")) || (t.Is("like") && i <= 1)
 		// Compare the names with statement.NameOf, which treats all non-ASCII names as equal. Two
 		// spellings of the same non-ASCII name can differ in case and character set.
-		if all || t.IsName() && statement.NameOf(t.Value()) == statement.NameOf(column.Value()) {
+		if all || (t.IsName() && statement.NameOf(t.Value()) == statement.NameOf(column.Value())) {
 			return true
 		}
 	}

@@ -13,7 +13,7 @@ import (
 func (c *Command) PreparedText(kinds ...statement.Kind) string {
 	p := c.prepared
 	if p == nil || p.existenceUnknown || !slices.Contains(kinds, p.analysis.Kind()) ||
-		c.Code() != wire.ComStmtExecute && c.Analysis.Kind() != statement.Execute {
+		(c.Code() != wire.ComStmtExecute && c.Analysis.Kind() != statement.Execute) {
 		return ""
 	}
 	return p.text

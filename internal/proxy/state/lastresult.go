@@ -71,8 +71,12 @@ func (l *lastResult) setRowCount(n int64) {
 func (l *lastResult) setDiagnostics(count uint16, notices []string) {
 	l.overwritten(statement.ReadsDiagnostics)
 	l.replacement = nil
-	l.conditions, l.captured, l.warnings, l.repeat = nil, false, count+uint16(len(notices)), len(notices) > 0
-	if l.unknown &^= statement.ReadsDiagnostics; count > 0 {
+	l.conditions = nil
+	l.captured = false
+	l.warnings = count + uint16(len(notices))
+	l.repeat = len(notices) > 0
+	l.unknown &^= statement.ReadsDiagnostics
+	if count > 0 {
 		l.unknown |= statement.ReadsDiagnostics
 	}
 	for _, text := range notices {
@@ -141,7 +145,8 @@ func (l *lastResult) capture(server server) error {
 	if err != nil {
 		return fmt.Errorf("read the last result: %w: %w", err, protocol.ErrProtocol)
 	}
-	if l.unknown = 0; l.insertID != 0 { // after a migration has lost LAST_INSERT_ID(), the server returns 0; a nonzero ID is therefore newer, and valid
+	l.unknown = 0
+	if l.insertID != 0 { // after a migration has lost LAST_INSERT_ID(), the server returns 0; a nonzero ID is therefore newer, and valid
 		l.overwritten(statement.ReadsInsertID)
 	}
 	return nil
@@ -150,7 +155,8 @@ func (l *lastResult) capture(server server) error {
 // abandon is called when the session has left its server. It marks as lost all values that the
 // proxy had not read from that server.
 func (l *lastResult) abandon() {
-	if l.ranOnFollower = false; l.pendingFoundRows {
+	l.ranOnFollower = false
+	if l.pendingFoundRows {
 		l.unknown |= statement.ReadsFoundRows
 	}
 	if l.lost, l.unknown = l.lost|l.unknown, 0; l.lost&statement.ReadsInsertID != 0 {

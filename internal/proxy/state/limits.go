@@ -51,8 +51,8 @@ func (c *Command) Schemas() []string {
 // error when it is killed. A single DML statement with autocommit is an exception: the KILL makes
 // the statement's commit fail, so no data changes.
 func (c *Command) HidesInterruption(programs Programs) bool {
-	if tx := &c.session.tx; c.OnlyReads(programs) || len(c.Analysis.Statements) == 1 && tx.autocommit() && !tx.active() &&
-		c.Analysis.Has(statement.Insert, statement.Update) {
+	if tx := &c.session.tx; c.OnlyReads(programs) || (len(c.Analysis.Statements) == 1 && tx.autocommit() && !tx.active() &&
+		c.Analysis.Has(statement.Insert, statement.Update)) {
 		return false
 	}
 	return slices.Contains(c.Analysis.Names, statement.InterruptibleCall)
@@ -77,7 +77,7 @@ func (s *Session) Schema() string { return s.settings.schema }
 // Such a transaction holds at least a metadata lock. If the second result is false, the answer is
 // uncertain, and the caller can call Refresh to get a certain one.
 func (s *Session) HoldsTransactionLocks() (holds, certain bool) {
-	if s.tx.aborted || !s.tx.active() && !s.tx.mayHaveBegun {
+	if s.tx.aborted || (!s.tx.active() && !s.tx.mayHaveBegun) {
 		return false, true
 	}
 	return s.tx.active() && (!s.held.untouched || s.trackers.overridden), !s.trackers.pending

@@ -105,8 +105,14 @@ func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 		return restoreFailed(err)
 	}
 	user.inherit(s.user, s.settings)
-	s.role, s.settings, s.trackers.staleSchema, s.user = role{argument: values[0]}, s.settings.withSchema(values[1]), false, user
-	s.unknown, s.used, s.since, s.trackers.pending = 0, statement.NameSet{}, time.Now(), false
+	s.role = role{argument: values[0]}
+	s.settings = s.settings.withSchema(values[1])
+	s.trackers.staleSchema = false
+	s.user = user
+	s.unknown = 0
+	s.used = statement.NameSet{}
+	s.since = time.Now()
+	s.trackers.pending = false
 	return nil
 }
 
@@ -135,7 +141,10 @@ func (s *Session) Restore(conn Conn) error {
 			return restoreFailed(err)
 		}
 	}
-	s.unknown, s.used, s.since, s.trackers.pending = 0, statement.NameSet{}, time.Now(), false
+	s.unknown = 0
+	s.used = statement.NameSet{}
+	s.since = time.Now()
+	s.trackers.pending = false
 	return nil
 }
 
@@ -231,7 +240,7 @@ func (s *Session) restoreRestricted(server server, v variable) error {
 		return server.exec("CALL mysql." + rewrite.SetProcedure(v.name) + "(" + v.literal() + ")")
 	}
 	values, readErr := server.values("@@SESSION." + v.name)
-	if readErr != nil || values[0] == v.value || values[0] == "1" && v.value == "ON" || values[0] == "0" && v.value == "OFF" {
+	if readErr != nil || values[0] == v.value || (values[0] == "1" && v.value == "ON") || (values[0] == "0" && v.value == "OFF") {
 		return readErr
 	}
 	return err

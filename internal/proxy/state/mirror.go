@@ -69,8 +69,8 @@ const maxMirroredStatements = 128
 // query needs. If not, the query needs a new connection.
 func (m *Mirror) Serves(o *Offload) bool {
 	old, p := m.profile, o.profile
-	return old == nil || old == p || old.wasReset == p.wasReset && (old.role == "" || p.role != "") && (m.schema == "" || p.settings.schema != "") &&
-		!slices.ContainsFunc(old.variables, func(name string) bool { return !slices.Contains(p.variables, name) })
+	return old == nil || old == p || (old.wasReset == p.wasReset && (old.role == "" || p.role != "") && (m.schema == "" || p.settings.schema != "") &&
+		!slices.ContainsFunc(old.variables, func(name string) bool { return !slices.Contains(p.variables, name) }))
 }
 
 // Update gives the connection the session's settings. After an error, the connection must be closed.

@@ -58,7 +58,8 @@ func (c *Command) Result(r *protocol.Result) {
 }
 
 func (c *Command) recordRowCount(r *protocol.Result, kind statement.Kind) {
-	switch l := &c.session.last; {
+	l := &c.session.last
+	switch {
 	case r.ResultSet:
 		l.setRowCount(-1)
 	case kind == statement.GetDiagnostics: // GET DIAGNOSTICS leaves ROW_COUNT() unchanged
@@ -125,7 +126,8 @@ func (c *Command) Done(code uint16) {
 	}
 	switch command := c.Code(); {
 	case c.prepared != nil && (command == wire.ComStmtExecute || command == wire.ComStmtReset):
-		if s.prepared.clearLongData(c.prepared); command == wire.ComStmtExecute && code == 0 {
+		s.prepared.clearLongData(c.prepared)
+		if command == wire.ComStmtExecute && code == 0 {
 			c.prepared.generation = s.split.generation
 		}
 	case code != 0:
@@ -157,7 +159,8 @@ func (c *Command) Committed(affectedRows uint64, exact bool) {
 	}
 	s.last.setRowCount(int64(affectedRows))
 	c.Done(0)
-	if s.last.unknown |= statement.ReadsDiagnostics; inserts {
+	s.last.unknown |= statement.ReadsDiagnostics
+	if inserts {
 		s.last.unknown |= statement.ReadsInsertID
 	}
 	if !exact {
@@ -193,7 +196,8 @@ func (c *Command) recordDiagnostics(code uint16) {
 // command's statements that could not be matched to an individual result.
 func (c *Command) recordStatements(code uint16) {
 	s, statements := c.session, c.Analysis.Statements
-	if s.rewriter = c.rewriter; s.tracked {
+	s.rewriter = c.rewriter
+	if s.tracked {
 		s.used.Add(c.Analysis.Names...)
 		s.used.Add(statement.NameOf(c.Schema))
 	}
@@ -232,7 +236,8 @@ func (c *Command) current() statement.Kind {
 func (c *Command) recordNext(result outcome) {
 	s := c.session
 	c.record(&c.Analysis.Statements[c.recorded], result, c.settings)
-	if c.recorded++; c.settings == nil || !s.trackers.settingsKnown() {
+	c.recorded++
+	if c.settings == nil || !s.trackers.settingsKnown() {
 		c.settings = nil
 	} else {
 		c.settings = s.settings
@@ -354,7 +359,8 @@ func (c *Command) recordPrepare(st *statement.Statement, result outcome, in *set
 		} else {
 			p.likelyText = c.likelySource(st)
 		}
-		if s.prepared.define(st.Name, p); in == nil && !c.late {
+		s.prepared.define(st.Name, p)
+		if in == nil && !c.late {
 			s.trackers.unsettled, s.trackers.unsettledIn = p, s.settings
 		}
 	case result == uncertain:

@@ -113,7 +113,7 @@ type Offload struct {
 func (c *Command) Offload(catalog Catalog, generation uint64) *Offload {
 	s := c.session
 	s.split.generation = generation
-	if kind := c.Analysis.Kind(); kind != statement.Select && kind != statement.Update || c.settings == nil || len(c.notices) > 0 {
+	if kind := c.Analysis.Kind(); (kind != statement.Select && kind != statement.Update) || c.settings == nil || len(c.notices) > 0 {
 		return nil
 	}
 	o := &Offload{command: c}
@@ -121,7 +121,7 @@ func (c *Command) Offload(catalog Catalog, generation uint64) *Offload {
 		return nil
 	}
 	effects, complete := catalog.Effects(o.Names)
-	if !complete || effects&statement.NeedsMaster != 0 || (o.InSnapshot || o.InTransaction() && !s.tx.active()) && effects&statement.HidesTables != 0 {
+	if !complete || effects&statement.NeedsMaster != 0 || ((o.InSnapshot || (o.InTransaction() && !s.tx.active())) && effects&statement.HidesTables != 0) {
 		return nil
 	}
 	if p := s.split.profile; p == nil || p.settings != s.settings || p.role != s.role.argument {
@@ -160,7 +160,7 @@ func (o *Offload) joinsTransaction() bool {
 		return isolation == "READ-COMMITTED"
 	}
 	o.InSnapshot = true
-	return !t.active() || s.split.snapshot.floor != 0 || !s.split.snapshot.uncertain && !strings.Contains(t.characteristics, "SNAPSHOT")
+	return !t.active() || s.split.snapshot.floor != 0 || (!s.split.snapshot.uncertain && !strings.Contains(t.characteristics, "SNAPSHOT"))
 }
 
 // mayOffload reports whether the session's state allows its queries to run on a follower. It does
@@ -177,7 +177,9 @@ func (s *Session) mayOffload(catalog Catalog) bool {
 		if !complete {
 			return false
 		}
-		p.called, p.calledGeneration, p.calledNames = effects, p.generation, s.used.Size()
+		p.called = effects
+		p.calledGeneration = p.generation
+		p.calledNames = s.used.Size()
 	}
 	return s.checkUnobserved((s.unknown|p.called)&^(statement.SetsUserVariables|statement.PreparesStatements), "") == nil
 }
@@ -205,7 +207,8 @@ func (o *Offload) analyze() bool {
 	if p.agrees != s.settings && (p.settings.schema != s.settings.schema || p.settings.forPreparing() != s.settings.forPreparing()) {
 		return false
 	}
-	if o.Read, p.agrees = p.read, s.settings; p.parameters == 0 {
+	o.Read, p.agrees = p.read, s.settings
+	if p.parameters == 0 {
 		return true
 	}
 	b, ok := protocol.ParseBinding(c.payload, p.parameters, s.caps)
@@ -296,7 +299,10 @@ func (o *Offload) Finish(r *protocol.Response, foundRows uint64) []byte {
 	l.setRowCount(-1)
 	l.setDiagnostics(0, nil)
 	l.overwritten(statement.ReadsFoundRows)
-	l.foundRows, l.pendingFoundRows, l.ranOnFollower, l.unknown = foundRows, false, true, l.unknown&^statement.ReadsFoundRows
+	l.foundRows = foundRows
+	l.pendingFoundRows = false
+	l.ranOnFollower = true
+	l.unknown = l.unknown &^ statement.ReadsFoundRows
 	last := len(r.Payloads) - 1
 	ends := []int{last}
 	if s.caps&wire.CapDeprecateEOF == 0 { // another EOF packet precedes the rows

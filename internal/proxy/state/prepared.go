@@ -90,7 +90,8 @@ func (ps *preparedStatements) open(p *prepared) uint32 {
 // define replaces a named statement, or removes it if p is nil.
 func (ps *preparedStatements) define(name string, p *prepared) {
 	ps.discard(ps.byName[name])
-	if delete(ps.byName, name); p == nil {
+	delete(ps.byName, name)
+	if p == nil {
 		return
 	}
 	if ps.byName == nil {
@@ -114,7 +115,9 @@ func (ps *preparedStatements) addLongData(p *prepared, payload []byte) {
 
 func (ps *preparedStatements) clearLongData(p *prepared) {
 	ps.size -= p.longSize
-	p.longData, p.longSize, p.overflow = nil, 0, false
+	p.longData = nil
+	p.longSize = 0
+	p.overflow = false
 }
 
 // bind records the parameter types in a COM_STMT_EXECUTE payload, and returns the payload to send.
@@ -204,7 +207,7 @@ func (ps *preparedStatements) inspected(listed map[string]string) {
 
 func sameText(text, inspected string) bool {
 	text, inspected = strings.Trim(text, "; \t\r\n"), strings.Trim(inspected, "; \t\r\n")
-	return text == inspected || len(inspected) >= maxInspectedText && strings.HasPrefix(text, inspected[:maxInspectedText])
+	return text == inspected || (len(inspected) >= maxInspectedText && strings.HasPrefix(text, inspected[:maxInspectedText]))
 }
 
 // restore prepares all statements again on a new server. Preparing a statement can fail, for
@@ -243,7 +246,9 @@ func (p *prepared) prepare(e *environment) error {
 	if err != nil {
 		return err
 	}
-	p.id, p.missing, p.unbound = r.Statement, false, true
+	p.id = r.Statement
+	p.missing = false
+	p.unbound = true
 	for _, part := range p.longData {
 		if _, err := e.do(protocol.WithStatementID(part, p.id)); err != nil {
 			return err
@@ -282,7 +287,8 @@ func (e *environment) set(assignments string) error {
 		return nil
 	}
 	err := e.exec("SET " + assignments)
-	if e.assignments = assignments; err != nil {
+	e.assignments = assignments
+	if err != nil {
 		e.assignments = ""
 	}
 	return err

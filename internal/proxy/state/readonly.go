@@ -47,7 +47,8 @@ func (c *Command) RefuseWrites(conn Conn, programs Programs, unacknowledged bool
 		return errReadOnly("the node is changing its server; try again, or add LOCAL to the statement")
 	}
 	indirect, complete := programs.Effects(w.Names)
-	if w.Effects |= indirect; !complete && w.Calls {
+	w.Effects |= indirect
+	if !complete && w.Calls {
 		w.Effects |= statement.MayWrite
 	}
 	in := inspection{session: c.session, server: server{conn, c.session.caps}}
@@ -113,7 +114,7 @@ func (in *inspection) requireTemporary(tables []statement.Table) error {
 			return err
 		}
 		if len(rows) != 1 || len(rows[0]) != 2 ||
-			!strings.HasPrefix(rows[0][1], "CREATE TEMPORARY ") && !strings.Contains(rows[0][1], "\n) ENGINE=PERFORMANCE_SCHEMA") {
+			(!strings.HasPrefix(rows[0][1], "CREATE TEMPORARY ") && !strings.Contains(rows[0][1], "\n) ENGINE=PERFORMANCE_SCHEMA")) {
 			return errWrite
 		}
 	}
@@ -145,7 +146,7 @@ func (in *inspection) forceReadOnly() error {
 // ROW_COUNT() of the previous statement, because the SET statement would overwrite them.
 func (c *Command) EndForcedReadOnly(conn Conn) error {
 	s := c.session
-	if !s.forcedReadOnly || len(c.Analysis.Statements) == 0 && c.Code() != wire.ComStmtPrepare ||
+	if !s.forcedReadOnly || (len(c.Analysis.Statements) == 0 && c.Code() != wire.ComStmtPrepare) ||
 		c.Analysis.Effects&(statement.ReadsDiagnostics|statement.ReadsRowCount) != 0 {
 		return nil
 	}

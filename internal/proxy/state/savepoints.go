@@ -19,7 +19,7 @@ type savepoints struct {
 }
 
 // mayBeLost reports whether the session may have a savepoint that a migration would not recreate.
-func (p *savepoints) mayBeLost() bool { return p.unknown || len(p.names) > 0 && !p.verified }
+func (p *savepoints) mayBeLost() bool { return p.unknown || (len(p.names) > 0 && !p.verified) }
 
 // add records a savepoint. An empty name means that the savepoint's name is unknown.
 func (p *savepoints) add(name string) {

@@ -74,7 +74,10 @@ func (s *Session) LoggedIn(h *protocol.Handshake, defaults TrackerSettings) {
 		caps: h.Caps, version: sqltext.ParseVersion(h.Greeting.Version), collation: h.Login.Collation, multi: multi, tracked: h.Track, defaults: defaults,
 		splits: h.Split,
 	}
-	s.role, s.used, s.since, s.tx.status = role{}, statement.NameSet{}, time.Now(), h.Status
+	s.role = role{}
+	s.used = statement.NameSet{}
+	s.since = time.Now()
+	s.tx.status = h.Status
 	s.reset(h.Schema)
 }
 

@@ -48,7 +48,8 @@ func (s *settings) with(name, value string) *settings {
 	case "character_set_client":
 		c.client, c.mode.Encoding = value, sqltext.EncodingOf(value)
 	case "character_set_results":
-		if c.results = unconvertedResults; value != "" {
+		c.results = unconvertedResults
+		if value != "" {
 			c.results = variable{name, value}.assignment()
 		}
 	case "character_set_connection":

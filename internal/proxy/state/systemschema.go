@@ -99,7 +99,7 @@ func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Er
 		return refusal, in.server.closeStatement(r.Statement)
 	}
 	switch own, ok := errors.AsType[*wire.Error](err); {
-	case ok && offset == 0 && (own.Code == codeSyntax || own.Code == codeTableDenied && dml):
+	case ok && offset == 0 && (own.Code == codeSyntax || (own.Code == codeTableDenied && dml)):
 		return nil, nil // no refusal
 	case ok && own.Code == codeSyntax: // the earlier statements can change privileges and syntax, so the command must not be sent whole
 		return own, nil
@@ -148,7 +148,8 @@ func allowedPrefix(text string, mode sqltext.Mode, check func(string) (*wire.Err
 		refused, failed := check(text[:ends[i]])
 		return refused != nil || failed != nil
 	})
-	if refusal, err = check(text[:ends[first]]); first > 0 {
+	refusal, err = check(text[:ends[first]])
+	if first > 0 {
 		length = ends[first-1]
 	}
 	return length, refusal, err

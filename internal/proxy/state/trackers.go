@@ -42,7 +42,8 @@ var defaultTracked = []string{"time_zone", "autocommit", "character_set_client",
 
 // Set applies the value of a system variable, and reports whether it is one of the tracker variables.
 func (t *TrackerSettings) Set(name, value string) bool {
-	switch value = strings.ToLower(value); name {
+	value = strings.ToLower(value)
+	switch name {
 	case trackVariables:
 		t.variables = strings.Split(strings.ReplaceAll(value, " ", ""), ",")
 	case trackSchema:
@@ -118,7 +119,8 @@ func (t *trackers) expected(change protocol.Change, c *Command) bool {
 }
 
 func (t *trackers) markStale(names ...string) {
-	if t.unsettled = nil; t.stale == nil {
+	t.unsettled = nil
+	if t.stale == nil {
 		t.stale = map[string]bool{}
 	}
 	for _, name := range names {
@@ -167,7 +169,8 @@ func (t *trackers) check() error {
 func (s *Session) absorb(r *protocol.Result, c *Command) {
 	s.tx.reported(r.Status)
 	s.trackers.quietResults++
-	if s.trackers.pending = r.EOF; !s.tracked || r.Changes == nil {
+	s.trackers.pending = r.EOF
+	if !s.tracked || r.Changes == nil {
 		return
 	}
 	// Detect a result set that comes from inside a procedure. Its state change reports describe the
@@ -192,13 +195,15 @@ func (s *Session) absorb(r *protocol.Result, c *Command) {
 }
 
 func (s *Session) schemaSelected(name string) {
-	s.settings, s.schemaChanged, s.trackers.staleSchema = s.settings.withSchema(name), true, false
+	s.settings = s.settings.withSchema(name)
+	s.schemaChanged = true
+	s.trackers.staleSchema = false
 	s.settings = s.settings.without("character_set_database").without("collation_database") // the server resets these variables without reporting it
 	s.used.Add(statement.NameOf(name))
 }
 
 func (s *Session) variableChanged(name, value string, transient bool) {
-	s.tx.redefined = s.tx.redefined || s.tx.active() && isCharacteristic(name)
+	s.tx.redefined = s.tx.redefined || (s.tx.active() && isCharacteristic(name))
 	switch name {
 	case trackVariables, trackSchema, trackTransaction:
 	case "last_insert_id", "identity":
@@ -266,7 +271,9 @@ func (s *Session) Track(conn Conn) error {
 		err = s.retrack(server)
 	}
 	if refused(err) {
-		t.refused, t.failure, err = true, fmt.Sprintf("session tracking could not be enabled: %v", err), nil
+		t.refused = true
+		t.failure = fmt.Sprintf("session tracking could not be enabled: %v", err)
+		err = nil
 	}
 	return err
 }
@@ -281,7 +288,8 @@ func (s *Session) enableTrackers(server server) error {
 		return err
 	}
 	s.absorb(&r.Result, nil)
-	if s.trackers.enabled = true; s.settings.client == "" {
+	s.trackers.enabled = true
+	if s.settings.client == "" {
 		s.trackers.failure = "the server does not report session state"
 	}
 	if r.Result.Warnings > 0 { // clear the warnings of the proxy's own SET, which concern a deprecated character set or SQL mode
@@ -300,13 +308,16 @@ func (s *Session) retrack(server server) error {
 	if err := s.last.capture(server); err != nil {
 		return err
 	}
-	assigned, tx, locked := s.trackers.stale[trackTransaction], s.tx, s.held.lockedTables
+	assigned := s.trackers.stale[trackTransaction]
+	tx := s.tx
+	locked := s.held.lockedTables
 	t := &s.trackers
 	unsettled, unchanged := t.unsettled, t.unsettledIn == s.settings && !t.overridden && !t.staleSchema && t.failure == ""
 	if err := s.readStale(server); err != nil {
 		return err
 	}
-	if t.unsettled = nil; unsettled != nil && unchanged {
+	t.unsettled = nil
+	if unsettled != nil && unchanged {
 		unsettled.settings = s.settings
 	}
 	schema, err := server.values("DATABASE()")
@@ -318,7 +329,8 @@ func (s *Session) retrack(server server) error {
 		return err
 	}
 	s.absorb(&r.Result, nil)
-	if s.trackers.overridden, s.trackers.staleSchema = false, false; schema[0] != s.settings.schema {
+	s.trackers.overridden, s.trackers.staleSchema = false, false
+	if schema[0] != s.settings.schema {
 		s.schemaSelected(schema[0])
 	}
 	if assigned && !s.trackers.client.transaction { // the client set session_track_transaction_info to OFF, which cleared that tracker's state
@@ -344,7 +356,8 @@ func (s *Session) flush(server server) error {
 		return err
 	}
 	s.deferReports(r.Result)
-	if s.absorb(&r.Result, nil); !s.last.repeat && !s.last.ranOnFollower {
+	s.absorb(&r.Result, nil)
+	if !s.last.repeat && !s.last.ranOnFollower {
 		s.last.warnings = r.Result.Warnings
 	}
 	return s.last.restoreRowCount(server)
@@ -401,7 +414,8 @@ func (s *Session) readStale(server server) error {
 		case "last_insert_id", "identity":
 			keep = false
 		}
-		if s.settings = s.settings.without(name); keep && !s.trackers.client.Set(name, value) {
+		s.settings = s.settings.without(name)
+		if keep && !s.trackers.client.Set(name, value) {
 			s.settings = s.settings.with(name, value)
 		}
 		delete(s.trackers.stale, name)

@@ -63,9 +63,14 @@ func isCharacteristic(variable string) bool {
 
 func (t *transaction) reported(status uint16) {
 	if t.active() && status&wire.StatusInTransaction == 0 {
-		t.characteristics, t.untracked, t.redefined = "", false, false
+		t.characteristics = ""
+		t.untracked = false
+		t.redefined = false
 	}
-	t.status, t.mayHaveBegun, t.mayHaveEnded, t.mayBeRolledBack = status, false, false, false
+	t.status = status
+	t.mayHaveBegun = false
+	t.mayHaveEnded = false
+	t.mayBeRolledBack = false
 	if t.active() || t.autocommit() {
 		t.savepoints = savepoints{}
 	}
@@ -93,7 +98,7 @@ func (t *transaction) apply(s *statement.Statement, result outcome) {
 // have set a savepoint.
 func (t *transaction) mayHaveSavepoint(effects statement.Effects) {
 	p := &t.savepoints
-	p.unknown = p.unknown || p.called && effects&statement.SetsSavepoint != 0
+	p.unknown = p.unknown || (p.called && effects&statement.SetsSavepoint != 0)
 }
 
 // failed records how a command that ended with an error may have affected the transaction.
@@ -104,7 +109,7 @@ func (t *transaction) failed(c *Command, code uint16) {
 	case len(a.Statements) == 0, code == codeSyntax && !c.runsPrograms():
 	case !t.active():
 		t.mayHaveBegun = t.mayHaveBegun || !t.autocommit() || c.runsPrograms()
-		t.mayHaveEnded = t.mayHaveEnded || t.savepoints.mayBeLost() && c.runsPrograms()
+		t.mayHaveEnded = t.mayHaveEnded || (t.savepoints.mayBeLost() && c.runsPrograms())
 	case code == codeDeadlock && !c.runsPrograms():
 		t.status &^= wire.StatusInTransaction | wire.StatusReadOnlyTransaction
 		t.mayHaveBegun = true // the transaction may still be open, because SIGNAL can raise the deadlock error code without any rollback

@@ -55,7 +55,7 @@ func (c *Command) refuseUnreplicable(server server) error {
 // different statement.
 func (r *review) samePreparation(p *prepared) error {
 	then, now := p.settings, r.c.session.settings
-	if then == nil || then == now && r.assigned == nil || len(p.analysis.Statements) != 1 {
+	if then == nil || (then == now && r.assigned == nil) || len(p.analysis.Statements) != 1 {
 		return nil
 	}
 	t := p.analysis.Statements[0].Tokens
@@ -109,7 +109,8 @@ func (r *review) statements(a *statement.Analysis) error {
 		if err != nil {
 			return err
 		}
-		if r.assigned = append(r.assigned, a.Statements[i].Variables...); a.Statements[i].Kind == statement.Prepare {
+		r.assigned = append(r.assigned, a.Statements[i].Variables...)
+		if a.Statements[i].Kind == statement.Prepare {
 			r.redefined = append(r.redefined, a.Statements[i].Name)
 		}
 	}
@@ -161,7 +162,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
 	mode, altersView := r.c.session.Mode(), d.Is(ddl.Alter, ddl.View)
 	if mode.Encoding == sqltext.UTF8 || slices.Contains(r.assigned, "character_set_client") ||
-		!altersView && !d.Is(ddl.Create, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event) {
+		(!altersView && !d.Is(ddl.Create, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event)) {
 		return nil
 	}
 	definer := "CURRENT_USER()"
@@ -169,12 +170,15 @@ func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
 		if !t.Is(i+2, "current_user") {
 			return nil
 		}
-	} else if view := d.Object(); altersView { // the view keeps its definer
-		schema := "DATABASE()"
-		if view.Schema != "" {
-			schema = mode.Text(view.Schema)
+	} else {
+		view := d.Object()
+		if altersView { // the view keeps its definer
+			schema := "DATABASE()"
+			if view.Schema != "" {
+				schema = mode.Text(view.Schema)
+			}
+			definer = "(SELECT definer FROM information_schema.views WHERE table_schema = " + schema + " AND table_name = " + mode.Text(view.Name) + ")"
 		}
-		definer = "(SELECT definer FROM information_schema.views WHERE table_schema = " + schema + " AND table_name = " + mode.Text(view.Name) + ")"
 	}
 	values, err := r.values(definer, "@@character_set_client")
 	if values == nil || charset.IsASCII(values[0]) {
@@ -241,7 +245,7 @@ func checkCertificate(t sqltext.Tokens, mode sqltext.Mode) error {
 func (r *review) emptyPassword(t sqltext.Tokens) error {
 	empty := false
 	for i := range t {
-		empty = empty || t.Is(i, "by", "as") && t.At(i+1).Kind == sqltext.String && t[i+1].Value() == ""
+		empty = empty || (t.Is(i, "by", "as") && t.At(i+1).Kind == sqltext.String && t[i+1].Value() == "")
 	}
 	if !empty || !t.Is(0, "alter") {
 		return nil

@@ -76,7 +76,7 @@ func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
 		}
 	case sqltext.String: // the value is known only if the server did not convert it to another character set
 		if in != nil && in.client != "" && in.client == in.connection &&
-			(charset.IsASCII(a.Value) || in.mode.Encoding == sqltext.UTF8 && utf8.ValidString(a.Value)) {
+			(charset.IsASCII(a.Value) || (in.mode.Encoding == sqltext.UTF8 && utf8.ValidString(a.Value))) {
 			v.sql = stringLiteral([]byte(a.Value), in.connection, in.collation)
 		}
 	}
@@ -206,7 +206,8 @@ func (u *userVariables) restore(server server) error {
 			if v.collation != "" {
 				assignments = append(assignments, v.collation)
 			}
-			if assignments = append(assignments, target+" = "+v.sql); v.null {
+			assignments = append(assignments, target+" = "+v.sql)
+			if v.null {
 				assignments = append(assignments, target+" = NULL")
 			}
 		}

@@ -33,15 +33,16 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 	for s.advance(); s.token.Kind != sqltext.End; s.advance() {
 		s.statement(multi)
 		end := s.token.To()
-		if s.unsure = s.unsure || len(a.Statements) == maxStatements || syntaxChanged && tokensUncertain(text[certain:end], mode); s.unsure {
+		if s.unsure = s.unsure || len(a.Statements) == maxStatements || (syntaxChanged && tokensUncertain(text[certain:end], mode)); s.unsure {
 			break
 		}
 		a.Statements = append(a.Statements, s.current)
 		a.Effects |= s.current.Effects &^ produced
 		produced |= s.current.Kind.produces()
-		certain, syntaxChanged = end, syntaxChanged || multi && s.current.changesSyntax()
+		certain, syntaxChanged = end, syntaxChanged || (multi && s.current.changesSyntax())
 	}
-	if a.Names = s.names; s.unsure || syntaxChanged && tokensUncertain(text[certain:], mode) {
+	a.Names = s.names
+	if s.unsure || (syntaxChanged && tokensUncertain(text[certain:], mode)) {
 		rest := Statement{Kind: Compound}
 		rest.Effects, a.Names = assumeAll(text[certain:], a.Names)
 		a.Statements = append(a.Statements, rest)
@@ -58,7 +59,7 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 func assumeAll(text string, names []Name) (Effects, []Name) {
 	effects := All &^ (ReadsInsertID | ReadsFoundRows | ReadsRowCount | ReadsDiagnostics | ReadsPrepared | TestsNull)
 	separates := func(r rune) bool {
-		return r >= 0x80 || r != '_' && r != '$' && !unicode.IsLetter(r) && !unicode.IsDigit(r)
+		return r >= 0x80 || (r != '_' && r != '$' && !unicode.IsLetter(r) && !unicode.IsDigit(r))
 	}
 	var prepares, drops bool
 	for word := range strings.FieldsFuncSeq(text, separates) {
@@ -77,11 +78,13 @@ func assumeAll(text string, names []Name) (Effects, []Name) {
 		case "deallocate", "drop":
 			drops = true
 		case "prepare":
-			if prepares = true; drops {
+			prepares = true
+			if drops {
 				effects |= ReadsPrepared
 			}
 		case "execute":
-			if effects |= ReadsPrepared; prepares {
+			effects |= ReadsPrepared
+			if prepares {
 				effects |= All
 			}
 		case ReadPolicyVariable:
@@ -159,10 +162,16 @@ func (s *scanner) atEnd() bool { return s.token.Kind == sqltext.End || s.token.T
 
 // statement consumes one statement, up to its semicolon.
 func (s *scanner) statement(multi bool) {
-	first, rest, names := s.token, s.lexer, len(s.names)
+	first := s.token
+	rest := s.lexer
+	names := len(s.names)
 	s.current = Statement{Kind: kindOf(first), Effects: ReadsData}
-	s.outputs, s.into, s.locks = first.Is("call", "execute", "load", "get"), false, 0
-	count, depth, inTables := 0, 0, s.current.Kind == Update
+	s.outputs = first.Is("call", "execute", "load", "get")
+	s.into = false
+	s.locks = 0
+	count := 0
+	depth := 0
+	inTables := s.current.Kind == Update
 	for ; !s.atEnd(); s.advance() {
 		s.inspect()
 		count++
@@ -212,7 +221,9 @@ func (s *scanner) definition(head sqltext.Tokens, multi, first bool) {
 	s.current = Statement{Effects: ReadsData}
 	if next := s.lexer; multi && next.Next().Kind != sqltext.End {
 		effects, names := bodyEffects(body, head)
-		s.current.Kind, s.current.Effects, s.names = Compound, effects|ReadsData|SetsInsertID, append(s.names, names...)
+		s.current.Kind = Compound
+		s.current.Effects = effects | ReadsData | SetsInsertID
+		s.names = append(s.names, names...)
 	} else if first {
 		s.names = s.names[:0]
 	}
@@ -250,7 +261,7 @@ func (s *scanner) inspect() {
 		// Mark a non-ASCII word as uncertain in a single-byte character set. Some of these
 		// character sets treat a byte above 0x7f as white space, so the word may really be several
 		// words.
-		s.unsure = s.unsure || name == nonASCII && t.Kind == sqltext.Word && s.lexer.Mode.Encoding == sqltext.OtherASCII
+		s.unsure = s.unsure || (name == nonASCII && t.Kind == sqltext.Word && s.lexer.Mode.Encoding == sqltext.OtherASCII)
 		if slices.Contains(variableTables[:], name) {
 			s.current.Effects |= ReadsGTIDs
 		}
@@ -276,7 +287,8 @@ func (s *scanner) function() {
 	if name.Is(interruptibleFunctions...) {
 		s.names = appendName(s.names, InterruptibleCall)
 	}
-	switch e := &s.current.Effects; {
+	e := &s.current.Effects
+	switch {
 	case name.Is("last_insert_id"):
 		if ahead.Next().Is(")") {
 			*e |= ReadsInsertID
@@ -301,7 +313,7 @@ func (s *scanner) userVariable() {
 	ahead := s.lexer
 	name := ahead.Next()
 	s.variableEnd = name.To()
-	s.into = s.previous.Is("into") || s.into && s.previous.Is(",")
+	s.into = s.previous.Is("into") || (s.into && s.previous.Is(","))
 	if s.outputs || s.into || ahead.Next().Is(":=") {
 		s.current.assign(Assignment{Name: name.Lower()})
 	}

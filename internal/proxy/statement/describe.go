@@ -14,7 +14,7 @@ import (
 func (s *Statement) describe(t sqltext.Tokens) {
 	switch t[0].Lower() {
 	case "select":
-		if t.Is(1, "@", "@@") && (len(t) == 3 || len(t) == 5 && t.Is(3, ".")) && !readsData(t) {
+		if t.Is(1, "@", "@@") && (len(t) == 3 || (len(t) == 5 && t.Is(3, "."))) && !readsData(t) {
 			s.Effects &^= ReadsData
 		}
 	case "set":
@@ -24,11 +24,13 @@ func (s *Statement) describe(t sqltext.Tokens) {
 	case "commit":
 		s.Kind, s.Effects = Commit, 0
 	case "rollback":
-		if s.Kind, s.Effects = Rollback, 0; t.Find(1, "to") > 0 {
+		s.Kind, s.Effects = Rollback, 0
+		if t.Find(1, "to") > 0 {
 			s.Kind = Show
 		}
 	case "savepoint":
-		if s.Kind, s.Effects = Show, SetsSavepoint; charset.IsASCII(t.At(1).Text) {
+		s.Kind, s.Effects = Show, SetsSavepoint
+		if charset.IsASCII(t.At(1).Text) {
 			s.Name = strings.Clone(t.At(1).Lower())
 		}
 	case "use":
@@ -58,7 +60,7 @@ func (s *Statement) describe(t sqltext.Tokens) {
 // readsData reports whether expressions can depend on replicated data.
 func readsData(t sqltext.Tokens) bool {
 	return slices.ContainsFunc(t, func(one sqltext.Token) bool {
-		return one.Is("(") || one.IsName() && strings.EqualFold(one.Value(), "gtid_executed")
+		return one.Is("(") || (one.IsName() && strings.EqualFold(one.Value(), "gtid_executed"))
 	})
 }
 

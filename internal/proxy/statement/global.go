@@ -77,7 +77,7 @@ func ParseGlobal(text string, mode sqltext.Mode) *Global {
 	case t.Is(0, "prepare") && len(t) == 4 && t[3].Kind == sqltext.String && ParseGlobal(t[3].Value(), mode) != nil:
 		g = &Global{Unsupported: "PREPARE cannot change global variables; " + aloneHint}
 	}
-	if g != nil && (len(statements) > 2 || len(statements) == 2 && len(statements[1]) > 0) {
+	if g != nil && (len(statements) > 2 || (len(statements) == 2 && len(statements[1]) > 0)) {
 		g.Unsupported = "a multi-statement query cannot change global variables; " + aloneHint
 	}
 	return g

@@ -41,11 +41,12 @@ func TestChangesOfGlobalVariablesAreParsed(t *testing.T) {
 			for _, a := range g.Assignments {
 				all = append(all, a.Name+"="+a.Value)
 			}
-			if got = strings.Join(all, " "); g.Unsupported != "" {
+			got = strings.Join(all, " ")
+			if g.Unsupported != "" {
 				got = unsupported
 			}
 		}
-		if got != want || want != other && !MayBeGlobal(text) {
+		if got != want || (want != other && !MayBeGlobal(text)) {
 			t.Errorf("%s: got %s, want %s; MayBeGlobal is %v", text, got, want, MayBeGlobal(text))
 		}
 	}

@@ -65,7 +65,12 @@ func hasServerHint(text string) bool {
 func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
 	var second, previous sqltext.Token // the two tokens before the current one
 	var sources, common []Name         // the names that appear where a table is expected, and the names of common table expressions
-	for t := lexer.Next(); t.Kind != sqltext.End; second, previous, t = previous, t, lexer.Next() {
+	t := lexer.Next()
+	advance := func() {
+		second, previous = previous, t
+		t = lexer.Next()
+	}
+	for ; t.Kind != sqltext.End; advance() {
 		switch {
 		case t.Is("@", "@@"), previous.Is(";"), previous.Is("for") && t.Is("share"):
 			return r, false, false
@@ -83,7 +88,7 @@ func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
 			r.Names = appendName(r.Names, CallName(false, previous.Text))
 		case t.IsName():
 			name := NameOf(t.Value())
-			if slices.Contains(systemSchemas[:], name) || t.Kind == sqltext.Word && masterWords[name] != "" && !previous.Is(".") {
+			if slices.Contains(systemSchemas[:], name) || (t.Kind == sqltext.Word && masterWords[name] != "" && !previous.Is(".")) {
 				return r, false, false
 			}
 			r.Names = appendName(r.Names, name)
@@ -91,7 +96,7 @@ func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
 				sources = appendName(sources, name)
 			}
 		}
-		r.SkipsRows = r.SkipsRows || t.Is("offset", "union", "except", "intersect") || t.Is(",") && second.Is("limit")
+		r.SkipsRows = r.SkipsRows || t.Is("offset", "union", "except", "intersect") || (t.Is(",") && second.Is("limit"))
 	}
 	return r, !lexer.Unterminated(), slices.ContainsFunc(sources, func(n Name) bool { return !slices.Contains(common, n) })
 }

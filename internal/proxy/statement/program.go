@@ -97,7 +97,8 @@ func bodyEffects(l sqltext.Lexer, head sqltext.Tokens) (Effects, []Name) {
 		if b.declares && b.token.IsName() {
 			b.locals.Add(NameOf(b.token.Value()))
 		}
-		if b.effects |= b.current.Effects &^ b.produced; len(b.current.Assigned) > 0 {
+		b.effects |= b.current.Effects &^ b.produced
+		if len(b.current.Assigned) > 0 {
 			b.effects |= SetsUserVariables
 		}
 	}
@@ -115,13 +116,17 @@ func (b *body) keyword() {
 	} else if t.Kind == sqltext.String && sqltext.Head(t.Value(), ahead.Mode, 1).Is(0, "kill") {
 		b.effects |= QuotesKill
 	}
-	if t.Kind != sqltext.Word && !t.Is(";") || b.previous.Is(".", "@") {
+	if (t.Kind != sqltext.Word && !t.Is(";")) || b.previous.Is(".", "@") {
 		return
 	}
 	switch next := ahead.Next(); {
 	case t.Is(";"):
 		b.produced |= b.pending
-		b.pending, b.outputs, b.into, b.declares, b.sets = 0, false, false, false, false
+		b.pending = 0
+		b.outputs = false
+		b.into = false
+		b.declares = false
+		b.sets = false
 	case t.Is("end", "else", "elseif", "when") && b.previous.Is(";"): // a conditional branch ends here, so its statements are not certain to have run
 		b.produced = 0
 	case t.Is("declare"):
@@ -137,7 +142,7 @@ func (b *body) keyword() {
 	case t.Is("call", "diagnostics", "load"):
 		b.outputs = true
 	default:
-		b.prepares = b.prepares || t.Is("prepare") && !b.previous.Is("deallocate", "drop")
+		b.prepares = b.prepares || (t.Is("prepare") && !b.previous.Is("deallocate", "drop"))
 		b.effects |= b.sessionStatement(t, next)
 	}
 }

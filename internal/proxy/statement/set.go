@@ -15,10 +15,11 @@ func (s *Statement) describeSet(t sqltext.Tokens) {
 		s.describeRole(t[2:])
 		return
 	}
-	if s.Kind = Set; !readsData(t) {
+	s.Kind = Set
+	if !readsData(t) {
 		s.Effects &^= ReadsData
 	}
-	if t.Is(1, "transaction") || t.Is(2, "transaction") && !t.Is(1, "@") {
+	if t.Is(1, "transaction") || (t.Is(2, "transaction") && !t.Is(1, "@")) {
 		s.Variables = []string{"transaction_isolation", "transaction_read_only"}
 		return
 	}
@@ -46,7 +47,8 @@ func (s *Statement) describeSet(t sqltext.Tokens) {
 
 func (s *Statement) setVariable(t sqltext.Token) {
 	name := t.Lower()
-	switch s.Variables = append(s.Variables, name); name {
+	s.Variables = append(s.Variables, name)
+	switch name {
 	case "collation_connection":
 		if s.Collation == "" {
 			s.Collation = ReportedCollation

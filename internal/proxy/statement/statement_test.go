@@ -83,7 +83,8 @@ func FuzzAnalyze(f *testing.F) {
 		var a, b Analysis
 		a.Analyze(text, sqltext.Mode{}, true)
 		b.Analyze("# '; SET @a = 1\n"+text, sqltext.Mode{}, true)
-		if Programs(text, sqltext.Mode{}); a.Effects != b.Effects || a.Kind() != b.Kind() {
+		Programs(text, sqltext.Mode{})
+		if a.Effects != b.Effects || a.Kind() != b.Kind() {
 			t.Errorf("%+v, with a comment %+v", a, b)
 		}
 	})

@@ -62,7 +62,8 @@ func writesOfProgram(text string, mode sqltext.Mode, head int) (Effects, []Name)
 	w := writeScanner{program: true}
 	lexer := sqltext.NewLexer(text, mode)
 	lexer.Take(head)
-	if w.scan(lexer); w.Certain || len(w.Tables) > 0 {
+	w.scan(lexer)
+	if w.Certain || len(w.Tables) > 0 {
 		w.Effects |= MayWrite
 	}
 	slices.Sort(w.Names)
@@ -117,7 +118,7 @@ func (w *writeScanner) statement(s sqltext.Tokens) {
 		w.nest(s[:start])
 	}
 	s = s[start:]
-	w.Logged = w.Logged || s.Is(0, "flush", "analyze", "optimize", "repair") && !s.Is(1, "local", "no_write_to_binlog")
+	w.Logged = w.Logged || (s.Is(0, "flush", "analyze", "optimize", "repair") && !s.Is(1, "local", "no_write_to_binlog"))
 	switch {
 	case s.Is(0, "insert", "replace"):
 		w.table(s, s.SkipAny(1, "low_priority", "high_priority", "delayed", "ignore", "into"))
@@ -156,7 +157,7 @@ func (w *writeScanner) expressions(s sqltext.Tokens) {
 			w.Names = appendCallNames(w.Names, false, t.Value())
 		case t.Is("for") && s.Is(i+1, "update"):
 			w.Effects |= MayWrite
-		case t.Is("set") && (s.Match(i+1, "default", "role") || s.Is(i+1, "password") && (i == 0 || s.Is(i+2, "for"))):
+		case t.Is("set") && (s.Match(i+1, "default", "role") || (s.Is(i+1, "password") && (i == 0 || s.Is(i+2, "for")))):
 			w.Certain = true
 		case t.Is("read") && s.Is(i+1, "write"), t.Is("transaction_read_only") && s.Is(i+1, "=", ":="),
 			t.Kind == sqltext.String && (w.program || s.Is(0, "set", "prepare")) && enablesWrites(t.Lower()):
@@ -175,16 +176,18 @@ func enablesWrites(text string) bool {
 // simple statement. A temporary table that was created in a block or branch is forgotten when that
 // block or branch ends.
 func (w *writeScanner) nest(s sqltext.Tokens) {
-	if last := len(w.blocks) - 1; s.Is(0, "end", "until", "else", "elseif", "when") {
-		if w.blocks[last] = nil; last > 0 {
+	last := len(w.blocks) - 1
+	if s.Is(0, "end", "until", "else", "elseif", "when") {
+		w.blocks[last] = nil
+		if last > 0 {
 			w.blocks = w.blocks[:last]
 		}
 	}
-	if s.Is(0, "end", "until") || s.Is(0, "set", "return", "declare") && s.Find(0, "begin") < 0 {
+	if s.Is(0, "end", "until") || (s.Is(0, "set", "return", "declare") && s.Find(0, "begin") < 0) {
 		return
 	}
 	for i, t := range s {
-		if t.Is("begin", "then", "else", "loop") || t.Is("repeat") && !s.Is(i+1, "(") || t.Is("while") {
+		if t.Is("begin", "then", "else", "loop") || (t.Is("repeat") && !s.Is(i+1, "(")) || t.Is("while") {
 			w.blocks = append(w.blocks, nil)
 		}
 	}

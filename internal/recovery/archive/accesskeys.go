@@ -122,7 +122,8 @@ func (s *keySource) Retrieve() (credentials.Value, error) {
 		s.last = keys
 	}
 	keys := s.last
-	if s.temporary.Store(!keys.static()); !keys.static() {
+	s.temporary.Store(!keys.static())
+	if !keys.static() {
 		if s.rejected.Swap(false) {
 			s.role.renew = time.Time{}
 		}

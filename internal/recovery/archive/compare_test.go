@@ -123,7 +123,8 @@ func TestRestoreRejectsArchiveThatMixesTwoLogHistories(t *testing.T) {
 		if err := read(a, foreign); !errors.Is(err, ErrMixed) {
 			t.Fatalf("a full backup of another history: %v", err)
 		}
-		if upload(t, a, second, paxos.Instance(cut+1), true); cut < len(second) && !errors.Is(read(a, Anchor{}), ErrMixed) {
+		upload(t, a, second, paxos.Instance(cut+1), true)
+		if cut < len(second) && !errors.Is(read(a, Anchor{}), ErrMixed) {
 			t.Fatal("spliced logs were accepted")
 		}
 	})

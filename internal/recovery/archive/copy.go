@@ -101,7 +101,9 @@ func (a *Archive) PutFullBackup(ctx context.Context, c FullBackup, m Manifest, t
 	if err := errors.Join(w.Close(), p.flush()); err != nil {
 		return c, err
 	}
-	m.Format, m.Cluster, m.Parts = 1, a.Cluster, p.parts
+	m.Format = 1
+	m.Cluster = a.Cluster
+	m.Parts = p.parts
 	text, err := json.Marshal(m)
 	if err != nil {
 		return c, fmt.Errorf("encode manifest: %w", err)

@@ -86,7 +86,8 @@ func (v *Inventory) cover(c FullBackup, spans []Span) Coverage {
 	}
 	for _, r := range v.repairs {
 		if r.Instance > repaired && (cover.Limit == nil || r.Exact.Before(cover.To)) {
-			if cover.Limit = (&InexactError{r}); r.Exact.Before(cover.To) {
+			cover.Limit = (&InexactError{r})
+			if r.Exact.Before(cover.To) {
 				cover.To = r.Exact
 			}
 		}

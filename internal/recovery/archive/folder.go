@@ -168,7 +168,7 @@ func (f folder) List(ctx context.Context, folder, after string) iter.Seq2[Object
 				yield(Object{}, err)
 				return
 			}
-			if e.Name() <= after && !strings.HasPrefix(e.Name(), tempPrefix) || !e.Type().IsRegular() {
+			if (e.Name() <= after && !strings.HasPrefix(e.Name(), tempPrefix)) || !e.Type().IsRegular() {
 				continue
 			}
 			st, err := e.Info()

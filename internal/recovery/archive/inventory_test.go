@@ -88,7 +88,8 @@ func drawDamagedArchive(t *rapid.T) damagedArchive {
 	}
 	objects := slices.DeleteFunc(slices.Sorted(maps.Keys(mem.objects)), func(name string) bool { return !strings.Contains(name, "/0") })
 	for _, name := range rapid.SliceOfNDistinct(rapid.SampledFrom(objects), 0, 3, rapid.ID).Draw(t, "harmed") {
-		if h.lost[strings.TrimPrefix(name, "C/")] = true; rapid.Bool().Draw(t, "deleted") {
+		h.lost[strings.TrimPrefix(name, "C/")] = true
+		if rapid.Bool().Draw(t, "deleted") {
 			delete(mem.objects, name)
 		} else {
 			mem.objects[name][len(mem.objects[name])-9] ^= 1
@@ -167,7 +168,8 @@ func TestRestoreToTimeAfterRowRepairRequiresNewerBackup(t *testing.T) {
 	if _, ok := errors.AsType[*InexactError](v.CheckLatest()); !ok {
 		t.Errorf("after a repair: %v", v.CheckLatest())
 	}
-	if v.IgnoreRepairs(); v.CheckLatest() != nil {
+	v.IgnoreRepairs()
+	if v.CheckLatest() != nil {
 		t.Error(v.CheckLatest())
 	}
 	putCopy(t, a, 10, 12)
@@ -184,10 +186,12 @@ func TestReplacedObjectIsNoLongerMarkedAsDamaged(t *testing.T) {
 		putCopy(t, a, 1, 2)
 		intact := mem.objects[name]
 		mem.objects[name] = bytes.ToUpper(intact)
-		if checkAndSave(t, a); inventory(t, a).CheckLatest() == nil {
+		checkAndSave(t, a)
+		if inventory(t, a).CheckLatest() == nil {
 			t.Fatal("the damage was not recorded")
 		}
-		if mem.now = startTime; rewritten {
+		mem.now = startTime
+		if rewritten {
 			putLog(t, a, 1, 3)
 		} else {
 			mem.objects[name] = intact

@@ -72,7 +72,7 @@ func (m *KeyCache) removeBefore(c FullBackup) {
 	for name := range m.keys {
 		folder, rest, _ := strings.Cut(name, "/")
 		s, span := parseSpan(Object{Name: rest})
-		if folder == logFolder && span && s.Last >= c.Next || folder != logFolder && rest == c.name() {
+		if (folder == logFolder && span && s.Last >= c.Next) || (folder != logFolder && rest == c.name()) {
 			continue
 		}
 		delete(m.keys, name)

@@ -97,7 +97,9 @@ func (l *Log) WaitChosen(ctx context.Context, i paxos.Instance) error {
 // Read implements journal.Log.
 func (l *Log) Read(i paxos.Instance) (paxos.Entry, error) {
 	l.mu.Lock()
-	ctx, chosen, last := l.ctx, l.chosen, l.last
+	ctx := l.ctx
+	chosen := l.chosen
+	last := l.last
 	l.mu.Unlock()
 	if i < l.base.Next || i > chosen {
 		return paxos.Entry{}, fmt.Errorf("read instance %d: the log has %d to %d", i, l.base.Next, chosen)
@@ -194,7 +196,9 @@ func (u lookaheadLog) Read(i paxos.Instance) (paxos.Entry, error) { return u.rea
 func (l *Log) publish(i paxos.Instance, last *paxos.Entry, newest time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.chosen, l.last, l.newest = i, last, newest
+	l.chosen = i
+	l.last = last
+	l.newest = newest
 	l.changed.Send()
 }
 

@@ -246,13 +246,13 @@ func TestRestoreRefusesGapsAndCorruption(t *testing.T) {
 		for _, c := range s.committed {
 			want, _ := s.upTo(RecoveryTarget{Before: c.gtid})
 			got, err := executed(t.Context(), a, journal.Base{Next: 1}, RecoveryTarget{Before: c.gtid}, Keys{})
-			if c.at >= hit.First && err == nil || c.at < hit.First && (err != nil || !got.Equal(want)) {
+			if (c.at >= hit.First && err == nil) || (c.at < hit.First && (err != nil || !got.Equal(want))) {
 				t.Fatalf("before %v at %d with %d hit: got %v, %v", c.gtid, c.at, hit.First, got, err)
 			}
 		}
 		_, err = executed(t.Context(), a, journal.Base{Next: 1}, RecoveryTarget{}, Keys{})
 		var gap *GapError
-		if last := hit.Last == s.next()-1; !(gone && last) && err == nil || gone && !last && !errors.As(err, &gap) {
+		if last := hit.Last == s.next()-1; (!(gone && last) && err == nil) || (gone && !last && !errors.As(err, &gap)) {
 			t.Fatalf("to the end: %v", err)
 		}
 	})
@@ -261,7 +261,9 @@ func TestRestoreRefusesGapsAndCorruption(t *testing.T) {
 // Restoring a point in time after the archive's last commit fails, unless the cluster is known to
 // have been idle since that commit.
 func TestRestoreToTimeAfterLastCommitRequiresIdleCluster(t *testing.T) {
-	s, a, ctx := &script{epoch: 1}, Of(newMemStore(), "CLUSTER"), t.Context()
+	s := &script{epoch: 1}
+	a := Of(newMemStore(), "CLUSTER")
+	ctx := t.Context()
 	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1, ServerUUID: gtid.UUID{1}})
 	if _, err := a.PutLog(ctx, s.entries, time.Time{}, Recipients{}); err != nil {
 		t.Fatal(err)
@@ -283,7 +285,9 @@ func TestRestoreToTimeAfterLastCommitRequiresIdleCluster(t *testing.T) {
 // A reader must be able to continue if a writer merges log objects after the reader has listed
 // them.
 func TestLogIsReadableWhileItsObjectsAreMerged(t *testing.T) {
-	s, a, ctx := &script{epoch: 1}, Of(newMemStore(), "CLUSTER"), t.Context()
+	s := &script{epoch: 1}
+	a := Of(newMemStore(), "CLUSTER")
+	ctx := t.Context()
 	for n := range 9 {
 		s.add(entry.Value{Kind: entry.Event, Events: []byte{byte(n)}})
 		if _, err := a.PutLog(ctx, s.entries[n:], startTime, Recipients{}); err != nil {

@@ -39,7 +39,7 @@ func (m RecoveryTarget) latest() bool { return m == RecoveryTarget{} }
 
 // excludes reports whether the log must end before a committed transaction.
 func (m RecoveryTarget) excludes(g gtid.GTID, committed time.Time) bool {
-	return m.Before != (gtid.GTID{}) && g == m.Before || !m.At.IsZero() && committed.After(m.At)
+	return (m.Before != (gtid.GTID{}) && g == m.Before) || (!m.At.IsZero() && committed.After(m.At))
 }
 
 // errPastMoment stops the iteration over the transactions of an entry.
@@ -63,7 +63,8 @@ func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 		if c.moment.excludes(g, committed) {
 			return errPastMoment
 		}
-		if keep++; committed.After(c.newest) {
+		keep++
+		if committed.After(c.newest) {
 			c.newest = committed
 		}
 		return nil
@@ -117,7 +118,7 @@ func commitTimes(e paxos.Entry) (times []time.Time, epoch uint64, err error) {
 		return nil, 0, nil
 	}
 	v, err := entry.Decode(e.Data)
-	if err != nil || v.Kind != entry.Transactions && (v.Kind != entry.Chunk || v.Offset != 0) {
+	if err != nil || (v.Kind != entry.Transactions && (v.Kind != entry.Chunk || v.Offset != 0)) {
 		return nil, 0, err
 	}
 	rest := v.Events

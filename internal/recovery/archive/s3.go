@@ -164,7 +164,7 @@ func (b *bucket) wrapError(ctx context.Context, verb, name string, err error) er
 		err = cause
 	}
 	var r minio.ErrorResponse
-	if errors.As(err, &r) && (r.Code == minio.NoSuchKey || r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchBucket) {
+	if errors.As(err, &r) && (r.Code == minio.NoSuchKey || (r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchBucket)) {
 		err = ErrNotFound
 	}
 	err = fmt.Errorf("%s %s%s in bucket %s at %s: %w", verb, b.Prefix, name, b.Name, b.Endpoint.Host, err)

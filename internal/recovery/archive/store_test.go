@@ -162,7 +162,7 @@ func TestBackupTargetIsValidatedWithoutAccessingIt(t *testing.T) {
 		"s3://b?endpont=h": "unknown option", "s3://b?endpoint=http://h/path": "not a valid object store endpoint",
 	} {
 		_, err := config.ParseTarget(target)
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
+		if (want == "" && err != nil) || (want != "" && (err == nil || !strings.Contains(err.Error(), want))) {
 			t.Errorf("%q: %v, want %q", target, err, want)
 		}
 	}

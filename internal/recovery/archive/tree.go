@@ -17,7 +17,7 @@ import (
 func WriteTree(w io.Writer, dir string, read func(io.Reader) io.Reader) error {
 	t := tar.NewWriter(w)
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || path == dir || !d.IsDir() && !d.Type().IsRegular() {
+		if err != nil || path == dir || (!d.IsDir() && !d.Type().IsRegular()) {
 			return err
 		}
 		name, err := filepath.Rel(dir, path)

@@ -36,7 +36,7 @@ func (w WebIdentity) check() error {
 	case w.Endpoint == "":
 		return hint.Add(errors.New("a web identity token is configured, but no token service"),
 			"set AWS_ENDPOINT_URL_STS, or sts_endpoint in the credentials file")
-	case err != nil || u.Host == "" || u.User != nil || u.Scheme != "https" && u.Scheme != "http":
+	case err != nil || u.Host == "" || u.User != nil || (u.Scheme != "https" && u.Scheme != "http"):
 		return hint.Add(errors.New("the address of the token service is invalid"), "use https://HOST or https://HOST:PORT")
 	}
 	return nil

@@ -139,7 +139,8 @@ func (b *Backup) Run(ctx context.Context) {
 	for range retry.Every(ctx, pollInterval) {
 		c, cluster := b.o.Config(), b.o.Cluster()
 		b.trackTarget(previous, c.Target)
-		if previous = c.Target; c.Target != "" && cluster != "" && b.o.Elected() {
+		previous = c.Target
+		if c.Target != "" && cluster != "" && b.o.Elected() {
 			b.serve(ctx, c, cluster)
 		} else if b.requests.get().copy { // only the loss of the sender role cancels a pending request; a change of the settings does not
 			b.o.Logger.Warn("requested full backup canceled: this member no longer sends backups")
@@ -159,7 +160,8 @@ func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
 	wg.Go(func() {
 		b.repeat(ctx, "target", maxBackoff, func(ctx context.Context) error {
 			s, err := b.open(c, cluster) // for a bucket, this call fails until the credentials are available
-			if b.recordResult("target", err); err == nil {
+			b.recordResult("target", err)
+			if err == nil {
 				err = s.run(ctx)
 				b.updateStatus(func(s *api.Backup) { *s = api.Backup{Target: c.Target, Unexamined: true} })
 			}
@@ -290,7 +292,7 @@ func (b *Backup) Problems() []api.Problem {
 	var ps []api.Problem
 	for _, p := range problems {
 		t, failing := b.failing[p.task]
-		if !failing || time.Since(t.since) < p.after || len(ps) > 0 && ps[len(ps)-1].Name == p.name {
+		if !failing || time.Since(t.since) < p.after || (len(ps) > 0 && ps[len(ps)-1].Name == p.name) {
 			continue
 		}
 		next := p.hint

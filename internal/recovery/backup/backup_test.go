@@ -96,7 +96,8 @@ func TestChangingKeyTriggersFullBackup(t *testing.T) {
 	b := New(Options{})
 	c := config.Backup{Target: t.TempDir()}
 	for n, wantCopy := range []bool{false, false, true} {
-		if c.PublicKey = config.NoKey; n == 2 {
+		c.PublicKey = config.NoKey
+		if n == 2 {
 			public, _, err := archive.NewKey()
 			if err != nil {
 				t.Fatal(err)

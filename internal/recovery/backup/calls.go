@@ -53,7 +53,7 @@ func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCl
 		}
 		e := api.BackupCluster{Cluster: t.Cluster, Self: t.Cluster == self, Ranges: []api.BackupRange{},
 			FullBackups: len(c.FullBackups), CopyBytes: c.CopyBytes, LogBytes: c.LogBytes}
-		if t.Number > 1 || n+1 < len(all) && all[n+1].Cluster == t.Cluster {
+		if t.Number > 1 || (n+1 < len(all) && all[n+1].Cluster == t.Cluster) {
 			e.Timeline = timelineStatus(t)
 		}
 		for _, r := range c.Ranges() {

@@ -138,7 +138,8 @@ func (s *session) send(ctx context.Context, w io.Writer, dir string, total int64
 			if n > 0 {
 				pace(ctx, n)
 			}
-			if sent += int64(n); time.Since(reported) > pollInterval {
+			sent += int64(n)
+			if time.Since(reported) > pollInterval {
 				reported = time.Now()
 				s.progress(sent, total)
 			}

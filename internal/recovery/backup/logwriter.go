@@ -50,7 +50,10 @@ func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	w.unmerged, w.newest, w.next, w.interrupted = nil, time.Time{}, first, true
+	w.unmerged = nil
+	w.newest = time.Time{}
+	w.next = first
+	w.interrupted = true
 	for _, s := range spans {
 		if s.Newest.After(w.newest) {
 			w.newest = s.Newest

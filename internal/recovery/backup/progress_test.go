@@ -16,7 +16,7 @@ func TestLaggingArchiveReportsLatestRestorableTime(t *testing.T) {
 	for s := 1; s <= 10*maxProgressSamples; s++ {
 		m.add(archive.Progress{Through: paxos.Instance(100 * s), At: at(s)})
 		got, ok := m.reached(paxos.Instance(max(0, 100*s-250))) // the archive lags three seconds behind the master
-		if want := s - 3; ok != (want > 0) || ok && (!got.At.Equal(at(want)) || got.Through != paxos.Instance(100*want)) {
+		if want := s - 3; ok != (want > 0) || (ok && (!got.At.Equal(at(want)) || got.Through != paxos.Instance(100*want))) {
 			t.Fatalf("after %d seconds: got %+v, %v", s, got, ok)
 		}
 	}

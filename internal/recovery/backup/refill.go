@@ -61,7 +61,9 @@ func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {
 			continue
 		}
 		w := s.writer()
-		w.next, w.newest, w.size = max(span.First, w.log.First()), span.Newest, archive.MaxObject
+		w.next = max(span.First, w.log.First())
+		w.newest = span.Newest
+		w.size = archive.MaxObject
 		if err := w.upload(ctx, span.Last); err != nil {
 			return err
 		}

@@ -137,7 +137,7 @@ func completedRun(v entry.Value) (checkRun, bool) {
 		return checkRun{}, false
 	}
 	e, err := events.Decode(v.Events, 0)
-	if err != nil || e.Kind != events.Audited || e.Audit == nil || !e.Audit.AllRows && e.Reason != "" {
+	if err != nil || e.Kind != events.Audited || e.Audit == nil || (!e.Audit.AllRows && e.Reason != "") {
 		return checkRun{}, false
 	}
 	return checkRun{e.Node, e.Audit.Round}, true
@@ -154,7 +154,7 @@ func lastApplied(log journal.Log, applied, notice paxos.Instance, now time.Time)
 		if err != nil {
 			continue // the entry has been trimmed meanwhile
 		}
-		if v := valueOf(e); v.Kind == entry.Transactions || v.Kind == entry.Chunk && v.Offset == 0 {
+		if v := valueOf(e); v.Kind == entry.Transactions || (v.Kind == entry.Chunk && v.Offset == 0) {
 			if at, err := archive.CommitTime(bytes.NewReader(v.Events)); err == nil {
 				return at.Add(-time.Microsecond)
 			}
@@ -223,5 +223,5 @@ func firstAlter(v entry.Value, table consistency.Table) (time.Time, bool) {
 // mayAlter reports whether a statement may be an ALTER TABLE that changes the table.
 func mayAlter(d ddl.Statement, table consistency.Table) bool {
 	matches := func(n ddl.Name) bool { return n.MayBe(table.Schema, table.Name) }
-	return d.Verb == ddl.Alter && (d.Unknown || d.Kind == ddl.Table && slices.ContainsFunc(d.Tables(), matches))
+	return d.Verb == ddl.Alter && (d.Unknown || (d.Kind == ddl.Table && slices.ContainsFunc(d.Tables(), matches)))
 }

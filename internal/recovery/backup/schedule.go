@@ -32,7 +32,8 @@ func (s *session) makeCopies(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.setTestRestore(t); t.Failure != "" {
+	s.setTestRestore(t)
+	if t.Failure != "" {
 		s.b.recordResult("restore", errors.New(t.Failure))
 	}
 	for {
@@ -62,14 +63,15 @@ func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Full
 	}
 	newest := newestCopy(v)
 	_, forTestRestore := s.planTestRestore(newest, asked.testRestore)
-	replace := s.replacement.due() || asked.testRestore && s.replacement.pending()
+	replace := s.replacement.due() || (asked.testRestore && s.replacement.pending())
 	if !asked.copy && !forTestRestore && !replace && (len(v.FullBackups) == 0 || s.untilDue(newest) > 0) {
 		return newest, nil
 	}
 	if err := s.makeCopy(ctx, v); err != nil {
 		return newest, err
 	}
-	if s.copied = time.Now(); replace {
+	s.copied = time.Now()
+	if replace {
 		s.replacement.done()
 	}
 	if v, err = s.sweep(ctx); err != nil {

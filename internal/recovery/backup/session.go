@@ -136,7 +136,8 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Pro
 	}
 	s.archived.Store(&archive.Span{Last: now.End, Newest: w.newest})
 	s.b.updateStatus(func(st *api.Backup) {
-		if st.Through = now.End; s.restorable.Load() && stored.At.After(st.At) {
+		st.Through = now.End
+		if s.restorable.Load() && stored.At.After(st.At) {
 			st.At = stored.At
 		}
 	})

@@ -78,7 +78,10 @@ func (s *session) publish(v *archive.Inventory, unrestorable error) {
 	defects := len(v.Defects())
 	s.b.updateStatus(func(st *api.Backup) {
 		st.Unexamined = false
-		st.FullBackups, st.LastFullBackup, st.Defects, st.Unrestorable = len(v.FullBackups), newestCopy(v).Completed, defects, errorText(unrestorable)
+		st.FullBackups = len(v.FullBackups)
+		st.LastFullBackup = newestCopy(v).Completed
+		st.Defects = defects
+		st.Unrestorable = errorText(unrestorable)
 		if unrestorable != nil || end.After(st.At) {
 			st.At = end
 		}

@@ -66,7 +66,8 @@ func TestBackupRequestSurvivesSettingsChange(t *testing.T) {
 		}
 		daily.Store(4)
 		b.RequestFullBackup()
-		if time.Sleep(time.Minute); reasons(b) == "" {
+		time.Sleep(time.Minute)
+		if reasons(b) == "" {
 			t.Error("the requested backup is not attempted")
 		}
 	})
@@ -195,7 +196,9 @@ func TestStatusReportsLostLogAndBackups(t *testing.T) {
 				t.Fatal(err)
 			}
 			time.Sleep(3 * time.Minute)
-			st, problems, healthy := b.Status(), reasons(b), c.problem == ""
+			st := b.Status()
+			problems := reasons(b)
+			healthy := c.problem == ""
 			current, replacing := time.Since(st.At) < surveyInterval, strings.Contains(problems, errDown.Error())
 			if current != healthy || replacing == healthy || (st.Unrestorable == "") != healthy || !strings.Contains(problems, c.problem) {
 				t.Errorf("%s: status %+v, problems %q", name, st, problems)

@@ -46,7 +46,9 @@ func (s *session) enterTimeline(ctx context.Context) error {
 		s.b.keyCache.Clear() // the cache is indexed by object name, and different timelines use the same names
 		s.b.timeline = t.Name()
 	}
-	s.timeline, s.archive, s.hadBackup = t, archive.Of(s.store, t.Name()), t.Number > 1
+	s.timeline = t
+	s.archive = archive.Of(s.store, t.Name())
+	s.hadBackup = t.Number > 1
 	s.archive.SetKeyCache(s.b.keyCache)
 	if t.Number > 1 {
 		s.b.updateStatus(func(st *api.Backup) { st.Timeline = timelineStatus(t) })

@@ -46,7 +46,8 @@ func (b *Backup) takeRequests() (requestSet, *api.BackupVerification) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	asked := b.requests.get()
-	if b.requests.remove(asked); !asked.testRestore {
+	b.requests.remove(asked)
+	if !asked.testRestore {
 		return asked, nil
 	}
 	return asked, b.status.Verification

@@ -123,7 +123,7 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 	switch {
 	case begun.From == o.From && begun.Cluster == d.Members.Cluster:
 		return Forked, d.completeFork(begun)
-	case d.recordedPeer == "" && (d.Members.Cluster != o.From || joins && join.Cluster != o.From):
+	case d.recordedPeer == "" && (d.Members.Cluster != o.From || (joins && join.Cluster != o.From)):
 		return Unchanged, nil
 	case d.Members.Cluster != o.From:
 		return "", hint.Add(fmt.Errorf("fork: %s is a copy from cluster %s, not %s", dir, d.Members.Cluster, o.From), "correct --from")

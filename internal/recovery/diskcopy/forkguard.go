@@ -109,7 +109,7 @@ func (k *ForkGuard) Allows(target string) bool {
 	}
 	s, _ := k.o.Settings()
 	v := k.verdict.Load()
-	return originalsKey.Get(s) == "" || v.target == target && v.err == nil
+	return originalsKey.Get(s) == "" || (v.target == target && v.err == nil)
 }
 
 // Problem returns the reason why the backup target is rejected, or false if it is not rejected.
@@ -169,7 +169,7 @@ func (k *ForkGuard) checkTarget(ctx context.Context) {
 	switch list := originals(s); {
 	case len(list) == 0 || target == "":
 		k.verdict.Store(&verdict{})
-	case was.target != target || was.err != nil && time.Since(was.at) >= recheckInterval:
+	case was.target != target || (was.err != nil && time.Since(was.at) >= recheckInterval):
 		k.verdict.Store(&verdict{target, k.checkNoOriginalBackups(ctx, target, list), time.Now()})
 	}
 }

@@ -121,7 +121,7 @@ func (o *reader) print(chosen, from, to paxos.Instance, f func(api.LogEntry) err
 		default:
 			le = describeRaw(&d, r, chosen)
 		}
-		if le.Instance < from || to != 0 && le.Instance > to {
+		if le.Instance < from || (to != 0 && le.Instance > to) {
 			continue
 		}
 		if err := f(le); err != nil {

@@ -99,7 +99,8 @@ func (s *Survivor) inspect() error {
 		return s.explainDamage(err)
 	}
 	damaged, err := replica.Assess(s.log, datadir.LogGroup, s.log.Damages())
-	if s.unusable = s.explainDamage(err); len(damaged) > 0 {
+	s.unusable = s.explainDamage(err)
+	if len(damaged) > 0 {
 		s.unusable = s.checkReplay(st.Chosen, damaged)
 	}
 	if st.Members.Blank() {
@@ -110,7 +111,9 @@ func (s *Survivor) inspect() error {
 		return err
 	}
 	_, s.joining = join.Get()
-	s.Self, s.Members, s.Damaged = s.cfg.Node.ID, st.Members, len(s.log.Damages())
+	s.Self = s.cfg.Node.ID
+	s.Members = st.Members
+	s.Damaged = len(s.log.Damages())
 	for _, e := range st.Entries {
 		if e.Kind != paxos.Membership {
 			continue

@@ -58,7 +58,7 @@ func TestRecoveryIsRejectedWhileMajorityRemains(t *testing.T) {
 		{&grown, []paxos.NodeID{2, 3}, ""},
 	} {
 		err := c.r.validateLost(c.lost)
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
+		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
 			t.Errorf("node %d of %d without %v: %v, want %q", c.r.Self, len(c.r.Members.List), c.lost, err, c.want)
 		}
 	}
@@ -214,7 +214,7 @@ func TestRecoveryIsRejectedIfNodeCannotStartWithItsLog(t *testing.T) {
 			err = errors.Join(err, s.Close())
 		}
 		if (err == nil) != (c.want == "") ||
-			err != nil && (!strings.Contains(err.Error(), c.want) || hint.Of(err) != keepDirectory || strings.Contains(err.Error(), "empty data")) {
+			(err != nil && (!strings.Contains(err.Error(), c.want) || hint.Of(err) != keepDirectory || strings.Contains(err.Error(), "empty data"))) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
 	}

@@ -65,7 +65,8 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 		return nil, fmt.Errorf("read database %s: %w", schema, err)
 	}
 	for _, e := range d.entries { // in this list, tables come before all other objects
-		if e.Schema = schema; e.Kind == catalog.Table {
+		e.Schema = schema
+		if e.Kind == catalog.Table {
 			err = l.readTable(ctx, source, d, e.Qualified())
 		} else {
 			err = l.readObject(ctx, source, d, e)
@@ -107,7 +108,8 @@ func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d 
 	} else if changes {
 		o.unusable = errors.New("it can change the mysql schema, which a cluster does not allow")
 	}
-	if o.Schema = l.into; e.Kind == catalog.Trigger && o.unusable == nil && !o.moveToStagedTable(e.Table, d.tables) {
+	o.Schema = l.into
+	if e.Kind == catalog.Trigger && o.unusable == nil && !o.moveToStagedTable(e.Table, d.tables) {
 		return fmt.Errorf("find the table of %v", e.ID)
 	}
 	schema, err := catalog.Convert(ctx, source.conn, e.Schema, o.Client)
@@ -170,7 +172,7 @@ func qualifiesWith(tokens sqltext.Tokens, schema string, columns map[string]bool
 	dynamic := slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("prepare") })
 	for i, t := range tokens {
 		if t.IsName() && strings.EqualFold(t.Value(), schema) && tokens.Is(i+1, ".") {
-			isColumn := columns[strings.ToLower(tokens.At(i+2).Value())] || len(columns) > 0 && tokens.Is(i+2, "*") && tokens.Is(i-1, "select", ",")
+			isColumn := columns[strings.ToLower(tokens.At(i+2).Value())] || (len(columns) > 0 && tokens.Is(i+2, "*") && tokens.Is(i-1, "select", ","))
 			if !isColumn || tokens.Is(i+3, ".", "(") {
 				return true
 			}

@@ -109,7 +109,9 @@ func (h *optionHistory) at(i paxos.Instance) config.Common {
 // repeated transactions must not cause another restart.
 func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i paxos.Instance) (bool, error) {
 	h.mu.Lock()
-	later, changed, zone := i > h.restartedAt, !maps.Equal(h.at(i), h.applied), h.missingZone
+	later := i > h.restartedAt
+	changed := !maps.Equal(h.at(i), h.applied)
+	zone := h.missingZone
 	h.mu.Unlock()
 	if later && !changed && zone != "" {
 		return setNamedZone(ctx, server, zone)

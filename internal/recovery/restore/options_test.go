@@ -18,7 +18,11 @@ func zoneSettings(zone, running string, recordedAt paxos.Instance) *journal.Sett
 }
 
 func TestRestoreFollowsTimeZoneChangesOfMaster(t *testing.T) {
-	const tokyo, paris, lima = "Asia/Tokyo", "Europe/Paris", "America/Lima"
+	const (
+		tokyo = "Asia/Tokyo"
+		paris = "Europe/Paris"
+		lima  = "America/Lima"
+	)
 	h := newOptionHistory(config.Default(), config.Common{config.ZoneOption: tokyo}, journal.Base{})
 	h.observe(10, zoneSettings(paris, "", 0), false) // a change under an earlier release, whose master keeps its time zone until the next epoch
 	h.observe(20, zoneSettings(paris, "", 0), true)

@@ -94,7 +94,9 @@ func (p prepared) write(node paxos.NodeID, put func(value []byte) error) error {
 				Txns: []entry.Txn{{GTID: g, Size: size}}, Events: make([]byte, min(chunkSize, size-offset)),
 			}
 			if size > chunkSize {
-				v.Kind, v.Offset, v.Last = entry.Chunk, offset, offset+chunkSize >= size
+				v.Kind = entry.Chunk
+				v.Offset = offset
+				v.Last = offset+chunkSize >= size
 			}
 			if _, err := io.ReadFull(events, v.Events); err != nil {
 				return err

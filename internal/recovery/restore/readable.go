@@ -44,7 +44,8 @@ func checkReadable(ctx context.Context, s *mysqld.Server) error {
 		case !wire.IsServerError(err):
 			return fmt.Errorf("check the restored table %v: %w", t.Qualified(), err)
 		default:
-			if names = append(names, t.Qualified().String()); first == nil {
+			names = append(names, t.Qualified().String())
+			if first == nil {
 				first = err
 			}
 		}

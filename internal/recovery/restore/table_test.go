@@ -138,7 +138,8 @@ func TestRestoreTablePreservesValues(t *testing.T) {
 			t.Fatalf("%v: %v", from, err)
 		}
 		want, got := sum(t, conn, from), sum(t, conn, into)
-		if want.Computed, got.Computed = "", ""; got != want || uint64(rows) != want.Rows {
+		want.Computed, got.Computed = "", ""
+		if got != want || uint64(rows) != want.Rows {
 			t.Errorf("%v: %d rows, %+v, want %+v", from, rows, got, want)
 		}
 		var a, b string
@@ -192,7 +193,7 @@ func testTableFailures(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 	}
 	before := sum(t, conn, taken)
 	if _, err := late.Copy(t.Context(), s, table.Name{Schema: "shop", Name: "numbers"}, ignoreProgress); err == nil ||
-		!strings.Contains(err.Error(), "it was not changed") && !strings.Contains(err.Error(), "the cluster already has a table") {
+		(!strings.Contains(err.Error(), "it was not changed") && !strings.Contains(err.Error(), "the cluster already has a table")) {
 		t.Errorf("a table was replaced: %v", err)
 	}
 	if after := sum(t, conn, taken); after != before {

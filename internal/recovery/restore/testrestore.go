@@ -30,7 +30,9 @@ func TestRestoreConfig(member config.Config, dir string) config.Config {
 	c := member
 	c.Node.DataDir, c.Cluster.SecretFile = dir, filepath.Join(dir, "cluster.secret")
 	c.Listen, c.Advertise = config.Addresses{RW: anyPort, RO: anyPort, Peer: anyPort, Admin: anyPort}, config.Advertise{}
-	c.Backup, c.Bootstrap, c.Proxy.TrustedProxies = config.Default().Backup, config.Default().Bootstrap, ""
+	c.Backup = config.Default().Backup
+	c.Bootstrap = config.Default().Bootstrap
+	c.Proxy.TrustedProxies = ""
 	c.Proxy.VirtualIP = ""
 	c.Engine.BufferPoolSize, c.Engine.MaxConnections = testRestoreBufferPool, testRestoreConnections
 	c.Engine.PerformanceSchema, c.Engine.StrictFlush = mysqld.PerformanceSchemaOff, false
@@ -65,7 +67,8 @@ func RunTestRestore(ctx context.Context, o Options, t TestRestore) (rows uint64,
 		mu.Lock()
 		defer mu.Unlock()
 		n, differs, err := t.Want.Compare(ctx, comparedServer{s}, text, o.Config.Audit.VerifyRate)
-		if rows += n; err == nil && differs != "" {
+		rows += n
+		if err == nil && differs != "" {
 			err = &MismatchError{differs}
 		}
 		if ctx.Err() != nil {

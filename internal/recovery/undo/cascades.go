@@ -28,7 +28,8 @@ func (p *parentChange) add(c *rowevent.RawChange) {
 		return
 	}
 	for i := range c.Before {
-		if name := c.Table.Columns[i].Name; !c.Before[i].Equal(c.After[i]) {
+		name := c.Table.Columns[i].Name
+		if !c.Before[i].Equal(c.After[i]) {
 			p.updated = appendNew(p.updated, name)
 		}
 	}

@@ -64,7 +64,9 @@ func describeFound(x rowsearch.Found) api.LogChange {
 		c.Rows, c.Columns = x.Count.Rows, x.Count.Columns
 		c.Text = x.Count.Statement
 	case x.Change == nil:
-		c.Kind, c.Schema, c.Text = api.LogStatement, x.Schema, x.Statement
+		c.Kind = api.LogStatement
+		c.Schema = x.Schema
+		c.Text = x.Statement
 	default:
 		c.Kind = api.LogUpdate
 		if x.Change.Before == nil {

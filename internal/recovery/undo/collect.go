@@ -54,7 +54,8 @@ func (c *collector) Statement(schema, text string) error {
 		if c.described {
 			return refuse("repeat the command", "%v was altered during the undo", t.name)
 		}
-		if t.altered = true; e.Replaced && t.replacedBy == "" {
+		t.altered = true
+		if e.Replaced && t.replacedBy == "" {
 			t.replacedBy = fmt.Sprintf("%s: %.80q", c.current, text)
 		}
 		for _, l := range t.layouts {

@@ -72,7 +72,9 @@ func (r *reference) attach(t *target) error {
 }
 
 func (k *foreignKey) reset(s *spool) {
-	k.child.tuples, k.parent.tuples, k.parent.displaced = stack{spool: s}, stack{spool: s}, false
+	k.child.tuples = stack{spool: s}
+	k.parent.tuples = stack{spool: s}
+	k.parent.displaced = false
 }
 
 func (r *reference) isParent() bool { return r == &r.constraint.parent }
@@ -95,7 +97,7 @@ func (r *reference) tuple(of row) string {
 // the action removes.
 func (r *reference) record(a *action) error {
 	if a.skipped {
-		r.displaced = r.displaced || a.restored != nil && r.tuple(a.restored) != r.tuple(a.expected)
+		r.displaced = r.displaced || (a.restored != nil && r.tuple(a.restored) != r.tuple(a.expected))
 		return nil
 	}
 	tuple, other := r.tuple(a.after), r.tuple(a.before)
@@ -127,7 +129,8 @@ func checkForeignKeys(ctx context.Context, s table.Session, keys []*foreignKey) 
 func (k *foreignKey) checkAll(ctx context.Context, s table.Session, tuples *stack) error {
 	batch := map[string]bool{}
 	err := tuples.each(func(tuple []byte) error {
-		if batch[string(tuple)] = true; len(batch) < keyedRows {
+		batch[string(tuple)] = true
+		if len(batch) < keyedRows {
 			return nil
 		}
 		defer clear(batch)

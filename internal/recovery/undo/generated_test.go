@@ -32,7 +32,7 @@ func testGenerated(f *fixture, g *tablegen.Table) {
 	has := func(name string) bool {
 		return slices.ContainsFunc(d.Columns, func(c table.Column) bool { return c.Name == name })
 	}
-	if len(d.PrimaryKey()) == 0 && (has("place") || has("derived") && !d.UsesDivision()) {
+	if len(d.PrimaryKey()) == 0 && (has("place") || (has("derived") && !d.UsesDivision())) {
 		f.Log("only DELETE is reverted: MySQL may be unable to locate these rows; scenarios cover the refusal")
 		return
 	}

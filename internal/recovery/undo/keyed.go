@@ -202,7 +202,7 @@ func (k keyed) skipReason(a *action, key string) string {
 	if reason := k.excluded.reason(k.name, a.fromKey, a.toKey); reason != "" {
 		return reason
 	}
-	if a.conflict != "" && (!k.overwrite || a.from != nil && a.before != nil && key != a.fromKey) {
+	if a.conflict != "" && (!k.overwrite || (a.from != nil && a.before != nil && key != a.fromKey)) {
 		return a.conflict // skip the row even if overwriting was requested, because the row under the old key may be an unrelated row
 	}
 	for i, searched := range k.searched {

@@ -58,9 +58,13 @@ func (k keyless) revert(ctx context.Context) error {
 		p, err := k.pair(record)
 		if err == nil && (memory > keylessBytes || deleted+len(p.from) > min(keylessBytes/4, k.maxEvents/4)) {
 			err = k.revertBatch(ctx, batch)
-			batch, memory, deleted = nil, 0, 0
+			batch = nil
+			memory = 0
+			deleted = 0
 		}
-		batch, memory, deleted = append(batch, p), memory+len(record)+pairOverhead, deleted+len(p.from)
+		batch = append(batch, p)
+		memory = memory + len(record) + pairOverhead
+		deleted = deleted + len(p.from)
 		return err
 	})
 	if err != nil {

@@ -34,11 +34,16 @@ type report struct {
 }
 
 func (r *report) add(t *target, a *action) {
-	count, list, size := &r.rows, &r.done, &r.doneBytes
+	count := &r.rows
+	list := &r.done
+	size := &r.doneBytes
 	if a.skipped {
-		count, list, size = &r.conflicts, &r.skipped, &r.skippedBytes
+		count = &r.conflicts
+		list = &r.skipped
+		size = &r.skippedBytes
 	}
-	if *count++; len(*list) == maxListed || *size > maxListedBytes {
+	*count++
+	if len(*list) == maxListed || *size > maxListedBytes {
 		if a.skipped && r.listAll {
 			r.more.add(t, a)
 		}

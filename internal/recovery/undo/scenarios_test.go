@@ -159,7 +159,8 @@ func testCycle(f *fixture) {
 	}
 	f.exec(withKey, "UPDATE t SET b = 3 - id", "ALTER TABLE t ADD FOREIGN KEY (b) REFERENCES t (id) ON DELETE CASCADE")
 	want, first := f.value(allRows), f.exec(deleteAll)
-	if f.revert(first); f.value(allRows) != want {
+	f.revert(first)
+	if f.value(allRows) != want {
 		f.Fatalf("got %q, want %q", f.value(allRows), want)
 	}
 	selected := f.exec(increment)

@@ -32,7 +32,7 @@ func (l *layout) match(t *target) {
 		var lost error
 		i := t.index(c.Name)
 		switch {
-		case i >= 0 && (t.columns[i].Virtual || t.columns[i].Generated && (removed || modified)):
+		case i >= 0 && (t.columns[i].Virtual || (t.columns[i].Generated && (removed || modified))):
 			i = -1
 		case i < 0 || removed:
 			i, lost = -1, t.schemaChanged(c.Name, errors.New("was dropped or renamed"))
@@ -70,13 +70,17 @@ type step struct {
 // step decodes a spooled record. It refuses a change whose values the table can no longer hold.
 func (t *target) step(record []byte) (*step, error) {
 	c := wire.Cursor{Rest: record}
-	transaction, l, before, after := c.Lenenc(), t.layouts[c.Lenenc()], readImage(&c), readImage(&c)
+	transaction := c.Lenenc()
+	l := t.layouts[c.Lenenc()]
+	before := readImage(&c)
+	after := readImage(&c)
 	s := &step{transaction: transaction, from: t.blank(after), to: t.blank(before), changed: make([]bool, len(t.columns))}
 	for old, i := range l.position {
-		changed := before == nil || after == nil || !before[old].Equal(after[old]) && !isEmptyDiff(after[old])
+		changed := before == nil || after == nil || (!before[old].Equal(after[old]) && !isEmptyDiff(after[old]))
 		err := l.lost[old]
 		if i >= 0 {
-			if s.changed[i] = changed; !changed {
+			s.changed[i] = changed
+			if !changed {
 				after[old] = before[old]
 			}
 			err = cmp.Or(t.convert(l, old, before, s.to), t.convert(l, old, after, s.from))
@@ -126,7 +130,7 @@ func (t *target) checkInsert(s *step) error {
 		case cell.State != rowevent.Absent:
 		case t.searched[i] && (c.HasDefault || c.Generated):
 			return t.schemaChanged(c.Name, errors.New("was added and belongs to a foreign key"))
-		case !c.Generated && (c.AutoIncrement || c.Expression != "" || !c.Nullable && !c.HasDefault):
+		case !c.Generated && (c.AutoIncrement || c.Expression != "" || (!c.Nullable && !c.HasDefault)):
 			return t.schemaChanged(c.Name, errors.New("was added and has no constant default"))
 		}
 	}

@@ -125,13 +125,21 @@ func newResultSet(x Session, columns []column) *resultSet {
 // appendColumn appends a definition: catalog, schema, table, original table, name, original name,
 // the length of what follows, character set u16, length u32, type u8, flags u16, decimals u8, 0 u16.
 func appendColumn(b []byte, c column) []byte {
-	const typeNumber, typeText, binary63 = 0x08, 0xfd, 63
+	const (
+		typeNumber = 0x08
+		typeText   = 0xfd
+		binary63   = 63
+	)
 	for _, text := range []string{"def", "", "", "", c.name, ""} {
 		b = wire.AppendString(b, text)
 	}
-	kind, charset, size := byte(typeText), uint16(wire.CharsetUTF8MB4), uint32(1<<20)
+	kind := byte(typeText)
+	charset := uint16(wire.CharsetUTF8MB4)
+	size := uint32(1 << 20)
 	if c.number {
-		kind, charset, size = typeNumber, binary63, 20
+		kind = typeNumber
+		charset = binary63
+		size = 20
 	}
 	b = binary.LittleEndian.AppendUint16(append(b, 12), charset)
 	b = binary.LittleEndian.AppendUint32(b, size)

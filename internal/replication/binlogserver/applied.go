@@ -25,7 +25,7 @@ const (
 // A non-blocking dump fails after Options.CatchUpTimeout, because its client expects the dump to
 // end.
 func (d *dump) awaitApplied(ctx context.Context, g gtid.GTID) error {
-	if d.applied.Contains(g) || d.r.executed != nil && d.r.executed.Contains(g) {
+	if d.applied.Contains(g) || (d.r.executed != nil && d.r.executed.Contains(g)) {
 		return nil
 	}
 	if err := d.out.packets.W.Flush(); err != nil {

@@ -86,11 +86,13 @@ func (d *downgrader) begin(h binlog.Header, head []byte) error {
 		d.events, d.ignored = 0, d.ignored[:0]
 	}
 	d.events++
-	d.header, d.buffered, d.want = h, append(d.buffered[:0], head...), binlog.HeaderSize+rowsHead
+	d.header = h
+	d.buffered = append(d.buffered[:0], head...)
+	d.want = binlog.HeaderSize + rowsHead
 	if h.Type == binlog.Query || h.Type == binlog.TableMap || h.Type == binlog.GTID {
 		d.want = maxEdited
 	}
-	if int(h.Size) <= d.want+binlog.ChecksumSize || h.Type == binlog.Query && d.to.Migrated != nil {
+	if int(h.Size) <= d.want+binlog.ChecksumSize || (h.Type == binlog.Query && d.to.Migrated != nil) {
 		d.want = int(h.Size)
 	}
 	return nil
@@ -103,7 +105,9 @@ func (d *downgrader) body(b []byte) error {
 		if d.buffered = append(d.buffered, b[:n]...); len(d.buffered) < d.want {
 			return nil
 		}
-		d.want, b, left = 0, b[n:], left-n
+		d.want = 0
+		b = b[n:]
+		left = left - n
 		if err := d.emit(d.convertBuffered()); err != nil {
 			return err
 		}
@@ -168,7 +172,12 @@ func (d *downgrader) statement(event []byte) (instead []byte, replaced bool) {
 // edit converts the header and the fixed fields at the beginning of an event, in place, so that the
 // server that the cluster was migrated from can apply the event.
 func (d *downgrader) edit(event []byte) {
-	const typeAt, serverAt, flagsAt, gtidSize = 4, 5, 17, 1 + 16 + 8
+	const (
+		typeAt   = 4
+		serverAt = 5
+		flagsAt  = 17
+		gtidSize = 1 + 16 + 8
+	)
 	binary.LittleEndian.PutUint32(event[serverAt:], d.serverID)
 	body := event[binlog.HeaderSize:]
 	if len(body) < rowsHead {

@@ -42,7 +42,7 @@ func (f *FormerSource) isHousekeeping(q queryevent.Query) bool {
 		return strings.HasPrefix(s[account+4].Value(), `{"phxsql_`) || slices.Contains(f.InternalUsers, s[account].Value())
 	}
 	user, host := s.At(account).Value(), s.At(account+2).Value()
-	return slices.Contains(f.InternalUsers, user) || user == "root" && host == "%" && setsUpDefinerAccount(s) || liftsRestrictions(s, account)
+	return slices.Contains(f.InternalUsers, user) || (user == "root" && host == "%" && setsUpDefinerAccount(s)) || liftsRestrictions(s, account)
 }
 
 // changesExcluded reports whether a statement may change or drop an object that exists only on the
@@ -94,7 +94,12 @@ func setsUpDefinerAccount(s sqltext.Tokens) bool {
 // utf8mb4_0900_bin becomes utf8mb4_bin. The other missing collations become utf8mb4_general_ci,
 // which is the default for utf8mb4 in MySQL 5.7.
 func (f *FormerSource) collation(id uint16) uint16 {
-	const firstUCA9, uca9Binary, generalCI, binary = 255, 309, 45, 46
+	const (
+		firstUCA9  = 255
+		uca9Binary = 309
+		generalCI  = 45
+		binary     = 46
+	)
 	switch {
 	case f.Version >= versionUCA9 || id < firstUCA9:
 		return id

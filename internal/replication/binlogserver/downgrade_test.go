@@ -84,7 +84,8 @@ func downgradeStatement(t *testing.T, to FormerSource, text string) string {
 	var got []string
 	for _, e := range downgrade(t, to, stream, func() int { return 7 })[1:] {
 		sql, _ := queryevent.SQL(e)
-		if got = append(got, strings.Fields(sql)...); !binlog.Verify(e) {
+		got = append(got, strings.Fields(sql)...)
+		if !binlog.Verify(e) {
 			t.Errorf("%s: invalid checksum", text)
 		}
 	}
@@ -137,7 +138,9 @@ func TestDDLOnExcludedObjectsStopsFailback(t *testing.T) {
 // must be ignored, and no other rows.
 func TestRowEventsAreConvertedForFailback(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		stream, ignored, damaged := beginTransaction(), []bool{false}, []bool{false}
+		stream := beginTransaction()
+		ignored := []bool{false}
+		damaged := []bool{false}
 		for id := range rapid.IntRange(1, 4).Draw(t, "tables") {
 			schema := rapid.SampledFrom([]string{"shop", "mysql", "phxsql_import", "mysql2"}).Draw(t, "schema")
 			head := binary.LittleEndian.AppendUint64(nil, uint64(id)|rowsCascades<<48)
@@ -152,7 +155,7 @@ func TestRowEventsAreConvertedForFailback(t *testing.T) {
 		for i, e := range downgrade(t, source57, stream, func() int { return rapid.IntRange(1, 50).Draw(t, "part") }) {
 			kind := binlog.Type(e[4])
 			if binlog.Verify(e) == damaged[i] || kind == binlog.Ignorable != ignored[i] || kind == binlog.GTID ||
-				kind == binlog.DeleteRows && e[binlog.HeaderSize+6] != rowsNoForeignKeys {
+				(kind == binlog.DeleteRows && e[binlog.HeaderSize+6] != rowsNoForeignKeys) {
 				t.Fatalf("event %d: %x", i, e)
 			}
 		}

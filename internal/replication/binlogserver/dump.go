@@ -225,7 +225,7 @@ func (s *Server) reaches(p journal.Position) bool {
 		return true // do not wait; Server.find reports the error
 	}
 	end := files[len(files)-1]
-	return p.File < end.Number || p.File == end.Number && p.Pos <= end.Size
+	return p.File < end.Number || (p.File == end.Number && p.Pos <= end.Size)
 }
 
 // containsReaderSet reports whether this member's log has caught up with the GTID set that a binary
@@ -481,7 +481,8 @@ func (d *dump) Events(b []byte) error {
 		return d.send.Write(b)
 	}
 	d.atTxnStart = false
-	if b = withoutGrantor(b, d.s.o.Agent); !d.downgrades {
+	b = withoutGrantor(b, d.s.o.Agent)
+	if !d.downgrades {
 		b = withNewPrivilegesInComment(b)
 	}
 	gtid, rest := d.clock.Next(b)

@@ -76,7 +76,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 		{"Log_name", false}, {"Pos", true}, {"Event_type", false}, {"Server_id", true}, {"End_log_pos", true}, {"Info", false},
 	})}
 	l.correct = rowevent.NewCorrector(func(b []byte) error { return l.split.Split(b, l.begin, l.more) })
-	if f := from.Files(); f.Number == l.number || l.number == 0 && f.End == f.Start() {
+	if f := from.Files(); f.Number == l.number || (l.number == 0 && f.End == f.Start()) {
 		err = l.File(f)
 	}
 	if err == nil {
@@ -134,7 +134,9 @@ func (l *listing) Committed(*entry.Txn) error { return nil }
 func (l *listing) Events(b []byte) error { return l.correct.Write(b) }
 
 func (l *listing) begin(h binlog.Header, _ []byte) error {
-	l.head, l.at, l.body = h, l.pos, l.body[:0]
+	l.head = h
+	l.at = l.pos
+	l.body = l.body[:0]
 	if l.pos += uint64(h.Size); l.at < l.sel.from && l.sel.from < l.pos {
 		return errWrongOffset
 	}

@@ -77,7 +77,9 @@ func (s *Server) showGTIDMode(x Session, name string) error {
 	if len(rows) != 1 || len(rows[0]) != 3 {
 		return errors.New("query gtid_mode: unexpected result")
 	}
-	mode, account, replica := string(rows[0][0]), string(rows[0][1]), rows[0][2] != nil
+	mode := string(rows[0][0])
+	account := string(rows[0][1])
+	replica := rows[0][2] != nil
 	if f := s.formerSource(); f != nil && f.uses(account) && replica && !f.GTIDs {
 		mode = "OFF"
 	}
@@ -104,7 +106,7 @@ func (f *FormerSource) admit(r *request) error {
 	} else {
 		from, _ := parseFileName(r.file)
 		cutover, _ := parseFileName(f.File)
-		if from > cutover || from == cutover && r.pos >= f.Position {
+		if from > cutover || (from == cutover && r.pos >= f.Position) {
 			return nil
 		}
 	}

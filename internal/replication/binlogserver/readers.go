@@ -92,7 +92,10 @@ func (s *Server) Readers() []Reader {
 	list := make([]Reader, 0, len(s.readers.all))
 	for d, r := range s.readers.all {
 		at := d.last.get()
-		r.File, r.Position, r.Behind, r.Through = journal.FileName(at.File), at.Pos, behind(files, at), d.last.getThrough()
+		r.File = journal.FileName(at.File)
+		r.Position = at.Pos
+		r.Behind = behind(files, at)
+		r.Through = d.last.getThrough()
 		list = append(list, r)
 	}
 	slices.SortFunc(list, func(a, b Reader) int { return cmp.Compare(a.Connection, b.Connection) })

@@ -126,7 +126,9 @@ func startNode(t *testing.T, to proxy.Route, o proxy.Options) string {
 	}
 	o.TLS, o.NeedsTLS = tls, func(context.Context, string) bool { return false }
 	o.SigningKeyFor, o.VerificationKeysOf = func(string) []byte { return []byte("secret") }, func(uint64) [][]byte { return [][]byte{[]byte("secret")} }
-	o.HoldLimit, o.LoginLimit, o.Logger = testTimeout, testTimeout, slog.New(slog.DiscardHandler)
+	o.HoldLimit = testTimeout
+	o.LoginLimit = testTimeout
+	o.Logger = slog.New(slog.DiscardHandler)
 	p, err := proxy.New(o)
 	if err != nil {
 		t.Fatal(err)

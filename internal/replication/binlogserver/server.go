@@ -130,7 +130,7 @@ func (s *Server) Handles(command byte, argument []byte) bool {
 		}
 		if mayUseVariables(argument) {
 			q := parseVariableQuery(string(argument))
-			return q.tooLong || command == wire.ComQuery && len(q.names) > 0
+			return q.tooLong || (command == wire.ComQuery && len(q.names) > 0)
 		}
 	}
 	return false

@@ -90,7 +90,8 @@ func parseStatement(text string) statement {
 		s = s[:len(s)-1]
 	}
 	for _, b := range statementPrefixes {
-		if n := len(b.words); s.Match(0, b.words...) {
+		n := len(b.words)
+		if s.Match(0, b.words...) {
 			return statement{kind: b.kind, rest: s[n:], column: text[s[1].From:s[n-1].To()]}
 		}
 	}

@@ -69,7 +69,7 @@ func parseVariableQuery(text string) variableQuery {
 	// Do not rewrite SHOW WARNINGS, GET DIAGNOSTICS and similar statements. To replace a variable,
 	// the node must first run its own statements in the session, and these would clear the
 	// warnings.
-	if tokens.Is(0, "get") || tokens.Is(0, "show") && tokens.Is(1, "warnings", "errors", "count") {
+	if tokens.Is(0, "get") || (tokens.Is(0, "show") && tokens.Is(1, "warnings", "errors", "count")) {
 		return q
 	}
 	for i, s := range tokens.Split(";") {
@@ -79,7 +79,8 @@ func parseVariableQuery(text string) variableQuery {
 		if _, filter, ok := cutShowVariables(s); ok {
 			q.statements, q.names = append(q.statements, s), append(q.names, listedBy(filter)...)
 		} else if s.Is(0, evaluatingVerbs...) {
-			if q.statements = append(q.statements, s); i == 0 {
+			q.statements = append(q.statements, s)
+			if i == 0 {
 				q.earlier = earlierReferences(s)
 			}
 			for _, r := range references(s) {
@@ -88,7 +89,8 @@ func parseVariableQuery(text string) variableQuery {
 		}
 	}
 	for t := l.Next(); t.Kind != sqltext.End && !q.tooLong; t = l.Next() {
-		if ahead := l; t.Is("@@") {
+		ahead := l
+		if t.Is("@@") {
 			q.tooLong = len(references(append(sqltext.Tokens{t}, ahead.Take(4)...))) > 0
 		}
 	}
@@ -296,7 +298,7 @@ func selectItems(s sqltext.Tokens) []sqltext.Tokens {
 		"union", "except", "intersect", "for", "lock", "on", ")"); end >= 0 {
 		s = s[:end]
 	}
-	for s = s[1:]; s.Is(0, "all", "distinct", "high_priority", "straight_join") || s.At(0).Kind == sqltext.Word && strings.HasPrefix(s[0].Lower(), "sql_"); {
+	for s = s[1:]; s.Is(0, "all", "distinct", "high_priority", "straight_join") || (s.At(0).Kind == sqltext.Word && strings.HasPrefix(s[0].Lower(), "sql_")); {
 		s = s[1:]
 	}
 	return s.Split(",")
@@ -313,6 +315,6 @@ func lacksAlias(item sqltext.Tokens) bool {
 	case sqltext.Symbol, sqltext.Number:
 		return true
 	default:
-		return last.Is("null", "true", "false") || before.Kind == sqltext.Symbol && !before.Is(")", "?", "}")
+		return last.Is("null", "true", "false") || (before.Kind == sqltext.Symbol && !before.Is(")", "?", "}"))
 	}
 }

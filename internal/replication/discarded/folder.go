@@ -251,7 +251,7 @@ func (f *Folder) prune() error {
 		if st, err := os.Stat(filepath.Join(path, tailName)); err == nil {
 			total += st.Size()
 		}
-		if len(names)-n > maxFolders || total > maxAll && n < len(names)-1 {
+		if len(names)-n > maxFolders || (total > maxAll && n < len(names)-1) {
 			if err := os.RemoveAll(path); err != nil {
 				return fmt.Errorf("remove old evidence: %w", err)
 			}

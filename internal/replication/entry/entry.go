@@ -207,7 +207,7 @@ func (v *Value) check() error {
 	}
 	for i := range v.Txns {
 		g := v.Txns[i].GTID
-		if g.GNO < 1 || g.GNO > gtid.MaxGNO || g.Tag != "" && !gtid.ValidTag(g.Tag) {
+		if g.GNO < 1 || g.GNO > gtid.MaxGNO || (g.Tag != "" && !gtid.ValidTag(g.Tag)) {
 			return fmt.Errorf("check %v: GTID %v: %w", v.Kind, g, ErrMalformed)
 		}
 	}

@@ -51,7 +51,7 @@ func TestLastCommitFindsNewestMatchingTransaction(t *testing.T) {
 	_, j := hourly(t, 4)
 	for after, want := range map[paxos.Instance]int64{0: 2, 2: 2, 3: 0} {
 		g, at, err := LastCommit(t.Context(), j, after, func(g gtid.GTID) bool { return g.GNO <= 2 })
-		if err != nil || g.GNO != want || want != 0 && !at.Equal(hour(want)) {
+		if err != nil || g.GNO != want || (want != 0 && !at.Equal(hour(want))) {
 			t.Errorf("after instance %d: got %v of %v, %v", after, g, at, err)
 		}
 	}

@@ -22,7 +22,9 @@ type Chunks struct {
 // newChunks returns a reader for the chunks of transaction t. The parameter last is the log
 // position of the final chunk, which must be the last value that the classifier f has processed.
 func newChunks(log Log, f classifier, t entry.Txn, last paxos.Instance) *Chunks {
-	f.open, f.txn, f.next = true, t, 0
+	f.open = true
+	f.txn = t
+	f.next = 0
 	return &Chunks{log: log, classifier: f, at: f.first, last: last}
 }
 

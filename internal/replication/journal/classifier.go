@@ -75,7 +75,10 @@ func (f *classifier) apply(i paxos.Instance, v *entry.Value) valueClass {
 // after reconnecting, the node proposes the transaction again from its first chunk.
 func (f *classifier) chunk(i paxos.Instance, v *entry.Value) valueClass {
 	if v.Offset == 0 {
-		f.open, f.txn, f.first, f.next = true, v.Txns[0], i, 0
+		f.open = true
+		f.txn = v.Txns[0]
+		f.first = i
+		f.next = 0
 	}
 	if !f.continues(v) {
 		f.open = false

@@ -74,7 +74,9 @@ func scenarioValue(t *testing.T, d *datadriven.TestData) *entry.Value {
 		}
 		v.Events = make([]byte, 10*len(gnos))
 	case "chunk":
-		v.Kind, v.Offset, v.Events = entry.Chunk, uint64(at), make([]byte, length)
+		v.Kind = entry.Chunk
+		v.Offset = uint64(at)
+		v.Events = make([]byte, length)
 		v.Last = at+length == size
 		v.Txns = []entry.Txn{{GTID: memlog.GTID(int64(gnos[0])), Size: uint64(size)}}
 	case "settings":

@@ -43,14 +43,16 @@ func (j *Journal) examine(i paxos.Instance, v *entry.Value) (e effects) {
 		if j.ignored.Contains(v.Txns[0].GTID) {
 			break
 		}
-		if e.events = j.large; j.largeXA {
+		e.events = j.large
+		if j.largeXA {
 			readXA(f.first, v.Txns[0].GTID, newChunks(j.log, f, v.Txns[0], i))
 		}
 	case wholeTxns:
 		rest := v.Events
 		for k := range v.Txns {
 			g, events := v.Txns[k].GTID, rest[:v.Txns[k].Size]
-			if rest = rest[len(events):]; queryevent.IsEmpty(events) {
+			rest = rest[len(events):]
+			if queryevent.IsEmpty(events) {
 				e.empty = append(e.empty, g)
 			}
 			if queryevent.MayBeXA(events) && !j.ignored.Contains(g) {

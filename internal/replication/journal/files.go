@@ -166,7 +166,7 @@ func (b *binlogFiles) forgetFiles(at Files) {
 
 // before reports whether f is at or before the start of the binary log file with the given number.
 func (f Files) before(number uint64) bool {
-	return f.Number != 0 && (f.Number < number || f.Number == number && f.End == f.start)
+	return f.Number != 0 && (f.Number < number || (f.Number == number && f.End == f.start))
 }
 
 // Binlog describes the part of the cluster's binlog that this member can serve.

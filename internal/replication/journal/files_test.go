@@ -90,7 +90,7 @@ func failoverLog(t *testing.T) *memlog.Log {
 			epoch++
 			l.Add(&entry.Value{Kind: entry.Epoch, Epoch: epoch, Node: 1})
 		}
-		if v.Kind == entry.Chunk && v.Offset == 0 || v.Kind == entry.Transactions {
+		if (v.Kind == entry.Chunk && v.Offset == 0) || v.Kind == entry.Transactions {
 			late := v // a void value from the previous master
 			late.Epoch, late.Node = epoch-1, 1
 			l.Add(&late)
@@ -187,7 +187,10 @@ func TestStartingNewBinlogFileGivesAllMembersSamePositions(t *testing.T) {
 		t.Fatal(err)
 	}
 	base := old.Newest()
-	base.Next, base.Executed, base.Epoch, base.Files = old.next, old.Executed(), old.Epoch(), Files{}
+	base.Next = old.next
+	base.Executed = old.Executed()
+	base.Epoch = old.Epoch()
+	base.Files = Files{}
 	late := New(l, base, quiet())
 	if _, err := late.ReadAt(Position{1, 4}); err == nil {
 		t.Fatal("a member without files reads them")

@@ -74,7 +74,9 @@ func (x *index) note(bytes int) bool {
 func (x *index) add(c checkpoint) {
 	x.list = append(x.list, c)
 	x.cost += c.cost()
-	x.bytes, x.instances, x.due = 0, 0, false
+	x.bytes = 0
+	x.instances = 0
+	x.due = false
 	x.stride = max(x.stride, 1)
 	if x.cost > maxIndexCost && len(x.list) > 2 {
 		x.thin()

@@ -154,8 +154,12 @@ func (j *Journal) recordTransaction(i paxos.Instance, events []byte, statement b
 
 // begin resets the journal to a base. The caller holds mu, or has exclusive access.
 func (j *Journal) begin(b Base) {
-	j.next, j.classifier, j.members = max(b.Next, 1), classifier{epoch: b.Epoch}, b.Members
-	j.executed, j.before, j.empty = b.Executed.Clone(), b.Executed.Clone(), &gtid.Set{}
+	j.next = max(b.Next, 1)
+	j.classifier = classifier{epoch: b.Epoch}
+	j.members = b.Members
+	j.executed = b.Executed.Clone()
+	j.before = b.Executed.Clone()
+	j.empty = &gtid.Set{}
 	j.epochs = epochs{b.Epoch.Instance}
 	j.setSettings(b.Settings)
 	j.disabled, j.ignored = b.Disabled, Voided(j)

@@ -29,7 +29,8 @@ func Prepared(ctx context.Context, j *Journal, have *gtid.Set) (map[string]gtid.
 			return nil
 		}
 		id, kind, err := xa.Read(events)
-		if delete(open, id); kind == queryevent.XAPrepared {
+		delete(open, id)
+		if kind == queryevent.XAPrepared {
 			open[id] = g
 		}
 		return err

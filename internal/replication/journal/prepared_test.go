@@ -60,7 +60,9 @@ func xaLog(t *testing.T, steps []xaStep) *memlog.Log {
 		half := len(events) / 2
 		v.Events = events[:half]
 		l.Add(&v)
-		v.Offset, v.Last, v.Events = uint64(half), true, events[half:]
+		v.Offset = uint64(half)
+		v.Last = true
+		v.Events = events[half:]
 		l.Add(&v)
 	}
 	return l

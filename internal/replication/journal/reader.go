@@ -17,7 +17,9 @@ type Position struct {
 	Pos  uint64
 }
 
-func (p Position) after(o Position) bool { return p.File > o.File || p.File == o.File && p.Pos > o.Pos }
+func (p Position) after(o Position) bool {
+	return p.File > o.File || (p.File == o.File && p.Pos > o.Pos)
+}
 
 // ErrNoFiles means that this member does not know the cluster's binlog coordinates yet.
 var ErrNoFiles = errors.New("this member does not know the positions of the cluster's binlog yet")
@@ -236,7 +238,8 @@ func (r *Reader) applySettings(i paxos.Instance, val *entry.Value, v Visitor) er
 	}
 	if _, voids := c.Set[string(VoidKey)]; voids {
 		valid := r.delivered.Clone()
-		if valid.Subtract(voidedOf(now)); !valid.Equal(&r.delivered) {
+		valid.Subtract(voidedOf(now))
+		if !valid.Equal(&r.delivered) {
 			return ErrVoided
 		}
 	}

@@ -86,7 +86,7 @@ func (d *DisabledEvents) with(c queryevent.EventChange) *DisabledEvents {
 		if c.Renamed != (queryevent.EventName{}) {
 			c.Event = c.Renamed
 		}
-		if !c.Dropped && (c.Status == "DISABLE" || c.Status == "" && was) {
+		if !c.Dropped && (c.Status == "DISABLE" || (c.Status == "" && was)) {
 			n[c.Event] = true
 		}
 	}

@@ -56,7 +56,7 @@ func newSnapshot(j *Journal) *Snapshot {
 	var kept *checkpoint
 	for i := range list {
 		c := &list[i]
-		if kept == nil || c.bytes-kept.bytes >= distance || len(list)-i <= snapshotCheckpoints || kept.files.Number == 0 && c.files.Number != 0 {
+		if kept == nil || c.bytes-kept.bytes >= distance || len(list)-i <= snapshotCheckpoints || (kept.files.Number == 0 && c.files.Number != 0) {
 			s.Checkpoints, kept = append(s.Checkpoints, Checkpoint{c.base(), c.bytes, c.undecided}), c
 		}
 	}
@@ -110,7 +110,10 @@ func FromSnapshot(log Log, base Base, s *Snapshot, logger *slog.Logger) *Journal
 	}
 	last := s.Checkpoints[len(s.Checkpoints)-1]
 	j := New(log, last.Base, logger)
-	j.index, j.bytes, j.before, j.epochs = x, last.Bytes, s.Before, slices.Clone(s.Epochs)
+	j.index = x
+	j.bytes = last.Bytes
+	j.before = s.Before
+	j.epochs = slices.Clone(s.Epochs)
 	j.empty, j.ended = s.Empty.Clone(), slices.Clone(s.Files)
 	j.empty.Subtract(oldest.executed)
 	j.reread = atBase.reread

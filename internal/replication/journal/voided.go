@@ -73,7 +73,9 @@ func (j *Journal) undoVoided(voided *gtid.Set) error {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.ignored, j.disabled, j.open = voided, replay.disabled, replay.open
+	j.ignored = voided
+	j.disabled = replay.disabled
+	j.open = replay.open
 	for n := range j.index.list {
 		c := &j.index.list[n]
 		if now, ok := corrected[c.next]; ok {
@@ -171,7 +173,8 @@ func eachMissing(j *Journal, executed *gtid.Set, visit func(*Cursor, *entry.Valu
 		rest := v.Events
 		for _, t := range v.Txns {
 			events := rest[:min(t.Size, uint64(len(rest)))]
-			if rest = rest[len(events):]; executed.Contains(t.GTID) {
+			rest = rest[len(events):]
+			if executed.Contains(t.GTID) {
 				continue
 			}
 			if more, err := visit(c, v, t.GTID, events); !more || err != nil {

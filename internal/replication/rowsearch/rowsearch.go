@@ -176,7 +176,8 @@ func (s *search) Committed(t *entry.Txn) error {
 	}
 	one := &gtid.Set{}
 	one.Add(t.GTID)
-	if s.missing.Subtract(one); s.missing.Empty() {
+	s.missing.Subtract(one)
+	if s.missing.Empty() {
 		return errAllFound
 	}
 	return nil

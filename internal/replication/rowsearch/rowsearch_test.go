@@ -68,7 +68,7 @@ func TestSearchReportsTrimmedPartOfLog(t *testing.T) {
 		s := newSearch(Query{From: from, Tables: []string{"no.such"}}, func(f Found) error { found = append(found, f); return nil }, true)
 		err := s.Events(log[binlog.MagicSize:])
 		s.decoder.Close()
-		if err != nil || len(found) != want || want > 0 && !strings.Contains(found[0].Note, "not searched") {
+		if err != nil || len(found) != want || (want > 0 && !strings.Contains(found[0].Note, "not searched")) {
 			t.Errorf("from %v: %+v, %v", from, found, err)
 		}
 	}
@@ -90,7 +90,7 @@ func TestUnloggedCascadesAreReported(t *testing.T) {
 		{rowevent.RawChange{Table: parent, Before: row, UnloggedCascades: true}, 1},
 		{rowevent.RawChange{Table: parent, Before: row, UnloggedCascades: true}, 1},
 	} {
-		if err := s.Row(&c.change); err != nil || len(notes) != c.notes || c.notes > 0 && !strings.HasPrefix(notes[0], "rows of d.leaf may be missing") {
+		if err := s.Row(&c.change); err != nil || len(notes) != c.notes || (c.notes > 0 && !strings.HasPrefix(notes[0], "rows of d.leaf may be missing")) {
 			t.Errorf("after %+v: %q, %v", c.change, notes, err)
 		}
 	}

@@ -105,7 +105,7 @@ func (s Statement) mentions(r parse, matches func(ddl.Name) bool) bool {
 // add records the effect of DDL that changes the table.
 func (e *Effect) add(d ddl.Statement) {
 	e.Mentioned = true
-	e.Replaced = e.Replaced || d.Verb == ddl.Truncate || d.Is(ddl.Drop, ddl.Table) && !d.Temporary || len(d.Renames) > 0 ||
+	e.Replaced = e.Replaced || d.Verb == ddl.Truncate || (d.Is(ddl.Drop, ddl.Table) && !d.Temporary) || len(d.Renames) > 0 ||
 		d.Has(ddl.ExchangePartition, ddl.ClearPartition, ddl.TransferTablespace)
 	for _, c := range d.Clauses {
 		switch {

@@ -109,7 +109,8 @@ func (t *terminal) transact(ctx context.Context, body func(ctx context.Context, 
 	t.err = nil
 	t.exec(ctx, "START TRANSACTION")
 	body(ctx, t.between(1, t.Warehouses))
-	if t.exec(ctx, "COMMIT"); t.err == nil {
+	t.exec(ctx, "COMMIT")
+	if t.err == nil {
 		return nil
 	}
 	if _, err := t.conn.ExecContext(ctx, "ROLLBACK"); err != nil {

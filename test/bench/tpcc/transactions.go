@@ -83,7 +83,8 @@ func (t *terminal) newOrder(ctx context.Context, w int) {
 		return
 	}
 	query, args := insert("order_line", lines)
-	if t.exec(ctx, query, args...); t.err == nil && len(prices) < len(items) {
+	t.exec(ctx, query, args...)
+	if t.err == nil && len(prices) < len(items) {
 		t.err = errUnusedItem
 	}
 }

@@ -16,7 +16,9 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 	failedOver := false // whether the readers of the current cluster have experienced a failover
 	s := fixture.Share(t, drill.Options{})
 	s.SetUp = func(t testing.TB, c *drill.Cluster) {
-		replica, reader, failedOver = newExternalReplica(t, c, c.Nodes[1].RW), startLogReader(t, c), false
+		replica = newExternalReplica(t, c, c.Nodes[1].RW)
+		reader = startLogReader(t, c)
+		failedOver = false
 	}
 	for _, k := range []struct {
 		fault drill.Fault

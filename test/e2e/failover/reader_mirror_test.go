@@ -136,7 +136,8 @@ func (m *mirror) read(lines *bufio.Reader) {
 			return
 		}
 		line = strings.TrimSuffix(line, "\n")
-		if changes = append(changes, line); line[0] == '=' {
+		changes = append(changes, line)
+		if line[0] == '=' {
 			m.commit(changes[:len(changes)-1], line[2:])
 			changes = nil
 		}
@@ -154,7 +155,8 @@ func (m *mirror) commit(changes []string, position string) {
 		if m.rows[row] == adds && m.wrong == nil && m.compares(row) {
 			m.wrong = fmt.Errorf("%.100q after %s does not fit the rows", change, m.position)
 		}
-		if delete(m.rows, row); adds {
+		delete(m.rows, row)
+		if adds {
 			m.rows[row] = true
 		}
 	}
@@ -183,7 +185,8 @@ func (m *mirror) verify(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	defer m.mu.Unlock()
 	differences := maps.Clone(m.rows)
 	for _, row := range rows {
-		if delete(differences, row); !m.rows[row] {
+		delete(differences, row)
+		if !m.rows[row] {
 			differences[row] = false
 		}
 	}
@@ -192,7 +195,8 @@ func (m *mirror) verify(t *testing.T, ctx context.Context, c *drill.Cluster) {
 			m.wrong = errors.Join(m.wrong, fmt.Errorf("%.100q: in the mirror: %v, in the table: %v", row, extra, !extra))
 		}
 	}
-	if t.Logf("%s has received %d transactions in %d runs, and has %d rows", m.name, m.commits, m.runs, len(m.rows)); m.wrong != nil {
+	t.Logf("%s has received %d transactions in %d runs, and has %d rows", m.name, m.commits, m.runs, len(m.rows))
+	if m.wrong != nil {
 		t.Errorf("%s: %v", m.name, m.wrong)
 	}
 }

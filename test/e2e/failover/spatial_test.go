@@ -146,7 +146,8 @@ func TestKeylessTableWithSpatialIndexSurvivesFaults(t *testing.T) {
 		begun := make(chan struct{})
 		wg.Go(func() {
 			for i := range 100 {
-				if _ = c.Exec(ctx, update); i == 30 { // ignore errors, because a failover interrupts some updates
+				_ = c.Exec(ctx, update)
+				if i == 30 { // ignore errors, because a failover interrupts some updates
 					close(begun)
 				}
 			}

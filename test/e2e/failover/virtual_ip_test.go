@@ -102,7 +102,9 @@ func (v virtualIP) awaitHolder(excluded *drill.Node) (holder *drill.Node) {
 func (v virtualIP) open(addr string) *sql.DB {
 	cfg, err := mysql.ParseDSN(v.DSN(v.at(addr), ""))
 	fixture.NoError(v.t, err)
-	cfg.TLS, cfg.Timeout, cfg.ReadTimeout = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: v.ip}, 2*time.Second, 15*time.Second
+	cfg.TLS = &tls.Config{RootCAs: x509.NewCertPool(), ServerName: v.ip}
+	cfg.Timeout = 2 * time.Second
+	cfg.ReadTimeout = 15 * time.Second
 	testenv.Eventually(v.t, "a node has written the cluster's CA", func() bool {
 		return slices.ContainsFunc(v.Nodes, func(n *drill.Node) bool {
 			authority, _ := os.ReadFile(filepath.Join(fixture.MysqldDir(n), "data", "ca.pem"))
@@ -266,7 +268,9 @@ func TestVirtualIPMoves(t *testing.T) {
 			fixture.AwaitServing(t, v.Cluster)
 			time.Sleep(2 * time.Second) // a node does not vote just after its start
 			holder := v.awaitHolder(nil)
-			isMaster, began, injected := holder == fixture.Master(t, v.Cluster, t.Context()), time.Now(), make(chan error)
+			isMaster := holder == fixture.Master(t, v.Cluster, t.Context())
+			began := time.Now()
+			injected := make(chan error)
 			go func() { injected <- fault(holder) }()
 			v.awaitHolder(holder)
 			took = append(took, time.Since(began).Round(10*time.Millisecond))

@@ -154,7 +154,9 @@ func awaitVoters(t *testing.T, nodes []*autoNode, want ...paxos.NodeID) string {
 func TestNodesFormClusterAndReplaceLostMembersAutomatically(t *testing.T) {
 	fixture.Parallel(t)
 	nodes, hosts := autoNodes(t)
-	a, b, c := nodes[0], nodes[1], nodes[2]
+	a := nodes[0]
+	b := nodes[1]
+	c := nodes[2]
 	a.startBlank()
 	b.startBlank()
 	a.await("/readyz", "hosts_unreachable")

@@ -151,7 +151,7 @@ func accessTokens(t *testing.T, c *drill.Cluster) {
 	}
 	refused := func(want string, args ...string) error {
 		out, err := c.Run(ctx, append(args, "--token-file", file, "--addr", c.Nodes[1].Admin)...)
-		if err == nil && want != "" || err != nil && (want == "" || !strings.Contains(err.Error(), want)) {
+		if (err == nil && want != "") || (err != nil && (want == "" || !strings.Contains(err.Error(), want))) {
 			return fmt.Errorf("%v with a token: %s, %w; want %q", args, out, err, want)
 		}
 		return nil

@@ -181,7 +181,9 @@ func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 	c := fixture.Start(t, drill.Options{Nodes: 3})
 	ctx := fixture.Timeout(t, 10*time.Minute)
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY)"))
-	first, reverted, lagging := c.Nodes[0], c.Nodes[1], c.Nodes[2]
+	first := c.Nodes[0]
+	reverted := c.Nodes[1]
+	lagging := c.Nodes[2]
 	fixture.NoError(t, lagging.KillAll())
 	snapshot := reverted.Dir() + ".snapshot"
 	fixture.NoError(t, drill.SaveDisk(ctx, reverted, snapshot))

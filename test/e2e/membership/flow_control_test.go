@@ -132,7 +132,9 @@ func TestFlowControlLetsNewNodeCatchUp(t *testing.T) {
 	}()
 	unthrottle := sync.OnceFunc(func() { close(end); <-ended })
 	t.Cleanup(unthrottle)
-	ctx, waited, behind := fixture.Timeout(t, 8*time.Minute), false, uint64(0)
+	ctx := fixture.Timeout(t, 8*time.Minute)
+	waited := false
+	behind := uint64(0)
 	err = drill.Eventually(ctx, func() error {
 		st, err := c.Status(ctx)
 		if err != nil {

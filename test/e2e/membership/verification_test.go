@@ -43,7 +43,7 @@ func TestCloneOfCorruptMemberIsRepaired(t *testing.T) {
 		fixture.AwaitRebuilt(t, "data of a damaged member", recipient, try)
 		// Retry if the node cloned the master instead of the corrupt follower. That happens on a
 		// very busy machine, when the follower does not respond in time.
-		if b, err := os.ReadFile(recipient.Log()); err == nil && strings.Contains(string(b), "rows copied from the master") || try == 3 {
+		if b, err := os.ReadFile(recipient.Log()); (err == nil && strings.Contains(string(b), "rows copied from the master")) || try == 3 {
 			break
 		}
 	}

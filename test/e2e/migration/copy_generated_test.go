@@ -46,9 +46,14 @@ var disturbances = []disturbance{undisturbed, interrupted, sourceWritten, comman
 // docs/internals/migration-testing.md describes a run.
 func TestGeneratedCopies(t *testing.T) {
 	fixture.Parallel(t)
-	first, runs, members, series := uint64(1), 1, 1, []string{"8.0"}
+	first := uint64(1)
+	runs := 1
+	members := 1
+	series := []string{"8.0"}
 	if *copyRuns > 0 {
-		first, runs, members = *migrationSeed, *copyRuns, 3
+		first = *migrationSeed
+		runs = *copyRuns
+		members = 3
 		series = []string{"8.0", "5.7", mariaDBSeries}
 	}
 	to := fixture.Start(t, drill.Options{Nodes: members, Extra: fixture.LongLease})

@@ -189,9 +189,13 @@ func (r *failbackRun) excludedTableSurvives() {
 	if rows := r.value(r.source.DB, "SELECT COUNT(*) FROM archive.log"); rows != "1" {
 		r.t.Fatalf("the excluded table has %s rows", rows)
 	}
-	stop, skip, start := "STOP REPLICA", []string{"SET GLOBAL sql_replica_skip_counter = 1"}, "START REPLICA"
+	stop := "STOP REPLICA"
+	skip := []string{"SET GLOBAL sql_replica_skip_counter = 1"}
+	start := "START REPLICA"
 	if r.legacy {
-		stop, skip, start = "STOP SLAVE", []string{"SET GLOBAL sql_slave_skip_counter = 1"}, "START SLAVE"
+		stop = "STOP SLAVE"
+		skip = []string{"SET GLOBAL sql_slave_skip_counter = 1"}
+		start = "START SLAVE"
 	}
 	if r.gtids {
 		failed := regexp.MustCompile(`^[^:]+:\d+`).FindString(r.value(r.source.DB, "SELECT GTID_SUBTRACT('"+recent+"', @@GLOBAL.gtid_executed)"))

@@ -66,7 +66,9 @@ func (c *faultProxy) setCut(cut bool) {
 func (c *faultProxy) after(size int64, cut bool) <-chan struct{} {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.remaining, c.cutWhenDone, c.done = size, cut, make(chan struct{})
+	c.remaining = size
+	c.cutWhenDone = cut
+	c.done = make(chan struct{})
 	return c.done
 }
 

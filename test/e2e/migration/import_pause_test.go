@@ -147,7 +147,8 @@ func TestImportPausesAndResumes(t *testing.T) {
 		st, err := m.c.API().Status(t.Context())
 		problems := st.Problems
 		for _, member := range st.Members {
-			if problems = append(problems, member.Problems...); member.State != api.StateFollower {
+			problems = append(problems, member.Problems...)
+			if member.State != api.StateFollower {
 				return fmt.Errorf("%+v", member)
 			}
 		}

@@ -49,7 +49,10 @@ func leaveCluster(t *testing.T, c *drill.Cluster) {
 			"SELECT 1 FROM information_schema.events WHERE event_name = 'enabled' AND status = 'ENABLED'").Scan(new(int))
 	})
 
-	stop, cp, clean, short := leavingBlocks(t, "1."), leavingBlocks(t, "2."), leavingBlocks(t, "3."), leavingBlocks(t, "With a short pause")
+	stop := leavingBlocks(t, "1.")
+	cp := leavingBlocks(t, "2.")
+	clean := leavingBlocks(t, "3.")
+	short := leavingBlocks(t, "With a short pause")
 	replica := newLeaver(t, ctx, c, fixture.OtherNode(c, master))
 	replica.run(cp[0], "")
 	replica.run(short[0], short[1]+short[2])

@@ -234,7 +234,10 @@ func (m *mariaDBImport) namesWrongValues() {
 func (m *mariaDBImport) copy(onMessage func(string)) error {
 	login := func(addr, user, password string) *mysql.Config {
 		c := mysql.NewConfig()
-		c.Net, c.Addr, c.User, c.Passwd = "tcp", addr, user, password
+		c.Net = "tcp"
+		c.Addr = addr
+		c.User = user
+		c.Passwd = password
 		return c
 	}
 	to, err := importer.OpenCluster(login(m.to.Nodes[0].RW, m.to.User, m.to.Password))

@@ -126,7 +126,8 @@ func (m *migration) writeAfterComparison(c *command, began time.Time) {
 		st, _ := m.status() // ignore the error, because a member may be restarting
 		return st.Compared != nil && st.Compared.Done.After(began)
 	}, time.Millisecond)
-	if m.action = unlogged; !m.writeUnlogged() {
+	m.action = unlogged
+	if !m.writeUnlogged() {
 		m.action, m.refusal = noAction, nil
 	}
 }

@@ -162,7 +162,8 @@ func (l *writeLedger) read(db *sql.DB, table string) (ids map[string]bool, chang
 		if err := rows.Scan(&id, &onSource); err != nil {
 			l.t.Fatal(err)
 		}
-		if ids[id] = true; onSource != previous {
+		ids[id] = true
+		if onSource != previous {
 			changes, previous = changes+1, onSource
 		}
 	}

@@ -213,7 +213,7 @@ func (l *sourceLoad) omits(text string) bool {
 	}
 	// Also omit a statement that refers to statements.NonASCIISchema in a character set other than
 	// UTF-8. Even MySQL's own replication would give the object a different name on the replica.
-	return neverOnSource.MatchString(text) || !utf8.ValidString(text) && strings.Contains(text, statements.NonASCIISchema+".`")
+	return neverOnSource.MatchString(text) || (!utf8.ValidString(text) && strings.Contains(text, statements.NonASCIISchema+".`"))
 }
 
 func executeStep(ctx context.Context, conn *sql.Conn, step statements.Step) error {

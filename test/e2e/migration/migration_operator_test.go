@@ -123,7 +123,8 @@ func (m *migration) copy() {
 			var name string
 			return m.admin.QueryRowContext(m.ctx, "SHOW DATABASES LIKE 'ledger'").Scan(&name) == nil
 		}, time.Second)
-		if m.t.Logf("kill in the copy: %s; the command is running: %t", m.inCopy, c.running()); m.inCopy == victimCommand {
+		m.t.Logf("kill in the copy: %s; the command is running: %t", m.inCopy, c.running())
+		if m.inCopy == victimCommand {
 			c.kill()
 		}
 		m.kill(m.inCopy)
@@ -314,7 +315,8 @@ func (m *migration) cutOver() (done bool) {
 		if m.action == purgeUnread || m.action == resetLog { // the cluster cannot catch up
 			continue
 		}
-		if m.ledger.awaitWrite(m.to.Nodes[0].RW); m.settledStatus().State == api.FollowRunning {
+		m.ledger.awaitWrite(m.to.Nodes[0].RW)
+		if m.settledStatus().State == api.FollowRunning {
 			m.catchUp()
 		}
 	}

@@ -45,7 +45,8 @@ var blockingOptions = map[string]string{
 
 func drawOptions(r *rand.Rand) (options []string) {
 	for _, group := range optionGroups {
-		if option := group[r.IntN(len(group))]; r.IntN(4) == 0 {
+		option := group[r.IntN(len(group))]
+		if r.IntN(4) == 0 {
 			options = append(options, strings.Fields(option)...)
 		}
 	}
@@ -68,11 +69,12 @@ func (m *migration) check() (remedied bool) {
 		}
 		blockers := report.Blockers(acceptedFindings)
 		for _, f := range report.Findings {
-			if slices.Contains(blockers, f.Name) || f.Name == "options" && m.adoptOptions && !m.checked {
+			if slices.Contains(blockers, f.Name) || (f.Name == "options" && m.adoptOptions && !m.checked) {
 				m.remedy(f)
 			}
 		}
-		if m.checked = true; len(blockers) == 0 {
+		m.checked = true
+		if len(blockers) == 0 {
 			m.mustRun(out, err)
 			break
 		}

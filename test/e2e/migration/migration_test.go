@@ -114,8 +114,11 @@ func planMigration(seed uint64) migrationPlan {
 	} else if r.IntN(3) == 0 {
 		p.target = "8.4"
 	}
-	if p.action = noAction; p.source != clusterSource {
-		p.options, p.adoptOptions, p.action = drawOptions(r), r.IntN(2) == 0, drawAction(r)
+	p.action = noAction
+	if p.source != clusterSource {
+		p.options = drawOptions(r)
+		p.adoptOptions = r.IntN(2) == 0
+		p.action = drawAction(r)
 	}
 	return p
 }

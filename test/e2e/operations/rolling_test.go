@@ -199,7 +199,8 @@ func noLoginInTables(t *testing.T, c *drill.Cluster) {
 		if errors.Is(err, sql.ErrNoRows) {
 			continue // skip the master
 		}
-		if replicas++; err != nil || login != "" {
+		replicas++
+		if err != nil || login != "" {
 			t.Errorf("node %d stores the login %q, %v", n.ID, login, err)
 		}
 	}

@@ -139,7 +139,9 @@ func (s *scaleRun) measure(name, baseline string, switchovers uint64, operation 
 	before := s.epoch()
 	began, stop := time.Now(), watchProcesses()
 	err := operation()
-	took, pause, used := time.Since(began), s.load.Pause(began), stop()
+	took := time.Since(began)
+	pause := s.load.Pause(began)
+	used := stop()
 	s.must(err)
 	s.times[name] = cost{took, used.cpu}
 	ratio := "-"

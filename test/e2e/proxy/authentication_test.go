@@ -144,7 +144,8 @@ func listAndEndSessions(t *testing.T, ctx context.Context, c *drill.Cluster) {
 			list, err := c.Run(ctx, "sessions")
 			fixture.NoError(t, err)
 			for line := range strings.Lines(list) {
-				if f := strings.Fields(line); strings.Contains(line, "SLEEP(60)") {
+				f := strings.Fields(line)
+				if strings.Contains(line, "SLEEP(60)") {
 					if !strings.HasPrefix(f[1], "127.0.0.1:") || f[2] != string(rune('0'+n.ID)) {
 						t.Errorf("node %d: %s", n.ID, line)
 					}

@@ -173,7 +173,7 @@ func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 			t.Errorf("%s: %v", x.mode, err)
 		}
 		if err := drill.Eventually(ctx, func() error { // retry, because a master keeps responding until its lease expires
-			if err := one(); (err == nil) != x.ok || err != nil && !strings.Contains(err.Error(), "fresh data") {
+			if err := one(); (err == nil) != x.ok || (err != nil && !strings.Contains(err.Error(), "fresh data")) {
 				return fmt.Errorf("without a quorum, a read in mode %q: %w", x.mode, err)
 			}
 			return nil

@@ -79,7 +79,9 @@ func TestGrantsMatchStockServer(t *testing.T) {
 	}}
 	stock := grantServer{open: func(with drill.Setting) *sql.DB {
 		cfg := mysql.NewConfig()
-		cfg.User, cfg.Net, cfg.Addr = "root", "unix", server.Socket
+		cfg.User = "root"
+		cfg.Net = "unix"
+		cfg.Addr = server.Socket
 		with(cfg)
 		connector, err := mysql.NewConnector(cfg)
 		if err != nil {
@@ -175,7 +177,9 @@ func showGrants(t *testing.T, ctx context.Context, cluster, stock grantServer) {
 			t.Fatal(err)
 		}
 		db := s.open(func(cfg *mysql.Config) {
-			cfg.TLSConfig, cfg.TLS, cfg.Params = "false", nil, map[string]string{"character_set_results": "binary"}
+			cfg.TLSConfig = "false"
+			cfg.TLS = nil
+			cfg.Params = map[string]string{"character_set_results": "binary"}
 		})
 		defer db.Close()
 		db.SetMaxOpenConns(1)

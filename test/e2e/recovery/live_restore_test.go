@@ -30,7 +30,9 @@ func (r *round) restore() {
 	if r.seed%10 == 0 {
 		fixture.MustRun(r.T, r.ctx, r.Cluster, "backup", "now") // keep the replay short
 	}
-	rows, parent, table := []int{20, 300, 3000}[r.random.IntN(3)], r.schema+".parent", r.schema+".t"
+	rows := []int{20, 300, 3000}[r.random.IntN(3)]
+	parent := r.schema + ".parent"
+	table := r.schema + ".t"
 	r.exec("CREATE TABLE "+parent+" (id INT PRIMARY KEY)", "INSERT "+parent+" VALUES (1), (2)",
 		"CREATE TABLE "+table+" (id INT PRIMARY KEY, a INT, b INT, p INT DEFAULT 1, note INT, FOREIGN KEY (p) REFERENCES "+parent+" (id) ON DELETE CASCADE)",
 		fill(table, 1, rows), "UPDATE "+table+" SET p = 2 WHERE id % 2 = 0")

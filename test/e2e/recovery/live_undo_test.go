@@ -24,7 +24,9 @@ import (
 // the mistaken row if the undo has listed the row as skipped, and applies all acknowledged writes.
 func (r *round) undo() {
 	keys := []string{"PRIMARY KEY (id)", "UNIQUE (id)", "PRIMARY KEY (part, id), UNIQUE (id)", "KEY (id)"}
-	key, rows, table := keys[r.random.IntN(len(keys))], []int{20, 300, 3000}[r.random.IntN(3)], r.schema+".t"
+	key := keys[r.random.IntN(len(keys))]
+	rows := []int{20, 300, 3000}[r.random.IntN(3)]
+	table := r.schema + ".t"
 	r.Logf("%s, %d rows", key, rows)
 	r.exec("CREATE TABLE "+table+" (id INT NOT NULL, a INT, b INT, part CHAR(1) NOT NULL DEFAULT 'p', "+key+")", fill(table, 1, rows))
 	want := r.records(table)

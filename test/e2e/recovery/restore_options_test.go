@@ -57,7 +57,8 @@ func TestRestoreReplaysTransactionsWithOriginalServerOptions(t *testing.T) {
 	for _, n := range old.Nodes {
 		fixture.NoError(t, drill.Eventually(fixture.Timeout(t, time.Minute), func() error { return fixture.CheckValue(old, n, query, want) }))
 		self, err := n.Self(ctx)
-		if fixture.NoError(t, err); self.Backup != nil && self.Backup.FullBackups > 1 {
+		fixture.NoError(t, err)
+		if self.Backup != nil && self.Backup.FullBackups > 1 {
 			t.Fatalf("%d full backups, so the restore would not replay the changes", self.Backup.FullBackups)
 		}
 	}

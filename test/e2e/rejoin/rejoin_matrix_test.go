@@ -112,7 +112,9 @@ func (m *matrix) report() string {
 // combination is tested with every value of engine.strict_flush, and slowest reports the longest of
 // those times.
 func (m *matrix) slowest(role string, fl inFlightWork, d failureMode) string {
-	back, copied, done := 0.0, "", false
+	back := 0.0
+	copied := ""
+	done := false
 	for _, f := range flushes {
 		o, ok := m.get(f, cell{role, fl, d})
 		back, done = max(back, o.Back), done || ok
@@ -128,7 +130,9 @@ func (m *matrix) slowest(role string, fl inFlightWork, d failureMode) string {
 
 func (m *matrix) summary() string {
 	var back []float64
-	copies, low, high := 0, "", ""
+	copies := 0
+	low := ""
+	high := ""
 	for _, o := range m.done {
 		back = append(back, o.Back)
 		if o.Copied {

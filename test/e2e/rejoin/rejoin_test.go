@@ -302,7 +302,7 @@ func (a *attempt) revive() time.Time {
 	t.Helper()
 	began := a.died
 	switch {
-	case a.unreplicated() || a.cell.role == asMaster && !a.cell.failure.returns:
+	case a.unreplicated() || (a.cell.role == asMaster && !a.cell.failure.returns):
 		// Heal the partition only after another node has become the master. Otherwise the
 		// unreplicated work could still reach the other nodes: the kernel buffers the data that the
 		// dead process sent, and delivers it once the partition is healed.

@@ -202,7 +202,7 @@ func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool,
 		// table names have special characters, which MySQL encodes in the names of their files. If
 		// an ALTER TABLE is interrupted while it renames such a file, MySQL cannot find the table
 		// until the next restart.
-		if !accept(a) || fault != nil && a.table != "t" {
+		if !accept(a) || (fault != nil && a.table != "t") {
 			continue
 		}
 		r, reached := g.run(a, writes, phase, fault)
@@ -212,7 +212,8 @@ func (g *alterRig) until(inPlace bool, accept func(alterCase) bool, writes bool,
 		if !inPlace && fault == nil {
 			g.Fatalf("a follower did not execute a copying ALTER TABLE\n%s\n%s", r.master.LogTail(), r.follower.LogTail())
 		}
-		if tries++; inPlace && !a.fails && !r.committedConcurrently() {
+		tries++
+		if inPlace && !a.fails && !r.committedConcurrently() {
 			g.rows += g.rows / 4 * tries
 		}
 	}
@@ -310,7 +311,8 @@ func (r *alterRound) reach(phase alterPhase, holder *alterSession) (reached bool
 	if phase == phaseCommitting {
 		return retry.Sleep(r.ctx, time.Duration(r.random.IntN(80))*time.Millisecond) == nil, end
 	}
-	if <-r.done; r.err != nil {
+	<-r.done
+	if r.err != nil {
 		return false, end
 	}
 	if phase == phaseReleased {
@@ -411,7 +413,7 @@ func (g *alterRig) checkNoRepairs() {
 		g.Fatal(err)
 	}
 	for _, e := range list {
-		if e.Kind == events.Repaired || e.Kind == events.Diverged || e.Kind == events.Rebuilt && e.Node <= 3 {
+		if e.Kind == events.Repaired || e.Kind == events.Diverged || (e.Kind == events.Rebuilt && e.Node <= 3) {
 			g.Fatalf("a member differed from the master: %s", e.Line())
 		}
 	}
@@ -453,7 +455,8 @@ func (r *alterRound) backUp() error {
 		s.Await(r.T)
 		restored, _ := fixture.RestoreAlone(r.T, s.Target, s.Key, r.c.User, r.c.Password)
 		state, err := restored.DumpState(r.ctx, restored.Nodes[0])
-		if r.must(err); state != s.Contents {
+		r.must(err)
+		if state != s.Contents {
 			r.Fatalf("the restored cluster differs:\n%s", drill.Difference(s.Contents, state))
 		}
 		r.must(restored.Nodes[0].KillAll())

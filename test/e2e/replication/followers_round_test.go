@@ -87,14 +87,16 @@ func (s *followerTotals) note(r *followerRound, took, onMaster time.Duration) {
 		r.t.Logf("node %d is master again", next.ID)
 		return
 	}
-	if s.failovers++; r.damaged != nil {
+	s.failovers++
+	if r.damaged != nil {
 		s.repairs++
 	}
 	text := fmt.Sprintf("failover from node %d to node %d in %v", r.old.ID, next.ID, took.Round(time.Millisecond))
 	if r.plan.Keyless() {
 		budget := 3*time.Second + 2*onMaster
 		text += fmt.Sprintf("; the budget with keyless tables is %v", budget.Round(time.Millisecond))
-		if s.keyless++; took > budget {
+		s.keyless++
+		if took > budget {
 			s.slow++
 		}
 	}

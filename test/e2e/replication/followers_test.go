@@ -44,7 +44,8 @@ func TestFollowersMatchMaster(t *testing.T) {
 	for seed := range followerRounds(t, totals) {
 		plan := failoverdiff.NewPlan(seed)
 		if *followerScenes != "" {
-			if plan.Only(strings.Split(*followerScenes, ",")); len(plan.Scenes) == 0 {
+			plan.Only(strings.Split(*followerScenes, ","))
+			if len(plan.Scenes) == 0 {
 				continue
 			}
 		}

@@ -65,9 +65,13 @@ func TestForeignKeySettingChangesUnderLoad(t *testing.T) {
 func changeForeignKeysUnderLoad(t *testing.T, ctx context.Context, c *drill.Cluster, schemas []*keydiff.Schema, native bool) {
 	t.Helper()
 	const variable = "SELECT @@" + mysqld.NativeForeignKeysOption
-	value, before, after := "OFF", "1", "0"
+	value := "OFF"
+	before := "1"
+	after := "0"
 	if native {
-		value, before, after = "ON", "0", "1"
+		value = "ON"
+		before = "0"
+		after = "1"
 	}
 	master := fixture.Master(t, c, ctx)
 	fixture.NoError(t, fixture.CheckValue(c, master, variable, before))

@@ -127,7 +127,7 @@ func (tool schemaTool) migrate(t *testing.T, c *drill.Cluster, table, fault stri
 	if fault != "none" {
 		testenv.Eventually(t, "a part of the table is copied", func() bool {
 			var n int
-			return run.ended.Err() != nil || db.QueryRowContext(ctx, fill(tool.inProgress)).Scan(&n) == nil && n > 0
+			return run.ended.Err() != nil || (db.QueryRowContext(ctx, fill(tool.inProgress)).Scan(&n) == nil && n > 0)
 		})
 		if run.ended.Err() != nil {
 			t.Fatal("the tool ended before the fault")
@@ -191,7 +191,8 @@ func (tool schemaTool) start(t *testing.T, ctx context.Context, fill func(string
 	}()
 	t.Cleanup(func() {
 		kill()
-		if <-ended.Done(); t.Failed() || run.err != nil {
+		<-ended.Done()
+		if t.Failed() || run.err != nil {
 			t.Logf("%s: %v\n%s", tool.program, run.err, &run.output)
 		}
 	})
@@ -252,18 +253,23 @@ func startRecordedWriters(t *testing.T, ctx context.Context, db *sql.DB, table s
 				mu.Lock()
 				values := all.rows[id]
 				mu.Unlock()
-				before, after, statement := absent, 0, "INSERT INTO %s (id, n) VALUES (%d, 0)"
+				before := absent
+				after := 0
+				statement := "INSERT INTO %s (id, n) VALUES (%d, 0)"
 				if len(values) > 1 {
 					continue
 				} else if len(values) == 1 && values[0] != absent {
-					before, after, statement = values[0], values[0]+1, "UPDATE %s SET n = n + 1 WHERE id = %d"
+					before = values[0]
+					after = values[0] + 1
+					statement = "UPDATE %s SET n = n + 1 WHERE id = %d"
 					if random.IntN(5) == 0 {
 						after, statement = absent, "DELETE FROM %s WHERE id = %d"
 					}
 				}
 				_, err := db.ExecContext(ctx, fmt.Sprintf(statement, table, id))
 				mu.Lock()
-				if all.rows[id] = []int{after}; err == nil {
+				all.rows[id] = []int{after}
+				if err == nil {
 					all.acknowledged++
 				} else {
 					all.rows[id], all.failed = []int{before, after}, all.failed+1
@@ -308,7 +314,8 @@ func (r writeRecord) verify(t *testing.T, ctx context.Context, db *sql.DB, table
 			t.Errorf("row %d has %d, want one of %v", id, n, r.rows[id])
 		}
 	}
-	if t.Logf("writes: %d acknowledged, %d failed", r.acknowledged, r.failed); r.acknowledged < 100 {
+	t.Logf("writes: %d acknowledged, %d failed", r.acknowledged, r.failed)
+	if r.acknowledged < 100 {
 		t.Error("too few writes were acknowledged")
 	}
 }

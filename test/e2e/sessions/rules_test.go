@@ -177,7 +177,7 @@ func (s *splitting) waitingStatements(t *testing.T) {
 	for i, c := range waiters {
 		wg.Go(func() {
 			_, err := c.ExecContext(t.Context(), "INSERT INTO split.t VALUES (60, 0)")
-			if i < 2 && !strings.Contains(fmt.Sprint(err), "1317") || i >= 2 && !strings.Contains(fmt.Sprint(err), "refuses") {
+			if (i < 2 && !strings.Contains(fmt.Sprint(err), "1317")) || (i >= 2 && !strings.Contains(fmt.Sprint(err), "refuses")) {
 				t.Errorf("statement %d: %v", i, err)
 			}
 		})
@@ -216,7 +216,10 @@ func (s *splitting) ruleEndsRunningQueries(t *testing.T) {
 }
 
 func (s *splitting) idleRule(t *testing.T) {
-	writer, reader, failed, empty := s.connect(t, s.nodes[1].RW), s.connect(t, s.nodes[0].Split), s.connect(t, s.nodes[0].RW), s.connect(t, s.nodes[2].RW)
+	writer := s.connect(t, s.nodes[1].RW)
+	reader := s.connect(t, s.nodes[0].Split)
+	failed := s.connect(t, s.nodes[0].RW)
+	empty := s.connect(t, s.nodes[2].RW)
 	before := empty.value(sumQuery)
 	empty.exec("BEGIN")
 	writer.exec("BEGIN", "UPDATE split.t SET n = n + 1 WHERE k = 1")

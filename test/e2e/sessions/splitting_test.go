@@ -38,7 +38,8 @@ func openServers(t *testing.T, c *drill.Cluster) (nodes drill.Nodes, all servers
 func (s servers) count(t *testing.T, query string) (master, followers int) {
 	for i, db := range s {
 		var n int
-		if fixture.NoError(t, db.QueryRowContext(t.Context(), query).Scan(&n)); i == 0 {
+		fixture.NoError(t, db.QueryRowContext(t.Context(), query).Scan(&n))
+		if i == 0 {
 			master = n
 		} else {
 			followers += n
@@ -75,7 +76,8 @@ func requireFollowerReads(t *testing.T, c *drill.Cluster, tester *sessiondiff.Te
 	}
 	master, followers := all.count(t, serverSorts)
 	master, followers = master-masterBefore, followers-followersBefore
-	if t.Logf("sorted rows without faults: %d on the master, %d on followers", master, followers); followers < len(sessions) {
+	t.Logf("sorted rows without faults: %d on the master, %d on followers", master, followers)
+	if followers < len(sessions) {
 		t.Error("followers have run too few queries")
 	}
 }
@@ -326,7 +328,8 @@ func (s *splitting) kill(t *testing.T) {
 			master, followers := s.servers.count(t, running)
 			return master+followers == 0 && len(result) > 0
 		})
-		if err := <-result; strings.Contains(kill, "QUERY") {
+		err := <-result
+		if strings.Contains(kill, "QUERY") {
 			requireCode(t, err, 1317)
 			reader.require("SELECT CONNECTION_ID()", id)
 			reader.require("SELECT COUNT(*) FROM split.t", "2")
@@ -409,7 +412,9 @@ func (s *splitting) largeResults(t *testing.T) {
 // wait_timeout must not close a session whose queries run on a follower, although its connection to
 // the master is idle meanwhile. The test covers many short queries and one long query.
 func (s *splitting) waitTimeout(t *testing.T) {
-	short, long, killer := s.connect(t, s.nodes[1].Split), s.connect(t, s.nodes[0].Split), s.connect(t, s.nodes[0].RW)
+	short := s.connect(t, s.nodes[1].Split)
+	long := s.connect(t, s.nodes[0].Split)
+	killer := s.connect(t, s.nodes[0].RW)
 	ids := [...]string{short.value("SELECT CONNECTION_ID()"), long.value("SELECT CONNECTION_ID()")}
 	short.exec("SET wait_timeout = 4")
 	long.exec("SET wait_timeout = 4", "START TRANSACTION READ ONLY")

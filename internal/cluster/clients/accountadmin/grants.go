@@ -50,7 +50,7 @@ func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance)
 		return
 	}
 	upgraded := a.upgraded()
-	if c.done || through == c.through && upgraded == c.upgraded || time.Now().Before(c.pause) {
+	if c.done || (through == c.through && upgraded == c.upgraded) || time.Now().Before(c.pause) {
 		return
 	}
 	done, err := a.convert(ctx, upgraded)

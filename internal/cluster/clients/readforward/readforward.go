@@ -147,7 +147,7 @@ func (f *Forwarder) choose(ctx context.Context) *readChoice {
 		delete(f.probes, current.id)
 	}
 	for _, t := range orderReadTargets(f.targets(), f.o.Self, current.id) {
-		if t.tier <= last && (t == current && t.tier != tierSilent && f.probes[t.id].ok || f.accepts(ctx, t.id, t.addr)) {
+		if t.tier <= last && ((t == current && t.tier != tierSilent && f.probes[t.id].ok) || f.accepts(ctx, t.id, t.addr)) {
 			return &readChoice{t, reason}
 		}
 	}

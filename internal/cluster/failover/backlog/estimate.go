@@ -74,18 +74,24 @@ func (e *estimator) estimate(o observation) *api.Backlog {
 			left.Seconds = math.MaxInt64
 		}
 		if left.Seconds >= longest {
-			b.Cause, b.Operation, longest = o.current.cause, &op, left.Seconds
+			b.Cause = o.current.cause
+			b.Operation = &op
+			longest = left.Seconds
 		}
 	}
 	for _, t := range o.queued {
 		b.Remaining = sum(b.Remaining, known(time.Duration(t.op.OnMaster)))
 		if t.op.OnMaster > longest {
-			b.Cause, b.Operation, longest = t.cause, new(t.op), t.op.OnMaster
+			b.Cause = t.cause
+			b.Operation = new(t.op)
+			longest = t.op.OnMaster
 		}
 	}
 	b.Remaining.Complete = b.Remaining.Complete && o.scanned
 	if o.lock != "" {
-		b.Cause, b.Lock, b.Remaining = api.CauseLock, o.lock, sum(b.Remaining, o.lockDelay)
+		b.Cause = api.CauseLock
+		b.Lock = o.lock
+		b.Remaining = sum(b.Remaining, o.lockDelay)
 	}
 	return b
 }
@@ -94,7 +100,7 @@ func (e *estimator) estimate(o observation) *api.Backlog {
 // result is true if the applier is executing small transactions now. If it is false, the rate comes
 // from an earlier backlog, or is zero.
 func (e *estimator) measureRate(o observation) (rate float64, live bool) {
-	if o.current != nil && o.current.long || o.lock != "" {
+	if (o.current != nil && o.current.long) || o.lock != "" {
 		e.small = meter{}
 		return e.smallRate, false
 	}
@@ -113,8 +119,10 @@ func (e *estimator) measureRate(o observation) (rate float64, live bool) {
 // its remaining time. The estimate is based on measured progress if possible, and otherwise on how
 // long the transaction took on the master.
 func (e *estimator) follow(o observation) (api.Operation, api.Estimate) {
-	if e.current != o.current.gtid || o.lock != "" && o.completed == 0 {
-		e.current, e.since, e.work = o.current.gtid, o.at, meter{}
+	if e.current != o.current.gtid || (o.lock != "" && o.completed == 0) {
+		e.current = o.current.gtid
+		e.since = o.at
+		e.work = meter{}
 	}
 	if !o.began.IsZero() {
 		e.since = o.began

@@ -20,7 +20,10 @@ func statement(number int64, onMaster time.Duration) *transaction {
 func TestEstimateMatchesSimulatedApplier(t *testing.T) {
 	for seed := range uint64(100) {
 		dice := rand.New(rand.NewPCG(seed, 0))
-		rate, before, long, after := 200+dice.Uint64N(5000), 3+dice.Uint64N(50), 3+dice.Uint64N(200), dice.Uint64N(50)
+		rate := 200 + dice.Uint64N(5000)
+		before := 3 + dice.Uint64N(50)
+		long := 3 + dice.Uint64N(200)
+		after := dice.Uint64N(50)
 		alter := statement(1, time.Duration(dice.IntN(500))*time.Second)
 		var e estimator
 		for now := range before + long + after {
@@ -29,7 +32,10 @@ func TestEstimateMatchesSimulatedApplier(t *testing.T) {
 			case now < before:
 				o.executed, o.queued = now*rate, []*transaction{alter}
 			case now < before+long:
-				o.executed, o.current, o.completed, o.total = before*rate, alter, (now-before)*1000, long*1000
+				o.executed = before * rate
+				o.current = alter
+				o.completed = (now - before) * 1000
+				o.total = long * 1000
 			default:
 				o.executed = (now-long)*rate + 1
 			}

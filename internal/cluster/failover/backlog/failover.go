@@ -51,7 +51,9 @@ func Failover(c Cluster) *api.Failover {
 		}
 		f := &api.Failover{Cause: api.CauseNone, Member: m.ID, Estimate: new(known(0))}
 		if b := Of(m); b != nil {
-			f.Cause, f.Estimate, lagging = b.Cause, new(b.Remaining), true
+			f.Cause = b.Cause
+			f.Estimate = new(b.Remaining)
+			lagging = true
 		}
 		if best == nil || faster(*f.Estimate, *best.Estimate) {
 			best = f

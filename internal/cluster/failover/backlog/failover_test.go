@@ -10,8 +10,12 @@ import (
 
 func TestFailoverEstimateUsesFastestCandidate(t *testing.T) {
 	ready := api.MemberStatus{Role: "voter", Alive: true, State: api.StateFollower, LagTransactions: 3}
-	older, witness, learner := ready, ready, ready
-	older.LagSeconds, witness.Role, learner.Role = api.Seconds(time.Minute), "witness", "learner"
+	older := ready
+	witness := ready
+	learner := ready
+	older.LagSeconds = api.Seconds(time.Minute)
+	witness.Role = "witness"
+	learner.Role = "learner"
 	busy := func(left time.Duration) api.MemberStatus {
 		m := ready
 		m.Backlog = &api.Backlog{Cause: api.CauseStatement, Remaining: known(left)}

@@ -98,7 +98,9 @@ func (m *Monitor) Run(ctx context.Context) {
 }
 
 func (m *Monitor) forget() {
-	m.scanner, m.stalled, m.executed = nil, nil, 0
+	m.scanner = nil
+	m.stalled = nil
+	m.executed = 0
 	m.estimator.idle()
 }
 
@@ -107,7 +109,9 @@ func (m *Monitor) measure(ctx context.Context, s State) (r Report, err error) {
 		s = State{}
 	}
 	if s.Alter != m.alter {
-		m.alter, m.alterSince, m.alterRan = s.Alter, time.Now(), false
+		m.alter = s.Alter
+		m.alterSince = time.Now()
+		m.alterRan = false
 	}
 	var appliers []applier.Thread
 	if s.Alter != nil || s.Lagging {
@@ -118,7 +122,9 @@ func (m *Monitor) measure(ctx context.Context, s State) (r Report, err error) {
 	alter, appliers := splitAlter(appliers)
 	if s.Alter != nil {
 		op := describeStatement(s.Alter.Tokens(), s.Alter.Schema)
-		op.Elapsed, op.Progress, op.Waiting = api.Seconds(time.Since(m.alterSince)), progress(alter.Completed, alter.Estimated), alter.WaitsForLock
+		op.Elapsed = api.Seconds(time.Since(m.alterSince))
+		op.Progress = progress(alter.Completed, alter.Estimated)
+		op.Waiting = alter.WaitsForLock
 		r.Alter, m.alterRan = &op, m.alterRan || alter.Completed > 0
 	}
 	if !s.Lagging {
@@ -148,11 +154,15 @@ func (m *Monitor) measure(ctx context.Context, s State) (r Report, err error) {
 // then on, because ordinary replication waits for it to finish.
 func (m *Monitor) readCommittedAlter(ctx context.Context, o *observation, alter applier.Thread) error {
 	if !alter.WaitsForLock {
-		o.completed, o.total, o.began = alter.Completed, alter.Estimated, m.alterSince
+		o.completed = alter.Completed
+		o.total = alter.Estimated
+		o.began = m.alterSince
 		return nil
 	}
 	if m.alterRan {
-		o.completed, o.total, o.began = 1, 1, m.alterSince
+		o.completed = 1
+		o.total = 1
+		o.began = m.alterSince
 	}
 	holder, err := m.o.Replica.LockHolder(ctx, alter.Session)
 	o.lock, o.lockDelay = metadataLock(holder)+heldBy(holder), known(applier.LockTolerance)
@@ -182,7 +192,7 @@ func (m *Monitor) readLog(ctx context.Context, s State) (o observation, err erro
 	// The first measurement of a backlog has no previous one, but is taken only after the server
 	// has lagged for a while. If only a few transactions are pending even then, the first of them
 	// must be slow, so the applier also counts as stalled.
-	stalled := o.executed == m.executed || m.scanner == nil && o.pending <= fewTransactions
+	stalled := o.executed == m.executed || (m.scanner == nil && o.pending <= fewTransactions)
 	m.executed = o.executed
 	if m.scanner == nil {
 		if m.scanner, err = newScanner(m.o.Journal, m.o.Log, s.Executed); err != nil {
@@ -227,7 +237,8 @@ func (m *Monitor) readProgress(ctx context.Context, o *observation, appliers []a
 		if o.completed, waits, err = m.o.Replica.AppliedRows(ctx); err != nil {
 			return err
 		}
-		if o.total = o.current.changes; waits {
+		o.total = o.current.changes
+		if waits {
 			o.lock, o.lockDelay = "a row lock", known(applier.LockTolerance)
 		}
 	}

@@ -55,7 +55,7 @@ func withoutLiterals(s sqltext.Tokens) string {
 		if i > 0 && t.From > s[i-1].To() {
 			b.WriteByte(' ')
 		}
-		if t.Kind == sqltext.String || t.Kind == sqltext.Number && strings.ContainsAny(t.Text, "xb") {
+		if t.Kind == sqltext.String || (t.Kind == sqltext.Number && strings.ContainsAny(t.Text, "xb")) {
 			b.WriteByte('?')
 		} else {
 			b.WriteString(t.Text)

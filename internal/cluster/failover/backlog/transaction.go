@@ -77,7 +77,7 @@ func (in *inspector) inspect(events io.Reader, always bool) (*transaction, error
 		return nil, err
 	}
 	took, statement := masterTime(first, rest), queryevent.IsStatement(head)
-	long := begin.Length > largeSize || took >= longTime && (statement || begin.Length > smallSize)
+	long := begin.Length > largeSize || (took >= longTime && (statement || begin.Length > smallSize))
 	if !long && !always {
 		return nil, nil
 	}

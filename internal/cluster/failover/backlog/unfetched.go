@@ -21,7 +21,8 @@ func AddUnfetched(m *api.MemberStatus, master api.MemberStatus) {
 	if masterErr != nil || err != nil {
 		return
 	}
-	if missing.Subtract(executed); missing.Count() > m.LagTransactions {
+	missing.Subtract(executed)
+	if missing.Count() > m.LagTransactions {
 		m.LagTransactions = missing.Count()
 		m.Backlog = &api.Backlog{Cause: api.CauseUnknown, Transactions: m.LagTransactions}
 	}

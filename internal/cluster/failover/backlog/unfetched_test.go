@@ -12,7 +12,8 @@ func TestLagIncludesUnfetchedLogEntries(t *testing.T) {
 	master := api.MemberStatus{Log: api.Log{Chosen: 40_000}, Engine: api.Engine{GTIDExecuted: uuid + ":1-40000"}}
 	for chosen, want := range map[paxos.Instance]uint64{9000: 39_000, 39_990: 8000} {
 		m := api.MemberStatus{LagTransactions: 8000, Log: api.Log{Chosen: chosen}, Engine: api.Engine{GTIDExecuted: uuid + ":1-1000"}}
-		if AddUnfetched(&m, master); m.LagTransactions != want || (m.Backlog != nil) != (want > 8000) {
+		AddUnfetched(&m, master)
+		if m.LagTransactions != want || (m.Backlog != nil) != (want > 8000) {
 			t.Errorf("with %d entries: lag %d and backlog %+v, want lag %d", chosen, m.LagTransactions, m.Backlog, want)
 		}
 	}

@@ -66,7 +66,9 @@ func (a *appliedTracker) note(end logSample, executed *gtid.Set) {
 	}
 	switch last := len(a.samples) - 1; {
 	case last < 0:
-		a.samples, a.stride, a.skipped = append(a.samples, end), 1, 0
+		a.samples = append(a.samples, end)
+		a.stride = 1
+		a.skipped = 0
 	case a.samples[last].through >= end.through:
 	default:
 		if a.skipped++; a.skipped >= a.stride {

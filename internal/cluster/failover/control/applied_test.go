@@ -51,7 +51,8 @@ func TestAppliedPositionAdvancesUnderLoad(t *testing.T) {
 		}
 		end++
 	}
-	if observe(end, end); int(a.through) != end || len(a.samples) > 0 {
+	observe(end, end)
+	if int(a.through) != end || len(a.samples) > 0 {
 		t.Errorf("it lacks nothing; applied through %d of %d, %d samples", a.through, end, len(a.samples))
 	}
 }
@@ -87,7 +88,8 @@ func TestLagIsMeasuredCorrectlyAtAnyWriteRate(t *testing.T) {
 			}
 		}
 		end := now.Add(time.Hour)
-		if a.note(logSample{1 << 20, set(1), end}, set(1)); a.lag(end.Add(time.Minute)) != 0 {
+		a.note(logSample{1 << 20, set(1), end}, set(1))
+		if a.lag(end.Add(time.Minute)) != 0 {
 			t.Error("it has executed everything and is behind")
 		}
 	}

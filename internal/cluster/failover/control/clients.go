@@ -16,7 +16,8 @@ type clients struct {
 }
 
 func (c *clients) pause(brief bool, epoch uint64) {
-	if c.paused = 0; brief {
+	c.paused = 0
+	if brief {
 		c.paused = epoch
 	}
 }

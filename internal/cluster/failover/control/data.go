@@ -65,7 +65,11 @@ func (d *data) replaced() {
 // distrust marks the data of a joining node as unverified.
 func (d *data) distrust() {
 	if !d.unverified {
-		d.unverified, d.inherited, d.fromLog, d.followed, d.goal = true, true, true, false, 0
+		d.unverified = true
+		d.inherited = true
+		d.fromLog = true
+		d.followed = false
+		d.goal = 0
 		d.cause = cmp.Or(d.cause, events.CauseJoined)
 		d.generation++
 	}
@@ -86,11 +90,19 @@ func (d *data) follow(read paxos.Instance, a *appliedTracker, near bool) bool {
 
 // verified records that the data has passed verification.
 func (d *data) verified() {
-	d.unverified, d.followed, d.verifyBlocker, d.cause, d.applied = false, false, "", "", 0
+	d.unverified = false
+	d.followed = false
+	d.verifyBlocker = ""
+	d.cause = ""
+	d.applied = 0
 }
 
 // refuse records that the data has failed verification and must be replaced.
-func (d *data) refuse(reason string) { d.differs, d.cloneReason, d.followed = true, reason, false }
+func (d *data) refuse(reason string) {
+	d.differs = true
+	d.cloneReason = reason
+	d.followed = false
+}
 
 // differ records that the data has missing or extra rows, and must be replaced with a clone.
 func (d *data) differ(reason string) { d.differs, d.cloneReason = true, reason }
@@ -122,7 +134,9 @@ func (d *data) fallBackToLog() bool {
 	if !d.preferred {
 		return false
 	}
-	d.cloneReason, d.preferred, d.fromLog = "", false, false
+	d.cloneReason = ""
+	d.preferred = false
+	d.fromLog = false
 	return true
 }
 

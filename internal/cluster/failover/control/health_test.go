@@ -73,7 +73,9 @@ func TestRestartingServerIsNotReportedAsHung(t *testing.T) {
 	if silent := hungAfter(); silent < 3*time.Second || silent > 3*time.Second+4*tickSteady {
 		t.Errorf("a stalled start is reported as hung after %v", silent)
 	}
-	h.silent, busy, starting = 0, 50*time.Millisecond, false
+	h.silent = 0
+	busy = 50 * time.Millisecond
+	starting = false
 	if silent := hungAfter(); silent < stallLimit || silent > stallLimit+4*tickSteady {
 		t.Errorf("it has started and does not answer; it is hung after %v", silent)
 	}

@@ -35,8 +35,13 @@ type leadership struct {
 // begin starts a new term, and discards the state of the previous term. A zero term means that this
 // node does not lead.
 func (d *leadership) begin(term paxos.Ballot, now time.Time) {
-	d.term, d.epochAt, d.readyAt, d.lapsedAt = term, 0, 0, now
-	d.epoch.State, d.epoch.Own, d.view.HandingOver = decide.EpochNone, 0, 0
+	d.term = term
+	d.epochAt = 0
+	d.readyAt = 0
+	d.lapsedAt = now
+	d.epoch.State = decide.EpochNone
+	d.epoch.Own = 0
+	d.view.HandingOver = 0
 }
 
 // update records the current leader. The parameters ready and lease describe this node, and apply
@@ -44,7 +49,11 @@ func (d *leadership) begin(term paxos.Ballot, now time.Time) {
 func (d *leadership) update(ld paxos.Leadership, ready, lease bool, now time.Time) {
 	self := !ld.Term.IsZero()
 	had, followed := d.view.Lease, d.view.Leader != 0 && !d.view.Self
-	d.view.Leader, d.view.Self, d.view.Ready, d.view.Lease, d.view.Lapsed = ld.Leader, self, self && ready, self && lease, 0
+	d.view.Leader = ld.Leader
+	d.view.Self = self
+	d.view.Ready = self && ready
+	d.view.Lease = self && lease
+	d.view.Lapsed = 0
 	if ld.Leader != 0 && !self {
 		d.other = ld.Leader
 	}
@@ -89,7 +98,10 @@ func (d *leadership) readEpoch(read paxos.Instance, newest uint64, node paxos.No
 // propose records that this node has proposed an epoch. The epoch's state remains EpochProposed
 // until the outcome is known.
 func (d *leadership) propose(number uint64, server gtid.UUID) {
-	d.epoch.State, d.epoch.Own, d.epochAt, d.serverUUID = decide.EpochProposed, number, 0, server
+	d.epoch.State = decide.EpochProposed
+	d.epoch.Own = number
+	d.epochAt = 0
+	d.serverUUID = server
 }
 
 // waitsFor reports whether this node is still waiting for the outcome of proposing the given epoch

@@ -152,7 +152,9 @@ func (w *fakeEnv) Start(ctx context.Context, exited func(error)) error {
 	err := w.slow(ctx, "start")
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.exited, w.running, w.replica = exited, err == nil, false
+	w.exited = exited
+	w.running = err == nil
+	w.replica = false
 	w.starts++
 	return err
 }
@@ -319,7 +321,9 @@ func TestClonedMemberIsVerifiedUnderLoad(t *testing.T) {
 		followed := func(end, executed int) bool {
 			const server = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1-"
 			w.mu.Lock()
-			w.chosen, w.lacks, w.has = paxos.Instance(end), server+strconv.Itoa(end), server+strconv.Itoa(executed)
+			w.chosen = paxos.Instance(end)
+			w.lacks = server + strconv.Itoa(end)
+			w.has = server + strconv.Itoa(executed)
 			w.mu.Unlock()
 			settle()
 			return l.last.Load().CaughtUp

@@ -54,7 +54,8 @@ func (l *loop) promote(p *promotion, confirm bool) {
 	}
 	l.log.Warn("promotion forced by an operator", telemetry.KeyReason, p.risk)
 	l.requests.promote(p)
-	if l.data.accept(); l.work.busy == decide.KindFetchCopy {
+	l.data.accept()
+	if l.work.busy == decide.KindFetchCopy {
 		l.work.abort()
 	}
 }
@@ -125,7 +126,8 @@ func (p *requests) promote(to *promotion) { p.promotion = to }
 // accept records that an operator has accepted this node's data by forcing its promotion. If the
 // data was due to be rebuilt because it differs from the master's, that rebuild is canceled.
 func (d *data) accept() {
-	if d.accepted = true; d.differs {
+	d.accepted = true
+	if d.differs {
 		d.unrepairable, d.gap = d.difference(), ""
 		d.postpone()
 	}

@@ -27,14 +27,16 @@ type members struct {
 func (m *members) refresh(o *Options, leaderless bool) {
 	all := o.Consensus.Members()
 	own, ok := all.Find(m.self)
-	m.member, m.role, m.wants = ok, own.Role, 0
+	m.member = ok
+	m.role = own.Role
+	m.wants = 0
 	if o.Wanted != nil {
 		m.wants = o.Wanted()
 	}
 	if !ok {
 		m.role = m.wants
 	}
-	m.removed = !ok && m.role == 0 && !all.Blank() || ok && leaderless && o.Removed != nil && o.Removed()
+	m.removed = (!ok && m.role == 0 && !all.Blank()) || (ok && leaderless && o.Removed != nil && o.Removed())
 }
 
 // setPeers records the announced state of the peers.
@@ -131,7 +133,10 @@ func (l *loop) refreshEpoch() {
 // to wait for the transactions that are in the log now: all members ignore any entry that an
 // earlier master adds later. If a newer epoch begins, the loop detects that separately.
 func (l *loop) waitApplied() {
-	run, term, epoch, need := l.server.run, l.lead.term, l.lead.epoch.Own, l.o.Journal.Executed()
+	run := l.server.run
+	term := l.lead.term
+	epoch := l.lead.epoch.Own
+	need := l.o.Journal.Executed()
 	if l.server.view.State != decide.EngineRunning || l.lead.epoch.State != decide.EpochChosen || l.server.view.Applied {
 		return // waitApplied is called again when the server has started
 	}
@@ -177,7 +182,11 @@ func (l *loop) others() []decide.Peer {
 		a, age, ok := l.o.Peers.Get(m.ID, l.now)
 		p := decide.Peer{ID: m.ID, Role: m.Role, Alive: ok && age < peers.AliveFor, Declined: l.lead.hasDeclined(m.ID, l.now)}
 		if p.Alive {
-			p.Electable, p.Deprioritized, p.Gate, p.Behind, p.Near = a.Electable, a.Deprioritized, a.Member.Master, a.Member.LagTransactions, a.Near
+			p.Electable = a.Electable
+			p.Deprioritized = a.Deprioritized
+			p.Gate = a.Member.Master
+			p.Behind = a.Member.LagTransactions
+			p.Near = a.Near
 			p.Unverified = a.Unverified
 			p.RebuildsIndexes = a.RebuildsIndexes
 			p.Rank, p.ElectableIn = l.o.rank(m.ID), l.o.Peers.ElectableIn(m.ID, l.o.lease(), l.now)

@@ -81,18 +81,23 @@ func (r *reports) elected(given bool, d *leadership, last Service, now time.Time
 	began, expired := now, false
 	switch {
 	case last.Master == d.term.Node && last.Until.After(d.otherAt):
-		r.cause, r.reason, began = cmp.Or(r.ended.Cause, events.CauseUnknown), cmp.Or(r.ended.Reason, "this node was elected again"), last.Until
+		r.cause = cmp.Or(r.ended.Cause, events.CauseUnknown)
+		r.reason = cmp.Or(r.ended.Reason, "this node was elected again")
+		began = last.Until
 	case d.otherAt.IsZero():
 		r.cause, r.reason = events.CauseUnknown, "there has been no leader since this node started"
 	case given:
-		r.cause, r.reason, began = events.CauseNamedSuccessor, fmt.Sprintf("node %d transferred leadership", d.other), d.otherAt
+		r.cause = events.CauseNamedSuccessor
+		r.reason = fmt.Sprintf("node %d transferred leadership", d.other)
+		began = d.otherAt
 	default:
 		r.cause, r.reason = events.CauseSilent, "no messages were received from it"
 		expired = true
 		if r.to.Loss != nil {
 			r.cause, r.reason = r.to.Loss(d.other)
 		}
-		if began = d.otherAt; r.to.Lease != nil {
+		began = d.otherAt
+		if r.to.Lease != nil {
 			began = began.Add(-r.to.Lease())
 		}
 	}
@@ -111,12 +116,14 @@ func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 	r.setMaster(epoch, true)
 	ended := r.ended
 	r.ended = events.Event{}
-	if r.to.Record == nil || phases == nil && ended.Kind == "" {
+	if r.to.Record == nil || (phases == nil && ended.Kind == "") {
 		return
 	}
 	e := events.Event{At: now, Kind: events.MasterStarted, Epoch: epoch, Cause: r.cause, Reason: r.reason, Peer: r.before, Took: took, Phases: phases}
 	if last.Master != 0 {
-		e.Peer, e.LastEpoch, e.Took = last.Master, last.Epoch, now.Sub(last.Until)
+		e.Peer = last.Master
+		e.LastEpoch = last.Epoch
+		e.Took = now.Sub(last.Until)
 	}
 	switch {
 	case phases == nil && ended.Epoch == epoch:

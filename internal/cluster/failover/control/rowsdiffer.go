@@ -61,7 +61,7 @@ func (l *loop) refreshRowsDiffer() {
 // members are compared with it. That is always true of the master. In a cluster that replicates
 // from an external server, it is also true of a leader that an operator has promoted.
 func (l *loop) authoritative() bool {
-	return l.clients.gate == decide.GateOpen || l.data.accepted && l.lead.view.Self && l.importWatch.view == decide.ImportReplicating
+	return l.clients.gate == decide.GateOpen || (l.data.accepted && l.lead.view.Self && l.importWatch.view == decide.ImportReplicating)
 }
 
 // trustData marks this node's data as verified and correct. It is called when the data has become
@@ -77,7 +77,8 @@ func (l *loop) trustData() {
 		return
 	}
 	l.log.Warn("this node is the leader although its rows differed: they are now authoritative", telemetry.KeyReason, l.data.difference())
-	if l.data.trustRows(); l.o.Findings != nil {
+	l.data.trustRows()
+	if l.o.Findings != nil {
 		l.o.Findings.Authoritative()
 	}
 }
@@ -93,7 +94,9 @@ func (d *data) difference() string {
 // skip records that the server has skipped a transaction.
 func (d *data) skip(reason string) {
 	d.applyFailed(reason, 0)
-	d.gap, d.preferred, d.keep = reason, false, true
+	d.gap = reason
+	d.preferred = false
+	d.keep = true
 }
 
 // found records the differences that are being repaired.

@@ -119,8 +119,16 @@ func (s *server) failed(k decide.Kind) {
 func (s *server) gone() {
 	s.run++
 	e := &s.view
-	e.Replica, e.ReplicaError, e.Writable, e.Dirty, e.Events, e.Applied = decide.ReplicaOff, "", false, false, false, false
-	e.Fenced, e.Retrying, e.Errant, s.counted = false, false, "", 0
+	e.Replica = decide.ReplicaOff
+	e.ReplicaError = ""
+	e.Writable = false
+	e.Dirty = false
+	e.Events = false
+	e.Applied = false
+	e.Fenced = false
+	e.Retrying = false
+	e.Errant = ""
+	s.counted = 0
 }
 
 func (s *server) killed() { s.view.State = decide.EngineStopping }
@@ -149,7 +157,9 @@ func (s *server) crashed(cause error, refused time.Duration, now time.Time) {
 
 // replaced records that the server has stopped and its data has been replaced.
 func (s *server) replaced() {
-	s.view.State, s.view.Crashes, s.view.Reason = decide.EngineStopped, 0, ""
+	s.view.State = decide.EngineStopped
+	s.view.Crashes = 0
+	s.view.Reason = ""
 	s.faults, s.replicaFail = 0, 0
 	s.applied, s.seen = appliedTracker{}, Observation{}
 }

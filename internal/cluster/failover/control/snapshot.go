@@ -81,7 +81,7 @@ func (s *Snapshot) InMode(readOnly bool) bool {
 	if !s.Serves() || v.ReadOnly != readOnly || v.Busy == decide.KindMakeWritable || v.Busy == decide.KindFence {
 		return false
 	}
-	return readOnly && v.Engine.Fenced || !readOnly && v.Engine.Writable
+	return (readOnly && v.Engine.Fenced) || (!readOnly && v.Engine.Writable)
 }
 
 // Intact reports whether this node's log and data are both intact, so that neither needs a rebuild.
@@ -106,7 +106,7 @@ func (s *Snapshot) State() api.State {
 	switch {
 	case v.Removed:
 		return api.StateRemoved
-	case v.Engine.Errant != "" || v.Engine.State == decide.EngineCrashed && v.Engine.Crashes > 1:
+	case v.Engine.Errant != "" || (v.Engine.State == decide.EngineCrashed && v.Engine.Crashes > 1):
 		return api.StateFaulty
 	case !v.Member && v.Role != 0:
 		return api.StateJoining

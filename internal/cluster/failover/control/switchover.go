@@ -51,7 +51,9 @@ func (p *requests) stop(at time.Time)       { p.stopping, p.stopAt = true, at }
 func (p *requests) accepted() bool          { return p.switchover != nil && p.switchover.accepted }
 
 func (p *requests) accept(target paxos.NodeID) {
-	p.switchover.accepted, p.switchover.target, p.quietAt = true, target, 0
+	p.switchover.accepted = true
+	p.switchover.target = target
+	p.quietAt = 0
 }
 
 // begin starts the first phase of a switchover, in which the target applies most of its backlog
@@ -73,7 +75,9 @@ func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time
 
 // approached records the result of the target's catch-up.
 func (s *switchover) approached(far bool, now time.Time) {
-	s.approach, s.far, s.drainUntil = nil, far, now.Add(s.drain)
+	s.approach = nil
+	s.far = far
+	s.drainUntil = now.Add(s.drain)
 	s.drainLimit = now.Add(until(s.deadline, now) / 2)
 }
 
@@ -102,7 +106,7 @@ func (p *requests) end() *switchover {
 // The result is also true if the member is the target of a switchover, and has confirmed directly
 // that it has applied the log that far.
 func (p *requests) hasApplied(id paxos.NodeID, applied paxos.Instance, alive bool) bool {
-	return alive && p.quietAt != 0 && applied >= p.quietAt || p.switchover != nil && p.switchover.appliedBy == id
+	return (alive && p.quietAt != 0 && applied >= p.quietAt) || (p.switchover != nil && p.switchover.appliedBy == id)
 }
 
 // at returns the switchover's state at the given time, for decide.View. It returns nil if no

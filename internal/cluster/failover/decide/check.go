@@ -117,7 +117,7 @@ func (c *checker) mayPromote() rule {
 func (c *checker) open() error {
 	v := c.v
 	err := verify(c.mayPromote(), rule{v.Lead.Lease, "no lease"}, rule{v.Engine.State == EngineRunning, "the server is not running"},
-		rule{v.Tail == TailAttached && (v.ReadOnly && v.Engine.Fenced || !v.ReadOnly && v.Engine.Writable), "wrong order"},
+		rule{v.Tail == TailAttached && ((v.ReadOnly && v.Engine.Fenced) || (!v.ReadOnly && v.Engine.Writable)), "wrong order"},
 		rule{!c.killed, "the server was killed"},
 		rule{v.Lead.HandingOver == 0, "leadership is being transferred"},
 		rule{v.Switch == nil || !v.Switch.Accepted, "a switchover is in progress"})

@@ -140,7 +140,7 @@ func (v *View) closeReason() string {
 		return fmt.Sprintf("epoch %d of node %d has begun", v.Epoch.Newest, v.Epoch.Node)
 	case v.Engine.Errant != "":
 		return "the server has diverged"
-	case !v.Engine.Applied || v.Engine.Replica != ReplicaOff || !v.Engine.Writable && !v.Engine.Fenced:
+	case !v.Engine.Applied || v.Engine.Replica != ReplicaOff || (!v.Engine.Writable && !v.Engine.Fenced):
 		return "the server is not the master"
 	case v.Lead.HandingOver != 0:
 		return "leadership is being transferred"
@@ -375,7 +375,7 @@ func (p *plan) candidacy() {
 	_, severe := v.severe()
 	want := Candidacy{Electable: v.Member && v.Role == paxos.Voter && !v.Stopping && !severe &&
 		v.Engine.State == EngineRunning && v.Engine.Errant == "" && !v.replacingData() && v.Ineligible() == "" &&
-		(v.Lead.Self || !v.FailoverBlocked && (v.Engine.Replica == ReplicaRunning || v.Engine.Retrying) && !(v.Rebuild.Unverified && v.hasBetterCandidate()))}
+		(v.Lead.Self || (!v.FailoverBlocked && (v.Engine.Replica == ReplicaRunning || v.Engine.Retrying) && !(v.Rebuild.Unverified && v.hasBetterCandidate())))}
 	if want.Electable && !v.Lead.Self {
 		want.Delay = min(maxDelay, time.Duration(v.Engine.Behind)*time.Second/applyRate).Truncate(delayStep)
 		want.Delay = min(maxDelay, want.Delay+time.Duration(v.Rank)*rankDelay)

@@ -21,7 +21,8 @@ func (v *View) electableIn(target Peer) time.Duration {
 		if p.ID == v.Self || p.Role == paxos.Learner {
 			continue
 		}
-		if voters++; p.Alive {
+		voters++
+		if p.Alive {
 			waits = append(waits, p.ElectableIn)
 		}
 	}

@@ -25,7 +25,9 @@ func TestSwitchoverWaitsForRestartedMembers(t *testing.T) {
 		"the preferred member is too late": {[]time.Duration{late, 0}, 0, 2, "accept 3"},
 	} {
 		v := View{Self: 1, Gate: GateOpen, Switch: &Switchover{Target: c.target, Left: 15 * time.Second}}
-		v.Lead.Self, v.Epoch.State, v.Epoch.Node = true, EpochChosen, 1
+		v.Lead.Self = true
+		v.Epoch.State = EpochChosen
+		v.Epoch.Node = 1
 		for i, barred := range c.barred {
 			peer := Peer{ID: paxos.NodeID(i + 2), Role: paxos.Voter, Alive: true, Electable: true, ElectableIn: barred}
 			if peer.ID != c.preferred {

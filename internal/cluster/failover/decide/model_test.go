@@ -59,7 +59,11 @@ func (m *model) engineGone() {
 		m.v.Epoch.State = EpochEnded
 	}
 	e := &m.v.Engine
-	e.Replica, e.Writable, e.Dirty, e.Events, e.Applied = ReplicaOff, false, false, false, false
+	e.Replica = ReplicaOff
+	e.Writable = false
+	e.Dirty = false
+	e.Events = false
+	e.Applied = false
 	e.Fenced = false
 }
 
@@ -74,9 +78,13 @@ func (m *model) done() {
 	case KindFetchCopy:
 		v.Rebuild.Ready = true
 	case KindSetAside:
-		v.Rebuild, e.State, e.Crashes = Rebuild{}, EngineStopped, 0
+		v.Rebuild = Rebuild{}
+		e.State = EngineStopped
+		e.Crashes = 0
 	case KindAdoptCopy:
-		v.Rebuild, e.State, e.Errant = Rebuild{}, EngineStopped, ""
+		v.Rebuild = Rebuild{}
+		e.State = EngineStopped
+		e.Errant = ""
 	case KindRepositionLog:
 		v.Rebuild.Need = NeedNothing
 	case KindStartReplica:
@@ -95,7 +103,9 @@ func (m *model) done() {
 	case KindFence:
 		e.Writable, e.Fenced = false, true
 	case KindMakeReadOnly:
-		e.Writable, e.Fenced, e.Dirty = false, false, false
+		e.Writable = false
+		e.Fenced = false
+		e.Dirty = false
 	case KindEnableEvents:
 		e.Events = true
 	case KindDisableEvents:
@@ -136,13 +146,17 @@ func (m *model) set(key string, vals []string) error {
 	case "member":
 		v.Member, v.Role = yes, paxos.Voter
 	case "removed":
-		v.Member, v.Role, v.Removed = false, 0, true
+		v.Member = false
+		v.Role = 0
+		v.Removed = true
 	case "role":
 		v.Member, v.Role = true, map[string]paxos.Role{"voter": paxos.Voter, "witness": paxos.Witness, "learner": paxos.Learner}[val]
 	case "leader":
 		v.Lead = Lead{Leader: paxos.NodeID(n)}
 		if v.Lead.Leader == v.Self && n != 0 {
-			v.Lead.Self, v.Lead.Ready, v.Lead.Lease = true, true, true
+			v.Lead.Self = true
+			v.Lead.Ready = true
+			v.Lead.Lease = true
 		}
 		v.Epoch.State, v.Epoch.Own = EpochNone, 0 // a new ballot resets the epoch
 	case "wants":
@@ -154,7 +168,9 @@ func (m *model) set(key string, vals []string) error {
 	case "handed-over":
 		v.Lead.HandingOver = 0
 	case "chosen": // this node's epoch was read back from the log
-		v.Epoch.State, v.Epoch.Newest, v.Epoch.Node = EpochChosen, v.Epoch.Own, v.Self
+		v.Epoch.State = EpochChosen
+		v.Epoch.Newest = v.Epoch.Own
+		v.Epoch.Node = v.Self
 	case "newest":
 		v.Epoch.Newest = n
 	case "by":
@@ -170,7 +186,10 @@ func (m *model) setMore(key, val string, n uint64, yes bool, d time.Duration) er
 	switch key {
 	case "crashed":
 		m.engineGone()
-		v.Busy, v.Engine.State, v.Engine.Wait, v.Engine.Reason = "", EngineCrashed, d, "signal: killed"
+		v.Busy = ""
+		v.Engine.State = EngineCrashed
+		v.Engine.Wait = d
+		v.Engine.Reason = "signal: killed"
 		v.Engine.Crashes++
 	case "stopped":
 		v.Engine.State, v.Engine.Wait = EngineStopped, 0

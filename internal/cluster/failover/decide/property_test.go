@@ -169,7 +169,9 @@ func TestRandomScenarios(t *testing.T) {
 			}
 			m.disturb(t)
 		}
-		m.v.Peers, m.v.Lead.HandingOver, m.v.Engine.Wait = nil, 0, 0
+		m.v.Peers = nil
+		m.v.Lead.HandingOver = 0
+		m.v.Engine.Wait = 0
 		if !m.v.Lead.Self {
 			_ = m.set("leader", []string{"1"})
 			m.v.Engine.Applied = false
@@ -199,11 +201,15 @@ func TestRandomScenarios(t *testing.T) {
 func TestBacklogDoesNotCauseEndlessLeadershipTransfers(t *testing.T) {
 	const tick, most = 250 * time.Millisecond, 100_000
 	rapid.Check(t, func(t *rapid.T) {
-		backlog, announced, current := map[paxos.NodeID]uint64{}, map[paxos.NodeID]uint64{}, map[paxos.NodeID]bool{}
+		backlog := map[paxos.NodeID]uint64{}
+		announced := map[paxos.NodeID]uint64{}
+		current := map[paxos.NodeID]bool{}
 		for id := paxos.NodeID(1); id <= 3; id++ {
 			backlog[id] = uint64(rapid.IntRange(0, most).Draw(t, "lack"))
 		}
-		leader, lagging, changes := paxos.NodeID(1), time.Duration(0), 0
+		leader := paxos.NodeID(1)
+		lagging := time.Duration(0)
+		changes := 0
 		for range 60 {
 			for id := range backlog {
 				done := uint64(rapid.SampledFrom([]int{0, 10, 500, 20_000}).Draw(t, "executed"))
@@ -230,7 +236,9 @@ func TestBacklogDoesNotCauseEndlessLeadershipTransfers(t *testing.T) {
 				case backlog[leader] == 0 || backlog[h.To] >= backlog[leader]:
 					t.Fatalf("transfer from a backlog of %d to one of %d", backlog[leader], backlog[h.To])
 				default:
-					leader, lagging, current = h.To, 0, map[paxos.NodeID]bool{}
+					leader = h.To
+					lagging = 0
+					current = map[paxos.NodeID]bool{}
 					changes++
 				}
 			}

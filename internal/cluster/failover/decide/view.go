@@ -393,7 +393,7 @@ func (v *View) HasHealthyPeer() bool {
 // hasBetterCandidate reports whether a live member with verified data is the master or could lead.
 func (v *View) hasBetterCandidate() bool {
 	return slices.ContainsFunc(v.Peers, func(p Peer) bool {
-		return p.Role == paxos.Voter && p.Alive && (p.Electable && !p.Deprioritized || p.Gate)
+		return p.Role == paxos.Voter && p.Alive && ((p.Electable && !p.Deprioritized) || p.Gate)
 	})
 }
 
@@ -464,7 +464,7 @@ func (v *View) lessLaggedPeer() paxos.NodeID {
 	}
 	wary := v.deprioritized()
 	return v.bestOf(func(p Peer) bool {
-		enough := p.Behind == 0 || p.Behind <= e.Behind/4 && e.Behind-p.Behind >= MinBacklogAdvantage
+		enough := p.Behind == 0 || (p.Behind <= e.Behind/4 && e.Behind-p.Behind >= MinBacklogAdvantage)
 		return p.Current && enough && (wary || !p.Deprioritized)
 	})
 }

@@ -124,7 +124,7 @@ func (f *flow) chosen(i paxos.Instance, n int) {
 // second. It returns 0 if neither is set.
 func (f *flow) effectiveRate() int64 {
 	rate, pace := f.rate.Load(), f.pace.rate.Load()
-	if rate == 0 || pace != 0 && pace < rate {
+	if rate == 0 || (pace != 0 && pace < rate) {
 		return pace
 	}
 	return rate
@@ -156,7 +156,14 @@ func (f *flow) reset() {
 	f.rate.Store(0)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.newest, f.samples, f.dropped, f.followers, f.lag, f.throttledFor, f.held, f.ahead = sample{}, nil, false, nil, 0, 0, time.Time{}, time.Time{}
+	f.newest = sample{}
+	f.samples = nil
+	f.dropped = false
+	f.followers = nil
+	f.lag = 0
+	f.throttledFor = 0
+	f.held = time.Time{}
+	f.ahead = time.Time{}
 }
 
 // update evaluates the followers' progress and sets the rate limit.
@@ -170,11 +177,15 @@ func (f *flow) update(now time.Time, limit time.Duration, list []progress) {
 	f.lag, f.throttledFor = 0, 0
 	rate, least := int64(0), int64(0)
 	if best != nil {
-		f.lag, rate, least = best.lag, best.allowedRate(limit, minRateFactor), int64(minRateFactor*best.rate)
+		f.lag = best.lag
+		rate = best.allowedRate(limit, minRateFactor)
+		least = int64(minRateFactor * best.rate)
 	}
 	if next != nil {
 		if r := next.allowedRate(arrivingLag, arrivingRateFactor); r > least && (rate == 0 || r < rate) {
-			rate, f.throttledFor, f.held = r, next.id, now
+			rate = r
+			f.throttledFor = next.id
+			f.held = now
 		}
 	}
 	f.rate.Store(rate)
@@ -229,7 +240,7 @@ func (f *flow) updateFollowers(limit time.Duration, list []progress) {
 func (f *flow) leastLagged(suits func(*follower) bool) *follower {
 	var best *follower
 	for _, m := range f.followers {
-		if suits(m) && (best == nil || m.lag < best.lag || m.lag == best.lag && m.id < best.id) {
+		if suits(m) && (best == nil || m.lag < best.lag || (m.lag == best.lag && m.id < best.id)) {
 			best = m
 		}
 	}
@@ -239,7 +250,9 @@ func (f *flow) leastLagged(suits func(*follower) bool) *follower {
 // updateFollower updates one follower's rate and lag from its announced progress. mu is held.
 func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 	if len(f.samples) == 0 {
-		m.progress, m.from, m.moved = s, s, s.at
+		m.progress = s
+		m.from = s
+		m.moved = s.at
 		return
 	}
 	window := time.Duration(1)
@@ -280,7 +293,7 @@ func (f *flow) updateFollower(m *follower, s progress, limit time.Duration) {
 	// A follower counts as caught up if two conditions hold. It must have reached the log position
 	// of the oldest sample in f.samples, and its lag must be within the limit. The second condition
 	// is waived shortly after this node has become the master, until the first sample expires.
-	m.near = m.near || s.applied >= f.samples[0].through && (!f.dropped || m.lag <= limit)
+	m.near = m.near || (s.applied >= f.samples[0].through && (!f.dropped || m.lag <= limit))
 }
 
 // bytesAt returns the cumulative size of the log through the given position. For a position before

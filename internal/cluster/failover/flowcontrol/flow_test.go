@@ -138,7 +138,8 @@ func TestCommitsAreNotThrottledWhileFollowersKeepUp(t *testing.T) {
 	r.demand = 0 // an idle period, then a burst: idle time does not count as lag
 	r.run(time.Minute)
 	r.demand = 9e6
-	if r.run(10 * time.Second); r.f.waited > 0 {
+	r.run(10 * time.Second)
+	if r.f.waited > 0 {
 		t.Errorf("a burst waited %v", r.f.waited)
 	}
 }
@@ -180,7 +181,8 @@ func TestThrottlingLetsClonedMemberCatchUp(t *testing.T) {
 		"all keep up but for it": {10e6, 5e6, 6e6, time.Minute, 3.6e6},
 	} {
 		r := newFlowRun(5 * time.Second)
-		if r.speed[2] = c.follower; c.follower == 0 {
+		r.speed[2] = c.follower
+		if c.follower == 0 {
 			delete(r.speed, 2)
 		}
 		r.demand = c.demand
@@ -201,7 +203,8 @@ func TestThrottlingLetsClonedMemberCatchUp(t *testing.T) {
 		}
 		r.arriving[4] = 1
 		for range 60 { // the member stays caught up while its rows are verified and it gets its role
-			if r.run(time.Second); r.lag(4) > peers.NearLag {
+			r.run(time.Second)
+			if r.lag(4) > peers.NearLag {
 				t.Fatalf("%s: %v behind after it was near", name, r.lag(4))
 			}
 		}
@@ -235,7 +238,9 @@ func TestThrottlingForClonedMemberKeepsMinimumWriteRate(t *testing.T) {
 	for _, late := range []time.Duration{0, 1200 * time.Millisecond} {
 		for _, demand := range []float64{5e6, 20e6} {
 			r := newFlowRun(5 * time.Second)
-			r.speed[2], r.demand, r.late = 6e6, demand, int(late/flowStep)
+			r.speed[2] = 6e6
+			r.demand = demand
+			r.late = int(late / flowStep)
 			r.run(2 * time.Minute)
 			r.speed[4], r.arriving = 5e6, map[paxos.NodeID]int{4: 400}
 			r.applied[4] = float64(r.count) - 120*r.speed[4]/float64(r.value)
@@ -319,7 +324,8 @@ func TestReelectedMasterIgnoresFollowerWithHugeBacklog(t *testing.T) {
 	r.speed[2], r.demand = 5e6, 0
 	r.run(time.Second) // this node becomes the master again
 	r.demand = 20e6
-	if r.run(30 * time.Second); r.f.waited > 0 {
+	r.run(30 * time.Second)
+	if r.f.waited > 0 {
 		t.Errorf("for one that is far away commits were held up for %v", r.f.waited)
 	}
 }
@@ -348,7 +354,9 @@ func TestThrottlingConsidersMembersThatCouldBecomeMaster(t *testing.T) {
 	says := func(state api.State, able bool) peers.Announcement {
 		return peers.Announcement{Boot: "b", Seq: 1, Electable: able, Member: api.MemberStatus{State: state}}
 	}
-	master, good, proving := says(api.StateMaster, true), says(api.StateFollower, true), says(api.StateVerifying, false)
+	master := says(api.StateMaster, true)
+	good := says(api.StateFollower, true)
+	proving := says(api.StateVerifying, false)
 	ill := says(api.StateFollower, false)
 	copying := says(api.StateStarting, true)
 	copying.Member.Rebuild = &api.RebuildProgress{}
@@ -477,7 +485,8 @@ func TestStepDownAndShutdownBypassThrottling(t *testing.T) {
 		total := time.Duration(0)
 		for range 100 {
 			d := propose()
-			if total += d; d > maxDelay {
+			total += d
+			if d > maxDelay {
 				t.Errorf("a value waits %v", d)
 			}
 		}

@@ -54,7 +54,8 @@ func TestPreferredZoneMustContainVoter(t *testing.T) {
 			t.Errorf("%q: got %v", zone, got)
 		}
 	}
-	if members[1].Heard = -1; PreferenceProblems(members, "x") != nil {
+	members[1].Heard = -1
+	if PreferenceProblems(members, "x") != nil {
 		t.Error("a problem is reported although the zone of a voter is unknown")
 	}
 }
@@ -104,7 +105,8 @@ func TestOnlyHealthyFollowerWithLowLagCanTakeOver(t *testing.T) {
 		func(a *peers.Announcement) { a.Member.ConcurrentAlter = &api.Operation{} },
 	} {
 		an := peers.Announcement{Electable: true, Near: true, Member: api.MemberStatus{State: api.StateFollower}}
-		if change(&an); canTakeOver(&an) != (i == 0) {
+		change(&an)
+		if canTakeOver(&an) != (i == 0) {
 			t.Errorf("wrong result for %+v", an)
 		}
 	}
@@ -115,7 +117,8 @@ func TestNewPreferenceOverridesManuallyChosenMaster(t *testing.T) {
 	if got := pinned(s); got != 2 {
 		t.Errorf("pinned to %d, want 2", got)
 	}
-	if s.Values[config.PreferZoneKey] = (journal.Setting{Instance: 11}); pinned(s) != 0 {
+	s.Values[config.PreferZoneKey] = (journal.Setting{Instance: 11})
+	if pinned(s) != 0 {
 		t.Error("the pin has outlasted a new preference")
 	}
 }

@@ -162,7 +162,9 @@ func (p *Preference) members() []member {
 		if m.ID == p.o.Self {
 			d.series = install.Series(p.o.Engine)
 		} else if an, alive := p.o.Peers.Alive(m.ID); alive && p.o.Peers.Reaches(m.ID) {
-			d.boot, d.state, d.fit = an.Member.Boot, an.Member.State, m.Role == paxos.Voter && d.rank < own && canTakeOver(&an)
+			d.boot = an.Member.Boot
+			d.state = an.Member.State
+			d.fit = m.Role == paxos.Voter && d.rank < own && canTakeOver(&an)
 			if m.Role != paxos.Witness {
 				d.series = install.Series(an.Member.Engine.Version)
 			}

@@ -194,7 +194,10 @@ func (k *Keeper) configure(ctx context.Context, address netip.Addr, reason strin
 		k.stopListening()
 	}
 	now := time.Now()
-	k.address, k.link, k.stopListening, k.nextInspect = address, nil, nil, now
+	k.address = address
+	k.link = nil
+	k.stopListening = nil
+	k.nextInspect = now
 	k.notBefore = now.Add(renewEvery) // wait, because other members see the new setting slightly later
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -211,7 +214,8 @@ func (k *Keeper) inspect(ctx context.Context, v View, now time.Time) {
 		if err == nil && k.stopListening == nil {
 			k.stopListening, err = k.o.Listen(ctx, k.address)
 		}
-		if k.link, k.nextInspect = link, now.Add(inspectEvery); err != nil {
+		k.link, k.nextInspect = link, now.Add(inspectEvery)
+		if err != nil {
 			k.link = nil
 		}
 		k.setUnable(err)
@@ -235,7 +239,8 @@ func (k *Keeper) reasonToResign(v View, now time.Time) string {
 	if v.Leader != k.o.Self || !otherRouted || !t.holding {
 		t.idle = time.Time{}
 	} else if !now.Before(t.nextUseCheck) {
-		if t.nextUseCheck = now.Add(renewEvery); t.link.InUse() {
+		t.nextUseCheck = now.Add(renewEvery)
+		if t.link.InUse() {
 			t.idle, t.nextUseCheck = time.Time{}, now.Add(idleLimit) // check less often, because InUse reads all of the machine's connections
 		} else if t.idle.IsZero() {
 			t.idle = now
@@ -291,7 +296,9 @@ func (k *Keeper) acquire(v View) error {
 	if owner != nil || time.Now().After(t.expires) {
 		return nil
 	}
-	t.holding, t.nextProbe, k.sessionsRemain = true, time.Now().Add(announceEvery), false
+	t.holding = true
+	t.nextProbe = time.Now().Add(announceEvery)
+	k.sessionsRemain = false
 	if err := k.renew(v); err != nil {
 		return err
 	}

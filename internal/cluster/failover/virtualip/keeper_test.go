@@ -107,7 +107,7 @@ func (s *simulation) start(id paxos.NodeID) {
 		Find:   func(netip.Addr) (_ Interface, err error) { p.run(func() { err = m.unusable }); return p, err },
 		Listen: func(context.Context, netip.Addr) (func(), error) { return func() {}, nil },
 		Disconnect: func(netip.Addr) {
-			p.run(func() { m.sessions, m.notified = false, m.notified || m.sessions && time.Now().Before(m.expires) })
+			p.run(func() { m.sessions, m.notified = false, m.notified || (m.sessions && time.Now().Before(m.expires)) })
 		},
 		Acquired: func(netip.Addr, paxos.NodeID) { p.run(func() { s.acquired++ }) },
 	})
@@ -140,7 +140,9 @@ func (p *process) call(ctx context.Context, to paxos.NodeID, r Request) (Respons
 	var lag time.Duration
 	p.run(func() {
 		m := p.s.machines[to]
-		target, old, lag = m.process, m.oldRelease, m.lag[p.id]
+		target = m.process
+		old = m.oldRelease
+		lag = m.lag[p.id]
 		lost = p.dead || target == nil || target.dead || m.isolated || p.s.machines[p.id].isolated
 	})
 	if old {
@@ -186,7 +188,7 @@ func (p *process) InUse() (is bool)          { p.run(func() { is = p.s.inUse });
 func (p *process) Probe() (owner net.HardwareAddr, err error) {
 	time.Sleep(120 * time.Millisecond)
 	p.run(func() {
-		if p.s.foreign || !p.s.deaf && slices.ContainsFunc(p.s.holders(), func(id paxos.NodeID) bool { return id != p.id }) {
+		if p.s.foreign || (!p.s.deaf && slices.ContainsFunc(p.s.holders(), func(id paxos.NodeID) bool { return id != p.id })) {
 			owner = net.HardwareAddr{2, 0, 0, 0, 0, 1}
 		}
 	})
@@ -208,7 +210,8 @@ func (s *simulation) expect(after time.Duration, want ...paxos.NodeID) {
 	s.t.Helper()
 	time.Sleep(after)
 	var got []paxos.NodeID
-	if s.with(func() { got = s.holders() }); !slices.Equal(got, want) {
+	s.with(func() { got = s.holders() })
+	if !slices.Equal(got, want) {
 		s.t.Fatalf("after %v, the holders are %v, want %v", after, got, want)
 	}
 }
@@ -279,13 +282,22 @@ func TestVirtualIPStaysInPlaceDuringFailover(t *testing.T) {
 	simulate(t, voters(3), func(s *simulation) {
 		s.expect(3*time.Second, 3)
 		s.kill(1)
-		s.with(func() { s.leader, s.machines[2].unrouted, s.machines[3].unrouted = 0, true, true })
+		s.with(func() {
+			s.leader = 0
+			s.machines[2].unrouted = true
+			s.machines[3].unrouted = true
+		})
 		s.expect(time.Minute, 3)
-		s.with(func() { s.leader, s.machines[2].unrouted, s.machines[3].unrouted = 3, false, false })
+		s.with(func() {
+			s.leader = 3
+			s.machines[2].unrouted = false
+			s.machines[3].unrouted = false
+		})
 		s.start(1)
 		s.expect(time.Minute, 3)
 		s.with(func() {
-			if s.inUse = false; s.acquired != 1 {
+			s.inUse = false
+			if s.acquired != 1 {
 				s.t.Errorf("the address was acquired %d times", s.acquired)
 			}
 		})
@@ -312,16 +324,25 @@ func TestNodeClosesSessionsAfterLosingVirtualIP(t *testing.T) {
 		expectSessions := func(id paxos.NodeID, open, notified bool) {
 			s.t.Helper()
 			var got machine
-			if s.with(func() { got = *s.machines[id] }); got.sessions != open || got.notified != notified {
+			s.with(func() { got = *s.machines[id] })
+			if got.sessions != open || got.notified != notified {
 				s.t.Fatalf("member %d: sessions are open: %v, clients were notified: %v", id, got.sessions, got.notified)
 			}
 		}
 		s.with(func() { s.machines[1].unusable = hostaddr.ErrNoNetwork })
 		s.expect(3*time.Second, 3)
-		s.with(func() { s.machines[3].sessions, s.machines[1].isolated, s.machines[2].isolated = true, true, true })
+		s.with(func() {
+			s.machines[3].sessions = true
+			s.machines[1].isolated = true
+			s.machines[2].isolated = true
+		})
 		s.expect(3 * time.Second)
 		expectSessions(3, true, false) // the sessions stay open, because this member may get the address back
-		s.with(func() { s.machines[1].isolated, s.machines[2].isolated, s.machines[3].isolated = false, false, true })
+		s.with(func() {
+			s.machines[1].isolated = false
+			s.machines[2].isolated = false
+			s.machines[3].isolated = true
+		})
 		s.expect(5*time.Second, 2)
 		s.with(func() { s.machines[3].isolated = false })
 		s.expect(2*time.Second, 2)
@@ -367,7 +388,11 @@ func TestAddressConflictsAndMisconfigurationAreReported(t *testing.T) {
 		s.expectProblems(3, "conflict")
 		s.expectProblems(1, "differs")
 
-		s.with(func() { s.foreign, s.machines[2].oldRelease, s.machines[2].address = false, true, netip.Addr{} })
+		s.with(func() {
+			s.foreign = false
+			s.machines[2].oldRelease = true
+			s.machines[2].address = netip.Addr{}
+		})
 		s.expect(6 * time.Second)
 		s.expectProblems(3, "unassigned")
 	})
@@ -381,7 +406,8 @@ func TestLeaseAlonePreventsDuplicateVirtualIP(t *testing.T) {
 		simulate(t, voters(n), func(s *simulation) {
 			s.with(func() { s.deaf = true })
 			for range 60 {
-				switch id := paxos.NodeID(1 + chance.IntN(n)); chance.IntN(3) {
+				id := paxos.NodeID(1 + chance.IntN(n))
+				switch chance.IntN(3) {
 				case 0:
 					s.kill(id)
 					s.start(id)

@@ -60,7 +60,9 @@ func (k *Keeper) ask(ctx context.Context, v View, r Request) bool {
 // It then waits for a member only if awaited(id) is true.
 func (k *Keeper) askAwaiting(ctx context.Context, v View, r Request, awaited func(paxos.NodeID) bool) bool {
 	k.seq++
-	r.Boot, r.Seq, r.Address = k.o.Boot, k.seq, k.address
+	r.Boot = k.o.Boot
+	r.Seq = k.seq
+	r.Address = k.address
 	own, _ := k.Vote(ctx, k.o.Self, r) // never fails
 	type vote struct {
 		from    paxos.Member
@@ -116,7 +118,9 @@ func (k *Keeper) call(ctx context.Context, to paxos.NodeID, r Request) bool {
 // because its client sessions survive if it regains the address.
 func (k *Keeper) turn(v View) time.Time {
 	k.mu.Lock()
-	grantee, until, holder := k.voter.grantee, k.voter.until, k.voter.holder
+	grantee := k.voter.grantee
+	until := k.voter.until
+	holder := k.voter.holder
 	k.mu.Unlock()
 	if grantee == k.o.Self {
 		return k.notBefore

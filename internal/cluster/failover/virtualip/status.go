@@ -72,7 +72,9 @@ func (k *Keeper) noteMismatch(from paxos.NodeID, address netip.Addr, now time.Ti
 	if now.Sub(f.otherAt) > conflictGrace {
 		f.otherSince = now
 	}
-	f.other, f.otherFrom, f.otherAt = address, from, now
+	f.other = address
+	f.otherFrom = from
+	f.otherAt = now
 }
 
 // Status returns the address and its holder, as far as this node knows. It returns nil if no

@@ -69,7 +69,9 @@ func (v *voter) vote(from paxos.NodeID, r Request, now time.Time) bool {
 		return true
 	}
 	if r.Holding {
-		v.holder, v.address, v.heldUntil = from, r.Address, now.Add(r.For)
+		v.holder = from
+		v.address = r.Address
+		v.heldUntil = now.Add(r.For)
 	}
 	if v.grantee != from && now.Before(v.until) {
 		return false

@@ -90,10 +90,11 @@ func (w *Warmer) fetch(ctx context.Context) (*snapshot, error) {
 	s := &snapshot{}
 	for range maxEncoded / chunkBytes {
 		chunk, err := w.o.AskMaster(ctx, Request{Known: w.loaded, Offset: uint(len(s.data))})
-		if err != nil || chunk.Version == "" || s.version != "" && chunk.Version != s.version {
+		if err != nil || chunk.Version == "" || (s.version != "" && chunk.Version != s.version) {
 			return nil, err
 		}
-		if s.version, s.data = chunk.Version, append(s.data, chunk.Data...); chunk.Last {
+		s.version, s.data = chunk.Version, append(s.data, chunk.Data...)
+		if chunk.Last {
 			return s, nil
 		}
 	}

@@ -109,7 +109,7 @@ func (w *Warmer) refresh(ctx context.Context) error {
 // Loading such pages would only keep the followers' disks busy.
 func (w *Warmer) save(ctx context.Context) error {
 	turnover, err := w.o.Pool.PagesLoaded(ctx)
-	if err != nil || w.settled && turnover == w.turnover {
+	if err != nil || (w.settled && turnover == w.turnover) {
 		return err
 	}
 	pages, err := w.o.Pool.Save(ctx)

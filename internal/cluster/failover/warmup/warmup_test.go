@@ -65,7 +65,11 @@ func (p *fakePool) Describe(_ context.Context, pages sqladmin.PageSet) (sqladmin
 }
 
 func (p *fakePool) Load(ctx context.Context, set sqladmin.WorkingSet) error {
-	p.with(func() { p.pages, p.loads, p.size = set.Pages, p.loads+1, p.size+p.growth })
+	p.with(func() {
+		p.pages = set.Pages
+		p.loads = p.loads + 1
+		p.size = p.size + p.growth
+	})
 	return retry.Sleep(ctx, p.loadTime)
 }
 
@@ -87,7 +91,10 @@ func largeSet(seed byte) sqladmin.PageSet {
 
 func TestFollowersLoadMasterPagesAndPauseAfterSlowLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		source, fast, slow, disabled := &fakePool{}, &fakePool{}, &fakePool{loadTime: time.Minute}, &fakePool{unavailable: true}
+		source := &fakePool{}
+		fast := &fakePool{}
+		slow := &fakePool{loadTime: time.Minute}
+		disabled := &fakePool{unavailable: true}
 		source.set(sqladmin.PageSet{"shop/orders": {1}})
 		master := warmer(source, nil)
 		go master.Run(t.Context())

@@ -37,7 +37,8 @@ func TestStatementStatisticsMatchModel(t *testing.T) {
 	text := strings.Repeat("é", 600)
 	server, now := map[string]diagnostics.Digest{}, start
 	for round := range 400 {
-		if now = now.Add(time.Duration(1+rng.IntN(1+rng.IntN(1200))) * time.Second); rng.IntN(100) == 0 {
+		now = now.Add(time.Duration(1+rng.IntN(1+rng.IntN(1200))) * time.Second)
+		if rng.IntN(100) == 0 {
 			clear(server)
 		}
 		for i := range 60 {
@@ -65,14 +66,16 @@ func TestStatementStatisticsMatchModel(t *testing.T) {
 		var want, got struct{ executions, slow, seconds float64 }
 		for _, e := range all {
 			if !e.at.Before(q.From) && e.at.Before(q.To) {
-				if want.executions, want.seconds = want.executions+1, want.seconds+e.seconds; e.digest == "slow" {
+				want.executions, want.seconds = want.executions+1, want.seconds+e.seconds
+				if e.digest == "slow" {
 					want.slow++
 				}
 			}
 		}
 		list, ok := s.read(q, 1)
 		for _, x := range list {
-			if got.executions += float64(x.Executions); x.Digest == "slow" {
+			got.executions += float64(x.Executions)
+			if x.Digest == "slow" {
 				got.slow = float64(x.Executions)
 			}
 			for _, seconds := range x.Series {
@@ -82,7 +85,7 @@ func TestStatementStatisticsMatchModel(t *testing.T) {
 		if !ok || got.executions != want.executions || got.slow != want.slow || math.Abs(got.seconds-want.seconds) > 0.01 {
 			t.Fatalf("round %d, %+v: got %+v, want %+v", round, q, got, want)
 		}
-		if b, _ := json.Marshal(list); len(b) > transport.MaxCall || len(list) > 0 && len(list[0].Text) > maxText {
+		if b, _ := json.Marshal(list); len(b) > transport.MaxCall || (len(list) > 0 && len(list[0].Text) > maxText) {
 			t.Fatalf("an answer has %d bytes", len(b))
 		}
 	}
@@ -117,7 +120,8 @@ func TestClassificationOfStatementDigests(t *testing.T) {
 	} {
 		d := diagnostics.Digest{Schema: "shop", Text: text}
 		onMaster := identify(d)
-		if d.ReadOnly = true; onMaster.System || identify(d).System != applied {
+		d.ReadOnly = true
+		if onMaster.System || identify(d).System != applied {
 			t.Errorf("%s is misclassified", text)
 		}
 	}
@@ -131,7 +135,8 @@ func TestHistoryIsBoundedAndSurvivesARestart(t *testing.T) {
 		for id := range paxos.NodeID(9) {
 			members = append(members, api.MemberLoad{ID: id, Load: api.Load{Queries: float64(100 * (i % 2)), Connections: i % 30}, DiskFree: 1 << 40})
 		}
-		if old.add(now, members); end.Sub(now) <= time.Minute || end.Sub(now) > 2*time.Hour { // the simulated node is down between these two periods
+		old.add(now, members)
+		if end.Sub(now) <= time.Minute || end.Sub(now) > 2*time.Hour { // the simulated node is down between these two periods
 			restarted.add(now, members)
 		}
 	}
@@ -150,7 +155,8 @@ func TestHistoryIsBoundedAndSurvivesARestart(t *testing.T) {
 		}
 	}
 	back := now.Add(-time.Minute)
-	if old.add(back, nil); len(old.read(api.TimeRange{From: back, To: now}, now).Points) != 1 {
+	old.add(back, nil)
+	if len(old.read(api.TimeRange{From: back, To: now}, now).Points) != 1 {
 		t.Error("points from before the clock was set back lie in the future")
 	}
 }
@@ -174,7 +180,9 @@ func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 	for i := range wide {
 		wide[i] = 1000
 	}
-	before, end, r := heap(), start.Add(25*time.Hour), new(Recorder)
+	before := heap()
+	end := start.Add(25 * time.Hour)
+	r := new(Recorder)
 	for now := start; now.Before(end); now = now.Add(sampleEvery) {
 		r.history.add(now, members)
 	}
@@ -203,7 +211,8 @@ func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 	}
 	used := float64(heap()-before) / (1 << 20)
 	runtime.KeepAlive(r)
-	if t.Logf("%.1f MiB", used); used >= 30 {
+	t.Logf("%.1f MiB", used)
+	if used >= 30 {
 		t.Error("the history needs 30 MiB or more")
 	}
 }

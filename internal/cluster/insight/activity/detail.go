@@ -85,7 +85,8 @@ func (r *Recorder) Plan(ctx context.Context, q api.PlanQuery) (api.StatementPlan
 	res := api.StatementPlan{Unexplained: "no member has a sample; samples are kept only in the memory of mysqld"}
 	for _, m := range members {
 		var plan api.StatementPlan
-		if err = errUnreachable; m.Alive {
+		err = errUnreachable
+		if m.Alive {
 			call, cancel := context.WithTimeout(ctx, planTimeout)
 			err = r.o.Peers.Call(call, m.ID, callPlan, q, &plan)
 			cancel()
@@ -126,7 +127,9 @@ func (r *Recorder) ownPlan(ctx context.Context, _ paxos.NodeID, q api.PlanQuery)
 		res.Unexplained = "only the application's statements that read or change rows have a sample"
 		return res, nil
 	}
-	res.Sample, res.SampleTime, res.SampleSeconds = rowdata.Value(sample.Text), sample.Seen, sample.Seconds
+	res.Sample = rowdata.Value(sample.Text)
+	res.SampleTime = sample.Seen
+	res.SampleSeconds = sample.Seconds
 	plan, err := r.o.Server.Explain(ctx, sample)
 	if why, ok := errors.AsType[diagnostics.Unexplainable](err); ok {
 		res.Unexplained = string(why)

@@ -63,7 +63,8 @@ func uniqueStatement(prefix string, found []api.Statement, incomplete []string) 
 	}
 	s, digests := found[0], []string{}
 	for _, other := range found {
-		if digests = append(digests, other.Digest); other.Schema != s.Schema {
+		digests = append(digests, other.Digest)
+		if other.Schema != s.Schema {
 			s.Schema = ""
 		}
 		s.System = s.System && other.System

@@ -69,7 +69,8 @@ func (r *Recorder) copyMaster(ctx context.Context) {
 		var a topAnswer
 		call, cancel := context.WithTimeout(ctx, digestsEvery/2)
 		err := r.o.Peers.Call(call, members[i].ID, callTop, q, &a)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			r.mu.Lock()
 			r.masters.add(members[i].ID, q.From, a.Statements)
 			r.mu.Unlock()

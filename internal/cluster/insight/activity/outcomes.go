@@ -32,7 +32,9 @@ func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, sta
 		return events.Event{}, false
 	}
 	if members[i].Epoch != o.epoch {
-		o.epoch, o.since, o.reports = members[i].Epoch, now, 0
+		o.epoch = members[i].Epoch
+		o.since = now
+		o.reports = 0
 	}
 	if o.reports == len(reportAfter) {
 		o.reported = stats // discard the new counts, because the last change of master is too long ago to have caused them

@@ -94,7 +94,9 @@ type Recorder struct {
 // New returns a Recorder, and registers the calls that it answers for other members.
 func New(o Options) *Recorder {
 	r := &Recorder{o: o, started: time.Now(), sessions: sessionCache{self: o.Self, server: o.Server, clients: o.Proxy.Clients}}
-	r.statements.started, r.since, r.loadSaved = r.started, r.started, r.started
+	r.since = r.started
+	r.loadSaved = r.started
+	r.statements.started = r.started
 	r.explaining, r.restored = make(chan struct{}, 1), make(chan struct{})
 	peers.Handle(o.Peers, callPlan, r.ownPlan)
 	peers.Handle(o.Peers, callHistory, func(context.Context, paxos.NodeID, peers.Nothing) (json.RawMessage, error) {
@@ -279,10 +281,12 @@ func (r *Recorder) rank(ctx context.Context, q topQuery) (all ranking, incomplet
 		}
 		incomplete = append(incomplete, reply.Value.Incomplete...)
 		for _, s := range reply.Value.Statements {
-			if s.Truncated = truncated(s.Text); !strings.HasPrefix(s.Digest, q.Digest) {
+			s.Truncated = truncated(s.Text)
+			if !strings.HasPrefix(s.Digest, q.Digest) {
 				continue
 			}
-			if all.add(s.Statement, s); q.Digest != "" && s.Counts == nil {
+			all.add(s.Statement, s)
+			if q.Digest != "" && s.Counts == nil {
 				incomplete = append(incomplete, fmt.Sprintf("member %d runs an earlier release, which does not report executions over time", reply.Node))
 			}
 		}
@@ -301,7 +305,9 @@ func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.A
 	res := api.ActiveSessions{Sessions: []api.ActiveSession{}, Incomplete: failed}
 	for _, a := range answers {
 		res.Sessions, res.Incomplete = append(res.Sessions, a.Sessions...), append(res.Incomplete, a.Incomplete...)
-		res.Total, res.Running, res.Waiting = res.Total+a.Total, res.Running+a.Running, res.Waiting+a.Waiting
+		res.Total = res.Total + a.Total
+		res.Running = res.Running + a.Running
+		res.Waiting = res.Waiting + a.Waiting
 	}
 	slices.SortFunc(res.Sessions, byImportance)
 	res.Sessions = res.Sessions[:min(len(res.Sessions), q.Limit)]

@@ -74,7 +74,8 @@ func (m *ResourceMeter) AddTo(load *api.Load) *api.Load {
 
 func (m *ResourceMeter) measure(ctx context.Context) {
 	now, before := m.sample(ctx), m.last
-	if m.last = now; now.pid == 0 {
+	m.last = now
+	if now.pid == 0 {
 		m.latest.Store(nil)
 		return
 	}

@@ -119,7 +119,8 @@ func TestResourceUsageMatchesIndependentMeasurements(t *testing.T) {
 		{"buffer pool", *r.BufferPoolSize, b0.poolSize, b1.poolSize, 0},
 		{"used buffer pool", *r.BufferPoolUsed, min(b0.poolUsed, b1.poolUsed), max(b0.poolUsed, b1.poolUsed), 0.1 * b0.poolSize},
 	} {
-		if t.Logf("%s: %.2f; reference: %.2f to %.2f", c.name, c.got, c.low, c.high); c.got < c.low-c.slack || c.got > c.high+c.slack {
+		t.Logf("%s: %.2f; reference: %.2f to %.2f", c.name, c.got, c.low, c.high)
+		if c.got < c.low-c.slack || c.got > c.high+c.slack {
 			t.Errorf("%s differs from the reference", c.name)
 		}
 	}
@@ -175,7 +176,8 @@ func TestLoadHistoryOfNineMembersFitsInOneMessage(t *testing.T) {
 		h.add(now, members)
 	}
 	b, err := json.Marshal(&h)
-	if t.Log(len(b), "bytes"); err != nil || len(b) > transport.MaxCall {
+	t.Log(len(b), "bytes")
+	if err != nil || len(b) > transport.MaxCall {
 		t.Errorf("the limit is %d bytes: %v", transport.MaxCall, err)
 	}
 }

@@ -109,7 +109,8 @@ func count(res *api.ActiveSessions) {
 		if s.Internal {
 			continue
 		}
-		if res.Total++; s.Lock != "" {
+		res.Total++
+		if s.Lock != "" {
 			res.Waiting++
 		} else if running(s) {
 			res.Running++
@@ -128,7 +129,8 @@ func (c *sessionCache) addStatements(ctx context.Context, list []api.ActiveSessi
 	current, err := c.server.CurrentStatements(ctx, ids)
 	for i := range list {
 		s, now := &list[i], current[list[i].ID]
-		if s.Normalized = now.Normalized; len(now.Text) > len(s.Statement) {
+		s.Normalized = now.Normalized
+		if len(now.Text) > len(s.Statement) {
 			s.Statement = rowdata.Value(now.Text)
 		}
 		if now.Estimated > 0 {

@@ -54,7 +54,8 @@ func (c *contended) await(waiting int) (list api.ActiveSessions) {
 			return fmt.Errorf("%+v", list)
 		}
 		list, err = c.cache.read(c.t.Context())
-		if c.read = time.Now(); err != nil || list.Waiting != waiting {
+		c.read = time.Now()
+		if err != nil || list.Waiting != waiting {
 			return fmt.Errorf("%+v: %w", list, err)
 		}
 		return nil
@@ -140,7 +141,7 @@ func TestBlockingSessionsAreIdentifiedOnRealServer(t *testing.T) {
 		}
 		list := c.await(waiting)
 		if first, many := list.Sessions[0], waiting > diagnostics.MaxRowWaits; first.ID != holder ||
-			first.Suspect != many || !many && first.Blocks != waiting || many == (list.Incomplete == nil) {
+			first.Suspect != many || (!many && first.Blocks != waiting) || many == (list.Incomplete == nil) {
 			t.Errorf("%d waiting: %+v, %q", waiting, first, list.Incomplete)
 		}
 	}

@@ -33,7 +33,8 @@ func (w *readWindow) observe(now time.Time, reads map[uint64]uint64, followerRea
 	w.samples = append(w.samples, readSample{now, reads})
 	s := &api.SplitReads{FollowerReads: followerReads, Recent: map[paxos.NodeID]uint64{}}
 	for id, n := range reads {
-		if s.Reads += n; n > w.base[id] {
+		s.Reads += n
+		if n > w.base[id] {
 			s.Recent[paxos.NodeID(id)] = n - w.base[id]
 		}
 	}

@@ -150,7 +150,9 @@ func (s *statements) busiest(digests []diagnostics.Digest) []*diagnostics.Digest
 // add records how the digests have changed since the last call. It returns true if the server's
 // digest table has overflowed.
 func (s *statements) add(now time.Time, digests []diagnostics.Digest) (full bool) {
-	changed, last, readOnly := totals{}, make(map[digestKey]reading, len(digests)), false
+	changed := totals{}
+	last := make(map[digestKey]reading, len(digests))
+	readOnly := false
 	for _, d := range digests {
 		before := s.before(d)
 		// Treat the server as read-only if it was read-only in this sample or in the previous one.
@@ -173,7 +175,8 @@ func (s *statements) add(now time.Time, digests []diagnostics.Digest) (full bool
 	for i, r := range statementResolutions {
 		step := s.steps[i].current(r, now)
 		if *step == nil {
-			if *step = (totals{}); len(s.steps[i]) > 1 {
+			*step = (totals{})
+			if len(s.steps[i]) > 1 {
 				finished := &s.steps[i][len(s.steps[i])-2].Value
 				*finished = finished.trimmed(keptPerStep)
 			}
@@ -196,7 +199,7 @@ func identify(d diagnostics.Digest) api.Statement {
 	// Their default database does not identify them, because the applier uses the same default
 	// database as the client that ran the statement on the master.
 	applied := d.ReadOnly && appliedStatement.MatchString(text) && !temporaryTable.MatchString(text)
-	if applied || d.Schema == diagnostics.OwnSchema || d.Schema == "" && systemStatement.MatchString(text) || proxyStatement.MatchString(text) {
+	if applied || d.Schema == diagnostics.OwnSchema || (d.Schema == "" && systemStatement.MatchString(text)) || proxyStatement.MatchString(text) {
 		s.Schema, s.System = "", true
 	}
 	return s
@@ -256,7 +259,8 @@ func rankSteps(steps series[totals], q topQuery, member paxos.NodeID) []stats {
 			x := all.of(id.Value(), q.steps())
 			x.include(m)
 			x.Members = []paxos.NodeID{member}
-			if x.Series[at] += m.Seconds; q.Digest != "" {
+			x.Series[at] += m.Seconds
+			if q.Digest != "" {
 				x.Counts = extended(x.Counts, q.steps())
 				x.Counts[at] += m.Executions
 			}

@@ -70,7 +70,8 @@ func encodeSince[T any](files map[string][]byte, r ring, s series[T], node paxos
 		from := s[0].Start.Truncate(r.period())
 		to := from.Add(r.period())
 		steps := s.within(r.resolution, api.TimeRange{From: from, To: to})
-		if s = s[len(steps):]; to.After(since) {
+		s = s[len(steps):]
+		if to.After(since) {
 			file := int(from.Unix() / int64(r.period().Seconds()) % int64(r.files()))
 			files[r.name(file)], err = json.Marshal(savedSteps[T]{savedFormat, node, steps})
 		}
@@ -122,7 +123,8 @@ func writeFiles(dir string, files map[string][]byte) (failure error) {
 		b.Reset()
 		z.Reset(&b)
 		_, err := z.Write(content)
-		if err = errors.Join(err, z.Close()); b.Len() > maxFile {
+		err = errors.Join(err, z.Close())
+		if b.Len() > maxFile {
 			err = fmt.Errorf("write %s: %d bytes exceed the limit of %d", name, b.Len(), maxFile)
 		}
 		if err == nil {

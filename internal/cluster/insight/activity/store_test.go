@@ -40,8 +40,12 @@ func executions(r *Recorder, last time.Duration, now time.Time) (n uint64) {
 // how many statement executions the history should hold, and compares that number with the saved
 // history.
 func TestHistorySurvivesCrashesWithoutCountingTwice(t *testing.T) {
-	rng, dir, now := mathrand.New(mathrand.NewPCG(2, 2)), t.TempDir(), start
-	r, load, recorded := restarted(dir, 1, now), history{}, map[time.Time]uint64{}
+	rng := mathrand.New(mathrand.NewPCG(2, 2))
+	dir := t.TempDir()
+	now := start
+	r := restarted(dir, 1, now)
+	load := history{}
+	recorded := map[time.Time]uint64{}
 	var d diagnostics.Digest
 	for round := range 40 {
 		since := now
@@ -54,7 +58,8 @@ func TestHistorySurvivesCrashesWithoutCountingTwice(t *testing.T) {
 			d = diagnostics.Digest{Digest: "abcd", Text: "SELECT ?", FirstSeen: float64(since.Unix() + 2)}
 		}
 		n := 1 + rng.Uint64N(100)
-		if d.Count += n; !agentCrashed || serverCrashed {
+		d.Count += n
+		if !agentCrashed || serverCrashed {
 			recorded[now] = n
 		}
 		members := []api.MemberLoad{{ID: 1, Load: api.Load{Queries: float64(round)}}}
@@ -149,7 +154,8 @@ func TestDiskUseIsBounded(t *testing.T) {
 	for i := range statementResolutions {
 		files += statementRing(i).files()
 	}
-	if t.Logf("%d files", files); files*maxFile > 20<<20 {
+	t.Logf("%d files", files)
+	if files*maxFile > 20<<20 {
 		t.Error("the history can take more than 20 MiB")
 	}
 }
@@ -164,7 +170,10 @@ func TestLatencyPercentilesCoverOnlyRequestedTimeRange(t *testing.T) {
 		fast, slow uint64
 		measured   bool
 	}{{1000, 0, true}, {94, 6, true}, {0, 500, false}, {0, 500, true}, {100, 0, true}} {
-		total[10], total[50], d.Count, d.Latency = total[10]+c.fast, total[50]+c.slow, d.Count+c.fast+c.slow, nil
+		total[10] += c.fast
+		total[50] += c.slow
+		d.Count += c.fast + c.slow
+		d.Latency = nil
 		if c.measured {
 			d.Latency = &total
 		}

@@ -198,8 +198,14 @@ func (l *Log) Run(ctx context.Context) {
 // flush writes the queued events to disk.
 func (l *Log) flush() {
 	l.mu.Lock()
-	received, local, state, dropped := l.received, l.local, l.present, l.dropped
-	l.received, l.local, l.dropped, l.present.changed = nil, nil, 0, false
+	received := l.received
+	local := l.local
+	state := l.present
+	dropped := l.dropped
+	l.received = nil
+	l.local = nil
+	l.dropped = 0
+	l.present.changed = false
 	if len(received) > 0 {
 		l.writing = received[0].at
 	}

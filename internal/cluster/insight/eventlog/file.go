@@ -117,7 +117,7 @@ const masterStateFile = "mastery.json"
 
 func readMasterState(dir string) (masterState, error) {
 	m, _, err := datadir.Load[masterState](filepath.Join(dir, masterStateFile))
-	if errors.Is(err, datadir.ErrCorrupt) || err == nil && m.Format != 1 {
+	if errors.Is(err, datadir.ErrCorrupt) || (err == nil && m.Format != 1) {
 		return masterState{}, nil // ignore a damaged file, which is used only for reports
 	}
 	return m, err

@@ -63,11 +63,13 @@ func (f *findings) add(tables []*inspected) {
 		}
 		if t.counter != nil {
 			c, ok := t.counter.describe(t.TableName)
-			if known = known && ok; c.Used >= runningOut {
+			known = known && ok
+			if c.Used >= runningOut {
 				f.counters = append(f.counters, c)
 			}
 		}
-		if f.tables = append(f.tables, x); !known {
+		f.tables = append(f.tables, x)
+		if !known {
 			f.unread = append(f.unread, t.Schema+"."+t.Table)
 		}
 	}
@@ -84,16 +86,24 @@ func (f *findings) report(limit int) api.TableReport {
 	})
 	r := api.TableReport{Tables: len(f.tables)}
 	for _, t := range f.tables {
-		if r.Bytes += t.bytes; t.bytes > 0 {
+		r.Bytes += t.bytes
+		if t.bytes > 0 {
 			r.Largest = append(r.Largest, t.TableSize)
 		}
-		if r.Redundant = append(r.Redundant, t.redundant...); !t.keyed {
+		r.Redundant = append(r.Redundant, t.redundant...)
+		if !t.keyed {
 			r.Keyless = append(r.Keyless, t.TableSize)
 		}
 	}
-	r.KeylessTotal, r.RedundantTotal, r.AutoIncrementTotal = len(r.Keyless), len(r.Redundant), len(f.counters)
-	r.Largest, r.Keyless, r.Redundant, r.AutoIncrement = first(r.Largest, limit), first(r.Keyless, limit), first(r.Redundant, limit), first(f.counters, limit)
-	if slices.Sort(f.unread); len(f.unread) > 0 {
+	r.KeylessTotal = len(r.Keyless)
+	r.RedundantTotal = len(r.Redundant)
+	r.AutoIncrementTotal = len(f.counters)
+	r.Largest = first(r.Largest, limit)
+	r.Keyless = first(r.Keyless, limit)
+	r.Redundant = first(r.Redundant, limit)
+	r.AutoIncrement = first(f.counters, limit)
+	slices.Sort(f.unread)
+	if len(f.unread) > 0 {
 		r.Incomplete = []string{"the size and the counter of these tables are unknown, usually because DDL has locked them: " + display.List(f.unread, 5)}
 	}
 	return r

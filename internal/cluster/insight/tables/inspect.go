@@ -63,7 +63,8 @@ func inspect(ctx context.Context, server *sqladmin.Client, q api.TableQuery) (ap
 		}
 	}
 	report := all.report(q.Limit)
-	if report.Time = began.UTC(); err != nil {
+	report.Time = began.UTC()
+	if err != nil {
 		why := err.Error()
 		if ctx.Err() != nil {
 			why = "the time limit was reached; select one database"
@@ -105,7 +106,9 @@ func readBatch(ctx context.Context, conn *sql.Conn, entries []catalog.Entry) (re
 	var schemas, names []string
 	for _, e := range entries {
 		name := api.TableName{Schema: e.Schema, Table: e.Name}
-		b.byName[name], schemas, names = &inspected{TableSize: api.TableSize{TableName: name}}, append(schemas, e.Schema), append(names, e.Name)
+		b.byName[name] = &inspected{TableSize: api.TableSize{TableName: name}}
+		schemas = append(schemas, e.Schema)
+		names = append(names, e.Name)
 	}
 	b.schemas, b.tables = sqltext.TextList(slices.Compact(schemas)), sqltext.TextList(names)
 	for _, step := range []func(context.Context) error{b.readColumns, b.readIndexes, b.readForeignKeys, b.readPartitions, b.readStatistics} {
@@ -150,7 +153,8 @@ func (b batch) readColumns(ctx context.Context) error {
 			MAX(IF(INSTR(extra, 'auto_increment'), data_type, NULL)), MAX(IF(INSTR(extra, 'auto_increment'), INSTR(column_type, 'unsigned') > 0, NULL))
 		FROM information_schema.columns WHERE table_schema IN (%s) AND table_name IN (%s) GROUP BY 1, 2`,
 		[]any{&keyed, &column, &dataType, &unsigned}, func(t *inspected) {
-			if seen[t], t.keyed = true, keyed; column.Valid {
+			seen[t], t.keyed = true, keyed
+			if column.Valid {
 				t.counter = &counter{column: column.String, dataType: dataType.String, unsigned: unsigned.Bool}
 			}
 		})
@@ -193,10 +197,13 @@ func (b batch) readStatistics(ctx context.Context) error {
 	defer b.keep(seen)
 	return b.each(ctx, `SELECT table_schema, table_name, table_rows, data_length, index_length, auto_increment
 		FROM information_schema.tables WHERE table_schema IN (%s) AND table_name IN (%s)`, []any{&rows, &data, &indexes, &next}, func(t *inspected) {
-		if seen[t] = true; data == nil || *data == 0 { // the table could not be read, because even an empty table has one page
+		seen[t] = true
+		if data == nil || *data == 0 { // the table could not be read, because even an empty table has one page
 			return
 		}
-		t.Rows, t.DataBytes, t.IndexBytes = rows, data, indexes
+		t.Rows = rows
+		t.DataBytes = data
+		t.IndexBytes = indexes
 		switch {
 		case t.counter == nil:
 		case next != nil:

@@ -160,7 +160,8 @@ func countersAreCurrent(t *testing.T, s server) {
 	want["preset"] = "id tinyint 100 127"
 	got, list := map[string]string{}, s.report(t, "counters").AutoIncrement
 	for i, c := range list {
-		if got[c.Table] = strings.Join([]string{c.Column, c.Type, c.Next, c.Max}, " "); i > 0 && c.Used > list[i-1].Used {
+		got[c.Table] = strings.Join([]string{c.Column, c.Type, c.Next, c.Max}, " ")
+		if i > 0 && c.Used > list[i-1].Used {
 			t.Errorf("%s is out of order", c.Table)
 		}
 	}
@@ -255,14 +256,20 @@ func generateTable(rng *rand.Rand, plain bool) (string, map[string]modelIndex) {
 	for i := range rng.IntN(7) {
 		var parts []string
 		for _, column := range rng.Perm(2 + rng.IntN(2))[:1+rng.IntN(2)] {
-			if parts = append(parts, choices[column][rng.IntN(3)]); plain {
+			parts = append(parts, choices[column][rng.IntN(3)])
+			if plain {
 				parts[len(parts)-1] = choices[column][0]
 			}
 		}
-		name, kind, unique, visible := fmt.Sprint("k", i), "KEY", !plain && rng.IntN(3) == 0, plain || rng.IntN(6) > 0
+		name := fmt.Sprint("k", i)
+		kind := "KEY"
+		unique := !plain && rng.IntN(3) == 0
+		visible := plain || rng.IntN(6) > 0
 		switch {
 		case unique && i == 0 && !strings.Contains(strings.Join(parts, ""), "b"):
-			name, kind, visible = "PRIMARY", "PRIMARY KEY", true
+			name = "PRIMARY"
+			kind = "PRIMARY KEY"
+			visible = true
 		case unique:
 			kind, visible = "UNIQUE", true // MySQL does not allow an implicit primary key to be invisible
 		}
@@ -294,7 +301,8 @@ func generatedSchemas(t *testing.T, s server) {
 		}
 	}
 	want := s.values(t, "SELECT DISTINCT CONCAT(table_name, '.', redundant_index_name) FROM sys.schema_redundant_indexes WHERE table_name LIKE 'plain%'")
-	if slices.Sort(plain); !slices.Equal(plain, want) || len(want) == 0 {
+	slices.Sort(plain)
+	if !slices.Equal(plain, want) || len(want) == 0 {
 		t.Errorf("redundant: %v\nsys schema: %v", plain, want)
 	}
 	missing := func(from, list []string) bool {
@@ -347,7 +355,8 @@ func lockedTable(t *testing.T, s server) {
 	if err == nil && !strings.Contains(fmt.Sprint(r.Incomplete), "only 0 of 4 tables") {
 		t.Errorf("%+v", r)
 	}
-	if s.exec(t, "UNLOCK TABLES"); <-done != nil {
+	s.exec(t, "UNLOCK TABLES")
+	if <-done != nil {
 		t.Error("RENAME TABLE has failed")
 	}
 }
@@ -367,7 +376,7 @@ func afterRestart(t *testing.T, s server) {
 	}
 	after := s.report(t, "cold")
 	same := func(a, b api.AutoIncrement) bool {
-		return a == b || a.Table == b.Table && a.Next == "100" && b.Next == "99"
+		return a == b || (a.Table == b.Table && a.Next == "100" && b.Next == "99")
 	} // for a table that it has not opened yet, MySQL can report the last used value instead of the next
 	if !slices.EqualFunc(before.AutoIncrement, after.AutoIncrement, same) || len(after.AutoIncrement) != 3 || after.Bytes != before.Bytes {
 		t.Errorf("before: %v, %d bytes\nafter:  %v, %d bytes", before.AutoIncrement, before.Bytes, after.AutoIncrement, after.Bytes)

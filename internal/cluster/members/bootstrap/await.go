@@ -153,7 +153,9 @@ func (w *waiter) wait(ctx context.Context) (Plan, error) {
 		}
 		if p.ID != 0 && p.Cluster == "" {
 			if err := w.origin.Check(ctx); err != nil {
-				p, problem, pause = Plan{}, api.Problem{Name: "creation_refused", Reason: err.Error(), Hint: hint.Of(err)}, refusalRetryDelay
+				p = Plan{}
+				problem = api.Problem{Name: "creation_refused", Reason: err.Error(), Hint: hint.Of(err)}
+				pause = refusalRetryDelay
 			}
 		}
 		if p.ID != 0 {

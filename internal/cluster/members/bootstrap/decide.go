@@ -138,7 +138,7 @@ func newID(m *api.Membership, index int) paxos.NodeID {
 //     lost.
 func superseded(self api.Discovery, now reports) bool {
 	for _, r := range now.leaders(self.Hosts) {
-		if self.Cluster != "" && r.Cluster != self.Cluster || !slices.Contains(r.Hosts, self.Host) {
+		if (self.Cluster != "" && r.Cluster != self.Cluster) || !slices.Contains(r.Hosts, self.Host) {
 			continue
 		}
 		if m, ok := memberWithID(r.Leader, self.ID); ok {

@@ -243,7 +243,9 @@ func (m *Manager) Run(ctx context.Context) error {
 func (m *Manager) step(ctx context.Context, c *api.Client) error {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	self, view, dir := m.report(), m.o.Group.Leader(), m.o.Config.Node.DataDir
+	self := m.report()
+	view := m.o.Group.Leader()
+	dir := m.o.Config.Node.DataDir
 	_, member := view.Members.Find(self.ID)
 	if m.o.Paused() {
 		return nil
@@ -323,7 +325,7 @@ func (m *Manager) reconcile(ctx context.Context, c *api.Client, self api.Discove
 // majority of the intended members are voters, so that no client write depends on a single disk.
 func (m *Manager) complete(ctx context.Context, self api.Discovery) error {
 	state, b := m.o.Node.State().State, m.o.Config.Bootstrap
-	if !m.Forming() || !replicated(self) || state != api.StateMaster && state != api.StateFollower {
+	if !m.Forming() || !replicated(self) || (state != api.StateMaster && state != api.StateFollower) {
 		return nil
 	}
 	has, err := m.o.Node.HasClients(ctx)

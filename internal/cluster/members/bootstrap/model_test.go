@@ -96,7 +96,8 @@ func (w *world) report(n *modelNode) api.Discovery {
 		d.Empty = !n.disk.former
 		return d
 	}
-	if d.Cluster = c.name; w.leader(c) == n {
+	d.Cluster = c.name
+	if w.leader(c) == n {
 		d.Leader = &api.Membership{Members: slices.Clone(c.state.Members), Retired: slices.Clone(c.state.Retired)}
 		if c.hosts != nil {
 			d.Hosts = c.hosts
@@ -211,7 +212,9 @@ func (w *world) lead(n *modelNode, self api.Discovery, now reports) {
 	}
 	for i, m := range c.state.Members {
 		if other := w.node(m.Host); other.up() && other.is(m) && (!w.faults || w.rng.IntN(2) == 0) {
-			c.state.Members[i].Voter, other.disk.joining, other.disk.former = true, false, false
+			c.state.Members[i].Voter = true
+			other.disk.joining = false
+			other.disk.former = false
 		}
 	}
 }
@@ -223,7 +226,8 @@ func (w *world) resize(hosts []string) {
 		if w.leader(c) == nil {
 			continue
 		}
-		if c.hosts = hosts; slices.ContainsFunc(c.state.Members, func(m api.HostMember) bool { return !slices.Contains(hosts, m.Host) }) {
+		c.hosts = hosts
+		if slices.ContainsFunc(c.state.Members, func(m api.HostMember) bool { return !slices.Contains(hosts, m.Host) }) {
 			return
 		}
 		w.hosts = hosts
@@ -287,7 +291,7 @@ func (w *world) heal() {
 			if n := w.node(h); !n.member() || n.disk.joining || len(c.state.Members) != len(w.hosts) {
 				// Fail the test, unless the node belongs to an earlier cluster that has since been
 				// lost. Such a node is not expected to join the newer cluster.
-				if n.disk.cluster == c || n.disk.cluster == nil && len(c.state.Members) <= len(w.hosts) {
+				if n.disk.cluster == c || (n.disk.cluster == nil && len(c.state.Members) <= len(w.hosts)) {
 					w.t.Fatalf("%s has %+v, and the members are %+v", h, n.disk, c.state.Members)
 				}
 			}

@@ -30,7 +30,8 @@ func TestAdminTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 	gone := s.access(t, "gone", "members", now, time.Time{})
 	s.add(t, "joins", "voter", now)
 	r, c, err := revokeToken(&s.Settings, api.RevokeRequest{ID: gone}, now)
-	if s.apply(t, c, err); r.state(now) != api.TokenRevoked {
+	s.apply(t, c, err)
+	if r.state(now) != api.TokenRevoked {
 		t.Errorf("after its revocation it is %s", r.state(now))
 	}
 	for _, c := range []struct {
@@ -43,7 +44,7 @@ func TestAdminTokenIsValidUntilRevokedOrExpired(t *testing.T) {
 		{time.Hour, "hour", "token_expired", 0}, {10000 * time.Hour, "prometheus", "", api.AccessViewer},
 	} {
 		got, err := bearer(&s.Settings, c.secret, now.Add(c.after))
-		if refusedBy(err).Name != c.want || got.Role != c.role || err == nil && got.Name != "token "+c.secret {
+		if refusedBy(err).Name != c.want || got.Role != c.role || (err == nil && got.Name != "token "+c.secret) {
 			t.Errorf("%s after %v: %+v, %v", c.secret, c.after, got, err)
 		}
 	}

@@ -142,7 +142,8 @@ func admit(ms paxos.Members, s *journal.Settings, req api.AddRequest) (newcomer,
 		if err != nil {
 			return n, err
 		}
-		if n.replace = old; old == req.ID {
+		n.replace = old
+		if old == req.ID {
 			return n, api.BadRequest("bad_replace", "a member cannot replace itself", "set node.id to an ID that was never used: "+n.used.free())
 		}
 	}

@@ -40,7 +40,7 @@ func TestAdmissionChecksIDAndAddressOfNewNode(t *testing.T) {
 		n, err := admit(ms, s, c.req)
 		var refused *api.Error
 		errors.As(err, &refused)
-		if c.refused == "" && err != nil || c.refused != "" && (refused == nil || refused.Name != c.refused) || n.dead != c.dead {
+		if (c.refused == "" && err != nil) || (c.refused != "" && (refused == nil || refused.Name != c.refused)) || n.dead != c.dead {
 			t.Errorf("%+v: %+v, %v, want %q", c.req, n, err, c.refused)
 		}
 		if c.refused == "id_taken" && !strings.Contains(refused.Hint, "8, 9, 10") {

@@ -30,7 +30,7 @@ type Binding struct {
 // result's Peer field is empty.
 func ReadBinding(dir string) (Binding, error) {
 	b, found, err := datadir.Load[Binding](filepath.Join(dir, bindingFileName))
-	if errors.Is(err, datadir.ErrCorrupt) || found && b.Format != 1 {
+	if errors.Is(err, datadir.ErrCorrupt) || (found && b.Format != 1) {
 		return b, hint.Add(fmt.Errorf("read %s: it is damaged", bindingFileName), "if this is the member's own machine, delete the file")
 	}
 	return b, err
@@ -52,9 +52,9 @@ func (b Binding) Foreign(ms paxos.Members, self paxos.NodeID, peer string) strin
 	// In a cluster with a single member, a different port is acceptable, because no other node
 	// connects to the member.
 	same := func(addr string) bool {
-		return strings.EqualFold(addr, peer) || len(ms.List) == 1 && strings.EqualFold(hostOf(addr), hostOf(peer))
+		return strings.EqualFold(addr, peer) || (len(ms.List) == 1 && strings.EqualFold(hostOf(addr), hostOf(peer)))
 	}
-	if own == "" || ms.Blank() || same(own) || b.Moves <= m.Moves && same(m.Addr) {
+	if own == "" || ms.Blank() || same(own) || (b.Moves <= m.Moves && same(m.Addr)) {
 		return ""
 	}
 	return own

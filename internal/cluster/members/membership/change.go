@@ -226,7 +226,9 @@ const removalLinger = 2 * time.Second
 
 // checkMajority rejects a membership whose running members would not form a quorum.
 func (s *Service) checkMajority(ctx context.Context, list []paxos.Member, force bool) error {
-	votes, up, data := 0, 0, 0
+	votes := 0
+	up := 0
+	data := 0
 	for _, m := range list {
 		if m.Votes() {
 			votes++

@@ -238,7 +238,10 @@ func (s *Service) accept(req joinRequest, n State) error {
 		return api.Refused("other_cluster", fmt.Sprintf("node %d is joining cluster %s", s.o.Self, w.Cluster),
 			"remove its data directory if its data is not needed")
 	}
-	w.Cluster, w.Members, w.Role, w.Replace = req.Cluster, req.Members, req.Role, req.Replace
+	w.Cluster = req.Cluster
+	w.Members = req.Members
+	w.Role = req.Role
+	w.Replace = req.Replace
 	if err := s.o.PendingJoin.put(w); err != nil {
 		return err
 	}

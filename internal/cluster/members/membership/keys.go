@@ -185,7 +185,7 @@ func (k *Keys) Admit(h transport.Hello) error {
 func (k *Keys) VerifyClient(cs *tls.ConnectionState) error {
 	id, err := identity.NodeOf(cs)
 	by := identity.ProofOf(cs)
-	if err == nil && (id == k.o.Self && k.o.Key.Public().Proves(by) || k.current().mayUseAPI(k.o.Group.Leader().Members, id, by)) {
+	if err == nil && ((id == k.o.Self && k.o.Key.Public().Proves(by)) || k.current().mayUseAPI(k.o.Group.Leader().Members, id, by)) {
 		return nil
 	}
 	return api.Unauthenticated("former_secret", fmt.Sprintf("a former member knows the cluster secret, and node %d has not presented a member's key", id),
@@ -275,7 +275,7 @@ func (k *Keys) VerificationKeysOf(id paxos.NodeID, label string) [][]byte {
 	_, member := k.o.Group.Leader().Members.Find(id)
 	var list [][]byte
 	for _, s := range []*identity.Secret{k.o.Secret, k.o.Secret.Second()} {
-		if s != nil && (!t.isCompromised(s.Fingerprint()) || member && !known) {
+		if s != nil && (!t.isCompromised(s.Fingerprint()) || (member && !known)) {
 			list = append(list, s.Derive(label))
 		}
 	}

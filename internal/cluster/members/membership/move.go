@@ -35,7 +35,7 @@ func (r *Roster) latest(m paxos.Member) paxos.Member {
 // if its count is lower than m.Moves. If the counts are equal and nonzero, the node is accepted
 // only at the address m.Addr.
 func checkAddress(m paxos.Member, h transport.Hello) error {
-	if h.Peer != "" && (h.Moves < m.Moves || h.Moves == m.Moves && m.Moves > 0 && h.Peer != m.Addr) {
+	if h.Peer != "" && (h.Moves < m.Moves || (h.Moves == m.Moves && m.Moves > 0 && h.Peer != m.Addr)) {
 		return fmt.Errorf("member %d has moved to %s, but this node is at %s: %w", m.ID, m.Addr, h.Peer, transport.ErrDuplicateNode)
 	}
 	return nil

@@ -23,7 +23,7 @@ func TestInvalidRoleChangesAreRejected(t *testing.T) {
 			t.Errorf("member %d as %s: %v, want %q", c.id, c.role, err, c.want)
 		}
 		for i, m := range got {
-			if want := list[i].Role; m.ID != c.id && m.Role != want || m.ID == c.id && api.RoleName(m.Role) != c.role {
+			if want := list[i].Role; (m.ID != c.id && m.Role != want) || (m.ID == c.id && api.RoleName(m.Role) != c.role) {
 				t.Errorf("member %d as %s: %+v", c.id, c.role, got)
 			}
 		}

@@ -107,13 +107,13 @@ func mayBeLaterMember(w Join, ms paxos.Members, self, peer paxos.NodeID) bool {
 		return slices.ContainsFunc(w.Members, func(m api.InitMember) bool { return m.ID == id })
 	}
 	_, added := ms.Find(self)
-	return !added || listed(self) && listed(peer)
+	return !added || (listed(self) && listed(peer))
 }
 
 // checkHello implements the membership checks of Admit. The parameter invited is true if this node
 // has invited the peer, and joins is true if this node is joining and may not know the peer yet.
 func checkHello(ms paxos.Members, invited, joins bool, h transport.Hello) error {
-	if ms.Blank() || invited && (h.Cluster == "" || h.Cluster == ms.Cluster) {
+	if ms.Blank() || (invited && (h.Cluster == "" || h.Cluster == ms.Cluster)) {
 		return nil
 	}
 	if h.Cluster != "" && h.Cluster != ms.Cluster {

@@ -92,7 +92,8 @@ func TestJoinTokenIsSingleUse(t *testing.T) {
 			t.Errorf("token %q after another %v: %q, want %q", c.secret, c.after, got, c.want)
 		}
 	}
-	if s.add(t, "new", "voter", now.Add(time.Second)); len(tokensOf(&s.Settings)) != 1 {
+	s.add(t, "new", "voter", now.Add(time.Second))
+	if len(tokensOf(&s.Settings)) != 1 {
 		t.Errorf("tokens that ended more than a week ago are retained: %+v", s.Values)
 	}
 	if got := s.use(t, "one", now); got != "unknown_token" {
@@ -161,7 +162,8 @@ func TestTokensAreListedAndRevoked(t *testing.T) {
 		if got := refusedBy(err).Name; got != c.want {
 			t.Errorf("revoke %q: %v, want %q", c.id, err, c.want)
 		}
-		if s.apply(t, change, nil); c.state != "" && r.state(now) != c.state {
+		s.apply(t, change, nil)
+		if c.state != "" && r.state(now) != c.state {
 			t.Errorf("revoke %q: it is %s", c.id, r.state(now))
 		}
 	}

@@ -157,7 +157,9 @@ func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRe
 	if err := r.o.Peers.Call(ctx, req.ID, callRestartSelf, peers.Nothing{}, nil); err != nil {
 		return peers.Nothing{}, err
 	}
-	r.restarting, r.boot, r.until = req.ID, an.Boot, time.Now().Add(restartTimeout)
+	r.restarting = req.ID
+	r.boot = an.Boot
+	r.until = time.Now().Add(restartTimeout)
 	r.o.Logger.Info("member restarting", telemetry.KeyMember, uint64(req.ID))
 	return peers.Nothing{}, nil
 }

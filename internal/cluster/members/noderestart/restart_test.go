@@ -26,7 +26,16 @@ func TestRestartIsConfirmedWhenNewProcessReportsStatus(t *testing.T) {
 
 func TestRestartRequestIsIdempotent(t *testing.T) {
 	r := Restarter{requested: make(chan struct{})}
-	r.ask()
-	r.ask()
-	<-r.Asked()
+	for requests := range 3 {
+		asked := false
+		select {
+		case <-r.Asked():
+			asked = true
+		default:
+		}
+		if asked != (requests > 0) {
+			t.Errorf("after %d requests, the restart is requested: %t", requests, asked)
+		}
+		r.ask()
+	}
 }

@@ -61,16 +61,19 @@ func TestCloneAccountIsLockedWhenIdle(t *testing.T) {
 		conns[0].Close()
 		conns[0].Close() // closing a connection twice counts only once
 		time.Sleep(2 * lockAfter)
-		if lock(); !server.open {
+		lock()
+		if !server.open {
 			t.Error("locked during a copy")
 		}
 		conns[1].Close()
 		time.Sleep(lockAfter / 2)
-		if lock(); !server.open {
+		lock()
+		if !server.open {
 			t.Error("locked while a clone may resume")
 		}
 		time.Sleep(lockAfter)
-		if lock(); server.open {
+		lock()
+		if server.open {
 			t.Error("not locked after the copies")
 		}
 		server.from = time.Now().Add(time.Hour)

@@ -52,7 +52,7 @@ type offer struct {
 func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, req offerRequest) (offer, error) {
 	n, _ := s.o.Node.State()
 	o := offer{Node: s.o.Self, Version: s.o.Version, Admin: s.o.Admin}
-	leads := n.State == api.StateMaster || n.State == api.StatePromoting && n.AwaitsEpoch
+	leads := n.State == api.StateMaster || (n.State == api.StatePromoting && n.AwaitsEpoch)
 	switch {
 	case !n.Intact:
 		o.Refusal, o.Lacks = "its own data is being replaced", true
@@ -70,7 +70,9 @@ func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, req offerReques
 			return o, err
 		}
 		o.Rate = s.pacer.limited()
-		o.Master, o.Behind, o.Password = leads, n.Behind, s.o.Server.Clones.Password()
+		o.Master = leads
+		o.Behind = n.Behind
+		o.Password = s.o.Server.Clones.Password()
 	}
 	return o, nil
 }

@@ -50,7 +50,8 @@ func TestLeastLaggedFollowerIsPreferredAsDonor(t *testing.T) {
 	if failures, _ := d.search(now); failures[2] != 0 {
 		t.Error("a failure is never forgotten")
 	}
-	if d.refused(2, now); d.tried[2].times != maxDonorFailures {
+	d.refused(2, now)
+	if d.tried[2].times != maxDonorFailures {
 		t.Errorf("a donor whose rows were wrong has failed %d times", d.tried[2].times)
 	}
 	if _, waited := d.search(now.Add(masterAfter)); waited != masterAfter {

@@ -20,7 +20,9 @@ const (
 	// These constants define a clone's transfer rate as fractions of the setting copy.rate. The
 	// rate starts at 1/paceInitial, and grows in steps of 1/paceStep while commits are fast. It
 	// never falls below 1/paceMin, so that every clone completes.
-	paceInitial, paceStep, paceMin = 4, 10, 16
+	paceInitial = 4
+	paceStep    = 10
+	paceMin     = 16
 )
 
 // pacer limits the combined transfer rate of all clones from this node. It is safe for concurrent

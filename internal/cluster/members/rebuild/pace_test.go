@@ -16,7 +16,9 @@ func TestCloneRateAdaptsToCommitLatency(t *testing.T) {
 	total, waited := 0, time.Duration(0)
 	for total < 32<<20 {
 		d := p.wait(256<<10, now)
-		now, waited, total = now.Add(d), waited+d, total+256<<10
+		now = now.Add(d)
+		waited = waited + d
+		total = total + 256<<10
 	}
 	if waited < 1900*time.Millisecond || waited > 2100*time.Millisecond {
 		t.Errorf("32 MiB at 16 MiB/s took %v", waited)
@@ -43,10 +45,12 @@ func TestNewRateLimitAppliesImmediately(t *testing.T) {
 	for range paceStep {
 		p.learn(time.Millisecond)
 	}
-	if p.limit(1600); p.current() != 1600 {
+	p.limit(1600)
+	if p.current() != 1600 {
 		t.Errorf("rate %d, with the limit that it had", p.current())
 	}
-	if p.limit(800); p.current() != 200 {
+	p.limit(800)
+	if p.current() != 200 {
 		t.Errorf("rate %d with half the limit", p.current())
 	}
 	for range 2 * paceStep {

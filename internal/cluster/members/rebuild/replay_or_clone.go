@@ -112,9 +112,15 @@ func (f *replayProgress) note(data int, left, passed int64, now time.Time) bool 
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.since.IsZero() || f.data != data {
-		f.data, f.from, f.since, f.evaluated, f.why = data, passed, now, time.Time{}, ""
+		f.data = data
+		f.from = passed
+		f.since = now
+		f.evaluated = time.Time{}
+		f.why = ""
 	}
-	f.left, f.done, f.seen = left, max(0, passed-f.from), now
+	f.left = left
+	f.done = max(0, passed-f.from)
+	f.seen = now
 	if now.Sub(f.evaluated) < reevaluateInterval {
 		return false
 	}

@@ -58,16 +58,19 @@ func TestReplayRateIsMeasured(t *testing.T) {
 	if s := w.status(nil); s.Rate < 100*mib || s.Remaining <= 0 {
 		t.Errorf("status %+v", *s)
 	}
-	if w.note(2, 5, 0, now.Add(reevaluateInterval)); w.status(nil).Total != 5 {
+	w.note(2, 5, 0, now.Add(reevaluateInterval))
+	if w.status(nil).Total != 5 {
 		t.Error("a new data generation did not reset the progress")
 	}
-	if w.note(3, 90*mib, 0, now); !w.note(3, 150*mib, 4*mib, now.Add(reevaluateInterval)) {
+	w.note(3, 90*mib, 0, now)
+	if !w.note(3, 150*mib, 4*mib, now.Add(reevaluateInterval)) {
 		t.Error("cloning is not considered")
 	}
 	if c, shorter := w.choose(o, 8*mib); !shorter || c.replay > mib {
 		t.Errorf("growing backlog: chose %v, a copy %v", c, shorter)
 	}
-	if w.reset(); w.status(nil) != nil {
+	w.reset()
+	if w.status(nil) != nil {
 		t.Error("status is not nil after reset")
 	}
 }

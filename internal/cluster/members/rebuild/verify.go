@@ -53,7 +53,10 @@ func (p *verifier) continues(data int) bool {
 func (p *verifier) begin(data int, v verification) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.data, p.began, p.stored, p.verification = data, time.Now().Add(-v.Took), time.Now(), v
+	p.data = data
+	p.began = time.Now().Add(-v.Took)
+	p.stored = time.Now()
+	p.verification = v
 	p.tables, p.tablesTotal = 0, 0
 }
 
@@ -68,9 +71,13 @@ func (p *verifier) cursor() *consistency.Cursor {
 func (p *verifier) note(ans consistency.VerifyAnswer) (v verification, store bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.From, p.Rows, p.Took = ans.Next, p.Rows+ans.Rows, time.Since(p.began)
+	p.From = ans.Next
+	p.Rows = p.Rows + ans.Rows
+	p.Took = time.Since(p.began)
 	p.Skipped = append(p.Skipped, ans.Skipped...)
-	p.EstimatedRows, p.tables, p.tablesTotal = max(p.EstimatedRows, ans.EstimatedRows, int64(p.Rows)), ans.Tables, ans.TablesTotal
+	p.EstimatedRows = max(p.EstimatedRows, ans.EstimatedRows, int64(p.Rows))
+	p.tables = ans.Tables
+	p.tablesTotal = ans.TablesTotal
 	if store = time.Since(p.stored) >= verificationSaveInterval; store {
 		p.stored = time.Now()
 	}
@@ -104,7 +111,9 @@ func (p *verifier) wait(now time.Time) error {
 func (p *verifier) done() (rows uint64, skipped []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.began, p.refused, p.notBefore = time.Time{}, 0, time.Time{}
+	p.began = time.Time{}
+	p.refused = 0
+	p.notBefore = time.Time{}
 	return p.Rows, p.Skipped
 }
 
@@ -115,7 +124,7 @@ func (p *verifier) done() (rows uint64, skipped []string) {
 func (p *verifier) abandonIfObsolete(n State) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.began.IsZero() || n.Unverified && n.Intact && n.Data == p.data {
+	if p.began.IsZero() || (n.Unverified && n.Intact && n.Data == p.data) {
 		return false
 	}
 	p.began = time.Time{}
@@ -134,7 +143,12 @@ func (p *verifier) status(c *api.RebuildProgress) *api.RebuildProgress {
 	if c != nil {
 		s = *c
 	}
-	s.Phase, s.Rate, s.Rows, s.RowsTotal, s.Tables, s.TablesTotal = copyVerifying, 0, p.Rows, p.EstimatedRows, p.tables, p.tablesTotal
+	s.Phase = copyVerifying
+	s.Rate = 0
+	s.Rows = p.Rows
+	s.RowsTotal = p.EstimatedRows
+	s.Tables = p.tables
+	s.TablesTotal = p.tablesTotal
 	s.Remaining = consistency.TimeLeft(s.Verification(), time.Since(p.began))
 	return &s
 }

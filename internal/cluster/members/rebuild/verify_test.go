@@ -14,7 +14,8 @@ import (
 // A verification resumes where it stopped, unless the node's data has been replaced.
 func TestCloneVerificationResumesAtSavedCursor(t *testing.T) {
 	var p verifier
-	if p.begin(1, verification{}); p.cursor() != nil || p.status(nil) == nil {
+	p.begin(1, verification{})
+	if p.cursor() != nil || p.status(nil) == nil {
 		t.Error("it does not begin at the beginning")
 	}
 	at := &consistency.Cursor{Table: consistency.Table{Schema: "s", Name: "b"}}

@@ -92,7 +92,7 @@ func TestUpgradePlanSelectsMembersOrRefusesUpgrade(t *testing.T) {
 		}
 		var refused *api.Error
 		errors.As(err, &refused)
-		if !slices.Equal(ids, c.todo) || (refused == nil) != (c.refused == "") || refused != nil && refused.Name != c.refused {
+		if !slices.Equal(ids, c.todo) || (refused == nil) != (c.refused == "") || (refused != nil && refused.Name != c.refused) {
 			t.Errorf("%s: restarts %v, %v", c.what, ids, err)
 		}
 	}

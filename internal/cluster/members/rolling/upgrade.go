@@ -84,7 +84,7 @@ func (u *Upgrade) upToDate(st api.Status, engines []api.MemberEngine) string {
 // witnesses, which run no MySQL.
 func (u *Upgrade) selected(st api.Status, engines []api.MemberEngine) []api.MemberEngine {
 	return slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool {
-		return e.Running == "" && e.Problem == "" || u.First != "" && u.First != fmt.Sprint(e.Member) && u.First != st.NameOf(e.Member)
+		return (e.Running == "" && e.Problem == "") || (u.First != "" && u.First != fmt.Sprint(e.Member) && u.First != st.NameOf(e.Member))
 	})
 }
 

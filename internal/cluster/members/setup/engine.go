@@ -38,7 +38,7 @@ func (s *setup) chooseSeries(ctx context.Context) error {
 		return err
 	case s.isMember && s.Series != "" && s.Series != c.Series():
 		return hint.Usage("this node already runs MySQL "+c.Series(), "'phxsql engine upgrade --new-series' upgrades a cluster")
-	case s.isMember || s.members == nil && s.Join.Role == "witness":
+	case s.isMember || (s.members == nil && s.Join.Role == "witness"):
 		return nil
 	}
 	var cluster []string

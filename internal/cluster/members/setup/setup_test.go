@@ -73,8 +73,12 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := config.Default()
-	want.Node.ID, want.Node.DataDir, want.Node.Zone = 2, "/srv/phx", "east"
-	want.Engine.BufferPoolSize, want.Advertise.Host, want.Listen.Peer = 1<<30, "db2", ":4308"
+	want.Node.ID = 2
+	want.Node.DataDir = "/srv/phx"
+	want.Node.Zone = "east"
+	want.Engine.BufferPoolSize = 1 << 30
+	want.Advertise.Host = "db2"
+	want.Listen.Peer = ":4308"
 	want.Listen.Split = ":3305"
 	want.Engine.Options = got.Engine.Options
 	if a, b := got, want; a.Node != b.Node || a.Listen != b.Listen || a.Advertise != b.Advertise ||
@@ -219,7 +223,7 @@ func TestSetupUpdatesZoneWhenReplacingMemberOnSameMachine(t *testing.T) {
 			err := s.writeConfig(t.Context())
 			text, _ := os.ReadFile(path)
 			c, _ := config.Parse(text)
-			if x.want == "" && (err == nil || string(text) != old) || x.want != "" && (err != nil || c.Node.ID != 5 || c.Node.Zone != x.want) {
+			if (x.want == "" && (err == nil || string(text) != old)) || (x.want != "" && (err != nil || c.Node.ID != 5 || c.Node.Zone != x.want)) {
 				t.Errorf("%+v: %v\n%s", x, err, text)
 			}
 		}
@@ -288,7 +292,7 @@ func TestJoinUsesRoleFromToken(t *testing.T) {
 	} {
 		o := Join{Role: c.role, RoleSet: c.named}
 		err := o.useTokenRole(identity.Token{Role: c.token})
-		if (err == nil) != (c.want != "") || err == nil && o.Role != c.want {
+		if (err == nil) != (c.want != "") || (err == nil && o.Role != c.want) {
 			t.Errorf("%+v: %q, %v", c, o.Role, err)
 		}
 	}

@@ -63,7 +63,7 @@ func (p positions) observe(self paxos.NodeID, now time.Time, live []binlogserver
 			}
 			key := connection{name, r.Connection, r.Since}
 			number, known := connections[key]
-			if !known || number < old.Connection && now.Sub(old.Seen) > activeFor {
+			if !known || (number < old.Connection && now.Sub(old.Seen) > activeFor) {
 				number = max(now.UnixMilli(), old.Connection+1)
 				connections[key] = number
 			}

@@ -49,7 +49,9 @@ func reads(id uint32, through paxos.Instance) binlogserver.Reader {
 // connection determines the position, even if that connection starts at an earlier position. A
 // connection that a dead client has left behind is ignored.
 func TestNewestConnectionDeterminesPositionOfBinlogReader(t *testing.T) {
-	a, b, c := newMember(1, "cdc"), newMember(2, "cdc"), newMember(3, "cdc")
+	a := newMember(1, "cdc")
+	b := newMember(2, "cdc")
+	c := newMember(3, "cdc")
 	want := func(what string, through paxos.Instance) {
 		t.Helper()
 		for _, m := range []*member{a, b, c} {

@@ -63,7 +63,10 @@ func (l *alteredTables) observe(s journal.Statement, now time.Time) {
 	for _, a := range list {
 		t := alteredTable{name: a.table, ddl: true, risk: a.risk, began: s.Began, after: s.GTID, seen: s.Committed, due: now.Add(alteredAfter)}
 		if from := l.tables[a.from]; from != nil {
-			t.risk, t.began, t.urgent, t.ddl = from.risk, from.began, from.urgent, from.ddl
+			t.risk = from.risk
+			t.began = from.began
+			t.urgent = from.urgent
+			t.ddl = from.ddl
 			if isGhost(a.from) { // forget gh-ost's old table name immediately; any other old name stays listed until the master finds that the table is gone
 				delete(l.tables, a.from)
 			}
@@ -93,7 +96,9 @@ func (l *alteredTables) put(t *alteredTable) {
 		return
 	}
 	if old != nil {
-		t.risk, t.urgent, t.ddl = max(t.risk, old.risk), t.urgent || old.urgent, t.ddl || old.ddl
+		t.risk = max(t.risk, old.risk)
+		t.urgent = t.urgent || old.urgent
+		t.ddl = t.ddl || old.ddl
 		if old.began.Before(t.began) {
 			t.began = old.began
 		}
@@ -137,7 +142,8 @@ func (l *alteredTables) due(now time.Time) (list []*alteredTable) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for name, t := range l.tables {
-		if t.seen = now; !now.Before(t.due) && !isGhost(name) {
+		t.seen = now
+		if !now.Before(t.due) && !isGhost(name) {
 			list = append(list, t)
 		}
 	}

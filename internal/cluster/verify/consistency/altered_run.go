@@ -41,7 +41,9 @@ func (c *comparison) finish() {
 	if c.checkRun != nil {
 		c.checkRun.reportVerdicts()
 	}
-	c.checkRun, c.members, c.stalled = nil, nil, time.Time{}
+	c.checkRun = nil
+	c.members = nil
+	c.stalled = time.Time{}
 }
 
 // comparesAltered reports whether this node should compare altered tables now. The node must be the
@@ -178,7 +180,9 @@ func (a *Checker) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	var wanted []paxos.NodeID
 	var urgent bool
 	a.altered.update(t, func() bool {
-		wanted, urgent, t.due = without(without(others, t.agreed), c.failed), t.urgent, time.Now().Add(alteredAfter)
+		wanted = without(without(others, t.agreed), c.failed)
+		urgent = t.urgent
+		t.due = time.Now().Add(alteredAfter)
 		// Keep tracking the table while some member still has to be compared. After a failed
 		// repair, also keep tracking it for alteredMemberTimeout. That prevents a switchover to the
 		// member whose repair failed, while that member learns that it must be rebuilt.
@@ -203,7 +207,8 @@ func (a *Checker) advance(ctx context.Context, t *alteredTable, c *comparison) (
 	}
 	p, began := c.checkRun, time.Now()
 	rate, verifyRate := a.pacer.rates(a.o.Settings())
-	if p.rate = rate; urgent {
+	p.rate = rate
+	if urgent {
 		p.rate = max(rate, verifyRate)
 	}
 	status, progressed := c.step(ctx, first || a.altered.awaited())
@@ -219,7 +224,9 @@ func (a *Checker) advance(ctx context.Context, t *alteredTable, c *comparison) (
 		c.finish()
 	}
 	a.altered.update(t, func() bool {
-		t.agreed, t.status, t.due = append(t.agreed, agreed...), status, time.Now().Add(delay)
+		t.agreed = append(t.agreed, agreed...)
+		t.status = status
+		t.due = time.Now().Add(delay)
 		return len(without(others, t.agreed)) > 0
 	})
 	return pause
@@ -238,7 +245,8 @@ func (c *comparison) step(ctx context.Context, skipMissing bool) (status string,
 		if v.Failed == "" {
 			continue
 		}
-		if delete(p.found, node); !slices.Contains(c.failed, node) {
+		delete(p.found, node)
+		if !slices.Contains(c.failed, node) {
 			c.failed, c.failure = append(c.failed, node), time.Now()
 			p.report(v) // report now, so that the member's rebuild does not wait for the end of the pass
 		}
@@ -251,7 +259,7 @@ func (c *comparison) step(ctx context.Context, skipMissing bool) (status string,
 	if len(agreed) < len(c.members) && c.stalled.IsZero() {
 		c.stalled = time.Now()
 	}
-	if len(agreed) == len(c.members) || len(agreed) > 0 && (skipMissing || time.Since(c.stalled) > alteredMemberTimeout) {
+	if len(agreed) == len(c.members) || (len(agreed) > 0 && (skipMissing || time.Since(c.stalled) > alteredMemberTimeout)) {
 		c.members, c.stalled = agreed, time.Time{}
 		c.backoff.Reset()
 		return fmt.Sprintf("%d rows compared so far", p.res.Rows), true

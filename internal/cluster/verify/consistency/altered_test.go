@@ -82,7 +82,7 @@ func alteredTablesAreFound(t *testing.T, h testDatabase) {
 		if differ {
 			differed++
 		}
-		if differ && !compared || harmless && compared {
+		if (differ && !compared) || (harmless && compared) {
 			t.Errorf("%q%s: the rows differ: %v, the table is compared: %v", chosen, generated, differ, compared)
 		}
 	}
@@ -127,14 +127,16 @@ func TestVerificationOfAlteredTableIsTrackedPerMember(t *testing.T) {
 	list.retry([]Table{{"s", "t"}}, now)
 	first := list.due(now.Add(alteredAfter))[0]
 	list.update(first, func() bool { first.agreed = []paxos.NodeID{2}; return true })
-	if list.expire(now.Add(time.Minute)); list.unverified(2) != "" || list.unverified(3) != "s.t" {
+	list.expire(now.Add(time.Minute))
+	if list.unverified(2) != "" || list.unverified(3) != "s.t" {
 		t.Errorf("node 2: %q, node 3: %q", list.unverified(2), list.unverified(3))
 	}
 	list.observe(logged("ALTER TABLE t MODIFY v INT", now), now)
 	if list.update(first, func() bool { return false }) || list.unverified(2) == "" {
 		t.Error("an earlier comparison counts for a later statement")
 	}
-	if list.expire(now.Add(2 * alteredMemory)); list.unverified(2) != "" {
+	list.expire(now.Add(2 * alteredMemory))
+	if list.unverified(2) != "" {
 		t.Error("a follower never forgets a statement")
 	}
 }

@@ -174,7 +174,7 @@ func DecodeRound(b []byte) (Round, error) {
 	}
 	for _, p := range r.Chunks {
 		for _, bound := range [][]table.KeyValue{p.After, p.Through} {
-			if len(p.Key) > table.MaxKeyColumns || bound != nil && len(bound) != len(p.Key) {
+			if len(p.Key) > table.MaxKeyColumns || (bound != nil && len(bound) != len(p.Key)) {
 				return r, fmt.Errorf("decode round: chunk of %v with a key of %d columns and a bound of %d", p.Table, len(p.Key), len(bound))
 			}
 		}
@@ -217,7 +217,7 @@ const keyChanged = "its key has changed"
 
 // Why returns the reason that a chunk's checksum is unknown, or "" if the checksum is known.
 func (s Sum) Why(p Chunk) string {
-	if p.Rule != "" && p.Rule != indexRule && s.Unknown == keyChanged || strings.HasPrefix(s.Unknown, unknownRule) {
+	if (p.Rule != "" && p.Rule != indexRule && s.Unknown == keyChanged) || strings.HasPrefix(s.Unknown, unknownRule) {
 		return "its release of phxsql does not support this comparison"
 	}
 	return s.Unknown

@@ -113,7 +113,7 @@ func TestChecksumMismatchIsNeverAttributedToMaster(t *testing.T) {
 		}
 		for id, s := range sums {
 			want := there && masterSum.Unknown == "" && s.Unknown == "" && s != masterSum
-			if wrong[id] != want || id == master && wrong[id] {
+			if wrong[id] != want || (id == master && wrong[id]) {
 				t.Fatalf("master %d: node %d is wrong: %v, want %v; sums %v", master, id, wrong[id], want, sums)
 			}
 		}

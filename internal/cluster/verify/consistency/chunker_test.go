@@ -171,7 +171,8 @@ func requireSplit(t *testing.T, conn *sql.Conn, p Chunk) {
 	var xor uint64
 	for _, part := range append(parts, p) {
 		sum, err := ChunkChecksum(t.Context(), conn, part)
-		if xor ^= sum.Xor; err != nil || sum.Rows == 0 {
+		xor ^= sum.Xor
+		if err != nil || sum.Rows == 0 {
 			t.Errorf("%v %v: %+v, %v", p.Table, part, sum, err)
 		}
 	}

@@ -91,7 +91,8 @@ func (s *stepResult) note(chunks []Chunk, results []Result, second bool) {
 		}
 		present, most = append(present, r.Node), max(most, rows)
 	}
-	if s.rows += most; !second {
+	s.rows += most
+	if !second {
 		s.agreed = slices.Clone(present)
 	}
 	s.agreed = slices.DeleteFunc(s.agreed, func(node paxos.NodeID) bool { return !slices.Contains(present, node) })

@@ -51,7 +51,7 @@ func definitionLine(r row) (Line, bool) {
 		return Line{}, false
 	}
 	for i, c := range r.columns {
-		if c == clientCharset || c == "routine_comment" && foreign {
+		if c == clientCharset || (c == "routine_comment" && foreign) {
 			r.values[i] = sql.NullString{}
 		}
 	}

@@ -80,7 +80,7 @@ func (p *checkRun) undisputed(chunks []Chunk, first, second []Difference) ([]Dif
 		if first[i].Outvoted && !d.Outvoted {
 			d = first[i] // use the first comparison, because a follower has missed the second
 		}
-		if p.a.Eligibility.disputes(chunk.Table) || d.Outvoted && !p.explained(chunk.Table) {
+		if p.a.Eligibility.disputes(chunk.Table) || (d.Outvoted && !p.explained(chunk.Table)) {
 			stopped[chunk.Table] = true
 			p.dispute(chunk, &d)
 		}
@@ -98,7 +98,9 @@ func (p *checkRun) undisputed(chunks []Chunk, first, second []Difference) ([]Dif
 
 // dispute reports a table in which followers match each other, but not the master.
 func (p *checkRun) dispute(chunk Chunk, d *Difference) {
-	a, name, place := p.a, chunk.Table.String(), d.Place(chunk)
+	a := p.a
+	name := chunk.Table.String()
+	place := d.Place(chunk)
 	for _, node := range d.Wrong {
 		p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: node, Undecided: true, Outvoted: true, Tables: []string{name}, Where: place})
 	}

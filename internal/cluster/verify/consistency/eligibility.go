@@ -53,7 +53,8 @@ func (e *Eligibility) Differences(master bool) string {
 // members, including members that are down and return later. It does not block.
 func (e *Eligibility) Authoritative() {
 	for _, f := range e.findings.remove(differs) {
-		if e.a.soon.Store(true); f.Table != allTables {
+		e.a.soon.Store(true)
+		if f.Table != allTables {
 			e.a.altered.retry([]Table{f.Table}, time.Now())
 		}
 	}
@@ -81,7 +82,8 @@ func (e *Eligibility) withdraw(ctx context.Context, list ...finding) error {
 	}
 	var added []finding
 	for _, f := range list {
-		if f.Disputed = false; e.findings.add(f) {
+		f.Disputed = false
+		if e.findings.add(f) {
 			added = append(added, f)
 		}
 	}
@@ -120,7 +122,8 @@ func (p *checkRun) announce(ctx context.Context, verdicts []Verdict) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, prepareLimit)
 		err := p.a.o.Peers.Call(ctx, v.Node, callDiffers, req, nil)
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			p.a.o.Logger.Info("cannot notify the member of its differences", telemetry.KeyMember, uint64(v.Node), telemetry.KeyError, err)
 		}
 	}

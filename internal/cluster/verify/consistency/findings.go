@@ -100,7 +100,7 @@ func (f *findings) add(n finding) (isNew bool) {
 		if old.Table == n.Table {
 			at = i
 		}
-		if old.Table == n.Table || old.Table == allTables && !n.Disputed {
+		if old.Table == n.Table || (old.Table == allTables && !n.Disputed) {
 			old.version = f.version
 		}
 	}
@@ -108,7 +108,8 @@ func (f *findings) add(n finding) (isNew bool) {
 		n.Table, n.Reason = allTables, fmt.Sprintf("more than %d tables differ", maxFindings)
 		at = slices.IndexFunc(f.list, func(old finding) bool { return old.Table == allTables })
 	}
-	if n.version = f.version; at < 0 {
+	n.version = f.version
+	if at < 0 {
 		f.list = append(f.list, n)
 		return true
 	}

@@ -49,7 +49,8 @@ func TestDataDifferencePersistsUntilRecheckPasses(t *testing.T) {
 		t.Errorf("after a rename: %q", got)
 	}
 	recheck(func() {})
-	if a.Eligibility.saveFindings(); checkerWith(path).Eligibility.Differences(false) != "" {
+	a.Eligibility.saveFindings()
+	if checkerWith(path).Eligibility.Differences(false) != "" {
 		t.Errorf("after clean rechecks: %q", a.Eligibility.Differences(false))
 	}
 	if err := os.WriteFile(path, []byte("[{"), 0o600); err != nil || checkerWith(path).Eligibility.Differences(false) == "" {

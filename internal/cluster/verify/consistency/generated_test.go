@@ -40,7 +40,8 @@ func smallChunks(t *testing.T, conn *sql.Conn, of Table, rows int) (chunks []Chu
 			t.Fatalf("%v: %+v, %v", p, sum, err)
 		}
 		chunks, covered = append(chunks, p), covered+int(sum.Rows)
-		if at.Key, at.After = p.Key, p.Through; p.Through == nil {
+		at.Key, at.After = p.Key, p.Through
+		if p.Through == nil {
 			break
 		}
 	}

@@ -183,10 +183,14 @@ const partitionsPerRow = 8
 // different entries. The result must therefore not depend on these entries.
 func (p *prober) probe(ctx context.Context, x index, hint string, identity []string) (r search, err error) {
 	var selected, hashed, matches, grouped, groups []string
-	filter, parts, counts := p.filter, len(x.parts), len(p.clustered) == 0 && p.whole
+	filter := p.filter
+	parts := len(x.parts)
+	counts := len(p.clustered) == 0 && p.whole
 	column := func(value, operator string) (alias string) {
 		alias = fmt.Sprintf("phxsql_%d", len(selected))
-		selected, hashed, matches = append(selected, value+" AS "+alias), append(hashed, "CRC32("+value+")"), append(matches, value+operator+"k."+alias)
+		selected = append(selected, value+" AS "+alias)
+		hashed = append(hashed, "CRC32("+value+")")
+		matches = append(matches, value+operator+"k."+alias)
 		return alias
 	}
 	for _, k := range x.parts {
@@ -205,7 +209,8 @@ func (p *prober) probe(ctx context.Context, x index, hint string, identity []str
 		}
 	}
 	for _, name := range identity {
-		if column(name, " = "); !x.unique && !slices.ContainsFunc(x.parts, func(k indexPart) bool { return k.value == name }) {
+		column(name, " = ")
+		if !x.unique && !slices.ContainsFunc(x.parts, func(k indexPart) bool { return k.value == name }) {
 			parts++
 		}
 	}
@@ -257,8 +262,8 @@ func (p *prober) through(x index) string {
 func (p *prober) requirePlan(ctx context.Context, query string, args []any, x index, parts int) error {
 	plan, err := table.Records[map[string]string](ctx, p.s, "EXPLAIN FORMAT = TRADITIONAL "+query, args...)
 	for _, step := range plan {
-		lookup := step["type"] == "eq_ref" || step["type"] == "ref" && strings.Count(step["ref"], ",")+1 >= parts
-		if step["table"] == searchedAlias && (step["key"] != x.name || !lookup && (parts > 0 || step["type"] != "range")) {
+		lookup := step["type"] == "eq_ref" || (step["type"] == "ref" && strings.Count(step["ref"], ",")+1 >= parts)
+		if step["table"] == searchedAlias && (step["key"] != x.name || (!lookup && (parts > 0 || step["type"] != "range"))) {
 			return errUnsearchable
 		}
 	}

@@ -87,7 +87,9 @@ func (p *prober) lookUp(ctx context.Context, x index) (search, error) {
 func (p *prober) sample(ctx context.Context, x index) (*keySample, error) {
 	sample := &keySample{rows: map[string]int{}, limit: math.MaxUint64}
 	last := max(0, slices.IndexFunc(x.parts, func(k indexPart) bool { return k.multi }))
-	leading, filter, value := table.Definition{Name: p.Name, Version: p.Version}, p.filter, x.parts[last].value
+	leading := table.Definition{Name: p.Name, Version: p.Version}
+	filter := p.filter
+	value := x.parts[last].value
 	for _, k := range x.parts[:last] {
 		if k.functional() {
 			return nil, errUnsearchable

@@ -101,7 +101,11 @@ func compareIndexes(t *testing.T, conn *sql.Conn, name string) string {
 // in both schemas, but the two copies are built with different session settings.
 func differingIndexesAreFound(t *testing.T, conn *sql.Conn) {
 	const zone, same = "SET time_zone = '+08:00'", "DO 0"
-	const key, day, days = "id INT PRIMARY KEY, ", "ts TIMESTAMP NULL, KEY x ((DATE(ts)))", "CAST(JSON_ARRAY(IFNULL(DAY(ts), 0), 40) AS UNSIGNED ARRAY)"
+	const (
+		key  = "id INT PRIMARY KEY, "
+		day  = "ts TIMESTAMP NULL, KEY x ((DATE(ts)))"
+		days = "CAST(JSON_ARRAY(IFNULL(DAY(ts), 0), 40) AS UNSIGNED ARRAY)"
+	)
 	tablegen.Exec(t, conn, "CREATE TABLE one.words (value VARCHAR(30))", "CREATE TABLE one.seed SELECT 1 id, FROM_UNIXTIME(1767297600) ts UNION SELECT 2, NULL")
 	for i, c := range []struct{ columns, setting, want string }{
 		{key + day, zone, "index x"},

@@ -53,7 +53,8 @@ func readLayout(ctx context.Context, s Session, d table.Definition) (layout, err
 	withSRID := map[string]bool{}
 	for _, clause := range tokens[open+1 : tokens.SkipParentheses(open)-1].Split(",") {
 		key := clause.Skip(clause.Skip(clause.Skip(0, "unique"), "spatial"), "fulltext")
-		switch name := clause.At(key + 1).Value(); {
+		name := clause.At(key + 1).Value()
+		switch {
 		case clause.At(0).Kind == sqltext.Quoted:
 			column := clause.At(0).Value()
 			withSRID[column] = clause.Find(1, "srid") > 0

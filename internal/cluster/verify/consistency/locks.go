@@ -157,7 +157,8 @@ func (r *reader) watch(running context.Context, t Table) (killed bool, err error
 	for {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(running), watchLimit)
 		var waits bool
-		if err = queryValue(ctx, conn, &waits, query, args...); waits && running.Err() == nil {
+		err = queryValue(ctx, conn, &waits, query, args...)
+		if waits && running.Err() == nil {
 			_, err = conn.ExecContext(ctx, "KILL QUERY "+strconv.FormatUint(r.id, 10))
 			killed = true
 		}

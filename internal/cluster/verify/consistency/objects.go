@@ -86,7 +86,8 @@ var normalized = map[string]string{
 // objectLine converts a row that describes a schema object into the line that is compared.
 func objectLine(kind string, r row) Line {
 	for i, c := range r.columns {
-		switch v := &r.values[i]; c {
+		v := &r.values[i]
+		switch c {
 		case "sql_mode":
 			modes := slices.DeleteFunc(strings.Split(v.String, ","), func(m string) bool { return m == "NO_DIR_IN_CREATE" })
 			*v = sql.NullString{String: strings.Join(modes, ","), Valid: true}

@@ -99,7 +99,8 @@ func (o *overwritten) enforceLimit(size int64) error {
 	var expired []fs.FileInfo
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil {
-			if size += info.Size(); time.Since(info.ModTime()) > keepOverwritten {
+			size += info.Size()
+			if time.Since(info.ModTime()) > keepOverwritten {
 				expired = append(expired, info)
 			}
 		}

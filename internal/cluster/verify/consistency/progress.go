@@ -105,8 +105,12 @@ func (p *checkRun) checkpoint() (checkpoint, bool) {
 func (p *checkRun) resume(c *checkpoint) {
 	ruleChunks := p.ruleChunks
 	p.seek(*c.From)
-	p.ruleChunks, p.rounds, p.began = ruleChunks, c.Rounds, p.began.Add(-time.Duration(c.Result.Took))
-	p.res.Rows, p.res.Incomplete, p.res.Skipped = c.Result.Rows, c.Result.Incomplete || len(c.Result.Skipped) > 0, c.Result.Skipped
+	p.ruleChunks = ruleChunks
+	p.rounds = c.Rounds
+	p.began = p.began.Add(-time.Duration(c.Result.Took))
+	p.res.Rows = c.Result.Rows
+	p.res.Incomplete = c.Result.Incomplete || len(c.Result.Skipped) > 0
+	p.res.Skipped = c.Result.Skipped
 	maps.Copy(p.nodes, c.Nodes)
 }
 
@@ -129,7 +133,7 @@ const tableRows = 1000
 // expected.
 func TimeLeft(p api.AuditProgress, elapsed time.Duration) api.Seconds {
 	done := float64(p.Rows) + tableRows*float64(p.Tables)
-	if done == 0 || p.Rows > 0 && p.Rows >= p.RowsTotal {
+	if done == 0 || (p.Rows > 0 && p.Rows >= p.RowsTotal) {
 		return 0
 	}
 	left := float64(p.RowsTotal-p.Rows) + tableRows*float64(p.TablesTotal-p.Tables)

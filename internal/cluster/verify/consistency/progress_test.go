@@ -57,7 +57,11 @@ func TestInterruptedCheckIsResumed(t *testing.T) {
 		}
 		old := newRun()
 		old.position = position{ruleChunks: old.ruleChunks, next: 1, from: Cursor{Key: []string{"id"}, After: ints("7")}}
-		old.res.Rows, old.res.Incomplete, old.rounds, old.nodes[2], old.began = 100, true, 3, 2, time.Now().Add(-time.Minute)
+		old.res.Rows = 100
+		old.res.Incomplete = true
+		old.rounds = 3
+		old.nodes[2] = 2
+		old.began = time.Now().Add(-time.Minute)
 		c, _ := old.checkpoint()
 		a.exchange(t.Context(), callStore, c)
 		from, due := newMaster()

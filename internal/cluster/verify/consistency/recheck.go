@@ -69,7 +69,8 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 		}
 		e.recheckWaits.Store(nil)
 		backoff.Reset()
-		if pause = 0; done {
+		pause = 0
+		if done {
 			e.rechecked(r.finding)
 			r = nil
 		}
@@ -111,7 +112,7 @@ func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, e
 		return false, errors.New(Uncompared(ans.Skipped))
 	}
 	r.from = ans.Next
-	return ans.Next == nil || r.Table != allTables && ans.Next.Table != r.Table, nil
+	return ans.Next == nil || (r.Table != allTables && ans.Next.Table != r.Table), nil
 }
 
 // rechecked is called when a table that differed from the master's has been compared again and now
@@ -162,7 +163,8 @@ func (p *checkRun) recheckStep(ctx context.Context, from paxos.NodeID, req Verif
 	case !slices.Contains(p.last.agreed, from) || !slices.Contains(p.last.agreed, a.o.Self):
 		return ans, fmt.Errorf("compare rows: %s", p.last.why())
 	}
-	if ans.Rows, ans.Repaired = p.res.Rows, v != nil; p.next < len(p.tables) {
+	ans.Rows, ans.Repaired = p.res.Rows, v != nil
+	if p.next < len(p.tables) {
 		p.from.Table = p.tables[p.next]
 		ans.Next = &p.from
 	}
@@ -261,14 +263,15 @@ func (c *claims) update(p *checkRun, began Table, pause time.Duration, now time.
 		c.tables, c.members = map[Table]claim{}, map[paxos.NodeID]time.Time{}
 	}
 	for t, held := range c.tables {
-		if t == began && held.by == p.rechecks || now.After(held.until) {
+		if (t == began && held.by == p.rechecks) || now.After(held.until) {
 			delete(c.tables, t)
 		}
 	}
 	t, within := p.current()
 	until, repairs := now.Add(max(pause, 0)+claimGrace), false
 	for node, v := range p.found {
-		if repairs = repairs || v.differsIn(t); v.Failed != "" && p.rechecks == 0 {
+		repairs = repairs || v.differsIn(t)
+		if v.Failed != "" && p.rechecks == 0 {
 			c.members[node] = until
 		}
 	}

@@ -54,7 +54,8 @@ func Repair(ctx context.Context, s Session, chunks []Chunk, from Master, until t
 		}
 		sum, done, err := r.run(ctx)
 		if err != nil && ctx.Err() != nil {
-			if sum = (Sum{Unknown: errTimeout.Error()}); done == (Repaired{}) {
+			sum = (Sum{Unknown: errTimeout.Error()})
+			if done == (Repaired{}) {
 				done = Repaired{Later: errTimeout.Error(), Large: true}
 			}
 			until, err = time.Time{}, nil // the session is lost, so the remaining chunks are postponed
@@ -299,7 +300,7 @@ func (r *repair) remove(ctx context.Context, own map[uint64]int, surplusOnly boo
 	var all []uint64
 	for sum, n := range own {
 		switch want := r.masterCounts[sum]; {
-		case want == 0 || n != want && !surplusOnly:
+		case want == 0 || (n != want && !surplusOnly):
 			all, own[sum] = append(all, sum), 0
 		case n > want:
 			if err := remove([]uint64{sum}, " LIMIT "+strconv.Itoa(n-want)); err != nil {

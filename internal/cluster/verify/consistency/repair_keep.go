@@ -76,7 +76,8 @@ func (r *repair) comment(text string) []byte {
 // identified if a unique index covers a prefix, an expression or a virtual column. In that case,
 // the returned verb is INSERT instead of REPLACE, so that a conflict makes the repair fail.
 func (r *repair) conflicts(ctx context.Context, rows []table.Row) (filters []table.Filter, verb table.Verb, err error) {
-	if verb = table.Replace; r.chunk.After == nil && r.chunk.Through == nil {
+	verb = table.Replace
+	if r.chunk.After == nil && r.chunk.Through == nil {
 		return nil, verb, nil
 	}
 	indexes, err := r.uniqueIndexes(ctx)

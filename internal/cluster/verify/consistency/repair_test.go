@@ -167,7 +167,8 @@ func repairAll(t *testing.T, conn, other *sql.Conn) ([]Chunk, Result) {
 		for at := (Cursor{Table: table}); table.Schema == "two"; {
 			p := nextChunk(t, other, at, ChunkRows)
 			chunks = append(chunks, p)
-			if at.Key, at.After = p.Key, p.Through; p.Through == nil {
+			at.Key, at.After = p.Key, p.Through
+			if p.Through == nil {
 				break
 			}
 		}

@@ -32,7 +32,10 @@ func (p *checkRun) round(ctx context.Context, r Round) ([]Result, error) {
 	req := request{ID: rand.Text(), Large: anyLarge(r.Chunks)}
 	ctx, cancel := context.WithTimeout(ctx, roundLimit(req.Large))
 	defer cancel()
-	r.ID, r.Pass, r.Rate, r.Master = req.ID, p.n, p.rate, a.o.Self
+	r.ID = req.ID
+	r.Pass = p.n
+	r.Rate = p.rate
+	r.Master = a.o.Self
 	able := a.prepareRound(ctx, req, p.verifying)
 	p.explainedTables = nil
 	for _, is := range able.ready {
@@ -141,7 +144,8 @@ func (a *Checker) prepareRound(ctx context.Context, req request, only paxos.Node
 			able.ready[r.Node] = r.Value
 			continue
 		}
-		if able.why = fmt.Sprintf("node %d: %s", r.Node, r.Value.Reason); r.Err != nil {
+		able.why = fmt.Sprintf("node %d: %s", r.Node, r.Value.Reason)
+		if r.Err != nil {
 			able.why = r.Err.Error()
 		}
 		a.o.Logger.Debug("member does not take part in the audit", telemetry.KeyMember, uint64(r.Node), telemetry.KeyReason, able.why)

@@ -45,7 +45,8 @@ type roundBuilder struct {
 // reaches a large chunk, it sets Cursor.Large and stops, and the next call returns only that chunk.
 func (c *roundBuilder) build(ctx context.Context) ([]Chunk, error) {
 	chunks := c.ruleChunks
-	if c.ruleChunks = nil; !c.extended && slices.ContainsFunc(chunks, Chunk.extended) {
+	c.ruleChunks = nil
+	if !c.extended && slices.ContainsFunc(chunks, Chunk.extended) {
 		c.skip("definitions: a member runs an earlier release")
 		chunks = slices.DeleteFunc(slices.Clone(chunks), Chunk.extended)
 	}
@@ -72,7 +73,8 @@ func (c *roundBuilder) build(ctx context.Context) ([]Chunk, error) {
 				chunks, size = append(chunks, entries), size+len(chunk.String())+250
 			}
 		}
-		if c.from = (Cursor{Table: t, Key: chunk.Key, After: chunk.Through}); chunk.Through == nil {
+		c.from = (Cursor{Table: t, Key: chunk.Key, After: chunk.Through})
+		if chunk.Through == nil {
 			c.next, c.from = c.next+1, Cursor{}
 		}
 		if chunk.Large {
@@ -133,7 +135,8 @@ func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, er
 		if !rejected && !errors.Is(err, errLocked) {
 			break
 		}
-		if c.table = nil; c.noRetry || c.verifying != 0 && try == verifyRetries {
+		c.table = nil
+		if c.noRetry || (c.verifying != 0 && try == verifyRetries) {
 			return Chunk{}, 0, fmt.Errorf("read %v: %w", t, err)
 		}
 		if try == boundsAttempts {

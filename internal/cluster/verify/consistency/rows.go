@@ -114,7 +114,7 @@ func Rows(ctx context.Context, s Session, p Chunk, sums []uint64, jsonTypes bool
 		checksum, err := strconv.ParseUint(string(row[len(columns)]), 10, 64)
 		first := len(b) == 0
 		b = encodeValues(encodeSums(b, p.Checksum, checksum), columns, row, jsonTypes)
-		if !first && len(b) > maxRowsBytes || len(b) > maxRow {
+		if (!first && len(b) > maxRowsBytes) || len(b) > maxRow {
 			return errLarge
 		}
 		return err
@@ -156,7 +156,8 @@ func decodeRows(b []byte, version table.Checksum, columns int) (rows []table.Row
 			if size <= 0 || n > uint64(len(b)-size)+1 {
 				return nil, errTruncated
 			}
-			if b = b[size:]; n > 0 {
+			b = b[size:]
+			if n > 0 {
 				row[i], b = b[:n-1:n-1], b[n-1:]
 			}
 		}

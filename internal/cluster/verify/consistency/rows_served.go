@@ -51,7 +51,9 @@ type repairSource struct {
 func (g *repairSource) open(s *reader, chunks []Chunk) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.session, g.chunks, g.rows = s, chunks, map[paxos.NodeID][]byte{}
+	g.session = s
+	g.chunks = chunks
+	g.rows = map[paxos.NodeID][]byte{}
 }
 
 func (g *repairSource) close() {
@@ -160,7 +162,8 @@ func (m remote) fetch(ctx context.Context, req rowsRequest, b []byte) ([]byte, e
 			return nil, errLarge
 		}
 		b = append(b, ans.Data...)
-		switch req.From = len(b); {
+		req.From = len(b)
+		switch {
 		case len(b) >= ans.Size:
 			return b, nil
 		case len(ans.Data) == 0:

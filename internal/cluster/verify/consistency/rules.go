@@ -210,10 +210,14 @@ func sumRule(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	if p.Rule == indexRule {
 		return sumIndexes(ctx, s, p)
 	}
-	sum, add, names := Sum{}, uint64(0), map[string]uint64{}
+	sum := Sum{}
+	add := uint64(0)
+	names := map[string]uint64{}
 	err := src.read(ctx, s, func(l Line) {
 		c := l.sum()
-		sum.Rows, sum.Xor, add = sum.Rows+1, sum.Xor^c, add+c
+		sum.Rows = sum.Rows + 1
+		sum.Xor = sum.Xor ^ c
+		add = add + c
 		if len(names) <= maxNamesBytes/nameOverhead { // sumAll would discard a longer list of names anyway
 			names[l.Name] += c
 		}

@@ -231,7 +231,9 @@ func (p *checkRun) step(ctx context.Context) error {
 	}
 	rows := p.res.Rows
 	if err = p.compareLarge(ctx, chunks); errors.Is(err, errPreempted) {
-		p.position, p.res.Rows, p.last = before, rows, stepResult{}
+		p.position = before
+		p.res.Rows = rows
+		p.last = stepResult{}
 		return nil
 	}
 	return err
@@ -409,7 +411,7 @@ func (p *checkRun) failed(ctx context.Context, err error) error {
 // member's differing table again.
 func (p *checkRun) leads() bool {
 	s := p.a.o.State()
-	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || s.IsReference && (p.verifying != 0 || p.rechecks != 0))
+	return p.a.o.Membership.Leadership().Term == p.leader.Term && (s.Master || (s.IsReference && (p.verifying != 0 || p.rechecks != 0)))
 }
 
 // advise reports a difference to the operator as a warning only. No member is repaired or rebuilt

@@ -60,10 +60,11 @@ func (p *checkRun) repair(ctx context.Context, verdicts []Verdict) error {
 		if err != nil {
 			return err
 		}
-		if idle++; len(again) != len(batch) || slices.ContainsFunc(again, func(a Chunk) bool { return !slices.ContainsFunc(batch, a.is) }) {
+		idle++
+		if len(again) != len(batch) || slices.ContainsFunc(again, func(a Chunk) bool { return !slices.ContainsFunc(batch, a.is) }) {
 			idle = 0
 		}
-		if idle == repairTries || idle > 0 && p.noRetry {
+		if idle == repairTries || (idle > 0 && p.noRetry) {
 			p.postpone(batch, results, by, why)
 			again, idle = nil, 0
 		}
@@ -84,7 +85,7 @@ func (p *checkRun) postpone(batch []Chunk, results []Result, by map[paxos.NodeID
 	for node, v := range by {
 		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
 		for i, chunk := range batch {
-			if at < 0 && v.differsIn(chunk.Table) || at >= 0 && results[at].Repaired[i].Later != "" {
+			if (at < 0 && v.differsIn(chunk.Table)) || (at >= 0 && results[at].Repaired[i].Later != "") {
 				v.deferred = append(v.deferred, chunk.Table)
 				p.last.exclude(node, why)
 			}
@@ -123,7 +124,9 @@ func (p *checkRun) recordRepairs(ctx context.Context, batch []Chunk, results []R
 			if wrong && done == (Repaired{}) {
 				continue // the member's release does not support repairs, so it is repaired after its upgrade
 			}
-			v.Repaired, v.answered, v.Kept = v.Repaired+done.Rows, true, cmp.Or(r.Kept, v.Kept)
+			v.Repaired = v.Repaired + done.Rows
+			v.answered = true
+			v.Kept = cmp.Or(r.Kept, v.Kept)
 			later, large = later || done.Later != "", large || done.Large
 			if done.Later != "" {
 				why = fmt.Sprintf("%v on node %d: %s", chunk.Table, r.Node, done.Later)
@@ -193,7 +196,9 @@ func (v *Verdict) fail(p Chunk, why string) {
 // add merges another verdict into v. The other verdict is a later result for the same member in the
 // same pass.
 func (v *Verdict) add(o Verdict) {
-	v.Where, v.Outvoted, v.Repaired = append(v.Where, o.Where...), v.Outvoted || o.Outvoted, v.Repaired+o.Repaired
+	v.Where = append(v.Where, o.Where...)
+	v.Outvoted = v.Outvoted || o.Outvoted
+	v.Repaired = v.Repaired + o.Repaired
 	v.deferred, v.Kept = append(v.deferred, o.deferred...), cmp.Or(o.Kept, v.Kept)
 	if v.Failed == "" {
 		v.Failed, v.failedAt = o.Failed, o.failedAt

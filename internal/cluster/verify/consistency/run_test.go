@@ -110,7 +110,8 @@ func TestComparisonTimesOutWaitingForLogPosition(t *testing.T) {
 
 func TestMemberThatMissedComparisonsIsReported(t *testing.T) {
 	p := checkRun{rounds: 1, nodes: map[paxos.NodeID]int{1: 1, 2: 1}}
-	if p.noteMembers([]paxos.NodeID{1, 2, 3}); !p.res.Incomplete || p.remark() != "not compared: node 3: it did not take part in the check" {
+	p.noteMembers([]paxos.NodeID{1, 2, 3})
+	if !p.res.Incomplete || p.remark() != "not compared: node 3: it did not take part in the check" {
 		t.Errorf("got %+v", p.res)
 	}
 }
@@ -122,10 +123,12 @@ func TestCheckEventReportsWhetherAllRowsWereCompared(t *testing.T) {
 	var unsearchable Sum
 	unsearchable.Indexes.Omitted = "index i: it cannot be searched"
 	p.noteGaps([]Chunk{{Rule: indexRule}}, []Result{{Node: 1, Sums: []Sum{unsearchable}}, {Node: 2, Sums: []Sum{unsearchable}}})
-	if p.noteMembers([]paxos.NodeID{1, 2}); !p.event().Audit.AllRows {
+	p.noteMembers([]paxos.NodeID{1, 2})
+	if !p.event().Audit.AllRows {
 		t.Errorf("rows count as not compared: %s", p.remark())
 	}
-	if p.noteMembers([]paxos.NodeID{1, 2, 3}); p.event().Audit.AllRows {
+	p.noteMembers([]paxos.NodeID{1, 2, 3})
+	if p.event().Audit.AllRows {
 		t.Error("the rows of an absent member count as compared")
 	}
 }

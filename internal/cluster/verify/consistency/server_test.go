@@ -293,7 +293,8 @@ func rulesUseSnapshot(t *testing.T, conn, other *sql.Conn) {
 		}
 	}
 	run(t, other, "COMMIT")
-	if before.Node = 1; len(Judge(len(chunks), []Result{before, sum()}, 1)) == 0 {
+	before.Node = 1
+	if len(Judge(len(chunks), []Result{before, sum()}, 1)) == 0 {
 		t.Error("no change is visible after the snapshot ends")
 	}
 }
@@ -332,7 +333,10 @@ func total(t *testing.T, conn *sql.Conn, table Table) (sum Sum, chunks int) {
 			t.Fatalf("%v %v: %+v %v", table, p, s, err)
 		}
 		add += s.Add + " "
-		sum.Rows, sum.Xor, sum.Add, sum.Shape = sum.Rows+s.Rows, sum.Xor^s.Xor, add, s.Shape
+		sum.Rows = sum.Rows + s.Rows
+		sum.Xor = sum.Xor ^ s.Xor
+		sum.Add = add
+		sum.Shape = s.Shape
 		if from = (Cursor{Table: table, Key: p.Key, After: p.Through}); from.After == nil {
 			return sum, chunks + 1
 		}

@@ -56,7 +56,7 @@ func (a *Checker) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
 	var refusal *api.Error
 	var ready []paxos.NodeID
 	for _, m := range a.o.Membership.Members().List {
-		if m.Role != paxos.Voter || m.ID == a.o.Self || !a.alive(m.ID) || to != 0 && m.ID != to {
+		if m.Role != paxos.Voter || m.ID == a.o.Self || !a.alive(m.ID) || (to != 0 && m.ID != to) {
 			continue
 		}
 		if r := cmp.Or(a.Unverified(m.ID), repairing(a.o.Peers, m.ID)); r != nil {

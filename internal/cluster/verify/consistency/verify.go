@@ -80,7 +80,7 @@ func verify(ctx context.Context, members *peers.Peers, master paxos.NodeID, req 
 	defer cancel()
 	go func() { // cancel the call if the master is lost, instead of waiting for it to return
 		for retry.Sleep(ctx, urgentRetry) == nil {
-			if now := members.Master(); members.Disconnected(master) || now != 0 && now != master {
+			if now := members.Master(); members.Disconnected(master) || (now != 0 && now != master) {
 				cancel()
 			}
 		}
@@ -129,7 +129,10 @@ func (a *Checker) onVerify(ctx context.Context, from paxos.NodeID, req VerifyReq
 	if err := retry.Sleep(ctx, p.pause(began)); err != nil {
 		return ans, err
 	}
-	ans.Rows, ans.Skipped, ans.Tables, ans.TablesTotal = p.res.Rows, p.res.Skipped, p.next, len(p.tables)
+	ans.Rows = p.res.Rows
+	ans.Skipped = p.res.Skipped
+	ans.Tables = p.next
+	ans.TablesTotal = len(p.tables)
 	if v := p.found[from]; v != nil {
 		a.soon.Store(true)
 		if v.Failed != "" {
@@ -167,7 +170,8 @@ func (p *checkRun) listToVerify(ctx context.Context, from *Cursor) error {
 	} else {
 		p.a.listed.Store(&tableList{p.tables, time.Now().Add(listReuse * time.Since(began))})
 	}
-	if p.ruleChunks = slices.DeleteFunc(p.ruleChunks, Chunk.Advisory); from != nil {
+	p.ruleChunks = slices.DeleteFunc(p.ruleChunks, Chunk.Advisory)
+	if from != nil {
 		p.seek(*from)
 	}
 	return nil
@@ -177,7 +181,10 @@ func (p *checkRun) listToVerify(ctx context.Context, from *Cursor) error {
 // check continues with the next table.
 func (p *checkRun) seek(from Cursor) {
 	next, found := slices.BinarySearchFunc(p.tables, from.Table, Table.Compare)
-	p.ruleChunks, p.next, p.from = nil, next, Cursor{} // accounts and definitions are compared before all tables, so they are already done
+	// Accounts and definitions are compared before all tables, so they are already done.
+	p.ruleChunks = nil
+	p.next = next
+	p.from = Cursor{}
 	if found {
 		p.from = from
 	}

@@ -146,7 +146,7 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 	if !whole {
 		clear(a.emptyTables)
 	}
-	if !needed || whole && len(tables) == 0 {
+	if !needed || (whole && len(tables) == 0) {
 		return nil
 	}
 	return queryevent.WithTimeZone(begin, cmp.Or(a.session(ctx, queryevent.Connection(begin), rowVariables, tables)[timeZone], "SYSTEM"))
@@ -285,7 +285,7 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 	}
 	server := a.m.o.Server
 	layout, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (sqladmin.Layout, error) { return server.Layout(ctx, name) })
-	if order, counter := needs(n, layout); err == nil && layout.Exists && (prepared || !order && !counter) && (!parallel || layout.Keyed && !n.Primary) {
+	if order, counter := needs(n, layout); err == nil && layout.Exists && (prepared || (!order && !counter)) && (!parallel || (layout.Keyed && !n.Primary)) {
 		return nil
 	}
 	return errors.Join(fmt.Errorf("ALTER TABLE %v numbers rows, and the node did not see it in time to log their order and counter (hint: %s)",

@@ -169,7 +169,7 @@ func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a a
 	server := m.o.Server
 	differs, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
 		schema, _, err := server.Activity(ctx, r.connection)
-		if err != nil || !r.dynamic && dependentIn(r.text, schema, map[string]string{qualifiedKey(name.Schema, name.Name): name.String()}) == "" {
+		if err != nil || (!r.dynamic && dependentIn(r.text, schema, map[string]string{qualifiedKey(name.Schema, name.Name): name.String()}) == "") {
 			return false, err
 		}
 		for i, p := range pinned {

@@ -64,10 +64,12 @@ func (a *Amender) examine(ctx context.Context, amendment tail.Amendment, logged,
 		traits := a.traitsOf(ctx, []byte(t.Schema), []byte(t.Name))
 		return traits.fullText, traits.descending
 	})
-	if e.write(logged); !whole {
+	e.write(logged)
+	if !whole {
 		e.begin = slices.Clone(begin)
 		amendment.Observe = func(part []byte, last bool) error {
-			if e.write(part); last {
+			e.write(part)
+			if last {
 				_, err := e.finish(ctx)
 				return err
 			}

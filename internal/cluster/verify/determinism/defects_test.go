@@ -7,7 +7,8 @@ func TestTransactionIsCheckedForDeadlockAgainAfterReconnect(t *testing.T) {
 	if !a.noteConflicts(7, 1) || a.noteConflicts(7, 1) {
 		t.Error("only the first transaction after a lock conflict needs the check")
 	}
-	if a.Reconnected(); !a.noteConflicts(7, 1) {
+	a.Reconnected()
+	if !a.noteConflicts(7, 1) {
 		t.Error("the check is skipped after a reconnect")
 	}
 }

@@ -33,7 +33,7 @@ func readDynamic(t sqltext.Tokens) dynamicStatement {
 	d := dynamicStatement{name: t.At(1).Lower(), prepares: t.Is(0, "prepare")}
 	// The tokenizer treats double-quoted text as an identifier (see ansi), and does not resolve its
 	// escape sequences. Such a text is therefore usable only if it has no backslash.
-	if k := t.At(3); d.prepares && len(t) == 4 && (k.Kind == sqltext.String || isQuoted(k) && !strings.Contains(k.Text, `\`)) {
+	if k := t.At(3); d.prepares && len(t) == 4 && (k.Kind == sqltext.String || (isQuoted(k) && !strings.Contains(k.Text, `\`))) {
 		d.text = k.Value()
 	}
 	return d
@@ -46,7 +46,7 @@ func readDynamic(t sqltext.Tokens) dynamicStatement {
 func notePrepared(session *proxy.GuardedSession, s script, replaces bool) {
 	for _, d := range s.dynamic {
 		earlier, exists := session.Named[d.name]
-		if !d.prepares || !exists && len(session.Named) == maxNamed {
+		if !d.prepares || (!exists && len(session.Named) == maxNamed) {
 			continue
 		}
 		text := d.text

@@ -33,7 +33,7 @@ func (m *Master) Concerns(text []byte) bool {
 		if end := bytes.IndexByte(text, ';'); end < 0 || end == len(text)-1 {
 			// Even a statement without DDL may need a check: SELECT ... INTO @v can build the text
 			// of a prepared statement, and an optimizer hint can set a variable.
-			return verb == 0 && bytes.IndexByte(text, '@') >= 0 && mentionsNumbering(text) || bytes.Contains(text, []byte("/*+")) && mentionsPinned(text)
+			return (verb == 0 && bytes.IndexByte(text, '@') >= 0 && mentionsNumbering(text)) || (bytes.Contains(text, []byte("/*+")) && mentionsPinned(text))
 		}
 	}
 	return containsAny(text, "alter", "call", "execute", "prepare", "create", "_increment", "serial", timeZone, pinned[1].Name, pinned[2].Name)
@@ -53,7 +53,8 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 		c.Session.Notes = append(notes[max(0, len(notes)+1-maxNotes):], c.Text)
 	}
 	definitions := append(c.Session.Definitions, s.quotedDDL...)
-	if c.Session.Definitions = definitions[max(0, len(definitions)-maxNotes):]; s.executes {
+	c.Session.Definitions = definitions[max(0, len(definitions)-maxNotes):]
+	if s.executes {
 		s.expressions = append(s.expressions, expressionsOf(c.Session.Definitions...)...)
 	}
 	// Record the command's PREPARE statements only on return. The checks below need the session's
@@ -108,7 +109,8 @@ func (m *Master) admitExecution(ctx context.Context, c *proxy.GuardedCommand, s 
 		return nil, nil
 	}
 	return func() {
-		if endWatch(); s.definesProcedure {
+		endWatch()
+		if s.definesProcedure {
 			m.forgetProcedures()
 		}
 	}, nil
@@ -135,7 +137,7 @@ func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s scr
 	if len(s.calls) == 0 {
 		return texts, nil
 	}
-	if s.quotesNumbering || s.definesProcedure && mentionsNumbering(c.Text) {
+	if s.quotesNumbering || (s.definesProcedure && mentionsNumbering(c.Text)) {
 		texts = append(texts, hiddenText{text: c.Text})
 	}
 	procedures, err := m.calledWithDDL(ctx, s)
@@ -233,14 +235,16 @@ func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hi
 		for _, t := range alteredTables(h.text) {
 			names = append(names, table.Name{Schema: cmp.Or(t.Schema, schema), Name: t.Name})
 		}
-		if w.anyTable = true; !slices.Contains(schemas, schema) {
+		w.anyTable = true
+		if !slices.Contains(schemas, schema) {
 			schemas = append(schemas, schema)
 		}
 	}
 	for _, schema := range schemas {
 		if w.anyTable {
 			keyless, err := m.o.Server.KeylessIn(ctx, schema, maxHeld/2)
-			if names = append(names, keyless...); err != nil {
+			names = append(names, keyless...)
+			if err != nil {
 				return err
 			}
 		}

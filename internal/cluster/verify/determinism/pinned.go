@@ -189,7 +189,7 @@ func (m *Master) refreshDependents(ctx context.Context) (*dependents, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	maps.DeleteFunc(c.pending, func(_ table.Name, a announcement) bool {
-		return a.expired() || a.gtid != gtid.GTID{} && executed.Contains(a.gtid)
+		return a.expired() || (a.gtid != gtid.GTID{} && executed.Contains(a.gtid))
 	})
 	if c.after == after && (after == gtid.GTID{} || executed.Contains(after)) {
 		c.current = current
@@ -242,7 +242,12 @@ func qualifiedKey(schema, name string) string { return strings.ToLower(schema + 
 func dependentIn(text, schema string, names map[string]string) string {
 	lexer := sqltext.NewLexer(text, ansi)
 	var previous, earlier sqltext.Token
-	for t := lexer.Next(); t.Kind != sqltext.End && len(names) > 0; t, previous, earlier = lexer.Next(), t, previous {
+	t := lexer.Next()
+	advance := func() {
+		earlier, previous = previous, t
+		t = lexer.Next()
+	}
+	for ; t.Kind != sqltext.End && len(names) > 0; advance() {
 		in := schema
 		switch {
 		case !t.IsName() || previous.Is("as"):

@@ -75,7 +75,7 @@ func (a *Amender) closeScanner() {
 // node can make the server apply another server's events.
 func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 	kind := event.Type()
-	if kind != binlog.TableMap && kind != binlog.Query || event.Header().ServerID != c.m.o.Server.ServerID() {
+	if (kind != binlog.TableMap && kind != binlog.Query) || event.Header().ServerID != c.m.o.Server.ServerID() {
 		return nil
 	}
 	if m, ok := rowevent.ReadMapHead(event); ok && string(m.Schema) == systemschema.Name {
@@ -84,7 +84,8 @@ func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 	if _, ok := queryevent.First(event); !ok {
 		return nil
 	}
-	if c.connection = queryevent.Connection(event); queryevent.IsBegin(event) {
+	c.connection = queryevent.Connection(event)
+	if queryevent.IsBegin(event) {
 		return nil
 	}
 	q, _ := queryevent.Parse(event)
@@ -108,7 +109,7 @@ func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 
 // admit refuses a change to the mysql schema, unless the node itself makes the change.
 func (c *systemCheck) admit(change systemschema.Change) error {
-	if c.m.writesScratch(c.connection, change.Table) || strings.HasPrefix(change.Table, timeZone) && c.m.o.FillsZones(c.connection) {
+	if c.m.writesScratch(c.connection, change.Table) || (strings.HasPrefix(change.Table, timeZone) && c.m.o.FillsZones(c.connection)) {
 		return nil
 	}
 	return c.refuse(change.Refusal())

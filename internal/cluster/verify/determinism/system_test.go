@@ -47,7 +47,11 @@ func compressed(t *testing.T, events []byte) []byte {
 }
 
 func TestClientChangesToTheSystemSchemaAreRefusedAtCommit(t *testing.T) {
-	const client, zones, scratch = 7, 8, 9
+	const (
+		client  = 7
+		zones   = 8
+		scratch = 9
+	)
 	rows := func(connection byte, begin, schema, name string) []byte {
 		return slices.Concat(queryOn(connection, begin), mapOf("d", "t"), mapOf(schema, name), queryOn(connection, "COMMIT"))
 	}
@@ -87,7 +91,7 @@ func TestClientChangesToTheSystemSchemaAreRefusedAtCommit(t *testing.T) {
 				for at := size; at < len(events) && err == nil; at += size {
 					err = amendment.Observe(events[at:min(at+size, len(events))], at+size >= len(events))
 				}
-				if refused != c.refused || (err != nil) != (c.refused != 0) || err != nil && !strings.Contains(err.Error(), "clients cannot") {
+				if refused != c.refused || (err != nil) != (c.refused != 0) || (err != nil && !strings.Contains(err.Error(), "clients cannot")) {
 					t.Errorf("%s, %d bytes in parts of %d: connection %d is refused: %v", name, len(events), size, refused, err)
 				}
 			}

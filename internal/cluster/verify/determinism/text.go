@@ -84,8 +84,8 @@ func readScript(text string) script {
 		if !inProgram && t.Is(0, "set", "prepare") {
 			s.quotedDDL = append(s.quotedDDL, quotedDDL(t)...)
 		}
-		s.quotesNumbering = s.quotesNumbering || !inProgram && t.Is(0, "set", "prepare", "select", "call") &&
-			slices.ContainsFunc(t, func(k sqltext.Token) bool { return isQuoted(k) && mentionsNumbering(k.Text) })
+		s.quotesNumbering = s.quotesNumbering || (!inProgram && t.Is(0, "set", "prepare", "select", "call") &&
+			slices.ContainsFunc(t, func(k sqltext.Token) bool { return isQuoted(k) && mentionsNumbering(k.Text) }))
 	}
 	return s
 }
@@ -141,10 +141,11 @@ func statementsOf(text string) (statements []sqltext.Tokens) {
 			if len(current) > 0 && (len(statements) < 2 || !changesRows(current) || !changesRows(statements[len(statements)-1])) {
 				statements = append(statements, current)
 			}
-			if current = nil; t.Kind == sqltext.End {
+			current = nil
+			if t.Kind == sqltext.End {
 				return statements
 			}
-		case len(current) == 0 || kept < maxTokens && !changesRows(current):
+		case len(current) == 0 || (kept < maxTokens && !changesRows(current)):
 			current, kept = append(current, t), kept+1
 		}
 	}
@@ -162,7 +163,7 @@ func statementText(t sqltext.Tokens) string {
 }
 
 func isQuoted(t sqltext.Token) bool {
-	return t.Kind == sqltext.String || t.Kind == sqltext.Quoted && t.Text[0] == '"'
+	return t.Kind == sqltext.String || (t.Kind == sqltext.Quoted && t.Text[0] == '"')
 }
 
 // readSet records the assignments of a SET statement. The parameter first is true if the
@@ -171,7 +172,8 @@ func isQuoted(t sqltext.Token) bool {
 func (s *script) readSet(t sqltext.Tokens, first bool) {
 	first = first && !containsAny(statementText(t), "global", "persist") // a scope can also apply to the assignments that follow it
 	for _, a := range t.From(1).Split(",") {
-		if at := a.Find(0, "=", ":="); !a.Is(0, "@", "global", "persist") {
+		at := a.Find(0, "=", ":=")
+		if !a.Is(0, "@", "global", "persist") {
 			value := a.At(at + 1).Lower()
 			if len(a) > at+2 { // the value of an expression is unknown, and its text never equals the global value
 				value = strings.ToLower(statementText(a.From(at + 1)))

@@ -48,7 +48,7 @@ func (m *Master) ReadGlobals(ctx context.Context, at time.Time) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if n := len(m.globals); n == 0 || at.After(m.globals[n-1].at) && !maps.Equal(values, m.globals[n-1].values) {
+	if n := len(m.globals); n == 0 || (at.After(m.globals[n-1].at) && !maps.Equal(values, m.globals[n-1].values)) {
 		m.globals = append(m.globals[max(0, n+1-maxGlobals):], reading{values, at})
 	}
 	return nil

@@ -13,7 +13,9 @@ import (
 func TestSessionVariablesAreVerifiedByOneQueryAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const commits = 100
-		suspects, reading, unlock := make(chan string, commits), make(chan bool, commits), make(chan bool)
+		suspects := make(chan string, commits)
+		reading := make(chan bool, commits)
+		unlock := make(chan bool)
 		m := New(Options{Logger: slog.New(slog.DiscardHandler), Suspect: func(tables []table.Name) { suspects <- tables[0].Name }})
 		read := func(context.Context) (variables, error) {
 			reading <- true
@@ -27,11 +29,13 @@ func TestSessionVariablesAreVerifiedByOneQueryAtATime(t *testing.T) {
 			}
 			go m.verify(t.Context(), logged, read, []table.Name{{Name: fmt.Sprint("t", i)}}, nil)
 		}
-		if synctest.Wait(); len(reading) != 1 {
+		synctest.Wait()
+		if len(reading) != 1 {
 			t.Errorf("%d queries wait for the lock", len(reading))
 		}
 		close(unlock)
-		if synctest.Wait(); len(reading) != commits || len(suspects) != 1 || <-suspects != "t7" {
+		synctest.Wait()
+		if len(reading) != commits || len(suspects) != 1 || <-suspects != "t7" {
 			t.Errorf("%d of %d commits were verified; only t7 must be checked", len(reading), commits)
 		}
 	})

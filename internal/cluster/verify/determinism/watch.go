@@ -160,7 +160,7 @@ func (w *watch) run(ctx context.Context) {
 // follow is called when the monitored command commits DDL on table t. It locks the tables that the
 // DDL may have created or renamed, because later statements of the same command can alter them.
 func (w *watch) follow(ctx context.Context, t table.Name) {
-	if h := w.holds[t]; h != nil && h.Failed() || h == nil && w.anyTable {
+	if h := w.holds[t]; (h != nil && h.Failed()) || (h == nil && w.anyTable) {
 		w.wanted = append(w.wanted, t)
 	} else if h != nil && !w.anyTable && len(w.wanted) > 0 && len(w.holds) == maxHeld {
 		h.Close() // release the lock to stay within maxHeld; a long script alters its tables in order, so it has finished with this table
@@ -201,7 +201,7 @@ func (w *watch) step(ctx context.Context, t table.Name) error {
 			return w.renew(ctx, t)
 		}
 	}
-	if c.Waits || c.Awaited && !c.Alters {
+	if c.Waits || (c.Awaited && !c.Alters) {
 		return w.renew(ctx, t)
 	}
 	return nil
@@ -251,7 +251,8 @@ func (w *watch) renew(ctx context.Context, t table.Name) error {
 		return err
 	}
 	w.holds[t].Close()
-	if w.holds[t] = next; err != nil {
+	w.holds[t] = next
+	if err != nil {
 		delete(w.holds, t)
 		w.wanted = append(w.wanted, t)
 	}
@@ -289,7 +290,7 @@ func (m *Master) Refuses(ctx context.Context, l applier.TableLock, text string) 
 		return nil
 	}
 	layout, err := m.o.Server.Layout(ctx, t)
-	if order, counter := needs(n, layout); err == nil && (order || counter || n.Adds && !n.Copies) {
+	if order, counter := needs(n, layout); err == nil && (order || counter || (n.Adds && !n.Copies)) {
 		err = fmt.Errorf("it numbers the rows of %v, for which followers need the master's order and counter", t)
 	}
 	return err

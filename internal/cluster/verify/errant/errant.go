@@ -176,7 +176,8 @@ func (e *Keeper) Run(ctx context.Context) {
 		if set := e.Missing(); !set.Empty() {
 			part := &gtid.Set{}
 			for g := range set.All() {
-				if part.Add(g); part.Count() == maxAsked {
+				part.Add(g)
+				if part.Count() == maxAsked {
 					break
 				}
 			}

@@ -136,7 +136,9 @@ func Connector(t *testing.T, s Server) driver.Connector {
 	t.Helper()
 	c := mysql.NewConfig()
 	c.User, c.Passwd = s.Agent()
-	c.Net, c.Addr, c.Logger = "unix", s.Socket(), &mysql.NopLogger{}
+	c.Net = "unix"
+	c.Addr = s.Socket()
+	c.Logger = &mysql.NopLogger{}
 	con, err := mysql.NewConnector(c)
 	if err != nil {
 		t.Fatal(err)
@@ -148,7 +150,11 @@ func Connector(t *testing.T, s Server) driver.Connector {
 func Connect(t *testing.T, s Server, user, password string) *sql.DB {
 	t.Helper()
 	c := mysql.NewConfig()
-	c.User, c.Passwd, c.Net, c.Addr, c.Logger = user, password, "unix", s.Socket(), &mysql.NopLogger{}
+	c.User = user
+	c.Passwd = password
+	c.Net = "unix"
+	c.Addr = s.Socket()
+	c.Logger = &mysql.NopLogger{}
 	con, err := mysql.NewConnector(c)
 	if err != nil {
 		t.Fatal(err)

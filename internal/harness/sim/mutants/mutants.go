@@ -183,7 +183,8 @@ var failLine = regexp.MustCompile(`FAIL rule=(\S+) seed=(\d+) after=(\S+)`)
 // runs either the mutant's scenario or random schedules.
 func (m Mutant) Search(ctx context.Context, program string, seed uint64, limit time.Duration) (Result, error) {
 	step := max(1, m.Every)
-	if seed *= step; m.Seed != 0 {
+	seed *= step
+	if m.Seed != 0 {
 		seed, step = m.Seed, 1
 	}
 	args := []string{"-quiet", "-seed", strconv.FormatUint(seed, 10), "-step", strconv.FormatUint(step, 10), "-for", limit.String()}
@@ -203,7 +204,8 @@ func (m Mutant) Search(ctx context.Context, program string, seed uint64, limit t
 	r := Result{Found: true, Rule: string(hit[1])}
 	r.Seed, _ = strconv.ParseUint(string(hit[2]), 10, 64) // the pattern guarantees digits
 	r.After, _ = time.ParseDuration(string(hit[3]))
-	if r.Runs = 1; m.Scenario == "" {
+	r.Runs = 1
+	if m.Scenario == "" {
 		r.Runs = (r.Seed-seed)/step + 1
 	}
 	return r, nil

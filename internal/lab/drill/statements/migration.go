@@ -41,7 +41,11 @@ func reservedWords(d *Generator) {
 		return d.pick("rank", "groups", "system", "window", "row", "rows", "lead", "function", "empty", "of", "over", "cube", "manual",
 			"parallel", "qualify", "tablesample", "library", "external")
 	}
-	t, v, p, a, b := d.name("t"), d.name("v"), d.name("p"), word(), word()
+	t := d.name("t")
+	v := d.name("v")
+	p := d.name("p")
+	a := word()
+	b := word()
 	d.addf("DROP TABLE IF EXISTS %s", t)
 	d.addf("CREATE TABLE %s (id INT PRIMARY KEY, %s INT DEFAULT 3, KEY %s (%s))", t, a, word(), a)
 	d.addf("INSERT INTO %s (id, %s) VALUES (1, 2), (2, NULL)", t, a)

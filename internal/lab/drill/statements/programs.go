@@ -3,7 +3,10 @@ package statements
 // storedObjects creates, alters and drops views, routines and triggers.
 func storedObjects(d *Generator) {
 	t := d.table("t")
-	v, p, f, g := d.name("v"), d.name("p"), d.name("f"), d.name("g")
+	v := d.name("v")
+	p := d.name("p")
+	f := d.name("f")
+	g := d.name("g")
 	security := d.pick("", "SQL SECURITY INVOKER ")
 	d.add("DROP VIEW IF EXISTS "+v, "DROP PROCEDURE IF EXISTS "+p, "DROP FUNCTION IF EXISTS "+f)
 	d.addSome(3+d.intN(5),

@@ -231,7 +231,7 @@ func (d batchOutput) Write(gtidEvent, rest []byte) error {
 // renewWhenDue restarts replication after every renewAfter batches. It is called between two log
 // entries. The restart is postponed while a concurrent ALTER TABLE may be blocking the applier.
 func (d *dump) renewWhenDue() error {
-	if d.batcher.sent < d.s.renewAfter || !d.mayAwaitApplier() && d.s.o.Batches.Ledger().Applier().Behind {
+	if d.batcher.sent < d.s.renewAfter || (!d.mayAwaitApplier() && d.s.o.Batches.Ledger().Applier().Behind) {
 		return nil
 	}
 	d.batcher.sent = 0

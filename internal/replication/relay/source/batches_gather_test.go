@@ -42,7 +42,8 @@ func TestBatchingDelayGrowsWhileCPUsAreSaturated(t *testing.T) {
 				d.batcher.due = began.Add(time.Second)
 			}
 			defer time.AfterFunc(c.waiterAt, func() { batches.ledger.AddWaiter() }).Stop()
-			if d.gatherMore(); time.Since(began) != c.want {
+			d.gatherMore()
+			if time.Since(began) != c.want {
 				t.Errorf("%s: gathered for %v, want %v", name, time.Since(began), c.want)
 			}
 		})
@@ -63,7 +64,8 @@ func TestBatchingDelayOutlastsBriefIdlePeriods(t *testing.T) {
 		d.batcher.due = time.Now().Add(time.Hour)
 		for i, want := range []time.Duration{maxGatherTime, (saturationMemory + 1) * gatherTime, gatherTime} {
 			began := time.Now()
-			if d.gatherMore(); time.Since(began) != want {
+			d.gatherMore()
+			if time.Since(began) != want {
 				t.Errorf("batch %d: gathered for %v, want %v", i, time.Since(began), want)
 			}
 		}

@@ -16,7 +16,8 @@ func (b *batchRig) checkLongTransactions() {
 	for _, length := range []int{2, 4, 8, 30, 100, 300, 1000} {
 		var statements []string
 		for range length / 2 {
-			if statements = append(statements, w.change()); b.rng.IntN(2) == 0 {
+			statements = append(statements, w.change())
+			if b.rng.IntN(2) == 0 {
 				statements = append(statements, w.reinsert()...)
 			}
 		}

@@ -92,7 +92,8 @@ func TestBatchesWithUnloggedCascades(t *testing.T) {
 		slices.Insert(repeatChanges("INSERT INTO c VALUES (1000 + #, NULL, 'pear')"), 1, "DELETE FROM c WHERE id = 100"),
 		repeatChanges("DELETE FROM p WHERE k = '#'", "DELETE FROM c WHERE id = #"),
 	} {
-		if b.applyAsBacklog(changes...); b.one(query) != b.master.one(query) {
+		b.applyAsBacklog(changes...)
+		if b.one(query) != b.master.one(query) {
 			b.t.Errorf("the follower finds %s rows, the master %s", b.one(query), b.master.one(query))
 		}
 	}

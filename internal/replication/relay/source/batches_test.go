@@ -79,7 +79,8 @@ func TestBatchedApply(t *testing.T) {
 	}
 	b.compare()
 	stats := b.source.Stats()
-	if t.Logf("%d faults, %d with gaps; %+v", *batchFaults, b.gaps, stats); stats.Batched < stats.Transactions/10 {
+	t.Logf("%d faults, %d with gaps; %+v", *batchFaults, b.gaps, stats)
+	if stats.Batched < stats.Transactions/10 {
 		t.Error("too few transactions were batched")
 	}
 	b.checkLongTransactions()
@@ -359,7 +360,8 @@ func (b *batchRig) checkSetting() {
 	must(b.t, b.follower.Replica.Stop(b.ctx, true))
 	b.write(40)
 	b.restartReplication()
-	if b.compare(); b.source.Stats().Batches != before {
+	b.compare()
+	if b.source.Stats().Batches != before {
 		b.t.Error("batches were sent although they are turned off")
 	}
 }
@@ -374,7 +376,8 @@ func (b *batchRig) checkFailure() {
 		if id == 1020 {
 			before = b.master.executed()
 		}
-		if b.master.exec(fmt.Sprintf("INSERT INTO b.parent VALUES (%d, 0)", id)); id == 1020 {
+		b.master.exec(fmt.Sprintf("INSERT INTO b.parent VALUES (%d, 0)", id))
+		if id == 1020 {
 			added := b.master.executed()
 			added.Subtract(before)
 			for culprit = range added.All() {

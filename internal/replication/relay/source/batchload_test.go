@@ -162,7 +162,12 @@ func (w *batchWriter) step(ctx context.Context) error {
 		}
 		statements = append(statements, mark, "COMMIT")
 	}
-	const duplicate, lockWait, deadlock, noParent = 1062, 1205, 1213, 1452
+	const (
+		duplicate = 1062
+		lockWait  = 1205
+		deadlock  = 1213
+		noParent  = 1452
+	)
 	err := w.exec(ctx, statements...)
 	if wire.HasCode(err, duplicate, lockWait, deadlock, noParent) && !strings.HasPrefix(statements[0], "XA") {
 		return w.exec(ctx, "ROLLBACK")

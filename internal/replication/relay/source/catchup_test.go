@@ -193,7 +193,8 @@ func (b *batchRig) apply(w workload) (o outcome) {
 	now := b.source.Stats()
 	o.sent = now.Transactions - before.Transactions
 	o.batched = now.Batched - before.Batched
-	if o.restarts = now.Dumps - before.Dumps; !w.queued {
+	o.restarts = now.Dumps - before.Dumps
+	if !w.queued {
 		o.restarts--
 	}
 	for _, name := range w.tables() {
@@ -246,7 +247,13 @@ func (b *batchRig) runClients(w workload) time.Duration {
 
 // commitOrRollBack runs one transaction. It is rolled back if it conflicts with another, or violates a key.
 func commitOrRollBack(ctx context.Context, conn *sql.Conn, statements []string) error {
-	const duplicate, lockWait, deadlock, hasChild, noParent = 1062, 1205, 1213, 1451, 1452
+	const (
+		duplicate = 1062
+		lockWait  = 1205
+		deadlock  = 1213
+		hasChild  = 1451
+		noParent  = 1452
+	)
 	if len(statements) > 1 {
 		statements = slices.Concat([]string{"BEGIN"}, statements, []string{"COMMIT"})
 	}

@@ -93,12 +93,13 @@ func TestRowChangesInGTIDGapAreNeverSent(t *testing.T) {
 				have.Add(g)
 			}
 		}
-		if err, prefix := s.CheckOrder(t.Context(), have), mask&(mask+1) == 0; prefix && err != nil || !prefix && !errors.Is(err, ErrSkipped) {
+		if err, prefix := s.CheckOrder(t.Context(), have), mask&(mask+1) == 0; (prefix && err != nil) || (!prefix && !errors.Is(err, ErrSkipped)) {
 			t.Errorf("a replica with %v: %v", have, err)
 		}
 		if mask == 0b1101 {
 			w := dialReplica(t, s)
-			if err := w.Do(relay.AppendDumpRequest(nil, 5, have)); err == nil || !strings.Contains(err.Error(), "has skipped") || !errors.Is(refused, ErrSkipped) {
+			if err := w.Do(relay.AppendDumpRequest(nil, 5, have)); err == nil || !strings.Contains(err.Error(), "has skipped") ||
+				!errors.Is(refused, ErrSkipped) {
 				t.Errorf("a replica with %v gets %v, and the node is told %v", have, err, refused)
 			}
 			getsEmptyTransaction(t, newTestSource(l, Options{OmitSkipped: func() bool { return true }}), have)

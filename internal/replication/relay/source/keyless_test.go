@@ -247,12 +247,13 @@ func (k *keylessRig) generatedStatements(t *testing.T) {
 			statements = append(statements, change())
 			statements = append(statements, asOneStatement(change(), change(), change())...)
 		}
-		if t.Run("", func(t *testing.T) {
+		t.Run("", func(t *testing.T) {
 			for _, q := range statements {
 				k.run(t, q)
 			}
 			k.compare(t, "g", "t.g")
-		}); t.Failed() {
+		})
+		if t.Failed() {
 			t.Fatal(strings.Join(statements, ";\n"))
 		}
 	}

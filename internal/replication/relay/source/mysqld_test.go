@@ -386,7 +386,8 @@ func repeatedPromotion(t *testing.T, r *rig) {
 	}
 	t.Logf("commits %v, detaches %v", commits, detaches)
 	for what, took := range map[string][]time.Duration{"first commit": commits, "end of the tail": detaches} {
-		if slices.Sort(took); took[rounds/2] > 500*time.Millisecond {
+		slices.Sort(took)
+		if took[rounds/2] > 500*time.Millisecond {
 			t.Errorf("the %s took %v", what, took)
 		}
 	}

@@ -346,7 +346,8 @@ func (s *Source) checkDivergence(ctx context.Context, set *gtid.Set) error {
 		if need, known := s.o.CaughtUp(); known && through >= need {
 			extra := set.Minus(s.journal.Executed())
 			harmless, err := s.o.Errant.Harmless(ctx, extra)
-			if extra.Subtract(harmless); err != nil || extra.Empty() {
+			extra.Subtract(harmless)
+			if err != nil || extra.Empty() {
 				return err
 			}
 			return &DivergenceError{Extra: extra}

@@ -107,7 +107,11 @@ func dialReplica(t *testing.T, s *Source) *client.Conn {
 }
 
 func newTestSource(l *memlog.Log, o Options) *Source {
-	o.User, o.Password, o.ServerID, o.ServerVersion, o.Logger = "repl", "secret", 4242, "9.7.4", quiet()
+	o.User = "repl"
+	o.Password = "secret"
+	o.ServerID = 4242
+	o.ServerVersion = "9.7.4"
+	o.Logger = quiet()
 	if o.CaughtUp == nil {
 		o.CaughtUp = func() (paxos.Instance, bool) { return l.Chosen(), true }
 	}

@@ -54,7 +54,8 @@ func (s *stream) amend(whole bool) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	if s.amendment = a; a.Events == nil {
+	s.amendment = a
+	if a.Events == nil {
 		return nil
 	}
 	head := events[:len(events)-len(rest)]

@@ -164,7 +164,8 @@ func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	if extra.Subtract(harmless); !extra.Empty() {
+	extra.Subtract(harmless)
+	if !extra.Empty() {
 		return nil, fmt.Errorf("%w: %s", ErrDiverged, extra.Abbreviated())
 	}
 	lacks := t.before.Minus(executed)

@@ -29,7 +29,9 @@ const (
 	// timeoutMisses times. After maxMisses consecutive misses, the next few groups of commits are
 	// proposed without waiting. The number of those groups grows exponentially with further misses,
 	// up to maxSkipped.
-	timeoutMisses, maxMisses, maxSkipped = 3, 9, 1024
+	timeoutMisses = 3
+	maxMisses     = 9
+	maxSkipped    = 1024
 )
 
 // groupCommit decides how long commits wait for other commits, so that they share one round of
@@ -96,7 +98,8 @@ func (g *groupCommit) propose(now time.Time, size int) (grew bool) {
 	case size > g.waiting:
 		g.misses, grew = 0, true
 	default:
-		if g.misses++; g.timedOut(now) {
+		g.misses++
+		if g.timedOut(now) {
 			g.misses += timeoutMisses - 1
 		}
 		if g.misses >= maxMisses {

@@ -59,7 +59,8 @@ func (x *rowlessXA) omits(g gtid.GTID, events []byte, proposed *gtid.Set) (bool,
 	}
 	maps.DeleteFunc(x.omitted, func(g gtid.GTID, _ bool) bool { return proposed.Contains(g) })
 	omit := x.undecided[id] && kind == queryevent.XADecided
-	if delete(x.undecided, id); kind == queryevent.XAPrepared && !x.reader.HasRows() {
+	delete(x.undecided, id)
+	if kind == queryevent.XAPrepared && !x.reader.HasRows() {
 		x.undecided[id], omit = true, true
 	}
 	x.omitted[g] = omit

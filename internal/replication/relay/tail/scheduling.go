@@ -15,7 +15,9 @@ const (
 	// policy is enabled when the CPUs are saturated and at least batchWriters sessions write. It is
 	// disabled when fewer than normalWriters sessions write, or after idleChecks consecutive checks
 	// have found the CPUs not saturated.
-	batchWriters, normalWriters, idleChecks = 32, 24, 4
+	batchWriters  = 32
+	normalWriters = 24
+	idleChecks    = 4
 )
 
 // adaptPolicy gives mysqld the Linux CPU scheduling policy SCHED_BATCH whenever the write load is
@@ -40,7 +42,8 @@ func (t *Tail) adaptPolicy(ctx context.Context) {
 	idle := 0
 	for range retry.Every(ctx, policyEvery) {
 		writers := t.writers.Swap(0)
-		if idle++; writers >= normalWriters && t.o.Saturated() {
+		idle++
+		if writers >= normalWriters && t.o.Saturated() {
 			idle = 0
 		}
 		switch {

@@ -27,16 +27,19 @@ func TestServerUsesSchedBatchOnlyUnderHeavyWriteLoad(t *testing.T) {
 			{normalWriters - 1, true, false}, {64, true, true}, {0, true, false}, {64, true, true},
 			{64, false, true}, {64, false, true}, {64, false, true}, {64, false, false}, {64, true, true},
 		} {
-			if saturated.Store(step.saturated); step.writers > 0 {
+			saturated.Store(step.saturated)
+			if step.writers > 0 {
 				tail.writers.Store(step.writers)
 			}
 			time.Sleep(policyEvery)
-			if synctest.Wait(); batch.Load() != step.want {
+			synctest.Wait()
+			if batch.Load() != step.want {
 				t.Fatalf("step %d, %+v: batch policy: %v", i, step, batch.Load())
 			}
 		}
 		cancel()
-		if synctest.Wait(); batch.Load() {
+		synctest.Wait()
+		if batch.Load() {
 			t.Error("the policy is not restored when the tail ends")
 		}
 	})

@@ -168,7 +168,7 @@ func (s *stream) header() (binlog.Header, error) {
 	}
 	_, _ = s.br.Discard(packetHead) // cannot fail, because the bytes were already peeked
 	s.frame, s.more = n-(packetHead-wire.HeaderSize), n == wire.MaxPayload
-	if !s.more && int(h.Size) != s.frame || s.more && int(h.Size) < s.frame {
+	if (!s.more && int(h.Size) != s.frame) || (s.more && int(h.Size) < s.frame) {
 		return binlog.Header{}, fmt.Errorf("read dump: event of %d bytes in a packet of %d: %w", h.Size, n, relay.ErrProtocol)
 	}
 	return h, nil

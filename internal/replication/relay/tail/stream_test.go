@@ -340,7 +340,10 @@ func TestHugeTransactionNeedsLittleMemory(t *testing.T) {
 		payload := semisync.HeaderSize + 1 + size
 		head := []byte{byte(payload), byte(payload >> 8), byte(payload >> 16), 0, wire.MarkOK, semisync.Magic, 0}
 		event := binlog.AppendEvent(nil, binlog.Header{Type: 30}, nil, 0)[:binlog.HeaderSize]
-		event[9], event[10], event[11], event[12] = 0, 0, size>>16, 0
+		event[9] = 0
+		event[10] = 0
+		event[11] = size >> 16
+		event[12] = 0
 		parts = append(parts, &endless{head: append(head, event...), left: size - binlog.HeaderSize})
 	}
 	var before, after runtime.MemStats

@@ -62,7 +62,7 @@ func main() {
 	interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	more := func(done uint64) bool {
-		return interrupted.Err() == nil && (*count == 0 && time.Since(start) < *forTime || done < *count)
+		return interrupted.Err() == nil && ((*count == 0 && time.Since(start) < *forTime) || done < *count)
 	}
 	sum, failures := runAll(*workers, *seed, *step, *keep, more, func(v *sim.Violation) { report(v, *lines, *quiet, time.Since(start)) })
 	took := time.Since(start)
@@ -100,7 +100,7 @@ func runAll(workers int, seed, step uint64, keep bool, more func(done uint64) bo
 	take := func() (uint64, bool) {
 		mu.Lock()
 		defer mu.Unlock()
-		if failures > 0 && !keep || !more(taken) {
+		if (failures > 0 && !keep) || !more(taken) {
 			return 0, false
 		}
 		taken++
