@@ -232,8 +232,8 @@ func checkArchive(ctx context.Context, io stdio, a *archive.Archive, keys archiv
 	if err := v.CheckLatest(); err != nil {
 		problems = append(problems, fmt.Errorf("the latest point in time cannot be restored: %w", err))
 	}
-	if v.Trial.Failure != "" {
-		problems = append(problems, fmt.Errorf("the last test restore failed: %q", v.Trial.Failure))
+	if v.TestRestore.Failure != "" {
+		problems = append(problems, fmt.Errorf("the last test restore failed: %q", v.TestRestore.Failure))
 	}
 	return problems, nil
 }

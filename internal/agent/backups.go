@@ -39,7 +39,7 @@ func buildBackups(a *Agent) {
 		Self:          a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
 		UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
-		Trials: backup.TestRestores{
+		TestRestores: backup.TestRestores{
 			Config: a.settings.Now, Install: a.install, Record: a.checker.Record, Publish: a.events.Record, Group: datadir.LogGroup, Serve: serveTrial,
 			IsFollower: func() bool { return a.backups.state() == api.StateFollower },
 		},
