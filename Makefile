@@ -11,6 +11,7 @@ export GO     ?= go
 VERSION       ?= $(shell packaging/version)
 DEMO_FLAGS    ?=
 TEST_FLAGS    ?=
+SUBJECT       ?=
 SIM_TIME      ?= 60s
 FUZZ_TIME     ?= 10s
 SNAPSHOT_SCHEDULES ?= 1000000
@@ -27,6 +28,7 @@ RESTORE_FLAGS ?= --restores 200 --faults 20
 DISK_ROUNDS   ?= 40
 DISK_SEED     ?= 1
 PREVIOUS      ?=
+EXTRA_PACKAGES ?=
 MIXED_TESTS   ?= DuringUpgrade
 SUITE_TESTS   ?= ^main[.]
 BENCH_FLAGS   ?=
@@ -82,10 +84,12 @@ CACHE     ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/phxsql
 LINTER     = $(CACHE)/golangci-lint-$(shell { $(GO) env GOVERSION; cat tools/go.mod tools/go.sum; } | sha256sum | cut -c1-16)
 S3_VERSION = v1.8.0
 S3_SERVER  = $(CACHE)/versitygw-$(S3_VERSION)
+ACTIONLINT_VERSION = v1.7.12
+ACTIONLINT = $(CACHE)/actionlint-$(ACTIONLINT_VERSION)/actionlint
 
 ##@ Build and run
 
-COMMON = build demo test-short test test-e2e race check test-long bench packages clean help-all
+COMMON = build demo test-short test test-full race check test-long bench packages clean help-all
 
 help: ## list the common targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / && index(" $(COMMON) ", " " $$1 " ") {printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -125,14 +129,17 @@ clean: ## remove bin/ and dist/
 test-short: ## tests that start no server
 	test/run short $(TEST_FLAGS)
 
-test: vet ## package tests and end-to-end tests on real servers, with fixed seeds
-	test/run all $(TEST_FLAGS)
+test: vet ## package tests, and a test of each guarantee on a real cluster
+	test/run basic $(TEST_FLAGS)
 
-test-unit: ## only the package tests of 'test'
+test-full: test ## 'test' and all other tests with fixed seeds
+	test/run rest $(TEST_FLAGS)
+
+test-unit: ## only the package tests of 'test-full'
 	test/run unit $(TEST_FLAGS)
 
-test-e2e: ## only the end-to-end tests of 'test'
-	test/run e2e $(TEST_FLAGS)
+test-e2e: ## only the end-to-end tests of 'test-full', or those of one SUBJECT
+	PHXSQL_TEST_PACKAGES='$(SUBJECT)' test/run e2e $(TEST_FLAGS)
 
 test-console: build web/node_modules ## the web console in a browser, against a real cluster; needs Node.js and Chromium
 	npm --prefix web test
@@ -144,6 +151,13 @@ check: tidy vet lint ## tidy, vet and lint
 
 check-console: web/node_modules ## type-check and lint web/, and compare the embedded console with it; needs Node.js
 	npm --prefix web run check
+
+check-workflows: $(ACTIONLINT) ## check the workflows for GitHub; the first run builds actionlint
+	$(ACTIONLINT) .github/workflows/*.yml
+
+system-packages: ## install the Debian packages that 'test-full' and 'race' need; needs root
+	apt-get update -qq
+	DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends gcc libc6-dev spin tzdata $(EXTRA_PACKAGES)
 
 tidy: ## check each module's go.mod and go.sum
 	for mod in $(dir $(wildcard go.mod */go.mod */*/go.mod)); do \
@@ -168,7 +182,7 @@ test-long: ## the long tests that help-all lists; continues after a failure
 	@failed=; for part in $(LONG_PARTS); do $(MAKE) $$part || failed+=" $$part"; done; \
 	[ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
-test-fresh: ## 'test' with fresh seeds, full load and the long scenarios, on disk
+test-fresh: ## 'test-full' with fresh seeds, full load and the long scenarios, on disk
 	$(LONG) test/run all $(TEST_FLAGS)
 
 test-mysql84: ## 'test-e2e' with MySQL 8.4 as the engine; needs micromamba
@@ -353,6 +367,9 @@ $(S3_SERVER):
 	GOBIN=$(@D)/versitygw $(GO) install github.com/versity/versitygw/cmd/versitygw@$(S3_VERSION)
 	mv $(@D)/versitygw/versitygw $@
 	rmdir $(@D)/versitygw
+
+$(ACTIONLINT):
+	GOBIN=$(@D) $(GO_ENV) $(GO) install github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
 
 # Earlier names of targets.
 life: test-fresh

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func TestSystemClockIsUsableForLeases(t *testing.T) {
@@ -15,6 +16,7 @@ func TestSystemClockIsUsableForLeases(t *testing.T) {
 }
 
 func TestStatusReportsSkewedClock(t *testing.T) {
+	testenv.OnlyFull(t)
 	skew := filepath.Join(t.TempDir(), "clock")
 	if err := host.WriteSkew(skew, host.Skew{}); err != nil {
 		t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/harness/memlog"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
@@ -114,6 +115,7 @@ func TestReusedGTIDCountsAsSkippedTransaction(t *testing.T) {
 // log. The binary log is the evidence that an errant transaction changed no data. Even without that
 // evidence, the server must not count as diverged afterward.
 func TestPromotionToleratesErrantTransactionThatChangedNoData(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	ctx := t.Context()
 	d, _ := startWithKeeper(t, memlog.New(t))

@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // With each compression algorithm, the mysql client can receive large results and send statements
 // above 16 MiB, while the server sees an uncompressed connection.
 func TestProxyTerminatesCompression(t *testing.T) {
+	testenv.OnlyFull(t)
 	n := startNodes(t)
 	script := "SHOW STATUS LIKE 'Compression';\n" +
 		"SELECT LENGTH('" + strings.Repeat("long ", 3_500_000) + "');\nSELECT REPEAT('answer ', 1000000);\nSELECT 'end';\n"

@@ -128,6 +128,7 @@ func busyByProcessList(db *sql.DB) Busy {
 // these failures. That number depends on the machine, because the race is more likely when no CPU
 // is free.
 func TestDrainUnderLoad(t *testing.T) {
+	testenv.OnlyFull(t)
 	master, s := masterNode(t, nil)
 	other := startNode(t, testOptions(s.socket))
 	other.SetRoute(Remote(master.rw))

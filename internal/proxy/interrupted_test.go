@@ -168,6 +168,7 @@ func TestBlockedRenameOrCallIsNotRetriedAfterFailover(t *testing.T) {
 
 // The log determines the outcome of a command that was running when the master was lost.
 func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
+	testenv.OnlyFull(t)
 	for _, c := range []struct {
 		begin, query string
 		found        int64

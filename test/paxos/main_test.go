@@ -168,11 +168,13 @@ func TestHistoriesOnBadLinksAreLinearizable(t *testing.T) {
 }
 
 func TestHistoriesOfThreeProcessesAreLinearizable(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	checkUnderFaults(t, 3, killLeader, isolateLeader, pauseLeader, pauseLeaderForALease, killFollowerForLong, killAll)
 }
 
 func TestHistoriesOfFiveProcessesAreLinearizable(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	checkUnderFaults(t, 5, killAndIsolate, isolateTwo, pauseAndKill, killFollowerForLong)
 }
@@ -181,6 +183,7 @@ func TestHistoriesOfFiveProcessesAreLinearizable(t *testing.T) {
 // linearizability checker to reject the history. A checker that missed stale reads would make the
 // other tests meaningless.
 func TestCheckerDetectsStaleReads(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	long := isolateLeader
 	long.served = longerThanALease // prolong the fault, so that the old leader's clients keep reading while other clients write

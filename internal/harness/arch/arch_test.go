@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -95,6 +96,19 @@ type rule struct {
 	except   []string // exceptions to the rule
 }
 
+const (
+	journal    = "internal/replication/journal"
+	membership = "internal/cluster/members/membership"
+	rebuild    = "internal/cluster/members/rebuild"
+)
+
+var (
+	decisions = []string{"internal/cluster/failover/decide", "internal/cluster/failover/control"}
+	server    = []string{"internal/mysql/mysqld", "internal/mysql/sqladmin", "internal/mysql/applier", "internal/mysql/diagnostics"}
+	relays    = []string{"internal/replication/relay", "internal/replication/relay/tail", "internal/replication/relay/source"}
+	consensus = []string{"internal/consensus/host", "internal/consensus/transport", "wal"}
+)
+
 var rules = []rule{
 	{"the public packages are for any program", []string{"paxos", "wal", "vfs"},
 		[]string{"internal/", "github.com/go-mysql-org/", "github.com/go-sql-driver/"}, nil},
@@ -110,27 +124,19 @@ var rules = []rule{
 	{"the simulator must own every goroutine and clock", []string{"internal/consensus/replica"},
 		[]string{"sync", "sync/", "context", "os", "net", "net/", "internal/"}, nil},
 	{"package peers only transports decisions", []string{"internal/cluster/peers"},
-		[]string{"internal/cluster/failover/decide", "internal/cluster/failover/control", "internal/mysql/mysqld", "internal/mysql/sqladmin", "internal/replication/relay",
-			"internal/replication/journal", "internal/cluster/members/membership", "internal/cluster/members/rebuild", "wal"}, nil},
+		slices.Concat(decisions, server, relays, []string{journal, membership, rebuild, "wal"}), nil},
 	{"flow control must not depend on the log or on MySQL", []string{"internal/cluster/failover/flowcontrol"},
-		[]string{"internal/cluster/failover/decide", "internal/cluster/failover/control", "internal/mysql/mysqld", "internal/mysql/sqladmin", "internal/replication/relay",
-			"internal/replication/journal", "internal/consensus/host", "internal/consensus/transport", "wal"}, nil},
-	{"membership must not depend on MySQL or on the control loop", []string{"internal/cluster/members/membership"},
-		[]string{"internal/cluster/failover/decide", "internal/cluster/failover/control", "internal/mysql/mysqld", "internal/mysql/sqladmin",
-			"internal/cluster/members/rebuild", "wal"}, nil},
-	{"package rebuild must not depend on decision logic", []string{"internal/cluster/members/rebuild"},
-		[]string{"internal/cluster/failover/decide", "internal/cluster/failover/control", "internal/cluster/members/membership"}, nil},
+		slices.Concat(decisions, server, relays, consensus, []string{journal}), nil},
+	{"membership must not depend on MySQL or on the control loop", []string{membership},
+		slices.Concat(decisions, server, []string{rebuild, "wal"}), nil},
+	{"package rebuild must not depend on decision logic", []string{rebuild},
+		slices.Concat(decisions, []string{membership}), nil},
 	{"the event log must not depend on event sources", []string{"internal/cluster/insight/eventlog"},
-		[]string{"internal/cluster/failover/decide", "internal/cluster/failover/control", "internal/cluster/members/membership", "internal/mysql/mysqld", "internal/mysql/sqladmin",
-			"internal/cluster/members/rebuild", "wal"}, nil},
-	{"the control loop must use its own interfaces", []string{"internal/cluster/failover/control"}, []string{
-		"os", "os/", "net", "net/", "internal/consensus/host", "internal/cluster/members/membership",
-		"internal/mysql/mysqld", "internal/mysql/sqladmin", "internal/proxy",
-		"internal/cluster/members/rebuild", "internal/replication/relay", "internal/replication/journal", "internal/consensus/transport", "wal",
-	}, nil},
-	{"relay and proxy declare what they need", []string{"internal/replication/relay", "internal/replication/journal",
-		"internal/proxy"}, []string{"internal/consensus/host", "internal/agent", "internal/cluster/failover/decide", "internal/mysql/mysqld", "internal/mysql/sqladmin",
-		"internal/consensus/transport", "wal"}, nil},
+		slices.Concat(decisions, server, []string{membership, rebuild, "wal"}), nil},
+	{"the control loop must use its own interfaces", []string{"internal/cluster/failover/control"},
+		slices.Concat(server, relays, consensus, []string{"os", "os/", "net", "net/", "internal/proxy", membership, rebuild, journal}), nil},
+	{"relay and proxy declare what they need", slices.Concat(relays, []string{journal, "internal/proxy"}),
+		slices.Concat(decisions, server, consensus, []string{"internal/agent"}), nil},
 	{"the harness is test support, and the layers do not cover the program", []string{"cmd/phxsql"}, []string{"internal/harness/"}, nil},
 }
 

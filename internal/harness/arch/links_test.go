@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 const root = "../../.."
@@ -55,6 +57,7 @@ func TestLinksBetweenPagesResolve(t *testing.T) {
 
 // Every documentation page that a comment, message or model refers to exists.
 func TestDocumentsMentionedInSourceCodeExist(t *testing.T) {
+	testenv.OnlyFull(t)
 	named := 0
 	for _, file := range files(t, ".go", ".pml", ".toml", ".service") {
 		for _, name := range docName.FindAllString(read(t, file), -1) {

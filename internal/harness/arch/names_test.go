@@ -1,9 +1,11 @@
 package arch
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -18,13 +20,30 @@ var (
 	testsRow   = regexp.MustCompile(`(?m)^\| (\d+) \| (.*?) \|(.*)\|$`)
 )
 
-// testsByDefaultSuite maps the name of every test in the module to whether 'make test' runs that
-// test.
-func testsByDefaultSuite(t *testing.T) map[string]bool {
-	tests := map[string]bool{}
+// suite is the smallest suite that runs a test; see package testenv.
+type suite int
+
+const (
+	basicSuite suite = iota + 1
+	fullSuite
+	longSuite
+)
+
+// testSuites maps the name of every test in the directory to its suite.
+func testSuites(t *testing.T, dir string) map[string]suite {
+	tests := map[string]suite{}
 	for _, file := range files(t, "_test.go") {
+		if !strings.HasPrefix(file, dir) {
+			continue
+		}
 		for _, m := range testFunc.FindAllStringSubmatch(read(t, file), -1) {
-			tests[m[1]] = tests[m[1]] || !otherSuite.MatchString(m[0])
+			in := basicSuite
+			if strings.Contains(m[0], "{\n\ttestenv.OnlyFull(t)\n") {
+				in = fullSuite
+			} else if otherSuite.MatchString(m[0]) {
+				in = longSuite
+			}
+			tests[m[1]] = min(in, cmp.Or(tests[m[1]], in))
 		}
 	}
 	return tests
@@ -46,7 +65,7 @@ func mentions(t *testing.T, pattern *regexp.Regexp, check func(file, name string
 }
 
 func TestDocumentedTestsExist(t *testing.T) {
-	tests := testsByDefaultSuite(t)
+	tests := testSuites(t, root)
 	mentions(t, testName, func(file, name string) {
 		if _, ok := tests[name]; !ok {
 			t.Errorf("%s: no test %s", file, name)
@@ -71,10 +90,10 @@ func TestDocumentedMakeTargetsExist(t *testing.T) {
 	})
 }
 
-func TestEveryGuaranteeHasTestInDefaultSuite(t *testing.T) {
-	tests := testsByDefaultSuite(t)
-	if tests["TestRejoinMatrix"] {
-		t.Error("a test of another suite is not recognized")
+func TestEveryGuaranteeHasTestInBasicSuite(t *testing.T) {
+	tests := testSuites(t, root)
+	if tests["TestRejoinMatrix"] != longSuite {
+		t.Error("a test of the long suite is not recognized")
 	}
 	named := map[string][]string{} // test names by the guarantee's number and title
 	for _, row := range testsRow.FindAllStringSubmatch(read(t, root+"/docs/internals/guarantee-tests.md"), -1) {
@@ -86,13 +105,36 @@ func TestEveryGuaranteeHasTestInDefaultSuite(t *testing.T) {
 	}
 	for _, m := range stated {
 		title := m[1] + ". " + m[2]
-		if len(named[title]) == 0 {
-			t.Errorf("guarantee %q has no test", title)
+		if !slices.ContainsFunc(named[title], func(name string) bool { return tests[name] == basicSuite }) {
+			t.Errorf("guarantee %q has no test that 'make test' runs", title)
 		}
 		for _, name := range named[title] {
-			if !tests[name] {
-				t.Errorf("guarantee %q names %s, which 'make test' does not run", title, name)
+			if tests[name] == longSuite {
+				t.Errorf("guarantee %q names %s, which 'make test-full' does not run", title, name)
 			}
+		}
+	}
+}
+
+// Cluster tests take most of the time of 'make test', so it has only those of the guarantees.
+func TestBasicSuiteHasOnlyClusterTestsOfGuarantees(t *testing.T) {
+	named := testName.FindAllString(read(t, root+"/docs/internals/guarantee-tests.md"), -1)
+	for name, in := range testSuites(t, filepath.Join(root, "test/e2e")) {
+		if in == basicSuite && name != "TestMain" && !slices.Contains(named, name) {
+			t.Errorf("%s tests no guarantee: begin it with testenv.OnlyFull(t)", name)
+		}
+	}
+}
+
+// A call of OnlyFull that test/run does not find would exclude a test from both 'make test' and
+// 'make test-full'.
+func TestOnlyFullBeginsTopLevelTests(t *testing.T) {
+	first := regexp.MustCompile(`(?m)^func Test\w+\(t \*testing\.T\) \{\n\ttestenv\.OnlyFull\(t\)$`)
+	call := regexp.MustCompile(`(?m)^[^/"\n]*testenv\.OnlyFull\(`)
+	for _, file := range files(t, ".go") {
+		text := read(t, file)
+		if len(call.FindAllString(text, -1)) != len(first.FindAllString(text, -1)) {
+			t.Errorf("%s: testenv.OnlyFull must be the first statement of a top-level test", file)
 		}
 	}
 }

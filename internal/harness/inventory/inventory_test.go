@@ -7,6 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/inventory"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 var fixture = []string{
@@ -60,6 +61,7 @@ var planted = [][2]string{
 // The same statements must give the same inventory on MySQL 5.7 and on the default MySQL release.
 // On both releases, the inventory must reveal every deliberate change.
 func TestInventoryDetectsInjectedDifferences(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	var first inventory.Inventory
 	for _, template := range []mysqltest.Template{{}, {Engine: mysqltest.Series(t, "5.7")}} {

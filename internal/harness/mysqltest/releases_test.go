@@ -5,9 +5,11 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func TestOlderMySQLSeriesCanBeStarted(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	for _, series := range []string{"5.7", "8.0", "8.4"} {
 		t.Run(series, func(t *testing.T) {

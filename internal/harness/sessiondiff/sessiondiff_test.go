@@ -37,6 +37,7 @@ func script(statements ...string) Session {
 }
 
 func TestDifferentialTesterWorksOnTwoStockServers(t *testing.T) {
+	testenv.OnlyFull(t)
 	options := mysqltest.Options{Args: append([]string{"--max-connections=1000"}, OracleArgs...)}
 	target, oracle := mysqltest.Start(t, options), mysqltest.Start(t, options)
 	tester := &Tester{

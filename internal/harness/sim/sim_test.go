@@ -73,6 +73,7 @@ func TestFixedSeedsViolateNoInvariant(t *testing.T) {
 // TestConsecutiveSeedsViolateNoInvariant runs a range of consecutive seeds. The range is fixed,
 // except in the long suite. If a seed fails, add it to fixedSeeds.
 func TestConsecutiveSeedsViolateNoInvariant(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NotShort(t)
 	first, count := testenv.Seed(t, 1000), uint64(1000)
 	if testenv.Long() {
@@ -90,6 +91,7 @@ func TestConsecutiveSeedsViolateNoInvariant(t *testing.T) {
 // of the repeated simulations must violate an invariant; this shows that the simulator can find
 // such violations.
 func TestDisksRestoredFromOldCopiesViolateNoInvariant(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NotShort(t)
 	var sum Stats
 	broken := map[string]int{}

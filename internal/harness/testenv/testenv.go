@@ -1,9 +1,11 @@
 // Package testenv tells a test which suite it runs in, and provides random seeds and polling
 // helpers.
 //
-// There are three suites. The short suite (go test -short) starts no server. The default suite must
-// pass for every change, and uses fixed seeds. The long suite uses fresh seeds and adds the tests
-// that take minutes each. The package imports nothing from this module, so any test can use it.
+// There are four suites, each of which includes the previous one. The short suite (go test -short)
+// starts no server. The basic suite (make test) takes minutes, and tests each guarantee. The full suite
+// (make test-full, or plain go test) must pass for every change, and uses fixed seeds. The long suite uses
+// fresh seeds and adds the tests that take minutes each. The package imports nothing from this module, so
+// any test can use it.
 package testenv
 
 import (
@@ -20,6 +22,8 @@ import (
 const (
 	// EnvLong selects the long suite when it is set to 1.
 	EnvLong = "PHXSQL_TEST_LONG"
+	// EnvBasic selects the basic suite when it is set to 1.
+	EnvBasic = "PHXSQL_TEST_BASIC"
 	// EnvSeed is the environment variable that overrides every seed that Seed returns.
 	EnvSeed = "PHXSQL_TEST_SEED"
 	// OtherSuite is the prefix of the skip message of a test that belongs to another suite. A skip
@@ -46,6 +50,15 @@ func OnlyLong(t testing.TB) {
 	t.Helper()
 	if !Long() {
 		RunBy(t, "test-long")
+	}
+}
+
+// OnlyFull skips the test in the basic suite. It must be the first statement of a top-level test, because
+// test/run finds these tests in the source.
+func OnlyFull(t testing.TB) {
+	t.Helper()
+	if os.Getenv(EnvBasic) == "1" {
+		RunBy(t, "test-full")
 	}
 }
 

@@ -189,6 +189,7 @@ func TestLinkShapingDeterminesWhenFramesArrive(t *testing.T) {
 }
 
 func TestShapedLinkDelaysAndDropsPackets(t *testing.T) {
+	testenv.OnlyFull(t)
 	p := newPeers(t)
 	if !p.reaches(t, 1, 2, deliveryTimeout) || !p.reaches(t, 2, 1, deliveryTimeout) {
 		t.Fatal("at first: not everything arrives")

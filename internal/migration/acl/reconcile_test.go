@@ -54,7 +54,10 @@ func open(t *testing.T, socket, user, password string) *sql.DB {
 	return db
 }
 
-func TestReconciledAccountsMatchSource(t *testing.T) { reconcileInto(t, mysqld.Config{}) }
+func TestReconciledAccountsMatchSource(t *testing.T) {
+	testenv.OnlyFull(t)
+	reconcileInto(t, mysqld.Config{})
+}
 
 // A cluster that runs MySQL 8.4 keeps mysql_native_password hashes instead of converting them.
 func TestClusterAccountsMatchSourceOnMySQL84(t *testing.T) {

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/defects"
 )
 
 func TestCascadesAreReportedUnlessClusterHasNativeForeignKeys(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE app", "CREATE TABLE app.tree (id INT PRIMARY KEY, up INT, FOREIGN KEY (up) REFERENCES tree (id) ON DELETE CASCADE)")

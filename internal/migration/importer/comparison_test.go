@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 )
 
@@ -13,6 +14,7 @@ import (
 // change is reported once it has been seen in two pairs of snapshots. A chunk that matches in the
 // second pair is not reported.
 func TestOnlyConfirmedDifferencesAreReported(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	old := startEdgeCaseSource(t)
 	run(t, old.db, "CREATE TABLE shop.many (a INT, b VARCHAR(10), v DOUBLE, PRIMARY KEY (a, b))", "INSERT INTO shop.many VALUES (1, 'x', 1 / 7)")

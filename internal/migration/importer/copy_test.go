@@ -98,6 +98,7 @@ func startEdgeCaseSource(t *testing.T) *sourceServer {
 }
 
 func TestCopyPreservesRowsAndDefinitions(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	old := startEdgeCaseSource(t)
 	config, server := newCluster(t)
@@ -170,6 +171,7 @@ func scanText(t *testing.T, db *sql.DB, query string) string {
 // A copy can be resumed after an interruption on the source or in the cluster. The result is
 // consistent despite concurrent writes.
 func TestInterruptedCopyResumesConsistently(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	old := startSource(t)
 	const sum = "SELECT (SELECT SUM(v) FROM bank.a) + (SELECT SUM(v) FROM bank.b)"
@@ -271,6 +273,7 @@ func runInterruptedCopy(t *testing.T, from *Source, to *Cluster, interrupt func(
 // A running copy does not block DDL on a table that it has already read, and the finished copy is
 // still complete.
 func TestCopyDoesNotBlockDDLOnSource(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE bank", "CREATE TABLE bank.a (id INT PRIMARY KEY, v BIGINT NOT NULL)", "INSERT INTO bank.a VALUES (1, 1), (2, 2)",

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 )
@@ -39,6 +40,7 @@ var lossy = []string{
 }
 
 func TestDefinitionsAreCopiedFromOlderMySQLVersions(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	config, _ := newCluster(t)
 	for _, series := range []string{"5.7", "8.0"} {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -22,6 +23,7 @@ var pinnedExpression = regexp.MustCompile(`/ 7|%M`)
 // The replica's table starts with different values in every column. The row events from the
 // Recopier must restore the source's values.
 func TestRecopyingRandomTablesRestoresSourceValues(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	ctx := testContext(t)
 	servers := []*sourceServer{startSource(t, "--performance-schema=OFF"), startSource(t, "--performance-schema=OFF", "--gtid-mode=OFF")}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -25,6 +26,7 @@ func connect(t *testing.T, db *sql.DB) *sql.Conn {
 // The test imports randomly generated tables. Each imported row must have the same row image in the
 // cluster's binary log as in the source's.
 func TestImportPreservesRowsOfRandomTables(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	source, target := mysqltest.Start(t, mysqltest.Options{}), mysqltest.Start(t, mysqltest.Options{Args: []string{"--local-infile"}})
 	there, here := connect(t, source.DB), connect(t, target.DB)
@@ -55,6 +57,7 @@ func TestImportPreservesRowsOfRandomTables(t *testing.T) {
 // Some values cannot be represented in the LOAD DATA text format. For every source version, the
 // import must either copy them unchanged or fail.
 func TestImportNeverSilentlyChangesValues(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE shop CHARSET utf8mb4", "SET time_zone = '+08:00'",
@@ -74,6 +77,7 @@ func TestImportNeverSilentlyChangesValues(t *testing.T) {
 }
 
 func TestCopyComparesVirtualColumns(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	old := startSource(t, "--lc-time-names=de_DE")
 	run(t, old.db, "CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY, day DATE, y INT AS (YEAR(day)), w TEXT AS (DAYNAME(day)))",

@@ -245,6 +245,7 @@ func TestWatchdogRecognizesStatementsThatReaderMayBlock(t *testing.T) {
 // In MySQL 9.7, every query of information_schema.processlist fails while another session runs a
 // statement that contains a 4-byte character. A snapshot must still succeed.
 func TestSnapshotToleratesEmojiInConcurrentStatement(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	old := startSource(t)
 	run(t, old.db, "CREATE DATABASE app", "CREATE TABLE app.t (id INT AUTO_INCREMENT PRIMARY KEY)", "INSERT INTO app.t VALUES ()")

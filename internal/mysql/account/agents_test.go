@@ -112,6 +112,7 @@ func TestAgentPasswordRotation(t *testing.T) {
 // for a lock. A change briefly turns off super_read_only, and could not turn it back on during such
 // a wait. The change must therefore be rejected with ErrBusy.
 func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")
@@ -159,6 +160,7 @@ func TestAccountChangeRejectedWhileApplierWaitsForLock(t *testing.T) {
 // kill the server. The test also checks that the clone account can be unlocked while a client holds
 // the backup lock.
 func TestServerIsNotKilledWhenClientBlocksAccountChange(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	if err := s.Replica.Start(sqltest.Context(t), applier.Source{Host: "127.0.0.1", Port: 1, User: "u", Password: "p"}); err != nil {
@@ -200,6 +202,7 @@ func TestServerIsNotKilledWhenClientBlocksAccountChange(t *testing.T) {
 
 // An interrupted rotation is completed by a retry, or by a restart.
 func TestInterruptedRotationCompletes(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)

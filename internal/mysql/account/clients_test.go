@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
@@ -143,6 +144,7 @@ func settableVariables(t *testing.T, db *sql.DB) {
 // A restart recreates the agent accounts, which undoes any grants and other changes to them. This
 // includes changes that arrived with data cloned from another server.
 func TestStartRecreatesAgentAccounts(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)
@@ -219,6 +221,7 @@ func grants(t *testing.T, s *Server, user string) string {
 }
 
 func TestSetPasswordUnlocksAccount(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 )
@@ -46,6 +47,7 @@ func access(t *testing.T, s *Server, users ...string) (allowed []string) {
 // off, even if that conversion is interrupted. The conversion is postponed while a member runs an
 // earlier release, or while there is a grant whose effect it cannot preserve.
 func TestTurningOffPartialRevokesPreservesAccess(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s, admin := withClient(t)
 	exec := func(statements ...string) {

@@ -4,10 +4,12 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // A reset repairs an account whose plugin the server lacks, and leaves any other plugin in place.
 func TestPasswordResetReplacesOnlyMissingPlugin(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)

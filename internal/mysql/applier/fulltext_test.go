@@ -16,6 +16,7 @@ import (
 // incorrectly. In the first, the newest row was deleted before the crash. In the second, a row was
 // committed after the index cache had been written to disk.
 func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	var cfg sqltest.Config
 	cfg.FullTextRebuildLimit = 8 << 20

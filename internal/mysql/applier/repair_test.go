@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
@@ -17,6 +18,7 @@ import (
 // cleanup statements that it has saved are still executed. If the server is killed during the
 // repair, they are executed after the next start.
 func TestInterruptedRepairStillRunsCleanupStatements(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")

@@ -18,6 +18,7 @@ import (
 )
 
 func TestReplicationStartsAndStops(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")
@@ -103,6 +104,7 @@ func checkNoStoredCredentials(t *testing.T, s *Server, secrets ...string) {
 // Earlier PhxSQL releases stored the replication credentials in mysql.slave_master_info. Starting
 // the server must remove these credentials.
 func TestStartRemovesStoredReplicationCredentials(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.Exec(t, s, "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_USER = 'old', SOURCE_PASSWORD = 'secret'")
@@ -119,6 +121,7 @@ func TestStartRemovesStoredReplicationCredentials(t *testing.T) {
 // A killed replica restarts with exactly the transactions in its storage engine, and resumes
 // replication.
 func TestKilledReplicaResumes(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")
@@ -201,6 +204,7 @@ func eventText(t *testing.T, s *Server, name string) string {
 }
 
 func TestEventsRunOnlyOnMaster(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	source, replica := pair(t)
 	if on := sqltest.Scan[string](t, source, "SELECT @@GLOBAL.event_scheduler"); on != "OFF" {

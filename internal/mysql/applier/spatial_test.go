@@ -6,10 +6,12 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 func TestHiddenSpatialIndexesBecomeVisibleAgain(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	source, replica := pair(t)
 	name := table.Name{Schema: "d", Name: "it's `é`"}

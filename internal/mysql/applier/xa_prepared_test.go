@@ -50,6 +50,7 @@ func prepared(t *testing.T, s *Server) []binlog.XAID {
 // binary log. The transactions then survive a kill, and their commit or rollback is written to the
 // binary log.
 func TestPreparedXATransactionsSurviveReplicaPromotion(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")
@@ -114,6 +115,7 @@ func TestPreparedXATransactionsSurviveReplicaPromotion(t *testing.T) {
 // on the table can be logged before the XA COMMIT or XA ROLLBACK. A replica still holds the lock,
 // and must roll back the prepared transaction to apply the DDL.
 func TestReplicaRollsBackPreparedXATransactionThatBlocksDDL(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	ctx := sqltest.Context(t)
 	source, replica := pairWith(t, sqltest.Config{LeanPerformanceSchema: true})
@@ -146,6 +148,7 @@ func TestReplicaRollsBackPreparedXATransactionThatBlocksDDL(t *testing.T) {
 // This test covers a defect of MySQL: crash recovery confuses XA identifiers that have different
 // format IDs.
 func TestPreparedXATransactionsWithManyFormatIDsAreRecovered(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	source, replica := pair(t)
 	sqltest.Exec(t, source, "CREATE DATABASE d")
@@ -214,6 +217,7 @@ func executedSet(t *testing.T, s *Server) *gtid.Set {
 // The rows of those transactions must survive the restart, even if InnoDB had not yet written them
 // to its redo log.
 func TestRestartBeforePromotionLosesNoCommit(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)

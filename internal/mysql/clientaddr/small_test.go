@@ -101,6 +101,7 @@ func TestGetpeernameReturnsClientAddress(t *testing.T) {
 // The launcher process may still be calling exec at that time. The check must succeed regardless of
 // how far exec has progressed.
 func TestClientAddressesWorkAfterEveryServerStart(t *testing.T) {
+	testenv.OnlyFull(t)
 	a, err := New()
 	if err != nil {
 		t.Fatal(err)

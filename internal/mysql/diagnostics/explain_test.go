@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -106,6 +107,7 @@ func (e explained) executes(t *testing.T, f func()) bool {
 }
 
 func TestExplainExecutesNoPartOfStatement(t *testing.T) {
+	testenv.OnlyFull(t)
 	e := startExplained(t)
 	refused := func(t *testing.T, x Sample, reason string) {
 		t.Helper()

@@ -65,6 +65,7 @@ func generate(rng *rand.Rand, name string) string {
 // hold even if the text is truncated, as in the list of top SQL statements. The pattern of a
 // complete digest text must not match a longer statement.
 func TestPatternOfDigestTextMatchesStatement(t *testing.T) {
+	testenv.OnlyFull(t)
 	server := mysqltest.Start(t, mysqltest.Options{Args: []string{"--performance-schema=ON"}})
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	var version string

@@ -7,12 +7,14 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // Options such as the time zone and sql_mode must be equal on all members, or a failover would
 // change the values that statements store. Apply sets these options on a running server where
 // possible, and reports the options that need a restart.
 func TestClusterWideOptionsAreAppliedToRunningServer(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{"sql-mode": "ANSI", "default_time_zone": "Europe/Zurich"}
@@ -104,6 +106,7 @@ func TestConfigureKeepsNodeSpecificOptions(t *testing.T) {
 }
 
 func TestTimeZoneWorksWithoutSystemZoneinfoFiles(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Setenv("TZDIR", t.TempDir())
 	s := openServer(t, testConfig(t))
 	s.Options.Configure(nil, "America/New_York")

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // An option that mysqld rejects would take the node down at its next restart, so Validate runs
@@ -71,6 +72,7 @@ func TestHarmfulOptionsAreRefusedWithAReason(t *testing.T) {
 // Server options that users configure for accounts and sessions must not affect the agent.
 // Otherwise the server would not start, or the agent's statements would time out or never commit.
 func TestSessionOptionsDoNotAffectAgent(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.Options = map[string]string{

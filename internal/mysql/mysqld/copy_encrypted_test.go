@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
@@ -61,6 +62,7 @@ func write(t *testing.T, path, text string) {
 // The donor sends the keys of encrypted tables only over TLS, so the recipient must retry the clone
 // with TLS. The recipient must also find its keyring when it starts on the cloned data.
 func TestEncryptedTablesAreCopied(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	server := func(id uint32) *Server {
 		cfg := testConfig(t)

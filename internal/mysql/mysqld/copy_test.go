@@ -7,11 +7,13 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // A server clones a donor through the donor's socket. The server keeps running on its own data
 // until Adopt installs the clone. The replaced data is moved aside, not deleted.
 func TestCloneReplacesData(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	donor := startServer(t, testConfig(t))
 	sqltest.SetWritable(t, donor, true)

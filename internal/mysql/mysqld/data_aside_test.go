@@ -11,12 +11,14 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // If the server cannot start on its data, that data is set aside and replaced with a new data
 // directory. The original data is kept until the new data is verified, even if the new data has to
 // be replaced too. If the server cannot start on a new directory either, nothing is replaced.
 func TestDamagedDataIsSetAside(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	cfg := testConfig(t)
 	s := startServer(t, cfg)

@@ -13,6 +13,7 @@ import (
 // TestDatabaseDroppedDuringCloneCanBeCreatedAgain drops databases after a clone has copied their
 // tables, and starts the server on that clone.
 func TestDatabaseDroppedDuringCloneCanBeCreatedAgain(t *testing.T) {
+	testenv.OnlyFull(t)
 	s := mysqltest.Start(t, mysqltest.Options{Args: []string{"--plugin-load-add=mysql_clone.so"}})
 	s.Exec(t, "CREATE DATABASE `gone-库`", "CREATE TABLE `gone-库`.t (id INT)", "CREATE DATABASE `empty-库`", "CREATE DATABASE `émpty`",
 		"CREATE DATABASE large", "CREATE TABLE large.t (id INT) AUTOEXTEND_SIZE = 32M", "SET GLOBAL clone_max_data_bandwidth = 16")

@@ -37,6 +37,7 @@ const (
 // an arbitrary part of the unsynced data. After each power cut, the server must start and have no
 // torn pages. Its data must contain exactly the transactions in gtid_executed.
 func TestPowerCuts(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {
 		t.Skip(err)
@@ -184,6 +185,7 @@ func powerVerify(t *testing.T, s *Server) {
 // contain the changes in its redo log. That server assumes that the pages are durable, and discards
 // that part of the redo log. A power cut at that point must not lose the pages.
 func TestPowerCutAfterKillLosesNoPages(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NotShort(t)
 	if err := powerloss.Possible(); err != nil {
 		t.Skip(err)

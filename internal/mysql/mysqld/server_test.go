@@ -21,6 +21,7 @@ import (
 
 // A newly initialized server has an empty gtid_executed and a locked root account.
 func TestDataDirectoryInitialization(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	cfg := testConfig(t)
 	s, err := Open(cfg)
@@ -57,6 +58,7 @@ func TestDataDirectoryInitialization(t *testing.T) {
 }
 
 func TestCanceledInitializationCanBeRepeated(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	cfg := testConfig(t)
 	s, err := Open(cfg)
@@ -214,6 +216,7 @@ func TestUnacknowledgedCommitIsRolledBack(t *testing.T) {
 // their GTIDs again. After any other restart it keeps its UUID, because each new UUID makes the
 // cluster's GTID set longer.
 func TestServerKeepsUUIDOnlyIfRestartRollsNothingBack(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	ctx := sqltest.Context(t)
@@ -294,6 +297,7 @@ func TestFlushSyncsRedoLog(t *testing.T) {
 }
 
 func TestStartRestoresDroppedAgentAccount(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	sqltest.SetWritable(t, s, true)
@@ -324,6 +328,7 @@ func TestStartRestoresDroppedAgentAccount(t *testing.T) {
 }
 
 func TestRepeatedCrashesDelayRestart(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, testConfig(t))
 	exited, pid := s.Exited(), s.PID()
@@ -385,6 +390,7 @@ func TestFailedStartReportsCause(t *testing.T) {
 }
 
 func TestStartRejectsSocketInUse(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	cfg := testConfig(t)
 	s := openServer(t, cfg)
@@ -470,6 +476,7 @@ func TestServerDiesWithItsSupervisor(t *testing.T) {
 }
 
 func TestStartKillsOrphanedMysqld(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	cfg := testConfig(t)
 	s := openServer(t, cfg)

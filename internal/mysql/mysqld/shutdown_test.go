@@ -11,6 +11,7 @@ import (
 // Shutdown waits for a slow server only if the server is read-only, because a read-only server has
 // no commits that wait for an acknowledgement.
 func TestSlowShutdownIsAllowedOnlyIfServerIsReadOnly(t *testing.T) {
+	testenv.OnlyFull(t)
 	s := startServer(t, testConfig(t))
 	binlog := sqltest.Row(t, s, "SHOW BINARY LOG STATUS")
 	user, password := s.Agent()

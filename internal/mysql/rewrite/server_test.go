@@ -88,6 +88,7 @@ func stockServer(t *testing.T) *mysqltest.Server {
 // Rewriting must not change a valid script that uses InnoDB. If the same script names another
 // storage engine, rewriting must replace that engine with InnoDB and change nothing else.
 func TestOnlyStorageEnginesAreRewrittenInRandomScripts(t *testing.T) {
+	testenv.OnlyFull(t)
 	server, rng := stockServer(t), rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	c := rewrite.Context{Schema: "d", MultiStatements: true, Mode: sqltext.Mode{Version: 80400}}
 	scripts, accepted := 250, 0

@@ -31,6 +31,7 @@ func TestListOfCachedPagesIsParsedAndWritten(t *testing.T) {
 // A page list from another server can name any page, including free pages and pages beyond the end
 // of the file. Loading such a list must be harmless.
 func TestBufferPoolLoadsPagesByTablespaceName(t *testing.T) {
+	testenv.OnlyFull(t)
 	var cfg sqltest.Config
 	cfg.BufferPool = 128 << 20 // room for all pages of the files
 	s := startServer(t, cfg)

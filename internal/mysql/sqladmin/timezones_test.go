@@ -4,12 +4,14 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 )
 
 // The agent must load the time zone tables, because clients may not load them. With empty tables,
 // CONVERT_TZ silently returns NULL for named zones.
 func TestTimeZoneTablesArePopulated(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})
 	db, err := zoneinfo.Load()

@@ -19,6 +19,7 @@ import (
 // same rows from both schemas. The key ranges of the master's cached pages must then locate the
 // follower's cached pages.
 func TestCachedKeyRangesLocatePagesDespiteDifferentLayout(t *testing.T) {
+	testenv.OnlyFull(t)
 	rows, seed := 8000, testenv.Seed(t, 1)
 	if testenv.Long() {
 		rows *= 10

@@ -56,6 +56,7 @@ func predict(text string, mode sqltext.Mode) (value string, valid, predicted boo
 }
 
 func TestLexerAgreesWithServer(t *testing.T) {
+	testenv.OnlyFull(t)
 	server, rng := mysqltest.Start(t, mysqltest.Options{}), rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	server.DB.SetMaxOpenConns(1)
 	var version string

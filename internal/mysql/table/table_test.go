@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -76,6 +77,7 @@ func fingerprintOf(t *testing.T, conn *sql.Conn, d table.Definition) (f fingerpr
 // A copy of a randomly generated table has the same row images as the original. A checksum changes
 // if and only if the row images change.
 func TestRandomTablesAreCopiedAndChecksummedExactly(t *testing.T) {
+	testenv.OnlyFull(t)
 	conn := session(t)
 	t.Run("time zones", func(t *testing.T) { checkPlannedZones(t, conn) })
 	tablegen.Run(t, 40, func(t *testing.T, g *tablegen.Table) {

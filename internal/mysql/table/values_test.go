@@ -10,11 +10,13 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // Unusual values, which the random table generator does not produce, are also copied exactly.
 func TestUnusualValuesAreCopiedExactly(t *testing.T) {
+	testenv.OnlyFull(t)
 	conn := session(t)
 	deep := strings.Repeat("JSON_ARRAY(", 99) + "1.50" + strings.Repeat(")", 99)
 	for name, statements := range map[string][]string{

@@ -4,11 +4,14 @@ import (
 	"bufio"
 	"bytes"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // Payloads are split into packets correctly, including a payload whose length is an exact multiple
 // of the maximum packet size.
 func TestPayloadsAreSplitIntoPackets(t *testing.T) {
+	testenv.OnlyFull(t)
 	var out bytes.Buffer
 	p := PacketWriter{W: bufio.NewWriter(&out), Seq: 255}
 	for _, n := range []int{0, 1, MaxPayload - 1, MaxPayload, MaxPayload + 1, 2 * MaxPayload} {

@@ -6,9 +6,12 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func TestGeneratedTimeZoneFilesAreCorrect(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Setenv("TZDIR", t.TempDir())
 	path := filepath.Join(t.TempDir(), "zone")
 	for line := range strings.Lines(builtIn) {

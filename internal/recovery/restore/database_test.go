@@ -172,6 +172,7 @@ func checkWarnings(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 // A server starts even if a table's file or encryption key is missing, so the restore must find such
 // tables itself.
 func TestUnreadableTablesAreReported(t *testing.T) {
+	testenv.OnlyFull(t)
 	s, conn := serverWithSession(t)
 	run(t, conn, "CREATE DATABASE a", "CREATE TABLE a.lost (id INT PRIMARY KEY)", "CREATE TABLE a.discarded (id INT PRIMARY KEY)",
 		"ALTER TABLE a.discarded DISCARD TABLESPACE")

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
@@ -24,6 +25,7 @@ import (
 // restore from it can therefore end before the labeled position. Even then, the restore must accept
 // the backup's errant transactions (those that the log lacks).
 func TestErrantGTIDIsAcceptedIfRestoreEndsBeforeBackupPosition(t *testing.T) {
+	testenv.OnlyFull(t)
 	ctx, fail := context.WithCancelCause(sqltest.Context(t))
 	defer fail(nil)
 	server := managed.Start(t, mysqld.Config{})

@@ -247,6 +247,7 @@ func restoreTable(t *testing.T, s *mysqld.Server, from, into table.Name) error {
 
 // A restored table has the same row images and AUTO_INCREMENT counter as the original table.
 func TestRandomTablesAreRestoredExactly(t *testing.T) {
+	testenv.OnlyFull(t)
 	s, conn := serverWithSession(t)
 	run(t, conn, "CREATE DATABASE source", "CREATE DATABASE target")
 	into := table.Name{Schema: "target", Name: "copy"}

@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -26,6 +27,7 @@ import (
 // of that server applies the events that each undo writes to the binary log, which verifies those
 // events.
 func TestUndo(t *testing.T) {
+	testenv.OnlyFull(t)
 	s := startServers(t, loggedCascades)
 	for _, sc := range slices.Concat(conflictScenarios, logScenarios, foreignKeyScenarios, schemaScenarios) {
 		t.Run(sc.name, func(t *testing.T) { sc.run(s.fixture(t)) })
@@ -48,6 +50,7 @@ func TestUndo(t *testing.T) {
 // TestUndoWithNativeForeignKeys runs on servers that do not log cascades, which is a cluster's
 // default.
 func TestUndoWithNativeForeignKeys(t *testing.T) {
+	testenv.OnlyFull(t)
 	s := startServers(t, nativeForeignKeys)
 	for _, sc := range foreignKeyScenarios {
 		t.Run(sc.name, func(t *testing.T) { sc.run(s.fixture(t)) })

@@ -400,6 +400,7 @@ func logCascades(t *testing.T, source *server) {
 // A MySQL replica and mysqlbinlog can read the cluster's log as they would read a MySQL server's
 // binary log.
 func TestMySQLReplicaAndMysqlbinlogReadClusterLog(t *testing.T) {
+	testenv.OnlyFull(t)
 	source := startServer(t, "--server-id=1", "--binlog-row-metadata=FULL", "--partial-revokes=ON")
 	source.Exec(t,
 		"CREATE USER reader@localhost IDENTIFIED BY 'secret-1'; GRANT REPLICATION CLIENT, GROUP_REPLICATION_STREAM ON *.* TO reader@localhost; FLUSH LOGS")

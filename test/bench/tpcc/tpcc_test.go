@@ -14,6 +14,7 @@ import (
 // The consistency conditions must hold after concurrent transactions on an unmodified MySQL server.
 // Check must also detect a deliberate violation of each condition.
 func TestTPCCConsistencyConditions(t *testing.T) {
+	testenv.OnlyFull(t)
 	ctx, seed := t.Context(), testenv.Seed(t, 1)
 	server := mysqltest.Start(t, mysqltest.Options{})
 	server.Exec(t, "CREATE DATABASE tpcc")

@@ -17,6 +17,7 @@ import (
 // every follower, and the master is killed. A reader's lock must not prevent the promotion of a new
 // master.
 func TestClientLocksDoNotBlockFailover(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{})
 	s.Run("blocking readers are ended", blockingReadersAreToldWhy)
@@ -168,6 +169,7 @@ func withTimeout(t *testing.T, ctx context.Context, d time.Duration) context.Con
 // TestFailoverWhenMysqldHangs suspends the master's mysqld to simulate a hung disk. The mysqld
 // process exists and its agent is healthy, but mysqld does not respond.
 func TestFailoverWhenMysqldHangs(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
 	fixture.InjectUnderLoad(t, c, drill.PauseMasterServer, 1)

@@ -20,6 +20,7 @@ import (
 // failure discards unsynced writes, but no acknowledged transaction is lost. If a disk stalls or
 // fills up, another node becomes the master, and the old master reports the reason.
 func TestDiskFaultsLoseNoAcknowledgedTransactions(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Disks: true})
 	for _, f := range []drill.Fault{drill.MasterLosesPower, drill.AllLosePower} {
@@ -96,6 +97,7 @@ var (
 // old master, must serve clients before the last node is back, and no acknowledged write may be
 // lost.
 func TestPowerCuts(t *testing.T) {
+	testenv.OnlyFull(t)
 	rounds, first := *diskRounds, *diskSeed
 	if rounds == 0 {
 		testenv.OnlyLong(t)

@@ -36,6 +36,7 @@ const drillLength = 8
 
 // TestDrill runs the command 'phxsql drill', without disk faults. Disk faults have separate tests.
 func TestDrill(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	seeds := drillSeeds
 	if other := testenv.Seed(t, seeds[0]); other != seeds[0] {

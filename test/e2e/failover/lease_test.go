@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -15,6 +16,7 @@ import (
 // kills the master once with each lease duration. No acknowledged write may be lost. With the long
 // lease, no node may take over before that lease has expired.
 func TestLeaseChangeUnderLoadLosesNoWrites(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
 	w := fixture.Load(t, c)

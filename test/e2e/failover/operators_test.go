@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -15,6 +16,7 @@ import (
 // TestClusterSurvivesDisruptiveOperatorsAndClients subjects one cluster to disruptive actions of
 // operators and careless clients.
 func TestClusterSurvivesDisruptiveOperatorsAndClients(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Extra: "max_connections = 20\n"})
 	for _, part := range []struct {
@@ -178,6 +180,7 @@ func equalMembers(t *testing.T, c *drill.Cluster) {
 // TestClusterSurvivesKillsDuringLargeTransaction kills nodes while a transaction of 100 MB is being
 // replicated.
 func TestClusterSurvivesKillsDuringLargeTransaction(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
 	ctx := fixture.Timeout(t, 5*time.Minute)

@@ -13,6 +13,7 @@ import (
 // detect: the follower shows no replication lag, because the test makes no writes, and its agent
 // still accepts queries.
 func TestSplittingPortDoesNotWaitForHungFollower(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2, Split: true})
 	fixture.NoError(t, c.Exec(t.Context(), "CREATE DATABASE app", "CREATE TABLE app.t (id INT PRIMARY KEY)"))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -15,6 +16,7 @@ import (
 // switchover to a restarted member must wait until the member can be elected. With a lease of one
 // minute, the switchover must be refused. In both cases, a third member must not become the master.
 func TestSwitchoverToRecentlyRestartedMember(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 3*time.Minute)

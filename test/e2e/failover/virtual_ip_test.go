@@ -129,6 +129,7 @@ func (v virtualIP) awaitMaster(want *drill.Node) {
 // After the agent that holds the virtual IP is killed, another node must take over the address. The
 // test also checks that the master role moves to the preferred zone.
 func TestVirtualIPFailsOver(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	v := startWithVirtualIP(t)
 	holder := v.awaitHolder(nil)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -23,6 +24,7 @@ import (
 // unreplicated transaction. Every node must report the correct cause, and the rolled-back
 // transaction must be saved to a file.
 func TestWhyCommandExplainsFailovers(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Namespaces: true, Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 6*time.Minute)

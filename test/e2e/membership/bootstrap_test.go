@@ -152,6 +152,7 @@ func awaitVoters(t *testing.T, nodes []*autoNode, want ...paxos.NodeID) string {
 }
 
 func TestNodesFormClusterAndReplaceLostMembersAutomatically(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	nodes, hosts := autoNodes(t)
 	a := nodes[0]

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -251,6 +252,7 @@ func joinTokens(t *testing.T, c *drill.Cluster) {
 // the cluster to test tokens, pausing failover, and the recovery from a permanent loss of the
 // quorum.
 func TestTwoDataNodesAndWitness(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 2})
 	w := fixture.Load(t, c)

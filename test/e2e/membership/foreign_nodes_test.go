@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -75,6 +76,7 @@ func (s *foreignNode) problems(ctx context.Context) ([]api.Problem, error) {
 // continues to serve clients. The cluster's certificates are valid for only half a minute, so they
 // are renewed during the test.
 func TestNodesFromOutsideClusterAreRejected(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1})
 	first := c.Nodes[0]

@@ -18,6 +18,7 @@ import (
 // master until the clone is complete, because it needs the recipient for a quorum. The long suite
 // repeats the rebuild with all members up.
 func TestMemberBehindPurgedLogIsRebuilt(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + fixture.SmallLog})
 	ctx := fixture.Timeout(t, 4*time.Minute)

@@ -43,6 +43,7 @@ func loseFiles(data string) error {
 // transaction, and after its system tablespace is overwritten. The long suite also covers a lost
 // row, lost files and a lost data directory.
 func TestDamagedMemberIsRebuilt(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 4*time.Minute)
@@ -76,6 +77,7 @@ func TestDamagedMemberIsRebuilt(t *testing.T) {
 // TestBothFollowersAreRebuilt makes both followers need a rebuild at the same time. Only the master
 // has good data, so both followers must clone the master instead of waiting for each other.
 func TestBothFollowersAreRebuilt(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 4*time.Minute)

@@ -21,6 +21,7 @@ import (
 // master, and the row must be repaired. A consistency check follows immediately, and must repair
 // the donor too.
 func TestCloneOfCorruptMemberIsRepaired(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.SmallLog})
 	ctx := fixture.Timeout(t, 4*time.Minute)

@@ -45,6 +45,7 @@ var disturbances = []disturbance{undisturbed, interrupted, sourceWritten, comman
 // throughout. All runs share the cluster and the source servers.
 // docs/internals/migration-testing.md describes a run.
 func TestGeneratedCopies(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	first := uint64(1)
 	runs := 1

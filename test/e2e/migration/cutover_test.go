@@ -232,6 +232,7 @@ func cutOverWithKills(t *testing.T, ctx context.Context, c *drill.Cluster, old *
 // without the source server, and report the binary log position after which transactions may be
 // missing.
 func TestForcedCutOverSucceedsAfterSourceLoss(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	old := newSourceServer(t, "--gtid-mode=OFF", "--enforce-gtid-consistency=OFF")
 	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)", "INSERT INTO shop.orders (n) VALUES (1)")

@@ -24,6 +24,7 @@ import (
 // removes the cause. Finally, 'phxsql failback finish' makes the former source server writable
 // again, with the same data as the cluster.
 func TestFailbackReturnsWritesToSourceServer(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	for _, series := range []string{"5.7", "8.0", "8.4"} {
 		for _, gtids := range []bool{false, true} {

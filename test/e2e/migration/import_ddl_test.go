@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -18,6 +19,7 @@ import (
 // test changes tables on the source server between these two steps, with ALTER TABLE and with
 // sql_log_bin = 0. The cut-over must still compare the rows of these tables.
 func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, "--skip-ssl", "--performance-schema=ON")
 	source.exec("CREATE DATABASE shop", importedTable, "INSERT INTO shop.t VALUES (1, 'a')")

@@ -106,6 +106,7 @@ func unloggedRow(id int) []string {
 // leader is lost. Once the operator has decided how to proceed, the later transactions are applied
 // exactly once.
 func TestImportPausesAndResumes(t *testing.T) {
+	testenv.OnlyFull(t)
 	if !fixture.Engine.Version.AtLeast(9, 6) { // the test needs a MySQL release that refuses MD5 in a generated column
 		testenv.RunBy(t, "test")
 	}
@@ -215,6 +216,7 @@ func TestImportPausesAndResumes(t *testing.T) {
 // This test imports from MySQL 5.7 without GTIDs. Unlike later releases, MySQL 5.7 logs statements
 // such as a DROP TABLE that has failed. It also accepts but ignores some clauses, such as CHECK.
 func TestImportFromMySQL57(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	source := newSource(t, mysqltest.Template{Engine: mysqltest.Series(t, "5.7")})
 	source.exec("CREATE DATABASE shop COLLATE utf8_general_ci", importedTable, "CREATE TABLE mysql.heartbeat (id INT AUTO_INCREMENT PRIMARY KEY)")

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -13,6 +14,7 @@ import (
 // the flag that marks the statements on a parent table. The cluster must execute the cascades itself.
 // The triggers add a table without a key to each statement, which makes a follower rewrite it.
 func TestImportFromReplicaKeepsUnloggedCascades(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	args := []string{"--gtid-mode=ON", "--enforce-gtid-consistency=ON", "--binlog-row-metadata=FULL", "--loose-innodb-native-foreign-keys=ON"}
 	origin := newSourceServer(t, append(args, "--server-id=76")...)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -21,6 +22,7 @@ import (
 // writes first to the source server, and later through the cluster's port. No acknowledged write
 // may be lost, and the import's temporary account must be removed.
 func TestImportWithOneCommand(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	old := newSourceServer(t, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
 	old.exec("CREATE DATABASE shop", "CREATE TABLE shop.orders (id INT PRIMARY KEY AUTO_INCREMENT, n INT, text TEXT)",

@@ -18,6 +18,7 @@ import (
 // direct admin API call instead of the command 'import finish', so the nodes must perform every
 // step of the cut-over themselves.
 func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
+	testenv.OnlyFull(t)
 	if !fixture.Engine.Version.AtLeast(9, 0) { // the test needs a MySQL release that rejects mysql_native_password logins
 		testenv.RunBy(t, "test")
 	}

@@ -35,6 +35,7 @@ var migrationSeeds = []uint64{1}
 // the failback, and kills processes in every phase. docs/internals/migration-testing.md describes a
 // run.
 func TestGeneratedMigrations(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel() // only the subtests start clusters
 	seeds := migrationSeeds
 	if testenv.Long() {

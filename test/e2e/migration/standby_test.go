@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -21,6 +22,7 @@ import (
 // former primary can then become the standby without copying the data again, unless it has
 // transactions that the new primary lacks.
 func TestStandbyClusterTakesOver(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	first, second := fixture.Start(t, drill.Options{Nodes: 1}), fixture.Start(t, drill.Options{Nodes: 1})
 	ctx := fixture.Timeout(t, 5*time.Minute)
@@ -189,6 +191,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 // A standby cluster can replicate from any member of the primary cluster. If the member that it
 // reads from is lost, the standby switches to the next member.
 func TestStandbySurvivesLossOfPrimaryMember(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	first, second := fixture.Start(t, drill.Options{}), fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 3*time.Minute)

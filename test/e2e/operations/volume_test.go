@@ -48,6 +48,7 @@ const overwrite = "UPDATE shop.cache SET v = REPEAT(RANDOM_BYTES(64), 65536) WHE
 // The log cannot be purged while an XA transaction is prepared, so the log keeps growing. The node
 // must refuse writes before the volume is full. XA COMMIT must still succeed, even after a restart.
 func TestWritesAreRefusedBeforeUnpurgeableLogFillsDisk(t *testing.T) {
+	testenv.OnlyFull(t)
 	ctx, c := onSmallVolume(t)
 	node := c.Nodes[0]
 	db, err := c.Open(node.RW, "")
@@ -94,6 +95,7 @@ func TestWritesAreRefusedBeforeUnpurgeableLogFillsDisk(t *testing.T) {
 
 // The log must fit within a small volume, and must retain more entries once the volume has grown.
 func TestLogSizeLimitAdaptsToVolumeSize(t *testing.T) {
+	testenv.OnlyFull(t)
 	ctx, c := onSmallVolume(t)
 	node := c.Nodes[0]
 	write := func(mib int) {

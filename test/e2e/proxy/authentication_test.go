@@ -34,6 +34,7 @@ func login(ctx context.Context, c *drill.Cluster, addr, user, query string, args
 // only if the server has cached the password. The client's login must nevertheless work after a
 // switchover and after a restart.
 func TestClientAuthenticationOnAllPorts(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + fixture.SmallLog})
 	ctx := fixture.Timeout(t, 4*time.Minute)

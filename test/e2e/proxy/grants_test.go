@@ -13,6 +13,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -66,6 +67,7 @@ func inOneSession(ctx context.Context, db *sql.DB, statements ...string) error {
 // a stock MySQL server. The cluster has one node. Its proxy does not terminate TLS, but passes it
 // through to mysqld.
 func TestGrantsMatchStockServer(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: "[engine.options]\nssl_cipher = \"ECDHE-RSA-AES128-GCM-SHA256\"\n"})
 	server := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}})

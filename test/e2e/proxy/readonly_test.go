@@ -25,6 +25,7 @@ var onFollowers = []string{
 // that becomes the next master. The test also checks that a change of master preserves the status
 // (ENABLED or DISABLED) of each scheduled event.
 func TestReadOnlyClientsCannotDisruptFollowers(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 4*time.Minute)

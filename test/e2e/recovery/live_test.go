@@ -34,6 +34,7 @@ const (
 // TestRecoveryOfClusterInUse undoes and restores generated mistakes, while clients write to the
 // affected table, and another application uses the cluster. Every command runs twice.
 func TestRecoveryOfClusterInUse(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	undos, restores := fixture.Size(4, 30), fixture.Size(1, 10)
 	if *recoveryRuns > 0 {

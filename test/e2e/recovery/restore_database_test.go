@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -16,6 +17,7 @@ import (
 // After DROP DATABASE, an account whose privileges are limited to that database must be able to
 // restore it. The restored database must appear on all members.
 func TestDroppedDatabaseIsRestoredOnAllMembers(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: "time_zone = \"America/New_York\"\n" + fixture.LongLease})
 	ctx := fixture.Timeout(t, 5*time.Minute)

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -12,6 +13,7 @@ import (
 // replay each transaction with the options that the master had at the time. The restored cluster
 // must therefore return the same query results as both members of the original cluster.
 func TestRestoreReplaysTransactionsWithOriginalServerOptions(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	old, ctx := fixture.StartWithTimeZones(t, drill.Options{Nodes: 2, Extra: fixture.LongLease}), fixture.Timeout(t, 10*time.Minute)
 	switchover := func() {

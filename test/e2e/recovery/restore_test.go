@@ -28,6 +28,7 @@ func awaitValue(t *testing.T, c *drill.Cluster, n *drill.Node, query, want strin
 // is named 'open' and is still prepared. The log also creates a scheduled event that deletes row
 // 100 every second.
 func TestArchiveFromEarlierReleaseIsRestorable(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	if !fixture.Engine.Version.AtLeast(9, 7) {
 		t.Skip("the archive needs MySQL 9.7")

@@ -58,6 +58,7 @@ func (s undoSession) exec(statements ...string) string {
 // master must succeed. A third run, after a switchover, must report that the transactions are
 // already reverted.
 func TestUndoInterruptedByFailoverIsAppliedOnce(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c, ctx := fixture.Start(t, drill.Options{Extra: fixture.LongLease}), fixture.Timeout(t, 4*time.Minute)
 	s := openUndoSession(t, ctx, c)

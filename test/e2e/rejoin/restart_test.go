@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -14,6 +15,7 @@ import (
 // example, a DROP TABLE IF EXISTS that originally dropped nothing would now drop a table that was
 // created later.
 func TestNoOpStatementsAreNotReapplied(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
 	ctx := fixture.Timeout(t, 4*time.Minute)

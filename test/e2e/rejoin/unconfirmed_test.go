@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -13,6 +14,7 @@ import (
 // The master's mysqld has already executed the statement, but no other node has received it. When
 // the node rejoins as a follower, the DDL must be fully rolled back, without a clone.
 func TestUnreplicatedDDLIsRolledBackOnRejoin(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Namespaces: true})
 	s.SetUp = func(t testing.TB, c *drill.Cluster) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -18,6 +19,7 @@ import (
 // prepared transactions on the current master, and resolve them. Every node must rejoin
 // automatically, with the same data as the others.
 func TestPreparedXATransactionsSurviveNodeKills(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
 	ctx := fixture.Timeout(t, 5*time.Minute)

@@ -110,6 +110,7 @@ func newAlterRig(t *testing.T, c *drill.Cluster, seed uint64) *alterRig {
 // Followers execute a long ALTER TABLE concurrently with the master. Whatever faults occur, they
 // must end up with the same table as the master.
 func TestConcurrentAlter(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
 	rig := newAlterRig(t, c, testenv.Seed(t, 1))

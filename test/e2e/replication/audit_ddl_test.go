@@ -19,6 +19,7 @@ import (
 // that is already running. After a switchover, the table must still have the values that the old
 // master computed.
 func TestAuditWithDDL(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[switchover]\ndrain = \"5s\"\n[audit]\nrate = 100\n"})
 	ctx := fixture.Timeout(t, 5*time.Minute)

@@ -210,6 +210,7 @@ func checkResultOnMembers(t *testing.T, ctx context.Context, c *drill.Cluster, s
 // Every member must compute the same values as a single server, without needing a repair.
 // Consistency checks are off, so no repair can hide a difference.
 func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	stock := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}})
 	shared := fixture.Share(t, drill.Options{Split: true, Extra: fixture.LongLease + "[audit]\nenabled = false\n"})

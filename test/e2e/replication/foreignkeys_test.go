@@ -30,6 +30,7 @@ const schemasPerRound = 40
 // Generated statements on schemas with foreign keys must have the same results as on MySQL 8.4 and
 // in a model, also with lock conflicts and across failovers. All members must have the same rows.
 func TestForeignKeysMatchMySQL84(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	stock := mysqltest.Start(t, mysqltest.Options{
 		Template: mysqltest.Template{Engine: mysqltest.Series(t, "8.4")},

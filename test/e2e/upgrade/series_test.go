@@ -65,6 +65,7 @@ func failedUpgrade(t *testing.T, c *drill.Cluster, flags string, want ...string)
 // Whatever the later series cannot serve is refused while the member still runs unchanged: first by
 // the table of incompatibilities, and then by the trial on a copy.
 func TestSeriesUpgradeIsCheckedFirst(t *testing.T) {
+	testenv.OnlyFull(t)
 	c, _ := startBeforeUpgrade(t, 1)
 	node := c.Nodes[0]
 	before, err := node.Self(t.Context())

@@ -18,6 +18,7 @@ import (
 // In a cluster that mixes two releases, busy sessions must keep their state across switchovers,
 // whichever release the master runs.
 func TestSessionsDuringUpgrade(t *testing.T) {
+	testenv.OnlyFull(t)
 	if *previousRelease == "" {
 		testenv.RunBy(t, "test-mixed")
 	}

@@ -13,6 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/innodb"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -151,6 +152,7 @@ func TestWarmupDoesNotPauseWhileBufferPoolFills(t *testing.T) {
 }
 
 func TestChunksOfDifferentSnapshotsAreNotMixed(t *testing.T) {
+	testenv.OnlyFull(t)
 	source, target := &fakePool{}, &fakePool{}
 	master := warmer(source, nil)
 	refresh := func(w *Warmer) {

@@ -77,6 +77,7 @@ func (c *contended) end() {
 // Each scenario includes an unrelated session that holds a compatible lock. That session must not
 // be reported as a blocker.
 func TestBlockingSessionsAreIdentifiedOnRealServer(t *testing.T) {
+	testenv.OnlyFull(t)
 	s := mysqltest.Start(t, mysqltest.Options{Args: []string{"--performance-schema=ON", "--max-connections=400", "--innodb-lock-wait-timeout=600"}})
 	s.Exec(t, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, n INT)", "INSERT INTO d.t VALUES (1, 1), (2, 2)")
 	db, err := s.Open("")

@@ -81,6 +81,7 @@ func names(list []api.TableSize) (all []string) {
 }
 
 func TestTableReportMatchesRealServer(t *testing.T) {
+	testenv.OnlyFull(t)
 	s := startServer(t)
 	for _, part := range []struct {
 		name string

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -128,6 +129,7 @@ func eachChunk(tb testing.TB, conn *sql.Conn, of Table, extended bool, size int,
 }
 
 func TestChunkingCoversEachRowOnceAtLinearCost(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	conn, _ := loggingServer(t)
 	const rows, size = 3000, 60

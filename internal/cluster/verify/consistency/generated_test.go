@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -73,6 +74,7 @@ func repairChunks(t *testing.T, conn, master *sql.Conn, chunks []Chunk) bool {
 // For each random table, a repair must copy all rows into an empty copy of the table. After a value
 // in the copy has been changed, another repair must find and correct that value.
 func TestRepairOfRandomlyGeneratedTables(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	conn, master := loggingServer(t)
 	tablegen.Run(t, 40, func(t *testing.T, g *tablegen.Table) {

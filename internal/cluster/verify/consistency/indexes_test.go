@@ -8,12 +8,14 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 func TestCheckComparesSecondaryIndexes(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	conn, other := loggingServer(t)
 	t.Run("Differences", func(t *testing.T) { differingIndexesAreFound(t, conn) })

@@ -63,6 +63,7 @@ func background(f func() error) <-chan error {
 }
 
 func TestCheckToleratesConcurrentDDL(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	h := testDatabase{managed.Start(t, mysqld.Config{PerformanceSchema: mysqld.PerformanceSchemaLean})}
 	for name, test := range map[string]func(*testing.T, testDatabase){

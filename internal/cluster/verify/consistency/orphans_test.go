@@ -30,6 +30,7 @@ var orphanKeys = []struct{ definition, columns, parent, child string }{
 var childKeys = []string{", PRIMARY KEY (id)", ", PRIMARY KEY (id DESC)", ", UNIQUE (id)", ""}
 
 func TestOrphansAreFound(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	s := managed.Start(t, mysqld.Config{PerformanceSchema: mysqld.PerformanceSchemaLean})
 	writer, end, err := s.Session(t.Context())

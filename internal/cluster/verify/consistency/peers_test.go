@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -72,6 +73,7 @@ func TestComparisonUsesNewestCommonChecksumVersion(t *testing.T) {
 // A large table without a key is repaired even though its row checksums do not fit into one
 // message.
 func TestRepairFetchesRowChecksumsInSeveralMessages(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	conn, master := loggingServer(t)
 	tablegen.Exec(t, conn, "CREATE TABLE one.t WITH RECURSIVE n AS (SELECT 0 i UNION ALL SELECT i + 1 FROM n WHERE i < 629) "+

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -232,6 +233,7 @@ func TestRepairReproducesGeneratedValuesAndExpressions(t *testing.T) {
 
 // A chunk that cannot be repaired is left unchanged, and the reason is reported.
 func TestFailedRepairChangesNothing(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	conn, other := server(t)
 	for schema, column := range map[string]string{"one": "v INT", "two": "v BIGINT"} {

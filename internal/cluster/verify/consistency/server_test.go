@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -62,6 +63,7 @@ var tables = []struct{ create, insert, change string }{
 // Each row of a table is in exactly one chunk. Tables with equal rows have equal checksums, and a
 // single changed row is detected.
 func TestChunkChecksumsDetectSingleChangedRow(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	conn, other := server(t)
 	const rows = 5003

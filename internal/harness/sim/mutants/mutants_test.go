@@ -32,6 +32,7 @@ func TestMutationsApplyToCurrentSource(t *testing.T) {
 // TestSimulatorDetectsClassicPaxosBugs builds one simulator binary with all classic Paxos bugs, and
 // activates them one at a time. The simulator must detect each bug.
 func TestSimulatorDetectsClassicPaxosBugs(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NotShort(t) // builds a program
 	root, err := Root()
 	if err != nil {

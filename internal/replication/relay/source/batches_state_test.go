@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/tabledef"
@@ -83,6 +84,7 @@ func longValues(n int) string {
 // the FULLTEXT index of the changed column. A second removal in the same transaction crashes the
 // server. In a later transaction, it keeps other rows from being indexed.
 func TestBatchesWithUnloggedCascades(t *testing.T) {
+	testenv.OnlyFull(t)
 	b := newBatchRig(t, mysqld.PerformanceSchemaOff, "loose_innodb_native_foreign_keys")
 	b.applyAsBacklog("CREATE TABLE p (k VARCHAR(9) PRIMARY KEY)",
 		"CREATE TABLE c (id INT PRIMARY KEY, k VARCHAR(9), s TEXT, FULLTEXT (k, s), FOREIGN KEY (k) REFERENCES p (k) ON DELETE SET NULL)",

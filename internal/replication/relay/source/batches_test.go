@@ -64,6 +64,7 @@ func must(t *testing.T, err error) {
 // these rows shows how many transactions the follower has applied. At the end, the follower's
 // tables must equal the master's.
 func TestBatchedApply(t *testing.T) {
+	testenv.OnlyFull(t)
 	var enabled []string
 	if *batchNativeKeys {
 		enabled = append(enabled, "loose_innodb_native_foreign_keys")

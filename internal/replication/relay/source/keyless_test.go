@@ -50,6 +50,7 @@ func TestUnloggedCascadesReplicateOnKeylessTables(t *testing.T) {
 }
 
 func TestTablesWithoutAKeyReplicateCorrectly(t *testing.T) {
+	testenv.OnlyFull(t)
 	k := newKeylessRig(t)
 	t.Run("RowsRead", k.rowsRead)
 	t.Run("ForeignKeys", k.foreignKeys)

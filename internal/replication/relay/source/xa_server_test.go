@@ -108,6 +108,7 @@ func xaServers(t *testing.T) (r *rig, f *server, addr net.Addr) {
 // replica loses the GTIDs of all XA PREPAREs, and the rows of XA transactions that are still
 // prepared, so the Source must send those transactions again. A killed master loses nothing.
 func TestXATransactionsSurviveKills(t *testing.T) {
+	testenv.OnlyFull(t)
 	r, f, addr := xaServers(t)
 	m := r.master
 	m.prepare("'early'", "'early'")
@@ -186,6 +187,7 @@ func (r *rig) trim(f *server) {
 
 // A replica is killed at random times during an XA workload.
 func TestXAWorkloadSurvivesRandomKills(t *testing.T) {
+	testenv.OnlyFull(t)
 	r, f, addr := xaServers(t)
 	const writers, kills = 2, 3
 	seed := testenv.Seed(t, 1)

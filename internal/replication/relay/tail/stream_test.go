@@ -120,6 +120,7 @@ func concatEvents(t *testing.T, values []entry.Value) []byte {
 }
 
 func TestBinlogEventsAreProposedUnchanged(t *testing.T) {
+	testenv.OnlyFull(t)
 	f := newFakeServer()
 	f.txn(false, 100, 31)
 	f.txn(true, 70, 31)

@@ -1,0 +1,29 @@
+name: Nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+
+jobs:
+  long:
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm
+      options: --init --privileged --shm-size=8g
+    timeout-minutes: 350
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [test-fresh, test-mysql84, sim, fuzz, test-s3, test-upgrade, test-mixed, test-drivers, test-connecting, test-sessions]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: ./.github/actions/setup
+        with:
+          packages: >-
+            haproxy nodejs npm php-cli php-mysql python3-pymysql python3-mysqldb
+            libmariadb-java libhikaricp-java default-jdk-headless
+      - run: make test-long LONG_PARTS=${{ matrix.part }}

@@ -1,0 +1,52 @@
+name: Pull request
+on:
+  pull_request:
+  push:
+    branches: [main]
+permissions:
+  contents: read
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  check:
+    name: make ${{ matrix.targets }}
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm
+      options: --init --privileged --shm-size=8g
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - targets: check check-workflows race
+          - targets: test
+          - targets: test-unit
+          - targets: test-mixed MIXED_TESTS=TestSessionsDuringUpgrade
+          - targets: check-console test-console
+            packages: chromium nodejs npm
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # test-mixed builds the previous release
+      - uses: ./.github/actions/setup
+        with:
+          packages: ${{ matrix.packages }}
+      - run: make ${{ matrix.targets }}
+
+  end-to-end:
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm
+      options: --init --privileged --shm-size=8g
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        subject: [failover, membership, migration, operations, proxy, recovery, rejoin, replication, sessions, upgrade]
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/setup
+      - run: make test-e2e SUBJECT=${{ matrix.subject }}
