@@ -33,6 +33,9 @@ const (
 	StatusNoBackslashEscapes  = 0x0200
 	StatusReadOnlyTransaction = 0x2000
 	StatusStateChanged        = 0x4000
+
+	// StatusOfSession holds the bits that describe the session. The others describe one result.
+	StatusOfSession = StatusInTransaction | StatusAutocommit | StatusNoBackslashEscapes | StatusReadOnlyTransaction
 )
 
 // Command codes. The code is the first payload byte of a client packet with sequence number 0.

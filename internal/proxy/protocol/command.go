@@ -130,6 +130,12 @@ func WithStatementID(payload []byte, id uint32) []byte {
 	return payload
 }
 
+// requestsCursor reports whether a command is a COM_STMT_EXECUTE with CURSOR_TYPE_READ_ONLY.
+func requestsCursor(payload []byte) bool {
+	const flagsOffset, readOnlyCursor = 5, 0x01
+	return len(payload) > flagsOffset && payload[0] == wire.ComStmtExecute && payload[flagsOffset]&readOnlyCursor != 0
+}
+
 // Binding describes the parameter types in a COM_STMT_EXECUTE:
 //
 //	17 | statement u32 | flags u8 | 1 u32 | with query attributes: count lenenc | NULL bitmap

@@ -47,6 +47,7 @@ func (c *Conversation) Begin(packet []byte, o Observer, capture *Response) {
 	p.capture = capture
 	p.interruption = nil
 	p.failsAnyway = false
+	p.wantsCursor = requestsCursor(packet[wire.HeaderSize:])
 	if len(packet) > wire.HeaderSize {
 		p.command = packet[wire.HeaderSize]
 	}
@@ -260,7 +261,7 @@ func (c *Conversation) Status() uint16 { return c.parser.result.Status }
 // the flags of the last result, without those that apply only to that result, such as
 // SERVER_MORE_RESULTS_EXISTS.
 func (c *Conversation) SessionStatus() uint16 {
-	return c.Status() &^ (wire.StatusStateChanged | wire.StatusMoreResults | wire.StatusCursor)
+	return c.Status() & wire.StatusOfSession
 }
 
 // ErrorSeq returns the sequence number for an ERR packet that replaces the pending response. If no

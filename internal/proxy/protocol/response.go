@@ -53,6 +53,8 @@ type parser struct {
 	left     int // number of packets that remain in stageColumns or stageDefinitions
 	result   Result
 	failed   bool // the last response has ended with an error
+	// wantsCursor is set if the command is a COM_STMT_EXECUTE that requests a cursor.
+	wantsCursor bool
 
 	// See Conversation.RecordVariables.
 	recorded  []string
@@ -127,14 +129,40 @@ func (p *parser) packet(payload []byte) []byte {
 		if p.left--; p.left == 0 {
 			p.finish(0)
 		}
-	case p.stage == stageColumnsEnd && p.result.parse(payload) && p.result.Status&wire.StatusCursor == 0:
-		p.stage = stageRows
-	case p.stage == stageRows, p.stage == stageColumnsEnd:
+	case p.stage == stageColumnsEnd:
+		return p.endColumns(payload)
+	case p.stage == stageRows:
 		return p.endResult(payload)
 	default:
 		return nil
 	}
 	return payload
+}
+
+// endColumns reads the EOF packet after the column definitions. Rows follow it, unless the server
+// has opened a cursor.
+func (p *parser) endColumns(payload []byte) []byte {
+	if !p.result.parse(payload) {
+		return nil
+	}
+	if p.leavesCursorOpen(&p.result) {
+		return p.endResult(payload)
+	}
+	p.stage = stageRows
+	return payload
+}
+
+// leavesCursorOpen reports whether the prepared statement has an open cursor after r.
+//
+// The status flags alone do not tell. A cursor in a stored procedure, function or trigger also sets
+// SERVER_STATUS_CURSOR_EXISTS and SERVER_STATUS_LAST_ROW_SENT, and they stay set until the command
+// ends. The server opens a cursor for the client only on request, and never for the results of a
+// CALL, which all have SERVER_MORE_RESULTS_EXISTS.
+func (p *parser) leavesCursorOpen(r *Result) bool {
+	if p.command == wire.ComStmtFetch {
+		return r.Status&(wire.StatusCursor|wire.StatusLastRow) == wire.StatusCursor
+	}
+	return p.wantsCursor && r.ResultSet && r.Status&(wire.StatusCursor|wire.StatusMoreResults) == wire.StatusCursor
 }
 
 func (p *parser) first(payload []byte) []byte {
@@ -202,6 +230,7 @@ func (p *parser) endResult(payload []byte) []byte {
 	if !r.parse(payload) {
 		return nil
 	}
+	r.CursorOpen = p.leavesCursorOpen(r)
 	if r.Changes != nil && p.recorded != nil {
 		r.eachChange(p.record)
 	}

@@ -21,6 +21,9 @@ type Result struct {
 	// ResultSet is set if the packet begins with 0xfe. EOF is set for a classic EOF packet, which
 	// cannot carry Changes.
 	ResultSet, EOF bool
+	// CursorOpen is set if the command's prepared statement has an open cursor after this result.
+	// Use it instead of the status flags, which the cursors of stored programs also set.
+	CursorOpen bool
 	// Failure, if not nil, is an error that the client receives instead of this result. An Observer
 	// may set it, but only on the last result of a response.
 	Failure *wire.Error

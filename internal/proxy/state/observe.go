@@ -39,7 +39,7 @@ func (c *Command) Result(r *protocol.Result) {
 	}
 	c.recordRowCount(r, kind)
 	if c.prepared != nil {
-		c.prepared.cursor = c.Code() != wire.ComStmtReset && r.Status&(wire.StatusCursor|wire.StatusLastRow) == wire.StatusCursor
+		c.prepared.cursor = r.CursorOpen
 	}
 	switch c.Code() {
 	case wire.ComQuery, wire.ComStmtExecute:
