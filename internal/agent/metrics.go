@@ -60,6 +60,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_client_connections_total", "Client connections.", []string{"port"}},
 		{"phxsql_client_logins_total", "Client logins through this node, by outcome.", []string{"port", "result"}},
 		{"phxsql_client_errors_total", "Clients that were refused or disconnected.", []string{"port", "error"}},
+		{"phxsql_protocol_errors_total", "Sessions that were closed because the proxy did not understand the server's response.", []string{"port"}},
 		{"phxsql_sessions_migrated_total", "Sessions of this node's clients that continued on another master.", nil},
 		{"phxsql_sessions_not_migrated_total", "Sessions of this node's clients that were closed because they could not migrate.", []string{"reason"}},
 		{"phxsql_client_bytes_total", "Bytes received from and sent to clients.", []string{"port", "direction"}},
@@ -107,6 +108,7 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 		send("phxsql_client_logins_total", prometheus.CounterValue, float64(s.Denied), port, "refused")
 		send("phxsql_client_errors_total", prometheus.CounterValue, float64(s.Refused), port, "refused")
 		send("phxsql_client_errors_total", prometheus.CounterValue, float64(s.Cut), port, "cut")
+		send("phxsql_protocol_errors_total", prometheus.CounterValue, float64(s.ProtocolErrors), port)
 		send("phxsql_client_bytes_total", prometheus.CounterValue, float64(s.FromClient), port, "in")
 		send("phxsql_client_bytes_total", prometheus.CounterValue, float64(s.ToClient), port, "out")
 	}

@@ -219,6 +219,7 @@ func (m *migration) fail(err error) {
 // failure adds a failed migration to the statistics, and returns how the session must end. The
 // caller holds mu.
 func (m *migration) failure(kind endKind, err error) ending {
+	m.s.reportProtocolError(err)
 	o, ok := errors.AsType[*state.Obstacle](err)
 	if !ok {
 		o = &state.Obstacle{Reason: state.Unavailable, Detail: err.Error()}

@@ -146,6 +146,7 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	if h.Phase == protocol.PhaseCommand {
 		var err error
 		if b, done, err = c.FromServer(b); err != nil {
+			s.reportProtocolError(err)
 			s.conclude(ending{kind: endCut, failure: outcomeUnknown(err.Error()), reported: true})
 			return protocol.Step{}
 		}

@@ -37,6 +37,8 @@ type PortStats struct {
 	FromClient uint64 // bytes received from clients
 	ToClient   uint64 // bytes sent to clients
 	Migrated   uint64 // sessions that continued on another server
+	// ProtocolErrors counts the sessions that ended because the proxy did not understand the server.
+	ProtocolErrors uint64
 	// NotMigrated counts the sessions that could not migrate, by reason. It is indexed like
 	// state.Reasons.
 	NotMigrated [len(state.Reasons)]uint64
@@ -46,7 +48,7 @@ type portCounters struct {
 	open, waiting                                 atomic.Int64
 	accepted, hops, closed, cut, drained, refused atomic.Uint64
 	late, fromClient, toClient, logins, denied    atomic.Uint64
-	migrated, queries                             atomic.Uint64
+	migrated, queries, protocolErrors             atomic.Uint64
 	notMigrated                                   [len(state.Reasons)]atomic.Uint64
 }
 
@@ -65,7 +67,7 @@ func (c *portCounters) ended(k endKind) {
 
 func (c *portCounters) snapshot() PortStats {
 	s := PortStats{
-		Migrated: c.migrated.Load(), Queries: c.queries.Load(),
+		Migrated: c.migrated.Load(), Queries: c.queries.Load(), ProtocolErrors: c.protocolErrors.Load(),
 		Open: c.open.Load(), Waiting: c.waiting.Load(),
 		Accepted: c.accepted.Load(), Hops: c.hops.Load(),
 		Closed: c.closed.Load(), Cut: c.cut.Load(), Drained: c.drained.Load(), Refused: c.refused.Load(),

@@ -195,7 +195,8 @@ func (c *Conversation) control(b []byte) (used int, kept []byte, err error) {
 		payload = bytes.Clone(payload)
 	}
 	if payload = p.packet(payload); payload == nil {
-		return 0, nil, fmt.Errorf("read the response to command %#x: %w", p.command, ErrProtocol)
+		return 0, nil, fmt.Errorf("read the response to command %#x: packet %d begins with %#x and has %d bytes: %w",
+			p.command, b[3], b[wire.HeaderSize], size, ErrProtocol)
 	}
 	switch {
 	case p.capture != nil:

@@ -91,6 +91,16 @@ var conversations = []struct {
 		{from: user, b: command(wire.ComStmtFetch, "\x01\x00\x00\x00\x0a\x00\x00\x00"), seq: 1, trans: true},
 		{from: server, b: concat(wire.AppendPacket(nil, 1, []byte("\x00\x00\x01x")), eofPacket(2, 128)), idle: true, seq: -1},
 	}},
+	{"rows without the EOF packet before them", capsOld, []step{
+		{from: user, b: command(0x17, "\x01\x00\x00\x00\x00\x01\x00\x00\x00"), seq: 1},
+		{from: server, b: concat(wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), wire.AppendPacket(nil, 3, []byte("\x00\x00\x01x"))), seq: -1},
+		{from: server, b: eofPacket(4, 2), idle: true, seq: -1},
+	}},
+	{"a result that a handler ends early, always with an EOF packet", capsNew, []step{
+		{from: user, b: command(wire.ComQuery, "CALL"), seq: 1},
+		{from: server, b: concat(wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), eofPacket(3, wire.StatusMoreResults)), seq: 4},
+		{from: server, b: okPacket(4, 2), idle: true, seq: -1},
+	}},
 	{"a file", capsNew, []step{
 		{from: user, b: command(wire.ComQuery, "LOAD DATA LOCAL"), seq: 1},
 		{from: server, b: wire.AppendPacket(nil, 1, []byte("\xfbfile")), seq: -1},

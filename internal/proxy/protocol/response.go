@@ -69,13 +69,16 @@ type parser struct {
 // The byte 0xfe can begin either an EOF packet or a row. The size tells them apart: a row that
 // begins with 0xfe has a field of 16 MiB or more, so its packet has the maximum size.
 func (p *parser) isData(first byte, n int) bool {
-	return (p.stage == stageRows || p.stage == stageColumns) && first != wire.MarkERR && (first != wire.MarkEOF || n == wire.MaxPayload)
+	return p.stage >= stageColumns && p.stage <= stageRows && first != wire.MarkERR && (first != wire.MarkEOF || n == wire.MaxPayload)
 }
 
 // data consumes a row or a column definition. The payload is needed only if the response is being
 // captured.
 func (p *parser) data(payload []byte) {
-	if p.stage == stageRows {
+	if p.stage != stageColumns {
+		// A row can also arrive in stageColumnsEnd. MySQL 9.7 omits that EOF packet if a statement
+		// is executed first with a cursor and then without one.
+		p.stage = stageRows
 		if p.capture != nil {
 			p.capture.Rows = append(p.capture.Rows, payload)
 		}
