@@ -70,8 +70,8 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 			faults = append(faults, f)
 		}
 	}
-	if f, passes := config.ClientTLSOf(&c).Passthrough(); passes {
-		fmt.Fprintln(out, "warning:", f)
+	for _, d := range config.Deprecations(&c) {
+		fmt.Fprintln(out, "warning:", d.Fault)
 	}
 	c.Node.ID = cmp.Or(c.Node.ID, 1)
 	checkMachine := c.CheckMachine

@@ -84,6 +84,6 @@ func (d *frontend) checkAccounts(ctx context.Context, set map[string]string) err
 		return nil
 	}
 	return api.Refused("accounts_locked_out",
-		"these accounts would become unusable, because clients do not connect from localhost: "+strings.Join(out, ", "),
+		"these accounts would become unusable for clients on other machines: "+strings.Join(out, ", "),
 		"change each account's host to that of its clients (RENAME USER 'a'@'localhost' TO 'a'@'10.%'), or drop or lock it; then retry")
 }

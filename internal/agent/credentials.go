@@ -20,7 +20,7 @@ const callCredentials = "client_credentials"
 // the leader, because the local server may not have applied the latest password change.
 func (d *frontend) serveCredentials() func(context.Context, string) ([]credential.Account, error) {
 	peers.Handle(d.peers, callCredentials, func(ctx context.Context, _ paxos.NodeID, user string) ([]credential.Account, error) {
-		return account.Credentials(ctx, d.db.DB(), user)
+		return d.localCredentials(ctx, user)
 	})
 	return func(ctx context.Context, user string) (accounts []credential.Account, err error) {
 		err = d.peers.CallLeader(ctx, callCredentials, user, &accounts)
@@ -29,4 +29,9 @@ func (d *frontend) serveCredentials() func(context.Context, string) ([]credentia
 		}
 		return accounts, err
 	}
+}
+
+// localCredentials reads the accounts of a user name from this node's server.
+func (d *frontend) localCredentials(ctx context.Context, user string) ([]credential.Account, error) {
+	return account.Credentials(ctx, d.db.DB(), user)
 }

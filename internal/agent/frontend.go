@@ -53,12 +53,26 @@ type frontend struct {
 
 // open initializes the parts that must exist before mysqld starts.
 func (d *frontend) open(advertised config.Addresses, witness bool) error {
+	d.noteDeprecations(witness)
 	if err := d.openTLS(advertised, witness); err != nil || witness {
 		return err
 	}
 	var err error
 	d.addresses, err = clientaddr.New()
 	return err
+}
+
+// noteDeprecations logs the deprecated modes that this node uses, and makes them notices in its
+// status.
+func (d *frontend) noteDeprecations(witness bool) {
+	for _, f := range config.Deprecations(d.cfg) {
+		if witness && f.Name != "tls_passthrough" { // a witness has no mysqld
+			continue
+		}
+		notice := api.Problem{Name: f.Name, Reason: f.Key + " " + f.Reason, Hint: f.Hint}
+		d.notices = append(d.notices, notice)
+		d.log.Warn("deprecated mode in use", telemetry.KeyReason, notice.Reason, telemetry.KeyHint, notice.Hint)
+	}
 }
 
 // attach gives the frontend the components that do not exist yet when open is called.
@@ -86,6 +100,7 @@ func (d *frontend) configureProxy(o *proxy.Options) {
 	o.Trusted, _ = d.cfg.Proxy.Trusted() // validated when the configuration was loaded
 	if d.addresses != nil {
 		o.DialServer = d.dial
+		o.LocalCredentials = d.localCredentials
 	}
 }
 
@@ -109,9 +124,7 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	dir := filepath.Dir(d.cfg.SocketPath())
 	t := config.ClientTLSOf(d.cfg)
 	d.options = t.Options
-	if f, passes := t.Passthrough(); passes {
-		d.notices = []api.Problem{{Name: "tls_passthrough", Reason: f.Key + " " + f.Reason, Hint: f.Hint}}
-		d.log.Warn("client TLS is terminated by the server", telemetry.KeyReason, d.notices[0].Reason, telemetry.KeyHint, f.Hint)
+	if _, passes := t.Passthrough(); passes {
 		return removeCACertificate(dir)
 	}
 	var lowest, highest uint16

@@ -152,7 +152,7 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	s.attempt = cancel
 	s.target = w.route
 	s.serverSeenAddr = netip.AddrPort{}
-	if s.port.proxy.preservesClientAddrs() && w.route.Kind == RouteLocal {
+	if s.port.proxy.preservesClientAddrs() && w.route.Kind == RouteLocal && !s.isLocalhost() {
 		s.serverSeenAddr = s.address(s.socket)
 	}
 	shown := s.serverSeenAddr
@@ -173,7 +173,7 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	}
 	down := newConnReader(conn)
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(past) })
-	first, err := w.greet(conn, down, s.port.proxy.hopHeader(s.from(), s.socket), s.port.proxy.opt.SigningKeyFor)
+	first, err := w.greet(conn, down, s.forwardingHeader(), s.port.proxy.opt.SigningKeyFor)
 	if !stop() && err == nil {
 		err = errInterrupted
 	}

@@ -21,8 +21,9 @@ const credentialsTimeout = 2 * time.Second
 // the check, each session that migrates after a password change would count as a failed login, and
 // FAILED_LOGIN_ATTEMPTS would lock the account.
 type credentials struct {
-	queries  coalesce.Queries[string, accountList]
-	verifier credential.Verifier
+	queries      coalesce.Queries[string, accountList]
+	localQueries coalesce.Queries[string, accountList] // see port.accountsAt
+	verifier     credential.Verifier
 }
 
 type accountList struct {
@@ -43,6 +44,7 @@ func (m *migration) checkCredentials(password string) (digest []byte, err error)
 	p := s.port.proxy
 	s.mu.Lock()
 	user, client := s.handshake.Login.User, s.address(s.socket).Addr()
+	localhost := s.isLocalhost()
 	nonce, scramble, native := s.handshake.NativeScramble()
 	s.mu.Unlock()
 	list := p.accountsOf(user)
@@ -55,7 +57,7 @@ func (m *migration) checkCredentials(password string) (digest []byte, err error)
 		return nil, fmt.Errorf("check the credentials: %w", list.err)
 	}
 	var accounts []credential.Account
-	if p.preservesClientAddrs() && client.IsValid() {
+	if p.clientAddresses.Load() && client.IsValid() && !localhost {
 		accounts = credential.Select(list.accounts, client.Unmap().WithZone("").String())
 	}
 	if len(accounts) == 0 {

@@ -198,7 +198,7 @@ func (d *dispatcher) dispatch(draining bool) error {
 	if rows := c.Conditions(); len(rows) > 0 {
 		return d.showWarnings(payload, rows)
 	}
-	if editor := d.rowEditorOf(c); editor.Edit != nil {
+	if editor := d.rowEditorOf(c); editor.isSet() {
 		return d.executeEdited(payload, editor)
 	}
 	return d.send(payload, c, observer)

@@ -202,7 +202,7 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 	if local && len(packet) > wire.HeaderSize && (packet[wire.HeaderSize] == wire.ComQuery || packet[wire.HeaderSize] == wire.ComStmtExecute) {
 		s.port.stats.queries.Add(1)
 	}
-	if !s.dispatcher.submit(packet) {
+	if s.refuseReservedUser(packet) || !s.dispatcher.submit(packet) {
 		return slices.Concat(packet, rest), false
 	}
 	return rest, true
@@ -225,6 +225,11 @@ func (in *inbound) loginDone() { in.loginOnce.Do(func() { close(in.loginSent) })
 // login handles a packet of the handshake.
 func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	s, h := in.s, &in.s.handshake
+	packet, err := s.chooseHost(packet)
+	if err != nil {
+		s.finish(ending{kind: endRefused})
+		return nil, false
+	}
 	s.mu.Lock()
 	// If another member forwards the session, leave compression to the server. If this proxy
 	// compressed the stream, the out-of-band messages for the forwarding member (see

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"bytes"
 	"context"
 	"io"
 	"math"
@@ -176,21 +175,16 @@ func (x *Exchange) Query(sql string) (columns []string, rows [][][]byte, err err
 	return columns, rowFields(r), nil
 }
 
-// Amend runs a statement in the session, passes each value of the result through the function edit,
-// and sends the edited result to the client. If any value changes, the statement gets a warning
+// Amend runs a statement in the session, passes the rows of its one column through the function edit,
+// and sends the edited result to the client. If any row changes, the statement gets a warning
 // with the given text.
-func (x *Exchange) Amend(sql string, edit func(string) string, warning string) error {
+func (x *Exchange) Amend(sql string, edit func([]string) []string, warning string) error {
 	r, err := x.execute(sql)
 	if err != nil {
 		return err
 	}
-	changed, end := false, len(r.Payloads)-1
-	for i, row := range r.Rows {
-		if edited := protocol.EditFields(row, edit); !bytes.Equal(edited, row) {
-			r.Payloads[end-len(r.Rows)+i], changed = edited, true
-		}
-	}
-	if changed {
+	if editRows(r, 0, edit) {
+		end := len(r.Payloads) - 1
 		r.Payloads[end] = protocol.WithWarnings(r.Payloads[end], 1)
 		// Raise the warning in the server with SIGNAL, so that the client's SHOW WARNINGS finds it.
 		// This proxy cannot store the warning itself, because it keeps no such state for a session

@@ -104,7 +104,7 @@ func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
 	_ = conn.SetDeadline(time.Now().Add(2 * followerTimeout))
 	route, down := resolvedRoute{route: Remote(f.Addr), hop: header.Reads}, newConnReader(conn)
 	defer down.release()
-	greeting, err := route.greet(conn, down, p.hopHeader(s.from(), s.socket), p.opt.SigningKeyFor)
+	greeting, err := route.greet(conn, down, s.forwardingHeader(), p.opt.SigningKeyFor)
 	if err != nil {
 		return nil, err
 	}

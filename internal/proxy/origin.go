@@ -13,7 +13,14 @@ import (
 type origin struct {
 	source netip.AddrPort // the client's address, according to a trusted load balancer
 	hop    header.Hop     // set if another member has forwarded the connection
+	// localhost is set if this node has chosen an account at localhost for its own client, and
+	// hostChosen once it has made that choice either way; see session.chooseHost. Only the goroutine
+	// of inbound.run sets them.
+	localhost, hostChosen bool
 }
+
+// isLocalhost reports whether the server must see the client as localhost, and not by its address.
+func (o *origin) isLocalhost() bool { return o.localhost || o.hop.Localhost }
 
 func (o *origin) isForwarded() bool { return o.hop.Version != 0 }
 
@@ -33,6 +40,15 @@ func (o *origin) address(socket net.Conn) netip.AddrPort {
 // set the header's version.
 func (p *Proxy) hopHeader(client netip.AddrPort, socket net.Conn) header.Hop {
 	return header.Hop{Client: client, Local: addrPort(socket.LocalAddr()), Node: p.opt.Node, Sent: time.Now()}
+}
+
+// forwardingHeader returns the hopHeader of the session's client.
+func (s *session) forwardingHeader() header.Hop {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := s.port.proxy.hopHeader(s.address(s.socket), s.socket)
+	h.Localhost = s.isLocalhost()
+	return h
 }
 
 // trusts reports whether a connection comes from a load balancer.

@@ -14,6 +14,7 @@ import (
 func (s *session) greet(b []byte) (again bool) {
 	s.mu.Lock()
 	down := s.serverReader // keep a copy: once the client has the greeting, it can start TLS, which replaces s.serverReader
+	external := s.target.Kind == RouteExternal
 	s.mu.Unlock()
 	defer down.release()
 	var greeting []byte
@@ -33,7 +34,7 @@ func (s *session) greet(b []byte) (again bool) {
 			return false
 		}
 	}
-	if _, ok := wire.ParseGreeting(greeting[wire.HeaderSize:]); !ok || s.target.Kind == RouteExternal {
+	if _, ok := wire.ParseGreeting(greeting[wire.HeaderSize:]); !ok || external {
 		return s.relay()
 	}
 	// Do not read from the server until the client's login packet has been sent to the server,

@@ -58,6 +58,9 @@ func (in *inbound) startTLS(early []byte) ([]byte, error) {
 	s.client, s.certificate = tlsConn{c, below}, cert
 	s.mu.Unlock()
 	packet, err := readLogin(c)
+	if err == nil {
+		packet, err = s.chooseHost(packet)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -58,8 +58,9 @@ func ClientTLSOf(c *Config) ClientTLS {
 func (t ClientTLS) Passthrough() (Fault, bool) {
 	return Fault{
 		Key: optionPrefix + t.ServerOption,
-		Reason: "makes mysqld terminate TLS, so TLS sessions are closed when the master changes, are neither rewritten nor checked by the proxy, " +
-			"and can write through the master's read-only port",
+		Reason: "makes mysqld terminate TLS, which is deprecated and weakens the guarantees of consistent followers, online maintenance, " +
+			"truthful outcomes, fresh reads and session continuity: TLS sessions are closed when the master changes, " +
+			"are neither rewritten nor checked by the proxy, and can write through the master's read-only port",
 		Hint: "remove the option; the proxy itself implements ssl_cert, ssl_key, ssl_ca, tls_version and require_secure_transport",
 	}, t.ServerOption != ""
 }

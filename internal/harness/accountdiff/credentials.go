@@ -22,11 +22,12 @@ func (c credentials) change(a account, password string) {
 }
 
 // match returns the account that MySQL selects when the user logs in from a loopback address:
-// user@'127.%' if that account exists, and otherwise user@'%'.
+// user@localhost or user@'127.%' if one of them exists, and otherwise user@'%'.
 func (c credentials) match(user string) account {
-	specific := account{user, "127.%"}
-	if _, exists := c[specific]; exists {
-		return specific
+	for _, specific := range []account{{user, "localhost"}, {user, "127.%"}} {
+		if _, exists := c[specific]; exists {
+			return specific
+		}
 	}
 	return account{user, "%"}
 }

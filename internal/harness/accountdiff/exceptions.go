@@ -16,12 +16,13 @@ const (
 	forbiddenGrant exception = "GRANT of a privilege that clients cannot hold"
 	// untranslatedGrant is a GRANT or REVOKE of ALL, RELOAD or REPLICATION SLAVE in a routine's
 	// dynamic SQL. The proxy normally rewrites such a statement to use other privileges (see the
-	// variable equivalents), but it cannot rewrite SQL inside a routine. The statement may fail. If
-	// it fails, it must change nothing.
+	// variable equivalents), but it cannot rewrite SQL inside a routine. The same applies to a REVOKE
+	// of one of forbiddenPrivileges. The statement may fail. If it fails, it must change nothing.
 	untranslatedGrant exception = "ALL, RELOAD or REPLICATION SLAVE in the dynamic SQL of a routine"
 	// outdatedID is a KILL inside a stored routine that names a connection ID from before a change
-	// of master. The KILL may fail with error 1094, or with 1095 if one of the node's own threads
-	// now has that ID. A KILL that fails must not end any session.
+	// of master, or from the handshake of an account at localhost. The KILL may fail with error
+	// 1094, or with 1095 if one of the node's own threads now has that ID. A KILL that fails must not
+	// end any session.
 	outdatedID exception = "KILL of an ID from an earlier master in a routine"
 	// ambiguousID is a KILL whose connection ID has been assigned to two different sessions. The
 	// cluster may refuse the KILL as ambiguous. While any such ID exists, the cluster may also
@@ -91,20 +92,39 @@ var equivalents = map[string]string{
 		"FLUSH_USER_RESOURCES, GROUP_REPLICATION_STREAM, ROLE_ADMIN, SET_ANY_DEFINER, SHOW_ROUTINE, XA_RECOVER_ADMIN",
 }
 
-// withEquivalents makes the cluster's SHOW GRANTS output comparable with a stock server's. The
-// cluster grants dynamic privileges in place of RELOAD and REPLICATION SLAVE, but its SHOW GRANTS
-// still displays RELOAD and REPLICATION SLAVE. withEquivalents replaces these two names with the
-// names of the dynamic privileges.
-func withEquivalents(rows []string) (replaced []string) {
-	for _, row := range rows {
-		list, rest, global := strings.Cut(strings.TrimPrefix(row, "GRANT "), " ON *.* ")
-		if global && (strings.Contains(list, "RELOAD") || strings.Contains(list, "REPLICATION SLAVE")) {
-			for _, name := range []string{"RELOAD", "REPLICATION SLAVE"} {
-				list = strings.Replace(list, name, strings.ReplaceAll(equivalents[name], " ", ""), 1)
-			}
-			row = "GRANT " + strings.Join(slices.Sorted(strings.SplitSeq(list, ",")), ",") + " ON *.* " + rest
-		}
-		replaced = append(replaced, row)
+// sameRows compares the rows of a result. In SHOW GRANTS, the cluster displays RELOAD and
+// REPLICATION SLAVE where the stock server has been granted their equivalents. Such results must
+// have the same global privileges, each with the same grant option. The step roundTrip compares the
+// exact text.
+func sameRows(cluster, stock []string) bool {
+	displays := func(row string) bool {
+		return strings.Contains(row, "RELOAD") || strings.Contains(row, "REPLICATION SLAVE")
 	}
-	return replaced
+	if !slices.ContainsFunc(cluster, displays) {
+		return slices.Equal(cluster, stock)
+	}
+	return slices.Equal(singleGrants(cluster), singleGrants(stock))
+}
+
+// singleGrants returns one sorted row for each global privilege other than USAGE, with the
+// equivalents in place of RELOAD and REPLICATION SLAVE. The other rows follow unchanged.
+func singleGrants(rows []string) []string {
+	var global, others []string
+	for _, row := range rows {
+		list, grantee, isGlobal := strings.Cut(strings.TrimPrefix(row, "GRANT "), " ON *.* ")
+		if !isGlobal {
+			others = append(others, row)
+			continue
+		}
+		for _, name := range []string{"RELOAD", "REPLICATION SLAVE"} {
+			list = strings.Replace(list, name, equivalents[name], 1)
+		}
+		for name := range strings.SplitSeq(list, ",") {
+			if name != "USAGE" {
+				global = append(global, strings.TrimSpace(name)+" "+grantee)
+			}
+		}
+	}
+	slices.Sort(global)
+	return append(global, others...)
 }

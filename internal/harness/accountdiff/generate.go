@@ -63,7 +63,7 @@ func Generate(seed uint64) Sequence {
 	g.passwords = g.percent(25)
 	g.tracked = g.passwords && g.percent(30)
 	name := func(prefix string) string { return fmt.Sprint(prefix, seed) }
-	g.users = []account{{name("a_"), "%"}, {name("b_"), pick(g, "%", "127.%")}, {name(pick(g, "a_", "c_")), "127.%"}}
+	g.users = []account{{name("a_"), "%"}, {name("b_"), pick(g, "%", "127.%", "localhost")}, {name(pick(g, "a_", "c_")), "127.%"}}
 	g.roles = []account{{name("r_"), "%"}, {name("s_"), "%"}}
 	g.accounts, g.databases = slices.Concat(g.users, g.roles), []string{name("ad_a"), name("adxa")}
 
@@ -80,6 +80,9 @@ func Generate(seed uint64) Sequence {
 	g.after = append(g.steps(2+g.IntN(4)), g.probe())
 	if g.percent(25) {
 		g.after = slices.Insert(g.after, 0, step(g.kill()))
+	}
+	if g.percent(40) {
+		g.after = append(g.after, g.roundTrip())
 	}
 	return g.Sequence
 }
@@ -311,6 +314,11 @@ func (g *generator) exception() statement {
 	if g.percent(25) {
 		s := g.asAdmin(fmt.Sprintf("GRANT %s ON *.* TO %v", pick(g, forbiddenPrivileges...), g.user()))
 		s.forbidden = true
+		return s
+	}
+	if g.percent(25) {
+		s := g.asAdmin(fmt.Sprintf("REVOKE %s%s ON *.* FROM %v", pick(g, forbiddenPrivileges...), g.maybe(50, ", SELECT"), g.user()))
+		s.equivalent = s.text
 		return s
 	}
 	format := pick(g, "GRANT %s ON *.* TO %v", "GRANT %s ON *.* TO %v", "REVOKE %s ON *.* FROM %v")

@@ -3,6 +3,7 @@ package accountdiff
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -82,6 +83,7 @@ func (k kill) compare(r *runner, admin, killer, victim *session) error {
 		return fmt.Errorf("%s: on the cluster: %w", action, err)
 	}
 	outdated := victim.migrated && (k.source == fromHandshake || k.source == fromFunctionAtLogin)
+	outdated = outdated || (k.source == fromHandshake && slices.Contains(r.accounts, account{k.victim, "localhost"}))
 	if outdated && k.untranslated(got.outcome) && got.victim == victimConnected {
 		r.allow(outdatedID)
 		return nil

@@ -52,7 +52,7 @@ func (r *runner) allow(e exception) {
 func (r *runner) compare(action string, cluster, stock outcome) error {
 	r.result.Comparisons++
 	same := (cluster.err == nil) == (stock.err == nil) && cluster.code() == stock.code() &&
-		slices.Equal(withEquivalents(cluster.rows), stock.rows)
+		sameRows(cluster.rows, stock.rows)
 	if !same {
 		return fmt.Errorf("%s\n\tcluster: %v\n\tstock:   %v", action, cluster, stock)
 	}

@@ -35,6 +35,8 @@ func (st statement) run(r *runner) error {
 		return st.run(r)
 	case st.forbidden && !refused:
 		return fmt.Errorf("%s\n\tcluster: %v\n\twant a refusal", st.describe(s), got)
+	case st.forbidden && st.form < inDynamicRoutine && !strings.Contains(got.err.Error(), "(hint: "):
+		return fmt.Errorf("%s\n\tcluster: %v\n\twant a hint", st.describe(s), got)
 	case st.forbidden:
 		r.allow(forbiddenGrant)
 		return nil

@@ -43,7 +43,7 @@ var findingKinds = []Finding{
 	},
 	{
 		Name: "unmatched_host", Blocks: true,
-		What: "users who cannot log in to the cluster, because it matches clients by IP address and not by host name or localhost",
+		What: "users who cannot log in to the cluster from other machines, because it matches those clients by IP address and not by host name or localhost",
 		Do: "before the cut-over, create the account on the source for the clients' addresses too, " +
 			"such as app@'10.1.%', with the same password and privileges",
 		After: renameHint,
@@ -78,7 +78,7 @@ var findingKinds = []Finding{
 		After: "if applications use it: phxsql accounts reset root@% --password-stdin",
 	},
 	{
-		Name: "localhost", What: "accounts that no client of the cluster can use: they need a Unix socket, a host name, or a new password",
+		Name: "localhost", What: "accounts that no client on another machine can use: they need a local connection, a host name, or a new password",
 		Do:    "if applications use them, create accounts on the source that have the clients' IP addresses and a valid password",
 		After: "if applications use them: " + renameHint + ", and " + resetHint,
 	},
@@ -143,7 +143,7 @@ func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (na
 		names = append(names, "localhost")
 	case !usable && a.Name != j.Self:
 		names = append(names, PasswordNeeded)
-	case a.Host == "localhost": // a localhost account is usable only while proxy.client_addresses is false
+	case a.Host == "localhost": // other machines can use a localhost account only while proxy.client_addresses is false
 		names = append(names, "localhost")
 	}
 	return names

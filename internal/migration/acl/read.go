@@ -193,7 +193,8 @@ func Read(ctx context.Context, q Queryer) ([]Account, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read partial_revokes: %w", err)
 	}
-	users, err := query(ctx, q, "SELECT * FROM mysql.user")
+	// With a subquery, a cluster returns the stored rows, and not those that it shows to tools.
+	users, err := query(ctx, q, "SELECT * FROM (SELECT * FROM mysql.user) u")
 	if err != nil {
 		return nil, fmt.Errorf("read mysql.user: %w", err)
 	}

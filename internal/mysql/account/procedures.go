@@ -20,6 +20,7 @@ func procedures() []string {
 		rewrite.InstanceLocks["lock"]:   "() SQL SECURITY DEFINER LOCK INSTANCE FOR BACKUP",
 		rewrite.InstanceLocks["unlock"]: "() SQL SECURITY DEFINER UNLOCK INSTANCE",
 		rewrite.DropUserProcedure:       dropUserProcedure(),
+		rewrite.TestGrantsProcedure:     testGrantsProcedure,
 	}
 	for v, kind := range rewrite.Settable {
 		definitions[rewrite.SetProcedure(v)] = "(v " + kind + ") SQL SECURITY DEFINER" +
@@ -52,3 +53,7 @@ func dropUserProcedure() string {
 		executeConcat("'DROP USER IF EXISTS '", identifierOf("u"), "'@'", identifierOf("h")) +
 		" ELSE SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = 'phxsql: the account that loads the dump is not dropped'; END IF"
 }
+
+const testGrantsProcedure = "() SQL SECURITY INVOKER IF EXISTS (SELECT 1 " + rewrite.TestGrants + ") THEN" +
+	" SIGNAL SQLSTATE '42000' SET MYSQL_ERRNO = 1142," +
+	" MESSAGE_TEXT = 'phxsql: clients cannot change mysql.db (hint: remove the grants on the database test with REVOKE)'; END IF"

@@ -22,6 +22,11 @@ type Account struct {
 	Hashes [][]byte `json:"hashes"`
 	// Lockable is set if the account has FAILED_LOGIN_ATTEMPTS.
 	Lockable bool `json:"lockable,omitempty"`
+	// Local is set for an account at localhost that is open to loopback clients; see
+	// rewrite.ClosedAtLocalhost.
+	Local bool `json:"local,omitempty"`
+	// Locked is set if the account has ACCOUNT LOCK.
+	Locked bool `json:"locked,omitempty"`
 }
 
 // Select returns the account that the server uses for a client's address. It returns several
@@ -39,19 +44,40 @@ func Select(accounts []Account, address string) (selected []Account) {
 	return selected
 }
 
+// SelectsLocalhost reports whether a client with a loopback address gets the account at localhost.
+// As in MySQL, that account ranks below those with an address or a network, and above those with a
+// pattern. Unlike in MySQL, a locked one does not hide other accounts, so that locking it restores
+// the behavior of earlier releases.
+func SelectsLocalhost(accounts []Account, address string) bool {
+	i := slices.IndexFunc(accounts, func(a Account) bool { return a.Local })
+	if i < 0 {
+		return false
+	}
+	others := Select(accounts, address)
+	return len(others) == 0 || (!accounts[i].Locked && others[0].specificity() < 2*netmaskRank)
+}
+
+// The ranks of the kinds of host. The length of a network's prefix, at most 128, is added to its
+// rank.
+const (
+	netmaskRank = 300 // above the length of any host
+	prefixRank  = 500
+	literalRank = 700
+)
+
 // specificity returns a rank for the account's host. Among the accounts that match a client, the
 // server chooses the one with the highest rank. From highest to lowest, the order is: a literal
-// host, a CIDR prefix, an address with a netmask, a pattern, and the empty host. Of two patterns,
-// the one with more characters before its first wildcard ranks higher, so 10.1.% ranks above 10.%.
-// For the same host, an anonymous account ranks below a named one.
+// host, a CIDR prefix, an address with a netmask, a pattern, and the empty host. Of two networks of
+// the same kind, the smaller one ranks higher. Of two patterns, the one with more characters before
+// its first wildcard ranks higher, so 10.1.% ranks above 10.%. For the same host, an anonymous
+// account ranks below a named one.
 func (a Account) specificity() int {
-	const literal = 300 // above the length of any host
-	rank := literal
+	rank := literalRank
 	switch _, mask, masked := strings.Cut(a.Host, "/"); {
 	case masked && strings.Contains(mask, "."):
-		rank = literal - 2
+		rank = netmaskRank + network(a.Host).Bits()
 	case masked:
-		rank = literal - 1
+		rank = prefixRank + network(a.Host).Bits()
 	case a.Host == "", strings.ContainsAny(a.Host, "%_"):
 		rank = strings.IndexAny(a.Host, "%_")
 	}

@@ -9,16 +9,22 @@ import (
 // HostMatches reports whether a client's address matches the host part of an account name. The host
 // is a LIKE pattern, a CIDR prefix or an address with a netmask.
 func HostMatches(address, host string) bool {
-	network, netmask, masked := strings.Cut(host, "/")
 	ip, err := netip.ParseAddr(address)
-	if !masked || err != nil {
+	if !strings.Contains(host, "/") || err != nil {
 		return host == "" || Like(address, host)
 	}
+	prefix := network(host)
+	return prefix.Contains(ip) && prefix == prefix.Masked() // a network with host bits matches no client
+}
+
+// network parses a CIDR prefix or an address with a netmask. For other hosts, the result is invalid.
+func network(host string) netip.Prefix {
+	address, netmask, _ := strings.Cut(host, "/")
 	if mask, err := netip.ParseAddr(netmask); err == nil {
 		netmask = fmt.Sprint(strings.Count(fmt.Sprintf("%b", mask.AsSlice()), "1"))
 	}
-	prefix, err := netip.ParsePrefix(network + "/" + netmask)
-	return err == nil && prefix.Contains(ip)
+	prefix, _ := netip.ParsePrefix(address + "/" + netmask)
+	return prefix
 }
 
 // Like reports whether text matches a LIKE pattern. It compares bytes, as the server does for the

@@ -35,6 +35,13 @@ func Reserved(user, host string) bool {
 	return slices.Contains(reservedUsers, user) && host == "localhost"
 }
 
+// ClosedAtLocalhost reports whether a user's account at localhost is closed to loopback clients,
+// even if it is unlocked. Besides the reserved accounts, that applies to the anonymous account, and
+// to root, which has no password in a new cluster.
+func ClosedAtLocalhost(user string) bool {
+	return user == "" || user == "root" || Reserved(user, "localhost")
+}
+
 func isReserved(account sqltext.Tokens) bool {
 	return account.Is(1, "@") && Reserved(account.At(0).Value(), account.At(2).Value())
 }

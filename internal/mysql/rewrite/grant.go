@@ -23,6 +23,10 @@ var equivalents = map[string][]string{
 	"ALL PRIVILEGES":    allClientPrivileges,
 }
 
+// neverHeld lists the static privileges that clients cannot hold, and that have no equivalents. The
+// server would refuse to revoke them, because the revoking account must hold them too.
+var neverHeld = []string{"CREATE TABLESPACE", "FILE", "SHUTDOWN", "SUPER"}
+
 // grant rewrites GRANT and REVOKE at the global and schema levels.
 func (r *rewriter) grant(s stmt) {
 	first, on := s.SkipIfExists(1), s.Find(1, "on")
@@ -56,9 +60,9 @@ func (r *rewriter) globalGrant(s sqltext.Tokens, dumped bool) {
 		// revokes every privilege at every level. Rewrite the statement to "REVOKE ALL, GRANT
 		// OPTION", because REVOKE ALL ON *.* requires the revoking account to hold all privileges
 		// itself.
-		r.replace(s[first:level+3], "ALL, GRANT OPTION", rulePrivileges)
+		r.replace(s[first:level+3], "ALL, GRANT OPTION", ruleRevokeAll)
 	} else {
-		r.globalPrivileges(list, dumped)
+		r.globalPrivileges(list, s.Is(0, "revoke"), dumped)
 	}
 }
 
@@ -87,7 +91,7 @@ func privilegeNames(list sqltext.Tokens) []string {
 	return names
 }
 
-func (r *rewriter) globalPrivileges(list sqltext.Tokens, dumped bool) {
+func (r *rewriter) globalPrivileges(list sqltext.Tokens, revokes, dumped bool) {
 	names := privilegeNames(list)
 	var kept []string
 	for _, name := range names {
@@ -95,6 +99,8 @@ func (r *rewriter) globalPrivileges(list sqltext.Tokens, dumped bool) {
 		case replaced:
 			kept = append(kept, instead...)
 			r.warn(rulePrivileges)
+		case revokes && slices.Contains(neverHeld, name):
+			r.warn(ruleNeverHeld)
 		case dumped && name != "USAGE" && name != "GRANT OPTION" && !slices.Contains(allClientPrivileges, name):
 			r.warn(ruleUnavailablePrivilege)
 		default:

@@ -14,14 +14,15 @@ const maxTokens = 1 << 17
 
 // rewriter applies the rules to one text, which can hold several statements.
 type rewriter struct {
-	Context  // the session's state at the current statement
-	session  Session
-	modes    modeTracker
-	lexer    sqltext.Lexer
-	editor   sqltext.Editor
-	warnings []string
-	depth    int  // nesting depth of compound statements in a stored program
-	prepared bool // the text is that of a prepared statement
+	Context       // the session's state at the current statement
+	session       Session
+	modes         modeTracker
+	lexer         sqltext.Lexer
+	editor        sqltext.Editor
+	warnings      []string
+	depth         int  // nesting depth of compound statements in a stored program
+	prepared      bool // the text is that of a prepared statement
+	accountTables bool // the result of mayUseAccountTables for the text
 }
 
 // stmt is the text between two semicolons.
@@ -33,7 +34,10 @@ type stmt struct {
 }
 
 func newRewriter(text string, c Context, s Session) rewriter {
-	return rewriter{Context: c, session: s, lexer: sqltext.NewLexer(text, c.Mode), editor: sqltext.Editor{Text: text}}
+	return rewriter{
+		Context: c, session: s, lexer: sqltext.NewLexer(text, c.Mode), editor: sqltext.Editor{Text: text},
+		accountTables: mayUseAccountTables(text, c.Schema),
+	}
 }
 
 // run rewrites the statements of the text. It stops at the first statement whose end cannot be
@@ -92,6 +96,9 @@ func (r *rewriter) needsTokens(verb sqltext.Token) bool {
 	if verb.Is("insert", "replace") {
 		return (r.session.inDump() && r.Schema == systemSchema) || r.depth > 0
 	}
+	if verb.Is("select", "delete") && r.accountTables {
+		return true
+	}
 	return r.depth > 0 || verb.Is(rewrittenVerbs...) || verb.Is("drop", "use", "execute")
 }
 
@@ -104,12 +111,17 @@ func (r *rewriter) apply(s stmt) {
 	case r.session.inDump() && r.mariaDBTable(s):
 	case s.Is(0, "create", "alter"):
 		r.definition(s.Tokens)
+	case s.Is(0, "select", "delete") && s.truncated:
 	case s.Is(0, "execute"), s.truncated:
 		r.modes.forget() // the statement may have changed sql_mode or the character set
 	case s.Is(0, "set"):
 		r.set(s)
 	case s.Is(0, "grant", "revoke"):
 		r.grant(s)
+	case s.Is(0, "select"):
+		r.accountQuery(s.Tokens)
+	case s.Is(0, "delete"):
+		r.testGrants(s)
 	case s.Is(0, "lock", "unlock"):
 		r.instanceLock(s)
 	case s.Is(0, "flush"):

@@ -15,6 +15,10 @@ const (
 	ruleInstanceLock
 	ruleFlushLogs
 	rulePrivileges
+	ruleRevokeAll
+	ruleNeverHeld
+	ruleShownPrivileges
+	ruleTestGrants
 
 	// The remaining rules apply only in a dump.
 	ruleCollation
@@ -45,6 +49,10 @@ var messages = [numRules]string{
 	ruleInstanceLock:         "backup lock managed by a stored procedure",
 	ruleFlushLogs:            "logs are rotated by the node itself",
 	rulePrivileges:           "global privileges replaced with their cluster equivalents",
+	ruleRevokeAll:            "this also revokes dynamic privileges, which SHOW GRANTS lists but mysql.user does not",
+	ruleNeverHeld:            "privileges that clients cannot hold need not be revoked",
+	ruleShownPrivileges:      "the equivalents of RELOAD and REPLICATION SLAVE are shown under those names",
+	ruleTestGrants:           "there are no grants on the database test to delete",
 	ruleCollation:            "MariaDB collation replaced with the closest MySQL collation",
 	ruleMariaDBTable:         "MariaDB table definition translated",
 	ruleVersioning:           "system versioning removed; the table keeps no history",

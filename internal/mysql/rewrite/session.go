@@ -54,7 +54,7 @@ var rewrittenVerbs = []string{"set", "grant", "revoke", "lock", "unlock", "flush
 // because it treats every semicolon as the end of a statement, even one inside a string.
 func mayRewrite(text string, c Context) bool {
 	const longestVerb = len("prepare")
-	if l := sqltext.NewLexer(text, c.Mode); l.Next().Is(rewrittenVerbs...) {
+	if l := sqltext.NewLexer(text, c.Mode); l.Next().Is(rewrittenVerbs...) || mayUseAccountTables(text, c.Schema) {
 		return true
 	}
 	for c.MultiStatements {

@@ -1,7 +1,6 @@
 package systemschema
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -36,8 +35,20 @@ func (c Change) Refusal() *wire.Error {
 	if c.Table != "" {
 		code, object = errTableAccess, "table '"+Name+"."+c.Table+"'"
 	}
-	return &wire.Error{Code: code, State: "42000", Message: fmt.Sprintf(
-		"phxsql: %s command denied for %s: clients cannot change the mysql schema (hint: %s)", c.Command, object, cmp.Or(c.Hint, accountsHint))}
+	return &wire.Error{Code: code, State: "42000", Message: fmt.Sprintf("phxsql: %s command denied for %s: %s", c.Command, object, c.reason())}
+}
+
+func (c Change) reason() string {
+	hint := accountsHint
+	switch {
+	case c.Hint != "":
+		hint = c.Hint
+	case strings.HasPrefix(c.Table, "time_zone"):
+		return "nothing needs doing, because the cluster loads and updates the time zone tables itself"
+	case c.Table == "slow_log", c.Table == "general_log":
+		hint = "use log_output = 'FILE'; each node rotates its log files"
+	}
+	return "clients cannot change the mysql schema (hint: " + hint + ")"
 }
 
 func isName(schema string) bool { return strings.EqualFold(schema, Name) }

@@ -29,8 +29,12 @@ func (p Privilege) Static() bool {
 // Refusal returns the error for a client that grants the privilege. It has the code that MySQL uses
 // if the grantor lacks a dynamic privilege.
 func (p Privilege) Refusal() *wire.Error {
-	return &wire.Error{Code: errSpecificAccess, State: "42000", Message: "phxsql: Access denied; clients cannot have the " + string(p) +
-		" privilege (hint: remove it from the statement; SHOW GRANTS for an administrator lists the available privileges)"}
+	const hint = "remove it from the statement; SHOW GRANTS for an administrator lists the available privileges"
+	return &wire.Error{Code: errSpecificAccess, State: "42000", Message: p.denial(hint)}
+}
+
+func (p Privilege) denial(hint string) string {
+	return "phxsql: Access denied; clients cannot have the " + string(p) + " privilege (hint: " + hint + ")"
 }
 
 // Withheld examines a GRANT of global privileges, and returns those privileges that clients cannot

@@ -25,7 +25,7 @@ import (
 //	14  length of the rest u16, big-endian
 //	16  client address, own address (4 or 16 bytes each), client port u16, own port u16
 //	    field type u8 = 0xe5, length u16 = 65
-//	    version u8 = 1 to 5 | node u64 | time i64, ms since 1970 | nonce 16 bytes | MAC 32 bytes
+//	    version u8 = 1 to 5, plus 0x80 for localhost | node u64 | time i64, ms since 1970 | nonce 16 bytes | MAC 32 bytes
 //
 // All integers are big-endian. The MAC is HMAC-SHA256, keyed by a secret that the two members
 // share, of a fixed label and everything before the MAC.
@@ -39,6 +39,7 @@ const (
 	hopVerCmd    = 0x21
 	hopTCP4      = 0x11
 	hopTCP6      = 0x21
+	hopLocalhost = 0x80
 
 	// maxHop is the maximum length of a hop header in bytes.
 	maxHop = 256
@@ -68,6 +69,9 @@ type Hop struct {
 	Node    uint64         // the sender's node ID
 	Sent    time.Time
 	Version Version
+	// Localhost is set if the server must see the client as localhost. Earlier releases refuse such
+	// a header, so they never log the client in to another account.
+	Localhost bool
 }
 
 // ErrRefused is wrapped by errors about a malformed or unauthenticated header.
@@ -100,6 +104,9 @@ func AppendHop(b, proof []byte, h Hop) []byte {
 	b = append(b, hopFieldType)
 	b = be.AppendUint16(b, hopFieldSize)
 	b = append(b, byte(h.Version))
+	if h.Localhost {
+		b[len(b)-1] |= hopLocalhost
+	}
 	b = be.AppendUint64(b, h.Node)
 	b = be.AppendUint64(b, uint64(h.Sent.UnixMilli()))
 	var nonce [hopNonce]byte
@@ -173,7 +180,8 @@ func checkHop(b []byte, proofsOf func(node uint64) [][]byte) (Hop, error) {
 		return Hop{}, fmt.Errorf("read hop: no proof of membership: %w", ErrRefused)
 	}
 	field := b[at+3:]
-	if v := Version(field[0]); v < Plain || v > Reads {
+	version := Version(field[0] &^ hopLocalhost)
+	if version < Plain || version > Reads {
 		return Hop{}, fmt.Errorf("read hop: version %d of the proof, want %d to %d: %w", field[0], Plain, Reads, ErrRefused)
 	}
 	end := len(b) - sha256.Size
@@ -186,10 +194,11 @@ func checkHop(b []byte, proofsOf func(node uint64) [][]byte) (Hop, error) {
 	own, _ := netip.AddrFromSlice(b[hopPreamble+n : hopPreamble+2*n])
 	ports := b[at-4:]
 	return Hop{
-		Client:  Unmapped(netip.AddrPortFrom(client, be.Uint16(ports))),
-		Local:   Unmapped(netip.AddrPortFrom(own, be.Uint16(ports[2:]))),
-		Version: Version(field[0]),
-		Node:    node,
-		Sent:    time.UnixMilli(int64(be.Uint64(field[9:]))),
+		Client:    Unmapped(netip.AddrPortFrom(client, be.Uint16(ports))),
+		Local:     Unmapped(netip.AddrPortFrom(own, be.Uint16(ports[2:]))),
+		Version:   version,
+		Localhost: field[0]&hopLocalhost != 0,
+		Node:      node,
+		Sent:      time.UnixMilli(int64(be.Uint64(field[9:]))),
 	}, nil
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/systemschema"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // schemaPattern refuses a GRANT or REVOKE on a schema name pattern, such as `app%`.*, while the
@@ -32,29 +34,33 @@ func (r *review) schemaPattern(t sqltext.Tokens) error {
 		"name each schema without escape characters, or see 'phxsql status'")
 }
 
-const hostNameWarning = "phxsql: an account at localhost or another host name matches no client; use an IP address, such as 127.0.0.1, or %"
+const hostNameWarning = "phxsql: an account at a host name other than localhost matches no client; use an IP address, a network or %"
 
 // hostName matches the host part of an account if that part is a host name, rather than an IP
 // address or a pattern of IP addresses.
 var hostName = regexp.MustCompile(`^[^:]*[a-z][^:]*$`)
 
 // warnOfHostName adds a warning to a CREATE USER or RENAME USER if the new account's host is a name
-// rather than an IP address. There is no warning for the host localhost if the server sees its
-// clients as coming from localhost.
+// other than localhost. The server does not resolve addresses to names.
 func (r *review) warnOfHostName(t sqltext.Tokens) error {
-	var hosts []string
 	for i := range t {
-		if host := t.At(i + 1).Lower(); t.Is(i, "@") && hostName.MatchString(host) &&
-			(t.Match(0, "create", "user") || (t.Match(0, "rename", "user") && t.Is(i-2, "to"))) {
-			hosts = append(hosts, host)
+		host := t.At(i + 1).Lower()
+		isNew := t.Match(0, "create", "user") || (t.Match(0, "rename", "user") && t.Is(i-2, "to"))
+		if t.Is(i, "@") && isNew && host != "localhost" && hostName.MatchString(host) && !slices.Contains(r.c.notices, hostNameWarning) {
+			r.c.notices = append(r.c.notices, hostNameWarning)
 		}
 	}
-	if len(hosts) == 0 || slices.Contains(r.c.notices, hostNameWarning) {
-		return nil
+	return nil
+}
+
+// explainDenial returns the error for a statement that the server has denied; see
+// systemschema.Explain.
+func (c *Command) explainDenial(e *wire.Error) *wire.Error {
+	text := c.Text
+	if c.Code() == wire.ComStmtPrepare {
+		text = string(c.payload[1:])
+	} else if c.prepared != nil {
+		text = c.prepared.text
 	}
-	values, err := r.values("USER()")
-	if values != nil && slices.ContainsFunc(hosts, func(host string) bool { return !strings.HasSuffix(values[0], "@"+host) }) {
-		r.c.notices = append(r.c.notices, hostNameWarning)
-	}
-	return err
+	return systemschema.Explain(e, sqltext.Tokenize(text, c.Mode), c.Schema)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/systemschema"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -100,6 +101,8 @@ func (c *Command) Failed(e *wire.Error) *wire.Error {
 	switch {
 	case e.Code == codeReadOnlyTransaction && c.session.forcedReadOnly:
 		return errWrite
+	case systemschema.IsDenial(e):
+		return c.explainDenial(e)
 	case e.Code == codeRoutineDenied && len(c.notices) > 0:
 		if privilege := rewrite.MissingPrivilege(e.Message); privilege != "" {
 			c.notices, c.replacement = nil, PrivilegeError(privilege)

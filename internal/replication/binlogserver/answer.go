@@ -87,7 +87,7 @@ func (s *Server) showReplicas(x Session, old bool) error {
 // cluster substitutes narrower privileges. The result shows the original privilege names, because
 // tools check for them.
 func showGrants(x Session, text string) error {
-	return x.Amend(text, rewrite.DisplayGrant, rewrite.ShownGrantWarning)
+	return x.Amend(text, rewrite.DisplayGrants, rewrite.ShownGrantWarning)
 }
 
 type column struct {

@@ -85,7 +85,7 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 		}
 	}
 	if grants, _ := answerOf(t, s, 0, "\x03show /* gh-ost */ grants for current_user()"); len(grants) != 1 ||
-		grants[0] != "GRANT REPLICATION CLIENT,REPLICATION SLAVE ON *.* TO `cdc`@`%`" {
+		grants[0] != "GRANT REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO `cdc`@`%`" {
 		t.Errorf("SHOW GRANTS gives %q", grants)
 	}
 	for _, c := range []struct {

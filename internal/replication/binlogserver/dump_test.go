@@ -36,8 +36,8 @@ func (s *session) Stream()      {}
 
 func (s *session) Forward(sql string) { s.forwarded = sql }
 
-func (s *session) Amend(_ string, edit func(string) string, _ string) error {
-	return writeResultSet(s, []column{{"Grants", false}}, [][]string{{edit(s.grants)}})
+func (s *session) Amend(_ string, edit func([]string) []string, _ string) error {
+	return writeResultSet(s, []column{{"Grants", false}}, [][]string{edit([]string{"GRANT USAGE ON *.* TO `cdc`@`%`", s.grants})[:1]})
 }
 
 func (s *session) Query(sql string) ([]string, [][][]byte, error) {

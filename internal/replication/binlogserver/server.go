@@ -24,9 +24,9 @@ type Session interface {
 	// Query runs an internal statement in the client's session; the client does not see the result.
 	// Query returns a server error as a *wire.Error, and a NULL value as nil.
 	Query(sql string) (columns []string, rows [][][]byte, err error)
-	// Amend executes a statement and sends the result to the client, after passing each value
-	// through the edit function. If any value changes, the response carries the given warning.
-	Amend(sql string, edit func(string) string, warning string) error
+	// Amend executes a statement and sends the result to the client, after passing the rows of its
+	// one column through the edit function. If any row changes, the response carries the given warning.
+	Amend(sql string, edit func([]string) []string, warning string) error
 	// Forward sends the client's pending query to mysqld, with the given SQL in place of the
 	// original text. The client then receives mysqld's response.
 	Forward(sql string)

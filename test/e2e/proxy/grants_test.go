@@ -107,7 +107,7 @@ func TestGrantsMatchStockServer(t *testing.T) {
 			statement string
 			warns     bool
 		}{
-			{"CREATE USER 'app'@'localhost'", true},
+			{"CREATE USER 'app'@'localhost'", false},
 			{"RENAME USER app@localhost TO app@'10.1.%'", false},
 			{"RENAME USER app@'10.1.%' TO app@'db.example.com'", true},
 			{"CREATE USER app@'fe80::%'", false},

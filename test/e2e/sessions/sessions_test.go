@@ -90,6 +90,7 @@ func TestSessionsMatchStockServer(t *testing.T) {
 		requireFollowerReads(t, c, tester, generate)
 		compareSessions(t, c, tester, *splitCount, splitRegressions, generate)
 	})
+	t.Run("accounts_at_localhost", func(t *testing.T) { checkLocalhostAccount(t, c) })
 	t.Run("accounts", func(t *testing.T) { compareAccounts(t, c, stock) })
 }
 

@@ -1,0 +1,56 @@
+package systemschema
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+// errAccessDenied is ER_ACCESS_DENIED_ERROR. The server also returns it for some statements that
+// lack a global privilege, although its text is that of a failed login.
+const errAccessDenied = 1045
+
+const (
+	loadHint    = "use LOAD DATA LOCAL INFILE, which reads the file from the client"
+	outfileHint = "write the file on the client, as with mysql --batch -e 'SELECT ...' > FILE"
+)
+
+// alternatives names what replaces the static privileges that clients cannot have.
+var alternatives = map[Privilege]string{
+	"SUPER": "grant what the account needs, such as CONNECTION_ADMIN for KILL, SET_ANY_DEFINER for DEFINER clauses, " +
+		"or CREATE USER WITH GRANT OPTION for SET GLOBAL",
+	"FILE":              "use LOAD DATA LOCAL INFILE and write query results on the client; neither needs a privilege",
+	"SHUTDOWN":          "use 'phxsql rolling-restart', or stop the node's service",
+	"CREATE TABLESPACE": "remove it from the statement; each table has its own tablespace",
+}
+
+// IsDenial reports whether Explain may replace an error. It is a cheap preliminary test.
+func IsDenial(e *wire.Error) bool { return e.Code == errAccessDenied || e.Code == errSpecificAccess }
+
+// Explain returns the error for the client, given the server's error for some statements. If a
+// statement needs a privilege that clients cannot have, the result names the alternative, and keeps
+// the server's error code. Otherwise it is e. The parameter current is the default schema.
+func Explain(e *wire.Error, statements sqltext.Tokens, current string) *wire.Error {
+	explained := func(p Privilege, hint string) *wire.Error {
+		return &wire.Error{Code: e.Code, State: e.State, Message: p.denial(hint)}
+	}
+	if e.Code == errSpecificAccess && strings.Contains(e.Message, " the FILE privilege") {
+		return explained("FILE", outfileHint)
+	}
+	if e.Code != errAccessDenied {
+		return e
+	}
+	for _, s := range rewrite.Split(statements) {
+		if infile := s.Find(0, "infile"); s.Is(0, "load") && infile > 0 && !s.Is(infile-1, "local") {
+			return explained("FILE", loadHint)
+		}
+		withheld := Withheld(s, current)
+		if i := slices.IndexFunc(withheld, func(p Privilege) bool { return alternatives[p] != "" }); i >= 0 {
+			return explained(withheld[i], alternatives[withheld[i]])
+		}
+	}
+	return e
+}

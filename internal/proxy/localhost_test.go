@@ -1,0 +1,74 @@
+package proxy
+
+import (
+	"bytes"
+	"context"
+	"net/netip"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/credential"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/header"
+)
+
+// localhostNode starts a master for which every user has an account at localhost. A login that the
+// server sees as localhost needs an authentication switch.
+func localhostNode(t *testing.T, trusted ...netip.Prefix) *node {
+	s := realMysqld(t)
+	master, _ := masterNode(t, func(o *Options) {
+		o.DialServer = new(dialRecorder).dial(s.socket)
+		o.Trusted = trusted
+		o.LocalCredentials = func(context.Context, string) ([]credential.Account, error) {
+			return []credential.Account{{Host: "localhost", Local: true}}, nil
+		}
+	})
+	master.SetClientAddresses(true)
+	return master
+}
+
+// switchesToLocalhost sends a header and the login of the user "blank", and reports whether the
+// proxy has connected again. The client is logged in afterward.
+func switchesToLocalhost(t *testing.T, c *testClient, prefix []byte) bool {
+	write(t, c.conn, prefix)
+	readPacket(t, c.conn)
+	login := wire.Login{Capabilities: wire.CapProtocol41 | wire.CapPluginAuth | wire.CapLenencAuth, Charset: 45, User: "blank", Plugin: wire.CachingSHA2}
+	write(t, c.conn, wire.AppendPacket(nil, 1, login.Append(nil)))
+	_, response := readPacket(t, c.conn)
+	switches := response[0] == wire.MarkEOF
+	if switches {
+		write(t, c.conn, wire.AppendPacket(nil, 3, nil))
+		_, response = readPacket(t, c.conn)
+	}
+	if response[0] != wire.MarkOK {
+		t.Fatalf("login: %q", response)
+	}
+	return switches
+}
+
+// All connections of this test come from a loopback address, and their headers claim one too.
+func TestClientBehindHeaderNeverBecomesLocalhost(t *testing.T) {
+	balanced := localhostNode(t, netip.MustParsePrefix("127.0.0.0/8"))
+	hop := header.Hop{Client: netip.MustParseAddrPort("127.0.0.1:40000"), Node: 2, Version: header.Plain}
+	for _, prefix := range []string{"PROXY TCP4 127.0.0.1 127.0.0.1 1234 3306\r\n", "PROXY UNKNOWN\r\n"} {
+		if switchesToLocalhost(t, &testClient{tb: t, conn: dial(t, balanced.rw)}, []byte(prefix)) {
+			t.Errorf("the client behind %q became localhost", prefix)
+		}
+	}
+	if switchesToLocalhost(t, &testClient{tb: t, conn: dial(t, localhostNode(t).rw)}, header.AppendHop(nil, hopSecret, hop)) {
+		t.Error("the client of another member became localhost")
+	}
+}
+
+func TestLocalhostSessionCannotChangeToReservedUser(t *testing.T) {
+	master := localhostNode(t)
+	for _, user := range []string{"phxsql_agent", "'phxsql_copy'", "root"} {
+		c := &testClient{tb: t, conn: dial(t, master.rw)}
+		if !switchesToLocalhost(t, c, nil) {
+			t.Fatal("the loopback client did not become localhost")
+		}
+		write(t, c.conn, wire.AppendPacket(nil, 0, append([]byte{wire.ComChangeUser}, user+"\x00\x00\x00\x2d\x00"+wire.CachingSHA2+"\x00"...)))
+		if _, response := readPacket(t, c.conn); !bytes.Contains(response, []byte("reserved account")) {
+			t.Errorf("%s: %q", user, response)
+		}
+	}
+}
