@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // parentChange summarizes changes of a table's rows that can trigger foreign key actions.
@@ -97,56 +98,64 @@ func findCascades(keys []catalog.ForeignKey, changes []parentChange) unloggedCas
 	return found
 }
 
-// checkCascades refuses the undo if the selected transactions may have changed rows that are not in
-// the log. The operator can accept that for deletions, and the result then names the tables.
-//
-// A cascaded update of a key cannot be accepted: the child rows would keep the new key, which may
-// belong to another parent after the undo.
-func (u *undo) checkCascades(ctx context.Context, keys []catalog.ForeignKey) error {
+// checkCascades applies the cascadeRules to the selected transactions.
+func (u *undo) checkCascades(ctx context.Context, keys []catalog.ForeignKey) (err error) {
 	var changes []parentChange
 	for _, t := range u.log.targets {
 		changes = append(changes, t.unlogged)
 	}
-	c := findCascades(keys, changes)
+	rules := cascadeRules{accept: u.withoutCascades, scope: u.scope, advise: func(s scope) string { return u.restoreAdvice(ctx, s) }}
+	u.omitted, u.omittedAdvice, err = rules.decide(findCascades(keys, changes), u.log.formerChildren)
+	return err
+}
+
+// cascadeRules decides about transactions that may have changed rows that are not in the log.
+type cascadeRules struct {
+	accept bool  // the operator accepts that such changes are not reverted
+	scope  scope // the logged changes
+	advise func(scope) string
+}
+
+// decide refuses the undo if foreign keys may have made unlogged changes. The operator can accept
+// that for deletions. The result then names the tables, and says how to restore them. For the
+// second argument, see collector.formerChildren.
+//
+// A cascaded update of a key cannot be accepted: the child rows would keep the new key, which may
+// belong to another parent after the undo.
+func (r cascadeRules) decide(c unloggedCascades, formerChildren []table.Name) (omitted []string, advice string, err error) {
 	var reasons []string
 	if c.children != nil {
 		reasons = append(reasons, fmt.Sprintf("the change of %s may have cascaded to %s", listNames(c.parents), listNames(c.children)))
 	}
-	if former := u.log.formerChildren; former != nil {
-		reasons = append(reasons, "a foreign key of "+listNames(former)+" that has since been dropped may have cascaded")
-		for _, name := range former {
+	if formerChildren != nil {
+		reasons = append(reasons, "a foreign key of "+listNames(formerChildren)+" that has since been dropped may have cascaded")
+		for _, name := range formerChildren {
 			c.children = appendNew(c.children, name)
 		}
 	}
 	if reasons == nil {
-		return nil
+		return nil, "", nil
 	}
 	reason := strings.Join(reasons, ", ") + ", and the server did not log cascades"
 	if c.keyUpdated {
-		u.scope.addTables(c.children...)
-		return refuse("change the key back with an UPDATE, which cascades again; otherwise, "+u.restoreAdvice(ctx, u.scope), "%s", reason)
+		r.scope.addTables(c.children...)
+		return nil, "", refuse("change the key back with an UPDATE, which cascades again; otherwise, "+r.advise(r.scope), "%s", reason)
 	}
-	advice := u.restoreAdvice(ctx, scope{first: u.scope.first, at: u.scope.at, tables: c.children})
-	if !u.withoutCascades {
-		return refuse("--without-cascades reverts the logged changes, but not those that foreign keys made; for these, "+advice, "%s", reason)
+	advice = r.advise(scope{first: r.scope.first, at: r.scope.at, tables: c.children})
+	if !r.accept {
+		return nil, "", refuse("--without-cascades reverts the logged changes, but not those that foreign keys made; for these, "+advice, "%s", reason)
 	}
-	for _, name := range c.children {
-		u.omitted = append(u.omitted, name.String())
-	}
-	u.omittedAdvice = advice
-	return nil
+	return nameStrings(c.children), advice, nil
 }
 
 // listNames names the first few tables.
-func listNames(names []table.Name) string {
-	var list []string
-	for _, name := range names[:min(len(names), maxNamed)] {
+func listNames(names []table.Name) string { return display.List(nameStrings(names), maxNamed) }
+
+func nameStrings(names []table.Name) (list []string) {
+	for _, name := range names {
 		list = append(list, name.String())
 	}
-	if more := len(names) - len(list); more > 0 {
-		return fmt.Sprintf("%s and %d more", strings.Join(list, ", "), more)
-	}
-	return strings.Join(list, ", ")
+	return list
 }
 
 // appendNew appends v unless the list contains it.

@@ -18,4 +18,7 @@
 // transactions in a Rows_query event, called the marker. The marker commits with the rows, and
 // stays in the log at least as long as those transactions. Any master can therefore tell that they
 // are already reverted.
+//
+// The decisions need no server: history selects the transactions, rowRules and rowCensus find the
+// conflicts, cascadeRules judges unlogged cascades, and outcome.verdict ends a pass.
 package undo

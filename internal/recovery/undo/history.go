@@ -46,7 +46,8 @@ type history struct {
 //
 // It also records in s what the selected transactions have changed.
 func inEffect(ctx context.Context, r logReader, selected *gtid.Set, s *scope) (pending, reverted *gtid.Set, err error) {
-	h := &history{logCursor: logCursor{reader: r}, selected: selected, prepared: map[string]gtid.GTID{}, scope: s}
+	h := newHistory(selected, s)
+	h.reader = r
 	if err = h.read(ctx, h); err == nil {
 		err = h.require(selected)
 	}
@@ -60,6 +61,15 @@ func inEffect(ctx context.Context, r logReader, selected *gtid.Set, s *scope) (p
 		}
 		return nil, nil, err
 	}
+	return h.decide()
+}
+
+func newHistory(selected *gtid.Set, s *scope) *history {
+	return &history{selected: selected, prepared: map[string]gtid.GTID{}, scope: s}
+}
+
+// decide returns the result of inEffect, after the history has received the whole log.
+func (h *history) decide() (pending, reverted *gtid.Set, err error) {
 	if h.statement != nil {
 		return nil, nil, h.statement
 	}
@@ -69,8 +79,8 @@ func inEffect(ctx context.Context, r logReader, selected *gtid.Set, s *scope) (p
 	if reverted, err = h.reverted(); err != nil {
 		return nil, nil, err
 	}
-	pending = selected.Minus(reverted)
-	return pending.Minus(&h.rolledBack), selected.Minus(pending), nil
+	pending = h.selected.Minus(reverted)
+	return pending.Minus(&h.rolledBack), h.selected.Minus(pending), nil
 }
 
 // reverted returns the transactions that earlier undos have reverted. An earlier undo does not

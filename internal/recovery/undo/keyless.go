@@ -2,12 +2,8 @@ package undo
 
 import (
 	"context"
-	"errors"
-	"hash/maphash"
 	"slices"
-	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -35,22 +31,6 @@ type keyless struct {
 	*target
 }
 
-// pair is the inverse of a row change in compact form: the row to delete (from) and the row to
-// insert (to). Both images are encoded by appendImage; "" stands for no row.
-type pair struct {
-	from, to string
-	missing  bool // the table has no row that equals the image in the from field
-}
-
-func pack(image rowevent.Image) string {
-	if image == nil {
-		return ""
-	}
-	return string(appendImage(nil, image))
-}
-
-func unpack(image string) rowevent.Image { return readImage(&wire.Cursor{Rest: []byte(image)}) }
-
 func (k keyless) revert(ctx context.Context) error {
 	var batch []pair
 	memory, deleted := 0, 0
@@ -71,25 +51,6 @@ func (k keyless) revert(ctx context.Context) error {
 		return err
 	}
 	return k.revertBatch(ctx, batch)
-}
-
-// pair decodes a row change from the spool file into two row images: the row that the undo deletes,
-// and the row that it inserts. It refuses a change that cannot be reverted by a delete and an
-// insert.
-func (k keyless) pair(record []byte) (pair, error) {
-	s, err := k.step(record)
-	if err != nil {
-		return pair{}, err
-	}
-	for i, cell := range s.from {
-		if cell.State == rowevent.Diff {
-			return pair{}, needsRestore("%v has no primary key, and the log has only partial JSON updates of column %s", k.name, k.columns[i].Name)
-		}
-		if c := &k.columns[i]; k.altered && !c.Virtual && !k.isLogged(i) {
-			return pair{}, k.schemaChanged(c.Name, errors.New("was added, and the logged rows have no primary key"))
-		}
-	}
-	return pair{from: pack(s.from), to: pack(s.to)}, k.checkInsert(s)
 }
 
 func (k keyless) revertBatch(ctx context.Context, batch []pair) error {
@@ -137,26 +98,8 @@ func (k keyless) writeBatch(ctx context.Context, batch []pair) error {
 
 // writeNet applies the net effect of a batch.
 func (k keyless) writeNet(ctx context.Context, batch []pair) error {
-	net := map[string]int32{}
-	for _, p := range batch {
-		if !p.missing {
-			net[p.from]--
-			net[p.to]++
-		}
-	}
-	delete(net, "")
-	var missing []string
 	surplus := k.encoder(k.target)
-	for _, p := range slices.Backward(batch) {
-		if net[p.from] < 0 {
-			net[p.from]++
-			surplus.Add(unpack(p.from), nil)
-		}
-		if net[p.to] > 0 {
-			net[p.to]--
-			missing = append(missing, p.to)
-		}
-	}
+	missing := netEffect(batch, func(image string) { surplus.Add(unpack(image), nil) })
 	// Delete with the default session variables, such as the default time zone, because followers
 	// use the defaults to search for the deleted rows. With other values, the master could find a
 	// row that the followers cannot find, and replication would fail.
@@ -188,26 +131,10 @@ func (k keyless) insert(ctx context.Context, images []string) error {
 // collision does no harm, because the server compares all bytes when it deletes a row.
 func (k keyless) markMissing(ctx context.Context, batch []pair) error {
 	columns := k.stored(k.isLogged)
-	hash := func(r row) uint64 { return maphash.String(hashSeed, strings.Join(r, ",")) }
-	hashOf := func(image string) uint64 { return hash(k.rowOf(unpack(image), columns)) }
-	copies := map[uint64]int{}
-	for _, p := range batch {
-		copies[hashOf(p.from)] = 0
-	}
-	count := func(h uint64) {
-		if n, wanted := copies[h]; wanted {
-			copies[h] = n + 1
-		}
-	}
-	if err := k.read(ctx, k.conn, columns, table.Filter{Where: "TRUE FOR UPDATE"}, func(r row) { count(hash(r)) }); err != nil {
+	census := newRowCensus(k.target, columns, batch)
+	if err := k.read(ctx, k.conn, columns, table.Filter{Where: "TRUE FOR UPDATE"}, census.add); err != nil {
 		return err
 	}
-	for i, p := range batch {
-		from := hashOf(p.from)
-		if batch[i].missing = p.from != "" && copies[from] == 0; !batch[i].missing {
-			copies[from]--
-			count(hashOf(p.to))
-		}
-	}
+	census.markMissing(batch)
 	return nil
 }

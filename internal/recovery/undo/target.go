@@ -59,11 +59,19 @@ func (t *target) describe(ctx context.Context, s table.Session) (err error) {
 			return needsRestore("rows of %v cannot be written: %w", t.name, err)
 		}
 	}
+	t.planner = table.NewPlanner(t.definition)
+	keys, err := table.Keys(ctx, s, t.name)
+	t.resolve(keys)
+	return err
+}
+
+// resolve maps the logged columns to the current ones, and chooses one of the table's unique keys.
+func (t *target) resolve(keys []table.Key) {
 	for _, l := range t.layouts {
 		l.match(t)
 	}
-	t.searched, t.planner = make([]bool, len(t.columns)), table.NewPlanner(t.definition)
-	return t.chooseKey(ctx, s)
+	t.searched = make([]bool, len(t.columns))
+	t.chooseKey(keys)
 }
 
 // members returns the permitted values of an ENUM or SET column. It normally takes them from the
@@ -92,8 +100,7 @@ func (t *target) isLogged(i int) bool {
 
 // chooseKey selects the key by which the undo finds rows: the first visible unique key whose
 // columns are NOT NULL and present in all logged changes.
-func (t *target) chooseKey(ctx context.Context, s table.Session) error {
-	keys, err := table.Keys(ctx, s, t.name)
+func (t *target) chooseKey(keys []table.Key) {
 	unusable := func(i int) bool { return i < 0 || t.columns[i].Nullable || !t.isLogged(i) }
 	for _, key := range keys {
 		var columns []int
@@ -107,9 +114,8 @@ func (t *target) chooseKey(ctx context.Context, s table.Session) error {
 		for _, i := range columns {
 			t.searched[i] = true
 		}
-		break
+		return
 	}
-	return err
 }
 
 // row holds the values of a table row as strings that can be compared for equality. The string is
