@@ -28,15 +28,15 @@ const (
 // runs serveAltered accesses a comparison.
 type comparison struct {
 	tables   []Table
-	checkRun *checkRun      // nil between passes
-	members  []paxos.NodeID // members that matched the master in all steps of the pass
+	checkRun *checkRun      // nil between checks
+	members  []paxos.NodeID // members that matched the master in all steps of the check
 	failed   []paxos.NodeID // members that must be rebuilt
 	failure  time.Time      // time of the latest failure
 	stalled  time.Time      // when a member first missed the current step
 	backoff  retry.Backoff
 }
 
-// finish ends the comparison's current pass, and reports the differences that the pass has found.
+// finish ends the comparison's current check, and reports the differences that the check has found.
 func (c *comparison) finish() {
 	if c.checkRun != nil {
 		c.checkRun.reportVerdicts()
@@ -248,7 +248,7 @@ func (c *comparison) step(ctx context.Context, skipMissing bool) (status string,
 		delete(p.found, node)
 		if !slices.Contains(c.failed, node) {
 			c.failed, c.failure = append(c.failed, node), time.Now()
-			p.report(v) // report now, so that the member's rebuild does not wait for the end of the pass
+			p.report(v) // report now, so that the member's rebuild does not wait for the end of the check
 		}
 	}
 	c.members = without(c.members, c.failed)

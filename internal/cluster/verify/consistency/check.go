@@ -1,7 +1,7 @@
 // Package consistency compares the data of all members at one log position and repairs followers
 // that differ from the master. It implements the audit command.
 //
-// A pass is one run over all tables, and consists of rounds. In each round, the master writes a
+// A check is one run over all tables, and consists of rounds. In each round, the master writes a
 // list of chunks (key ranges; see Chunk) to the log. Every member takes a snapshot at that log
 // position, and computes the checksums of those chunks. Judge compares them with the master's. A
 // chunk that differs is compared a second time. If it still differs, the follower pauses
@@ -122,7 +122,7 @@ func (p Chunk) String() string {
 // position.
 type Round struct {
 	ID      string `json:"id"`    // random, chosen by the leader
-	Pass    uint64 `json:"pass"`  // sequence number of the leader's pass
+	Pass    uint64 `json:"pass"`  // sequence number of the leader's check
 	Confirm bool   `json:"check"` // the round is a second comparison of chunks that differed
 	// Repair makes members copy the master's rows where their own rows differ. A member whose
 	// release does not support repairs only computes the checksums.

@@ -108,7 +108,7 @@ type Options struct {
 // a recently altered table.
 const tick = 500 * time.Millisecond
 
-// Checker runs one member's part of audits. It takes part in the master's rounds, and starts rounds
+// Checker runs one member's part of checks. It takes part in the master's rounds, and starts rounds
 // while this node is the master. It is safe for concurrent use.
 type Checker struct {
 	Eligibility Eligibility
@@ -117,9 +117,9 @@ type Checker struct {
 	running  context.Context // canceled when the node stops
 	rounds   roundTracker
 	requests chan runRequest // buffered
-	stepLock chan struct{}   // semaphore, held during a step of a pass
-	soon     atomic.Bool     // a pass is due immediately
-	passes   atomic.Uint64   // number of passes started
+	stepLock chan struct{}   // semaphore, held during a step of a check
+	soon     atomic.Bool     // a check is due immediately
+	passes   atomic.Uint64   // number of checks started
 	altered  *alteredTables
 	pacer    pacer
 	claims   claims
@@ -130,7 +130,7 @@ type Checker struct {
 	recording atomic.Pointer[Recording] // nil if results are not being recorded
 }
 
-// runRequest asks for a pass.
+// runRequest asks for a check.
 type runRequest struct {
 	api.AuditRequest
 	answer chan outcome // buffered for one result
@@ -213,10 +213,10 @@ func (a *Checker) Serve(ctx context.Context) {
 	}
 }
 
-// schedule determines when the master starts a pass automatically.
+// schedule determines when the master starts a check automatically.
 type schedule struct {
-	last   time.Time // start of the current waiting period between passes
-	resume time.Time // when to look for an interrupted pass to resume; zero means at the end of the waiting period
+	last   time.Time // start of the current waiting period between checks
+	resume time.Time // when to look for an interrupted check to resume; zero means at the end of the waiting period
 }
 
 // restart resets the schedule of consistency checks when this node becomes the master. A new master
@@ -243,7 +243,7 @@ func (a *Checker) due(ctx context.Context, s *schedule, now time.Time) (*checkpo
 	return nil, false
 }
 
-// Now runs a pass immediately and returns its result. It can be called on any member.
+// Now runs a check immediately and returns its result. It can be called on any member.
 func (a *Checker) Now(ctx context.Context, req api.AuditRequest) (api.AuditResult, error) {
 	leader := a.o.Membership.Leadership().Leader
 	if leader == 0 {

@@ -148,8 +148,8 @@ func (p *checkRun) unmatched(chunks []Chunk, results []Result) (found []Chunk) {
 	return found
 }
 
-// noteMembers records which members took part in a finished pass. It also reports each member that
-// stores data and missed any part of the pass.
+// noteMembers records which members took part in a finished check. It also reports each member that
+// stores data and missed any part of the check.
 func (p *checkRun) noteMembers(withData []paxos.NodeID) {
 	p.res.Nodes = slices.Sorted(maps.Keys(p.nodes))
 	for _, node := range without(withData, p.res.Nodes) {
@@ -182,7 +182,7 @@ func (p *checkRun) skip(why string) {
 	}
 }
 
-// count updates the pass's count of compared rows. For each chunk, it adds the master's row count,
+// count updates the check's count of compared rows. For each chunk, it adds the master's row count,
 // provided that at least one other member also read the chunk.
 func (p *checkRun) count(chunks []Chunk, results []Result) {
 	for _, own := range results {

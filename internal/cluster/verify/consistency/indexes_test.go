@@ -49,7 +49,7 @@ func indexColumns(t *testing.T, conn *sql.Conn, name string) {
 	}
 }
 
-// indexChunks returns the chunks with which a pass compares the indexes of a table.
+// indexChunks returns the chunks with which a check compares the indexes of a table.
 func indexChunks(t *testing.T, conn *sql.Conn, of Table) (all []Chunk) {
 	t.Helper()
 	for p := (&checkRun{tables: []Table{of}, session: &reader{Session: conn}, rate: 5000}); !p.done(); {

@@ -125,7 +125,7 @@ func Advise(chunks []Chunk, first, second []Difference) (judged, advice []Differ
 	return judged, advice
 }
 
-// Verdict is a pass's result for one member.
+// Verdict is a check's result for one member.
 type Verdict struct {
 	Node     paxos.NodeID
 	Where    []Chunk // the differing chunks, in order

@@ -228,7 +228,7 @@ func swapIsNoticed(t *testing.T, h testDatabase) {
 }
 
 func TestCheckSkipsTablesCreatedByGhOst(t *testing.T) {
-	p := checkRun{tables: []Table{{"s", "_t_del"}, {"s", "_t_gho"}}, rate: 5000} // the pass has no session, so any read would panic
+	p := checkRun{tables: []Table{{"s", "_t_del"}, {"s", "_t_gho"}}, rate: 5000} // the check has no session, so any read would panic
 	chunks, err := (&roundBuilder{checkRun: &p, maxWork: firstWork}).build(t.Context())
 	if err != nil || chunks != nil || !p.res.Incomplete || !strings.Contains(fmt.Sprint(p.res.Skipped), "s._t_gho") {
 		t.Errorf("got %v, %+v, %v", chunks, p.res, err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -58,31 +59,42 @@ type orphanSearch struct {
 	pace     func(ctx context.Context, began time.Time, rows uint64) error
 }
 
-func (s orphanSearch) run(ctx context.Context, schema string, send func(api.ForeignKeyCheck) error) error {
-	if schema != "" {
-		var exists bool
-		if err := queryValue(ctx, s.session, &exists, "SELECT EXISTS (SELECT 1 FROM information_schema.schemata WHERE schema_name = ?)", schema); err != nil {
-			return err
-		}
-		if !exists {
-			return api.NotFound("unknown_schema", fmt.Sprintf("there is no database %q", schema), "check the name; it can be case-sensitive")
-		}
+// foreignKeys returns the foreign keys of the tables in a schema, or in all schemas if the name is
+// empty.
+func (s orphanSearch) foreignKeys(ctx context.Context, schema string) ([]catalog.ForeignKey, error) {
+	if schema == "" {
+		return catalog.ForeignKeys(ctx, s.session)
 	}
-	keys, err := listForeignKeys(ctx, s.session, schema)
+	// With lower_case_table_names, the stored name can differ from the given one.
+	stored, err := table.Strings(ctx, s.session, "SELECT schema_name FROM information_schema.schemata WHERE schema_name = ?", schema)
+	if err != nil {
+		return nil, err
+	}
+	if len(stored) == 0 {
+		return nil, api.NotFound("unknown_schema", fmt.Sprintf("there is no database %q", schema), "check the name; it can be case-sensitive")
+	}
+	keys, err := catalog.ForeignKeys(ctx, s.session)
+	return slices.DeleteFunc(keys, func(k catalog.ForeignKey) bool {
+		return !slices.ContainsFunc(stored, func(row []string) bool { return row[0] == k.Child.Schema })
+	}), err
+}
+
+func (s orphanSearch) run(ctx context.Context, schema string, send func(api.ForeignKeyCheck) error) error {
+	keys, err := s.foreignKeys(ctx, schema)
 	if err != nil {
 		return err
 	}
 	for _, k := range keys {
 		result := api.ForeignKeyCheck{
-			Constraint: k.name, Columns: k.columns, OnDelete: k.onDelete,
-			Child:  api.TableName{Schema: k.child.Schema, Table: k.child.Name},
-			Parent: api.TableName{Schema: k.parent.Schema, Table: k.parent.Name},
+			Constraint: k.Name, Columns: k.ChildColumns, OnDelete: k.OnDelete,
+			Child:  api.TableName{Schema: k.Child.Schema, Table: k.Child.Name},
+			Parent: api.TableName{Schema: k.Parent.Schema, Table: k.Parent.Name},
 		}
 		switch err := s.check(ctx, k, &result); {
 		case errors.Is(err, errLocked), errors.Is(err, errChanged), errors.Is(err, table.ErrNotFound), wire.IsServerError(err):
 			result.Incomplete = rowdata.Message(err.Error())
 		case err != nil:
-			return fmt.Errorf("search %v for orphans: %w", k.child, err)
+			return fmt.Errorf("search %v for orphans: %w", k.Child, err)
 		}
 		if err := send(result); err != nil {
 			return err
@@ -92,14 +104,14 @@ func (s orphanSearch) run(ctx context.Context, schema string, send func(api.Fore
 }
 
 // check adds the findings in all chunks of a foreign key's child table to the result.
-func (s orphanSearch) check(ctx context.Context, k foreignKey, result *api.ForeignKeyCheck) error {
+func (s orphanSearch) check(ctx context.Context, k catalog.ForeignKey, result *api.ForeignKeyCheck) error {
 	var chunker *table.Chunker
 	var test orphanTest
 	err := s.read(ctx, k, func() (err error) {
-		if chunker, err = table.NewChunker(ctx, s.session, k.child, table.AnyKey); err != nil {
+		if chunker, err = table.NewChunker(ctx, s.session, k.Child, table.AnyKey); err != nil {
 			return err
 		}
-		test, err = k.orphanTest(ctx, s.session, chunker.Definition)
+		test, err = newOrphanTest(ctx, s.session, k, chunker.Definition)
 		return err
 	})
 	if err != nil {
@@ -117,7 +129,7 @@ func (s orphanSearch) check(ctx context.Context, k foreignKey, result *api.Forei
 		}
 		chunk.addTo(result)
 		if chunk.orphans > 0 {
-			result.Query = "SELECT * FROM " + k.child.Quoted() + " WHERE " + test.condition
+			result.Query = "SELECT * FROM " + k.Child.Quoted() + " WHERE " + test.condition
 		}
 		if err := s.pace(ctx, began, chunk.rows); err != nil || chunk.Through == nil {
 			return err
@@ -128,9 +140,9 @@ func (s orphanSearch) check(ctx context.Context, k foreignKey, result *api.Forei
 
 // read calls f, which queries a foreign key's tables. It yields to DDL on either table, and then
 // calls f again.
-func (s orphanSearch) read(ctx context.Context, k foreignKey, f func() error) error {
+func (s orphanSearch) read(ctx context.Context, k catalog.ForeignKey, f func() error) error {
 	done, err := retry.Within(ctx, s.lockWait, 10*lockPoll, func() (bool, error) {
-		err := s.session.read(ctx, Table(k.child), func() error { return s.session.read(ctx, Table(k.parent), f) })
+		err := s.session.read(ctx, Table(k.Child), func() error { return s.session.read(ctx, Table(k.Parent), f) })
 		if errors.Is(err, errLocked) || wire.HasCode(err, errLockWaitTimeout) {
 			return false, nil
 		}

@@ -24,7 +24,7 @@ const (
 	checkpointAge = 24 * time.Hour
 	// checkpointSkipped limits how many reasons for skipped tables a checkpoint stores.
 	checkpointSkipped = 20
-	// resumeAfter is how long a new master waits before it resumes an interrupted pass. resumeRetry
+	// resumeAfter is how long a new master waits before it resumes an interrupted check. resumeRetry
 	// is how long the master waits after a failed attempt.
 	resumeAfter, resumeRetry = 5 * time.Second, time.Minute
 
@@ -32,10 +32,10 @@ const (
 	callCheckpoint = "audit_checkpoint"       // peers.Nothing -> checkpoint
 )
 
-// checkpoint is the state of a pass between two steps.
+// checkpoint is the state of a check between two steps.
 type checkpoint struct {
 	At     time.Time            `json:"at"`
-	From   *Cursor              `json:"from,omitempty"` // where to resume; nil if the pass has finished
+	From   *Cursor              `json:"from,omitempty"` // where to resume; nil if the check has finished
 	Result api.AuditResult      `json:"result"`
 	Rounds int                  `json:"rounds"`
 	Nodes  map[paxos.NodeID]int `json:"nodes"`
@@ -114,7 +114,7 @@ func (p *checkRun) resume(c *checkpoint) {
 	maps.Copy(p.nodes, c.Nodes)
 }
 
-// progress returns the progress of the pass. The parameter total is the estimated number of rows in
+// progress returns the progress of the check. The argument total is the estimated number of rows in
 // all tables.
 func (p *checkRun) progress(total int64) *api.AuditProgress {
 	s := &api.AuditProgress{Rows: p.res.Rows, RowsTotal: max(uint64(total), p.res.Rows), Tables: p.next, TablesTotal: len(p.tables)}
@@ -140,5 +140,5 @@ func TimeLeft(p api.AuditProgress, elapsed time.Duration) api.Seconds {
 	return api.Seconds(float64(elapsed) / done * left)
 }
 
-// Progress describes the pass that this node is running; nil if there is none.
+// Progress describes the check that this node is running; nil if there is none.
 func (a *Checker) Progress() *api.AuditProgress { return a.progress.Load() }

@@ -232,7 +232,7 @@ type claims struct {
 }
 
 type claim struct {
-	by    paxos.NodeID // the member whose recheck holds the claim; 0 if another kind of pass holds it
+	by    paxos.NodeID // the member whose recheck holds the claim; 0 if another kind of check holds it
 	until time.Time
 }
 

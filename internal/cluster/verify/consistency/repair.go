@@ -1,7 +1,6 @@
 package consistency
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,8 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"time"
-
-	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -99,50 +96,21 @@ func (r *repair) run(ctx context.Context) (Sum, Repaired, error) {
 		return Sum{}, Repaired{Failed: "ALTER TABLE with the master's expressions: " + errTimeout.Error()}, err
 	}
 	if err != nil {
-		return r.outcome(Sum{}, err)
+		return repairOutcome(Sum{}, err)
 	}
 	own, err := RowChecksums(ctx, r.s, r.chunk)
 	if err != nil {
 		return Sum{}, Repaired{}, err
 	}
-	switch {
-	case own.Sum.Unknown+master.Sum.Unknown == tooManyRows:
-		// Either this member or the master has too many rows in the chunk, but not both. The chunk
-		// therefore differs, and must be split: a retry would hit the same limit.
-		return own.Sum, Repaired{Later: tooManyRows, Large: true}, nil
-	case own.Sum.Unknown != "" || master.Sum.Unknown != "":
-		return own.Sum, Repaired{Later: cmp.Or(own.Sum.Unknown, master.Sum.Unknown)}, nil
-	case redefined && own.Sum.same(master.Sum):
-		return own.Sum, Repaired{Rows: own.Sum.Rows}, nil
-	case own.Sum.same(master.Sum):
-		return own.Sum, Repaired{}, nil
-	case own.Sum.Missing || master.Sum.Missing:
-		return own.Sum, Repaired{Failed: "the table does not exist on both members"}, nil
-	case own.Sum.Shape != master.Sum.Shape:
-		return own.Sum, Repaired{Failed: "its columns differ from the master's"}, nil
+	if done, final := withoutCopying(own.Sum, master.Sum, redefined); final {
+		return own.Sum, done, nil
 	}
 	r.masterCounts = r.count(master)
 	rows, err := r.copyRows(ctx, r.count(own))
 	if err == nil {
 		return master.Sum, Repaired{Rows: rows}, nil
 	}
-	return r.outcome(own.Sum, err)
-}
-
-// outcome converts the error from repairing a chunk into a result: the repair is either postponed
-// or has failed. If the error means that the database connection is lost, outcome returns the error
-// instead.
-func (r *repair) outcome(own Sum, err error) (Sum, Repaired, error) {
-	var refused *mysql.MySQLError
-	switch {
-	case errors.Is(err, errLarge):
-		return own, Repaired{Later: errLarge.Error(), Large: true}, nil
-	case errors.As(err, &refused) && transientErrors[refused.Number], errors.Is(err, errMaster), errors.Is(err, errInService):
-		return Sum{Unknown: err.Error()}, Repaired{Later: err.Error()}, nil
-	case errors.As(err, &refused), errors.Is(err, errStillDiffers), errors.Is(err, errNotKept), errors.Is(err, table.ErrInexact):
-		return own, Repaired{Failed: err.Error()}, nil
-	}
-	return own, Repaired{}, err
+	return repairOutcome(own.Sum, err)
 }
 
 // transientErrors are the server errors that are unrelated to the rows: lock conflicts, a full disk

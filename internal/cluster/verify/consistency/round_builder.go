@@ -29,7 +29,7 @@ const (
 	indexWork = 1
 )
 
-// roundBuilder chooses the chunks of one round, and advances the cursor of its pass.
+// roundBuilder chooses the chunks of one round, and advances the cursor of its check.
 type roundBuilder struct {
 	*checkRun
 	extended      bool // all members can read every kind of chunk

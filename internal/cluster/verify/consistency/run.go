@@ -38,7 +38,7 @@ type checkRun struct {
 	a               *Checker
 	n               uint64
 	leader          paxos.Leadership
-	began           time.Time // start time of the pass, adjusted to include the time that earlier masters spent on it
+	began           time.Time // start time of the check, adjusted to include the time that earlier masters spent on it
 	res             api.AuditResult
 	missed          int                  // number of entries at the start of res.Skipped that were added by checkRun.miss
 	rounds          int                  // number of rounds that compared chunks
@@ -55,18 +55,18 @@ type checkRun struct {
 	// noRetry makes checkRun.step return an error as soon as a comparison round fails, instead of
 	// retrying the round. Callers that repeat a failed step themselves set noRetry.
 	noRetry bool
-	stored  bool // the members have stored a checkpoint of this pass
+	stored  bool // the members have stored a checkpoint of this check
 	last    stepResult
 }
 
-// position is the point at which the next step of a pass starts.
+// position is the point at which the next step of a check starts.
 type position struct {
 	ruleChunks []Chunk // accounts and definitions, still to be compared
 	next       int     // index of the current table in checkRun.tables
 	from       Cursor  // position within the current table
 }
 
-// stepResult describes one step of a pass.
+// stepResult describes one step of a check.
 type stepResult struct {
 	agreed    []paxos.NodeID // the members that were compared in all chunks, and need no further repair
 	gap       string         // why a member is missing from the agreed list, if known
@@ -110,14 +110,14 @@ func (a *Checker) runCheck(ctx context.Context, from *checkpoint, req api.AuditR
 	return outcome{p.res, err}
 }
 
-// event returns the cluster event that reports a completed pass.
+// event returns the cluster event that reports a completed check.
 func (p *checkRun) event() events.Event {
 	return events.Event{Kind: events.Audited, Took: time.Since(p.began), Reason: p.remark(), Audit: &events.Audit{
 		Round: p.n, Tables: p.res.Tables, Rows: p.res.Rows, Nodes: p.res.Nodes, AllRows: p.missed == 0,
 	}}
 }
 
-// remark returns the notes for the operator on a completed pass.
+// remark returns the notes for the operator on a completed check.
 func (p *checkRun) remark() string {
 	var parts []string
 	if len(p.res.Skipped) > 0 {
@@ -386,7 +386,7 @@ func (p *checkRun) roundWithRetries(ctx context.Context, r Round) ([]Result, err
 	}
 }
 
-// failed records a failed round, and returns an error if the pass must be aborted.
+// failed records a failed round, and returns an error if the check must be aborted.
 func (p *checkRun) failed(ctx context.Context, err error) error {
 	if !p.leads() {
 		return peers.NotMaster()

@@ -35,23 +35,12 @@ const (
 // outcome is recorded in that member's Verdict.
 func (p *checkRun) repair(ctx context.Context, verdicts []Verdict) error {
 	by := map[paxos.NodeID]*Verdict{}
-	var todo []Chunk
 	for i := range verdicts {
-		v := &verdicts[i]
-		by[v.Node] = v
-		for _, chunk := range v.Where {
-			switch {
-			case chunk.Rule != "":
-				v.fail(chunk, "accounts, grants, definitions and indexes cannot be repaired individually")
-			case chunk.Large:
-				v.fail(chunk, table.ErrNoChunkKey.Error()+", so its rows cannot be repaired individually")
-			case !slices.ContainsFunc(todo, chunk.is):
-				todo = append(todo, chunk)
-			}
-		}
+		by[verdicts[i].Node] = &verdicts[i]
 	}
-	for idle := 0; len(todo) > 0; {
-		batch := todo[:min(len(todo), repairChunksPerRound)]
+	queue := repairQueue{todo: planRepairs(verdicts, time.Now()), noRetry: p.noRetry}
+	for len(queue.todo) > 0 {
+		batch := queue.batch()
 		results, err := p.roundWithRetries(ctx, Round{Repair: true, Chunks: batch})
 		if err != nil {
 			return err
@@ -60,16 +49,11 @@ func (p *checkRun) repair(ctx context.Context, verdicts []Verdict) error {
 		if err != nil {
 			return err
 		}
-		idle++
-		if len(again) != len(batch) || slices.ContainsFunc(again, func(a Chunk) bool { return !slices.ContainsFunc(batch, a.is) }) {
-			idle = 0
-		}
-		if idle == repairTries || (idle > 0 && p.noRetry) {
+		switch queue.advance(again) {
+		case proceed:
+		case postponeBatch:
 			p.postpone(batch, results, by, why)
-			again, idle = nil, 0
-		}
-		todo = append(todo[len(batch):], again...)
-		if idle > 0 {
+		case pauseAndRetry:
 			if err := retry.Sleep(ctx, runPause); err != nil {
 				return err
 			}
@@ -78,83 +62,34 @@ func (p *checkRun) repair(ctx context.Context, verdicts []Verdict) error {
 	return nil
 }
 
-// postpone records which members must repair chunks of the given batch later. This applies to a
-// member that has asked for a retry (Repaired.Later). It also applies to a member that took no part
-// in the last attempt at the repair, if that member is known to differ in the chunk's table.
+// postpone records which members must repair chunks of the given batch later.
 func (p *checkRun) postpone(batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict, why string) {
 	for node, v := range by {
-		at := slices.IndexFunc(results, func(r Result) bool { return r.Node == node })
-		for i, chunk := range batch {
-			if (at < 0 && v.differsIn(chunk.Table)) || (at >= 0 && results[at].Repaired[i].Later != "") {
-				v.deferred = append(v.deferred, chunk.Table)
-				p.last.exclude(node, why)
-			}
+		if tables := v.unrepaired(batch, results); len(tables) > 0 {
+			v.deferred = append(v.deferred, tables...)
+			p.last.exclude(node, why)
 		}
 	}
-}
-
-func (v *Verdict) differsIn(t Table) bool {
-	return slices.ContainsFunc(v.Where, func(p Chunk) bool { return p.Table == t })
-}
-
-func (p Chunk) is(o Chunk) bool {
-	return p.Table == o.Table && p.Rule == o.Rule &&
-		table.FormatBound(p.After) == table.FormatBound(o.After) && table.FormatBound(p.Through) == table.FormatBound(o.Through)
 }
 
 // recordRepairs records the members' results of one attempt to repair a batch of chunks. It returns the
 // chunks that need another attempt, and the reason why one of them was not repaired.
 func (p *checkRun) recordRepairs(ctx context.Context, batch []Chunk, results []Result, by map[paxos.NodeID]*Verdict) (again []Chunk, why string, err error) {
-	differ := Judge(len(batch), results, p.a.o.Self)
+	attempt := repairAttempt{batch: batch, results: results, master: p.a.o.Self, now: time.Now(), by: by, found: p.found}
 	for i, chunk := range batch {
-		later, large := false, false
-		for _, r := range results {
-			v, done := by[r.Node], r.Repaired[i]
-			if v == nil {
-				if done.Rows == 0 && done.Failed == "" && !done.Large { // the member is not known to differ
-					continue
-				}
-				if v = p.found[r.Node]; v == nil { // the member matched in both comparisons, but differs now
-					v = &Verdict{Node: r.Node, Where: []Chunk{chunk}, Place: chunk.String(), Right: []paxos.NodeID{p.a.o.Self}}
-					p.found[r.Node] = v
-				}
-				by[r.Node] = v
-			}
-			wrong := slices.ContainsFunc(differ, func(d Difference) bool { return d.Chunk == i && slices.Contains(d.Wrong, r.Node) })
-			if wrong && done == (Repaired{}) {
-				continue // the member's release does not support repairs, so it is repaired after its upgrade
-			}
-			v.Repaired = v.Repaired + done.Rows
-			v.answered = true
-			v.Kept = cmp.Or(r.Kept, v.Kept)
-			later, large = later || done.Later != "", large || done.Large
-			if done.Later != "" {
-				why = fmt.Sprintf("%v on node %d: %s", chunk.Table, r.Node, done.Later)
-			}
-			if done.Failed != "" {
-				v.fail(chunk, done.Failed)
-			}
-		}
-		for node, v := range by {
-			if v.Failed == "" && v.differsIn(chunk.Table) && !slices.ContainsFunc(results, func(r Result) bool { return r.Node == node }) {
-				later, why = true, fmt.Sprintf("%v on node %d: it did not take part in the repair", chunk.Table, node)
-			}
-		}
-		if !later {
+		next := attempt.record(i)
+		if next.why == "" {
 			continue
 		}
+		why = next.why
 		parts := []Chunk{chunk}
-		if large {
+		if next.split {
 			if parts, err = p.split(ctx, chunk); err != nil {
 				return nil, "", err
 			}
-			if len(parts) == 0 {
-				for _, r := range results {
-					if r.Repaired[i].Large {
-						by[r.Node].fail(chunk, errLarge.Error())
-					}
-				}
-			}
+		}
+		if len(parts) == 0 {
+			attempt.failUnsplittable(i)
 		}
 		again = append(again, parts...)
 	}
@@ -187,14 +122,8 @@ func (p *checkRun) split(ctx context.Context, chunk Chunk) (parts []Chunk, err e
 	return parts, err
 }
 
-func (v *Verdict) fail(p Chunk, why string) {
-	if v.Failed == "" {
-		v.Failed, v.failedAt = p.Table.String()+": "+why, time.Now()
-	}
-}
-
 // add merges another verdict into v. The other verdict is a later result for the same member in the
-// same pass.
+// same check.
 func (v *Verdict) add(o Verdict) {
 	v.Where = append(v.Where, o.Where...)
 	v.Outvoted = v.Outvoted || o.Outvoted
@@ -287,19 +216,19 @@ func (p *checkRun) report(v *Verdict) {
 func (p *checkRun) recordVerdict(v *Verdict, e *events.Audit) {
 	ev := events.Event{Kind: events.Repaired, Peer: v.Node, Cause: events.CauseDiverged, Audit: e}
 	log, hint := p.a.o.Logger.Warn, ""
-	switch {
-	case v.Failed != "":
+	switch v.disposition() {
+	case mustRebuild:
 		ev.Kind = events.Diverged
 		ev.Reason = fmt.Sprintf("rows of node %d differ from the master's, and they cannot be repaired: %s, %s; %s", v.Node, e.Table, e.Range, v.Failed)
 		log, hint = p.a.o.Logger.Error, "the member is rebuilt, and its data is kept; see 'phxsql why'"
-	case v.Repaired == 0 && v.answered && len(v.deferred) == 0:
-		return // the difference was transient
-	case v.Repaired == 0:
+	case wasTransient:
+		return
+	case awaitsRepair:
 		log("rows differ", telemetry.KeyMember, uint64(v.Node), telemetry.KeyReason, e.Table+", "+v.Place+": not repaired yet",
 			telemetry.KeyHint, "the repair is retried automatically")
 		p.res.Diverged = append(p.res.Diverged, api.AuditDivergence{Node: v.Node, Undecided: true, Tables: e.Differ, Where: string(e.Range)})
 		return
-	default:
+	case wasRepaired:
 		ev.Reason = fmt.Sprintf("node %d has repaired %d rows that differed from the master, in %s", v.Node, v.Repaired, strings.Join(e.Differ, ", "))
 	}
 	if v.Kept != "" {
