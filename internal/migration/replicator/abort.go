@@ -31,13 +31,7 @@ func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.
 	if err != nil {
 		return api.FollowStatus{}, err
 	}
-	var res api.FollowStatus
-	if last.Release {
-		res.Problem = &api.Problem{
-			Name: "source_read_only", Reason: "the source was unreachable, and may still be read-only from the interrupted cut-over",
-			Hint: "run 'SET GLOBAL read_only = OFF' on " + last.Addr() + ", and on MySQL 8.0 or later 'RESET PERSIST IF EXISTS super_read_only'",
-		}
-	}
+	res := api.FollowStatus{Problem: last.abortProblem()}
 	if err := f.awaitMaster(ctx); err != nil {
 		return res, err
 	}
@@ -53,12 +47,7 @@ func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.Follow
 		if !ok {
 			return entry.Change{}, errNotReplicating
 		}
-		st.Release = st.Release || (st.Finishing && !st.ReadOnly)
-		st.Aborting = true
-		st.Finishing = false
-		st.Force = false
-		st.Since = time.Now().UTC()
-		st.Refused, st.Hint = "the import was aborted", ""
+		st.beginAbort(time.Now().UTC())
 		return stateKey.Change(req.By, st)
 	})
 }

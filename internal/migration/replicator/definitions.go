@@ -145,20 +145,9 @@ func (c *cutover) checkDefinitions(ctx context.Context, st State, accept []strin
 	for round := 1; round < definitionRounds && err == nil && len(differ) > 0; round++ {
 		var again []mismatch
 		again, err = c.diffDefinitions(ctx, st)
-		differ = slices.DeleteFunc(differ, func(m mismatch) bool {
-			_, found := slices.BinarySearchFunc(again, m, compareMismatches)
-			return !found
-		})
+		differ = recurring(differ, again)
 	}
-	if err == nil {
-		return definitionsDiffer.judge(differ, accept)
-	}
-	reason := "definitions were not compared with the source: " + err.Error()
-	if slices.Contains(accept, definitionsUnread) {
-		return []api.Problem{{Name: definitionsUnread, Reason: reason, Hint: "compare them with mysqldump --no-data"}}, nil
-	}
-	return nil, api.Refused(definitionsUnread, reason,
-		"repeat the command, or cut over anyway: 'phxsql import finish --accept "+definitionsUnread+"'").Because(err)
+	return judgeDefinitions(differ, err, accept)
 }
 
 func (c *cutover) diffDefinitions(ctx context.Context, st State) (differ []mismatch, err error) {

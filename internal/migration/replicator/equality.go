@@ -90,9 +90,6 @@ func (c *cutover) checkRows(ctx context.Context, st State, accept []string) ([]a
 	if err != nil || !comparesRows(accept) {
 		return differ, err
 	}
-	left := slices.DeleteFunc(slices.Clone(c.comparison.skippedTables()), func(s importer.Skip) bool {
-		return deferrable(s) && !slices.Contains(accept, s.Table.String())
-	})
-	skipped, err := tablesSkipped.judge(skippedRows(left), accept)
+	skipped, err := judgeSkipped(c.comparison.skippedTables(), accept)
 	return append(differ, skipped...), err
 }

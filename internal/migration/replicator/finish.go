@@ -11,7 +11,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -108,10 +107,8 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 		return errStateChanged
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case errors.Is(err, errStateChanged), errors.As(err, new(*pauseError)):
-		return err // the next call of leaderStep, on this leader or its successor, handles the error
-	case isUnreachable(err) && time.Since(st.Since) < cutoverTimeout:
-		return err // the cut-over continues after reconnecting
+	case isResumable(err, time.Since(st.Since)):
+		return err
 	}
 	c.fail(ctx, err)
 	return errors.Join(errStateChanged, err)
@@ -139,12 +136,6 @@ func (c *cutover) drain(ctx context.Context, st State, r *stream, src *source, d
 		}
 	}
 	return last, stopped, nil
-}
-
-// isUnreachable reports whether an error means that the source did not answer.
-func isUnreachable(err error) bool {
-	return !wire.IsServerError(err) && !errors.As(err, new(*api.Error)) && !errors.Is(err, context.DeadlineExceeded) &&
-		!errors.Is(err, errNotChosen) && !errors.Is(err, errLogReset)
 }
 
 // awaitLastTransaction makes the source read-only, and waits until the cluster's log has the
@@ -252,7 +243,7 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 	}
 	e := Ended{Source: st.Addr(), At: st.Since, GTIDs: stored, Notices: append(h.notices, st.Notices...)}
 	if !complete {
-		e.Lost, e.Notices = truncateSet(c.lost(st, have)), append(c.forcedNotices(st), e.Notices...)
+		e.Lost, e.Notices = truncateSet(c.lost(st, have)), append(forcedNotices(st, c.progress.lastAnswer()), e.Notices...)
 	}
 	if b := c.o.Journal.Binlog(); len(b.Files) > 0 {
 		last := b.Files[len(b.Files)-1]
@@ -296,14 +287,7 @@ func (c *cutover) lost(st State, have *gtid.Set) string {
 			known.Union(set)
 		}
 	}
-	known.Subtract(have)
-	for voided := range journal.Voided(c.o.Journal).Sources() {
-		known.Subtract(renamed(known, aliasOf(voided), aliasOf(voided)))
-	}
-	if own, err := gtid.ParseUUID(st.Own); err == nil {
-		known.Subtract(renamed(known, gtid.Source{UUID: own}, gtid.Source{UUID: own}))
-	}
-	return known.String()
+	return missingFrom(have, known, journal.Voided(c.o.Journal), st.Own).String()
 }
 
 // fail records that a cut-over has failed. Replication then continues, and the source is made
@@ -312,11 +296,7 @@ func (c *cutover) fail(ctx context.Context, why error) {
 	c.o.Logger.Warn("cut-over failed", telemetry.KeyReason, why)
 	err := c.update(ctx, func(st *State) bool {
 		was := st.Finishing
-		st.Release = !st.ReadOnly
-		st.Finishing = false
-		st.Force = false
-		st.Refused = why.Error()
-		st.Hint = hint.Of(why)
+		st.failCutover(why)
 		return was
 	})
 	if err != nil {
@@ -333,12 +313,12 @@ func (c *cutover) checkDeadline(ctx context.Context, st State, why error) {
 
 // finishWithoutSource continues a cut-over while the source is unreachable.
 func (c *cutover) finishWithoutSource(ctx context.Context, st State, epoch uint64, why error) {
-	if !st.Force {
-		c.checkDeadline(ctx, st, hint.Add(fmt.Errorf("the source is unreachable: %w", why), "if it is lost, use 'phxsql import finish --force'"))
-		return
+	proceed, refusal := judgeUnreachable(st, time.Since(st.Since), why)
+	if refusal != nil {
+		c.fail(ctx, refusal)
 	}
-	if !st.ReadOnly && time.Since(st.Since) < cutoverTimeout {
-		return // keep trying: the source was reachable when the cut-over began, so this may be a short partition
+	if !proceed {
+		return
 	}
 	voidedAt := c.voidedAt()
 	err := c.o.Journal.Confirm(ctx, epoch, c.o.Journal.Through())
@@ -364,8 +344,4 @@ func (c *cutover) finishPaused(ctx context.Context, st State, epoch uint64, p *a
 		}
 	}
 	c.fail(ctx, errPaused(p))
-}
-
-func errPaused(p *api.FollowPause) error {
-	return api.Refused(problemPaused, "the import is paused at a transaction that cannot be applied: "+string(p.Reason), pausedHint)
 }

@@ -3,12 +3,10 @@ package replicator
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -52,10 +50,7 @@ func (f *Replicator) FinishFollow(ctx context.Context, req api.FollowFinish) (ap
 	if active {
 		// Wait until the source is writable again. If it stays read-only, the status reports the problem.
 		_ = await(ctx, readyTimeout, func() bool { st, _ := f.state(); return !st.Release })
-		if st.Refused == errRecopying.Error() {
-			return api.FollowResult{}, errRecopying
-		}
-		return api.FollowResult{}, api.Refused("not_taken_over", st.Refused, st.Hint)
+		return api.FollowResult{}, st.refusal()
 	}
 	if err := f.awaitMaster(ctx); err != nil {
 		return api.FollowResult{}, err
@@ -75,7 +70,7 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	switch {
 	case !ok:
 		return 0, errNotReplicating
-	case st.Finishing && (st.Force || !req.Force): // the command was repeated
+	case st.isRepeated(req):
 		return st.at, nil
 	}
 	var notices []api.Problem
@@ -85,43 +80,21 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 			return 0, err
 		}
 	} else {
-		notices, _ = rowsDiffer.judge(staleRows(st), namesOf(st.Stale)) // cannot fail, because all stale tables are passed as accepted
+		notices = staleNotices(st)
 	}
 	found, err := c.checkFencing(ctx, st, req.Force)
 	if err != nil && !req.Force {
 		return 0, api.Refused("not_taken_over", err.Error(), hint.Of(err))
 	}
+	found.readOnly = found.readOnly || err != nil // a forced cut-over leaves a source alone that it cannot make read-only
 	return c.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		cur, ok := ReadState(now)
 		if !ok || cur.Aborting {
 			return entry.Change{}, errNotReplicating
 		}
-		// Remember whether the source was read-only before the cut-over. If an earlier cut-over
-		// attempt may have made it read-only, keep the values that the earlier attempt recorded.
-		if fenced := cur.Release || (cur.Finishing && !cur.ReadOnly); !fenced {
-			cur.ReadOnly = found.readOnly || err != nil
-			cur.HadReadOnly = found.hadReadOnly
-			cur.HadPersisted = found.hadPersisted
-		}
-		cur.Finishing = true
-		cur.Force = req.Force
-		cur.Accept = req.Accept
-		cur.Since = time.Now().UTC()
-		cur.Release = false
-		cur.Refused = ""
-		cur.Hint = ""
-		cur.Notices = notices
+		cur.beginCutover(req, found, notices, time.Now().UTC())
 		return stateKey.Change(req.By, cur)
 	})
-}
-
-// fencing describes the source's read-only mode before a cut-over.
-type fencing struct {
-	// readOnly is true if writes have already stopped: either super_read_only is on, or read_only is
-	// on and even the import's account lacks the privilege to change it, as on a hosted service.
-	readOnly     bool
-	hadReadOnly  bool // the current value of read_only
-	hadPersisted bool // super_read_only = ON is persisted
 }
 
 // checkFencing checks that writes on the source have stopped, or that the cut-over can stop them.
@@ -137,12 +110,9 @@ func (c *cutover) checkFencing(ctx context.Context, st State, force bool) (f fen
 		if f.hadPersisted, err = src.persistsReadOnly(ctx); err != nil {
 			return err
 		}
-		err = src.mayQuiesce(ctx)
-		switch f.readOnly = a.readOnly && wire.HasCode(err, wire.CodePrivilegeNeeded); {
-		case err != nil && !f.readOnly:
-			return readOnlyHint(err)
-		case f.readOnly || force:
-			return nil
+		f.readOnly, err = judgeQuiesce(a.readOnly, src.mayQuiesce(ctx))
+		if err != nil || f.readOnly || force {
+			return err
 		}
 		return src.checkIdle(ctx)
 	})
@@ -195,18 +165,8 @@ func (c *cutover) checkReady(ctx context.Context) error {
 	if err == nil && c.o.Behind() <= maxUnapplied {
 		err = c.awaitApplied(ctx, readyTimeout, c.voidedAt())
 	}
-	switch now, p := c.status(), c.paused(); {
-	case p != nil:
-		return errPaused(p)
-	case now != nil && !now.Connected && now.Problem != nil:
-		return api.Refused("not_connected", "the leader is not connected to the source: "+now.Problem.Reason,
-			now.Problem.Hint+"; if the source is lost, use --force")
-	case now == nil || !now.Connected:
-		return api.Refused("not_connected", "the leader is not connected to the source", "see 'phxsql import status'; if the source is lost, use --force")
-	case err != nil || time.Duration(now.Lag) > maxLag || now.Unapplied > maxUnapplied:
-		return api.Refused("behind", fmt.Sprintf("the replication lag is %v, with %d transactions to apply", time.Duration(now.Lag).Round(time.Second),
-			now.Unapplied),
-			"repeat the command when 'phxsql import status' shows a small lag")
+	if err := judgeReadiness(c.status(), c.paused(), err == nil); err != nil {
+		return err
 	}
 	return c.canServe()
 }

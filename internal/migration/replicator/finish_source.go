@@ -3,15 +3,11 @@ package replicator
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 )
 
@@ -67,44 +63,9 @@ func (s *source) supersede(ctx context.Context) error {
 	return err
 }
 
-// supersedeOutcome takes the result of source.supersede, and returns an error if the cut-over must
-// fail. Only a successful supersede request proves that the primary cluster stays read-only. Seeing
-// super_read_only there is no proof, because a master also sets it temporarily, for example while
-// its log volume is full. A failed request causes only a notice if the cut-over is forced, or if
-// the primary runs a release that does not support the request.
-func supersedeOutcome(err error, force bool) ([]api.Problem, error) {
-	switch {
-	case err == nil:
-		return nil, nil
-	case force, wire.HasCode(err, wire.CodeUnknownVariable):
-		return []api.Problem{{
-			Name: "source_not_told", Reason: "the former primary cluster has not recorded the cut-over: " + err.Error(),
-			Hint: "run 'phxsql read-only on' there, and never 'phxsql read-only off', because both clusters would accept writes",
-		}}, nil
-	}
-	return nil, hint.Add(fmt.Errorf("record the cut-over in the primary cluster: %w", err), "run 'phxsql read-only on' there, then repeat the command")
-}
-
-// forcedNotices returns the warnings about a cut-over that has not stopped the source's writes.
-func (c *cutover) forcedNotices(st State) []api.Problem {
-	notices := []api.Problem{{
-		Name:   "source_writable",
-		Reason: "the source was not made read-only; while it runs, and when it returns, it accepts writes that never reach the cluster",
-		Hint:   "keep applications away from it; then run 'phxsql read-only on' there if it is a cluster, or else SET GLOBAL super_read_only = ON",
-	}}
-	if st.byPosition() {
-		// If the source has no GTIDs, the result of the cut-over already says that everything after
-		// a given binary log position may be missing. No further warning is needed.
-		return notices
-	}
-	c.progress.mu.Lock()
-	defer c.progress.mu.Unlock()
-	when := "it last answered"
-	if at := c.progress.knownAt; !at.IsZero() {
-		when = at.UTC().Format(time.DateTime) + " UTC"
-	}
-	return append(notices, api.Problem{
-		Name: "loss_unknown", Reason: "transactions that the source committed after " + when + " may be missing too, and cannot be named",
-		Hint: "when the source is available, compare its gtid_executed with the GTIDs of the cut-over in 'phxsql import status'",
-	})
+// lastAnswer returns when the source last reported its GTID set to this node, or zero.
+func (p *progress) lastAnswer() time.Time {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.knownAt
 }

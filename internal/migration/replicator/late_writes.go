@@ -11,8 +11,7 @@ import (
 
 // checkNothingFollows returns an error if the source has changed replicated data after the position
 // last. Read-only mode does not stop replication appliers, nor, without super_read_only, privileged
-// accounts. A log rotation is tolerated, and so are writes to tables that are not imported, such as
-// a hosted service's heartbeat table.
+// accounts. A log rotation is tolerated; for transactions, see transaction.isLateWrite.
 func (f *Replicator) checkNothingFollows(ctx context.Context, st State, src *source, last binlogPos) error {
 	e, err := src.end(ctx)
 	if err != nil {
@@ -35,10 +34,21 @@ func (f *Replicator) checkNothingFollows(ctx context.Context, st State, src *sou
 	defer r.conn.Close() //nolint:errcheck // the connection was only used for reading
 	defer context.AfterFunc(ctx, func() { _ = r.conn.Close() })()
 	_ = r.conn.SetDeadline(time.Now().Add(readTimeout))
+	if found, err := r.findLateWrite(end); err != nil || !found {
+		return err
+	}
+	return api.Refused("source_writes",
+		fmt.Sprintf("the source has committed a transaction after %s:%d although it is read-only", last.file, last.position),
+		"find the writer with SHOW BINLOG EVENTS there, stop it, and repeat the command")
+}
+
+// findLateWrite reads the stream up to a position, and reports whether a transaction in that part
+// prevents the cut-over.
+func (r *stream) findLateWrite(end binlogPos) (bool, error) {
 	for inside := false; inside || end.after(binlogPos{file: r.file, position: r.pos}); {
 		h, head, err := r.events.header()
 		if err != nil {
-			return err
+			return false, err
 		}
 		switch h.Type {
 		case binlog.GTID, binlog.GTIDTagged, binlog.AnonymousGTID: // the transaction needs no GTID in the cluster's log
@@ -47,15 +57,12 @@ func (f *Replicator) checkNothingFollows(ctx context.Context, st State, src *sou
 			inside, err = r.event(h, head, inside)
 		}
 		if err != nil {
-			return err
+			return false, err
 		}
 		r.advance(h)
-		// A transaction without BEGIN is DDL or an account statement.
-		if txn.changes > 0 || txn.refused != nil || (txn.complete && !txn.open) {
-			return api.Refused("source_writes",
-				fmt.Sprintf("the source has committed a transaction after %s:%d although it is read-only", last.file, last.position),
-				"find the writer with SHOW BINLOG EVENTS there, stop it, and repeat the command")
+		if r.events.txn.isLateWrite() {
+			return true, nil
 		}
 	}
-	return nil
+	return false, nil
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // A session with sql_log_bin = 0 can change rows on the source after they have been compared, and
@@ -111,33 +110,24 @@ func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string
 	}
 	maps.DeleteFunc(now.Tables, func(n table.Name, _ importer.TableActivity) bool { return slices.Contains(accept, n.String()) })
 	s = suspect(base.Activity, now, func(n table.Name) bool { return c.altered.loggedSince(n, base.at.Add(-clockSlack)) })
-	if s.rows <= fewRows {
-		return s, nil
+	if err = s.refusal(); err != nil {
+		c.altered.record(nil)
 	}
-	c.altered.record(nil)
-	slices.Reverse(s.required)
-	return s, api.Refused(unloggedWrites, "rows may have changed since they were compared, because "+s.cause+": "+display.List(namesOf(s.required), maxNamed),
-		"end the sessions that turn off sql_log_bin and repeat the command, which compares all rows again; "+
-			"or cut over anyway: 'phxsql import finish --accept "+unloggedWrites+"'")
+	return s, err
 }
 
 // checkUnlogged looks for changes that bypassed the source's binary log, while the source still
 // accepts writes; see suspectUnlogged. It returns notices about the tables for which the cut-over
 // cannot rule out such changes.
 func (c *cutover) checkUnlogged(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
-	const verify = "if a session may have written to them with sql_log_bin = 0, compare them with the source yourself"
-	switch {
-	case !comparesRows(accept):
+	if !comparesRows(accept) {
 		return nil, nil
-	case slices.Contains(accept, unloggedWrites):
-		return []api.Problem{notice(unloggedWrites, "unlogged changes since the comparison were not looked for", []string{"all tables"}, verify)}, nil
 	}
 	s, err := c.suspectUnlogged(ctx, st, accept)
-	if err != nil || len(s.unchecked) == 0 {
+	if err != nil {
 		return nil, err
 	}
-	return []api.Problem{notice("unlogged_unchecked", "the source's Performance Schema does not show whether sessions have turned off the binary log, "+
-		"and these tables were in use since their comparison", namesOf(s.unchecked), verify)}, nil
+	return s.notices(accept), nil
 }
 
 func namesOf(tables []table.Name) (names []string) {

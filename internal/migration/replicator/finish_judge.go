@@ -1,0 +1,107 @@
+package replicator
+
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/platform/display"
+)
+
+// This file decides which differences between the source and the cluster prevent a cut-over, and
+// what --accept and --force change. See also mismatchKind.judge, suspect and differingDefinitions.
+
+// staleNotices returns the notices of a forced cut-over about the tables that wait to be copied
+// again.
+func staleNotices(st State) []api.Problem {
+	notices, _ := rowsDiffer.judge(staleRows(st), namesOf(st.Stale)) // cannot fail, because all stale tables are passed as accepted
+	return notices
+}
+
+// judgeSkipped refuses the cut-over if the comparison has skipped a table that the operator has not
+// accepted, and that cannot be compared after writes have stopped.
+func judgeSkipped(skipped []importer.Skip, accept []string) ([]api.Problem, error) {
+	left := slices.DeleteFunc(slices.Clone(skipped), func(s importer.Skip) bool {
+		return deferrable(s) && !slices.Contains(accept, s.Table.String())
+	})
+	return tablesSkipped.judge(skippedRows(left), accept)
+}
+
+// recurring returns the mismatches that a later comparison has found again. The later list must be
+// sorted with compareMismatches.
+func recurring(earlier, later []mismatch) []mismatch {
+	return slices.DeleteFunc(slices.Clone(earlier), func(m mismatch) bool {
+		_, found := slices.BinarySearchFunc(later, m, compareMismatches)
+		return !found
+	})
+}
+
+// judgeDefinitions refuses the cut-over if definitions differ, or if an error has prevented their
+// comparison, unless the operator has accepted that.
+func judgeDefinitions(differ []mismatch, err error, accept []string) ([]api.Problem, error) {
+	if err == nil {
+		return definitionsDiffer.judge(differ, accept)
+	}
+	reason := "definitions were not compared with the source: " + err.Error()
+	if slices.Contains(accept, definitionsUnread) {
+		return []api.Problem{{Name: definitionsUnread, Reason: reason, Hint: "compare them with mysqldump --no-data"}}, nil
+	}
+	return nil, api.Refused(definitionsUnread, reason,
+		"repeat the command, or cut over anyway: 'phxsql import finish --accept "+definitionsUnread+"'").Because(err)
+}
+
+// changedSettings returns the sorted names of the settings that have changed on the source since
+// their checksums were recorded, and that now differ from the cluster's.
+func changedSettings(recorded map[string]uint32, source, cluster map[string]string) (changed []string) {
+	for name, sum := range settingSums(source) {
+		before, wasRecorded := recorded[name]
+		value, known := cluster[name]
+		if wasRecorded && known && sum != before && value != source[name] {
+			changed = append(changed, name)
+		}
+	}
+	slices.Sort(changed)
+	return changed
+}
+
+// judgeSettings returns a notice that lists the changed settings. If the time zone is among them,
+// it refuses the cut-over, unless the operator has accepted that difference.
+func judgeSettings(changed, accept []string) ([]api.Problem, error) {
+	const zone = importer.TimeZoneSetting
+	switch {
+	case len(changed) == 0:
+		return nil, nil
+	case slices.Contains(changed, zone) && !slices.Contains(accept, zone):
+		return nil, api.Refused(zone,
+			"the source's time zone has changed during the import, so NOW() and TIMESTAMP columns would show different times in the cluster",
+			"phxsql config set mysqld.default_time_zone=ZONE; or cut over anyway: 'phxsql import finish --accept "+zone+"'")
+	}
+	return []api.Problem{notice("settings_changed", "settings that have changed on the source during the import, and differ in the cluster", changed,
+		"if applications depend on them: phxsql config set mysqld.NAME VALUE")}, nil
+}
+
+// refusal returns an error if the tables that must be compared again are too large to compare while
+// writes are stopped. The error names the largest tables first.
+func (s suspectTables) refusal() error {
+	if s.rows <= fewRows {
+		return nil
+	}
+	names := namesOf(s.required)
+	slices.Reverse(names)
+	return api.Refused(unloggedWrites, "rows may have changed since they were compared, because "+s.cause+": "+display.List(names, maxNamed),
+		"end the sessions that turn off sql_log_bin and repeat the command, which compares all rows again; "+
+			"or cut over anyway: 'phxsql import finish --accept "+unloggedWrites+"'")
+}
+
+// notices reports the tables for which the cut-over cannot rule out unlogged changes.
+func (s suspectTables) notices(accept []string) []api.Problem {
+	const verify = "if a session may have written to them with sql_log_bin = 0, compare them with the source yourself"
+	switch {
+	case slices.Contains(accept, unloggedWrites):
+		return []api.Problem{notice(unloggedWrites, "unlogged changes since the comparison were not looked for", []string{"all tables"}, verify)}
+	case len(s.unchecked) == 0:
+		return nil
+	}
+	return []api.Problem{notice("unlogged_unchecked", "the source's Performance Schema does not show whether sessions have turned off the binary log, "+
+		"and these tables were in use since their comparison", namesOf(s.unchecked), verify)}
+}
