@@ -23,8 +23,8 @@ func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait fun
 	if err != nil {
 		return res, err
 	}
-	if st.State == api.FollowNone && st.Ended == nil && !req.Force {
-		return res, errNoCutover("one")
+	if err := judgeFinish(st, nil, req.Force); err != nil {
+		return res, err
 	}
 	if st.State != api.FollowNone {
 		req.By = c.By
@@ -39,10 +39,12 @@ func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait fun
 	}
 	return res, withTarget(ctx, c, func(to *importer.Cluster) error {
 		if st.State == api.FollowNone && !req.Force {
-			if r, err := to.ReadRecord(ctx); err != nil {
+			r, err := to.ReadRecord(ctx)
+			if err != nil {
 				return err
-			} else if r != nil && r.PriorCutover.Equal(st.Ended.At) {
-				return errNoCutover(r.Address + " since the last import began")
+			}
+			if err := judgeFinish(st, r, req.Force); err != nil {
+				return err
 			}
 		}
 		return importer.Forget(ctx, to)
@@ -57,19 +59,11 @@ func forgetCompleted(ctx context.Context, c *api.Client, to *importer.Cluster) e
 		return err
 	}
 	st, err := api.GetFollowStatus.Call(ctx, c)
-	if err != nil || st.Ended == nil || r.PriorCutover.Equal(st.Ended.At) {
+	if err != nil || !hadCutover(r, st.Ended) {
 		return err
 	}
 	return importer.Forget(ctx, to)
 }
-
-func errNoCutover(source string) error {
-	return hint.Add(errors.New("the cluster is not replicating from a source server, and has not taken over from "+source),
-		"run 'phxsql import' until it succeeds; or keep an incomplete copy, and remove the import's bookkeeping: --force")
-}
-
-// compareStallTimeout is how long the cut-over waits for a comparison that makes no progress.
-const compareStallTimeout = 2 * time.Minute
 
 // finishWhenCompared requests the cut-over. The cluster refuses the request while rows are still
 // being compared, and finishWhenCompared then repeats the request. No delay between the requests is
@@ -77,7 +71,7 @@ const compareStallTimeout = 2 * time.Minute
 func finishWhenCompared(ctx context.Context, f *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (api.FollowResult, error) {
 	for rows, lastProgress := int64(0), time.Now(); ; {
 		res, err := api.FinishFollow.Call(ctx, f, req)
-		if refused, ok := errors.AsType[*api.Error](err); !ok || refused.Name != api.NotCompared || time.Since(lastProgress) > compareStallTimeout {
+		if !repeatsFinish(err, time.Since(lastProgress)) {
 			return res, err
 		}
 		if st, err := api.GetFollowStatus.Call(ctx, f); err == nil && st.Compared != nil {
@@ -107,8 +101,8 @@ func Abort(ctx context.Context, c *api.Client, req api.FollowAbort, remove bool,
 		if st, err = api.AbortFollow.Call(ctx, c, req); err != nil {
 			return done, err
 		}
-		if st.Problem != nil {
-			return done, hint.Add(fmt.Errorf("the import is aborted, but %s", st.Problem.Reason), st.Problem.Hint)
+		if err := abortError(st); err != nil {
+			return done, err
 		}
 		if err := withTarget(ctx, c, func(to *importer.Cluster) error { return importer.Adopt(ctx, to) }); err != nil {
 			warn(fmt.Errorf("objects that replication has created were not recorded; drop them before the next import: %w", err))
