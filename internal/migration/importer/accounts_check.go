@@ -3,7 +3,6 @@ package importer
 import (
 	"context"
 	"errors"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
 )
@@ -38,26 +37,9 @@ func (c *checker) accounts(ctx context.Context) error {
 		findings = append(findings, acl.Forwarded(source, c.facts.Members)...)
 	}
 	for _, f := range findings {
-		if c.facts.CopyOnly && f.Name == acl.PasswordNeeded {
-			f.Do = "after the copy, run phxsql accounts reset NAME --password-stdin; or, for mysql_native_password, use a cluster with MySQL 8.4"
-		} else if c.facts.CopyOnly && strings.Contains(f.Do, "while the import replicates") {
-			f.Do = "after the copy, " + f.After
-		}
-		c.report.add(Finding{Name: f.Name, Severity: Warning, What: f.What, Do: f.Do}.withObjects(f.Accounts))
+		c.accountFinding(f)
 	}
 	return errors.Join(c.lostPrivileges(ctx, source), c.events(ctx))
-}
-
-// primaryGrants blocks an import from another PhxSQL cluster (the primary cluster) if
-// partial_revokes is ON there but OFF in the target cluster. GRANT and REVOKE statements are
-// replicated between clusters, and their effect depends on that variable.
-func (c *checker) primaryGrants(source []acl.Account) {
-	if c.member && !c.facts.CopyOnly && len(source) > 0 && !source[0].Patterns && c.variables["partial_revokes"] != "ON" {
-		c.report.add(Finding{
-			Name: "grants_not_converted", Severity: Blocker, What: "the primary cluster runs with partial_revokes, and this cluster does not",
-			Do: "upgrade all members of the primary cluster, and see 'phxsql status' there",
-		})
-	}
 }
 
 // lostPrivileges reports accounts with privileges that clients of a cluster cannot have.

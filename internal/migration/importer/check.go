@@ -4,15 +4,12 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // Facts holds what the function Check cannot find out with SQL queries: the options of the import,
@@ -31,19 +28,11 @@ type Facts struct {
 	Findings []Finding
 }
 
-// checker is the state of one check.
+// checker gathers the facts of one check from the servers, and passes them to its assessment.
 type checker struct {
-	source *Source
+	assessment
 	conn   *sql.Conn // connection to the source server
 	target *Cluster  // nil if there is no cluster yet
-	facts  Facts
-	// variables are the cluster's global variables, or nil if they are unknown.
-	variables map[string]string
-	report    *Report
-	objects   []Object // the objects that the filter selects
-	// member is true if the source server is a member of a PhxSQL cluster. In that case, the binary
-	// log is served by the member's agent, not by mysqld.
-	member bool
 }
 
 // check examines one aspect of the source server.
@@ -52,12 +41,20 @@ type check struct {
 	run  func(*checker, context.Context) error
 }
 
+// withoutQueries adapts a check that needs only the facts that the assessment already has.
+func withoutQueries(assess func(*assessment)) func(*checker, context.Context) error {
+	return func(c *checker, _ context.Context) error {
+		assess(&c.assessment)
+		return nil
+	}
+}
+
 // checks lists the checks of a MySQL server in the order in which they run; see also mariaDBChecks.
 var checks = []check{
 	{"table sizes", (*checker).sizes},
 	{"the account's privileges", (*checker).privileges},
 	{"the binary log", (*checker).binlog},
-	{"binary log retention", (*checker).retention},
+	{"binary log retention", withoutQueries((*assessment).retention)},
 	{"definitions", (*checker).definitions},
 	{"tables", (*checker).tables},
 	{"JSON columns", (*checker).jsonColumns},
@@ -71,10 +68,10 @@ var checks = []check{
 	{"what is not copied", (*checker).omissions},
 	{"accounts", (*checker).accounts},
 	{"the MySQL series", (*checker).engine},
-	{"options", (*checker).options},
+	{"options", withoutQueries((*assessment).options)},
 	{"new sessions", (*checker).sessions},
 	{"time zones", (*checker).timeZones},
-	{"letter case", (*checker).letterCase},
+	{"letter case", withoutQueries((*assessment).letterCase)},
 	{"long transactions", (*checker).longTransactions},
 	{"XA transactions", (*checker).preparedTransactions},
 	{"the cluster", (*checker).cluster},
@@ -107,7 +104,7 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 		return r, err
 	}
 	defer reconnect.Discard(conn)
-	c := &checker{source: source, conn: conn, target: to, facts: facts, report: &r}
+	c := &checker{assessment: assessment{source: source, facts: facts, report: &r}, conn: conn, target: to}
 	if to != nil {
 		if c.variables, err = variablesOf(ctx, to.db); err != nil {
 			return r, fmt.Errorf("query the cluster: %w", err)
@@ -124,7 +121,7 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 		if wire.HasCode(err, denied...) {
 			r.add(Finding{
 				Name: "not_seen", Severity: Blocker,
-				What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: grantPrivilegesHint,
+				What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: c.worded(grantPrivilegesHint),
 			})
 			continue
 		}
@@ -169,20 +166,13 @@ func (c *checker) sizes(ctx context.Context) error {
 		r.Rows, r.Bytes = r.Rows+t.Rows, r.Bytes+t.DataBytes+t.IndexBytes
 	}
 	r.Schemas, r.Tables = len(schemas), len(tables)
-	// Each member needs space for the recent part of the replicated log, in addition to the data.
-	if need := r.Bytes + min(r.Bytes, 8<<30) + 1<<30; c.facts.Free > 0 && need > c.facts.Free {
-		r.add(Finding{
-			Name: "disk", Severity: Blocker, What: fmt.Sprintf("the data occupies %s; with the log, a member needs about %s, but one has only %s free",
-				display.Size(r.Bytes), display.Size(need), display.Size(c.facts.Free)),
-			Do: "enlarge the disks of the members, or --exclude tables",
-		})
-	}
+	c.diskSpace()
 	return nil
 }
 
 // grantPrivilegesHint is the remedy for missing privileges.
 const grantPrivilegesHint = "GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT " +
-	"ON *.* to it; for 'phxsql import finish' also SUPER, or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN"
+	"ON *.* to it" + cutoverPrivileges
 
 // globalPrivileges returns the global privileges of a session, including those of active roles.
 func globalPrivileges(ctx context.Context, server table.Queryer) (map[string]bool, error) {
@@ -204,35 +194,7 @@ func (c *checker) privileges(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	want := []string{"SELECT", "PROCESS", "SHOW VIEW", "TRIGGER", "EVENT"}
-	if !c.facts.CopyOnly {
-		want = append(want, "REPLICATION SLAVE", "REPLICATION CLIENT")
-	}
-	var lacks []string
-	for _, p := range want {
-		if !have[p] && !have["ALL PRIVILEGES"] {
-			lacks = append(lacks, p)
-		}
-	}
-	if !have["RELOAD"] && !have["LOCK TABLES"] && !have["ALL PRIVILEGES"] {
-		lacks = append(lacks, "LOCK TABLES")
-	}
-	if len(lacks) > 0 {
-		c.report.add(Finding{Name: "privileges", Severity: Blocker, What: "the account lacks " + strings.Join(lacks, ", "), Do: grantPrivilegesHint})
-	}
-	if pauses := have["ALL PRIVILEGES"] || (have["LOCK TABLES"] && (have["RELOAD"] || have["FLUSH_TABLES"])); !pauses {
-		c.report.add(Finding{
-			Name: "snapshot_wait", Severity: Note, What: "without RELOAD and LOCK TABLES, a snapshot can start only during a gap in the writes",
-			Do: "no action is needed; if the import keeps retrying, grant both ON *.*, or stop writes for a second",
-		})
-	}
-	if !c.facts.CopyOnly && !have["ALL PRIVILEGES"] && !have["SUPER"] && !(have["SYSTEM_VARIABLES_ADMIN"] && have["CONNECTION_ADMIN"]) {
-		c.report.add(Finding{
-			Name: "read_only", Severity: Note, What: "the account cannot make the source server read-only for 'phxsql import finish'",
-			Do: "GRANT SUPER (5.7), or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN (8.0), ON *.* to it; " +
-				"on a hosted service, set the read_only parameter before the cut-over",
-		})
-	}
+	c.missingPrivileges(have)
 	return nil
 }
 
@@ -240,62 +202,22 @@ func (c *checker) binlog(ctx context.Context) error {
 	if c.facts.CopyOnly {
 		return nil
 	}
-	v, o := c.source.variables, c.source
-	if !o.on("log_bin") {
-		c.report.add(Finding{
-			Name: "no_binlog", Severity: Blocker, What: "the source server has no binary log to replicate from",
-			Do: "set log_bin and a server_id in its my.cnf and restart it; or use --copy-only",
-		})
+	c.binlogOptions()
+	if !c.source.on("log_bin") {
 		return nil
 	}
-	for _, w := range []struct{ variable, want, do string }{
-		{"binlog_format", "ROW", "SET GLOBAL binlog_format = 'ROW'; open sessions keep the previous value until they reconnect"},
-		{"binlog_row_image", "FULL", "SET GLOBAL binlog_row_image = 'FULL'; open sessions keep the previous value until they reconnect"},
-		{"binlog_row_value_options", "", "SET GLOBAL binlog_row_value_options = ''; open sessions keep the previous value until they reconnect"},
-	} {
-		if have, known := v[w.variable]; known && !strings.EqualFold(have, w.want) {
-			c.report.add(Finding{
-				Name: w.variable, Severity: Blocker,
-				What: fmt.Sprintf("%s is %q on the source server and must be %q", w.variable, have, w.want), Do: w.do,
-			})
-		}
-	}
-	if v["gtid_mode"] != "ON" {
-		c.report.add(Finding{
-			Name: "no_gtids", Severity: Note, What: "gtid_mode is " + v["gtid_mode"] + ", so replication uses file and position",
-			Do: "no action is needed; if the source server fails over, abort and repeat the import",
-		})
-	}
-	return c.filters(ctx)
-}
-
-// filters adds a finding if the source server has binary log filters, which keep some changes out
-// of the binary log.
-func (c *checker) filters(ctx context.Context) error {
 	row, err := c.source.binlogStatus(ctx, c.conn)
 	if err != nil {
 		return err
 	}
-	if row["binlog_do_db"]+row["binlog_ignore_db"] != "" {
-		c.report.add(Finding{
-			Name: "binlog_filter", Severity: Blocker, What: "the binary log omits some schemas (binlog_do_db, binlog_ignore_db)",
-			Do: "remove these options from its my.cnf and restart it",
-		})
-	}
+	c.binlogFilters(row)
 	if c.member {
 		return nil
 	}
 	if status, err := c.replica(ctx); err != nil || status == nil {
 		return err
 	}
-	updates := c.source.on("log_slave_updates") || c.source.on("log_replica_updates")
-	f := Finding{Name: "replica", Severity: Note, What: "the source server is a replica",
-		Do: "stop its replication before 'phxsql import finish', and point applications at the cluster afterward"}
-	if !updates {
-		f.Severity, f.What = Blocker, "the source server is a replica that does not log replicated changes"
-		f.Do = "set log_slave_updates (log_replica_updates since 8.0.26) in its my.cnf and restart it, or import from its source"
-	}
-	c.report.add(f)
+	c.replicaSource()
 	return nil
 }
 
@@ -305,34 +227,4 @@ func (c *checker) replica(ctx context.Context) (map[string]string, error) {
 		return table.FirstRecord(ctx, c.conn, "SHOW SLAVE STATUS")
 	}
 	return table.FirstRecord(ctx, c.conn, "SHOW REPLICA STATUS")
-}
-
-// minCopyRate is a conservative estimate of the copy rate, in bytes per second. Even a busy cluster
-// copies at least this fast.
-const minCopyRate = 5 << 20
-
-// retention compares the binary log retention with the estimated duration of the copy.
-func (c *checker) retention(context.Context) error {
-	if c.facts.CopyOnly || c.member || !c.source.on("log_bin") {
-		return nil
-	}
-	retention := time.Duration(c.source.number("binlog_expire_logs_seconds")) * time.Second
-	change := "SET GLOBAL binlog_expire_logs_seconds = "
-	if days := c.source.number("expire_logs_days"); (retention == 0 && days > 0) || c.source.Version.Before(8, 0, 0) {
-		retention, change = time.Duration(days)*24*time.Hour, "SET GLOBAL expire_logs_days = "
-	}
-	need := time.Duration(c.report.Bytes/minCopyRate)*time.Second + time.Hour
-	if retention == 0 || retention >= need {
-		return nil // 0 means no expiry
-	}
-	value := strconv.Itoa(int(2 * need / time.Second))
-	if c.source.Version.Before(8, 0, 0) {
-		value = strconv.Itoa(int(2*need/(24*time.Hour)) + 1)
-	}
-	c.report.add(Finding{
-		Name: "binlog_expires", Severity: Blocker,
-		What: fmt.Sprintf("the source server keeps its binary log for %v, and the copy may take %v", retention, need.Round(time.Minute)),
-		Do:   change + value + " until the cut-over",
-	})
-	return nil
 }

@@ -20,7 +20,8 @@ func TestCascadesAreReportedUnlessClusterHasNativeForeignKeys(t *testing.T) {
 	}
 	defer conn.Close()
 	for native, want := range map[string]string{"ON": "", "OFF": "recursive_cascades[app.tree]cascade_defects[app.tree]"} {
-		c := &checker{source: from, conn: conn, report: &Report{}, variables: map[string]string{"version": "9.7.4", defects.NativeForeignKeys: native}}
+		c := &checker{conn: conn}
+		c.assessment = assessment{source: from, report: &Report{}, variables: map[string]string{"version": "9.7.4", defects.NativeForeignKeys: native}}
 		err := c.cascades(testContext(t))
 		got := ""
 		for _, f := range c.report.Findings {

@@ -63,7 +63,7 @@ func (c *checker) tables(ctx context.Context) error {
 	c.report.addFor(others, Finding{
 		Name: "not_innodb", Severity: Blocker,
 		What: "nontransactional tables: they are converted to InnoDB, and the import fails if they keep changing while they are copied; " +
-			"a change that is undone during the copy is not noticed, so only 'phxsql import finish' proves them equal",
+			c.worded("a change that is undone during the copy is not noticed"+cutoverProof),
 		Do: "ALTER TABLE ... ENGINE = InnoDB on the source server; or stop writes to them during the copy, and --accept not_innodb",
 	})
 	c.report.addFor(keyless, Finding{

@@ -57,6 +57,7 @@ func (c *checker) omissions(ctx context.Context) error {
 			}
 		}
 		slices.Sort(objects)
+		o.Do = c.worded(o.Do)
 		c.report.addFor(objects, o.Finding)
 	}
 	return nil

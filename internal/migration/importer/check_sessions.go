@@ -7,10 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/table"
-	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // sessionOptions are server options that affect the sessions of applications. The import compares
@@ -81,14 +79,6 @@ func Settings(ctx context.Context, server table.Queryer) (map[string]string, err
 	return settings, err
 }
 
-// zoneName returns the name of the time zone of new sessions, given a server's variables.
-func zoneName(variables map[string]string) string {
-	if zone := variables["time_zone"]; zone != "SYSTEM" {
-		return zone
-	}
-	return "SYSTEM (" + variables["system_time_zone"] + ")"
-}
-
 // timeZones compares the time zones in which sessions and scheduled events run.
 func (c *checker) timeZones(ctx context.Context) error {
 	if c.target == nil {
@@ -102,21 +92,6 @@ func (c *checker) timeZones(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	f := Finding{
-		Name: TimeZoneSetting, Severity: Blocker,
-		What: fmt.Sprintf("the time zone is %s on the source server and %s in the cluster: NOW() and TIMESTAMP columns show different times",
-			zoneName(c.source.variables), zoneName(c.variables)),
-		Do: "phxsql config set engine.time_zone ZONE, with the zone of the source server's machine, such as Asia/Shanghai",
-	}
-	switch zone := c.source.variables["time_zone"]; {
-	case theirs != ours && (zone != "SYSTEM" || theirSystem == ourSystem):
-		f.Do = "phxsql config set mysqld.default_time_zone=" + display.ShellWord(zone)
-	case theirs != ours:
-	case theirSystem != ourSystem && slices.ContainsFunc(c.objects, func(o Object) bool { return o.Kind == catalog.Event && o.TimeZone == "SYSTEM" }):
-		f.What = "the machines of the source server and of the cluster have different time zones, which shifts the schedules of events"
-	default:
-		return nil
-	}
-	c.report.add(f)
+	c.compareZones(zones{theirs, theirSystem}, zones{ours, ourSystem})
 	return nil
 }

@@ -241,10 +241,11 @@ func TestLowerCaseTableNamesMismatchIsReported(t *testing.T) {
 	}{{"1", "0", false, Blocker}, {"0", "1", false, Blocker}, {"2", "0", false, Blocker}, {"2", "1", false, ""}, {"1", "0", true, Warning}, {"1", "", false,
 		Warning}, {"0", "", false, ""}} {
 		const name = "lower_case_table_names"
-		check := checker{source: &Source{variables: map[string]string{name: c.source}}, variables: map[string]string{name: c.cluster},
+		check := assessment{source: &Source{variables: map[string]string{name: c.source}}, variables: map[string]string{name: c.cluster},
 			facts: Facts{CopyOnly: c.copyOnly}, report: &Report{}}
-		if err := check.letterCase(t.Context()); err != nil || append(check.report.Findings, Finding{})[0].Severity != c.want {
-			t.Errorf("%+v: %+v, %v", c, check.report.Findings, err)
+		check.letterCase()
+		if append(check.report.Findings, Finding{})[0].Severity != c.want {
+			t.Errorf("%+v: %+v", c, check.report.Findings)
 		}
 	}
 }
