@@ -88,10 +88,20 @@ func (p *Cache) has(user string, verifier []byte) bool {
 }
 
 // Find returns the cached password that matches a client's response to a nonce.
+//
+// After an authentication switch, some versions of PyMySQL take the NUL that follows the nonce for a
+// part of it. Such a response proves the password too.
 func (p *Cache) Find(user string, nonce, answer []byte) ([]byte, bool) {
 	if p == nil || len(answer) != sha256.Size || len(nonce) != wire.NonceSize {
 		return nil, false
 	}
+	if password, ok := p.find(user, nonce, answer); ok {
+		return password, true
+	}
+	return p.find(user, append(bytes.Clone(nonce), 0), answer)
+}
+
+func (p *Cache) find(user string, nonce, answer []byte) ([]byte, bool) {
 	p.mu.Lock()
 	records := p.byUser[user]
 	p.mu.Unlock()

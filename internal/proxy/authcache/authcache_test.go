@@ -30,6 +30,9 @@ func TestCachedPasswordIsReturnedOnlyForValidScramble(t *testing.T) {
 			t.Errorf("%s with %q: %q, %v", c.user, c.password, got, ok)
 		}
 	}
+	if _, ok := other.Find("app", nonce, wire.Scramble("first", []byte(string(nonce)+"\x00"))); !ok {
+		t.Error("a response to the nonce and its terminating NUL was refused")
+	}
 	if _, ok := other.Find("app", []byte("abcdefghijklmnopqrst"), wire.Scramble("first", nonce)); ok {
 		t.Error("a response to another nonce was accepted")
 	}
