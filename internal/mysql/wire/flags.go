@@ -31,6 +31,7 @@ const (
 	StatusCursor              = 0x0040
 	StatusLastRow             = 0x0080
 	StatusNoBackslashEscapes  = 0x0200
+	StatusOutParameters       = 0x1000
 	StatusReadOnlyTransaction = 0x2000
 	StatusStateChanged        = 0x4000
 

@@ -47,6 +47,7 @@ func (c *Conversation) Begin(packet []byte, o Observer, capture *Response) {
 	p.capture = capture
 	p.interruption = nil
 	p.failsAnyway = false
+	p.outParameters = false
 	p.wantsCursor = requestsCursor(packet[wire.HeaderSize:])
 	if len(packet) > wire.HeaderSize {
 		p.command = packet[wire.HeaderSize]

@@ -101,6 +101,12 @@ var conversations = []struct {
 		{from: server, b: concat(wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), eofPacket(3, wire.StatusMoreResults)), seq: 4},
 		{from: server, b: okPacket(4, 2), idle: true, seq: -1},
 	}},
+	{"OUT parameters, whose last EOF packet does not announce the OK packet", capsOld, []step{
+		{from: user, b: command(0x17, "\x01\x00\x00\x00\x00\x01\x00\x00\x00"), seq: 1},
+		{from: server, b: concat(wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), eofPacket(3, wire.StatusOutParameters|wire.StatusMoreResults)), seq: -1},
+		{from: server, b: concat(wire.AppendPacket(nil, 4, []byte("\x00\x00\x01x")), eofPacket(5, 2)), seq: 6},
+		{from: server, b: okPacket(6, 2), idle: true, seq: -1},
+	}},
 	{"a file", capsNew, []step{
 		{from: user, b: command(wire.ComQuery, "LOAD DATA LOCAL"), seq: 1},
 		{from: server, b: wire.AppendPacket(nil, 1, []byte("\xfbfile")), seq: -1},

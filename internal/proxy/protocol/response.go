@@ -55,6 +55,10 @@ type parser struct {
 	failed   bool // the last response has ended with an error
 	// wantsCursor is set if the command is a COM_STMT_EXECUTE that requests a cursor.
 	wantsCursor bool
+	// outParameters is set during a result that holds the OUT parameters of a prepared CALL, if the
+	// client does not have DEPRECATE_EOF. The OK packet of the CALL follows that result, although
+	// the result's last EOF packet lacks SERVER_MORE_RESULTS_EXISTS.
+	outParameters bool
 
 	// See Conversation.RecordVariables.
 	recorded  []string
@@ -152,6 +156,7 @@ func (p *parser) endColumns(payload []byte) []byte {
 		return p.endResult(payload)
 	}
 	p.stage = stageRows
+	p.outParameters = p.result.Status&wire.StatusOutParameters != 0
 	return payload
 }
 
@@ -233,6 +238,12 @@ func (p *parser) endResult(payload []byte) []byte {
 	if !r.parse(payload) {
 		return nil
 	}
+	var implied uint16 // a flag that applies, but that the client does not get
+	if p.outParameters {
+		implied = wire.StatusMoreResults &^ r.Status
+		p.outParameters = false
+	}
+	r.Status |= implied
 	r.CursorOpen = p.leavesCursorOpen(r)
 	if r.Changes != nil && p.recorded != nil {
 		r.eachChange(p.record)
@@ -246,6 +257,7 @@ func (p *parser) endResult(payload []byte) []byte {
 			r.Info, r.Changes = nil, nil
 			return p.packet(append(payload[:0], wire.AppendError(nil, 1, *r.Failure)[wire.HeaderSize:]...))
 		}
+		r.Status &^= implied
 		payload = r.Append(payload[:0])
 	}
 	if p.capture != nil {
@@ -253,7 +265,7 @@ func (p *parser) endResult(payload []byte) []byte {
 	}
 	r.Info, r.Changes = nil, nil // drop these references, so that an idle session does not keep the read buffer alive
 	p.stage = stageFirst
-	if r.Status&wire.StatusMoreResults == 0 {
+	if (r.Status|implied)&wire.StatusMoreResults == 0 {
 		p.finish(0)
 	}
 	return payload
