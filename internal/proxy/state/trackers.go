@@ -251,7 +251,8 @@ func (c *Command) NeedsTracking() bool {
 	case !t.enabled, code == wire.ComStmtPrepare:
 		return true
 	}
-	return len(c.Analysis.Statements) > 0 && (!c.NeedsThisServer() || c.runsPrograms())
+	const unrestorable = statement.ReadsDiagnostics | statement.ReadsRowCount // losing these would end the session
+	return len(c.Analysis.Statements) > 0 && (!c.NeedsThisServer() || (c.runsPrograms() && c.Analysis.Effects&unrestorable == 0))
 }
 
 // Track enables the session trackers. It also reads the variables that affect parsing, such as
