@@ -107,6 +107,7 @@ func (d *dispatcher) submit(packet []byte) bool {
 		d.acquire()
 		draining := s.drainer.migrates()
 		s.mu.Unlock()
+		s.beginCompressedResponse()
 		if len(packet) > chunkSize { // a packet this large already has its own buffer, so it need not be copied
 			d.packet = packet
 		} else {

@@ -190,9 +190,11 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 		return nil, ok
 	case phase < protocol.PhaseAuth, phase == protocol.PhaseAuth && packet[3] != 0:
 		s.mu.Unlock()
+		s.continueCompressedExchange()
 		return in.login(packet, rest)
 	case s.conversation.Continue(packet):
 		s.mu.Unlock()
+		s.continueCompressedExchange()
 		_, _ = server.Write(packet) // a failure is detected by the next read from the server
 		return rest, true
 	}

@@ -291,6 +291,7 @@ func (s *session) end() {
 	last, returns := s.lastPacket(nil), s.drainer.returnsCommands()
 	if len(last) > 0 && s.migration.interrupted == nil && !s.conversation.ClientBusy() {
 		last[3] += skipped
+		s.numberCompressedError()
 	}
 	s.mu.Unlock()
 	s.port.stats.ended(why.kind)

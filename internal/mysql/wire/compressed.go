@@ -21,7 +21,8 @@ import (
 //	length of the data u24 | sequence number u8 | uncompressed length u24 | data
 //
 // Packets may begin and end anywhere in that stream. An uncompressed length of 0 means that the
-// data is not compressed. Both directions share one counter for sequence numbers.
+// data is not compressed. The numbers of a response's chunks continue those of the command;
+// see AnswerLastChunk.
 //
 // One goroutine may read while others write.
 type Compressed struct {
@@ -34,7 +35,8 @@ type Compressed struct {
 	writing     sync.Mutex
 	compressing bool // outgoing data is compressed
 
-	sequence atomic.Uint32 // sequence number of the last chunk in either direction
+	received atomic.Uint32 // sequence number of the last chunk that was read
+	sequence atomic.Uint32 // the next chunk that is written has this sequence number plus 1
 	in       *bufio.Reader // nil until compressed data arrives
 	chunk    io.Reader     // the rest of the current chunk; nil between chunks
 	release  func()        // returns the decompressor to its pool
@@ -68,6 +70,15 @@ func (c *Compressed) LoggedIn() {
 		c.loginEnding.Store(true)
 	}
 }
+
+// AnswerLastChunk numbers the following writes as the response to the last chunk that was read.
+// Reading alone does not change the numbering, because a client can send its next command before it
+// has received the previous response.
+func (c *Compressed) AnswerLastChunk() { c.sequence.Store(c.received.Load()) }
+
+// AnswerNextChunk numbers the following writes as the response to a command of one chunk that has
+// not been read yet.
+func (c *Compressed) AnswerNextChunk() { c.sequence.Store(0) }
 
 // CloseWrite shuts down the writing side of the connection.
 func (c *Compressed) CloseWrite() error {
@@ -120,7 +131,7 @@ func (c *Compressed) begin() error {
 		return err
 	}
 	size, unpacked := int64(PayloadLen(h)), int64(PayloadLen(h[4:]))
-	c.sequence.Store(uint32(h[3]))
+	c.received.Store(uint32(h[3]))
 	_, _ = c.in.Discard(compressedHeader) // cannot fail after Peek
 	data := io.LimitReader(c.in, size)
 	if unpacked == 0 {
