@@ -107,10 +107,10 @@ func TestGrantsMatchStockServer(t *testing.T) {
 			statement string
 			warns     bool
 		}{
-			{"CREATE USER 'app'@'localhost'", false},
-			{"RENAME USER app@localhost TO app@'10.1.%'", false},
-			{"RENAME USER app@'10.1.%' TO app@'db.example.com'", true},
-			{"CREATE USER app@'fe80::%'", false},
+			{"CREATE USER 'web'@'localhost'", false},
+			{"RENAME USER web@localhost TO web@'10.1.%'", false},
+			{"RENAME USER web@'10.1.%' TO web@'db.example.com'", true},
+			{"CREATE USER web@'fe80::%'", false},
 		} {
 			got := fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, step.statement+"; SHOW WARNINGS", "--ssl-mode=DISABLED")
 			if strings.Contains(got, "matches no client") != step.warns {
