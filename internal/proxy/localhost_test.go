@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"context"
+	"net"
 	"net/netip"
 	"testing"
 
@@ -57,6 +58,26 @@ func TestClientBehindHeaderNeverBecomesLocalhost(t *testing.T) {
 	if switchesToLocalhost(t, &testClient{tb: t, conn: dial(t, localhostNode(t).rw)}, header.AppendHop(nil, hopSecret, hop)) {
 		t.Error("the client of another member became localhost")
 	}
+}
+
+// The client connects to the loopback port, but from another address of this machine.
+func TestClientWithOtherAddressNeverBecomesLocalhost(t *testing.T) {
+	addresses, _ := net.InterfaceAddrs()
+	for _, a := range addresses {
+		if own, ok := a.(*net.IPNet); ok && own.IP.To4() != nil && !own.IP.IsLoopback() {
+			dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: own.IP}}
+			conn, err := dialer.DialContext(t.Context(), "tcp", localhostNode(t).rw)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { _ = conn.Close() })
+			if switchesToLocalhost(t, &testClient{tb: t, conn: conn}, nil) {
+				t.Errorf("the client at %s became localhost", own.IP)
+			}
+			return
+		}
+	}
+	t.Skip("this machine has only loopback addresses")
 }
 
 func TestLocalhostSessionCannotChangeToReservedUser(t *testing.T) {

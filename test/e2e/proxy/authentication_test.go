@@ -46,10 +46,11 @@ func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	checkSharedCA(t, ctx, c, "at first")
 	for _, n := range c.Nodes {
 		for _, addr := range []string{n.RW, n.RO} {
-			for _, user := range []string{"far", "inside"} {
-				if out, err := login(ctx, c, addr, user, "SELECT USER()"); err == nil {
-					t.Errorf("%s could log in at %s: %q", user, addr, out)
-				}
+			if out, err := login(ctx, c, addr, "far", "SELECT USER()"); err == nil {
+				t.Errorf("far could log in at %s: %q", addr, out)
+			}
+			if out, err := login(ctx, c, addr, "inside", "SELECT USER()"); err != nil || out != "inside@localhost" {
+				t.Errorf("inside at %s: %q, %v", addr, out, err)
 			}
 			if out, err := login(ctx, c, addr, "safe", "SELECT 1", "--ssl-mode=DISABLED", "--get-server-public-key"); err == nil {
 				t.Errorf("an account that requires TLS could log in without TLS at %s: %q", addr, out)
