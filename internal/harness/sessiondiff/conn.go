@@ -39,7 +39,8 @@ type conn struct {
 	key      int
 	socket   net.Conn
 	in       *bufio.Reader
-	sequence byte
+	chunks   *chunkReader // set when compression has begun
+	sequence byte         // of the next packet, or with compression of the next chunk
 	nonce    []byte
 	prepared map[int]*prepared
 }
@@ -68,24 +69,34 @@ func (c *conn) close() {
 func (c *conn) write(payload []byte) {
 	_ = c.socket.SetDeadline(time.Now().Add(responseTimeout))
 	header := le.AppendUint32(nil, uint32(len(payload))|uint32(c.sequence)<<24)
-	_, _ = c.socket.Write(append(header, payload...))
+	packet := slices.Concat(header, payload)
+	if c.chunks != nil {
+		packet = c.chunk(packet)
+	}
+	_, _ = c.socket.Write(packet)
 	c.sequence++
 }
 
 // read returns a nonempty packet, or a *serverError for an ERR packet.
 func (c *conn) read() ([]byte, error) {
+	var in io.Reader = c.in
+	if c.chunks != nil {
+		in = c.chunks
+	}
 	var header [4]byte
-	if _, err := io.ReadFull(c.in, header[:]); err != nil {
+	if _, err := io.ReadFull(in, header[:]); err != nil {
 		return nil, err
 	}
 	p := make([]byte, le.Uint32(header[:])&0xffffff)
-	if _, err := io.ReadFull(c.in, p); err != nil {
+	if _, err := io.ReadFull(in, p); err != nil {
 		return nil, err
 	}
-	if header[3] != c.sequence || len(p) == 0 {
+	if len(p) == 0 || (c.chunks == nil && header[3] != c.sequence) {
 		return nil, fmt.Errorf("%w: packet %.80q has sequence number %d, want %d", errProtocol, p, header[3], c.sequence)
 	}
-	c.sequence++
+	if c.chunks == nil {
+		c.sequence++
+	}
 	if p[0] == 0xff && len(p) >= 9 {
 		return nil, &serverError{code: le.Uint16(p[1:]), state: string(p[4:9]), message: string(p[9:])}
 	}
@@ -117,7 +128,11 @@ func (c *conn) handshake(login command) error {
 	if c.has(capSchema) {
 		out = append(out, login.text+"\x00"...)
 	}
-	c.write(append(out, authPlugin...))
+	out = append(out, authPlugin...)
+	if c.has(capZstd) {
+		out = append(out, zstdLevel)
+	}
+	c.write(out)
 	return nil
 }
 

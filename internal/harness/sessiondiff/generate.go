@@ -12,10 +12,25 @@ var (
 	keyword       = regexp.MustCompile(`\b[A-Z_]{2,}\b`)
 )
 
+// Extended is a bit of a seed. With it, the session also calls generated stored programs, and more
+// of its capabilities vary. The seeds without it keep their sessions, because some have found bugs
+// and serve as regression tests.
+const Extended = 1 << 41
+
+// port is the kind of client port that a session is generated for.
+type port int
+
+const (
+	readWritePort port = iota
+	splittingPort
+	readOnlyPort
+)
+
 type generator struct {
 	*rand.Rand
 	Session
 	skip     *regexp.Regexp
+	port     port
 	favorite topic
 	prepared []command
 
@@ -28,33 +43,24 @@ func (g *generator) percent(p int) bool { return g.IntN(100) < p }
 
 // Generate returns the session that a seed determines. If the skip pattern is not nil, the session
 // omits every statement, capability and protocol command that matches the pattern.
-func Generate(seed uint64, skip *regexp.Regexp) Session { return generate(seed, skip, false) }
+func Generate(seed uint64, skip *regexp.Regexp) Session { return generate(seed, skip, readWritePort) }
 
-func generate(seed uint64, skip *regexp.Regexp, reader bool) Session {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0x5e55)), skip: skip}
+func generate(seed uint64, skip *regexp.Regexp, port port) Session {
+	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0x5e55)), skip: skip, port: port}
 	g.seed = seed
 	g.node = pick(g, 0, 1, 1, 2, 2)
 	g.favorite = pick(g, topics...)
-	for _, c := range capabilities {
-		if g.percent(c.percent) && !g.skips(c.name) {
-			g.caps |= c.flag
-		}
+	g.chooseCapabilities(capabilities)
+	if seed&Extended != 0 {
+		g.chooseCapabilities(extendedCapabilities)
+	} else {
+		g.caps |= capMultiResults | capPSMultiResults
 	}
 	g.commands = []command{{op: comConnect, user: pick(g, "sd_one", "sd_two"), text: "sd"}}
 	if g.percent(60) {
 		g.add(g.statement(g.favorite.templates[0]))
 	}
-	length := 8 + g.IntN(7)
-	if reader {
-		length += 6
-	}
-	for len(g.commands) <= length {
-		if reader && g.percent(55) {
-			g.readerStep()
-		} else {
-			g.step()
-		}
-	}
+	g.addSteps()
 	g.commands = append(g.commands, query(stateProbe))
 	first := 1 + g.IntN(len(g.commands)-1)
 	g.positions = [2]position{{first, g.percent(55)}, {first + g.IntN(len(g.commands)-first), g.percent(55)}}
@@ -65,6 +71,34 @@ func generate(seed uint64, skip *regexp.Regexp, reader bool) Session {
 		}
 	}
 	return g.Session
+}
+
+func (g *generator) chooseCapabilities(from []capability) {
+	for _, c := range from {
+		if g.percent(c.percent) && !g.skips(c.name) {
+			g.caps |= c.flag
+		}
+	}
+}
+
+// addSteps adds the main part of the session.
+func (g *generator) addSteps() {
+	reader := g.port != readWritePort
+	length := 8 + g.IntN(7)
+	if reader {
+		length += 6
+	}
+	for len(g.commands) <= length {
+		switch before := len(g.commands); {
+		case g.seed&Extended != 0 && g.percent(15):
+			g.programStep()
+			length += len(g.commands) - before // calls do not displace other statements
+		case reader && g.percent(55):
+			g.readerStep()
+		default:
+			g.step()
+		}
+	}
 }
 
 // canPipeline reports whether the second command can be sent before the response to the first has
@@ -92,7 +126,7 @@ func (g *generator) step() {
 	case n >= 92:
 		g.add(g.connectionCommand())
 	case n >= 84 && (g.caps&capMultiStatements != 0 || n == 84):
-		g.add(g.multiStatement())
+		g.add(g.multiStatement(g.template()))
 	case n >= 79 && n < 84:
 		for _, t := range []string{"{BEGIN|BEGIN|SET autocommit = 0}", pick(g, writes...), "COMMIT"} {
 			g.add(g.statement(t))
@@ -161,8 +195,9 @@ func (g *generator) use(p command) {
 	}
 }
 
-func (g *generator) multiStatement() command {
-	c := g.statement(g.template())
+// multiStatement returns a query of several statements, of which the first has the given template.
+func (g *generator) multiStatement(first string) command {
+	c := g.statement(first)
 	for range 1 + g.IntN(2) {
 		next := g.statement(g.template())
 		separator := pick(g, ";", "; ", " ;\n")
@@ -192,7 +227,7 @@ func mayHideWhere(text string) bool {
 }
 
 func (g *generator) statement(template string) command {
-	text := g.withoutGapLock(g.expand(template))
+	text := g.withoutGapLock(g.withoutWrite(g.expand(template)))
 	if g.skips(text) {
 		text = "DO 0"
 	}
@@ -218,7 +253,7 @@ func (g *generator) statement(template string) command {
 // SERIALIZABLE, these queries would take gap locks that block the inserts of other sessions.
 var scansGaps = regexp.MustCompile(`FROM sd\.[ag] `)
 
-var appends = regexp.MustCompile(`sd\.[ag] | a SET|\.a\(|draw`)
+var appends = regexp.MustCompile(`sd\.[ag] | a SET|\.a\(|draw|writer_`)
 
 // withoutGapLock returns the given statement, or a substitute if the statement would take a gap
 // lock at the end of a shared table. Such a lock would block all other sessions. There are two

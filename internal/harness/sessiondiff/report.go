@@ -123,7 +123,7 @@ func (r *Result) Describe() string {
 	var b strings.Builder
 	s, d := r.session, r.difference
 	fmt.Fprintf(&b, "%s\nvia %s, $s=%d,", r.heading(), []string{"master", "follower 1", "follower 2"}[s.node], r.key)
-	for _, c := range capabilities {
+	for _, c := range slices.Concat(capabilities, extendedCapabilities) {
 		if s.caps&c.flag != 0 {
 			b.WriteString(" " + c.name)
 		}

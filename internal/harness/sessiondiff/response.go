@@ -15,6 +15,7 @@ const (
 	statusIndexUsage    = 0x0030
 	statusCursorExists  = 0x0040
 	statusSlow          = 0x0800
+	statusOutParameters = 0x1000
 	statusStateChanged  = 0x4000
 )
 
@@ -109,7 +110,7 @@ func (c *conn) receive(cmd command) response {
 		r.rows(cmd.op)
 	default:
 		for more := true; more && r.err == nil; {
-			more = r.result(cmd.op)&statusMoreResults != 0
+			more = r.result(cmd)&statusMoreResults != 0
 		}
 	}
 	if r.err == nil && (cmd.op == comReset || cmd.op == comChangeUser) {
@@ -149,6 +150,9 @@ func (r *reader) login(cmd command) {
 	var p []byte
 	p, r.err = r.conn.authenticate()
 	r.terminator(p)
+	if cmd.op == comConnect && r.err == nil && r.conn.has(capZlib|capZstd) {
+		r.conn.chunks = &chunkReader{conn: r.conn}
+	}
 }
 
 // terminator records an OK or EOF packet and returns its status flags.
@@ -157,7 +161,10 @@ func (r *reader) terminator(raw []byte) uint64 {
 	if d.fixed(1) == 0xfe {
 		p.kind = "EOF"
 	}
-	if p.kind == "EOF" && !r.conn.has(capDeprecateEOF) {
+	// If a handler in a procedure catches an error within a result, the server ends that result with
+	// a classic EOF packet even for a client with DEPRECATE_EOF.
+	if p.kind == "EOF" && (!r.conn.has(capDeprecateEOF) || len(raw) == 5) {
+		p.text = "classic"
 		p.warnings, p.status = d.fixed(2), d.fixed(2)
 		r.add(p, d)
 		return p.status
@@ -189,7 +196,7 @@ func trackerSet(raw []byte) string {
 	return strings.Join(slices.Compact(items), " ")
 }
 
-func (r *reader) result(op opcode) (status uint64) {
+func (r *reader) result(cmd command) (status uint64) {
 	p := r.next()
 	if p == nil || p[0] == 0 || p[0] == 0xfe {
 		return r.terminator(p)
@@ -198,10 +205,13 @@ func (r *reader) result(op opcode) (status uint64) {
 	count := d.integer()
 	metadata := !r.conn.has(capOptionalMetadata) || d.fixed(1) != 0
 	r.add(packet{kind: "header", text: fmt.Sprint("columns=", count, " metadata=", metadata)}, d)
-	if status := r.columns(count, metadata); status&statusCursorExists != 0 {
-		return status
+	switch status := r.columns(count, metadata); {
+	case status&statusOutParameters != 0: // the OK packet follows, although the last EOF packet does not say so
+		return r.rows(cmd.op) | statusMoreResults
+	case cmd.cursor && status&(statusCursorExists|statusMoreResults) == statusCursorExists:
+		return status // in other cases, the flag comes from the cursor of a stored program
 	}
-	return r.rows(op)
+	return r.rows(cmd.op)
 }
 
 func (r *reader) columns(count uint64, metadata bool) (status uint64) {

@@ -31,7 +31,8 @@ type Target struct {
 	Endpoints func(context.Context) ([]Endpoint, error)
 }
 
-// Tester runs batches of sessions, one batch at a time.
+// Tester runs batches of sessions. It records one batch at a time and checks one batch at a time,
+// but Check may run concurrently with Record.
 type Tester struct {
 	Target  Target
 	Oracle  Oracle
@@ -42,7 +43,7 @@ type Tester struct {
 // objects that match the skip pattern.
 func (t *Tester) Setup(ctx context.Context, skip *regexp.Regexp) error {
 	optional := regexp.MustCompile(`^CREATE (FUNCTION|VIEW|TRIGGER)`)
-	for _, s := range slices.Concat(schema, readerSchema) {
+	for _, s := range slices.Concat(schema, readerSchema, programSchema()) {
 		if skip != nil && optional.MatchString(s) && skip.MatchString(s) {
 			continue
 		}
@@ -76,23 +77,31 @@ type Result struct {
 	difference *difference
 }
 
-// Run runs the sessions concurrently while it injects at most two faults, and then checks the
-// sessions against the stock server.
+// Run records a batch of sessions and checks it.
 func (t *Tester) Run(ctx context.Context, sessions []Session, faults []Fault) ([]*Result, error) {
-	results, err := t.record(ctx, sessions, faults)
+	results, err := t.Record(ctx, sessions, faults)
 	if err != nil {
 		return nil, err
 	}
-	return results, t.Oracle.checkAll(ctx, results)
+	return results, t.Check(ctx, results)
 }
 
-func (t *Tester) record(ctx context.Context, sessions []Session, faults []Fault) ([]*Result, error) {
+// Check replays a recorded batch on the stock server, and stores the differences in the results.
+func (t *Tester) Check(ctx context.Context, results []*Result) error {
+	if err := execAll(ctx, t.Oracle.DB, initialRows(results[0].key, results[len(results)-1].key)); err != nil {
+		return err
+	}
+	return t.Oracle.checkAll(ctx, results)
+}
+
+// Record runs the sessions concurrently on the target while it injects at most two faults.
+func (t *Tester) Record(ctx context.Context, sessions []Session, faults []Fault) ([]*Result, error) {
 	if len(faults) > len(Session{}.positions) {
 		return nil, errors.New("run sessions: more than two faults")
 	}
 	first := t.lastKey + 1
 	t.lastKey += len(sessions)
-	if err := t.execOnBoth(ctx, initialRows(first, t.lastKey)); err != nil {
+	if err := execAll(ctx, t.Target.DB, initialRows(first, t.lastKey)); err != nil {
 		return nil, err
 	}
 	endpoints, err := t.Target.Endpoints(ctx)

@@ -16,28 +16,43 @@ import (
 const (
 	capFoundRows        = 1 << 1
 	capSchema           = 1 << 3
+	capZlib             = 1 << 5
+	capIgnoreSpace      = 1 << 8
+	capInteractive      = 1 << 10
 	capTLS              = 1 << 11
 	capMultiStatements  = 1 << 16
+	capMultiResults     = 1 << 17
+	capPSMultiResults   = 1 << 18
 	capSessionTrack     = 1 << 23
 	capDeprecateEOF     = 1 << 24
 	capOptionalMetadata = 1 << 25
+	capZstd             = 1 << 26
 	capQueryAttributes  = 1 << 27
 
 	// capAlways holds the capabilities that every session has: LONG_PASSWORD, LONG_FLAG,
-	// PROTOCOL_41, TRANSACTIONS, SECURE_CONNECTION, MULTI_RESULTS, PS_MULTI_RESULTS and
-	// PLUGIN_AUTH.
-	capAlways = 1 | 1<<2 | 1<<9 | 1<<13 | 1<<15 | 1<<17 | 1<<18 | 1<<19
+	// PROTOCOL_41, TRANSACTIONS, SECURE_CONNECTION and PLUGIN_AUTH.
+	capAlways = 1 | 1<<2 | 1<<9 | 1<<13 | 1<<15 | 1<<19
 )
 
-var capabilities = []struct {
+type capability struct {
 	flag    uint32
 	name    string
 	percent int // percentage of the sessions that have this capability
-}{
+}
+
+var capabilities = []capability{
 	{capFoundRows, "FOUND_ROWS", 40}, {capSchema, "CONNECT_WITH_DB", 85}, {capTLS, "SSL", 10},
 	{capMultiStatements, "MULTI_STATEMENTS", 60}, {capSessionTrack, "SESSION_TRACK", 50},
 	{capDeprecateEOF, "DEPRECATE_EOF", 50}, {capOptionalMetadata, "OPTIONAL_RESULTSET_METADATA", 25},
 	{capQueryAttributes, "QUERY_ATTRIBUTES", 35},
+}
+
+// extendedCapabilities vary only in the sessions of seeds with the bit Extended. Other sessions have
+// MULTI_RESULTS and PS_MULTI_RESULTS, and none of the rest.
+var extendedCapabilities = []capability{
+	{capMultiResults, "MULTI_RESULTS", 90}, {capPSMultiResults, "PS_MULTI_RESULTS", 75},
+	{capZlib, "COMPRESS", 12}, {capZstd, "ZSTD_COMPRESSION", 12},
+	{capIgnoreSpace, "IGNORE_SPACE", 15}, {capInteractive, "INTERACTIVE", 15},
 }
 
 // opcode is the first byte of a command packet. The login is represented by COM_CONNECT.

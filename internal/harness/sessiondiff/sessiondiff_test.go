@@ -28,7 +28,7 @@ func pause(planned bool) []Fault {
 }
 
 func script(statements ...string) Session {
-	s := Session{caps: capSchema | capSessionTrack, commands: []command{{op: comConnect, user: "sd_one", text: "sd"}}}
+	s := Session{caps: capSchema | capSessionTrack | capMultiResults, commands: []command{{op: comConnect, user: "sd_one", text: "sd"}}}
 	s.positions[0].command = 1
 	for _, text := range statements {
 		s.commands = append(s.commands, query(text))
@@ -56,7 +56,7 @@ func testNoDifferences(t *testing.T, tester *Tester) {
 	for range *batches {
 		sessions := make([]Session, 500)
 		for i := range sessions {
-			sessions[i] = generate(seed+uint64(report.Sessions+i), nil, i%3 == 0)
+			sessions[i] = generate(Extended|(seed+uint64(report.Sessions+i)), nil, port(i%3))
 		}
 		results, err := tester.Run(t.Context(), sessions, pause(true))
 		must(t, err)
@@ -137,12 +137,11 @@ var verdicts = []struct {
 
 func testVerdicts(t *testing.T, tester *Tester) {
 	for i, v := range verdicts {
-		results, err := tester.record(t.Context(), []Session{v.session}, pause(v.planned))
+		results, err := tester.Record(t.Context(), []Session{v.session}, pause(v.planned))
 		must(t, err)
 		v.falsify(results[0])
-		d, err := tester.Oracle.check(t.Context(), results[0])
-		must(t, err)
-		if cmp.Or(d, &difference{}).kind != v.kind {
+		must(t, tester.Check(t.Context(), results))
+		if d := results[0].difference; cmp.Or(d, &difference{}).kind != v.kind {
 			t.Errorf("case %d, %v: got %+v, want %q", i, v.session.commands, d, v.kind)
 		}
 	}

@@ -8,7 +8,9 @@ import "regexp"
 
 // GenerateReader returns a session for the splitting port. It works like Generate, but about half
 // of the statements are queries on tables.
-func GenerateReader(seed uint64, skip *regexp.Regexp) Session { return generate(seed, skip, true) }
+func GenerateReader(seed uint64, skip *regexp.Regexp) Session {
+	return generate(seed, skip, splittingPort)
+}
 
 // readerStep adds a query to the session. It often adds related statements too, such as a write
 // before the query. Those statements reveal whether a follower returns a different result than the

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -59,6 +60,7 @@ drain = %q
 var (
 	sessionCount  = flag.Int("sessions", fixture.Size(600, 1200), "number of sessions in TestSessionsMatchStockServer")
 	splitCount    = flag.Int("split-sessions", fixture.Size(300, 600), "number of sessions on the splitting port")
+	readOnlyCount = flag.Int("read-only-sessions", fixture.Size(150, 600), "number of sessions on the read-only port")
 	sessionBatch  = flag.Int("sessions-batch", fixture.Size(150, 300), "concurrent sessions per fault")
 	sessionSeed   = flag.Uint64("sessions-seed", 0, "seed of the first session; the others follow consecutively")
 	sessionOnly   = flag.Uint64("sessions-only", 0, "run only 32 copies of the session with this seed")
@@ -71,7 +73,7 @@ var (
 )
 
 // TestSessionsMatchStockServer compares a cluster with a stock MySQL server. It covers application
-// sessions on the read-write and splitting ports, and account statements.
+// sessions on all three client ports, and account statements.
 func TestSessionsMatchStockServer(t *testing.T) {
 	c := fixture.Start(t, drill.Options{Split: true, Extra: fmt.Sprintf(sessionLimits, fixture.Size("2s", "5s"), *sessionDrain)})
 	oracle := fixture.Engine
@@ -82,13 +84,19 @@ func TestSessionsMatchStockServer(t *testing.T) {
 	tester, skip := sessionTester(t, c, stock)
 	t.Run("splitting_rules", func(t *testing.T) { checkSplittingRules(t, c) })
 	t.Run("applications", func(t *testing.T) {
-		compareSessions(t, c, tester, *sessionCount, sessionRegressions, func(seed uint64) sessiondiff.Session { return sessiondiff.Generate(seed, skip) })
+		generate := func(seed uint64) sessiondiff.Session { return sessiondiff.Generate(seed, skip) }
+		compareSessions(t, tester, sessionPlans(t, c, *sessionFaults), *sessionCount, sessionRegressions, generate)
 	})
 	t.Run("splitting_port", func(t *testing.T) {
 		tester.Target = sessionTarget(t, c, func(n *drill.Node) string { return n.Split })
 		generate := func(seed uint64) sessiondiff.Session { return sessiondiff.GenerateReader(seed, skip) }
 		requireFollowerReads(t, c, tester, generate)
-		compareSessions(t, c, tester, *splitCount, splitRegressions, generate)
+		compareSessions(t, tester, sessionPlans(t, c, *sessionFaults), *splitCount, splitRegressions, generate)
+	})
+	t.Run("read_only_port", func(t *testing.T) { // without faults, because these sessions do not migrate
+		tester.Target = readOnlyTarget(t, c)
+		generate := func(seed uint64) sessiondiff.Session { return sessiondiff.GenerateReadOnly(seed, skip) }
+		compareSessions(t, tester, sessionPlans(t, c, "none"), *readOnlyCount, nil, generate)
 	})
 	t.Run("accounts_at_localhost", func(t *testing.T) { checkLocalhostAccount(t, c) })
 	t.Run("accounts", func(t *testing.T) { compareAccounts(t, c, stock) })
@@ -103,8 +111,8 @@ func sessionTester(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) (*se
 		*sessionSkip = cmp.Or(*sessionSkip, "CHANGE_USER")
 	}
 	skip, err := regexp.Compile(cmp.Or(*sessionSkip, "^$"))
-	if err != nil || *sessionBatch < 1 || *sessionCount < 1 || *splitCount < 1 {
-		t.Fatalf("-sessions, -split-sessions and -sessions-batch must be positive, and -sessions-skip valid (%v)", err)
+	if err != nil || *sessionBatch < 1 || *sessionCount < 1 || *splitCount < 1 || *readOnlyCount < 1 {
+		t.Fatalf("-sessions, -split-sessions, -read-only-sessions and -sessions-batch must be positive, and -sessions-skip valid (%v)", err)
 	}
 	tester := &sessiondiff.Tester{
 		Target: sessionTarget(t, c, readWritePort),
@@ -118,11 +126,11 @@ func sessionTester(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) (*se
 
 // compareSessions runs client sessions across switchovers and kills. Each client must see either
 // the result that a stock server returns, or an error that correctly describes the outcome.
-func compareSessions(t *testing.T, c *drill.Cluster, tester *sessiondiff.Tester, count int, regressions map[string][]uint64,
+func compareSessions(t *testing.T, tester *sessiondiff.Tester, plans [][]sessiondiff.Fault, count int, regressions map[string][]uint64,
 	generate func(seed uint64) sessiondiff.Session,
 ) {
-	plans := sessionPlans(t, c, *sessionFaults)
 	var report sessiondiff.Report
+	var checking sync.WaitGroup // a batch is checked while the next one waits for its faults
 	for i, seeds := range slices.Collect(slices.Chunk(sessionSeeds(t, count), *sessionBatch)) {
 		plan := plans[i%len(plans)]
 		if len(plan) > 0 && *sessionOnly == 0 {
@@ -133,17 +141,29 @@ func compareSessions(t *testing.T, c *drill.Cluster, tester *sessiondiff.Tester,
 			sessions = append(sessions, generate(seed))
 		}
 		began := time.Now()
-		results, err := tester.Run(fixture.Timeout(t, 8*time.Minute), sessions, plan)
+		results, err := tester.Record(fixture.Timeout(t, 8*time.Minute), sessions, plan)
 		if err != nil {
 			t.Error(err)
 			break
 		}
-		for _, f := range report.Add(results) {
-			t.Log(f.Summary())
-		}
-		t.Logf("%d sessions, %d differences; the batch took %.1f s", report.Sessions, report.Differences, time.Since(began).Seconds())
+		t.Logf("a batch of %d sessions took %.1f s", len(sessions), time.Since(began).Seconds())
+		checking.Wait()
+		checking.Go(func() { checkSessions(t, tester, results, &report) })
 	}
+	checking.Wait()
 	reportSessions(t, tester, &report)
+}
+
+// checkSessions compares a batch with the stock server, and adds it to the report.
+func checkSessions(t *testing.T, tester *sessiondiff.Tester, results []*sessiondiff.Result, report *sessiondiff.Report) {
+	if err := tester.Check(fixture.Timeout(t, 8*time.Minute), results); err != nil {
+		t.Error(err)
+		return
+	}
+	for _, f := range report.Add(results) {
+		t.Log(f.Summary())
+	}
+	t.Logf("%d sessions, %d differences", report.Sessions, report.Differences)
 }
 
 func sessionSeeds(t *testing.T, count int) []uint64 {
@@ -154,6 +174,7 @@ func sessionSeeds(t *testing.T, count int) []uint64 {
 	if *sessionSeed == 0 {
 		seeds[0] = testenv.Seed(t, 1)
 	}
+	seeds[0] |= sessiondiff.Extended
 	for len(seeds) < count {
 		seeds = append(seeds, seeds[0]+uint64(len(seeds)))
 	}
@@ -193,6 +214,37 @@ func sessionTarget(t *testing.T, c *drill.Cluster, port func(*drill.Node) string
 		return all, err
 	}
 	return sessiondiff.Target{DB: db, Endpoints: endpoints}
+}
+
+// readOnlyTarget returns the read-only ports as a target. Its function Endpoints also waits until
+// every node has the initial rows of the batch.
+func readOnlyTarget(t *testing.T, c *drill.Cluster) sessiondiff.Target {
+	target := sessionTarget(t, c, func(n *drill.Node) string { return n.RO })
+	endpoints := target.Endpoints
+	target.Endpoints = func(ctx context.Context) ([]sessiondiff.Endpoint, error) {
+		for _, n := range c.Nodes {
+			if err := readFresh(ctx, c, n); err != nil {
+				return nil, err
+			}
+		}
+		return endpoints(ctx)
+	}
+	return target
+}
+
+// readFresh returns when a node has applied all acknowledged writes.
+func readFresh(ctx context.Context, c *drill.Cluster, n *drill.Node) error {
+	db, err := c.Open(n.RO, "")
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	db.SetMaxOpenConns(1)
+	if _, err := db.ExecContext(ctx, "SET @phxsql_reads = 'fresh'"); err != nil {
+		return err
+	}
+	_, err = db.ExecContext(ctx, "SELECT COUNT(*) FROM sd.ro")
+	return err
 }
 
 // quietOracle is the testing.TB for the stock MySQL server that provides the expected results. Its

@@ -65,6 +65,12 @@ func requireFollowerReads(t *testing.T, c *drill.Cluster, tester *sessiondiff.Te
 	for seed := range uint64(200) {
 		sessions = append(sessions, generate(1<<40+seed))
 	}
+	// Without faults the endpoints do not change, so the batches need not wait for a health check.
+	target := tester.Target
+	defer func() { tester.Target = target }()
+	endpoints, err := target.Endpoints(t.Context())
+	fixture.NoError(t, err)
+	tester.Target.Endpoints = func(context.Context) ([]sessiondiff.Endpoint, error) { return endpoints, nil }
 	masterBefore, followersBefore := all.count(t, serverSorts)
 	var report sessiondiff.Report
 	for batch := range slices.Chunk(sessions, 4) {
