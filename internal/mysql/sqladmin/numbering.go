@@ -137,7 +137,7 @@ func (h *TableHold) Failed() bool { return h.ended() && h.err != nil }
 // Close releases the lock, and aborts any statement that the session is still executing.
 func (h *TableHold) Close() {
 	_ = (&Sessions{h.Client}).EndAll(context.Background(), []uint64{h.connection}) // if KILL fails, closing the socket ends the session
-	h.Close()
+	h.Holder.Close()
 }
 
 func (h *TableHold) name() table.Name { return table.Name{Schema: h.Schema, Name: h.Table} }
