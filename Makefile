@@ -18,7 +18,7 @@ SNAPSHOT_SCHEDULES ?= 1000000
 SNAPSHOT_FAULTS    ?= 100
 DRIVERS_FLAGS ?=
 SESSIONS      ?= 100000
-SESSION_PORTS ?= applications|splitting_port
+SESSION_PORTS ?= applications|splitting_port|read_only_port
 SESSION_FLAGS ?=
 ACCOUNTS      ?= 10000
 ACCOUNT_FLAGS ?=
@@ -31,6 +31,7 @@ PREVIOUS      ?=
 EXTRA_PACKAGES ?=
 MIXED_TESTS   ?= DuringUpgrade
 SUITE_TESTS   ?= ^main[.]
+REPLAY_TESTS  ?= ^main[.](sp|sp-(bugs|dynamic|error|prelocking|vars)|sp_trans|signal|get_diagnostics|ps|ps_(1general|3innodb|10nestset|11bugs|ddl1)|multi_statement)$$
 BENCH_FLAGS   ?=
 BACKUP_SIZE   ?= 1GiB
 FAILOVER_ROWS ?= 2000000
@@ -215,8 +216,8 @@ test-connecting: ## the examples of the page Connecting while nodes fail; needs 
 	$(GO_ENV) $(GO) test ./test/drivers -count=1 -v -timeout 40m -connecting -connector-j '$(CONNECTOR_J)' -connector-python '$(CONNECTOR_PYTHON)' $(TEST_FLAGS)
 
 test-sessions: ## compare SESSIONS generated sessions on each of SESSION_PORTS with a stock server across switchovers and kills
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 4h -run 'TestSessionsMatchStockServer/$(SESSION_PORTS)' \
-	  -sessions $(SESSIONS) -split-sessions $(SESSIONS) -sessions-batch 1000 $(SESSION_FLAGS)
+	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 4h -run 'TestSessionsMatchStockServer/($(SESSION_PORTS))' \
+	  -sessions $(SESSIONS) -split-sessions $(SESSIONS) -read-only-sessions $(SESSIONS) -sessions-batch 1000 $(SESSION_FLAGS)
 
 test-accounts: ## compare ACCOUNTS sequences of account statements with a stock server across switchovers and kills
 	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 3h -run TestSessionsMatchStockServer/accounts -accounts $(ACCOUNTS) -accounts-batch 100 $(ACCOUNT_FLAGS)
@@ -312,6 +313,9 @@ test-compat: ## drivers' own tests and WordPress, compared with a single server;
 
 mysql-suite: ## SUITE_TESTS of MySQL's regression suite, compared with a single server; resumes
 	$(GO) test ./test/e2e/proxy -count=1 -v -timeout 6h -run 'TestMySQLSuite$$' -mysql-suite '$(SUITE_TESTS)' -mysql-suite-dir $(CURDIR)/.mysql-suite
+
+mysql-suite-drivers: ## the statements of REPLAY_TESTS through PHP's mysqli and PyMySQL, compared with a single server
+	$(GO) test ./test/e2e/proxy -count=1 -v -timeout 2h -run TestMySQLSuiteThroughDrivers -replay '$(REPLAY_TESTS)' $(TEST_FLAGS)
 
 ##@ Benchmarks
 

@@ -18,15 +18,12 @@ import (
 // callback, and stops when the callback returns false. If a test's two outputs differ, they are
 // kept in dir, as TEST.cluster and TEST.single.
 func Compare(ctx context.Context, suite testtools.Regression, cluster, single Server, tests []Test, dir string, report func(Result) bool) error {
-	var sessions [2]*session
-	for i, s := range []Server{cluster, single} {
-		one, err := s.open(ctx, filepath.Join(dir, fmt.Sprintf("socket%d", i)))
-		if err != nil {
-			return err
-		}
-		defer one.close()
-		sessions[i] = one
+	sessions, err := openBoth(ctx, cluster, single, dir)
+	if err != nil {
+		return err
 	}
+	defer sessions[0].close()
+	defer sessions[1].close()
 	for _, t := range tests {
 		reason, err := t.SkipReason()
 		if err != nil {

@@ -5,5 +5,7 @@
 // they require servers that mysql-test-run starts. The oracle is a single server of the same
 // release.
 //
+// CompareDrivers runs the statements of such tests through PHP's mysqli and PyMySQL instead.
+//
 // differences.txt lists the tests that are known to differ, each with its reason.
 package mysqlsuite

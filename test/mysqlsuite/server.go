@@ -76,6 +76,17 @@ func (s Server) open(ctx context.Context, socket string) (*session, error) {
 	return one, nil
 }
 
+// openBoth opens a cluster and a single server, in that order, with their sockets in dir.
+func openBoth(ctx context.Context, cluster, single Server, dir string) (both [2]*session, err error) {
+	if both[0], err = cluster.open(ctx, filepath.Join(dir, "socket0")); err != nil {
+		return both, err
+	}
+	if both[1], err = single.open(ctx, filepath.Join(dir, "socket1")); err != nil {
+		both[0].close()
+	}
+	return both, err
+}
+
 func (s *session) close() {
 	for _, l := range s.listeners {
 		_ = l.Close()

@@ -110,6 +110,14 @@ func runSuiteSample(t *testing.T, c *drill.Cluster) {
 // schemas.
 func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, wanted func(test string) bool, report func(mysqlsuite.Result) bool) {
 	t.Helper()
+	suite, tests := suiteTestsOf(t, ctx, wanted)
+	withSingleServer(t, ctx, c, func(cluster, single mysqlsuite.Server) error {
+		return mysqlsuite.Compare(ctx, suite, cluster, single, tests, dir, report)
+	})
+}
+
+// suiteTestsOf returns the regression suite and those of its tests that are wanted.
+func suiteTestsOf(t *testing.T, ctx context.Context, wanted func(test string) bool) (testtools.Regression, []mysqlsuite.Test) {
 	suite, err := testtools.FetchRegression(ctx, install.Options{Progress: func(l string) { t.Log(l) }})
 	if err != nil {
 		t.Fatal(err)
@@ -118,8 +126,11 @@ func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, w
 	if err != nil {
 		t.Fatal(err)
 	}
-	tests = slices.DeleteFunc(tests, func(one mysqlsuite.Test) bool { return !wanted(one.Name) })
+	return suite, slices.DeleteFunc(tests, func(one mysqlsuite.Test) bool { return !wanted(one.Name) })
+}
 
+// withSingleServer starts a standalone server, and calls compare with it and a port of the cluster.
+func withSingleServer(t *testing.T, ctx context.Context, c *drill.Cluster, compare func(cluster, single mysqlsuite.Server) error) {
 	// The regression tests log in as root@localhost. Turn proxy.client_addresses off, so that the
 	// cluster treats every client as localhost. The standalone server is reached through its Unix
 	// socket for the same reason.
@@ -139,7 +150,7 @@ func runSuite(t *testing.T, ctx context.Context, c *drill.Cluster, dir string, w
 	}
 	single.Addr = folder + ".sock"
 	cluster := mysqlsuite.Server{Name: "cluster", Addr: c.Nodes[len(c.Nodes)-1].RW, User: c.User, Password: c.Password}
-	if err := mysqlsuite.Compare(ctx, suite, cluster, single, tests, dir, report); err != nil {
+	if err := compare(cluster, single); err != nil {
 		t.Error(err)
 	}
 }
