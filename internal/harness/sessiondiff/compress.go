@@ -96,8 +96,11 @@ func (c *conn) readChunk() ([]byte, error) {
 		return data, nil
 	}
 	data, err := c.decompress(data)
-	if err != nil || len(data) != size {
-		return nil, fmt.Errorf("%w: chunk of %d bytes, want %d (%v)", errProtocol, len(data), size, err)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errProtocol, err)
+	}
+	if len(data) != size {
+		return nil, fmt.Errorf("%w: chunk of %d bytes, want %d", errProtocol, len(data), size)
 	}
 	return data, nil
 }

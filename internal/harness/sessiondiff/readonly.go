@@ -8,7 +8,8 @@ func GenerateReadOnly(seed uint64, skip *regexp.Regexp) Session {
 	return generate(seed, skip, readOnlyPort)
 }
 
-var mayWrite = regexp.MustCompile(`^(INSERT|REPLACE|UPDATE|DELETE|DROP TABLE|PREPARE|EXECUTE|START TRANSACTION READ WRITE)|FOR (UPDATE|SHARE)|draw|commits|writer_`)
+var mayWrite = regexp.MustCompile(`^(INSERT|REPLACE|UPDATE|DELETE|DROP TABLE|PREPARE|EXECUTE|START TRANSACTION READ WRITE)|` +
+	`FOR (UPDATE|SHARE)|draw|commits|writer_`)
 
 // withoutWrite returns the given statement, or a query if the statement may write and the session
 // must not.

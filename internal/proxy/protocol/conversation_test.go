@@ -103,7 +103,8 @@ var conversations = []struct {
 	}},
 	{"OUT parameters, whose last EOF packet does not announce the OK packet", capsOld, []step{
 		{from: user, b: command(0x17, "\x01\x00\x00\x00\x00\x01\x00\x00\x00"), seq: 1},
-		{from: server, b: concat(wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2), eofPacket(3, wire.StatusOutParameters|wire.StatusMoreResults)), seq: -1},
+		{from: server, b: concat(wire.AppendPacket(nil, 1, []byte{1}), columnPacket(2),
+			eofPacket(3, wire.StatusOutParameters|wire.StatusMoreResults)), seq: -1},
 		{from: server, b: concat(wire.AppendPacket(nil, 4, []byte("\x00\x00\x01x")), eofPacket(5, 2)), seq: 6},
 		{from: server, b: okPacket(6, 2), idle: true, seq: -1},
 	}},
