@@ -89,7 +89,8 @@ func (g *generator) addSteps() {
 		length += 6
 	}
 	for len(g.commands) <= length {
-		switch before := len(g.commands); {
+		before := len(g.commands)
+		switch {
 		case g.seed&Extended != 0 && g.percent(15):
 			g.programStep()
 			length += len(g.commands) - before // calls do not displace other statements
