@@ -64,7 +64,7 @@ func clusterUUID(cluster string) gtid.UUID {
 
 // Answer serves a binary log command that the proxy has intercepted.
 func (b *binlogReaders) Answer(ctx context.Context, x *proxy.Exchange) error {
-	return b.Server.Answer(ctx, x, x.Command, x.Argument)
+	return b.Server.Answer(ctx, x, x.Command, x.Argument, x.Script)
 }
 
 func (b *binlogReaders) localReaders() []api.Reader {

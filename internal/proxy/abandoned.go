@@ -31,11 +31,11 @@ func (a *Abandoned) Sweep(lost func(member uint64) bool) {
 		s.mu.Lock()
 		member, activity := s.hop.Node, s.activity
 		open := s.isForwarded() && s.ending == nil && mayBeInTransaction(&s.conversation)
-		lends := s.dispatcher.rules.permits.lent != nil && s.conversation.Idle()
+		lends := s.stages.rules.permits.lent != nil && s.conversation.Idle()
 		s.mu.Unlock()
 		if lends && lost(member) { // a lost member cannot return the permits that it holds for concurrency limits
 			s.mu.Lock()
-			release(&s.dispatcher.rules.permits.lent)
+			release(&s.stages.rules.permits.lent)
 			s.mu.Unlock()
 		}
 		if !open || !lost(member) {

@@ -1,16 +1,14 @@
 package proxy
 
 import (
-	"bytes"
-	"errors"
 	"net"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
-	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 // Binder lets prepared statements read values that mysqld does not have, and that can change
@@ -21,8 +19,8 @@ type Binder interface {
 	// Substitute returns the SQL text that the server should prepare in place of the client's
 	// statement, or "" to prepare the statement unchanged. The new text must have the same
 	// parameters and result columns as the original. The method is called for every statement that
-	// a client prepares, and must be cheap.
-	Substitute(text []byte) string
+	// a client prepares, and must be cheap. A *wire.Error refuses the statement.
+	Substitute(script *sqltext.Script) (string, error)
 	// Bind sets the user variables that a rewritten statement reads, and is called before each
 	// execution of that statement. It receives the names of the variables, and a function that runs
 	// SQL in the client's session. If Bind returns a *wire.Error, the client gets that error.
@@ -60,37 +58,34 @@ const maxBoundNames = 1 << 16
 // boundHere returns the prepared statements that the Binder has rewritten on the session's current
 // server. After the session has migrated to another server, the result is empty again.
 func (d *dispatcher) boundHere() boundStatements {
-	if d.bound.server != d.server {
-		d.bound = boundStatements{d.server, map[uint32][]string{}, map[string][]string{}}
+	bound := &d.s.stages.bound
+	if bound.server != d.server {
+		*bound = boundStatements{d.server, map[uint32][]string{}, map[string][]string{}}
 	}
-	return d.bound
+	return *bound
 }
 
-// substitutePrepare lets the Binder replace the SQL text of each PREPARE statement in a command;
-// see Binder.Substitute.
-func (d *dispatcher) substitutePrepare(c *state.Command) error {
-	if binder := d.s.port.proxy.opt.Binder; binder != nil {
-		return c.SubstitutePrepare(binder.Substitute)
+// substitutePrepare is the stage that lets the Binder replace the SQL text of each PREPARE statement in a
+// command; see Binder.Substitute.
+func (d *dispatcher) substitutePrepare() result {
+	binder := d.s.port.proxy.opt.Binder
+	if binder == nil {
+		return next()
 	}
-	return nil
+	return nextOrRefuse(d.command.SubstitutePrepare(binder.Substitute))
 }
 
 // followNamed returns the user variables that the Binder must set before the EXECUTE statements of
 // a COM_QUERY. To know these variables, followNamed also watches for PREPARE and DEALLOCATE
 // PREPARE. It remembers, by statement name, which @phxsql_* variables each prepared statement
 // reads.
-func (d *dispatcher) followNamed(payload []byte) (variables []string) {
-	if d.s.port.proxy.opt.Binder == nil || payload[0] != wire.ComQuery || d.s.target.Kind != RouteLocal || len(payload) == wire.MaxPayload ||
-		(len(d.bound.byName) == 0 && !bytes.Contains(payload, []byte(boundPrefix))) {
+func (d *dispatcher) followNamed(script *sqltext.Script) (variables []string) {
+	if d.s.port.proxy.opt.Binder == nil || (len(d.s.stages.bound.byName) == 0 && !strings.Contains(script.Text, boundPrefix)) {
 		return nil
 	}
-	at, ok := protocol.ArgumentOffset(payload, d.s.handshake.Caps)
-	if !ok {
-		return nil
-	}
-	const maxTokens = 1 << 12
 	named := d.boundHere().byName
-	for _, s := range sqltext.Head(string(payload[at:]), sqltext.Mode{}, maxTokens).Split(";") {
+	for i := range script.Statements {
+		s := script.Statements[i].Head(4)
 		name := s.At(1).Lower()
 		switch {
 		case s.Is(0, "execute"):
@@ -98,7 +93,7 @@ func (d *dispatcher) followNamed(payload []byte) (variables []string) {
 		case s.Is(0, "prepare"):
 			delete(named, name)
 			if read := boundVariables(s.At(3).Text); len(read) > 0 && len(named) < maxBoundNames {
-				named[name] = read
+				named[strings.Clone(name)] = read
 			}
 		case s.Is(0, "deallocate", "drop") && s.Is(1, "prepare"):
 			delete(named, s.At(2).Lower())
@@ -110,56 +105,49 @@ func (d *dispatcher) followNamed(payload []byte) (variables []string) {
 // bindable asks the Binder whether the text of a COM_STMT_PREPARE must be replaced. If so, it
 // returns the payload to send instead, and a function to call with the statement ID that the server
 // assigns. Otherwise it returns nil.
-func (d *dispatcher) bindable(payload []byte) (substitute []byte, record func(id uint32)) {
+func (d *dispatcher) bindable(script *sqltext.Script) (substitute []byte, record func(id uint32), err error) {
 	binder := d.s.port.proxy.opt.Binder
-	if binder == nil || payload[0] != wire.ComStmtPrepare || d.s.target.Kind != RouteLocal || len(payload) == wire.MaxPayload {
-		return nil, nil
+	if binder == nil {
+		return nil, nil, nil
 	}
-	text := binder.Substitute(payload[1:])
-	if text == "" || 1+len(text) >= wire.MaxPayload {
-		return nil, nil
+	text, err := binder.Substitute(script)
+	if err != nil || text == "" || 1+len(text) >= wire.MaxPayload {
+		return nil, nil, err
 	}
 	byID := d.boundHere().byID
-	return append([]byte{wire.ComStmtPrepare}, text...), func(id uint32) { byID[id] = boundVariables(text) }
+	return append([]byte{wire.ComStmtPrepare}, text...), func(id uint32) { byID[id] = boundVariables(text) }, nil
 }
 
-// sendBound sends a command to the server. If the command prepares a statement, the Binder may
-// replace the statement's text. If the command executes a statement whose text was replaced, the
-// Binder first sets that statement's user variables. The parameter c is nil if another member
-// tracks the session's state.
-func (d *dispatcher) sendBound(payload []byte, c *state.Command, o protocol.Observer) error {
-	if len(payload) == 0 {
-		return d.forward(payload, o)
+// bindVariables is the stage for prepared statements that read the Binder's values. It replaces the text of
+// such a statement when it is prepared, and sets the user variables before each execution.
+func (d *dispatcher) bindVariables() result {
+	if d.s.target.Kind != RouteLocal || len(d.payload) == wire.MaxPayload {
+		return next()
 	}
-	if substitute, record := d.bindable(payload); substitute != nil {
-		return d.forward(substitute, &prepareObserver{Observer: o, record: record})
-	}
-	variables := d.followNamed(payload)
-	if d.bound.server != d.server {
-		return d.forward(payload, o)
-	}
-	id, _ := protocol.StatementID(payload)
-	switch payload[0] {
+	bound := &d.s.stages.bound
+	id, _ := protocol.StatementID(d.payload)
+	var variables []string
+	switch d.payload[0] {
+	case wire.ComStmtPrepare:
+		substitute, record, err := d.bindable(d.script())
+		if substitute == nil {
+			return nextOrRefuse(err)
+		}
+		d.observer = &prepareObserver{Observer: d.observer, record: record}
+		return replace(substitute)
+	case wire.ComQuery:
+		variables = d.followNamed(d.script())
 	case wire.ComStmtExecute:
-		variables = d.bound.byID[id]
+		variables = bound.byID[id]
 	case wire.ComStmtClose:
-		delete(d.bound.byID, id)
+		delete(bound.byID, id)
 	case wire.ComReset, wire.ComChangeUser:
-		d.bound = boundStatements{}
+		*bound = boundStatements{}
 	}
-	if len(variables) == 0 || len(payload) == wire.MaxPayload {
-		return d.forward(payload, o)
+	if len(variables) == 0 || bound.server != d.server {
+		return next()
 	}
-	err := d.s.port.proxy.opt.Binder.Bind(variables, d.ownRows)
-	switch refusal, refused := errors.AsType[*wire.Error](err); {
-	case refused && c != nil:
-		return d.refuse(refusal, d.packet[3]+1)
-	case refused:
-		return d.respond(wire.AppendError(nil, d.packet[3]+1, *refusal))
-	case err != nil:
-		return err
-	}
-	return d.forward(payload, o)
+	return nextOrRefuse(d.s.port.proxy.opt.Binder.Bind(variables, d.ownRows))
 }
 
 // ownRows runs a query of the proxy's own in the client's session, like ownQuery, and returns the

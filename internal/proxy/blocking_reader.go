@@ -24,7 +24,7 @@ func (p *Proxy) DisconnectReader(connection uint32, limit, pause time.Duration) 
 		s.mu.Lock()
 		switch {
 		case s.target.Kind != RouteLocal || s.handshake.Greeting.Connection != connection:
-		case s.isLink():
+		case s.role == roleLink:
 			s.stop(ending{kind: endClosed})
 		default:
 			s.stop(ending{kind: endClosed, failure: reason, always: true})

@@ -151,6 +151,7 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	s.mu.Lock()
 	s.attempt = cancel
 	s.target = w.route
+	s.decideRole()
 	s.serverSeenAddr = netip.AddrPort{}
 	if s.port.proxy.preservesClientAddrs() && w.route.Kind == RouteLocal && !s.isLocalhost() {
 		s.serverSeenAddr = s.address(s.socket)

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
@@ -87,11 +86,12 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	}
 	switch quiet, phase := time.Since(d.quietSince), s.handshake.Phase; {
 	case s.ending != nil || s.migration.stage != attached:
-	case dispatcher.streaming || s.conversation.Streaming(): // do not wait for a stream to end, because its client can resume the stream on another server
+	case s.stages.interception.streaming ||
+		s.conversation.Streaming(): // do not wait for a stream to end, because its client can resume the stream on another server
 		s.stop(ending{kind: endDrained})
-	case s.isLink(): // do not wait for a query from a splitting port, because the master can run it instead
+	case s.role == roleLink: // do not wait for a query from a splitting port, because the master can run it instead
 		s.stop(ending{kind: endDrained})
-	case phase == protocol.PhaseCommand && s.hop.Version >= header.Notices:
+	case phase == protocol.PhaseCommand && s.role == roleForwarded:
 		d.notify()
 	case quiet < grace, d.closing == nil && time.Now().Before(d.retryAt), unread(s.socket):
 	case phase == protocol.PhaseOpaque && quiet >= opaqueGraceFactor*grace:
@@ -117,7 +117,7 @@ func (d *drainer) responded() {
 	if cap(s.dispatcher.packet) > maxIdleBuffer {
 		s.dispatcher.packet = nil
 	}
-	if d.active() && s.hop.Version < header.Notices && !d.migrates() && d.closable() && !d.expectsCommand() && time.Since(s.connected) >= minDrainAge {
+	if d.active() && s.role.drainsItself() && !d.migrates() && d.closable() && !d.expectsCommand() && time.Since(s.connected) >= minDrainAge {
 		s.conclude(d.ending())
 	}
 }
@@ -126,7 +126,7 @@ func (d *drainer) responded() {
 // resource, and has no pending command.
 func (d *drainer) closable() bool {
 	s, st := d.s, &d.s.dispatcher.state
-	if s.relaysReads() { // only the target tracks the session's state
+	if s.role == roleReadRelay { // only the target tracks the session's state
 		return s.conversation.Status()&wire.StatusInTransaction == 0 && s.inbound.quiet()
 	}
 	return !st.InTransaction() && st.Holds() == nil && s.inbound.quiet()
@@ -153,14 +153,14 @@ func (d *drainer) ending() ending {
 // port.
 func (d *drainer) returnsCommands() bool {
 	s := d.s
-	return s.ending.kind == endDrained && (s.hop.Version == header.Markers || s.hop.Version == header.Positions) &&
-		s.handshake.Phase == protocol.PhaseCommand && s.conversation.Idle() && !s.dispatcher.peerOpaque
+	return s.ending.kind == endDrained && s.hop.Version.TakesCommandsBack() &&
+		s.handshake.Phase == protocol.PhaseCommand && s.conversation.Idle() && !s.stages.interception.peerOpaque
 }
 
 // appendNotice appends to b the message protocol.DrainStarted or protocol.DrainCanceled, if a drain
 // has started or ended since the forwarding member was last told.
 func (d *drainer) appendNotice(b []byte) []byte {
-	if d.s.hop.Version < header.Notices || d.notified == d.active() {
+	if d.s.role != roleForwarded || d.notified == d.active() {
 		return b
 	}
 	if d.notified = !d.notified; d.notified {

@@ -58,12 +58,17 @@ type readPolicy struct {
 	hasLocked       bool // the session has locked tables; see readPolicy.limitStaleness
 }
 
+// awaitFreshData is the stage that delays a command of the read-only port as its session has requested.
+func (d *dispatcher) awaitFreshData() result {
+	return nextOrRefuse(d.s.stages.reads.await(d.s, &d.command))
+}
+
 // await waits until the local server's data is fresh enough for command c. For an opaque session
 // (TLS passthrough), c is nil. Any error other than errDetached is a *wire.Error that must be sent
 // to the client.
 func (p *readPolicy) await(s *session, c *state.Command) error {
 	opt := &s.port.proxy.opt
-	if s.port.rw || opt.Fresh == nil || s.relaysReads() {
+	if s.port.rw || opt.Fresh == nil || s.role == roleReadRelay {
 		return nil
 	}
 	if c == nil { // any command of an opaque session may have assigned @phxsql_reads
@@ -98,7 +103,12 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	return nil
 }
 
-// settleGTIDs ensures that a command on the read-only port sees no gaps in gtid_executed. A
+// gtidState is a session's state for settleGTIDs.
+type gtidState struct {
+	readLocked bool // the previous command may have acquired the global read lock (FLUSH TABLES WITH READ LOCK)
+}
+
+// settleGTIDs is the stage that ensures that a command on the read-only port sees no gaps in gtid_executed. A
 // follower that applies transactions in batches adds their GTIDs to gtid_executed later, so
 // settleGTIDs waits until they have been added. No GTIDs can be added under a global read lock.
 // settleGTIDs therefore also waits before FLUSH TABLES WITH READ LOCK, and again before the command
@@ -107,28 +117,28 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 // WAIT_FOR_EXECUTED_GTID_SET() needs no such wait, because it does not reveal the gaps. While that
 // function runs, the follower continues to apply batches, but adds the GTIDs of each batch to
 // gtid_executed without delay.
-func (d *dispatcher) settleGTIDs(c *state.Command) error {
-	s := d.s
+func (d *dispatcher) settleGTIDs() result {
+	s, c := d.s, &d.command
 	opt := &s.port.proxy.opt
 	if s.port.rw || opt.AwaitCompleteGTIDSet == nil {
-		return nil
+		return next()
 	}
 	effects := c.Analysis.Effects | c.Indirect(opt.Programs)
 	if effects&statement.WaitsForGTIDs != 0 && opt.PublishGTIDsEagerly != nil {
 		go d.afterCommand(opt.PublishGTIDsEagerly())
 	}
 	locks := c.Analysis.Has(statement.FlushWithLock)
-	if !locks && !d.readLocked && effects&statement.ReadsGTIDs == 0 {
-		return nil
+	if !locks && !s.stages.gtids.readLocked && effects&statement.ReadsGTIDs == 0 {
+		return next()
 	}
 	socket.HandOff(s.socket)
 	ctx, cancel := s.context(s.port.proxy.limits.Load().hold)
 	defer cancel()
 	if err := opt.AwaitCompleteGTIDSet(ctx); err != nil {
-		return new(failure(codeTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error()))
+		return refuse(new(failure(codeTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error())))
 	}
-	d.readLocked = locks
-	return nil
+	s.stages.gtids.readLocked = locks
+	return next()
 }
 
 // afterCommand calls f when the current command has been answered, or the session has ended.

@@ -48,73 +48,33 @@ const (
 // errNotAdministrator is MySQL's error for SET GLOBAL without the privilege.
 var errNotAdministrator = state.PrivilegeError("SUPER or SYSTEM_VARIABLES_ADMIN")
 
-// preparedGlobals holds, by statement ID, the prepared statements that change global variables. The
-// map is used only for a session that another member forwards, because this node does not track the
-// state of such a session. The server's max_prepared_stmt_count limits the map's size.
-type preparedGlobals map[uint32]*statement.Global
-
-// send sends a command that has passed all checks to the server. An administrator's SET GLOBAL is
-// the exception: the proxy carries it out itself; see setGlobals. The parameter c is nil if another
-// member tracks the session's state.
-func (d *dispatcher) send(payload []byte, c *state.Command, o protocol.Observer) error {
-	g := d.globalOf(payload, c)
+// setGlobals is the stage that carries out an administrator's SET GLOBAL, or prepares its substitute.
+func (d *dispatcher) setGlobals() result {
+	g := d.globalOf(d.script())
 	if g == nil {
-		return d.sendBound(payload, c, o)
+		return next()
 	}
 	allowed, err := d.isAdministrator()
-	switch code := payload[0]; {
+	switch code := d.payload[0]; {
 	case err != nil:
-		return err
+		return end(err)
 	case !allowed && code != wire.ComStmtExecute && !g.Component: // the server refuses the statement
-		return d.forward(payload, o)
-	case code == wire.ComStmtPrepare && c == nil:
-		if d.globals == nil {
-			d.globals = preparedGlobals{}
-		}
-		return d.forward(d.substitute(code, g), &prepareObserver{Observer: o, record: func(id uint32) { d.globals[id] = g }})
+		return next()
 	case code == wire.ComStmtPrepare:
-		return d.forward(d.substitute(code, g), o)
+		return replace(d.substitute(code, g))
 	case code == wire.ComQuery:
-		payload = d.substitute(code, g)
+		return end(d.executeGlobal(d.substitute(code, g), g, allowed))
 	}
-	return d.setGlobals(payload, o, g, allowed)
+	return end(d.executeGlobal(d.payload, g, allowed))
 }
 
-// globalOf returns the parsed statement if the command prepares or executes a change of the local
-// server's global variables, such as SET GLOBAL. Otherwise it returns nil.
-func (d *dispatcher) globalOf(payload []byte, c *state.Command) *statement.Global {
-	s := d.s
-	if s.port.proxy.opt.SetGlobals == nil || s.target.Kind != RouteLocal || len(payload) == 0 || len(payload) == wire.MaxPayload {
+// globalOf returns the parsed statement if a script changes the local server's global variables, as SET
+// GLOBAL does. Otherwise it returns nil.
+func (d *dispatcher) globalOf(script *sqltext.Script) *statement.Global {
+	if d.s.port.proxy.opt.SetGlobals == nil || d.s.target.Kind != RouteLocal {
 		return nil
 	}
-	id, _ := protocol.StatementID(payload)
-	switch payload[0] {
-	case wire.ComQuery, wire.ComStmtPrepare:
-		if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && statement.MayBeGlobal(payload[at:]) {
-			return statement.ParseGlobal(string(payload[at:]), d.syntax())
-		}
-	case wire.ComStmtExecute:
-		if c == nil {
-			return d.globals[id]
-		}
-		if statement.MayBeGlobal(c.Text) {
-			return statement.ParseGlobal(c.Text, c.Mode)
-		}
-	case wire.ComStmtClose:
-		delete(d.globals, id)
-	case wire.ComReset, wire.ComChangeUser:
-		d.globals = nil
-	}
-	return nil
-}
-
-// syntax returns the session's SQL syntax, as far as this node knows it.
-func (d *dispatcher) syntax() sqltext.Mode {
-	d.s.mu.Lock()
-	defer d.s.mu.Unlock()
-	mode := d.state.Mode()
-	mode.NoBackslashEscapes = d.s.conversation.Status()&wire.StatusNoBackslashEscapes != 0
-	return mode
+	return statement.ParseGlobal(script)
 }
 
 // substitute returns the payload that the server receives in place of the SET GLOBAL statement g.
@@ -134,25 +94,13 @@ func (d *dispatcher) substitute(code byte, g *statement.Global) []byte {
 	return append([]byte{code}, text...)
 }
 
-// restorable returns the payload to send when a migration prepares a client's statement again on
-// the new server. For a prepared SET GLOBAL, that is the substitute statement, which only evaluates
-// the assigned values. Any other payload is returned unchanged.
-func (d *dispatcher) restorable(payload []byte) []byte {
-	if payload[0] == wire.ComStmtPrepare {
-		if g := d.globalOf(payload, nil); g != nil {
-			return d.substitute(payload[0], g)
-		}
-	}
-	return payload
-}
-
-// setGlobals carries out the SET GLOBAL statement g, and responds to the client. The parameter
+// executeGlobal carries out the SET GLOBAL statement g, and responds to the client. The parameter
 // substitute is a statement that only evaluates the assigned expressions, and is sent to the server
 // first. From then on, the client's command is never retried: a lost server connection ends the
 // session.
-func (d *dispatcher) setGlobals(substitute []byte, o protocol.Observer, g *statement.Global, allowed bool) error {
+func (d *dispatcher) executeGlobal(substitute []byte, g *statement.Global, allowed bool) error {
 	s := d.s
-	ok, values, err := d.evaluate(substitute, o)
+	ok, values, err := d.evaluate(substitute, d.observer)
 	refusal, refused := errors.AsType[*wire.Error](err)
 	switch {
 	case refused:
@@ -271,41 +219,7 @@ func (d *dispatcher) isAdministrator() (bool, error) {
 
 // changesGlobals reports whether a command executes a statement that changes global variables.
 func changesGlobals(c *state.Command) bool {
-	return statement.MayBeGlobal(c.Text) && statement.ParseGlobal(c.Text, c.Mode) != nil
-}
-
-// prepareObserver records the statement ID that the server assigns in its response to
-// COM_STMT_PREPARE, and passes the response on to another observer.
-type prepareObserver struct {
-	protocol.Observer // can be nil
-	record            func(id uint32)
-}
-
-// Result implements protocol.Observer. The response to COM_STMT_PREPARE has no result.
-func (o *prepareObserver) Result(*protocol.Result) {}
-
-// Prepared implements protocol.Observer.
-func (o *prepareObserver) Prepared(id uint32, parameters int, warnings uint16) uint32 {
-	o.record(id)
-	if o.Observer == nil {
-		return id
-	}
-	return o.Observer.Prepared(id, parameters, warnings)
-}
-
-// Failed implements protocol.Observer.
-func (o *prepareObserver) Failed(e *wire.Error) *wire.Error {
-	if o.Observer == nil {
-		return e
-	}
-	return o.Observer.Failed(e)
-}
-
-// Done implements protocol.Observer.
-func (o *prepareObserver) Done(code uint16) {
-	if o.Observer != nil {
-		o.Observer.Done(code)
-	}
+	return statement.ParseGlobal(rewrite.ScriptOf(c.Text, c.Mode)) != nil
 }
 
 // SetGlobals changes global variables. It returns nil once the change is in effect on the local

@@ -2,24 +2,25 @@ package proxy
 
 import (
 	"context"
+	"maps"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
-	"github.com/phxsql/phxsql/internal/proxy/state"
-	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // Guard checks statements before the local server executes them. It acts on statements that
 // followers could not reproduce from the binary log alone. The Guard also checks the sessions that
 // other members forward to this node, whichever release those members run.
 type Guard interface {
-	// Concerns reports whether Admit must be called for a statement. It is called for every query,
+	// Checks reports whether Admit must be called for a command. It is called for every query,
 	// and must be cheap.
-	Concerns(text []byte) bool
+	Checks(script *sqltext.Script) bool
 	// Admit is called before the command is executed, and returns a *wire.Error to reject the
 	// command. Otherwise it may return a function done, which must not block. The proxy calls done
 	// once, when the command has been answered or abandoned. The context is canceled when the
@@ -30,9 +31,9 @@ type Guard interface {
 // GuardedCommand is a command that the Guard checks: a query, or a request to prepare or execute a
 // prepared statement.
 type GuardedCommand struct {
-	Connection    uint32 // the session's connection ID on the server
-	Text          string
-	Executes      bool // true if the master executes the statement; false if it is only prepared, or sent to the read-only port
+	Connection    uint32          // the session's connection ID on the server
+	Script        *sqltext.Script // valid only until Admit returns
+	Executes      bool            // true if the master executes the statement; false if it is only prepared, or sent to the read-only port
 	InTransaction bool
 	Session       *GuardedSession
 	// Query runs a statement in the session, and returns the number of result rows. Query is nil if
@@ -42,7 +43,7 @@ type GuardedCommand struct {
 
 // GuardedSession is the Guard's per-session state.
 type GuardedSession struct {
-	Watched bool // if set, the Guard checks every statement of the session, regardless of Guard.Concerns
+	Watched bool // if set, the Guard checks every statement of the session, regardless of Guard.Checks
 	Notes   []string
 	// Definitions holds the SQL texts that a later EXECUTE may run. The Guard must check these
 	// texts when the session sends EXECUTE.
@@ -53,14 +54,9 @@ type GuardedSession struct {
 }
 
 // guardState is the session state that is kept for the Guard, which checks statements before the
-// local server executes them. Only the goroutine that has acquired the dispatcher may use it,
-// except while a response is pending: the session's mu then guards it.
+// local server executes them. Only the goroutine that has acquired the dispatcher may use it.
 type guardState struct {
 	GuardedSession
-	// prepared holds the texts of a forwarded session's prepared statements, by ID. The server's
-	// max_prepared_stmt_count limits its size. The second map holds the subset that the Guard must
-	// check even if GuardedSession.Watched is not set.
-	prepared, concerning map[uint32]string
 
 	watch atomic.Bool     // set by Proxy.WatchSessions, from any goroutine
 	ctx   context.Context // canceled when the session ends; created on first use
@@ -80,108 +76,49 @@ func (g *guardState) commandEnded() {
 	}
 }
 
-// observePrepare returns an observer for the response to a forwarded session's COM_STMT_PREPARE.
-// The observer stores the statement's text under the ID that the server assigns.
-func (g *guardState) observePrepare(text string, concerns bool) protocol.Observer {
-	return &prepareObserver{record: func(id uint32) {
-		if g.prepared == nil {
-			g.prepared, g.concerning = map[uint32]string{}, map[uint32]string{}
-		}
-		g.prepared[id] = text
-		if concerns {
-			g.concerning[id] = text
-		}
-	}}
-}
-
 // WatchSessions makes the Guard check every statement of all current sessions, starting with each
 // session's next command; see GuardedSession.Watched.
 func (p *Proxy) WatchSessions() {
 	for _, s := range append(p.rw.all(), p.ro.all()...) {
-		s.dispatcher.guard.watch.Store(true)
+		s.stages.guard.watch.Store(true)
 	}
 }
 
-// admitGuarded passes a command to the Guard, and returns the observer for the command's response.
-// The parameter c is nil if another member tracks the session's state.
-func (d *dispatcher) admitGuarded(payload []byte, c *state.Command) (protocol.Observer, error) {
-	var observer protocol.Observer
-	if c != nil {
-		observer = c
-	}
+// consultGuard is the stage that passes a command to the Guard.
+func (d *dispatcher) consultGuard() result {
 	s, guard := d.s, d.s.port.proxy.opt.Guard
-	if guard == nil || len(payload) == 0 || len(payload) == wire.MaxPayload {
-		return observer, nil
-	}
-	d.guard.Watched = d.guard.watched()
-	prepares := payload[0] == wire.ComStmtPrepare
-	if prepares && c == nil && s.target.Kind == RouteLocal { // record every text, because the session may be watched later
-		observer = d.guard.observePrepare(string(payload[1:]), guard.Concerns(payload[1:]))
-	}
-	text := d.guardedText(guard, payload, c)
-	if text == "" {
-		return observer, nil
+	g := &s.stages.guard
+	g.Watched = g.watched()
+	script := d.script()
+	if guard == nil || len(script.Statements) == 0 || (!g.Watched && !guard.Checks(script)) {
+		return next()
 	}
 	// Another member executes the command. Only update the Guard's session state, in case the session later
 	// migrates to this node.
 	if s.target.Kind != RouteLocal {
-		_, err := guard.Admit(context.Background(), &GuardedCommand{Text: text, Session: &d.guard.GuardedSession})
-		return observer, err
+		_, err := guard.Admit(context.Background(), &GuardedCommand{Script: script, Session: &g.GuardedSession})
+		return nextOrRefuse(err)
 	}
 	socket.HandOff(s.socket)
-	if d.guard.ctx == nil {
-		d.guard.ctx, _ = s.context(math.MaxInt64)
+	if g.ctx == nil {
+		g.ctx, _ = s.context(math.MaxInt64)
 	}
 	s.mu.Lock()
 	open := s.conversation.Status()&wire.StatusInTransaction != 0
 	s.mu.Unlock()
-	done, err := guard.Admit(d.guard.ctx, &GuardedCommand{
-		Connection: s.handshake.Greeting.Connection, Text: text, Executes: s.port.rw && !prepares, InTransaction: open,
-		Session: &d.guard.GuardedSession, Query: d.countRows,
+	done, err := guard.Admit(g.ctx, &GuardedCommand{
+		Connection: s.handshake.Greeting.Connection, Script: script, InTransaction: open,
+		Executes: s.port.rw && d.payload[0] != wire.ComStmtPrepare, Session: &g.GuardedSession, Query: d.countRows,
 	})
 	s.mu.Lock()
-	d.guard.done = done
+	g.done = done
 	s.mu.Unlock()
 	if err != nil { // check whether the server is gone, so that a lost connection is not reported as a rejection
 		if _, lost := d.Do([]byte{wire.ComPing}); lost != nil {
-			return observer, lost
+			return end(lost)
 		}
 	}
-	return observer, err
-}
-
-// guardedText returns the SQL text of a command if the Guard must check that command, and ""
-// otherwise.
-func (d *dispatcher) guardedText(guard Guard, payload []byte, c *state.Command) string {
-	var text []byte
-	id, _ := protocol.StatementID(payload)
-	switch payload[0] {
-	case wire.ComQuery:
-		if at, ok := protocol.ArgumentOffset(payload, d.s.handshake.Caps); ok {
-			text = payload[at:]
-		}
-	case wire.ComStmtPrepare:
-		text = payload[1:]
-	case wire.ComStmtExecute:
-		if c == nil && d.guard.Watched {
-			return d.guard.prepared[id]
-		}
-		if c == nil {
-			return d.guard.concerning[id]
-		}
-		if d.guard.Watched || !c.Analysis.Has(statement.Select, statement.Insert, statement.Update) {
-			text = []byte(c.Text)
-		}
-	case wire.ComStmtClose:
-		delete(d.guard.prepared, id)
-		delete(d.guard.concerning, id)
-	case wire.ComReset, wire.ComChangeUser:
-		d.guard.prepared, d.guard.concerning = nil, nil
-	}
-	if d.guard.Watched || (len(text) > 0 && guard.Concerns(text)) {
-		return string(text)
-	}
-	return ""
+	return nextOrRefuse(err)
 }
 
 func (d *dispatcher) countRows(sql string) (int, error) {
@@ -216,16 +153,19 @@ type Variables struct {
 // server, even if another member tracks the session's state. It returns the zero value if there is
 // no such session.
 func (p *Proxy) Variables(connection uint32) (v Variables) {
-	p.withSession(connection, func(s *session) { v = Variables{s.dispatcher.guard.reset, s.conversation.Variables()} })
+	p.withSession(connection, func(s *session) { v = Variables{s.stages.guard.reset, s.conversation.Variables()} })
+	maps.DeleteFunc(v.Changed, func(name, _ string) bool { return !slices.Contains(p.opt.RecordedVariables, name) })
 	return v
 }
 
 // resetVariables records that the session's system variables are reset to their global values. The
 // caller holds mu.
 func (d *dispatcher) resetVariables() {
-	if s := d.s; s.port.rw && s.target.Kind == RouteLocal {
-		d.guard.reset = time.Now()
-		s.conversation.RecordVariables(s.port.proxy.opt.RecordedVariables)
+	s := d.s
+	s.stages.recognizer.reset(&s.handshake)
+	if s.port.rw && s.target.Kind == RouteLocal {
+		s.stages.guard.reset = time.Now()
+		s.conversation.RecordVariables(append(slices.Clip(s.port.proxy.opt.RecordedVariables), variableSQLMode, variableCharset))
 	}
 }
 

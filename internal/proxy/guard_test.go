@@ -4,12 +4,14 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 // countingGuard admits every command, and counts those whose callback has not been called yet.
 type countingGuard struct{ running atomic.Int64 }
 
-func (*countingGuard) Concerns([]byte) bool { return true }
+func (*countingGuard) Checks(*sqltext.Script) bool { return true }
 
 func (g *countingGuard) Admit(_ context.Context, c *GuardedCommand) (done func(), err error) {
 	if c.Query == nil {

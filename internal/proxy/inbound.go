@@ -132,19 +132,20 @@ func (in *inbound) identify(o origin) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.origin = o
+	s.decideRole()
 	close(in.identified)
 	if !o.isForwarded() {
 		return
 	}
 	s.port.stats.hops.Add(1)
 	switch {
-	case s.servesForwardedReads() && s.port.proxy.refusesForwardedReads():
+	case s.role == roleForwardedRead && s.port.proxy.refusesForwardedReads():
 		s.stop(ending{kind: endRefused, failure: refusal(s.port.name, "its data is stale", 0)})
 	case s.target.isRemote() && s.server != nil:
 		s.stop(ending{kind: endRefused})
 	case s.target.isRemote() && s.attempt != nil:
 		s.attempt()
-	case o.hop.Version >= header.Markers && s.greeted:
+	case o.hop.Version.WantsMarker() && s.greeted:
 		close(s.lateHop)
 	}
 }
@@ -213,7 +214,7 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 // passOpaque forwards the client's bytes to the server without parsing them, for example for TLS
 // passthrough.
 func (in *inbound) passOpaque(server net.Conn, b []byte) bool {
-	if err := in.s.dispatcher.reads.await(in.s, nil); err != nil {
+	if err := in.s.stages.reads.await(in.s, nil); err != nil {
 		in.s.finish(ending{kind: endCut})
 		return false
 	}
@@ -238,7 +239,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	// protocol.Message) would be compressed too. A member that runs an earlier release would then
 	// pass those messages on to its client.
 	h.PassCompression = s.isForwarded()
-	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.hop.Version < header.Notices
+	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.role.tracksState()
 	h.Split = s.split.enabled
 	step, err := h.FromClient(packet)
 	if _, compressed := s.client.(*wire.Compressed); h.Compression != 0 && !compressed {
@@ -276,7 +277,7 @@ func (in *inbound) closed(err error) {
 	in.eof = err == nil || errors.Is(err, io.EOF)
 	half, ok := s.server.(halfCloser)
 	ok = ok && in.eof && s.migration.stage == attached
-	server, quits := s.server, s.isLink() && s.dispatcher.ready()
+	server, quits := s.server, s.role == roleLink && s.dispatcher.ready()
 	s.mu.Unlock()
 	if !ok {
 		s.finish(ending{kind: endClosed})

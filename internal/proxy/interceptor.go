@@ -5,20 +5,19 @@ import (
 	"io"
 	"math"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
-	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // Interceptor responds to selected client commands in place of the server.
 type Interceptor interface {
-	// Handles reports whether the interceptor handles a command, given the command byte and its
-	// argument. It is called for every command, and must be cheap, also for a long argument.
-	Handles(command byte, argument []byte) bool
+	// Handles reports whether the interceptor handles a command, given the command byte, its
+	// argument and its statements. It is called for every command, and must be cheap, also for a long text.
+	Handles(command byte, argument []byte, script *sqltext.Script) bool
 	// Answer responds to a command. When it is called, all earlier responses are complete, and
 	// later commands wait until it returns. An error ends the session.
 	Answer(ctx context.Context, x *Exchange) error
@@ -29,13 +28,13 @@ type Interceptor interface {
 type Interceptors []Interceptor
 
 // Handles implements Interceptor.
-func (a Interceptors) Handles(command byte, argument []byte) bool {
-	return a.find(command, argument) != nil
+func (a Interceptors) Handles(command byte, argument []byte, script *sqltext.Script) bool {
+	return a.find(command, argument, script) != nil
 }
 
-func (a Interceptors) find(command byte, argument []byte) Interceptor {
+func (a Interceptors) find(command byte, argument []byte, script *sqltext.Script) Interceptor {
 	for _, one := range a {
-		if one.Handles(command, argument) {
+		if one.Handles(command, argument, script) {
 			return one
 		}
 	}
@@ -44,7 +43,7 @@ func (a Interceptors) find(command byte, argument []byte) Interceptor {
 
 // Answer implements Interceptor.
 func (a Interceptors) Answer(ctx context.Context, x *Exchange) error {
-	return a.find(x.Command, x.Argument).Answer(ctx, x)
+	return a.find(x.Command, x.Argument, x.Script).Answer(ctx, x)
 }
 
 // Exchange holds an intercepted command and its session until the command is answered. Only the
@@ -52,57 +51,86 @@ func (a Interceptors) Answer(ctx context.Context, x *Exchange) error {
 type Exchange struct {
 	Command  byte
 	Argument []byte // the payload after the command byte; for a query, its text
+	Script   *sqltext.Script
 	s        *session
 	head     []byte // the payload before Argument
 	forward  []byte // the payload for the server; see Forward
 }
 
-// exchange returns an Exchange if the local Interceptor handles the command, and nil otherwise.
-func (d *dispatcher) exchange(payload []byte) *Exchange {
-	s, interceptor := d.s, d.s.port.proxy.opt.Interceptor
-	if interceptor == nil || s.target.Kind != RouteLocal || len(payload) == 0 || len(payload) == wire.MaxPayload {
-		return nil
-	}
-	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && interceptor.Handles(payload[0], payload[at:]) {
-		return &Exchange{Command: payload[0], Argument: payload[at:], s: s, head: payload[:at:at]}
-	}
-	return nil
+// interception is a session's state for the Interceptor. The session's mu guards it.
+type interception struct {
+	responding bool // the Interceptor is responding
+	streaming  bool // its response is an unbounded stream
+	// peerOpaque is set if the session is forwarded by a member with an earlier release, and that member has
+	// stopped parsing the session.
+	peerOpaque bool
 }
 
-// preparedAsText converts the execution of a prepared KILL or FLUSH PRIVILEGES to a COM_QUERY
-// payload with the statement's text. For any other command, it returns nil. The conversion is
-// needed because the master's Interceptor recognizes these two statements only as text. The client
+// executeAsText is the stage that converts the execution of a prepared KILL or FLUSH PRIVILEGES to a
+// COM_QUERY with the statement's text, because the master's Interceptor answers only that form. The client
 // gets the same response either way.
-func (d *dispatcher) preparedAsText(c *state.Command) []byte {
-	text := []byte(c.PreparedText(statement.Kill, statement.Other))
-	if !(Killer{}).Handles(wire.ComQuery, text) && !(Reloader{}).Handles(wire.ComQuery, text) {
-		return nil
+func (d *dispatcher) executeAsText() result {
+	text, mode := d.command.PreparedText(statement.Kill, statement.Other)
+	if text == "" {
+		return next()
 	}
-	return protocol.Query(string(text), d.s.handshake.Caps)
+	script := rewrite.ScriptOf(text, mode)
+	if !(Killer{}).Handles(wire.ComQuery, nil, script) && !(Reloader{}).Handles(wire.ComQuery, nil, script) {
+		return next()
+	}
+	return restart(protocol.Query(text, d.s.handshake.Caps))
+}
+
+// intercept is the stage that lets the Interceptor answer a command, or replace its text.
+func (d *dispatcher) intercept() result {
+	s, payload := d.s, d.payload
+	interceptor := s.port.proxy.opt.Interceptor
+	script := d.script()
+	if script.Truncated {
+		return refuse(new(errTooManyStatements))
+	}
+	if interceptor == nil || s.target.Kind != RouteLocal || len(payload) == wire.MaxPayload {
+		return next()
+	}
+	at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps)
+	if !ok || !interceptor.Handles(payload[0], payload[at:], script) {
+		return next()
+	}
+	x := &Exchange{Command: payload[0], Argument: payload[at:], Script: script, s: s, head: payload[:at:at]}
+	forward, err := x.run()
+	if forward == nil {
+		return end(err)
+	}
+	if d.role.tracksState() {
+		d.state.Describe(&d.command, forward)
+	}
+	return replace(forward)
 }
 
 // run calls the Interceptor to respond to the command. If the Interceptor has called Forward, run
 // returns the payload that the caller must send to the server.
 func (x *Exchange) run() (forward []byte, err error) {
 	s, d := x.s, &x.s.dispatcher
+	i := &s.stages.interception
 	socket.HandOff(s.socket)
 	s.mu.Lock()
 	if !d.connected() {
 		s.mu.Unlock()
 		return nil, errDetached
 	}
-	d.intercepting, d.last = true, x.Command
-	d.peerOpaque = d.peerOpaque || (protocol.IsStream(x.Command) && s.hop.Version < header.Notices)
+	i.responding = true
+	i.peerOpaque = i.peerOpaque || (protocol.IsStream(x.Command) && d.role != roleForwarded)
+	d.last = x.Command
 	s.mu.Unlock()
 	ctx, cancel := s.context(math.MaxInt64)
 	defer cancel()
 	err = s.port.proxy.opt.Interceptor.Answer(ctx, x)
 	s.mu.Lock()
-	if err != nil || d.streaming {
+	if err != nil || i.streaming {
 		s.port.proxy.log.Debug("command handled by the proxy ended the session", "port", s.port.name, "err", err)
 		s.stop(ending{kind: endClosed})
 	}
-	d.intercepting = s.ending != nil // if the session has ended, keep the flag set, so that no error packet is sent after the interceptor's response
+	i.responding = s.ending != nil // if the session has ended, keep the flag set, so that no error packet is sent after the interceptor's response
 	s.mu.Unlock()
 	if err == nil && x.forward != nil {
 		return x.forward, nil
@@ -154,7 +182,7 @@ func (x *Exchange) Write(b []byte) (int, error) {
 // client sends during the stream, such as COM_PING.
 func (x *Exchange) Stream() {
 	x.s.mu.Lock()
-	x.s.dispatcher.streaming = true
+	x.s.stages.interception.streaming = true
 	x.s.mu.Unlock()
 	go func() {
 		_, _ = io.Copy(io.Discard, x.s.client) // returns when the connection is closed

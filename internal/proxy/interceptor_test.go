@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
@@ -14,7 +15,7 @@ import (
 // stream.
 type helpInterceptor struct{ streams chan error }
 
-func (helpInterceptor) Handles(command byte, argument []byte) bool {
+func (helpInterceptor) Handles(command byte, argument []byte, _ *sqltext.Script) bool {
 	return command == wire.ComQuery && strings.HasPrefix(string(argument), "HELP")
 }
 

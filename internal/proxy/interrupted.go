@@ -85,7 +85,7 @@ func (i *interruption) retry(d *dispatcher) error {
 	if !i.returned && !repeatable(d) {
 		return d.refuse(&state.RolledBack, i.seq)
 	}
-	return d.dispatch(false)
+	return d.dispatch()
 }
 
 // repeatable reports whether the current command, which was not committed, may be sent to another

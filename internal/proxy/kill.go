@@ -75,7 +75,7 @@ func (p *Proxy) expectKill(k Kill) (known []Client) {
 			continue
 		}
 		s.mu.Lock()
-		if (!s.isForwarded() || s.servesForwardedReads()) && s.ending == nil {
+		if (!s.isForwarded() || s.role == roleForwardedRead) && s.ending == nil {
 			s.kill.expect(k)
 			if current := s.handshake.Greeting.Connection; current != k.ID {
 				known = append(known, Client{
@@ -108,39 +108,26 @@ func (p *Proxy) AnnounceKill(ctx context.Context, k Kill) []Client {
 // It refuses the KILL if the ID could mean several sessions.
 type Killer struct{}
 
-// maxKillLength is the longest statement that is parsed as KILL.
-const maxKillLength = 200
-
 // Handles implements Interceptor.
-func (Killer) Handles(command byte, argument []byte) bool {
-	_, _, ok := parseKill(command, argument)
+func (Killer) Handles(command byte, argument []byte, script *sqltext.Script) bool {
+	_, _, ok := parseKill(command, argument, script)
 	return ok
 }
 
 // parseKill returns the operand of a KILL as an SQL expression.
-func parseKill(command byte, argument []byte) (operand string, query, ok bool) {
+func parseKill(command byte, argument []byte, script *sqltext.Script) (operand string, query, ok bool) {
 	switch {
 	case command == wire.ComKill && len(argument) == 4:
 		return fmt.Sprint(binary.LittleEndian.Uint32(argument)), false, true
-	case command != wire.ComQuery || len(argument) > maxKillLength:
-		return "", false, false
-	}
-	for _, c := range argument {
-		if sqltext.MayBeSpace(c) {
-			continue
-		}
-		switch c {
-		case 'k', 'K', '/', '-', '#':
-			return rewrite.Kill(string(argument))
-		}
-		break
+	case command == wire.ComQuery:
+		return rewrite.Kill(script)
 	}
 	return "", false, false
 }
 
 // Answer implements Interceptor.
 func (Killer) Answer(ctx context.Context, x *Exchange) error {
-	operand, query, _ := parseKill(x.Command, x.Argument)
+	operand, query, _ := parseKill(x.Command, x.Argument, x.Script)
 	id, err := x.connectionID(operand)
 	if err == nil {
 		err = x.kill(ctx, Kill{ID: id, Query: query, ReadOnly: !x.s.port.rw})

@@ -6,7 +6,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
-	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 // Killer translates the connection ID of a KILL only if the KILL is a statement of its own, with a
@@ -14,14 +13,14 @@ import (
 // does not know its target. When a client sends an indirect KILL, the node that tracks that
 // client's session state handles the KILL.
 
-// announceIndirectKill notifies all members before a command that may execute a KILL whose target
+// announceIndirectKill is the stage that notifies all members before a command that may execute a KILL whose target
 // the proxy does not know, for example in a stored program. It refuses the command if the KILL
 // could end the wrong session. That risk exists if a read-write session has migrated, and one of
 // its former connection IDs now belongs to a read-only session.
-func (d *dispatcher) announceIndirectKill(c *state.Command) error {
+func (d *dispatcher) announceIndirectKill() result {
 	s, p := d.s, d.s.port.proxy
-	if !s.port.rw || !c.MayKill(p.opt.Programs) || (Killer{}).Handles(wire.ComQuery, []byte(c.Text)) {
-		return nil
+	if !s.port.rw || !d.command.MayKill(p.opt.Programs) || (Killer{}).Handles(wire.ComQuery, nil, d.script()) {
+		return next()
 	}
 	socket.HandOff(s.socket)
 	ctx, cancel := s.context(membersTimeout)
@@ -33,11 +32,11 @@ func (d *dispatcher) announceIndirectKill(c *state.Command) error {
 	}
 	i := slices.IndexFunc(known, func(c Client) bool { return c.Port == p.ro.name && former[c.Connection] })
 	if i < 0 {
-		return nil
+		return next()
 	}
-	return new(failure(codeNoSession, stateGeneral, fmt.Sprintf(
+	return refuse(new(failure(codeNoSession, stateGeneral, fmt.Sprintf(
 		"this statement can execute KILL, and connection ID %d can mean several sessions of the cluster;"+
-			" send KILL as a statement of its own, or end the read-only session with 'phxsql sessions end %d:%[1]d'", known[i].Connection, known[i].Via)))
+			" send KILL as a statement of its own, or end the read-only session with 'phxsql sessions end %d:%[1]d'", known[i].Connection, known[i].Via))))
 }
 
 // expectIndirectKill is called before a KILL whose target the proxy does not know. Any running

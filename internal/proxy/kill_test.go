@@ -14,6 +14,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -285,11 +287,11 @@ func TestOnlyKillStatementsWithSimpleOperandAreIntercepted(t *testing.T) {
 	for text, want := range map[string]bool{
 		"KILL 1": true, "  /* x */ kill query 1": true, "KILL @a": true, "KILL CONNECTION_ID()": false, "SELECT 1": false, "": false,
 	} {
-		if got := k.Handles(wire.ComQuery, []byte(text)); got != want {
+		if got := k.Handles(wire.ComQuery, nil, rewrite.ScriptOf(text, sqltext.Mode{})); got != want {
 			t.Errorf("%q: %v", text, got)
 		}
 	}
-	if !k.Handles(wire.ComKill, []byte{1, 0, 0, 0}) || k.Handles(wire.ComKill, nil) || k.Handles(wire.ComPing, nil) {
+	if !k.Handles(wire.ComKill, []byte{1, 0, 0, 0}, nil) || k.Handles(wire.ComKill, nil, nil) || k.Handles(wire.ComPing, nil, nil) {
 		t.Error("wrong result for COM_KILL or COM_PING")
 	}
 }

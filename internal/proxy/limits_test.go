@@ -4,6 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/limit"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -23,10 +28,10 @@ func TestRollbackStatementIsRecognized(t *testing.T) {
 		"COMMIT":                           false,
 		"ROLLBACK WORK TO chain":           false,
 		"ROLLBACK; COMMIT":                 false,
-		"/*!99999 ROLLBACK */":             false,
+		"/*!990000 ROLLBACK */":            false,
 		"ROLLBACK /*!260000 TO s */":       false,
 	} {
-		if got := isRollback(append([]byte{wire.ComQuery}, text...), 0); got != want {
+		if got := isRollback(rewrite.ScriptOf(text, sqltext.Mode{Version: 260700})); got != want {
 			t.Errorf("%q: got %v, want %v", text, got, want)
 		}
 	}
@@ -74,5 +79,14 @@ func TestRulesWithoutTimeLimitsDoNotRecheckSessions(t *testing.T) {
 	case <-done:
 	case <-time.After(10 * time.Second):
 		t.Fatal("EnforceRules waits for the session's lock")
+	}
+}
+
+// Imports and restores are clients of the proxy. They must continue after a change of master.
+func TestFailoverErrorsAreRetriedByOwnClients(t *testing.T) {
+	for _, e := range []wire.Error{errCommitted, outcomeUnknown("the master is lost"), state.RolledBack} {
+		if !reconnect.IsTransient(&mysql.MySQLError{Number: e.Code, Message: e.Message}) {
+			t.Errorf("%v ends an import", &e)
+		}
 	}
 }

@@ -20,15 +20,11 @@ import (
 // master's confirmation. It is shorter than followerTimeout, which also includes the network delay.
 const catchUpTimeout = 300 * time.Millisecond
 
-// isLink reports whether the session is a link: a connection on which a session of a splitting port
-// runs queries on this follower.
-func (o *origin) isLink() bool { return o.hop.Version == header.Reads }
-
 // admitLink delays the login if a splitting port has opened the session to run queries on this
 // follower. It waits until the local server has caught up with the master, so that the login is
 // checked against the current accounts.
 func (s *session) admitLink() error {
-	if !s.isLink() {
+	if s.role != roleLink {
 		return nil
 	}
 	_, err := s.advanceLink(protocol.ComFresh)
@@ -48,33 +44,45 @@ func (s *session) advanceLink(code byte) (position uint64, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), catchUpTimeout)
 	defer cancel()
 	if code == protocol.ComConfirm {
-		return cluster.Confirm(ctx, s.dispatcher.applied)
+		return cluster.Confirm(ctx, s.stages.link.applied)
 	}
-	s.dispatcher.applied, err = cluster.CatchUp(ctx)
-	return s.dispatcher.applied, err
+	s.stages.link.applied, err = cluster.CatchUp(ctx)
+	return s.stages.link.applied, err
 }
 
-// serveLink dispatches a command that a splitting port has sent to this follower.
-func (d *dispatcher) serveLink(payload []byte) error {
-	if len(payload) != 1 || (payload[0] != protocol.ComFresh && payload[0] != protocol.ComConfirm) {
-		if d.linkWatch == nil {
-			d.s.mu.Lock()
-			d.linkWatch = time.AfterFunc(livenessInterval, d.killIfAbandoned)
-			d.s.mu.Unlock()
-		}
-		defer d.linkWatch.Reset(livenessInterval)
-		return d.forward(payload, nil)
+// linkState is a session's state for the stages of roleLink.
+type linkState struct {
+	applied uint64      // the log position from the last Cluster.CatchUp
+	watch   *time.Timer // kills the query if its connection has closed
+}
+
+// advanceLink is the stage that answers the splitting port's own commands.
+func (d *dispatcher) advanceLink() result {
+	if len(d.payload) != 1 || (d.payload[0] != protocol.ComFresh && d.payload[0] != protocol.ComConfirm) {
+		return next()
 	}
-	position, err := d.s.advanceLink(payload[0])
+	position, err := d.s.advanceLink(d.payload[0])
 	if errors.Is(err, freshness.ErrLocked) {
-		return d.respond(wire.AppendError(nil, 1, failure(codeUnknown, stateGeneral, err.Error())))
+		return refuse(new(failure(codeUnknown, stateGeneral, err.Error())))
 	}
 	if err != nil {
 		d.s.port.proxy.log.Debug("link closed", "client", d.s.addr(), "err", err)
 		d.s.finish(ending{kind: endClosed})
-		return errDetached
+		return end(errDetached)
 	}
-	return d.respond(wire.AppendPacket(nil, 1, (&protocol.Result{AffectedRows: position}).Append(nil)))
+	return end(d.respond(wire.AppendPacket(nil, 1, (&protocol.Result{AffectedRows: position}).Append(nil))))
+}
+
+// sendForLink is the stage that sends a link's command to the server, and watches the link meanwhile.
+func (d *dispatcher) sendForLink() result {
+	link := &d.s.stages.link
+	if link.watch == nil {
+		d.s.mu.Lock()
+		link.watch = time.AfterFunc(livenessInterval, d.killIfAbandoned)
+		d.s.mu.Unlock()
+	}
+	defer link.watch.Reset(livenessInterval)
+	return d.send()
 }
 
 // killIfAbandoned kills a query on this follower if the splitting port that sent it has closed the
@@ -87,7 +95,7 @@ func (d *dispatcher) killIfAbandoned() {
 	id := s.handshake.Greeting.Connection
 	abandoned := s.ending != nil || hungUp(s.socket)
 	if running && !abandoned {
-		d.linkWatch.Reset(livenessInterval)
+		s.stages.link.watch.Reset(livenessInterval)
 	}
 	s.mu.Unlock()
 	if running && abandoned && opt.Members != nil {
@@ -102,7 +110,7 @@ func (d *dispatcher) killIfAbandoned() {
 func (p *Proxy) closeLinks() {
 	for _, s := range p.ro.all() {
 		s.mu.Lock()
-		if s.isLink() {
+		if s.role == roleLink {
 			s.stop(ending{kind: endClosed})
 		}
 		s.mu.Unlock()

@@ -13,20 +13,20 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// stage is the state of a session's migration. A session can end in any stage.
+// migrationStage is the state of a session's migration. A session can end in any stage.
 //
 //	attached ──drain──▶ capturing ──▶ detached ──login──▶ restoring ──▶ attached
 //	    └────────server lost──────────▶  ▲ ◀──server lost────┘
-type stage uint8
+type migrationStage uint8
 
 const (
-	attached  stage = iota // the client's commands go to the server
-	capturing              // the proxy reads the session state from the old master
-	detached               // the session waits for a master and logs in there
-	restoring              // the proxy recreates the session state on the new master
+	attached  migrationStage = iota // the client's commands go to the server
+	capturing                       // the proxy reads the session state from the old master
+	detached                        // the session waits for a master and logs in there
+	restoring                       // the proxy recreates the session state on the new master
 )
 
-var transitions = [...][]stage{
+var transitions = [...][]migrationStage{
 	attached:  {capturing, detached},
 	capturing: {detached},
 	detached:  {detached, restoring},
@@ -37,7 +37,7 @@ var transitions = [...][]stage{
 // connected to performs the migration. The session's mu guards the fields.
 type migration struct {
 	s     *session
-	stage stage
+	stage migrationStage
 	since time.Time // when the session last left the attached stage
 	// interrupted is the command that the old server has not answered. It is cleared when the
 	// command is dispatched again or answered.
@@ -51,7 +51,7 @@ type migration struct {
 	version        uint64 // version of the route by which the session was connected to the old server
 }
 
-func (m *migration) enter(next stage) {
+func (m *migration) enter(next migrationStage) {
 	if !slices.Contains(transitions[m.stage], next) {
 		panic(fmt.Sprintf("proxy: migration from stage %d to %d", m.stage, next))
 	}
@@ -136,7 +136,7 @@ func (m *migration) handOff() error {
 // The caller holds mu.
 func (m *migration) detachFromLost() bool {
 	s, c := m.s, &m.s.conversation
-	if !m.applies() || s.dispatcher.intercepting || c.Streaming() {
+	if !m.applies() || s.stages.interception.responding || c.Streaming() {
 		return false
 	}
 	position, current := s.position, s.position != 0
@@ -195,7 +195,7 @@ var errLoginLost = &state.Obstacle{Reason: state.Authentication, Detail: "the co
 // to the client afterward.
 func (m *migration) handleDrainMarker() {
 	s, c := m.s, &m.s.conversation
-	if s.relaysReads() {
+	if s.role == roleReadRelay {
 		s.conclude(ending{kind: endDrained, failure: notExecuted("the member that served it is shutting down")})
 		return
 	}

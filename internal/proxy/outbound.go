@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -63,7 +62,7 @@ func (s *session) greet(b []byte) (again bool) {
 // "again". The session must then reconnect.
 func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
-	marks := s.hop.Version >= header.Markers
+	marks := s.hop.Version.WantsMarker()
 	again = marks && s.serverSeenAddr.IsValid() && s.serverSeenAddr != s.hop.Client && s.ending == nil
 	s.greeted = !again
 	if again {
@@ -138,7 +137,7 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 		// Give a client of the read-only port a cluster-wide connection ID, but only if the proxy
 		// terminates TLS. With TLS passthrough, the proxy could not translate that ID in a KILL,
 		// and the server would receive an ID that it does not know.
-		if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && !s.relaysReads() && h.TerminatesTLS && s.port.proxy.opt.Members != nil {
+		if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && s.role != roleReadRelay && h.TerminatesTLS && s.port.proxy.opt.Members != nil {
 			s.port.ids.replaceHandshakeID(s, step.ToClient)
 		}
 		s.authenticated(step)
@@ -156,7 +155,7 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	switch {
 	case len(step.ToClient) > 0:
 		step.ToClient = append(step.ToClient, b...)
-	case !s.dispatcher.intercepting:
+	case !s.stages.interception.responding:
 		step.ToClient = b
 	}
 	if done {
@@ -203,10 +202,7 @@ func (s *session) authenticated(step protocol.Step) {
 // appendMessages appends the control messages that a forwarding member receives after a response.
 // The caller holds mu.
 func (s *session) appendMessages(b []byte) []byte {
-	if s.isLink() {
-		return b
-	}
-	if s.hop.Version >= header.Positions && s.port.proxy.opt.Outcomes != nil && !s.dispatcher.peerOpaque {
+	if s.hop.Version.WantsPositions() && s.port.proxy.opt.Outcomes != nil && !s.stages.interception.peerOpaque {
 		b = protocol.AppendPosition(b, s.position)
 	}
 	return s.drainer.appendNotice(b)

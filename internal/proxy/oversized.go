@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -78,8 +77,8 @@ func (s *session) refuseTransaction(check uint64, rows int) {
 	refusal := failure(codeOversized, stateGeneral,
 		fmt.Sprintf("the transaction is refused, because it changes more than %d rows (flow.max_transaction_rows)", rows))
 	s.mu.Lock()
-	id, same := s.handshake.Greeting.Connection, d.size.began < check && !d.size.rollingBack
-	first := same && d.size.refusal.Swap(&refusal) == nil
+	id, same := s.handshake.Greeting.Connection, d.s.stages.size.began < check && !d.s.stages.size.rollingBack
+	first := same && d.s.stages.size.refusal.Swap(&refusal) == nil
 	if same && s.conversation.ClientBusy() {
 		s.conversation.Interrupted(&refusal, false)
 		s.startKill(true)
@@ -91,45 +90,46 @@ func (s *session) refuseTransaction(check uint64, rows int) {
 	}
 }
 
-// admitToTransaction prevents the commit of a transaction that was refused as too large. It is
-// called before a client's command is sent to the server. If the command could commit such a
-// transaction, admitToTransaction ends the session and returns errDetached.
-func (d *dispatcher) admitToTransaction(payload []byte) error {
-	s, refusal := d.s, d.size.refusal.Load()
-	if refusal == nil || len(payload) == 0 || (payload[0] != wire.ComQuery && payload[0] != wire.ComStmtExecute) {
-		return nil
+// limitTransaction is the stage that prevents the commit of a transaction that was refused as too large.
+// It ends the session if the command could commit such a transaction.
+func (d *dispatcher) limitTransaction() result {
+	s, refusal := d.s, d.s.stages.size.refusal.Load()
+	if refusal == nil || (d.payload[0] != wire.ComQuery && d.payload[0] != wire.ComStmtExecute) {
+		return next()
 	}
+	rollsBack := isRollback(d.script())
 	s.mu.Lock()
 	failed := s.conversation.Failed()
 	s.mu.Unlock()
 	if failed { // an ERR packet does not tell whether the transaction is still open
 		if _, err := d.Do([]byte{wire.ComPing}); err != nil {
-			return err
+			return end(err)
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !d.connected() {
-		return errDetached
+		return end(errDetached)
 	}
 	if s.target.Kind != RouteLocal || s.conversation.Status()&wire.StatusInTransaction == 0 {
 		d.clearRefusal()
-		return nil
+		return next()
 	}
-	if d.size.rollingBack = isRollback(payload, s.handshake.Caps); d.size.rollingBack {
-		return nil
+	d.s.stages.size.rollingBack = rollsBack
+	if rollsBack {
+		return next()
 	}
 	closed := *refusal
 	closed.Message += "; it is rolled back, and the session is closed"
 	s.stop(ending{kind: endClosed, failure: closed, always: true})
-	return errDetached
+	return end(errDetached)
 }
 
 // clearRefusal lets the session run commands again after the end of a transaction that was refused
 // as too large. The caller holds the session's mu.
 func (d *dispatcher) clearRefusal() {
-	d.size.refusal.Store(nil)
-	d.size.began = d.s.port.proxy.sizeChecks.Load()
+	d.s.stages.size.refusal.Store(nil)
+	d.s.stages.size.began = d.s.port.proxy.sizeChecks.Load()
 }
 
 // settleRollback is called at the end of each command. If the command has rolled back a transaction
@@ -137,10 +137,10 @@ func (d *dispatcher) clearRefusal() {
 // reliably show the rollback, because ROLLBACK AND CHAIN begins another transaction. The method
 // therefore checks whether the ROLLBACK succeeded. The caller holds the session's mu.
 func (d *dispatcher) settleRollback() {
-	if d.size.rollingBack && !d.s.conversation.Failed() {
+	if d.s.stages.size.rollingBack && !d.s.conversation.Failed() {
 		d.clearRefusal()
 	}
-	d.size.rollingBack = false
+	d.s.stages.size.rollingBack = false
 }
 
 // noteTransaction records that a new transaction may begin with the command that is being sent to
@@ -149,27 +149,17 @@ func (d *dispatcher) settleRollback() {
 // holds the session's mu.
 func (d *dispatcher) noteTransaction() {
 	if d.s.conversation.Status()&wire.StatusInTransaction == 0 {
-		d.size.began = d.s.port.proxy.sizeChecks.Load()
+		d.s.stages.size.began = d.s.port.proxy.sizeChecks.Load()
 	}
 }
 
-// isRollback reports whether a command is a single statement that rolls back the whole transaction if it
-// succeeds. Executable comments are not accepted, because their meaning depends on the server's version.
-func isRollback(payload []byte, caps uint32) bool {
-	at, ok := protocol.ArgumentOffset(payload, caps)
-	if !ok || payload[0] != wire.ComQuery || bytes.Contains(payload[at:], []byte("/*!")) {
+// isRollback reports whether a script is a single statement that rolls back the whole transaction if it
+// succeeds.
+func isRollback(script *sqltext.Script) bool {
+	s := script.Only()
+	if s == nil || !s.Verb.Is("rollback") {
 		return false
 	}
-	lexer := sqltext.NewLexer(string(payload[at:]), sqltext.Mode{})
-	if !lexer.Next().Is("rollback") {
-		return false
-	}
-	t := lexer.Next()
-	for t.Is("work", "and", "no", "chain", "release") {
-		t = lexer.Next()
-	}
-	for t.Is(";") {
-		t = lexer.Next()
-	}
-	return t.Kind == sqltext.End
+	t := s.Tokens()
+	return t.SkipAny(1, "work", "and", "no", "chain", "release") == len(t)
 }

@@ -39,7 +39,7 @@ const (
 func (d *dispatcher) acquirePermits(matched []*limit.Active) error {
 	s := d.s
 	throttling := slices.DeleteFunc(slices.Clone(matched), func(r *limit.Active) bool { return !r.Throttles() })
-	if len(throttling) == 0 && !d.rules.permits.upstream.Load() {
+	if len(throttling) == 0 && !d.s.stages.rules.permits.upstream.Load() {
 		return nil
 	}
 	s.mu.Lock()
@@ -49,7 +49,7 @@ func (d *dispatcher) acquirePermits(matched []*limit.Active) error {
 	if s.viaMember {
 		err = d.requestPermits(throttling, yields)
 	} else {
-		err = d.takePermits(&d.rules.permits.held, throttling, yields)
+		err = d.takePermits(&d.s.stages.rules.permits.held, throttling, yields)
 	}
 	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == codeYield {
 		return errDetached
@@ -67,7 +67,7 @@ func (d *dispatcher) acquirePermits(matched []*limit.Active) error {
 // server has not received the statement yet, and ignores KILL QUERY for an idle session. The caller
 // holds mu.
 func (s *session) canceledSince(began time.Time) bool {
-	return (s.kill.queries > 0 && s.kill.announced.After(began)) || s.dispatcher.rules.killedAt.After(began) ||
+	return (s.kill.queries > 0 && s.kill.announced.After(began)) || s.stages.rules.killedAt.After(began) ||
 		(time.Since(began) > RuleInterval && hungUp(s.socket))
 }
 
@@ -147,7 +147,8 @@ func (d *dispatcher) requestPermits(rules []*limit.Active, yields bool) error {
 	}
 	d.s.mu.Lock()
 	defer d.s.mu.Unlock()
-	d.rules.permits.upstream.Store(r.Err == nil && d.connected() && slices.ContainsFunc(rules, func(r *limit.Active) bool { return r.Concurrency > 0 }))
+	d.s.stages.rules.permits.upstream.Store(r.Err == nil && d.connected() &&
+		slices.ContainsFunc(rules, func(r *limit.Active) bool { return r.Concurrency > 0 }))
 	if r.Err != nil && r.Err.Code != codeUnknownCommand { // a master of an earlier release has no permits
 		return r.Err
 	}
@@ -157,7 +158,7 @@ func (d *dispatcher) requestPermits(rules []*limit.Active, yields bool) error {
 // lendPermits responds to protocol.ComPermit, with which a forwarding member requests permits for a
 // session's next command.
 func (d *dispatcher) lendPermits(payload []byte) error {
-	s, lent := d.s, &d.rules.permits.lent
+	s, lent := d.s, &d.s.stages.rules.permits.lent
 	s.mu.Lock()
 	release(lent)
 	result := protocol.Result{Status: s.conversation.SessionStatus()}
@@ -180,7 +181,7 @@ func (d *dispatcher) lendPermits(payload []byte) error {
 
 // releasePermits returns the permits of a command that has ended. The caller holds the session's mu.
 func (d *dispatcher) releasePermits() {
-	s, p := d.s, &d.rules.permits
+	s, p := d.s, &d.s.stages.rules.permits
 	release(&p.held)
 	if s.server == nil || s.ending != nil {
 		p.upstream.Store(false)
@@ -194,7 +195,7 @@ func (d *dispatcher) releasePermits() {
 // progress. It does nothing if the permits have meanwhile been returned together with the client's
 // next command.
 func (d *dispatcher) returnPermits() {
-	s, upstream := d.s, &d.rules.permits.upstream
+	s, upstream := d.s, &d.s.stages.rules.permits.upstream
 	s.mu.Lock()
 	for s.ending == nil && upstream.Load() && !d.ready() {
 		s.changed.Wait()

@@ -151,13 +151,6 @@ func (s *session) cutFrom(target Route, reason string) bool {
 	return s.target.sameTarget(target) && s.disconnect(reason)
 }
 
-// relaysReads reports whether this node forwards the session from its read-only port.
-func (s *session) relaysReads() bool { return !s.port.rw && s.target.Kind == RouteRemote }
-
-// servesForwardedReads reports whether another member's read-only port has forwarded the session to
-// this node. The caller holds mu.
-func (s *session) servesForwardedReads() bool { return !s.port.rw && s.hop.Version == header.Markers }
-
 // ProbeReads checks that the member at addr accepts a forwarded session on its read-only port. That
 // member refuses the session if its server is unavailable or its data is stale. The probe uses only
 // the read-only port, so it works even if the two members cannot communicate otherwise. The

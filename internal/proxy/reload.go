@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -20,36 +19,29 @@ type Reloader struct {
 	Execute func(ctx context.Context, statement string) error
 }
 
-// parseFlushPrivileges returns the words between FLUSH and PRIVILEGES, if a text is that statement.
-func parseFlushPrivileges(text []byte) (modifier string, ok bool) {
-	const shortest, longest = len("FLUSH PRIVILEGES"), 255
-	if len(text) < shortest || len(text) > longest || !strings.ContainsRune("fF/-# \t\r\n", rune(text[0])) {
-		return "", false
+// flushesPrivileges returns the FLUSH PRIVILEGES statements of a script.
+func flushesPrivileges(script *sqltext.Script) (found []sqltext.Tokens) {
+	for i := range script.Statements {
+		if !script.Statements[i].Verb.Is("flush") {
+			continue
+		}
+		t := script.Statements[i].Head(4)
+		if at := t.SkipAny(1, "local", "no_write_to_binlog"); len(t) == at+1 && t.Is(at, "privileges") {
+			found = append(found, t)
+		}
 	}
-	t := sqltext.Head(string(text), sqltext.Mode{}, 5)
-	if t.Is(len(t)-1, ";") {
-		t = t[:len(t)-1]
-	}
-	if len(t) == 3 && t.Is(1, "local", "no_write_to_binlog") {
-		modifier = "LOCAL "
-	} else if len(t) != 2 {
-		return "", false
-	}
-	return modifier, t.Is(0, "flush") && t.Is(len(t)-1, "privileges")
+	return found
 }
 
 // Handles implements Interceptor.
-func (Reloader) Handles(command byte, argument []byte) bool {
-	if command != wire.ComQuery {
-		return false
-	}
-	_, ok := parseFlushPrivileges(argument)
-	return ok
+func (Reloader) Handles(command byte, _ []byte, script *sqltext.Script) bool {
+	return command == wire.ComQuery && len(flushesPrivileges(script)) > 0
 }
 
-// Answer implements Interceptor.
+// Answer implements Interceptor. In a multi-statement query, the node reloads the grant tables before the
+// first statement. The order does not matter, because clients cannot change those tables directly.
 func (r Reloader) Answer(ctx context.Context, x *Exchange) error {
-	text := string(x.Argument)
+	text, flushes := x.Script.Text, flushesPrivileges(x.Script)
 	if !x.s.port.rw {
 		x.Forward(text)
 		return nil
@@ -66,8 +58,11 @@ func (r Reloader) Answer(ctx context.Context, x *Exchange) error {
 		x.Forward(text)
 		return nil
 	}
-	modifier, _ := parseFlushPrivileges(x.Argument)
-	if err := r.Execute(ctx, "FLUSH "+modifier+"PRIVILEGES"); err != nil {
+	reload := "FLUSH LOCAL PRIVILEGES"
+	if slices.ContainsFunc(flushes, func(t sqltext.Tokens) bool { return t.Is(1, "privileges") }) {
+		reload = "FLUSH PRIVILEGES"
+	}
+	if err := r.Execute(ctx, reload); err != nil {
 		_, err = x.Write(wire.AppendError(nil, 1, failure(codeUnknown, stateGeneral, "the grant tables were not reloaded: "+err.Error())))
 		return err
 	}
@@ -75,6 +70,10 @@ func (r Reloader) Answer(ctx context.Context, x *Exchange) error {
 	// connection. To commit the client's transaction, run FLUSH USER_RESOURCES in the client's
 	// session. This second FLUSH has no other effect, because FLUSH PRIVILEGES has just reset the
 	// same resource counters.
-	x.Forward("FLUSH LOCAL USER_RESOURCES")
+	e := sqltext.Editor{Text: text}
+	for _, t := range flushes {
+		e.Replace(t[1:], "LOCAL USER_RESOURCES")
+	}
+	x.Forward(e.String())
 	return nil
 }

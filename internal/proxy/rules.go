@@ -71,16 +71,18 @@ func (s *session) match(set *limit.Set, c *state.Command) []*limit.Active {
 	return set.Match(limit.Command{User: s.handshake.Login.User, Databases: c.Schemas(), Text: c.Executed(), Mode: c.Mode})
 }
 
-// applyRules waits until the rules allow the current command to begin. A *wire.Error is the response for
-// the client. Without rules, applyRules does not lock anything.
-func (d *dispatcher) applyRules(c *state.Command) error {
+// applyRules is the stage that waits until the rules allow the command to begin, or refuses it.
+func (d *dispatcher) applyRules() result { return nextOrRefuse(d.admitByRules(&d.command)) }
+
+// admitByRules returns a *wire.Error if a rule refuses the command. Without rules, it does not lock anything.
+func (d *dispatcher) admitByRules(c *state.Command) error {
 	s, set := d.s, d.s.port.proxy.rules.Load()
-	if (set == nil && !d.rules.permits.upstream.Load()) || c.Code() == wire.ComPing {
+	if (set == nil && !d.s.stages.rules.permits.upstream.Load()) || c.Code() == wire.ComPing {
 		return nil
 	}
 	s.mu.Lock()
-	admitted := d.rules.set != nil // true if an already admitted command is dispatched again in a rewritten form
-	d.rules.commands++
+	admitted := d.s.stages.rules.set != nil // true if an already admitted command is dispatched again in a rewritten form
+	d.s.stages.rules.commands++
 	s.mu.Unlock()
 	if admitted || (c.Code() != wire.ComQuery && c.Code() != wire.ComStmtExecute) {
 		return nil
@@ -111,7 +113,7 @@ func (d *dispatcher) applyRules(c *state.Command) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d.rules.limitedCommand, d.rules.backoff = limitedCommand{set: set, matched: matched, began: time.Now()}, 0
+	d.s.stages.rules.limitedCommand, d.s.stages.rules.backoff = limitedCommand{set: set, matched: matched, began: time.Now()}, 0
 	return nil
 }
 
@@ -127,20 +129,18 @@ func refuseByRule(rules []*limit.Active) error {
 }
 
 func (d *dispatcher) delayRefusal() {
-	if delay := d.rules.backoff - time.Since(d.rules.refusedAt); delay > 0 {
+	if delay := d.s.stages.rules.backoff - time.Since(d.s.stages.rules.refusedAt); delay > 0 {
 		socket.HandOff(d.s.socket)
 		await(nil, d.s.done, delay)
-		d.rules.backoff = min(2*d.rules.backoff, maxRefusalInterval)
+		d.s.stages.rules.backoff = min(2*d.s.stages.rules.backoff, maxRefusalInterval)
 	}
-	d.rules.refusedAt, d.rules.backoff = time.Now(), max(d.rules.backoff, minRefusalInterval)
+	d.s.stages.rules.refusedAt, d.s.stages.rules.backoff = time.Now(), max(d.s.stages.rules.backoff, minRefusalInterval)
 }
 
-// commandEnded is called when the current command has been answered, or will not be answered by the
-// current server. The caller holds the session's mu.
-func (d *dispatcher) commandEnded() {
-	d.guard.commandEnded()
-	d.settleRollback()
-	if r := &d.rules; r.set != nil || r.permits.held != nil || r.permits.upstream.Load() {
+// endRules releases what the rules have granted to the command that has ended. The caller holds the
+// session's mu.
+func (d *dispatcher) endRules() {
+	if r := &d.s.stages.rules; r.set != nil || r.permits.held != nil || r.permits.upstream.Load() {
 		r.limitedCommand = limitedCommand{}
 		d.releasePermits()
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/limit"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
@@ -80,7 +79,7 @@ type sweep struct {
 func (w *sweep) check(s *session) (settled bool) {
 	d := &s.dispatcher
 	switch {
-	case s.ending != nil, s.handshake.Phase != protocol.PhaseCommand, s.hop.Version >= header.Notices, s.relaysReads():
+	case s.ending != nil, s.handshake.Phase != protocol.PhaseCommand, !s.role.tracksState():
 		return true
 	case s.split.running, s.conversation.ClientBusy() && (d.last == wire.ComQuery || d.last == wire.ComStmtExecute):
 		w.running(s)
@@ -88,11 +87,11 @@ func (w *sweep) check(s *session) (settled bool) {
 		w.idle(s)
 		return true
 	}
-	return d.rules.set == w.set && d.rules.interruption == nil
+	return d.s.stages.rules.set == w.set && d.s.stages.rules.interruption == nil
 }
 
 func (w *sweep) running(s *session) {
-	c := &s.dispatcher.rules.limitedCommand
+	c := &s.stages.rules.limitedCommand
 	if c.set != w.set && s.port.proxy.rules.Load() == w.set {
 		w.adopt(s)
 	}
@@ -116,7 +115,7 @@ func (w *sweep) running(s *session) {
 // be interrupted if a new rule would not have admitted that query. A write is never ended here,
 // because rolling it back can take longer than completing it.
 func (w *sweep) adopt(s *session) {
-	d, c := &s.dispatcher, &s.dispatcher.rules.limitedCommand
+	d, c := &s.dispatcher, &s.stages.rules.limitedCommand
 	before := c.matched
 	if c.set == nil {
 		c.began = w.now
@@ -157,14 +156,14 @@ func (s *session) interruptCommand(e *wire.Error) {
 	d := &s.dispatcher
 	programs := s.port.proxy.opt.Programs
 	queryOnly := true
-	switch d.rules.attempts++; {
+	switch d.s.stages.rules.attempts++; {
 	case s.split.running:
 		s.split.killed = true
 		s.split.dropLink()
 	case d.command.HidesInterruption(programs):
 		queryOnly = false
 		s.stop(ending{kind: endClosed, failure: outcomeUnknown(strings.TrimPrefix(e.Message, "phxsql: "))})
-	case d.rules.attempts > maxAttempts && (s.conversation.AwaitsFile() || d.command.OnlyReads(programs)): // the client has stalled
+	case d.s.stages.rules.attempts > maxAttempts && (s.conversation.AwaitsFile() || d.command.OnlyReads(programs)): // the client has stalled
 		queryOnly = false
 		s.stop(ending{kind: endClosed, failure: *e})
 	default:
@@ -174,13 +173,13 @@ func (s *session) interruptCommand(e *wire.Error) {
 }
 
 func (w *sweep) idle(s *session) {
-	d, idle := &s.dispatcher, &s.dispatcher.rules.idle
+	d, idle := &s.dispatcher, &s.stages.rules.idle
 	holds, certain := d.state.HoldsTransactionLocks()
 	if !holds && certain {
 		return
 	}
-	if idle.commands != d.rules.commands || idle.since.IsZero() {
-		*idle = idleWatch{commands: d.rules.commands, since: w.now}
+	if idle.commands != d.s.stages.rules.commands || idle.since.IsZero() {
+		*idle = idleWatch{commands: d.s.stages.rules.commands, since: w.now}
 	}
 	for _, r := range w.set.All() {
 		if r.IdleTransaction == 0 || w.now.Sub(idle.since) < r.IdleTransaction || slices.Contains(idle.counted, r) ||

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -59,11 +58,13 @@ type session struct {
 	kill        killState
 	loginState  loginState
 	origin
+	role role
 
 	handshake    protocol.Handshake
 	conversation protocol.Conversation
 	inbound      inbound
 	dispatcher   dispatcher
+	stages       stageStates
 	migration    migration
 	drainer      drainer
 	split        splitState
@@ -277,7 +278,7 @@ func (s *session) end() {
 	reportEnd(s, why)
 	s.split.dropLink()
 	s.dispatcher.commandEnded()
-	release(&s.dispatcher.rules.permits.lent)
+	release(&s.stages.rules.permits.lent)
 	s.mu.Unlock()
 	if server != nil {
 		_ = server.Close()
@@ -319,8 +320,10 @@ func (s *session) lastPacket(b []byte) []byte {
 	switch i := s.migration.interrupted; {
 	case s.drainer.returnsCommands():
 		return protocol.Marker.Append(b)
-	case s.ending.failure.Code == 0, s.dispatcher.intercepting, s.ending.kind == endCut &&
-		s.hop.Version >= header.Positions: // send no error, because the forwarding member looks up the command's outcome in the log
+	case s.ending.failure.Code == 0, s.stages.interception.responding:
+		return b
+	case s.ending.kind == endCut && (s.hop.Version.WantsPositions() || s.role == roleLink):
+		// Send no error, because the forwarding member looks up the command's outcome in the log.
 		return b
 	case s.handshake.Phase != protocol.PhaseCommand:
 		seq, ok = s.handshake.ErrorSeq()

@@ -3,6 +3,7 @@ package proxy
 import (
 	"bytes"
 	"slices"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -19,17 +20,26 @@ type RowEditor struct {
 	Warning  string // the statement gets this warning if a value changes
 }
 
-// rowEditorOf returns the editor that rewrites the result of a prepared SHOW GRANTS, or of SHOW
-// CREATE TABLE on the read-only port. For other commands it returns the zero value. A SHOW GRANTS
-// that is sent as text needs no editor here, because the Interceptor answers it.
+// rowEditorOf returns the editor that rewrites the result of SHOW GRANTS, or of SHOW CREATE TABLE
+// on the read-only port. For other commands it returns the zero value. A SHOW GRANTS that is a query
+// of its own needs no editor here, because the Interceptor answers it.
 func (d *dispatcher) rowEditorOf(c *state.Command) RowEditor {
 	switch port := d.s.port; {
-	case c.ExecutesShowGrants():
+	case c.ShowsGrants():
 		return RowEditor{EditRows: rewrite.DisplayGrants, Warning: rewrite.ShownGrantWarning}
 	case !port.rw && c.ShowsCreateTable():
 		return port.proxy.opt.ShownTables
 	}
 	return RowEditor{}
+}
+
+// editRows is the stage that executes a command whose result the proxy must edit.
+func (d *dispatcher) editRows() result {
+	editor := d.rowEditorOf(&d.command)
+	if !editor.isSet() {
+		return next()
+	}
+	return end(d.executeEdited(d.payload, editor))
 }
 
 // executeEdited executes the current command, and sends the edited response to the client.
@@ -73,24 +83,37 @@ func (e RowEditor) apply(r *protocol.Response, head int) (changed bool) {
 	return changed
 }
 
-// editRows replaces the rows of a response that consists of one result, whose only column is never
-// NULL. It reports whether they have changed.
-func editRows(r *protocol.Response, head int, edit func([]string) []string) bool {
-	end := len(r.Payloads) - 1
-	first := end - len(r.Rows)
-	if r.Err != nil || !slices.EqualFunc(r.Payloads[first:end], r.Rows, bytes.Equal) {
-		return false
+// editRows replaces the rows of each result in a response whose only column holds grants. It reports
+// whether any have changed.
+func editRows(r *protocol.Response, head int, edit func([]string) []string) (changed bool) {
+	var payloads [][]byte
+	var values []string // the rows of the current result
+	rows := r.Rows
+	for _, p := range r.Payloads {
+		if len(rows) > 0 && bytes.Equal(p, rows[0]) {
+			rows = rows[1:]
+			if value, ok := grantIn(p, head); ok {
+				values = append(values, value)
+				continue
+			}
+		}
+		if len(values) > 0 {
+			edited := edit(values)
+			for _, value := range edited {
+				payloads = append(payloads, wire.AppendString(make([]byte, head), value))
+			}
+			changed = changed || !slices.Equal(edited, values)
+			values = nil
+		}
+		payloads = append(payloads, p)
 	}
-	var values []string
-	for _, row := range r.Rows {
-		c := wire.Cursor{Rest: row[head:]}
-		values = append(values, string(c.LenencBytes()))
-	}
-	edited := edit(values)
-	var rows [][]byte
-	for _, value := range edited {
-		rows = append(rows, wire.AppendString(make([]byte, head), value))
-	}
-	r.Payloads = slices.Replace(r.Payloads, first, end, rows...)
-	return !slices.Equal(edited, values)
+	r.Payloads = payloads
+	return changed
+}
+
+// grantIn returns the value of a row that looks like one of SHOW GRANTS.
+func grantIn(row []byte, head int) (value string, ok bool) {
+	c := wire.Cursor{Rest: row[min(head, len(row)):]}
+	value = string(c.LenencBytes())
+	return value, len(c.Rest) == 0 && (strings.HasPrefix(value, "GRANT ") || strings.HasPrefix(value, "REVOKE "))
 }

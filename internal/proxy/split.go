@@ -107,6 +107,15 @@ type splitState struct {
 // errUnsuitable means that a follower is healthy, but that the master must run the query.
 var errUnsuitable = errors.New("the query must run on the master")
 
+// runOnFollower is the stage that lets a follower answer a query of the splitting port.
+func (d *dispatcher) runOnFollower() result {
+	answered, err := d.offload(&d.command)
+	if answered || err != nil {
+		return end(err)
+	}
+	return next()
+}
+
 // offload tries to run the current command on a follower, and to send the result to the client. If
 // it returns false without an error, the caller must send the command to the master.
 func (d *dispatcher) offload(c *state.Command) (answered bool, err error) {
@@ -116,7 +125,7 @@ func (d *dispatcher) offload(c *state.Command) (answered bool, err error) {
 	}
 	generation := p.opt.Split.Changes.Generation()
 	o := c.Offload(p.opt.Split.Catalog, generation)
-	if o != nil && !d.guard.watched() && time.Now().After(split.excluded[shapeOf(o)]) {
+	if o != nil && !d.s.stages.guard.watched() && time.Now().After(split.excluded[shapeOf(o)]) {
 		if answered, err = d.tryFollower(o, generation); answered || err != nil {
 			return answered, err
 		}
@@ -171,7 +180,7 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 	killed := split.killed
 	connected := d.connected()
 	code := d.command.Code()
-	interruption := d.rules.interruption
+	interruption := d.s.stages.rules.interruption
 	took := time.Since(began)
 	if !connected || killed || split.recalled {
 		followerFailed, took = false, 0
@@ -350,7 +359,7 @@ func (p *Proxy) killQueryNotOnMaster(id uint32) {
 	if s.handshake.Greeting.Connection != id {
 		return
 	}
-	s.dispatcher.rules.killedAt = time.Now()
+	s.stages.rules.killedAt = time.Now()
 	if s.split.running {
 		s.split.killed = true
 		s.split.dropLink()

@@ -97,7 +97,7 @@ func (p *readPolicy) limitStaleness(s *session, c *state.Command) error {
 func awaitStaleness(s *session, limit time.Duration) error {
 	p := s.port.proxy
 	s.mu.Lock()
-	inTransaction, forwarded := s.conversation.Status()&wire.StatusInTransaction != 0, s.servesForwardedReads()
+	inTransaction, forwarded := s.conversation.Status()&wire.StatusInTransaction != 0, s.role == roleForwardedRead
 	s.mu.Unlock()
 	if inTransaction {
 		return nil

@@ -1,13 +1,11 @@
 package proxy
 
 import (
-	"bytes"
 	"math"
 	"sync"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
 // tableLocks tracks which sessions of the master may hold write locks from LOCK TABLES, so that the
@@ -34,23 +32,32 @@ func (p *Proxy) TablesLockedUntil() uint64 {
 	return t.released
 }
 
-// watchTableLocks notes whether a command may acquire or release write locks with LOCK TABLES. It
-// is called before the local server, as the master, executes the command.
-func (d *dispatcher) watchTableLocks(payload []byte) {
+// tableLockState is a session's state for tableLocks. It changes only under the session's mu.
+type tableLockState struct {
+	holds    bool // the session may hold write locks from LOCK TABLES
+	releases bool // a command that releases them is in progress
+}
+
+// watchTableLocks is the stage that notes whether a command may acquire or release write locks with LOCK
+// TABLES on the master.
+func (d *dispatcher) watchTableLocks() result {
 	s, t := d.s, &d.s.port.proxy.tableLocks
-	if !s.port.rw || s.target.Kind != RouteLocal || len(payload) == 0 || (!d.locksTables && (payload[0] != wire.ComQuery || !mentionsLock(payload))) {
-		return
+	if !s.port.rw || s.target.Kind != RouteLocal {
+		return next()
 	}
-	acquires, releases := false, payload[0] == wire.ComReset || payload[0] == wire.ComChangeUser
-	if at, ok := protocol.ArgumentOffset(payload, s.handshake.Caps); ok && payload[0] == wire.ComQuery {
-		acquires, releases = changesTableLocks(string(payload[at:]))
+	acquires, releases := false, d.payload[0] == wire.ComReset || d.payload[0] == wire.ComChangeUser
+	if d.payload[0] == wire.ComQuery {
+		acquires, releases = changesTableLocks(d.script())
+	}
+	if !acquires && !d.s.stages.tableLocks.holds {
+		return next()
 	}
 	s.mu.Lock()
-	d.locksTables = d.locksTables || acquires
-	d.unlocksTables = d.locksTables && releases
+	d.s.stages.tableLocks.holds = d.s.stages.tableLocks.holds || acquires
+	d.s.stages.tableLocks.releases = d.s.stages.tableLocks.holds && releases
 	s.mu.Unlock()
 	if !acquires {
-		return
+		return next()
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -58,17 +65,18 @@ func (d *dispatcher) watchTableLocks(payload []byte) {
 		t.holders = map[*session]bool{}
 	}
 	t.holders[s] = true
+	return next()
 }
 
 // settleTableLocks records that the session has released its table locks, if the command that has
 // just ended releases them. A failed command does not count, because it may have stopped before its
 // UNLOCK TABLES or START TRANSACTION. The caller holds the session's mu.
 func (d *dispatcher) settleTableLocks() {
-	if d.unlocksTables && !d.s.conversation.Failed() {
-		d.locksTables = false
+	if d.s.stages.tableLocks.releases && !d.s.conversation.Failed() {
+		d.s.stages.tableLocks.holds = false
 		d.s.port.proxy.tableLocks.release(d.s)
 	}
-	d.unlocksTables = false
+	d.s.stages.tableLocks.releases = false
 }
 
 // release removes a session from the holders.
@@ -84,34 +92,16 @@ func (t *tableLocks) release(s *session) {
 // changesTableLocks analyzes the statements of a text. The first result reports whether they may
 // acquire write locks with LOCK TABLES. The second reports whether they release the session's table
 // locks, and acquire no write lock afterward.
-func changesTableLocks(text string) (acquires, releases bool) {
-	lexer := sqltext.NewLexer(text, sqltext.Mode{})
-	locking := false
-	for previous, t := (sqltext.Token{}), lexer.Next(); t.Kind != sqltext.End; previous, t = t, lexer.Next() {
-		switch first := previous.Kind == sqltext.End || previous.Is(";"); {
-		case first:
-			locking, releases = t.Is("lock"), releases || t.Is("begin")
-		case locking && t.Is("write"):
+func changesTableLocks(script *sqltext.Script) (acquires, releases bool) {
+	for i := range script.Statements {
+		s := &script.Statements[i]
+		ahead := s.Rest
+		switch {
+		case s.Verb.Is("lock") && s.Tokens().Find(0, "write") >= 0:
 			acquires, releases = true, false
-		case previous.Is("unlock") && t.Is("table", "tables"), previous.Is("start") && t.Is("transaction"):
+		case s.Verb.Is("begin"), s.Verb.Is("unlock") && ahead.Next().Is("table", "tables"), s.Verb.Is("start") && ahead.Next().Is("transaction"):
 			releases = true
 		}
 	}
 	return acquires, releases
-}
-
-// mentionsLock reports whether a text has the letters "lock", in any case, at the end of a word.
-func mentionsLock(text []byte) bool {
-	for _, k := range []byte("kK") {
-		for at := 0; ; {
-			i := bytes.IndexByte(text[at:], k)
-			if at += i + 1; i < 0 || at == len(text) {
-				break
-			}
-			if at >= 4 && text[at] <= '/' && bytes.EqualFold(text[at-4:at], []byte("lock")) {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -11,6 +11,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -98,7 +99,14 @@ var transientCodes = []uint16{1040, 1053, 1205, 1213, 1290, 1792, 1836, 1927}
 // not come from the server, such as a broken connection. It is also the case for the server errors
 // that a failover or a lock conflict can cause.
 func IsTransient(err error) bool {
-	return !wire.IsServerError(err) || wire.HasCode(err, transientCodes...)
+	return !wire.IsServerError(err) || wire.HasCode(err, transientCodes...) || lostResponse(err)
+}
+
+// lostResponse recognizes the proxy's error for a statement that has committed just before a failover. For
+// Retry, it is like a connection that breaks after the commit.
+func lostResponse(err error) bool {
+	const codeUnknown = 1105
+	return wire.HasCode(err, codeUnknown) && strings.Contains(err.Error(), "the master was lost before it responded")
 }
 
 // Retry calls f with the session's connection until f succeeds, f fails permanently, or

@@ -3,30 +3,25 @@ package rewrite
 import "github.com/phxsql/phxsql/internal/mysql/sqltext"
 
 // Kill parses KILL [CONNECTION | QUERY] and returns its operand, if that is a number, a string or a
-// user variable, possibly in parentheses. It reports false for any other text.
-func Kill(text string) (operand string, query, ok bool) {
-	l := sqltext.NewLexer(text, sqltext.Mode{})
-	if !l.Next().Is("kill") {
+// user variable, possibly in parentheses. It reports false for any other script.
+func Kill(script *sqltext.Script) (operand string, query, ok bool) {
+	s := script.Only()
+	if s == nil || !s.Verb.Is("kill") {
 		return "", false, false
 	}
-	t := l.Next()
-	if query = t.Is("query"); query || t.Is("connection") {
-		t = l.Next()
+	t := s.Head(maxTokens).From(1)
+	query = t.Is(0, "query")
+	if query || t.Is(0, "connection") {
+		t = t[1:]
 	}
-	open := 0
-	for ; t.Is("("); t = l.Next() {
-		open++
+	for t.Is(0, "(") && t.Is(len(t)-1, ")") {
+		t = t[1 : len(t)-1]
 	}
-	operand = t.Text
 	switch {
-	case t.Is("@"):
-		name := l.Next()
-		operand, ok = operand+name.Text, name.IsName() || name.Kind == sqltext.String
-	default:
-		ok = t.Kind == sqltext.Number || t.Kind == sqltext.String
+	case len(t) == 1 && (t[0].Kind == sqltext.Number || t[0].Kind == sqltext.String):
+		return t[0].Text, query, true
+	case len(t) == 2 && t.Is(0, "@") && (t[1].IsName() || t[1].Kind == sqltext.String):
+		return "@" + t[1].Text, query, true
 	}
-	for ; ok && open > 0; open-- {
-		ok = l.Next().Is(")")
-	}
-	return operand, query, ok && atEnd(l)
+	return "", false, false
 }

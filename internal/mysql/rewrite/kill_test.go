@@ -1,6 +1,10 @@
 package rewrite
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
 
 func TestKillStatementIsParsed(t *testing.T) {
 	for _, c := range []struct {
@@ -24,7 +28,7 @@ func TestKillStatementIsParsed(t *testing.T) {
 		{"SELECT 57", "", false},
 		{"", "", false},
 	} {
-		operand, query, ok := Kill(c.text)
+		operand, query, ok := Kill(ScriptOf(c.text, sqltext.Mode{}))
 		if ok != (c.operand != "") || (ok && (operand != c.operand || query != c.query)) {
 			t.Errorf("%q: %q, %v, %v", c.text, operand, query, ok)
 		}

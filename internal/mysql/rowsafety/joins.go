@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -14,7 +15,7 @@ import (
 // with the row as it was before the cascade. Triggers can have the same effect; see
 // CheckDefinitions.
 func (s Session) CheckJoins(text string) (reason string, err error) {
-	for _, statement := range sqltext.Tokenize(text, s.Mode).Split(";") {
+	for _, statement := range rewrite.ScriptOf(text, s.Mode).Parts() {
 		if statement.Is(0, "use") {
 			s.Schema = statement.At(1).Value()
 		}

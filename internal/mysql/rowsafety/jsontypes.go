@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -19,7 +20,7 @@ const TypeFunction = "json_type"
 // statement is rejected if the table has rows that differ only in a JSON type. A replica would
 // treat these rows as equal, and change whichever row it finds first.
 func (s Session) CheckChanges(text string) (reason string, err error) {
-	for _, statement := range sqltext.Tokenize(text, s.Mode).Split(";") {
+	for _, statement := range rewrite.ScriptOf(text, s.Mode).Parts() {
 		if statement.Is(0, "use") {
 			s.Schema = statement.At(1).Value()
 		}

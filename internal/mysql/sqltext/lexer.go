@@ -102,7 +102,7 @@ func (l *Lexer) peek(offset int) byte {
 func (l *Lexer) skipIgnored() {
 	for l.at < len(l.text) {
 		switch c := l.text[l.at]; {
-		case c > '/' && c != noBreakSpace:
+		case c > '/' && c < 0x80:
 			return
 		case l.isSpace(c), c == 0 && l.at+1 == len(l.text): // some clients send the terminating NUL of a C string
 			l.at++
@@ -288,15 +288,14 @@ func (l *Lexer) symbol(c byte) {
 	}
 }
 
-// noBreakSpace is white space in latin1.
-const noBreakSpace = 0xa0
-
-// MayBeSpace reports whether MySQL treats a byte as white space in any character set. It is for
-// quick checks that decide whether a text needs the lexer.
-func MayBeSpace(c byte) bool { return c == ' ' || (c >= '\t' && c <= '\r') || c == noBreakSpace }
-
 func (l *Lexer) isSpace(c byte) bool {
-	return MayBeSpace(c) && (c != noBreakSpace || l.Mode.Encoding == Latin1)
+	switch c {
+	case 0xa0:
+		return l.Mode.Encoding == Latin1
+	case 0xff:
+		return l.Mode.Encoding == CP866
+	}
+	return c == ' ' || (c >= '\t' && c <= '\r')
 }
 
 func isDigit(c byte) bool { return c >= '0' && c <= '9' }

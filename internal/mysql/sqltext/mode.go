@@ -45,7 +45,8 @@ type Encoding uint8
 const (
 	UTF8       Encoding = iota
 	OtherASCII          // any other character set in which bytes below 0x80 are always ASCII
-	Latin1              // like OtherASCII, but 0xA0 is white space
+	Latin1              // like OtherASCII, but 0xA0 is white space; also latin2, cp1250 and others
+	CP866               // like OtherASCII, but 0xFF is white space; also cp852 and keybcs2
 	GBK                 // also gb18030, whose four-byte characters contain no punctuation
 	Big5
 	ShiftJIS // also cp932
@@ -58,8 +59,10 @@ func EncodingOf(charset string) Encoding {
 		return UTF8
 	case "gbk", "gb18030":
 		return GBK
-	case "latin1":
+	case "latin1", "latin2", "latin5", "latin7", "cp1250", "dec8", "greek", "hebrew", "armscii8", "geostd8":
 		return Latin1
+	case "cp852", "cp866", "keybcs2":
+		return CP866
 	case "big5":
 		return Big5
 	case "sjis", "cp932":
@@ -75,8 +78,10 @@ func EncodingOfCollation(id uint16) Encoding {
 	switch id {
 	case 28, 87, 248, 249, 250:
 		return GBK
-	case 5, 8, 15, 31, 47, 48, 49, 94:
+	case 2, 3, 5, 8, 9, 15, 16, 20, 21, 25, 26, 27, 30, 31, 32, 34, 41, 42, 44, 47, 48, 49, 64, 66, 69, 70, 71, 77, 78, 79, 92, 93, 94, 99:
 		return Latin1
+	case 36, 37, 40, 68, 73, 81:
+		return CP866
 	case 1, 84:
 		return Big5
 	case 13, 88, 95, 96:

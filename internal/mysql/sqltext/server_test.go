@@ -9,7 +9,9 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // fragments are pieces of SQL text that the test concatenates at random, whether or not the result
@@ -64,6 +66,7 @@ func TestLexerAgreesWithServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkCollations(t, server.DB)
+	checkSpaces(t, server.DB)
 	for _, charset := range []string{"utf8mb4", "latin1", "gbk", "gb18030", "big5", "sjis", "cp932", "euckr", "ujis"} {
 		for _, sqlMode := range []string{"", "ANSI", "NO_BACKSLASH_ESCAPES"} {
 			t.Run(charset+"/"+sqlMode, func(t *testing.T) {
@@ -94,6 +97,31 @@ func compare(t *testing.T, db *sql.DB, rng *rand.Rand, mode sqltext.Mode) {
 	}
 	if values < queries/4 {
 		t.Errorf("only %d of %d queries are valid", values, queries)
+	}
+}
+
+// checkSpaces compares the bytes that separate words in each character set.
+func checkSpaces(t *testing.T, db *sql.DB) {
+	conn, err := db.Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reconnect.Discard(conn)
+	charsets, err := table.Strings(t.Context(), conn, "SELECT character_set_name FROM information_schema.character_sets WHERE maxlen = 1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, row := range charsets {
+		if err := table.Exec(t.Context(), conn, "SET NAMES '"+row[0]+"'"); err != nil {
+			t.Fatal(err)
+		}
+		for c := 0x80; c <= 0xff; c++ {
+			text := "DO" + string([]byte{byte(c)}) + "1"
+			_, rejected := conn.ExecContext(t.Context(), text)
+			if tokens := sqltext.Tokenize(text, sqltext.Mode{Encoding: sqltext.EncodingOf(row[0])}); (len(tokens) == 2) != (rejected == nil) {
+				t.Errorf("%s: byte %#x gives %d tokens, and the server returns %v", row[0], c, len(tokens), rejected)
+			}
+		}
 	}
 }
 

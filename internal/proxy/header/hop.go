@@ -46,8 +46,8 @@ const (
 )
 
 // Version is the version of a hop header. It tells the receiving member which out-of-band messages
-// to send back to the forwarding member. Each version includes the messages of the earlier
-// versions.
+// to send back to the forwarding member. Each version up to Notices includes the messages of the
+// earlier versions.
 type Version uint8
 
 // The versions of the hop header.
@@ -61,6 +61,16 @@ const (
 	// versions above. Its only message is the marker before the greeting.
 	Reads
 )
+
+// WantsMarker reports whether the forwarding member waits for a marker before the greeting.
+func (v Version) WantsMarker() bool { return v >= Markers }
+
+// WantsPositions reports whether the forwarding member expects the log position after each response.
+func (v Version) WantsPositions() bool { return v == Positions || v == Notices }
+
+// TakesCommandsBack reports whether a drain must end the session with a marker, and return the commands
+// that were not executed.
+func (v Version) TakesCommandsBack() bool { return v == Markers || v == Positions }
 
 // Hop is the header of a connection that one member forwards to another.
 type Hop struct {

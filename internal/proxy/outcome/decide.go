@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -48,7 +49,10 @@ func Decide(s Statement, d Done) (Verdict, protocol.Result) {
 	if d.Transactions > 1 || kind == statement.Compound {
 		return Partial, none
 	}
-	t := sqltext.Tokenize(s.Text[:min(len(s.Text), maxText)], s.Mode).Split(";")[0]
+	var t sqltext.Tokens
+	if statements := rewrite.ScriptOf(s.Text[:min(len(s.Text), maxText)], s.Mode).Statements; len(statements) > 0 {
+		t = statements[0].Tokens()
+	}
 	switch {
 	case kind == statement.Commit && !s.Chains && (len(t) == 1 || (len(t) == 2 && t.Is(1, "work"))), kind == statement.XA:
 		return Rebuilt, none

@@ -27,11 +27,11 @@ func (o object) in(used *statement.NameSet) bool {
 type effectsByName map[statement.Name]map[statement.Name]statement.Effects
 
 // sysSchema represents the routines of the sys schema. Those routines keep their settings in user
-// variables, and two of them can write.
+// variables, two of them can write, and one executes its argument.
 var sysSchema = []definition{
 	{Program: statement.Program{Name: statement.NameOf("sys"), Effects: statement.SetsUserVariables}},
 	{Program: statement.Program{Name: statement.CallName(true, "create_synonym_db"), Effects: statement.MayWrite}},
-	{Program: statement.Program{Name: statement.CallName(true, "execute_prepared_stmt"), Effects: statement.MayWrite}},
+	{Program: statement.Program{Name: statement.CallName(true, "execute_prepared_stmt"), Effects: statement.All | statement.MayWrite}},
 }
 
 // closure returns the effects of each program, including the effects of all programs that it uses

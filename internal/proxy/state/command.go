@@ -34,7 +34,7 @@ type Command struct {
 	late     bool     // the server may have executed further statements after the one that is being recorded
 	warnings uint16   // warning count of the last result
 	// preparedVariable is set if the command's first statement is PREPARE ... FROM @variable. It
-	// holds the value of that variable in UTF-8, which Admit reads from the server.
+	// holds the value of that variable in UTF-8, which package admission reads from the server.
 	preparedVariable string
 	// rolledBack is set after a silent rollback: the server has rolled back the transaction during
 	// a statement, but has reported no error.
@@ -218,10 +218,9 @@ func (c *Command) NeedsThisServer() bool {
 	return c.Analysis.Effects&atRisk != 0
 }
 
-// Admit checks the command, and prepares the server to run it. If the command must be refused,
-// Admit returns a *wire.Error to send to the client. If the session must end, Admit returns an
-// Obstacle.
-func (c *Command) Admit(conn Conn, programs Programs) error {
+// CheckSession is the first step before the command is sent. If the command must be refused, it returns a
+// *wire.Error to send to the client. If the session must end, it returns an Obstacle.
+func (c *Command) CheckSession(conn Conn) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if s.tx.rejects(c) {
 		return &RolledBack
@@ -237,15 +236,13 @@ func (c *Command) Admit(conn Conn, programs Programs) error {
 	if p := c.prepared; p != nil && p.missing && (p.existenceUnknown || (p.text == "" && c.Analysis.Kind() == statement.Execute)) {
 		return errLostStatement
 	}
-	if err := c.protectSystemSchema(server, programs); err != nil {
-		return err
-	}
-	if err := c.checkRowSafety(server); err != nil {
-		return err
-	}
-	if err := c.refuseUnreplicable(server); err != nil {
-		return err
-	}
+	return nil
+}
+
+// RestoreValues prepares the server to run the command after a migration. It returns errors as CheckSession
+// does.
+func (c *Command) RestoreValues(conn Conn, programs Programs) error {
+	s, server := c.session, server{conn, c.session.caps}
 	if !s.prepared.moved && s.last.lost == 0 {
 		return c.shortenTrackedList(server)
 	}

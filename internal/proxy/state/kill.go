@@ -4,19 +4,20 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// PreparedText returns the text of the prepared statement that the command executes, if that statement
+// PreparedText returns the text and the mode of the prepared statement that the command executes, if that statement
 // has one of the given kinds. Otherwise it returns "".
-func (c *Command) PreparedText(kinds ...statement.Kind) string {
+func (c *Command) PreparedText(kinds ...statement.Kind) (string, sqltext.Mode) {
 	p := c.prepared
 	if p == nil || p.existenceUnknown || !slices.Contains(kinds, p.analysis.Kind()) ||
 		(c.Code() != wire.ComStmtExecute && c.Analysis.Kind() != statement.Execute) {
-		return ""
+		return "", sqltext.Mode{}
 	}
-	return p.text
+	return p.text, c.Mode
 }
 
 var killKeyword = regexp.MustCompile(`(?i)\bkill\b`)

@@ -94,7 +94,7 @@ func (l *lastResult) raiseReplacement(server server) error {
 	}
 	text := signalText(l.replacement)
 	l.replacement = nil
-	return unlessRefused(server.exec(text))
+	return UnlessRefused(server.exec(text))
 }
 
 // apply records how an executed statement affects LAST_INSERT_ID() and FOUND_ROWS().
@@ -176,7 +176,7 @@ func (l *lastResult) restoreFoundRows(server server) error {
 		query = fmt.Sprintf("n FROM JSON_TABLE(CONCAT(_utf8mb4'[0', REPEAT(_utf8mb4',0', %d), _utf8mb4']'), "+
 			"_utf8mb4'$[*]' COLUMNS (n FOR ORDINALITY)) j LIMIT %d, 1", l.foundRows-1, l.foundRows)
 	}
-	err := server.exec(selectClause + query)
+	err := server.exec(SelectClause + query)
 	if refused(err) {
 		l.lost, err = l.lost|statement.ReadsFoundRows, nil
 	}

@@ -109,12 +109,12 @@ func (m *Mirror) Update(follower, master Conn, o *Offload) error {
 // set.
 func (s *Session) checkIdentity(follower server, master Conn) error {
 	identity := []string{"CURRENT_USER()", "CURRENT_ROLE()", "@@character_set_results"}
-	in := inspection{session: s, server: server{master, s.caps}}
+	in := Inspection{session: s, server: server{master, s.caps}}
 	if err := in.save(); err != nil {
 		return err
 	}
 	want, err := in.server.values(identity...)
-	if err := cmp.Or(in.restore(), err); err != nil {
+	if err := cmp.Or(in.Restore(), err); err != nil {
 		return err
 	}
 	got, err := follower.values(identity...)

@@ -372,3 +372,15 @@ func (c *Command) recordPrepare(st *statement.Statement, result outcome, in *set
 		s.prepared.byName[st.Name].existenceUnknown = true
 	}
 }
+
+// explainDenial returns the error for a statement that the server has denied; see
+// systemschema.Explain.
+func (c *Command) explainDenial(e *wire.Error) *wire.Error {
+	text := c.Text
+	if c.Code() == wire.ComStmtPrepare {
+		text = string(c.payload[1:])
+	} else if c.prepared != nil {
+		text = c.prepared.text
+	}
+	return systemschema.Explain(e, sqltext.Tokenize(text, c.Mode), c.Schema)
+}

@@ -51,7 +51,7 @@ func (c *Command) RefuseWrites(conn Conn, programs Programs, unacknowledged bool
 	if !complete && w.Calls {
 		w.Effects |= statement.MayWrite
 	}
-	in := inspection{session: c.session, server: server{conn, c.session.caps}}
+	in := Inspection{session: c.session, server: server{conn, c.session.caps}}
 	err := in.requireTemporary(w.Tables)
 	switch {
 	case err != nil:
@@ -62,7 +62,7 @@ func (c *Command) RefuseWrites(conn Conn, programs Programs, unacknowledged bool
 	default:
 		err = in.forceReadOnly()
 	}
-	return cmp.Or(in.restore(), err)
+	return cmp.Or(in.Restore(), err)
 }
 
 // writes analyzes the text that the command executes.
@@ -103,13 +103,13 @@ func (c *Command) endsOtherXA() bool {
 
 // requireTemporary returns errWrite unless all tables are temporary or belong to the Performance
 // Schema.
-func (in *inspection) requireTemporary(tables []statement.Table) error {
+func (in *Inspection) requireTemporary(tables []statement.Table) error {
 	for _, t := range tables {
 		name := sqltext.Name(t.Name)
 		if t.Schema != "" {
 			name = sqltext.Name(t.Schema) + "." + name
 		}
-		rows, err := in.query("SHOW CREATE TABLE " + name)
+		rows, err := in.Query("SHOW CREATE TABLE " + name)
 		if err != nil && !refused(err) {
 			return err
 		}
@@ -122,7 +122,7 @@ func (in *inspection) requireTemporary(tables []statement.Table) error {
 }
 
 // forceReadOnly makes the server run the next command in read-only transactions.
-func (in *inspection) forceReadOnly() error {
+func (in *Inspection) forceReadOnly() error {
 	if err := in.save(); err != nil {
 		return err
 	}

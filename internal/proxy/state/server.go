@@ -60,13 +60,13 @@ func (s server) exec(statements ...string) error {
 	return nil
 }
 
-// selectClause begins the proxy's own queries. Its hint overrides the session's max_execution_time.
-const selectClause = "SELECT /*+ MAX_EXECUTION_TIME(60000) */ "
+// SelectClause begins the proxy's own queries. Its hint overrides the session's max_execution_time.
+const SelectClause = "SELECT /*+ MAX_EXECUTION_TIME(60000) */ "
 
 // row evaluates the expressions in one SELECT, and returns the columns and values. A NULL value is
 // returned as nil.
 func (s server) row(expressions []string) ([]protocol.Column, [][]byte, error) {
-	r, err := s.query(selectClause + strings.Join(expressions, ", ") + " LIMIT 1")
+	r, err := s.query(SelectClause + strings.Join(expressions, ", ") + " LIMIT 1")
 	if err != nil {
 		return nil, nil, err
 	}

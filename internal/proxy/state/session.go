@@ -99,6 +99,11 @@ func (s *Session) Mode() sqltext.Mode {
 	return m
 }
 
+// KnowsMode reports whether the server has reported the settings that Mode returns.
+func (s *Session) KnowsMode() bool {
+	return s.trackers.enabled && !s.trackers.refused && !s.trackers.syntaxUnknown()
+}
+
 // Variable returns the value of a system variable, if the server has reported it.
 func (s *Session) Variable(name string) (string, bool) {
 	value, ok := s.settings.get(name)

@@ -4,13 +4,21 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// ExecutesShowGrants reports whether the command executes a prepared SHOW GRANTS statement.
-func (c *Command) ExecutesShowGrants() bool { return c.executesShow("grants") }
+// ShowsGrants reports whether the command executes a prepared SHOW GRANTS, or is a multi-statement query
+// with that statement whose whole response is small enough to be buffered.
+func (c *Command) ShowsGrants() bool {
+	if c.Code() != wire.ComQuery || len(c.Analysis.Statements) < 2 || !c.Analysis.Has(statement.Show) {
+		return c.executesShow("grants")
+	}
+	shows, bounded := c.shows("grants")
+	return shows && bounded
+}
 
 // executesShow reports whether the command executes a prepared SHOW statement with the given words.
 func (c *Command) executesShow(words ...string) bool {
@@ -42,16 +50,24 @@ func (c *Command) ShowsCreateTable() bool {
 	if !c.Analysis.Has(statement.Show, statement.Compound) {
 		return false
 	}
+	shows, bounded := c.shows("create", "table")
+	return shows && bounded
+}
+
+// shows reports whether a query has a SHOW statement with the given words, and whether none of its other
+// statements can return the rows of a table.
+func (c *Command) shows(words ...string) (shows, bounded bool) {
 	const maxTokens = 1 << 14
-	tokens, shows := sqltext.Head(c.Text, c.Mode, maxTokens), false
-	for _, s := range tokens.Split(";") {
-		constant := s.Is(0, "select") && !slices.ContainsFunc(s, func(t sqltext.Token) bool { return t.Is("from", "table") })
-		if len(s) > 0 && !constant && !s.Is(0, "show", "set", "use", "do", "lock", "unlock", "begin", "start", "commit", "rollback") {
-			return false
-		}
-		shows = shows || s.Match(0, "show", "create", "table")
+	left := maxTokens
+	bounded = true
+	for _, s := range rewrite.ScriptOf(c.Text, c.Mode).Statements {
+		t := s.Head(max(left, 1+len(words)))
+		left -= len(t)
+		constant := t.Is(0, "select") && !slices.ContainsFunc(t, func(t sqltext.Token) bool { return t.Is("from", "table") })
+		bounded = bounded && (constant || t.Is(0, "show", "set", "use", "do", "lock", "unlock", "begin", "start", "commit", "rollback"))
+		shows = shows || (t.Is(0, "show") && t.Match(1, words...))
 	}
-	return shows && len(tokens) < maxTokens
+	return shows, bounded && left > 0
 }
 
 // Warn adds a warning from the proxy to a command that has completed.

@@ -12,32 +12,37 @@ import (
 )
 
 // SubstitutePrepare lets the caller replace the SQL text in each PREPARE statement of the command.
-// It must be called after Admit. The function substitute receives the original text, and returns
+// It must be called after admission.Check. The function substitute receives the original text, and returns
 // its replacement, or "" to keep the original. The session records the replacement, so a migration
 // also prepares the replacement.
-func (c *Command) SubstitutePrepare(substitute func(text []byte) string) error {
+func (c *Command) SubstitutePrepare(substitute func(*sqltext.Script) (string, error)) error {
 	if c.Code() != wire.ComQuery || !c.Analysis.Has(statement.Prepare) {
 		return nil
 	}
 	e := sqltext.Editor{Text: c.Text}
-	for i, s := range rewrite.Split(sqltext.Tokenize(c.Text, c.Mode)) {
-		switch source := s.From(3); {
-		case !s.Is(0, "prepare") || !s.Is(2, "from"):
-		case len(source) == 1 && source[0].Kind == sqltext.String:
-			if text := substitute([]byte(source[0].Value())); text != "" {
-				e.Replace(source, c.Mode.Text(text))
-			}
-		case i == 0 && len(source) == 2:
-			text := substitute([]byte(c.preparedVariable))
-			// The new text is sent as a string literal, which the server reads in the client's
-			// character set. A non-ASCII text therefore requires a UTF-8 client.
-			if !charset.IsASCII(text) && (c.settings == nil || !strings.HasPrefix(c.settings.client, "utf8")) {
-				return unreplicable("this text reads a variable of the cluster and is not ASCII, so it cannot be prepared from a user variable",
-					"use a literal")
-			}
-			if text != "" {
-				e.Replace(source, c.Mode.Text(text))
-			}
+	for i, s := range rewrite.ScriptOf(c.Text, c.Mode).Statements {
+		t := s.Head(6)
+		source := t.From(3)
+		literal := len(source) == 1 && source[0].Kind == sqltext.String
+		original := c.preparedVariable
+		if literal {
+			original = source[0].Value()
+		}
+		if !t.Is(0, "prepare") || !t.Is(2, "from") || (!literal && (i > 0 || len(source) != 2)) {
+			continue
+		}
+		text, err := substitute(rewrite.ScriptOf(original, s.Mode()))
+		if err != nil {
+			return err
+		}
+		// The new text is sent as a string literal, which the server reads in the client's
+		// character set. A non-ASCII text from a variable therefore requires a UTF-8 client.
+		if !literal && !charset.IsASCII(text) && (c.settings == nil || !strings.HasPrefix(c.settings.client, "utf8")) {
+			return Unsupported("this text reads a variable of the cluster and is not ASCII, so it cannot be prepared from a user variable",
+				"use a literal")
+		}
+		if text != "" {
+			e.Replace(source, s.Mode().Text(text))
 		}
 	}
 	text, head := e.String(), c.payload[:len(c.payload)-len(c.Text)]

@@ -32,5 +32,5 @@ func (c *Command) shortenTrackedList(server server) error {
 			return nil
 		}
 	}
-	return unlessRefused(server.exec("SET " + trackVariables + " = '*'"))
+	return UnlessRefused(server.exec("SET " + trackVariables + " = '*'"))
 }

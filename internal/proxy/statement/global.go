@@ -3,6 +3,7 @@ package statement
 import (
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -35,52 +36,40 @@ const (
 	componentName = "file://component_validate_password"
 )
 
-// MayBeGlobal is a quick test of whether ParseGlobal might accept a text. It examines only the
-// first bytes.
-func MayBeGlobal[T string | []byte](text T) bool {
-	for i := 0; i+3 <= len(text); i++ {
-		switch c := text[i]; {
-		case sqltext.MayBeSpace(c):
+// ParseGlobal returns nil unless a statement of the script changes global variables.
+func ParseGlobal(script *sqltext.Script) *Global {
+	for i := range script.Statements {
+		g := parseGlobal(&script.Statements[i])
+		if g == nil {
 			continue
-		case c == '/', c == '-', c == '#':
-			return true
 		}
-		switch string([]byte{text[i] | ' ', text[i+1] | ' ', text[i+2] | ' '}) {
-		case "set", "res", "pre", "uni":
-			return true
-		case "ins":
-			return i+3 < len(text) && text[i+3]|' ' == 't'
+		if len(script.Statements) > 1 {
+			g.Unsupported = "a multi-statement query cannot change global variables; " + aloneHint
 		}
-		break
+		return g
 	}
-	return false
+	return nil
 }
 
-// ParseGlobal returns nil unless the first statement of a text changes global variables.
-func ParseGlobal(text string, mode sqltext.Mode) *Global {
-	lexer := sqltext.NewLexer(text, mode)
-	if first := lexer.Next(); !first.Is("set", "reset", "prepare", "install", "uninstall") {
+func parseGlobal(s *sqltext.Statement) *Global {
+	if !s.Verb.Is("set", "reset", "prepare", "install", "uninstall") {
 		return nil
 	}
-	statements := sqltext.Tokenize(text, mode).Split(";")
-	var g *Global
-	switch t := statements[0]; {
+	switch t := s.Tokens(); {
 	case t.Is(0, "set"):
-		g = parseSetGlobal(t, mode)
+		return parseSetGlobal(t, s.Mode())
 	case t.Match(0, "reset", "persist"):
-		g = parseResetPersist(t)
+		return parseResetPersist(t)
 	case t.Is(0, "install", "uninstall") && len(t) == 3 && t.Is(1, "component") && t[2].Value() == componentName:
-		g = &Global{Assignments: []GlobalAssignment{{Name: ValidatePassword, Value: "'ON'"}}, Component: true}
+		value := "'ON'"
 		if t.Is(0, "uninstall") {
-			g.Assignments[0].Value = "'OFF'"
+			value = "'OFF'"
 		}
-	case t.Is(0, "prepare") && len(t) == 4 && t[3].Kind == sqltext.String && ParseGlobal(t[3].Value(), mode) != nil:
-		g = &Global{Unsupported: "PREPARE cannot change global variables; " + aloneHint}
+		return &Global{Assignments: []GlobalAssignment{{Name: ValidatePassword, Value: value}}, Component: true}
+	case t.Is(0, "prepare") && len(t) == 4 && t[3].Kind == sqltext.String && ParseGlobal(rewrite.ScriptOf(t[3].Value(), s.Mode())) != nil:
+		return &Global{Unsupported: "PREPARE cannot change global variables; " + aloneHint}
 	}
-	if g != nil && (len(statements) > 2 || (len(statements) == 2 && len(statements[1]) > 0)) {
-		g.Unsupported = "a multi-statement query cannot change global variables; " + aloneHint
-	}
-	return g
+	return nil
 }
 
 // parseSetGlobal returns nil if a SET statement assigns no global variable, or is malformed.

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -36,7 +37,7 @@ func TestChangesOfGlobalVariablesAreParsed(t *testing.T) {
 		"INSERT INTO global VALUES (1)":                                     other,
 	} {
 		got := other
-		if g := ParseGlobal(text, sqltext.Mode{}); g != nil {
+		if g := ParseGlobal(rewrite.ScriptOf(text, sqltext.Mode{})); g != nil {
 			var all []string
 			for _, a := range g.Assignments {
 				all = append(all, a.Name+"="+a.Value)
@@ -46,8 +47,8 @@ func TestChangesOfGlobalVariablesAreParsed(t *testing.T) {
 				got = unsupported
 			}
 		}
-		if got != want || (want != other && !MayBeGlobal(text)) {
-			t.Errorf("%s: got %s, want %s; MayBeGlobal is %v", text, got, want, MayBeGlobal(text))
+		if got != want {
+			t.Errorf("%s: got %s, want %s", text, got, want)
 		}
 	}
 }

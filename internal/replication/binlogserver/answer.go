@@ -12,15 +12,12 @@ import (
 )
 
 // statement handles a SQL statement about the binary log.
-func (s *Server) statement(ctx context.Context, x Session, text string) error {
-	st := parseStatement(text)
+func (s *Server) statement(ctx context.Context, x Session, st statement, text string) error {
 	switch st.kind {
 	case statementEvents:
 		return s.showEvents(ctx, x, st.rest)
 	case statementGrants:
-		if st.alone() {
-			return showGrants(x, text)
-		}
+		return showGrants(x, text)
 	}
 	if len(st.rest) > 0 {
 		return refusal(codeSyntax, stateDenied, "phxsql: this statement must stand alone, without %q", st.rest[0].Text)

@@ -7,18 +7,22 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
+
+func scriptOf(text string) *sqltext.Script { return rewrite.ScriptOf(text, sqltext.Mode{}) }
 
 // answerOf runs a command and returns the rows of its result set.
 func answerOf(t *testing.T, s *Server, caps uint32, command string) (rows []string, refused *wire.Error) {
 	t.Helper()
 	executed, _ := s.o.Executed(t.Context())
 	x := &session{grants: reads, caps: caps, executed: executed.String()}
-	if !s.Handles(command[0], []byte(command)[1:]) {
+	if !s.Handles(command[0], nil, scriptOf(command[1:])) {
 		t.Fatalf("%q is not answered", command)
 	}
-	if err := s.Answer(t.Context(), x, command[0], []byte(command)[1:]); err != nil {
+	if err := s.Answer(t.Context(), x, command[0], []byte(command)[1:], scriptOf(command[1:])); err != nil {
 		t.Fatal(err)
 	}
 	all := packets(t, x.Bytes())
@@ -105,13 +109,16 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 		"\x03SELECT 1", "\x03SHOW BINLOG", "\x03SHOW TABLES", "\x03", "\x0e", "\x03SELECT @@global.gtid_executed", "\x03sh",
 		"\x16SHOW GRANTS", "\x03SHOW GRANTS; SELECT 1", "\x03SHOW VARIABLES LIKE 'sql_mode'", "\x03SELECT '@@server_id'",
 		"\x03SELECT CONNECTION_ID(), @@GLOBAL.server_uuid", "\x03KILL IF(@@GLOBAL.server_uuid = 'a', 1, 0)",
-		"\x03" + `SELECT '\', '@@server_id', ', @@server_id'`,
 		"\x03SET @@GLOBAL.gtid_purged = ''", "\x03CREATE PROCEDURE p() BEGIN DO 1; SELECT @@server_id; END", "\x03" + `DO 'a\', @@server_id, \'b'`,
 		"\x03" + `DO 'a\', @@server_id -- '`,
 	} {
-		if s.Handles(other[0], []byte(other)[1:]) {
+		if s.Handles(other[0], nil, scriptOf(other[1:])) {
 			t.Errorf("%q is taken", other)
 		}
+	}
+	const inString = `SELECT '\', '@@server_id', ', @@server_id'`
+	if s.Handles(wire.ComQuery, nil, rewrite.ScriptOf(inString, sqltext.Mode{NoBackslashEscapes: true})) {
+		t.Errorf("%q is taken", inString)
 	}
 }
 
@@ -123,7 +130,7 @@ func TestShowBinaryLogStatusReportsExecutedPosition(t *testing.T) {
 	have := &gtid.Set{}
 	for g := range s.o.Journal.Binlog().Executed.All() {
 		x := &session{grants: reads, executed: have.String()}
-		if err := s.Answer(t.Context(), x, wire.ComQuery, []byte("SHOW BINARY LOG STATUS")); err != nil {
+		if err := s.Answer(t.Context(), x, wire.ComQuery, nil, scriptOf("SHOW BINARY LOG STATUS")); err != nil {
 			t.Fatal(err)
 		}
 		row := wire.Cursor{Rest: packets(t, x.Bytes())[7]}
@@ -154,7 +161,7 @@ func TestQueryForPerconaSnapshotReturnsNoRows(t *testing.T) {
 		}
 	}
 	for _, text := range []string{"SHOW STATUS LIKE 'Binlog_snapshot_gtid_executed'", "SHOW STATUS LIKE", "SHOW TABLE STATUS LIKE 'binlog_snapshot_%'"} {
-		if s.Handles(wire.ComQuery, []byte(text)) {
+		if s.Handles(wire.ComQuery, nil, scriptOf(text)) {
 			t.Errorf("%s does not reach the server", text)
 		}
 	}

@@ -83,7 +83,7 @@ func packets(t *testing.T, b []byte) [][]byte {
 func received(t *testing.T, s *Server, command []byte) ([]string, error) {
 	t.Helper()
 	x := &session{grants: reads, checksum: "NONE"}
-	if err := s.Answer(t.Context(), x, command[0], command[1:]); err != nil {
+	if err := s.Answer(t.Context(), x, command[0], command[1:], nil); err != nil {
 		t.Fatal(err)
 	}
 	var lines []string
@@ -191,7 +191,7 @@ func TestSequenceNumbersContinueAcrossRotation(t *testing.T) {
 	}
 	x := &session{grants: reads, checksum: "CRC32"}
 	command := dumpCommand("", 4, 0, 0)
-	if err := newTestServer(t, l).Answer(t.Context(), x, command[0], command[1:]); err != nil {
+	if err := newTestServer(t, l).Answer(t.Context(), x, command[0], command[1:], nil); err != nil {
 		t.Fatal(err)
 	}
 	var got []int64
@@ -267,7 +267,7 @@ func TestDumpIsNotAheadOfLocalServer(t *testing.T) {
 		defer leave()
 		go func() {
 			command := dumpCommand("", 4, 0, 77)
-			_ = s.Answer(ctx, &session{grants: reads, checksum: "CRC32"}, command[0], command[1:])
+			_ = s.Answer(ctx, &session{grants: reads, checksum: "CRC32"}, command[0], command[1:], nil)
 		}()
 		for g := range s.o.Journal.Executed().All() {
 			if got, err := received(t, s, dumpCommand("", 4, 0, 0)); refusedWith(err) != codeRetry ||
@@ -301,7 +301,7 @@ func TestLogEntriesWithoutTransactionsDoNotDelayHeartbeats(t *testing.T) {
 			}
 		}()
 		command := dumpCommand("", 4, 0, 77)
-		_ = s.Answer(ctx, x, command[0], command[1:])
+		_ = s.Answer(ctx, x, command[0], command[1:], nil)
 		heartbeats := 0
 		for _, p := range packets(t, x.Bytes()) {
 			if h, err := binlog.ParseHeader(p[1:]); err == nil && p[0] == wire.MarkOK && h.Type == binlog.Heartbeat {
@@ -321,7 +321,7 @@ func TestFirstAndLastEventsOfFileHaveTimestamps(t *testing.T) {
 	s := newTestServer(t, busyLog())
 	x := &session{grants: reads, checksum: "CRC32"}
 	command := dumpCommand("", 4, 0, 0)
-	if err := s.Answer(t.Context(), x, command[0], command[1:]); err != nil {
+	if err := s.Answer(t.Context(), x, command[0], command[1:], nil); err != nil {
 		t.Fatal(err)
 	}
 	var heads int
@@ -375,7 +375,7 @@ func TestDumpRejectsInvalidPositions(t *testing.T) {
 	for _, grants := range []string{"GRANT USAGE ON *.* TO `GROUP_REPLICATION_STREAM`@`%`", "GRANT GROUP_REPLICATION_STREAM ON `a`.* TO `b`@`%`",
 		"GRANT SELECT, REPLICATION CLIENT ON *.* TO `b`@`%`"} {
 		x := &session{grants: grants, checksum: "CRC32"}
-		if err := s.Answer(t.Context(), x, 0x12, dumpCommand("", 4, 0, 0)[1:]); err != nil {
+		if err := s.Answer(t.Context(), x, 0x12, dumpCommand("", 4, 0, 0)[1:], nil); err != nil {
 			t.Fatal(err)
 		}
 		if e, ok := wire.ParseError(packets(t, x.Bytes())[0]); !ok || e.Code != codeDenied {

@@ -21,7 +21,7 @@ func TestReadersAreListed(t *testing.T) {
 		left := make(chan error)
 		go func() {
 			command := dumpCommand("binlog.000002", 4, 0, 77)
-			left <- s.Answer(ctx, &session{grants: reads, checksum: "CRC32"}, command[0], command[1:])
+			left <- s.Answer(ctx, &session{grants: reads, checksum: "CRC32"}, command[0], command[1:], nil)
 		}()
 		for range 2 {
 			<-time.After(time.Second) // the dump polls the local server

@@ -151,7 +151,7 @@ type aside struct {
 }
 
 func (a aside) Answer(ctx context.Context, x *proxy.Exchange) error {
-	return a.Server.Answer(ctx, counting{x, a.beats}, x.Command, x.Argument)
+	return a.Server.Answer(ctx, counting{x, a.beats}, x.Command, x.Argument, x.Script)
 }
 
 type counting struct {

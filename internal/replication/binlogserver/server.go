@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -119,46 +120,54 @@ func fatal(format string, args ...any) *wire.Error {
 	return refusal(codeFatal, stateGeneral, format, args...)
 }
 
-// Handles reports whether this package handles a command, given its command byte and its argument.
-func (s *Server) Handles(command byte, argument []byte) bool {
+// Handles reports whether this package handles a command, given its command byte and its statements.
+func (s *Server) Handles(command byte, _ []byte, script *sqltext.Script) bool {
 	switch command {
 	case wire.ComBinlogDump, wire.ComBinlogDumpGTID, wire.ComRegisterReplica:
 		return true
 	case wire.ComQuery, wire.ComStmtPrepare:
-		if mayBeStatement(argument) && s.takesStatement(parseStatement(string(argument)), command) {
+		if s.taken(script, command).kind != statementOther {
 			return true
 		}
-		if mayUseVariables(argument) {
-			q := parseVariableQuery(string(argument))
-			return q.tooLong || (command == wire.ComQuery && len(q.names) > 0)
-		}
+		q := parseVariableQuery(script)
+		return q.refusal != nil || (command == wire.ComQuery && len(q.names) > 0)
 	}
 	return false
 }
 
-// takesStatement reports whether this package, rather than mysqld, answers a statement. For some
-// statements, such as SHOW GRANTS and SELECT @@GLOBAL.port, that depends on how the client sends
-// them: mysqld answers them if they are prepared, or are part of a multi-statement query.
-func (s *Server) takesStatement(st statement, command byte) bool {
-	switch st.kind {
-	case statementOther:
-		return false
-	case statementGrants:
-		return command == wire.ComQuery && st.alone()
-	case statementPort, statementCutover, statementSnapshot:
-		return command == wire.ComQuery && len(st.rest) == 0
-	case statementSupersede:
-		return command == wire.ComQuery && len(st.rest) == 0 && s.o.Supersede != nil
-	case statementGTIDMode:
-		return command == wire.ComQuery && len(st.rest) == 0 && s.formerSource() != nil
+// taken returns the first statement of a script that this package, rather than mysqld, must answer. SHOW
+// GRANTS counts only as a query of its own; the proxy edits mysqld's response to its other forms.
+func (s *Server) taken(script *sqltext.Script, command byte) statement {
+	for i := range script.Statements {
+		st := parseStatement(&script.Statements[i])
+		takes := true
+		switch st.kind {
+		case statementOther:
+			takes = false
+		case statementGrants:
+			takes = command == wire.ComQuery && len(script.Statements) == 1
+		case statementPort, statementCutover, statementSnapshot:
+			takes = len(st.rest) == 0
+		case statementSupersede:
+			takes = len(st.rest) == 0 && s.o.Supersede != nil
+		case statementGTIDMode:
+			takes = len(st.rest) == 0 && s.formerSource() != nil
+		}
+		if takes {
+			return st
+		}
 	}
-	return true
+	return statement{}
 }
+
+// errPrepared refuses to prepare a statement that this package answers.
+var errPrepared = refusal(codeNoPrepared, stateGeneral,
+	"This command is not supported in the prepared statement protocol yet (phxsql: send it as text)")
 
 // Answer handles a command that Handles accepted. It sends MySQL errors to the client, and returns
 // other errors, which end the session.
-func (s *Server) Answer(ctx context.Context, x Session, command byte, argument []byte) error {
-	err := s.answer(ctx, x, command, argument)
+func (s *Server) Answer(ctx context.Context, x Session, command byte, argument []byte, script *sqltext.Script) error {
+	err := s.answer(ctx, x, command, argument, script)
 	var refused *wire.Error
 	if !errors.As(err, &refused) {
 		return err
@@ -171,7 +180,7 @@ func (s *Server) Answer(ctx context.Context, x Session, command byte, argument [
 	return err
 }
 
-func (s *Server) answer(ctx context.Context, x Session, command byte, argument []byte) error {
+func (s *Server) answer(ctx context.Context, x Session, command byte, argument []byte, script *sqltext.Script) error {
 	switch command {
 	case wire.ComRegisterReplica:
 		if err := mayRead(x); err != nil {
@@ -179,13 +188,17 @@ func (s *Server) answer(ctx context.Context, x Session, command byte, argument [
 		}
 		return writeOK(x)
 	case wire.ComQuery, wire.ComStmtPrepare:
-		switch text := string(argument); {
-		case !s.takesStatement(parseStatement(text), command):
-			return s.variables(x, text)
-		case command == wire.ComQuery:
-			return s.statement(ctx, x, text)
+		switch st := s.taken(script, command); {
+		case st.kind == statementOther:
+			return s.variables(x, script)
+		case command == wire.ComStmtPrepare:
+			return errPrepared
+		case len(script.Statements) > 1:
+			return refusal(codeSyntax, stateDenied,
+				"phxsql: a multi-statement query cannot read the state of the binary log (hint: send that statement as a query of its own)")
+		default:
+			return s.statement(ctx, x, st, script.Text)
 		}
-		return refusal(codeNoPrepared, stateGeneral, "This command is not supported in the prepared statement protocol yet")
 	}
 	r, err := parseRequest(command, argument)
 	if err != nil {

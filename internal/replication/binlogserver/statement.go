@@ -1,7 +1,6 @@
 package binlogserver
 
 import (
-	"bytes"
 	"math"
 	"regexp"
 	"strconv"
@@ -29,7 +28,7 @@ const (
 // statement is a statement that this package handles.
 type statement struct {
 	kind   statementKind
-	rest   sqltext.Tokens // the tokens after its keywords, without final semicolons
+	rest   sqltext.Tokens // the tokens after its keywords
 	column string         // the column name of a SELECT
 }
 
@@ -53,46 +52,23 @@ var statementPrefixes = []struct {
 	{[]string{"do", "@@", "global", ".", "phxsql_supersede"}, statementSupersede},
 }
 
-// mayBeStatement is a fast prefilter for the statements that this package handles. It returns false
-// for nearly all statements that applications send. It does not copy the text.
-func mayBeStatement(text []byte) bool {
-	return bytes.Contains(text[:min(len(text), maxHead)], []byte("@@")) || beginsWithShow(text)
-}
-
-// maxHead is how many bytes of a statement are searched for its first keywords. The limit is
-// generous, because some tools begin a statement with a long comment.
-const maxHead = 4096
-
-// beginsWithShow reports whether the first word of a text is SHOW.
-func beginsWithShow(text []byte) bool {
-	const peek = 32 // enough for nearly all texts, and small enough to be copied to the stack
-	l := sqltext.NewLexer(string(text[:min(len(text), peek)]), sqltext.Mode{})
-	if t := l.Next(); t.To() < peek {
-		return t.Is("show")
-	}
-	longer := sqltext.NewLexer(string(text[:min(len(text), maxHead)]), sqltext.Mode{})
-	return longer.Next().Is("show")
-}
-
-// maxTokens is greater than the number of tokens in any statement that this package handles.
+// maxTokens is greater than the number of tokens in any statement that this package handles, except
+// for SHOW GRANTS.
 const maxTokens = 1024
 
 // parseStatement classifies a statement.
-func parseStatement(text string) statement {
-	if l := sqltext.NewLexer(text, sqltext.Mode{}); !l.Next().Is("show") && !l.Next().Is("@@") {
-		return statement{}
+func parseStatement(recognized *sqltext.Statement) statement {
+	if !recognized.Verb.Is("show") {
+		if ahead := recognized.Rest; !recognized.Verb.Is("select", "do") || !ahead.Next().Is("@@") {
+			return statement{}
+		}
 	}
-	s := sqltext.Head(text, sqltext.Mode{}, maxTokens)
-	if len(s) == maxTokens && s.Is(1, "grants") {
-		return statement{} // do not handle the text, because further statements may follow
-	}
-	for s.Is(len(s)-1, ";") {
-		s = s[:len(s)-1]
-	}
+	s := recognized.Head(maxTokens)
 	for _, b := range statementPrefixes {
 		n := len(b.words)
 		if s.Match(0, b.words...) {
-			return statement{kind: b.kind, rest: s[n:], column: text[s[1].From:s[n-1].To()]}
+			column := recognized.Text()[s[1].From-recognized.From : s[n-1].To()-recognized.From]
+			return statement{kind: b.kind, rest: s[n:], column: column}
 		}
 	}
 	if n := s.Find(1, "like"); n > 1 && n < 4 && s.Is(0, "show") && s.Is(n-1, "status") && (n == 2 || s.Is(1, "global", "session", "local")) &&
@@ -107,9 +83,6 @@ func parseStatement(text string) statement {
 // because a position in mysqld's own binary log is not valid in the cluster's binary log.
 // Binlog_snapshot_gtid_executed does not match, because GTIDs are the same in both logs.
 var snapshotPattern = regexp.MustCompile(`(?i)^binlog\\?_snapshot(\\?_)?(%|file|position)$`)
-
-// alone reports whether no other statement follows.
-func (s statement) alone() bool { return s.rest.Find(0, ";") < 0 }
 
 // selection holds the clauses of SHOW BINLOG EVENTS.
 type selection struct {

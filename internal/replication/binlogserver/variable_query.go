@@ -1,37 +1,12 @@
 package binlogserver
 
 import (
-	"bytes"
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
-
-// mayUseVariables is a fast check for whether a text may read a system variable that must show the
-// cluster's value, such as gtid_purged; see clusterVariables. It does not copy the text.
-func mayUseVariables(text []byte) bool {
-	begins := func(text []byte, word string) bool {
-		return len(text) >= len(word) && bytes.EqualFold(text[:len(word)], []byte(word))
-	}
-	const space = " \t\n\v\f\r"
-	for _, rest, found := bytes.Cut(text, []byte("@@")); found; _, rest, found = bytes.Cut(rest, []byte("@@")) {
-		if begins(rest, "global") {
-			rest = rest[len("global"):]
-		}
-		rest = bytes.TrimLeft(rest, space+".`")
-		if slices.ContainsFunc(clusterVariables, func(name string) bool { return begins(rest, name) }) {
-			return true
-		}
-	}
-	for _, rest, found := bytes.Cut(text, []byte(";")); found; _, rest, found = bytes.Cut(rest, []byte(";")) {
-		if begins(bytes.TrimLeft(rest, space), "show") {
-			return true
-		}
-	}
-	return beginsWithShow(text)
-}
 
 // variableQuery is a client's query, parsed to find the variables for which clients must get the
 // cluster's value instead of mysqld's value; see clusterVariables. The query can have several
@@ -41,104 +16,111 @@ type variableQuery struct {
 	statements []sqltext.Tokens
 	names      []string    // the clusterVariables that the statements may read
 	earlier    []reference // the first statement's references to previousStatementResults, such as ROW_COUNT()
-	tooLong    bool        // the query reads one of clusterVariables after its first maxQueryTokens tokens
+	refusal    *wire.Error // set if the query reads one of clusterVariables, but cannot be rewritten
 }
 
-// maxQueryTokens limits how many tokens of a query are kept in memory. A longer query is refused if
-// the part beyond the limit reads a variable that must show the cluster's value, such as
-// @@gtid_purged.
+// maxQueryTokens limits how many tokens of a query are kept in memory. Only the statements that read one
+// of clusterVariables count.
 const maxQueryTokens = 1 << 18
 
-// incomplete is a marker token. It is appended to a statement of which only the beginning was
-// tokenized.
-var incomplete = sqltext.Token{Kind: sqltext.End}
+var (
+	errTooLong = refusal(codeNotSupported, stateDenied,
+		"phxsql: the statement is too long to read a variable that describes the cluster (hint: assign it to a user variable first)")
+	errUncertain = refusal(codeNotSupported, stateDenied,
+		"phxsql: the query reads a variable that describes the cluster, and its escapes depend on sql_mode or the character set "+
+			"(hint: read the variable in a query of its own)")
+)
 
 // evaluatingVerbs are the first tokens of the statements in which a system variable can safely be
 // replaced with its current value. These statements evaluate their expressions immediately, and
 // their text is not written to the binary log.
 var evaluatingVerbs = []string{"select", "with", "(", "values", "do", "set", "call", "insert", "replace", "update", "delete"}
 
-func parseVariableQuery(text string) variableQuery {
-	q := variableQuery{text: text}
-	mode, certain := syntaxOf(text)
-	l := sqltext.NewLexer(text[:certain], mode)
-	tokens := l.Take(maxQueryTokens)
-	if len(tokens) == maxQueryTokens || certain < len(text) {
-		tokens = append(tokens, incomplete)
-	}
-	// Do not rewrite SHOW WARNINGS, GET DIAGNOSTICS and similar statements. To replace a variable,
-	// the node must first run its own statements in the session, and these would clear the
-	// warnings.
-	if tokens.Is(0, "get") || (tokens.Is(0, "show") && tokens.Is(1, "warnings", "errors", "count")) {
-		return q
-	}
-	for i, s := range tokens.Split(";") {
-		if s.DefinesProgram() { // stop here, because the text after a semicolon can belong to the program's body
+func parseVariableQuery(script *sqltext.Script) variableQuery {
+	q := variableQuery{text: script.Text}
+	kept := 0
+	for i := range script.Statements {
+		recognized := &script.Statements[i]
+		// To replace a variable, the node must first run its own statements in the session, and these would
+		// clear the warnings that SHOW WARNINGS or GET DIAGNOSTICS is about to read.
+		if i == 0 && readsDiagnostics(recognized) {
 			return q
 		}
-		if _, filter, ok := cutShowVariables(s); ok {
-			q.statements, q.names = append(q.statements, s), append(q.names, listedBy(filter)...)
-		} else if s.Is(0, evaluatingVerbs...) {
-			q.statements = append(q.statements, s)
-			if i == 0 {
-				q.earlier = earlierReferences(s)
-			}
-			for _, r := range references(s) {
-				q.names = append(q.names, r.name)
-			}
+		if !mayReadClusterVariable(recognized) {
+			continue
 		}
-	}
-	for t := l.Next(); t.Kind != sqltext.End && !q.tooLong; t = l.Next() {
-		ahead := l
-		if t.Is("@@") {
-			q.tooLong = len(references(append(sqltext.Tokens{t}, ahead.Take(4)...))) > 0
+		s := recognized.Head(maxQueryTokens - kept)
+		kept += len(s)
+		if kept == maxQueryTokens {
+			return variableQuery{refusal: errTooLong}
 		}
+		q.add(s)
 	}
+	if len(q.names) == 0 {
+		return q
+	}
+	if slices.ContainsFunc(script.Statements, func(s sqltext.Statement) bool { return s.From <= q.lastOffset() && !s.Certain() }) {
+		return variableQuery{refusal: errUncertain}
+	}
+	q.addEarlier(&script.Statements[0])
 	return q
 }
 
-// syntaxOf chooses a lexer mode for a text whose sql_mode and character set are unknown. These
-// settings can change where a token ends: for example, '\' is a complete string only with
-// NO_BACKSLASH_ESCAPES. syntaxOf considers all modes in which the text can be valid. It returns one
-// of them, and the length of the prefix that all of them tokenize identically. For most texts, that
-// prefix is the whole text.
-func syntaxOf(text string) (mode sqltext.Mode, certain int) {
-	modes := []sqltext.Mode{{}}
-	if strings.Contains(text, `\`) {
-		modes = append(modes, sqltext.Mode{NoBackslashEscapes: true}, sqltext.Mode{ANSIQuotes: true})
+func (q *variableQuery) add(s sqltext.Tokens) {
+	q.statements = append(q.statements, s)
+	if _, filter, ok := cutShowVariables(s); ok {
+		q.names = append(q.names, listedBy(filter)...)
+		return
 	}
-	if strings.ContainsAny(text, "\\`") && !charset.IsASCII(text) {
-		for _, m := range slices.Clone(modes) {
-			for _, m.Encoding = range []sqltext.Encoding{sqltext.GBK, sqltext.Big5, sqltext.ShiftJIS} {
-				modes = append(modes, m)
-			}
-		}
+	for _, r := range references(s) {
+		q.names = append(q.names, r.name)
 	}
-	if modes = slices.DeleteFunc(modes, func(m sqltext.Mode) bool { return !mayBeValid(text, m) }); len(modes) == 0 {
-		return mode, 0
-	}
-	certain = len(text)
-	for _, other := range modes[1:] {
-		a, b := sqltext.NewLexer(text, modes[0]), sqltext.NewLexer(text, other)
-		for t, u := a.Next(), b.Next(); min(t.From, u.From) < certain; t, u = a.Next(), b.Next() {
-			if t.From != u.From || t.To() != u.To() {
-				certain = min(t.From, u.From)
-			}
-		}
-	}
-	return modes[0], certain
 }
 
-// mayBeValid reports whether a text can be valid SQL in the given mode. It returns false if the
-// text ends inside quotes or a comment, or has a backslash outside quotes.
-func mayBeValid(text string, mode sqltext.Mode) bool {
-	l := sqltext.NewLexer(text, mode)
-	for t := l.Next(); t.Kind != sqltext.End; t = l.Next() {
-		if t.Is(`\`) {
-			return false
+// lastOffset returns the offset of the last statement that is rewritten.
+func (q *variableQuery) lastOffset() int { return q.statements[len(q.statements)-1][0].From }
+
+// addEarlier records the references of the query's first statement to the result of the previous command.
+func (q *variableQuery) addEarlier(first *sqltext.Statement) {
+	if !first.Verb.Is(evaluatingVerbs...) {
+		return
+	}
+	if q.statements[0][0].From != first.Verb.From {
+		s := first.Head(maxQueryTokens)
+		if len(s) == maxQueryTokens { // an edit needs the end of the statement
+			return
+		}
+		q.statements = slices.Insert(q.statements, 0, s)
+	}
+	q.earlier = earlierReferences(q.statements[0])
+}
+
+func readsDiagnostics(s *sqltext.Statement) bool {
+	ahead := s.Rest
+	return s.Verb.Is("get") || (s.Verb.Is("show") && ahead.Next().Is("warnings", "errors", "count"))
+}
+
+// mayReadClusterVariable reports whether a statement is SHOW VARIABLES, or evaluates a system variable with
+// the name of one of clusterVariables. It keeps no tokens of a long statement.
+func mayReadClusterVariable(s *sqltext.Statement) bool {
+	if s.Verb.Is("show") {
+		_, _, ok := cutShowVariables(s.Head(4))
+		return ok
+	}
+	if !strings.Contains(s.Text(), "@@") || !s.Verb.Is(evaluatingVerbs...) {
+		return false
+	}
+	const scoped = 3 // the distance of the name in @@GLOBAL.name
+	distance := scoped
+	for t := range s.All() {
+		distance++
+		if t.Is("@@") {
+			distance = 0
+		} else if distance <= scoped && t.IsName() && slices.Contains(clusterVariables, t.Lower()) {
+			return true
 		}
 	}
-	return !l.Unterminated()
+	return false
 }
 
 // with returns the query's text, rewritten to read the cluster's values of variables such as
@@ -310,8 +292,6 @@ func lacksAlias(item sqltext.Tokens) bool {
 		return false
 	}
 	switch last, before := item[len(item)-1], item[len(item)-2]; last.Kind {
-	case sqltext.End:
-		return false
 	case sqltext.Symbol, sqltext.Number:
 		return true
 	default:

@@ -79,11 +79,10 @@ func (v values) literal(name string) string {
 
 // variables lets mysqld execute a query that reads variables such as gtid_purged (see
 // clusterVariables), with the cluster's values in place of mysqld's own.
-func (s *Server) variables(x Session, text string) error {
-	q := parseVariableQuery(text)
-	if q.tooLong {
-		return refusal(codeNotSupported, stateDenied,
-			"phxsql: the statement is too long to read a variable that describes the cluster (hint: assign it to a user variable first)")
+func (s *Server) variables(x Session, script *sqltext.Script) error {
+	q := parseVariableQuery(script)
+	if q.refusal != nil {
+		return q.refusal
 	}
 	v, err := s.valuesFor(queryOf(x), q.names, len(q.earlier) > 0 && slices.ContainsFunc(q.names, isForReaders))
 	if err == nil {
@@ -95,21 +94,25 @@ func (s *Server) variables(x Session, text string) error {
 // Substitute rewrites a statement that a client prepares, so that the statement reads the cluster's
 // values of variables such as gtid_purged (see clusterVariables) instead of mysqld's values. The
 // returned text takes the values from user variables, which Bind sets before each execution. The
-// result is "" if the statement reads none of these variables.
-func (s *Server) Substitute(text []byte) string {
-	if !mayUseVariables(text) {
-		return ""
+// result is "" if the statement reads none of these variables. The error is a *wire.Error for a
+// statement that cannot be prepared, because only this package can answer it.
+func (s *Server) Substitute(script *sqltext.Script) (string, error) {
+	if s.taken(script, wire.ComStmtPrepare).kind != statementOther {
+		return "", errPrepared
 	}
-	q := parseVariableQuery(string(text))
+	q := parseVariableQuery(script)
+	if q.refusal != nil {
+		return "", q.refusal
+	}
 	if len(q.names) == 0 {
-		return ""
+		return "", nil
 	}
 	return q.with(func(name, own string) string {
 		if strings.HasPrefix(name, "@@") { // keep @@warning_count and @@error_count: in a prepared statement, they ignore the previous statement
 			return ""
 		}
 		return "IFNULL(CONVERT(" + userVariable(name) + " USING ascii), CONVERT(" + own + " USING ascii))" // ASCII is comparable in any collation
-	})
+	}), nil
 }
 
 // Bind stores the cluster's current values in the user variables that a prepared statement reads

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -49,7 +50,7 @@ func (a announcement) expired() bool {
 // running is a client command in progress whose session has changed a pinned variable; see pinned.
 type running struct {
 	connection uint32
-	text       string
+	script     *sqltext.Script
 	assigned   map[string]assignment
 	dynamic    bool // the command contains PREPARE or EXECUTE, so it may open tables that its text does not name
 }
@@ -57,7 +58,8 @@ type running struct {
 // track records that a client's command is running, so that announce can interrupt it. The record
 // is removed when the caller calls done, or when the client's session ends.
 func (m *Master) track(ctx context.Context, c *proxy.GuardedCommand, s script) (done func()) {
-	r, cache := &running{c.Connection, c.Text, s.assigned, len(s.dynamic) > 0}, &m.dependents
+	recognized := &sqltext.Script{Text: c.Script.Text, Statements: slices.Clone(c.Script.Statements)}
+	r, cache := &running{c.Connection, recognized, s.assigned, len(s.dynamic) > 0}, &m.dependents
 	cache.mu.Lock()
 	defer cache.mu.Unlock()
 	cache.running[r] = true
@@ -163,13 +165,13 @@ func (m *Master) announce(q queryevent.Query, g gtid.GTID) (interrupt func(conte
 // has a non-global value of a pinned variable on which the table will depend. The result is also
 // true if the session's values cannot be read.
 func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a announcement) bool {
-	if !r.dynamic && !containsAny(r.text, strings.ToLower(name.Name)) {
+	if !r.dynamic && !containsAny(r.script.Text, strings.ToLower(name.Name)) {
 		return false
 	}
 	server := m.o.Server
 	differs, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
 		schema, _, err := server.Activity(ctx, r.connection)
-		if err != nil || (!r.dynamic && dependentIn(r.text, schema, map[string]string{qualifiedKey(name.Schema, name.Name): name.String()}) == "") {
+		if err != nil || (!r.dynamic && dependentIn(r.script, schema, map[string]string{qualifiedKey(name.Schema, name.Name): name.String()}) == "") {
 			return false, err
 		}
 		for i, p := range pinned {

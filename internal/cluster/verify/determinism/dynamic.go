@@ -31,9 +31,7 @@ type dynamicStatement struct {
 
 func readDynamic(t sqltext.Tokens) dynamicStatement {
 	d := dynamicStatement{name: t.At(1).Lower(), prepares: t.Is(0, "prepare")}
-	// The tokenizer treats double-quoted text as an identifier (see ansi), and does not resolve its
-	// escape sequences. Such a text is therefore usable only if it has no backslash.
-	if k := t.At(3); d.prepares && len(t) == 4 && (k.Kind == sqltext.String || (isQuoted(k) && !strings.Contains(k.Text, `\`))) {
+	if k := t.At(3); d.prepares && len(t) == 4 && k.Kind == sqltext.String {
 		d.text = k.Value()
 	}
 	return d
@@ -85,7 +83,7 @@ func dependentInDynamic(session *proxy.GuardedSession, s script, names map[strin
 		case text == "":
 			return slices.Min(slices.Collect(maps.Values(names))) + ", which the prepared statement could use,"
 		default:
-			if table := dependentIn(text, "", anywhere); table != "" {
+			if table := dependentIn(stored(text), "", anywhere); table != "" {
 				return table
 			}
 		}

@@ -1,7 +1,6 @@
 package determinism
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -25,32 +24,52 @@ const maxNotes = 16
 // plainVerbs lists the first keywords of statements that cannot execute DDL.
 var plainVerbs = []string{"select", "insert", "update", "delete", "begin", "commit", "rollback", "start", "replace", "with", "show"}
 
-// Concerns implements proxy.Guard.
-func (m *Master) Concerns(text []byte) bool {
-	text = bytes.TrimLeft(text, " \t\r\n")
-	verb := slices.IndexFunc(plainVerbs, func(v string) bool { return len(text) >= len(v) && strings.EqualFold(string(text[:len(v)]), v) })
-	if verb >= 0 {
-		if end := bytes.IndexByte(text, ';'); end < 0 || end == len(text)-1 {
-			// Even a statement without DDL may need a check: SELECT ... INTO @v can build the text
-			// of a prepared statement, and an optimizer hint can set a variable.
-			return (verb == 0 && bytes.IndexByte(text, '@') >= 0 && mentionsNumbering(text)) || (bytes.Contains(text, []byte("/*+")) && mentionsPinned(text))
+// Checks implements proxy.Guard.
+func (m *Master) Checks(recognized *sqltext.Script) bool {
+	for i := range recognized.Statements {
+		if needsCheck(&recognized.Statements[i]) {
+			return true
 		}
 	}
-	return containsAny(text, "alter", "call", "execute", "prepare", "create", "_increment", "serial", timeZone, pinned[1].Name, pinned[2].Name)
+	return false
+}
+
+func needsCheck(s *sqltext.Statement) bool {
+	text := s.Text()
+	if !s.Verb.Is(plainVerbs...) {
+		return containsAny(text, "alter", "call", "execute", "prepare", "create", "_increment", "serial", timeZone, pinned[1].Name, pinned[2].Name)
+	}
+	// Even a statement without DDL may need a check: SELECT ... INTO @v can build the text of a prepared
+	// statement, and an optimizer hint can set a variable.
+	return (s.Verb.Is("select") && strings.Contains(text, "@") && mentionsNumbering(text)) || (strings.Contains(text, "/*+") && mentionsPinned(text))
+}
+
+// refuseUncertain refuses a command that may assign AUTO_INCREMENT values to existing rows, if its tokens
+// depend on a change of sql_mode or the character set that cannot be followed.
+func refuseUncertain(recognized *sqltext.Script) error {
+	i := slices.IndexFunc(recognized.Statements, func(s sqltext.Statement) bool { return !s.Certain() })
+	if i < 0 {
+		return nil
+	}
+	s := &recognized.Statements[i]
+	if !s.Verb.Is("alter") || !mentionsNumbering(recognized.Text[s.From:]) {
+		return nil
+	}
+	return refusal("the escapes in this ALTER TABLE depend on an earlier statement of the query (hint: send it as a query of its own)")
 }
 
 // Admit implements proxy.Guard.
 func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(), err error) {
 	var s script
-	if m.Concerns([]byte(c.Text)) {
-		s = readScript(c.Text)
+	if m.Checks(c.Script) {
+		s = readScript(c.Script)
 	}
 	for _, a := range s.assigned { // ignore DEFAULT, which is the global value; a session migration assigns it
 		c.Session.Watched = c.Session.Watched || slices.ContainsFunc(a.values, func(v string) bool { return v != "default" })
 	}
 	if s.quotesNumbering {
 		notes := c.Session.Notes
-		c.Session.Notes = append(notes[max(0, len(notes)+1-maxNotes):], c.Text)
+		c.Session.Notes = append(notes[max(0, len(notes)+1-maxNotes):], c.Script.Text)
 	}
 	definitions := append(c.Session.Definitions, s.quotedDDL...)
 	c.Session.Definitions = definitions[max(0, len(definitions)-maxNotes):]
@@ -90,6 +109,9 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 }
 
 func (m *Master) admitExecution(ctx context.Context, c *proxy.GuardedCommand, s script) (done func(), err error) {
+	if err := refuseUncertain(c.Script); err != nil {
+		return nil, err
+	}
 	if err := m.admitZone(ctx, c, s); err != nil {
 		return nil, err
 	}
@@ -137,8 +159,8 @@ func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s scr
 	if len(s.calls) == 0 {
 		return texts, nil
 	}
-	if s.quotesNumbering || (s.definesProcedure && mentionsNumbering(c.Text)) {
-		texts = append(texts, hiddenText{text: c.Text})
+	if s.quotesNumbering || (s.definesProcedure && mentionsNumbering(c.Script.Text)) {
+		texts = append(texts, hiddenText{text: c.Script.Text})
 	}
 	procedures, err := m.calledWithDDL(ctx, s)
 	for _, p := range procedures {
@@ -165,6 +187,7 @@ func (m *Master) calledWithDDL(ctx context.Context, s script) ([]sqladmin.Object
 // tables that already exist.
 func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s script, hidden []hiddenText) (done func(), err error) {
 	w := &watch{m: m, connection: c.Connection, holds: map[table.Name]*sqladmin.TableHold{}, created: make(chan newTable), prepared: map[string]bool{}}
+	w.modes = s.modes
 	if err := m.findTables(ctx, w, s, hidden); err != nil {
 		return nil, refusal(err.Error())
 	}
@@ -292,8 +315,3 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 	}
 	return refusal(fmt.Sprintf("followers cannot number the rows of %v as the master does: %s", t, obstacle))
 }
-
-// ansi is the SQL mode in which commands are tokenized: ANSI_QUOTES, which makes "text" an
-// identifier. The session's real sql_mode may make "text" a string instead, so the search for
-// dynamic SQL also looks inside double quotes.
-var ansi = sqltext.Mode{ANSIQuotes: true}

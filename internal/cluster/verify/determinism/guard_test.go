@@ -16,7 +16,8 @@ func TestSessionIsMonitoredAfterOverridingUnreplicatedVariable(t *testing.T) {
 		"SET div_precision_increment = @saved":                                             true,
 	} {
 		var session proxy.GuardedSession
-		if _, err := New(Options{}).Admit(t.Context(), &proxy.GuardedCommand{Text: text, Session: &session}); err != nil || session.Watched != want {
+		if _, err := New(Options{}).Admit(t.Context(), &proxy.GuardedCommand{Script: scriptOf(text), Session: &session}); err != nil ||
+			session.Watched != want {
 			t.Errorf("%s: watched %v, %v", text, session.Watched, err)
 		}
 	}

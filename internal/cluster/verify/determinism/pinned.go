@@ -60,7 +60,7 @@ func affectedBy(text string) *[len(pinned)]bool {
 	return &affects
 }
 
-func mentionsPinned[T string | []byte](text T) bool {
+func mentionsPinned(text string) bool {
 	return containsAny(text, pinned[0].Name, pinned[1].Name, pinned[2].Name)
 }
 
@@ -76,8 +76,8 @@ func (d *dependents) any() bool {
 
 // mayBeIn reports whether SQL text could open one of the objects in d. The session's default schema
 // is unknown, so an unqualified name matches in every schema.
-func (d *dependents) mayBeIn(text string) bool {
-	return slices.ContainsFunc(d[:], func(names map[string]string) bool { return dependentIn(text, "", inAnySchema(names)) != "" })
+func (d *dependents) mayBeIn(recognized *sqltext.Script) bool {
+	return slices.ContainsFunc(d[:], func(names map[string]string) bool { return dependentIn(recognized, "", inAnySchema(names)) != "" })
 }
 
 // inAnySchema takes one map of a dependents value, and returns a copy in which each object is also
@@ -223,7 +223,7 @@ func findDependents(ctx context.Context, server *sqladmin.Inspector, virtual boo
 			grown = false
 			for _, u := range uses {
 				if user := qualifiedKey(u.Schema, u.Name); names[user] == "" {
-					if t := dependentIn(u.Text, u.Schema, names); t != "" {
+					if t := dependentIn(stored(u.Text), u.Schema, names); t != "" {
 						names[user], grown = t, true
 					}
 				}
@@ -239,27 +239,31 @@ func qualifiedKey(schema, name string) string { return strings.ToLower(schema + 
 // directly or through another object such as a view. It returns "" if there is none. The parameter
 // names is the variable's map from a dependents value. Unqualified names are resolved in the given
 // schema.
-func dependentIn(text, schema string, names map[string]string) string {
-	lexer := sqltext.NewLexer(text, ansi)
-	var previous, earlier sqltext.Token
-	t := lexer.Next()
-	advance := func() {
-		earlier, previous = previous, t
-		t = lexer.Next()
-	}
-	for ; t.Kind != sqltext.End && len(names) > 0; advance() {
-		in := schema
-		switch {
-		case !t.IsName() || previous.Is("as"):
-			continue
-		case previous.Is("use") && (earlier.Kind == sqltext.End || earlier.Is(";")):
-			schema = t.Value()
-		case previous.Is(".") && earlier.IsName():
-			in = earlier.Value()
-		}
-		if table := names[qualifiedKey(in, t.Value())]; table != "" {
+func dependentIn(recognized *sqltext.Script, schema string, names map[string]string) string {
+	for i := 0; i < len(recognized.Statements) && len(names) > 0; i++ {
+		s := &recognized.Statements[i]
+		if s.Verb.Is("use") {
+			schema = s.Head(2).At(1).Value()
+		} else if table := dependentInStatement(s, schema, names); table != "" {
 			return table
 		}
+	}
+	return ""
+}
+
+func dependentInStatement(s *sqltext.Statement, schema string, names map[string]string) string {
+	var previous, earlier sqltext.Token
+	for t := range s.All() {
+		in := schema
+		if previous.Is(".") && earlier.IsName() {
+			in = earlier.Value()
+		}
+		if t.IsName() && !previous.Is("as") {
+			if table := names[qualifiedKey(in, t.Value())]; table != "" {
+				return table
+			}
+		}
+		earlier, previous = previous, t
 	}
 	return ""
 }
@@ -286,14 +290,14 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 		d, err = m.readDependents(ctx)
 	}
 	var schema string
-	if err == nil && (d.mayBeIn(c.Text) || announced.mayBeIn(c.Text)) { // the default schema costs a query
+	if err == nil && (d.mayBeIn(c.Script) || announced.mayBeIn(c.Script)) { // the default schema costs a query
 		schema, _, err = m.o.Server.Activity(ctx, c.Connection)
 	}
 	if err != nil {
 		return done, refusal(err.Error())
 	}
 	return done, m.checkPinned(ctx, c, s, func(i int) string {
-		return cmp.Or(dependentIn(c.Text, schema, d[i]), dependentIn(c.Text, schema, announced[i]),
+		return cmp.Or(dependentIn(c.Script, schema, d[i]), dependentIn(c.Script, schema, announced[i]),
 			dependentInDynamic(c.Session, s, d[i]), dependentInDynamic(c.Session, s, announced[i]))
 	})
 }

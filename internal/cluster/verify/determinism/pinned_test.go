@@ -8,7 +8,7 @@ func TestTablesInSQLTextAreMatchedWithoutKnowingDefaultSchema(t *testing.T) {
 		"COMMIT": false, "SELECT * FROM orders": false, "SELECT * FROM other.prices": false,
 		"SELECT * FROM Prices": true, "DELETE FROM shop.prices": true, "TABLE `a``b`": true, "USE shop; TABLE prices": true,
 	} {
-		if got := d.mayBeIn(text); got != want {
+		if got := d.mayBeIn(scriptOf(text)); got != want {
 			t.Errorf("%s: %v, want %v", text, got, want)
 		}
 	}

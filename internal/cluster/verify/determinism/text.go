@@ -14,18 +14,19 @@ import (
 
 // containsAny reports whether a text contains any of the words, ignoring case. The words must be in
 // lowercase.
-func containsAny[T string | []byte](text T, words ...string) bool {
-	lower := strings.ToLower(string(text))
+func containsAny(text string, words ...string) bool {
+	lower := strings.ToLower(text)
 	return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(lower, w) })
 }
 
-func mentionsNumbering[T string | []byte](text T) bool {
+func mentionsNumbering(text string) bool {
 	return containsAny(text, "auto_increment", "serial")
 }
 
 // script summarizes the text of a command, which can hold several statements.
 type script struct {
 	numbered         []rewrite.Numbering // the statements that assign AUTO_INCREMENT values; table names are qualified with the schema of any earlier USE
+	modes            []sqltext.Mode      // the modes in which those statements are read
 	single           bool                // the command is a single statement
 	onlySets         bool                // all statements are SET statements without a subquery
 	executes         bool                // the command contains an EXECUTE
@@ -43,10 +44,21 @@ type script struct {
 
 var setVar = regexp.MustCompile(`set_var\s*\(\s*(\w+)\s*=\s*['"]?([\w-]*)`)
 
-func readScript(text string) script {
+// stored recognizes a text whose mode is unknown, such as the body of a procedure or a string literal that
+// may be executed.
+func stored(text string) *sqltext.Script { return rewrite.ScriptOf(text, storedMode(text)) }
+
+// storedMode chooses ANSI_QUOTES, so that "text" can be a name; searches for dynamic SQL also look inside
+// such names. A backslash before a double quote shows that the text has strings in double quotes instead.
+func storedMode(text string) sqltext.Mode {
+	return sqltext.Mode{ANSIQuotes: !strings.Contains(text, `\"`)}
+}
+
+func readScript(recognized *sqltext.Script) script {
 	var s script
 	var schema string
-	statements := statementsOf(text)
+	text := recognized.Text
+	statements := partsOf(recognized)
 	s.single = len(statements) == 1
 	s.onlySets = true
 	if strings.Contains(text, "/*+") {
@@ -56,12 +68,12 @@ func readScript(text string) script {
 			}
 		}
 	}
-	inProgram := false // true once the following statements may be part of a stored program's body
-	for _, t := range statements {
+	for _, part := range statements {
+		t, inProgram := part.Tokens, part.inProgram
 		s.onlySets = s.onlySets && t.Is(0, "set") && t.Find(0, "(") < 0
 		switch d := ddl.Parse(t); {
 		case t.DefinesProgram():
-			inProgram, s.definesProcedure = true, s.definesProcedure || d.Kind == ddl.Procedure
+			s.definesProcedure = s.definesProcedure || d.Kind == ddl.Procedure
 		case t.Is(0, "use"):
 			schema = t.At(1).Value()
 		case t.Is(0, "execute"):
@@ -73,7 +85,8 @@ func readScript(text string) script {
 			s.readSet(t, s.onlySets)
 		case d.Is(ddl.Create, ddl.Table, ddl.Index) && !d.Temporary, d.Is(ddl.Alter, ddl.Table):
 			s.expressions, s.indexes = append(s.expressions, storedExpressions(t)...), s.indexes || definesIndex(t)
-			if n, ok := rewrite.NumberingOf(statementText(t), ansi); ok {
+			if n, ok := rewrite.NumberingOf(statementText(t), part.mode); ok {
+				s.modes = append(s.modes, part.mode)
 				n.Schema = cmp.Or(n.Schema, schema)
 				s.numbered = append(s.numbered, n)
 			}
@@ -106,7 +119,7 @@ func quotedDDL(t sqltext.Tokens) (texts []string) {
 // and constraints.
 func expressionsOf(texts ...string) (expressions []sqltext.Tokens) {
 	for _, text := range texts {
-		expressions = append(expressions, readScript(text).expressions...)
+		expressions = append(expressions, readScript(stored(text)).expressions...)
 	}
 	return expressions
 }
@@ -114,7 +127,8 @@ func expressionsOf(texts ...string) (expressions []sqltext.Tokens) {
 // definitionsIn returns the DDL statements in the body of a procedure. It also finds statements
 // that follow keywords such as BEGIN and THEN, or that appear in string literals.
 func definitionsIn(body string) (texts []string) {
-	for _, t := range statementsOf(body) {
+	for _, part := range partsOf(stored(body)) {
+		t := part.Tokens
 		if at := t.Find(0, "create", "alter"); at >= 0 {
 			texts = append(texts, statementText(t.From(at)))
 		}
@@ -127,28 +141,33 @@ func definitionsIn(body string) (texts []string) {
 // first keyword of each statement is kept.
 const maxTokens = 1 << 18
 
-// statementsOf splits SQL text into statements at its semicolons. To save memory, it keeps only the
-// first keyword of a DML statement (INSERT, REPLACE, UPDATE or DELETE). It also keeps only the
-// first of several consecutive DML statements. The first two statements of the text are never
-// omitted.
-func statementsOf(text string) (statements []sqltext.Tokens) {
-	lexer, kept := sqltext.NewLexer(text, ansi), 0
-	var current sqltext.Tokens
-	for {
-		t := lexer.Next()
-		switch {
-		case t.Kind == sqltext.End || t.Is(";"):
-			if len(current) > 0 && (len(statements) < 2 || !changesRows(current) || !changesRows(statements[len(statements)-1])) {
-				statements = append(statements, current)
-			}
-			current = nil
-			if t.Kind == sqltext.End {
-				return statements
-			}
-		case len(current) == 0 || (kept < maxTokens && !changesRows(current)):
-			current, kept = append(current, t), kept+1
+// part is a statement, or the piece of a stored program's definition between two semicolons.
+type part struct {
+	sqltext.Tokens
+	mode      sqltext.Mode
+	inProgram bool
+}
+
+// partsOf returns the parts of a script. To save memory, it keeps only the first keyword of a DML
+// statement (INSERT, REPLACE, UPDATE or DELETE). It also keeps only the first of several consecutive DML
+// statements. The first two statements of the script are never omitted.
+func partsOf(recognized *sqltext.Script) (parts []part) {
+	kept := 0
+	for i := range recognized.Statements {
+		s := &recognized.Statements[i]
+		t := sqltext.Tokens{s.Verb}
+		if !changesRows(t) {
+			t = s.Head(max(maxTokens-kept, 1))
+		} else if len(parts) >= 2 && changesRows(parts[len(parts)-1].Tokens) {
+			continue
+		}
+		kept += len(t)
+		defines := t.DefinesProgram()
+		for _, piece := range t.Parts() {
+			parts = append(parts, part{Tokens: piece, mode: s.Mode(), inProgram: defines})
 		}
 	}
+	return parts
 }
 
 func changesRows(t sqltext.Tokens) bool { return t.Is(0, "insert", "replace", "update", "delete") }
@@ -231,7 +250,7 @@ func storedExpressions(t sqltext.Tokens) (list []sqltext.Tokens) {
 
 // alteredTables returns the names that follow ALTER TABLE anywhere in a text, also within strings.
 func alteredTables(text string) (names []table.Name) {
-	t := sqltext.Tokenize(text, ansi)
+	t := sqltext.Tokenize(text, storedMode(text))
 	for i, k := range t {
 		if t.Match(i, "alter", "table") {
 			if n := ddl.Parse(t[i:]).Object(); n.Name != "" {

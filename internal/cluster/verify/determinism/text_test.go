@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 func TestPotentiallyReplicationUnsafeStatementsAreDetected(t *testing.T) {
@@ -20,11 +23,11 @@ func TestPotentiallyReplicationUnsafeStatementsAreDetected(t *testing.T) {
 		"call p()":                             true,
 		"SET @@div_precision_increment = 2":    true,
 	} {
-		if got := m.Concerns([]byte(text)); got != want {
+		if got := m.Checks(scriptOf(text)); got != want {
 			t.Errorf("%s: got %v", text, got)
 		}
 	}
-	if query := []byte("SELECT c FROM sbtest1 WHERE id = 1"); testing.AllocsPerRun(10, func() { m.Concerns(query) }) > 0 {
+	if query := scriptOf("SELECT c FROM sbtest1 WHERE id = 1"); testing.AllocsPerRun(10, func() { m.Checks(query) }) > 0 {
 		t.Error("an ordinary query allocates")
 	}
 }
@@ -35,7 +38,7 @@ func TestAutoIncrementAndStoredExpressionsAreDetectedInDDL(t *testing.T) {
 		"ALTER TABLE t AUTO_INCREMENT = 5; CREATE TABLE u (i SERIAL)":                                    "",
 	} {
 		got := ""
-		for _, n := range readScript(text).numbered {
+		for _, n := range readScript(scriptOf(text)).numbered {
 			got += fmt.Sprintf("%s.%s %s ", n.Schema, n.Table, n.Column)
 		}
 		if got != want {
@@ -49,12 +52,12 @@ func TestAutoIncrementAndStoredExpressionsAreDetectedInDDL(t *testing.T) {
 		"ALTER TABLE t ADD b DOUBLE DEFAULT (a / 3)":          false,
 		"ALTER TABLE t ADD b TEXT AS (CONCAT(a, '/')) STORED": false,
 	} {
-		if s := readScript(text); slices.ContainsFunc(s.expressions, pinned[0].Affects) != want {
+		if s := readScript(scriptOf(text)); slices.ContainsFunc(s.expressions, pinned[0].Affects) != want {
 			t.Errorf("%s: want %v", text, want)
 		}
 	}
 	const dynamic = `SET @s = IF(@n, 'DO 1', "ALTER TABLE s.t ADD i SERIAL")`
-	if got := fmt.Sprint(alteredTables(dynamic), readScript(dynamic).quotesNumbering); got != "[s.t] true" {
+	if got := fmt.Sprint(alteredTables(dynamic), readScript(scriptOf(dynamic)).quotesNumbering); got != "[s.t] true" {
 		t.Errorf("got %s", got)
 	}
 }
@@ -84,10 +87,12 @@ func TestSessionVariableIsTrackedThroughMultiStatementQuery(t *testing.T) {
 		{"SELECT /*+ SET_VAR($ = 4) */ 1; " + insert, true, true},
 	} {
 		const name = "div_precision_increment"
-		s := readScript(strings.ReplaceAll(c.text, "$", name))
+		s := readScript(scriptOf(strings.ReplaceAll(c.text, "$", name)))
 		got, err := s.assigned[name].differs("4", func() (bool, error) { return c.sessionDiffers, nil })
 		if got != c.want || err != nil || s.onlySets {
 			t.Errorf("%s, session differs %v: got %v, %v; only SET statements: %v", c.text, c.sessionDiffers, got, err, s.onlySets)
 		}
 	}
 }
+
+func scriptOf(text string) *sqltext.Script { return rewrite.ScriptOf(text, sqltext.Mode{}) }

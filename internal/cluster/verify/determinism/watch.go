@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -42,6 +44,7 @@ var errDocumentID = errors.New("the table has a column FTS_DOC_ID and no key; ad
 // all other DDL proceed.
 type watch struct {
 	m          *Master
+	modes      []sqltext.Mode // see script.modes
 	connection uint32
 	wanted     []table.Name // tables that are not locked yet; only watch.run accesses the fields wanted and holds
 	holds      map[table.Name]*sqladmin.TableHold
@@ -192,7 +195,7 @@ func (w *watch) step(ctx context.Context, t table.Name) error {
 		if err != nil {
 			return err
 		}
-		if n, ok := numberingOn(t, statement); ok && c.Written {
+		if n, ok := numberingOn(t, statement, w.modes); ok && c.Written {
 			return nil
 		} else if ok {
 			if err := w.prepare(ctx, t, n); err != nil {
@@ -208,11 +211,16 @@ func (w *watch) step(ctx context.Context, t table.Name) error {
 }
 
 // numberingOn reports whether a statement is an ALTER TABLE that assigns AUTO_INCREMENT values to
-// the existing rows of table t. The statement comes from the process list, so it is parsed without
-// knowing its sql_mode.
-func numberingOn(t table.Name, statement string) (rewrite.Numbering, bool) {
-	n, ok := rewrite.NumberingOf(statement, ansi)
-	return n, ok && (strings.EqualFold(n.Table, t.Name) || !charset.IsASCII(t.Name))
+// the existing rows of table t. The statement comes from the process list. It is read in each
+// of the given modes, and then as a text from a procedure or dynamic SQL, whose mode is unknown.
+func numberingOn(t table.Name, statement string, modes []sqltext.Mode) (rewrite.Numbering, bool) {
+	for _, mode := range append(slices.Clip(modes), storedMode(statement)) {
+		mode.Encoding = sqltext.UTF8 // the process list converts the text
+		if n, ok := rewrite.NumberingOf(statement, mode); ok && (strings.EqualFold(n.Table, t.Name) || !charset.IsASCII(t.Name)) {
+			return n, true
+		}
+	}
+	return rewrite.Numbering{}, false
 }
 
 func (w *watch) prepare(ctx context.Context, t table.Name, n rewrite.Numbering) error {
@@ -285,7 +293,7 @@ func (w *watch) close() {
 // concurrently with the master. The method implements alter.Announcer.Refuses.
 func (m *Master) Refuses(ctx context.Context, l applier.TableLock, text string) error {
 	t := table.Name{Schema: l.Schema, Name: l.Table}
-	n, ok := numberingOn(t, text)
+	n, ok := numberingOn(t, text, []sqltext.Mode{{}, {NoBackslashEscapes: true}})
 	if !ok {
 		return nil
 	}

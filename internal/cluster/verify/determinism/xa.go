@@ -30,10 +30,10 @@ const keyHint = " (hint: roll the transaction back, and add a primary key or use
 // admitXA refuses an XA PREPARE if a replica could not reproduce it. The problem arises only for a
 // transaction that changes a table without a key. The returned function can be nil.
 func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done func(), err error) {
-	if !containsAny(c.Text, "prepare") {
+	if !containsAny(c.Script.Text, "prepare") {
 		return nil, nil
 	}
-	changed, prepares, alone := readXA(c.Text)
+	changed, prepares, alone := readXA(c.Script)
 	server := m.o.Server
 	if !prepares || !server.Enabled() {
 		return nil, nil
@@ -124,15 +124,15 @@ func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table
 // readXA parses SQL text. The result changed lists the tables that are changed by a single-table
 // UPDATE or DELETE in a transaction that the text then prepares. The result prepares is true if the
 // text contains an XA PREPARE. The result alone is true if the text has only XA statements.
-func readXA(text string) (changed []table.Name, prepares, alone bool) {
+func readXA(recognized *sqltext.Script) (changed []table.Name, prepares, alone bool) {
 	var pending []table.Name
 	var schema string
 	alone = true
-	for _, t := range sqltext.Tokenize(text, ansi).Split(";") {
-		alone = alone && (len(t) == 0 || t.Is(0, "xa"))
+	for i := range recognized.Statements {
+		const enough = 16 // tokens up to the name of the table
+		t := recognized.Statements[i].Head(enough)
+		alone = alone && t.Is(0, "xa")
 		switch {
-		case t.DefinesProgram():
-			return changed, prepares, false
 		case t.Is(0, "use"):
 			schema = t.At(1).Value()
 		case t.Match(0, "xa", "start"), t.Match(0, "xa", "begin"):

@@ -1,13 +1,11 @@
-package state
+package admission
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
-	"github.com/phxsql/phxsql/internal/mysql/systemschema"
-	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 // schemaPattern refuses a GRANT or REVOKE on a schema name pattern, such as `app%`.*, while the
@@ -26,11 +24,11 @@ func (r *review) schemaPattern(t sqltext.Tokens) error {
 	if t.Is(0, "revoke") && (strings.Contains(name, "%") || t.SkipIfExists(1) == 1) { // without IF EXISTS, the server reports a missing grant
 		return nil
 	}
-	values, err := r.values("@@partial_revokes")
+	values, err := r.Values("@@partial_revokes")
 	if values == nil || values[0] != "1" {
 		return err
 	}
-	return unreplicable("schema names in grants cannot be patterns until all members are upgraded and the grants are converted",
+	return state.Unsupported("schema names in grants cannot be patterns until all members are upgraded and the grants are converted",
 		"name each schema without escape characters, or see 'phxsql status'")
 }
 
@@ -46,21 +44,9 @@ func (r *review) warnOfHostName(t sqltext.Tokens) error {
 	for i := range t {
 		host := t.At(i + 1).Lower()
 		isNew := t.Match(0, "create", "user") || (t.Match(0, "rename", "user") && t.Is(i-2, "to"))
-		if t.Is(i, "@") && isNew && host != "localhost" && hostName.MatchString(host) && !slices.Contains(r.c.notices, hostNameWarning) {
-			r.c.notices = append(r.c.notices, hostNameWarning)
+		if t.Is(i, "@") && isNew && host != "localhost" && hostName.MatchString(host) {
+			r.c.AddNotice(hostNameWarning)
 		}
 	}
 	return nil
-}
-
-// explainDenial returns the error for a statement that the server has denied; see
-// systemschema.Explain.
-func (c *Command) explainDenial(e *wire.Error) *wire.Error {
-	text := c.Text
-	if c.Code() == wire.ComStmtPrepare {
-		text = string(c.payload[1:])
-	} else if c.prepared != nil {
-		text = c.prepared.text
-	}
-	return systemschema.Explain(e, sqltext.Tokenize(text, c.Mode), c.Schema)
 }

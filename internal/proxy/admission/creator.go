@@ -1,4 +1,4 @@
-package state
+package admission
 
 import (
 	"encoding/json"
@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 // creatorGrants refuses to create a routine if its creator would end up with different privileges
@@ -17,7 +18,7 @@ import (
 // account's default roles.
 func (r *review) creatorGrants(schema string) error {
 	const roles = "(SELECT CONCAT('[', GROUP_CONCAT(JSON_ARRAY(role_name, role_host)), ']') FROM information_schema.applicable_roles"
-	values, err := r.values("@@automatic_sp_privileges", "CURRENT_USER()", "CURRENT_ROLE()",
+	values, err := r.Values("@@automatic_sp_privileges", "CURRENT_USER()", "CURRENT_ROLE()",
 		roles+" WHERE is_default = 'YES' OR @@activate_all_roles_on_login)", roles+")")
 	if values == nil || values[0] != "1" || values[4] == "" {
 		return err
@@ -40,16 +41,16 @@ func (r *review) creatorGrants(schema string) error {
 		if !strings.EqualFold(using, "none") {
 			query += " USING " + using
 		}
-		grants, err := r.server.query(query)
+		grants, err := r.Run(query)
 		if err != nil {
-			return unlessRefused(err)
+			return state.UnlessRefused(err)
 		}
 		holds[i] = r.holds(grants, schema, "execute") && r.holds(grants, schema, "alter", "routine")
 	}
 	if holds[0] == holds[1] {
 		return nil
 	}
-	return unreplicable("with these active roles, members would give the routine's creator different privileges",
+	return state.Unsupported("with these active roles, members would give the routine's creator different privileges",
 		"use SET ROLE DEFAULT, or make them the default with SET DEFAULT ROLE")
 }
 

@@ -1,4 +1,4 @@
-package state
+package admission
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 const createThenInsert = "use CREATE TABLE, then INSERT ... SELECT"
@@ -37,7 +38,7 @@ func (r *review) checkCreateTableSelect(t sqltext.Tokens, d ddl.Statement) error
 	if len(options) == 0 {
 		return nil
 	}
-	values, err := r.values("@@sql_mode", "@@character_set_database", "@@collation_database")
+	values, err := r.Values("@@sql_mode", "@@character_set_database", "@@collation_database")
 	if values == nil || (!r.ansi && !hasANSI(values[0])) {
 		return err
 	}
@@ -48,7 +49,7 @@ func (r *review) checkCreateTableSelect(t sqltext.Tokens, d ddl.Statement) error
 	if !slices.ContainsFunc(options, func(one sqltext.Token) bool { return !slices.Contains(harmless, one.Lower()) }) {
 		return nil
 	}
-	return unreplicable("the table options of CREATE TABLE ... SELECT are not replicated in the SQL mode ANSI", createThenInsert)
+	return state.Unsupported("the table options of CREATE TABLE ... SELECT are not replicated in the SQL mode ANSI", createThenInsert)
 }
 
 // checkColumns refuses a CREATE TABLE ... SELECT whose columns would not replicate exactly. It
@@ -57,12 +58,12 @@ func (r *review) checkCreateTableSelect(t sqltext.Tokens, d ddl.Statement) error
 // digits that it writes to the binary log.
 func (r *review) checkColumns(columns, query sqltext.Tokens) error {
 	refuse := func(what string) error {
-		return unreplicable("CREATE TABLE ... SELECT does not replicate "+what, createThenInsert)
+		return state.Unsupported("CREATE TABLE ... SELECT does not replicate "+what, createThenInsert)
 	}
 	for _, c := range columnsOf(columns) {
-		what := inexactPart(c, r.c.session.Mode())
+		what := inexactPart(c, r.c.SessionMode())
 		if what == inexactFloat && c.Is(1, "real") {
-			if values, err := r.values("@@sql_mode"); err != nil {
+			if values, err := r.Values("@@sql_mode"); err != nil {
 				return err
 			} else if values != nil && !r.realIsFloat(values[0]) {
 				continue
@@ -147,19 +148,19 @@ func hasExpression(column sqltext.Tokens) bool {
 // the statement. Followers parse that output with the client's sql_mode and character set, which
 // can change its meaning.
 func (r *review) checkCreateTableLike(source sqltext.Tokens) error {
-	values, err := r.values("@@sql_mode", "@@character_set_client")
+	values, err := r.Values("@@sql_mode", "@@character_set_client")
 	if values == nil {
 		return err
 	}
 	ansi, utf8 := r.ansi || hasANSI(values[0]), strings.HasPrefix(values[1], "utf8") || values[1] == "binary"
-	literal := r.c.session.Mode().NoBackslashEscapes
+	literal := r.c.SessionMode().NoBackslashEscapes
 	definition, err := r.temporaryDefinition(source)
 	if err != nil {
 		return err
 	}
 	column, err := r.wideTemporary(source, definition, func(sqltext.Token) bool { return true })
 	if column != "" {
-		return unreplicable("CREATE TABLE ... LIKE of a temporary table does not replicate "+wideMembers+", which "+column+" may have",
+		return state.Unsupported("CREATE TABLE ... LIKE of a temporary table does not replicate "+wideMembers+", which "+column+" may have",
 			"specify the definition explicitly")
 	}
 	_, table, _ := source.QualifiedName(0)
@@ -170,7 +171,7 @@ func (r *review) checkCreateTableLike(source sqltext.Tokens) error {
 		return err
 	}
 	if ansi || (!utf8 && !charset.IsASCII(definition)) || (literal && strings.Contains(definition, `\`)) {
-		return unreplicable("CREATE TABLE ... LIKE of this temporary table is not replicated exactly in this SQL mode and character set",
+		return state.Unsupported("CREATE TABLE ... LIKE of this temporary table is not replicated exactly in this SQL mode and character set",
 			"use utf8mb4 without ANSI and NO_BACKSLASH_ESCAPES, or specify the definition explicitly")
 	}
 	return nil

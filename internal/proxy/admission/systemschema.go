@@ -1,8 +1,7 @@
-package state
+package admission
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sort"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/systemschema"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -21,16 +21,14 @@ var systemSchema = statement.NameOf(systemschema.Name)
 // protectSystemSchema returns a *wire.Error if the command's text shows that it changes the mysql
 // schema. Without this check, the master would refuse the change only at commit, and would have to
 // restart its server to roll the change back.
-func (c *Command) protectSystemSchema(server server, programs Programs) error {
+func protectSystemSchema(c *state.Command, conn state.Conn, programs state.Programs) error {
 	calls := c.Analysis.Has(statement.Call) && (mentionsSystemChange(c.Text) || c.Indirect(programs)&statement.RunsDynamicSQL != 0)
-	if !calls && !c.mayChangeSystemSchema() {
+	if !calls && !mayChangeSystemSchema(c) {
 		return nil
 	}
 	text := c.Text
-	if statement.MayBeGlobal(text) {
-		if g := statement.ParseGlobal(text, c.Mode); g != nil && g.Component { // it changes a setting, and never reaches the server
-			return nil
-		}
+	if g := statement.ParseGlobal(rewrite.ScriptOf(text, c.Mode)); g != nil && g.Component { // it changes a setting, and never reaches the server
+		return nil
 	}
 	if c.Analysis.Kind() == statement.Insert { // check only the beginning, which names the table; the list of rows can be long
 		const enough = 32
@@ -38,28 +36,28 @@ func (c *Command) protectSystemSchema(server server, programs Programs) error {
 			text = text[:head[enough-1].To()]
 		}
 	}
-	in := inspection{session: c.session, server: server}
-	checked := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.query, Dynamic: calls, Prepares: func(text string) { c.preparedVariable = text }}
+	in := c.Inspect(conn)
+	checked := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.Query, Dynamic: calls, Prepares: c.SetPreparedVariable}
 	refusal, err := checked.CheckSystemSchema(text)
-	if refusal != nil && calls && !c.callsDynamicSQL(programs) { // the routine does not execute its arguments as SQL
+	if refusal != nil && calls && !callsDynamicSQL(c, programs) { // the routine does not execute its arguments as SQL
 		checked.Dynamic = false
 		refusal, err = checked.CheckSystemSchema(text)
 	}
 	allowed := 0
-	if refusal != nil && err == nil && c.Code() == wire.ComQuery && c.session.multi {
+	if refusal != nil && err == nil && c.Code() == wire.ComQuery && c.MultiStatements() {
 		allowed, refusal, err = allowedPrefix(text, c.Mode, checked.CheckSystemSchema)
 	}
 	if refusal != nil && err == nil {
-		refusal, err = c.preferServerError(&in, allowed, refusal)
+		refusal, err = preferServerError(c, &in, allowed, refusal)
 	}
-	if err := unlessRefused(err); err != nil {
+	if err := state.UnlessRefused(err); err != nil {
 		return err
 	}
-	if err := in.restore(); err != nil || refusal == nil {
+	if err := in.Restore(); err != nil || refusal == nil {
 		return err
 	}
 	if allowed > 0 {
-		return &Shortened{slices.Concat(c.payload[:len(c.payload)-len(c.Text)+allowed], []byte(signalText(refusal)))}
+		return &Shortened{c.FailingAfter(allowed, refusal)}
 	}
 	return refusal
 }
@@ -74,7 +72,7 @@ const codeTableDenied = 1142
 //
 // It returns nil if the server will reject the command's first statement. Sending the command is
 // then safe, because none of its statements will run.
-func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Error) (*wire.Error, error) {
+func preferServerError(c *state.Command, in *state.Inspection, offset int, refusal *wire.Error) (*wire.Error, error) {
 	text := c.Text[offset:]
 	lexer := sqltext.NewLexer(text, c.Mode)
 	t := lexer.Next()
@@ -85,45 +83,41 @@ func (c *Command) preferServerError(in *inspection, offset int, refusal *wire.Er
 	switch inComment := lexer.InExecutableComment(); {
 	case len(text) >= wire.MaxPayload/2:
 		return refusal, nil
-	case !c.session.multi && lexer.Next().Kind != sqltext.End: // several statements are a syntax error in this session
+	case !c.MultiStatements() && lexer.Next().Kind != sqltext.End: // several statements are a syntax error in this session
 	case !dml, t.Is(";") && inComment: // cutting the text inside an executable comment would introduce a syntax error
 		return refusal, nil
 	case t.Is(";"):
 		text = text[:t.From]
 	}
-	if err := in.save(); err != nil {
+	own, err := in.TryPrepare(text)
+	switch {
+	case own == nil:
 		return refusal, err
-	}
-	r, err := in.server.do(append([]byte{wire.ComStmtPrepare}, text...))
-	if err == nil {
-		return refusal, in.server.closeStatement(r.Statement)
-	}
-	switch own, ok := errors.AsType[*wire.Error](err); {
-	case ok && offset == 0 && (own.Code == codeSyntax || (own.Code == codeTableDenied && dml)):
+	case offset == 0 && (own.Code == codeSyntax || (own.Code == codeTableDenied && dml)):
 		return nil, nil // no refusal
-	case ok && own.Code == codeSyntax: // the earlier statements can change privileges and syntax, so the command must not be sent whole
+	case own.Code == codeSyntax: // the earlier statements can change privileges and syntax, so the command must not be sent whole
 		return own, nil
 	}
-	return refusal, err
+	return refusal, nil
 }
 
 // callsDynamicSQL reports whether the command may run dynamic SQL through a stored program. It
 // first waits until the catalog of stored programs includes all committed definitions. The wait is
 // needed because a client can call a new routine before the catalog has read its CREATE statement
 // from the replicated log.
-func (c *Command) callsDynamicSQL(programs Programs) bool {
+func callsDynamicSQL(c *state.Command, programs state.Programs) bool {
 	var names statement.NameSet
 	names.Add(statement.NameOf(c.Schema))
 	for _, name := range c.Analysis.Names {
 		names.Add(name)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), catalogLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), state.CatalogLimit)
 	defer cancel()
 	effects, err := programs.EffectsSince(ctx, &names, time.Now())
 	return err != nil || (effects|c.Indirect(programs))&statement.RunsDynamicSQL != 0
 }
 
-// Shortened is the error that Admit returns for a multi-statement command if it refuses a statement
+// Shortened is the error that Check returns for a multi-statement command if it refuses a statement
 // other than the first. MySQL would execute the statements before the refused one, so the proxy
 // must too. Payload holds those statements, followed by a SIGNAL that raises the refusal. The
 // caller must dispatch Payload in place of the original command.
@@ -135,13 +129,10 @@ func (*Shortened) Error() string { return "a later statement of the command is r
 // returns the length of the text before that statement, and the error from the check. The caller
 // must already know that the check refuses the text as a whole.
 func allowedPrefix(text string, mode sqltext.Mode, check func(string) (*wire.Error, error)) (length int, refusal *wire.Error, err error) {
-	tokens := sqltext.Tokenize(text, mode)
 	var ends []int // the offset after each statement and its semicolon
-	next := 0
-	for _, s := range rewrite.Split(tokens) {
-		if next += len(s) + 1; next < len(tokens) {
-			ends = append(ends, tokens[next-1].To())
-		}
+	statements := rewrite.ScriptOf(text, mode).Statements
+	for i := 1; i < len(statements); i++ {
+		ends = append(ends, statements[i].From)
 	}
 	ends = append(ends, len(text))
 	first := sort.Search(len(ends)-1, func(i int) bool {
@@ -157,7 +148,7 @@ func allowedPrefix(text string, mode sqltext.Mode, check func(string) (*wire.Err
 
 // mayChangeSystemSchema reports whether the command might change the mysql schema. It is a cheap
 // preliminary test, which returns false for almost all commands.
-func (c *Command) mayChangeSystemSchema() bool {
+func mayChangeSystemSchema(c *state.Command) bool {
 	switch a := c.Analysis; {
 	case a.Has(statement.Prepare):
 		return true

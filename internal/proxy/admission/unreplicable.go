@@ -1,4 +1,4 @@
-package state
+package admission
 
 import (
 	"cmp"
@@ -11,20 +11,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
-
-const codeNotSupported = 1235 // ER_NOT_SUPPORTED_YET
-
-func unreplicable(reason, hint string) error {
-	return &wire.Error{Code: codeNotSupported, State: "42000", Message: "phxsql: " + reason + " (hint: " + hint + ")"}
-}
 
 // review checks whether the statements of a command can be replicated. It tracks the session
 // changes that earlier statements of the same command would make.
 type review struct {
-	c *Command
-	inspection
+	c *state.Command
+	state.Inspection
 	ansi bool   // a statement may have set sql_mode to ANSI
 	role string // the argument of a SET ROLE
 
@@ -37,33 +32,29 @@ type review struct {
 
 // refuseUnreplicable returns a *wire.Error if the command contains a statement that cannot be
 // replicated. The master would accept such a statement, but the followers would stop or diverge.
-func (c *Command) refuseUnreplicable(server server) error {
-	r := review{c: c, inspection: inspection{session: c.session, server: server}}
+func refuseUnreplicable(c *state.Command, conn state.Conn) error {
+	r := review{c: c, Inspection: c.Inspect(conn)}
 	var err error
-	if c.Code() == wire.ComStmtExecute && c.prepared != nil {
-		err = r.samePreparation(c.prepared)
+	if c.Code() == wire.ComStmtExecute && c.Analysis.Has(statement.Other, statement.RenameTable, statement.CreateTemporary, statement.Compound) {
+		err = r.samePreparation(c.Executes())
 	}
 	if err == nil {
 		err = r.statements(c.Analysis)
 	}
-	return cmp.Or(r.restore(), err)
+	return cmp.Or(r.Restore(), err)
 }
 
 // samePreparation refuses to execute a prepared DDL statement if the session's current settings
 // would parse its text differently. The master executes the statement as it was parsed at
 // preparation, but logs the text with the current settings. Followers would therefore execute a
 // different statement.
-func (r *review) samePreparation(p *prepared) error {
-	then, now := p.settings, r.c.session.settings
-	if then == nil || (then == now && r.assigned == nil) || len(p.analysis.Statements) != 1 {
+func (r *review) samePreparation(p *state.Preparation) error {
+	if p == nil || !p.SettingsKnown() || len(p.Analysis.Statements) != 1 {
 		return nil
 	}
-	t := p.analysis.Statements[0].Tokens
-	changed := func(name string) bool {
-		before, _ := then.get(name)
-		after, _ := now.get(name)
-		return before != after || slices.Contains(r.assigned, name)
-	}
+	then, now := p.Modes()
+	t := p.Analysis.Statements[0].Tokens
+	changed := func(name string) bool { return p.Changed(name) || slices.Contains(r.assigned, name) }
 	has := func(words ...string) bool {
 		return slices.ContainsFunc(t, func(k sqltext.Token) bool { return k.Is(words...) })
 	}
@@ -73,16 +64,16 @@ func (r *review) samePreparation(p *prepared) error {
 		return nil
 	case changed("default_week_format") && has("week"):
 		setting = "default_week_format"
-	case then.client != now.client && then.client != "" && !charset.IsASCII(p.text):
+	case p.Changed("character_set_client") && !charset.IsASCII(p.Text):
 		setting = "the character set"
-	case then.mode.NoBackslashEscapes != now.mode.NoBackslashEscapes && strings.Contains(p.text, `\`),
-		then.mode.ANSIQuotes != now.mode.ANSIQuotes && strings.Contains(p.text, `"`),
-		changed("sql_mode") && (has("real") || strings.Contains(p.text, "||")):
+	case then.NoBackslashEscapes != now.NoBackslashEscapes && strings.Contains(p.Text, `\`),
+		then.ANSIQuotes != now.ANSIQuotes && strings.Contains(p.Text, `"`),
+		changed("sql_mode") && (has("real") || strings.Contains(p.Text, "||")):
 		setting = "sql_mode"
 	default:
 		return nil
 	}
-	return unreplicable(setting+" has changed since this statement was prepared, so followers would parse it differently", "prepare it again")
+	return state.Unsupported(setting+" has changed since this statement was prepared, so followers would parse it differently", "prepare it again")
 }
 
 func (r *review) statements(a *statement.Analysis) error {
@@ -93,13 +84,13 @@ func (r *review) statements(a *statement.Analysis) error {
 			err = r.statement(s.Tokens)
 		case s.Kind == statement.Prepare && s.Source.Kind == sqltext.String:
 			err = r.statement(sqltext.Tokenize(s.Source.Value, r.c.Mode))
-		case s.Kind == statement.Execute && a == r.c.Analysis && r.c.session.prepared.byName[s.Name] != nil:
-			p := r.c.session.prepared.byName[s.Name]
+		case s.Kind == statement.Execute && a == r.c.Analysis && r.c.Named(s.Name) != nil:
+			p := r.c.Named(s.Name)
 			if !slices.Contains(r.redefined, s.Name) {
 				err = r.samePreparation(p)
 			}
 			if err == nil {
-				err = r.statements(p.analysis)
+				err = r.statements(p.Analysis)
 			}
 		case s.Kind == statement.SetRole:
 			r.role = s.Name
@@ -131,7 +122,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 		return r.warnOfHostName(t)
 	case d.Verb != ddl.Create && d.Verb != ddl.Alter:
 	case d.Has(ddl.TransferTablespace):
-		return unreplicable("tablespace files cannot be replicated", "load the table from a dump, or with LOAD DATA LOCAL INFILE")
+		return state.Unsupported("tablespace files cannot be replicated", "load the table from a dump, or with LOAD DATA LOCAL INFILE")
 	case d.Is(ddl.Alter, ddl.Table):
 		return checkAddedColumns(d.Clauses)
 	case d.Is(ddl.Create, ddl.Table) && d.Temporary:
@@ -147,7 +138,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 	case d.Kind == ddl.Event:
 		return checkSchedule(t)
 	case d.Kind == ddl.Account:
-		return cmp.Or(checkCertificate(t, r.c.session.Mode()), r.emptyPassword(t), r.warnOfHostName(t))
+		return cmp.Or(checkCertificate(t, r.c.SessionMode()), r.emptyPassword(t), r.warnOfHostName(t))
 	case d.Is(ddl.Create, ddl.Procedure, ddl.Function):
 		return r.creatorGrants(cmp.Or(d.Object().Schema, r.c.Schema))
 	}
@@ -160,7 +151,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 // corrects this by converting the name in place; see queryevent.RepairCharset. The correction is
 // impossible if the client's character set cannot represent the name, or needs more bytes for it.
 func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
-	mode, altersView := r.c.session.Mode(), d.Is(ddl.Alter, ddl.View)
+	mode, altersView := r.c.SessionMode(), d.Is(ddl.Alter, ddl.View)
 	if mode.Encoding == sqltext.UTF8 || slices.Contains(r.assigned, "character_set_client") ||
 		(!altersView && !d.Is(ddl.Create, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event)) {
 		return nil
@@ -180,16 +171,16 @@ func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
 			definer = "(SELECT definer FROM information_schema.views WHERE table_schema = " + schema + " AND table_name = " + mode.Text(view.Name) + ")"
 		}
 	}
-	values, err := r.values(definer, "@@character_set_client")
+	values, err := r.Values(definer, "@@character_set_client")
 	if values == nil || charset.IsASCII(values[0]) {
 		return err
 	}
 	converted := "CONVERT(" + definer + " USING " + values[1] + ")"
-	fits, err := r.values("IF(LENGTH(" + converted + ") <= " + strconv.Itoa(len(values[0])) + ", " + converted + ", '')")
+	fits, err := r.Values("IF(LENGTH(" + converted + ") <= " + strconv.Itoa(len(values[0])) + ", " + converted + ", '')")
 	if fits == nil || fits[0] == values[0] {
 		return err
 	}
-	return unreplicable("the definer's name cannot be replicated in the character set "+values[1], "use SET NAMES utf8mb4")
+	return state.Unsupported("the definer's name cannot be replicated in the character set "+values[1], "use SET NAMES utf8mb4")
 }
 
 // checkAddedColumns refuses a new column whose default value depends on the session. Each server,
@@ -199,7 +190,7 @@ func checkAddedColumns(clauses []ddl.Clause) error {
 	for _, clause := range clauses {
 		for i, t := 1, clause.Definition; clause.Op == ddl.AddColumn && i < len(t); i++ {
 			if t.Is(i, "connection_id", "current_role", "ps_current_thread_id", "ps_thread_id", "roles_graphml") && t.Is(i+1, "(") {
-				return unreplicable("a new column cannot be filled with "+strings.ToUpper(t[i].Text)+"(), which differs on followers and in a restore",
+				return state.Unsupported("a new column cannot be filled with "+strings.ToUpper(t[i].Text)+"(), which differs on followers and in a restore",
 					"add the column first, then use ALTER COLUMN ... SET DEFAULT")
 			}
 		}
@@ -222,7 +213,7 @@ func checkFormatID(xid sqltext.Tokens) error {
 	if id, err := strconv.ParseUint(digits, base, 64); err != nil || id <= math.MaxInt32 {
 		return nil //nolint:nilerr // the server reports it
 	}
-	return unreplicable("an XA transaction with a format ID above 2147483647 cannot be replicated", "roll it back, and use a lower format ID")
+	return state.Unsupported("an XA transaction with a format ID above 2147483647 cannot be replicated", "roll it back, and use a lower format ID")
 }
 
 // checkCertificate refuses CREATE USER and ALTER USER if a REQUIRE value needs escaping, because
@@ -232,9 +223,9 @@ func checkCertificate(t sqltext.Tokens, mode sqltext.Mode) error {
 		switch value := t.At(i + 1).Value(); {
 		case !t.Is(i, "subject", "issuer", "cipher"):
 		case strings.Contains(value, "'"):
-			return unreplicable("a REQUIRE value with an apostrophe cannot be replicated", "use REQUIRE X509, or another certificate")
+			return state.Unsupported("a REQUIRE value with an apostrophe cannot be replicated", "use REQUIRE X509, or another certificate")
 		case strings.Contains(value, `\`) && !mode.NoBackslashEscapes:
-			return unreplicable("a REQUIRE value with a backslash cannot be replicated in this SQL mode", "use NO_BACKSLASH_ESCAPES")
+			return state.Unsupported("a REQUIRE value with a backslash cannot be replicated in this SQL mode", "use NO_BACKSLASH_ESCAPES")
 		}
 	}
 	return nil
@@ -250,11 +241,11 @@ func (r *review) emptyPassword(t sqltext.Tokens) error {
 	if !empty || !t.Is(0, "alter") {
 		return nil
 	}
-	version, err := r.values("@@version")
+	version, err := r.Values("@@version")
 	if len(version) == 0 || !strings.HasPrefix(version[0], "8.") {
 		return err
 	}
-	return unreplicable("this ALTER USER would expire the empty password on the followers", "use SET PASSWORD FOR account = ''")
+	return state.Unsupported("this ALTER USER would expire the empty password on the followers", "use SET PASSWORD FOR account = ''")
 }
 
 // checkSchedule refuses CREATE EVENT and ALTER EVENT if the schedule could differ between members,
@@ -262,30 +253,9 @@ func (r *review) emptyPassword(t sqltext.Tokens) error {
 func checkSchedule(t sqltext.Tokens) error {
 	for i := t.Find(0, "schedule"); i >= 0 && i < len(t) && !t.Is(i, "do"); i++ {
 		if t.Is(i, "sysdate", "connection_id", "uuid", "uuid_short", "random_bytes") && t.Is(i+1, "(") {
-			return unreplicable("the schedule of an event cannot use "+strings.ToUpper(t[i].Text)+"(), which has another value on followers",
+			return state.Unsupported("the schedule of an event cannot use "+strings.ToUpper(t[i].Text)+"(), which has another value on followers",
 				"use NOW() or a constant")
 		}
 	}
 	return nil
-}
-
-// values evaluates SQL expressions in the client's session. If the server answers with an error,
-// values returns nil and no error. The caller then skips its check, and the client's own statement
-// reports the problem.
-func (r *review) values(expressions ...string) ([]string, error) {
-	if err := r.save(); err != nil {
-		return nil, unlessRefused(err)
-	}
-	values, err := r.server.values(expressions...)
-	if err != nil {
-		return nil, unlessRefused(err)
-	}
-	return values, nil
-}
-
-func unlessRefused(err error) error {
-	if refused(err) {
-		return nil
-	}
-	return err
 }

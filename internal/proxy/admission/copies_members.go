@@ -1,4 +1,4 @@
-package state
+package admission
 
 import (
 	"fmt"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -46,17 +47,17 @@ func (r *review) wideSource(query sqltext.Tokens) (column string, err error) {
 	var names []string
 	for _, t := range query {
 		if t.IsName() {
-			names = append(names, r.c.session.Mode().Text(t.Value()))
+			names = append(names, r.c.SessionMode().Text(t.Value()))
 		}
 	}
 	slices.Sort(names)
-	rows, err := r.query(selectClause + `CAST(CONCAT(table_name, '.', column_name) AS BINARY) FROM information_schema.columns
+	rows, err := r.Query(state.SelectClause + `CAST(CONCAT(table_name, '.', column_name) AS BINARY) FROM information_schema.columns
 		WHERE table_name IN (` + strings.Join(slices.Compact(names), ", ") + `) AND data_type IN ('enum', 'set') AND column_type LIKE '%?%'
 		AND character_set_name IN ('utf8mb4', 'utf16', 'utf16le', 'utf32', 'gb18030') LIMIT 1`)
 	if len(rows) > 0 {
 		return rows[0][0], nil
 	}
-	if err := unlessRefused(err); err != nil {
+	if err := state.UnlessRefused(err); err != nil {
 		return "", err
 	}
 	for _, source := range tableNames(query) { // information_schema omits temporary tables
@@ -112,9 +113,9 @@ func mayCopy(query sqltext.Tokens, column sqltext.Token) bool {
 // temporaryDefinition returns the output of SHOW CREATE TABLE for the name at the start of the tokens, or
 // "" if that is not an existing temporary table.
 func (r *review) temporaryDefinition(source sqltext.Tokens) (string, error) {
-	rows, err := r.query("SHOW CREATE TABLE " + nameText(source))
+	rows, err := r.Query("SHOW CREATE TABLE " + nameText(source))
 	if len(rows) != 1 || len(rows[0]) != 2 || !strings.HasPrefix(rows[0][1], "CREATE TEMPORARY") {
-		return "", unlessRefused(err)
+		return "", state.UnlessRefused(err)
 	}
 	return rows[0][1], nil
 }
@@ -128,7 +129,7 @@ func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied 
 	_, table, _ := source.QualifiedName(0)
 	if planned, ok := r.temporaries[table]; ok {
 		for _, c := range columnsOf(planned) {
-			if definesWideMember(c, r.c.session.Mode()) && copied(c[0]) {
+			if definesWideMember(c, r.c.SessionMode()) && copied(c[0]) {
 				return c[0].Value(), nil
 			}
 		}
@@ -144,12 +145,12 @@ func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied 
 		// Read the real text of the members. A recursive common table expression takes its column
 		// types from the nonrecursive SELECT, so the server converts each number to the ENUM or SET
 		// member with that value. This works even if the table is empty.
-		rows, err := r.query(fmt.Sprintf(`WITH RECURSIVE phxsql_members (seed, v) AS (
+		rows, err := r.Query(fmt.Sprintf(`WITH RECURSIVE phxsql_members (seed, v) AS (
 			SELECT 1, t.%s FROM (SELECT 1) d LEFT JOIN %s t ON FALSE
 			UNION ALL SELECT 0, n FROM phxsql_members, (VALUES %s) j (n) WHERE seed)
 			%s CAST(CONVERT(v USING utf8mb4) AS BINARY) FROM phxsql_members WHERE NOT seed LIMIT 65535`,
-			sqltext.Name(c[0].Value()), nameText(source), strings.Join(numbers, ", "), selectClause))
-		if err := unlessRefused(err); err != nil {
+			sqltext.Name(c[0].Value()), nameText(source), strings.Join(numbers, ", "), state.SelectClause))
+		if err := state.UnlessRefused(err); err != nil {
 			return "", err
 		}
 		if len(rows) != len(numbers) || slices.ContainsFunc(rows, func(row []string) bool { return hasWideCharacter(row[0]) }) {

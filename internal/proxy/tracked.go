@@ -1,0 +1,77 @@
+package proxy
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/proxy/admission"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+)
+
+// This file has the stages that connect a command with the session's tracked state; see package state.
+
+// describe analyzes the command. It first enables the server's session trackers, if necessary.
+func (d *dispatcher) describe() result {
+	d.state.Describe(&d.command, d.payload)
+	d.observer = &d.command
+	if !d.command.NeedsTracking() {
+		return next()
+	}
+	err := d.state.Track(d)
+	d.state.Describe(&d.command, d.payload)
+	return nextUnless(err)
+}
+
+// migrateIfDraining moves the session to the next master during a drain. The command is then dispatched
+// there.
+func (d *dispatcher) migrateIfDraining() result {
+	if !d.draining || !protocol.HasResponse(d.command.Code()) || d.command.NeedsThisServer() {
+		return next()
+	}
+	d.draining = false // one attempt is enough, even if a stage restarts the command
+	return nextUnless(d.s.migration.handOff())
+}
+
+// checkSession refuses the command if a change of master has rolled back its transaction, or has lost its
+// prepared statement.
+func (d *dispatcher) checkSession() result { return nextOrRefuse(d.command.CheckSession(d)) }
+
+// refuseUnreplicable refuses a statement that followers could not reproduce; see package admission.
+func (d *dispatcher) refuseUnreplicable() result {
+	err := admission.Check(&d.command, d, d.s.port.proxy.opt.Programs)
+	if shortened, ok := errors.AsType[*admission.Shortened](err); ok {
+		return restart(shortened.Payload)
+	}
+	return nextOrRefuse(err)
+}
+
+// restoreMigratedValues gives the server what the command needs from the session's previous server.
+func (d *dispatcher) restoreMigratedValues() result {
+	return nextOrRefuse(d.command.RestoreValues(d, d.s.port.proxy.opt.Programs))
+}
+
+// translate applies the rules of package rewrite, and replaces the ID of a prepared statement with its ID on
+// the current server.
+func (d *dispatcher) translate() result {
+	payload, err := d.command.Send()
+	if err != nil {
+		return end(err)
+	}
+	return replace(payload)
+}
+
+// addWarnings answers SHOW WARNINGS if the proxy has rows to add to the server's result.
+func (d *dispatcher) addWarnings() result {
+	rows := d.command.Conditions()
+	if len(rows) == 0 {
+		return next()
+	}
+	r, err := d.roundTrip(d.payload, &d.command)
+	if err != nil {
+		return end(err)
+	}
+	if r.Err == nil {
+		r.Payloads = slices.Insert(r.Payloads, len(r.Payloads)-1, rows...)
+	}
+	return end(d.respond(r.Packets()))
+}
