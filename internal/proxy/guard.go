@@ -165,7 +165,11 @@ func (d *dispatcher) resetVariables() {
 	s.stages.recognizer.reset(&s.handshake)
 	if s.port.rw && s.target.Kind == RouteLocal {
 		s.stages.guard.reset = time.Now()
-		s.conversation.RecordVariables(append(slices.Clip(s.port.proxy.opt.RecordedVariables), variableSQLMode, variableCharset))
+		recorded := s.port.proxy.opt.RecordedVariables
+		if !s.role.tracksState() {
+			recorded = append(slices.Clip(recorded), variableSQLMode, variableCharset)
+		}
+		s.conversation.RecordVariables(recorded)
 	}
 }
 

@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"sync"
+
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -23,9 +25,9 @@ var errTooManyStatements = failure(codeUnknown, stateGeneral, "the query has mor
 // The session's mode comes from the first of these sources that knows it: the tracked state; the values
 // that the server has reported to the member that tracks the state; the session's own SET statements.
 type recognizer struct {
-	script    sqltext.Script
-	current   bool           // script describes dispatcher.payload
-	syntax    rewrite.Syntax // for the current command, if hasSyntax is set
+	script    *sqltext.Script // from the pool scripts; nil between commands
+	current   bool            // script describes dispatcher.payload
+	syntax    rewrite.Syntax  // for the current command, if hasSyntax is set
 	hasSyntax bool
 
 	// assumed is the syntax according to the login and the SET statements. after is the same for the time
@@ -38,6 +40,8 @@ type recognizer struct {
 	// max_prepared_stmt_count limits its size.
 	prepared map[uint32]preparedText
 }
+
+var scripts = sync.Pool{New: func() any { return new(sqltext.Script) }}
 
 type preparedText struct {
 	text string
@@ -63,12 +67,13 @@ func (r *recognizer) replaced(before, after []byte) {
 
 // forgetCommand drops the references to the command's text, so that an idle session holds little memory.
 func (r *recognizer) forgetCommand() {
-	const kept = 4
-	clear(r.script.Statements)
-	if cap(r.script.Statements) > kept {
-		r.script.Statements = nil
+	const maxPooled = 16
+	if r.script != nil && cap(r.script.Statements) <= maxPooled {
+		clear(r.script.Statements)
+		r.script.Text = ""
+		scripts.Put(r.script)
 	}
-	r.script.Text = ""
+	r.script = nil
 	r.current, r.hasSyntax = false, false
 }
 
@@ -80,9 +85,12 @@ func hasText(code byte) bool { return code == wire.ComQuery || code == wire.ComS
 func (d *dispatcher) script() *sqltext.Script {
 	r := &d.s.stages.recognizer
 	if r.current {
-		return &r.script
+		return r.script
 	}
 	r.current = true
+	if r.script == nil {
+		r.script = scripts.Get().(*sqltext.Script)
+	}
 	if !r.hasSyntax {
 		r.syntax, r.hasSyntax = d.syntax(), true
 	}
@@ -99,11 +107,11 @@ func (d *dispatcher) script() *sqltext.Script {
 	case code == wire.ComSetOption:
 		r.assumed.MultiStatements, r.after.MultiStatements = true, true
 	}
-	after := rewrite.Recognize(&r.script, text, syntax)
+	after := rewrite.Recognize(r.script, text, syntax)
 	if d.payload[0] == wire.ComQuery {
 		r.after = after
 	}
-	return &r.script
+	return r.script
 }
 
 // scriptOf is like script, for a command of the proxy's own.

@@ -37,8 +37,9 @@ func TestTextIsSplitInTheModeOfEachStatement(t *testing.T) {
 		{Syntax{Mode: sqltext.Mode{ANSIQuotes: true}}, `DO "\"; DO 2`, []string{`DO "\"`, "DO 2"}},
 		{Syntax{Mode: sqltext.Mode{Encoding: sqltext.GBK}}, "DO '\x81\\'; DO 2", []string{"DO '\x81\\'", "DO 2"}},
 		{Syntax{}, `SET sql_mode = 'NO_BACKSLASH_ESCAPES'; DO '\'; DO 2`, []string{"SET sql_mode = 'NO_BACKSLASH_ESCAPES'", `DO '\'`, "DO 2"}},
-		{Syntax{}, `SET sql_mode = @m; DO 'a\_b'; DO '\''`, []string{"SET sql_mode = @m", `DO 'a\_b'`, `?DO '\''`}},
-		{Syntax{Doubts: sqltext.DoubtQuotes}, `DO '\'', '\"'; DO "\""`, []string{`DO '\'', '\"'`, `?DO "\""`}},
+		{Syntax{}, `SET sql_mode = @m; DO 'a\_b'; DO '\' -- '`, []string{"SET sql_mode = @m", `DO 'a\_b'`, `?DO '\' -- '`}},
+		{Syntax{Doubts: sqltext.DoubtQuotes}, `DO '\"', "\""`, []string{`DO '\"', "\""`}},
+		{Syntax{Doubts: sqltext.DoubtQuotes}, `DO "\" -- "`, []string{`?DO "\" -- "`}},
 		{Syntax{Doubts: sqltext.DoubtEncoding}, `DO 'é\n'; SET NAMES utf8mb4; DO 'é\n'`, []string{`?DO 'é\n'`, "SET NAMES utf8mb4", `DO 'é\n'`}},
 	} {
 		var script sqltext.Script

@@ -82,13 +82,21 @@ func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
 	if !f.session.Dynamic && tokens.Find(0, "prepare") < 0 {
 		return
 	}
-	// Check each string literal as a statement, because dynamic SQL might execute it. Pass no
-	// default schema, so that only names of the form schema.table count. A literal may be only a
-	// fragment of a statement: in CONCAT('DROP TABLE a', @rest), "a" may be the start of a schema
-	// name rather than a table.
+	f.literals(tokens)
+}
+
+// literals checks each string literal as a statement, because dynamic SQL might execute it. It passes no
+// default schema, so that only names of the form schema.table count. A literal may be only a fragment of a
+// statement: in CONCAT('DROP TABLE a', @rest), "a" may be the start of a schema name rather than a table.
+func (f *systemFinder) literals(tokens sqltext.Tokens) {
 	for _, t := range tokens {
-		if t.Kind == sqltext.String {
-			f.statement(sqltext.Tokenize(t.Value(), f.session.Mode), "")
+		if t.Kind != sqltext.String {
+			continue
+		}
+		s := sqltext.Tokenize(t.Value(), f.session.Mode)
+		f.statement(s, "")
+		if s.Is(0, "call") { // the procedure may execute its arguments in turn
+			f.literals(s)
 		}
 	}
 }

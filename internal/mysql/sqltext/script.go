@@ -100,14 +100,30 @@ func (s *Statement) Certain() bool {
 			return false
 		}
 	}
-	if s.Doubts&(DoubtQuotes|DoubtEscapes) == 0 || !strings.Contains(text, `\`) {
-		return true
-	}
-	for t := range s.All() {
-		quote := t.Text[0]
-		if (quote == '"' || (quote == '\'' && s.Doubts&DoubtEscapes != 0)) && strings.Contains(t.Text, `\`+t.Text[:1]) {
-			return false
-		}
+	mode := s.Mode()
+	quotes, escapes := mode, mode
+	quotes.ANSIQuotes = !mode.ANSIQuotes
+	escapes.NoBackslashEscapes = !mode.NoBackslashEscapes
+	switch {
+	case s.Doubts&DoubtQuotes != 0 && strings.Contains(text, `\"`) && s.readsDifferently(quotes):
+		return false
+	case s.Doubts&DoubtEscapes != 0 && strings.Contains(text, `\`) && s.readsDifferently(escapes):
+		return false
 	}
 	return true
+}
+
+// readsDifferently reports whether the statement has other tokens in another mode, and may be valid there.
+// It cannot be valid if it ends inside quotes, or has a backslash outside of them.
+func (s *Statement) readsDifferently(mode Mode) bool {
+	own, other := s.Rest, s.Rest
+	other.Mode = mode
+	differs := false
+	for t := other.Next(); t.Kind != End && (t.Text != ";" || (!differs && t.From < s.To)); t = other.Next() {
+		if t.Is(`\`) {
+			return false
+		}
+		differs = differs || own.Next().To() != t.To()
+	}
+	return differs && !other.Unterminated()
 }
