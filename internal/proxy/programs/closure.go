@@ -31,7 +31,8 @@ type effectsByName map[statement.Name]map[statement.Name]statement.Effects
 var sysSchema = []definition{
 	{Program: statement.Program{Name: statement.NameOf("sys"), Effects: statement.SetsUserVariables}},
 	{Program: statement.Program{Name: statement.CallName(true, "create_synonym_db"), Effects: statement.MayWrite}},
-	{Program: statement.Program{Name: statement.CallName(true, "execute_prepared_stmt"), Effects: statement.All | statement.MayWrite}},
+	{Program: statement.Program{Name: statement.CallName(true, "execute_prepared_stmt"), Effects: statement.MayWrite}},
+	{Program: statement.Program{Name: statement.NameOf("execute_prepared_stmt"), Effects: statement.All}},
 }
 
 // closure returns the effects of each program, including the effects of all programs that it uses
