@@ -25,15 +25,15 @@ var savedModes = map[string]string{
 
 func (m *modeTracker) forget() { *m = modeTracker{sqlModeUnknown: true, charsetUnknown: true} }
 
-// ambiguous reports whether the text cannot be tokenized reliably, because its token boundaries
-// depend on an unknown sql_mode or character set.
-func (m *modeTracker) ambiguous(text string) bool {
-	for i := 1; m.charsetUnknown && i < len(text); i++ {
-		if text[i-1] >= 0x80 && strings.IndexByte("\\`@", text[i]) >= 0 {
-			return true
-		}
+// doubts returns the settings whose values are unknown.
+func (m *modeTracker) doubts() (d sqltext.Doubts) {
+	if m.sqlModeUnknown {
+		d |= sqltext.DoubtQuotes | sqltext.DoubtEscapes
 	}
-	return m.sqlModeUnknown && strings.Contains(text, `\`)
+	if m.charsetUnknown {
+		d |= sqltext.DoubtEncoding
+	}
+	return d
 }
 
 // apply returns the lexer mode that is in effect after a SET statement. As in the server, the value
@@ -45,9 +45,10 @@ func (m *modeTracker) apply(mode sqltext.Mode, items []setItem) sqltext.Mode {
 		case item.scope != scopeSession:
 		case item.name == "sql_mode":
 			value, ok := m.evaluate(item)
-			mode.ANSIQuotes = value.ANSIQuotes
-			mode.NoBackslashEscapes = value.NoBackslashEscapes
 			m.sqlModeUnknown = !ok
+			if ok { // an expression usually extends the current value
+				mode.ANSIQuotes, mode.NoBackslashEscapes = value.ANSIQuotes, value.NoBackslashEscapes
+			}
 		case item.name == "character_set_client":
 			value, ok := m.evaluate(item)
 			mode.Encoding, m.charsetUnknown = value.Encoding, !ok

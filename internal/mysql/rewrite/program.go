@@ -23,7 +23,7 @@ func (r *rewriter) program(head stmt) (end int) {
 		if r.depth += depthChange(s.Tokens, body); r.depth <= 0 || s.to == len(text) {
 			break
 		}
-		if s, body = r.read(s.to+1), 0; r.lexer.Unterminated() || r.modes.ambiguous(text[s.from:s.to]) {
+		if s, body = r.read(s.to+1), 0; r.lexer.Unterminated() || s.ambiguous {
 			break
 		}
 	}

@@ -30,6 +30,7 @@ type stmt struct {
 	sqltext.Tokens // empty if no rule applies to this kind of statement
 	from, to       int
 	versioned      bool // the statement begins in an executable comment
+	ambiguous      bool // its tokens depend on an unknown sql_mode or character set
 	truncated      bool // Tokens holds only the first maxTokens tokens
 }
 
@@ -47,7 +48,7 @@ func (r *rewriter) run() {
 	text := r.editor.Text
 	for from := 0; from < len(text); {
 		s := r.read(from)
-		if r.lexer.Unterminated() || (r.lexer.InExecutableComment() && !s.DefinesProgram()) || r.modes.ambiguous(text[s.from:s.to]) {
+		if r.lexer.Unterminated() || (r.lexer.InExecutableComment() && !s.DefinesProgram()) || s.ambiguous {
 			r.session = Session{}
 			return
 		}
@@ -78,6 +79,7 @@ func atEnd(l sqltext.Lexer) bool {
 func (r *rewriter) read(from int) stmt {
 	t := r.lexer.Next()
 	s := stmt{from: from, versioned: r.lexer.InExecutableComment()}
+	recognized := sqltext.Statement{Verb: t, From: from, Rest: r.lexer, Doubts: r.modes.doubts()}
 	keep := r.needsTokens(t)
 	if !keep && (!r.MultiStatements || !strings.Contains(r.editor.Text[from:], ";")) {
 		r.lexer, s.to = sqltext.Lexer{}, len(r.editor.Text) // this is the last statement, so there is no need to find its end
@@ -88,7 +90,8 @@ func (r *rewriter) read(from int) stmt {
 			s.Tokens = append(s.Tokens, t)
 		}
 	}
-	s.to = t.From
+	s.to, recognized.To = t.From, t.From
+	s.ambiguous = !recognized.Certain()
 	return s
 }
 

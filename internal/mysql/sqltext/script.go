@@ -96,7 +96,7 @@ func (s *Statement) Tokens() Tokens { return s.Head(s.To - s.From) }
 func (s *Statement) Certain() bool {
 	text := s.Text()
 	for i := 1; s.Doubts&DoubtEncoding != 0 && i < len(text); i++ {
-		if text[i-1] >= 0x80 && (text[i] == '\\' || text[i] == '`') { // the second byte of a character in gbk, for example
+		if text[i-1] >= 0x80 && strings.IndexByte("\\`@", text[i]) >= 0 { // the second byte of a character in gbk, for example
 			return false
 		}
 	}

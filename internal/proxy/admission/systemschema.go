@@ -1,11 +1,9 @@
 package admission
 
 import (
-	"context"
 	"slices"
 	"sort"
 	"strings"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
@@ -39,7 +37,7 @@ func protectSystemSchema(c *state.Command, conn state.Conn, programs state.Progr
 	in := c.Inspect(conn)
 	checked := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.Query, Dynamic: calls, Prepares: c.SetPreparedVariable}
 	refusal, err := checked.CheckSystemSchema(text)
-	if refusal != nil && calls && !callsDynamicSQL(c, programs) { // the routine does not execute its arguments as SQL
+	if refusal != nil && calls && c.AwaitIndirect(programs)&statement.RunsDynamicSQL == 0 { // the routine does not execute its arguments as SQL
 		checked.Dynamic = false
 		refusal, err = checked.CheckSystemSchema(text)
 	}
@@ -99,22 +97,6 @@ func preferServerError(c *state.Command, in *state.Inspection, offset int, refus
 		return own, nil
 	}
 	return refusal, nil
-}
-
-// callsDynamicSQL reports whether the command may run dynamic SQL through a stored program. It
-// first waits until the catalog of stored programs includes all committed definitions. The wait is
-// needed because a client can call a new routine before the catalog has read its CREATE statement
-// from the replicated log.
-func callsDynamicSQL(c *state.Command, programs state.Programs) bool {
-	var names statement.NameSet
-	names.Add(statement.NameOf(c.Schema))
-	for _, name := range c.Analysis.Names {
-		names.Add(name)
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), state.CatalogLimit)
-	defer cancel()
-	effects, err := programs.EffectsSince(ctx, &names, time.Now())
-	return err != nil || (effects|c.Indirect(programs))&statement.RunsDynamicSQL != 0
 }
 
 // Shortened is the error that Check returns for a multi-statement command if it refuses a statement

@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -40,6 +41,9 @@ func refuseUnreplicable(c *state.Command, conn state.Conn) error {
 	}
 	if err == nil {
 		err = r.statements(c.Analysis)
+	}
+	if err == nil && c.Analysis.Has(statement.Compound) {
+		err = r.unanalyzed()
 	}
 	return cmp.Or(r.Restore(), err)
 }
@@ -74,6 +78,26 @@ func (r *review) samePreparation(p *state.Preparation) error {
 		return nil
 	}
 	return state.Unsupported(setting+" has changed since this statement was prepared, so followers would parse it differently", "prepare it again")
+}
+
+// unanalyzed checks the DDL that the analysis has summarized as a compound statement. That happens after a
+// stored program, or after a change of sql_mode or the character set.
+func (r *review) unanalyzed() error {
+	analyzed := -1 // the offset of the last statement whose tokens the analysis has
+	for i := range r.c.Analysis.Statements {
+		if t := r.c.Analysis.Statements[i].Tokens; len(t) > 0 {
+			analyzed = t[0].From
+		}
+	}
+	for _, s := range rewrite.ScriptOf(r.c.Text, r.c.Mode).Statements {
+		if s.Verb.From <= analyzed || !s.Verb.Is("create", "alter", "rename", "xa", "grant", "revoke") {
+			continue
+		}
+		if err := r.statement(s.Tokens().Parts()[0]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (r *review) statements(a *statement.Analysis) error {

@@ -1,8 +1,10 @@
 package state
 
 import (
+	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -197,6 +199,23 @@ func (c *Command) Indirect(p Programs) statement.Effects {
 	return effects
 }
 
+// AwaitIndirect is like Indirect, but first waits until the catalog of stored programs includes all
+// committed definitions. A client can use a new routine before the catalog has read its CREATE statement
+// from the replicated log.
+func (c *Command) AwaitIndirect(p Programs) statement.Effects {
+	var names statement.NameSet
+	names.Add(statement.NameOf(c.Schema))
+	names.Add(c.Analysis.Names...)
+	ctx, cancel := context.WithTimeout(context.Background(), catalogLimit)
+	defer cancel()
+	effects, err := p.EffectsSince(ctx, &names, time.Now())
+	if err != nil {
+		return statement.All
+	}
+	current, _ := p.Effects(c.Analysis.Names)
+	return effects | current
+}
+
 // autoIsNull reports whether sql_auto_is_null may be on for the command. For a prepared statement,
 // the value at the time of its preparation counts too.
 func (c *Command) autoIsNull() bool {
@@ -247,7 +266,11 @@ func (c *Command) RestoreValues(conn Conn, programs Programs) error {
 		return c.shortenTrackedList(server)
 	}
 	if missing := s.prepared.hasMissingName(); missing || s.last.lost != 0 {
-		reads := c.Analysis.Effects | c.Indirect(programs)
+		indirect := c.Indirect(programs)
+		if indirect&statement.All == statement.All { // do not end the session only because the catalog is being read
+			indirect = c.AwaitIndirect(programs)
+		}
+		reads := c.Analysis.Effects | indirect
 		if reads&statement.TestsNull != 0 && c.autoIsNull() {
 			reads |= statement.ReadsInsertID
 		}

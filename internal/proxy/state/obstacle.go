@@ -108,14 +108,14 @@ func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
 	return s.checkUnobserved(effects, "a stored routine, trigger or view")
 }
 
-// CatalogLimit bounds the wait for the catalog of stored programs.
-const CatalogLimit = 5 * time.Second
+// catalogLimit bounds the wait for the catalog of stored programs.
+const catalogLimit = 5 * time.Second
 
 func (s *Session) programEffects(ctx context.Context, p Programs) (statement.Effects, error) {
 	if s.used.Empty() {
 		return 0, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, CatalogLimit)
+	ctx, cancel := context.WithTimeout(ctx, catalogLimit)
 	defer cancel()
 	return p.EffectsSince(ctx, &s.used, s.since)
 }

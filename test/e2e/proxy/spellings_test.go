@@ -41,7 +41,8 @@ var handledStatements = []handledStatement{
 	{text: "SET GLOBAL max_connect_errors = 1234"},
 	{text: "UPDATE mysql.user SET max_questions = LENGTH($literal)"},
 	{text: "CALL sys.execute_prepared_stmt('UPDATE mysql.user SET max_questions = 1')"},
-	{text: "ALTER TABLE spelled.kept COMMENT $literal, DISCARD TABLESPACE"},
+	{text: "ALTER TABLE spelled.kept ADD c BIGINT DEFAULT (CONNECTION_ID()) COMMENT $literal"},
+	{text: "SET max_error_count = 64"},
 	{text: "GRANT RELOAD ON *.* TO grantee", before: []string{"DROP USER IF EXISTS grantee", "CREATE USER grantee"}, effect: "SHOW GRANTS FOR grantee"},
 	{
 		text:   "CREATE TABLE spelled.t (a INT COMMENT $literal) ENGINE = MyISAM",

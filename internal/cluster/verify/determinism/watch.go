@@ -214,7 +214,7 @@ func (w *watch) step(ctx context.Context, t table.Name) error {
 // the existing rows of table t. The statement comes from the process list. It is read in each
 // of the given modes, and then as a text from a procedure or dynamic SQL, whose mode is unknown.
 func numberingOn(t table.Name, statement string, modes []sqltext.Mode) (rewrite.Numbering, bool) {
-	for _, mode := range append(slices.Clip(modes), storedMode(statement)) {
+	for _, mode := range append(slices.Clip(modes), storedMode(statement), sqltext.Mode{NoBackslashEscapes: true}) {
 		mode.Encoding = sqltext.UTF8 // the process list converts the text
 		if n, ok := rewrite.NumberingOf(statement, mode); ok && (strings.EqualFold(n.Table, t.Name) || !charset.IsASCII(t.Name)) {
 			return n, true
@@ -293,7 +293,7 @@ func (w *watch) close() {
 // concurrently with the master. The method implements alter.Announcer.Refuses.
 func (m *Master) Refuses(ctx context.Context, l applier.TableLock, text string) error {
 	t := table.Name{Schema: l.Schema, Name: l.Table}
-	n, ok := numberingOn(t, text, []sqltext.Mode{{}, {NoBackslashEscapes: true}})
+	n, ok := numberingOn(t, text, nil)
 	if !ok {
 		return nil
 	}
