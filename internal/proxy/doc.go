@@ -13,6 +13,8 @@
 //   - A command is sent to a second server only if the first server has provably not committed it.
 //     Its outcome is reported only if the log proves that outcome; see package outcome.
 //
+// File pipeline.go lists the stages that a command passes.
+//
 // A session has one goroutine per direction. After the login, these goroutines only wait, and a few
 // event loops (see package socket) do the work for all sessions. Code that may block must call
 // socket.HandOff first. An idle session holds no read buffer.

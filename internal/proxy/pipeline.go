@@ -13,8 +13,8 @@ import (
 // stage is one step of a command. It runs in the goroutine that has acquired the dispatcher.
 type stage func(*dispatcher) result
 
-// trackedStages are for a session whose state this node tracks. The stages in the second group act only
-// if the session's server is this node's; otherwise the master runs them, as forwardedStages.
+// trackedStages are for a session whose state this node tracks. Those that also appear in
+// forwardedStages act only if the session's server is this node's; otherwise the master runs them.
 var trackedStages = []stage{
 	(*dispatcher).describe,
 	(*dispatcher).executeAsText,
@@ -28,7 +28,7 @@ var trackedStages = []stage{
 	(*dispatcher).settleGTIDs,
 	(*dispatcher).refuseWrites,
 	(*dispatcher).announceIndirectKill,
-
+	(*dispatcher).keepDeniedSetting,
 	(*dispatcher).intercept,
 	(*dispatcher).substitutePrepare,
 	(*dispatcher).consultGuard,

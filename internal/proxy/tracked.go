@@ -50,6 +50,11 @@ func (d *dispatcher) restoreMigratedValues() result {
 	return nextOrRefuse(d.command.RestoreValues(d, d.s.port.proxy.opt.Programs))
 }
 
+// keepDeniedSetting lets the server prepare the client's own SET, if its replacement would be denied.
+func (d *dispatcher) keepDeniedSetting() result {
+	return nextUnless(d.command.KeepDeniedSetting(d, d.payload))
+}
+
 // translate applies the rules of package rewrite, and replaces the ID of a prepared statement with its ID on
 // the current server.
 func (d *dispatcher) translate() result {

@@ -298,7 +298,7 @@ func (f *Replicator) open(ctx context.Context, st State, creds login, epoch uint
 	r.events.dir = f.o.Dir
 	r.events.filter, r.events.protected = st.Filter, st.Protected
 	r.events.foreignKeys = func() (foreignKeys, error) { return f.foreignKeysAfter(r.ended, r) }
-	r.events.parents = parentTables{ctx: r.ended, replica: f.o.Tables, awaited: r.history.executed.String()}
+	r.events.parents = parentTables{ctx: ctx, replica: f.o.Tables, awaited: r.history.executed.String()}
 	return r, src, nil
 }
 

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -8,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -48,6 +50,35 @@ func (c *Command) SubstitutePrepare(substitute func(*sqltext.Script) (string, er
 	text, head := e.String(), c.payload[:len(c.payload)-len(c.Text)]
 	if text != c.Text && len(head)+len(text) < wire.MaxPayload {
 		c.Text, c.payload = text, slices.Concat(head, []byte(text))
+		c.analyzeQuery()
+	}
+	return nil
+}
+
+// KeepDeniedSetting undoes the rewriting of a SET statement that the command prepares, if the account may not
+// call the procedure that replaces it. MySQL denies that SET at its execution, but the call already at its
+// preparation. The argument is the payload that was passed to Describe.
+func (c *Command) KeepDeniedSetting(conn Conn, original []byte) error {
+	if len(c.notices) == 0 {
+		return nil
+	}
+	text := string(c.payload[1:])
+	if c.Code() == wire.ComQuery && c.Analysis.Kind() == statement.Prepare {
+		text = c.Analysis.Statements[0].Source.Value
+	} else if c.Code() != wire.ComStmtPrepare {
+		return nil
+	}
+	if !strings.HasPrefix(text, "CALL mysql."+rewrite.SetProcedure("")) {
+		return nil
+	}
+	in := c.Inspect(conn)
+	denial, err := in.TryPrepare(text)
+	if err := cmp.Or(UnlessRefused(err), in.Restore()); err != nil || denial == nil || denial.Code != codeRoutineDenied {
+		return err
+	}
+	c.payload, c.notices = original, nil
+	if at, _ := protocol.ArgumentOffset(original, c.session.caps); c.Code() == wire.ComQuery && at > 0 {
+		c.Text = string(original[at:])
 		c.analyzeQuery()
 	}
 	return nil
