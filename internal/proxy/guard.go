@@ -45,6 +45,8 @@ type GuardedCommand struct {
 type GuardedSession struct {
 	Watched bool // if set, the Guard checks every statement of the session, regardless of Guard.Checks
 	Notes   []string
+	// Schemas holds the default schemas in which the session may have prepared one of Notes.
+	Schemas []string
 	// Definitions holds the SQL texts that a later EXECUTE may run. The Guard must check these
 	// texts when the session sends EXECUTE.
 	Definitions []string

@@ -166,3 +166,21 @@ func TestQueryForPerconaSnapshotReturnsNoRows(t *testing.T) {
 		}
 	}
 }
+
+// mysqld would answer these statements later, with a position in its own binary log.
+func TestIndirectReadsOfPositionAreRefused(t *testing.T) {
+	s := newTestServer(t, busyLog())
+	for _, text := range []string{
+		"CREATE PROCEDURE p() BEGIN DO 1; SHOW BINARY LOG STATUS; END",
+		"SET @q = 'show binary logs'; PREPARE s FROM @q; EXECUTE s",
+	} {
+		if _, e := answerOf(t, s, 0, "\x03"+text); e == nil || e.Code != codeNotSupported {
+			t.Errorf("%s gives %v", text, e)
+		}
+	}
+	for _, text := range []string{"CREATE TABLE t (a INT COMMENT 'SHOW BINARY LOGS')", "SET @q = 'SHOW BINARY LOGS'", "CREATE PROCEDURE p() SHOW TABLES"} {
+		if s.Handles(wire.ComQuery, nil, scriptOf(text)) {
+			t.Errorf("%s does not reach the server", text)
+		}
+	}
+}

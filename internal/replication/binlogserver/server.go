@@ -126,7 +126,7 @@ func (s *Server) Handles(command byte, _ []byte, script *sqltext.Script) bool {
 	case wire.ComBinlogDump, wire.ComBinlogDumpGTID, wire.ComRegisterReplica:
 		return true
 	case wire.ComQuery, wire.ComStmtPrepare:
-		if s.taken(script, command).kind != statementOther {
+		if s.taken(script, command).kind != statementOther || readsPositionIndirectly(script) {
 			return true
 		}
 		q := parseVariableQuery(script)
@@ -189,6 +189,8 @@ func (s *Server) answer(ctx context.Context, x Session, command byte, argument [
 		return writeOK(x)
 	case wire.ComQuery, wire.ComStmtPrepare:
 		switch st := s.taken(script, command); {
+		case readsPositionIndirectly(script):
+			return errIndirect
 		case st.kind == statementOther:
 			return s.variables(x, script)
 		case command == wire.ComStmtPrepare:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -91,6 +92,15 @@ var (
 		{name: "PREPARE", spell: func(text, _ string, mode sqltext.Mode) []string {
 			return []string{"PREPARE s FROM " + mode.Text(text), "EXECUTE s"}
 		}},
+		{name: "PREPARE in another database", spell: func(text, _ string, mode sqltext.Mode) []string {
+			return []string{"USE spelled", "PREPARE s FROM " + mode.Text(strings.ReplaceAll(text, "spelled.", "")), "USE sys", "EXECUTE s"}
+		}},
+		{name: "under LOCK TABLES", spell: func(text, _ string, _ sqltext.Mode) []string {
+			if !strings.HasPrefix(text, "ALTER TABLE spelled.t ") {
+				return []string{text}
+			}
+			return []string{"LOCK TABLES spelled.t WRITE; " + text + "; UNLOCK TABLES"}
+		}},
 	}
 )
 
@@ -113,7 +123,7 @@ func TestSpellingDoesNotChangeOutcome(t *testing.T) {
 	ctx := fixture.Timeout(t, 4*time.Minute)
 	master := fixture.Master(t, c, ctx)
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE spelled", "CREATE TABLE spelled.kept (a INT PRIMARY KEY)",
-		"CREATE USER reloader IDENTIFIED BY 'x'", "GRANT RELOAD ON *.* TO reloader"))
+		"CREATE USER reloader IDENTIFIED BY 'x'", "GRANT RELOAD, SELECT ON *.* TO reloader"))
 	for _, n := range []*drill.Node{master, fixture.OtherNode(c, master)} {
 		admin := fixture.OpenAs(t, n.RW, c.User, c.Password)
 		users := map[string]*sql.DB{"": admin, "reloader": fixture.OpenAs(t, n.RW, "reloader", "x")}
@@ -153,6 +163,8 @@ func (r *spellingRun) serverUUID() string {
 	return rows[0][0]
 }
 
+var remedy = regexp.MustCompile(`hint: |; (send|run) `)
+
 // isRefusalWithRemedy accepts the proxy's refusals, and MySQL's for a statement that it cannot prepare.
 func isRefusalWithRemedy(err error) bool {
 	const cannotPrepare = 1295
@@ -160,7 +172,7 @@ func isRefusalWithRemedy(err error) bool {
 		return true
 	}
 	return wire.IsServerError(err) && strings.Contains(err.Error(), "phxsql: ") &&
-		(strings.Contains(err.Error(), "hint: ") || strings.Contains(err.Error(), "; send "))
+		remedy.MatchString(err.Error())
 }
 
 // send returns the outcome of a statement in a new session: its rows or its error code, and its effect.

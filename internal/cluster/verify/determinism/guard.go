@@ -9,7 +9,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/charset"
-	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -112,6 +111,9 @@ func (m *Master) admitExecution(ctx context.Context, c *proxy.GuardedCommand, s 
 	if err := refuseUncertain(c.Script); err != nil {
 		return nil, err
 	}
+	if err := m.noteSchema(ctx, c, s); err != nil {
+		return nil, refusal(err.Error())
+	}
 	if err := m.admitZone(ctx, c, s); err != nil {
 		return nil, err
 	}
@@ -145,6 +147,22 @@ func refusal(message string) *wire.Error {
 	return &wire.Error{Code: notSupported, State: "42000", Message: "phxsql: " + message}
 }
 
+// noteSchema records the default schema at a PREPARE whose text may assign AUTO_INCREMENT values. The
+// statement keeps that schema if the session selects another one before EXECUTE.
+func (m *Master) noteSchema(ctx context.Context, c *proxy.GuardedCommand, s script) error {
+	if len(c.Session.Notes) == 0 || !slices.ContainsFunc(s.dynamic, func(d dynamicStatement) bool { return d.prepares }) {
+		return nil
+	}
+	schema, _, err := m.o.Server.Activity(ctx, c.Connection)
+	if known := c.Session.Schemas; err == nil && !slices.Contains(known, schema) {
+		c.Session.Schemas = append(known[max(0, len(known)+1-maxSchemas):], schema)
+	}
+	return err
+}
+
+// maxSchemas limits GuardedSession.Schemas. At the limit, the oldest schema is forgotten.
+const maxSchemas = 4
+
 // hiddenText is SQL text that EXECUTE or CALL could run indirectly, and that may contain an ALTER
 // TABLE that assigns AUTO_INCREMENT values. Examples are a string literal and the body of a stored
 // procedure.
@@ -154,6 +172,9 @@ func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s scr
 	if s.executes {
 		for _, text := range c.Session.Notes {
 			texts = append(texts, hiddenText{text: text})
+			for _, schema := range c.Session.Schemas {
+				texts = append(texts, hiddenText{schema, text})
+			}
 		}
 	}
 	if len(s.calls) == 0 {
@@ -197,8 +218,8 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 		return nil, refusal("followers cannot number rows from insert_id, which MySQL does not log; " +
 			"use the table option AUTO_INCREMENT in a new session instead")
 	}
-	if s.single && len(s.numbered) == 1 {
-		if err := m.admitNumbering(ctx, c, w, s.numbered[0]); err != nil {
+	if s.numbersFirst {
+		if err := m.admitNumbering(ctx, c, w, s); err != nil {
 			return nil, err
 		}
 	}
@@ -283,11 +304,12 @@ func (m *Master) findTables(ctx context.Context, w *watch, s script, hidden []hi
 	return nil
 }
 
-// admitNumbering checks a single ALTER TABLE that assigns AUTO_INCREMENT values. Followers may need
+// admitNumbering checks a command whose first DDL assigns AUTO_INCREMENT values. Followers may need
 // the table's row order or counter to assign the same values. The statement is refused if it is
 // already clear that the order or the counter cannot be logged.
-func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w *watch, n rewrite.Numbering) error {
+func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w *watch, s script) error {
 	server, t := m.o.Server, w.wanted[0]
+	n := s.numbered[0]
 	layout, err := server.Layout(ctx, t)
 	order, counter := needs(n, layout)
 	var locks sqladmin.TableLocks
@@ -302,7 +324,7 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 		return nil
 	case !server.Enabled():
 		obstacle = "engine.performance_schema is off; enable it"
-	case locks.Locked:
+	case s.locks == takesLocks || (locks.Locked && s.locks == keepsLocks):
 		obstacle = "the session has locked the table; run UNLOCK TABLES first"
 	case order && layout.DocumentID:
 		obstacle = errDocumentID.Error()
@@ -310,7 +332,7 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 		return nil
 	}
 	if rows, err := c.Query("SELECT 1 FROM " + t.Quoted() + " LIMIT 1"); err == nil && rows == 0 {
-		w.setPrepared(t, true)
+		w.setPrepared(t, s.single) // in a script, an earlier statement may insert rows
 		return nil
 	}
 	return refusal(fmt.Sprintf("followers cannot number the rows of %v as the master does: %s", t, obstacle))

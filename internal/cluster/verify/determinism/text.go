@@ -27,6 +27,8 @@ func mentionsNumbering(text string) bool {
 type script struct {
 	numbered         []rewrite.Numbering // the statements that assign AUTO_INCREMENT values; table names are qualified with the schema of any earlier USE
 	modes            []sqltext.Mode      // the modes in which those statements are read
+	numbersFirst     bool                // numbered[0] is the first DDL of the command
+	locks            lockChange          // what the statements before the first DDL do with LOCK TABLES
 	single           bool                // the command is a single statement
 	onlySets         bool                // all statements are SET statements without a subquery
 	executes         bool                // the command contains an EXECUTE
@@ -40,6 +42,26 @@ type script struct {
 	assigned         map[string]assignment // the pinned variables that the command sets
 	quotedDDL        []string              // string literals with DDL whose expressions depend on a pinned variable
 	expressions      []sqltext.Tokens      // expressions defined for stored generated columns, indexes or constraints
+}
+
+// lockChange is the effect of statements on a session's LOCK TABLES.
+type lockChange uint8
+
+const (
+	keepsLocks lockChange = iota
+	takesLocks
+	releasesLocks
+)
+
+// after returns the effect with one more statement.
+func (l lockChange) after(t sqltext.Tokens) lockChange {
+	switch {
+	case t.Is(0, "lock") && t.Is(1, "table", "tables"):
+		return takesLocks
+	case t.Is(0, "unlock") && t.Is(1, "table", "tables"), t.Is(0, "begin"), t.Match(0, "start", "transaction"):
+		return releasesLocks
+	}
+	return l
 }
 
 var setVar = regexp.MustCompile(`set_var\s*\(\s*(\w+)\s*=\s*['"]?([\w-]*)`)
@@ -68,6 +90,7 @@ func readScript(recognized *sqltext.Script) script {
 			}
 		}
 	}
+	unchanged := true // no earlier statement can have changed a definition
 	for _, part := range statements {
 		t, inProgram := part.Tokens, part.inProgram
 		s.onlySets = s.onlySets && t.Is(0, "set") && t.Find(0, "(") < 0
@@ -89,7 +112,12 @@ func readScript(recognized *sqltext.Script) script {
 				s.modes = append(s.modes, part.mode)
 				n.Schema = cmp.Or(n.Schema, schema)
 				s.numbered = append(s.numbered, n)
+				s.numbersFirst = s.numbersFirst || unchanged
 			}
+		}
+		unchanged = unchanged && !t.Is(0, "create", "alter", "drop", "rename", "truncate", "call", "execute")
+		if unchanged {
+			s.locks = s.locks.after(t)
 		}
 		if !inProgram && t.Is(0, "prepare", "execute") {
 			s.dynamic = append(s.dynamic, readDynamic(t))
