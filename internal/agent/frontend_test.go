@@ -58,6 +58,7 @@ func TestTLSTerminationDependsOnOptions(t *testing.T) {
 	if d.security() != nil || d.options["ssl_cert"] != "own.pem" || d.options["ssl_ca"] != "" {
 		t.Errorf("TLS ends at the node; options of the server: %v", d.options)
 	}
+	d.noteDeprecations(false)
 	if len(d.notices) != 1 || !strings.HasPrefix(d.notices[0].Reason, "engine.options.ssl_crl ") {
 		t.Errorf("notices: %v", d.notices)
 	}

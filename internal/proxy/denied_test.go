@@ -25,7 +25,13 @@ func TestRewrittenStatementReturnsOriginalPrivilegeError(t *testing.T) {
 	if !wire.HasCode(want, 1227) {
 		t.Fatal(want)
 	}
-	for _, text := range []string{"SET max_error_count = 64", "DO 1; SET internal_tmp_mem_storage_engine=MEMORY", "PREPARE s FROM 'SET max_error_count = ?'"} {
+	// MySQL checks the privilege when it executes a SET statement, not when it prepares one.
+	for _, text := range []string{"SET @n = 64", "PREPARE s FROM 'SET max_error_count = ?'"} {
+		if _, err := conn.ExecContext(t.Context(), text); err != nil {
+			t.Fatalf("%s: %v", text, err)
+		}
+	}
+	for _, text := range []string{"SET max_error_count = 64", "DO 1; SET internal_tmp_mem_storage_engine=MEMORY", "EXECUTE s USING @n"} {
 		if _, err := conn.ExecContext(t.Context(), text); fmt.Sprint(err) != want.Error() {
 			t.Errorf("%s: %v", text, err)
 		}

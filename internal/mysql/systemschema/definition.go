@@ -44,7 +44,7 @@ func (c Change) reason() string {
 	case c.Hint != "":
 		hint = c.Hint
 	case strings.HasPrefix(c.Table, "time_zone"):
-		return "nothing needs doing, because the cluster loads and updates the time zone tables itself"
+		return "no action is needed, because the cluster loads and updates the time zone tables itself"
 	case c.Table == "slow_log", c.Table == "general_log":
 		hint = "use log_output = 'FILE'; each node rotates its log files"
 	}

@@ -76,6 +76,10 @@ func TestClientChangesToTheSystemSchemaAreRefusedAtCommit(t *testing.T) {
 		"available privileges":      {queryOn(client, "GRANT CREATE TEMPORARY TABLES, ROLE_ADMIN ON *.* TO 'a'@'%' WITH GRANT OPTION"), 0},
 		"maintenance":               {queryOn(client, "ANALYZE TABLE mysql.user"), 0},
 	} {
+		reason := "clients cannot"
+		if name == "time zones by a client" {
+			reason = "updates the time zone tables itself"
+		}
 		for _, events := range [][]byte{c.events, compressed(t, c.events)} {
 			for _, size := range []int{1, 50, len(events) - 1, len(events)} {
 				var refused uint32
@@ -91,7 +95,7 @@ func TestClientChangesToTheSystemSchemaAreRefusedAtCommit(t *testing.T) {
 				for at := size; at < len(events) && err == nil; at += size {
 					err = amendment.Observe(events[at:min(at+size, len(events))], at+size >= len(events))
 				}
-				if refused != c.refused || (err != nil) != (c.refused != 0) || (err != nil && !strings.Contains(err.Error(), "clients cannot")) {
+				if refused != c.refused || (err != nil) != (c.refused != 0) || (err != nil && !strings.Contains(err.Error(), reason)) {
 					t.Errorf("%s, %d bytes in parts of %d: connection %d is refused: %v", name, len(events), size, refused, err)
 				}
 			}

@@ -57,7 +57,7 @@ var All = []Mutant{
 		Why: "a member that hears of a leader of the old members forgets the lease that it granted to one of the new members", File: lease,
 		Old: "\t\tg.keepEarlier()\n", New: ""},
 	{Name: "removed-not-told", Story: "removed", Why: "a member that was removed is refused and not told why", File: core,
-		Old: `r == RejectBehind || r != RejectNone && !ok {`, New: `r == RejectBehind && (ok || !ok) {`},
+		Old: `r == RejectBehind || (r != RejectNone && !ok) {`, New: `r == RejectBehind && (ok || !ok) {`},
 	{Name: "learned-not-vowed", Story: "learned_is_vowed", Why: "what was learned from another member is never acknowledged as durable", File: acceptor,
 		Old: ` && a.acked >= a.held }`, New: ` }`},
 	{Name: "trim-unknown", Test: "TestRecoveryTreatsTrimmedEntriesAsChosen", Why: "after a restart trimmed entries are not treated as chosen", File: recovery,
@@ -146,7 +146,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 		Old: `ev.Message.Kind == paxos.MsgLearn && `, New: ``},
 
 	{Name: "window-kept", Test: "TestSendWindowShrinksAfterFollowerReportsGap", In: "paxos", Why: "a leader resends everything after each gap", File: leader,
-		Old: `p.shipped, p.window = min(p.next, m.Received+1), l.env.now, 0, 0`, New: `p.shipped = min(p.next, m.Received+1), l.env.now, 0`},
+		Old: "\t\tp.shipped = 0\n\t\tp.window = 0\n", New: "\t\tp.shipped = 0\n"},
 	{Name: "impatient-candidate", Every: sim.SlowLinks, Why: "a candidate gives members that are far away no more time than those nearby", File: proposer,
 		Old: `		d.timeout *= 2
 `, New: ``},
@@ -165,7 +165,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 	{Name: "votes-of-any-ballot", Story: "stale_ack", Why: "acknowledgements of an earlier ballot count", File: core,
 		Old: `!c.lead.leadsUnder(m.Ballot) || !c.lead.onAccepted(m)`, New: `!c.lead.active() || !c.lead.onAccepted(m)`},
 	{Name: "match-kept-by-raise", Story: "ack_before_raise", Why: "acknowledgements under the old ballot count after a raise", File: leader,
-		Old: `p.match, p.shipped, p.probing = 0, 0, `, New: `p.shipped, p.probing = 0, `},
+		Old: "\t\tp.match = 0\n\t\tp.shipped = 0\n", New: "\t\tp.shipped = 0\n"},
 	{Name: "entries-forgotten", Why: "a restarted acceptor does not report what it accepted", File: learner,
 		Old: "\t\tl.win.put(x)\n", New: ""},
 	{Name: "behind-may-lead", Why: "a candidate that lacks chosen instances is promised to", File: core,
