@@ -179,7 +179,7 @@ lint: ## run golangci-lint; the first run builds it, which takes minutes
 LONG_PARTS ?= test-fresh test-mysql84 sim fuzz test-s3 test-upgrade test-mixed test-drivers test-connecting test-sessions
 
 test-long: export SESSIONS = 12000
-test-long: ## the long tests that help-all lists; continues after a failure
+test-long: ## fresh seeds, fuzzing and the other LONG_PARTS; continues after a failure
 	@failed=; for part in $(LONG_PARTS); do $(MAKE) $$part || failed+=" $$part"; done; \
 	[ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 

@@ -26,4 +26,5 @@ jobs:
           packages: >-
             haproxy nodejs npm php-cli php-mysql python3-pymysql python3-mysqldb
             libmariadb-java libhikaricp-java default-jdk-headless
+      - run: mount -o remount,exec /dev/shm # test/run does not use a noexec RAM disk
       - run: make test-long LONG_PARTS=${{ matrix.part }}

@@ -16,7 +16,7 @@ jobs:
     container:
       image: golang:1.26-bookworm
       options: --init --privileged --shm-size=8g
-    timeout-minutes: 45
+    timeout-minutes: 75 # more than the 45 minutes after which go test reports a hung test
     strategy:
       fail-fast: false
       matrix:
@@ -34,6 +34,8 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           packages: ${{ matrix.packages }}
+          cache: ${{ matrix.targets }}
+      - run: mount -o remount,exec /dev/shm # test/run does not use a noexec RAM disk
       - run: make ${{ matrix.targets }}
 
   end-to-end:
@@ -41,7 +43,7 @@ jobs:
     container:
       image: golang:1.26-bookworm
       options: --init --privileged --shm-size=8g
-    timeout-minutes: 45
+    timeout-minutes: 75 # more than the 45 minutes after which go test reports a hung test
     strategy:
       fail-fast: false
       matrix:
@@ -49,4 +51,5 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - uses: ./.github/actions/setup
+      - run: mount -o remount,exec /dev/shm # test/run does not use a noexec RAM disk
       - run: make test-e2e SUBJECT=${{ matrix.subject }}

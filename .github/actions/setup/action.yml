@@ -4,6 +4,9 @@ inputs:
   packages:
     description: Further Debian packages
     default: ""
+  cache:
+    description: The name of a separate cache, for a job that builds its own tools
+    default: shared
 runs:
   using: composite
   steps:
@@ -23,4 +26,5 @@ runs:
           ~/.cache/go-build
           ~/.cache/phxsql
           /go/pkg/mod
-        key: ${{ github.job }}-${{ hashFiles('go.sum', 'tools/go.sum') }}
+        # A key is saved only once, so jobs that build different tools need different keys.
+        key: ${{ github.job }}-${{ inputs.cache }}-${{ hashFiles('go.sum', 'tools/go.sum', 'Makefile', 'test/previous') }}

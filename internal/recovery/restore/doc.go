@@ -1,6 +1,6 @@
 // Package restore performs point-in-time recovery. It creates a single-node cluster from a full
 // backup and applies the archived log to it. The restored mysqld receives that log through ordinary
-// replication, from the same code that serves followers (packages relay and journal). The package
+// replication, from the same code that serves followers (relay/source and journal). The package
 // also restores single tables and databases into a running cluster.
 //
 // Invariants:

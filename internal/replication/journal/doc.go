@@ -11,7 +11,8 @@
 // current epoch's number. A new epoch discards an unfinished chunked transaction. These rules
 // depend only on the log, so all members derive the same state.
 //
-// The package never writes to the log and does not connect to MySQL; see package relay.
+// The package never writes to the log and does not connect to MySQL; see packages relay/tail
+// and relay/source.
 package journal
 
 import (
