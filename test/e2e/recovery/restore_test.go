@@ -31,7 +31,7 @@ func TestArchiveFromEarlierReleaseIsRestorable(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	if !fixture.Engine.Version.AtLeast(9, 7) {
-		t.Skip("the archive needs MySQL 9.7")
+		t.Skip(testenv.OtherSuite + "the archive needs MySQL 9.7")
 	}
 	const from, rows = "testdata/archive-a22f06f", "SELECT GROUP_CONCAT(id ORDER BY id) FROM shop.t"
 	c, out := fixture.RestoreAlone(t, from, from+"/backup.key", "reader", "reader")

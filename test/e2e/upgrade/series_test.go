@@ -30,7 +30,7 @@ const (
 func startBeforeUpgrade(t *testing.T, nodes int) (c *drill.Cluster, earlier install.Install) {
 	t.Helper()
 	if !fixture.Engine.Version.AtLeast(9, 6) {
-		t.Skip("the default engine has no incompatibilities with 8.4")
+		t.Skip(testenv.OtherSuite + "the default engine has no incompatibilities with 8.4")
 	}
 	earlier = mysqltest.Series(t, "8.4")
 	machine := filepath.Join(t.TempDir(), "engine")
