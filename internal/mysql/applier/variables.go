@@ -181,7 +181,8 @@ func (v *Variables) startLocked(ctx context.Context, values map[string]string, f
 // These sessions may have begun while the global variables were temporarily set to the applier's
 // values.
 func (v *Variables) endClientsAfter(ctx context.Context, newest uint64) error {
-	ids, err := v.replica.sessions.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+sqladmin.IsClientSession+" AND id > "+strconv.FormatUint(newest, 10))
+	newer := sqladmin.IsClientSession + " AND id > " + strconv.FormatUint(newest, 10)
+	ids, err := v.replica.sessions.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+newer)
 	return errors.Join(err, v.replica.sessions.EndAll(ctx, ids))
 }
 

@@ -133,7 +133,9 @@ func TestDiskUseIsBounded(t *testing.T) {
 	}
 	dir, digests := t.TempDir(), make([]diagnostics.Digest, 2*keptPerStep)
 	for i := range digests {
-		digests[i] = diagnostics.Digest{Schema: random(64), Digest: random(64), Text: random(maxText), FirstSeen: math.MaxInt32, Latency: new(diagnostics.Latency)}
+		digests[i] = diagnostics.Digest{
+			Schema: random(64), Digest: random(64), Text: random(maxText), FirstSeen: math.MaxInt32, Latency: new(diagnostics.Latency),
+		}
 		for bucket := range digests[i].Latency {
 			digests[i].Latency[bucket] = mathrand.Uint64N(1000)
 			digests[i].Count += digests[i].Latency[bucket]
