@@ -3,10 +3,13 @@ package proxy
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
-	"os"
 	"runtime"
+	"syscall"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -17,7 +20,7 @@ import (
 // as bare file descriptors, so that they do not add to the measurement.
 func TestIdleSessionsUseLittleMemory(t *testing.T) {
 	const (
-		sessions = 200
+		sessions = 1000 // stacks are allocated in blocks, which distorts the result for few sessions
 		limit    = 100e6 / 5000
 	)
 	if raceEnabled {
@@ -34,7 +37,7 @@ func TestIdleSessionsUseLittleMemory(t *testing.T) {
 	n.SetRoute(Local())
 	number := uint32(0)
 	for _, secure := range []bool{false, true} {
-		var ends []*os.File
+		var ends []int
 		open := func() {
 			number++
 			client, server := f.logInTo(t, n.rw, number, secure)
@@ -57,7 +60,7 @@ func TestIdleSessionsUseLittleMemory(t *testing.T) {
 			t.Logf("TLS %v: %d bytes", secure, each)
 		}
 		for _, e := range ends {
-			_ = e.Close()
+			_ = unix.Close(e)
 		}
 	}
 }
@@ -74,17 +77,22 @@ func memoryInUse() int {
 
 // detachFile closes a net.Conn but keeps the connection open through a duplicate file descriptor,
 // which it returns.
-func detachFile(t *testing.T, c net.Conn) *os.File {
+func detachFile(t *testing.T, c net.Conn) int {
 	t.Helper()
 	if s, ok := c.(*tls.Conn); ok {
 		c = s.NetConn()
 	}
-	file, err := c.(interface{ File() (*os.File, error) }).File()
+	defer c.Close()
+	raw, err := c.(syscall.Conn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
-	_ = c.Close()
-	return file
+	duplicate := 0
+	controlErr := raw.Control(func(fd uintptr) { duplicate, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) })
+	if err := errors.Join(controlErr, err); err != nil {
+		t.Fatal(err)
+	}
+	return duplicate
 }
 
 // logInTo is like logIn, but assigns the given connection ID, and can use TLS between the client

@@ -19,12 +19,12 @@ import (
 // inbound reads from a session's client: first a PROXY protocol header, if any, and then MySQL
 // packets.
 type inbound struct {
-	s       *session
-	trusted bool // the peer is a trusted load balancer, so the connection must begin with a PROXY protocol header
+	s *session
 
 	identified chan struct{} // closed when the header has been read, or is known to be absent
 	loginSent  chan struct{} // closed when the login has been sent to the server, after which TLS can no longer begin
 	loginOnce  sync.Once
+	trusted    bool          // the peer is a trusted load balancer, so the connection must begin with a PROXY protocol header
 	stopped    chan struct{} // closed when run has returned
 	unsent     []byte        // bytes that were read but not forwarded when the session ended
 

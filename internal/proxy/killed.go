@@ -25,7 +25,7 @@ type killState struct {
 	// The fields queries and connections count the announced KILL QUERY and KILL CONNECTION
 	// statements that may have affected the current command. The last announcement arrived at the
 	// time in the field "announced".
-	queries, connections int
+	queries, connections int32
 	announced            time.Time
 	// suspected is set if a KILL with an unknown target was announced since the current command began.
 	suspected bool

@@ -37,7 +37,6 @@ var transitions = [...][]migrationStage{
 // connected to performs the migration. The session's mu guards the fields.
 type migration struct {
 	s     *session
-	stage migrationStage
 	since time.Time // when the session last left the attached stage
 	// interrupted is the command that the old server has not answered. It is cleared when the
 	// command is dispatched again or answered.
@@ -47,6 +46,7 @@ type migration struct {
 	// the master, the disconnect was deliberate (KILL, wait_timeout), and the session must not be
 	// reconnected.
 	closedByServer bool
+	stage          migrationStage
 	epoch          uint64 // a log position within the old master's epoch; 0 if unknown
 	version        uint64 // version of the route by which the session was connected to the old server
 }

@@ -72,10 +72,10 @@ type stageStates struct {
 	reads        readPolicy
 	gtids        gtidState
 	interception interception
+	tableLocks   tableLockState
 	guard        guardState
 	bound        boundStatements
 	size         sizeState
-	tableLocks   tableLockState
 	link         linkState
 }
 

@@ -26,8 +26,8 @@ var errTooManyStatements = failure(codeUnknown, stateGeneral, "the query has mor
 // that the server has reported to the member that tracks the state; the session's own SET statements.
 type recognizer struct {
 	script    *sqltext.Script // from the pool scripts; nil between commands
-	current   bool            // script describes dispatcher.payload
 	syntax    rewrite.Syntax  // for the current command, if hasSyntax is set
+	current   bool            // script describes dispatcher.payload
 	hasSyntax bool
 
 	// assumed is the syntax according to the login and the SET statements. after is the same for the time

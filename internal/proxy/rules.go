@@ -32,17 +32,40 @@ const minRefusalInterval, maxRefusalInterval = 50 * time.Millisecond, time.Secon
 // ruleState is a session's state for enforcing the operator's statement rules; see package limit.
 // The session's mu guards it.
 type ruleState struct {
-	limitedCommand
+	command   *limitedCommand // nil if no rule has examined the current command
 	permits   permits
 	refusedAt time.Time
 	backoff   time.Duration // the time from refusedAt to the next refusal; 0 after an admitted statement
 	killedAt  time.Time     // when the master last executed a client's KILL QUERY for this session
-	idle      idleWatch
-	commands  uint64 // counts the commands other than COM_PING while there are rules
+	idle      *idleWatch    // nil until a rule examines an idle transaction
+	commands  uint64        // counts the commands other than COM_PING while there are rules
 }
 
-// limitedCommand records how the statement rules apply to the current command. It is zero if the
-// command began while there were no rules.
+// current returns the record of the current command, and creates it if there is none.
+func (r *ruleState) current() *limitedCommand {
+	if r.command == nil {
+		r.command = new(limitedCommand)
+	}
+	return r.command
+}
+
+// comparedWith returns the rules with which the current command was compared, if any.
+func (r *ruleState) comparedWith() *limit.Set {
+	if r.command == nil {
+		return nil
+	}
+	return r.command.set
+}
+
+// interruption returns the error with which a rule ends the current command, if any.
+func (r *ruleState) interruption() *wire.Error {
+	if r.command == nil {
+		return nil
+	}
+	return r.command.interruption
+}
+
+// limitedCommand records how the statement rules apply to the current command.
 type limitedCommand struct {
 	set     *limit.Set // the rules with which the command was compared
 	matched []*limit.Active
@@ -81,7 +104,7 @@ func (d *dispatcher) admitByRules(c *state.Command) error {
 		return nil
 	}
 	s.mu.Lock()
-	admitted := d.s.stages.rules.set != nil // true if an already admitted command is dispatched again in a rewritten form
+	admitted := d.s.stages.rules.comparedWith() != nil // true if an already admitted command is dispatched again in a rewritten form
 	d.s.stages.rules.commands++
 	s.mu.Unlock()
 	if admitted || (c.Code() != wire.ComQuery && c.Code() != wire.ComStmtExecute) {
@@ -113,7 +136,8 @@ func (d *dispatcher) admitByRules(c *state.Command) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d.s.stages.rules.limitedCommand, d.s.stages.rules.backoff = limitedCommand{set: set, matched: matched, began: time.Now()}, 0
+	d.s.stages.rules.command = &limitedCommand{set: set, matched: matched, began: time.Now()}
+	d.s.stages.rules.backoff = 0
 	return nil
 }
 
@@ -140,8 +164,8 @@ func (d *dispatcher) delayRefusal() {
 // endRules releases what the rules have granted to the command that has ended. The caller holds the
 // session's mu.
 func (d *dispatcher) endRules() {
-	if r := &d.s.stages.rules; r.set != nil || r.permits.held != nil || r.permits.upstream.Load() {
-		r.limitedCommand = limitedCommand{}
+	if r := &d.s.stages.rules; r.command != nil || r.permits.held != nil || r.permits.upstream.Load() {
+		r.command = nil
 		d.releasePermits()
 	}
 }

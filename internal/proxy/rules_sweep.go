@@ -87,11 +87,11 @@ func (w *sweep) check(s *session) (settled bool) {
 		w.idle(s)
 		return true
 	}
-	return d.s.stages.rules.set == w.set && d.s.stages.rules.interruption == nil
+	return s.stages.rules.comparedWith() == w.set && s.stages.rules.interruption() == nil
 }
 
 func (w *sweep) running(s *session) {
-	c := &s.stages.rules.limitedCommand
+	c := s.stages.rules.current()
 	if c.set != w.set && s.port.proxy.rules.Load() == w.set {
 		w.adopt(s)
 	}
@@ -115,7 +115,7 @@ func (w *sweep) running(s *session) {
 // be interrupted if a new rule would not have admitted that query. A write is never ended here,
 // because rolling it back can take longer than completing it.
 func (w *sweep) adopt(s *session) {
-	d, c := &s.dispatcher, &s.stages.rules.limitedCommand
+	d, c := &s.dispatcher, s.stages.rules.current()
 	before := c.matched
 	if c.set == nil {
 		c.began = w.now
@@ -156,14 +156,16 @@ func (s *session) interruptCommand(e *wire.Error) {
 	d := &s.dispatcher
 	programs := s.port.proxy.opt.Programs
 	queryOnly := true
-	switch d.s.stages.rules.attempts++; {
+	c := s.stages.rules.current()
+	c.attempts++
+	switch {
 	case s.split.running:
 		s.split.killed = true
 		s.split.dropLink()
 	case d.command.HidesInterruption(programs):
 		queryOnly = false
 		s.stop(ending{kind: endClosed, failure: outcomeUnknown(strings.TrimPrefix(e.Message, "phxsql: "))})
-	case d.s.stages.rules.attempts > maxAttempts && (s.conversation.AwaitsFile() || d.command.OnlyReads(programs)): // the client has stalled
+	case c.attempts > maxAttempts && (s.conversation.AwaitsFile() || d.command.OnlyReads(programs)): // the client has stalled
 		queryOnly = false
 		s.stop(ending{kind: endClosed, failure: *e})
 	default:
@@ -173,14 +175,15 @@ func (s *session) interruptCommand(e *wire.Error) {
 }
 
 func (w *sweep) idle(s *session) {
-	d, idle := &s.dispatcher, &s.stages.rules.idle
+	d, rules := &s.dispatcher, &s.stages.rules
 	holds, certain := d.state.HoldsTransactionLocks()
 	if !holds && certain {
 		return
 	}
-	if idle.commands != d.s.stages.rules.commands || idle.since.IsZero() {
-		*idle = idleWatch{commands: d.s.stages.rules.commands, since: w.now}
+	if rules.idle == nil || rules.idle.commands != rules.commands {
+		rules.idle = &idleWatch{commands: rules.commands, since: w.now}
 	}
+	idle := rules.idle
 	for _, r := range w.set.All() {
 		if r.IdleTransaction == 0 || w.now.Sub(idle.since) < r.IdleTransaction || slices.Contains(idle.counted, r) ||
 			!r.MatchesSession(s.handshake.Login.User, d.state.Schema()) || !s.inbound.quiet() {

@@ -43,11 +43,13 @@ type session struct {
 	client         net.Conn // the client's socket, wrapped in TLS and compression if they are in use
 	server         net.Conn // the server connection; nil while the session has no server
 	target         Route
-	viaMember      bool               // the target is another member's proxy, which sends control messages
+	viaMember      bool // the target is another member's proxy, which sends control messages
+	greeted        bool // the greeting is being sent to the client
+	loginState     loginState
+	role           role
 	connected      time.Time          // when the server connection was made
 	attempt        context.CancelFunc // interrupts the attempt to connect
 	serverSeenAddr netip.AddrPort     // the client address that the local server sees
-	greeted        bool               // the greeting is being sent to the client
 	// position is the log position that was the newest chosen one when the local server last
 	// responded.
 	position    uint64
@@ -56,9 +58,7 @@ type session struct {
 	certificate *x509.Certificate // the client's certificate, if the proxy terminates its TLS
 	ids         sessionIDs
 	kill        killState
-	loginState  loginState
 	origin
-	role role
 
 	handshake    protocol.Handshake
 	conversation protocol.Conversation

@@ -94,10 +94,10 @@ type splitState struct {
 	enabled bool // the client has connected to the splitting port
 
 	// The session's mu guards the following fields.
-	link     *link
 	running  bool // a query is on its way to a follower, or is running there
 	killed   bool // KILL QUERY has ended that query
 	recalled bool // that query must run on the master instead; see recallQueries
+	link     *link
 
 	// The following fields belong to the goroutine that has acquired the dispatcher.
 	masterUsed time.Time            // when the last command was sent to the master
@@ -180,7 +180,7 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 	killed := split.killed
 	connected := d.connected()
 	code := d.command.Code()
-	interruption := d.s.stages.rules.interruption
+	interruption := d.s.stages.rules.interruption()
 	took := time.Since(began)
 	if !connected || killed || split.recalled {
 		followerFailed, took = false, 0
