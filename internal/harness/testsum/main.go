@@ -4,7 +4,7 @@
 // logs a line with "repeat with: " and a command, that line follows the totals.
 //
 // Tests that belong to another suite (see package testenv) are counted by their make target. Any
-// other skipped test is listed at the end with its reason; with -strict it counts as failed.
+// other skipped test is summarized at the end, by reason; with -strict it counts as failed.
 //
 // The exit status is 1 if anything failed, if a package did not build, or if no test ran. Subtests
 // count; a package that fails without a failing test counts as one failure.
@@ -51,7 +51,7 @@ type summary struct {
 	show                    string // packages whose output is streamed
 	strict                  bool   // an unexpectedly skipped test counts as failed
 	passed, failed, skipped int
-	skips                   []string            // the skipped tests, with their reasons
+	skips                   skips
 	otherSuites             map[string]int      // number of tests that belong to other suites, by the command that runs them
 	output                  map[string][]string // by test
 	kept                    map[string]int
@@ -180,7 +180,7 @@ func (s *summary) skip(e event, reason string) {
 		s.recap = append(s.recap, fmt.Sprintf("FAILED  %s %s: unexpected skip\n%s", e.Package, e.Test, reason))
 	default:
 		s.skipped++
-		s.skips = append(s.skips, fmt.Sprintf("SKIP  %s %s\n%s", e.Package, e.Test, reason))
+		s.skips.add(e.Package+" "+e.Test, reason)
 	}
 }
 
@@ -293,7 +293,7 @@ func (s *summary) finish() bool {
 	for _, command := range slices.Sorted(maps.Keys(s.otherSuites)) {
 		fmt.Fprintf(s.w, "left to '%s': %d\n", command, s.otherSuites[command])
 	}
-	fmt.Fprint(s.w, strings.Join(s.skips, ""), strings.Join(s.recap, ""))
+	fmt.Fprint(s.w, s.skips.String(), strings.Join(s.recap, ""))
 	fmt.Fprintf(s.w, "%d passed, %d failed, %d skipped", s.passed, s.failed, s.skipped)
 	if len(s.repeats) > 0 {
 		fmt.Fprintf(s.w, "; %s", s.repeats[0])
