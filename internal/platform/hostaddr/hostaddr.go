@@ -41,9 +41,9 @@ type Address struct {
 	mac   [6]byte
 }
 
-// Find selects the local interface for an IP address: the interface with the smallest subnet that
-// contains the address. It fails if this process could not add the address to that interface. It
-// changes nothing.
+// Find selects the local interface for an IP address: the interface with the smallest directly
+// connected network that contains the address. It fails if this process could not add the address
+// to that interface. It changes nothing.
 func Find(ip netip.Addr) (Address, error) {
 	link, err := findLink(ip)
 	if err != nil {
@@ -53,40 +53,6 @@ func Find(ip netip.Addr) (Address, error) {
 		return Address{}, hint.Add(fmt.Errorf("interface %s is down", link.Name), "check the interface and its cable")
 	}
 	return Address{ip, link.Index, link.Name, [6]byte(link.HardwareAddr)}, checkCapabilities()
-}
-
-func findLink(ip netip.Addr) (*netlink.LinkAttrs, error) {
-	list, err := dump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, family(ip)) })
-	if err != nil {
-		return nil, fmt.Errorf("list addresses: %w", err)
-	}
-	var found *netlink.LinkAttrs
-	var smallest netip.Prefix
-	for _, a := range list {
-		bits, _ := a.Mask.Size()
-		network := netip.PrefixFrom(toAddr(a.IP), bits)
-		if network.Addr() == ip && (!network.IsSingleIP() || a.ValidLft < 0 || a.ValidLft > int(MaxLifetime/time.Second)) {
-			return nil, hint.Add(errors.New("this machine already has it as an address of its own"), "choose an unused address, or remove it from the machine")
-		}
-		if network.IsSingleIP() || !network.Contains(ip) || bits <= smallest.Bits() {
-			continue
-		}
-		link, err := netlink.LinkByIndex(a.LinkIndex)
-		if err != nil {
-			return nil, fmt.Errorf("read interface %d: %w", a.LinkIndex, err)
-		}
-		if l := link.Attrs(); len(l.HardwareAddr) == 6 && l.RawFlags&(unix.IFF_LOOPBACK|unix.IFF_NOARP) == 0 {
-			found, smallest = l, network
-		}
-	}
-	const remedy = "choose an unused address in the network that the members share with their clients"
-	switch {
-	case found == nil:
-		return nil, hint.Add(ErrNoNetwork, remedy)
-	case smallest.Bits() < ip.BitLen()-1 && (ip == smallest.Masked().Addr() || (ip.Is4() && !smallest.Contains(ip.Next()))):
-		return nil, hint.Add(fmt.Errorf("it is a reserved address of the network %s", smallest.Masked()), remedy)
-	}
-	return found, nil
 }
 
 // dumpAttempts limits how often the function dump rereads a kernel table that changed while it was

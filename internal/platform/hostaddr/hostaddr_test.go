@@ -158,6 +158,55 @@ func TestVirtualIPMovesBetweenMachines(t *testing.T) {
 	})
 }
 
+// DHCPv6 gives a machine an address with a host prefix, and its network is only a route.
+func TestNetworkIsTakenFromRoutesWithoutGateway(t *testing.T) {
+	eachFamily(t, func(n network) {
+		neighbor := n.ip(3)
+		onLink, routed := netip.MustParsePrefix("192.0.2.0/24"), netip.MustParsePrefix("198.51.100.0/24")
+		if neighbor.Is6() {
+			onLink, routed = netip.MustParsePrefix("2001:db8:1::/64"), netip.MustParsePrefix("2001:db8:2::/64")
+		}
+		ip := onLink.Addr().Next()
+		for machine := 1; machine <= 2; machine++ {
+			n.find(machine, 100)
+			n.on(machine, func() error {
+				return errors.Join(addRoute(onLink, nil), addRoute(routed, neighbor.AsSlice()), addRoute(netip.PrefixFrom(ip, 0), nil))
+			})
+		}
+		var holder, other Address
+		n.on(1, func() (err error) {
+			if holder, err = Find(ip); err != nil {
+				return err
+			}
+			return holder.Add(MaxLifetime)
+		})
+		n.on(1, func() error {
+			if again, err := Find(ip); again != holder {
+				return fmt.Errorf("the holder does not find the address again: %v", err)
+			}
+			if _, err := Find(routed.Addr().Next()); !errors.Is(err, ErrNoNetwork) {
+				return fmt.Errorf("an address behind a gateway: %v", err)
+			}
+			return nil
+		})
+		n.on(2, func() (err error) {
+			other, err = Find(ip)
+			return err
+		})
+		n.eventually(2, "the holder responds", probeFinds(other, holder.mac[:]))
+	})
+}
+
+// addRoute adds a route in the current namespace.
+func addRoute(to netip.Prefix, gateway net.IP) error {
+	link, err := netlink.LinkByName("ethp")
+	if err != nil {
+		return err
+	}
+	dst := &net.IPNet{IP: to.Masked().Addr().AsSlice(), Mask: net.CIDRMask(to.Bits(), to.Addr().BitLen())}
+	return netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: dst, Gw: gateway, Priority: 2000})
+}
+
 func TestUnusableVirtualIPIsRefused(t *testing.T) {
 	eachFamily(t, func(n network) {
 		refuses := func(ip netip.Addr, text string) error {
