@@ -33,6 +33,7 @@ MIXED_TESTS   ?= DuringUpgrade
 SUITE_TESTS   ?= ^main[.]
 REPLAY_TESTS  ?= ^main[.](sp|sp-(bugs|dynamic|error|prelocking|vars)|sp_trans|signal|get_diagnostics|ps|ps_(1general|3innodb|10nestset|11bugs|ddl1)|multi_statement)$$
 BENCH_FLAGS   ?=
+PAIRED_ROWS   ?= all
 BACKUP_SIZE   ?= 1GiB
 FAILOVER_ROWS ?= 2000000
 SCALE_SIZE    ?= 1GiB
@@ -321,6 +322,9 @@ mysql-suite-drivers: ## the statements of REPLAY_TESTS through PHP's mysqli and 
 
 bench: build ## sysbench and TPC-C, compared with a single server and semi-sync
 	$(GO) run ./test/bench $(BENCH_FLAGS)
+
+bench-paired: build ## PAIRED_ROWS in alternating slices, against the release PREVIOUS and against HAProxy, which must be installed
+	previous=$$(test/previous $(PREVIOUS)); $(GO_ENV) $(GO) run ./test/bench -paired $(PAIRED_ROWS) -systems "phxsql@$$previous,phxsql" $(BENCH_FLAGS)
 
 bench-large: build ## the same with data of four times the buffer pool and limited memory; needs root, cgroup v1
 	for test in oltp_write_only tpcc; do \

@@ -42,7 +42,14 @@ type proxiedSystem struct {
 	cmd *exec.Cmd
 }
 
-func behindHAProxy(ctx context.Context, sys system, dir string) (system, error) {
+func behindHAProxy(ctx context.Context, sys system, dir string) (*proxiedSystem, error) {
+	host, port, _, _ := sys.address()
+	return forwardTo(ctx, sys, net.JoinHostPort(host, port), filepath.Join(dir, "haproxy.cfg"))
+}
+
+// forwardTo starts an HAProxy that forwards to an address of a system. It writes its configuration
+// to the file.
+func forwardTo(ctx context.Context, sys system, addr, file string) (*proxiedSystem, error) {
 	path, err := findHAProxy()
 	if err != nil {
 		return nil, err
@@ -51,8 +58,7 @@ func behindHAProxy(ctx context.Context, sys system, dir string) (system, error) 
 	if err != nil {
 		return nil, err
 	}
-	host, port, _, _ := sys.address()
-	cmd, err := startHAProxy(ctx, path, filepath.Join(dir, "haproxy.cfg"), fmt.Sprintf(haproxyConfig, own, "", net.JoinHostPort(host, port)), own)
+	cmd, err := startHAProxy(ctx, path, file, fmt.Sprintf(haproxyConfig, own, "", addr), own)
 	if err != nil {
 		return nil, err
 	}
@@ -66,8 +72,11 @@ func (f *proxiedSystem) pids() ([][]int, error) {
 	return append(all, []int{f.cmd.Process.Pid}), err
 }
 
+// stop ends only HAProxy.
+func (f *proxiedSystem) stop() { _, _ = f.cmd.Process.Kill(), f.cmd.Wait() }
+
 func (f *proxiedSystem) close() {
-	_, _ = f.cmd.Process.Kill(), f.cmd.Wait()
+	f.stop()
 	f.system.close()
 }
 

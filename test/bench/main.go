@@ -7,10 +7,11 @@
 //	make bench BENCH_FLAGS="-preset distant"
 //	make bench BENCH_FLAGS="-tests tpcc -systems phxsql,witness,semisync-lax,galera"
 //
-// Five flags select other benchmarks. -takeover measures the throughput after a switchover. -backup
-// compares backup and restore with mysqldump and mydumper. -door compares the proxy with HAProxy.
-// -split compares reads on the splitting port with reads on the read-write port. -overload measures
-// a normal workload while an expensive query floods the cluster.
+// Six flags select other benchmarks. -paired compares programs, or the proxy and HAProxy, in
+// alternating slices, which resolves differences of a few percent. -takeover measures the throughput
+// after a switchover. -backup compares backup and restore with mysqldump and mydumper. -door
+// compares the proxy with HAProxy. -split compares reads on the splitting port with reads on the
+// read-write port. -overload measures a normal workload while an expensive query floods the cluster.
 package main
 
 import (
@@ -55,6 +56,8 @@ type settings struct {
 	roundTrip  time.Duration
 	cores      float64
 	backlog    int
+	pairedRows []row
+	slice      time.Duration
 }
 
 // environment holds the state that all systems of a run share.
@@ -100,6 +103,8 @@ func run(ctx context.Context) (err error) {
 	fmt.Printf("engine: %s; sysbench: %s\n", e.install, e.tool.Path)
 	benchmark := runComparison
 	switch {
+	case e.pairedRows != nil:
+		benchmark, e.tests = runPaired, []string{writeTest}
 	case e.backup > 0:
 		benchmark, e.tests = runBackups, nil
 	case e.door:
@@ -156,10 +161,19 @@ func readFlags() (settings, error) {
 	flag.DurationVar(&s.roundTrip, "round-trip", 0, "put the nodes of every system this far apart, in network namespaces; needs root")
 	flag.Float64Var(&s.cores, "cores", 0, "limit each node to this much CPU time, in cores; needs root and cgroup v1")
 	flag.IntVar(&s.backlog, "backlog", 0, "stop one follower during this many transactions; the drained rate is then that of its catch-up")
+	pairedRows := flag.String("paired", "", pairedHelp)
+	flag.DurationVar(&s.slice, "slice", 400*time.Millisecond, "measured length of one slice of -paired, which has -rounds of them for each target")
 	preset := flag.String("preset", "", presetHelp)
 	flag.Parse()
 	if *preset != "" {
 		if err := applyPreset(*preset); err != nil {
+			return s, err
+		}
+	}
+	if *pairedRows != "" {
+		var err error
+		s.pairedRows, err = parseRows(*pairedRows)
+		if err := errors.Join(err, setDefaults(pairedDefaults)); err != nil {
 			return s, err
 		}
 	}

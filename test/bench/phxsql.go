@@ -23,12 +23,14 @@ import (
 type variant struct {
 	drill.Options // Options.Nodes does not count the witness
 	witness       bool
+	hostNames     bool          // the members' addresses have a host name
 	delay         time.Duration // one-way network delay between nodes
 }
 
 var variants = map[string]variant{
 	"phxsql":    {Options: drill.Options{Nodes: 3}},
 	"witness":   {Options: drill.Options{Nodes: 2}, witness: true},
+	"named":     {Options: drill.Options{Nodes: 3}, hostNames: true},
 	"alone":     {Options: drill.Options{Nodes: 1}},
 	"unbounded": {Options: drill.Options{Nodes: 3, Extra: "[flow]\nmax_lag = \"0s\"\n"}},
 	"unbatched": {Options: drill.Options{Nodes: 3, Extra: "[replication]\nbatched_apply = false\n"}},
@@ -88,6 +90,11 @@ func (e *environment) startPhxSQL(ctx context.Context, label, dir string, v vari
 func dataDir(n *drill.Node) string { return filepath.Join(n.Dir(), drill.DataPart, "data") }
 
 func (s *phxsql) start(ctx context.Context, data string, v variant) error {
+	if v.hostNames {
+		if err := s.useHostNames(); err != nil {
+			return err
+		}
+	}
 	for _, n := range s.c.Nodes {
 		if err := datadir.Claim(n.Dir(), paxos.NodeID(n.ID)); err != nil {
 			return err
@@ -117,6 +124,27 @@ func (s *phxsql) start(ctx context.Context, data string, v variant) error {
 		return err
 	}
 	return s.connect(ctx)
+}
+
+// memberHostName is the host name of the members of the system "named".
+const memberHostName = "localhost"
+
+// useHostNames replaces the IP address of the nodes with a host name, before their first start.
+func (s *phxsql) useHostNames() error {
+	rename := strings.NewReplacer(netlab.Loopback()+":", memberHostName+":").Replace
+	for _, n := range s.c.Nodes {
+		for _, addr := range []*string{&n.RW, &n.RO, &n.Split, &n.Peer, &n.Admin} {
+			*addr = rename(*addr)
+		}
+		text, err := os.ReadFile(n.ConfigFile)
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(n.ConfigFile, []byte(rename(string(text))), 0o600); err != nil {
+			return err
+		}
+	}
+	return s.c.Reconnect()
 }
 
 func (s *phxsql) addWitness(ctx context.Context) error {
@@ -168,6 +196,9 @@ func (s *phxsql) disconnect() {
 func (s *phxsql) others() drill.Nodes {
 	return slices.DeleteFunc(slices.Clone(s.c.Nodes), func(n *drill.Node) bool { return n == s.master })
 }
+
+// socket returns the path of the Unix socket of the master's mysqld.
+func (s *phxsql) socket() string { return filepath.Join(s.master.Dir(), "mysqld", "mysqld.sock") }
 
 func (s *phxsql) name() string         { return s.label }
 func (s *phxsql) databases() []*sql.DB { return s.dbs }

@@ -28,9 +28,15 @@ func applyPreset(name string) error {
 	if !ok {
 		return fmt.Errorf("read flags: unknown preset %q", name)
 	}
+	return setDefaults("systems=phxsql,semisync-lax " + values)
+}
+
+// setDefaults sets the flags that have not been set yet. The values are NAME=VALUE, separated by
+// spaces.
+func setDefaults(values string) error {
 	given := map[string]bool{}
 	flag.Visit(func(f *flag.Flag) { given[f.Name] = true })
-	for pair := range strings.FieldsSeq("systems=phxsql,semisync-lax " + values) {
+	for pair := range strings.FieldsSeq(values) {
 		if name, value, _ := strings.Cut(pair, "="); !given[name] {
 			if err := flag.Set(name, value); err != nil {
 				return err

@@ -23,7 +23,7 @@ func (b *bench) writes(ctx context.Context, path string) error {
 		return fmt.Errorf("start phxsql: %w", err)
 	}
 	b.systems = append(b.systems, sys)
-	socket := filepath.Join(sys.master.Dir(), "mysqld", "mysqld.sock")
+	socket := sys.socket()
 	ports, err := netlab.FreePorts("127.0.0.1", 1)
 	if err != nil {
 		return err

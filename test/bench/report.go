@@ -13,7 +13,7 @@ func median[T any](xs []T, f func(T) float64) float64 {
 		v = append(v, f(x))
 	}
 	slices.Sort(v)
-	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
+	return quantile(v, 0.5)
 }
 
 // report prints the throughput and the cost per transaction for each workload.

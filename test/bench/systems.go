@@ -29,6 +29,7 @@ const startTimeout = 3 * time.Minute
 const systemsHelp = `systems to compare; ratios are relative to the first:
   phxsql        three nodes
   witness       two data nodes and a witness
+  named         three nodes whose addresses have a host name
   alone         one node
   unbounded     three nodes without flow control
   unbatched     three nodes without batched apply

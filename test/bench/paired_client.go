@@ -1,0 +1,176 @@
+package main
+
+import (
+	"context"
+	"database/sql/driver"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"strings"
+
+	"github.com/go-sql-driver/mysql"
+)
+
+// peer says with what a row of the paired benchmark compares.
+type peer uint8
+
+const (
+	firstSystem       peer = iota
+	sameServerHAProxy      // HAProxy in front of the Unix socket of the same mysqld
+	readWritePort          // the row measures the splitting port of the same node
+)
+
+// workload is a transaction of the paired benchmark. The benchmark has its own clients, because
+// sysbench can neither pause nor run for less than a second.
+type workload struct {
+	peer       peer
+	statements int // per transaction
+	// reconnects is set if each transaction has its own connection. A bystander then runs point
+	// selects in another session.
+	reconnects bool
+	run        func(*client) error
+}
+
+var pairedWorkloads = map[string]workload{
+	"oltp_write_only": {peer: firstSystem, statements: 6, run: (*client).writeOnly},
+	"oltp_insert":     {peer: firstSystem, statements: 1, run: (*client).insert},
+	"select":          {peer: sameServerHAProxy, statements: 1, run: (*client).pointSelect},
+	"split":           {peer: readWritePort, statements: 1, run: (*client).textSelect},
+	"connect":         {peer: sameServerHAProxy, statements: 1, run: (*client).visit, reconnects: true},
+}
+
+// client is one session. It uses the driver without database/sql, to save CPU time.
+type client struct {
+	connector driver.Connector
+	conn      driver.Conn
+	prepared  map[tableStatement]driver.Stmt
+	random    *rand.Rand
+
+	tables, rows   int
+	number, stride int // the client uses the rows whose ID minus 1 is number modulo stride, so it never waits for a lock
+}
+
+// tableStatement is a statement for one table. The text has %d in place of the table's number.
+type tableStatement struct {
+	text  string
+	table int
+}
+
+// newConnector returns a connector for a target. On loopback, the connections come from an address
+// that no member has, as those of applications do.
+func newConnector(t target) (driver.Connector, error) {
+	cfg := mysql.NewConfig()
+	cfg.User = t.cluster.c.User
+	cfg.Passwd = t.cluster.c.Password
+	cfg.Net = "tcp"
+	cfg.Addr = strings.Replace(t.addr, memberHostName, loopback, 1)
+	cfg.DBName = database
+	cfg.CheckConnLiveness = false
+	var dialer net.Dialer
+	if strings.HasPrefix(cfg.Addr, "127.") {
+		dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 9)}
+	}
+	cfg.DialFunc = dialer.DialContext
+	return mysql.NewConnector(cfg)
+}
+
+func (c *client) connect() (err error) {
+	c.prepared = map[tableStatement]driver.Stmt{}
+	c.conn, err = c.connector.Connect(context.Background())
+	return err
+}
+
+func (c *client) close() {
+	if c.conn != nil {
+		_ = c.conn.Close()
+	}
+	c.conn = nil
+}
+
+func (c *client) table() int { return 1 + c.random.IntN(c.tables) }
+
+func (c *client) id() int64 { return int64(1 + c.number + c.stride*c.random.IntN(c.rows/c.stride)) }
+
+// text returns a value as sysbench generates it: groups of 11 digits, separated by hyphens.
+func (c *client) text(groups int) string {
+	b := make([]byte, 12*groups-1)
+	for i := range b {
+		b[i] = '0' + byte(c.random.Uint32()%10)
+		if i%12 == 11 {
+			b[i] = '-'
+		}
+	}
+	return string(b)
+}
+
+// execute runs a prepared statement, and reads its rows. It prepares the statement on first use.
+func (c *client) execute(s tableStatement, values ...driver.Value) (err error) {
+	statement := c.prepared[s]
+	if statement == nil {
+		if statement, err = c.conn.Prepare(fmt.Sprintf(s.text, s.table)); err != nil {
+			return err
+		}
+		c.prepared[s] = statement
+	}
+	args := make([]driver.NamedValue, len(values))
+	for i, v := range values {
+		args[i] = driver.NamedValue{Ordinal: i + 1, Value: v}
+	}
+	return readRows(statement.(driver.StmtQueryContext).QueryContext(context.Background(), args))
+}
+
+func (c *client) query(text string) error {
+	return readRows(c.conn.(driver.QueryerContext).QueryContext(context.Background(), text, nil))
+}
+
+func readRows(rows driver.Rows, err error) error {
+	if err != nil {
+		return err
+	}
+	values := make([]driver.Value, len(rows.Columns()))
+	for err == nil {
+		err = rows.Next(values)
+	}
+	if errors.Is(err, io.EOF) {
+		err = nil
+	}
+	return errors.Join(err, rows.Close())
+}
+
+// writeOnly runs the transaction of sysbench's oltp_write_only.
+func (c *client) writeOnly() error {
+	table, id := c.table(), c.id()
+	return errors.Join(
+		c.query("BEGIN"),
+		c.execute(tableStatement{"UPDATE sbtest%d SET k = k + 1 WHERE id = ?", c.table()}, c.id()),
+		c.execute(tableStatement{"UPDATE sbtest%d SET c = ? WHERE id = ?", c.table()}, c.text(10), c.id()),
+		c.execute(tableStatement{"DELETE FROM sbtest%d WHERE id = ?", table}, id),
+		c.execute(tableStatement{"INSERT INTO sbtest%d (id, k, c, pad) VALUES (?, ?, ?, ?)", table}, id, c.id(), c.text(10), c.text(5)),
+		c.query("COMMIT"))
+}
+
+// insert runs the statement of sysbench's oltp_insert.
+func (c *client) insert() error {
+	return c.query(fmt.Sprintf("INSERT INTO sbtest%d (id, k, c, pad) VALUES (0, %d, '%s', '%s')", c.table(), c.id(), c.text(10), c.text(5)))
+}
+
+// pointSelect runs the statement of sysbench's oltp_point_select.
+func (c *client) pointSelect() error {
+	return c.execute(tableStatement{"SELECT c FROM sbtest%d WHERE id = ?", c.table()}, c.id())
+}
+
+// textSelect runs a point select that is not prepared.
+func (c *client) textSelect() error {
+	return c.query(fmt.Sprintf("SELECT c FROM sbtest%d WHERE id = %d", c.table(), c.id()))
+}
+
+// visit connects, runs one query and disconnects, as a PHP script does for each request.
+func (c *client) visit() error {
+	if err := c.connect(); err != nil {
+		return err
+	}
+	defer c.close()
+	return c.textSelect()
+}

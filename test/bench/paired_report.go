@@ -1,0 +1,77 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"strings"
+)
+
+// column is a figure of the paired benchmark.
+type column struct {
+	title string
+	of    func(sliceSample) float64
+}
+
+func columnsOf(r row) []column {
+	columns := []column{
+		{"transactions/s", func(s sliceSample) float64 { return s.rate }},
+		{"median latency, us", func(s sliceSample) float64 { return quantile(s.latencies, 0.5) }},
+		{"CPU us per statement: agent or HAProxy", func(s sliceSample) float64 { return s.proxyCPU }},
+		{"master's mysqld", func(s sliceSample) float64 { return s.serverCPU }},
+		{"other nodes", func(s sliceSample) float64 { return s.followersCPU }},
+	}
+	if r.reconnects {
+		columns = append(columns,
+			column{"bystander's median latency, us", func(s sliceSample) float64 { return quantile(s.bystander, 0.5) }},
+			column{"its p99", func(s sliceSample) float64 { return quantile(s.bystander, 0.99) }})
+	}
+	return columns
+}
+
+// report prints the table of one row.
+func (p *paired) report(w io.Writer, r row, targets []target, samples [][]sliceSample) {
+	columns := columnsOf(r)
+	fmt.Fprintf(w, "\n### %s, %d threads, medians of %d slices of %v; x: median [quartiles] of the ratios within a round\n\n| target |",
+		r.name, r.threads, p.rounds, p.slice)
+	for _, c := range columns {
+		fmt.Fprintf(w, " %s |", c.title)
+	}
+	fmt.Fprintf(w, "\n|%s\n", strings.Repeat(" --- |", 1+len(columns)))
+	for i, t := range targets {
+		fmt.Fprintf(w, "| %s |", t.label)
+		for _, c := range columns {
+			fmt.Fprintf(w, " %.1f", median(samples[i], c.of))
+			if t.base != i {
+				ratios := pairedRatios(samples[i], samples[t.base], c.of)
+				fmt.Fprintf(w, " x%.2f [%.2f-%.2f]", quantile(ratios, 0.5), quantile(ratios, 0.25), quantile(ratios, 0.75))
+			}
+			fmt.Fprint(w, " |")
+		}
+		fmt.Fprintln(w)
+	}
+}
+
+// pairedRatios returns the ratios of a figure within each round, in ascending order. It omits the
+// rounds in which the figure is undefined, such as a latency without transactions.
+func pairedRatios(own, base []sliceSample, of func(sliceSample) float64) []float64 {
+	var ratios []float64
+	for round, s := range own {
+		if ratio := of(s) / of(base[round]); !math.IsNaN(ratio) {
+			ratios = append(ratios, ratio)
+		}
+	}
+	slices.Sort(ratios)
+	return ratios
+}
+
+// quantile returns a quantile of sorted values, or NaN if there are none. A quantile between two
+// values is their mean.
+func quantile(sorted []float64, q float64) float64 {
+	if len(sorted) == 0 {
+		return math.NaN()
+	}
+	at := q * float64(len(sorted)-1)
+	return (sorted[int(math.Floor(at))] + sorted[int(math.Ceil(at))]) / 2
+}
