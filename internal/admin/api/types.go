@@ -166,6 +166,10 @@ type MemberStatus struct {
 	// certificate well before then. The field is zero if the member runs a PhxSQL release whose
 	// certificates do not expire.
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
+	// Certificates lists the certificates that the member uses. Older releases omit it.
+	Certificates []Certificate `json:"certificates,omitempty"`
+	// Clients describes whether new clients get in through the member. Older releases omit it.
+	Clients *ClientPath `json:"clients,omitempty"`
 	// SettingsAt is the log position of the latest settings change that the member has applied; 0
 	// if there is none. A release without cluster settings omits it.
 	SettingsAt *paxos.Instance `json:"settings_at,omitempty"`
