@@ -154,6 +154,9 @@ check: tidy vet lint ## tidy, vet and lint
 check-console: web/node_modules ## type-check and lint web/, and compare the embedded console with it; needs Node.js
 	npm --prefix web run check
 
+check-alerts: ## test the alert rules; needs promtool, from Debian's package prometheus
+	promtool test rules packaging/monitoring/phxsql.rules.test.yml
+
 check-workflows: $(ACTIONLINT) ## check the workflows for GitHub; the first run builds actionlint
 	$(ACTIONLINT) .github/workflows/*.yml
 

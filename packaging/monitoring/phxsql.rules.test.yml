@@ -47,6 +47,122 @@ tests:
             exp_annotations:
               summary: No member accepts writes, or no node is reachable
               description: Run 'phxsql status' on a member, then 'phxsql why'.
+  # In the next tests, db1 is scraped at each full minute, and db2 50 s later.
+  - name: a switchover that the old master reports first
+    interval: 10s
+    input_series:
+      - {series: 'phxsql_node_master{job="phxsql",instance="db1"}', values: '1 _x5 1 _x5 0 _x5 0 _x5'}
+      - {series: 'phxsql_node_master{job="phxsql",instance="db2"}', values: '_x5 0 _x5 0 _x5 1 _x5 1'}
+    alert_rule_test:
+      - {eval_time: 140s, alertname: PhxSQLNoMaster, exp_alerts: []}
+      - {eval_time: 160s, alertname: PhxSQLNoMaster, exp_alerts: []}
+      - {eval_time: 200s, alertname: PhxSQLNoMaster, exp_alerts: []}
+  - name: a switchover that the new master reports first
+    interval: 10s
+    input_series:
+      - {series: 'phxsql_node_master{job="phxsql",instance="db1"}', values: '0 _x5 0 _x5 1 _x5 1 _x5'}
+      - {series: 'phxsql_node_master{job="phxsql",instance="db2"}', values: '_x5 1 _x5 1 _x5 0 _x5 0'}
+    alert_rule_test:
+      - {eval_time: 140s, alertname: PhxSQLNoMaster, exp_alerts: []}
+      - {eval_time: 160s, alertname: PhxSQLNoMaster, exp_alerts: []}
+      - {eval_time: 200s, alertname: PhxSQLNoMaster, exp_alerts: []}
+  - name: a failover after the loss of a machine
+    interval: 10s
+    input_series:
+      - {series: 'phxsql_node_master{job="phxsql",instance="db1"}', values: '1 _x5 1 _x5 stale _x5'}
+      - {series: 'up{job="phxsql",instance="db1"}', values: '1 _x5 1 _x5 0 _x5 0 _x5'}
+      - {series: 'phxsql_node_master{job="phxsql",instance="db2"}', values: '_x5 0 _x5 0 _x5 1 _x5 1'}
+    alert_rule_test:
+      - {eval_time: 140s, alertname: PhxSQLNoMaster, exp_alerts: []}
+      - {eval_time: 160s, alertname: PhxSQLNoMaster, exp_alerts: []}
+      - {eval_time: 200s, alertname: PhxSQLNoMaster, exp_alerts: []}
+  - name: a new leader of a standby cluster
+    interval: 10s
+    input_series:
+      - {series: 'phxsql_follow_leader{job="phxsql",instance="db1"}', values: '1 _x5 1 _x5 0 _x5 0 _x5'}
+      - {series: 'phxsql_follow_leader{job="phxsql",instance="db2"}', values: '_x5 0 _x5 0 _x5 1 _x5 1'}
+      - {series: 'phxsql_node_master{job="phxsql",instance="db1"}', values: '0 _x5 0 _x5 0 _x5 0 _x5'}
+      - {series: 'phxsql_node_master{job="phxsql",instance="db2"}', values: '_x5 0 _x5 0 _x5 0 _x5 0'}
+    alert_rule_test:
+      - {eval_time: 140s, alertname: PhxSQLNoMaster, exp_alerts: []}
+      - {eval_time: 160s, alertname: PhxSQLNoMaster, exp_alerts: []}
+      - {eval_time: 200s, alertname: PhxSQLNoMaster, exp_alerts: []}
+  - name: a master that steps down without a successor
+    interval: 10s
+    input_series:
+      - {series: 'phxsql_node_master{job="phxsql",instance="db1"}', values: '1 _x5 1 _x5 0 _x5 0 _x5'}
+      - {series: 'phxsql_node_master{job="phxsql",instance="db2"}', values: '_x5 0 _x5 0 _x5 0 _x5 0'}
+    alert_rule_test:
+      - eval_time: 190s
+        alertname: PhxSQLNoMaster
+        exp_alerts:
+          - exp_labels: {severity: critical, job: phxsql}
+            exp_annotations:
+              summary: No member accepts writes, or no node is reachable
+              description: Run 'phxsql status' on a member, then 'phxsql why'.
+  - name: a node that dies just after it has become the master
+    interval: 10s
+    input_series:
+      - {series: 'phxsql_node_master{job="phxsql",instance="db1"}', values: '0 _x5 1 _x5 stale _x5'}
+      - {series: 'up{job="phxsql",instance="db1"}', values: '1 _x5 1 _x5 0 _x5 0 _x5'}
+      - {series: 'phxsql_node_master{job="phxsql",instance="db2"}', values: '_x5 0 _x5 0 _x5 0 _x5 0'}
+    alert_rule_test:
+      - eval_time: 190s
+        alertname: PhxSQLNoMaster
+        exp_alerts:
+          - exp_labels: {severity: critical, job: phxsql}
+            exp_annotations:
+              summary: No member accepts writes, or no node is reachable
+              description: Run 'phxsql status' on a member, then 'phxsql why'.
+  - name: two masters
+    interval: 10s
+    input_series:
+      - {series: 'phxsql_node_master{job="phxsql",instance="db1"}', values: '0 _x5 0 _x5 1 _x5 1 _x5'}
+      - {series: 'phxsql_node_master{job="phxsql",instance="db2"}', values: '_x5 1 _x5 1 _x5 1 _x5 1'}
+    alert_rule_test:
+      - eval_time: 190s
+        alertname: PhxSQLNoMaster
+        exp_alerts:
+          - exp_labels: {severity: critical, job: phxsql}
+            exp_annotations:
+              summary: No member accepts writes, or no node is reachable
+              description: Run 'phxsql status' on a member, then 'phxsql why'.
+  - name: a flapping follower does not hide an outage
+    interval: 10s
+    input_series:
+      - {series: 'phxsql_node_master{job="phxsql",instance="db1"}', values: '0x12'}
+      - {series: 'phxsql_node_master{job="phxsql",instance="db2"}', values: '0 stale 0 stale 0 stale 0 stale'}
+      - {series: 'up{job="phxsql",instance="db2"}', values: '1 0 1 0 1 0 1 0'}
+    alert_rule_test:
+      - eval_time: 50s
+        alertname: PhxSQLNoMaster
+        exp_alerts:
+          - exp_labels: {severity: critical, job: phxsql}
+            exp_annotations:
+              summary: No member accepts writes, or no node is reachable
+              description: Run 'phxsql status' on a member, then 'phxsql why'.
+  - name: restarts are not changes of master
+    interval: 1m
+    input_series:
+      - {series: 'phxsql_node_epoch{job="phxsql",instance="db1"}', values: '6x5 1 6x5 4 6x5 1 4 6x5'}
+      - {series: 'phxsql_node_epoch{job="phxsql",instance="db2"}', values: '6x5 1 6x20'}
+    alert_rule_test:
+      - {eval_time: 25m, alertname: PhxSQLMasterMoves, exp_alerts: []}
+  - name: four changes of master in an hour
+    interval: 1m
+    input_series:
+      - {series: 'phxsql_node_epoch{job="phxsql",instance="db1"}', values: '1x5 2x5 3x5 4x5 6x70'}
+      - {series: 'phxsql_node_epoch{job="phxsql",instance="db2"}', values: '1x6 2x5 3x5 4x5 6x70'}
+    alert_rule_test:
+      - {eval_time: 22m, alertname: PhxSQLMasterMoves, exp_alerts: []}
+      - eval_time: 25m
+        alertname: PhxSQLMasterMoves
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql}
+            exp_annotations:
+              summary: The master has changed 4 times in an hour
+              description: "'phxsql why' shows the reasons."
+      - {eval_time: 70m, alertname: PhxSQLMasterMoves, exp_alerts: []}
   - name: a follower that waits for a lock
     interval: 10s
     input_series:

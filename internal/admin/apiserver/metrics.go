@@ -54,8 +54,11 @@ func newStatusMetrics(status func(context.Context) (api.Status, error)) promethe
 		{"phxsql_keyless_tables", "Large tables with neither a primary key nor a unique key on NOT NULL columns.", nil},
 		{"phxsql_flow_lag_seconds", "On the master: replication lag of the best failover candidate.", nil},
 		{"phxsql_flow_rate_bytes", "On the master: flow control limit in bytes per second; 0 means no limit.", nil},
-		{"phxsql_flow_waited_seconds", "Total time for which flow control has delayed log entries on this node since it started.", nil},
-		{"phxsql_repaired_rows", "Rows that this node has repaired from the master since it started.", nil},
+		{"phxsql_flow_waited_seconds_total", "Time for which flow control has delayed log entries on this node.", nil},
+		{"phxsql_flow_waited_seconds", "Deprecated: use phxsql_flow_waited_seconds_total.", nil},
+		{"phxsql_repaired_rows_total", "Rows that this node has repaired from the master.", nil},
+		{"phxsql_repaired_rows", "Deprecated: use phxsql_repaired_rows_total.", nil},
+		{"phxsql_commit_latency_seconds", "On the master: 95th percentile of the last second's waits for a quorum; absent without commits.", nil},
 		{"phxsql_follow_leader", "1 while this node leads a cluster that imports or is a standby, and therefore has no master.", nil},
 		{"phxsql_follow_connected", "1 while this node replicates from the source server of an import.", nil},
 		{"phxsql_follow_lag_seconds", "Replication lag of this node's data behind the source server of an import.", nil},
@@ -109,8 +112,25 @@ func (m *statusMetrics) Collect(ch chan<- prometheus.Metric) {
 		gauge("phxsql_member_up", boolToFloat(s.Alive), strconv.FormatUint(uint64(s.ID), 10), s.Name)
 		if s.ID == st.Self {
 			selfMetrics(s, gauge)
+			m.collectTotals(s, ch)
 			logExtent(s.Log, st.Time, gauge)
 		}
+	}
+}
+
+// collectTotals sends the counters in a member's status. Each is also sent under its deprecated
+// name, as a gauge.
+func (m *statusMetrics) collectTotals(s api.MemberStatus, ch chan<- prometheus.Metric) {
+	var waited, repaired float64
+	if s.Flow != nil {
+		waited = time.Duration(s.Flow.Waited).Seconds()
+	}
+	if s.Repaired != nil {
+		repaired = float64(s.Repaired.Rows)
+	}
+	for name, v := range map[string]float64{"phxsql_flow_waited_seconds": waited, "phxsql_repaired_rows": repaired} {
+		ch <- prometheus.MustNewConstMetric(m.Descriptions[name+"_total"], prometheus.CounterValue, v)
+		ch <- prometheus.MustNewConstMetric(m.Descriptions[name], prometheus.GaugeValue, v)
 	}
 }
 
@@ -143,12 +163,9 @@ func selfMetrics(s api.MemberStatus, gauge func(name string, v float64, labels .
 	}
 	gauge("phxsql_flow_lag_seconds", time.Duration(flow.Lag).Seconds())
 	gauge("phxsql_flow_rate_bytes", float64(flow.Rate))
-	gauge("phxsql_flow_waited_seconds", time.Duration(flow.Waited).Seconds())
-	repaired := api.Repaired{}
-	if s.Repaired != nil {
-		repaired = *s.Repaired
+	if s.Commit > 0 {
+		gauge("phxsql_commit_latency_seconds", time.Duration(s.Commit).Seconds())
 	}
-	gauge("phxsql_repaired_rows", float64(repaired.Rows))
 	follow := api.FollowStatus{}
 	if s.Follow != nil {
 		follow = *s.Follow

@@ -17,7 +17,7 @@ func TestStatusIsExportedAsMetrics(t *testing.T) {
 		{ID: 2, Name: "b", Alive: true, State: api.StateMaster, Master: true, Epoch: 4,
 			Lease: api.Lease{Holder: 2, Remaining: api.Seconds(800 * time.Millisecond)},
 			Log:   api.Log{First: 1, Chosen: 90, Applied: 88, Bytes: 4096}, LagTransactions: 2, LagSeconds: api.Seconds(1500 * time.Millisecond),
-			Engine: api.Engine{State: "running"}},
+			Engine: api.Engine{State: "running"}, Commit: api.Seconds(2 * time.Millisecond)},
 	}}}
 	s := newServer(n, Options{})
 	got := serveRequest(s, "GET", "/metrics", "").Body.String()
@@ -25,7 +25,7 @@ func TestStatusIsExportedAsMetrics(t *testing.T) {
 		`phxsql_node_state{state="master"} 1`, `phxsql_node_state{state="follower"} 0`, "phxsql_node_master 1", "phxsql_node_epoch 4",
 		"phxsql_lease_remaining_seconds 0.8", "phxsql_log_chosen_instance 90", "phxsql_log_applied_instance 88", "phxsql_log_size_bytes 4096",
 		"phxsql_engine_lag_transactions 2", "phxsql_engine_lag_seconds 1.5", "phxsql_engine_running 1", "phxsql_cluster_problems 1",
-		`phxsql_member_up{member="1",name="a"} 0`, `phxsql_member_up{member="2",name="b"} 1`,
+		`phxsql_member_up{member="1",name="a"} 0`, `phxsql_member_up{member="2",name="b"} 1`, "phxsql_commit_latency_seconds 0.002",
 	} {
 		if !strings.Contains(got, "\n"+want+"\n") {
 			t.Errorf("no %s in\n%s", want, got)
@@ -34,6 +34,21 @@ func TestStatusIsExportedAsMetrics(t *testing.T) {
 	n.err = errors.New("stuck")
 	if rec := serveRequest(s, "GET", "/metrics", ""); rec.Code != 200 || strings.Contains(rec.Body.String(), "phxsql_") {
 		t.Errorf("a node that does not answer: %d %s", rec.Code, rec.Body)
+	}
+}
+
+func TestTotalsAreCountersAndKeepTheirDeprecatedNames(t *testing.T) {
+	n := &fakeNode{status: api.Status{Self: 2, Members: []api.MemberStatus{
+		{ID: 2, Flow: &api.Flow{Waited: api.Seconds(3 * time.Second)}, Repaired: &api.Repaired{Rows: 7}},
+	}}}
+	got := serveRequest(newServer(n, Options{}), "GET", "/metrics", "").Body.String()
+	for _, want := range []string{
+		"# TYPE phxsql_flow_waited_seconds_total counter", "phxsql_flow_waited_seconds_total 3", "phxsql_flow_waited_seconds 3",
+		"# TYPE phxsql_repaired_rows_total counter", "phxsql_repaired_rows_total 7", "phxsql_repaired_rows 7",
+	} {
+		if !strings.Contains(got, "\n"+want+"\n") {
+			t.Errorf("no %s in\n%s", want, got)
+		}
 	}
 }
 

@@ -5,12 +5,21 @@ groups:
       - alert: PhxSQLNoMaster
         # A standby cluster, or one that imports, has a leader instead of a master. Older releases
         # report only its connection. Without any series, sum() is empty and would not fire.
+        # Nodes are scraped at different moments, so a change of master can look like none or two.
+        # The sum therefore does not count while a node's latest scrape is the first to show a change.
         expr: >-
           sum by (job, namespace) (
           ((phxsql_follow_leader{job="phxsql"} == 1 or phxsql_follow_connected{job="phxsql"} == 1)
           unless phxsql_lease_remaining_seconds{job="phxsql"} == 0)
           or phxsql_node_master{job="phxsql"}
-          ) != 1 or absent(phxsql_node_master{job="phxsql"})
+          ) != 1
+          unless on (job, namespace) (
+          (idelta(phxsql_node_master{job="phxsql"}[5m]) != 0 and phxsql_node_master{job="phxsql"})
+          or (idelta(phxsql_follow_leader{job="phxsql"}[5m]) != 0 and phxsql_follow_leader{job="phxsql"})
+          or (idelta(up{job="phxsql"}[5m]) < 0 and
+          (last_over_time(phxsql_node_master{job="phxsql"}[5m]) == 1 or last_over_time(phxsql_follow_leader{job="phxsql"}[5m]) == 1))
+          )
+          or absent(phxsql_node_master{job="phxsql"})
         for: 10s
         labels: {severity: critical}
         annotations:
@@ -68,7 +77,9 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the {{ $labels.disk }} disk of {{ $labels.instance }} is free"
           description: A master steps down when its disk is full.
       - alert: PhxSQLMasterMoves
-        expr: changes(phxsql_node_epoch{job="phxsql"}[1h]) > 3
+        # A starting node reports earlier epochs while it reads its log, so only the highest one counts.
+        expr: >-
+          changes(max by (job, namespace) (max_over_time(phxsql_node_epoch{job="phxsql"}[10m]))[1h:10s]) > 3
         labels: {severity: warning}
         annotations:
           summary: The master has changed {{ $value }} times in an hour
