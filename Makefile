@@ -36,6 +36,10 @@ BENCH_FLAGS   ?=
 PAIRED_ROWS   ?= all
 BACKUP_SIZE   ?= 1GiB
 FAILOVER_ROWS ?= 2000000
+FAILOVER_SESSIONS    ?= 5000
+FAILOVER_KILLS       ?= 5
+FAILOVER_SWITCHOVERS ?= 20
+FAILOVER_PROGRAM     ?=
 SCALE_SIZE    ?= 1GiB
 SCALE_TABLES  ?= 4
 ALTER_FAULTS  ?= 500
@@ -341,8 +345,10 @@ bench-takeover: build ## throughput after a switchover and a restart, on a slow 
 bench-backup: build ## backup and restore of BACKUP_SIZE against mysqldump and mydumper
 	$(GO) run ./test/bench -backup $(BACKUP_SIZE) $(BENCH_FLAGS)
 
-bench-failover: ## RPO and RTO after faults and long statements, on a table of FAILOVER_ROWS
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 2h -run TestRecoveryTime -recovery-rows $(FAILOVER_ROWS)
+bench-failover: ## RPO and RTO after faults and long statements on FAILOVER_ROWS, and beside FAILOVER_SESSIONS idle sessions; 0 skips a part
+	$(if $(FAILOVER_PROGRAM),PHXSQL_TEST_PROGRAM='$(abspath $(FAILOVER_PROGRAM))') $(LONG) $(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 3h \
+	  -run TestRecoveryTime -recovery-rows $(FAILOVER_ROWS) -recovery-rounds $(FAILOVER_KILLS) \
+	  -recovery-sessions $(FAILOVER_SESSIONS) -recovery-switchovers $(FAILOVER_SWITCHOVERS)
 
 bench-scale: ## join, check, rebuild, backup, restore and restart with SCALE_SIZE in SCALE_TABLES
 	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/operations -count=1 -v -timeout 24h -run 'TestScale$$' -scale-size $(SCALE_SIZE) -scale-tables $(SCALE_TABLES) $(BENCH_FLAGS)

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,6 +26,7 @@ type drillOptions struct {
 	seed      uint64
 	faults    int
 	rate      int
+	sessions  int
 	large     config.Size
 	duration  time.Duration
 	each      int
@@ -109,6 +111,7 @@ func (o *drillOptions) flags(cmd *cobra.Command) {
 	f.IntVar(&o.rate, "rate", drill.DefaultRate, "total operations per second of all clients; 0 is unlimited")
 	f.TextVar(&o.large, "large", config.Size(drill.DefaultLarge),
 		"maximum transaction size of the workload large, up to "+config.Size(drill.LargestTransaction).String())
+	f.IntVar(&o.sessions, "sessions", drill.DefaultSessions, "number of idle sessions of the workload pool")
 	f.StringSliceVar(&o.workloads, "workloads", nil, "workloads to run, see 'phxsql drill list' (default all)")
 	f.StringSliceVar(&o.kinds, "faults-of", nil, "faults or fault families to inject, see 'phxsql drill list' (default all)")
 	f.BoolVar(&o.loopback, "loopback", false, "do not use network namespaces, even as root")
@@ -270,6 +273,9 @@ func (o drillOptions) command() string {
 	if o.rate != drill.DefaultRate {
 		c += fmt.Sprintf(" --rate %d", o.rate)
 	}
+	if o.sessions != drill.DefaultSessions {
+		c += fmt.Sprintf(" --sessions %d", o.sessions)
+	}
 	if o.large != drill.DefaultLarge {
 		c += " --large " + o.large.String()
 	}
@@ -287,6 +293,9 @@ func (o *drillOptions) plan(io stdio) (drill.Plan, error) {
 	}
 	if o.large < 1<<20 || o.large > drill.LargestTransaction {
 		return p, hint.Usage(fmt.Sprintf("--large is %s", o.large), "use 1MiB to "+config.Size(drill.LargestTransaction).String())
+	}
+	if o.sessions < 1 {
+		return p, hint.Usage(fmt.Sprintf("--sessions is %d", o.sessions), "use 1 or more, or leave pool out of --workloads")
 	}
 	if o.faults < 0 || o.duration < 0 || o.each < 0 {
 		return p, hint.Usage("--faults, --for or --each is negative", "omit it")
@@ -315,6 +324,9 @@ func (o *drillOptions) plan(io stdio) (drill.Plan, error) {
 	loads, err := drill.FindLoads(o.workloads)
 	if err != nil {
 		return p, err
+	}
+	if slices.ContainsFunc(loads, func(l drill.LoadKind) bool { return l.Name == "pool" }) {
+		options.PooledSessions = o.sessions
 	}
 	return drill.Plan{
 		Seed: o.seed, Faults: o.faults, For: o.duration, Each: o.each, Rate: o.rate, Large: int64(o.large), Loads: loads, Kinds: kinds,

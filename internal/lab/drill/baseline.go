@@ -34,6 +34,7 @@ const plainOptions = `[mysqld]
 innodb_buffer_pool_size=64M
 performance_schema=OFF
 mysqlx=OFF
+max_connections=2000
 gtid_mode=ON
 enforce_gtid_consistency=ON
 log_bin=binlog

@@ -56,6 +56,10 @@ type Options struct {
 	SkipTimeZones bool
 	// BufferPool is the size of every server's buffer pool. The default is 64MiB.
 	BufferPool string
+	// MaxConnections is engine.max_connections, or 0 for the default.
+	MaxConnections int
+	// PooledSessions is the number of idle sessions of a Pool. It is added to the connection limits.
+	PooledSessions int
 	// Extra is TOML that is appended to every node's configuration.
 	Extra string
 	// Logf prints a progress message.

@@ -54,7 +54,7 @@ func (r *run) episode(ctx context.Context, planned []Planned) bool {
 	if !repair() { // repair any faults that are still active because the drill was interrupted
 		return false
 	}
-	return r.recover(ctx, first)
+	return r.recover(ctx, first) && r.checkPools(ctx, r.verdict.Faults[first:])
 }
 
 // sleep waits for d, or until the drill is interrupted.

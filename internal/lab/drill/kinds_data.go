@@ -129,7 +129,7 @@ func init() {
 		Kind{
 			Name: "crowd", Family: "crowd", Weight: 6, Hold: seconds(1, 5), Make: connectionFlood,
 			Prepare: func(o *Options) {
-				o.Extra = fmt.Sprintf("max_connections = %d\n", connectionsPerNode*o.Nodes) + o.Extra
+				o.MaxConnections = connectionsPerNode * o.Nodes
 			},
 		},
 	)

@@ -52,6 +52,7 @@ type Env struct {
 	// injects a fault that the cluster is not designed to tolerate; see Kind.ViolatedAssumption.
 	StaleReads bool
 	Large      int64 // size of the largest transactions in bytes; 0 means DefaultLarge
+	Sessions   int   // number of idle sessions of the workload "pool"; 0 means DefaultSessions
 	Seed       uint64
 }
 
@@ -93,6 +94,7 @@ var Loads = []LoadKind{
 	{"large", "transactions of tens of megabytes: checked for atomicity on any port", startLarge},
 	{"ddl", "tables, routines, views, triggers, accounts and grants are created, altered and dropped", startDDL},
 	{"sql", "varied SQL generated from the seed, on every port: statements may fail, but must do no harm", startSQL},
+	{"pool", "idle sessions that keep their state, and all reconnect at once when their node is lost", startPool},
 }
 
 // FindLoads returns the named workloads, or all of them if names is empty.

@@ -1,6 +1,7 @@
 package drill
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/lab/launch"
@@ -50,6 +52,18 @@ type Node struct {
 // can also run earlier releases. Those releases ignore unknown variables, but reject unknown keys
 // in the configuration file. A cluster-wide setting overrides the environment variables.
 var localReadEnv = []string{"PHXSQL_READ_PORT_FORWARD=never", "PHXSQL_READ_PORT_MAX_STALENESS=0s"}
+
+// limitsEnv returns the environment variables that set the connection limits.
+func (o Options) limitsEnv() []string {
+	if o.MaxConnections == 0 && o.PooledSessions == 0 {
+		return nil
+	}
+	defaults := config.Default()
+	return []string{
+		fmt.Sprint("PHXSQL_ENGINE_MAX_CONNECTIONS=", cmp.Or(o.MaxConnections, defaults.Engine.MaxConnections)+o.PooledSessions),
+		fmt.Sprint("PHXSQL_PROXY_MAX_CONNECTIONS=", defaults.Proxy.MaxConnections+o.PooledSessions),
+	}
+}
 
 // Start starts the node's agent.
 func (n *Node) Start() error { return n.run("server", "--config", n.ConfigFile) }
@@ -87,7 +101,7 @@ func (n *Node) run(args ...string) error {
 		return fmt.Errorf("start node %d: it is already running", n.ID)
 	}
 	c := n.cluster
-	cmd := launch.Command{Program: c.opt.Program, Args: args, Env: slices.Concat(localReadEnv, n.Env), LogFile: n.LogFile}
+	cmd := launch.Command{Program: c.opt.Program, Args: args, Env: slices.Concat(localReadEnv, c.opt.limitsEnv(), n.Env), LogFile: n.LogFile}
 	if c.opt.Clocks {
 		cmd.Env = append(cmd.Env, host.EnvSkew+"="+n.clock.path)
 	}

@@ -187,6 +187,7 @@ func (r *run) drill(ctx context.Context) error {
 func (r *run) startWorkloads(ctx context.Context, on Target) (err error) {
 	r.loads, err = startLoads(ctx, r.plan.Loads, Env{
 		Target: on, Rec: r.rec, Dir: r.plan.Out, Pace: newPacer(r.plan.Rate), Large: r.plan.Large, Seed: r.plan.Seed,
+		Sessions:   r.plan.Cluster.PooledSessions,
 		StaleReads: slices.ContainsFunc(r.plan.Kinds, func(k Kind) bool { return k.ViolatedAssumption != "" }),
 	})
 	if err != nil {

@@ -19,9 +19,9 @@ var stageSchemas = []string{schema, bankSchema, listsSchema, registersSchema, xa
 
 // LoadsForStages returns the workloads that may run on a staging cluster. These workloads keep all
 // of their objects in their own schemas, so the drill can clean up by dropping the schemas.
-// Workloads that create accounts are excluded.
+// Workloads that create accounts are excluded, and so is "pool", which needs spare connections.
 func LoadsForStages() []LoadKind {
-	return slices.DeleteFunc(slices.Clone(Loads), func(k LoadKind) bool { return k.Name == "ddl" || k.Name == "sql" })
+	return slices.DeleteFunc(slices.Clone(Loads), func(k LoadKind) bool { return slices.Contains([]string{"ddl", "sql", "pool"}, k.Name) })
 }
 
 // stageRun is the state of a drill that is running on a staging cluster.

@@ -42,10 +42,19 @@ type Workload struct {
 
 	mu       sync.Mutex
 	outcomes map[int64]Outcome
-	acks     []time.Time // times of the acknowledgments, in ascending order
-	newest   time.Time   // when the newest acknowledged write was sent
+	acks     []ack             // in ascending order of time
+	newest   map[int]time.Time // when the newest acknowledged write was sent, by node
 	errs     map[string]int
 }
+
+// ack is the acknowledgment of a write that was sent to a node.
+type ack struct {
+	node int
+	at   time.Time
+}
+
+// anyNode selects the writes of all nodes.
+const anyNode = 0
 
 // refusals are the server error codes that guarantee that the statement wrote nothing.
 var refusals = map[uint16]bool{
@@ -98,6 +107,7 @@ func startWorkload(ctx context.Context, w *Workload) (*Workload, error) {
 	w.cancel = cancel
 	w.outcomes = map[int64]Outcome{}
 	w.errs = map[string]int{}
+	w.newest = map[int]time.Time{}
 	base := time.Now().UnixMilli() * 1_000
 	for _, p := range w.target.Ports() {
 		for i := range int64(max(w.perNode, 1)) {
@@ -143,7 +153,7 @@ func (w *Workload) write(ctx context.Context, db *sql.DB, node int, id int64) {
 		begin, sent := w.rec.Now(), time.Now()
 		_, err = conn.ExecContext(one, "INSERT INTO writes VALUES (?, ?, REPEAT('x', 80))", id, node)
 		cancel()
-		w.note(id, begin, sent, classify(err), err)
+		w.note(node, id, begin, sent, classify(err), err)
 		if err != nil {
 			discard(conn)
 			wait(ctx, retryPause)
@@ -171,7 +181,7 @@ func classify(err error) Outcome {
 	return Unknown
 }
 
-func (w *Workload) note(id, begin int64, sent time.Time, o Outcome, err error) {
+func (w *Workload) note(node int, id, begin int64, sent time.Time, o Outcome, err error) {
 	if w.rec != nil {
 		w.rec.Write("set", begin, w.rec.Now(), o, id, err)
 	}
@@ -179,9 +189,11 @@ func (w *Workload) note(id, begin int64, sent time.Time, o Outcome, err error) {
 	defer w.mu.Unlock()
 	w.outcomes[id] = o
 	if o == Acknowledged {
-		w.acks = append(w.acks, time.Now())
-		if sent.After(w.newest) {
-			w.newest = sent
+		w.acks = append(w.acks, ack{node, time.Now()})
+		for _, n := range []int{node, anyNode} {
+			if sent.After(w.newest[n]) {
+				w.newest[n] = sent
+			}
 		}
 	}
 	if err != nil {
@@ -196,16 +208,19 @@ func (w *Workload) noteError(err error) {
 }
 
 // Pause returns the longest interval without an acknowledgment since the given time.
-func (w *Workload) Pause(since time.Time) time.Duration {
+func (w *Workload) Pause(since time.Time) time.Duration { return w.PauseAt(anyNode, since) }
+
+// PauseAt is like Pause, but considers only the writers of one node.
+func (w *Workload) PauseAt(node int, since time.Time) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	last, longest := since, time.Duration(0)
-	for _, t := range w.acks {
-		if t.Before(since) {
+	for _, a := range w.acks {
+		if a.at.Before(since) || (node != anyNode && a.node != node) {
 			continue
 		}
-		longest = max(longest, t.Sub(last))
-		last = t
+		longest = max(longest, a.at.Sub(last))
+		last = a.at
 	}
 	return max(longest, time.Since(last))
 }
@@ -214,10 +229,15 @@ func (w *Workload) Pause(since time.Time) time.Duration {
 // that were sent earlier, because they do not prove that the cluster is available: their
 // acknowledgments can still be in transit after the master has died.
 func (w *Workload) WaitAck(ctx context.Context, after time.Time) error {
+	return w.WaitAckAt(ctx, anyNode, after)
+}
+
+// WaitAckAt is like WaitAck, but considers only the writers of one node.
+func (w *Workload) WaitAckAt(ctx context.Context, node int, after time.Time) error {
 	return Eventually(ctx, func() error {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if !w.newest.After(after) {
+		if !w.newest[node].After(after) {
 			return fmt.Errorf("no write was acknowledged since %s; errors %v", after.Format(time.TimeOnly), w.errs)
 		}
 		return nil
