@@ -152,6 +152,15 @@ func (l *lastResult) capture(server server) error {
 	return nil
 }
 
+// unrestorable returns the current values that lastResult.reinstate cannot set again.
+func (l *lastResult) unrestorable() statement.Effects {
+	values := l.unknown & statement.ReadsDiagnostics
+	if l.rowCount > 0 {
+		values |= statement.ReadsRowCount
+	}
+	return values
+}
+
 // abandon is called when the session has left its server. It marks as lost all values that the
 // proxy had not read from that server.
 func (l *lastResult) abandon() {

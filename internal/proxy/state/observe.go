@@ -119,6 +119,9 @@ func (c *Command) Done(code uint16) {
 		s.trackers.pending, c.warnings = true, 1
 		s.last.setRowCount(-1)
 		s.tx.failed(c, code)
+		if code == codeSyntax || c.Analysis.Kind() == statement.Compound {
+			c.notices = nil // they may concern a statement that the server has not executed
+		}
 	}
 	c.recordDiagnostics(code)
 	if c.replacement != nil {

@@ -184,7 +184,7 @@ func (s *Session) absorb(r *protocol.Result, c *Command) {
 				s.variableChanged(string(change.Name), string(change.Value), transient)
 			}
 		case protocol.TrackSchema:
-			s.schemaSelected(string(change.Value))
+			s.schemaReported(string(change.Value), transient)
 		case protocol.TrackCharacteristics:
 			s.tx.characteristics = string(change.Value)
 		case protocol.TrackTransaction:
@@ -192,6 +192,21 @@ func (s *Session) absorb(r *protocol.Result, c *Command) {
 		}
 		return c != nil && s.caps&wire.CapSessionTrack != 0 && (!s.trackers.enabled || s.trackers.expected(change, c))
 	})
+}
+
+// schemaReported records a report of the default schema. A transient report names the schema of a
+// running procedure. The server selects the session's schema again when the procedure ends, but
+// does not report that in an ERR packet.
+func (s *Session) schemaReported(name string, transient bool) {
+	if !transient {
+		s.schemaSelected(name)
+		return
+	}
+	dropped := name == "" && s.settings.schema != "" // the dropped schema may be the session's
+	stale := s.trackers.staleSchema || dropped
+	s.used.Add(statement.NameOf(name))
+	s.schemaSelected(s.settings.schema)
+	s.trackers.staleSchema = stale
 }
 
 func (s *Session) schemaSelected(name string) {
@@ -251,8 +266,12 @@ func (c *Command) NeedsTracking() bool {
 	case !t.enabled, code == wire.ComStmtPrepare:
 		return true
 	}
-	const unrestorable = statement.ReadsDiagnostics | statement.ReadsRowCount // losing these would end the session
-	return len(c.Analysis.Statements) > 0 && (!c.NeedsThisServer() || (c.runsPrograms() && c.Analysis.Effects&unrestorable == 0))
+	// The changes that a program makes are missed unless the trackers are enabled. Track is
+	// therefore postponed only if the command may read a value that Track would certainly lose.
+	if c.runsPrograms() {
+		return c.Analysis.Effects&c.session.last.unrestorable() == 0
+	}
+	return len(c.Analysis.Statements) > 0 && !c.NeedsThisServer()
 }
 
 // Track enables the session trackers. It also reads the variables that affect parsing, such as
