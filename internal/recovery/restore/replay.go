@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"time"
 
@@ -26,7 +27,7 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 	defer fail(nil)
 	p := &replay{from: from, log: r.inventory.Log(ctx, from.base, r.o.Moment, r.o.Keys)}
 	p.log.SetBackupAnchor(from.manifest.Anchor)
-	p.journal = journal.New(p.log, from.base, r.o.Logger)
+	p.journal = newJournal(p.log, from.base)
 	common, _ := settings.CommonKey.Decode(r.firstCommon(ctx, from.base)) // nil if the log has no value
 	p.options, p.restart = newOptionHistory(r.o.Config, common, from.base), make(chan paxos.Instance)
 	p.journal.OnSettings(p.options.observe)
@@ -214,4 +215,10 @@ func (r *restorer) awaitApplied(ctx context.Context, p *replay, end <-chan paxos
 			return has, err
 		}
 	}
+}
+
+// newJournal returns a journal of an archived log. It logs nothing: with the current time, the old
+// cluster's failovers and changes of settings would look like new ones.
+func newJournal(log journal.Log, base journal.Base) *journal.Journal {
+	return journal.New(log, base, slog.New(slog.DiscardHandler))
 }

@@ -91,7 +91,7 @@ func (r *restorer) firstCommon(ctx context.Context, base journal.Base) string {
 		defer ended()
 		_, _ = log.Advance(reading)
 	}()
-	j := journal.New(log, base, r.o.Logger)
+	j := newJournal(log, base)
 	for {
 		last := log.WaitChosen(waiting, j.Through()+1) != nil
 		err := j.Advance(reading)

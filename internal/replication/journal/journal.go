@@ -42,6 +42,8 @@ type Journal struct {
 
 	log    Log
 	logger *slog.Logger
+	// replayed is the end of the log at the time of New. Earlier entries are history; see loggerFor.
+	replayed paxos.Instance
 
 	// advancing is the mutex that a goroutine holds while it reads the log. The other mutex, mu,
 	// guards the shared state, and is never held while the log is read.
@@ -92,9 +94,18 @@ type Base struct {
 
 // New returns a journal positioned at base.
 func New(log Log, base Base, logger *slog.Logger) *Journal {
-	j := &Journal{log: log, logger: logger, Snapshots: Snapshots{every: snapshotBytes}}
+	j := &Journal{log: log, logger: logger, replayed: log.Chosen(), Snapshots: Snapshots{every: snapshotBytes}}
 	j.begin(base)
 	return j
+}
+
+// loggerFor returns the logger for messages about the entry at i. The entries that a journal reads again
+// after a restart are not logged: with the current time, they would look like new failovers.
+func (j *Journal) loggerFor(i paxos.Instance) *slog.Logger {
+	if i <= j.replayed {
+		return slog.New(slog.DiscardHandler)
+	}
+	return j.logger
 }
 
 // Listener receives the log's notices in order. A notice is a log value that holds only a message
@@ -295,14 +306,14 @@ func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 	switch j.classifier.apply(i, v) {
 	case void:
 		j.counts.Void++
-		j.logger.Warn("value_void", "instance", i, "kind", v.Kind.String(), "epoch", v.Epoch, "node", v.Node,
+		j.loggerFor(i).Warn("value_void", "instance", i, "kind", v.Kind.String(), "epoch", v.Epoch, "node", v.Node,
 			"newest_epoch", j.classifier.epoch.Number)
 	case epochStart:
 		j.counts.Epochs++
 		j.before = j.executed.Clone()
 		j.epochs = j.epochs.with(i)
 		j.reportSettings(i, true)
-		j.logger.Info("epoch_began", "instance", i, "epoch", v.Epoch, "node", v.Node, "server_uuid", v.ServerUUID.String())
+		j.loggerFor(i).Info("epoch_began", "instance", i, "epoch", v.Epoch, "node", v.Node, "server_uuid", v.ServerUUID.String())
 	case notice:
 		j.counts.Notices++
 		if j.listen != nil {

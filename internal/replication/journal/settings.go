@@ -122,7 +122,7 @@ func (j *Journal) changeSettings(i paxos.Instance, c entry.Change) {
 	now := j.settings.with(i, c)
 	if now == j.settings {
 		j.counts.Void++
-		j.logger.Warn("settings_void", "instance", i, "after", c.After, "newest", uint64(j.settings.At))
+		j.loggerFor(i).Warn("settings_void", "instance", i, "after", c.After, "newest", uint64(j.settings.At))
 		return
 	}
 	j.counts.Settings++
@@ -132,7 +132,7 @@ func (j *Journal) changeSettings(i paxos.Instance, c entry.Change) {
 		j.setFiles(f)
 		j.index.due = true // force a checkpoint: readers start at checkpoints, and earlier checkpoints may lack file coordinates
 	}
-	j.logger.Info("settings_changed", "instance", i, "by", c.By)
+	j.loggerFor(i).Info("settings_changed", "instance", i, "by", c.By)
 }
 
 // currentSettings holds the settings in effect. It is guarded by the journal's mu.

@@ -2,6 +2,8 @@ package journal
 
 import (
 	"fmt"
+	"log/slog"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -79,5 +81,20 @@ func TestUnreadableSettingsStopTheJournal(t *testing.T) {
 	l.Add(&entry.Value{Kind: entry.Settings, Node: 1, Events: []byte(`{"format":2}`)})
 	if err := New(l, Base{}, quiet()).WaitThrough(t.Context(), 1); err == nil {
 		t.Error("a change of a later format was skipped")
+	}
+}
+
+func TestHistoryIsNotLoggedAgain(t *testing.T) {
+	l := memlog.New(t)
+	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
+	addChange(t, l, 0, "log.keep", "1GiB")
+	var out strings.Builder
+	j := New(l, Base{}, slog.New(slog.NewTextHandler(&out, nil)))
+	l.Add(&entry.Value{Kind: entry.Epoch, Epoch: 2, Node: 2})
+	if err := j.WaitThrough(t.Context(), l.Chosen()); err != nil {
+		t.Fatal(err)
+	}
+	if got := out.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "epoch=2") {
+		t.Errorf("the journal has logged:\n%s", got)
 	}
 }
