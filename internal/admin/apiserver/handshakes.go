@@ -1,8 +1,10 @@
 package apiserver
 
 import (
+	"crypto/tls"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -14,16 +16,56 @@ import (
 const (
 	handshakeWarnInterval = time.Minute // minimum interval between warnings about one client
 	handshakeClients      = 64          // maximum number of tracked clients; at this limit, all clients are forgotten
+	handshakeBrowsers     = 1024        // maximum number of tracked connections of browsers, likewise
 )
 
 // handshakeLog receives the error log of net/http. It logs a warning if either side of a TLS
 // handshake refuses the other's certificate. The usual causes are a client of another cluster, and
-// a wrong clock. Everything else, such as a client that disconnects, is logged at debug level.
+// a wrong clock. Everything else, such as a client that disconnects or a browser that does not trust
+// the node's certificate, is logged at debug level.
 type handshakeLog struct {
 	log *slog.Logger
 
 	mu         sync.Mutex
 	lastWarned map[string]time.Time // time of the last warning, by client host
+	browsers   map[string]bool      // the addresses of recent connections of browsers and similar programs
+}
+
+// observe returns a copy of cfg that tells h which connections come from browsers. They offer
+// HTTP/2, which PhxSQL's own clients never do.
+func (h *handshakeLog) observe(cfg *tls.Config) *tls.Config {
+	observed := cfg.Clone()
+	observed.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		h.setBrowser(hello.Conn.RemoteAddr().String(), slices.Contains(hello.SupportedProtos, "h2"))
+		if cfg.GetConfigForClient == nil {
+			return nil, nil
+		}
+		return cfg.GetConfigForClient(hello)
+	}
+	return observed
+}
+
+func (h *handshakeLog) setBrowser(client string, browser bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !browser {
+		delete(h.browsers, client)
+		return
+	}
+	if len(h.browsers) >= handshakeBrowsers || h.browsers == nil {
+		h.browsers = map[string]bool{}
+	}
+	h.browsers[client] = true
+}
+
+// isDistrust reports whether a handshake has failed because a program other than PhxSQL does not
+// trust the node's certificate. PhxSQL's clients never send the alerts "unknown certificate" and
+// "unknown certificate authority".
+func (h *handshakeLog) isDistrust(client, why string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	alert, remote := strings.CutPrefix(why, "remote error: tls: ")
+	return remote && (h.browsers[client] || strings.HasPrefix(alert, "unknown certificate"))
 }
 
 // handshakePrefix begins net/http's message about a failed handshake.
@@ -33,7 +75,8 @@ const handshakePrefix = "http: TLS handshake error from "
 func (h *handshakeLog) Write(b []byte) (int, error) {
 	text := strings.TrimSpace(string(b))
 	client, why, ok := strings.Cut(strings.TrimPrefix(text, handshakePrefix), ": ")
-	if !ok || !strings.HasPrefix(text, handshakePrefix) || !strings.Contains(why, "certificate") || !h.shouldWarn(client, time.Now()) {
+	refused := ok && strings.HasPrefix(text, handshakePrefix) && strings.Contains(why, "certificate")
+	if !refused || h.isDistrust(client, why) || !h.shouldWarn(client, time.Now()) {
 		h.log.Debug("connection failed", telemetry.KeyReason, text)
 		return len(b), nil
 	}

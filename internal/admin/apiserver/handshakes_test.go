@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
@@ -77,6 +78,7 @@ func TestOnlyCertificateErrorsInHandshakesCauseWarnings(t *testing.T) {
 		"http: TLS handshake error from 10.0.0.1:5: remote error: tls: bad certificate":                    "another cluster",
 		"http: TLS handshake error from [::1]:5: tls: failed to verify certificate: x509: ... has expired": "clocks",
 		"http: panic serving 10.0.0.1:5: certificate":                                                      "",
+		"http: TLS handshake error from 10.0.0.1:5: remote error: tls: unknown certificate":                "",
 		"certificate": "",
 	} {
 		var out lockedBuffer
@@ -92,5 +94,27 @@ func TestOnlyCertificateErrorsInHandshakesCauseWarnings(t *testing.T) {
 		if !h.shouldWarn(fmt.Sprintf("10.0.%d.%d:1", i/256, i%256), now) || len(h.lastWarned) > handshakeClients {
 			t.Fatalf("client %d: %d are remembered", i, len(h.lastWarned))
 		}
+	}
+}
+
+func TestBrowserThatDistrustsCertificateCausesNoWarning(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var out lockedBuffer
+	cred := credentials(t, "a", 1)
+	log := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	s := newServer(&fakeNode{}, Options{Logger: log, TLS: func() *tls.Config { return api.ServerTLS(cred) }})
+	done := make(chan error, 1)
+	go func() { done <- s.Serve(t.Context(), l) }()
+	t.Cleanup(func() { <-done })
+
+	if _, err := tls.Dial("tcp", l.Addr().String(), &tls.Config{NextProtos: []string{"h2", "http/1.1"}}); err == nil {
+		t.Fatal("the client trusts the certificate")
+	}
+	testenv.Eventually(t, "the handshake to be logged", func() bool { return strings.Contains(out.String(), "bad certificate") })
+	if strings.Contains(out.String(), "WARN") {
+		t.Error(out.String())
 	}
 }

@@ -160,18 +160,19 @@ func (s *Server) status(ctx context.Context) (api.Status, error) {
 // Serve serves requests until ctx ends, and then gives in-flight requests a short grace period. It
 // closes the listener. If it stops because ctx has ended, it returns nil.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	handshakes := &handshakeLog{log: s.log}
 	hs := &http.Server{
 		Handler:           withBodyTimeout(s.mux, s.bodyTimeout),
 		ReadHeaderTimeout: 10 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    64 << 10,
-		ErrorLog:          log.New(&handshakeLog{log: s.log}, "", 0),
+		ErrorLog:          log.New(handshakes, "", 0),
 		ConnState:         trackRequests,
 		BaseContext:       func(net.Listener) context.Context { return ctx },
 	}
 	l = &limitedListener{Listener: l, held: map[string][]*limitedConn{}}
 	if s.o.TLS != nil {
-		l = tls.NewListener(l, s.o.TLS())
+		l = tls.NewListener(l, handshakes.observe(s.o.TLS()))
 	}
 	stop, recorded := make(chan struct{}), make(chan struct{})
 	go func() {
