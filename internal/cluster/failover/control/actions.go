@@ -373,5 +373,7 @@ func (l *loop) crashed(cause error) {
 	delay := l.o.Server.Crashed()
 	l.server.crashed(cause, delay, time.Now()) // counted from the earlier l.now, the delay would end before the supervisor's
 	l.work.abort()
-	l.log.Warn("mysqld exited unexpectedly", telemetry.KeyExit, reason, telemetry.KeyAttempt, l.server.view.Crashes)
+	if !l.server.view.StartFailed { // a failed start has already been logged
+		l.log.Warn("mysqld exited unexpectedly", telemetry.KeyExit, reason, telemetry.KeyAttempt, l.server.view.Crashes)
+	}
 }

@@ -65,7 +65,7 @@ func (s *server) prepare(k decide.Kind) {
 		s.view.State = decide.EngineInitializing
 	case decide.KindStartEngine:
 		s.run++
-		s.view.State = decide.EngineStarting
+		s.view.State, s.view.StartFailed = decide.EngineStarting, false
 	case decide.KindStopEngine:
 		s.view.State = decide.EngineStopping
 	case decide.KindMakeWritable, decide.KindFence:
@@ -101,11 +101,13 @@ func (s *server) succeeded(k decide.Kind, now time.Time) {
 }
 
 // failed corrects the recorded state of mysqld after a slow action has failed. For example, after a
-// failed shutdown the server counts as running again. A failed start is handled as a crash instead.
+// failed shutdown the server counts as running again. A failed start is also handled as a crash.
 func (s *server) failed(k decide.Kind) {
 	switch k {
 	case decide.KindInitEngine:
 		s.view.State = decide.EngineAbsent
+	case decide.KindStartEngine:
+		s.view.StartFailed = true
 	case decide.KindStopEngine:
 		s.view.State = decide.EngineRunning
 	case decide.KindMakeWritable, decide.KindFence:

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -78,4 +79,26 @@ func TestRestartWaitsForSupervisorDelay(t *testing.T) {
 			t.Errorf("the next start is %v too early", early)
 		}
 	})
+}
+
+// fullDiskServer is a server that cannot be started.
+type fullDiskServer struct{ *fakeEnv }
+
+func (fullDiskServer) Crashed() time.Duration { return time.Minute }
+
+func TestFailedStartIsNotReportedAsExit(t *testing.T) {
+	w := newFakeEnv()
+	l := newLoop(Options{Server: fullDiskServer{w}, Gate: w, Logger: slog.New(slog.DiscardHandler)})
+	reported := func() string {
+		return fmt.Sprint(decide.Decide(decide.View{Member: true, Engine: l.server.at(time.Now())}))
+	}
+	l.failed(decide.KindStartEngine, errors.New("write option file: no space left on device"))
+	if got := reported(); !strings.Contains(got, "cannot be started") || strings.Contains(got, "exited") {
+		t.Errorf("after a failed start: %s", got)
+	}
+	l.server.prepare(decide.KindStartEngine)
+	l.exited(l.server.run, errors.New("signal: killed"))
+	if got := reported(); !strings.Contains(got, "exited unexpectedly") {
+		t.Errorf("after a crash: %s", got)
+	}
 }

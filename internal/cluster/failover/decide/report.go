@@ -42,7 +42,11 @@ func (v *View) problems() []Problem {
 		add("blank", "this node does not belong to a cluster",
 			"if this node was a member, mount its data disk and restart it, or replace it. Only for a new cluster, run 'phxsql init' on one node")
 	}
-	if e.State == EngineCrashed {
+	switch {
+	case e.State == EngineCrashed && e.StartFailed:
+		add("engine_crashed", fmt.Sprintf("the server cannot be started (attempt %d): %s", e.Crashes, e.Reason),
+			"remove the cause; the start is retried automatically")
+	case e.State == EngineCrashed:
 		add("engine_crashed", fmt.Sprintf("the server exited unexpectedly (%d times): %s", e.Crashes, e.Reason),
 			"see the server's error log in the node's directory")
 	}

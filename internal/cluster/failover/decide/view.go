@@ -139,6 +139,8 @@ type Engine struct {
 	Wait    time.Duration
 	Crashes int
 	Reason  string
+	// StartFailed is set if the most recent start has failed. That also counts as a crash.
+	StartFailed bool
 
 	Replica      ReplicaState
 	ReplicaError string
