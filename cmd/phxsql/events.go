@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -99,7 +100,7 @@ func printEvent(w io.Writer, e telemetry.Event, output format) error {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s  %-5s  %s", e.Time.Format("2006-01-02 15:04:05.000"), e.Level, e.Message)
 	for _, a := range e.Attrs {
-		fmt.Fprintf(&b, "  %s=%s", a.Key, a.Value)
+		fmt.Fprintf(&b, "  %s=%s", a.Key, display.ErrorText(a.Value))
 	}
 	_, err := fmt.Fprintln(w, b.String())
 	return err

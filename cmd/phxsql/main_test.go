@@ -590,3 +590,24 @@ func TestParseSettingKeyValuePairs(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusNamesMemberThatChangesItsState(t *testing.T) {
+	st := healthy()
+	st.Members[2].State = api.StateStarting
+	const want = "\nProblems:\n  node3 is not in service: its state is starting\n"
+	if _, out, _ := phxsql(t, "", "status", "--config", node(t, &fakeNode{status: st})); !strings.HasSuffix(out, want) {
+		t.Errorf("got:\n%s", out)
+	}
+}
+
+func TestErrorsDoNotNameGoFunctions(t *testing.T) {
+	for want, args := range map[string][]string{
+		`invalid argument "x" for "--last" flag: expected an integer`: {"why", "--last", "x"},
+		"expected a duration, such as 90s":                            {"top", "--last", "x"},
+		"expected an integer that is not negative":                    {"log", "dump", "--from", "-1"},
+	} {
+		if _, _, errOut := phxsql(t, "", args...); !strings.Contains(errOut, want) {
+			t.Errorf("%v: %s", args, errOut)
+		}
+	}
+}

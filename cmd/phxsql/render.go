@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -181,6 +182,9 @@ func headline(st api.Status) string {
 	if st.Cluster == "" {
 		return self + " does not belong to a cluster yet"
 	}
+	if slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.ID == st.Self && m.State == api.StateRemoved }) {
+		return fmt.Sprintf("cluster %s: %s has been removed, and does not know the state of the cluster", st.Cluster, self)
+	}
 	who := "no master"
 	if master, ok := st.CurrentMaster(); ok {
 		who = "master " + master.DisplayName()
@@ -202,6 +206,9 @@ func row(st api.Status, m api.MemberStatus) []string {
 	cells := []string{
 		strconv.FormatUint(uint64(m.ID), 10), m.DisplayName(), orDash(m.Role), string(m.State), number(m.Epoch), lease(m),
 		number(uint64(m.Log.Chosen)), number(uint64(m.Log.Applied)), lag(m), engineCell(m), orDash(m.RWAddr), orDash(m.ROAddr),
+	}
+	if (st.Partition != nil || m.State == api.StateRemoved) && m.Lease.Holder == 0 && cells[8] == "0" {
+		cells[8] = "unknown" // the unreachable members may have committed more
 	}
 	if !m.Alive || (m.Master && !st.IsMaster(m)) { // the member's last reported status is stale
 		cells[3] = lastContactText(m)
@@ -292,7 +299,7 @@ func renderProblems(w io.Writer, st api.Status) {
 	if isHealthy(st) {
 		return
 	}
-	fmt.Fprintln(w, "\nNot well:")
+	fmt.Fprintln(w, "\nProblems:")
 	for _, p := range st.Problems {
 		if !impliedByPartition(st, p) {
 			renderProblem(w, "cluster", p)
@@ -303,6 +310,9 @@ func renderProblems(w io.Writer, st api.Status) {
 			if !impliedByPartition(st, p) {
 				renderProblem(w, m.DisplayName(), p)
 			}
+		}
+		if len(m.Problems) == 0 && !m.State.Steady() {
+			fmt.Fprintf(w, "  %s is not in service: its state is %s\n", m.DisplayName(), m.State)
 		}
 	}
 }
@@ -318,7 +328,7 @@ func renderProblem(w io.Writer, who string, p api.Problem) {
 	if remedy != "" && p.Hint != "" {
 		remedy += "; "
 	}
-	fmt.Fprintf(w, "  %s: %s: %s\n", who, p.Name, reason)
+	fmt.Fprintf(w, "  %s: %s: %s\n", who, p.Name, display.ErrorText(reason))
 	if remedy += p.Hint; remedy != "" {
 		fmt.Fprintf(w, "    hint: %s\n", remedy)
 	}

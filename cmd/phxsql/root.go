@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -67,7 +68,7 @@ func exitCode(err error) int {
 // printError writes an error as "error: ...", followed by its hint on a separate line.
 func printError(w io.Writer, err error) {
 	reason, remedy := hint.Split(err)
-	fmt.Fprintf(w, "error: %s\n", reason)
+	fmt.Fprintf(w, "error: %s\n", display.ErrorText(reason))
 	if remedy != "" {
 		fmt.Fprintf(w, "hint: %s\n", remedy)
 	}

@@ -57,7 +57,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 			err := a.switchovers.Switchover(ctx, r.To)
 			return api.SwitchoverResult{Took: api.Seconds(time.Since(start))}, err
 		}),
-		apiserver.Handle(api.Promote, a.switchovers.Promote),
+		apiserver.Handle(api.Promote, a.promote),
 		apiserver.Handle(api.Pause, a.settings.Pause),
 		apiserver.Handle(api.SetReadOnly, a.readOnly.SetReadOnly),
 		apiserver.Handle(api.RunAudit, a.checker.Now),

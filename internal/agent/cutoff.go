@@ -84,11 +84,17 @@ func detectCutOff(ms paxos.Members, self paxos.NodeID, leaderless bool, now time
 	} else if w, ok := reports[c.Leader]; ok {
 		c.Since = now.Add(-w.age).UTC()
 	}
+	var silent []string
 	for _, m := range ms.List {
-		if w := reports[m.ID]; w.admin != "" && (c.Leader != 0 || w.age >= aliveTimeout(leaderless)) {
+		switch w := reports[m.ID]; {
+		case w.admin == "":
+		case w.age >= aliveTimeout(leaderless):
+			silent = append(silent, w.admin)
+		case c.Leader != 0: // without a leader, a reachable member knows no more than this node
 			c.AdminAddrs = append(c.AdminAddrs, w.admin)
 		}
 	}
+	c.AdminAddrs = append(c.AdminAddrs, silent...)
 	return c
 }
 

@@ -110,3 +110,49 @@ func TestUnreachableMasterIsNotReportedAsMissing(t *testing.T) {
 		t.Error("the announced problems were modified")
 	}
 }
+
+// A replaced machine that returns must not be advised to recover from the loss of a quorum.
+func TestRemovedNodeReportsOnlyItsRemoval(t *testing.T) {
+	announced := []api.Problem{{Name: "unreachable"}}
+	st := api.Status{Self: 2, Partition: &api.Partition{}, Members: []api.MemberStatus{
+		{ID: 1, State: api.StateUnknown, Problems: announced},
+		{ID: 2, State: api.StateFollower, Problems: []api.Problem{{Name: "wrong_key"}, {Name: "removed"}, {Name: "disk_low"}}},
+	}}
+	if reduceIfRemoved(&st) || st.Partition == nil {
+		t.Fatal("the status of a member was reduced")
+	}
+	st.Members[1].State = api.StateRemoved
+	if !reduceIfRemoved(&st) || st.Partition != nil || len(st.Members[0].Problems) > 0 || announced[0].Name == "" {
+		t.Errorf("the status is %+v", st)
+	}
+	if d := cmp.Diff([]api.Problem{{Name: "removed"}}, st.Members[1].Problems); d != "" {
+		t.Error(d)
+	}
+}
+
+func TestNodeThatCannotReachLeaderRecommendsReachableMember(t *testing.T) {
+	ms := paxos.Members{List: []paxos.Member{{ID: 1, Role: paxos.Voter}, {ID: 2, Role: paxos.Voter}, {ID: 3, Role: paxos.Voter}}}
+	reports := map[paxos.NodeID]peerReport{2: {time.Minute, "db2", 2}, 3: {time.Second, "db3", 2}}
+	if hint := detectCutOff(ms, 1, true, time.Now(), reports).Problem().Hint; !strings.Contains(hint, "--addr db3 ") {
+		t.Error(hint)
+	}
+}
+
+func TestRefusedPromotionNamesMissingQuorum(t *testing.T) {
+	eligible := api.Refused("target_eligible", "", "")
+	for _, c := range []struct {
+		err       error
+		partition *api.Partition
+		want      string
+	}{
+		{eligible, nil, "target_eligible"},
+		{eligible, &api.Partition{}, "no_quorum"},
+		{api.Refused("confirmation_required", "", ""), &api.Partition{}, "no_quorum"},
+		{api.Refused("target_not_voter", "", ""), &api.Partition{}, "target_not_voter"},
+		{eligible, &api.Partition{Leader: 2}, "eligible_member"},
+	} {
+		if got := api.ToError(explainRefusedPromotion(c.err, c.partition)).Name; got != c.want {
+			t.Errorf("%s with %+v: %s, want %s", api.ToError(c.err).Name, c.partition, got, c.want)
+		}
+	}
+}

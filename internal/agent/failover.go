@@ -30,12 +30,15 @@ func newBacklogMonitor(a *Agent) *backlog.Monitor {
 	return backlog.NewMonitor(backlog.Options{State: state, Journal: a.journal.Journal, Log: a.group, Replica: a.db.Replica, Logger: a.log})
 }
 
-// describeOutage tells clients why there is no master, if the leader is applying its backlog. It does not
-// block, and is cheap.
+// describeOutage tells clients why there is no master, if the leader is applying its backlog or this
+// node has been removed. It does not block, and is cheap.
 func (a *Agent) describeOutage() string {
 	s := a.loop.Last()
 	if s == nil {
 		return ""
+	}
+	if s.View.Removed {
+		return removedText
 	}
 	if s.View.Lead.Self {
 		return backlog.Promotion(api.MemberStatus{

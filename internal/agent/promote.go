@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/paxos"
@@ -12,6 +13,28 @@ import (
 // callPromote is the peer call that asks a member to become the master although its data differs or
 // is unverified. It takes an api.PromoteRequest, and returns an api.PromoteResult.
 const callPromote = "promote"
+
+// promote serves api.Promote.
+func (a *Agent) promote(ctx context.Context, req api.PromoteRequest) (api.PromoteResult, error) {
+	res, err := a.switchovers.Promote(ctx, req)
+	if err != nil {
+		err = explainRefusedPromotion(err, cutOff(a, a.group.Leader().Members, time.Now()))
+	}
+	return res, err
+}
+
+// explainRefusedPromotion replaces a refusal that concerns the member's data, if the real obstacle is a
+// partition. The partition is nil if there is none.
+func explainRefusedPromotion(err error, partition *api.Partition) error {
+	switch name := api.ToError(err).Name; {
+	case partition == nil || (name != "target_eligible" && name != "confirmation_required"):
+		return err
+	case partition.Leader != 0:
+		return api.Refused("eligible_member", fmt.Sprintf("the other members follow member %d, which this node cannot reach", partition.Leader),
+			partition.Problem().Hint)
+	}
+	return api.Unavailable("no_quorum", "no member can become the master without a quorum, and this node cannot reach one", partition.Problem().Hint)
+}
 
 // Promote forces the promotion of a member. It can be called on any member.
 func (s *switchovers) Promote(ctx context.Context, req api.PromoteRequest) (res api.PromoteResult, err error) {

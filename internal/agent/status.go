@@ -171,7 +171,11 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 		st.Members = append(st.Members, ms)
 	}
 	slices.SortFunc(st.Members, func(x, y api.MemberStatus) int { return cmp.Compare(x.ID, y.ID) })
+	if reduceIfRemoved(&st) {
+		return st, nil
+	}
 	clarifyNoLeader(st.Members)
+	backlog.CorrectLeaderless(st.Members)
 	if !master && replicator.ImportState(a.journal.Journal) == decide.ImportNone {
 		if st.Partition == nil && belongs {
 			st.Outage = outageOf(a, st.Members, now)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -84,6 +85,7 @@ func ToError(err error) *Error {
 		"internal", OneLine(err.Error()), hint.Of(err)}}
 }
 
-// OneLine replaces the line breaks in an error text with semicolons. errors.Join puts each error on
-// its own line, which would look like several messages when printed.
-func OneLine(text string) string { return strings.ReplaceAll(text, "\n", "; ") }
+// OneLine prepares an error text for an operator; see display.ErrorText. It also replaces line breaks
+// with semicolons. errors.Join puts each error on its own line, which would look like several
+// messages when printed.
+func OneLine(text string) string { return strings.ReplaceAll(display.ErrorText(text), "\n", "; ") }

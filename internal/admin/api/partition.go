@@ -24,7 +24,7 @@ type Partition struct {
 	Reachable   []paxos.NodeID `json:"hears"`
 	OtherVoters int            `json:"other_voters"`
 	// AdminAddrs lists the known admin addresses of other members, which may have a more current
-	// view of the cluster.
+	// view of the cluster. Those that this node can reach come first.
 	AdminAddrs []string `json:"ask"`
 }
 
@@ -38,14 +38,14 @@ func (c *Partition) Problem() Problem {
 	if len(c.AdminAddrs) > 0 {
 		others = strings.Join(c.AdminAddrs, ",")
 	}
-	ask := "query another member: add --addr " + others + " to the command. "
 	if c.Leader != 0 {
+		reachable, _, _ := strings.Cut(others, ",")
 		return Problem{
 			"cut_off",
 			fmt.Sprintf("this node has had no contact with member %d %s, although the others follow it: "+
 				"clients of its read-write port are refused, and its data is becoming stale",
 				c.Leader, since),
-			ask + "Repair the network between the two machines",
+			"query another member: add --addr " + reachable + " to the command. Repair the network between the two machines",
 		}
 	}
 	heard := "none"
@@ -57,6 +57,7 @@ func (c *Partition) Problem() Problem {
 		fmt.Sprintf("this node reaches %s of the %d other voters, and has had no quorum %s: "+
 			"clients of its read-write port are refused, its data is becoming stale, and the others may have a master",
 			heard, c.OtherVoters, since),
-		ask + "If none responds, start them or repair the network; only if a majority is permanently lost, see 'phxsql recover --help'",
+		"on a machine that can reach them, query the other members: add --addr " + others + " to the command. " +
+			"If none responds, start them or repair the network; only if a majority is permanently lost, see 'phxsql recover --help'",
 	}
 }

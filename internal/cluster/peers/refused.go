@@ -76,7 +76,7 @@ func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
 		if s.ID != id || s.Connected || s.LastError == "" {
 			continue
 		}
-		problem.Reason += ": " + s.LastError
+		problem.Reason += ": " + api.OneLine(s.LastError)
 		if hint, ok := refusalHints[s.Reason]; ok {
 			problem.Name, problem.Hint = s.Reason, hint
 		}
@@ -110,9 +110,9 @@ func (p *Peers) Loss(old paxos.NodeID) (events.Cause, string) {
 		case s.Connected:
 			return events.CauseSilent, "it is still connected, but has not renewed its lease: it or its disk is hung, or it has just been partitioned"
 		case strings.Contains(s.LastError, "connection refused"):
-			return events.CauseNotRunning, "its port no longer accepts connections: " + s.LastError
+			return events.CauseNotRunning, "its port no longer accepts connections: " + api.OneLine(s.LastError)
 		case s.LastError != "":
-			return events.CauseUnreachable, s.LastError
+			return events.CauseUnreachable, api.OneLine(s.LastError)
 		}
 	}
 	return events.CauseSilent, "it stopped responding"

@@ -13,12 +13,32 @@ const fetchingGap = 1000
 // member reports is too low, because it omits the entries that have not been fetched yet. The time
 // to apply the backlog is unknown until those entries arrive.
 func AddUnfetched(m *api.MemberStatus, master api.MemberStatus) {
-	if m.Engine.GTIDExecuted == "" || master.Log.Chosen < m.Log.Chosen+fetchingGap {
-		return
+	if master.Log.Chosen >= m.Log.Chosen+fetchingGap {
+		addMissing(m, master)
 	}
-	missing, masterErr := gtid.ParseSet(master.Engine.GTIDExecuted)
+}
+
+// CorrectLeaderless corrects the lag of the members that know of no leader. Such a member receives
+// no log entries, so it does not know of the transactions that the others have committed since.
+func CorrectLeaderless(members []api.MemberStatus) {
+	for i := range members {
+		m := &members[i]
+		if !m.Alive || m.Lease.Holder != 0 {
+			continue
+		}
+		for _, other := range members {
+			if other.Alive && other.Log.Chosen > m.Log.Chosen {
+				addMissing(m, other)
+			}
+		}
+	}
+}
+
+// addMissing raises the lag of m to the number of transactions that only the other member has executed.
+func addMissing(m *api.MemberStatus, other api.MemberStatus) {
+	missing, otherErr := gtid.ParseSet(other.Engine.GTIDExecuted)
 	executed, err := gtid.ParseSet(m.Engine.GTIDExecuted)
-	if masterErr != nil || err != nil {
+	if m.Engine.GTIDExecuted == "" || otherErr != nil || err != nil {
 		return
 	}
 	missing.Subtract(executed)

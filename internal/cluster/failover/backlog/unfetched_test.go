@@ -18,3 +18,17 @@ func TestLagIncludesUnfetchedLogEntries(t *testing.T) {
 		}
 	}
 }
+
+func TestMemberWithoutLeaderLagsBehindOthers(t *testing.T) {
+	const uuid = "11111111-1111-1111-1111-111111111111"
+	member := func(leader paxos.NodeID, chosen paxos.Instance, executed string) api.MemberStatus {
+		return api.MemberStatus{Alive: true, Lease: api.Lease{Holder: leader}, Log: api.Log{Chosen: chosen}, Engine: api.Engine{GTIDExecuted: executed}}
+	}
+	members := []api.MemberStatus{member(1, 100, uuid+":1-100"), member(1, 99, uuid+":1-99"), member(0, 20, uuid+":1-20"), member(0, 20, "")}
+	CorrectLeaderless(members)
+	for i, want := range []uint64{0, 0, 80, 0} {
+		if got := members[i].LagTransactions; got != want {
+			t.Errorf("member %d lags by %d transactions, want %d", i+1, got, want)
+		}
+	}
+}

@@ -275,7 +275,7 @@ func (s *Service) changeMembers(ctx context.Context, edit func(paxos.Members) ([
 	if err != nil {
 		return api.MembersResult{}, err
 	}
-	s.o.Logger.Info("membership change requested", telemetry.KeyMembers, string(want.Encode()))
+	s.o.Logger.Info("membership change requested", telemetry.KeyMembers, describeMembers(want))
 	for {
 		changed := s.o.Group.Changed()
 		now := s.o.Group.Leader().Members

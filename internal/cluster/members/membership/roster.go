@@ -205,9 +205,9 @@ func (r *Roster) Follow(ctx context.Context) {
 	known := string(r.o.Group.Leader().Members.Encode())
 	for {
 		changed := r.o.Group.Changed()
-		if now := string(r.o.Group.Leader().Members.Encode()); now != known {
-			known = now
-			r.o.Logger.Info("membership changed", telemetry.KeyMembers, now)
+		if members := r.o.Group.Leader().Members; string(members.Encode()) != known {
+			known = string(members.Encode())
+			r.o.Logger.Info("membership changed", telemetry.KeyMembers, describeMembers(members))
 			r.Connect()
 		}
 		select {
