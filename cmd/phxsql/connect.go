@@ -20,6 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
@@ -138,7 +139,7 @@ func (t *target) open() (*api.Client, error) {
 	addrs := t.addrs
 	if len(addrs) == 0 {
 		for i := range cs {
-			addrs = append(addrs, dialable(cs[i].Listen.Admin))
+			addrs = append(addrs, adminAddr(&cs[i]))
 		}
 	}
 	cred, err := cs[0].CommandCredentials()
@@ -150,7 +151,7 @@ func (t *target) open() (*api.Client, error) {
 		// Connect to each node with the credentials from its own configuration. The credentials of
 		// cs[0] may not be accepted, because that node may have left the cluster.
 		if cred, err := cs[i].CommandCredentials(); err == nil {
-			own[dialable(cs[i].Listen.Admin)] = api.ClientTLS(cred)
+			own[adminAddr(&cs[i])] = api.ClientTLS(cred)
 		}
 	}
 	c := api.NewClientWithOverrides(addrs, api.ClientTLS(cred), own)
@@ -259,4 +260,10 @@ func dialable(listen string) string {
 		}
 	}
 	return net.JoinHostPort(host, port)
+}
+
+// adminAddr returns the address of the local node's admin port. If the node listens on a name, its
+// remembered address is used, so that commands work while the name server is down.
+func adminAddr(c *config.Config) string {
+	return dialable(resolver.SavedLocal(c.Node.DataDir, c.Listen.Admin))
 }

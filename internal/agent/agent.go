@@ -38,6 +38,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
@@ -101,6 +102,7 @@ type Agent struct {
 	group     *host.Group
 	bases     rebuild.BaseStore
 	retention *retention.Retention
+	resolver  *resolver.Resolver
 	transport *transport.Transport
 	peers     *peers.Peers
 	addresses *peers.AddressCheck

@@ -32,6 +32,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
@@ -45,7 +46,8 @@ import (
 // build creates all components in dependency order. No component runs until Agent.start is called,
 // so a callback may refer to a component that is built later.
 func (a *Agent) build(ctx context.Context) error {
-	if err := a.listeners.open(&a.cfg); err != nil {
+	a.resolver = resolver.New(resolver.Options{Dir: a.cfg.Node.DataDir, Logger: a.component("resolver")})
+	if err := a.listeners.open(ctx, &a.cfg, a.resolver); err != nil {
 		return err
 	}
 	if err := a.claimDirectory(); err != nil {
@@ -145,7 +147,7 @@ func (a *Agent) buildLog() (base journal.Base, err error) {
 	}
 	a.transport, err = transport.New(transport.Options{
 		Node: a.cfg.Node.ID, Listener: a.listeners.peer, Self: func() transport.Hello { return a.roster.Hello() },
-		Credentials: a.creds, Logger: a.component("transport"),
+		Credentials: a.creds, Resolver: a.resolver, Logger: a.component("transport"),
 		Accepted: func(id paxos.NodeID) { a.host.Reconnected(id) },
 		Locate:   func(id paxos.NodeID) string { return a.peers.Locate(id) },
 		Admit: func(h transport.Hello) error { // checks the peer's membership, then its key
@@ -194,7 +196,7 @@ func (a *Agent) buildPeers() error {
 	})
 	a.peers = peers.New(peers.Options{
 		Self: a.cfg.Node.ID, Boot: a.boot, Transport: a.transport, Group: a.group, Known: a.roster.Known, Cluster: a.roster.Cluster,
-		Describe: a.announcement, Serves: a.serves, Changed: func() { go a.loop.Wake() }, Logger: a.log,
+		Resolver: a.resolver, Describe: a.announcement, Serves: a.serves, Changed: func() { go a.loop.Wake() }, Logger: a.log,
 	})
 	a.addresses = peers.NewAddressCheck(a.peers)
 	return a.checkMembership()
@@ -227,7 +229,7 @@ func (a *Agent) checkMembership() error {
 // buildProxy builds the proxy, and returns the gate with which the control loop admits or blocks
 // the proxy's clients.
 func (a *Agent) buildProxy() (*gates, error) {
-	a.frontend.attach(a.db.Server, a.peers, a.transport, a.keys)
+	a.frontend.attach(a.db.Server, a.peers, a.keys)
 	g := &gates{busy: busySessions(a.db.Server), addr: a.peers.RWAddr, importSource: a.journal.importSourceAddr,
 		lease: a.group.LeaseValid, term: func() paxos.Ballot { return a.group.Leader().Term }, serves: a.frontend.writeCACertificate}
 	po := proxy.Options{

@@ -58,17 +58,9 @@ func (d *frontend) problems() []api.Problem {
 }
 
 // mayBeMember reports whether a client's IP address could belong to another member of the cluster.
+// It performs no lookup.
 func (d *frontend) mayBeMember(a netip.Addr) bool {
-	if a.IsLoopback() {
-		return true
-	}
-	for _, p := range d.transport.Status().Peers {
-		host, _, _ := net.SplitHostPort(p.Addr)
-		if ip, err := netip.ParseAddr(host); err != nil || ip.Unmap() == a {
-			return true // a host name could resolve to any address
-		}
-	}
-	return false
+	return a.IsLoopback() || d.peers.HasIP(a)
 }
 
 // checkAccounts refuses to enable proxy.client_addresses if that would lock out existing accounts.

@@ -19,7 +19,6 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/clients/passwords"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/clientaddr"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -34,13 +33,12 @@ import (
 // frontend holds what the client ports need in addition to the proxy: certificates, the password
 // cache, and the mechanism that passes client addresses to mysqld.
 type frontend struct {
-	cfg       *config.Config
-	secret    *identity.Secret
-	log       *slog.Logger
-	peers     *peers.Peers
-	db        *mysqld.Server
-	transport *transport.Transport
-	keys      *membership.Keys
+	cfg    *config.Config
+	secret *identity.Secret
+	log    *slog.Logger
+	peers  *peers.Peers
+	db     *mysqld.Server
+	keys   *membership.Keys
 
 	ports         *pki.Ports        // nil if TLS is passed through to mysqld
 	options       map[string]string // mysqld's options
@@ -76,10 +74,9 @@ func (d *frontend) noteDeprecations(witness bool) {
 }
 
 // attach gives the frontend the components that do not exist yet when open is called.
-func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, t *transport.Transport, k *membership.Keys) {
+func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, k *membership.Keys) {
 	d.db = db
 	d.peers = p
-	d.transport = t
 	d.keys = k
 	d.connLog = connlog.New(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
 		id, _ := d.peers.MemberAt(addr)
@@ -94,6 +91,7 @@ func (d *frontend) configureProxy(o *proxy.Options) {
 	o.NeedsTLS = d.needsTLS
 	o.Passwords = d.passwords.Cache()
 	o.Member = d.mayBeMember
+	o.Locate = d.peers.ClientAddrs
 	o.OnConnection = d.connLog.Enqueue
 	o.Peer = d.peer
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)

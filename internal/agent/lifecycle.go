@@ -81,6 +81,7 @@ func (a *Agent) start() {
 
 	// Connect to the other nodes. This is safe because build has already registered the handlers of
 	// all peer calls.
+	t.startDetached(a.resolver.Run)
 	a.roster.Connect()
 	if err := a.transport.Start(inbound{a.host, a.peers}); err != nil {
 		t.cancel(err)

@@ -1,19 +1,21 @@
 package agent
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 )
 
 // listeners are the ports of a node. The splitting port is nil unless it is configured.
 type listeners struct{ rw, ro, split, peer, admin net.Listener }
 
 // open opens all ports. The caller must call close even if open fails.
-func (l *listeners) open(c *config.Config) (err error) {
+func (l *listeners) open(ctx context.Context, c *config.Config, names *resolver.Resolver) (err error) {
 	for _, port := range []struct {
 		listener *net.Listener
 		addr     string
@@ -21,8 +23,9 @@ func (l *listeners) open(c *config.Config) (err error) {
 		if port.listener == &l.split && port.addr == "" {
 			continue
 		}
-		if *port.listener, err = net.Listen("tcp", port.addr); err != nil {
-			if why, next := config.PortFault(port.addr); why != "" {
+		addr := names.Local(ctx, port.addr)
+		if *port.listener, err = net.Listen("tcp", addr); err != nil {
+			if why, next := config.PortFault(addr); why != "" {
 				return hint.Add(errors.New(why), next)
 			}
 			return fmt.Errorf("listen: %w", err)

@@ -98,7 +98,9 @@ func (a *Agent) member() api.MemberStatus {
 	m.Problems, m.Notices = append(m.Problems, a.frontend.problems()...), a.frontend.notices
 	problems, notices := a.virtualIP.Problems()
 	m.Problems, m.Notices = append(m.Problems, problems...), slices.Concat(m.Notices, notices, a.preference.Notices(), a.forwarder.Notices())
-	m.Problems = append(m.Problems, a.addresses.Problems()...)
+	problems, notices = a.peers.LookupProblems()
+	m.Problems = slices.Concat(m.Problems, problems, a.addresses.Problems())
+	m.Notices = append(m.Notices, notices...)
 	m.Problems = append(m.Problems, a.settings.Problems(s.Serves())...)
 	problems, notices = a.settings.ForeignKeyRisks()
 	m.Problems = append(m.Problems, problems...)

@@ -66,7 +66,7 @@ func (a *Agent) checkVirtualIP(ctx context.Context, set map[string]string) error
 		return nil //nolint:nilerr // the key is not being set, or the validation of its value reports the error
 	}
 	st, _ := a.Status(ctx) // never fails
-	return virtualip.CheckUnused(ip, st.Members)
+	return virtualip.CheckUnused(ip, st.Members, a.resolver)
 }
 
 // holdsVirtualIP reports whether this node has the virtual IP address.

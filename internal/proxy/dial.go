@@ -23,7 +23,13 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 	if r.Kind == RouteLocal {
 		return pt.proxy.dialServer(ctx, d, from)
 	}
-	c, err := socket.DialFirst(ctx, &d, strings.Split(r.Addr, ",")...)
+	var c net.Conn
+	var err error
+	if r.Kind == RouteExternal {
+		c, err = socket.DialFirst(ctx, &d, strings.Split(r.Addr, ",")...)
+	} else {
+		c, err = pt.proxy.dialMember(ctx, &d, r.Addr)
+	}
 	switch {
 	case err != nil && pt.rw:
 		return nil, fmt.Errorf("connect to the master: %w", err)
@@ -31,6 +37,18 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 		return nil, fmt.Errorf("connect to a member: %w", err)
 	}
 	return pt.proxy.watch(c), nil
+}
+
+// dialMember connects to the client port that a member advertises as addr, without a name lookup.
+func (p *Proxy) dialMember(ctx context.Context, d *net.Dialer, addr string) (net.Conn, error) {
+	if p.opt.Locate == nil {
+		return socket.DialFirst(ctx, d, addr)
+	}
+	addrs, err := p.opt.Locate(addr)
+	if err != nil {
+		return nil, err
+	}
+	return socket.DialFirst(ctx, d, addrs...)
 }
 
 // dialServer connects to the local server. It returns errServerFull if the limit

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -84,7 +83,7 @@ func (d *dispatcher) linkTo(f Follower, o *state.Offload, generation uint64) (l 
 func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
 	s, p := d.s, d.s.port.proxy
 	dialer := net.Dialer{Timeout: followerTimeout, KeepAliveConfig: keepAlive}
-	conn, err := socket.DialFirst(context.Background(), &dialer, f.Addr)
+	conn, err := p.dialMember(context.Background(), &dialer, f.Addr)
 	if err != nil {
 		return nil, err
 	}

@@ -124,6 +124,9 @@ type Options struct {
 	ShownTables RowEditor
 	// SetGlobals, if set, handles an administrator's SET GLOBAL in place of the local server.
 	SetGlobals SetGlobals
+	// Locate returns the IP addresses and port to dial for a member's advertised address. It must
+	// not block. If it is nil, the advertised address is dialed.
+	Locate func(addr string) ([]string, error)
 	// SigningKeyFor and VerificationKeysOf supply the keys that authenticate forwarded connections.
 	// SigningKeyFor returns the key that this node uses when it forwards to the member at addr.
 	// VerificationKeysOf returns the keys that this node accepts from the given member. The keys

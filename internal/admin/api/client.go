@@ -75,6 +75,23 @@ func newHTTP(t *tls.Config) *http.Client {
 	}}
 }
 
+// DialFunc opens a connection, like net.Dialer.DialContext.
+type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
+
+// withTimeout limits each connection attempt to dialTimeout.
+func (dial DialFunc) withTimeout(ctx context.Context, network, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	return dial(ctx, network, addr)
+}
+
+// NewNodeClient is like NewClient, for a node's calls to other nodes. It connects with dial.
+func NewNodeClient(addrs []string, t *tls.Config, dial DialFunc) *Client {
+	c := NewClient(addrs, t)
+	c.http.Transport.(*http.Transport).DialContext = dial.withTimeout
+	return c
+}
+
 // AddFallbacks adds addresses that are tried if the earlier ones are unreachable.
 func (c *Client) AddFallbacks(addrs ...string) {
 	for _, a := range addrs {

@@ -32,14 +32,17 @@ type buffered struct {
 func (b *buffered) Read(p []byte) (int, error) { return b.r.Read(p) }
 
 // DialClone connects to another member's mysqld through that member's admin port.
-func DialClone(ctx context.Context, addr string, t *tls.Config) (net.Conn, error) {
-	d := tls.Dialer{NetDialer: &net.Dialer{Timeout: dialTimeout}, Config: t}
-	c, err := d.DialContext(ctx, "tcp", addr)
+func DialClone(ctx context.Context, addr string, t *tls.Config, dial DialFunc) (net.Conn, error) {
+	raw, err := dial.withTimeout(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the donor: %w", err)
 	}
+	c := tls.Client(raw, t)
 	_ = c.SetDeadline(time.Now().Add(statusTimeout))
 	req, err := http.NewRequestWithContext(ctx, OpenClone.Method, "http://"+addr+OpenClone.Path, http.NoBody)
+	if err == nil {
+		err = c.HandshakeContext(ctx)
+	}
 	if err == nil {
 		req.Header.Set("Connection", "Upgrade")
 		req.Header.Set("Upgrade", CloneProtocol)

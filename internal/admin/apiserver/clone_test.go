@@ -13,7 +13,7 @@ import (
 // A clone stream passes through the admin port, and only cluster members can open one.
 func TestCloneStreamPassesThroughAdminPort(t *testing.T) {
 	addr := serve(t, &fakeNode{}, Options{})
-	c, err := api.DialClone(t.Context(), addr, api.ClientTLS(credentials(t, "a", 7)))
+	c, err := api.DialClone(t.Context(), addr, api.ClientTLS(credentials(t, "a", 7)), new(net.Dialer).DialContext)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,10 +35,10 @@ func TestCloneStreamPassesThroughAdminPort(t *testing.T) {
 	bare := api.ClientTLS(credentials(t, "a", 7))
 	bare.GetClientCertificate = nil
 	var refused *api.Error
-	if _, err := api.DialClone(t.Context(), addr, bare); !errors.As(err, &refused) || refused.Name != "unauthenticated" {
+	if _, err := api.DialClone(t.Context(), addr, bare, new(net.Dialer).DialContext); !errors.As(err, &refused) || refused.Name != "unauthenticated" {
 		t.Errorf("without a certificate: %v", err)
 	}
-	if _, err := api.DialClone(t.Context(), addr, api.ClientTLS(credentials(t, "b", 7))); err == nil {
+	if _, err := api.DialClone(t.Context(), addr, api.ClientTLS(credentials(t, "b", 7)), new(net.Dialer).DialContext); err == nil {
 		t.Error("a node of another cluster was accepted")
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/pki"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
@@ -141,7 +142,7 @@ func SecretFault(path string) (why, hint string) {
 func (c *Config) checkPorts() Faults {
 	var fs Faults
 	for _, a := range c.Listen.named("listen.") {
-		if why, hint := PortFault(a.addr); why != "" {
+		if why, hint := PortFault(resolver.SavedLocal(c.Node.DataDir, a.addr)); why != "" {
 			fs = append(fs, Fault{a.key, why, hint})
 		}
 	}

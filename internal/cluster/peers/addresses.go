@@ -1,17 +1,22 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"net"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -37,48 +42,81 @@ func (p *Peers) Locate(id paxos.NodeID) string {
 	return ""
 }
 
-// RWAddr returns the address at which this node reaches a member's read-write port.
+// RWAddr returns the advertised address of a member's read-write port; see ClientAddrs.
 func (p *Peers) RWAddr(id paxos.NodeID) (string, bool) {
 	a, _, ok := p.Get(id, time.Now())
-	return p.Reachable(id, a.Member.RWAddr), ok && a.Member.RWAddr != ""
+	return a.Member.RWAddr, ok && a.Member.RWAddr != ""
 }
 
 // MemberAt finds the node that has a read-write or read-only port at addr, which can be this node. It
 // returns the node's ID and last announcement, which the caller must not modify. The announcement is
 // nil if there is no such node.
 func (p *Peers) MemberAt(addr string) (paxos.NodeID, *Announcement) {
-	hasPort := func(id paxos.NodeID, a *Announcement) bool {
-		return slices.ContainsFunc([]string{a.Member.RWAddr, a.Member.ROAddr}, func(port string) bool {
-			return port != "" && (port == addr || p.Reachable(id, port) == addr)
-		})
+	if s, a := p.peerAt(addr); a != nil {
+		return s.ID, a
 	}
-	for _, s := range p.o.Transport.Status().Peers {
-		if a, _, ok := p.Get(s.ID, time.Now()); ok && hasPort(s.ID, &a) {
-			return s.ID, &a
-		}
-	}
-	if a := p.own.Load(); a != nil && hasPort(p.o.Self, a) {
+	if a := p.own.Load(); a != nil && a.hasPort(addr) {
 		return p.o.Self, a
 	}
 	return 0, nil
 }
 
-// Reachable returns the address to dial for an address that a member advertises. Normally that is
-// addr itself. However, the peer connection may have reached the member by IP address instead of by
-// host name. That IP address then replaces the host name: for example, db2:3306 becomes
-// 192.0.2.2:3306.
-func (p *Peers) Reachable(id paxos.NodeID, addr string) string {
-	if s := p.link(id); s.Indirect && sameHost(addr, s.Addr) {
-		_, port, _ := net.SplitHostPort(addr)
-		addr = net.JoinHostPort(s.IP, port)
-	}
-	return addr
+func (a *Announcement) hasPort(addr string) bool {
+	return addr != "" && (addr == a.Member.RWAddr || addr == a.Member.ROAddr)
 }
 
-func sameHost(a, b string) bool {
-	x, _, _ := net.SplitHostPort(a)
-	y, _, _ := net.SplitHostPort(b)
-	return x == y
+// peerAt finds another node that has a client port at addr. While a machine replaces a member under
+// the same name, two nodes have it, and the one with the later announcement is the running one.
+func (p *Peers) peerAt(addr string) (link transport.PeerStatus, found *Announcement) {
+	now, youngest := time.Now(), time.Duration(math.MaxInt64)
+	for _, s := range p.o.Transport.Status().Peers {
+		if a, age, ok := p.Get(s.ID, now); ok && age < youngest && a.hasPort(addr) {
+			link, found = s, new(a)
+			youngest = age
+		}
+	}
+	return link, found
+}
+
+// ClientAddrs returns the IP addresses and port to dial for a client port that a member advertises.
+// It never waits for a lookup. The host name of the member's peer address stands only for the IP
+// address at which the transport has authenticated the member, whatever the name server says. The
+// transport cannot vouch for another name, so that name stands for the name server's last answer.
+func (p *Peers) ClientAddrs(addr string) ([]string, error) {
+	host, port, err := net.SplitHostPort(addr)
+	if _, notIP := netip.ParseAddr(host); err != nil || notIP == nil {
+		return []string{addr}, nil
+	}
+	switch s, a := p.peerAt(addr); {
+	case a == nil:
+		return nil, fmt.Errorf("%s is not the address of another member", addr)
+	case host != hostOf(s.Addr):
+		ips, err := p.o.Resolver.Known(host)
+		return resolver.WithPort(ips, port), err
+	case s.IP == "":
+		return nil, fmt.Errorf("this node has not reached member %d at %s: %s", s.ID, s.Addr, cmp.Or(s.LastError, "it is connecting"))
+	default:
+		return []string{net.JoinHostPort(s.IP, port)}, nil
+	}
+}
+
+// HasIP reports whether another node is known to use an IP address. It performs no lookup.
+func (p *Peers) HasIP(ip netip.Addr) bool {
+	text := ip.String()
+	return slices.ContainsFunc(p.o.Transport.Status().Peers, func(s transport.PeerStatus) bool {
+		return s.IP == text || s.AcceptedIP == text || hostOf(s.Addr) == text
+	})
+}
+
+// DialAdmin connects to a node's admin port without waiting for the lookup of a known name. The
+// caller must authenticate the node.
+func (p *Peers) DialAdmin(ctx context.Context, network, addr string) (net.Conn, error) {
+	return p.o.Resolver.DialContext(ctx, network, addr)
+}
+
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr)
+	return host
 }
 
 const (
@@ -93,7 +131,7 @@ const (
 // It is safe for concurrent use.
 type AddressCheck struct {
 	peers    *Peers
-	dial     func(ctx context.Context, network, addr string) (net.Conn, error)
+	dial     func(ctx context.Context, addrs ...string) (net.Conn, error)
 	verified map[paxos.NodeID]string // each member's boot ID when its read-write port last responded; used only by Run
 
 	mu     sync.Mutex
@@ -107,14 +145,18 @@ type addressFailure struct {
 
 // NewAddressCheck returns an AddressCheck. Call Run to start it.
 func NewAddressCheck(p *Peers) *AddressCheck {
-	return &AddressCheck{peers: p, dial: (&net.Dialer{Timeout: addressDialLimit}).DialContext, verified: map[paxos.NodeID]string{}}
+	dial := func(ctx context.Context, addrs ...string) (net.Conn, error) {
+		return socket.DialFirst(ctx, &net.Dialer{Timeout: addressDialLimit}, addrs...)
+	}
+	return &AddressCheck{peers: p, dial: dial, verified: map[paxos.NodeID]string{}}
 }
 
-// Run checks the addresses until ctx ends.
+// Run checks the addresses, and looks their names up again, until ctx ends.
 func (c *AddressCheck) Run(ctx context.Context) {
 	for range retry.Every(ctx, addressCheckEvery) {
 		failed := map[paxos.NodeID]addressFailure{}
 		for _, s := range c.peers.o.Transport.Status().Peers {
+			c.peers.refreshNames(s)
 			if reason := c.check(ctx, s); reason != "" {
 				f, known := c.failed[s.ID]
 				f.reason = reason
@@ -137,15 +179,20 @@ func (c *AddressCheck) Run(ctx context.Context) {
 func (c *AddressCheck) check(ctx context.Context, s transport.PeerStatus) string {
 	a, alive := c.peers.Alive(s.ID)
 	rw := a.Member.RWAddr
+	host, port, _ := net.SplitHostPort(rw)
 	switch {
 	case !alive || s.Addr == "":
 		return ""
 	case !s.Connected:
 		return fmt.Sprintf("peer address %s: %s", s.Addr, s.LastError)
-	case c.verified[s.ID] == a.Boot || (!s.Indirect && sameHost(rw, s.Addr)):
+	case c.verified[s.ID] == a.Boot || (!s.Indirect && host == hostOf(s.Addr)):
 		return ""
 	}
-	conn, err := c.dial(ctx, "tcp", rw)
+	answer := c.peers.o.Resolver.Answer(host)
+	if len(answer) == 0 || c.peers.o.Resolver.Failure(host).Err != nil {
+		return "" // see LookupProblems
+	}
+	conn, err := c.dial(ctx, resolver.WithPort(answer, port)...)
 	if err != nil {
 		return fmt.Sprintf("read-write address %s: %v", rw, err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -24,26 +26,36 @@ func (l oneLink) Status() transport.Status {
 	return transport.Status{Peers: []transport.PeerStatus{l.status}}
 }
 
-func TestUnreachableAdvertisedAddressesAreReported(t *testing.T) {
-	direct := transport.PeerStatus{ID: 2, Addr: "db2:3308", Connected: true, IP: "192.0.2.2"}
-	indirect := direct
-	indirect.Indirect = true
+// lookUpTestName knows the names db2, good and bad, and has the wrong address for the name moved.
+func lookUpTestName(_ context.Context, host string) ([]netip.Addr, error) {
+	ip, err := netip.ParseAddr(map[string]string{"db2": "192.0.2.2", "good": "192.0.2.10", "bad": "192.0.2.66", "moved": "192.0.2.66"}[host])
+	return []netip.Addr{ip}, err
+}
+
+func TestAdvertisedAddressesAreRoutedAndReported(t *testing.T) {
+	link := func(host, ip string, indirect bool) transport.PeerStatus {
+		return transport.PeerStatus{ID: 2, Addr: host + ":3308", Accepted: true, Connected: ip != "", IP: ip, Indirect: indirect}
+	}
+	direct := link("db2", "192.0.2.2", false)
 	for name, c := range map[string]struct {
-		link               transport.PeerStatus
-		rw, route, problem string
+		link                       transport.PeerStatus
+		rw, route, problem, lookup string
 	}{
-		"the same host":         {direct, "db2:3306", "db2:3306", ""},
-		"another host":          {direct, "good:3306", "good:3306", ""},
-		"an unreachable host":   {direct, "bad:3306", "bad:3306", "read-write address bad:3306"},
-		"an unresolved name":    {indirect, "db2:3306", "192.0.2.2:3306", "read-write address db2:3306"},
-		"an unreachable member": {transport.PeerStatus{ID: 2, Addr: "db2:3308", Accepted: true}, "db2:3306", "db2:3306", "peer address db2:3308"},
+		"the same host":         {direct, "db2:3306", "192.0.2.2:3306", "", ""},
+		"another host":          {direct, "good:3306", "192.0.2.10:3306", "", ""},
+		"an unreachable host":   {direct, "bad:3306", "192.0.2.66:3306", "read-write address bad:3306", ""},
+		"an unknown host":       {direct, "gone:3306", "", "", "problem name_unresolved"},
+		"a wrong answer":        {link("moved", "192.0.2.2", true), "moved:3306", "192.0.2.2:3306", "read-write address moved:3306", ""},
+		"a remembered address":  {link("gone", "192.0.2.2", true), "gone:3306", "192.0.2.2:3306", "", "notice name_lookup_failing"},
+		"an unreachable member": {link("db2", "", false), "db2:3306", "", "peer address db2:3308", ""},
+		"no address at all":     {link("gone", "", false), "gone:3306", "", "peer address gone:3308", "problem name_unresolved"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &Peers{Table: NewTable(), o: Options{Transport: oneLink{status: c.link}}}
+			p := &Peers{Table: NewTable(), o: Options{Transport: oneLink{status: c.link}, Resolver: resolver.New(resolver.Options{Lookup: lookUpTestName})}}
 			check := NewAddressCheck(p)
-			check.dial = func(_ context.Context, _, addr string) (net.Conn, error) {
-				if addr != "good:3306" {
-					return nil, errors.New("no such host")
+			check.dial = func(_ context.Context, addrs ...string) (net.Conn, error) {
+				if addrs[0] != "192.0.2.10:3306" {
+					return nil, errors.New("connection refused")
 				}
 				conn, _ := net.Pipe()
 				return conn, nil
@@ -63,9 +75,24 @@ func TestUnreachableAdvertisedAddressesAreReported(t *testing.T) {
 			if ps := check.Problems(); (len(ps) > 0) != (c.problem != "") || (len(ps) > 0 && !strings.Contains(ps[0].Reason, c.problem)) {
 				t.Errorf("%s: %+v", name, ps)
 			}
-			if route, _ := p.RWAddr(2); route != c.route {
-				t.Errorf("%s: sessions go to %s", name, route)
+			if route, err := p.ClientAddrs(c.rw); strings.Join(route, ",") != c.route || (err != nil) != (c.route == "") {
+				t.Errorf("%s: sessions go to %s (%v)", name, route, err)
+			}
+			if got := describe(p.LookupProblems()); got != c.lookup {
+				t.Errorf("%s: reported %q, want %q", name, got, c.lookup)
 			}
 		})
 	}
+}
+
+// describe lists the kinds and names of problems and notices.
+func describe(problems, notices []api.Problem) string {
+	var words []string
+	for _, p := range problems {
+		words = append(words, "problem", p.Name)
+	}
+	for _, p := range notices {
+		words = append(words, "notice", p.Name)
+	}
+	return strings.Join(words, " ")
 }

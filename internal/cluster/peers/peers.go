@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -32,6 +33,7 @@ type Options struct {
 	Boot      string // distinguishes this process from earlier processes of the same node
 	Transport Transport
 	Group     Group
+	Resolver  *resolver.Resolver // the one that the transport uses
 	// Known returns all nodes that this node communicates with: members and joining nodes.
 	Known func() []paxos.Member
 	// Cluster returns the identity of the cluster that this node belongs to or is joining, or "".

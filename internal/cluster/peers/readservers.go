@@ -23,7 +23,7 @@ const (
 type ReadServer struct {
 	ID   paxos.NodeID
 	Self bool // the member is this node
-	// RWAddr and ROAddr are the addresses at which this node reaches the member's client ports.
+	// RWAddr and ROAddr are the advertised addresses of the member's client ports; see Peers.ClientAddrs.
 	RWAddr, ROAddr string
 	// Announcement holds the member's release, capabilities, lag and load, and whether it is the master.
 	Announcement *Announcement
@@ -61,7 +61,7 @@ func (p *Peers) findReadServers(now time.Time) (servers []ReadServer) {
 			s.Announcement = &a
 		}
 		if a := s.Announcement; a != nil && m.Role != paxos.Witness && a.servesReads() {
-			s.RWAddr, s.ROAddr = p.Reachable(m.ID, a.Member.RWAddr), p.Reachable(m.ID, a.Member.ROAddr)
+			s.RWAddr, s.ROAddr = a.Member.RWAddr, a.Member.ROAddr
 			servers = append(servers, s)
 		}
 	}

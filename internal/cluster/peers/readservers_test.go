@@ -33,7 +33,7 @@ func TestOnlyHealthyMembersAreListedAsReadServers(t *testing.T) {
 		"follower":         {func(*scene) {}, both},
 		"learner":          {func(s *scene) { s.members[1].Role = paxos.Learner }, both},
 		"master":           {func(s *scene) { s.Member.State, s.Near = api.StateMaster, false }, both},
-		"unresolved name":  {func(s *scene) { s.link.Indirect = true }, []string{"db1:3307", "192.0.2.2:3307"}},
+		"unresolved name":  {func(s *scene) { s.link.Indirect = true }, []string{"db1:3307", "db2:3307"}},
 		"witness":          {func(s *scene) { s.members[1].Role = paxos.Witness }, self},
 		"removed":          {func(s *scene) { s.members = s.members[:1] }, self},
 		"silent":           {func(s *scene) { s.silence = readServerSilence }, self},

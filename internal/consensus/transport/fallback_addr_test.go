@@ -4,8 +4,12 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -22,12 +26,9 @@ func TestPeerIsFoundWithoutDNS(t *testing.T) {
 		two := start(t, opt)
 		ip, port, _ := net.SplitHostPort(two.addr)
 		opt = options(t, 1)
-		opt.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			if addr != two.addr {
-				return nil, errors.New("no such host")
-			}
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
-		}
+		opt.Resolver = resolver.New(resolver.Options{Lookup: func(context.Context, string) ([]netip.Addr, error) {
+			return nil, errors.New("no such host")
+		}})
 		if located {
 			opt.Locate = func(paxos.NodeID) string { return ip }
 		}
@@ -38,5 +39,33 @@ func TestPeerIsFoundWithoutDNS(t *testing.T) {
 			two.SetPeers([]Peer{one.peer()})
 		}
 		waitPeer(t, one, 2, func(s PeerStatus) bool { return s.Connected && s.Indirect && s.IP == ip })
+	}
+}
+
+// TestRememberedAddressOfAnotherMachineIsDropped lets another node take over a peer's address. That
+// address is never reported as the peer's, and is forgotten.
+func TestRememberedAddressOfAnotherMachineIsDropped(t *testing.T) {
+	two, three := start(t, options(t, 2)), start(t, options(t, 3))
+	host, _, _ := net.SplitHostPort(two.addr)
+	ip := netip.MustParseAddr(host)
+	var target atomic.Pointer[string] // the machine that has the address
+	target.Store(&two.addr)
+	opt := options(t, 1)
+	opt.Resolver = resolver.New(resolver.Options{Lookup: func(ctx context.Context, _ string) ([]netip.Addr, error) {
+		<-t.Context().Done() // the name server never responds
+		return nil, t.Context().Err()
+	}})
+	opt.Resolver.Hold("two.invalid", ip)()
+	opt.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "tcp", *target.Load())
+	}
+	one := start(t, opt)
+	one.SetPeers([]Peer{{ID: 2, Addr: "two.invalid:3308"}})
+	waitPeer(t, one, 2, func(s PeerStatus) bool { return s.Connected && s.IP == host })
+	target.Store(&three.addr)
+	two.Close()
+	waitPeer(t, one, 2, func(s PeerStatus) bool { return !s.Connected && s.IP == "" })
+	if known, _ := opt.Resolver.Known("two.invalid"); slices.Contains(known, ip) {
+		t.Errorf("%v is still remembered", ip)
 	}
 }

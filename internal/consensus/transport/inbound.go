@@ -43,6 +43,7 @@ type inbound struct {
 	c        *conn
 	hello    Hello
 	remote   net.Addr
+	ip       string // the host of remote
 	stats    *stats
 	since    time.Time
 	out      *outbox
@@ -136,7 +137,7 @@ func (t *Transport) acceptHandshake(raw net.Conn) (*inbound, paxos.NodeID, error
 // refuses the new connection.
 func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 	in := &inbound{
-		t: t, c: c, hello: h, remote: c.raw.RemoteAddr(), since: time.Now(),
+		t: t, c: c, hello: h, remote: c.raw.RemoteAddr(), ip: hostOf(c.raw.RemoteAddr()), since: time.Now(),
 		out: newOutbox(responseLimit, c.encrypted()), done: make(chan struct{}), slots: make(chan struct{}, maxHandled),
 	}
 	in.ctx, in.cancel = context.WithCancelCause(t.ctx)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"sync"
 	"time"
 
@@ -30,6 +29,7 @@ type peer struct {
 	up        chan struct{} // this channel is closed while a session is established
 	since     time.Time
 	ip        string // IP address of the last connection; see PeerStatus.IP
+	boot      string // Hello.Boot of the process that was reached at ip
 	indirect  bool
 	lastErr   error
 	lastErrAt time.Time
@@ -47,12 +47,7 @@ const backoffResetAfter = time.Second
 // run dials and writes until the peer is removed or the transport closed.
 func (p *peer) run() {
 	for attempt := 0; p.ctx.Err() == nil; attempt++ {
-		lived, err := p.connect(p.addr)
-		if addr := p.fallbackAddr(); lived == 0 && addr != "" {
-			if l, e := p.connect(addr); l > 0 { // use the fallback's result only if it connected; otherwise keep the error for the configured address
-				lived, err = l, e
-			}
-		}
+		lived, err := p.connectAny()
 		if p.ctx.Err() != nil {
 			return
 		}
@@ -62,31 +57,6 @@ func (p *peer) run() {
 		}
 		p.wait(backoff(attempt, p.t.opt.RetryMin, p.t.opt.RetryMax, rand.Float64()))
 	}
-}
-
-// fallbackAddr returns an address to try when a peer cannot be reached by its host name. After a
-// machine has moved, DNS caches keep its old IP address for a while. The result has the configured
-// port. Its IP address is the one from which the peer has connected to this node, or else the one
-// from Options.Locate. The result is "" if no IP address is known. The fallback is safe because TLS
-// verifies the node's identity.
-func (p *peer) fallbackAddr() string {
-	host, port, err := net.SplitHostPort(p.addr)
-	if err != nil || net.ParseIP(host) != nil {
-		return ""
-	}
-	p.t.mu.Lock()
-	in := p.t.inbound[p.id]
-	p.t.mu.Unlock()
-	var ip string
-	if in != nil {
-		ip = hostOf(in.remote)
-	} else if p.t.opt.Locate != nil {
-		ip = p.t.opt.Locate(p.id)
-	}
-	if net.ParseIP(ip) == nil {
-		return ""
-	}
-	return net.JoinHostPort(ip, port)
 }
 
 // backoff returns the delay before the next connection attempt. The delay doubles with each
@@ -133,42 +103,38 @@ func (p *peer) connect(addr string) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	if err := p.exchangeHellos(c); err != nil {
+	welcome, err := p.exchangeHellos(c)
+	if err != nil {
 		return 0, err
 	}
 	select {
 	case <-p.kick: // discard a retryNow from before this connection
 	default:
 	}
-	ip := hostOf(raw.RemoteAddr())
-	p.mu.Lock()
-	// Set PeerStatus.Indirect if this connection uses a fallback IP address because the peer's host
-	// name failed. The flag stays set for later connections to the same IP address, so that callers
-	// of Status can continue to use that address in place of the host name.
-	p.ip, p.indirect = ip, addr != p.addr || (p.indirect && ip == p.ip)
-	p.mu.Unlock()
+	release := p.reached(raw.RemoteAddr(), welcome.Boot)
+	defer release()
 	start := time.Now()
 	err = p.serve(c)
 	return max(time.Since(start), 1), err
 }
 
 // exchangeHellos sends this node's hello and verifies the peer's.
-func (p *peer) exchangeHellos(c *conn) error {
+func (p *peer) exchangeHellos(c *conn) (Hello, error) {
 	b, err := appendHello(nil, frameHello, p.t.self())
 	if err != nil {
-		return err
+		return Hello{}, err
 	}
 	if _, err := c.stream.Write(b); err != nil {
-		return fmt.Errorf("write hello: %w", explain(err))
+		return Hello{}, fmt.Errorf("write hello: %w", explain(err))
 	}
 	f, err := c.frames.next()
 	if err != nil {
-		return fmt.Errorf("read welcome: %w", explain(err))
+		return Hello{}, fmt.Errorf("read welcome: %w", explain(err))
 	}
 	h, err := parseHello(f, frameWelcome)
 	if refused := (*RefusedError)(nil); errors.As(err, &refused) {
 		refused.By = p.id
-		return err
+		return Hello{}, err
 	}
 	if err == nil {
 		err = p.t.checkHello(c, &h)
@@ -178,9 +144,9 @@ func (p *peer) exchangeHellos(c *conn) error {
 	}
 	if err != nil {
 		_, _ = c.stream.Write(appendRefusal(nil, err)) // best effort: the connection is closed anyway
-		return err
+		return Hello{}, err
 	}
-	return c.endHandshake()
+	return h, c.endHandshake()
 }
 
 // serve runs a session on the connection, and returns when the session ends.
@@ -270,7 +236,9 @@ func (p *peer) fill(ps *PeerStatus) {
 	ps.Addr = p.addr
 	ps.Connected = p.sess != nil
 	ps.Since = p.since
-	ps.IP = p.ip
+	if moved := ps.Accepted && ps.acceptedBoot != p.boot && ps.AcceptedIP != p.ip; ps.Connected || !moved {
+		ps.IP = p.ip
+	}
 	ps.Indirect = p.indirect
 	if p.lastErr != nil {
 		ps.Reason = Reason(p.lastErr)

@@ -25,15 +25,17 @@ type PeerStatus struct {
 	// Connected is true if this node can send to the peer. Since is when Connected last changed.
 	Connected bool      `json:"connected"`
 	Since     time.Time `json:"since,omitzero"`
-	// IP is the IP address of the last connection. Indirect is true if the peer was unreachable by
-	// the host name in Addr. In that case, the IP address came from the peer's connection to this
-	// node, or from Options.Locate.
+	// IP is the address at which this process last authenticated the peer. It is empty if another
+	// machine has since responded there, or if the peer has restarted at another address. Indirect
+	// is true if the name server's answer for the host in Addr did not contain the address.
 	IP       string `json:"ip,omitempty"`
 	Indirect bool   `json:"indirect,omitempty"`
 	// Accepted is true if the peer can send to this node. AcceptedSince is when the peer's
 	// connection was admitted.
 	Accepted      bool      `json:"accepted"`
 	AcceptedSince time.Time `json:"accepted_since,omitzero"`
+	AcceptedIP    string    `json:"accepted_ip,omitempty"` // the source address of that connection
+	acceptedBoot  string
 	// Reason is a short, stable name for LastError; see the function Reason. Reason and LastError
 	// are kept after the peer reconnects. LastErrorAt is when the error occurred.
 	Reason      string    `json:"reason,omitempty"`

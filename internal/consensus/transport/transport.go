@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -57,7 +58,9 @@ type Options struct {
 	Insecure bool
 
 	Logger *slog.Logger
-	// Dial opens a connection; the default is TCP.
+	// Resolver finds the IP addresses of host names; the default remembers them only in memory.
+	Resolver *resolver.Resolver
+	// Dial opens a connection to an IP address and port; the default is TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 	// Locate, if set, returns an IP address at which other nodes have reached the given node, or
 	// "". That address is tried when the node cannot be reached by its host name. Locate must not
@@ -104,6 +107,9 @@ func (o *Options) fill() {
 	orDefault(&o.RetryMax, time.Second)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Resolver == nil {
+		o.Resolver = resolver.New(resolver.Options{})
 	}
 	if o.Dial == nil {
 		d := &net.Dialer{KeepAlive: 15 * time.Second}
@@ -306,6 +312,7 @@ func (t *Transport) Status() Status {
 		s.fill(&ps)
 		if in := t.inbound[id]; in != nil {
 			ps.Accepted, ps.AcceptedSince = true, in.since
+			ps.AcceptedIP, ps.acceptedBoot = in.ip, in.hello.Boot
 		}
 		st.Peers = append(st.Peers, ps)
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -30,6 +31,8 @@ type Other struct {
 	Unknown bool `json:"blind,omitempty"`
 	// Reason is why the connection failed.
 	Reason string `json:"reason,omitempty"`
+
+	unresolved bool // the lookup of the host name has failed
 }
 
 // FindOthers probes the other members and stores the results in s.Others.
@@ -38,16 +41,32 @@ func (s *Survivor) FindOthers(ctx context.Context) {
 	s.Others = make([]Other, len(others))
 	var wg sync.WaitGroup
 	for i, m := range others {
-		wg.Go(func() { s.Others[i] = Probe(ctx, m) })
+		wg.Go(func() { s.Others[i] = s.probe(ctx, m) })
 	}
 	wg.Wait()
+}
+
+// probe is like Probe, but also tries the member's last known address if its name does not resolve,
+// because members keep running without their names.
+func (s *Survivor) probe(ctx context.Context, m paxos.Member) Other {
+	other := Probe(ctx, m)
+	last, known := resolver.Saved(s.cfg.Node.DataDir, m.Addr)
+	if !other.unresolved || !known {
+		return other
+	}
+	m.Addr = last.String()
+	if at := Probe(ctx, m); at.Up {
+		return at
+	}
+	return other
 }
 
 // Probe checks whether a member's address accepts connections.
 func Probe(ctx context.Context, m paxos.Member) Other {
 	c, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", m.Addr)
 	if err != nil {
-		return Other{ID: m.ID, Addr: m.Addr, Unknown: isLocalFailure(err), Reason: reason(err)}
+		_, unresolved := errors.AsType[*net.DNSError](err)
+		return Other{ID: m.ID, Addr: m.Addr, Unknown: isLocalFailure(err), Reason: reason(err), unresolved: unresolved}
 	}
 	_ = c.Close()
 	return Other{ID: m.ID, Addr: m.Addr, Up: true}

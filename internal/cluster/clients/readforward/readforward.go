@@ -174,7 +174,7 @@ func (f *Forwarder) targets() (targets []readTarget) {
 	for _, m := range members.List {
 		listed := slices.ContainsFunc(targets, func(t readTarget) bool { return t.id == m.ID })
 		if an, _, ok := f.o.Peers.Get(m.ID, time.Now()); ok && an.ReadHops && !listed && m.Role != paxos.Witness && f.silent(m.ID) {
-			targets = append(targets, readTarget{m.ID, f.o.Peers.Reachable(m.ID, an.Member.ROAddr), tierSilent})
+			targets = append(targets, readTarget{m.ID, an.Member.ROAddr, tierSilent})
 		}
 	}
 	return targets

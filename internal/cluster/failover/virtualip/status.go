@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/hostaddr"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -148,15 +149,15 @@ func (k *Keeper) Problems() (problems, notices []api.Problem) {
 }
 
 // CheckUnused returns an error if a member advertises the address as its own. It can miss a
-// conflict if a host name does not resolve within a second. Keeper.Problems reports that later.
-func CheckUnused(address netip.Addr, members []api.MemberStatus) error {
+// conflict if a new host name does not resolve within a second. Keeper.Problems reports that later.
+func CheckUnused(address netip.Addr, members []api.MemberStatus, names *resolver.Resolver) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	for _, m := range members {
 		for _, text := range []string{m.PeerAddr, m.RWAddr, m.ROAddr, m.AdminAddr} {
 			host, _, _ := net.SplitHostPort(text)
-			own, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-			if slices.ContainsFunc(own, func(ip netip.Addr) bool { return ip.Unmap() == address }) {
+			own, _ := names.Addresses(ctx, host)
+			if slices.Contains(own, address) {
 				return api.BadRequest("bad_setting", fmt.Sprintf("proxy.virtual_ip: %s is an address of %s", address, m.DisplayName()),
 					"choose an unused address in the members' network")
 			}

@@ -21,6 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -134,7 +135,7 @@ func newWaiter(cfg config.Config, origin Origin, log *slog.Logger) (*waiter, err
 }
 
 func (w *waiter) wait(ctx context.Context) (Plan, error) {
-	c := api.NewClient(nil, api.ClientTLS(w.creds))
+	c := api.NewNodeClient(nil, api.ClientTLS(w.creds), resolver.New(resolver.Options{}).DialContext)
 	defer c.Close()
 	var before reports
 	for began := time.Now(); ; {

@@ -222,7 +222,7 @@ func (m *Manager) Run(ctx context.Context) error {
 	if m.check() != nil {
 		return nil //nolint:nilerr // the membership is managed by hand
 	}
-	c := api.NewClient(nil, api.ClientTLS(m.o.Credentials))
+	c := api.NewNodeClient(nil, api.ClientTLS(m.o.Credentials), m.o.Peers.DialAdmin)
 	defer c.Close()
 	for range retry.Every(ctx, manageEvery) {
 		switch err := m.step(ctx, c); {

@@ -70,7 +70,7 @@ func (s *Service) joinStep(ctx context.Context, w Join) (done bool, err error) {
 	case len(w.Seeds) > 0 && (w.Cluster == "" || time.Since(s.asked) > joinRetryInterval):
 		// Send the join request. Repeat it if there is no progress, because the inviting member may have failed.
 		s.asked = time.Now()
-		c := api.NewClient(w.Seeds, api.ClientTLS(s.o.Credentials))
+		c := api.NewNodeClient(w.Seeds, api.ClientTLS(s.o.Credentials), s.o.Peers.DialAdmin)
 		defer c.Close()
 		_, err := api.AddMember.Call(ctx, c, api.AddRequest{
 			ID: s.o.Self, Peer: s.o.Peer, Name: s.o.Name, Role: w.Role, Replace: replaceText(w.Replace),

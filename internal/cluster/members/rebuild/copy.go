@@ -201,7 +201,7 @@ func (s *Rebuilder) openTunnel(ctx context.Context, o offer) (port int, err erro
 }
 
 func (s *Rebuilder) pipeDonor(ctx context.Context, c net.Conn, o offer) error {
-	d, err := api.DialClone(ctx, o.Admin, api.ClientTLS(s.o.Credentials))
+	d, err := api.DialClone(ctx, o.Admin, api.ClientTLS(s.o.Credentials), s.o.Peers.DialAdmin)
 	if err != nil {
 		return err
 	}
