@@ -45,6 +45,11 @@ SCALE_TABLES  ?= 4
 ALTER_FAULTS  ?= 500
 ALTER_FLAGS   ?=
 
+ENVIRONMENT_FAULTS   ?= 50
+ENVIRONMENT_SEEDS    ?= 1 2 3 4
+ENVIRONMENT_PARALLEL ?= 4
+ENVIRONMENT_FLAGS    ?=
+
 BATCH_FAULTS ?= 1000
 # With false, the master of batch-drill logs its cascades.
 NATIVE_KEYS  ?= true
@@ -302,6 +307,10 @@ test-systemd: ## the manual's commands on the deb, in containers; needs root, sy
 
 virtual-ip-drill: ## measure how fast the virtual IP moves after each kind of fault; needs root
 	$(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 30m -run TestVirtualIPMoves -virtual-ip-moves $(or $(MOVES),5)
+
+environment-drill: build ## ENVIRONMENT_FAULTS faults of DNS, ports, limits, certificates and clocks for each of ENVIRONMENT_SEEDS; needs root
+	printf '%s\n' $(ENVIRONMENT_SEEDS) | xargs -P $(ENVIRONMENT_PARALLEL) -I SEED \
+	  ./$(BIN) drill environment --seed SEED --faults $(ENVIRONMENT_FAULTS) --dir .environment/SEED $(ENVIRONMENT_FLAGS)
 
 power-drill: ## cut the power of all nodes DISK_ROUNDS times; needs root and /dev/fuse
 	$(LONG) $(GO) test ./test/e2e/failover -count=1 -v -run TestPowerCuts -disk-rounds $(DISK_ROUNDS) -disk-seed $(DISK_SEED) -timeout 4h

@@ -49,7 +49,8 @@ func drillCommand(io stdio) *cobra.Command {
 		Args:  noArgs,
 		RunE:  func(*cobra.Command, []string) error { return listDrill(io) },
 	}
-	cmd := group("drill", "Inject faults into a cluster under load and verify its guarantees", list, soakCommand(io), controlCommand(io))
+	cmd := group("drill", "Inject faults into a cluster under load and verify its guarantees", list, soakCommand(io), controlCommand(io),
+		environmentCommand(io))
 	cmd.Long = `Start a temporary cluster on this machine, run workloads through its client ports, inject faults
 on a schedule generated from a seed, and check the results that clients received against the
 data on every node. No other cluster is affected unless --target is given.
@@ -239,6 +240,10 @@ func listDrill(io stdio) error {
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\n", k.Name, k.Family, text)
 	}
+	fmt.Fprintln(t, "\nENVIRONMENT\tFAMILY\tWHAT IT DOES")
+	for _, k := range drill.EnvironmentKinds {
+		fmt.Fprintf(t, "%s\t%s\t%s\n", k.Name, k.Family, k.Description)
+	}
 	fmt.Fprintln(t, "\nWORKLOAD\t\tWHAT IT DOES")
 	for _, l := range drill.Loads {
 		fmt.Fprintf(t, "%s\t\t%s\n", l.Name, l.Description)
@@ -314,9 +319,7 @@ func (o *drillOptions) plan(io stdio) (drill.Plan, error) {
 	if err != nil {
 		return p, fmt.Errorf("find this program: %w", err)
 	}
-	options := drill.Options{Program: program, Nodes: o.nodes, Namespaces: !o.loopback, Logf: func(format string, args ...any) {
-		fmt.Fprintf(io.out, time.Now().Format("15:04:05 ")+format+"\n", args...)
-	}}
+	options := drill.Options{Program: program, Nodes: o.nodes, Namespaces: !o.loopback, Logf: timestamped(io)}
 	kinds, err := drill.FindKinds(o.kinds, options)
 	if err != nil {
 		return p, err

@@ -42,6 +42,9 @@ type Options struct {
 	// Namespaces gives each node its own network namespace (requires root), so that it can be
 	// partitioned from its peers while its clients still reach it.
 	Namespaces bool
+	// HostNames makes the nodes know each other by host names, which mock name servers resolve. All
+	// traffic then uses the client network, and commands run on a node. It requires Namespaces.
+	HostNames bool
 	// Disks puts each node's data on its own simulated disk, which can lose power, fill up and hang
 	// (requires root and /dev/fuse).
 	Disks bool
@@ -75,6 +78,7 @@ type Cluster struct {
 	Env      []string // environment variables added to the commands that Run executes
 	clients  *launch.Clients
 	net      *netlab.Lab
+	names    *netlab.Names // nil without Options.HostNames
 	// awaitCommit waits until a workload's next write is acknowledged. A running drill sets this
 	// field.
 	awaitCommit func(context.Context) error
@@ -96,11 +100,9 @@ func New(opt Options) (*Cluster, error) {
 	if _, err := identity.CreateSecret(c.path(launch.SecretName)); err != nil {
 		return nil, err
 	}
-	if opt.Namespaces {
-		var err error
-		if c.net, err = netlab.New(opt.Nodes); err != nil {
-			return nil, err
-		}
+	if err := c.buildNetwork(); err != nil {
+		c.Close()
+		return nil, err
 	}
 	for i := 1; i <= opt.Nodes; i++ {
 		n, err := c.newNode(i, launch.SecretName)
@@ -119,6 +121,30 @@ func New(opt Options) (*Cluster, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// buildNetwork creates the namespaces and name servers that the options ask for.
+func (c *Cluster) buildNetwork() (err error) {
+	if !c.opt.Namespaces {
+		return nil
+	}
+	if c.net, err = netlab.New(c.opt.Nodes); err != nil || !c.opt.HostNames {
+		return err
+	}
+	c.names, err = c.net.ServeNames(c.opt.Dir)
+	return err
+}
+
+// asOperator calls a function that runs a command, and passes it the value of PHXSQL_CONFIG. With
+// Options.HostNames, the command runs on a node, because the names resolve only there.
+func (c *Cluster) asOperator(run func(config string) error) error {
+	if c.names == nil {
+		return run(c.opt.Dir)
+	}
+	n := c.Nodes[max(slices.IndexFunc(c.Nodes, (*Node).Running), 0)]
+	done := make(chan error)
+	go func() { done <- c.names.Within(n.ID, func() error { return run(n.ConfigFile) }) }()
+	return <-done
 }
 
 func (c *Cluster) path(name string) string { return filepath.Join(c.opt.Dir, name) }
@@ -140,7 +166,12 @@ func (c *Cluster) newNode(i int, secret string) (*Node, error) {
 			return nil, err
 		}
 	}
-	return n, n.WriteConfig(launch.Settings{BufferPool: c.opt.BufferPool, Cluster: "certificate_lifetime = \"30s\"\n", Extra: c.opt.Extra})
+	settings := launch.Settings{BufferPool: c.opt.BufferPool, Cluster: "certificate_lifetime = \"30s\"\n", Extra: c.opt.Extra}
+	if c.names != nil {
+		n.Host = netlab.HostName(i)
+		settings.Cluster = "" // the effect of a clock jump depends on the lifetime, so keep the default
+	}
+	return n, n.WriteConfig(settings)
 }
 
 // addresses returns a node's listen addresses: the default ports if the node has its own network
@@ -149,7 +180,7 @@ func (c *Cluster) addresses(i int) (config.Addresses, error) {
 	if c.net == nil {
 		return launch.FreeAddresses()
 	}
-	return launch.Addresses(c.net.ClientAddr(i), c.net.PeerAddr(i), [5]int{3305, 3306, 3307, 3308, 3309}), nil
+	return launch.Addresses(c.net.ClientAddr(i), c.net.PeerAddr(i), [5]int{splitPort, rwPort, roPort, peerPort, adminPort}), nil
 }
 
 // Add creates a node that is not a member of the cluster yet. The node has a configuration file,
@@ -196,7 +227,8 @@ func (c *Cluster) Start(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := launch.Init(ctx, c.opt.Program, c.Nodes.specs(), c.User, c.Password); err != nil {
+	initialize := func(string) error { return launch.Init(ctx, c.opt.Program, c.Nodes.specs(), c.User, c.Password) }
+	if err := c.asOperator(initialize); err != nil {
 		return err
 	}
 	return c.WaitHealthy(ctx)
@@ -226,6 +258,9 @@ func (c *Cluster) Close() {
 		_ = n.KillAll() // an error is ignored: the process has already exited, or the error was reported earlier
 	}
 	c.clients.Close()
+	if c.names != nil {
+		c.names.Close()
+	}
 	if c.net != nil {
 		c.net.Close()
 	}
@@ -237,10 +272,13 @@ func (c *Cluster) Close() {
 // Run runs a phxsql command against the cluster and returns what it prints.
 func (c *Cluster) Run(ctx context.Context, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, c.opt.Program, args...)
-	cmd.Env = slices.Concat(os.Environ(), c.Env, []string{"PHXSQL_CONFIG=" + c.opt.Dir})
 	var out, errs bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errs
-	if err := cmd.Run(); err != nil {
+	err := c.asOperator(func(config string) error {
+		cmd.Env = slices.Concat(os.Environ(), c.Env, []string{"PHXSQL_CONFIG=" + config})
+		return cmd.Run()
+	})
+	if err != nil {
 		return out.String(), fmt.Errorf("run phxsql %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(errs.Bytes()))
 	}
 	return out.String(), nil
@@ -367,6 +405,9 @@ func (c *Cluster) Size() int { return len(c.Nodes) }
 
 // Heal undoes all process and network faults.
 func (c *Cluster) Heal() error {
+	if c.names != nil {
+		c.names.Heal()
+	}
 	var errs []error
 	for _, n := range c.Nodes {
 		errs = append(errs, n.Heal())

@@ -111,7 +111,9 @@ func (n *Node) run(args ...string) error {
 	if c.opt.LogPipes {
 		cmd.Redirect = n.redirectLog
 	}
-	if c.net != nil {
+	if c.names != nil {
+		cmd.Within = func(start func() error) error { return c.names.Within(n.ID, start) }
+	} else if c.net != nil {
 		cmd.Within = func(start func() error) error { return c.net.Within(n.ID, start) }
 	}
 	agent, err := launch.Start(cmd)

@@ -3,7 +3,6 @@ package drill
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -314,12 +313,8 @@ func (r *run) report() error {
 // writeReport writes the verdict as JSON and as HTML.
 func (r *run) writeReport() error {
 	v := r.verdict
-	text, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return fmt.Errorf("write verdict: %w", err)
-	}
-	if err := os.WriteFile(filepath.Join(r.plan.Out, "verdict.json"), append(text, '\n'), 0o644); err != nil {
-		return fmt.Errorf("write verdict: %w", err)
+	if err := writeJSON(filepath.Join(r.plan.Out, "verdict.json"), v); err != nil {
+		return err
 	}
 	return writePage(filepath.Join(r.plan.Out, "report.html"), v, r.rec.Acks(), r.end)
 }

@@ -61,7 +61,7 @@ func (c *Clients) Close() {
 func Init(ctx context.Context, program string, nodes []Node, user, password string) error {
 	var members []string
 	for _, n := range nodes {
-		members = append(members, fmt.Sprintf("%d=%s", n.ID, n.Peer))
+		members = append(members, fmt.Sprintf("%d=%s", n.ID, n.advertisedPeer()))
 	}
 	cmd := exec.CommandContext(ctx, program, "init", "--config", nodes[0].ConfigFile,
 		"--members", strings.Join(members, ","), "--user", user, "--password-stdin")

@@ -24,6 +24,9 @@ const SecretName = "cluster.secret"
 // Node holds the listen addresses of a node and the paths of its files.
 type Node struct {
 	ID int
+	// Host, if not empty, is the name that the node advertises. The node then listens on the ports
+	// of Addresses on all interfaces.
+	Host string
 	config.Addresses
 	ConfigFile, LogFile, SecretFile, DataDir string
 }
@@ -81,16 +84,38 @@ buffer_pool_size = %q
 
 // WriteConfig creates or replaces the node's configuration file.
 func (n Node) WriteConfig(s Settings) error {
-	split := "" // earlier releases refuse the key, even with an empty value
-	if n.Split != "" {
-		split = fmt.Sprintf("split = %q\n", n.Split)
+	listen, more := n.Addresses, ""
+	if n.Host != "" {
+		for _, addr := range []*string{&listen.RW, &listen.RO, &listen.Peer, &listen.Admin, &listen.Split} {
+			*addr = withHost("", *addr)
+		}
 	}
-	text := fmt.Sprintf(configFormat, n.ID, n.relative(n.DataDir), n.RW, n.RO, n.Peer, n.Admin, split,
+	if n.Split != "" { // earlier releases refuse the key, even with an empty value
+		more = fmt.Sprintf("split = %q\n", listen.Split)
+	}
+	if n.Host != "" {
+		more += fmt.Sprintf("\n[advertise]\nhost = %q\n", n.Host)
+	}
+	text := fmt.Sprintf(configFormat, n.ID, n.relative(n.DataDir), listen.RW, listen.RO, listen.Peer, listen.Admin, more,
 		n.relative(n.SecretFile), s.Cluster, cmp.Or(s.BufferPool, "64MiB"), s.Extra)
 	if err := os.WriteFile(n.ConfigFile, []byte(text), 0o600); err != nil {
 		return fmt.Errorf("write configuration of node %d: %w", n.ID, err)
 	}
 	return nil
+}
+
+// withHost replaces the host of an address.
+func withHost(host, addr string) string {
+	_, port, _ := net.SplitHostPort(addr) // an empty address has an empty port
+	return net.JoinHostPort(host, port)
+}
+
+// advertisedPeer returns the address at which other members reach the node.
+func (n Node) advertisedPeer() string {
+	if n.Host == "" {
+		return n.Peer
+	}
+	return withHost(n.Host, n.Peer)
 }
 
 // relative returns the path of a file as it is written in the node's configuration. The path is

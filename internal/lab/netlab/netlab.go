@@ -29,6 +29,8 @@ type Lab struct {
 	nodes []netns.NsHandle
 	// relays forward the frames of shaped links, by node.
 	relays map[int]*relay
+	// blocked is set once a port has been blocked.
+	blocked bool
 }
 
 // maxSlots is the maximum number of labs on one machine.
@@ -107,7 +109,7 @@ func (lab *Lab) build(nodes int) error {
 			return fmt.Errorf("start bridge: %w", err)
 		}
 		if b == "c" {
-			if err := addAddr(br, lab.nets[1]+".254/24"); err != nil {
+			if err := addAddr(br, lab.ClientAddr(Client)+"/24"); err != nil {
 				return err
 			}
 		}
@@ -232,9 +234,9 @@ func (lab *Lab) SetPath(from, to int, open bool) error {
 	return nil
 }
 
-// Heal restores all links and paths.
+// Heal restores all links, paths and ports.
 func (lab *Lab) Heal() error {
-	var errs []error
+	errs := []error{lab.UnblockPorts()}
 	for i := range lab.nodes {
 		errs = append(errs, lab.removeRelay(i+1), lab.SetPeerLink(i+1, true))
 		for j := range lab.nodes {
