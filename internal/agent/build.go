@@ -230,6 +230,7 @@ func (a *Agent) checkMembership() error {
 // the proxy's clients.
 func (a *Agent) buildProxy() (*gates, error) {
 	a.frontend.attach(a.db.Server, a.peers, a.keys)
+	a.frontend.cacheAccounts(accountLog{a})
 	g := &gates{busy: busySessions(a.db.Server), addr: a.peers.RWAddr, importSource: a.journal.importSourceAddr,
 		lease: a.group.LeaseValid, term: func() paxos.Ballot { return a.group.Leader().Term }, serves: a.frontend.writeCACertificate}
 	po := proxy.Options{
@@ -294,6 +295,7 @@ func (a *Agent) buildControlLoop(g *gates) {
 		AwaitCatchUp: func(ctx context.Context, next paxos.NodeID) bool {
 			return a.intake.AwaitCatchUp(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })
 		},
+		DetachIdle:   func(ctx context.Context) bool { return a.proxy.DetachIdle(ctx) > 0 },
 		Veto:         func(to paxos.NodeID) decide.Problem { return a.switchovers.objection(to) },
 		AwaitApplied: a.progress.await, StartupPosition: a.caughtUp, DiskFull: a.host.DiskFull, Removed: a.peers.Removed, Wanted: a.pendingJoin.Role,
 		Rank:            a.rank,

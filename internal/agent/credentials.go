@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/phxsql/phxsql/internal/cluster/clients/accountcache"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/account"
@@ -20,7 +21,7 @@ const callCredentials = "client_credentials"
 // the leader, because the local server may not have applied the latest password change.
 func (d *frontend) serveCredentials() func(context.Context, string) ([]credential.Account, error) {
 	peers.Handle(d.peers, callCredentials, func(ctx context.Context, _ paxos.NodeID, user string) ([]credential.Account, error) {
-		return d.localCredentials(ctx, user)
+		return d.credentials.Get(ctx, user)
 	})
 	return func(ctx context.Context, user string) (accounts []credential.Account, err error) {
 		err = d.peers.CallLeader(ctx, callCredentials, user, &accounts)
@@ -31,7 +32,30 @@ func (d *frontend) serveCredentials() func(context.Context, string) ([]credentia
 	}
 }
 
-// localCredentials reads the accounts of a user name from this node's server.
-func (d *frontend) localCredentials(ctx context.Context, user string) ([]credential.Account, error) {
-	return account.Credentials(ctx, d.db.DB(), user)
+// cacheAccounts creates the caches of what the proxy reads from this node's server before a login.
+func (d *frontend) cacheAccounts(log accountcache.Log) {
+	d.credentials = accountcache.New(log, func(ctx context.Context, user string) ([]credential.Account, error) {
+		return account.Credentials(ctx, d.db.DB(), user)
+	})
+	d.wantsTLS = accountcache.New(log, d.db.Accounts.WantsTLS)
+}
+
+// accountLog implements accountcache.Log.
+type accountLog struct{ a *Agent }
+
+func (l accountLog) LastStatement(ctx context.Context) (uint64, error) {
+	a := l.a
+	if !a.serves() {
+		return 0, peers.NotMaster()
+	}
+	if chosen := a.group.Chosen(); a.journal.Through() < chosen {
+		if err := a.journal.WaitThrough(ctx, chosen); err != nil {
+			return 0, err
+		}
+	}
+	return uint64(a.journal.LastStatement()), nil
+}
+
+func (l accountLog) AwaitApplied(ctx context.Context) error {
+	return l.a.db.AwaitExecuted(ctx, l.a.journal.Executed().String())
 }

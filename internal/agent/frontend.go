@@ -15,11 +15,13 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/clients/accountcache"
 	"github.com/phxsql/phxsql/internal/cluster/clients/connlog"
 	"github.com/phxsql/phxsql/internal/cluster/clients/passwords"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/clientaddr"
+	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -45,6 +47,8 @@ type frontend struct {
 	notices       []api.Problem     // see api.MemberStatus.Notices
 	passwords     *passwords.Shared
 	addresses     *clientaddr.Addresses
+	credentials   *accountcache.Cache[[]credential.Account]
+	wantsTLS      *accountcache.Cache[bool]
 	connLog       *connlog.Log
 	passAddresses atomic.Bool // value of the setting proxy.client_addresses, which lets mysqld see client addresses
 }
@@ -98,7 +102,7 @@ func (d *frontend) configureProxy(o *proxy.Options) {
 	o.Trusted, _ = d.cfg.Proxy.Trusted() // validated when the configuration was loaded
 	if d.addresses != nil {
 		o.DialServer = d.dial
-		o.LocalCredentials = d.localCredentials
+		o.LocalCredentials = d.credentials.Get
 	}
 }
 
@@ -266,7 +270,7 @@ func (d *frontend) proofsOf(node uint64) [][]byte {
 // needsTLS reports whether a user's login requires TLS between the proxy and mysqld. If in doubt,
 // it reports true.
 func (d *frontend) needsTLS(ctx context.Context, user string) bool {
-	needs, err := d.db.Accounts.WantsTLS(ctx, user)
+	needs, err := d.wantsTLS.Get(ctx, user)
 	if err != nil {
 		d.log.Debug("cannot determine whether an account requires TLS", telemetry.KeyError, err)
 	}

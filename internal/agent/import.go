@@ -31,7 +31,7 @@ func newReplicator(a *Agent) *replicator.Replicator {
 		Members: func() []paxos.Member { return a.group.Leader().Members.List },
 		Clients: func() replicator.Clients {
 			rw := a.proxy.Stats().RW
-			return replicator.Clients{Sessions: rw.Open + rw.Waiting, Bytes: rw.FromClient}
+			return replicator.Clients{Sessions: rw.Open + rw.Waiting + rw.Deferred, Bytes: rw.FromClient}
 		},
 		Change: a.settings.Change, CheckSupport: o.checkMembersSupportImport, IsOwnAddr: o.isMemberAddr,
 		Record: a.events.Record, Logger: a.component("follower"),

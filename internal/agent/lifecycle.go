@@ -138,6 +138,7 @@ func (a *Agent) start() {
 		t.start(
 			a.programs.Run,
 			a.staleness.Run,
+			func(ctx context.Context) { a.sessions.SkipHeldIDs(ctx, a.isFollower) },
 			a.refuseOversizedTransactions,
 			a.db.protectGTIDs,
 			newAlterAnnouncer(a).Run,

@@ -62,6 +62,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_client_errors_total", "Clients that were refused or disconnected.", []string{"port", "error"}},
 		{"phxsql_protocol_errors_total", "Sessions that were closed because the proxy did not understand the server's response.", []string{"port"}},
 		{"phxsql_sessions_migrated_total", "Sessions of this node's clients that continued on another master.", nil},
+		{"phxsql_sessions_deferred", "Idle sessions of this node's clients that have not connected to the new master yet.", nil},
 		{"phxsql_sessions_not_migrated_total", "Sessions of this node's clients that were closed because they could not migrate.", []string{"reason"}},
 		{"phxsql_client_bytes_total", "Bytes received from and sent to clients.", []string{"port", "direction"}},
 		{"phxsql_read_port_staleness_seconds", "Upper bound on the age of this node's data.", nil},
@@ -117,6 +118,7 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 		send("phxsql_split_reads_total", prometheus.CounterValue, float64(reads), strconv.FormatUint(member, 10))
 	}
 	send("phxsql_sessions_migrated_total", prometheus.CounterValue, float64(stats.RW.Migrated))
+	send("phxsql_sessions_deferred", prometheus.GaugeValue, float64(stats.RW.Deferred))
 	for i, reason := range state.Reasons {
 		send("phxsql_sessions_not_migrated_total", prometheus.CounterValue, float64(stats.RW.NotMigrated[i]), string(reason))
 	}

@@ -55,6 +55,12 @@ func (a *Agent) gateOpen() bool {
 	return s != nil && s.Serves()
 }
 
+// isFollower reports whether this node's server is running as a follower.
+func (a *Agent) isFollower() bool {
+	s := a.loop.Last()
+	return s != nil && s.State() == api.StateFollower
+}
+
 // member returns this node's own status.
 func (a *Agent) member() api.MemberStatus {
 	s := a.loop.Last()

@@ -21,12 +21,13 @@ import (
 // a slow connection attempt. The second result is false if the session has ended.
 func (s *session) connect() ([]byte, bool) {
 	hold := s.port.proxy.limits.Load().hold
-	limit := time.Now().Add(hold)
+	began := time.Now()
+	limit := began.Add(hold)
 	backoff := retry.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
-	waiting := false
+	var waiting *waitingSession
 	defer func() {
-		if waiting {
-			s.port.stats.waiting.Add(-1)
+		if waiting != nil {
+			waiting.end()
 		}
 	}()
 	if s.inbound.trusted && !s.awaitHeader(s.port.proxy.opt.LoginLimit) {
@@ -38,11 +39,12 @@ func (s *session) connect() ([]byte, bool) {
 		return s.connectReads(hold)
 	}
 	for {
-		w := s.resolveRoute(false)
+		w := s.port.routeFor(s.forwarded())
 		err := errors.New(w.route.Reason)
 		if w.route.Kind != RouteNone {
 			var first []byte
 			if first, err = s.tryConnect(w, limit); err == nil {
+				s.port.outage.Store(nil)
 				return first, true
 			}
 			if errors.Is(err, errIDInUse) {
@@ -61,9 +63,9 @@ func (s *session) connect() ([]byte, bool) {
 			s.refuse(err, !full, hold)
 			return nil, false
 		}
-		if !waiting {
-			waiting = true
-			s.port.stats.waiting.Add(1)
+		if waiting == nil {
+			waiting = s.beginWaiting(began, limit)
+			left = time.Until(limit)
 		}
 		if w.route.Kind != RouteNone || w.poll {
 			left = min(left, backoff.Next())
@@ -72,21 +74,6 @@ func (s *session) connect() ([]byte, bool) {
 			return nil, false
 		}
 	}
-}
-
-// resolveRoute returns the session's route, which is never remote if localOnly is true. It first
-// waits briefly for a hop header if the route leads to another member, or if port.maybeMember is
-// true. A hop header is the PROXY protocol header with which a member begins each forwarded
-// connection.
-func (s *session) resolveRoute(localOnly bool) resolvedRoute {
-	w := s.port.routeFor(localOnly || s.forwarded())
-	if !s.awaitedHop && (w.route.Kind == RouteRemote || s.port.maybeMember(s.socket.RemoteAddr())) {
-		s.awaitedHop = true
-		if s.awaitHeader(hopHeaderTimeout) {
-			return s.resolveRoute(localOnly)
-		}
-	}
-	return w
 }
 
 // refuse ends a session that could not be connected to a server, and reports err to the client.
@@ -117,17 +104,6 @@ func await(changed, done <-chan struct{}, d time.Duration) bool {
 		return false
 	}
 	return true
-}
-
-// awaitHeader reports whether the client's first bytes arrive within limit.
-func (s *session) awaitHeader(limit time.Duration) bool {
-	await(s.inbound.identified, s.done, limit)
-	select {
-	case <-s.inbound.identified:
-		return true
-	default:
-		return false
-	}
 }
 
 func (s *session) forwarded() bool {

@@ -87,6 +87,7 @@ func (d *dispatcher) submit(packet []byte) bool {
 	for s := d.s; ; {
 		s.mu.Lock()
 		for s.ending == nil && !d.ready() {
+			s.migration.expedite()
 			socket.HandOff(s.socket)
 			s.changed.Wait()
 		}

@@ -93,6 +93,7 @@ func (p *Proxy) Resume() {
 		s.drainer.notify()
 		s.mu.Unlock()
 	}
+	pt.admitEarlySessions()
 	p.log.Info("drain ended", "port", pt.name)
 }
 

@@ -18,6 +18,7 @@ type drainer struct {
 	quietSince time.Time
 	retryAt    time.Time // when to retry migrating the idle session
 	closing    error     // if set, the reason why the session cannot migrate and must be closed
+	early      bool      // the forwarding member must migrate the session before a drain; see Proxy.DetachIdle
 	notified   bool      // the member that forwards the session has been told of the drain
 	polling    bool      // the master is being drained, and the goroutine of watchUpstream is running
 
@@ -28,7 +29,7 @@ type drainer struct {
 func (d *drainer) active() bool {
 	s := d.s
 	drain := d.s.port.drain.Load()
-	return s.conversation.Upstream.Draining || (drain != nil && (drain.all || s.target.Kind == RouteLocal))
+	return d.early || s.conversation.Upstream.Draining || (drain != nil && (drain.all || s.target.Kind == RouteLocal))
 }
 
 // migrates reports whether the session should now try to move to the next master because of a
@@ -100,12 +101,18 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 		s.stop(ending{kind: endDrained})
 	case phase != protocol.PhaseCommand || !dispatcher.ready():
 	case d.migrates():
-		dispatcher.acquire()
-		go func() { dispatcher.release(s.migration.handOff()) }()
+		d.handOff()
 	case d.closable() && (!d.expectsCommand() || quiet >= nextCommandGrace):
 		s.stop(d.ending())
 	}
 	return false
+}
+
+// handOff starts the migration of an idle session, whose dispatcher must be ready.
+func (d *drainer) handOff() {
+	s := d.s
+	s.dispatcher.acquire()
+	go func() { s.dispatcher.release(s.migration.handOff()) }()
 }
 
 // responded is called before the last part of a response is written to the client. If a drain must

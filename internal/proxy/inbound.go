@@ -138,6 +138,9 @@ func (in *inbound) identify(o origin) {
 		return
 	}
 	s.port.stats.hops.Add(1)
+	if !s.sentFirst {
+		s.port.proxy.lateHopAt.Store(new(time.Now()))
+	}
 	switch {
 	case s.role == roleForwardedRead && s.port.proxy.refusesForwardedReads():
 		s.stop(ending{kind: endRefused, failure: refusal(s.port.name, "its data is stale", 0)})
@@ -198,6 +201,11 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 		s.continueCompressedExchange()
 		_, _ = server.Write(packet) // a failure is detected by the next read from the server
 		return rest, true
+	}
+	if s.migration.priority == deferred && len(packet) > wire.HeaderSize && packet[wire.HeaderSize] == wire.ComQuit {
+		s.stop(ending{kind: endClosed})
+		s.mu.Unlock()
+		return nil, false
 	}
 	s.dispatcher.waiting = true
 	s.kill.observe(packet)

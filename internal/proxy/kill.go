@@ -75,6 +75,7 @@ func (p *Proxy) expectKill(k Kill) (known []Client) {
 			continue
 		}
 		s.mu.Lock()
+		s.migration.awaitServer() // a KILL reaches a session only through its server
 		if (!s.isForwarded() || s.role == roleForwardedRead) && s.ending == nil {
 			s.kill.expect(k)
 			if current := s.handshake.Greeting.Connection; current != k.ID {

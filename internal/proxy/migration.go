@@ -46,6 +46,8 @@ type migration struct {
 	// the master, the disconnect was deliberate (KILL, wait_timeout), and the session must not be
 	// reconnected.
 	closedByServer bool
+	handedOff      bool // the session has saved its state and left the old server for a switchover
+	priority       priority
 	stage          migrationStage
 	epoch          uint64 // a log position within the old master's epoch; 0 if unknown
 	version        uint64 // version of the route by which the session was connected to the old server
@@ -57,6 +59,10 @@ func (m *migration) enter(next migrationStage) {
 	}
 	if m.stage == attached {
 		m.since = time.Now()
+		m.handedOff = next == capturing
+	}
+	if next == attached {
+		m.priority = undecided
 	}
 	m.stage = next
 	m.s.changed.Broadcast()

@@ -175,11 +175,6 @@ const (
 
 // These limits are fixed, and cannot be changed through Options.
 const (
-	// hopHeaderTimeout is how long the proxy waits for a hop header before it forwards a new
-	// connection. The header identifies a connection from another member, and members send it
-	// immediately. An ordinary client sends nothing before the greeting, so it is delayed by the
-	// whole timeout. If a header arrives after the timeout, the forwarding is aborted.
-	hopHeaderTimeout = time.Millisecond
 	// minRetryDelay and maxRetryDelay bound the backoff between attempts to reach a server whose
 	// route is known.
 	minRetryDelay = 5 * time.Millisecond

@@ -30,6 +30,11 @@ type port struct {
 	// not admitted.
 	drain atomic.Pointer[drain]
 
+	// outage is the time since which sessions have found no server. It is nil after a session has found one.
+	outage                          atomic.Pointer[time.Time]
+	newSessionSlots, migrationSlots chan struct{} // see session.beginWaiting
+	deferred                        deferredQueue
+
 	mu       sync.Mutex
 	route    Route
 	version  uint64           // incremented when the result of routeFor changes
@@ -50,6 +55,9 @@ func newPort(p *Proxy, name string, rw bool) *port {
 		proxy: p, name: name, rw: rw,
 		route:    None("this node is starting"),
 		sessions: map[*session]struct{}{},
+
+		newSessionSlots: make(chan struct{}, newSessionSlots),
+		migrationSlots:  make(chan struct{}, migrationSlots),
 	}
 }
 
@@ -106,15 +114,6 @@ func (pt *port) chosen(needed bool) uint64 {
 	return 0
 }
 
-// maybeMember reports whether the proxy must wait for a PROXY protocol header before it connects a
-// new session to the local server. The wait is needed if the server must see real client addresses
-// and the connection may come from another member. For a connection that a member forwards, only
-// the header has the client's address.
-func (pt *port) maybeMember(from net.Addr) bool {
-	p := pt.proxy
-	return p.preservesClientAddrs() && (p.opt.Member == nil || p.opt.Member(header.Unmapped(addrPort(from)).Addr()))
-}
-
 func (pt *port) currentVersion() uint64 {
 	pt.mu.Lock()
 	defer pt.mu.Unlock()
@@ -140,6 +139,7 @@ func (pt *port) setRoute(r Route) {
 	for _, s := range all {
 		s.routeChanged(r)
 	}
+	pt.admitEarlySessions()
 }
 
 // signal wakes the sessions that wait for a route, and returns all sessions. The caller holds mu.

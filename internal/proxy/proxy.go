@@ -42,6 +42,7 @@ type Proxy struct {
 	sizeChecks      atomic.Uint64 // number of calls of RefuseOversized
 	requireTLS      atomic.Bool
 	clientAddresses atomic.Bool
+	lateHopAt       atomic.Pointer[time.Time] // when a hop header last arrived after its connection had been accepted
 
 	mu        sync.Mutex
 	listeners map[net.Listener]struct{}

@@ -95,7 +95,7 @@ func (p *Proxy) localReads() (Route, time.Duration) {
 func (s *session) connectReads(hold time.Duration) ([]byte, bool) {
 	p := s.port.proxy
 	for localOnly, limit := false, time.Now().Add(hold); ; {
-		w := s.resolveRoute(localOnly)
+		w := s.port.routeFor(localOnly || s.forwarded())
 		if w.route.Kind == RouteNone {
 			s.refuse(errors.New(w.route.Reason), false, hold)
 			return nil, false

@@ -19,6 +19,15 @@ import (
 // While a session is detached from its server, no goroutine acquires its dispatcher. The goroutine
 // of session.run can therefore use dispatcher.state without a lock.
 
+// awaitTurn waits until a session that has left its server should connect to another one. It returns
+// false if the session has ended.
+func (m *migration) awaitTurn() bool {
+	if !m.review() {
+		return false
+	}
+	return !m.deferIfIdle() || (m.inProgress() && m.review())
+}
+
 // review checks whether a session that has left its server may still be able to continue on another
 // server. If not, review ends the session and returns false.
 func (m *migration) review() bool {
@@ -61,6 +70,9 @@ func (m *migration) checkEpoch(w resolvedRoute) {
 	s := m.s
 	s.mu.Lock()
 	same, epoch := m.closedByServer && m.version == w.version, m.epoch
+	if same {
+		m.expedite() // the next deferred session need not wait for this one
+	}
 	s.mu.Unlock()
 	if !same || epoch == 0 || s.port.proxy.opt.Outcomes == nil {
 		return

@@ -23,7 +23,7 @@ type session struct {
 	socket       net.Conn    // the client's connection as it was accepted
 	serverReader *connReader // reads from the server connection
 	accepted     time.Time
-	awaitedHop   bool // set once session.connect has waited for a hop header
+	sentFirst    bool // the peer had sent bytes when the connection was accepted
 	// excess is set if the session was accepted although a limit on the number of sessions had been
 	// reached. The client gets this error at its login, unless its user may exceed the limit; see
 	// session.admitLogin.
@@ -126,10 +126,12 @@ func (s *session) from() netip.AddrPort {
 
 // run serves the session from accept to close.
 func (s *session) run() {
+	s.sentFirst = unread(s.socket)
 	go s.inbound.run()
+	s.awaitHop()
 	for again := true; again; {
 		migrating := s.migration.inProgress()
-		if migrating && !s.migration.review() {
+		if migrating && !s.migration.awaitTurn() {
 			break
 		}
 		first, ok := s.connect()

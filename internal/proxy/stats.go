@@ -24,6 +24,7 @@ type ReadStats struct {
 type PortStats struct {
 	Open       int64  // sessions that currently have a server
 	Waiting    int64  // connections that are currently waiting for a route
+	Deferred   int64  // idle sessions that have left their server, and have not connected to another one yet
 	Accepted   uint64 // connections that the port has accepted
 	Hops       uint64 // accepted connections that another member forwarded
 	Closed     uint64 // sessions that their client or server ended
@@ -45,7 +46,7 @@ type PortStats struct {
 }
 
 type portCounters struct {
-	open, waiting                                 atomic.Int64
+	open, waiting, deferred                                 atomic.Int64
 	accepted, hops, closed, cut, drained, refused atomic.Uint64
 	late, fromClient, toClient, logins, denied    atomic.Uint64
 	migrated, queries, protocolErrors             atomic.Uint64
@@ -68,7 +69,7 @@ func (c *portCounters) ended(k endKind) {
 func (c *portCounters) snapshot() PortStats {
 	s := PortStats{
 		Migrated: c.migrated.Load(), Queries: c.queries.Load(), ProtocolErrors: c.protocolErrors.Load(),
-		Open: c.open.Load(), Waiting: c.waiting.Load(),
+		Open: c.open.Load(), Waiting: c.waiting.Load(), Deferred: c.deferred.Load(),
 		Accepted: c.accepted.Load(), Hops: c.hops.Load(),
 		Closed: c.closed.Load(), Cut: c.cut.Load(), Drained: c.drained.Load(), Refused: c.refused.Load(),
 		Logins: c.logins.Load(), Denied: c.denied.Load(),

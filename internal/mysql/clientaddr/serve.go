@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // notification is struct seccomp_notif of the kernel.
@@ -49,12 +51,11 @@ func (a *Addresses) serve(launcher *os.File, pid int, set func(error)) {
 	s := &server{a: a, fd: fd, pidfd: pidfd, pid: pid}
 	if err := s.check(); err != nil {
 		set(err)
-		s.loop() // keep answering the server's getpeername calls, although each answer now refuses the connection
+		_ = s.loop() // keep answering the server's getpeername calls, although each answer now refuses the connection
 		return
 	}
 	set(nil)
-	s.loop()
-	set(errNotRunning)
+	set(s.loop())
 }
 
 // receive reads the launcher's message, which is a descriptor or an error text.
@@ -105,18 +106,20 @@ func (s *server) check() error {
 	return nil
 }
 
-// loop handles notifications until the server exits.
-func (s *server) loop() {
+// loop handles notifications until the server exits. It waits in Go's poller, because a blocking system
+// call would keep its processor for milliseconds, and the node may have only one.
+func (s *server) loop() error {
+	ready, err := socket.NewReadiness(s.fd, s.pidfd)
+	if err != nil {
+		return fmt.Errorf("wait for the server's connections: %w", err)
+	}
+	defer ready.Close()
+	// This flag wakes the other side on the same CPU. Kernels before Linux 6.6 reject it.
+	_, _, _ = unix.RawSyscall(unix.SYS_IOCTL, uintptr(s.fd), unix.SECCOMP_IOCTL_NOTIF_SET_FLAGS, unix.SECCOMP_USER_NOTIF_FD_SYNC_WAKE_UP)
 	for {
-		p := []unix.PollFd{{Fd: int32(s.fd), Events: unix.POLLIN}, {Fd: int32(s.pidfd), Events: unix.POLLIN}}
-		if _, err := unix.Poll(p, -1); err != nil && !errors.Is(err, unix.EINTR) {
-			return
-		}
-		if p[1].Revents != 0 {
-			return
-		}
-		if p[0].Revents&unix.POLLIN == 0 {
-			continue
+		fd, events := ready.Wait()
+		if fd == s.pidfd || events&unix.EPOLLIN == 0 {
+			return errNotRunning
 		}
 		var n notification
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(s.fd), unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&n))); errno == 0 {

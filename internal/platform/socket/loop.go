@@ -8,7 +8,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -51,19 +50,11 @@ const (
 
 // NewLoop starts a loop.
 func NewLoop() (*Loop, error) {
-	ep, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	ep, file, raw, err := openEpoll()
 	if err != nil {
 		return nil, fmt.Errorf("start loop: %w", err)
 	}
-	if err := unix.SetNonblock(ep, true); err != nil { // required by Go's poller
-		_ = unix.Close(ep)
-		return nil, fmt.Errorf("start loop: %w", err)
-	}
-	l := &Loop{ep: ep, file: os.NewFile(uintptr(ep), "epoll")}
-	if l.raw, err = l.file.SyscallConn(); err != nil {
-		_ = l.file.Close()
-		return nil, fmt.Errorf("start loop: %w", err)
-	}
+	l := &Loop{ep: ep, file: file, raw: raw}
 	l.watchdog = time.AfterFunc(time.Hour, l.check)
 	l.watchdog.Stop()
 	l.mu.Lock()
@@ -102,7 +93,7 @@ func (l *Loop) work(worker uint64) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		if l.worker == worker {
-			if l.next, l.count = 0, l.pollEvents(); l.count == 0 {
+			if l.next, l.count = 0, pollEvents(l.ep, l.events[:]); l.count == 0 {
 				n = 0
 			}
 		}
@@ -135,20 +126,6 @@ func (l *Loop) work(worker uint64) {
 		}
 		if n++; n%loopYield == 0 {
 			runtime.Gosched()
-		}
-	}
-}
-
-// pollEvents fetches the ready events without blocking, and returns their number. The caller holds
-// mu.
-func (l *Loop) pollEvents() int {
-	for {
-		n, _, errno := syscall.RawSyscall6(unix.SYS_EPOLL_PWAIT, uintptr(l.ep), uintptr(unsafe.Pointer(&l.events[0])), loopBatch, 0, 0, 0)
-		if errno == 0 {
-			return int(n)
-		}
-		if errno != unix.EINTR {
-			panic(fmt.Sprintf("socket: wait for events: %v", errno)) // cannot happen, because the arguments are valid
 		}
 	}
 }

@@ -66,13 +66,15 @@ type Journal struct {
 	bytes      uint64    // total size of the values processed
 	counts     Counts
 	index      index
-	failed     error            // set if the log contains an entry that this program cannot read
-	disabled   *DisabledEvents  // immutable
-	listen     Listener         // may be nil
-	await      func(gtid.GTID)  // called for the next valid transaction; may be nil
-	observe    func(Statement)  // called for each valid statement; may be nil
-	record     Recorder         // called for each valid transaction; may be nil
-	changed    notify.Broadcast // signaled whenever the journal advances
+	failed     error           // set if the log contains an entry that this program cannot read
+	disabled   *DisabledEvents // immutable
+	listen     Listener        // may be nil
+	await      func(gtid.GTID) // called for the next valid transaction; may be nil
+	observe    func(Statement) // called for each valid statement; may be nil
+	// lastStatement is the position of the last transaction that is, or may be, logged as a statement.
+	lastStatement paxos.Instance
+	record        Recorder         // called for each valid transaction; may be nil
+	changed       notify.Broadcast // signaled whenever the journal advances
 
 	openXA
 	binlogFiles
@@ -158,6 +160,9 @@ func (j *Journal) OnTransaction(f Recorder) {
 }
 
 func (j *Journal) recordTransaction(i paxos.Instance, events []byte, statement bool) {
+	if statement {
+		j.lastStatement = i
+	}
 	if j.record != nil {
 		j.record(uint64(i), events, statement)
 	}
@@ -357,6 +362,14 @@ func (j *Journal) Through() paxos.Instance {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return j.next - 1
+}
+
+// LastStatement returns a position that changes with each transaction that is logged as a statement, such
+// as DDL or an account statement.
+func (j *Journal) LastStatement() paxos.Instance {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.lastStatement
 }
 
 // WaitThrough waits until the log is processed up to and including i.

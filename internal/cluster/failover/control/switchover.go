@@ -56,21 +56,32 @@ func (p *requests) accept(target paxos.NodeID) {
 	p.quietAt = 0
 }
 
-// begin starts the first phase of a switchover, in which the target applies most of its backlog
-// while clients continue to write. That shortens the later pause in writes. A target that has not
-// caught up after half of the timeout counts as too far behind.
+// begin starts the first phase of a switchover, in which the target applies most of its backlog and
+// idle sessions leave, while clients continue to write. That shortens the later pause in writes. A
+// target that has not caught up after half of the timeout counts as too far behind.
 func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time.Time) {
 	if o.AwaitCatchUp == nil {
 		s.approached(false, now)
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, until(s.deadline, now)/2)
+	ctx, cancel := context.WithCancel(ctx)
 	s.approach = cancel
+	catchUp := func(ctx context.Context) bool { return o.AwaitCatchUp(ctx, s.target) }
 	go func() {
 		defer cancel()
-		near := o.AwaitCatchUp(ctx, s.target)
+		near := s.inHalfTheTime(ctx, catchUp)
+		if near && o.DetachIdle != nil && s.inHalfTheTime(ctx, o.DetachIdle) {
+			near = s.inHalfTheTime(ctx, catchUp)
+		}
 		loop.post(func() { s.approached(!near, time.Now()) })
 	}()
+}
+
+// inHalfTheTime runs a step of the first phase, and cancels it after half of the switchover's remaining time.
+func (s *switchover) inHalfTheTime(ctx context.Context, step func(context.Context) bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Until(s.deadline)/2)
+	defer cancel()
+	return step(ctx)
 }
 
 // approached records the result of the target's catch-up.
