@@ -178,11 +178,13 @@ func (d *dispatcher) resetVariables() {
 // withSession calls f for the read-write session that has the given connection ID on the local
 // server. It holds the session's mu during the call.
 func (p *Proxy) withSession(connection uint32, f func(*session)) {
-	for _, s := range p.rw.all() {
-		s.mu.Lock()
-		if s.target.Kind == RouteLocal && s.handshake.Greeting.Connection == connection {
-			f(s)
-		}
-		s.mu.Unlock()
+	s := p.rw.ids.find(connection)
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.target.Kind == RouteLocal && s.handshake.Greeting.Connection == connection {
+		f(s)
 	}
 }
