@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
@@ -21,9 +22,9 @@ const addressesKey = "proxy.client_addresses"
 // dial connects to mysqld on behalf of a client, and passes on the client's address. If the
 // operating system does not allow passing the address, the client appears as localhost, and the
 // node's status reports a problem.
-func (d *frontend) dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
+func (d *frontend) dial(ctx context.Context, client netip.AddrPort, loops *socket.Loops) (net.Conn, error) {
 	if d.addresses.Fault() == nil {
-		return d.addresses.Dial(ctx, client)
+		return d.addresses.Dial(ctx, client, loops)
 	}
 	var n net.Dialer
 	return n.DialContext(ctx, "unix", d.db.Socket())

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	sockets "github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 )
 
@@ -18,8 +19,8 @@ type dialRecorder struct {
 	clients []string
 }
 
-func (s *dialRecorder) dial(socket string) func(context.Context, netip.AddrPort) (net.Conn, error) {
-	return func(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
+func (s *dialRecorder) dial(socket string) func(context.Context, netip.AddrPort, *sockets.Loops) (net.Conn, error) {
+	return func(ctx context.Context, client netip.AddrPort, _ *sockets.Loops) (net.Conn, error) {
 		s.mu.Lock()
 		s.clients = append(s.clients, client.String())
 		s.mu.Unlock()

@@ -36,7 +36,7 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 	case err != nil:
 		return nil, fmt.Errorf("connect to a member: %w", err)
 	}
-	return pt.proxy.watch(c), nil
+	return pt.proxy.loops.Watch(c), nil
 }
 
 // dialMember connects to the client port that a member advertises as addr, without a name lookup.
@@ -68,7 +68,7 @@ func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPor
 	var c net.Conn
 	var err error
 	if from.IsValid() {
-		c, err = p.opt.DialServer(ctx, from)
+		c, err = p.opt.DialServer(ctx, from, p.loops)
 	} else {
 		c, err = d.DialContext(ctx, "unix", p.opt.Socket)
 	}
@@ -76,7 +76,7 @@ func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPor
 		p.served.Add(-1)
 		return nil, fmt.Errorf("connect to the local server: %w", err)
 	}
-	return &serverConn{Stream: p.watch(c).(socket.Stream), spare: n > limit, closed: sync.OnceFunc(func() { p.served.Add(-1) })}, nil
+	return &serverConn{Stream: p.loops.Watch(c).(socket.Stream), spare: n > limit, closed: sync.OnceFunc(func() { p.served.Add(-1) })}, nil
 }
 
 // serverConn is a connection to the local server. It counts toward Options.ServerSessions until it

@@ -25,7 +25,7 @@ type inbound struct {
 	loginSent  chan struct{} // closed when the login has been sent to the server, after which TLS can no longer begin
 	loginOnce  sync.Once
 	trusted    bool          // the peer is a trusted load balancer, so the connection must begin with a PROXY protocol header
-	stopped    chan struct{} // closed when run has returned
+	stopped    chan struct{} // closed when the client is no longer read
 	unsent     []byte        // bytes that were read but not forwarded when the session ended
 
 	// The session's mu guards the following fields.
@@ -35,29 +35,37 @@ type inbound struct {
 }
 
 func (in *inbound) run() {
-	defer close(in.stopped)
-	s := in.s
-	src := newConnReader(s.client)
-	defer func() { src.release() }()
+	reserveStack()
+	src := newConnReader(in.s.client)
 	b, err := in.start(src)
 	if err != nil || len(b) == 0 {
 		in.closed(err)
+		in.proceed(src, false)
 		return
 	}
-	for wanted := in.accept(b); wanted; {
-		src.release()
-		if src.conn != s.client { // TLS or compression has begun
-			src = newConnReader(s.client)
-		}
-		stopped, err := src.each(func(b []byte) bool {
-			wanted = in.accept(b)
-			return wanted && src.conn == s.client
-		})
+	in.proceed(src, in.accept(b))
+}
+
+// proceed goes on reading from the client if that is wanted. The reading can outlast the call.
+func (in *inbound) proceed(src *connReader, wanted bool) {
+	s := in.s
+	src.release()
+	if !wanted {
+		close(in.stopped)
+		return
+	}
+	if src.conn != s.client { // TLS or compression has begun
+		src = newConnReader(s.client)
+	}
+	src.each(func(b []byte) bool {
+		wanted = in.accept(b)
+		return wanted && src.conn == s.client
+	}, func(stopped bool, err error) {
 		if !stopped {
 			in.closed(err)
-			return
 		}
-	}
+		in.proceed(src, stopped && wanted)
+	})
 }
 
 // start waits until the server is connected, and returns the client's first bytes after any PROXY

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/internal/proxy/header"
@@ -75,7 +76,7 @@ type Options struct {
 	// DialServer connects to the local server in such a way that the server sees the client's own
 	// address. DialServer is used only if it is enabled with SetClientAddresses. Otherwise the
 	// server sees every client as 'user'@'localhost'.
-	DialServer func(ctx context.Context, client netip.AddrPort) (net.Conn, error)
+	DialServer func(ctx context.Context, client netip.AddrPort, loops *socket.Loops) (net.Conn, error)
 	// Member reports whether an IP address may belong to another member. If this function is nil,
 	// the proxy assumes that any address may belong to a member.
 	Member func(netip.Addr) bool

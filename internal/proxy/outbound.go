@@ -7,10 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// greet relays the greeting, and all later bytes, from the session's first server to the client.
-// The parameter b holds the bytes that have already been read from the server. greet returns true
-// if the session must connect to a server again.
-func (s *session) greet(b []byte) (again bool) {
+// greet relays the greeting of the session's first server to the client. The parameter b holds the bytes
+// that have already been read from the server.
+func (s *session) greet(b []byte) sequel {
 	s.mu.Lock()
 	down := s.serverReader // keep a copy: once the client has the greeting, it can start TLS, which replaces s.serverReader
 	external := s.target.Kind == RouteExternal
@@ -18,37 +17,37 @@ func (s *session) greet(b []byte) (again bool) {
 	defer down.release()
 	var greeting []byte
 	if again, ok := s.markGreeting(nil); !ok {
-		return again
+		return connectAgainIf(again)
 	}
 	for {
 		greeting = append(greeting, b...)
 		if !s.deliver(b) {
-			return s.migration.inProgress()
+			return connectAgainIf(s.migration.inProgress())
 		}
 		down.release()
 		if len(greeting) > wire.HeaderSize && len(greeting) >= wire.HeaderSize+wire.PayloadLen(greeting) {
 			break
 		}
 		if b, _ = down.next(); len(b) == 0 {
-			return false
+			return endSession
 		}
 	}
 	if _, ok := wire.ParseGreeting(greeting[wire.HeaderSize:]); !ok || external {
-		return s.relay()
+		return relayServer
 	}
 	// Do not read from the server until the client's login packet has been sent to the server,
 	// because the server connection may switch to TLS.
 	for late := s.lateHop; ; late = nil {
 		select {
 		case <-s.inbound.loginSent:
-			return s.relay()
+			return relayServer
 		case <-late: // the hop header arrived late, so resend the greeting; the forwarding member discards the first copy
 			s.port.ids.repeatHandshakeID(s, greeting)
 			if again, ok := s.markGreeting(greeting); !ok {
-				return again
+				return connectAgainIf(again)
 			}
 		case <-s.done:
-			return false
+			return endSession
 		}
 	}
 }
@@ -74,15 +73,18 @@ func (s *session) markGreeting(b []byte) (again, ok bool) {
 	return again, !again && (!marks || s.write(append(protocol.Marker.Append(nil), b...)) == nil)
 }
 
-// relay forwards the server's bytes to the client until the server connection ends. It returns true
-// if the session must then migrate to another server.
-func (s *session) relay() bool {
-	defer s.serverReader.release()
-	if stopped, _ := s.serverReader.each(s.deliver); !stopped {
-		s.endIfKilled()
-		s.migration.serverClosed()
-	}
-	return s.migration.inProgress()
+// relay forwards the server's bytes to the client. When the server connection has ended, it calls leave, in
+// general after relay has returned.
+func (s *session) relay(leave func(sequel)) {
+	reader := s.serverReader
+	reader.each(s.deliver, func(stopped bool, _ error) {
+		reader.release()
+		if !stopped {
+			s.endIfKilled()
+			s.migration.serverClosed()
+		}
+		leave(connectAgainIf(s.migration.inProgress()))
+	})
 }
 
 // deliver passes bytes from the server to the client. It returns false if the caller must stop

@@ -216,7 +216,8 @@ func (pt *port) accept(c net.Conn, splits bool) {
 	err := pt.add(s)
 	switch {
 	case err == nil:
-		pt.proxy.running.Go(s.run)
+		pt.proxy.running.Add(1)
+		go s.run()
 		return
 	case errors.Is(err, errTooMany):
 		pt.stats.refused.Add(1)

@@ -32,8 +32,7 @@ type Proxy struct {
 	tableLocks  tableLocks
 	tlsAccounts coalesce.Queries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name
 	spareUsers  coalesce.Queries[string, bool] // does the same for Options.MayUseSpare
-	loops       []*socket.Loop                 // event loops, assigned to connections round-robin
-	nextLoop    atomic.Uint32                  // round-robin counter for loops
+	loops       *socket.Loops
 
 	reads           atomic.Pointer[Reads]
 	maxStaleness    atomic.Int64 // a time.Duration; see SetMaxStaleness
@@ -65,27 +64,11 @@ func New(opt Options) (*Proxy, error) {
 	p.rw = newPort(p, "rw", true)
 	p.ro = newPort(p, "ro", false)
 	p.readRoute.local = p.ro.route
-	for range max(1, runtime.NumCPU()/2) { // leave the other half of the CPUs to mysqld and the rest of the node
-		l, err := socket.NewLoop()
-		if err != nil {
-			p.endLoops()
-			return nil, fmt.Errorf("create proxy: %w", err)
-		}
-		p.loops = append(p.loops, l)
+	var err error
+	if p.loops, err = socket.NewLoops(max(1, runtime.NumCPU()/2)); err != nil { // leave the other half of the CPUs to mysqld
+		return nil, fmt.Errorf("create proxy: %w", err)
 	}
 	return p, nil
-}
-
-func (p *Proxy) endLoops() {
-	for _, l := range p.loops {
-		_ = l.Close()
-	}
-}
-
-// watch registers a session's connection with an event loop, and returns the connection to use from
-// then on.
-func (p *Proxy) watch(c net.Conn) net.Conn {
-	return p.loops[int(p.nextLoop.Add(1))%len(p.loops)].Watch(c)
 }
 
 // limits holds the options that can change at run time.
@@ -195,6 +178,5 @@ func (p *Proxy) Close() error {
 		}
 	}
 	p.running.Wait()
-	p.endLoops()
-	return nil
+	return p.loops.Close()
 }

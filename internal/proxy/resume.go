@@ -17,7 +17,7 @@ import (
 )
 
 // While a session is detached from its server, no goroutine acquires its dispatcher. The goroutine
-// of session.run can therefore use dispatcher.state without a lock.
+// of session.serve can therefore use dispatcher.state without a lock.
 
 // awaitTurn waits until a session that has left its server should connect to another one. It returns
 // false if the session has ended.
@@ -86,10 +86,8 @@ func (m *migration) checkEpoch(w resolvedRoute) {
 	}
 }
 
-// resume continues a detached session on a new server, which has sent the given greeting. It
-// returns when that server connection ends, and reports whether the session needs yet another
-// server.
-func (m *migration) resume(greeting []byte) (again bool) {
+// resume continues a detached session on a new server, which has sent the given greeting.
+func (m *migration) resume(greeting []byte) sequel {
 	s, d := m.s, &m.s.dispatcher
 	greeting = bytes.Clone(greeting)
 	s.serverReader.release()
@@ -107,10 +105,10 @@ func (m *migration) resume(greeting []byte) (again bool) {
 	}
 	if _, final := errors.AsType[*state.Obstacle](err); final {
 		m.abandon(err)
-		return false
+		return endSession
 	}
 	if err == nil {
-		return s.relay()
+		return relayServer
 	}
 	s.port.proxy.log.Debug("login for a migration failed", "port", s.port.name, "client", s.addr(), "err", err)
 	s.mu.Lock()
@@ -118,7 +116,7 @@ func (m *migration) resume(greeting []byte) (again bool) {
 		m.detach()
 	}
 	s.mu.Unlock()
-	return await(nil, s.done, maxRetryDelay)
+	return connectAgainIf(await(nil, s.done, maxRetryDelay))
 }
 
 // loginRefused reports whether err is a final refusal of the login, so that a retry would fail too.

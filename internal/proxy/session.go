@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"net"
 	"net/netip"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,9 +16,9 @@ import (
 
 // session is one client connection together with its server connection.
 //
-// A session has two goroutines. The goroutine of session.run connects to the server, relays the
-// server's bytes, and closes both connections. The goroutine of inbound.run reads from the client.
-// To end a session, call finish, which wakes both goroutines.
+// A session has two sides. session.serve connects to the server, relays the server's bytes, and closes both
+// connections. inbound.run reads from the client. While a side only waits for data, an event loop reads its
+// connection, and the side has no goroutine. To end a session, call finish, which wakes both sides.
 type session struct {
 	port         *port
 	socket       net.Conn    // the client's connection as it was accepted
@@ -95,7 +96,7 @@ type ending struct {
 }
 
 func newSession(pt *port, c net.Conn) *session {
-	c = pt.proxy.watch(c)
+	c = pt.proxy.loops.Watch(c)
 	s := &session{
 		port: pt, accepted: time.Now(), socket: c, client: c,
 		opened: make(chan struct{}), lateHop: make(chan struct{}), done: make(chan struct{}), gone: make(chan struct{}),
@@ -124,35 +125,75 @@ func (s *session) from() netip.AddrPort {
 	return s.address(s.socket)
 }
 
-// run serves the session from accept to close.
+// run starts to serve a new session.
 func (s *session) run() {
+	reserveStack()
 	s.sentFirst = unread(s.socket)
 	go s.inbound.run()
 	s.awaitHop()
-	for again := true; again; {
-		migrating := s.migration.inProgress()
-		if migrating && !s.migration.awaitTurn() {
-			break
-		}
-		first, ok := s.connect()
-		if !ok {
-			break
-		}
-		s.port.stats.open.Add(1)
-		login := time.AfterFunc(s.port.proxy.opt.LoginLimit, s.loginTimedOut)
-		if migrating {
-			again = s.migration.resume(first)
-		} else {
-			again = s.greet(first)
-		}
-		login.Stop()
-		s.port.stats.open.Add(-1)
-	}
-	s.finish(ending{kind: endClosed})
-	s.end()
+	s.serve()
 }
 
-// finish ends the session as described by e, and wakes its goroutines. It returns false if the
+// reserveStack grows the stack of a new goroutine in one step, while there are few frames to copy.
+//
+//go:noinline
+func reserveStack() {
+	var frame [6 << 10]byte
+	runtime.KeepAlive(&frame)
+}
+
+// sequel says how a session goes on after a server's greeting has been handled.
+type sequel uint8
+
+const (
+	endSession sequel = iota
+	connectAgain
+	relayServer
+)
+
+func connectAgainIf(again bool) sequel {
+	if again {
+		return connectAgain
+	}
+	return endSession
+}
+
+// serve connects the session to a server, and ends the session if there is none. When a server's connection
+// ends and the session can migrate, serve is called again.
+func (s *session) serve() {
+	migrating := s.migration.inProgress()
+	if migrating && !s.migration.awaitTurn() {
+		s.end()
+		return
+	}
+	first, ok := s.connect()
+	if !ok {
+		s.end()
+		return
+	}
+	s.port.stats.open.Add(1)
+	login := time.AfterFunc(s.port.proxy.opt.LoginLimit, s.loginTimedOut)
+	leave := func(next sequel) {
+		login.Stop()
+		s.port.stats.open.Add(-1)
+		if next == connectAgain {
+			go s.serve()
+		} else {
+			s.end()
+		}
+	}
+	handle := s.greet
+	if migrating {
+		handle = s.migration.resume
+	}
+	if next := handle(first); next == relayServer {
+		s.relay(leave)
+	} else {
+		leave(next)
+	}
+}
+
+// finish ends the session as described by e, and wakes both of its sides. It returns false if the
 // session was already ending.
 func (s *session) finish(e ending) bool {
 	s.mu.Lock()
@@ -275,6 +316,8 @@ func (s *session) loginTimedOut() {
 
 // end closes both connections.
 func (s *session) end() {
+	defer s.port.proxy.running.Done()
+	s.finish(ending{kind: endClosed})
 	s.mu.Lock()
 	why, server := *s.ending, s.server
 	reportEnd(s, why)

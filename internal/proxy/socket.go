@@ -57,21 +57,15 @@ func newConnReader(c net.Conn) *connReader {
 const maxReadsPerTurn = 8
 
 // each passes all incoming data to handle, until handle returns false, the stream ends, or an error
-// occurs. If an event loop watches the connection, handle runs on the loop's goroutine.
-func (s *connReader) each(handle func(b []byte) bool) (stopped bool, err error) {
+// occurs. It then calls done, with true in the first case. If an event loop watches the connection, each
+// returns early: handle then runs on the loop's goroutine, and done on a new one.
+func (s *connReader) each(handle func(b []byte) bool, done func(stopped bool, err error)) {
 	if s.watched == nil {
-		for {
-			b, err := s.next()
-			if len(b) == 0 || err != nil {
-				return false, err
-			}
-			if !handle(b) {
-				return true, nil
-			}
-			s.release()
-		}
+		done(s.eachBlocking(handle))
+		return
 	}
-	err = s.watched.ServeReads(func(all bool) bool {
+	stopped := false
+	s.watched.ServeReads(func(all bool) bool {
 		for n := 1; ; n++ {
 			b, waits := s.tryNext()
 			if len(b) == 0 {
@@ -89,11 +83,25 @@ func (s *connReader) each(handle func(b []byte) bool) (stopped bool, err error) 
 				s.watched.HandOff()
 			}
 		}
+	}, func(err error) {
+		if !stopped && s.err != nil {
+			err = s.err
+		}
+		done(stopped, err)
 	})
-	if !stopped && s.err != nil {
-		err = s.err
+}
+
+func (s *connReader) eachBlocking(handle func(b []byte) bool) (stopped bool, err error) {
+	for {
+		b, err := s.next()
+		if len(b) == 0 || err != nil {
+			return false, err
+		}
+		if !handle(b) {
+			return true, nil
+		}
+		s.release()
 	}
-	return stopped, err
 }
 
 // leave lets another goroutine take over the event loop, so that the loop's other connections are

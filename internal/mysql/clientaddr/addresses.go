@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // Addresses records the real client address for each connection that this program opens to the
@@ -92,34 +93,37 @@ func (a *Addresses) begin() (set func(error)) {
 	}
 }
 
-// Dial connects to the server on behalf of a client. It waits until the server has called
-// getpeername for the connection. The wait also ends if the server sends data first, such as a "too
-// many connections" error.
-func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort) (net.Conn, error) {
-	if err := a.Err(); err != nil {
-		return nil, fmt.Errorf("connect to the local server: %w", err)
+// Dial connects to the server on behalf of a client, and lets the given loops watch the connection. It waits
+// until the server has called getpeername for the connection. The wait also ends if the server sends data
+// first, such as a "too many connections" error.
+func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort, loops *socket.Loops) (c net.Conn, err error) {
+	v := &clientConn{address: client, replacement: -1}
+	if err = a.Err(); err == nil {
+		err = a.register(v, loops)
 	}
-	a.mu.Lock()
-	a.dialing++
-	a.mu.Unlock()
-	var d net.Dialer
-	c, err := d.DialContext(ctx, "tcp", a.server.String())
-	v := &clientConn{address: client}
-	a.mu.Lock()
-	a.dialing--
-	a.dialDone.Send()
 	if err == nil {
-		v.tcp = c.(*net.TCPConn)
-		a.clients[v.localAddr()] = v
-	}
-	a.mu.Unlock()
-	if err == nil {
-		c, err = a.awaitServer(ctx, v)
+		c, err = a.awaitServer(ctx, v, loops)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("connect to the local server: %w", err)
 	}
 	return c, nil
+}
+
+// register begins the TCP connection of v, and makes it known to the method client.
+func (a *Addresses) register(v *clientConn, loops *socket.Loops) error {
+	a.mu.Lock()
+	a.dialing++
+	a.mu.Unlock()
+	err := v.connect(a.server, loops)
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.dialing--
+	a.dialDone.Send()
+	if err == nil {
+		a.clients[v.localAddr()] = v
+	}
+	return err
 }
 
 // client looks up a connection that this program has opened to the server. The argument is the

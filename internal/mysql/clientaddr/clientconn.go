@@ -1,6 +1,7 @@
 package clientaddr
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,11 +9,12 @@ import (
 	"net/netip"
 	"os"
 	"sync"
-	"syscall"
 	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // A round trip over TCP costs several times as much as over a Unix socket, at both ends. The server
@@ -22,12 +24,12 @@ import (
 // clientConn is a connection to the server that this program has opened for a client.
 type clientConn struct {
 	address netip.AddrPort
-	tcp     *net.TCPConn
+	tcp     *socket.Conn
 
 	mu          sync.Mutex
-	waitEnded   bool     // Dial has stopped waiting, so the socket must no longer be replaced
-	replacement *os.File // this program's end of the socket pair that replaced tcp, or nil
-	inode       uint64   // the key in Addresses.replaced
+	waitEnded   bool   // Dial has stopped waiting, so the socket must no longer be replaced
+	replacement int    // this program's end of the socket pair that replaced tcp, or -1
+	inode       uint64 // the key in Addresses.replaced
 }
 
 var errWaitEnded = errors.New("the connection was canceled")
@@ -35,35 +37,58 @@ var errWaitEnded = errors.New("the connection was canceled")
 // localAddr returns the address of this program's end of the TCP connection.
 func (v *clientConn) localAddr() netip.AddrPort { return v.tcp.LocalAddr().(*net.TCPAddr).AddrPort() }
 
+// connect begins the TCP connection, without waiting for it. A later failure is reported by the first read.
+// Package net would make a dozen more system calls, for a connection that lasts only until getpeername.
+func (v *clientConn) connect(server netip.AddrPort, loops *socket.Loops) error {
+	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return os.NewSyscallError("socket", err)
+	}
+	var local unix.Sockaddr
+	err = unix.Connect(fd, &unix.SockaddrInet4{Addr: server.Addr().As4(), Port: int(server.Port())})
+	if err == nil || errors.Is(err, unix.EINPROGRESS) {
+		local, err = unix.Getsockname(fd)
+	}
+	if err != nil {
+		_ = unix.Close(fd)
+		return os.NewSyscallError("connect", err)
+	}
+	v.tcp, err = loops.Adopt(fd, net.TCPAddrFromAddrPort(addrOf(local)), net.TCPAddrFromAddrPort(server))
+	return err
+}
+
 // awaitServer waits until the server has called getpeername or sent data, and returns the
 // connection to use. If the server's TCP socket has been replaced, the result is a Unix socket
 // connection. Otherwise it is the original TCP connection.
-func (a *Addresses) awaitServer(ctx context.Context, v *clientConn) (net.Conn, error) {
+func (a *Addresses) awaitServer(ctx context.Context, v *clientConn, loops *socket.Loops) (net.Conn, error) {
 	stop := context.AfterFunc(ctx, func() { _ = v.tcp.SetReadDeadline(time.Unix(1, 0)) })
-	hasData := awaitData(v.tcp)
-	inTime := stop()
-	if hasData && inTime {
-		return &conn{stream: v.tcp, local: v.tcp.LocalAddr(), forget: func() { a.forget(v) }}, nil
+	err := awaitData(v.tcp)
+	if !stop() {
+		err = ctx.Err()
 	}
 	a.forget(v)
-	_ = v.tcp.Close()
 	replacement := v.endWait()
-	release := func() { a.replaced.CompareAndDelete(v.inode, v) }
-	if replacement == nil && inTime {
-		return nil, errors.New("it has closed the connection")
+	if err == nil {
+		_ = socket.Raw(v.tcp).Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NODELAY, 1) })
+		return v.tcp, nil
 	}
-	if !inTime {
-		_ = replacement.Close() // Close is safe on a nil file
+	_ = v.tcp.Close()
+	if replacement < 0 {
+		return nil, err
+	}
+	release := func() { a.replaced.CompareAndDelete(v.inode, v) }
+	if ctx.Err() != nil {
+		_ = unix.Close(replacement)
 		release()
 		return nil, ctx.Err()
 	}
-	c, err := net.FileConn(replacement) // duplicates the descriptor
-	_ = replacement.Close()
+	c, err := loops.Adopt(replacement, v.tcp.LocalAddr(), v.tcp.RemoteAddr())
+	v.tcp = nil // v lives as long as the session
 	if err != nil {
 		release()
 		return nil, err
 	}
-	return &conn{stream: c.(*net.UnixConn), local: v.tcp.LocalAddr(), forget: release}, nil
+	return &conn{Stream: c, forget: release}, nil
 }
 
 // replacedBy returns the client connection whose TCP socket was replaced by the Unix socket fd, or
@@ -84,26 +109,26 @@ func (a *Addresses) forget(v *clientConn) {
 	delete(a.clients, v.localAddr())
 }
 
-// awaitData waits until the server has sent data, without consuming it. It returns false if the
+// awaitData waits until the server has sent data, without consuming it. It returns an error if the
 // connection ends first.
-func awaitData(c *net.TCPConn) (yes bool) {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return false
-	}
-	err = raw.Read(func(fd uintptr) bool {
+func awaitData(c net.Conn) error {
+	var n int
+	var failure error
+	err := socket.Raw(c).Read(func(fd uintptr) bool {
 		var one [1]byte
-		n, _, err := unix.Recvfrom(int(fd), one[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
-		yes = n > 0
-		return !errors.Is(err, unix.EAGAIN)
+		n, _, failure = unix.Recvfrom(int(fd), one[:], unix.MSG_PEEK|unix.MSG_DONTWAIT)
+		return !errors.Is(failure, unix.EAGAIN)
 	})
-	return yes && err == nil
+	if err = cmp.Or(err, failure); err == nil && n == 0 {
+		return errors.New("it has closed the connection")
+	}
+	return err
 }
 
 // endWait prevents any later replacement of the server's TCP socket with a Unix socket. If the
 // replacement has already happened, endWait returns this program's end of the Unix socket.
-// Otherwise it returns nil.
-func (v *clientConn) endWait() *os.File {
+// Otherwise it returns -1.
+func (v *clientConn) endWait() int {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.waitEnded = true
@@ -127,7 +152,7 @@ func (s *server) replaceSocket(n notification, v *clientConn, nonblocking bool) 
 	// Replacing the socket closes the TCP connection, which wakes awaitServer immediately.
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.waitEnded || v.replacement != nil {
+	if v.waitEnded || v.replacement >= 0 {
 		return errWaitEnded
 	}
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
@@ -136,7 +161,7 @@ func (s *server) replaceSocket(n notification, v *clientConn, nonblocking bool) 
 	}
 	defer unix.Close(pair[1]) //nolint:errcheck // the server has a copy
 	var stat unix.Stat_t
-	if err := errors.Join(unix.SetNonblock(pair[1], nonblocking), unix.Fstat(pair[1], &stat)); err != nil {
+	if err := errors.Join(unix.SetNonblock(pair[0], true), unix.SetNonblock(pair[1], nonblocking), unix.Fstat(pair[1], &stat)); err != nil {
 		_ = unix.Close(pair[0])
 		return fmt.Errorf("set up the server's socket: %w", err)
 	}
@@ -147,31 +172,19 @@ func (s *server) replaceSocket(n notification, v *clientConn, nonblocking bool) 
 		s.a.replaced.Delete(stat.Ino)
 		return fmt.Errorf("replace the server's socket: %w", errno)
 	}
-	v.replacement, v.inode = os.NewFile(uintptr(pair[0]), "server"), stat.Ino
+	v.replacement, v.inode = pair[0], stat.Ino
 	return nil
 }
 
-// stream is the interface common to TCP and Unix connections.
-type stream interface {
-	net.Conn
-	SyscallConn() (syscall.RawConn, error)
-	CloseWrite() error
-}
-
-// conn is a connection that the server treats as TCP.
+// conn is a connection through a Unix socket that the server treats as TCP. It has the addresses of the TCP
+// connection.
 type conn struct {
-	stream
-	local  net.Addr
-	once   sync.Once
+	socket.Stream
 	forget func()
 }
 
-// LocalAddr returns the local address of the TCP connection.
-func (c *conn) LocalAddr() net.Addr { return c.local }
-
-// Close removes the connection from Addresses, and then closes the socket. In the opposite order, a
-// new connection could reuse the local address, and its entry would be removed by mistake.
+// Close removes the connection from Addresses, and closes the socket.
 func (c *conn) Close() error {
-	c.once.Do(c.forget)
-	return c.stream.Close()
+	c.forget()
+	return c.Stream.Close()
 }

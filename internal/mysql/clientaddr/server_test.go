@@ -100,7 +100,7 @@ func openFor(t *testing.T, a *Addresses, client, tls string, dialed *net.Conn) *
 	cfg.TLSConfig = tls
 	cfg.Logger = &mysql.NopLogger{}
 	cfg.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		c, err := a.Dial(ctx, netip.MustParseAddrPort(client))
+		c, err := a.Dial(ctx, netip.MustParseAddrPort(client), testLoops())
 		if dialed != nil {
 			*dialed = c
 		}

@@ -9,12 +9,14 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"sync"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // smallServer is a minimal stand-in for mysqld. It sends each client the address that getpeername
@@ -59,7 +61,7 @@ func TestGetpeernameReturnsClientAddress(t *testing.T) {
 	defer cancel()
 	ask := func(client string) string {
 		for {
-			c, err := a.Dial(ctx, netip.MustParseAddrPort(client))
+			c, err := a.Dial(ctx, netip.MustParseAddrPort(client), testLoops())
 			if err != nil {
 				if fault := a.Fault(); fault != nil {
 					t.Fatal(fault)
@@ -71,8 +73,8 @@ func TestGetpeernameReturnsClientAddress(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if _, short := c.(*conn).stream.(*net.UnixConn); !short || c.LocalAddr().Network() != "tcp" {
-				t.Errorf("%s: the connection is %T at %s", client, c.(*conn).stream, c.LocalAddr().Network())
+			if _, short := c.(*conn); !short || c.LocalAddr().Network() != "tcp" {
+				t.Errorf("%s: the connection is %T at %s", client, c, c.LocalAddr().Network())
 			}
 			b, err := io.ReadAll(c)
 			if cerr := c.Close(); err != nil || cerr != nil {
@@ -141,7 +143,7 @@ func TestDialReturnsIfServerNeverCallsGetpeername(t *testing.T) {
 				_ = c.Close()
 			}
 		}()
-		c, err := a.Dial(t.Context(), client)
+		c, err := a.Dial(t.Context(), client, testLoops())
 		if says == "" {
 			if err == nil {
 				t.Error("Dial returned a connection that the server had closed")
@@ -164,7 +166,7 @@ func TestDialReturnsIfServerNeverCallsGetpeername(t *testing.T) {
 			_ = c.Close()
 		}
 	}()
-	if _, err := a.Dial(ctx, client); !errors.Is(err, context.Canceled) {
+	if _, err := a.Dial(ctx, client, testLoops()); !errors.Is(err, context.Canceled) {
 		t.Errorf("with a silent server: %v", err)
 	}
 	if len(a.clients) > 0 {
@@ -188,3 +190,11 @@ func TestErrorsFromPreviousServerProcessAreIgnored(t *testing.T) {
 		t.Errorf("state of the running server: %v", err)
 	}
 }
+
+var testLoops = sync.OnceValue(func() *socket.Loops {
+	loops, err := socket.NewLoops(1)
+	if err != nil {
+		panic(err)
+	}
+	return loops
+})

@@ -9,6 +9,7 @@ package proc
 
 import (
 	"context"
+	"iter"
 	"os"
 	"runtime"
 	"time"
@@ -37,18 +38,30 @@ func AdaptGOMAXPROCS(ctx context.Context) {
 	}
 	defer runtime.SetDefaultGOMAXPROCS()
 	var l load
-	used, at := processorTime(), time.Now()
-	for range retry.Every(ctx, sampleInterval) {
-		u, now := processorTime(), time.Now()
+	for used := range SampleLoad(ctx) {
 		one := l.one
-		l.observe(float64(u-used) / float64(now.Sub(at)))
-		used, at = u, now
+		l.observe(used)
 		switch {
 		case l.one == one:
 		case l.one:
 			runtime.GOMAXPROCS(1)
 		default:
 			runtime.SetDefaultGOMAXPROCS()
+		}
+	}
+}
+
+// SampleLoad yields the average number of CPUs that this process has used, for each interval of 200 ms until
+// ctx ends.
+func SampleLoad(ctx context.Context) iter.Seq[float64] {
+	return func(yield func(float64) bool) {
+		used, at := processorTime(), time.Now()
+		for range retry.Every(ctx, sampleInterval) {
+			u, now := processorTime(), time.Now()
+			if !yield(float64(u-used) / float64(now.Sub(at))) {
+				return
+			}
+			used, at = u, now
 		}
 	}
 }

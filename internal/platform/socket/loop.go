@@ -2,7 +2,6 @@ package socket
 
 import (
 	"fmt"
-	"net"
 	"os"
 	"runtime"
 	"sync"
@@ -12,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Loop is an event loop that reads many connections in one goroutine. See Watched.ServeReads.
+// loop is an event loop that reads many connections in one goroutine. See Watched.ServeReads.
 //
 // A goroutine per connection would be slower for two reasons. First, its stack has often left the
 // CPU cache by the time it runs. Second, before each wait it makes one extra read, which fails with
@@ -23,7 +22,9 @@ import (
 //
 // The goroutine that runs the loop is called the worker. If a read callback has to block, a new
 // goroutine takes over as the worker; see Watched.HandOff.
-type Loop struct {
+type loop struct {
+	group *Loops
+
 	mu       sync.Mutex
 	ep       int        // the epoll file descriptor; -1 when the loop is closed
 	conns    []*Watched // indexed by file descriptor
@@ -48,13 +49,12 @@ const (
 	loopStall = 10 * time.Millisecond
 )
 
-// NewLoop starts a loop.
-func NewLoop() (*Loop, error) {
+func newLoop(group *Loops) (*loop, error) {
 	ep, file, raw, err := openEpoll()
 	if err != nil {
 		return nil, fmt.Errorf("start loop: %w", err)
 	}
-	l := &Loop{ep: ep, file: file, raw: raw}
+	l := &loop{group: group, ep: ep, file: file, raw: raw}
 	l.watchdog = time.AfterFunc(time.Hour, l.check)
 	l.watchdog.Stop()
 	l.mu.Lock()
@@ -63,8 +63,7 @@ func NewLoop() (*Loop, error) {
 	return l, nil
 }
 
-// Close stops the loop. Call it after all of its connections are closed.
-func (l *Loop) Close() error {
+func (l *loop) close() error {
 	l.mu.Lock()
 	if l.ep < 0 {
 		l.mu.Unlock()
@@ -81,13 +80,20 @@ func (l *Loop) Close() error {
 // reuses the epoll descriptor, so startWorker makes no system call and has a constant cost.
 // Registering a new descriptor would take time in proportion to the number of connections. The
 // caller holds mu.
-func (l *Loop) startWorker() {
+func (l *loop) startWorker() {
 	l.worker++
 	go l.work(l.worker)
 }
 
+// runner identifies a worker.
+type runner struct {
+	loop       *loop
+	generation uint64
+}
+
 // work handles events until another worker replaces this one.
-func (l *Loop) work(worker uint64) {
+func (l *loop) work(worker uint64) {
+	self := &runner{l, worker}
 	n := 0 // events since the last wait
 	fetch := func(uintptr) bool {
 		l.mu.Lock()
@@ -121,8 +127,8 @@ func (l *Loop) work(worker uint64) {
 		}
 		w := l.conns[e.Fd] // nil if the connection is closed
 		l.mu.Unlock()
-		if w != nil {
-			w.handleEvent(e.Events, worker)
+		if w != nil && !l.passOn(w) {
+			w.handleEvent(e.Events, self)
 		}
 		if n++; n%loopYield == 0 {
 			runtime.Gosched()
@@ -130,9 +136,16 @@ func (l *Loop) work(worker uint64) {
 	}
 }
 
+// passOn moves a connection to the loop that should serve it now, and reports whether that is another loop.
+// The other loop then gets the connection's event.
+func (l *loop) passOn(w *Watched) bool {
+	home := l.group.home(w)
+	return home != l && w.moveTo(home)
+}
+
 // check is the watchdog, which runs every loopStall while the loop is active. It replaces the
 // worker if the worker is not idle, but has handled no event since the previous check.
-func (l *Loop) check() {
+func (l *loop) check() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -149,23 +162,13 @@ func (l *Loop) check() {
 	l.watchdog.Reset(loopStall)
 }
 
-// leave hands the event loop to a new worker goroutine. It does nothing if the worker with the
-// given number has already been replaced.
-func (l *Loop) leave(worker uint64) {
+// leave hands the event loop to a new worker goroutine. It does nothing if this worker has already been
+// replaced.
+func (r *runner) leave() {
+	l := r.loop
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.worker == worker && l.ep >= 0 {
+	if l.worker == r.generation && l.ep >= 0 {
 		l.startWorker()
 	}
-}
-
-// Watch moves a stream socket from Go's poller to the loop, and returns the connection to use from
-// now on. If the socket cannot be watched, Watch falls back to Wrap.
-func (l *Loop) Watch(c net.Conn) net.Conn {
-	if s, ok := c.(Stream); ok {
-		if w, err := l.watch(s); err == nil { // l.watch fails if the process has too many open files
-			return w
-		}
-	}
-	return Wrap(c)
 }

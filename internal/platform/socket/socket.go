@@ -6,7 +6,7 @@
 // for Go's sockets, because they are in non-blocking mode, and the runtime's poller reports when
 // they are ready.
 //
-// To reduce scheduling overhead further, a Loop serves many connections in one goroutine.
+// To reduce scheduling overhead further, an event loop serves many connections in one goroutine; see Loops.
 package socket
 
 import (
@@ -50,7 +50,7 @@ type Conn struct {
 	in, out transfer
 }
 
-// Unwrap returns the wrapped connection, or nil if a Loop watches the socket.
+// Unwrap returns the wrapped connection, or nil if an event loop watches the socket.
 func (c *Conn) Unwrap() net.Conn {
 	s, _ := c.underlying.(Stream)
 	return s

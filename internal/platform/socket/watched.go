@@ -1,7 +1,6 @@
 package socket
 
 import (
-	"errors"
 	"net"
 	"os"
 	"sync"
@@ -14,10 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/notify"
 )
 
-// Watched is a socket that is registered with a Loop. Callers use it through a Conn, whose
+// Watched is a socket that is registered with an event loop. Callers use it through a Conn, whose
 // SyscallConn method returns the Watched.
 type Watched struct {
-	loop          *Loop
 	fd            int32
 	refs          atomic.Int32 // number of references to fd, one for the owner and one per call in progress; fd is closed when it reaches 0
 	local, remote net.Addr
@@ -25,12 +23,17 @@ type Watched struct {
 	paired        atomic.Pointer[Watched]
 	in, out       direction
 
-	mu       sync.Mutex
-	onRead   func(all bool) bool // the read callback; set only while ServeReads runs
-	busy     bool                // onRead is running
-	again    bool                // an event arrived while onRead was running
-	wakeLend notify.Wakeup       // wakes the goroutine in ServeReads
-	worker   atomic.Uint64       // generation of the loop worker that is running onRead; 0 if onRead runs on another goroutine
+	key          atomic.Uint32 // selects the loop; see Loops.home
+	registration sync.Mutex    // held while loop or events changes
+	events       uint32
+	loop         atomic.Pointer[loop]
+
+	mu     sync.Mutex
+	onRead func(all bool) bool    // the read callback of ServeReads; nil if there is none
+	onEnd  func(error)            // its other callback
+	busy   bool                   // onRead is running
+	again  bool                   // an event arrived while onRead was running
+	worker atomic.Pointer[runner] // the worker that is running onRead; nil if onRead runs on another goroutine
 }
 
 // direction holds the state of the read side or the write side.
@@ -49,51 +52,23 @@ const (
 	hangupEvents = unix.EPOLLRDHUP | unix.EPOLLHUP | unix.EPOLLERR
 )
 
-// watch moves s from Go's poller to the loop. On error, s is unchanged.
-func (l *Loop) watch(s Stream) (*Conn, error) {
-	raw, err := s.SyscallConn()
-	if err != nil {
-		return nil, err
-	}
-	fd := 0
-	if cerr := raw.Control(func(of uintptr) { fd, err = unix.FcntlInt(of, unix.F_DUPFD_CLOEXEC, 0) }); cerr != nil || err != nil {
-		return nil, errors.Join(cerr, err)
-	}
-	w := &Watched{loop: l, fd: int32(fd), local: s.LocalAddr(), remote: s.RemoteAddr(), wakeLend: notify.NewWakeup()}
+func newWatched(fd int, local, remote net.Addr) *Watched {
+	w := &Watched{fd: int32(fd), local: local, remote: remote, events: readEvents}
 	w.in.ready, w.out.ready = notify.NewWakeup(), notify.NewWakeup()
 	w.refs.Store(1)
-	if err := l.add(w); err != nil {
-		_ = unix.Close(fd)
-		return nil, err
-	}
-	_ = s.Close()
-	return wrap(w, w), nil
-}
-
-func (l *Loop) add(w *Watched) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.ep < 0 {
-		return net.ErrClosed
-	}
-	if more := int(w.fd) + 1 - len(l.conns); more > 0 {
-		l.conns = append(l.conns, make([]*Watched, more)...)
-	}
-	if err := unix.EpollCtl(l.ep, unix.EPOLL_CTL_ADD, int(w.fd), &unix.EpollEvent{Events: readEvents, Fd: w.fd}); err != nil {
-		return err
-	}
-	l.conns[w.fd] = w
-	return nil
+	return w
 }
 
 // Pair declares that data read from either connection is written to the other, as in a proxy. The
 // read callback of one connection writes to the other, and that write can block. Because of Pair,
 // such a write first hands the event loop to another goroutine, so that the loop does not stall.
+// Both connections are also served by the same loop.
 func Pair(a, b net.Conn) {
 	x, y := watched(a), watched(b)
 	if x != nil && y != nil {
 		x.paired.Store(y)
 		y.paired.Store(x)
+		y.key.Store(x.key.Load())
 	}
 }
 
@@ -113,48 +88,34 @@ func watched(c net.Conn) *Watched {
 // HandOff hands the event loop to a new worker goroutine, if the current worker is running this
 // connection's callback.
 func (w *Watched) HandOff() {
-	if worker := w.worker.Swap(0); worker != 0 {
-		w.loop.leave(worker)
+	if worker := w.worker.Swap(nil); worker != nil {
+		worker.leave()
 	}
 }
 
-// ServeReads lets the event loop read the connection: the loop calls onRead whenever data may have
-// arrived. ServeReads returns nil when onRead returns false, and an error when the read deadline
-// passes or the connection is closed.
+// ServeReads lets the event loop read the connection, so that no goroutine waits for it. It calls onRead
+// once, and the loop calls it whenever more data may have arrived. That ends when onRead returns false, when
+// the read deadline passes, or when the connection is closed. onEnd is then called in a new goroutine, in the
+// last two cases with an error.
 //
 // onRead must drain the socket, because events are edge-triggered. If its argument "all" is true,
 // an EOF may follow the data, so onRead must read until a read would block. If the argument is
 // false, onRead may stop after a read that does not fill its buffer.
-func (w *Watched) ServeReads(onRead func(all bool) bool) error {
+func (w *Watched) ServeReads(onRead func(all bool) bool, onEnd func(error)) {
 	w.mu.Lock()
-	w.onRead = onRead
+	w.onRead, w.onEnd = onRead, onEnd
 	w.busy = true
 	w.again = false
 	w.mu.Unlock()
-	w.serve(true, 0)
-	for {
-		w.mu.Lock()
-		err := w.endErr(&w.in)
-		if err != nil && !w.busy {
-			w.onRead = nil
-		}
-		done := w.onRead == nil
-		w.mu.Unlock()
-		if done {
-			return err
-		}
-		<-w.wakeLend
-	}
+	w.serve(true, nil)
 }
 
 // serve calls onRead. Calls are never concurrent.
-func (w *Watched) serve(all bool, worker uint64) {
+func (w *Watched) serve(all bool, worker *runner) {
 	for {
 		w.worker.Store(worker)
 		keepGoing := w.onRead(all)
-		if w.worker.Swap(0) == 0 {
-			worker = 0
-		}
+		worker = w.worker.Swap(nil)
 		w.mu.Lock()
 		if keepGoing && w.again {
 			w.again, all = false, true
@@ -162,20 +123,22 @@ func (w *Watched) serve(all bool, worker uint64) {
 			continue
 		}
 		w.busy = false
-		if !keepGoing {
-			w.onRead = nil
+		if err := w.endErr(&w.in); !keepGoing || err != nil {
+			w.endReads(err)
 		}
-		tell := !keepGoing || w.endErr(&w.in) != nil
 		w.mu.Unlock()
-		if tell {
-			w.wakeLend.Send()
-		}
 		return
 	}
 }
 
+// endReads ends what ServeReads has begun. The caller holds mu, and onRead is not running.
+func (w *Watched) endReads(err error) {
+	go w.onEnd(err)
+	w.onRead, w.onEnd = nil, nil
+}
+
 // handleEvent handles an event from the loop's worker.
-func (w *Watched) handleEvent(events uint32, worker uint64) {
+func (w *Watched) handleEvent(events uint32, worker *runner) {
 	if events&(unix.EPOLLOUT|hangupEvents) != 0 {
 		w.out.ready.Send()
 	}
@@ -263,7 +226,7 @@ func (w *Watched) poll(d *direction, try func(fd uintptr) bool) error {
 		}
 		if done {
 			if waited {
-				w.loop.setEvents(w, readEvents)
+				w.setEvents(readEvents)
 			}
 			return nil
 		}
@@ -283,18 +246,7 @@ func (w *Watched) awaitWritable() {
 	if m := w.paired.Load(); m != nil {
 		m.HandOff()
 	}
-	w.loop.setEvents(w, readEvents|unix.EPOLLOUT)
-}
-
-// setEvents sets the events that epoll reports for w. If the socket is already ready for one of
-// these events, epoll reports that event too.
-func (l *Loop) setEvents(w *Watched, events uint32) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.conns[w.fd] == w {
-		// EpollCtl cannot fail, because fd is registered and the arguments are valid.
-		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_MOD, int(w.fd), &unix.EpollEvent{Events: events, Fd: w.fd})
-	}
+	w.setEvents(readEvents | unix.EPOLLOUT)
 }
 
 // LocalAddr implements net.Conn.
@@ -321,7 +273,7 @@ func (w *Watched) Close() error {
 		return net.ErrClosed
 	}
 	w.paired.Store(nil)
-	w.loop.remove(w)
+	w.unregister()
 	w.in.set(time.Time{}, func() {})
 	w.out.set(time.Time{}, func() {})
 	w.unref()
@@ -330,19 +282,14 @@ func (w *Watched) Close() error {
 	return nil
 }
 
-func (l *Loop) remove(w *Watched) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.conns[w.fd] == w {
-		l.conns[w.fd] = nil
-		_ = unix.EpollCtl(l.ep, unix.EPOLL_CTL_DEL, int(w.fd), nil)
-	}
-}
-
-// wake wakes a blocked Read or ServeReads.
+// wake ends a blocked Read, or the reads of ServeReads, after a deadline or Close.
 func (w *Watched) wake() {
 	w.in.ready.Send()
-	w.wakeLend.Send()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err := w.endErr(&w.in); err != nil && w.onRead != nil && !w.busy {
+		w.endReads(err)
+	}
 }
 
 // SetDeadline sets the read and write deadlines.

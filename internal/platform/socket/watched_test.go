@@ -17,7 +17,7 @@ const testTimeout = 30 * time.Second
 // watchedPair returns the two ends of a connection, both watched by an event loop.
 func watchedPair(t *testing.T, network, addr string) (a, b net.Conn) {
 	t.Helper()
-	l, err := NewLoop()
+	l, err := NewLoops(1)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -38,7 +38,7 @@ func lend(c net.Conn, take func(b []byte) bool) (got chan string, over chan erro
 	got, over = make(chan string, 1000), make(chan error, 1)
 	w := watched(c)
 	go func() {
-		over <- w.ServeReads(func(all bool) bool {
+		w.ServeReads(func(all bool) bool {
 			for {
 				buf := make([]byte, 100)
 				n := 0
@@ -54,7 +54,7 @@ func lend(c net.Conn, take func(b []byte) bool) (got chan string, over chan erro
 					return true
 				}
 			}
-		})
+		}, func(err error) { over <- err })
 	}()
 	return got, over
 }
@@ -129,7 +129,7 @@ func TestServeReadsEndsOnCallbackResultDeadlineOrClose(t *testing.T) {
 // the callback blocks after calling HandOff, blocks inside a write, or blocks without calling
 // HandOff.
 func TestBlockedCallbackDoesNotStallLoop(t *testing.T) {
-	l, err := NewLoop()
+	l, err := NewLoops(1)
 	if err != nil {
 		t.Fatal(err)
 	}
