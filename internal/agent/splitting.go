@@ -108,7 +108,7 @@ func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.
 	}
 	for _, s := range servers {
 		if s.ID != m.ID && able(m) && able(s) && !s.Announcement.Unresponsive && s.Announcement.SystemTimeZone == m.Announcement.SystemTimeZone {
-			followers = append(followers, proxy.Follower{ID: uint64(s.ID), Addr: s.ROAddr})
+			followers = append(followers, proxy.Follower{ID: uint64(s.ID), Addr: s.ROAddr, SingleReads: s.Announcement.SingleReads})
 		}
 	}
 	return uint64(m.ID), followers
@@ -118,6 +118,11 @@ func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.
 func (c *splitCluster) CatchUp(ctx context.Context) (applied uint64, err error) {
 	err = c.reads.Wait(ctx, 0)
 	return c.reads.Applied(), err
+}
+
+// HasApplied implements proxy.Cluster.
+func (c *splitCluster) HasApplied(position uint64) (applied uint64, ok bool) {
+	return c.reads.Has(position)
 }
 
 // ReadIndex implements proxy.Cluster.

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -87,6 +89,7 @@ func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
+	conn = socket.Wrap(conn)
 	l := &link{proxy: p, member: f.ID, opened: time.Now(), generation: generation, socket: conn, conn: conn}
 	p.balancer.addLinks(f.ID, 1)
 	s.mu.Lock()
@@ -123,7 +126,7 @@ func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
 }
 
 // idle reports whether the follower has neither closed the link nor sent anything since the last query.
-func (l *link) idle() bool { return !unread(l.socket) && !newConnReader(l.socket).ended() }
+func (l *link) idle() bool { return !readable(l.socket) }
 
 // close ends the link without blocking. The follower then kills any query that is still running.
 func (l *link) close() {
@@ -209,7 +212,7 @@ func (l *link) Do(payload []byte) (r *protocol.Response, err error) {
 // query runs a query on the follower, after the follower has caught up with the master. It waits
 // for the result for as long as the follower is healthy. Meanwhile it calls keepAlive, so that the
 // client's idle session on the master does not reach wait_timeout.
-func (l *link) query(o *state.Offload, keepAlive func() error) (r followerResult, err error) {
+func (l *link) query(o *state.Offload, f Follower, keepAlive func() error) (r followerResult, err error) {
 	payload, err := l.mirror.Command(l, o)
 	if err != nil {
 		return r, err
@@ -247,6 +250,19 @@ func (l *link) query(o *state.Offload, keepAlive func() error) (r followerResult
 			r.through, err = position(in, protocol.ComConfirm)
 		}
 		return err
-	}, []byte{protocol.ComFresh}, payload, []byte{protocol.ComConfirm})
+	}, l.proxy.readCommands(f, payload)...)
 	return r, err
+}
+
+// readCommands returns the commands with which a follower runs a query on fresh data.
+func (p *Proxy) readCommands(f Follower, query []byte) [][]byte {
+	if !f.SingleReads {
+		return [][]byte{{protocol.ComFresh}, query, {protocol.ComConfirm}}
+	}
+	read := []byte{protocol.ComRead}
+	// Read the log position first: if the gate is open afterward, no other master has acknowledged a write.
+	if position := p.rw.chosen(true); position != 0 && p.opt.Gate() {
+		read = binary.BigEndian.AppendUint64(read, position)
+	}
+	return [][]byte{read, query}
 }

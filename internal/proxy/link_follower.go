@@ -2,7 +2,9 @@ package proxy
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -54,23 +56,112 @@ func (s *session) advanceLink(code byte) (position uint64, err error) {
 type linkState struct {
 	applied uint64      // the log position from the last Cluster.CatchUp
 	watch   *time.Timer // kills the query if its connection has closed
+	// read is set during a query that protocol.ComRead has announced. The session's mu guards it.
+	read *linkRead
+}
+
+// linkRead lets the query's result and both responses to protocol.ComRead share one write.
+type linkRead struct {
+	first []byte // the first response, until it is sent
 }
 
 // advanceLink is the stage that answers the splitting port's own commands.
 func (d *dispatcher) advanceLink() result {
-	if len(d.payload) != 1 || (d.payload[0] != protocol.ComFresh && d.payload[0] != protocol.ComConfirm) {
+	code, argument := d.payload[0], d.payload[1:]
+	if code == protocol.ComRead {
+		return d.beginRead(argument)
+	}
+	if len(argument) != 0 || (code != protocol.ComFresh && code != protocol.ComConfirm) {
 		return next()
 	}
-	position, err := d.s.advanceLink(d.payload[0])
+	position, err := d.s.advanceLink(code)
 	if errors.Is(err, freshness.ErrLocked) {
 		return refuse(new(failure(codeUnknown, stateGeneral, err.Error())))
 	}
 	if err != nil {
-		d.s.port.proxy.log.Debug("link closed", "client", d.s.addr(), "err", err)
-		d.s.finish(ending{kind: endClosed})
-		return end(errDetached)
+		return d.closeLink(err)
 	}
-	return end(d.respond(wire.AppendPacket(nil, 1, (&protocol.Result{AffectedRows: position}).Append(nil))))
+	return end(d.respond(appendLinkResponse(nil, position)))
+}
+
+func (d *dispatcher) closeLink(err error) result {
+	d.s.port.proxy.log.Debug("link closed", "client", d.s.addr(), "err", err)
+	d.s.finish(ending{kind: endClosed})
+	return end(errDetached)
+}
+
+// appendLinkResponse appends the response to one of the splitting port's own commands.
+func appendLinkResponse(b []byte, position uint64) []byte {
+	return wire.AppendPacket(b, 1, (&protocol.Result{AffectedRows: position}).Append(nil))
+}
+
+// beginRead handles protocol.ComRead. It holds back the first response, but for no longer than
+// livenessInterval; see killIfAbandoned.
+func (d *dispatcher) beginRead(position []byte) result {
+	s, link := d.s, &d.s.stages.link
+	known := false
+	if cluster := s.port.proxy.opt.Split.Cluster; cluster != nil && len(position) == 8 {
+		link.applied, known = cluster.HasApplied(binary.BigEndian.Uint64(position))
+	}
+	if !known {
+		if _, err := s.advanceLink(protocol.ComFresh); err != nil {
+			return d.closeLink(err)
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	link.read = &linkRead{first: appendLinkResponse(nil, link.applied)}
+	d.dispatched()
+	return end(nil)
+}
+
+// frameRead adds the responses to protocol.ComRead to a part of the query's result. If the master must be
+// asked for the second response, linkState.read remains set after the last part. The caller holds mu.
+func (s *session) frameRead(part []byte, last bool) []byte {
+	link := &s.stages.link
+	if link.read.first != nil {
+		part = append(link.read.first, part...)
+		link.read.first = nil
+	}
+	if !last {
+		return part
+	}
+	through, ok := s.port.proxy.opt.Split.Cluster.Confirmed(link.applied)
+	if !ok {
+		return part
+	}
+	link.read = nil
+	return appendLinkResponse(slices.Clip(part), through)
+}
+
+// takeUnconfirmedRead reports whether the result of a query is complete, but lacks the second response to
+// protocol.ComRead. The caller holds mu, and must call confirmRead once it has locked s.writing for that result.
+func (s *session) takeUnconfirmedRead() bool {
+	link := &s.stages.link
+	if link.read == nil || s.conversation.Pending() {
+		return false
+	}
+	link.read = nil
+	return true
+}
+
+func (s *session) confirmRead() {
+	s.dispatcher.submit(wire.AppendPacket(nil, 0, []byte{protocol.ComConfirm}))
+}
+
+// flushRead sends the first response to protocol.ComRead, if it is still held back.
+func (s *session) flushRead() {
+	s.writing.Lock()
+	defer s.writing.Unlock()
+	var first []byte
+	s.mu.Lock()
+	if read := s.stages.link.read; read != nil {
+		first, read.first = read.first, nil
+	}
+	s.mu.Unlock()
+	if first != nil {
+		_ = s.send(s.client, first) // a failure is detected by the next read from the client
+	}
 }
 
 // sendForLink is the stage that sends a link's command to the server, and watches the link meanwhile.
@@ -87,7 +178,7 @@ func (d *dispatcher) sendForLink() result {
 
 // killIfAbandoned kills a query on this follower if the splitting port that sent it has closed the
 // connection. Otherwise the server would run the query to its end, and the query's metadata locks
-// could block replication until then.
+// could block replication until then. It also shows the splitting port that a slow query has begun.
 func (d *dispatcher) killIfAbandoned() {
 	s, opt := d.s, &d.s.port.proxy.opt
 	s.mu.Lock()
@@ -103,6 +194,7 @@ func (d *dispatcher) killIfAbandoned() {
 		defer cancel()
 		_ = opt.Members.Kill(ctx, opt.Node, Kill{ID: id, Query: true}) // fails if the server has stopped or the query has ended
 	}
+	s.flushRead()
 }
 
 // closeLinks closes the connections on which splitting ports run queries on this node. It is called

@@ -103,6 +103,7 @@ func (s *session) deliver(b []byte) bool {
 	client, server := s.client, s.server
 	step := s.parseServerBytes(b, chosen)
 	out := step.ToClient
+	unconfirmed := s.takeUnconfirmedRead()
 	ends := s.ending != nil
 	stays := s.server != nil
 	if ends {
@@ -122,6 +123,9 @@ func (s *session) deliver(b []byte) bool {
 		s.writing.Lock()
 	}
 	defer s.writing.Unlock()
+	if unconfirmed {
+		go s.confirmRead()
+	}
 	if closes { // the session closes after this response, and the client must receive EOF together with the response
 		cork(s.socket)
 	}
@@ -159,6 +163,9 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 		step.ToClient = append(step.ToClient, b...)
 	case !s.stages.interception.responding:
 		step.ToClient = b
+	}
+	if s.stages.link.read != nil {
+		step.ToClient = s.frameRead(step.ToClient, done)
 	}
 	if done {
 		s.position = chosen

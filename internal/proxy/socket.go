@@ -35,7 +35,6 @@ type connReader struct {
 	watched *socket.Watched // the underlying connection, if an event loop watches it
 
 	end    bool
-	one    [1]byte
 	ahead  *[chunkSize]byte // data that connReader.ended has read ahead while checking for EOF
 	nahead int
 	peek   func(fd uintptr)
@@ -262,10 +261,16 @@ func (s *connReader) readAvailable(b []byte) (n int, err error) {
 }
 
 func (s *connReader) peekEOF(fd uintptr) {
-	// This uses a raw system call, because unix.Recvfrom allocates memory for the sender's address.
-	n, _, errno := unix.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(&s.one[0])), 1,
-		unix.MSG_PEEK|unix.MSG_DONTWAIT, 0, 0)
+	n, errno := peek(fd)
 	s.end = n == 0 && errno == 0
+}
+
+// peek looks at the next byte of a socket without blocking. It uses a raw system call, because
+// unix.Recvfrom allocates memory for the sender's address, and involves Go's scheduler.
+func peek(fd uintptr) (n uintptr, errno syscall.Errno) {
+	var one byte
+	n, _, errno = unix.RawSyscall6(unix.SYS_RECVFROM, fd, uintptr(unsafe.Pointer(&one)), 1, unix.MSG_PEEK|unix.MSG_DONTWAIT, 0, 0)
+	return n, errno
 }
 
 // unread reports whether the socket has unread bytes.
@@ -277,6 +282,17 @@ func unread(c net.Conn) bool {
 	n := 0
 	_ = raw.Control(func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), unix.SIOCINQ) })
 	return n > 0
+}
+
+// readable reports whether a read from the socket would not block, because of data, EOF or an error.
+func readable(c net.Conn) bool {
+	raw := socket.Raw(c)
+	if raw == nil {
+		return false
+	}
+	var errno syscall.Errno
+	_ = raw.Control(func(fd uintptr) { _, errno = peek(fd) })
+	return errno != unix.EAGAIN
 }
 
 // hungUp reports whether the peer has closed the connection, even if some of its data is still unread.

@@ -37,9 +37,13 @@ type Cluster interface {
 	// CatchUp waits until the local server has applied every write that was acknowledged before the
 	// call, and returns a log position that it has applied.
 	CatchUp(ctx context.Context) (applied uint64, err error)
+	// HasApplied is like CatchUp, for a log position that covers those writes. It fails instead of waiting.
+	HasApplied(position uint64) (applied uint64, ok bool)
 	// Confirm waits until the master has committed every transaction that the local server may have
 	// applied, and returns a log position that covers them; see freshness.Confirmer.Confirm.
 	Confirm(ctx context.Context, applied uint64) (through uint64, err error)
+	// Confirmed is like Confirm, but fails instead of waiting.
+	Confirmed(applied uint64) (through uint64, ok bool)
 	// ReadIndex returns a log position that covers every transaction that the master had committed before
 	// the call.
 	ReadIndex(ctx context.Context) (uint64, error)
@@ -50,8 +54,9 @@ type Cluster interface {
 
 // Follower is a member that serves reads. Addr is its read-only port.
 type Follower struct {
-	ID   uint64
-	Addr string
+	ID          uint64
+	Addr        string
+	SingleReads bool // it accepts protocol.ComRead
 }
 
 // Changes reports which tables and definitions the transactions in the log have changed; see
@@ -301,7 +306,7 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint6
 	s := d.s
 	l, err := d.linkTo(follower, o, generation)
 	if err == nil {
-		r, err = l.query(o, d.keepMasterAlive)
+		r, err = l.query(o, follower, d.keepMasterAlive)
 	}
 	if err == nil && r.Err == nil {
 		r.foundRows, err = o.FoundRows(l, r.Response)

@@ -109,6 +109,8 @@ type Announcement struct {
 	// when it forwards a client session to another member. The flag also means that the sender, as
 	// the master, can confirm to other members that their data is recent enough for a read.
 	Links bool `json:"links,omitempty"`
+	// SingleReads is set if the sender's links accept a query with a single command of the proxy's own.
+	SingleReads bool `json:"single_reads,omitempty"`
 	// Rules is set if the sender applies the rules that limit statements.
 	Rules bool `json:"rules,omitempty"`
 	// Unresponsive is set while the sender's server does not answer the agent's polls.

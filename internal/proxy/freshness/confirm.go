@@ -73,6 +73,14 @@ func (c *Confirmer) Confirm(ctx context.Context, applied uint64) (through uint64
 	}
 }
 
+// Confirmed returns the result of Confirm, if that is a success without a request to the master.
+func (c *Confirmer) Confirmed(applied uint64) (through uint64, ok bool) {
+	through = c.Chosen()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return through, c.last.Through >= through && c.last.LockedUntil <= applied
+}
+
 func (c *Confirmer) ask(request *round) {
 	ctx, cancel := context.WithTimeout(context.Background(), roundTimeout)
 	defer cancel()

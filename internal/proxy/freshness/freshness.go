@@ -163,3 +163,12 @@ func (r *Reads) Applied() uint64 {
 	defer r.mu.Unlock()
 	return uint64(r.through)
 }
+
+// Has reports whether the running server is known to have applied a log position, without waiting. If so,
+// it also returns the result of Applied.
+func (r *Reads) Has(position uint64) (applied uint64, ok bool) {
+	pid := r.server.PID()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return uint64(r.through), r.pid == pid && position <= uint64(r.through)
+}

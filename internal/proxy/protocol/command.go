@@ -21,6 +21,10 @@ const (
 	ComConfirm = 0xf3
 )
 
+// ComRead replaces ComFresh and ComConfirm, and gets the responses of both. It can carry a log position that
+// covers all acknowledged writes, so that the follower need not ask the master for one.
+const ComRead = 0xf5
+
 // ComPermit is a command code that only proxies use. It asks the master's proxy for the permits
 // that a forwarded session's next command needs under the statement rules. It also releases the
 // permits of the previous command; see docs/internals/proxy.md.
