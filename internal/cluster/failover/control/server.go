@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
@@ -170,7 +171,7 @@ func (s *server) replaced() {
 //
 //   - The server was killed.
 //   - Its start was canceled or timed out.
-//   - Its disk is full.
+//   - Its disk is full, or no file descriptor is free.
 //   - An option that is fixed at initialization has changed. Replacing the data would do harm here:
 //     a new data directory would accept the changed option, and would then differ from the other
 //     members' data.
@@ -179,7 +180,7 @@ func (s *server) replaced() {
 // PhxSQL itself are wrapped in a HarmlessError instead.
 var harmless = []string{
 	"signal: killed", "signal: terminated", "context canceled", "deadline exceeded",
-	"no space left on device", "disk is full", "disk full",
+	"no space left on device", "disk is full", "disk full", "too many open files",
 	"different lower_case_table_names settings", "innodb_page_size start-up parameter",
 }
 
@@ -191,7 +192,8 @@ const damagedHeader = "space id in fsp header"
 // isHarmless reports whether an exit or a failed start has a cause that does not indicate damaged
 // data.
 func isHarmless(cause error) bool {
-	if errors.As(cause, new(HarmlessError)) {
+	cannotFork := errors.Is(cause, syscall.ENOMEM) || errors.Is(cause, syscall.EAGAIN)
+	if cannotFork || errors.As(cause, new(HarmlessError)) {
 		return true
 	}
 	text := strings.ToLower(cause.Error())

@@ -34,8 +34,10 @@ func (w *work) abort() {
 	}
 }
 
+// succeeded discards the last failure if the successful action has resolved it. Data on which the
+// server has started no longer needs to be set aside, so that action would never be retried.
 func (w *work) succeeded(k decide.Kind) {
-	if w.failure.Action == k {
+	if w.failure.Action == k || (w.failure.Action == decide.KindSetAside && k == decide.KindStartEngine) {
 		w.failure = decide.Failure{}
 	}
 }
