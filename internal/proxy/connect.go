@@ -21,15 +21,6 @@ import (
 // a slow connection attempt. The second result is false if the session has ended.
 func (s *session) connect() ([]byte, bool) {
 	hold := s.port.proxy.limits.Load().hold
-	began := time.Now()
-	limit := began.Add(hold)
-	backoff := retry.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
-	var waiting *waitingSession
-	defer func() {
-		if waiting != nil {
-			waiting.end()
-		}
-	}()
 	if s.inbound.trusted && !s.awaitHeader(s.port.proxy.opt.LoginLimit) {
 		s.finish(ending{kind: endRefused, failure: failure(codeBadHop, stateRefused,
 			"connections from this address must begin with a PROXY protocol header (proxy.trusted_proxies)")})
@@ -38,12 +29,15 @@ func (s *session) connect() ([]byte, bool) {
 	if !s.port.rw {
 		return s.connectReads(hold)
 	}
+	turn := s.beginConnecting(hold)
+	defer turn.end()
+	backoff := retry.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
 	for {
 		w := s.port.routeFor(s.forwarded())
 		err := errors.New(w.route.Reason)
 		if w.route.Kind != RouteNone {
 			var first []byte
-			if first, err = s.tryConnect(w, limit); err == nil {
+			if first, err = s.tryConnect(w, turn.limit); err == nil {
 				s.port.outage.Store(nil)
 				return first, true
 			}
@@ -55,18 +49,15 @@ func (s *session) connect() ([]byte, bool) {
 			s.finish(ending{kind: endClosed})
 			return nil, false
 		}
-		left := time.Until(limit)
-		if full := errors.Is(err, errServerFull); full || left <= 0 {
+		if full := errors.Is(err, errServerFull); full || time.Until(turn.limit) <= 0 {
 			if outage := s.port.proxy.opt.Outage; outage != nil && w.route.Kind == RouteNone {
 				err = errors.New(cmp.Or(outage(), w.route.Reason))
 			}
 			s.refuse(err, !full, hold)
 			return nil, false
 		}
-		if waiting == nil {
-			waiting = s.beginWaiting(began, limit)
-			left = time.Until(limit)
-		}
+		turn.failed()
+		left := time.Until(turn.limit)
 		if w.route.Kind != RouteNone || w.poll {
 			left = min(left, backoff.Next())
 		}

@@ -21,6 +21,7 @@ import (
 func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Conn, error) {
 	d := net.Dialer{Timeout: pt.proxy.opt.DialLimit, KeepAliveConfig: keepAlive}
 	if r.Kind == RouteLocal {
+		pt.distant.Store(false)
 		return pt.proxy.dialServer(ctx, d, from)
 	}
 	var c net.Conn
@@ -36,6 +37,7 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 	case err != nil:
 		return nil, fmt.Errorf("connect to a member: %w", err)
 	}
+	pt.distant.Store(isDistant(c))
 	return pt.proxy.loops.Watch(c), nil
 }
 

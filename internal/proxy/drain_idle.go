@@ -15,9 +15,9 @@ const (
 	minIdleSessions = 100
 	// idlePeriod is how long DetachIdle observes the sessions to find the idle ones.
 	idlePeriod = 100 * time.Millisecond
-	// idleBatch is the number of sessions that leave together. They share the inspection of the server,
-	// which takes time in proportion to all its sessions.
-	idleBatch = 200
+	// idleBatch is the number of sessions that leave together. Those that need an inspection of the
+	// server share it, because it takes time in proportion to all its sessions.
+	idleBatch = 100
 	// idleStall is how long DetachIdle waits for the rest of a batch if no session leaves.
 	idleStall = 500 * time.Millisecond
 )
@@ -79,6 +79,7 @@ func detachInBatches(ctx context.Context, idle []*session) (detached int) {
 		staying = append(staying, awaitDeparture(ctx, asked, idleBatch/5)...)
 	}
 	staying = awaitDeparture(ctx, staying, 0)
+	staying = slices.DeleteFunc(staying, func(s *session) bool { return s.drainer.hasLeft() })
 	for _, s := range staying {
 		s.mu.Lock()
 		s.drainer.early = false

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -105,16 +106,7 @@ func (m *migration) detach() {
 // session was detached. The caller has acquired the dispatcher.
 func (m *migration) handOff() error {
 	s, d := m.s, &m.s.dispatcher
-	var inventory *state.Inventory
-	err := d.state.Settle(d)
-	if err == nil {
-		inventory, err = s.port.proxy.inspections.inventory(s)
-	}
-	if err == nil {
-		ctx, cancel := s.context(inspectTimeout)
-		err = d.state.Review(ctx, inventory, s.port.proxy.opt.Programs)
-		cancel()
-	}
+	inventory, err := m.examine()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !d.connected() {
@@ -135,6 +127,30 @@ func (m *migration) handOff() error {
 		m.detach()
 	}
 	return cmp.Or(err, errDetached)
+}
+
+// examine returns an Obstacle if the session cannot leave its server now. The inventory is nil if the proxy
+// knows the session's resources without one, or if the server cannot list them.
+func (m *migration) examine() (*state.Inventory, error) {
+	s, d := m.s, &m.s.dispatcher
+	programs := s.port.proxy.opt.Programs
+	if err := d.state.Settle(d); err != nil {
+		return nil, err
+	}
+	socket.HandOff(s.socket)
+	brief, cancel := s.context(catalogTimeout)
+	known := d.state.KnowsResources(brief, programs)
+	cancel()
+	if known {
+		return nil, nil
+	}
+	inventory, err := s.port.proxy.inspections.inventory(s)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := s.context(inspectTimeout)
+	defer cancel()
+	return inventory, d.state.Review(ctx, inventory, programs)
 }
 
 // detachFromLost detaches the session from a lost server. It returns false if the session must end

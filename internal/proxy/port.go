@@ -32,7 +32,8 @@ type port struct {
 
 	// outage is the time since which sessions have found no server. It is nil after a session has found one.
 	outage                          atomic.Pointer[time.Time]
-	newSessionSlots, migrationSlots chan struct{} // see session.beginWaiting
+	newSessionSlots, migrationSlots chan struct{} // see session.beginConnecting
+	distant                         atomic.Bool   // the last connection led to a distant master
 	deferred                        deferredQueue
 
 	mu       sync.Mutex

@@ -1,49 +1,101 @@
 package proxy
 
-import "time"
+import (
+	"net"
+	"time"
 
-// While there is no master, thousands of sessions can be waiting for one. Only a few of them try to connect
-// at a time. Otherwise their attempts would delay the election, and then each other. Sessions that migrate
-// have their own slots, so that they do not queue behind the new connections of a lost node's clients.
-const (
-	newSessionSlots = 16
-	migrationSlots  = 64
+	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
-// waitingSession counts a session that has found no server as waiting, until its method end is called.
-type waitingSession struct {
-	port  *port
-	slots chan struct{} // the channel in which the session holds a slot; nil if it has none
+// When a node or the master is lost, thousands of sessions can need a server at once. Only those that hold
+// a slot try to connect. Otherwise their attempts would delay the election, and their logins the clients that
+// are working. Sessions that migrate have their own slots, so that they do not queue behind new ones.
+const (
+	newSessionSlots = 8
+	migrationSlots  = 64
+	// distantMaster is the round-trip time from which a session needs a slot only after a failed attempt. The
+	// slots would otherwise limit the rate of connections.
+	distantMaster = time.Millisecond
+)
+
+// connecting is the place of a session of the read-write port among those that need a server.
+type connecting struct {
+	s            *session
+	began, limit time.Time
+	slots        chan struct{} // the channel in which the session holds a slot; nil if it has none
+	waiting      bool          // the session is counted in PortStats.Waiting
 }
 
-// beginWaiting is called after a session's first failed attempt to connect, which began at the given time. It
-// returns when the session may try again, when the limit has passed, or when the session has ended.
-func (s *session) beginWaiting(began, limit time.Time) *waitingSession {
-	pt := s.port
-	pt.stats.waiting.Add(1)
-	pt.outage.CompareAndSwap(nil, &began)
-	w := &waitingSession{port: pt}
-	if s.forwarded() { // the forwarding member limits these sessions
-		return w
+// beginConnecting returns when the session may make its first attempt, when the limit has passed, or when the
+// session has ended. The caller must call the method end.
+func (s *session) beginConnecting(hold time.Duration) *connecting {
+	now := time.Now()
+	c := &connecting{s: s, began: now, limit: now.Add(hold)}
+	if !s.migration.inProgress() && !s.port.distant.Load() {
+		c.takeSlot()
 	}
-	slots := pt.newSessionSlots
+	return c
+}
+
+// failed is called after each failed attempt. It returns when the session may wait for its next one.
+func (c *connecting) failed() {
+	c.s.port.outage.CompareAndSwap(nil, &c.began)
+	c.countAsWaiting()
+	c.takeSlot()
+}
+
+func (c *connecting) countAsWaiting() {
+	if !c.waiting {
+		c.waiting = true
+		c.s.port.stats.waiting.Add(1)
+	}
+}
+
+func (c *connecting) takeSlot() {
+	s := c.s
+	if c.slots != nil || s.forwarded() { // the forwarding member limits its sessions
+		return
+	}
+	slots := s.port.newSessionSlots
 	if s.migration.inProgress() {
-		slots = pt.migrationSlots
+		slots = s.port.migrationSlots
 	}
-	timer := time.NewTimer(time.Until(limit))
+	select {
+	case slots <- struct{}{}:
+		c.slots = slots
+		return
+	default:
+	}
+	c.countAsWaiting()
+	timer := time.NewTimer(time.Until(c.limit))
 	defer timer.Stop()
 	select {
 	case slots <- struct{}{}:
-		w.slots = slots
+		c.slots = slots
 	case <-timer.C:
 	case <-s.done:
 	}
-	return w
 }
 
-func (w *waitingSession) end() {
-	w.port.stats.waiting.Add(-1)
-	if w.slots != nil {
-		<-w.slots
+func (c *connecting) end() {
+	if c.waiting {
+		c.s.port.stats.waiting.Add(-1)
 	}
+	if c.slots != nil {
+		<-c.slots
+	}
+}
+
+// isDistant reports whether the kernel has measured a round-trip time of at least distantMaster on a TCP
+// connection.
+func isDistant(c net.Conn) (distant bool) {
+	if raw := socket.Raw(c); raw != nil {
+		_ = raw.Control(func(fd uintptr) {
+			info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
+			distant = err == nil && time.Duration(info.Rtt)*time.Microsecond >= distantMaster
+		})
+	}
+	return distant
 }

@@ -124,32 +124,38 @@ func (l *lastResult) apply(s *statement.Statement, result outcome) {
 // capture asks the server for the values, such as FOUND_ROWS(), that the proxy does not know. The
 // queries overwrite those values in the server. Use lastResult.reinstate to set them again.
 func (l *lastResult) capture(server server) error {
+	_, err := l.captureWith(server)
+	return err
+}
+
+// captureWith is like capture, and also returns the values of further SQL expressions.
+func (l *lastResult) captureWith(server server, expressions ...string) ([]string, error) {
 	if err := l.raiseReplacement(server); err != nil {
-		return err
+		return nil, err
 	}
 	if l.unknown&statement.ReadsDiagnostics != 0 {
 		r, err := server.query("SHOW WARNINGS LIMIT 65535")
 		if err != nil {
-			return err
+			return nil, err
 		}
 		l.conditions, l.captured = append(r.Rows, l.conditions...), l.lost&statement.ReadsDiagnostics == 0
 		l.unknown, l.lost = l.unknown&^statement.ReadsDiagnostics, l.lost|statement.ReadsDiagnostics
 	}
-	values, err := server.values("LAST_INSERT_ID()", "FOUND_ROWS()")
+	values, err := server.values(append([]string{"LAST_INSERT_ID()", "FOUND_ROWS()"}, expressions...)...)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if l.insertID, err = strconv.ParseUint(values[0], 10, 64); err == nil {
 		l.foundRows, err = strconv.ParseUint(values[1], 10, 64)
 	}
 	if err != nil {
-		return fmt.Errorf("read the last result: %w: %w", err, protocol.ErrProtocol)
+		return nil, fmt.Errorf("read the last result: %w: %w", err, protocol.ErrProtocol)
 	}
 	l.unknown = 0
 	if l.insertID != 0 { // after a migration has lost LAST_INSERT_ID(), the server returns 0; a nonzero ID is therefore newer, and valid
 		l.overwritten(statement.ReadsInsertID)
 	}
-	return nil
+	return values[2:], nil
 }
 
 // unrestorable returns the current values that lastResult.reinstate cannot set again.

@@ -41,6 +41,17 @@ func (s *Session) Settle(conn Conn) error {
 	return nil
 }
 
+// KnowsResources reports whether the session's statements, and the stored programs that they may have run,
+// reveal all that an inventory would list. Capture then needs neither an inventory nor Review. Call it after
+// Settle has succeeded.
+func (s *Session) KnowsResources(ctx context.Context, programs Programs) bool {
+	if s.unknown != 0 || len(s.prepared.byName) > 0 || s.tx.savepoints.called || s.Check() != nil {
+		return false
+	}
+	effects, err := s.programEffects(ctx, programs)
+	return err == nil && s.checkUnobserved(effects, "") == nil
+}
+
 // Review returns an Obstacle if Capture would be unable to read the session's whole state, in which
 // case the session cannot migrate. Call Review after Settle has succeeded, and before Capture.
 //
@@ -80,14 +91,8 @@ func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Pro
 // Capture reads the session state that the server's session trackers do not report. Review must
 // have succeeded. The session cannot continue on this connection afterward.
 func (s *Session) Capture(conn Conn, inventory *Inventory) error {
-	server, names := server{conn, s.caps}, s.user.names()
-	if inventory != nil {
-		names = inventory.UserVariables
-	}
-	if err := s.last.capture(server); err != nil {
-		return restoreFailed(err)
-	}
-	values, err := server.values("CURRENT_ROLE()", "DATABASE()", "@@"+trackVariables, "@@"+trackTransaction)
+	server := server{conn, s.caps}
+	values, err := s.last.captureWith(server, "CURRENT_ROLE()", "DATABASE()", "@@"+trackVariables, "@@"+trackTransaction)
 	if err == nil {
 		err = s.readStale(server)
 	}
@@ -97,14 +102,13 @@ func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 	if values[2] != "*" || values[3] != "CHARACTERISTICS" {
 		return &Obstacle{UnknownState, changedTrackers}
 	}
-	user, err := readUserVariables(server, names)
+	user, err := s.captureUserVariables(server, inventory)
 	if err == nil {
 		err = s.tx.savepoints.capture(server)
 	}
 	if err != nil {
 		return restoreFailed(err)
 	}
-	user.inherit(s.user, s.settings)
 	s.role = role{argument: values[0]}
 	s.settings = s.settings.withSchema(values[1])
 	s.trackers.staleSchema = false
@@ -114,6 +118,20 @@ func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 	s.since = time.Now()
 	s.trackers.pending = false
 	return nil
+}
+
+// captureUserVariables reads the user variables from the server, unless the proxy knows all of their values.
+func (s *Session) captureUserVariables(server server, inventory *Inventory) (userVariables, error) {
+	if inventory == nil && s.user.check() == nil {
+		return s.user, nil
+	}
+	names := s.user.names()
+	if inventory != nil {
+		names = inventory.UserVariables
+	}
+	user, err := readUserVariables(server, names)
+	user.inherit(s.user, s.settings)
+	return user, err
 }
 
 // Restore recreates the recorded state on a connection that has just logged in without a default
