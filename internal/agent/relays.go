@@ -106,6 +106,10 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		Server: a.inspector, Suspect: func(tables []table.Name) { a.checker.Suspect(tables) }, FillsZones: a.db.Zones.IsLoader,
 		Refuse: func(connection uint32, e *wire.Error) { a.proxy.Refuse(connection, e) }, Logger: a.component("inputs"),
 		Variables: func(connection uint32) proxy.Variables { return a.proxy.Variables(connection) },
+		Reported: func(connection uint32, name string) proxy.ReportedVariable {
+			return a.proxy.ReportedVariable(connection, name)
+		},
+		LoginOptionsChanged: func() time.Time { return a.db.Options.LoginOptionsChanged() },
 	})
 	a.db.skipped = func(reason string) { a.loop.Skipped(reason) }
 	a.db.errant, err = errant.New(errant.Options{

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 
@@ -115,7 +117,8 @@ type Options struct {
 	cfg  Config
 	life *supervisor
 
-	applying sync.Mutex // serializes calls of Apply
+	applying     sync.Mutex                // serializes calls of Apply
+	loginChanged atomic.Pointer[time.Time] // see LoginOptionsChanged
 
 	mu      sync.Mutex        // guards the fields below
 	options map[string]string // desired options, set by Configure; if nil, Config.Options applies
@@ -314,8 +317,7 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	now := maps.Clone(applied.options)
 	for _, name := range assignmentOrder(applied.options, want.options) {
 		value, set := want.options[name]
-		assignment, args := o.assignment(name, value, set)
-		err := o.Exec(ctx, "change option "+name, "SET "+assignment, args...)
+		err := o.setOption(ctx, name, value, set)
 		var refused *mysql.MySQLError
 		switch {
 		case errors.As(err, &refused):

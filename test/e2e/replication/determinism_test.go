@@ -236,6 +236,7 @@ func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 		})
 	}
 	shared.Run("AUTO_INCREMENT under writes", autoIncrementUnderWrites)
+	shared.Run("queries of the tail", queriesOfTail)
 	shared.Run("time zones beside account statements", timeZonesDuringGrants)
 	shared.Run("variables behind an account statement", variablesBehindGrant)
 	// The next five subtests need a cluster in which no table depends on div_precision_increment.

@@ -7,9 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
@@ -19,13 +20,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/replication/relay/tail"
 )
 
 const (
-	timeZone = "time_zone"
+	timeZone    = "time_zone"
+	initConnect = "init_connect"
 	// maxCached limits the entries in each cache of tables or sessions. A full cache is emptied.
 	maxCached = 50_000
 )
@@ -35,12 +36,19 @@ const (
 // goroutine that reads the master's binary log (tail.Tail) may call it.
 type Amender struct {
 	m *Master
-	// Both maps are keyed by the result of tableKey. For emptyTables, the key is in lowercase.
-	traits      map[string]traits
-	emptyTables map[string]bool    // tables that were created in this epoch, and have never had a row
+
+	survey      atomic.Pointer[survey] // nil until it has been read
+	surveying   bool
+	definitions definitions
+	// programsSetZone is set if a stored program that mentions time_zone was created in this epoch.
+	// If the survey has found none either, none has existed since programsKnownSince.
+	programsSetZone    bool
+	programsKnownSince time.Time
+
+	emptyTables map[string]bool    // tables that were created in this epoch and have never had a row, by tableKey in lowercase
 	sessions    map[uint32]reading // each session's variables as last read, by connection ID
 	conflicts   map[uint32]uint64  // by connection ID: the server's count of lock conflicts when the session last ran a foreign key cascade
-	key         []byte
+	key, folded []byte
 	scanner     *rowevent.Scanner // reads the current transaction for a systemCheck; nil unless the transaction is large
 }
 
@@ -69,13 +77,15 @@ func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) 
 	switch {
 	case !a.m.o.Server.Enabled():
 		if !changesRows {
-			clear(a.traits)
+			a.definitions = definitions{outdated: true}
 		}
 	case changesRows:
+		a.startSurvey(ctx)
 		amended = a.rows(ctx, first, rest, whole)
 	case queryevent.IsBegin(first):
 		amended = a.withSession(ctx, first, created)
-		clear(a.traits)
+		q, _ := queryevent.Parse(next)
+		a.noteStatement(q, q.DDL())
 		clear(a.emptyTables)
 	default:
 		amended, err = a.statement(ctx, first, len(rest) > 0)
@@ -149,42 +159,18 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 	if !needed || (whole && len(tables) == 0) {
 		return nil
 	}
-	return queryevent.WithTimeZone(begin, cmp.Or(a.session(ctx, queryevent.Connection(begin), rowVariables, tables)[timeZone], "SYSTEM"))
+	return queryevent.WithTimeZone(begin, a.zoneOf(ctx, begin, tables))
 }
 
-// traits holds the properties of a table that the Amender needs, but that the binary log's table
-// map event does not contain.
-type traits struct {
-	zoned      bool // an expression depends on the time zone
-	fullText   bool
-	descending bool // a primary or unique key has a descending part
-	recursive  bool // a foreign key refers to the table itself
-}
-
-var descendingKey = regexp.MustCompile(`\n  (PRIMARY|UNIQUE) KEY .* DESC[,)]`)
-
-// traitsOf returns a table's traits. If the definition cannot be read now, it conservatively
-// assumes that the table depends on the time zone and has a foreign key to itself.
-func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
-	a.key = tableKey(a.key, schema, name)
-	t, known := a.traits[string(a.key)]
-	if known {
-		return t
+// zoneOf returns the time zone of the session that has logged a BEGIN event.
+func (a *Amender) zoneOf(ctx context.Context, begin binlog.Event, tables []table.Name) string {
+	connection := queryevent.Connection(begin)
+	if begin.Header().ServerID == a.m.o.Server.ServerID() { // otherwise the connection belongs to the source of an import
+		if zone := a.knownZone(connection); zone != "" {
+			return zone
+		}
 	}
-	server, qualified := a.m.o.Server, table.Name{Schema: string(schema), Name: string(name)}
-	definition, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (string, error) { return server.CreateStatement(ctx, qualified) })
-	if err != nil {
-		return traits{zoned: true, recursive: true}
-	}
-	if len(a.traits) == maxCached {
-		clear(a.traits)
-	}
-	_, t.zoned = table.ZoneDependence(definition)
-	t.fullText = strings.Contains(definition, "\n  FULLTEXT KEY `")
-	t.descending = descendingKey.MatchString(definition)
-	t.recursive = strings.Contains(definition, " REFERENCES "+sqltext.Name(qualified.Name)+" (")
-	a.traits[string(a.key)] = t
-	return t
+	return cmp.Or(a.session(ctx, connection, rowVariables, tables)[timeZone], "SYSTEM")
 }
 
 // statement adds the session's variables to the binary log event of a statement, so that followers
@@ -193,11 +179,11 @@ func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
 func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]byte, error) {
 	q, _ := queryevent.Parse(event)
 	d := q.DDL()
+	a.noteStatement(q, d)
 	if d.Kind == ddl.View && d.Verb != ddl.Drop { // a view's stored query embeds session settings
 		return a.withSession(ctx, event), nil
 	}
 	if d.Unknown {
-		clear(a.traits)
 		clear(a.emptyTables)
 	}
 	subject, ok := subjectOf(d)
@@ -207,7 +193,6 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	if isScratch(subject.Schema, subject.Name) {
 		return a.m.redirectCounter(event, q.Text, subject.Name)
 	}
-	clear(a.traits)
 	connection := queryevent.Connection(event)
 	if interrupt := a.m.announce(q, gtid.GTID{}); interrupt != nil {
 		if err := a.checkDefinition(ctx, event, q.Text); err != nil {

@@ -53,7 +53,7 @@ type defectCheck struct {
 func (a *Amender) examine(ctx context.Context, amendment tail.Amendment, logged, begin, rest []byte, whole bool) (tail.Amendment, error) {
 	e := defectCheck{a: a, begin: begin, received: !whole}
 	h := binlog.Event(begin).Header()
-	recursive := func(m rowevent.MapHead) bool { return a.traitsOf(ctx, m.Schema, m.Name).recursive }
+	recursive := func(m rowevent.MapHead) bool { return a.allTraitsOf(ctx, m.Schema, m.Name).recursive }
 	if h.ServerID == a.m.o.Server.ServerID() && rowevent.MayCascade(rest, whole, recursive) && a.mayHaveDeadlocked(ctx, begin) {
 		e.tables = mappedTables(rest)
 	}

@@ -29,6 +29,8 @@
 //   - A transaction in which a client changes the mysql schema is never proposed in full. It is
 //     refused, and the server's restart rolls it back.
 //   - Writes to a scratch table (see scratch.go) are never proposed under the scratch table's name.
+//   - A transaction that only changes rows needs no query, with the exceptions in traits.go and
+//     sessionzone.go, and unless the server logs cascades; see defects.go.
 //   - Amend never waits for a lock that a later commit can hold. If it cannot read a session's
 //     variables, it takes the global values at the session's login and the changes that the proxy
 //     has seen since. The proxy can miss a change, so Amend verifies the values afterward. If they

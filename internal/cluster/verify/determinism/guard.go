@@ -30,7 +30,7 @@ func (m *Master) Checks(recognized *sqltext.Script) bool {
 			return true
 		}
 	}
-	return false
+	return recognized.Truncated
 }
 
 func needsCheck(s *sqltext.Statement) bool {
@@ -40,7 +40,8 @@ func needsCheck(s *sqltext.Statement) bool {
 	}
 	// Even a statement without DDL may need a check: SELECT ... INTO @v can build the text of a prepared
 	// statement, and an optimizer hint can set a variable.
-	return (s.Verb.Is("select") && strings.Contains(text, "@") && mentionsNumbering(text)) || (strings.Contains(text, "/*+") && mentionsPinned(text))
+	return (s.Verb.Is("select") && strings.Contains(text, "@") && mentionsNumbering(text)) ||
+		(strings.Contains(text, "/*+") && (mentionsPinned(text) || containsAny(text, timeZone)))
 }
 
 // refuseUncertain refuses a command that may assign AUTO_INCREMENT values to existing rows, if its tokens
@@ -94,16 +95,29 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 	if err == nil && c.Executes {
 		done, err = m.admitExecution(ctx, c, s)
 	}
-	switch rest := done; {
-	case untrack == nil:
-		return done, err
-	case err != nil:
-		untrack()
+	if err != nil {
+		if untrack != nil {
+			untrack()
+		}
 		return nil, err
-	case rest == nil:
-		return untrack, nil
-	default:
-		return func() { untrack(); rest() }, nil
+	}
+	if c.Executes {
+		done = both(done, m.noteZoneCommand(ctx, c, s))
+	}
+	return both(untrack, done), nil
+}
+
+// both returns a function that calls two functions. Each of the three can be nil.
+func both(first, second func()) func() {
+	switch {
+	case first == nil:
+		return second
+	case second == nil:
+		return first
+	}
+	return func() {
+		first()
+		second()
 	}
 }
 

@@ -26,6 +26,10 @@ type Options struct {
 	// Variables returns what the proxy has seen of a connection's session variables. It covers the
 	// variables that are listed in DDLVariables.
 	Variables func(connection uint32) proxy.Variables
+	// Reported returns what the proxy has seen of one of those variables.
+	Reported func(connection uint32, name string) proxy.ReportedVariable
+	// LoginOptionsChanged returns when the global value of time_zone or init_connect was last changed.
+	LoginOptionsChanged func() time.Time
 	// FillsZones reports whether the node itself is using the given connection to load MySQL's time
 	// zone tables.
 	FillsZones func(connection uint32) bool
@@ -42,13 +46,15 @@ type Master struct {
 	verifying     chan struct{} // semaphore for verify
 
 	mu              sync.Mutex
-	watches         map[uint32]*watch      // the commands being monitored, by connection ID
-	scratches       map[string]target      // the real table behind each scratch table, by scratch table name
-	changedTimeZone map[uint32]bool        // connections that may have changed their time zone within a transaction
-	created         uint64                 // number of scratch tables created
-	procedures      *[]sqladmin.ObjectText // cached procedures that may execute DDL; nil if they must be read again
-	changes         uint64                 // number of times that the cached procedures have been invalidated
-	globals         []reading              // history of the global values of DDLVariables, oldest first
+	watches         map[uint32]*watch        // the commands being monitored, by connection ID
+	scratches       map[string]target        // the real table behind each scratch table, by scratch table name
+	changedTimeZone map[uint32]bool          // connections that may have changed their time zone within a transaction
+	zoneCommands    map[uint32]*zoneCommands // by connection ID
+	login           reading                  // the global values of time_zone and init_connect
+	created         uint64                   // number of scratch tables created
+	procedures      *[]sqladmin.ObjectText   // cached procedures that may execute DDL; nil if they must be read again
+	changes         uint64                   // number of times that the cached procedures have been invalidated
+	globals         []reading                // history of the global values of DDLVariables, oldest first
 }
 
 // target is the real table that a scratch table represents. The node cannot write to a table that
@@ -67,6 +73,7 @@ func New(o Options) *Master {
 		dependents: dependentsCache{pending: map[table.Name]announcement{}, running: map[*running]bool{}},
 		preparing:  make(chan struct{}, 1), verifying: make(chan struct{}, 1),
 		watches: map[uint32]*watch{}, scratches: map[string]target{}, changedTimeZone: map[uint32]bool{},
+		zoneCommands: map[uint32]*zoneCommands{},
 	}
 }
 
@@ -74,10 +81,13 @@ func New(o Options) *Master {
 // the server stops.
 func (m *Master) NewAmender(ctx context.Context) *Amender {
 	m.forgetProcedures()
-	a := &Amender{
-		m: m, traits: map[string]traits{}, emptyTables: map[string]bool{}, sessions: map[uint32]reading{}, conflicts: map[uint32]uint64{},
-	}
 	began := time.Now()
+	m.mu.Lock()
+	m.login = reading{} // the server may have been restarted with other options
+	m.mu.Unlock()
+	a := &Amender{
+		m: m, programsKnownSince: began, emptyTables: map[string]bool{}, sessions: map[uint32]reading{}, conflicts: map[uint32]uint64{},
+	}
 	go func() {
 		err := m.o.Server.Connect(ctx)
 		if err == nil {

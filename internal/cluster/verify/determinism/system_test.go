@@ -88,9 +88,8 @@ func TestClientChangesToTheSystemSchemaAreRefusedAtCommit(t *testing.T) {
 					Refuse: func(id uint32, _ *wire.Error) { refused = id },
 				})
 				m.scratches["phxsql_scratch_1"] = target{writers: []uint32{scratch}}
-				a := &Amender{m: m, traits: map[string]traits{
-					"d\x00t": {}, "mysql\x00time_zone": {}, "mysql\x00phxsql_scratch_1": {}, "MySQL\x00user": {},
-				}}
+				a := &Amender{m: m}
+				a.survey.Store(&survey{})
 				amendment, err := a.Amend(t.Context(), events[:min(size, len(events))], size >= len(events))
 				for at := size; at < len(events) && err == nil; at += size {
 					err = amendment.Observe(events[at:min(at+size, len(events))], at+size >= len(events))

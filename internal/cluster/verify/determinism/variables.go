@@ -42,12 +42,15 @@ type reading struct {
 // the given time are assumed to start with these values. Call ReadGlobals whenever the global
 // values may have changed.
 func (m *Master) ReadGlobals(ctx context.Context, at time.Time) error {
-	values, err := m.o.Server.GlobalVariables(ctx, DDLVariables...)
+	values, err := m.o.Server.GlobalVariables(ctx, append(slices.Clip(DDLVariables), initConnect)...)
 	if err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if at.After(m.login.at) {
+		m.login = reading{values, at}
+	}
 	if n := len(m.globals); n == 0 || (at.After(m.globals[n-1].at) && !maps.Equal(values, m.globals[n-1].values)) {
 		m.globals = append(m.globals[max(0, n+1-maxGlobals):], reading{values, at})
 	}
@@ -78,12 +81,13 @@ func (a *Amender) session(ctx context.Context, connection uint32, names []string
 	read := func(ctx context.Context) (variables, error) {
 		return server.SessionVariables(ctx, connection, names...)
 	}
+	began := time.Now()
 	values, err := sqladmin.Inspect(ctx, server, read)
 	if err == nil {
 		if len(a.sessions) == maxCached {
 			clear(a.sessions)
 		}
-		a.sessions[connection] = reading{values, time.Now()}
+		a.sessions[connection] = reading{values, began}
 		return values
 	}
 	values = a.derive(connection, names)
