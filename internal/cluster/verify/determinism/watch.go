@@ -149,13 +149,13 @@ func (w *watch) run(ctx context.Context) {
 		if err != nil {
 			continue
 		}
-		if statement != "" {
-			active = time.Now()
-		}
 		for t := range w.holds {
 			if err := w.step(ctx, t); err != nil && ctx.Err() == nil {
 				w.m.o.Logger.Debug("table not checked", telemetry.KeyName, t.String(), telemetry.KeyError, err)
 			}
+		}
+		if statement != "" { // after the steps, because logging a large table's rows takes longer than idleTimeout
+			active = time.Now()
 		}
 	}
 }
