@@ -35,8 +35,8 @@ func buildBackups(a *Agent) {
 	a.backups.Backup = backup.New(backup.Options{
 		Log: a.group, Journal: a.journal.Journal, Server: a.db.Server, Size: a.db.Data.Size, Engine: a.install.Version.Release(), Cluster: a.roster.Cluster,
 		Config: a.backups.config, Elected: a.backups.sends, Chosen: a.backups.chosen, CaughtUp: a.caughtUp,
-		ConfigThrough: a.backups.configThrough,
-		Self:          a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
+		ConfigThrough: a.backups.configThrough, Now: a.peers.Now,
+		Self: a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
 		UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
 		TestRestores: backup.TestRestores{
@@ -46,6 +46,7 @@ func buildBackups(a *Agent) {
 	})
 	peers.Handle(a.peers, callBackupNow, a.backups.onNow)
 	peers.Handle(a.peers, callVerifyBackup, a.backups.onVerify)
+	a.backups.handleAccessCalls()
 }
 
 // elected reports whether this node is currently selected to write the backups.
@@ -101,11 +102,11 @@ func (b *backups) state() api.State {
 // the time at which the master announced that position. The last result is false if there is no
 // recent announcement from a master.
 func (b *backups) chosen() (paxos.Instance, time.Time, bool) {
-	now := time.Now()
+	now, _ := b.a.peers.Now()
 	if b.a.serves() {
 		return b.a.group.Chosen(), now, true
 	}
-	an, age, ok := b.a.peers.Get(b.a.peers.Master(), now)
+	an, age, ok := b.a.peers.Get(b.a.peers.Master(), time.Now())
 	return an.Member.Log.Chosen, now.Add(-age), ok && age < peers.AliveFor && an.Member.Master
 }
 
@@ -166,14 +167,24 @@ func (b *backups) askSender(ctx context.Context, call string, req api.BackupRequ
 	if b.a.settings.Now().Backup.Target == "" {
 		return res, backup.NoTarget()
 	}
+	sender, err := b.sender()
+	if err != nil {
+		return res, err
+	}
+	err = b.a.peers.Call(ctx, sender, call, req, &res)
+	return res, err
+}
+
+// sender returns the member that writes the backups.
+func (b *backups) sender() (paxos.NodeID, error) {
 	now := time.Now()
 	for _, m := range b.a.group.Leader().Members.List {
 		an, age, ok := b.a.peers.Get(m.ID, now)
 		if (m.ID == b.a.cfg.Node.ID && b.Status() != nil) || (m.ID != b.a.cfg.Node.ID && ok && age < peers.AliveFor && an.Member.Backup != nil) {
-			return res, b.a.peers.Call(ctx, m.ID, call, req, &res)
+			return m.ID, nil
 		}
 	}
-	return res, api.Unavailable("no_backup_sender", "no member is currently responsible for backups",
+	return 0, api.Unavailable("no_backup_sender", "no member is currently responsible for backups",
 		"retry in a few seconds; see the problems in 'phxsql status'")
 }
 

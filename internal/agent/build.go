@@ -94,7 +94,7 @@ func (a *Agent) build(ctx context.Context) error {
 		Self: a.cfg.Node.ID, Dir: datadir.LogDir(a.cfg.Node.DataDir), Group: a.group,
 		Journal: a.journal.Journal, Server: a.db.Server, WAL: a.wal, Bases: a.bases, Peers: a.peers.Table, Loop: a.loop,
 		Limits: func() config.Log { return a.settings.Now().Log }, Saved: a.events.Saved,
-		Archived: a.backups.archived, Readers: a.readers.kept.Needs, Logger: a.log,
+		Now: a.peers.Now, Archived: a.backups.archived, Readers: a.readers.kept.Needs, Logger: a.log,
 	})
 	a.preference = newPreference(a)
 	a.buildMembers()
@@ -332,7 +332,7 @@ func (a *Agent) buildMembers() {
 	chosenAtStart := a.group.Chosen()
 	a.tokens = membership.NewTokens(membership.TokenOptions{
 		Self: a.cfg.Node.ID, Secret: a.secret, SecretFile: a.cfg.Cluster.SecretFile, Peers: a.peers, Cluster: a.roster.Cluster,
-		Settings: a.journal.Settings, Change: a.settings.Change, Admit: a.members.Admit, Logger: a.log,
+		Settings: a.journal.Settings, Change: a.settings.Change, Admit: a.members.Admit, Now: a.peers.Now, Logger: a.log,
 		Known:    func(id paxos.NodeID) bool { _, ok := a.group.Leader().Members.Find(id); return ok },
 		Replayed: func() bool { return a.journal.Through() >= chosenAtStart },
 	})

@@ -121,7 +121,7 @@ func (a *Agent) start() {
 			t.cancel(err)
 		}
 	})
-	t.start(a.backups.Run, a.fork.Run, a.replicator.Run, a.accounts.Run, a.db.errant.Run, a.checker.Serve)
+	t.start(a.backups.Run, a.backups.checkAccess, a.fork.Run, a.replicator.Run, a.accounts.Run, a.db.errant.Run, a.checker.Serve)
 
 	// Monitor and assist mysqld. A witness has no mysqld.
 	if !a.witness() {

@@ -31,7 +31,7 @@ func (a *Agent) buildSettings() (err error) {
 		Install: a.install, Witness: a.witness(),
 		Describe: replicator.Descriptions(),
 		Check: func(ctx context.Context, set map[string]string) error {
-			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.CheckTarget(ctx, set["backup.target"]), a.checkVirtualIP(ctx, set))
+			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.checkNewTarget(ctx, set["backup.target"]), a.checkVirtualIP(ctx, set))
 		},
 		Applied:   func(ctx context.Context) bool { return a.serves() && a.inputs.ReadGlobals(ctx, time.Now()) == nil },
 		Dependent: a.dependentTable, PinnedChanged: a.distrustSessions,

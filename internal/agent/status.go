@@ -151,6 +151,8 @@ func (a *Agent) member() api.MemberStatus {
 			m.Problems = append(m.Problems, p)
 		}
 	}
+	m.ClockOffset = a.peers.ClockOffset()
+	m.Problems = append(m.Problems, a.peers.ClockProblems()...)
 	if a.skewedClock {
 		m.Problems = append(m.Problems, skewedClockProblem)
 	}
@@ -161,7 +163,8 @@ func (a *Agent) member() api.MemberStatus {
 func (a *Agent) Status(context.Context) (api.Status, error) {
 	now := time.Now()
 	members := a.group.Leader().Members
-	st := api.Status{Cluster: members.Cluster, Self: a.cfg.Node.ID, Time: now.UTC(), Members: []api.MemberStatus{}, Problems: []api.Problem{}}
+	clusterTime, _ := a.peers.Now()
+	st := api.Status{Cluster: members.Cluster, Self: a.cfg.Node.ID, Time: clusterTime.UTC(), Members: []api.MemberStatus{}, Problems: []api.Problem{}}
 	if members.Blank() {
 		st.Members = append(st.Members, a.member())
 		return st, nil
@@ -170,6 +173,9 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	_, belongs := members.Find(a.cfg.Node.ID)
 	if belongs {
 		st.Partition = cutOff(a, members, now)
+		if c := st.Partition; c != nil && !c.Since.IsZero() {
+			c.Since = st.Time.Add(c.Since.Sub(now))
+		}
 	} else { // this node is removed or still joining, so it may get no announcements from the members
 		st.Members = append(st.Members, a.member())
 	}
@@ -199,6 +205,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 		})
 	}
 	st.Problems = append(st.Problems, mixedVendors(st.Members)...)
+	st.Problems = append(st.Problems, a.peers.ClusterClockProblems()...)
 	if belongs {
 		st.VirtualIP = a.virtualIP.Status()
 		st.Problems = append(st.Problems, slices.Concat(a.virtualIP.ClusterProblems(), placement.ZoneProblems(st.Members),

@@ -13,8 +13,8 @@ import (
 // that the other members follow. Either the network is partitioned, or the unreachable members have
 // failed. The node then knows neither their state nor which member is the master.
 type Partition struct {
-	// Since is when the node last heard from a majority or from the leader, by the node's own
-	// clock. It is absent if the node has had no such contact since it started.
+	// Since is when the node last heard from a majority or from the leader, by the clock of
+	// Status.Time. It is absent if the node has had no such contact since it started.
 	Since time.Time `json:"since,omitzero"`
 	// Leader is the leader that other members follow, but that this node cannot reach. It is 0 if
 	// this node cannot reach a majority.

@@ -67,7 +67,8 @@ type Status struct {
 	Cluster string `json:"cluster"`
 	// Self is the responding node.
 	Self paxos.NodeID `json:"self"`
-	// Time is the time of the response, by the responding node's clock.
+	// Time is the time of the response, by the clocks of the majority, or else by the responding
+	// node's.
 	Time time.Time `json:"time"`
 	// Members lists all members, sorted by ID. The status of each remote member comes from its
 	// latest announcement. A node that belongs to no cluster yet lists only itself.
@@ -162,6 +163,9 @@ type MemberStatus struct {
 	// Notices lists features that the member's configuration restricts. Unlike Problems, they do
 	// not make the member unhealthy.
 	Notices []Problem `json:"notices,omitempty"`
+	// ClockOffset is how far the member's clock is ahead of the clocks of the majority. It is absent
+	// if no majority agrees on the time. Older releases omit it.
+	ClockOffset *Seconds `json:"clock_offset_seconds,omitempty"`
 	// CertificateExpires is when the member's current certificate expires. The member renews the
 	// certificate well before then. The field is zero if the member runs a PhxSQL release whose
 	// certificates do not expire.

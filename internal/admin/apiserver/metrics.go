@@ -68,6 +68,7 @@ func newStatusMetrics(status func(context.Context) (api.Status, error)) promethe
 		{"phxsql_backup_tried_age_seconds", "Time since the last successful test restore; absent before the first one.", nil},
 		{"phxsql_certificate_expiry_timestamp_seconds", "Expiry time of this node's peer certificate, in seconds since the Unix epoch.", nil},
 		{"phxsql_virtual_ip_held", "1 while this node holds the virtual IP; absent if there is none.", nil},
+		{"phxsql_member_clock_offset_seconds", "How far the member's clock is ahead of the majority's; absent if unknown.", []string{"member", "name"}},
 		{"phxsql_member_up", "1 while this node has had recent contact with the member.", []string{"member", "name"}},
 	} {
 		m.Descriptions[d.name] = prometheus.NewDesc(d.name, d.help, d.labels, nil)
@@ -110,6 +111,9 @@ func (m *statusMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, s := range st.Members {
 		gauge("phxsql_member_up", boolToFloat(s.Alive), strconv.FormatUint(uint64(s.ID), 10), s.Name)
+		if s.Alive && s.ClockOffset != nil {
+			gauge("phxsql_member_clock_offset_seconds", time.Duration(*s.ClockOffset).Seconds(), strconv.FormatUint(uint64(s.ID), 10), s.Name)
+		}
 		if s.ID == st.Self {
 			selfMetrics(s, gauge)
 			m.collectTotals(s, ch)

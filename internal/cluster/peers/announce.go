@@ -63,6 +63,8 @@ type Announcement struct {
 	// CatchingUp is set if the sender is replicating, but is still joining, verifying new data or
 	// being repaired. The master throttles writes so that the sender can catch up.
 	CatchingUp bool `json:"arriving,omitempty"`
+	// Clock is the time of day on the sender's machine. Older releases omit it.
+	Clock time.Time `json:"clock,omitzero"`
 	// Cluster is the ID of the sender's cluster.
 	Cluster string `json:"cluster"`
 	// Notices is set if the sender supports notice entries in the log.
@@ -197,6 +199,7 @@ func (p *Peers) announceOnce(seq uint64) {
 	if cluster == "" {
 		return
 	}
+	p.compareClocks(time.Now())
 	a, ok := p.o.Describe()
 	if !ok {
 		return
@@ -204,6 +207,7 @@ func (p *Peers) announceOnce(seq uint64) {
 	a.Boot = p.o.Boot
 	a.Seq = seq
 	a.Cluster = cluster
+	a.Clock = time.Now().UTC()
 	a.Connected = p.connected()
 	p.own.Store(&a)
 	b, err := a.encode()

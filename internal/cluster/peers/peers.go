@@ -59,6 +59,7 @@ type Peers struct {
 	announce    notify.Wakeup
 	own         atomic.Pointer[Announcement] // this node's last announcement
 	readServers atomic.Pointer[readServerList]
+	clocks      atomic.Pointer[clockComparison]
 }
 
 // New returns the peers of a node. Register handlers with Handle, then call Announce.

@@ -51,9 +51,10 @@ const refusedFor = 30 * time.Second
 // the method Unreachable reports those.
 func (p *Peers) Refused() []api.Problem {
 	var ps []api.Problem
-	for _, r := range p.o.Transport.Status().Refused {
+	st := p.o.Transport.Status()
+	for _, r := range st.Refused {
 		hint, ok := refusalHints[r.Reason]
-		if !ok || time.Since(r.Last) > refusedFor {
+		if !ok || time.Since(r.Last) > refusedFor || (r.Ambiguous && explainedByClock(r, st.Peers)) {
 			continue
 		}
 		who := "a machine"
@@ -63,6 +64,15 @@ func (p *Peers) Refused() []api.Problem {
 		ps = append(ps, api.Problem{Name: r.Reason, Reason: fmt.Sprintf("%s at %s and this node cannot connect: %s", who, r.Remote, r.Error), Hint: hint})
 	}
 	return ps
+}
+
+// explainedByClock reports whether this node's own connections to a member failed because of a clock
+// at the time of a refusal. A member whose clock is days behind rejects this node's certificate with
+// the same TLS alert as a node with another secret.
+func explainedByClock(r transport.Refusal, links []transport.PeerStatus) bool {
+	return slices.ContainsFunc(links, func(s transport.PeerStatus) bool {
+		return s.Reason == transport.Reason(transport.ErrCertificateExpired) && (!s.Connected || r.Last.Before(s.Since))
+	})
 }
 
 // Unreachable returns the problem to report for an unreachable member, including the cause that the

@@ -72,6 +72,7 @@ type Retention struct {
 	lacking   atomic.Pointer[[]paxos.NodeID] // members whose lack of space blocks writes; see lackingSpace
 
 	ages     *journal.Ages
+	arrivals arrivals
 	dataSize int64
 	measured time.Time // when dataSize was read
 }
@@ -96,6 +97,8 @@ type Options struct {
 	Loop    *control.Control
 	Limits  func() config.Log     // returns the current limits
 	Saved   func() paxos.Instance // returns the log position through which the cluster's events have been saved outside the log
+	// Now returns the cluster's time, and whether a majority agrees on it; see peers.Peers.Now.
+	Now func() (time.Time, bool)
 	// Archived returns the position through which the log is backed up. Later entries are retained,
 	// up to log.limit.
 	Archived func() paxos.Instance
@@ -188,15 +191,27 @@ func (r *Retention) expired(b budget) paxos.Instance {
 	if period == 0 {
 		return chosen
 	}
+	arrived := r.arrivals.oldEnough(time.Now(), chosen, period)
 	if r.ages.Bytes() <= uint64(b.keep) {
 		return 0
 	}
-	through, err := r.ages.Before(time.Now().Add(-period))
-	if err != nil {
-		r.o.Logger.Debug("age of the log not determined", telemetry.KeyError, err)
-	}
+	through := min(arrived, r.committedBefore(period))
 	if excess, ok := r.o.Journal.TrimPoint(chosen, uint64(b.history)); ok {
 		through = max(through, excess.Next-1)
+	}
+	return through
+}
+
+// committedBefore returns the last log position whose commit time is older than the period. It
+// returns 0 unless a majority agrees on the time.
+func (r *Retention) committedBefore(period time.Duration) paxos.Instance {
+	now, agreed := r.o.Now()
+	if !agreed {
+		return 0
+	}
+	through, err := r.ages.Before(now.Add(-period))
+	if err != nil {
+		r.o.Logger.Debug("age of the log not determined", telemetry.KeyError, err)
 	}
 	return through
 }

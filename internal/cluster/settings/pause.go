@@ -68,8 +68,14 @@ func (sh *Shared) Paused() bool {
 // activePause returns the pause in effect, unless this node has been told to disregard it.
 func (sh *Shared) activePause() (pause, bool) {
 	s, _ := sh.o.Journal.Settings()
-	p, at, ok := pauseOf(s, time.Now())
+	p, at, ok := pauseOf(s, sh.clusterTime())
 	return p, ok && uint64(at) > sh.resumedAt.Load()
+}
+
+// clusterTime returns the time by which a pause ends, so that one wrong clock does not end it.
+func (sh *Shared) clusterTime() time.Time {
+	now, _ := sh.o.Peers.Now()
+	return now
 }
 
 func (sh *Shared) heldBy() (pause, bool) {
@@ -85,7 +91,7 @@ func (sh *Shared) heldBy() (pause, bool) {
 func (sh *Shared) Pause(ctx context.Context, req api.PauseRequest) (api.PauseResult, error) {
 	if req.For == 0 {
 		s, _ := sh.o.Journal.Settings()
-		if _, at, ok := pauseOf(s, time.Now()); ok {
+		if _, at, ok := pauseOf(s, sh.clusterTime()); ok {
 			_, _ = sh.onResume(ctx, sh.o.Self, at)
 			peers.AskOthers[bool](ctx, sh.o.Peers, callResume, at) // unreachable members learn from the log that the pause has ended
 		}
@@ -135,7 +141,7 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 		if err := sh.o.Peers.Require(peers.Capability{Name: "pausing failover", Has: func(an peers.Announcement) bool { return an.Pauses }}); err != nil {
 			return entry.Change{}, err
 		}
-		res = api.PauseResult{Master: sh.o.Self, Until: time.Now().Add(length).UTC().Truncate(time.Second)}
+		res = api.PauseResult{Master: sh.o.Self, Until: sh.clusterTime().Add(length).UTC().Truncate(time.Second)}
 		return pauseKey.Change(req.By, pause{res.Master, res.Until})
 	})
 	if err == nil && length != 0 {

@@ -65,6 +65,9 @@ func TestEstablishedConnectionsSurviveCertificateExpiry(t *testing.T) {
 	if !strings.Contains(s.LastError, "check the clocks") || !strings.Contains(s.LastError, "phxsql node 2") {
 		t.Errorf("the dialer says only: %s", s.LastError)
 	}
+	if strings.Contains(s.LastError, "is current time") {
+		t.Errorf("the message is garbled: %s", s.LastError)
+	}
 	two.SetPeers([]Peer{one.peer()})
 	waitReason(t, two, 1, "certificate_expired")
 	if err := peerStatus(two, 1).LastError; !strings.Contains(err, "check the clocks") {

@@ -62,9 +62,10 @@ var (
 	// ErrMalformed means that a peer sent an invalid frame.
 	ErrMalformed = errors.New("malformed frame")
 
-	errReplaced         = errors.New("replaced by a newer connection")
-	errRemoved          = errors.New("peer removed or its address changed")
-	errNoLongerAdmitted = errors.New("no longer admitted")
+	errCertificateRejected = errors.New("the peer does not accept this node's certificate")
+	errReplaced            = errors.New("replaced by a newer connection")
+	errRemoved             = errors.New("peer removed or its address changed")
+	errNoLongerAdmitted    = errors.New("no longer admitted")
 )
 
 // reasons maps each reason name, as used on the wire and in status output, to its error.
@@ -177,9 +178,8 @@ func explain(err error) error {
 		return fmt.Errorf("handshake: this node's certificate is not valid according to the peer's clock (check the clocks of both machines): %w",
 			ErrCertificateExpired)
 	case errors.As(err, &op) && op.Op == "remote error" && strings.Contains(err.Error(), "certificate"):
-		return fmt.Errorf("handshake: the peer does not accept this node's certificate "+
-			"(compare the secret files, the clocks, and the node id expected at this address): %w",
-			ErrWrongSecret)
+		return fmt.Errorf("handshake: %w (compare the secret files, the clocks, and the node id expected at this address): %w",
+			errCertificateRejected, ErrWrongSecret)
 	}
 	return err
 }
@@ -190,6 +190,6 @@ func validity(e x509.CertificateInvalidError) string {
 		return "its certificate is not valid now"
 	}
 	form := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
-	return fmt.Sprintf("the certificate of %q is valid from %s to %s; the local time is %s",
-		e.Cert.Subject.CommonName, form(e.Cert.NotBefore), form(e.Cert.NotAfter), e.Detail)
+	return fmt.Sprintf("the certificate of %q is valid from %s to %s, but the local time is %s",
+		e.Cert.Subject.CommonName, form(e.Cert.NotBefore), form(e.Cert.NotAfter), form(time.Now()))
 }

@@ -74,6 +74,9 @@ type Refusal struct {
 	Node   paxos.NodeID `json:"node,omitempty"` // 0 if it is not known
 	Reason string       `json:"reason"`
 	Error  string       `json:"error"` // the error of the most recent of these connections
+	// Ambiguous is set if the peer has rejected this node's certificate without saying why, so that
+	// Reason is only the most likely cause.
+	Ambiguous bool `json:"ambiguous,omitempty"`
 }
 
 // Status is a snapshot of the transport's state.
@@ -99,7 +102,7 @@ func (r *refusals) add(n Refusal) bool {
 		if o.Remote == n.Remote && o.Node == n.Node && o.Reason == n.Reason {
 			o.Last = n.Last
 			o.Count = o.Count + 1
-			o.Error = n.Error
+			o.Error, o.Ambiguous = n.Error, n.Ambiguous
 			r.list = append(append(r.list[:i], r.list[i+1:]...), o)
 			return false
 		}

@@ -361,7 +361,8 @@ func (t *Transport) checkHello(c *conn, h *Hello) error {
 // refuse records a refused connection, and logs it the first time.
 func (t *Transport) refuse(remote net.Addr, node paxos.NodeID, err error) {
 	host := hostOf(remote)
-	if t.refused.add(Refusal{Last: time.Now(), Remote: host, Node: node, Reason: Reason(err), Error: err.Error()}) {
+	r := Refusal{Last: time.Now(), Remote: host, Node: node, Reason: Reason(err), Error: err.Error(), Ambiguous: errors.Is(err, errCertificateRejected)}
+	if t.refused.add(r) {
 		t.log.Warn("connection refused", "remote", host, "node", uint64(node), "reason", Reason(err), "error", err)
 	}
 }

@@ -21,7 +21,8 @@ import (
 // folder is a Store in a directory, such as a network file system that all nodes have mounted.
 type folder struct {
 	root  string
-	inUse func() bool // see Options.InUse
+	inUse func() bool              // see Options.InUse
+	now   func() (time.Time, bool) // see Options.Now
 }
 
 const (
@@ -31,6 +32,23 @@ const (
 	tempFileMaxAge = 24 * time.Hour
 )
 
+// ErrNotMounted means that a directory has no backups, although backups have been written to it.
+var ErrNotMounted = errors.New("it is not mounted, or its backups were deleted")
+
+// hiddenFromService lists the directories that the node's systemd unit replaces with empty ones.
+var hiddenFromService = []string{"/tmp", "/var/tmp", "/home", "/root", "/run/user"}
+
+// missingHint returns the remedy for a target directory that cannot be opened.
+func missingHint(dir string) string {
+	const create = "create or mount the directory on every node; it must be writable by the user that runs phxsql"
+	for _, hidden := range hiddenFromService {
+		if strings.HasPrefix(dir+"/", hidden+"/") {
+			return create + "; the systemd service does not see the machine's " + hidden + ", so use a directory such as /mnt/backup"
+		}
+	}
+	return create
+}
+
 // check verifies that the root directory exists. It never creates the root directory: if the
 // network file system is not mounted, backups would then be written to the local disk.
 func (f folder) check() error {
@@ -39,15 +57,14 @@ func (f folder) check() error {
 		err = errors.New("it is not a directory")
 	}
 	if err != nil {
-		return hint.Add(fmt.Errorf("open target %s: %w", f.root, err),
-			"create or mount the directory on every node; it must be writable by the user that runs phxsql")
+		return hint.Add(fmt.Errorf("open target %s: %w", f.root, err), missingHint(f.root))
 	}
 	if f.inUse == nil || !f.inUse() {
 		return nil
 	}
 	clusters := filepath.Join(f.root, clustersFolder)
 	if _, err := os.Stat(clusters); err != nil {
-		return hint.Add(fmt.Errorf("open target %s: it is not mounted, or its backups were deleted: %w", f.root, err),
+		return hint.Add(fmt.Errorf("open target %s: %w: %w", f.root, ErrNotMounted, err),
 			"mount it on every node; to start again in an empty target, create the directory "+clusters)
 	}
 	return nil
@@ -180,7 +197,7 @@ func (f folder) List(ctx context.Context, folder, after string) iter.Seq2[Object
 				return
 			}
 			if strings.HasPrefix(e.Name(), tempPrefix) {
-				if time.Since(st.ModTime()) > tempFileMaxAge {
+				if f.isLeftOver(st) {
 					_ = os.Remove(filepath.Join(dir, e.Name())) // if the removal fails, the next listing tries again
 				}
 				continue
@@ -190,6 +207,15 @@ func (f folder) List(ctx context.Context, folder, after string) iter.Seq2[Object
 			}
 		}
 	}
+}
+
+// isLeftOver reports whether a temporary file is certainly older than tempFileMaxAge.
+func (f folder) isLeftOver(file fs.FileInfo) bool {
+	if f.now == nil {
+		return false
+	}
+	now, agreed := f.now()
+	return agreed && now.Sub(file.ModTime()) > tempFileMaxAge
 }
 
 func (f folder) Delete(ctx context.Context, name string) error {

@@ -16,10 +16,13 @@ type Retention struct {
 	Daily, Weekly, Monthly int
 	// Zone is the time zone in which days, weeks and months begin. Nil means UTC.
 	Zone *time.Location
+	// Deleted, if set, is called for each full backup as soon as its manifest has been deleted.
+	Deleted func(FullBackup)
 }
 
-// longTerm returns the IDs of the usable full backups that Daily, Weekly and Monthly retain.
-func (r Retention) longTerm(all []Coverage) map[string]bool {
+// longTerm returns the IDs of the usable full backups that Daily, Weekly and Monthly retain. A
+// backup that a wrong clock has dated in the future does not take the place of another.
+func (r Retention) longTerm(all []Coverage, now time.Time) map[string]bool {
 	zone := r.Zone
 	if zone == nil {
 		zone = time.UTC
@@ -29,7 +32,7 @@ func (r Retention) longTerm(all []Coverage) map[string]bool {
 		var firsts []string
 		seen := map[string]bool{}
 		for _, c := range all {
-			if p := period(c.Newest.In(zone)); !c.To.IsZero() && !seen[p] {
+			if p := period(c.Newest.In(zone)); !c.To.IsZero() && c.Newest.Sub(now) <= maxClockSkew && !seen[p] {
 				seen[p], firsts = true, append(firsts, c.ID)
 			}
 		}

@@ -21,7 +21,7 @@ func CheckOverwrite(ctx context.Context, store Store, name string) error {
 	if !ok {
 		return nil
 	}
-	name = "probes/" + name
+	name = probesFolder + "/" + name
 	// Continue even if this first write is rejected. The test object may still exist from an
 	// earlier call that could not delete it. In that case, the bucket may have rejected the write
 	// because it is an overwrite.

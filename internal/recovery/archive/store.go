@@ -56,6 +56,9 @@ type Options struct {
 	// the target directory now has no backups, its file system is presumably not mounted. Every
 	// operation then fails.
 	InUse func() bool
+	// Now, if set, returns the time and whether a majority of the members agrees on it. Only then
+	// does a listing delete the temporary files that a crash has left in a directory.
+	Now func() (time.Time, bool)
 }
 
 // Open returns the store that a target names, without accessing it.
@@ -65,7 +68,7 @@ func Open(target string, o Options) (Store, error) {
 		return nil, err
 	}
 	if t.Bucket == nil {
-		return newTimeoutStore(folder{root: t.Dir, inUse: o.InUse}, baseTimeout(defaultTimeout)), nil
+		return newTimeoutStore(folder{root: t.Dir, inUse: o.InUse, now: o.Now}, baseTimeout(defaultTimeout)), nil
 	}
 	transport, err := minio.DefaultTransport(t.Bucket.Endpoint.Scheme == "https")
 	if err != nil {

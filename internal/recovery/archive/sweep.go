@@ -16,13 +16,13 @@ const abandonedAfter = 12 * time.Hour
 var errUploadStalled = errors.New("the upload has stalled for too long")
 
 // Sweep deletes the objects that the retention policy no longer requires, and the parts of
-// abandoned full backups.
+// abandoned full backups. A majority of the members must agree on the time now.
 func (a *Archive) Sweep(ctx context.Context, r Retention, now time.Time) error {
 	v, err := a.Inventory(ctx)
 	if err != nil {
 		return err
 	}
-	e := v.expiry(r)
+	e := v.expiry(r, now)
 	for _, c := range e.longTerm {
 		if v.longTerm[c.ID] {
 			continue
@@ -31,7 +31,19 @@ func (a *Archive) Sweep(ctx context.Context, r Retention, now time.Time) error {
 			return err
 		}
 	}
-	return a.deleteAll(ctx, slices.Concat(v.expired(e), v.abandoned(now), v.replaced(), v.obsoleteMarkers()))
+	manifests := map[string]FullBackup{}
+	for _, c := range e.old {
+		manifests[c.path()] = c
+	}
+	for _, path := range slices.Concat(v.expired(e), v.abandoned(now), v.replaced(), v.obsoleteMarkers()) {
+		if err := a.deleteAll(ctx, []string{path}); err != nil {
+			return err
+		}
+		if c, ok := manifests[path]; ok && r.Deleted != nil {
+			r.Deleted(c)
+		}
+	}
+	return nil
 }
 
 func (a *Archive) deleteAll(ctx context.Context, paths []string) error {
@@ -51,11 +63,14 @@ type expiry struct {
 	recent   []FullBackup // backups kept with all later log entries; the first of them is the newest usable backup before Retention.Horizon
 }
 
-func (v *Inventory) expiry(r Retention) (e expiry) {
+// expiry applies a retention policy. A backup has two times: FullBackup.Newest from the masters'
+// clocks, and FullBackup.Completed from the store's. Either clock can have been behind, so a backup
+// replaces the earlier ones only when both times have passed the horizon.
+func (v *Inventory) expiry(r Retention, now time.Time) (e expiry) {
 	all := v.Coverage()
-	selected := r.longTerm(all)
+	selected := r.longTerm(all, now)
 	for n, c := range all {
-		if !c.Newest.After(r.Horizon) && !c.To.IsZero() {
+		if !later(c.Newest, c.Completed).After(r.Horizon) && !c.To.IsZero() {
 			e.recent = v.FullBackups[n:]
 		}
 	}

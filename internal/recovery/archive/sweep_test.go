@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"testing"
 	"time"
@@ -103,6 +104,45 @@ func TestPruningDeletesPartsOfAbandonedBackups(t *testing.T) {
 		}
 		if want := 1 - n; len(mem.objects) != want {
 			t.Errorf("after %v %d objects are left, want %d", after, len(mem.objects), want)
+		}
+	}
+}
+
+// Three daily backups are made, and one clock stamps the last of them wrongly.
+func TestBackupWithWrongTimeDoesNotDisplaceOthers(t *testing.T) {
+	const day = 24 * time.Hour
+	now := startTime.Add(2 * day)
+	for name, c := range map[string]struct {
+		master, store time.Duration // errors of the clocks
+		r             Retention
+		deleted       int
+	}{
+		"right clocks":     {0, 0, Retention{Horizon: now.Add(-day)}, 1},
+		"master is behind": {-30 * day, 0, Retention{Horizon: now.Add(-7 * day)}, 0},
+		"store is behind":  {0, -30 * day, Retention{Horizon: now.Add(-7 * day)}, 0},
+		"master is ahead":  {30 * day, 0, Retention{Horizon: now.Add(-day), Daily: 2}, 0},
+	} {
+		mem, ctx := newMemStore(), t.Context()
+		a := Of(mem, "C")
+		for i := paxos.Instance(1); i <= 3; i++ {
+			mem.now = startTime.Add(time.Duration(i-1) * day)
+			committed := mem.now
+			if i == 3 {
+				committed, mem.now = committed.Add(c.master), mem.now.Add(c.store)
+			}
+			_, err1 := a.PutLog(ctx, []paxos.Entry{{Instance: i, Kind: paxos.Noop}}, committed, Recipients{})
+			_, err2 := a.PutFullBackup(ctx, FullBackup{Next: i, Through: i, Newest: committed}, Manifest{}, Recipients{}, func(io.Writer) error { return nil })
+			if err := errors.Join(err1, err2); err != nil {
+				t.Fatal(err)
+			}
+		}
+		reported := 0
+		c.r.Deleted = func(FullBackup) { reported++ }
+		if err := a.Sweep(ctx, c.r, now); err != nil {
+			t.Fatal(err)
+		}
+		if deleted := 3 - len(inventory(t, a).FullBackups); deleted != c.deleted || reported != deleted {
+			t.Errorf("%s: %d backups deleted, %d reported", name, deleted, reported)
 		}
 	}
 }

@@ -68,6 +68,9 @@ type Options struct {
 	// ConfigThrough returns a log instance. Config reflects every change at or before that instance.
 	ConfigThrough func() paxos.Instance
 	Self          paxos.NodeID
+	// Now returns the cluster's time, and whether a majority agrees on it; see peers.Peers.Now. If it
+	// is nil, the local clock counts.
+	Now func() (time.Time, bool)
 	// CredentialsFile holds the access keys of a bucket; see archive.Options.
 	CredentialsFile string
 	// StagingDir is this node's directory for staging full backups and test restores. Its parent
@@ -113,6 +116,9 @@ type Backup struct {
 	mu      sync.Mutex
 	status  *api.Backup // nil if this node is not the sender
 	failing map[string]failure
+	// probed is the store of probedTarget; see openShared.
+	probed       archive.Store
+	probedTarget string
 }
 
 // failure is the latest error of a task, and the time when the task began to fail.
@@ -126,7 +132,16 @@ func New(o Options) *Backup {
 	if o.Settle == nil {
 		o.Settle = func(context.Context) (func(), error) { return func() {}, nil }
 	}
+	if o.Now == nil {
+		o.Now = func() (time.Time, bool) { return time.Now(), true }
+	}
 	return &Backup{o: o, requests: newPendingRequests(), failing: map[string]failure{}}
+}
+
+// now returns the time for stamps and schedules, which need no agreement because they delete nothing.
+func (b *Backup) now() time.Time {
+	now, _ := b.o.Now()
+	return now
 }
 
 // Run uploads backups whenever this node is the sender, until ctx is canceled.
@@ -300,6 +315,9 @@ func (b *Backup) Problems() []api.Problem {
 			next = h + "; " + next
 		}
 		ps = append(ps, api.Problem{Name: p.name, Reason: fmt.Sprintf("since %s: %v", t.since.UTC().Format("2006-01-02 15:04:05 UTC"), t.err), Hint: next})
+	}
+	if t, failing := b.failing["access"]; failing && time.Since(t.since) >= problemDelay {
+		ps = append(ps, accessProblem(t.err))
 	}
 	return ps
 }

@@ -3,11 +3,13 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -70,7 +72,7 @@ func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Full
 	if err := s.makeCopy(ctx, v); err != nil {
 		return newest, err
 	}
-	s.copied = time.Now()
+	s.copied = s.b.now()
 	if replace {
 		s.replacement.done()
 	}
@@ -86,12 +88,30 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 		s.b.o.Logger.Warn("expired backups are kept for now: this node's settings may be outdated")
 		return s.refreshInventory(ctx)
 	}
-	c, now := s.config, time.Now()
+	now, agreed := s.awaitAgreedTime(ctx)
+	if !agreed {
+		s.b.o.Logger.Warn("expired backups are kept for now: no majority agrees on the time")
+		return s.refreshInventory(ctx)
+	}
+	c := s.config
 	r := archive.Retention{Horizon: now.Add(-c.Keep.D()), Daily: c.KeepDaily, Weekly: c.KeepWeekly, Monthly: c.KeepMonthly, Zone: c.Zone()}
+	r.Deleted = func(old archive.FullBackup) {
+		s.b.o.Logger.Info("expired full backup deleted", telemetry.KeyName, old.ID, telemetry.KeyBytes, old.Bytes, telemetry.KeyReason,
+			fmt.Sprintf("it was completed at %s, and backup.keep is %v", old.Completed.UTC().Format(time.RFC3339), c.Keep.D()))
+	}
 	if err := s.archive.Sweep(ctx, r, now); err != nil {
 		return nil, err
 	}
 	return s.refreshInventory(ctx)
+}
+
+// awaitAgreedTime waits up to catchUpTimeout for a majority to agree on the time.
+func (s *session) awaitAgreedTime(ctx context.Context) (now time.Time, agreed bool) {
+	_, _ = retry.Within(ctx, catchUpTimeout, pollInterval/4, func() (bool, error) {
+		now, agreed = s.b.o.Now()
+		return agreed, nil
+	})
+	return now, agreed
 }
 
 // configIsCurrent reports whether this session's backup settings are known to equal the leader's. A
@@ -113,15 +133,19 @@ func (s *session) configIsCurrent(ctx context.Context) bool {
 }
 
 // untilDue returns the time until the next scheduled full backup, based on when the last backup was
-// completed. It reads that completion time from both this node's clock and the store's clock, and
+// completed. It reads that completion time from both the cluster's time and the store's clock, and
 // uses the later value. The store's clock alone is not enough. If it is behind, a backup that
 // started at backup.time can appear to have finished before backup.time, and would be repeated.
+// A completion time far in the future is ignored, because it would suspend the backups until then.
 func (s *session) untilDue(newest archive.FullBackup) time.Duration {
-	last := newest.Completed
+	now, last := s.b.now(), newest.Completed
+	if last.Sub(now) > maxIdle {
+		last = time.Time{}
+	}
 	if s.copied.After(last) {
 		last = s.copied
 	}
-	return time.Until(s.config.NextFull(last))
+	return s.config.NextFull(last).Sub(now)
 }
 
 // idleFor returns the time until the next full backup or the next retry of a test restore.

@@ -68,7 +68,7 @@ func (s *session) followLog(ctx context.Context) error {
 		return err
 	}
 	w := s.writer()
-	if err := w.locate(ctx, time.Now()); err != nil {
+	if err := w.locate(ctx, s.b.now()); err != nil {
 		return err
 	}
 	s.b.o.Logger.Info("log archiving started", telemetry.KeyInstance, uint64(w.next))

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -141,11 +142,61 @@ func backedUp(t *testing.T, dataDir string) string {
 }
 
 func putFullBackup(t *testing.T, target string) {
-	_, err := archive.Of(open(t, target), "C").PutFullBackup(t.Context(), archive.FullBackup{Next: 1, Through: 7, Newest: time.Now()},
+	c, err := archive.Of(open(t, target), "C").PutFullBackup(t.Context(), archive.FullBackup{Next: 1, Through: 7, Newest: time.Now()},
 		archive.Manifest{}, archive.Recipients{}, func(io.Writer) error { return nil })
 	if err != nil {
 		t.Fatal(err)
 	}
+	stampBackup(t, target, c.ID, time.Now()) // the file system does not have the test's clock
+}
+
+// stampBackup sets the completion time of the full backups whose IDs match a pattern.
+func stampBackup(t *testing.T, target, id string, at time.Time) {
+	manifests, _ := filepath.Glob(filepath.Join(target, "C", "copies", "0*-"+id))
+	for _, path := range manifests {
+		if err := os.Chtimes(path, at, at); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestSenderDeletesOnlyByTheTimeOfTheMajority(t *testing.T) {
+	for name, c := range map[string]struct {
+		behind time.Duration // how far the cluster's time is behind the sender's clock
+		agreed bool
+		kept   int
+	}{"expired": {0, true, 1}, "the sender is ahead": {2 * time.Hour, true, 2}, "no agreement": {0, false, 2}} {
+		synctest.Test(t, func(t *testing.T) {
+			dir := t.TempDir()
+			target := backedUp(t, dir)
+			_ = retry.Sleep(t.Context(), time.Minute)
+			putFullBackup(t, target)
+			_ = retry.Sleep(t.Context(), 2*time.Hour)
+			b := newSender(dir, target, &fakeLog{first: 1, end: 9, size: 10}, false)
+			var log strings.Builder
+			b.o.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			b.o.Now = func() (time.Time, bool) { return time.Now().Add(-c.behind), c.agreed }
+			stop := run(t, b)
+			kept := b.Status().FullBackups
+			stop()
+			if logged := strings.Count(log.String(), "full backup deleted"); kept != c.kept || logged != 2-kept {
+				t.Errorf("%s: %d full backups are left, and %d deletions are logged", name, kept, logged)
+			}
+		})
+	}
+}
+
+func TestBackupFromTheFutureDoesNotSuspendTheSchedule(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		target := backedUp(t, dir)
+		stampBackup(t, target, "*", time.Now().AddDate(0, 1, 0))
+		b, stop := runSender(t, dir, target, &fakeLog{first: 1, end: 7, size: 10}, false)
+		defer stop()
+		if !strings.Contains(reasons(b), errDown.Error()) {
+			t.Errorf("no full backup is attempted: %q", reasons(b))
+		}
+	})
 }
 
 func reasons(b *Backup) string {

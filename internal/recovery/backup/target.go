@@ -58,7 +58,7 @@ func (b *Backup) trackTarget(previous, target string) {
 // storeOptions returns the store options for interactive requests, where a user is waiting.
 func (b *Backup) storeOptions(target string) archive.Options {
 	return archive.Options{
-		CredentialsFile: b.o.CredentialsFile, RetryFor: archive.RetryInteractive,
+		CredentialsFile: b.o.CredentialsFile, RetryFor: archive.RetryInteractive, Now: b.o.Now,
 		InUse: func() bool { return b.usedTarget.Load() == target },
 	}
 }

@@ -105,9 +105,9 @@ func (s *session) planTestRestore(newest archive.FullBackup, asked bool) (try, n
 	case s.config.Time != "" && s.testRestore.Failure == "":
 		// The operator has chosen a time of day for full backups (backup.time). Test restores
 		// should run near that time too, so start one only right after a full backup.
-		return decryptable && s.testRestore.Copy != newest.ID && time.Since(s.testRestore.At) >= every/2, false
+		return decryptable && s.testRestore.Copy != newest.ID && s.b.now().Sub(s.testRestore.At) >= every/2, false
 	}
-	return planTestRestore(s.testRestore, newest, decryptable, every, time.Now())
+	return planTestRestore(s.testRestore, newest, decryptable, every, s.b.now())
 }
 
 // testRestoreResult is the outcome of a test restore. At most one of its errors is set.
@@ -162,7 +162,7 @@ func (s *session) runTestRestore(ctx context.Context, newest archive.FullBackup)
 func (s *session) saveTestRestore(ctx context.Context, backup archive.FullBackup, r testRestoreResult) error {
 	defect := r.defect
 	s.b.recordResult("restore", defect)
-	t := archive.TestRestore{At: time.Now(), LastSuccess: s.testRestore.LastSuccess, Copy: backup.ID, Partial: r.partial}
+	t := archive.TestRestore{At: s.b.now(), LastSuccess: s.testRestore.LastSuccess, Copy: backup.ID, Partial: r.partial}
 	if defect == nil {
 		t.LastSuccess = t.At
 	} else {

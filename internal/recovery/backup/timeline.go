@@ -79,7 +79,7 @@ func (s *session) findTimeline(ctx context.Context) (t archive.Timeline, isNew b
 		}
 	}
 	return archive.Timeline{
-		Cluster: newest.Cluster, Number: newest.Number + 1, Began: time.Now().UTC(), Reason: reason + "; the cluster's disks were reverted or copied",
+		Cluster: newest.Cluster, Number: newest.Number + 1, Began: s.b.now().UTC(), Reason: reason + "; the cluster's disks were reverted or copied",
 	}, true, nil
 }
 

@@ -60,8 +60,8 @@ func explainOldLeader(err error) error {
 }
 
 func (t *TokenService) onAddAccess(ctx context.Context, _ paxos.NodeID, req addTokenRequest) (tokenRecord, error) {
-	now := time.Now().UTC().Truncate(time.Second)
-	r := tokenRecord{Hash: req.Hash, Role: req.Role, Name: req.Name, Created: now, By: req.By}
+	now := t.now()
+	r := tokenRecord{Hash: req.Hash, Role: req.Role, Name: req.Name, Created: now.Time, By: req.By}
 	if req.Lifetime != 0 {
 		r.Expires = now.Add(time.Duration(req.Lifetime))
 	}
@@ -69,12 +69,12 @@ func (t *TokenService) onAddAccess(ctx context.Context, _ paxos.NodeID, req addT
 		r.Name = tokenID(r.Hash)
 	}
 	_, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) {
-		same := func(o tokenRecord) bool { return o.Name == r.Name && o.state(now) == api.TokenValid }
+		same := func(o tokenRecord) bool { return o.Name == r.Name && o.state(now.Time) == api.TokenValid }
 		if slices.ContainsFunc(recordsOf(s, AccessKey), same) {
 			return entry.Change{}, api.Refused("token_name_taken", fmt.Sprintf("a token named %q already exists", r.Name),
 				"choose another name, or revoke that one: phxsql token list")
 		}
-		return addToken(s, r, now)
+		return now.add(s, r)
 	})
 	return r, err
 }
@@ -94,7 +94,9 @@ func (t *TokenService) Bearer(text string) (api.Caller, error) {
 			"try again shortly, or use another node")
 	}
 	s, _ := t.o.Settings()
-	return bearer(s, a.Secret, time.Now())
+	now := t.now()
+	caller, err := bearer(s, a.Secret, now.Time)
+	return caller, now.confirm(err)
 }
 
 // bearer validates a token's secret against the stored records.

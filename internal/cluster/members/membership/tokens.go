@@ -39,6 +39,8 @@ type TokenOptions struct {
 	// Change changes the settings, and returns when the change has taken effect. It works only on
 	// the leader.
 	Change journal.ChangeFunc
+	// Now returns the cluster's time; see peers.Peers.Now. If it is nil, the local clock counts.
+	Now    func() (time.Time, bool)
 	Logger *slog.Logger
 }
 
@@ -82,9 +84,9 @@ func (t *TokenService) CreateToken(ctx context.Context, req api.TokenRequest) (a
 }
 
 func (t *TokenService) onAddToken(ctx context.Context, _ paxos.NodeID, req addTokenRequest) (tokenRecord, error) {
-	now := time.Now().UTC().Truncate(time.Second)
-	r := tokenRecord{Hash: req.Hash, Role: req.Role, Created: now, By: req.By, Expires: now.Add(time.Duration(req.Lifetime))}
-	_, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) { return addToken(s, r, now) })
+	now := t.now()
+	r := tokenRecord{Hash: req.Hash, Role: req.Role, Created: now.Time, By: req.By, Expires: now.Add(time.Duration(req.Lifetime))}
+	_, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) { return now.add(s, r) })
 	return r, err
 }
 
@@ -93,9 +95,9 @@ func (t *TokenService) onAddToken(ctx context.Context, _ paxos.NodeID, req addTo
 func (t *TokenService) Tokens(context.Context) (api.TokenList, error) {
 	s, _ := t.o.Settings()
 	res := api.TokenList{Tokens: []api.TokenInfo{}}
-	now := time.Now()
+	now := t.now()
 	for _, r := range slices.Concat(tokensOf(s), recordsOf(s, AccessKey)) {
-		res.Tokens = append(res.Tokens, r.info(now))
+		res.Tokens = append(res.Tokens, r.info(now.Time))
 	}
 	return res, nil
 }
@@ -112,13 +114,13 @@ func (t *TokenService) RevokeToken(ctx context.Context, req api.RevokeRequest) (
 }
 
 func (t *TokenService) onRevokeToken(ctx context.Context, _ paxos.NodeID, req api.RevokeRequest) (api.TokenInfo, error) {
-	now := time.Now().UTC().Truncate(time.Second)
+	now := t.now()
 	var r tokenRecord
 	_, err := t.o.Change(ctx, func(s *journal.Settings) (c entry.Change, err error) {
-		r, c, err = revokeToken(s, req, now)
+		r, c, err = now.revoke(s, req)
 		return c, err
 	})
-	return r.info(now), err
+	return r.info(now.Time), err
 }
 
 // Redeem exchanges a join token for the cluster secret. It can be called on any member.
@@ -156,8 +158,9 @@ func (t *TokenService) admit(ctx context.Context, token identity.Token, node *ap
 		return nil
 	}
 	s, _ := t.o.Settings()
-	if _, err := useToken(s, token.Secret, time.Now()); err != nil {
-		return markRepeated(err, s, node.ID, node.Key)
+	now := t.now()
+	if _, err := useToken(s, token.Secret, now.Time); err != nil {
+		return markRepeated(now.confirm(err), s, node.ID, node.Key)
 	}
 	return t.o.Admit(ctx, *node)
 }
@@ -191,13 +194,13 @@ func (t *TokenService) onRedeem(ctx context.Context, _ paxos.NodeID, req redempt
 	if err != nil {
 		return api.RedeemResult{}, fmt.Errorf("read the cluster's secret: %w", err)
 	}
-	now := time.Now().UTC().Truncate(time.Second)
+	now := t.now()
 	if _, err := t.o.Change(ctx, func(s *journal.Settings) (entry.Change, error) {
-		c, err := useToken(s, token.Secret, now)
+		c, err := useToken(s, token.Secret, now.Time)
 		if err == nil && !t.o.Known(req.Node) {
 			trustOf(s).register(&c, req.Node, req.Key)
 		}
-		return c, markRepeated(err, s, req.Node, req.Key)
+		return c, markRepeated(now.confirm(err), s, req.Node, req.Key)
 	}); err != nil {
 		return api.RedeemResult{}, err
 	}

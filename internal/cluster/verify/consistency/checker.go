@@ -147,6 +147,7 @@ func New(ctx context.Context, o Options) *Checker {
 	a.Eligibility.a = a
 	a.Eligibility.findings.load(o.Findings)
 	a.Eligibility.overwritten.dir, a.Eligibility.overwritten.limit = o.Overwritten, maxOverwritten
+	a.Eligibility.overwritten.now = o.Peers.Now
 	peers.Handle(o.Peers, callDiffers, a.Eligibility.onDiffers)
 	peers.Handle(o.Peers, callPrepare, a.onPrepare)
 	peers.Handle(o.Peers, callResult, a.onResult)

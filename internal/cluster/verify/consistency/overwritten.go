@@ -36,6 +36,7 @@ var errNotKept = errors.New("the rows that it would overwrite cannot be kept")
 type overwritten struct {
 	dir   string
 	limit int64
+	now   func() (time.Time, bool) // see peers.Peers.Now
 
 	writing sync.Mutex
 	mu      sync.Mutex // guards path, and is not held during I/O
@@ -68,12 +69,17 @@ func (o *overwritten) keep(statements []byte) error {
 }
 
 func (o *overwritten) write(statements []byte) error {
-	if err := o.enforceLimit(int64(len(statements))); err != nil {
+	now, agreed := o.now()
+	var horizon time.Time
+	if agreed {
+		horizon = now.Add(-keepOverwritten)
+	}
+	if err := o.enforceLimit(int64(len(statements)), horizon); err != nil {
 		return err
 	}
 	path := o.file()
 	if _, err := os.Stat(path); err != nil { // no file has been started, or an operator has removed it
-		path = filepath.Join(o.dir, time.Now().UTC().Format("20060102T150405.000000Z")+".sql")
+		path = filepath.Join(o.dir, now.UTC().Format("20060102T150405.000000Z")+".sql")
 		if err := errors.Join(datadir.MakeDir(o.dir), datadir.WriteFile(path, []byte(overwrittenHeader))); err != nil {
 			return err
 		}
@@ -86,12 +92,12 @@ func (o *overwritten) write(statements []byte) error {
 		return err
 	}
 	_, err = f.Write(statements)
-	return errors.Join(err, f.Sync(), f.Close())
+	return errors.Join(err, os.Chtimes(path, now, now), f.Sync(), f.Close()) // the file expires by the cluster's time
 }
 
-// enforceLimit makes room for a write of the given size by deleting expired files. It fails if the
-// size limit would still be exceeded.
-func (o *overwritten) enforceLimit(size int64) error {
+// enforceLimit makes room for a write of the given size by deleting files from before the horizon.
+// It fails if the size limit would still be exceeded.
+func (o *overwritten) enforceLimit(size int64, horizon time.Time) error {
 	entries, err := os.ReadDir(o.dir) // oldest first
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -100,7 +106,7 @@ func (o *overwritten) enforceLimit(size int64) error {
 	for _, e := range entries {
 		if info, err := e.Info(); err == nil {
 			size += info.Size()
-			if time.Since(info.ModTime()) > keepOverwritten {
+			if info.ModTime().Before(horizon) {
 				expired = append(expired, info)
 			}
 		}

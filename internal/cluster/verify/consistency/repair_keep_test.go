@@ -53,7 +53,7 @@ func TestRepairSavesRemovedRows(t *testing.T) {
 		return res.Repaired
 	}
 
-	kept := overwritten{dir: filepath.Join(t.TempDir(), "repaired")}
+	kept := overwritten{dir: filepath.Join(t.TempDir(), "repaired"), now: func() (time.Time, bool) { return time.Now(), true }}
 	if got := repair(Safeguards{Begin: func(Table) error { return errors.New("no disk") }}); got[0].Later == "" {
 		t.Errorf("while the member is in service: %+v", got)
 	}
@@ -84,7 +84,8 @@ func TestRepairSavesRemovedRows(t *testing.T) {
 }
 
 func TestFilesOfOverwrittenRowsAreDeletedOnlyAfterExpiry(t *testing.T) {
-	kept := overwritten{dir: t.TempDir(), limit: 3000}
+	agreed := true
+	kept := overwritten{dir: t.TempDir(), limit: 3000, now: func() (time.Time, bool) { return time.Now(), agreed }}
 	rows := make([]byte, 2000)
 	if err := kept.keep(rows); err != nil {
 		t.Fatal(err)
@@ -94,7 +95,12 @@ func TestFilesOfOverwrittenRowsAreDeletedOnlyAfterExpiry(t *testing.T) {
 		t.Errorf("above the limit: %v", err)
 	}
 	long := time.Now().Add(-keepOverwritten - time.Hour)
-	if err := errors.Join(os.Chtimes(first, long, long), kept.keep(rows)); err != nil {
+	agreed = false
+	if err := errors.Join(os.Chtimes(first, long, long), kept.keep(rows)); !errors.Is(err, errNotKept) {
+		t.Errorf("without an agreed time: %v", err)
+	}
+	agreed = true
+	if err := kept.keep(rows); err != nil {
 		t.Error(err)
 	}
 }

@@ -1,0 +1,68 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/recovery/backup"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	// callSeesProbe takes a backup.Probe, and returns whether the node's backup target has it.
+	callSeesProbe = "backup_sees_probe"
+	// callDirectoryWritable takes a backup target, and returns false if the node cannot write to it.
+	callDirectoryWritable = "backup_directory_writable"
+	// directoryTimeout limits the test of a directory before backup.target is changed.
+	directoryTimeout = time.Second
+)
+
+func (b *backups) handleAccessCalls() {
+	peers.Handle(b.a.peers, callSeesProbe, func(ctx context.Context, _ paxos.NodeID, p backup.Probe) (bool, error) { return b.Sees(ctx, p) })
+	peers.Handle(b.a.peers, callDirectoryWritable, func(ctx context.Context, _ paxos.NodeID, target string) (bool, error) {
+		return !b.a.witness() && checkDirectory(ctx, target) == nil, nil
+	})
+}
+
+// checkAccess runs the backup.AccessCheck of this node until ctx ends.
+func (b *backups) checkAccess(ctx context.Context) {
+	backup.AccessCheck{
+		Backup: b.Backup,
+		Eligible: func() bool {
+			_, joining := b.a.pendingJoin.Get()
+			return !joining && (b.state() == api.StateFollower || b.state() == api.StateMaster)
+		},
+		AskSender: func(ctx context.Context, p backup.Probe) (seen bool, err error) {
+			ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
+			defer cancel()
+			sender, err := b.sender()
+			if err == nil {
+				err = b.a.peers.Call(ctx, sender, callSeesProbe, p, &seen)
+			}
+			return seen, err
+		},
+	}.Run(ctx)
+}
+
+func checkDirectory(ctx context.Context, target string) error {
+	ctx, cancel := context.WithTimeout(ctx, directoryTimeout)
+	defer cancel()
+	return archive.CheckDirectory(ctx, target)
+}
+
+// checkNewTarget refuses a value of backup.target that cannot work. A directory is refused only if
+// all members have answered, and none of them can write to it.
+func (b *backups) checkNewTarget(ctx context.Context, target string) error {
+	if err := checkDirectory(ctx, target); err != nil {
+		writable, unanswered := peers.AskOthers[bool](ctx, b.a.peers, callDirectoryWritable, target)
+		if len(unanswered) == 0 && !slices.Contains(writable, true) {
+			return api.Refused("backup_target", "no node can write to the backup target: "+err.Error(), hint.Of(err))
+		}
+	}
+	return b.CheckTarget(ctx, target)
+}
