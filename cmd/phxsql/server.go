@@ -68,6 +68,7 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	sd := systemd.Find()
 	defer context.AfterFunc(ctx, func() { sd.Notify(log, "STOPPING=1") })()
 	go proc.AdaptGOMAXPROCS(ctx)
+	go proc.LimitHeapGrowth(ctx)
 	starting, started := context.WithCancel(ctx)
 	defer started()
 	go systemd.ExtendStart(starting, func() uint64 {

@@ -43,13 +43,14 @@ type deferredQueue struct {
 	workers int
 }
 
-// deferIfIdle delays the migration of a session whose client is not waiting, until the client sends a
-// command or the session is next in the port's queue. It reports whether there was such a delay.
-func (m *migration) deferIfIdle() bool {
+// deferIfIdle defers the migration of a session whose client is not waiting, and reports whether it has done
+// so. The function serve is then called in a new goroutine when the client sends a command, when the session is next in the
+// port's queue, or when it ends.
+func (m *migration) deferIfIdle(serve func()) bool {
 	s := m.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if m.priority != undecided {
+	if m.priority != undecided || s.ending != nil {
 		return false
 	}
 	if s.dispatcher.waiting || m.interrupted != nil || s.handshake.Connecting() {
@@ -57,11 +58,16 @@ func (m *migration) deferIfIdle() bool {
 		return false
 	}
 	m.priority = deferred
-	s.port.deferSession(s)
+	m.serve = serve
 	s.port.stats.deferred.Add(1)
-	for m.priority == deferred && s.ending == nil {
-		s.changed.Wait()
-	}
+	s.port.deferSession(s)
+	return true
+}
+
+// proceed continues a deferred migration with the given priority. The caller holds mu.
+func (m *migration) proceed(p priority) {
+	s := m.s
+	m.priority = p
 	s.port.stats.deferred.Add(-1)
 	// Only the time without a master counts toward Options.HoldLimit.
 	switch outage := s.port.outage.Load(); {
@@ -70,15 +76,19 @@ func (m *migration) deferIfIdle() bool {
 	case outage.After(m.since):
 		m.since = *outage
 	}
-	return true
+	go m.serve()
 }
 
 // expedite lets a deferred session migrate now. A background migration gives its place to the next
 // session. The caller holds mu.
 func (m *migration) expedite() {
-	if m.priority == deferred || m.priority == background {
+	switch m.priority {
+	case deferred:
+		m.proceed(immediate)
+	case background:
 		m.priority = immediate
 		m.s.changed.Broadcast()
+	default:
 	}
 }
 
@@ -111,9 +121,8 @@ func (m *migration) migrateInBackground() {
 	if m.priority != deferred {
 		return
 	}
-	m.priority = background
-	s.changed.Broadcast()
-	for m.priority == background && s.ending == nil {
+	m.proceed(background)
+	for m.priority == background {
 		s.changed.Wait()
 	}
 }

@@ -42,6 +42,7 @@ type migration struct {
 	// interrupted is the command that the old server has not answered. It is cleared when the
 	// command is dispatched again or answered.
 	interrupted *interruption
+	serve       func() // continues a deferred migration
 
 	// closedByServer is set if the old server has closed the connection. If that server is still
 	// the master, the disconnect was deliberate (KILL, wait_timeout), and the session must not be
@@ -138,18 +139,15 @@ func (m *migration) examine() (*state.Inventory, error) {
 		return nil, err
 	}
 	socket.HandOff(s.socket)
-	brief, cancel := s.context(catalogTimeout)
-	known := d.state.KnowsResources(brief, programs)
-	cancel()
-	if known {
+	ctx, cancel := s.context(inspectTimeout)
+	defer cancel()
+	if d.state.KnowsResources(ctx, programs) {
 		return nil, nil
 	}
 	inventory, err := s.port.proxy.inspections.inventory(s)
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := s.context(inspectTimeout)
-	defer cancel()
 	return inventory, d.state.Review(ctx, inventory, programs)
 }
 

@@ -226,9 +226,6 @@ const (
 	// sessions hold. inspectPause is the longest pause between two inspections.
 	inspectTimeout = 5 * time.Second
 	inspectPause   = 250 * time.Millisecond
-	// catalogTimeout is how long a drain waits for the catalog of stored programs, before it inspects a
-	// session instead.
-	catalogTimeout = 100 * time.Millisecond
 	// returnTimeout limits how long the proxy reads from the client of an ended session, to consume
 	// commands that were not executed; see inbound.linger.
 	returnTimeout = 5 * time.Second

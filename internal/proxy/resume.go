@@ -19,15 +19,6 @@ import (
 // While a session is detached from its server, no goroutine acquires its dispatcher. The goroutine
 // of session.serve can therefore use dispatcher.state without a lock.
 
-// awaitTurn waits until a session that has left its server should connect to another one. It returns
-// false if the session has ended.
-func (m *migration) awaitTurn() bool {
-	if !m.review() {
-		return false
-	}
-	return !m.deferIfIdle() || (m.inProgress() && m.review())
-}
-
 // review checks whether a session that has left its server may still be able to continue on another
 // server. If not, review ends the session and returns false.
 func (m *migration) review() bool {

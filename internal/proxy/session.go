@@ -162,8 +162,11 @@ func connectAgainIf(again bool) sequel {
 // ends and the session can migrate, serve is called again.
 func (s *session) serve() {
 	migrating := s.migration.inProgress()
-	if migrating && !s.migration.awaitTurn() {
+	if s.hasEnded() || (migrating && !s.migration.review()) {
 		s.end()
+		return
+	}
+	if migrating && s.migration.deferIfIdle(s.serve) {
 		return
 	}
 	first, ok := s.connect()
@@ -193,6 +196,12 @@ func (s *session) serve() {
 	}
 }
 
+func (s *session) hasEnded() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ending != nil
+}
+
 // finish ends the session as described by e, and wakes both of its sides. It returns false if the
 // session was already ending.
 func (s *session) finish(e ending) bool {
@@ -216,6 +225,7 @@ func (s *session) stop(e ending) bool {
 func (s *session) conclude(e ending) {
 	s.ending = &e
 	close(s.done)
+	s.migration.expedite() // a deferred session has no goroutine that could close it
 	s.changed.Broadcast()
 	_ = s.client.SetReadDeadline(past)
 }

@@ -80,8 +80,8 @@ func (c *connecting) takeSlot() {
 }
 
 func (c *connecting) end() {
-	if c.waiting {
-		c.s.port.stats.waiting.Add(-1)
+	if c.waiting && c.s.port.stats.waiting.Add(-1) == 0 && time.Now().Before(c.limit) {
+		c.s.port.outage.Store(nil) // no session is left that would notice the end of the outage
 	}
 	if c.slots != nil {
 		<-c.slots

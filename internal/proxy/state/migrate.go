@@ -48,6 +48,9 @@ func (s *Session) KnowsResources(ctx context.Context, programs Programs) bool {
 	if s.unknown != 0 || len(s.prepared.byName) > 0 || s.tx.savepoints.called || s.Check() != nil {
 		return false
 	}
+	if _, complete := programs.Effects(nil); !complete { // an inventory is available sooner
+		return false
+	}
 	effects, err := s.programEffects(ctx, programs)
 	return err == nil && s.checkUnobserved(effects, "") == nil
 }
