@@ -122,6 +122,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	if err := a.buildSettings(); err != nil {
 		return err
 	}
+	a.group.CoalesceSteadyLoad(func() bool { return a.settings.Now().Replication.GroupCommit })
 	a.intake = flowcontrol.New(ctx, flowcontrol.Options{
 		Self: a.cfg.Node.ID, Log: a.group, Peers: a.peers.Table, Members: func() []paxos.Member { return a.group.Leader().Members.List },
 		Serves: func() bool { _, reads := importEpoch(a.loop.Last()); return reads || a.gateOpen() },

@@ -21,6 +21,17 @@ const coalesceFor = 100 * time.Millisecond
 // effect without Options.SendLater.
 func (g *Group) Coalesce() { g.coalescer.until.Store(int64(g.host.opt.Clock().Add(coalesceFor))) }
 
+// steadyRounds rounds of consensus within steadyPeriod are a steady load. At a lower rate, delayed
+// messages would have little to share a write with.
+const (
+	steadyRounds = 4
+	steadyPeriod = 20 * time.Millisecond
+)
+
+// CoalesceSteadyLoad makes the leader call Coalesce by itself under a steady load, as long as allowed
+// returns true. The function must not block.
+func (g *Group) CoalesceSteadyLoad(allowed func() bool) { g.coalescer.allowed.Store(&allowed) }
+
 // coalescer decides which of a leader's messages may be delayed.
 type coalescer struct {
 	until atomic.Int64 // when the latest call of Group.Coalesce expires
@@ -32,6 +43,30 @@ type coalescer struct {
 	// when the leader sends it a read index (MsgReadAt), and is removed at the next MsgAccept. The
 	// list is guarded by Group.turnMu.
 	reading []paxos.NodeID
+
+	allowed atomic.Pointer[func() bool] // set by Group.CoalesceSteadyLoad
+	// rounds counts the calls of noteRound since the time counted. Both are guarded by Group.turnMu.
+	rounds  int
+	counted paxos.Time
+}
+
+// noteRound records that the leader's entries have been chosen, and were already durable in its own
+// log. It starts to delay messages if the load is steady.
+//
+// Rounds are counted only while no messages are delayed, so that the members regularly compete on
+// equal terms. A leader with a slow disk therefore keeps sending to all followers at once, which
+// can form a majority without it.
+func (c *coalescer) noteRound(now paxos.Time) {
+	if c.active(now) {
+		return
+	}
+	if now > c.counted.Add(steadyPeriod) {
+		c.rounds, c.counted = 0, now
+	}
+	c.rounds++
+	if allowed := c.allowed.Load(); c.rounds == steadyRounds && allowed != nil && (*allowed)() {
+		c.until.Store(int64(now.Add(coalesceFor)))
+	}
 }
 
 func (c *coalescer) active(now paxos.Time) bool { return int64(now) < c.until.Load() }

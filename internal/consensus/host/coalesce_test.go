@@ -116,3 +116,32 @@ func TestMessageBatchingDoesNotDelayReads(t *testing.T) {
 		t.Error("the second announcement after a read index is not delayed")
 	}
 }
+
+func TestMessagesAreDelayedOnlyUnderSteadyLoad(t *testing.T) {
+	const rounds = 1000
+	for _, c := range []struct {
+		interval time.Duration
+		allowed  bool
+		delayed  int
+	}{
+		{time.Second, true, 0},
+		{7 * time.Millisecond, true, 0},
+		{time.Millisecond, false, 0},
+		{time.Millisecond, true, 970}, // of 103 rounds, 3 compare the members
+	} {
+		var g Group
+		g.CoalesceSteadyLoad(func() bool { return c.allowed })
+		now := paxos.Time(time.Hour)
+		delayed := 0
+		for range rounds {
+			now = now.Add(c.interval)
+			g.coalescer.noteRound(now)
+			if g.coalescer.active(now) {
+				delayed++
+			}
+		}
+		if delayed != c.delayed || g.coalescer.active(now.Add(coalesceFor)) {
+			t.Errorf("%+v: messages are delayed after %d of %d rounds", c, delayed, rounds)
+		}
+	}
+}

@@ -204,6 +204,9 @@ func (g *Group) turn() error {
 		return err
 	}
 	g.publish(&out)
+	if len(out.Chosen) > 0 && out.Leadership.Leader == g.cfg.Self && !g.rep.AwaitsSync() {
+		g.coalescer.noteRound(now)
+	}
 	// Send the messages before syncing, so that the other members write to their disks in parallel
 	// with this member.
 	g.deliver(now, out.Messages)
