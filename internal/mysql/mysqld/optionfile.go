@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/defects"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // File names in the server's directory; see the package comment.
@@ -140,6 +141,11 @@ func (c Config) writeDefaults(f *optionFile) {
 	// default of millions of rows takes hundreds of MB. Also, each commit blocks other commits
 	// while it searches the history.
 	f.set("binlog_transaction_dependency_history_size", 25000)
+	// On a machine with few CPUs, a session writes the redo log faster than it can wake a thread for
+	// that. MySQL 9.7 chooses this setting itself.
+	if !c.Install.Version.AtLeast(9, 0) && proc.CPUs() <= fewCPUs {
+		f.set("innodb_log_writer_threads", "OFF")
+	}
 	c.smallServer(f)
 	avoiding := defects.Settings(c.Install.Version.Release())
 	for _, name := range slices.Sorted(maps.Keys(avoiding)) {
@@ -152,6 +158,9 @@ func (c Config) writeDefaults(f *optionFile) {
 		c.leanPerformanceSchema(f)
 	}
 }
+
+// fewCPUs is the number of CPUs up to which InnoDB gets no dedicated log writer threads.
+const fewCPUs = 4
 
 // smallBufferPool is the size in bytes below which a buffer pool counts as small. Such a buffer
 // pool takes less memory than MySQL's default log and doublewrite buffers.
