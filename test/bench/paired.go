@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -156,9 +157,9 @@ func (p *paired) measure(ctx context.Context, r row, targets []target) ([][]slic
 		}
 	}
 	samples := make([][]sliceSample, len(targets))
+	order := rand.New(rand.NewPCG(1, 1)) // so that no target always follows the same one
 	for round := range p.rounds + 1 {
-		for turn := range loads {
-			i := (turn + round) % len(loads)
+		for _, i := range order.Perm(len(loads)) {
 			s, err := loads[i].runSlice(ctx, p.slice)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", targets[i].label, err)

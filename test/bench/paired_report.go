@@ -43,8 +43,7 @@ func (p *paired) report(w io.Writer, r row, targets []target, samples [][]sliceS
 		fmt.Fprintf(w, "| %s |", t.label)
 		for _, c := range columns {
 			fmt.Fprintf(w, " %.1f", median(samples[i], c.of))
-			if t.base != i {
-				ratios := pairedRatios(samples[i], samples[t.base], c.of)
+			if ratios := pairedRatios(samples[i], samples[t.base], c.of); t.base != i && len(ratios) > 0 {
 				fmt.Fprintf(w, " x%.2f [%.2f-%.2f]", quantile(ratios, 0.5), quantile(ratios, 0.25), quantile(ratios, 0.75))
 			}
 			fmt.Fprint(w, " |")

@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// rampUp is the unmeasured beginning of a slice, in which the nodes adapt to the load.
-	rampUp = 100 * time.Millisecond
+	// rampUpShare is the ratio of the measured part of a slice to its unmeasured beginning, in which
+	// the nodes adapt to the load.
+	rampUpShare = 4
 	// bystanderPause is the time between two queries of a bystander.
 	bystanderPause = time.Millisecond
 )
@@ -133,7 +134,7 @@ func (l *load) repeat(c *client, run func(*client) error, pause time.Duration) (
 // observe waits for the ramp-up and the measured part of a slice. It returns the duration of the
 // latter, and the CPU time that each group of l.pids used in it.
 func (l *load) observe(ctx context.Context, length time.Duration) (elapsed time.Duration, used [3]time.Duration, err error) {
-	if err := retry.Sleep(ctx, rampUp); err != nil {
+	if err := retry.Sleep(ctx, length/rampUpShare); err != nil {
 		return 0, used, err
 	}
 	before, firstErr := l.cpuTimes()
