@@ -261,9 +261,12 @@ func (i *Inspector) References(ctx context.Context) ([]ObjectText, error) {
 		` FROM information_schema.referential_constraints`)
 }
 
-// ProceduresWithDDL returns the procedures whose bodies contain ALTER or CREATE.
+// ProceduresWithDDL returns the procedures whose bodies contain ALTER or CREATE, or a word with which they
+// can reach other SQL or provide a part of an ALTER TABLE.
 func (i *Inspector) ProceduresWithDDL(ctx context.Context) ([]ObjectText, error) {
 	return i.objectTexts(ctx, `SELECT routine_schema, routine_name, routine_definition FROM information_schema.routines
 		WHERE routine_type = 'PROCEDURE' AND routine_schema NOT IN ('mysql', 'sys')
-		AND (LOWER(routine_definition) LIKE '%alter%' OR LOWER(routine_definition) LIKE '%create%')`)
+		AND (LOWER(routine_definition) LIKE '%alter%' OR LOWER(routine_definition) LIKE '%create%'
+		OR LOWER(routine_definition) LIKE '%call%' OR LOWER(routine_definition) LIKE '%execute%'
+		OR LOWER(routine_definition) LIKE '%auto_increment%' OR LOWER(routine_definition) LIKE '%serial%')`)
 }

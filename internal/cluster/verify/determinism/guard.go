@@ -71,8 +71,7 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 		notes := c.Session.Notes
 		c.Session.Notes = append(notes[max(0, len(notes)+1-maxNotes):], c.Script.Text)
 	}
-	definitions := append(c.Session.Definitions, s.quotedDDL...)
-	c.Session.Definitions = definitions[max(0, len(definitions)-maxNotes):]
+	noteDefinitions(c.Session, s.quotedDDL, s.quotedCalls)
 	if s.executes {
 		s.expressions = append(s.expressions, expressionsOf(c.Session.Definitions...)...)
 	}
@@ -83,7 +82,7 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 		return nil, nil
 	}
 	if c.Session.Watched && c.Executes {
-		procedures, err := m.calledWithDDL(ctx, s)
+		procedures, err := m.called(ctx, c.Session, s)
 		if err != nil {
 			return nil, refusal(err.Error())
 		}
@@ -118,6 +117,18 @@ func both(first, second func()) func() {
 	return func() {
 		first()
 		second()
+	}
+}
+
+// noteDefinitions remembers the quoted DDL and the quoted calls of a command; see script.
+func noteDefinitions(session *proxy.GuardedSession, texts, calls []string) {
+	const limit = 4 * maxNotes
+	for _, name := range calls {
+		texts = append(texts, "CALL "+sqltext.Name(name))
+	}
+	for _, text := range texts {
+		known := slices.DeleteFunc(session.Definitions, func(other string) bool { return other == text })
+		session.Definitions = append(known[max(0, len(known)+1-limit):], text)
 	}
 }
 
@@ -183,37 +194,37 @@ const maxSchemas = 4
 type hiddenText struct{ schema, text string }
 
 func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s script) (texts []hiddenText, err error) {
-	if s.executes {
-		for _, text := range c.Session.Notes {
-			texts = append(texts, hiddenText{text: text})
-			for _, schema := range c.Session.Schemas {
-				texts = append(texts, hiddenText{schema, text})
-			}
+	called, err := m.called(ctx, c.Session, s)
+	alters := slices.ContainsFunc(called, func(p procedure) bool { return p.alters })
+	numbers := slices.ContainsFunc(called, func(p procedure) bool { return p.numbers })
+	dynamic := runsDynamicSQL(called)
+	for _, text := range c.Session.Notes {
+		if !s.executes && (!dynamic || (!alters && !containsAny(text, "alter"))) {
+			continue
+		}
+		texts = append(texts, hiddenText{text: text})
+		for _, schema := range c.Session.Schemas {
+			texts = append(texts, hiddenText{schema, text})
 		}
 	}
-	if len(s.calls) == 0 {
-		return texts, nil
-	}
-	if s.quotesNumbering || (s.definesProcedure && mentionsNumbering(c.Script.Text)) {
+	if len(s.calls) > 0 && (s.quotesNumbering || (s.definesProcedure && mentionsNumbering(c.Script.Text))) {
 		texts = append(texts, hiddenText{text: c.Script.Text})
 	}
-	procedures, err := m.calledWithDDL(ctx, s)
-	for _, p := range procedures {
-		if containsAny(p.Text, "alter") && mentionsNumbering(p.Text) {
+	// Dynamic SQL can combine the parts of an ALTER TABLE from several texts, and runs in its procedure's schema.
+	combines := dynamic && (len(texts) > 0 || (alters && numbers))
+	fragments := slices.Clone(texts)
+	for _, p := range called {
+		if (p.alters && p.numbers) || (combines && (p.alters || p.numbers)) {
 			texts = append(texts, hiddenText{p.Schema, p.Text})
+			fragments = append(fragments, hiddenText{text: p.Text})
+		}
+	}
+	for _, p := range called {
+		for i := 0; combines && p.dynamic && i < len(fragments); i++ {
+			texts = append(texts, hiddenText{p.Schema, fragments[i].text})
 		}
 	}
 	return texts, err
-}
-
-// calledWithDDL returns the stored procedures that a command calls and that could execute DDL.
-// Procedures are matched by name only.
-func (m *Master) calledWithDDL(ctx context.Context, s script) ([]sqladmin.ObjectText, error) {
-	if len(s.calls) == 0 {
-		return nil, nil
-	}
-	procedures, err := m.proceduresWithDDL(ctx)
-	return slices.DeleteFunc(slices.Clone(procedures), func(p sqladmin.ObjectText) bool { return !slices.Contains(s.calls, strings.ToLower(p.Name)) }), err
 }
 
 // startWatch starts to monitor a command whose ALTER TABLE may assign AUTO_INCREMENT values to

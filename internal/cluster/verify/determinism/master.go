@@ -52,7 +52,7 @@ type Master struct {
 	zoneCommands    map[uint32]*zoneCommands // by connection ID
 	login           reading                  // the global values of time_zone and init_connect
 	created         uint64                   // number of scratch tables created
-	procedures      *[]sqladmin.ObjectText   // cached procedures that may execute DDL; nil if they must be read again
+	procedures      procedures               // cached procedures that may execute DDL; nil if they must be read again
 	changes         uint64                   // number of times that the cached procedures have been invalidated
 	globals         []reading                // history of the global values of DDLVariables, oldest first
 }
@@ -104,28 +104,4 @@ func (m *Master) watchOf(connection uint32) *watch {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.watches[connection]
-}
-
-func (m *Master) forgetProcedures() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.procedures = nil
-	m.changes++
-}
-
-// proceduresWithDDL caches sqladmin.Inspector.ProceduresWithDDL.
-func (m *Master) proceduresWithDDL(ctx context.Context) ([]sqladmin.ObjectText, error) {
-	m.mu.Lock()
-	cached, changes := m.procedures, m.changes
-	m.mu.Unlock()
-	if cached != nil {
-		return *cached, nil
-	}
-	list, err := m.o.Server.ProceduresWithDDL(ctx)
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if err == nil && m.changes == changes {
-		m.procedures = &list
-	}
-	return list, err
 }

@@ -41,6 +41,7 @@ type script struct {
 	quotesNumbering  bool                  // a string literal may become part of a statement that assigns AUTO_INCREMENT values
 	assigned         map[string]assignment // the pinned variables that the command sets
 	quotedDDL        []string              // string literals with DDL whose expressions depend on a pinned variable
+	quotedCalls      []string              // names of the procedures that string literals call, in lowercase
 	expressions      []sqltext.Tokens      // expressions defined for stored generated columns, indexes or constraints
 }
 
@@ -79,6 +80,7 @@ func storedMode(text string) sqltext.Mode {
 func readScript(recognized *sqltext.Script) script {
 	var s script
 	var schema string
+	var nested []string // the procedures that the command's own definitions call
 	text := recognized.Text
 	statements := partsOf(recognized)
 	s.single = len(statements) == 1
@@ -102,8 +104,7 @@ func readScript(recognized *sqltext.Script) script {
 		case t.Is(0, "execute"):
 			s.executes = true
 		case t.Is(0, "call"):
-			_, name, _ := t.QualifiedName(1)
-			s.calls = append(s.calls, strings.ToLower(name))
+			s.calls = append(s.calls, calledIn(t)...)
 		case t.Is(0, "set"):
 			s.readSet(t, s.onlySets)
 		case d.Is(ddl.Create, ddl.Table, ddl.Index) && !d.Temporary, d.Is(ddl.Alter, ddl.Table):
@@ -124,9 +125,16 @@ func readScript(recognized *sqltext.Script) script {
 		}
 		if !inProgram && t.Is(0, "set", "prepare") {
 			s.quotedDDL = append(s.quotedDDL, quotedDDL(t)...)
+			s.quotedCalls = append(s.quotedCalls, calledIn(t)...)
+		}
+		if inProgram {
+			nested = append(nested, calledIn(t)...)
 		}
 		s.quotesNumbering = s.quotesNumbering || (!inProgram && t.Is(0, "set", "prepare", "select", "call") &&
 			slices.ContainsFunc(t, func(k sqltext.Token) bool { return isQuoted(k) && mentionsNumbering(k.Text) }))
+	}
+	if len(s.calls) > 0 {
+		s.calls = append(s.calls, nested...)
 	}
 	return s
 }

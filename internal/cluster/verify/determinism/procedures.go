@@ -1,0 +1,129 @@
+package determinism
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy"
+)
+
+// procedure is a stored procedure that may execute DDL: itself, as dynamic SQL, or through a CALL.
+type procedure struct {
+	sqladmin.ObjectText
+	calls   []string // see calledIn
+	alters  bool     // the body mentions ALTER
+	numbers bool     // the body mentions AUTO_INCREMENT or SERIAL
+	dynamic bool     // the body mentions EXECUTE
+}
+
+// procedures maps a name in lowercase to the procedures of all schemas that have it. It is immutable.
+type procedures map[string][]procedure
+
+// executeArgument is the procedure of the sys schema that executes its argument.
+var executeArgument = sqladmin.ObjectText{Name: "execute_prepared_stmt", Text: "EXECUTE"}
+
+func proceduresOf(bodies []sqladmin.ObjectText) procedures {
+	all := procedures{}
+	for _, body := range append(slices.Clip(bodies), executeArgument) {
+		name := strings.ToLower(body.Name)
+		all[name] = append(all[name], procedure{
+			ObjectText: body, calls: calledIn(sqltext.Tokenize(body.Text, storedMode(body.Text))),
+			alters: containsAny(body.Text, "alter"), numbers: mentionsNumbering(body.Text), dynamic: containsAny(body.Text, "execute"),
+		})
+	}
+	return all
+}
+
+// calledIn returns the names that follow CALL anywhere in the tokens, also within strings, in lowercase.
+func calledIn(t sqltext.Tokens) (names []string) {
+	for i, k := range t {
+		if _, name, _ := t.QualifiedName(i + 1); name != "" && t.Match(i, "call") {
+			names = append(names, strings.ToLower(name))
+		} else if isQuoted(k) {
+			names = append(names, quotedCalls(k)...)
+		}
+	}
+	return names
+}
+
+// quotedCalls is like calledIn, for a string that begins with CALL.
+func quotedCalls(literal sqltext.Token) []string {
+	text := literal.Value()
+	if !sqltext.Head(text, storedMode(text), 1).Is(0, "call") {
+		return nil
+	}
+	return calledIn(sqltext.Tokenize(text, storedMode(text)))
+}
+
+// reachable returns the named procedures, and all that they call directly or indirectly.
+func (all procedures) reachable(names []string) (found []procedure) {
+	seen := map[string]bool{}
+	for pending := slices.Clone(names); len(pending) > 0; pending = pending[1:] {
+		name := pending[0]
+		if seen[name] {
+			continue
+		}
+		seen[name] = true
+		for _, p := range all[name] {
+			found = append(found, p)
+			pending = append(pending, p.calls...)
+		}
+	}
+	return found
+}
+
+func runsDynamicSQL(called []procedure) bool {
+	return slices.ContainsFunc(called, func(p procedure) bool { return p.dynamic })
+}
+
+// called returns the stored procedures that a command may run and that could execute DDL. Procedures are
+// matched by name only. Dynamic SQL may also run a CALL that the session has quoted earlier.
+func (m *Master) called(ctx context.Context, session *proxy.GuardedSession, s script) ([]procedure, error) {
+	if len(s.calls) == 0 && (!s.executes || len(session.Definitions) == 0) {
+		return nil, nil
+	}
+	all, err := m.readProcedures(ctx)
+	if err != nil {
+		return nil, err
+	}
+	found := all.reachable(s.calls)
+	if !s.executes && !runsDynamicSQL(found) {
+		return found, nil
+	}
+	names := slices.Clone(s.calls)
+	for _, text := range session.Definitions {
+		names = append(names, calledIn(sqltext.Tokenize(text, storedMode(text)))...)
+	}
+	return all.reachable(names), nil
+}
+
+func (m *Master) forgetProcedures() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.procedures = nil
+	m.changes++
+}
+
+// readProcedures caches sqladmin.Inspector.ProceduresWithDDL.
+func (m *Master) readProcedures(ctx context.Context) (procedures, error) {
+	m.mu.Lock()
+	cached, changes := m.procedures, m.changes
+	m.mu.Unlock()
+	if cached != nil {
+		return cached, nil
+	}
+	bodies, err := m.o.Server.ProceduresWithDDL(ctx)
+	if err != nil {
+		return nil, err
+	}
+	all := proceduresOf(bodies)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.changes == changes {
+		m.procedures = all
+	}
+	return all, nil
+}
