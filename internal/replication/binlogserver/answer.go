@@ -24,14 +24,14 @@ func (s *Server) statement(ctx context.Context, x Session, st statement, text st
 	}
 	switch st.kind {
 	case statementPort: // return the port that the client connected to, because gh-ost compares the result with its configured port
-		return writeResultSet(x, []column{{st.column, true}}, [][]string{{strconv.Itoa(int(x.Port()))}})
+		return writeResultSet(x, []column{{st.column, typeBigint}}, [][]string{{strconv.Itoa(int(x.Port()))}})
 	case statementGTIDMode:
 		return s.showGTIDMode(x, st.column)
 	case statementSnapshot:
 		// The client asks for the binary log position of its snapshot, which is a Percona Server
 		// feature. Return no rows, as MySQL does. Percona Server would return a position in its
 		// local binary log, which is not valid in the cluster's binary log.
-		return writeResultSet(x, []column{{"Variable_name", false}, {"Value", false}}, nil)
+		return writeResultSet(x, []column{{"Variable_name", typeText}, {"Value", typeText}}, nil)
 	case statementSupersede:
 		return s.supersede(ctx, x)
 	case statementCutover:
@@ -54,10 +54,10 @@ func (s *Server) statement(ctx context.Context, x Session, st statement, text st
 		status = [][]string{{journal.FileName(r.at.File), strconv.FormatUint(r.at.Pos, 10), "", "", r.executed.String()}}
 	}
 	if st.kind == statementLogs {
-		return writeResultSet(x, []column{{"Log_name", false}, {"File_size", true}, {"Encrypted", false}}, logs)
+		return writeResultSet(x, []column{{"Log_name", typeText}, {"File_size", typeBigint}, {"Encrypted", typeText}}, logs)
 	}
 	return writeResultSet(x, []column{
-		{"File", false}, {"Position", true}, {"Binlog_Do_DB", false}, {"Binlog_Ignore_DB", false}, {"Executed_Gtid_Set", false},
+		{"File", typeText}, {"Position", typeBigint}, {"Binlog_Do_DB", typeText}, {"Binlog_Ignore_DB", typeText}, {"Executed_Gtid_Set", typeText},
 	}, status)
 }
 
@@ -67,9 +67,9 @@ func (s *Server) showReplicas(x Session, old bool) error {
 	if err := mayRead(x); err != nil {
 		return err
 	}
-	columns := []column{{"Server_Id", true}, {"Host", false}, {"Port", true}, {"Source_Id", true}, {"Replica_UUID", false}}
+	columns := []column{{"Server_Id", typeInt}, {"Host", typeText}, {"Port", typeInt}, {"Source_Id", typeInt}, {"Replica_UUID", typeText}}
 	if old {
-		columns = []column{{"Server_id", true}, {"Host", false}, {"Port", true}, {"Master_id", true}, {"Slave_UUID", false}}
+		columns = []column{{"Server_id", typeInt}, {"Host", typeText}, {"Port", typeInt}, {"Master_id", typeInt}, {"Slave_UUID", typeText}}
 	}
 	var rows [][]string
 	for _, r := range s.Readers() {
@@ -88,9 +88,16 @@ func showGrants(x Session, text string) error {
 }
 
 type column struct {
-	name   string
-	number bool
+	name string
+	kind byte
 }
+
+// The types of columns (enum_field_types).
+const (
+	typeInt    = 0x03
+	typeBigint = 0x08
+	typeText   = 0xfd
+)
 
 // resultSet streams the rows of a result set to the client.
 type resultSet struct {
@@ -122,25 +129,19 @@ func newResultSet(x Session, columns []column) *resultSet {
 // appendColumn appends a definition: catalog, schema, table, original table, name, original name,
 // the length of what follows, character set u16, length u32, type u8, flags u16, decimals u8, 0 u16.
 func appendColumn(b []byte, c column) []byte {
-	const (
-		typeNumber = 0x08
-		typeText   = 0xfd
-		binary63   = 63
-	)
+	const binary63 = 63
 	for _, text := range []string{"def", "", "", "", c.name, ""} {
 		b = wire.AppendString(b, text)
 	}
-	kind := byte(typeText)
 	charset := uint16(wire.CharsetUTF8MB4)
 	size := uint32(1 << 20)
-	if c.number {
-		kind = typeNumber
+	if c.kind != typeText {
 		charset = binary63
 		size = 20
 	}
 	b = binary.LittleEndian.AppendUint16(append(b, 12), charset)
 	b = binary.LittleEndian.AppendUint32(b, size)
-	return append(b, kind, 0, 0, 0, 0, 0)
+	return append(b, c.kind, 0, 0, 0, 0, 0)
 }
 
 func appendEOF(b []byte, status uint16) []byte {

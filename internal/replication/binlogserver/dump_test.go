@@ -37,7 +37,7 @@ func (s *session) Stream()      {}
 func (s *session) Forward(sql string) { s.forwarded = sql }
 
 func (s *session) Amend(_ string, edit func([]string) []string, _ string) error {
-	return writeResultSet(s, []column{{"Grants", false}}, [][]string{edit([]string{"GRANT USAGE ON *.* TO `cdc`@`%`", s.grants})[:1]})
+	return writeResultSet(s, []column{{"Grants", typeText}}, [][]string{edit([]string{"GRANT USAGE ON *.* TO `cdc`@`%`", s.grants})[:1]})
 }
 
 func (s *session) Query(sql string) ([]string, [][][]byte, error) {

@@ -73,7 +73,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 		return refusal(codeShow, stateGeneral, "Error when executing command SHOW BINLOG EVENTS: %v", err)
 	}
 	l := &listing{serverID: s.o.ServerID, applied: applied, sel: sel, number: number, t: newResultSet(x, []column{
-		{"Log_name", false}, {"Pos", true}, {"Event_type", false}, {"Server_id", true}, {"End_log_pos", true}, {"Info", false},
+		{"Log_name", typeText}, {"Pos", typeBigint}, {"Event_type", typeText}, {"Server_id", typeBigint}, {"End_log_pos", typeBigint}, {"Info", typeText},
 	})}
 	l.correct = rowevent.NewCorrector(func(b []byte) error { return l.split.Split(b, l.begin, l.more) })
 	if f := from.Files(); f.Number == l.number || (l.number == 0 && f.End == f.Start()) {

@@ -64,7 +64,7 @@ func (s *Server) showCutover(x Session, name string) error {
 	if f := s.formerSource(); f != nil {
 		executed = f.Executed
 	}
-	return writeResultSet(x, []column{{name, false}}, [][]string{{executed}})
+	return writeResultSet(x, []column{{name, typeText}}, [][]string{{executed}})
 }
 
 // showGTIDMode answers a query for gtid_mode. A replica that does not use GTIDs rejects a source
@@ -83,7 +83,7 @@ func (s *Server) showGTIDMode(x Session, name string) error {
 	if f := s.formerSource(); f != nil && f.uses(account) && replica && !f.GTIDs {
 		mode = "OFF"
 	}
-	return writeResultSet(x, []column{{name, false}}, [][]string{{mode}})
+	return writeResultSet(x, []column{{name, typeText}}, [][]string{{mode}})
 }
 
 // uses reports whether the former source may log in with the given account, which has the form
