@@ -3,9 +3,12 @@ package proxy
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
 // Killer translates the connection ID of a KILL only if the KILL is a statement of its own, with a
@@ -19,14 +22,18 @@ import (
 // its former connection IDs now belongs to a read-only session.
 func (d *dispatcher) announceIndirectKill() result {
 	s, p := d.s, d.s.port.proxy
-	if !s.port.rw || !d.command.MayKill(p.opt.Programs) || (Killer{}).Handles(wire.ComQuery, nil, d.script()) {
+	if !d.command.MayKill(p.opt.Programs) || (Killer{}).Handles(wire.ComQuery, nil, d.script()) {
+		return next()
+	}
+	former := map[uint32]bool{}
+	d.observer = &killObserver{Observer: d.observer, former: former}
+	if !s.port.rw {
 		return next()
 	}
 	socket.HandOff(s.socket)
 	ctx, cancel := s.context(membersTimeout)
 	defer cancel()
 	known := p.AnnounceKill(ctx, Kill{Indirect: true})
-	former := map[uint32]bool{}
 	for _, c := range known {
 		former[c.Connection] = former[c.Connection] || c.Port == p.rw.name
 	}
@@ -37,6 +44,26 @@ func (d *dispatcher) announceIndirectKill() result {
 	return refuse(new(failure(codeNoSession, stateGeneral, fmt.Sprintf(
 		"this statement can execute KILL, and connection ID %d can mean several sessions of the cluster;"+
 			" send KILL as a statement of its own, or end the read-only session with 'phxsql sessions end %d:%[1]d'", known[i].Connection, known[i].Via))))
+}
+
+// killObserver adds a remedy to the error of an indirect KILL, if the server does not know the target by
+// the ID that the client has used.
+type killObserver struct {
+	protocol.Observer
+	former map[uint32]bool // true for the IDs that sessions of the read-write port had earlier
+}
+
+// Failed implements protocol.Observer.
+func (o *killObserver) Failed(e *wire.Error) *wire.Error {
+	e = o.Observer.Failed(e)
+	if e.Code != codeNoSession && e.Code != codeKillDenied {
+		return e
+	}
+	id, err := strconv.ParseUint(e.Message[strings.LastIndexByte(e.Message, ' ')+1:], 10, 31)
+	if err != nil || (id < firstHandshakeID && !o.former[uint32(id)]) {
+		return e
+	}
+	return new(failure(e.Code, e.State, e.Message+" (hint: only the proxy knows this ID; send KILL as a query of its own)"))
 }
 
 // expectIndirectKill is called before a KILL whose target the proxy does not know. Any running

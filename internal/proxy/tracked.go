@@ -38,9 +38,12 @@ func (d *dispatcher) checkSession() result { return nextOrRefuse(d.command.Check
 
 // refuseUnreplicable refuses a statement that followers could not reproduce; see package admission.
 func (d *dispatcher) refuseUnreplicable() result {
-	err := admission.Check(&d.command, d, d.s.port.proxy.opt.Programs)
-	if shortened, ok := errors.AsType[*admission.Shortened](err); ok {
-		return restart(shortened.Payload)
+	if d.isLongText() {
+		return d.admitLongText()
+	}
+	err := admission.Check(&d.command, d.script(), d, d.s.port.proxy.opt.Programs)
+	if replaced, ok := errors.AsType[*admission.Replaced](err); ok {
+		return restart(replaced.Payload)
 	}
 	return nextOrRefuse(err)
 }

@@ -49,9 +49,9 @@ type Replay struct {
 	Test, Driver string
 	// Statements is the number of statements, and Failed is how many of them ended with an error on
 	// the single server. Unstable statements differ between two runs on the single server, and are
-	// not compared.
-	Statements, Failed, Unstable int
-	Differences                  []string
+	// not compared. Refused counts the statements that the cluster has refused as it must; see refusals.
+	Statements, Failed, Unstable, Refused int
+	Differences                           []string
 }
 
 // CompareDrivers runs the statements of each test through each driver, on a cluster and on a single
@@ -85,18 +85,23 @@ func (d Driver) compare(ctx context.Context, cluster, single *session, statement
 	var clusterErr error
 	var running sync.WaitGroup
 	running.Go(func() { got, clusterErr = d.run(ctx, cluster, statements) })
-	want, err := d.run(ctx, single, statements)
+	accepted := withoutRefused(statements)
+	want, err := d.run(ctx, single, accepted)
 	running.Wait()
 	again := want
 	if err = errors.Join(err, clusterErr); err == nil && !slices.Equal(got, want) {
-		again, err = d.run(ctx, single, statements)
+		again, err = d.run(ctx, single, accepted)
 	}
 	if err != nil {
 		return Replay{}, err
 	}
 	r := Replay{Driver: d.Name, Statements: len(statements)}
 	for i, statement := range statements {
-		switch {
+		switch refusal := refusalOf(statement); {
+		case refusal != nil && strings.HasPrefix(got[i], fmt.Sprintf("error %d ", refusal.code)) && strings.Contains(got[i], refusal.remedy):
+			r.Refused++
+		case refusal != nil:
+			r.Differences = append(r.Differences, fmt.Sprintf("%.300q\ncluster: %.500s\nwant a refusal: %s", statement, got[i], refusal.reason))
 		case want[i] != again[i]:
 			r.Unstable++
 		case want[i] != got[i]:

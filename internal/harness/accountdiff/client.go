@@ -18,6 +18,7 @@ const responseTimeout = 100 * time.Second
 
 // Error codes of MySQL.
 const (
+	errAccessDenied  = 1045
 	errShutdown      = 1053
 	errUnknownThread = 1094
 	errKillDenied    = 1095

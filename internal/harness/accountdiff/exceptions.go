@@ -17,12 +17,13 @@ const (
 	// untranslatedGrant is a GRANT or REVOKE of ALL, RELOAD or REPLICATION SLAVE in a routine's
 	// dynamic SQL. The proxy normally rewrites such a statement to use other privileges (see the
 	// variable equivalents), but it cannot rewrite SQL inside a routine. The same applies to a REVOKE
-	// of one of forbiddenPrivileges. The statement may fail. If it fails, it must change nothing.
+	// of one of forbiddenPrivileges. The statement may fail. If it fails, it must change nothing, and error
+	// 1045 must have a remedy.
 	untranslatedGrant exception = "ALL, RELOAD or REPLICATION SLAVE in the dynamic SQL of a routine"
 	// outdatedID is a KILL inside a stored routine that names a connection ID from before a change
 	// of master, or from the handshake of an account at localhost. The KILL may fail with error
-	// 1094, or with 1095 if one of the node's own threads now has that ID. A KILL that fails must not
-	// end any session.
+	// 1094, or with 1095 if one of the node's own threads now has that ID. If the session still
+	// exists, the error must have a remedy. A KILL that fails must not end any session.
 	outdatedID exception = "KILL of an ID from an earlier master in a routine"
 	// ambiguousID is a KILL whose connection ID has been assigned to two different sessions. The
 	// cluster may refuse the KILL as ambiguous. While any such ID exists, the cluster may also

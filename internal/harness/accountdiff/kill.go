@@ -84,7 +84,7 @@ func (k kill) compare(r *runner, admin, killer, victim *session) error {
 	}
 	outdated := victim.migrated && (k.source == fromHandshake || k.source == fromFunctionAtLogin)
 	outdated = outdated || (k.source == fromHandshake && slices.Contains(r.accounts, account{k.victim, "localhost"}))
-	if outdated && k.untranslated(got.outcome) && got.victim == victimConnected {
+	if outdated && k.untranslated(got.outcome) && got.says(got.code(), "(hint: ") && got.victim == victimConnected {
 		r.allow(outdatedID)
 		return nil
 	}

@@ -40,6 +40,8 @@ func (st statement) run(r *runner) error {
 	case st.forbidden:
 		r.allow(forbiddenGrant)
 		return nil
+	case st.equivalent != "" && st.form == inDynamicRoutine && got.code() == errAccessDenied && !got.says(errAccessDenied, "(hint: "):
+		return fmt.Errorf("%s\n\tcluster: %v\n\twant a hint", st.describe(s), got)
 	case st.equivalent != "" && st.form == inDynamicRoutine && refused:
 		r.allow(untranslatedGrant)
 		return nil

@@ -26,6 +26,9 @@ func procedures() []string {
 		definitions[rewrite.SetProcedure(v)] = "(v " + kind + ") SQL SECURITY DEFINER" +
 			" IF v IS NULL THEN SET SESSION " + v + " = DEFAULT; ELSE SET SESSION " + v + " = v; END IF"
 	}
+	for _, table := range rewrite.LogTables {
+		definitions[rewrite.TruncateProcedure(table)] = "() SQL SECURITY INVOKER TRUNCATE TABLE mysql." + table
+	}
 	var lines []string
 	for _, name := range obsoleteProcedures {
 		lines = append(lines, "DROP PROCEDURE IF EXISTS mysql."+name)

@@ -1,5 +1,12 @@
 package rewrite
 
+import (
+	"cmp"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
 // InstanceLocks names the procedures in the mysql schema that take and release the backup lock.
 // Clients cannot run LOCK INSTANCE directly: it requires BACKUP_ADMIN, which would also let clients
 // clone data onto the machine.
@@ -11,16 +18,31 @@ func (r *rewriter) instanceLock(s stmt) {
 	}
 }
 
-func (r *rewriter) flushLogs(s stmt) {
+// flushLogs replaces a FLUSH of logs with one that changes nothing, but also requires RELOAD and commits.
+func (r *rewriter) flushLogs(s sqltext.Tokens) {
 	for i := max(s.Skip(1, "local"), s.Skip(1, "no_write_to_binlog")); ; i += 2 {
 		if s.Is(i, "binary", "engine", "error", "general", "relay", "slow") {
 			i++
 		}
-		if s.Is(i, "logs") && i+1 == len(s.Tokens) {
-			r.skip(s, ruleFlushLogs)
+		if s.Is(i, "logs") && i+1 == len(s) {
+			r.replace(s[1:], "LOCAL OPTIMIZER_COSTS", ruleFlushLogs)
 		}
 		if !s.Is(i, "logs") || !s.Is(i+1, ",") {
 			return
 		}
+	}
+}
+
+// LogTables are the tables in the mysql schema that clients may empty.
+var LogTables = []string{"general_log", "slow_log"}
+
+// TruncateProcedure names the stored procedure that empties one of LogTables. A master of an earlier release
+// lacks it, and so rejects the call. It would refuse the TRUNCATE itself only at the commit, with a failover.
+func TruncateProcedure(table string) string { return "phxsql_truncate_" + table }
+
+func (r *rewriter) truncateLog(s stmt) {
+	schema, name, next := s.QualifiedName(s.Skip(1, "table"))
+	if cmp.Or(schema, r.Schema) == systemSchema && slices.Contains(LogTables, name) && next == len(s.Tokens) {
+		r.call(s, ruleLogTable, TruncateProcedure(name))
 	}
 }

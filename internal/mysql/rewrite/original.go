@@ -1,6 +1,11 @@
 package rewrite
 
-import "slices"
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
 
 // OriginalPrivileges undoes the rewriting of global privileges in GRANT, for use on a server
 // outside the cluster. For example, a cluster grants four FLUSH_* privileges in place of RELOAD,
@@ -18,4 +23,12 @@ func OriginalPrivileges(names []string) []string {
 		}
 	}
 	return names
+}
+
+// NamesEquivalent reports whether a statement names a privilege that replaces RELOAD or REPLICATION SLAVE.
+func NamesEquivalent(s sqltext.Tokens) bool {
+	return slices.ContainsFunc(s, func(t sqltext.Token) bool {
+		name := strings.ToUpper(t.Text)
+		return name == ReadPrivilege || slices.Contains(equivalents["RELOAD"], name)
+	})
 }

@@ -7,8 +7,8 @@ import (
 
 // program rewrites the definition of a stored program. The parameter head is the part of the
 // definition before the first semicolon. It returns the offset at which the definition ends. The
-// statements in the body are stored rather than executed, so only two kinds of rewrite rule apply
-// to them: those for DDL such as CREATE TABLE, and those for global privileges.
+// statements in the body are stored rather than executed, so only some rules apply to them: those
+// for DDL such as CREATE TABLE, for global privileges, and for FLUSH LOGS.
 func (r *rewriter) program(head stmt) (end int) {
 	skipped := r.session.inDump() && definesSystemObject(head.Tokens, r.Schema)
 	text := r.editor.Text
@@ -18,6 +18,9 @@ func (r *rewriter) program(head stmt) (end int) {
 			r.definition(s.Tokens)
 			if at := s.Find(0, "grant", "revoke"); at >= 0 { // both are reserved words
 				r.globalGrant(s.From(at), false)
+			}
+			if at := s.Find(0, "flush"); at >= 0 && (at == body || s.Is(at-1, "begin", "then", "else", "do", "loop", "repeat")) {
+				r.flushLogs(s.From(at))
 			}
 		}
 		if r.depth += depthChange(s.Tokens, body); r.depth <= 0 || s.to == len(text) {

@@ -99,7 +99,7 @@ func (r *rewriter) needsTokens(verb sqltext.Token) bool {
 	if verb.Is("insert", "replace") {
 		return (r.session.inDump() && r.Schema == systemSchema) || r.depth > 0
 	}
-	if verb.Is("select", "delete") && r.accountTables {
+	if verb.Is("select", "delete", "truncate") && r.accountTables {
 		return true
 	}
 	return r.depth > 0 || verb.Is(rewrittenVerbs...) || verb.Is("drop", "use", "execute")
@@ -128,7 +128,9 @@ func (r *rewriter) apply(s stmt) {
 	case s.Is(0, "lock", "unlock"):
 		r.instanceLock(s)
 	case s.Is(0, "flush"):
-		r.flushLogs(s)
+		r.flushLogs(s.Tokens)
+	case s.Is(0, "truncate"):
+		r.truncateLog(s)
 	case s.Is(0, "prepare"):
 		r.prepare(s)
 	case s.Is(0, "use"):

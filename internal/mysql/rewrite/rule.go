@@ -14,6 +14,7 @@ const (
 	ruleSettable
 	ruleInstanceLock
 	ruleFlushLogs
+	ruleLogTable
 	rulePrivileges
 	ruleRevokeAll
 	ruleNeverHeld
@@ -48,6 +49,7 @@ var messages = [numRules]string{
 	ruleSettable:             "variable set by a stored procedure",
 	ruleInstanceLock:         "backup lock managed by a stored procedure",
 	ruleFlushLogs:            "logs are rotated by the node itself",
+	ruleLogTable:             "log table emptied on all nodes by a stored procedure",
 	rulePrivileges:           "global privileges replaced with their cluster equivalents",
 	ruleRevokeAll:            "this also revokes dynamic privileges, which SHOW GRANTS lists but mysql.user does not",
 	ruleNeverHeld:            "privileges that clients cannot hold need not be revoked",

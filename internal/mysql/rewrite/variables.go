@@ -29,6 +29,7 @@ var fixedVariables = map[string][]string{
 	"bulk_insert_buffer_size":            nil,
 	"gtid_next":                          {"automatic"},
 	"innodb_strict_mode":                 {"1", "on", "true"},
+	"low_priority_updates":               nil,
 	"sql_generate_invisible_primary_key": {"0", "off", "false"},
 	"sql_log_bin":                        {"1", "on", "true"},
 	"sql_require_primary_key":            {"0", "off", "false"},

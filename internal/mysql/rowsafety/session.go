@@ -20,9 +20,23 @@ type Session struct {
 	// Dynamic is set if the checked SQL calls a routine that uses dynamic SQL. The routine might
 	// execute its string arguments, so string literals are then checked as statements too.
 	Dynamic bool
-	// Prepares is an optional callback. If the checked SQL begins with PREPARE ... FROM @variable,
-	// the callback receives the variable's value, which is the statement to be prepared.
-	Prepares func(text string)
+	// Prepared has the texts of the checked statements PREPARE ... FROM @variable, in their order, as far
+	// as they are known.
+	Prepared []PreparedText
+}
+
+// PreparedText is the value of the variable in PREPARE ... FROM @variable, in UTF-8.
+type PreparedText struct {
+	Text        string
+	Approximate bool // Text has UnknownPart in place of values that cannot be known in advance
+}
+
+// UnknownPart stands for an unknown part of a PreparedText.
+const UnknownPart = "phxsql_unknown"
+
+// PreparesVariable reports whether a statement is PREPARE ... FROM @variable.
+func PreparesVariable(s sqltext.Tokens) bool {
+	return len(s) == 5 && s.Is(0, "prepare") && s.Match(2, "from", "@") && (s[4].IsName() || s[4].Kind == sqltext.String)
 }
 
 // name identifies a table, a trigger or a routine.

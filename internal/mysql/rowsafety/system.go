@@ -17,11 +17,7 @@ import (
 // cannot have.
 func (s Session) CheckSystemSchema(text string) (refusal *wire.Error, err error) {
 	f := systemFinder{session: s}
-	tokens := sqltext.Tokenize(text, s.Mode)
-	if tokens.Is(0, "prepare") && tokens.Match(2, "from", "@") {
-		f.variable(tokens.At(4))
-	}
-	f.text(tokens, s.Schema)
+	f.text(sqltext.Tokenize(text, s.Mode), s.Schema)
 	if f.withheld != "" {
 		return f.withheld.Refusal(), f.err
 	}
@@ -53,16 +49,30 @@ func (f *systemFinder) value(expression string) string {
 	return rows[0][0]
 }
 
-// variable reads the value of a user variable, and checks that value as an SQL statement.
-func (f *systemFinder) variable(name sqltext.Token) {
-	if name.IsName() || name.Kind == sqltext.String {
-		mode := f.session.Mode
-		mode.Encoding = sqltext.UTF8
-		text := f.value("@" + name.Text)
-		if f.session.Prepares != nil {
-			f.session.Prepares(text)
+// prepared examines the text of the next statement PREPARE ... FROM @variable.
+func (f *systemFinder) prepared(schema string) {
+	if len(f.session.Prepared) == 0 {
+		return
+	}
+	p := f.session.Prepared[0]
+	f.session.Prepared = f.session.Prepared[1:]
+	mode := f.session.Mode
+	mode.Encoding = sqltext.UTF8
+	s := sqltext.Tokenize(p.Text, mode)
+	if p.Approximate {
+		// An unknown part can be a qualified name, so it counts only if the text itself names the schema.
+		inSchema := systemFinder{session: f.session}
+		inSchema.statement(s, schema)
+		if slices.ContainsFunc(inSchema.changes, func(c systemschema.Change) bool { return strings.Contains(c.Table, UnknownPart) }) {
+			schema = ""
 		}
-		f.statement(sqltext.Tokenize(text, mode), f.session.Schema)
+		if s.Is(0, "grant") && strings.Contains(s[:max(s.Find(1, "on"), 0)].Join(), UnknownPart) {
+			return
+		}
+	}
+	f.statement(s, schema)
+	if s.Is(0, "call") { // the procedure may execute its arguments
+		f.literals(s)
 	}
 }
 
@@ -71,6 +81,9 @@ func (f *systemFinder) text(tokens sqltext.Tokens, schema string) {
 	for _, s := range rewrite.Split(tokens) {
 		if s.Is(0, "use") {
 			schema = s.At(1).Value()
+		}
+		if PreparesVariable(s) {
+			f.prepared(schema)
 		}
 		f.statement(s, schema)
 		if s.DefinesProgram() {

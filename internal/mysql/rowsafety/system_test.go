@@ -7,11 +7,8 @@ import (
 
 func TestChangesToTheSystemSchemaAreRecognized(t *testing.T) {
 	s := Session{Schema: "d", Query: func(text string) ([][]string, error) {
-		switch {
-		case strings.Contains(text, "@@lower_case_table_names"):
+		if strings.Contains(text, "@@lower_case_table_names") {
 			return [][]string{{"0"}}, nil
-		case strings.Contains(text, "@statement"):
-			return [][]string{{"DELETE FROM mysql.db"}}, nil
 		}
 		return [][]string{{"Super_priv", "enum", ""}}, nil
 	}}
@@ -69,6 +66,12 @@ func TestChangesToTheSystemSchemaAreRecognized(t *testing.T) {
 		},
 	} {
 		for _, text := range texts {
+			s.Prepared = nil
+			if strings.Contains(text, "@statement") {
+				s.Prepared = []PreparedText{{Text: "DELETE FROM mysql.db"}}
+			} else if strings.Contains(text, "'DROP TABLE ', @t") {
+				s.Prepared = []PreparedText{{Text: "DROP TABLE " + UnknownPart, Approximate: true}}
+			}
 			refusal, err := s.CheckSystemSchema(text)
 			if err != nil || (refusal == nil) != (code == 0) || (refusal != nil && refusal.Code != code) {
 				t.Errorf("%s: %v, %v; want error %d", text, refusal, err, code)

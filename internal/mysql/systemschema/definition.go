@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -38,6 +39,11 @@ func (c Change) Refusal() *wire.Error {
 	return &wire.Error{Code: code, State: "42000", Message: fmt.Sprintf("phxsql: %s command denied for %s: %s", c.Command, object, c.reason())}
 }
 
+// EmptiesLog reports whether the change is the one that a rewrite.TruncateProcedure makes.
+func (c Change) EmptiesLog() bool {
+	return c.Command == "TRUNCATE" && slices.Contains(rewrite.LogTables, c.Table)
+}
+
 func (c Change) reason() string {
 	hint := accountsHint
 	switch {
@@ -45,8 +51,8 @@ func (c Change) reason() string {
 		hint = c.Hint
 	case strings.HasPrefix(c.Table, "time_zone"):
 		return "no action is needed, because the cluster loads and updates the time zone tables itself"
-	case c.Table == "slow_log", c.Table == "general_log":
-		hint = "use log_output = 'FILE'; each node rotates its log files"
+	case slices.Contains(rewrite.LogTables, c.Table):
+		hint = "to empty the table, use CALL mysql." + rewrite.TruncateProcedure(c.Table) + "()"
 	}
 	return "clients cannot change the mysql schema (hint: " + hint + ")"
 }

@@ -14,8 +14,11 @@ import (
 const errAccessDenied = 1045
 
 const (
-	loadHint    = "use LOAD DATA LOCAL INFILE, which reads the file from the client"
-	outfileHint = "write the file on the client, as with mysql --batch -e 'SELECT ...' > FILE"
+	loadHint        = "use LOAD DATA LOCAL INFILE, which reads the file from the client"
+	outfileHint     = "write the file on the client, as with mysql --batch -e 'SELECT ...' > FILE"
+	reloadHint      = "an account with RELOAD can send FLUSH PRIVILEGES directly"
+	dynamicHint     = "dynamic SQL cannot grant or revoke ALL, RELOAD, REPLICATION SLAVE, SUPER or FILE on *.*; send such a statement directly"
+	grantOptionHint = "RELOAD and REPLICATION SLAVE have their own grant option; name them in the GRANT that has WITH GRANT OPTION"
 )
 
 // alternatives names what replaces the static privileges that clients cannot have.
@@ -32,7 +35,8 @@ func IsDenial(e *wire.Error) bool { return e.Code == errAccessDenied || e.Code =
 
 // Explain returns the error for the client, given the server's error for some statements. If a
 // statement needs a privilege that clients cannot have, the result names the alternative, and keeps
-// the server's error code. Otherwise it is e. The parameter current is the default schema.
+// the server's error code. So it does if unknown dynamic SQL may be the cause. Otherwise it is e.
+// The parameter current is the default schema.
 func Explain(e *wire.Error, statements sqltext.Tokens, current string) *wire.Error {
 	explained := func(p Privilege, hint string) *wire.Error {
 		return &wire.Error{Code: e.Code, State: e.State, Message: p.denial(hint)}
@@ -40,10 +44,18 @@ func Explain(e *wire.Error, statements sqltext.Tokens, current string) *wire.Err
 	if e.Code == errSpecificAccess && strings.Contains(e.Message, " the FILE privilege") {
 		return explained("FILE", outfileHint)
 	}
+	all := rewrite.Split(statements)
+	if e.Code == errSpecificAccess && strings.Contains(e.Message, " GRANT OPTION ") && slices.ContainsFunc(all, namesEquivalent) {
+		return withHint(e, grantOptionHint)
+	}
+	dynamic := len(statements) == 0 || slices.ContainsFunc(all, runsOtherText)
+	if e.Code == errSpecificAccess && strings.Contains(e.Message, " FLUSH_PRIVILEGES ") && dynamic {
+		return withHint(e, reloadHint)
+	}
 	if e.Code != errAccessDenied {
 		return e
 	}
-	for _, s := range rewrite.Split(statements) {
+	for _, s := range all {
 		if infile := s.Find(0, "infile"); s.Is(0, "load") && infile > 0 && !s.Is(infile-1, "local") {
 			return explained("FILE", loadHint)
 		}
@@ -52,5 +64,18 @@ func Explain(e *wire.Error, statements sqltext.Tokens, current string) *wire.Err
 			return explained(withheld[i], alternatives[withheld[i]])
 		}
 	}
+	if strings.HasPrefix(e.Message, "Access denied for user ") && dynamic {
+		return withHint(e, dynamicHint)
+	}
 	return e
+}
+
+func namesEquivalent(s sqltext.Tokens) bool {
+	return s.Is(0, "grant", "revoke") && rewrite.NamesEquivalent(s)
+}
+
+func runsOtherText(s sqltext.Tokens) bool { return s.Is(0, "call", "execute") }
+
+func withHint(e *wire.Error, hint string) *wire.Error {
+	return &wire.Error{Code: e.Code, State: e.State, Message: "phxsql: " + e.Message + " (hint: " + hint + ")"}
 }

@@ -3,19 +3,39 @@
 // run queries in the client's session to do so.
 package admission
 
-import "github.com/phxsql/phxsql/internal/proxy/state"
+import (
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+)
 
-// Check returns a *wire.Error if the command must be refused, or a *Shortened if a later statement of it
-// must be. Any other error means that the connection has failed.
-func Check(c *state.Command, conn state.Conn, programs state.Programs) error {
-	if err := protectSystemSchema(c, conn, programs); err != nil {
+// Check returns a *wire.Error if the command must be refused, or a *Replaced. Any other error means that the
+// connection has failed. The script has the command's text as the client has sent it.
+func Check(c *state.Command, script *sqltext.Script, conn state.Conn, programs state.Programs) error {
+	prepared, err := resolvePrepares(c, script, conn)
+	if err != nil {
+		return err
+	}
+	if err := protectSystemSchema(c, conn, programs, prepared); err != nil {
 		return err
 	}
 	if err := checkRowSafety(c, conn); err != nil {
 		return err
 	}
-	return refuseUnreplicable(c, conn)
+	if err := refuseUnreplicable(c, conn); err != nil {
+		return err
+	}
+	return refuseUneditedGrants(c, conn)
 }
+
+// Replaced is the error that Check returns if the caller must dispatch Payload in place of the command.
+// There are two causes:
+//
+//   - A statement other than the first is refused. MySQL would execute the statements before it, so Payload
+//     holds those, followed by a SIGNAL that raises the refusal.
+//   - Payload has a literal in place of the variable of a PREPARE statement; see resolvePrepares.
+type Replaced struct{ Payload []byte }
+
+func (*Replaced) Error() string { return "another command replaces this one" }
 
 // MySQL's error codes.
 const (

@@ -19,9 +19,9 @@ var systemSchema = statement.NameOf(systemschema.Name)
 // protectSystemSchema returns a *wire.Error if the command's text shows that it changes the mysql
 // schema. Without this check, the master would refuse the change only at commit, and would have to
 // restart its server to roll the change back.
-func protectSystemSchema(c *state.Command, conn state.Conn, programs state.Programs) error {
+func protectSystemSchema(c *state.Command, conn state.Conn, programs state.Programs, prepared []rowsafety.PreparedText) error {
 	calls := c.Analysis.Has(statement.Call) && (mentionsSystemChange(c.Text) || c.Indirect(programs)&statement.RunsDynamicSQL != 0)
-	if !calls && !mayChangeSystemSchema(c) {
+	if !calls && len(prepared) == 0 && !mayChangeSystemSchema(c) {
 		return nil
 	}
 	text := c.Text
@@ -35,7 +35,7 @@ func protectSystemSchema(c *state.Command, conn state.Conn, programs state.Progr
 		}
 	}
 	in := c.Inspect(conn)
-	checked := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.Query, Dynamic: calls, Prepares: c.SetPreparedVariable}
+	checked := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.Query, Dynamic: calls, Prepared: prepared}
 	refusal, err := checked.CheckSystemSchema(text)
 	if refusal != nil && calls && c.AwaitIndirect(programs)&statement.RunsDynamicSQL == 0 { // the routine does not execute its arguments as SQL
 		checked.Dynamic = false
@@ -55,7 +55,7 @@ func protectSystemSchema(c *state.Command, conn state.Conn, programs state.Progr
 		return err
 	}
 	if allowed > 0 {
-		return &Shortened{c.FailingAfter(allowed, refusal)}
+		return &Replaced{c.FailingAfter(allowed, refusal)}
 	}
 	return refusal
 }
@@ -98,14 +98,6 @@ func preferServerError(c *state.Command, in *state.Inspection, offset int, refus
 	}
 	return refusal, nil
 }
-
-// Shortened is the error that Check returns for a multi-statement command if it refuses a statement
-// other than the first. MySQL would execute the statements before the refused one, so the proxy
-// must too. Payload holds those statements, followed by a SIGNAL that raises the refusal. The
-// caller must dispatch Payload in place of the original command.
-type Shortened struct{ Payload []byte }
-
-func (*Shortened) Error() string { return "a later statement of the command is refused" }
 
 // allowedPrefix finds the first statement in a text that is refused by the given check function. It
 // returns the length of the text before that statement, and the error from the check. The caller

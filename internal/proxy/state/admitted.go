@@ -40,6 +40,16 @@ func (c *Command) FailingAfter(length int, e *wire.Error) []byte {
 	return slices.Concat(c.payload[:len(c.payload)-len(c.Text)+length], []byte(signalText(e)))
 }
 
+// WithText returns the payload of a query with the command's attributes and another text.
+func (c *Command) WithText(text string) []byte {
+	return slices.Concat(c.payload[:len(c.payload)-len(c.Text)], []byte(text))
+}
+
+// UsesUTF8MB4 reports whether the client and the connection are known to have that character set.
+func (c *Command) UsesUTF8MB4() bool {
+	return c.settings != nil && c.settings.client == "utf8mb4" && c.settings.connection == "utf8mb4"
+}
+
 // Preparation describes a prepared statement of the session.
 type Preparation struct {
 	Text     string

@@ -162,14 +162,19 @@ func (c *Command) runsPrograms() bool {
 // MayRun reports whether the command contains a statement that satisfies the predicate, or may run
 // one with EXECUTE. If the command prepares a text that is not a literal, as in PREPARE s FROM @q;
 // EXECUTE s, the result is always true.
-func (c *Command) MayRun(matches func(statement.Statement) bool) bool {
+func (c *Command) MayRun(matches func(statement.Statement) bool) bool { return c.mayRun(matches, true) }
+
+// mayRun is like MayRun. The parameter computed is the result for a text that is not a literal.
+func (c *Command) mayRun(matches func(statement.Statement) bool, computed bool) bool {
 	executes := c.Analysis.Has(statement.Execute)
 	return slices.ContainsFunc(c.Analysis.Statements, func(s statement.Statement) bool {
 		switch p := c.session.prepared.byName[s.Name]; {
 		case s.Kind == statement.Execute && p != nil:
 			return slices.ContainsFunc(p.analysis.Statements, matches)
+		case s.Kind == statement.Prepare && executes && s.Source.Kind != sqltext.String:
+			return computed
 		case s.Kind == statement.Prepare && executes:
-			return s.Source.Kind != sqltext.String || slices.ContainsFunc(c.analyze(new(statement.Analysis), s.Source.Value, false).Statements, matches)
+			return slices.ContainsFunc(c.analyze(new(statement.Analysis), s.Source.Value, false).Statements, matches)
 		}
 		return matches(s)
 	})
@@ -265,7 +270,7 @@ func (c *Command) RestoreValues(conn Conn, programs Programs) error {
 	if !s.prepared.moved && s.last.lost == 0 {
 		return c.shortenTrackedList(server)
 	}
-	if missing := s.prepared.hasMissingName(); missing || s.last.lost != 0 {
+	if missing := s.prepared.hasMissingName(); (missing || s.last.lost != 0) && !c.onlyDefinesProgram() {
 		indirect := c.Indirect(programs)
 		if indirect&statement.All == statement.All { // do not end the session only because the catalog is being read
 			indirect = c.AwaitIndirect(programs)
@@ -292,6 +297,20 @@ func (c *Command) RestoreValues(conn Conn, programs Programs) error {
 	return nil
 }
 
+// onlyDefinesProgram reports whether the command is the definition of a stored program, and nothing else. The
+// analysis assumes that such a command also executes the statements of the body.
+func (c *Command) onlyDefinesProgram() bool {
+	if statements := c.Analysis.Statements; len(statements) != 1 || !statements[0].Tokens.DefinesProgram() {
+		return false
+	}
+	s := rewrite.ScriptOf(c.Text, c.Mode).Only()
+	if s == nil {
+		return false
+	}
+	parts := s.Tokens().Parts()
+	return parts[len(parts)-1].Is(0, "end")
+}
+
 var errLostStatement = &Obstacle{LostValue, "the statement may use a prepared statement that could not be preserved"}
 
 func (c *Command) prepareMissing(server server) error {
@@ -300,8 +319,8 @@ func (c *Command) prepareMissing(server server) error {
 	}
 	p, current := c.prepared, c.session.settings
 	switch {
-	case c.Code() == wire.ComStmtReset: // Send replaces this command with COM_PING
-		return nil
+	case c.Code() == wire.ComStmtReset: // Send replaces this command with COM_PING, which would repeat the last warning count
+		return server.exec("SHOW WARNINGS LIMIT 0")
 	case c.Analysis.Kind() == statement.Deallocate:
 		return server.exec("PREPARE " + sqltext.Name(p.name) + " FROM 'DO 0'")
 	case p.text == "" || p.settings == nil || p.overflow:

@@ -22,11 +22,16 @@ func (c *Command) PreparedText(kinds ...statement.Kind) (string, sqltext.Mode) {
 
 var killKeyword = regexp.MustCompile(`(?i)\bkill\b`)
 
-// MayKill reports whether the command may execute a KILL: directly, in a stored program, or as
-// dynamic SQL in a routine that the command calls.
+func isKill(s statement.Statement) bool { return s.Kind == statement.Kill }
+
+// MayKill reports whether the command may execute a KILL: directly, with EXECUTE, in a stored
+// program, or as dynamic SQL in a routine that the command calls.
 func (c *Command) MayKill(programs Programs) bool {
 	effects := c.Indirect(programs)
 	if c.Analysis.Has(statement.Kill) || effects&statement.Kills != 0 {
+		return true
+	}
+	if c.Analysis.Has(statement.Execute) && c.mayRun(isKill, killKeyword.MatchString(c.Text)) {
 		return true
 	}
 	return c.Analysis.Has(statement.Call) && effects&statement.RunsDynamicSQL != 0 && (effects&statement.QuotesKill != 0 || killKeyword.MatchString(c.Text))

@@ -33,8 +33,8 @@ func TestMySQLSuiteThroughDrivers(t *testing.T) {
 	}
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease, Nodes: *suiteNodes})
 	report := func(r mysqlsuite.Replay) {
-		t.Logf("%s with %s: %d statements, %d fail on both servers, %d are not deterministic, %d differ",
-			r.Test, r.Driver, r.Statements, r.Failed, r.Unstable, len(r.Differences))
+		t.Logf("%s with %s: %d statements, %d fail on both servers, %d are not deterministic, %d are refused as documented, %d differ",
+			r.Test, r.Driver, r.Statements, r.Failed, r.Unstable, r.Refused, len(r.Differences))
 		for _, difference := range r.Differences {
 			t.Error(difference)
 		}

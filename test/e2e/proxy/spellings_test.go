@@ -38,6 +38,8 @@ var handledStatements = []handledStatement{
 	{text: "SELECT $literal <> '', @@server_id, @@GLOBAL.server_uuid"},
 	{text: "SELECT @@GLOBAL.port"},
 	{text: "FLUSH LOCAL PRIVILEGES", user: "reloader"},
+	{text: "FLUSH LOGS", user: "reloader"},
+	{text: "TRUNCATE mysql.slow_log"},
 	{text: "KILL 4000000000"},
 	{text: "SET GLOBAL max_connect_errors = 1234"},
 	{text: "UPDATE mysql.user SET max_questions = LENGTH($literal)"},
@@ -69,6 +71,7 @@ type spelling struct {
 	name     string
 	spell    func(text, other string, mode sqltext.Mode) []string // the last one gives the result
 	prepared bool
+	once     bool // to save time, only the follower gets it, in one SQL mode
 }
 
 func wrapped(name, before, after string) spelling {
@@ -92,6 +95,15 @@ var (
 		{name: "PREPARE", spell: func(text, _ string, mode sqltext.Mode) []string {
 			return []string{"PREPARE s FROM " + mode.Text(text), "EXECUTE s"}
 		}},
+		{name: "PREPARE from a variable", once: true, spell: func(text, _ string, mode sqltext.Mode) []string {
+			return []string{"SET @q = " + mode.Text(text), "PREPARE s FROM @q", "EXECUTE s"}
+		}},
+		{name: "computed in the same query", spell: func(text, _ string, mode sqltext.Mode) []string {
+			head, tail := mode.Text(text[:3]), mode.Text(text[3:])
+			return []string{"SET @head = " + head, "SET @tail = " + tail + "; SET @q = CONCAT(@head, @tail); PREPARE s FROM @q; EXECUTE s"}
+		}},
+		{name: "after a query of a table", spell: wrapped("", "SELECT a FROM spelled.kept; ", "").spell, once: true},
+		{name: "16 MiB", once: true, spell: func(text, _ string, _ sqltext.Mode) []string { return []string{text + packetComment()} }},
 		{name: "PREPARE in another database", spell: func(text, _ string, mode sqltext.Mode) []string {
 			return []string{"USE spelled", "PREPARE s FROM " + mode.Text(strings.ReplaceAll(text, "spelled.", "")), "USE sys", "EXECUTE s"}
 		}},
@@ -103,6 +115,9 @@ var (
 		}},
 	}
 )
+
+// packetComment returns a comment that fills a whole packet.
+func packetComment() string { return " /*" + strings.Repeat(" ", wire.MaxPayload) + "*/ " }
 
 // spellingRun sends statements through one node in one SQL mode.
 type spellingRun struct {
@@ -120,7 +135,7 @@ func TestSpellingDoesNotChangeOutcome(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
-	ctx := fixture.Timeout(t, 4*time.Minute)
+	ctx := fixture.Timeout(t, 8*time.Minute)
 	master := fixture.Master(t, c, ctx)
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE spelled", "CREATE TABLE spelled.kept (a INT PRIMARY KEY)",
 		"CREATE USER reloader IDENTIFIED BY 'x'", "GRANT RELOAD, SELECT ON *.* TO reloader"))
@@ -128,19 +143,25 @@ func TestSpellingDoesNotChangeOutcome(t *testing.T) {
 		admin := fixture.OpenAs(t, n.RW, c.User, c.Password)
 		users := map[string]*sql.DB{"": admin, "reloader": fixture.OpenAs(t, n.RW, "reloader", "x")}
 		for _, m := range escapedLiterals {
-			r := spellingRun{t: t, ctx: ctx, admin: admin, users: users, sqlMode: m.sqlMode, literal: m.literal, other: m.other}
-			r.uuid = r.serverUUID()
-			for _, s := range handledStatements {
-				r.compare(s, n == master)
-			}
+			t.Run(fmt.Sprintf("master=%t,sql_mode=%s", n == master, m.sqlMode), func(t *testing.T) {
+				r := spellingRun{t: t, ctx: ctx, admin: admin, users: users, sqlMode: m.sqlMode, literal: m.literal, other: m.other}
+				r.uuid = r.serverUUID()
+				for _, s := range handledStatements {
+					r.compare(s, n == master)
+				}
+			})
 		}
 	}
+	t.Run("indirect", func(t *testing.T) { checkIndirectStatements(t, ctx, c, fixture.OtherNode(c, master)) })
 	fixture.AwaitEqualData(t, c, ctx)
 }
 
 func (r *spellingRun) compare(s handledStatement, onMaster bool) {
 	want, _ := r.send(s, plain)
 	for _, how := range spellings {
+		if how.once && (onMaster || r.sqlMode != "") {
+			continue
+		}
 		if s.logs {
 			want, _ = r.send(s, plain)
 		}

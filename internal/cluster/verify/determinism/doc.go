@@ -27,7 +27,7 @@
 //   - A statement that numbers rows is proposed to the log only after its inputs. Otherwise it is
 //     refused, and the server's restart rolls it back.
 //   - A transaction in which a client changes the mysql schema is never proposed in full. It is
-//     refused, and the server's restart rolls it back.
+//     refused, and the server's restart rolls it back. Only the log tables can be emptied.
 //   - Writes to a scratch table (see scratch.go) are never proposed under the scratch table's name.
 //   - A transaction that only changes rows needs no query, with the exceptions in traits.go and
 //     sessionzone.go, and unless the server logs cascades; see defects.go.

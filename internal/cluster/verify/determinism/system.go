@@ -107,8 +107,12 @@ func (c *systemCheck) event(ctx context.Context, event binlog.Event) error {
 	return nil
 }
 
-// admit refuses a change to the mysql schema, unless the node itself makes the change.
+// admit refuses a change to the mysql schema, unless the node itself makes the change, or it only
+// empties a log table.
 func (c *systemCheck) admit(change systemschema.Change) error {
+	if change.EmptiesLog() {
+		return nil
+	}
 	if c.m.writesScratch(c.connection, change.Table) || (strings.HasPrefix(change.Table, timeZone) && c.m.o.FillsZones(c.connection)) {
 		return nil
 	}
