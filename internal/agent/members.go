@@ -31,6 +31,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(),
 		ReadOnlyMode: true, Key: a.key.Public(), ElectableIn: new(a.group.ElectableIn()), Outage: s.AnnouncedOutage(time.Now()),
 		RetentionPeriods: true, ConvertsGrants: true, BackupMember: a.backups.named(), Globals: true, Placement: true,
+		Memory:         a.settings.Memory(),
 		SystemTimeZone: a.systemTimeZone(), Unresponsive: s.Unresponsive, RebuildsIndexes: a.fullText.active.Load(), Rules: true,
 	}, true
 }

@@ -30,6 +30,7 @@ var (
 		"too_many_members", "unreachable", "writes_refused", "wrong_cluster", "wrong_key", "wrong_log", "wrong_secret", "wrong_series",
 		"master_pinned", "virtual_ip_conflict", "virtual_ip_differs", "virtual_ip_unassigned", "virtual_ip_unusable", "zone_majority", "zone_unknown",
 		"name_lookup_failing", "name_unresolved", "clock_differs", "clocks_disagree",
+		"buffer_pool_too_large", "buffer_pool_resizing",
 		"preferred_member_unknown", "backups_off", "performance_schema_off",
 	}
 	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost, events.VirtualIPAcquired}

@@ -80,6 +80,8 @@ type Audit struct {
 	// Interval is the time between two consistency checks. It is counted from the end of the
 	// previous check, or from when the node became the master.
 	Interval Duration `toml:"interval" scope:"cluster"`
+	// MaxInterval is the limit to which Interval grows if checks take long.
+	MaxInterval Duration `toml:"max_interval" scope:"cluster"`
 	// Rate is the number of rows per second that each member reads during a check. The rate can
 	// rise up to MaxRate.
 	Rate int `toml:"rate" scope:"cluster"`
@@ -144,7 +146,7 @@ type Engine struct {
 	// then the downloaded installations.
 	Basedir string `toml:"basedir"`
 	// BufferPoolSize is the size of InnoDB's buffer pool.
-	BufferPoolSize Size `toml:"buffer_pool_size"`
+	BufferPoolSize Size `toml:"buffer_pool_size" scope:"cluster"`
 	// PerformanceSchema configures MySQL's Performance Schema. The valid values are "lean", true
 	// (MySQL's defaults) and false.
 	PerformanceSchema mysqld.PerformanceSchema `toml:"performance_schema"`
@@ -330,7 +332,7 @@ func Default() Config {
 		Proxy:       Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true},
 		ReadPort:    ReadPort{Forward: ForwardStale, MaxStaleness: Duration(proxy.DefaultMaxStaleness)},
 		Switchover:  Switchover{Limit: Duration(15 * time.Second), Drain: Duration(2 * time.Second)},
-		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), Rate: 5000, VerifyRate: 50000, MaxRate: 500000},
+		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), MaxInterval: Duration(7 * 24 * time.Hour), Rate: 5000, VerifyRate: 50000, MaxRate: 500000},
 		Backup:      Backup{Keep: Duration(7 * 24 * time.Hour), Interval: Duration(24 * time.Hour), Verify: Duration(24 * time.Hour)},
 		Admin:       Admin{OpenMetrics: true},
 		Logging:     Logging{Level: "info", Format: "text"},

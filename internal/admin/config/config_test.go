@@ -111,7 +111,7 @@ func TestLoadReadsFullConfiguration(t *testing.T) {
 			LogClients: true, TLSCert: "/certs/door.pem", TLSKey: "/certs/door.key", TLSClientCA: "/certs/clients.pem"},
 		ReadPort:   ReadPort{Forward: ForwardMaster, MaxStaleness: Duration(time.Minute)},
 		Switchover: Switchover{Limit: Duration(20 * time.Second), Drain: Duration(5 * time.Second)},
-		Audit:      Audit{Interval: Duration(30 * time.Minute), Rate: 700, VerifyRate: 7000, MaxRate: 70000},
+		Audit:      Audit{Interval: Duration(30 * time.Minute), MaxInterval: Duration(48 * time.Hour), Rate: 700, VerifyRate: 7000, MaxRate: 70000},
 		Backup: Backup{
 			Target: "s3://vault/shop?endpoint=https://store.example.com", PublicKey: "none",
 			Keep: Duration(48 * time.Hour), Interval: Duration(6 * time.Hour),

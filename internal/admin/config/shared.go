@@ -21,6 +21,9 @@ const RunEventsKey = "engine.run_events"
 // MaxConnectionsKey is the key of Engine.MaxConnections.
 const MaxConnectionsKey = "engine.max_connections"
 
+// BufferPoolKey is the key of Engine.BufferPoolSize.
+const BufferPoolKey = "engine.buffer_pool_size"
+
 // MaxTransactionRowsKey is the key of Flow.MaxTransactionRows.
 const MaxTransactionRowsKey = "flow.max_transaction_rows"
 

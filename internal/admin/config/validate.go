@@ -76,6 +76,7 @@ func (c *Config) checkShared(k *checker) {
 	c.checkAudit(k)
 	c.checkBackup(k)
 	c.ValidatePassword.check(k)
+	k.add(c.Engine.BufferPoolSize >= 5<<20, BufferPoolKey, fmt.Sprintf("is %v, must be at least 5MiB", c.Engine.BufferPoolSize), "")
 	k.add(c.Engine.MaxConnections >= 10 && c.Engine.MaxConnections <= 100000, MaxConnectionsKey,
 		fmt.Sprintf("is %d, must be between 10 and 100000", c.Engine.MaxConnections), "")
 	k.add(c.Engine.TimeZone == "" || zoneinfo.Known(c.Engine.TimeZone), zoneKey,
@@ -206,6 +207,7 @@ func (c *Config) checkConsensus(k *checker) {
 
 func (c *Config) checkAudit(k *checker) {
 	k.between("audit.interval", c.Audit.Interval, time.Second, 365*24*time.Hour)
+	k.between("audit.max_interval", c.Audit.MaxInterval, 0, 365*24*time.Hour)
 	for key, rate := range map[string]int{"audit.rate": c.Audit.Rate, "audit.prove_rate": c.Audit.VerifyRate, "audit.max_rate": c.Audit.MaxRate} {
 		k.add(rate >= 100 && rate <= 10_000_000, key, fmt.Sprintf("is %d, must be between 100 and 10000000", rate), "")
 	}
@@ -214,7 +216,6 @@ func (c *Config) checkAudit(k *checker) {
 func (c *Config) checkEngine(k *checker) {
 	e := c.Engine
 	k.add(e.FullTextRebuildLimit >= 1<<20, "engine.fulltext_rebuild_limit", fmt.Sprintf("is %v, must be at least 1MiB", e.FullTextRebuildLimit), "")
-	k.add(e.BufferPoolSize >= 5<<20, "engine.buffer_pool_size", fmt.Sprintf("is %v, must be at least 5MiB", e.BufferPoolSize), "")
 	for name, v := range e.Options {
 		key := "engine.options." + name
 		why, hint := optionFault(name, v)

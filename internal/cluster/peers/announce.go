@@ -80,6 +80,8 @@ type Announcement struct {
 	FileOptions bool `json:"file_options,omitempty"`
 	// Globals is set if the sender applies the settings engine.max_connections and validate_password.
 	Globals bool `json:"globals,omitempty"`
+	// Memory is present if the sender applies the setting engine.buffer_pool_size.
+	Memory *Memory `json:"memory,omitempty"`
 	// RowLimit is set if the sender enforces the setting flow.max_transaction_rows.
 	RowLimit bool `json:"row_limit,omitempty"`
 	// Pauses is set if the sender supports pausing failover: it does not take over while failover
@@ -145,6 +147,17 @@ type Announcement struct {
 	Options map[string]string `json:"options,omitempty"`
 	Log     string            `json:"log"` // identity of the sender's log
 	Member  api.MemberStatus  `json:"member"`
+}
+
+// Memory describes what limits a node's buffer pool. The sizes are in bytes, and 0 if unknown.
+type Memory struct {
+	// Node is the memory that the node and its mysqld may use.
+	Node int64 `json:"node"`
+	// Machine is the memory that all nodes with the same BootID share.
+	Machine int64  `json:"machine"`
+	BootID  string `json:"boot_id"`
+	// BufferPool is the size in the node's configuration file.
+	BufferPool int64 `json:"buffer_pool"`
 }
 
 // Outage names the last master that a node saw accepting writes, and how long ago that was.

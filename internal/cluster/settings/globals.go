@@ -44,9 +44,10 @@ const effectPoll = 10 * time.Millisecond
 // variableKeys maps global variables to the keys of the cluster settings that control them. A
 // variable that is not listed is controlled by the mysqld option of the same name.
 var variableKeys = map[string]string{
-	"max_connections": config.MaxConnectionsKey,
-	"event_scheduler": config.RunEventsKey,
-	"time_zone":       config.FullKey("mysqld.default_time_zone"),
+	"max_connections":         config.MaxConnectionsKey,
+	"innodb_buffer_pool_size": config.BufferPoolKey,
+	"event_scheduler":         config.RunEventsKey,
+	"time_zone":               config.FullKey("mysqld.default_time_zone"),
 }
 
 const strictFlush = "the replicated log makes commits durable; see engine.strict_flush in each node's configuration file"
@@ -57,7 +58,6 @@ var alternatives = map[string]string{
 	"read_only":                      "use 'phxsql read-only'",
 	"super_read_only":                "use 'phxsql read-only'",
 	"offline_mode":                   "use 'phxsql read-only' to stop writes, or lock accounts to stop logins",
-	"innodb_buffer_pool_size":        "set engine.buffer_pool_size in each node's configuration file, and restart the nodes",
 	"innodb_flush_log_at_trx_commit": strictFlush,
 	"sync_binlog":                    strictFlush,
 	"gtid_purged":                    "create the dump with --set-gtid-purged=OFF, or use 'phxsql import'",
@@ -163,6 +163,10 @@ func persistedVariables(values map[string]string) map[string]string {
 			variables[name] = value
 		}
 	}
+	var pool config.Size
+	if pool.UnmarshalText([]byte(values[config.BufferPoolKey])) == nil {
+		variables["innodb_buffer_pool_size"] = strconv.FormatInt(int64(pool), 10)
+	}
 	for name, value := range variables {
 		if value == "true" || value == "false" {
 			variables[name] = map[string]string{"true": "ON", "false": "OFF"}[value]
@@ -220,6 +224,10 @@ func settingValue(now *config.Config, key, value string) string {
 		}
 	case config.OptionKey("optimizer_switch"), config.OptionKey("optimizer_trace"), config.OptionKey("optimizer_trace_features"):
 		return mergeFlags(now.SharedValue(key), value)
+	case config.BufferPoolKey:
+		if _, err := strconv.ParseUint(value, 10, 63); err == nil {
+			return value + "B"
+		}
 	case config.RunEventsKey, statement.ValidatePassword, config.ValidatePasswordPrefix + "check_user_name":
 		if isTrue(value) || slices.Contains([]string{"OFF", "0", "FALSE"}, strings.ToUpper(value)) {
 			return strconv.FormatBool(isTrue(value))

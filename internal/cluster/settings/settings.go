@@ -99,6 +99,9 @@ type Shared struct {
 type effective struct {
 	config.Config
 	log *journal.Settings
+	// memory limits the buffer pool. tooLargePool is the cluster's size if it does not fit, and otherwise 0.
+	memory       peers.Memory
+	tooLargePool config.Size
 }
 
 // New returns the settings of a node, and registers the peer calls.
@@ -170,7 +173,9 @@ func (sh *Shared) reload() <-chan struct{} {
 	if err != nil {
 		sh.o.Logger.Warn("settings conflict with this node's configuration file", telemetry.KeyError, err)
 	}
-	sh.now.Store(&effective{c, s})
+	now := &effective{Config: c, log: s, memory: currentMemory(sh.o.File)}
+	now.Engine.BufferPoolSize, now.tooLargePool = chooseBufferPool(s, now.memory)
+	sh.now.Store(now)
 	zone := c.Engine.TimeZone
 	if zone == "" {
 		zone = sh.o.Own()[config.ZoneOption]
@@ -179,6 +184,7 @@ func (sh *Shared) reload() <-chan struct{} {
 	sh.o.Server.Options.SetClusterWide(config.SharedOptions(sharedValues(s)))
 	sh.o.Server.Options.KeepLoggedCascades(sh.keepsLoggedCascades(s))
 	sh.o.Server.Options.SetMaxConnections(c.Engine.MaxConnections)
+	sh.o.Server.Options.SetBufferPool(int64(now.Engine.BufferPoolSize))
 	sh.o.Server.Options.SetPersisted(persistedVariables(sharedValues(s)))
 	sh.o.Server.SetPasswordPolicy(c.ValidatePassword.Variables())
 	return changed
@@ -343,6 +349,9 @@ func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.Settin
 			return entry.Change{}, err
 		}
 		if err := sh.checkSupport(req); err != nil {
+			return entry.Change{}, err
+		}
+		if err := sh.checkBufferPool(req.Set[config.BufferPoolKey]); err != nil {
 			return entry.Change{}, err
 		}
 		if err := sh.o.Check(ctx, req.Set); err != nil {

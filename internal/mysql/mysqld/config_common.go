@@ -90,6 +90,7 @@ type runtimeOptions struct {
 	// connections is the server's max_connections minus the reserved connections.
 	connections int
 	persisted   map[string]string
+	pool        PoolState
 }
 
 func newRuntimeOptions(options map[string]string, zone string) runtimeOptions {
@@ -129,6 +130,7 @@ type Options struct {
 	// maxConnections is set by SetMaxConnections; if it is zero, Config.MaxConnections applies.
 	maxConnections int
 	persisted      map[string]string // set by SetPersisted
+	bufferPool     int64             // set by SetBufferPool; if it is zero, Config.BufferPool applies
 	// keepsLoggedCascades is set by KeepLoggedCascades.
 	keepsLoggedCascades bool
 }
@@ -204,6 +206,7 @@ func (o *Options) configured() Config {
 	defer o.mu.Unlock()
 	c := o.cfg
 	c.Options, c.MaxConnections = o.wanted(), o.wantedConnections()
+	c.BufferPool = o.wantedBufferPool()
 	zone := o.zone
 	if o.pinned != nil {
 		c.Options, zone = o.pinned.Override(c.Options), o.pinned[ZoneOption]
@@ -211,6 +214,7 @@ func (o *Options) configured() Config {
 	}
 	o.applied = newRuntimeOptions(c.Options, zone)
 	o.applied.connections = c.MaxConnections
+	o.applied.pool = PoolState{Wanted: c.BufferPool, Size: c.BufferPool}
 	for _, name := range setAfterStart(c.Options) {
 		delete(o.applied.options, name)
 	}
@@ -295,7 +299,8 @@ func (o *Options) environment(env []string) ([]string, error) {
 const PasswordPolicyOption = "validate_password"
 
 // Apply changes the running server to the desired settings: the options from Configure and
-// SetClusterWide, the connection limit and the password policy. The result left lists the options
+// SetClusterWide, the connection limit and the password policy. It also takes one step toward the
+// size of the buffer pool; see Options.BufferPool. The result left lists the options
 // that could not be changed, and restart reports whether the server should be restarted to change
 // them. A new system time zone or full-text token size is listed in left, but never sets restart,
 // because a replica must keep the same values as its source.
@@ -307,6 +312,7 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 	want := newRuntimeOptions(o.wanted(), o.zone)
 	proc := o.life.current()
 	want.connections, want.persisted = o.wantedConnections(), o.persisted
+	wantedPool := o.wantedBufferPool()
 	o.mu.Unlock()
 	if proc == nil {
 		return nil, false, nil
@@ -342,14 +348,16 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 		return left, restart, err
 	}
 	connections, err := o.applyConnections(ctx, applied.connections, want.connections)
+	pool, poolErr := o.resizeBufferPool(ctx, applied.pool, wantedPool)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.life.current() == proc {
 		o.applied.options = now
 		o.applied.connections = connections
 		o.applied.persisted = want.persisted
+		o.applied.pool = pool
 	}
-	return left, restart, err
+	return left, restart, errors.Join(err, poolErr)
 }
 
 // assignmentOrder returns the options that differ between two sets of options, in the order in

@@ -16,11 +16,13 @@ import (
 
 // inheritedSettings returns the settings that carry over to the new cluster. It omits the old
 // cluster's tokens and accounts. It also omits the backup settings and the virtual IP, because the
-// old cluster may still be using them. Besides, the backup target may no longer exist.
+// old cluster may still be using them. Besides, the backup target may no longer exist. The size of
+// the buffer pool is omitted, because it was chosen for other machines.
 func inheritedSettings(s *journal.Settings) *journal.Settings {
 	n := &journal.Settings{At: s.At, Values: map[string]journal.Setting{}}
 	for key, v := range s.Values {
-		if (config.IsShared(key) || key == string(settings.CommonKey)) && !strings.HasPrefix(key, "backup.") && key != config.VirtualIPKey {
+		omitted := strings.HasPrefix(key, "backup.") || key == config.VirtualIPKey || key == config.BufferPoolKey
+		if (config.IsShared(key) || key == string(settings.CommonKey)) && !omitted {
 			n.Values[key] = v
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -98,7 +99,7 @@ type receivedNotice struct {
 // Open reads the stored events and registers the peer calls. The caller must then register the
 // method Log.Notice with the journal, which calls it for the events in the replicated log.
 func Open(o Options) (*Log, error) {
-	l := &Log{o: o, wake: notify.NewWakeup(), tokens: maxBurst, machine: machineBoot()}
+	l := &Log{o: o, wake: notify.NewWakeup(), tokens: maxBurst, machine: proc.BootID()}
 	var list []events.Event
 	var err error
 	if l.file, list, err = openEventsFile(filepath.Join(o.Dir, eventsFileName)); err != nil {

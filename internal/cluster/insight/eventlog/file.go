@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
@@ -128,13 +127,4 @@ func (m masterState) write(dir string) error {
 		return nil
 	}
 	return datadir.Save(filepath.Join(dir, masterStateFile), m)
-}
-
-// machineBoot returns the kernel's boot ID, or "" if it is unavailable.
-func machineBoot() string {
-	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return ""
-	}
-	return strings.TrimSpace(string(b))
 }

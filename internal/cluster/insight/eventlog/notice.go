@@ -7,6 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -97,7 +98,7 @@ func (l *Log) Begin() {
 	}
 	e := events.Event{Kind: events.MasterRestarted, LastAlive: l.o.Alive, Epoch: past.Epoch, Cause: events.CauseAgentDied,
 		Reason: "the agent's process exited unexpectedly while it was the master: it was killed or it crashed; see its log"}
-	if now := machineBoot(); past.Machine != "" && now != "" && past.Machine != now {
+	if now := proc.BootID(); past.Machine != "" && now != "" && past.Machine != now {
 		e.Cause, e.Reason = events.CauseMachineDown,
 			"the machine restarted while it was the master: power loss, a kernel panic, or a reboot that killed the agent"
 	}

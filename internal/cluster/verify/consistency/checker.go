@@ -214,36 +214,6 @@ func (a *Checker) Serve(ctx context.Context) {
 	}
 }
 
-// schedule determines when the master starts a check automatically.
-type schedule struct {
-	last   time.Time // start of the current waiting period between checks
-	resume time.Time // when to look for an interrupted check to resume; zero means at the end of the waiting period
-}
-
-// restart resets the schedule of consistency checks when this node becomes the master. A new master
-// waits for one full check interval before it starts a new check. If a check was interrupted, the
-// new master resumes it sooner, after resumeAfter.
-func (s *schedule) restart(now time.Time) { s.last, s.resume = now, now.Add(resumeAfter) }
-
-// due reports whether it is time to start a consistency check. If an interrupted check should be
-// resumed instead, it also returns the checkpoint from which to continue.
-func (a *Checker) due(ctx context.Context, s *schedule, now time.Time) (*checkpoint, bool) {
-	switch c := a.o.Settings(); {
-	case !a.o.State().Master:
-		s.restart(now)
-	case !c.Enabled:
-	case a.soon.Swap(false):
-		return nil, true
-	case now.Sub(s.last) >= c.Interval.D():
-		return a.interrupted(ctx), true
-	case !s.resume.IsZero() && !now.Before(s.resume):
-		s.resume = time.Time{}
-		from := a.interrupted(ctx)
-		return from, from != nil
-	}
-	return nil, false
-}
-
 // Now runs a check immediately and returns its result. It can be called on any member.
 func (a *Checker) Now(ctx context.Context, req api.AuditRequest) (api.AuditResult, error) {
 	leader := a.o.Membership.Leadership().Leader

@@ -103,7 +103,7 @@ func (a *Checker) runCheck(ctx context.Context, from *checkpoint, req api.AuditR
 		p.dropResolved()
 	}
 	if err == nil {
-		a.exchange(ctx, callStore, checkpoint{At: time.Now()})
+		a.exchange(ctx, callStore, checkpoint{At: time.Now(), Result: api.AuditResult{Took: p.res.Took}})
 		a.o.Record(p.event())
 		a.o.Logger.Info("audit done", telemetry.KeyCount, p.res.Rows, telemetry.KeyDuration, time.Since(began))
 	}
