@@ -109,7 +109,7 @@ To try it, run 'phxsql demo'.`,
 	group("Evaluation", demoCommand(io), drillCommand(io))
 	group("Installation", setupCommand(io), engineCommand(io), serverCommand(io), initCommand(io), joinCommand(io))
 	group("Monitoring", statusCommand(io), consoleCommand(io), topCommand(io), tablesCommand(io), whyCommand(io),
-		eventsCommand(io), sessionsCommand(io), readersCommand(io), auditCommand(io), orphansCommand(io))
+		eventsCommand(io), sessionsCommand(io), readersCommand(io), auditCommand(io), orphansCommand(io), diagnoseCommand(io))
 	group("Cluster administration", switchoverCommand(io), promoteCommand(io), memberCommand(io), configCommand(io), ruleCommand(io),
 		rollingRestartCommand(io), pauseCommand(io), resumeCommand(io), readOnlyCommand(io))
 	group("Security", accountsCommand(io), tokenCommand(io), secretCommand(io))

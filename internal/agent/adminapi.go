@@ -20,6 +20,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 	return []apiserver.Handler{
 		apiserver.HandleReadiness(readyProbe{a}.NotReady),
 
+		apiserver.Handle(api.GetDiagnostics, a.diagnostics),
 		apiserver.Handle(api.GetTables, a.tables.Report),
 		apiserver.HandleWhy(a.events.Newest),
 		apiserver.Handle(api.GetLoadHistory, func(_ context.Context, q api.RangeQuery) (api.History, error) {

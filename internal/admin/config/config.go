@@ -304,6 +304,7 @@ type Logging struct {
 // Default returns the default configuration, which an empty file would produce. Node.ID is not set,
 // because it has no default.
 func Default() Config {
+	const week = Duration(7 * 24 * time.Hour)
 	return Config{
 		Node:      Node{DataDir: "/var/lib/phxsql"},
 		Listen:    Addresses{RW: ":3306", RO: ":3307", Peer: ":3308", Admin: ":3309"},
@@ -332,8 +333,8 @@ func Default() Config {
 		Proxy:       Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true},
 		ReadPort:    ReadPort{Forward: ForwardStale, MaxStaleness: Duration(proxy.DefaultMaxStaleness)},
 		Switchover:  Switchover{Limit: Duration(15 * time.Second), Drain: Duration(2 * time.Second)},
-		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), MaxInterval: Duration(7 * 24 * time.Hour), Rate: 5000, VerifyRate: 50000, MaxRate: 500000},
-		Backup:      Backup{Keep: Duration(7 * 24 * time.Hour), Interval: Duration(24 * time.Hour), Verify: Duration(24 * time.Hour)},
+		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), MaxInterval: week, Rate: 5000, VerifyRate: 50000, MaxRate: 500000},
+		Backup:      Backup{Keep: week, Interval: Duration(24 * time.Hour), Verify: Duration(24 * time.Hour)},
 		Admin:       Admin{OpenMetrics: true},
 		Logging:     Logging{Level: "info", Format: "text"},
 	}

@@ -3,6 +3,7 @@ package mysqld
 import (
 	"io"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 
@@ -71,3 +72,6 @@ func pickErrors(text string) string {
 	}
 	return strings.Join(marked[max(0, len(marked)-errorLogLines):], " | ")
 }
+
+// ErrorLog returns the path of the error log of the server whose Config.Dir is dir.
+func ErrorLog(dir string) string { return filepath.Join(dir, errorLogName) }

@@ -26,8 +26,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
+// FileName is the file in the data directory that holds the events, one JSON object per line.
+const FileName = "events.jsonl"
+
 const (
-	eventsFileName = "events.jsonl"
 	// publishEvery is the retry interval for events that are not in the log yet.
 	publishEvery   = time.Second
 	publishTimeout = 3 * time.Second
@@ -102,7 +104,7 @@ func Open(o Options) (*Log, error) {
 	l := &Log{o: o, wake: notify.NewWakeup(), tokens: maxBurst, machine: proc.BootID()}
 	var list []events.Event
 	var err error
-	if l.file, list, err = openEventsFile(filepath.Join(o.Dir, eventsFileName)); err != nil {
+	if l.file, list, err = openEventsFile(filepath.Join(o.Dir, FileName)); err != nil {
 		return nil, err
 	}
 	for _, e := range list {

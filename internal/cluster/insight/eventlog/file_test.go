@@ -13,7 +13,7 @@ import (
 
 // The events file keeps what was written before a crash, and its size is bounded.
 func TestEventsFileSurvivesCrashAndStaysBounded(t *testing.T) {
-	path := filepath.Join(t.TempDir(), eventsFileName)
+	path := filepath.Join(t.TempDir(), FileName)
 	f, list, err := openEventsFile(path)
 	if err != nil || len(list) != 0 {
 		t.Fatal(list, err)
