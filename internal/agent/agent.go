@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/clients/rules"
 	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
 	"github.com/phxsql/phxsql/internal/cluster/failover/backlog"
+	"github.com/phxsql/phxsql/internal/cluster/failover/clientpath"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/health"
 	"github.com/phxsql/phxsql/internal/cluster/failover/placement"
@@ -112,15 +113,16 @@ type Agent struct {
 	relays
 
 	// The client ports.
-	frontend  frontend
-	proxy     *proxy.Proxy
-	programs  *programs.Catalog
-	sessions  *sessions.Clients
-	readers   *binlogReaders
-	virtualIP *virtualip.Keeper
-	staleness *freshness.Monitor
-	forwarder *readforward.Forwarder
-	fullText  fullTextRebuilder
+	frontend   frontend
+	proxy      *proxy.Proxy
+	programs   *programs.Catalog
+	sessions   *sessions.Clients
+	readers    *binlogReaders
+	clientPath *clientpath.Monitor
+	virtualIP  *virtualip.Keeper
+	staleness  *freshness.Monitor
+	forwarder  *readforward.Forwarder
+	fullText   fullTextRebuilder
 
 	// Failover and switchover.
 	loop        *control.Control

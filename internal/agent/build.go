@@ -98,6 +98,7 @@ func (a *Agent) build(ctx context.Context) error {
 	})
 	a.preference = newPreference(a)
 	a.buildMembers()
+	a.clientPath = newClientPath(a)
 	a.virtualIP = newVirtualIP(a)
 	a.replicator = newReplicator(a)
 	a.readOnly = newReadOnlyMode(a)

@@ -160,6 +160,8 @@ func (a *Agent) start() {
 	for _, port := range a.clientPorts() {
 		t.startCritical(func(context.Context) error { return port.serve(port.listener) })
 	}
+	t.start(a.clientPath.Run)
+	t.startDetached(a.clientPath.WatchCertificates)
 	t.start(a.virtualIP.Run, a.preference.Run, a.endAbandonedTransactions, a.forwarder.Run, a.rules.Run)
 	t.startCritical(func(ctx context.Context) error { return a.admin.Serve(ctx, a.listeners.admin) })
 }

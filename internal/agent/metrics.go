@@ -59,6 +59,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_clients_waiting", "Clients currently waiting for a master or a server.", []string{"port"}},
 		{"phxsql_client_connections_total", "Client connections.", []string{"port"}},
 		{"phxsql_client_logins_total", "Client logins through this node, by outcome.", []string{"port", "result"}},
+		{"phxsql_client_login_failures_total", "Refused and failed logins through this node, by cause.", []string{"port", "cause"}},
 		{"phxsql_client_errors_total", "Clients that were refused or disconnected.", []string{"port", "error"}},
 		{"phxsql_protocol_errors_total", "Sessions that were closed because the proxy did not understand the server's response.", []string{"port"}},
 		{"phxsql_sessions_migrated_total", "Sessions of this node's clients that continued on another master.", nil},
@@ -112,6 +113,9 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 		send("phxsql_protocol_errors_total", prometheus.CounterValue, float64(s.ProtocolErrors), port)
 		send("phxsql_client_bytes_total", prometheus.CounterValue, float64(s.FromClient), port, "in")
 		send("phxsql_client_bytes_total", prometheus.CounterValue, float64(s.ToClient), port, "out")
+		for i, cause := range proxy.Causes {
+			send("phxsql_client_login_failures_total", prometheus.CounterValue, float64(s.Failed[i]), port, string(cause))
+		}
 	}
 	collectReadPort(stats.Reads, send)
 	for member, reads := range m.split() {

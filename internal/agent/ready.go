@@ -22,6 +22,8 @@ type readyView struct {
 	hasMaster bool
 	// unconnected lists the members that are connected to the leader, but not to this node.
 	unconnected []paxos.NodeID
+	// refuses is why new clients do not get in, or "".
+	refuses string
 }
 
 // reason returns why the node is not ready, or "" if it is ready. The failure of another member
@@ -39,6 +41,8 @@ func (v readyView) reason() string {
 		return "the node is not connected to a master"
 	case v.forming:
 		return "the cluster is being created"
+	case v.refuses != "":
+		return v.refuses
 	case v.state == api.StateMaster:
 		return ""
 	case v.lagging:
@@ -67,6 +71,7 @@ func (p readyProbe) NotReady(context.Context) string {
 	v := readyView{
 		state: s.State(), stopping: a.stopping.Load(), joining: joining, forming: a.bootstrap.Forming(),
 		lagging: !a.witness() && s.Lag > peers.NearLag, barred: a.group.ElectableIn() > 0, hasMaster: a.group.LeaseValid(),
+		refuses: a.clientPath.Verdict().NotReady,
 	}
 	if leader, alive := a.peers.Alive(lead.Leader); alive && a.peers.Reaches(lead.Leader) {
 		v.hasMaster = leader.Member.Master || s.View.ImportState != decide.ImportNone

@@ -156,6 +156,7 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m.ClockOffset = a.peers.ClockOffset()
 	m.Problems = append(m.Problems, a.peers.ClockProblems()...)
+	a.addClientPath(&m)
 	if a.skewedClock {
 		m.Problems = append(m.Problems, skewedClockProblem)
 	}

@@ -37,7 +37,7 @@ func newVirtualIP(a *Agent) *virtualip.Keeper {
 			lead, s := a.group.Leader(), a.loop.Last()
 			return virtualip.View{
 				Members: lead.Members, Leader: lead.Leader, Rank: a.rank, Reaches: a.peers.Reaches, Lease: a.settings.Now().Consensus.Lease.D(),
-				Routed: s != nil && s.View.Route != decide.Route{}, Stopping: a.stopping.Load(),
+				Routed: s != nil && s.View.Route != decide.Route{}, Health: a.virtualIPHealth(), Stopping: a.stopping.Load(),
 			}
 		},
 		Call: func(ctx context.Context, to paxos.NodeID, r virtualip.Request) (res virtualip.Response, err error) {

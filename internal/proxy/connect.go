@@ -78,7 +78,7 @@ func (s *session) refuse(err error, waited bool, hold time.Duration) {
 		s.migration.abandon(errors.New(strings.TrimPrefix(clientErr.Message, "phxsql: ")))
 		return
 	}
-	if s.finish(ending{kind: endRefused, failure: clientErr}) {
+	if s.finish(ending{kind: endRefused, failure: clientErr, cause: err}) {
 		s.port.proxy.log.Debug("session refused", "port", s.port.name, "client", s.addr(), "err", err)
 	}
 }

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"net/netip"
 	"time"
 
@@ -74,9 +75,23 @@ func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
 func reportEnd(s *session, why ending) {
 	v := &s.loginState
 	switch {
-	case v.loggedIn || s.handshake.Phase == protocol.PhaseOpaque:
+	case v.loggedIn || (s.handshake.Phase == protocol.PhaseOpaque && !v.refused):
 		reportEvent(s, SessionEnded, why.failure)
-	case !v.refused && why.kind == endRefused && why.failure.Message != "":
-		reportEvent(s, LoginRefused, why.failure)
+	case v.refused || why.kind != endRefused:
+	case why.failure.Message != "":
+		reportRefusal(s, causeOfEnding(s, why), why.failure)
+	case why.cause != nil:
+		response := &wire.Error{Message: why.cause.Error()}
+		errors.As(why.cause, &response)
+		reportRefusal(s, causeOfEnding(s, why), *response)
 	}
+}
+
+// reportRefusal counts and reports a refused login. The caller holds mu.
+func reportRefusal(s *session, c Cause, f wire.Error) {
+	s.loginState.refused = true
+	if !s.isForwarded() {
+		s.port.stats.loginFailed(c)
+	}
+	reportEvent(s, LoginRefused, f)
 }

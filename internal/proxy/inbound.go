@@ -275,7 +275,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	}
 	if err != nil {
 		s.port.proxy.log.Debug("login failed", "port", s.port.name, "client", s.addr(), "err", err)
-		s.finish(ending{kind: endRefused})
+		s.finish(ending{kind: endRefused, cause: err})
 		return nil, false
 	}
 	if len(step.ToServer) > 0 && server != nil {

@@ -190,8 +190,7 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 // The caller holds mu.
 func (s *session) authenticated(step protocol.Step) {
 	if step.Refused != nil {
-		s.loginState.refused = true
-		reportEvent(s, LoginRefused, *step.Refused)
+		reportRefusal(s, causeOfResponse(*step.Refused), *step.Refused)
 	}
 	if !step.LoggedIn {
 		return

@@ -208,6 +208,9 @@ func (pt *port) serve(ln net.Listener) error {
 }
 
 func (pt *port) accept(c net.Conn, splits bool) {
+	if pt.takeProbe(c) {
+		return
+	}
 	pt.stats.accepted.Add(1)
 	if tcp, ok := c.(*net.TCPConn); ok {
 		_ = tcp.SetKeepAliveConfig(keepAlive)
@@ -222,6 +225,7 @@ func (pt *port) accept(c net.Conn, splits bool) {
 		return
 	case errors.Is(err, errTooMany):
 		pt.stats.refused.Add(1)
+		pt.stats.loginFailed(CauseConnections)
 		pt.proxy.log.Debug("session refused", "port", pt.name, "client", s.addr(), "err", err)
 		_ = s.socket.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
 		_, _ = s.socket.Write(wire.AppendError(nil, 0, *s.excess.Load()))

@@ -42,6 +42,7 @@ type Proxy struct {
 	requireTLS      atomic.Bool
 	clientAddresses atomic.Bool
 	lateHopAt       atomic.Pointer[time.Time] // when a hop header last arrived after its connection had been accepted
+	lastServerTest  atomic.Pointer[PathFault] // see SetServerFault
 
 	mu        sync.Mutex
 	listeners map[net.Listener]struct{}

@@ -93,6 +93,7 @@ type ending struct {
 	// closing is set when the session's final error packet is about to be written. That write has
 	// its own time limit, so session.interrupt must not abort it.
 	closing bool
+	cause   error // why the session was refused before its login, if known; see causeOfEnding
 }
 
 func newSession(pt *port, c net.Conn) *session {

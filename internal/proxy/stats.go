@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +41,8 @@ type PortStats struct {
 	Migrated   uint64 // sessions that continued on another server
 	// ProtocolErrors counts the sessions that ended because the proxy did not understand the server.
 	ProtocolErrors uint64
+	// Failed counts the refused and failed logins of this node's own clients. It is indexed like Causes.
+	Failed [len(Causes)]uint64
 	// NotMigrated counts the sessions that could not migrate, by reason. It is indexed like
 	// state.Reasons.
 	NotMigrated [len(state.Reasons)]uint64
@@ -51,7 +54,10 @@ type portCounters struct {
 	late, fromClient, toClient, logins, denied    atomic.Uint64
 	migrated, queries, protocolErrors             atomic.Uint64
 	notMigrated                                   [len(state.Reasons)]atomic.Uint64
+	failed                                        [len(Causes)]atomic.Uint64
 }
+
+func (c *portCounters) loginFailed(why Cause) { c.failed[slices.Index(Causes[:], why)].Add(1) }
 
 func (c *portCounters) ended(k endKind) {
 	switch k {
@@ -77,6 +83,9 @@ func (c *portCounters) snapshot() PortStats {
 	}
 	for i := range s.NotMigrated {
 		s.NotMigrated[i] = c.notMigrated[i].Load()
+	}
+	for i := range s.Failed {
+		s.Failed[i] = c.failed[i].Load()
 	}
 	return s
 }

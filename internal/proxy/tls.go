@@ -48,7 +48,7 @@ func (in *inbound) startTLS(early []byte) ([]byte, error) {
 	below := newTLSTransport(s.socket, early)
 	c := tls.Server(below, sec.Config(forwarded))
 	if err := c.Handshake(); err != nil {
-		return nil, fmt.Errorf("start TLS with the client: %w", err)
+		return nil, fmt.Errorf("%w: %w", errClientTLS, err)
 	}
 	cert, err := sec.Client(c.ConnectionState(), forwarded)
 	if err != nil {
@@ -93,7 +93,7 @@ func tlsToServer(c net.Conn, conf *tls.Config) (tlsConn, error) {
 	below := newTLSTransport(c, nil)
 	up := tls.Client(below, conf)
 	if err := up.Handshake(); err != nil {
-		return tlsConn{}, fmt.Errorf("start TLS with the server: %w", err)
+		return tlsConn{}, fmt.Errorf("%w: %w", errServerTLS, err)
 	}
 	return tlsConn{up, below}, nil
 }

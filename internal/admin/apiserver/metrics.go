@@ -67,6 +67,13 @@ func newStatusMetrics(status func(context.Context) (api.Status, error)) promethe
 		{"phxsql_backup_restorable", "1 if backups are running, their end can be restored and the last test restore did not fail.", nil},
 		{"phxsql_backup_tried_age_seconds", "Time since the last successful test restore; absent before the first one.", nil},
 		{"phxsql_certificate_expiry_timestamp_seconds", "Expiry time of this node's peer certificate, in seconds since the Unix epoch.", nil},
+		{"phxsql_tls_expiry_timestamp_seconds", "Expiry time of the certificates in use, in seconds since the Unix epoch.", []string{"use"}},
+		{"phxsql_client_path_up", "0 while new clients of the port do not get in, according to this node's tests.", []string{"port"}},
+		{"phxsql_client_path_failure_info", "Constant 1; the label names why new clients of the port do not get in.", []string{"port", "cause"}},
+		{"phxsql_connections_used", "Client connections of a port, or of mysqld.", []string{"scope"}},
+		{"phxsql_connections_limit", "Limit on the client connections of a port, or of mysqld.", []string{"scope"}},
+		{"phxsql_files_used", "Open file descriptors of the node or of mysqld.", []string{"process"}},
+		{"phxsql_files_limit", "Limit on the file descriptors of the node or of mysqld.", []string{"process"}},
 		{"phxsql_virtual_ip_held", "1 while this node holds the virtual IP; absent if there is none.", nil},
 		{"phxsql_member_clock_offset_seconds", "How far the member's clock is ahead of the majority's; absent if unknown.", []string{"member", "name"}},
 		{"phxsql_member_up", "1 while this node has had recent contact with the member.", []string{"member", "name"}},
@@ -116,6 +123,7 @@ func (m *statusMetrics) Collect(ch chan<- prometheus.Metric) {
 		}
 		if s.ID == st.Self {
 			selfMetrics(s, gauge)
+			clientMetrics(s, gauge)
 			m.collectTotals(s, ch)
 			logExtent(s.Log, st.Time, gauge)
 		}

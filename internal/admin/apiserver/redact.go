@@ -28,6 +28,8 @@ var (
 		"member_unreachable", "mixed_vendors", "no_leader", "no_lease", "no_master", "other_cluster", "other_secret", "paused",
 		"reader_lost", "reads_forwarded", "removed", "replication_stands", "secret_changes", "time_zone_missing", "tls_passthrough",
 		"too_many_members", "unreachable", "writes_refused", "wrong_cluster", "wrong_key", "wrong_log", "wrong_secret", "wrong_series",
+		"no_route", "name_lookup_failed", "port_unreachable", "port_blocked", "too_many_connections", "too_many_files", "server_unavailable",
+		"member_tls_failed", "certificate_expiring", "connections_near_limit", "files_near_limit", "logins_denied",
 		"master_pinned", "virtual_ip_conflict", "virtual_ip_differs", "virtual_ip_unassigned", "virtual_ip_unusable", "zone_majority", "zone_unknown",
 		"name_lookup_failing", "name_unresolved", "clock_differs", "clocks_disagree",
 		"buffer_pool_too_large", "buffer_pool_resizing",

@@ -5,14 +5,17 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
+	"net"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/mysql/batch"
+	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 const (
@@ -104,6 +107,24 @@ func (c *Client) Logger() *slog.Logger { return c.cfg.Logger }
 
 // Agent returns the user name and password of the agent's own account.
 func (c *Client) Agent() (user, password string) { return AgentUser, c.cfg.Password() }
+
+// Greets logs in to the server as the agent, and disconnects without running a statement. Unlike Ping,
+// it shows that the server accepts new connections.
+func (c *Client) Greets(ctx context.Context) error {
+	var d net.Dialer
+	conn, err := d.DialContext(ctx, "unix", c.Socket())
+	if err != nil {
+		return fmt.Errorf("connect to mysqld: %w", err)
+	}
+	defer conn.Close() //nolint:errcheck // the session has no state
+	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Unix(1, 0)) })()
+	const utf8mb4 = 45
+	session := client.New(conn, client.Options{Secure: true, LegacyAuth: true})
+	if err := session.Handshake(client.Config{User: AgentUser, Password: c.cfg.Password(), Collation: utf8mb4}); err != nil {
+		return fmt.Errorf("log in to mysqld: %w", err)
+	}
+	return session.Send([]byte{wire.ComQuit})
+}
 
 // TestLogin logs in to the server with an account, and disconnects.
 func (c *Client) TestLogin(ctx context.Context, user, password string) error {

@@ -257,6 +257,11 @@ func (p *Ports) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error
 	if hello.ServerName == innerName {
 		return renewed(&p.server, now, func() (*tls.Certificate, error) { return p.inner.server([]string{innerName}, now) })
 	}
+	return p.forClients(now)
+}
+
+// forClients returns the certificate that clients see. The caller holds mu.
+func (p *Ports) forClients(now time.Time) (*tls.Certificate, error) {
 	p.reloadIfDue()
 	if p.own.cert != nil {
 		return p.own.cert, nil

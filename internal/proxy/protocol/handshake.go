@@ -117,6 +117,8 @@ func (h *Handshake) serverPacket(payload []byte, step *Step) []byte {
 			h.Greeting = g
 			h.Phase = PhaseLogin
 			a.nonce = g.Nonce
+		} else if payload[0] == wire.MarkERR {
+			step.Refused, _ = wire.ParseError(payload)
 		}
 		return payload
 	}

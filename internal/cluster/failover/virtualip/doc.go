@@ -16,6 +16,8 @@
 //   - A member does not add the address while another machine answers ARP or neighbor discovery
 //     for it. This covers a former holder whose kernel is late in removing the address.
 //   - A holder that can serve its clients keeps the address while it is in use.
+//   - An impaired holder passes the address on only to a member that serves clients better. A fault
+//     that all members share, or that follows the address, does not move it back and forth.
 //   - A former holder ends the client sessions that were connected to the address. These sessions
 //     would otherwise keep their locks.
 package virtualip

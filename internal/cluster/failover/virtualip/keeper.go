@@ -30,6 +30,11 @@ const (
 	// unroutedLimit is how long the holder keeps the address if it cannot reach the master, but
 	// another member can.
 	unroutedLimit = 3 * time.Second
+	// impairedLimit is how long the holder keeps the address while another member serves clients better.
+	impairedLimit = 2 * time.Second
+	// crowdedMemory is how long after a move from a crowded holder the next holder keeps the address if it
+	// is crowded too; see Health.Crowded.
+	crowdedMemory = 2 * time.Minute
 	// idleLimit applies if the holder of the virtual IP address is also the leader. Once no client
 	// has used the address for this long, the leader passes the address to a follower.
 	idleLimit = 5 * time.Second
@@ -101,9 +106,10 @@ type term struct {
 	// These fields record since when a reason to give up the address has existed. Each is zero
 	// while its condition does not hold.
 	//   - unrouted: this node cannot reach the master, but another member can.
+	//   - impaired: another member serves clients better.
 	//   - idle: this node is the leader, and no client is connected to the address.
-	unrouted, idle time.Time
-	nextUseCheck   time.Time
+	unrouted, impaired, idle time.Time
+	nextUseCheck             time.Time
 }
 
 // New returns the Keeper of a node. Register Vote as the handler of Method, then call Run.
@@ -222,7 +228,7 @@ func (k *Keeper) inspect(ctx context.Context, v View, now time.Time) {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.eligibility = Response{Eligible: k.link != nil && !v.Stopping, Routed: v.Routed}
+	k.eligibility = Response{Eligible: k.link != nil && !v.Stopping, Routed: v.Routed, Impairment: v.Health.Suspected}
 }
 
 // reasonToResign returns why this node should give up the lease, or "". Moving the address
@@ -230,13 +236,10 @@ func (k *Keeper) inspect(ctx context.Context, v View, now time.Time) {
 // those sessions, or if there are no sessions.
 func (k *Keeper) reasonToResign(v View, now time.Time) string {
 	t := k.term
-	_, otherRouted := k.successor(v)
-	if v.Routed || !otherRouted {
-		t.unrouted = time.Time{}
-	} else if t.unrouted.IsZero() {
-		t.unrouted = now
-	}
-	if v.Leader != k.o.Self || !otherRouted || !t.holding {
+	_, other := k.successor(v)
+	t.unrouted = since(t.unrouted, now, !v.Routed && other.Routed)
+	t.impaired = since(t.impaired, now, !k.wouldFollow(v, now) && other.Routed && other.Impairment < v.Health.Confirmed)
+	if v.Leader != k.o.Self || !other.Routed || other.Impairment > v.Health.Confirmed || !t.holding {
 		t.idle = time.Time{}
 	} else if !now.Before(t.nextUseCheck) {
 		t.nextUseCheck = now.Add(renewEvery)
@@ -253,10 +256,24 @@ func (k *Keeper) reasonToResign(v View, now time.Time) string {
 		return "no majority has renewed the lease"
 	case !t.unrouted.IsZero() && now.Sub(t.unrouted) >= unroutedLimit:
 		return "the node cannot reach the master"
+	case !t.impaired.IsZero() && now.Sub(t.impaired) >= impairedLimit:
+		return "new clients do not get in through this node, but through another"
 	case !t.idle.IsZero() && now.Sub(t.idle) >= idleLimit:
 		return "it is unused, and sessions on a follower survive the loss of the master"
 	}
 	return ""
+}
+
+// since returns the time from which a condition has been true, given the previous result. It returns zero
+// if the condition is false.
+func since(previous, now time.Time, condition bool) time.Time {
+	switch {
+	case !condition:
+		return time.Time{}
+	case previous.IsZero():
+		return now
+	}
+	return previous
 }
 
 // hold adds the virtual IP address to this machine, or renews it, after a majority has granted the
@@ -370,7 +387,7 @@ func (k *Keeper) resign(ctx context.Context, v View, reason string) {
 		return // do not release the votes: if this node regains the lease first, its sessions survive
 	}
 	next, _ := k.successor(v)
-	k.ask(ctx, v, Request{Successor: next})
+	k.ask(ctx, v, Request{Successor: next, Crowded: v.Health.Crowded})
 }
 
 // disconnect ends the sessions on the address.

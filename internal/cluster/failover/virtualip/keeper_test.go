@@ -49,6 +49,7 @@ type machine struct {
 	isolated   bool
 	lag        map[paxos.NodeID]time.Duration // the additional delay of requests, by sender
 	unrouted   bool
+	health     Health
 	oldRelease bool
 	sessions   bool // clients are connected to the address
 	notified   bool // the sessions were ended while the machine had the address
@@ -99,7 +100,7 @@ func (s *simulation) start(id paxos.NodeID) {
 		Address: func() (a netip.Addr) { p.run(func() { a = m.address }); return a },
 		View: func() (v View) {
 			p.run(func() {
-				v = View{Members: s.members, Leader: s.leader, Lease: 900 * time.Millisecond, Routed: !m.unrouted,
+				v = View{Members: s.members, Leader: s.leader, Lease: 900 * time.Millisecond, Routed: !m.unrouted, Health: m.health,
 					Rank: func(paxos.NodeID) int { return 0 }, Reaches: func(paxos.NodeID) bool { return true }}
 			})
 			return v

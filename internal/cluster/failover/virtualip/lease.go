@@ -114,8 +114,8 @@ func (k *Keeper) call(ctx context.Context, to paxos.NodeID, r Request) bool {
 
 // turn returns the earliest time at which this node may request the lease on the virtual IP
 // address. After the previous lease has expired, the candidates make their requests one after
-// another, at intervals of stagger. The node that last had the lease does not wait for the others,
-// because its client sessions survive if it regains the address.
+// another, at intervals of stagger, and the impaired ones last. The node that last had the lease
+// does not wait for the others, because its client sessions survive if it regains the address.
 func (k *Keeper) turn(v View) time.Time {
 	k.mu.Lock()
 	grantee := k.voter.grantee
@@ -129,7 +129,8 @@ func (k *Keeper) turn(v View) time.Time {
 		until = k.notBefore
 	}
 	ahead := slices.Index(slices.DeleteFunc(v.candidates(), func(id paxos.NodeID) bool { return id == holder }), k.o.Self)
-	return until.Add(stagger * time.Duration(max(ahead, 0)))
+	ahead = max(ahead, 0) + v.Health.Confirmed*len(v.Members.List)
+	return until.Add(stagger * time.Duration(ahead))
 }
 
 // campaign requests the lease on the virtual IP address, and reports whether a majority has granted
@@ -164,21 +165,31 @@ func (k *Keeper) responds(id paxos.NodeID) bool {
 	return time.Since(k.responses[id].at) <= responseAge
 }
 
-// successor returns the member to which this node should pass the virtual IP address, or zero if no
-// member can hold it. Members that can reach the master are preferred. The result routed is true if
-// the returned member can reach the master.
-func (k *Keeper) successor(v View) (id paxos.NodeID, routed bool) {
+// successor returns the member to which this node should pass the virtual IP address, and that member's
+// latest response. Members that can reach the master are preferred, and among them the least impaired.
+// The result is zero if no member can hold the address.
+func (k *Keeper) successor(v View) (id paxos.NodeID, best Response) {
 	candidates := v.candidates()
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, c := range candidates {
 		switch r := k.responses[c]; {
 		case !r.Eligible || time.Since(r.at) > responseAge:
-		case r.Routed:
-			return c, true
-		case id == 0:
-			id = c
+		case id == 0, r.Routed && (!best.Routed || r.Impairment < best.Impairment):
+			id, best = c, r.Response
 		}
 	}
-	return id, false
+	return id, best
+}
+
+// wouldFollow reports whether this node's impairment has come with the address, and would therefore
+// follow it to the next holder too.
+func (k *Keeper) wouldFollow(v View, now time.Time) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if !v.Health.Crowded || now.Sub(k.voter.crowdedAt) > crowdedMemory {
+		return false
+	}
+	k.voter.crowdedAt = now
+	return true
 }

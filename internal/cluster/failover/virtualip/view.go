@@ -20,8 +20,22 @@ type View struct {
 	Lease time.Duration
 	// Routed is set if this node's read-write port can route its clients to a master.
 	Routed bool
+	// Health describes how well this node serves the clients that it can route.
+	Health Health
 	// Stopping is set once this node has begun to shut down.
 	Stopping bool
+}
+
+// Health describes how well a node serves new clients. An impairment is 0 for a node that serves all of
+// them, and higher for a worse fault.
+type Health struct {
+	// Confirmed is the impairment by lasting faults of this node. It leaves out those that all nodes share.
+	Confirmed int
+	// Suspected is the impairment by all faults, including those that only the latest test has shown.
+	Suspected int
+	// Crowded is set if the confirmed impairment may be due to the clients of the address, and would then
+	// follow the address to another node.
+	Crowded bool
 }
 
 // expiryMargin is added to the lifetime of the virtual IP address to give the duration of the lease

@@ -23,6 +23,8 @@ type Request struct {
 	// Successor applies only to a request that releases the lease. It names the member for which
 	// the voters should reserve the lease next, or is zero.
 	Successor paxos.NodeID `json:"successor,omitempty"`
+	// Crowded applies only to a request that releases the lease; see Health.Crowded.
+	Crowded bool `json:"crowded,omitempty"`
 }
 
 // Response is a member's vote. It also says whether that member is suitable as the next holder of
@@ -32,6 +34,8 @@ type Response struct {
 	// Eligible is set if the member can hold the address. Routed is set if it reaches a master.
 	Eligible bool `json:"able,omitempty"`
 	Routed   bool `json:"routed,omitempty"`
+	// Impairment is the member's Health.Suspected. Earlier releases omit it.
+	Impairment int `json:"impairment,omitempty"`
 }
 
 // reservedFor is how long a released lease is reserved for Request.Successor.
@@ -46,6 +50,7 @@ type voter struct {
 	holder    paxos.NodeID
 	address   netip.Addr
 	heldUntil time.Time
+	crowdedAt time.Time                // when a crowded holder last released the lease, or this node was last crowded itself
 	latest    map[paxos.NodeID]Request // the latest request of each sender
 }
 
@@ -57,6 +62,9 @@ func (v *voter) vote(from paxos.NodeID, r Request, now time.Time) bool {
 	}
 	v.latest[from] = r
 	if r.For <= 0 {
+		if r.Crowded {
+			v.crowdedAt = now
+		}
 		if v.holder == from && now.Before(v.heldUntil) {
 			v.heldUntil = now
 		}

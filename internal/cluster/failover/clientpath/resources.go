@@ -1,0 +1,116 @@
+package clientpath
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/proxy"
+)
+
+// The values of api.Usage.Name, besides PortRW and PortRO.
+const (
+	scopeServer   = "server"
+	processAgent  = "agent"
+	processServer = "mysqld"
+)
+
+const (
+	// countFilesEvery is the number of seconds between counts of open files while there are plenty.
+	// Before Linux 6.2, a count visits each file.
+	countFilesEvery = 5
+	// minFreeFiles is the number of descriptors that a process needs to set up a session.
+	minFreeFiles = 6
+	// logInEvery is the interval between logins to mysqld, and logInTimeout their time limit.
+	logInEvery   = 2 * time.Second
+	logInTimeout = 2 * time.Second
+)
+
+func (m *Monitor) connections() (list []api.Usage) {
+	c := m.o.Proxy.Connections()
+	if m.o.LogIn != nil {
+		list = append(list, api.Usage{Name: scopeServer, Used: c.Server.Used, Limit: c.Server.Limit})
+	}
+	return append(list, api.Usage{Name: PortRW, Used: c.RW.Used, Limit: c.RW.Limit}, api.Usage{Name: PortRO, Used: c.RO.Used, Limit: c.RO.Limit})
+}
+
+func (m *Monitor) countFiles() {
+	var list []api.Usage
+	count := func(name string, pid int) {
+		if used, limit, err := proc.OpenFiles(pid); err == nil && pid != 0 {
+			list = append(list, api.Usage{Name: name, Used: used, Limit: limit})
+		}
+	}
+	count(processAgent, os.Getpid())
+	if m.o.ServerPID != nil {
+		count(processServer, m.o.ServerPID())
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.files = list
+}
+
+func (m *Monitor) filesAreScarce() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.ContainsFunc(m.files, func(u api.Usage) bool { return u.Used*100 >= u.Limit*nearLimit })
+}
+
+// filesFault returns a fault if a process has too few descriptors left for a new session.
+func (m *Monitor) filesFault(process string) *proxy.PathFault {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if u := usageOf(m.files, process); u.Name != "" && u.Limit-u.Used < minFreeFiles {
+		return &proxy.PathFault{Cause: proxy.CauseFiles, Reason: fmt.Sprintf("%d %s are open, and the limit is %d", u.Used, limitTitles[process], u.Limit)}
+	}
+	return nil
+}
+
+// testServer logs in to mysqld periodically until ctx ends, and gives the result to the probes. The login
+// uses a connection that is reserved for the agent, and is skipped while clients have used up theirs.
+func (m *Monitor) testServer(ctx context.Context) {
+	for {
+		var f *proxy.PathFault
+		if c := m.o.Proxy.Connections().Server; m.o.Proxy.UsesServer() && c.Used < c.Limit {
+			f = m.logIn(ctx)
+		}
+		m.o.Proxy.SetServerFault(f)
+		pause := retry.UntilTick(logInEvery)
+		if f != nil {
+			pause = retryAfter
+		}
+		if retry.Sleep(ctx, pause) != nil {
+			return
+		}
+	}
+}
+
+func (m *Monitor) logIn(ctx context.Context) *proxy.PathFault {
+	const (
+		codeTooMany = 1040 // ER_CON_COUNT_ERROR
+		codeDenied  = 1045 // ER_ACCESS_DENIED_ERROR, as during a rotation of the agent's password
+	)
+	ctx, cancel := context.WithTimeout(ctx, logInTimeout)
+	defer cancel()
+	err := m.o.LogIn(ctx)
+	switch {
+	case err == nil, wire.HasCode(err, codeDenied):
+		return nil
+	case wire.HasCode(err, codeTooMany):
+		return &proxy.PathFault{Cause: proxy.CauseConnections, Reason: "connections that bypass the node have used up those of mysqld"}
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		err = fmt.Errorf("mysqld has not completed a login within %v", logInTimeout)
+	}
+	m.countFiles()
+	if f := m.filesFault(processServer); f != nil {
+		return f
+	}
+	return &proxy.PathFault{Cause: proxy.CauseServer, Reason: err.Error()}
+}

@@ -1,0 +1,287 @@
+package proxy
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/header"
+)
+
+// A probe follows the path of a new client without becoming a session: it is not counted or logged, and
+// takes no connection of the server. Its header arrives together with the connection (see
+// socket.DeferAck), so the port can tell it from a client before it connects to a server.
+//
+//	prober: header.AppendProbe
+//	port:   probeAnswer, as JSON
+//	both:   a TLS handshake between members, if the answer offers it; then the port sends one byte
+
+// PathFault is why a new client would not reach a server.
+type PathFault struct {
+	Cause  Cause  `json:"cause"`
+	Reason string `json:"reason"`
+	// Shared is set if the fault lies with the master or its server, so that all nodes have it.
+	Shared bool `json:"-"`
+	// External is set if the fault is on the way to a source server outside the cluster.
+	External bool `json:"-"`
+}
+
+// probeAnswer is a port's response to a probe.
+type probeAnswer struct {
+	Fault *PathFault `json:"fault,omitempty"`
+	TLS   bool       `json:"tls,omitempty"`
+}
+
+const (
+	// maxProbeAnswer limits the length of a probeAnswer in bytes.
+	maxProbeAnswer = 4096
+	// maxUnrecognized is the number of consecutive probes that a port may take for clients. For
+	// unrecognizedPause, Probe then only tests that the port is reachable. Earlier releases do not know
+	// probes, and a TCP proxy in front of a port separates the header from the connection.
+	maxUnrecognized   = 2
+	unrecognizedPause = 10 * time.Minute
+)
+
+// errUnrecognized means that a port has taken a probe for a client.
+var errUnrecognized = errors.New("the port has not recognized the probe")
+
+// Prober tests the path through one client port. It is not safe for concurrent use.
+type Prober struct {
+	port *port
+	addr string
+	// answersProbes reports whether the member at an address runs a release that knows probes.
+	answersProbes func(addr string) bool
+	own, member   unrecognized
+}
+
+// unrecognized counts the consecutive probes that the port at addr has taken for clients.
+type unrecognized struct {
+	addr  string
+	count int
+	last  time.Time
+}
+
+// NewProber returns a Prober for the port that listens at addr. The splitting port is a read-write port.
+func (p *Proxy) NewProber(readWrite bool, addr string, answersProbes func(addr string) bool) *Prober {
+	pt := p.ro
+	if readWrite {
+		pt = p.rw
+	}
+	return &Prober{port: pt, addr: addr, answersProbes: answersProbes}
+}
+
+// RouteChanged returns a channel that is closed at the next change of the port's route.
+func (r *Prober) RouteChanged() <-chan struct{} {
+	r.port.mu.Lock()
+	defer r.port.mu.Unlock()
+	return r.port.changed.Wait()
+}
+
+// Probe returns why a new client of the port would not reach a server, or nil. Each connection that it
+// makes may take Options.DialLimit.
+func (r *Prober) Probe(ctx context.Context) *PathFault {
+	pt := r.port
+	if _, err := r.ask(ctx, r.addr, &r.own); err != nil {
+		return connectFault(fmt.Errorf("connect to the node's own port: %w", err))
+	}
+	w := pt.routeFor(false)
+	if !w.route.isRemote() {
+		return pt.localFault(w.route)
+	}
+	if f := pt.limitFault(); f != nil {
+		return f
+	}
+	f := r.remoteFault(ctx, w.route)
+	if local := pt.routeFor(true).route; f != nil && !pt.rw && local.Kind == RouteLocal {
+		return pt.localFault(local) // see session.connectReads
+	}
+	return f
+}
+
+// remoteFault tests the path to another member or to an external server.
+func (r *Prober) remoteFault(ctx context.Context, to Route) *PathFault {
+	if to.Kind == RouteExternal {
+		f := r.port.proxy.Reach(ctx, to.Addr)
+		if f != nil {
+			f.Reason = "connect to the source server: " + f.Reason
+			f.External = true
+		}
+		return f
+	}
+	if !r.answersProbes(to.Addr) {
+		return r.port.proxy.Reach(ctx, to.Addr)
+	}
+	f, err := r.ask(ctx, to.Addr, &r.member)
+	if err != nil {
+		return connectFault(fmt.Errorf("connect to the member at %s: %w", to.Addr, err))
+	}
+	if f != nil {
+		f.Reason = fmt.Sprintf("at %s, %s", to.Addr, f.Reason)
+		f.Shared = r.port.rw && f.Cause != CauseMemberTLS
+	}
+	return f
+}
+
+func connectFault(err error) *PathFault {
+	f := &PathFault{Cause: causeOfConnect(err, Remote("")), Reason: strings.ReplaceAll(err.Error(), "\n", "; ")}
+	if errors.Is(err, errServerTLS) {
+		f.Cause = CauseMemberTLS
+	} else if f.Cause == CauseNoRoute {
+		f.Cause = CauseUnreachable
+	}
+	return f
+}
+
+// Reach tests whether a TCP port accepts connections, unnoticed by the program that listens there. It
+// reports no fault if the system cannot do that. The address may be a list, as for ToSource.
+func (p *Proxy) Reach(ctx context.Context, addr string) *PathFault {
+	if !socket.DefersAck() {
+		return nil
+	}
+	c, err := p.dialProbe(ctx, addr)
+	if err != nil {
+		return connectFault(err)
+	}
+	socket.Reset(c)
+	return nil
+}
+
+func (p *Proxy) dialProbe(ctx context.Context, addr string) (net.Conn, error) {
+	d := net.Dialer{Timeout: p.opt.DialLimit, KeepAlive: -1, Control: socket.DeferAck}
+	return socket.DialFirst(ctx, &d, strings.Split(addr, ",")...)
+}
+
+// ask sends a probe to the port at addr, and returns the fault that the port reports.
+func (r *Prober) ask(ctx context.Context, addr string, u *unrecognized) (*PathFault, error) {
+	p := r.port.proxy
+	if u.addr != addr || time.Since(u.last) > unrecognizedPause {
+		*u = unrecognized{addr: addr}
+	}
+	if !socket.DefersAck() {
+		return nil, nil
+	}
+	probe := header.AppendProbe(nil, p.opt.SigningKeyFor(addr), p.opt.Node, time.Now())
+	c, err := p.dialProbe(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	defer socket.Reset(c) // leaves no socket in TIME_WAIT
+	if u.count >= maxUnrecognized {
+		return nil, nil
+	}
+	_ = c.SetDeadline(time.Now().Add(p.opt.DialLimit))
+	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(past) })()
+	f, err := p.exchangeProbe(c, probe)
+	if errors.Is(err, errUnrecognized) {
+		u.count++
+		u.last = time.Now()
+		return nil, nil
+	}
+	u.count = 0
+	return f, err
+}
+
+func (p *Proxy) exchangeProbe(c net.Conn, probe []byte) (*PathFault, error) {
+	if _, err := c.Write(probe); err != nil {
+		return nil, err
+	}
+	var answer probeAnswer
+	var syntax *json.SyntaxError
+	var mismatch *json.UnmarshalTypeError
+	switch err := json.NewDecoder(io.LimitReader(c, maxProbeAnswer)).Decode(&answer); {
+	case errors.As(err, &syntax), errors.As(err, &mismatch):
+		return nil, errUnrecognized
+	case err != nil:
+		return nil, fmt.Errorf("wait for a response: %w", err)
+	case !answer.TLS || p.opt.TLS == nil:
+		return answer.Fault, nil
+	}
+	conf, err := p.opt.TLS.ToMember(nil)
+	if err == nil {
+		_, err = tls.Client(c, conf).Read(make([]byte, 1))
+	}
+	var network net.Error
+	if err != nil && (!errors.As(err, &network) || !network.Timeout()) {
+		return nil, fmt.Errorf("%w: %w", errServerTLS, err)
+	}
+	return nil, err
+}
+
+// takeProbe reports whether a new connection is a probe, and if so, responds to it in the background.
+func (pt *port) takeProbe(c net.Conn) bool {
+	b := make([]byte, header.ProbeSize)
+	if n := socket.Peek(c, b); !header.IsProbe(b[:n]) {
+		return false
+	}
+	go pt.answerProbe(c, b)
+	return true
+}
+
+// answerProbe tells a prober whether this node would accept a forwarded session. It takes at most
+// Options.DialLimit.
+func (pt *port) answerProbe(c net.Conn, probe []byte) {
+	opt := &pt.proxy.opt
+	defer c.Close()
+	_ = c.SetDeadline(time.Now().Add(opt.DialLimit))
+	_, _ = io.ReadFull(c, probe) // consumes the bytes that takeProbe has seen
+	var answer probeAnswer
+	switch hop, _, err := header.ParseHop(probe, opt.VerificationKeysOf); {
+	case err != nil:
+		answer.Fault = &PathFault{Cause: CauseMemberTLS, Reason: err.Error()}
+	case hop.Node != opt.Node:
+		answer.Fault = pt.localFault(pt.routeFor(true).route)
+		answer.TLS = answer.Fault == nil && opt.TLS != nil
+	}
+	text, _ := json.Marshal(answer) // never fails
+	if _, err := c.Write(text); err == nil && answer.TLS {
+		_, _ = tls.Server(c, opt.TLS.Config(true)).Write([]byte{1})
+	}
+}
+
+// localFault returns why a session with a route that stays on this node would not reach the server.
+func (pt *port) localFault(r Route) *PathFault {
+	if r.Kind != RouteLocal {
+		return &PathFault{Cause: CauseNoRoute, Reason: r.Reason}
+	}
+	f := pt.limitFault()
+	if f == nil {
+		f = pt.proxy.serverFault()
+	}
+	if f != nil {
+		f.Shared = pt.rw
+	}
+	return f
+}
+
+func (pt *port) limitFault() *PathFault {
+	if u := pt.usage(); u.Used >= u.Limit {
+		return &PathFault{Cause: CauseConnections, Reason: fmt.Sprintf("all %d connections of the port are in use (proxy.max_connections)", u.Limit)}
+	}
+	return nil
+}
+
+func (p *Proxy) serverFault() *PathFault {
+	if u := p.Connections().Server; u.Limit > 0 && u.Used >= u.Limit {
+		return &PathFault{Cause: CauseConnections, Reason: fmt.Sprintf("all %d connections of mysqld are in use (engine.max_connections)", u.Limit)}
+	}
+	if f := p.lastServerTest.Load(); f != nil {
+		return new(*f)
+	}
+	return nil
+}
+
+// SetServerFault sets the fault that probes report for the local server, or clears it if f is nil. It
+// does not affect clients.
+func (p *Proxy) SetServerFault(f *PathFault) { p.lastServerTest.Store(f) }
+
+// UsesServer reports whether either port would connect a new client to the local server.
+func (p *Proxy) UsesServer() bool {
+	return p.rw.routeFor(true).route.Kind == RouteLocal || p.ro.routeFor(true).route.Kind == RouteLocal
+}
