@@ -24,7 +24,7 @@ func newClientPath(a *Agent) *clientpath.Monitor {
 			return member && !a.stopping.Load()
 		},
 		HasMaster: func() bool { return a.peers.Master() != 0 },
-		Others:    a.membersInContact, Reachable: a.peers.Reachable, Changed: a.peers.AnnounceNow,
+		Others:    a.membersInContact, Changed: a.peers.AnnounceNow,
 		AnswersProbes: func(addr string) bool {
 			_, an := a.peers.MemberAt(addr)
 			return an != nil && an.Member.Clients != nil

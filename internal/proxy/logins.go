@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/resolver"
 )
 
 // Cause is why a client does not get in. Its text is a stable name for programs.
@@ -75,7 +76,7 @@ func causeOfConnect(err error, target Route) Cause {
 		return CauseConnections
 	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE):
 		return CauseFiles
-	case errors.As(err, &lookup):
+	case errors.As(err, &lookup), errors.Is(err, resolver.ErrPending):
 		return CauseNameLookup
 	case !errors.As(err, &network):
 		return CauseNoRoute
@@ -97,6 +98,9 @@ func causeOfResponse(e wire.Error) Cause {
 	)
 	switch e.Code {
 	case codeTooMany:
+		if strings.Contains(e.Message, "file descriptors") { // see refuseForFiles
+			return CauseFiles
+		}
 		if strings.HasPrefix(e.Message, tooMany) {
 			return CauseConnections
 		}

@@ -208,7 +208,7 @@ func (pt *port) serve(ln net.Listener) error {
 }
 
 func (pt *port) accept(c net.Conn, splits bool) {
-	if pt.takeProbe(c) {
+	if pt.takeProbe(c) || pt.refuseForFiles(c) {
 		return
 	}
 	pt.stats.accepted.Add(1)

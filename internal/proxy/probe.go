@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -89,7 +90,7 @@ func (r *Prober) RouteChanged() <-chan struct{} {
 func (r *Prober) Probe(ctx context.Context) *PathFault {
 	pt := r.port
 	if _, err := r.ask(ctx, r.addr, &r.own); err != nil {
-		return connectFault(fmt.Errorf("connect to the node's own port: %w", err))
+		return cmp.Or(pt.proxy.filesFault(), connectFault(fmt.Errorf("connect to the node's own port: %w", err)))
 	}
 	w := pt.routeFor(false)
 	if !w.route.isRemote() {
@@ -108,7 +109,7 @@ func (r *Prober) Probe(ctx context.Context) *PathFault {
 // remoteFault tests the path to another member or to an external server.
 func (r *Prober) remoteFault(ctx context.Context, to Route) *PathFault {
 	if to.Kind == RouteExternal {
-		f := r.port.proxy.Reach(ctx, to.Addr)
+		f := r.port.proxy.Reach(ctx, to)
 		if f != nil {
 			f.Reason = "connect to the source server: " + f.Reason
 			f.External = true
@@ -116,7 +117,7 @@ func (r *Prober) remoteFault(ctx context.Context, to Route) *PathFault {
 		return f
 	}
 	if !r.answersProbes(to.Addr) {
-		return r.port.proxy.Reach(ctx, to.Addr)
+		return r.port.proxy.Reach(ctx, to)
 	}
 	f, err := r.ask(ctx, to.Addr, &r.member)
 	if err != nil {
@@ -139,13 +140,13 @@ func connectFault(err error) *PathFault {
 	return f
 }
 
-// Reach tests whether a TCP port accepts connections, unnoticed by the program that listens there. It
-// reports no fault if the system cannot do that. The address may be a list, as for ToSource.
-func (p *Proxy) Reach(ctx context.Context, addr string) *PathFault {
+// Reach tests whether the target of a remote or external route accepts TCP connections, unnoticed by the
+// program that listens there. It reports no fault if the system cannot do that.
+func (p *Proxy) Reach(ctx context.Context, to Route) *PathFault {
 	if !socket.DefersAck() {
 		return nil
 	}
-	c, err := p.dialProbe(ctx, addr)
+	c, err := p.dialProbe(ctx, to)
 	if err != nil {
 		return connectFault(err)
 	}
@@ -153,9 +154,12 @@ func (p *Proxy) Reach(ctx context.Context, addr string) *PathFault {
 	return nil
 }
 
-func (p *Proxy) dialProbe(ctx context.Context, addr string) (net.Conn, error) {
+func (p *Proxy) dialProbe(ctx context.Context, to Route) (net.Conn, error) {
 	d := net.Dialer{Timeout: p.opt.DialLimit, KeepAlive: -1, Control: socket.DeferAck}
-	return socket.DialFirst(ctx, &d, strings.Split(addr, ",")...)
+	if to.Kind == RouteExternal {
+		return socket.DialFirst(ctx, &d, strings.Split(to.Addr, ",")...)
+	}
+	return p.dialMember(ctx, &d, to.Addr)
 }
 
 // ask sends a probe to the port at addr, and returns the fault that the port reports.
@@ -168,7 +172,7 @@ func (r *Prober) ask(ctx context.Context, addr string, u *unrecognized) (*PathFa
 		return nil, nil
 	}
 	probe := header.AppendProbe(nil, p.opt.SigningKeyFor(addr), p.opt.Node, time.Now())
-	c, err := p.dialProbe(ctx, addr)
+	c, err := p.dialProbe(ctx, Remote(addr))
 	if err != nil {
 		return nil, err
 	}
@@ -264,7 +268,7 @@ func (pt *port) limitFault() *PathFault {
 	if u := pt.usage(); u.Used >= u.Limit {
 		return &PathFault{Cause: CauseConnections, Reason: fmt.Sprintf("all %d connections of the port are in use (proxy.max_connections)", u.Limit)}
 	}
-	return nil
+	return pt.proxy.filesFault()
 }
 
 func (p *Proxy) serverFault() *PathFault {

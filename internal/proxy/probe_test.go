@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/pki"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
@@ -167,4 +169,21 @@ func TestFailedLoginsAreCountedByCause(t *testing.T) {
 	_ = master.Close()
 	other.SetRoute(Remote(master.rw))
 	expect(CauseUnreachable, withTLS)
+}
+
+func TestClientsLeaveFileDescriptorsForTheNode(t *testing.T) {
+	n, f := fakeMaster(t, nil)
+	limit := proc.FileLimit()
+	n.otherFiles.Store(int64(limit - limit/reservedShare - reservedFiles - FilesPerSession))
+	f.logIn(t, n.rw)
+	if _, p := readPacket(t, dial(t, n.ro)); errorOf(t, p) != codeTooMany || !strings.Contains(string(p), "file descriptors") {
+		t.Errorf("got %q", p)
+	}
+	if fault := n.NewProber(true, n.rw, always).Probe(t.Context()); fault == nil || fault.Cause != CauseFiles {
+		t.Errorf("the probe reports %+v", fault)
+	}
+	if _, err := n.CountFiles(); err != nil {
+		t.Fatal(err)
+	}
+	f.logIn(t, n.ro)
 }

@@ -42,6 +42,7 @@ type Proxy struct {
 	requireTLS      atomic.Bool
 	clientAddresses atomic.Bool
 	lateHopAt       atomic.Pointer[time.Time] // when a hop header last arrived after its connection had been accepted
+	otherFiles      atomic.Int64              // see CountFiles
 	lastServerTest  atomic.Pointer[PathFault] // see SetServerFault
 
 	mu        sync.Mutex

@@ -254,3 +254,45 @@ tests:
       - {series: 'phxsql_backup_age_seconds{job="phxsql",instance="db2"}', values: '600x30'}
     alert_rule_test:
       - {eval_time: 20m, alertname: PhxSQLBackupBehind, exp_alerts: []}
+  - name: clients do not get in
+    interval: 1m
+    input_series:
+      - {series: 'phxsql_client_path_up{job="phxsql",instance="db1",port="rw"}', values: '1x4 0x20'}
+      - {series: 'phxsql_client_path_failure_info{job="phxsql",instance="db1",port="rw",cause="port_blocked"}', values: '_x5 1x20'}
+      - {series: 'phxsql_client_logins_total{job="phxsql",instance="db1",port="rw",result="ok"}', values: '0+70x20'}
+      - {series: 'phxsql_client_login_failures_total{job="phxsql",instance="db1",port="rw",cause="no_route"}', values: '0+25x20'}
+      - {series: 'phxsql_client_login_failures_total{job="phxsql",instance="db1",port="rw",cause="access_denied"}', values: '0+5x20'}
+      - {series: 'phxsql_connections_used{job="phxsql",instance="db1",scope="server"}', values: '90x20'}
+      - {series: 'phxsql_connections_limit{job="phxsql",instance="db1",scope="server"}', values: '100x20'}
+      - {series: 'phxsql_tls_expiry_timestamp_seconds{job="phxsql",instance="db1",use="clients"}', values: '86400x20'}
+      - {series: 'phxsql_tls_expiry_timestamp_seconds{job="phxsql",instance="db1",use="client_ca"}', values: '8640000x20'}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: PhxSQLClientsRefused, exp_alerts: []}
+      - eval_time: 7m
+        alertname: PhxSQLClientsRefused
+        exp_alerts:
+          - exp_labels: {severity: critical, job: phxsql, instance: db1, port: rw}
+            exp_annotations:
+              summary: New clients do not get in at the rw port of db1
+              description: "Cause: port_blocked. 'phxsql status' shows the remedy."
+      - eval_time: 15m
+        alertname: PhxSQLLoginsFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql, instance: db1, port: rw, cause: no_route}
+            exp_annotations:
+              summary: "25% of the logins at db1 fail: no_route"
+              description: Run 'phxsql status'. With proxy.log_clients, clients.log names the clients.
+      - eval_time: 15m
+        alertname: PhxSQLConnectionsNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql, instance: db1, scope: server}
+            exp_annotations:
+              summary: db1 uses 90% of its connections or file descriptors
+              description: "'phxsql status' names the limit, and 'phxsql sessions' lists the clients."
+      - eval_time: 15m
+        alertname: PhxSQLCertificateExpiring
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql, instance: db1, use: clients}
+            exp_annotations:
+              summary: The certificate for clients of db1 expires within 20 days
+              description: Replace the file that 'phxsql status' names.

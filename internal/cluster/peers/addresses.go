@@ -62,6 +62,9 @@ func (p *Peers) MemberAt(addr string) (paxos.NodeID, *Announcement) {
 }
 
 func (a *Announcement) hasPort(addr string) bool {
+	if c := a.Member.Clients; c != nil && slices.ContainsFunc(c.Ports, func(t api.PortTest) bool { return t.Address == addr }) {
+		return true // includes the splitting port
+	}
 	return addr != "" && (addr == a.Member.RWAddr || addr == a.Member.ROAddr)
 }
 

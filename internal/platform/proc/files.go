@@ -9,6 +9,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// FileLimit returns this process's current limit on file descriptors.
+func FileLimit() int {
+	var r unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil {
+		return math.MaxInt32
+	}
+	return int(min(r.Cur, math.MaxInt32))
+}
+
 // OpenFiles returns the number of file descriptors that a process has open, and their limit. It also
 // works for the calling process when that has no descriptor left.
 func OpenFiles(pid int) (used, limit int, err error) {

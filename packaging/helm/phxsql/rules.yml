@@ -117,3 +117,41 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not renewed its certificate"
           description: Check the clocks of all machines.
+      - alert: PhxSQLClientsRefused
+        # The cause is not a label, because a change would reset "for".
+        expr: phxsql_client_path_up{job="phxsql"} == 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: New clients do not get in at the {{ $labels.port }} port of {{ $labels.instance }}
+          description: >-
+            {{ with printf `phxsql_client_path_failure_info{job="phxsql",instance=%q,port=%q}` $labels.instance $labels.port | query }}
+            {{- with first . }}Cause: {{ .Labels.cause }}. {{ end }}{{ end -}}
+            'phxsql status' shows the remedy.
+      - alert: PhxSQLLoginsFailing
+        expr: >-
+          rate(phxsql_client_login_failures_total{job="phxsql"}[2m]) / ignoring (cause) group_left () (
+          sum without (cause) (rate(phxsql_client_login_failures_total{job="phxsql"}[2m]))
+          + ignoring (result) rate(phxsql_client_logins_total{job="phxsql",result="ok"}[2m])
+          ) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the logins at {{ $labels.instance }} fail: {{ $labels.cause }}"
+          description: Run 'phxsql status'. With proxy.log_clients, clients.log names the clients.
+      - alert: PhxSQLConnectionsNearLimit
+        expr: >-
+          phxsql_connections_used{job="phxsql"} / phxsql_connections_limit{job="phxsql"} >= 0.8
+          or phxsql_files_used{job="phxsql"} / phxsql_files_limit{job="phxsql"} >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its connections or file descriptors"
+          description: "'phxsql status' names the limit, and 'phxsql sessions' lists the clients."
+      - alert: PhxSQLCertificateExpiring
+        expr: phxsql_tls_expiry_timestamp_seconds{job="phxsql",use!="node"} - time() < 20 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The certificate for {{ $labels.use }} of {{ $labels.instance }} expires within 20 days
+          description: Replace the file that 'phxsql status' names.

@@ -208,12 +208,11 @@ func (e *evidence) probeFindings() (found []finding) {
 
 // crowd returns the number of sessions that would take half of an exhausted resource.
 func (e *evidence) crowd(c proxy.Cause) int {
-	const filesPerSession = 2
 	switch c {
 	case proxy.CauseConnections:
 		return max(1, usageOf(e.connections, PortRW).Limit/2)
 	case proxy.CauseFiles:
-		return max(1, usageOf(e.files, processAgent).Used/2/filesPerSession)
+		return max(1, usageOf(e.files, processAgent).Used/2/proxy.FilesPerSession)
 	}
 	return 0
 }

@@ -42,8 +42,6 @@ type Options struct {
 	HasMaster func() bool
 	// Others returns the status of the other members that this node is in contact with.
 	Others func() []api.MemberStatus
-	// Reachable returns the address to dial for an address that a member advertises.
-	Reachable func(id paxos.NodeID, addr string) string
 	// AnswersProbes reports whether the member with a port at addr runs a release that knows probes.
 	AnswersProbes func(addr string) bool
 	// LogIn opens and closes a connection to mysqld, and ServerPID returns its process ID or 0. Both are
@@ -204,10 +202,7 @@ func (m *Monitor) probe(ctx context.Context, prober *proxy.Prober) *proxy.PathFa
 	}
 	f := prober.Probe(ctx)
 	if f != nil && f.Cause != proxy.CauseNoRoute && f.Cause != proxy.CauseConnections {
-		m.countFiles()
-	}
-	if exhausted := m.filesFault(processAgent); exhausted != nil {
-		return exhausted
+		m.countFiles() // lets the next probe tell whether descriptors are the cause
 	}
 	return f
 }

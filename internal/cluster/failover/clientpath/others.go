@@ -41,7 +41,7 @@ func (m *Monitor) reachOthers(ctx context.Context, running *sync.WaitGroup) {
 			}
 			if !t.testing {
 				t.testing = true
-				running.Go(func() { m.reach(ctx, t, m.o.Reachable(member.ID, port.Address)) })
+				running.Go(func() { m.reach(ctx, t, port.Address) })
 			}
 		}
 	}
@@ -52,7 +52,7 @@ func (m *Monitor) reach(ctx context.Context, t *target, addr string) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	began := time.Now()
-	f := m.o.Proxy.Reach(ctx, addr)
+	f := m.o.Proxy.Reach(ctx, proxy.Remote(addr))
 	m.mu.Lock()
 	was := t.confirmed
 	t.testing = false

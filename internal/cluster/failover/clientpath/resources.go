@@ -26,7 +26,7 @@ const (
 	// countFilesEvery is the number of seconds between counts of open files while there are plenty.
 	// Before Linux 6.2, a count visits each file.
 	countFilesEvery = 5
-	// minFreeFiles is the number of descriptors that a process needs to set up a session.
+	// minFreeFiles is the number of descriptors that mysqld needs to set up a session.
 	minFreeFiles = 6
 	// logInEvery is the interval between logins to mysqld, and logInTimeout their time limit.
 	logInEvery   = 2 * time.Second
@@ -43,14 +43,13 @@ func (m *Monitor) connections() (list []api.Usage) {
 
 func (m *Monitor) countFiles() {
 	var list []api.Usage
-	count := func(name string, pid int) {
-		if used, limit, err := proc.OpenFiles(pid); err == nil && pid != 0 {
-			list = append(list, api.Usage{Name: name, Used: used, Limit: limit})
-		}
+	if u, err := m.o.Proxy.CountFiles(); err == nil {
+		list = append(list, api.Usage{Name: processAgent, Used: u.Used, Limit: u.Limit})
 	}
-	count(processAgent, os.Getpid())
 	if m.o.ServerPID != nil {
-		count(processServer, m.o.ServerPID())
+		if used, limit, err := proc.OpenFiles(m.o.ServerPID()); err == nil {
+			list = append(list, api.Usage{Name: processServer, Used: used, Limit: limit})
+		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -63,12 +62,12 @@ func (m *Monitor) filesAreScarce() bool {
 	return slices.ContainsFunc(m.files, func(u api.Usage) bool { return u.Used*100 >= u.Limit*nearLimit })
 }
 
-// filesFault returns a fault if a process has too few descriptors left for a new session.
-func (m *Monitor) filesFault(process string) *proxy.PathFault {
+// serverFilesFault returns a fault if mysqld has too few descriptors left for a new session.
+func (m *Monitor) serverFilesFault() *proxy.PathFault {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if u := usageOf(m.files, process); u.Name != "" && u.Limit-u.Used < minFreeFiles {
-		return &proxy.PathFault{Cause: proxy.CauseFiles, Reason: fmt.Sprintf("%d %s are open, and the limit is %d", u.Used, limitTitles[process], u.Limit)}
+	if u := usageOf(m.files, processServer); u.Name != "" && u.Limit-u.Used < minFreeFiles {
+		return &proxy.PathFault{Cause: proxy.CauseFiles, Reason: fmt.Sprintf("mysqld has reached its limit of %d file descriptors", u.Limit)}
 	}
 	return nil
 }
@@ -109,7 +108,7 @@ func (m *Monitor) logIn(ctx context.Context) *proxy.PathFault {
 		err = fmt.Errorf("mysqld has not completed a login within %v", logInTimeout)
 	}
 	m.countFiles()
-	if f := m.filesFault(processServer); f != nil {
+	if f := m.serverFilesFault(); f != nil {
 		return f
 	}
 	return &proxy.PathFault{Cause: proxy.CauseServer, Reason: err.Error()}
