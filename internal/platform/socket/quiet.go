@@ -2,7 +2,6 @@ package socket
 
 import (
 	"context"
-	"errors"
 	"net"
 	"sync"
 	"syscall"
@@ -15,9 +14,9 @@ import (
 // handshake for up to 200 ms, until the first write or the close. The listening program therefore
 // accepts the connection together with its first bytes, or never if it is closed with Reset.
 func DeferAck(_, _ string, c syscall.RawConn) error {
-	var err error
-	controlErr := c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_DEFER_ACCEPT, 1) })
-	return errors.Join(controlErr, err)
+	return c.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0) // see DefersAck
+	})
 }
 
 // Reset closes a TCP connection with a reset.

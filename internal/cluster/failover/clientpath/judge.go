@@ -160,11 +160,11 @@ func (e *evidence) status() api.ClientPath {
 	return st
 }
 
-// levelOf returns how badly a fault of a port impairs the node. Readers that use up their connections do
-// not impair it, because the writers would be sent away too.
+// levelOf returns how badly a fault of a port impairs the node. A follower whose own server is full
+// or down is not impaired, because its writers, who do not use that server, would be sent away too.
 func levelOf(port string, f *proxy.PathFault) level {
 	switch {
-	case port == PortRO && (f.Cause == proxy.CauseConnections || f.Cause == proxy.CauseNoRoute):
+	case port == PortRO && (f.Cause == proxy.CauseConnections || f.Cause == proxy.CauseServer || f.Cause == proxy.CauseNoRoute):
 		return unimpaired
 	case port == PortRO:
 		return degraded

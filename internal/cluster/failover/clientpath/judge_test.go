@@ -92,6 +92,7 @@ func TestJudge(t *testing.T) {
 		"master unreachable": {changes{failing(0, unreachable), failing(2, unreachable), nobodyElseServes}, "port_unreachable unready impaired"},
 		"master is full":     {changes{failing(0, proxy.PathFault{Cause: proxy.CauseConnections, Shared: true})}, "too_many_connections unready"},
 		"readers fill it":    {changes{failing(1, proxy.PathFault{Cause: proxy.CauseConnections})}, "too_many_connections"},
+		"own mysqld hangs":   {changes{failing(1, proxy.PathFault{Cause: proxy.CauseServer})}, "server_unavailable"},
 		"source lost":        {changes{failing(0, source), nobodyElseServes}, "port_unreachable impaired"},
 		"source lost here":   {changes{failing(0, source)}, "port_unreachable unready impaired"},
 

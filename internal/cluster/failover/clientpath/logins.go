@@ -94,7 +94,8 @@ type share struct {
 // highShare reports whether failures with the selected causes are at least as frequent as successes, both
 // in the last shareSeconds and in the latest second that had either.
 func (h history) highShare(selected func(proxy.Cause) bool) (share, bool) {
-	recent, failingSeconds, continues := h.last(shareSeconds), 0, false
+	recent := h.last(shareSeconds)
+	failingSeconds, continues := 0, false
 	for _, second := range recent {
 		n, _ := second.failures(selected)
 		if n > 0 {

@@ -167,7 +167,8 @@ func (m *Monitor) probePort(ctx context.Context, i int) {
 // probeRoute probes a port until ctx ends.
 func (m *Monitor) probeRoute(ctx context.Context, i int, prober *proxy.Prober) {
 	name := m.o.Ports[i].Name
-	for logins := m.logins(name); ; {
+	logins := m.logins(name)
+	for {
 		began := time.Now()
 		f := m.probe(ctx, prober)
 		if ctx.Err() != nil {
@@ -221,7 +222,8 @@ func (m *Monitor) update(i int, change func(streak) streak) {
 	s := change(old)
 	m.ports[i].streak = s
 	m.mu.Unlock()
-	switch name := m.o.Ports[i].Name; {
+	name := m.o.Ports[i].Name
+	switch {
 	case s.confirmed == old.confirmed:
 		return
 	case s.confirmed:
