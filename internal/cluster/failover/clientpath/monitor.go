@@ -169,14 +169,14 @@ func (m *Monitor) probeRoute(ctx context.Context, i int, prober *proxy.Prober) {
 	name := m.o.Ports[i].Name
 	logins := m.logins(name)
 	for {
-		began := time.Now()
+		began, loginsAtStart := time.Now(), m.logins(name)
 		f := m.probe(ctx, prober)
 		if ctx.Err() != nil {
 			return
 		}
-		before := logins
+		loginsAtLastProbe := logins
 		logins = m.logins(name)
-		if logins > before && refutedByLogin(f) {
+		if refuted(f, logins > loginsAtStart, logins > loginsAtLastProbe) {
 			f = nil
 		}
 		// Other problems explain why there is no master, or no server for reads.

@@ -41,8 +41,9 @@ func (s streak) after(f *proxy.PathFault, began, ended time.Time) streak {
 // waiting reports whether the port has no route.
 func (s streak) waiting() bool { return s.fault != nil && s.fault.Cause == proxy.CauseNoRoute }
 
-// refutedByLogin reports whether a client's successful login shows that the fault is not real. On an
-// overloaded machine, a test can time out although clients, which wait longer, get in.
-func refutedByLogin(f *proxy.PathFault) bool {
-	return f != nil && (f.Cause == proxy.CauseUnreachable || f.Cause == proxy.CauseServer)
+// refuted reports whether a client's successful login, during the probe or since the previous one, shows
+// that the fault is not real. On an overloaded machine, a test can time out although clients, which wait
+// longer, get in. A fault of the server comes from a test that began before the probe.
+func refuted(f *proxy.PathFault, loginDuring, loginSince bool) bool {
+	return f != nil && ((f.Cause == proxy.CauseUnreachable && loginDuring) || (f.Cause == proxy.CauseServer && loginSince))
 }
