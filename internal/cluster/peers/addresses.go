@@ -88,7 +88,7 @@ func (p *Peers) peerAt(addr string) (link transport.PeerStatus, found *Announcem
 func (p *Peers) ClientAddrs(addr string) ([]string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if _, notIP := netip.ParseAddr(host); err != nil || notIP == nil {
-		return []string{addr}, nil
+		return []string{addr}, nil //nolint:nilerr // dialing reports an invalid address
 	}
 	switch s, a := p.peerAt(addr); {
 	case a == nil:

@@ -56,7 +56,7 @@ func CheckDirectory(ctx context.Context, target string) error {
 		return struct{}{}, f.checkWritable()
 	})
 	if ctx.Err() != nil || errors.Is(err, errFolderTimeout) {
-		return nil
+		return nil //nolint:nilerr // a slow directory may still be writable
 	}
 	return err
 }
