@@ -27,14 +27,38 @@ export function toneOf(m: Member): Tone {
   return serves(m) && !m.problems?.length ? "good" : "warn";
 }
 
-/** Lists the problems of the cluster and its members. A member that is not serving always gets an entry. */
-export function problemsOf(status: Status): (Schema["Problem"] & { member?: string })[] {
-  const ofMembers = membersOf(status).flatMap((m) => {
-    const own = m.problems?.length || serves(m) ? (m.problems ?? []) : [{ name: m.state, reason: t("notServing") }];
-    return own.map((problem) => ({ ...problem, member: m.name }));
-  });
-  return [...(status.problems ?? []), ...ofMembers];
+/** A problem or notice, with the members that report it. It has none if it concerns the whole cluster. */
+export interface Finding extends Readonly<Schema["Problem"]> {
+  members: string[];
+  /** The name is the state of a member that is not serving, and not the name of a problem. */
+  isState?: boolean;
 }
+
+/** Merges the findings that several members report in the same words. */
+function merged(findings: Finding[]): Finding[] {
+  const byText = new Map<string, Finding>();
+  for (const f of findings) {
+    const key = JSON.stringify([f.name, f.reason, f.hint]);
+    byText.set(key, { ...f, members: [...(byText.get(key)?.members ?? []), ...f.members] });
+  }
+  return [...byText.values()];
+}
+
+/** Lists the problems of the cluster and its members. A member that is not serving always gets an entry. */
+export function problemsOf(status: Status): Finding[] {
+  const ofMembers = membersOf(status).flatMap((m) => {
+    const notServing = { name: m.state, reason: t("notServing"), isState: true };
+    const own = m.problems?.length || serves(m) ? (m.problems ?? []) : [notServing];
+    return own.map((problem) => ({ ...problem, members: [m.name] }));
+  });
+  return [...(status.problems ?? []).map((problem) => ({ ...problem, members: [] })), ...merged(ofMembers)];
+}
+
+/** Lists the notices of the reachable members. Notices do not affect the verdict. */
+export const noticesOf = (status: Status): Finding[] =>
+  merged(
+    membersOf(status).flatMap((m) => (m.alive ? (m.notices ?? []) : []).map((n) => ({ ...n, members: [m.name] }))),
+  );
 
 export function verdictOf(status: Status): { tone: Tone; text: string } {
   if (!status.cluster) return { tone: "warn", text: t("blankNode") };

@@ -49,9 +49,20 @@ export const timeZone = () => offset.format().replace(/.* /, "");
 
 export const secondsBetween = (from: string, to: string) => Math.max(0, (Date.parse(to) - Date.parse(from)) / 1000);
 
+const ageUnits = [
+  { name: "ageSeconds", seconds: 1, below: 60 },
+  { name: "ageMinutes", seconds: 60, below: 120 },
+  { name: "ageHours", seconds: 3600, below: 48 },
+] as const;
+
+/** Formats an age as a whole number of seconds, minutes, hours or days. */
+export function age(seconds: number): string {
+  const unit = ageUnits.find((u) => Math.round(seconds / u.seconds) < u.below);
+  return t(unit?.name ?? "ageDays", Math.max(1, Math.round(seconds / (unit?.seconds ?? 86_400))));
+}
+
 /** Formats how long ago a time was. Pass a node's time as "now", because the browser's clock may differ. */
-export const ago = (time: string, now: string) =>
-  t("ago", duration(Math.max(1, Math.round(secondsBetween(time, now)))));
+export const ago = (time: string, now: string) => t("ago", age(secondsBetween(time, now)));
 
 /** Quotes text, if necessary, so that a shell reads it as one word. */
 export const shellWord = (text: string) => (/^[\w./:@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`);

@@ -1,4 +1,4 @@
-// All text of the console, in English and Simplified Chinese.
+// The console's own text, in English and Simplified Chinese. The folder "chinese" translates the server's text.
 type Texts = readonly [english: string, chinese: string];
 
 export const messages = {
@@ -29,7 +29,13 @@ export const messages = {
   start: ["Start", "开始"],
   loading: ["Loading…", "加载中…"],
   working: ["In progress…", "执行中…"],
-  ago: ["{0} ago", "{0} 前"],
+  ago: ["{0} ago", "{0}前"],
+  ageSeconds: ["{0} s", "{0} 秒"],
+  ageMinutes: ["{0} min", "{0} 分钟"],
+  ageHours: ["{0} h", "{0} 小时"],
+  ageDays: ["{0} d", "{0} 天"],
+  labeled: ["{0}: {1}", "{0}：{1}"],
+  original: ["Original text", "详细信息（英文原文）"],
   time: ["Time", "时间"],
   timeRange: ["Time range", "时间范围"],
   from: ["From", "开始时间"],
@@ -67,6 +73,33 @@ export const messages = {
   notServing: ["the member is not serving yet", "该成员尚未提供服务"],
   problems: ["Problems", "问题"],
   remedy: ["Remedy: {0}", "处理建议：{0}"],
+  notices: ["Notices", "通知"],
+  openPage: ["Open {0}", "打开“{0}”"],
+  remedyAskOthers: [
+    "open the console of another member{0}, which may know the master.",
+    "请打开其他成员{0}的控制台，它可能知道主库是谁。",
+  ],
+  remedyPartition: [
+    "repair the network between this node and the leader. Meanwhile, use the console of another member{0}.",
+    "请修复该节点与 leader 之间的网络。在此期间，请使用其他成员{0}的控制台。",
+  ],
+  remedyNoQuorum: [
+    "open the console of another member{0}. If none responds, start them or repair the network. Only if a majority is permanently lost, run 'phxsql recover --help' on a member.",
+    "请打开其他成员{0}的控制台。如果都无响应，请启动它们或修复网络。只有多数派永久丢失时，才在成员上参阅 'phxsql recover --help'。",
+  ],
+  remedyBackups: ["set up backups as the Recovery page describes.", "按“备份恢复”中的说明配置备份。"],
+  remedyPinned: [
+    "to return the role, make a preferred member the master on the Cluster page.",
+    "如需切回，在“集群管理”中把首选成员设为主库。",
+  ],
+  remedySetting: ["correct the setting {0} on the Cluster page.", "在“集群管理”中修正参数 {0}。"],
+  quorumNeeds: [
+    "This node reaches {0} of {1} voting members; a quorum needs {2}",
+    "该节点只能连上 {1} 个投票成员中的 {0} 个，多数派需要 {2} 个",
+  ],
+  leaderUnreachable: ["This node cannot reach the leader, {0}", "该节点连不上 leader {0}"],
+  masterUnknown: ["This node knows of no master", "该节点不知道谁是主库"],
+  backupDefect: ["The backups have a defect: see Recovery", "备份有误，详见“备份恢复”"],
   tolerance: ["Failures tolerated", "可容忍故障数"],
   votersUp: ["{0} of {1} voting members are serving", "{1} 个投票成员中 {0} 个正常"],
   failoverTime: ["Estimated failover time", "预计故障切换耗时"],
@@ -108,6 +141,21 @@ export const messages = {
   diskReads: ["Disk reads/s", "磁盘每秒读取量"],
   diskWrites: ["Disk writes/s", "磁盘每秒写入量"],
 
+  // Client access
+  clientAccess: ["Client access", "客户端接入"],
+  virtualIp: ["Virtual IP", "虚拟 IP"],
+  noVirtualIp: ["None: give applications all addresses", "未配置：请为应用配置所有地址"],
+  heldBy: ["Held by {0}", "由 {0} 持有"],
+  noHolder: ["No holder is known", "持有者未知"],
+  portTests: ["Test of each port", "各端口自检"],
+  connectionsAndLimit: ["Connections / limit", "连接数 / 上限"],
+  logins: ["Logins", "登录成功"],
+  failedLogins: ["Refused or failed", "被拒绝或失败"],
+  clientsNote: [
+    "Each member connects through its own ports as a client would. Logins are those of the last minute.",
+    "每个成员都像客户端一样通过自己的端口发起连接。登录次数为最近一分钟的统计。",
+  ],
+
   // Failovers
   failover: ["Failover", "故障切换"],
   switchover: ["Switchover", "计划内切换"],
@@ -131,6 +179,11 @@ export const messages = {
   ],
   otherEvents: ["Other events", "其他事件"],
   event: ["Event", "事件"],
+  because: ["{0} Cause: {1}.", "{0}原因：{1}。"],
+  movedFrom: ["{0}, previously on {1}", "{0}，此前在 {1} 上"],
+  switchTarget: ["Target: {0}", "目标：{0}"],
+  auditFigures: ["Tables: {0} · rows: {1} · {2}", "{0} 张表 · {1} 行 · 耗时 {2}"],
+  passedIn: ["Passed in {0}", "已通过，耗时 {0}"],
 
   // Queries
   topSql: ["Top SQL", "Top SQL"],
@@ -429,6 +482,7 @@ export const messages = {
   behind: ["Behind", "落后"],
   settings: ["Settings", "参数"],
   setting: ["Setting", "参数"],
+  mysqldOption: ["The mysqld option {0}; see the MySQL manual.", "mysqld 的参数 {0}，详见 MySQL 手册。"],
   filterSettings: ["Filter settings", "筛选参数"],
   value: ["Value", "值"],
   origin: ["Origin", "来源"],
@@ -496,6 +550,8 @@ const groups = {
     unreachable: ["The master was unreachable", "主库不可达"],
     not_known: ["Unknown", "未知"],
     gave_leadership: ["Leadership was transferred", "leader 已转移"],
+    first: ["The cluster is new", "集群刚创建"],
+    joined: ["Joined", "已加入"],
   },
   phase: {
     stalled: ["Server stalled", "实例卡顿"],
@@ -520,6 +576,10 @@ const groups = {
     unavailable: ["no master in time", "等待主库超时"],
   },
   event: {
+    began: ["Became the master", "成为主库"],
+    first_commit: ["First commit", "首次提交"],
+    sessions_moved: ["Sessions migrated", "会话迁移"],
+    virtual_ip_acquired: ["Took the virtual IP", "接管虚拟 IP"],
     ended: ["Stopped accepting writes", "停止接受写入"],
     resumed: ["Resumed", "恢复写入"],
     returned: ["Returned", "重新上线"],
@@ -542,6 +602,38 @@ const groups = {
     left_out: ["Statement skipped", "语句被跳过"],
     backup_tried: ["Test restore", "恢复演练"],
     backup_timeline: ["New backup timeline", "备份开始新的时间线"],
+  },
+  port: {
+    rw: ["Read-write", "读写"],
+    ro: ["Read-only", "只读"],
+    split: ["Splitting", "读写分离"],
+    server: ["mysqld", "mysqld"],
+  },
+  portAddress: {
+    rw: ["Address for applications", "应用连接地址"],
+    ro: ["Read-only address", "只读地址"],
+    split: ["Address with read/write splitting", "读写分离地址"],
+  },
+  portState: {
+    ok: ["OK", "正常"],
+    waiting: ["waiting", "等待中"],
+    failing: ["failing", "故障"],
+  },
+  login: {
+    name_lookup_failed: ["Name lookup failed", "域名解析失败"],
+    port_unreachable: ["Port unreachable", "端口不可达"],
+    port_blocked: ["Port blocked", "端口被阻断"],
+    too_many_connections: ["Too many connections", "连接数已满"],
+    too_many_files: ["Too many open files", "文件描述符耗尽"],
+    server_unavailable: ["mysqld unavailable", "mysqld 不可用"],
+    member_tls_failed: ["TLS between members failed", "成员间 TLS 失败"],
+    no_route: ["No server available", "没有可用的实例"],
+    certificate_expired: ["Certificate expired", "证书过期"],
+    access_denied: ["Access denied", "认证失败"],
+    tls_required: ["TLS required", "未使用 TLS"],
+    tls_handshake: ["TLS handshake failed", "TLS 握手失败"],
+    login_timeout: ["Login timed out", "登录超时"],
+    bad_handshake: ["Invalid handshake", "握手无效"],
   },
   lock: {
     row: ["Row lock", "行锁"],

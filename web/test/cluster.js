@@ -31,11 +31,11 @@ export async function startCluster(...flags) {
   const dir = join(parent, "demo");
   const demo = await start("demo", "--dir", dir, "--base-port", String(basePort), ...flags);
   const started = [demo];
-  const password = /password *= *(\S+)/.exec(readFileSync(join(dir, "client.cnf"), "utf8"))[1];
+  const demoPassword = /password *= *(\S+)/.exec(readFileSync(join(dir, "client.cnf"), "utf8"))[1];
   const phxsql = async (...args) => (await run(program, [...args, "--config", dir])).stdout;
 
   /** Opens a session that stays connected, on a node's read-write or read-only port. */
-  async function connect(id = 1, readOnly = false) {
+  async function connect(id = 1, readOnly = false, password = demoPassword) {
     const port = basePort + 10 * id + (readOnly ? 7 : 6);
     const options = {
       multipleStatements: true,

@@ -28,7 +28,7 @@ describe("console", { timeout: 600_000 }, () => {
     await opened.goto(url);
     return opened;
   }
-  const visit = (name, on = page) => on.getByRole("link", { name }).click();
+  const visit = (name, on = page) => on.getByRole("link", { name }).first().click();
   const health = (text, on = page) => on.getByRole("status", { name: "Health" }).getByText(text).waitFor();
   const region = (name, on = page) => on.getByRole("region", { name, exact: true });
   const press = (scope, name) => scope.getByRole("button", { name, exact: true }).click();
@@ -92,6 +92,52 @@ describe("console", { timeout: 600_000 }, () => {
       .getByText(/node3 \d+%/)
       .waitFor();
     assert.match(await cluster.phxsql("top"), /^node3 +\d+% of [\d.]+ +\d+% of .* [1-9]\d*% of \d+ MiB +[\d.]+$/m);
+  });
+
+  // The demo has no network for a virtual IP, and no node of a later release, so this test edits its responses.
+  it("shows a virtual IP, sorts and rounds times, and falls back to English for unknown names", async () => {
+    const gateway = await cluster.console("--config", cluster.dir);
+    const phone = await open(gateway.link, { viewport: { width: 390, height: 800 }, locale: "zh-CN" });
+    const edit = (path, change) =>
+      phone.route(`**${path}?*`, async (route) => {
+        const json = await (await route.fetch()).json();
+        await route.fulfill({ json: { ...json, ...change(json) } });
+      });
+    const before = (seconds) => new Date(Date.now() - seconds * 1000).toISOString();
+    await edit("/v1/status", () => ({
+      virtual_ip: { address: "2001:db8::10", holder: 2 },
+      problems: [
+        { name: "virtual_ip_unassigned", reason: hostile, hint: "a hint" },
+        { name: "constructor", reason: `later ${hostile}`, hint: "a later hint" },
+      ],
+    }));
+    await edit("/v1/why", ({ accounts }) => ({
+      accounts: [{ ...accounts[0], old: 2, cause: "silent", at: before(433) }],
+      beside: [
+        { id: "a", node: 1, at: before(20), kind: "crashed", reason: hostile },
+        { id: "b", node: 2, at: before(10), kind: "virtual_ip_acquired", reason: "2001:db8::10", peer: 3 },
+        { id: "c", node: 3, at: before(30), kind: "later_kind", reason: "a later reason" },
+      ],
+    }));
+    await phone.getByText("由 node2 持有").waitFor();
+    await phone.getByText(`[2001:db8::10]:${(await cluster.status()).members[0].rw_addr.split(":")[1]}`).waitFor();
+    await phone.getByText(`later ${hostile}`).waitFor();
+    const known = region("问题", phone).getByRole("listitem").filter({ hasText: "没有成员持有虚拟 IP" });
+    await known.getByText("英文原文").click();
+    await known.getByText(hostile, { exact: true }).waitFor();
+    await checkWidth("phone-problems", phone);
+    await phone.setViewportSize({ width: 1360, height: 900 });
+    assert.ok((await known.locator(".badge").boundingBox()).height < 30, "the name of a problem wraps");
+
+    await visit("主库切换", phone);
+    await phone.getByText("7 分钟前").waitFor();
+    assert.match(
+      await region("其他事件", phone).innerText(),
+      /接管虚拟 IP\s2001:db8::10，此前在 node3 上.*mysqld 异常退出.*later kind\sa later reason/s,
+    );
+    await checkWidth("events", phone);
+    await phone.unrouteAll({ behavior: "ignoreErrors" });
+    await Promise.all([phone.close(), gateway.stop()]);
   });
 
   it("changes a setting", async () => {
@@ -192,7 +238,7 @@ describe("console", { timeout: 600_000 }, () => {
     await region("Top SQL").getByRole("link", { name: "SELECT * FROM orders a JOIN" }).click();
     await page.getByText("= 'private7'").waitFor();
     await region("Sample and plan").getByRole("row", { name: "b eq_ref PRIMARY" }).waitFor();
-    await page.getByText("901", { exact: true }).waitFor();
+    await page.getByRole("definition").getByText("901", { exact: true }).waitFor();
     await inspect("statement");
 
     const digest = new URLSearchParams(page.url().split("?")[1]).get("digest");
@@ -398,14 +444,19 @@ describe("console", { timeout: 600_000 }, () => {
     for (const [name, text] of [
       ["概览", "磁盘剩余空间"],
       ["主库切换", "故障检测"],
-      ["SQL 分析", "平均耗时"],
+      ["SQL 分析", "限流…"],
       ["表分析", "下一个值"],
       ["备份恢复", "备份目标"],
-      ["集群管理", "backup.target"],
+      ["集群管理", "两次全量备份之间的间隔"],
     ]) {
       await visit(name, phone);
       await phone.getByText(text).last().waitFor();
       await checkWidth(`phone-${new URL(phone.url()).hash.slice(1)}`, phone);
+      const scrolls = (tables) =>
+        tables.some((table) => table.parentElement.scrollWidth > table.parentElement.clientWidth);
+      for (const panel of ["客户端接入", "Top SQL", "成员", "参数"]) {
+        assert.ok(!(await region(panel, phone).getByRole("table").evaluateAll(scrolls)), `${panel} scrolls sideways`);
+      }
     }
     for (const code of await phone
       .getByRole("row", { name: /^audit\.max_rate/ })
@@ -424,6 +475,8 @@ describe("console", { timeout: 600_000 }, () => {
       await health("No quorum");
       await page.getByText("as seen by node3").waitFor();
       await region("Problems").getByText("Remedy:").first().waitFor();
+      await page.getByText("This node reaches 1 of 3 voting members; a quorum needs 2").waitFor();
+      assert.doesNotMatch(await page.getByRole("main").innerText(), /--addr|are serving/);
       await checkWidth("no-quorum");
     } finally {
       for (const id of [1, 2]) process.kill(cluster.pid(id), "SIGCONT");

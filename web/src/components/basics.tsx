@@ -1,10 +1,13 @@
 import type { ComponentChildren } from "preact";
 import { useId, useState } from "preact/hooks";
 import type { Schema } from "../api";
+import { errors } from "../chinese/errors";
+import { problems } from "../chinese/problems";
 import type { Tone } from "../cluster";
 import { clock, percent } from "../format";
 import { t } from "../i18n";
 import type { Polled } from "../poll";
+import { inChinese } from "./servertext";
 
 type Parent = { children?: ComponentChildren };
 
@@ -57,10 +60,15 @@ export function Empty({ text, children }: Parent & { text: string }) {
   );
 }
 
+/** Translates the name of an error. The node's own text stays visible, because it says what to correct. */
+const meaningOf = ({ name }: Schema["Problem"]) => inChinese(errors, name) ?? inChinese(problems, name)?.[0];
+
 export function Failure({ problem }: { problem: Schema["Problem"] }) {
+  const meaning = meaningOf(problem);
   return (
     <div class="notice bad" role="alert">
-      <strong>{problem.reason}</strong>
+      <strong>{meaning ?? problem.reason}</strong>
+      {meaning && <p lang="en">{problem.reason}</p>}
       {problem.hint && <p>{problem.hint}</p>}
     </div>
   );
@@ -79,7 +87,8 @@ export function Live<T>({ of, children }: { of: Polled<T>; children: (data: T) =
     <>
       {of.staleSince && (
         <output class="notice warn">
-          <strong>{t("stale", clock(of.staleSince))}</strong> {of.error?.problem.reason} {of.error?.problem.hint}
+          <strong>{t("stale", clock(of.staleSince))}</strong> {of.error && meaningOf(of.error.problem)}{" "}
+          {of.error?.problem.reason} {of.error?.problem.hint}
         </output>
       )}
       <div class={of.staleSince ? "live stale" : "live"}>{children(of.data)}</div>
@@ -91,13 +100,24 @@ export interface Column<Row> {
   title: string;
   cell: (row: Row) => ComponentChildren;
   kind?: "number" | "grow" | "tight";
+  /** In a card, the cell is the heading. */
+  heads?: boolean;
 }
 
-export function Table<Row>(props: { rows: Row[]; columns: Column<Row>[]; keyOf: (row: Row) => string | number }) {
+interface TableProps<Row> {
+  rows: Row[];
+  columns: Column<Row>[];
+  keyOf: (row: Row) => string | number;
+  /** On a narrow screen, each row becomes a card with labeled cells, so that nothing scrolls sideways. */
+  cards?: boolean;
+}
+
+export function Table<Row>(props: TableProps<Row>) {
+  const classOf = (c: Column<Row>) => [c.kind, c.heads && "heads"].filter(Boolean).join(" ");
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls with the arrow keys
     <div class="scroll" tabIndex={0}>
-      <table>
+      <table class={props.cards ? "cards" : undefined}>
         <thead>
           <tr>
             {props.columns.map((c) => (
@@ -111,7 +131,7 @@ export function Table<Row>(props: { rows: Row[]; columns: Column<Row>[]; keyOf: 
           {props.rows.map((row) => (
             <tr key={props.keyOf(row)}>
               {props.columns.map((c) => (
-                <td key={c.title} class={c.kind}>
+                <td key={c.title} class={classOf(c)} data-title={c.title}>
                   {c.cell(row)}
                 </td>
               ))}

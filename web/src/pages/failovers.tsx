@@ -1,10 +1,12 @@
 import { get, type Schema, type Status } from "../api";
 import { epochOf, nameOf, type PageProps } from "../cluster";
-import { Badge, Command, Empty, Facts, Incomplete, Live, Panel, Table } from "../components/basics";
+import { Badge, Command, Empty, Facts, Incomplete, Live, Panel } from "../components/basics";
 import { Swatch } from "../components/chart";
+import { Original } from "../components/servertext";
 import { ago, dateTime, duration } from "../format";
-import { t, term } from "../i18n";
+import { language, t, term } from "../i18n";
 import { usePoll } from "../poll";
+import { discardText, EventDetails, eventName, OtherEvents, sessionsText } from "./events";
 
 type Change = Schema["MasterChange"];
 
@@ -63,24 +65,7 @@ function Entry({ status, change: c }: { status: Status; change: Change }) {
               ]}
             />
             <Phases phases={c.phases ?? []} />
-            <details>
-              <summary>{t("reportedBy", nameOf(status, c.by), c.why)}</summary>
-              <ul>
-                {c.seen && c.by !== c.new && <li>{t("reportedBy", nameOf(status, c.new), c.seen)}</li>}
-                {c.phases && <li>{c.phases.map((p) => `${p.name} ${duration(p.took_ns / 1e9)}`).join(", ")}</li>}
-                {c.first_commit_ns && <li>{t("firstCommit", duration(c.first_commit_ns / 1e9))}</li>}
-                {c.undone?.map((u) => (
-                  <li key={u.sentence}>
-                    {nameOf(status, u.node)}: {u.sentence} <code>{u.discard.evidence}</code>
-                  </li>
-                ))}
-                {c.related?.map((e) => (
-                  <li key={e.id}>
-                    {[dateTime(e.at), nameOf(status, e.node), term("event", e.kind), e.reason].join(" · ")}
-                  </li>
-                ))}
-              </ul>
-            </details>
+            <Report status={status} change={c} />
           </>
         )}
       </Panel>
@@ -88,12 +73,39 @@ function Entry({ status, change: c }: { status: Status; change: Change }) {
   );
 }
 
-function sessionsText(sessions?: Schema["SessionOutcomes"]): string {
-  if (!sessions) return t("noneReported");
-  const closed = Object.entries(sessions.closed ?? {}).map(([reason, n]) =>
-    t("sessionsClosed", n, term("obstacle", reason)),
+/** Shows what the members have reported about a change of master. */
+function Report({ status, change: c }: { status: Status; change: Change }) {
+  const seen = c.seen && c.by !== c.new ? t("reportedBy", nameOf(status, c.new), c.seen) : undefined;
+  const translated = language !== "en";
+  return (
+    <details>
+      <summary>{t("reportedBy", nameOf(status, c.by), translated ? term("cause", c.cause) : c.why)}</summary>
+      <ul>
+        {translated ? (
+          <li>
+            <Original lines={[c.why, seen]} />
+          </li>
+        ) : (
+          seen && <li>{seen}</li>
+        )}
+        {c.phases && <li>{c.phases.map((p) => `${p.name} ${duration(p.took_ns / 1e9)}`).join(", ")}</li>}
+        {c.first_commit_ns && <li>{t("firstCommit", duration(c.first_commit_ns / 1e9))}</li>}
+        {c.undone?.map((u) => (
+          <li key={u.sentence}>
+            {nameOf(status, u.node)}: {translated ? t("labeled", t("rolledBack"), discardText(u.discard)) : u.sentence}{" "}
+            <code>{u.discard.evidence}</code>
+            {translated && <Original lines={[u.sentence]} />}
+          </li>
+        ))}
+        {c.related?.map((e) => (
+          <li key={e.id}>
+            {[dateTime(e.at), nameOf(status, e.node), eventName(e)].join(" · ")}{" "}
+            <EventDetails status={status} event={e} />
+          </li>
+        ))}
+      </ul>
+    </details>
   );
-  return [t("sessionsMigrated", sessions.migrated), ...closed].join(", ");
 }
 
 function rolledBackText(status: Status, c: Change): string {
@@ -132,25 +144,5 @@ function Phases({ phases }: { phases: Schema["Phase"][] }) {
         ))}
       </ul>
     </>
-  );
-}
-
-function OtherEvents({ status, events }: { status: Status; events: Schema["ClusterEvent"][] }) {
-  return (
-    <Panel title={t("otherEvents")}>
-      <Table
-        rows={events.toReversed()}
-        keyOf={(e) => e.id}
-        columns={[
-          { title: t("time"), kind: "tight", cell: (e) => dateTime(e.at) },
-          { title: t("member"), kind: "tight", cell: (e) => nameOf(status, e.node) },
-          { title: t("event"), kind: "tight", cell: (e) => term("event", e.kind) },
-          {
-            title: t("details"),
-            cell: (e) => (e.kind === "resumed" ? t("withoutWrites", duration((e.took_ns ?? 0) / 1e9)) : e.reason),
-          },
-        ]}
-      />
-    </Panel>
   );
 }

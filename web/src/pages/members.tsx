@@ -26,10 +26,11 @@ function Members({ status, may }: PageProps) {
   return (
     <Panel title={t("members")}>
       <Table
+        cards
         rows={membersOf(status)}
         keyOf={(m) => m.id}
         columns={[
-          { title: t("member"), cell: (m) => <b>{m.name}</b> },
+          { title: t("member"), heads: true, cell: (m) => <b>{m.name}</b> },
           { title: "ID", cell: (m) => m.id },
           {
             title: t("state"),

@@ -6,16 +6,19 @@ import {
   masterOf,
   membersOf,
   nameOf,
+  noticesOf,
   type PageProps,
   problemsOf,
   toleranceOf,
   toneOf,
 } from "../cluster";
 import { Badge, Facts, Panel, Stat } from "../components/basics";
-import { ago, bytes, count, duration, percent, secondsBetween } from "../format";
+import { age, ago, bytes, count, duration, exact, percent, secondsBetween } from "../format";
 import { t, term } from "../i18n";
 import { usePoll } from "../poll";
+import { Clients } from "./clients";
 import { LoadCharts } from "./load";
+import { Findings } from "./problems";
 
 export function Overview({ status }: PageProps) {
   const why = usePoll((signal) => get("/v1/why", {}, signal), 15_000, epochOf(status), true);
@@ -28,10 +31,12 @@ export function Overview({ status }: PageProps) {
         <BackupAge status={status} />
         <LastChange status={status} changes={changes} />
       </div>
-      <Problems status={status} />
+      <Findings status={status} title={t("problems")} tone="warn" findings={problemsOf(status)} />
+      <Findings status={status} title={t("notices")} tone="plain" findings={noticesOf(status)} />
       <Panel title={t("topology")} tools={status.read_only && <Badge tone="warn">{t("readOnlyMode")}</Badge>}>
         <Topology status={status} />
       </Panel>
+      <Clients status={status} />
       <LoadCharts status={status} marks={changes?.map((change) => Date.parse(change.at))} />
     </>
   );
@@ -39,6 +44,9 @@ export function Overview({ status }: PageProps) {
 
 function Tolerance({ status }: { status: Status }) {
   const { failures, up, voters } = toleranceOf(status);
+  if (status.cut_off) {
+    return <Stat label={t("tolerance")} value="–" note={partitionNote(status, status.cut_off)} tone="bad" />;
+  }
   return (
     <Stat
       label={t("tolerance")}
@@ -47,6 +55,14 @@ function Tolerance({ status }: { status: Status }) {
       tone={failures ? "plain" : "warn"}
     />
   );
+}
+
+/** Says whom a partitioned node can reach. It cannot know which members are serving. */
+function partitionNote(status: Status, { leader, hears, other_voters }: NonNullable<Status["cut_off"]>): string {
+  if (leader) return t("leaderUnreachable", nameOf(status, leader));
+  const votes = membersOf(status).some((m) => m.id === status.self && m.role !== "learner") ? 1 : 0;
+  const voters = other_voters + votes;
+  return t("quorumNeeds", (hears?.length ?? 0) + votes, voters, Math.floor(voters / 2) + 1);
 }
 
 /** Says what the cluster waits for. A node of an earlier release names a failed master as the leader. */
@@ -87,15 +103,16 @@ function FailoverTime({ status }: { status: Status }) {
 
 function BackupAge({ status }: { status: Status }) {
   const backup = backupOf(status);
-  const wrong = backup?.unrestorable || backup?.trial?.wrong;
+  if (!backup && status.cut_off) return <Stat label={t("backupAge")} value="–" note={t("unknown")} />;
+  const wrong = (backup?.unrestorable || backup?.trial?.wrong) && t("backupDefect");
   if (!backup?.at) {
     return (
       <Stat label={t("backupAge")} value="–" note={wrong || t(backup ? "firstBackup" : "noBackups")} tone="warn" />
     );
   }
   const tried = backup.trial?.good ? t("trialPassed", ago(backup.trial.good, status.time)) : t("noTrial");
-  const age = duration(Math.max(1, Math.round(secondsBetween(backup.at, status.time))));
-  return <Stat label={t("backupAge")} value={age} note={wrong || tried} tone={wrong ? "bad" : "plain"} />;
+  const value = age(secondsBetween(backup.at, status.time));
+  return <Stat label={t("backupAge")} value={value} note={wrong || tried} tone={wrong ? "bad" : "plain"} />;
 }
 
 function LastChange({ status, changes }: { status: Status; changes?: Schema["MasterChange"][] }) {
@@ -110,27 +127,6 @@ function LastChange({ status, changes }: { status: Status; changes?: Schema["Mas
   );
 }
 
-function Problems({ status }: { status: Status }) {
-  const problems = problemsOf(status);
-  if (!problems.length) return null;
-  return (
-    <Panel title={t("problems")}>
-      <ul class="problems">
-        {problems.map((p) => (
-          <li key={`${p.member} ${p.name}`}>
-            <Badge tone="warn">{p.name}</Badge>
-            <div>
-              {p.member && <b>{p.member}: </b>}
-              {p.reason}
-              {p.hint && <p class="muted">{t("remedy", p.hint)}</p>}
-            </div>
-          </li>
-        ))}
-      </ul>
-    </Panel>
-  );
-}
-
 function Topology({ status }: { status: Status }) {
   const master = masterOf(status);
   const source = membersOf(status).find((m) => m.alive && m.follow?.leading)?.follow?.source;
@@ -139,7 +135,9 @@ function Topology({ status }: { status: Status }) {
       {master ? (
         <Node status={status} member={master} />
       ) : (
-        <div class="node vacant">{source ? t("replicatingFrom", source) : t("noMaster")}</div>
+        <div class="node vacant">
+          {source ? t("replicatingFrom", source) : t(status.cut_off ? "masterUnknown" : "noMaster")}
+        </div>
       )}
       <span class={master || source ? "trunk flowing" : "trunk"}>Paxos</span>
       <ul>
@@ -167,6 +165,7 @@ function Node({ status, member: m }: { status: Status; member: Member }) {
         <h3>{m.name}</h3>
         <Badge tone={m.master ? "info" : toneOf(m)}>{term("state", m.state)}</Badge>
         {m.role === "learner" && <Badge tone="plain">{term("role", m.role)}</Badge>}
+        {status.virtual_ip?.holder === m.id && <Badge tone="info">{t("virtualIp")}</Badge>}
         <span class="muted" title={m.version}>
           {versions(m)}
         </span>
@@ -177,15 +176,21 @@ function Node({ status, member: m }: { status: Status; member: Member }) {
           [t("zone"), m.zone],
           [t("lag"), hasServer && !m.master ? lagOf(m) : undefined],
           [t("queriesPerSecond"), hasServer && m.load ? count(Math.round(m.load.queries_per_second)) : undefined],
-          [t("connections"), hasServer && m.load ? count(m.load.connections) : undefined],
+          [t("connections"), hasServer ? connectionsOf(m) : undefined],
           [t("cpu"), hasServer ? shareOf(used?.cpus, used?.cpu_limit, cores) : undefined],
           [t("memory"), hasServer ? shareOf(used?.memory_bytes, used?.memory_limit_bytes, bytes) : undefined],
           [t("readShare"), hasServer && reads ? percent(reads.share) : undefined],
-          [t("lastSeen"), m.alive || m.heard_seconds < 0 ? undefined : t("ago", duration(Math.round(m.heard_seconds)))],
+          [t("lastSeen"), m.alive || m.heard_seconds < 0 ? undefined : t("ago", age(m.heard_seconds))],
         ]}
       />
     </article>
   );
+}
+
+/** Formats the sessions in a member's mysqld and their limit. An earlier release reports no limit. */
+function connectionsOf(m: Member): string | undefined {
+  const usage = m.clients?.connections?.find((u) => u.name === "server");
+  return usage?.limit ? `${exact(usage.used)} / ${exact(usage.limit)}` : m.load && count(m.load.connections);
 }
 
 const cores = (n: number) => t(n === 1 ? "oneCore" : "cores", count(n));

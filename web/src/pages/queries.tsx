@@ -91,6 +91,7 @@ function TopSql({ may, top, onSelect, onLimit }: TopProps) {
         <Empty text={t("noStatements")} />
       ) : (
         <Table
+          cards
           rows={all ? rows : rows.slice(0, firstRows)}
           keyOf={(s) => `${s.schema} ${s.digest} ${s.system}`}
           columns={[
@@ -98,6 +99,7 @@ function TopSql({ may, top, onSelect, onLimit }: TopProps) {
             {
               title: t("statement"),
               kind: "grow",
+              heads: true,
               cell: (s) => (
                 <a class="sql" href={s.digest ? linkTo(s) : undefined}>
                   <Swatch color={Math.min(list.indexOf(s), colored)} />

@@ -67,7 +67,8 @@ function Backups({ status, list, encrypted }: { status: Status; list: Schema["Ba
   return (
     <>
       {[...new Set(defects)].map(
-        (reason) => reason && <Failure key={reason} problem={{ name: "backup", reason, hint: t("defectHint") }} />,
+        (reason) =>
+          reason && <Failure key={reason} problem={{ name: "backup_not_restorable", reason, hint: t("defectHint") }} />,
       )}
       <Facts
         items={[

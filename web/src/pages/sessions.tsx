@@ -49,10 +49,11 @@ export function Sessions({ status, may }: PageProps) {
                 <Empty text={t(filter ? "noMatch" : "noActiveSessions")} />
               ) : (
                 <Table
+                  cards
                   rows={rows}
                   keyOf={idOf}
                   columns={[
-                    { title: t("session"), kind: "tight", cell: idOf },
+                    { title: t("session"), kind: "tight", heads: true, cell: idOf },
                     { title: t("user"), kind: "tight", cell: (s) => s.user },
                     { title: t("client"), kind: "tight", cell: (s) => s.client },
                     { title: t("elapsed"), kind: "number", cell: (s) => duration(s.seconds) },

@@ -1,8 +1,10 @@
 import { useState } from "preact/hooks";
 import { get, post, type Schema } from "../api";
+import { settings as chinese } from "../chinese/settings";
 import { membersOf, nameOf, type PageProps } from "../cluster";
 import { Badge, Empty, Facts, Field, Live, Panel, Table } from "../components/basics";
 import { Dialog, Guarded } from "../components/dialog";
+import { inChinese } from "../components/servertext";
 import { dateTime } from "../format";
 import { t, term } from "../i18n";
 import { usePoll } from "../poll";
@@ -33,16 +35,18 @@ export function Settings({ status, may }: PageProps) {
                 <p class="notice warn">{t("notAppliedOn", data.waiting.map((id) => nameOf(status, id)).join(", "))}</p>
               )}
               <Table
+                cards
                 rows={data.settings?.filter((s) => s.key.includes(filter.trim().toLowerCase())) ?? []}
                 keyOf={(s) => s.key}
                 columns={[
                   {
                     title: t("setting"),
+                    heads: true,
                     cell: (s) => (
                       <>
                         <code class="key">{s.key}</code>
-                        <p class="footnote" lang="en">
-                          {s.description}
+                        <p class="footnote">
+                          <Description of={s} />
                         </p>
                       </>
                     ),
@@ -74,6 +78,12 @@ export function Settings({ status, may }: PageProps) {
   );
 }
 
+function Description({ of: s }: { of: Setting }) {
+  const option = /^engine\.options\.(.+)/.exec(s.key)?.[1];
+  const text = option ? t("mysqldOption", option) : inChinese(chinese, s.key);
+  return text ? <span>{text}</span> : <span lang="en">{s.description}</span>;
+}
+
 function History({ changes }: { changes: Schema["SettingsChange"][] }) {
   const lines = (c: Schema["SettingsChange"]) => [
     ...Object.entries(c.set ?? {}).flatMap(([key, value]) => (c.internal?.includes(key) ? [] : `${key} = ${value}`)),
@@ -83,11 +93,13 @@ function History({ changes }: { changes: Schema["SettingsChange"][] }) {
   if (!rows.length) return <Empty text={t("noSettingChanges")} />;
   return (
     <Table
+      cards
       rows={rows}
       keyOf={(c) => c.instance}
       columns={[
         {
           title: t("time"),
+          heads: true,
           kind: "tight",
           cell: (c) => (
             <>
@@ -118,7 +130,9 @@ function Edit({ setting: s, onClose }: { setting: Setting; onClose: () => void }
       onClose={onClose}
       action={{ label: t("applyToAll"), disabled: value === s.value && !unset, run }}
     >
-      {s.description && <p lang="en">{s.description}</p>}
+      <p>
+        <Description of={s} />
+      </p>
       <Facts
         items={[
           [t("currentValue"), s.value],
