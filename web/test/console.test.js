@@ -94,6 +94,16 @@ describe("console", { timeout: 600_000 }, () => {
     assert.match(await cluster.phxsql("top"), /^node3 +\d+% of [\d.]+ +\d+% of .* [1-9]\d*% of \d+ MiB +[\d.]+$/m);
   });
 
+  it("shows the clients' addresses, the tests of the ports and refused logins", async () => {
+    const clients = region("Client access");
+    const { members } = await cluster.status();
+    await clients.getByText(members.map((m) => m.rw_addr).join(", ")).waitFor();
+    await clients.getByText("Read-write: OK").nth(2).waitFor();
+    await assert.rejects(cluster.connect(2, false, "wrong password"));
+    await clients.getByRole("row", { name: /^node2 .* mysqld \d+ \/ [\d,]+ .* Access denied: 1$/ }).waitFor();
+    await region("Notices").getByText("set up backups as the Recovery page describes").waitFor();
+  });
+
   // The demo has no network for a virtual IP, and no node of a later release, so this test edits its responses.
   it("shows a virtual IP, sorts and rounds times, and falls back to English for unknown names", async () => {
     const gateway = await cluster.console("--config", cluster.dir);
