@@ -43,7 +43,7 @@ func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Con
 
 // dialMember connects to the client port that a member advertises as addr, without a name lookup.
 func (p *Proxy) dialMember(ctx context.Context, d *net.Dialer, addr string) (net.Conn, error) {
-	d.Control = delayHandshakeACK
+	d.Control = socket.DeferAck // see session.awaitHop
 	if p.opt.Locate == nil {
 		return socket.DialFirst(ctx, d, addr)
 	}

@@ -1,10 +1,7 @@
 package proxy
 
 import (
-	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/proxy/header"
 )
@@ -24,14 +21,6 @@ const (
 	lateHopPeriod  = time.Minute
 	lateHopTimeout = time.Millisecond
 )
-
-// delayHandshakeACK is a net.Dialer's Control function. It makes the kernel send the last packet of the TCP
-// handshake together with the first data.
-func delayHandshakeACK(_, _ string, c syscall.RawConn) error {
-	return c.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0) // without it, the header is only late
-	})
-}
 
 // awaitHop waits for the hop header of a new session, if one can be expected.
 func (s *session) awaitHop() {
