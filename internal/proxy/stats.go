@@ -49,7 +49,7 @@ type PortStats struct {
 }
 
 type portCounters struct {
-	open, waiting, deferred                                 atomic.Int64
+	open, waiting, deferred                       atomic.Int64
 	accepted, hops, closed, cut, drained, refused atomic.Uint64
 	late, fromClient, toClient, logins, denied    atomic.Uint64
 	migrated, queries, protocolErrors             atomic.Uint64

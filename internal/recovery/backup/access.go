@@ -80,7 +80,7 @@ func (c AccessCheck) check(ctx context.Context, target string) (complete bool, e
 	switch {
 	case err != nil:
 		b.recordResult("access", nil)
-		return false, nil
+		return false, nil //nolint:nilerr // the sender cannot be asked now, which is no fault of the target
 	case !seen:
 		return true, fmt.Errorf("check target %s: %w", target, errNotShared)
 	}

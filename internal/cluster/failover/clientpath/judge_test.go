@@ -187,8 +187,8 @@ func TestFaultCountsOnlyAfterItHasLasted(t *testing.T) {
 
 func TestLargeBundleShowsTheNextAndTheLastExpiry(t *testing.T) {
 	u := pki.InUse{Authority: &x509.Certificate{NotAfter: start}}
-	for _, days := range []time.Duration{500, -3, 10, -2, 300, -1, 400, 200} {
-		u.ClientCAs = append(u.ClientCAs, &x509.Certificate{NotAfter: start.Add(days * day)})
+	for _, days := range []int{500, -3, 10, -2, 300, -1, 400, 200} {
+		u.ClientCAs = append(u.ClientCAs, &x509.Certificate{NotAfter: start.Add(time.Duration(days) * day)})
 	}
 	var got []time.Duration
 	for _, c := range Describe(u, start) {
