@@ -3,13 +3,16 @@ package drill
 import (
 	"context"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/lab/netlab"
+	"github.com/phxsql/phxsql/internal/lab/outage"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -26,11 +29,12 @@ type EnvironmentKind struct {
 
 // The problems that name each cause.
 const (
-	namesCause       = `^(name_unresolved|address_unreachable):`
-	portsCause       = `^(unreachable|cut_off|address_unreachable|client_port_unreachable):`
-	connectionsCause = `(?i)too.many.connections|connections.exhausted`
-	descriptorsCause = `(?i)file.descriptors|open.files`
-	certificateCause = `(?i)certificate.*expired`
+	namesCause       = `^(name_unresolved|name_lookup_failed|address_unreachable):`
+	portsCause       = `^(port_unreachable|port_blocked|address_unreachable):`
+	peerPortCause    = `^(unreachable|cut_off):` // in addition to portsCause
+	connectionsCause = `^too_many_connections:`
+	descriptorsCause = `^too_many_files:`
+	certificateCause = `^certificate_expired:`
 	clockCause       = `^(clock_differs|clocks_disagree):`
 )
 
@@ -67,7 +71,10 @@ var EnvironmentKinds = []EnvironmentKind{
 	{Name: "port-master", Family: "port", Description: "the holder cannot reach the master's read-write port", cause: portsCause, inject: blockMasterPort},
 	{Name: "port-any", Family: "port", Description: "one member cannot reach one port of another", cause: portsCause, inject: blockAnyPort},
 	{Name: "port-closed", Family: "port", Description: "a port of one node is blocked for all other parties", cause: portsCause, inject: closePort},
-	{Name: "port-client", Family: "port", Description: "a node's read-write port is blocked for the client alone", cause: portsCause, inject: blockClient},
+	{
+		Name: "port-client", Family: "port", Description: "a node's read-write port is blocked for the client alone (only on request: no member can detect it)",
+		OnRequest: true, cause: portsCause, inject: blockClient,
+	},
 	{Name: "connections-engine", Family: "limit", Description: "clients use up engine.max_connections", cause: connectionsCause, inject: exhaustEngine},
 	{Name: "connections-proxy", Family: "limit", Description: "clients use up proxy.max_connections", cause: connectionsCause, inject: exhaustProxy},
 	{Name: "descriptors", Family: "limit", Description: "clients use up the file descriptors of an agent", cause: descriptorsCause, inject: exhaustDescriptors},
@@ -123,6 +130,9 @@ func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(c
 
 // block blocks a port of a node for some parties, which are node IDs or netlab.Client.
 func (s *scene) block(to *Node, port uint16, from ...int) (string, error) {
+	if port == peerPort {
+		s.causes = append(s.causes, outage.Cause{Span: outage.Span{End: math.MaxInt64}, Problem: regexp.MustCompile(peerPortCause)})
+	}
 	var parties []string
 	for _, id := range from {
 		if err := s.net.BlockPort(netlab.Block{From: id, To: to.ID, Port: port}); err != nil {

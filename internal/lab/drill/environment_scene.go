@@ -34,7 +34,7 @@ type scene struct {
 	// restarted, if not nil, injects the fault into a node again after the node has restarted.
 	restarted func(*Node) error
 	undo      []func(context.Context) error // the repairs that Cluster.Heal does not make
-	causes    []outage.Cause                // the causes of an outage other than the fault itself
+	causes    []outage.Cause                // the causes of an outage in addition to EnvironmentKind.cause
 }
 
 func (e *environment) newScene(ctx context.Context, rng *rand.Rand) (s *scene, err error) {
