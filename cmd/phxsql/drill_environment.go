@@ -41,7 +41,7 @@ no problem. The exit codes are those of 'phxsql drill'.`,
 	f.Uint64Var(&o.plan.Seed, "seed", 0, "seed of the fault schedule (default: random)")
 	f.IntVar(&o.plan.Faults, "faults", drill.DefaultFaults, "number of faults")
 	f.DurationVar(&o.plan.For, "for", 0, "inject no further fault after this long (default: no limit)")
-	f.StringSliceVar(&o.kinds, "faults-of", nil, "faults or fault families to inject, see 'phxsql drill list' (default all)")
+	f.StringSliceVar(&o.kinds, "faults-of", nil, "faults or fault families to inject, see 'phxsql drill list' (default: all except port-client)")
 	f.StringVar(&o.plan.Out, "dir", "", "directory for the report (default ./drill-SEED)")
 	f.StringVar(&o.plan.Cluster.Program, "program", "", "phxsql program that the nodes run, such as another release (default: this one)")
 	return cmd

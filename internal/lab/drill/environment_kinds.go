@@ -78,7 +78,10 @@ var EnvironmentKinds = []EnvironmentKind{
 	{Name: "connections-engine", Family: "limit", Description: "clients use up engine.max_connections", cause: connectionsCause, inject: exhaustEngine},
 	{Name: "connections-proxy", Family: "limit", Description: "clients use up proxy.max_connections", cause: connectionsCause, inject: exhaustProxy},
 	{Name: "descriptors", Family: "limit", Description: "clients use up the file descriptors of an agent", cause: descriptorsCause, inject: exhaustDescriptors},
-	{Name: "certificate-expired", Family: "certificate", Description: "the certificate in proxy.tls_cert expires", cause: certificateCause, inject: expireCertificates},
+	{
+		Name: "certificate-expired", Family: "certificate", Description: "the certificate in proxy.tls_cert expires",
+		cause: certificateCause, inject: expireCertificates,
+	},
 	{Name: "clock-jump", Family: "clock", Description: "the wall clock of an agent jumps by up to 400 days", cause: clockCause, inject: jumpWallClock},
 }
 
@@ -197,7 +200,10 @@ func expireCertificates(ctx context.Context, s *scene) (string, error) {
 func jumpWallClock(_ context.Context, s *scene) (string, error) {
 	const day = 24 * time.Hour
 	victims, text := s.victims()
-	by := pick(s.rng, time.Minute, time.Hour, 30*day, 400*day) * pick[time.Duration](s.rng, 1, -1)
+	by := pick(s.rng, time.Minute, time.Hour, 30*day, 400*day)
+	if s.rng.IntN(2) == 1 {
+		by = -by
+	}
 	s.restarted = func(n *Node) error {
 		if !slices.Contains(victims, n) {
 			return nil
