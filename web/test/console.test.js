@@ -166,7 +166,8 @@ describe("console", { timeout: 600_000 }, () => {
     await region("History of settings").getByText(`backup.target = ${target}`).waitFor();
     assert.match(await cluster.phxsql("config", "history", "--all"), /member\.key\.1/);
     assert.doesNotMatch(await region("History of settings").innerText(), /member\.key|engine\.common/);
-    await region("Settings").getByRole("cell", { name: "168h", exact: true }).waitFor();
+    const keep = region("Settings").getByRole("row", { name: /^backup\.keep / });
+    await keep.getByRole("cell", { name: "168h", exact: true }).waitFor();
   });
 
   it("finds a slow query and a lock holder, and shows hostile names as text", async () => {
