@@ -247,7 +247,8 @@ func (a *Agent) buildProxy() (*gates, error) {
 	reloader := proxy.Reloader{Execute: func(ctx context.Context, text string) error { return a.db.Exec(ctx, "reload the grant tables", text) }}
 	po.Interceptor, po.Binder = proxy.Interceptors{a.readers, proxy.Killer{}, reloader}, a.readers
 	po.ShownTables = proxy.RowEditor{Edit: applier.Unhidden, Warning: applier.UnhiddenWarning}
-	po.Members, po.Evicting = sessions.Members{Peers: a.peers}, a.db.evicting.Load
+	members := &sessions.Members{Peers: a.peers}
+	po.Members, po.Evicting = members, a.db.evicting.Load
 	a.frontend.configureProxy(&po)
 	reads := freshness.New(a.group, a.journal, a.db)
 	po.Fresh, po.AwaitCompleteGTIDSet = a.freshReads(reads), a.db.Batches.Settle
@@ -274,7 +275,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	}
 	a.proxy, g.proxy = p, p
 	a.forwarder = newReadForwarder(a)
-	a.sessions = sessions.New(a.cfg.Node.ID, p, a.db.Server, a.peers)
+	a.sessions = sessions.New(a.cfg.Node.ID, p, a.db.Server, members)
 	return g, nil
 }
 

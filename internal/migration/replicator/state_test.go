@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/memlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -42,7 +43,7 @@ func TestUnreadableStateCountsAsActiveImport(t *testing.T) {
 // replication stream. The Replicator in this test has nothing but a journal.
 func TestSecondImportIsRefusedBeforeProbingSource(t *testing.T) {
 	s := &journal.Settings{Values: map[string]journal.Setting{string(stateKey): {Value: `{"host":"old","port":3306}`}}}
-	f := &Replicator{node: &node{Options{Journal: journal.New(nil, journal.Base{Settings: s}, slog.New(slog.DiscardHandler))}}}
+	f := &Replicator{node: &node{Options{Journal: journal.New(memlog.New(t), journal.Base{Settings: s}, slog.New(slog.DiscardHandler))}}}
 	if _, err := f.onStart(t.Context(), 1, api.FollowStart{}); err == nil || !strings.Contains(err.Error(), "already replicates from old:3306") {
 		t.Errorf("got %v", err)
 	}

@@ -44,7 +44,7 @@ func (c *Clients) heldIDs(ctx context.Context) []uint32 {
 	defer cancel()
 	held := c.proxy.HeldIDs()
 	var mu sync.Mutex
-	Members{c.peers}.HeldIDs(ctx, func(_ uint64, ids []uint32) {
+	c.members.HeldIDs(ctx, func(_ uint64, ids []uint32) {
 		mu.Lock()
 		defer mu.Unlock()
 		held = append(held, ids...)

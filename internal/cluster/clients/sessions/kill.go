@@ -2,7 +2,9 @@ package sessions
 
 import (
 	"context"
+	"maps"
 	"sync"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -37,11 +39,24 @@ func (c *Clients) handleKills() {
 }
 
 // Members implements proxy.Members with peer calls.
-type Members struct{ Peers *peers.Peers }
+type Members struct {
+	Peers *peers.Peers
+
+	mu      sync.Mutex
+	reports map[paxos.NodeID]heldReport // each member's last response to HeldIDs
+}
+
+type heldReport struct {
+	ids []uint32
+	at  time.Time
+}
+
+// maxReportAge is how long the connection IDs of a failed member's clients stay reserved.
+const maxReportAge = time.Minute
 
 // ExpectKill tells the other live members that a KILL statement is about to run, and returns the
 // client sessions that they report as its possible targets. It implements proxy.Members.
-func (m Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Client) {
+func (m *Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Client) {
 	var mu sync.Mutex
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var known []proxy.Client
@@ -59,22 +74,45 @@ func (m Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Clie
 // master must not assign those IDs to new sessions. A member that runs an earlier PhxSQL release
 // reports no IDs; that member itself prevents the reuse of its clients' IDs. HeldIDs implements
 // proxy.Members.
-func (m Members) HeldIDs(ctx context.Context, add func(member uint64, ids []uint32)) {
+//
+// It first passes on each member's previous response, because the clients of a failed member may still
+// send a KILL for their lost sessions.
+func (m *Members) HeldIDs(ctx context.Context, add func(member uint64, ids []uint32)) {
+	for id, report := range m.recentReports() {
+		add(uint64(id), report.ids)
+	}
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var ids []uint32
 		if m.Peers.Call(ctx, id, callHeldIDs, peers.Nothing{}, &ids) == nil {
+			m.remember(id, ids)
 			add(uint64(id), ids)
 		}
 	})
 }
 
+func (m *Members) recentReports() map[paxos.NodeID]heldReport {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.reports, func(_ paxos.NodeID, r heldReport) bool { return time.Since(r.at) > maxReportAge })
+	return maps.Clone(m.reports)
+}
+
+func (m *Members) remember(id paxos.NodeID, ids []uint32) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.reports == nil {
+		m.reports = map[paxos.NodeID]heldReport{}
+	}
+	m.reports[id] = heldReport{ids: ids, at: time.Now()}
+}
+
 // Kill runs a KILL on the server of the given member. It implements proxy.Members.
-func (m Members) Kill(ctx context.Context, member uint64, k proxy.Kill) error {
+func (m *Members) Kill(ctx context.Context, member uint64, k proxy.Kill) error {
 	return m.Peers.Call(ctx, paxos.NodeID(member), callKill, k, nil)
 }
 
 // At returns the ID of the member with the given address, or 0. It implements proxy.Members.
-func (m Members) At(addr string) uint64 {
+func (m *Members) At(addr string) uint64 {
 	id, _ := m.Peers.MemberAt(addr)
 	return uint64(id)
 }

@@ -26,15 +26,17 @@ const (
 // Clients serves the admin API calls about the cluster's client sessions. It is safe for concurrent
 // use.
 type Clients struct {
-	self  paxos.NodeID
-	proxy *proxy.Proxy
-	db    *mysqld.Server
-	peers *peers.Peers
+	self    paxos.NodeID
+	proxy   *proxy.Proxy
+	db      *mysqld.Server
+	peers   *peers.Peers
+	members *Members
 }
 
 // New returns the Clients of this node, and registers the peer calls.
-func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, others *peers.Peers) *Clients {
-	c := &Clients{self: self, proxy: p, db: db, peers: others}
+func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, members *Members) *Clients {
+	others := members.Peers
+	c := &Clients{self: self, proxy: p, db: db, peers: others, members: members}
 	peers.Handle(others, callSessions, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) ([]api.Session, error) {
 		return c.localSessions(ctx)
 	})

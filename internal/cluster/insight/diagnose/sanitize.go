@@ -17,6 +17,11 @@ import (
 var verbatimFields = map[string]string{
 	"api.Status":            "Cluster",
 	"api.MemberStatus":      "Name Role Zone Version Boot State RWAddr ROAddr PeerAddr AdminAddr",
+	"api.PortTest":          "Port Address State Cause",
+	"api.Usage":             "Name",
+	"api.FailedLogins":      "Cause",
+	"api.UnreachablePort":   "Boot Port",
+	"api.Certificate":       "Use",
 	"api.Problem":           "Name",
 	"api.Partition":         "AdminAddrs",
 	"api.VirtualIP":         "Address",
