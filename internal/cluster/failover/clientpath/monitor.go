@@ -106,8 +106,16 @@ func (m *Monitor) Run(ctx context.Context) {
 
 // WatchCertificates reads the certificates until ctx ends. A stalled disk can block it indefinitely.
 func (m *Monitor) WatchCertificates(ctx context.Context) {
+	var logged []finding
 	for {
 		list := m.o.Certificates(ctx)
+		found := certificateFindings(list, time.Now())
+		for _, f := range found {
+			if !slices.ContainsFunc(logged, func(old finding) bool { return old.reason == f.reason }) {
+				m.o.Logger.Warn("certificate must be replaced", telemetry.KeyProblem, f.name, telemetry.KeyReason, f.reason, telemetry.KeyHint, f.hint)
+			}
+		}
+		logged = found
 		m.mu.Lock()
 		m.certificates = list
 		m.mu.Unlock()
