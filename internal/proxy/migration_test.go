@@ -353,21 +353,30 @@ func TestPreparedStatementsKeepWeekFormatAfterSwitchover(t *testing.T) {
 	}
 }
 
-// A user variable with more than 30 decimal places cannot be copied to another server, because no
-// SQL expression can read all digits of the value. After a switchover, the client must get an error
-// instead of a truncated value.
+// A user variable with more than 30 decimal places cannot be read from a server, because no SQL
+// expression shows all of its digits. After a switchover, the client must get an error instead of a
+// truncated value, unless the proxy knows the value from a literal.
 func TestLongDecimalIsNotTruncated(t *testing.T) {
 	n := startNodes(t)
-	conn, err := openDB(t, n.all[0].rw, "sha2", func(*mysql.Config) {}).Conn(t.Context())
-	if err == nil {
-		_, err = conn.ExecContext(t.Context(), "SET @d = 0."+strings.Repeat("1234567890", 4))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	n.switchOver(t)
-	if _, err = conn.ExecContext(t.Context(), "DO @d"); err == nil || !strings.Contains(err.Error(), "30 decimal places") {
-		t.Errorf("after the switchover: %v", err)
+	literal := "0." + strings.Repeat("1234567890", 4)
+	for _, value := range []string{literal, literal + " + 0"} {
+		conn, err := openDB(t, n.all[0].rw, "sha2", func(*mysql.Config) {}).Conn(t.Context())
+		if err == nil {
+			_, err = conn.ExecContext(t.Context(), "SET @d = "+value)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		n.switchOver(t)
+		var exact bool
+		err = conn.QueryRowContext(t.Context(), "SELECT @d = "+literal).Scan(&exact)
+		if value == literal && (err != nil || !exact) {
+			t.Errorf("a literal after the switchover: equal %v, %v", exact, err)
+		}
+		if value != literal && (err == nil || !strings.Contains(err.Error(), "30 decimal places")) {
+			t.Errorf("a computed value after the switchover: %v", err)
+		}
+		_ = conn.Close()
 	}
 }
 
