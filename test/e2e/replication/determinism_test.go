@@ -604,11 +604,12 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	refused("SET time_zone = '+08:00'", "commit first")
 	execAll(t, ctx, conn, "COMMIT")
 
-	// Hide the statement in a hexadecimal literal, so that the proxy cannot recognize it. The
-	// statement must then be rolled back at commit time.
+	// Hide the statement in a procedure's hexadecimal literal, so that the proxy cannot recognize it.
+	// The statement must then be rolled back at commit time.
 	m := fixture.Master(t, c, ctx)
-	execAll(t, ctx, conn, fmt.Sprintf("SET @s = CONVERT(X'%x' USING utf8mb4)", addKey), "PREPARE s FROM @s")
-	refused("EXECUTE s", "as a separate statement")
+	computed := fmt.Sprintf("SET @s = CONVERT(X'%x' USING utf8mb4)", addKey)
+	execAll(t, ctx, conn, "CREATE PROCEDURE hides() BEGIN "+computed+"; PREPARE s FROM @s; EXECUTE s; END")
+	refused("CALL hides()", "as a separate statement")
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -620,7 +621,11 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	conn = sessionOn(t, ctx, db, nil, "nested")
 	execAll(t, ctx, conn, "CREATE TABLE t (a INT)", "INSERT INTO t VALUES (1)", "CREATE PROCEDURE adds() ALTER TABLE t ADD b DOUBLE AS (a / 3) STORED",
 		"CREATE PROCEDURE calls() CALL adds()", "SET div_precision_increment = 9")
-	refused("CALL calls()", "rolled back: div_precision_increment must have")
+	refused("CALL calls()", "phxsql: div_precision_increment must have")
+	execAll(t, ctx, conn, "SET div_precision_increment = DEFAULT",
+		fmt.Sprintf("CREATE PROCEDURE hides() BEGIN SET @s = CONVERT(X'%x' USING utf8mb4); PREPARE s FROM @s; EXECUTE s; END",
+			"ALTER TABLE t ADD b DOUBLE AS (a / 3) STORED"), "SET div_precision_increment = 9")
+	refused("CALL hides()", "rolled back: div_precision_increment must have")
 	if err := c.WaitHealthy(ctx); err != nil {
 		t.Fatal(err)
 	}
