@@ -24,7 +24,7 @@ const addressesKey = "proxy.client_addresses"
 // node's status reports a problem.
 func (d *frontend) dial(ctx context.Context, client netip.AddrPort, loops *socket.Loops) (net.Conn, error) {
 	if d.addresses.Fault() == nil {
-		return d.addresses.Dial(ctx, client, loops)
+		return d.addresses.Dial(client, loops)
 	}
 	var n net.Dialer
 	return n.DialContext(ctx, "unix", d.db.Socket())

@@ -1,7 +1,6 @@
 package clientaddr
 
 import (
-	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -12,27 +11,19 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/phxsql/phxsql/internal/platform/notify"
-	"github.com/phxsql/phxsql/internal/platform/socket"
 )
 
 // Addresses records the real client address for each connection that this program opens to the
 // server. It serves one server process at a time, and is safe for concurrent use.
 type Addresses struct {
 	server netip.AddrPort
-	// replaced holds the connections for which the server's TCP socket has been replaced with a
-	// Unix socket. It maps the inode of the Unix socket to the *clientConn. The map is needed if a
-	// signal makes the kernel restart the server's getpeername call after the replacement. The
-	// restarted call refers to the Unix socket, but must return the same client address.
-	replaced sync.Map
 
-	mu       sync.Mutex
-	clients  map[netip.AddrPort]*clientConn // by the local address of this program's connection
-	dialing  int                            // number of dials in progress; their connections are not in the clients map yet
-	dialDone notify.Broadcast               // sent when a dial finishes
-	err      error                          // the result of Err
-	starts   uint64                         // number of server starts
+	mu sync.Mutex
+	// listener is the address at which the running server accepts connections; see server.replaceListener.
+	listener unix.Sockaddr
+	clients  map[string]netip.AddrPort // by the name of this program's end of the connection; see nameOf
+	err      error                     // the result of Err
+	starts   uint64                    // number of server starts
 }
 
 // errNotRunning is the result of Err while no server is running.
@@ -52,7 +43,7 @@ func New() (*Addresses, error) {
 	defer ln.Close() //nolint:errcheck // the server binds the address later
 	return &Addresses{
 		server:  ln.Addr().(*net.TCPAddr).AddrPort(),
-		clients: map[netip.AddrPort]*clientConn{}, err: errNotRunning,
+		clients: map[string]netip.AddrPort{}, err: errNotRunning,
 	}, nil
 }
 
@@ -83,6 +74,7 @@ func (a *Addresses) begin() (set func(error)) {
 	defer a.mu.Unlock()
 	a.starts++
 	a.err = errNotRunning
+	a.listener = &unix.SockaddrInet4{Addr: a.server.Addr().As4(), Port: int(a.server.Port())}
 	start := a.starts
 	return func(err error) {
 		a.mu.Lock()
@@ -93,57 +85,7 @@ func (a *Addresses) begin() (set func(error)) {
 	}
 }
 
-// Dial connects to the server on behalf of a client, and lets the given loops watch the connection. It waits
-// until the server has called getpeername for the connection. The wait also ends if the server sends data
-// first, such as a "too many connections" error.
-func (a *Addresses) Dial(ctx context.Context, client netip.AddrPort, loops *socket.Loops) (c net.Conn, err error) {
-	v := &clientConn{address: client, replacement: -1}
-	if err = a.Err(); err == nil {
-		err = a.register(v, loops)
-	}
-	if err == nil {
-		c, err = a.awaitServer(ctx, v, loops)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("connect to the local server: %w", err)
-	}
-	return c, nil
-}
-
-// register begins the TCP connection of v, and makes it known to the method client.
-func (a *Addresses) register(v *clientConn, loops *socket.Loops) error {
-	a.mu.Lock()
-	a.dialing++
-	a.mu.Unlock()
-	err := v.connect(a.server, loops)
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.dialing--
-	a.dialDone.Send()
-	if err == nil {
-		a.clients[v.localAddr()] = v
-	}
-	return err
-}
-
-// client looks up a connection that this program has opened to the server. The argument is the
-// connection's local address in this program. The server may call getpeername before Dial has
-// registered the connection, so the lookup waits for any Dial in progress. If no Dial is in
-// progress, an unknown connection belongs to another process.
-func (a *Addresses) client(own netip.AddrPort) (v *clientConn, ok bool) {
-	for {
-		a.mu.Lock()
-		v, ok = a.clients[own]
-		dialDone, dialing := a.dialDone.Wait(), a.dialing
-		a.mu.Unlock()
-		if ok || dialing == 0 {
-			return v, ok
-		}
-		<-dialDone
-	}
-}
-
-// Wrap changes cmd to start the server with getpeername intercepted. The caller must call the
+// Wrap changes cmd to start the server with its system calls intercepted. The caller must call the
 // returned function after the command has started or failed to start.
 func (a *Addresses) Wrap(cmd *exec.Cmd) (started func()) {
 	set := a.begin()

@@ -16,7 +16,7 @@ import (
 )
 
 // launcher is the argv[0] that marks a launcher process. This program starts the server by
-// executing itself again as a launcher, which installs the seccomp filter for getpeername and then
+// executing itself again as a launcher, which installs the seccomp filter and then
 // execs the server.
 const launcher = "phxsql-launches-mysqld"
 
@@ -80,11 +80,16 @@ func installFilter() (int, error) {
 		jumpEqual = unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K
 		ret       = unix.BPF_RET | unix.BPF_K
 	)
+	second := uint32(unix.SYS_GETPEERNAME)
+	if canReplaceListener() {
+		second = unix.SYS_LISTEN
+	}
 	filter := []unix.SockFilter{
 		{Code: load, K: 4}, // seccomp_data.arch
-		{Code: jumpEqual, K: arch, Jf: 3},
+		{Code: jumpEqual, K: arch, Jf: 4},
 		{Code: load, K: 0}, // seccomp_data.nr
-		{Code: jumpEqual, K: unix.SYS_GETPEERNAME, Jf: 1},
+		{Code: jumpEqual, K: unix.SYS_GETPEERNAME, Jt: 1},
+		{Code: jumpEqual, K: second, Jf: 1},
 		{Code: ret, K: unix.SECCOMP_RET_USER_NOTIF},
 		{Code: ret, K: unix.SECCOMP_RET_ALLOW},
 	}

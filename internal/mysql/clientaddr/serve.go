@@ -1,8 +1,10 @@
 package clientaddr
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"net/netip"
 	"os"
 	"unsafe"
@@ -123,78 +125,67 @@ func (s *server) loop() error {
 		}
 		var n notification
 		if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(s.fd), unix.SECCOMP_IOCTL_NOTIF_RECV, uintptr(unsafe.Pointer(&n))); errno == 0 {
-			go s.answer(n)
+			s.answer(&n)
 		}
 	}
 }
 
-func (s *server) answer(n notification) {
-	r := response{id: n.id, err: -int32(unix.ENOTCONN)}
-	switch v, nonblocking, err := s.lookup(int(n.args[0])); {
-	case err != nil: // keep the default response, ENOTCONN
-	case v == nil:
-		r.err, r.flags = 0, unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE
-	case s.write(n, v.address) == nil:
-		r.err = 0
-		_ = s.replaceSocket(n, v, nonblocking) // on failure, the TCP connection still works
+// answer responds to an intercepted call. By default, the call proceeds as if it had not been intercepted.
+func (s *server) answer(n *notification) {
+	r := response{id: n.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
+	if n.nr == unix.SYS_LISTEN {
+		if s.replaceListener(n) == nil {
+			r.flags = 0
+		}
+	} else if client, err := s.clientOf(int(n.args[0])); !errors.Is(err, errOtherSocket) {
+		r.flags = 0
+		if err != nil || s.write(n, client) != nil {
+			r.err = -int32(unix.ENOTCONN)
+		}
 	}
-	_, _, _ = unix.Syscall(unix.SYS_IOCTL, uintptr(s.fd), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
+	_, _, _ = unix.RawSyscall(unix.SYS_IOCTL, uintptr(s.fd), unix.SECCOMP_IOCTL_NOTIF_SEND, uintptr(unsafe.Pointer(&r)))
 }
 
-// lookup returns the client connection that corresponds to a file descriptor in the server, and
-// whether the descriptor is nonblocking. The returned connection is nil if the socket was not
-// accepted on the server's loopback address (see Addresses.Server).
-func (s *server) lookup(fd int) (v *clientConn, nonblocking bool, err error) {
+// clientOf returns the client whose connection has the given file descriptor in the server. The error is
+// errOtherSocket if the server has not accepted that connection on its socket for clients.
+func (s *server) clientOf(fd int) (netip.AddrPort, error) {
 	c, err := unix.PidfdGetfd(s.pidfd, fd, 0)
 	if err != nil {
-		return nil, false, err
+		return netip.AddrPort{}, err
 	}
 	defer unix.Close(c) //nolint:errcheck // a copy
-	if v, err := s.a.replacedBy(c); v != nil || err != nil {
-		return v, false, err
-	}
-	if here, err := unix.Getsockname(c); err != nil || addrOf(here) != s.a.server {
-		return nil, false, err
-	}
-	there, err := unix.Getpeername(c)
+	here, err := unix.Getsockname(c)
 	if err != nil {
-		return nil, false, err
+		return netip.AddrPort{}, err
 	}
-	v, ok := s.a.client(addrOf(there))
+	there, _ := unix.Getpeername(c) // after a failure, no client is found
+	s.a.mu.Lock()
+	defer s.a.mu.Unlock()
+	if nameOf(here) != nameOf(s.a.listener) {
+		return netip.AddrPort{}, errOtherSocket
+	}
+	client, ok := s.a.clients[nameOf(there)]
 	if !ok {
-		return nil, false, errors.New("not this program's connection")
+		return netip.AddrPort{}, errors.New("not this program's connection")
 	}
-	flags, err := unix.FcntlInt(uintptr(c), unix.F_GETFL, 0)
-	return v, flags&unix.O_NONBLOCK != 0, err
-}
-
-func addrOf(a unix.Sockaddr) netip.AddrPort {
-	switch a := a.(type) {
-	case *unix.SockaddrInet4:
-		return netip.AddrPortFrom(netip.AddrFrom4(a.Addr), uint16(a.Port))
-	case *unix.SockaddrInet6:
-		return netip.AddrPortFrom(netip.AddrFrom16(a.Addr).Unmap(), uint16(a.Port))
-	}
-	return netip.AddrPort{}
+	return client, nil
 }
 
 // write stores the client's address in the result buffers of the server's getpeername call.
-func (s *server) write(n notification, client netip.AddrPort) error {
-	id := n.id
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(s.fd), unix.SECCOMP_IOCTL_NOTIF_ID_VALID, uintptr(unsafe.Pointer(&id))); errno != 0 {
+func (s *server) write(n *notification, client netip.AddrPort) error {
+	if _, _, errno := unix.RawSyscall(unix.SYS_IOCTL, uintptr(s.fd), unix.SECCOMP_IOCTL_NOTIF_ID_VALID, uintptr(unsafe.Pointer(&n.id))); errno != 0 {
 		return errno // the calling thread is gone
 	}
-	text := sockaddr(client)
-	size := make([]byte, 4)
-	*(*uint32)(unsafe.Pointer(&size[0])) = uint32(len(text))
-	for at, b := range map[uint64][]byte{n.args[1]: text, n.args[2]: size} {
-		local := []unix.Iovec{{Base: &b[0]}}
-		local[0].SetLen(len(b))
-		if _, err := unix.ProcessVMWritev(s.pid, local, []unix.RemoteIovec{{Base: uintptr(at), Len: len(b)}}, 0); err != nil {
-			return err
-		}
+	address := sockaddr(client)
+	b := binary.NativeEndian.AppendUint32(address, uint32(len(address)))
+	local := []unix.Iovec{{Base: &b[0]}}
+	local[0].SetLen(len(b))
+	remote := []unix.RemoteIovec{{Base: uintptr(n.args[1]), Len: len(address)}, {Base: uintptr(n.args[2]), Len: len(b) - len(address)}}
+	written, err := unix.ProcessVMWritev(s.pid, local, remote, 0)
+	if err == nil && written < len(b) {
+		return io.ErrShortWrite
 	}
-	return nil
+	return err
 }
 
 // sockaddr encodes an address as a struct sockaddr_in or sockaddr_in6.

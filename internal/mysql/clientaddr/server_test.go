@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/go-sql-driver/mysql"
+	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
@@ -23,11 +24,22 @@ import (
 // runs on a different thread.
 func init() { runtime.LockOSThread() } // only init is certain to run on the main thread
 
+// oldKernel is the environment variable that makes the launcher see an old version of Linux.
+const oldKernel = "CLIENTADDR_TEST_OLD_KERNEL"
+
 func TestMain(m *testing.M) {
 	launched := make(chan struct{})
 	// Call Launch on another thread than the main thread. This is the harder case, because exec
 	// then replaces the main thread, and the process briefly appears to have exited.
-	go func() { Launch(); close(launched) }()
+	go func() {
+		if os.Getenv(oldKernel) != "" {
+			const uname26 = 0x20000
+			runtime.LockOSThread()
+			_, _, _ = unix.RawSyscall(unix.SYS_PERSONALITY, uname26, 0, 0)
+		}
+		Launch()
+		close(launched)
+	}()
 	<-launched
 	if len(os.Args) == 3 && os.Args[1] == "small-server" {
 		smallServer(os.Args[2])
@@ -77,11 +89,7 @@ func TestServerSeesClientAddress(t *testing.T) {
 			t.Errorf("%s: %q, %v", client, got, err)
 		}
 	}
-	c, err := net.Dial("tcp", a.Server().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := dialDirectly(t, a)
 	b := make([]byte, 256)
 	n, _ := c.Read(b)
 	if n > 5 && b[4] == 10 {
@@ -99,8 +107,8 @@ func openFor(t *testing.T, a *Addresses, client, tls string, dialed *net.Conn) *
 	cfg.Addr = "server"
 	cfg.TLSConfig = tls
 	cfg.Logger = &mysql.NopLogger{}
-	cfg.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		c, err := a.Dial(ctx, netip.MustParseAddrPort(client), testLoops())
+	cfg.DialFunc = func(context.Context, string, string) (net.Conn, error) {
+		c, err := a.Dial(netip.MustParseAddrPort(client), testLoops())
 		if dialed != nil {
 			*dialed = c
 		}

@@ -1,7 +1,6 @@
 package clientaddr
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -42,14 +42,41 @@ func smallServer(addr string) {
 	}
 }
 
+// dialDirectly connects to the server as another program would.
+func dialDirectly(t *testing.T, a *Addresses) net.Conn {
+	t.Helper()
+	a.mu.Lock()
+	name := nameOf(a.listener)
+	a.mu.Unlock()
+	network := "tcp"
+	if strings.HasPrefix(name, "@") {
+		network = "unix"
+	}
+	c, err := net.Dial(network, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = c.Close() })
+	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
+	return c
+}
+
 // TestGetpeernameReturnsClientAddress needs neither mysqld nor privileges, so it runs anywhere.
 func TestGetpeernameReturnsClientAddress(t *testing.T) {
+	t.Run("unix", func(t *testing.T) { testGetpeername(t, true) })
+	t.Run("tcp", func(t *testing.T) { testGetpeername(t, false) })
+}
+
+func testGetpeername(t *testing.T, replaces bool) {
 	a, err := New()
 	if err != nil {
 		t.Fatal(err)
 	}
 	cmd := exec.Command(os.Args[0], "small-server", a.Server().String())
 	cmd.Stderr = os.Stderr
+	if !replaces { // the kernel then reports the version 2.6
+		cmd.Env = append(os.Environ(), oldKernel+"=1")
+	}
 	started := a.Wrap(cmd)
 	err = cmd.Start()
 	started()
@@ -57,46 +84,49 @@ func TestGetpeernameReturnsClientAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	ask := func(client string) string {
-		for {
-			c, err := a.Dial(ctx, netip.MustParseAddrPort(client), testLoops())
-			if err != nil {
-				if fault := a.Fault(); fault != nil {
-					t.Fatal(fault)
-				}
-				select {
-				case <-time.After(5 * time.Millisecond): // the server is not listening yet
-					continue
-				case <-ctx.Done():
-					t.Fatal(err)
-				}
-			}
-			if _, short := c.(*conn); !short || c.LocalAddr().Network() != "tcp" {
-				t.Errorf("%s: the connection is %T at %s", client, c, c.LocalAddr().Network())
-			}
-			b, err := io.ReadAll(c)
-			if cerr := c.Close(); err != nil || cerr != nil {
-				t.Fatal(err, cerr)
-			}
-			return string(b)
+	ask := func(client string) (string, error) {
+		c, err := a.Dial(netip.MustParseAddrPort(client), testLoops())
+		if err != nil {
+			return "", err
 		}
+		defer c.Close()
+		if network := c.LocalAddr().Network(); network != "tcp" {
+			t.Errorf("%s: the network is %s", client, network)
+		}
+		b, err := io.ReadAll(c)
+		return string(b), err
 	}
+	testenv.EventuallyNil(t, "the server to listen", func() error {
+		_, err := ask("127.0.0.1:2")
+		return err
+	})
 	for _, client := range []string{"203.0.113.9:51234", "[2001:db8::7]:4000", "127.0.0.1:1"} {
-		if got := ask(client); got != client+" <nil>" {
-			t.Errorf("%s: %q", client, got)
+		if got, err := ask(client); got != client+" <nil>" {
+			t.Errorf("%s: %q, %v", client, got, err)
 		}
 	}
-	c, err := net.Dial("tcp", a.Server().String())
-	if err != nil {
-		t.Fatal(err)
+	c := dialDirectly(t, a)
+	if replaced := c.RemoteAddr().Network() == "unix"; replaced != (replaces && canReplaceListener()) {
+		t.Errorf("the server listens on %v", c.RemoteAddr())
 	}
-	defer c.Close()
-	_ = c.SetDeadline(time.Now().Add(30 * time.Second))
 	if b, _ := io.ReadAll(c); string(b) != "invalid AddrPort transport endpoint is not connected" {
 		t.Errorf("a direct connection: %q", b)
 	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.clients) > 0 {
+		t.Errorf("%d clients are still known", len(a.clients))
+	}
+}
+
+func addrOf(a unix.Sockaddr) netip.AddrPort {
+	switch a := a.(type) {
+	case *unix.SockaddrInet4:
+		return netip.AddrPortFrom(netip.AddrFrom4(a.Addr), uint16(a.Port))
+	case *unix.SockaddrInet6:
+		return netip.AddrPortFrom(netip.AddrFrom16(a.Addr), uint16(a.Port))
+	}
+	return netip.AddrPort{}
 }
 
 // After starting the server, this program checks that it can access the server's file descriptors.
@@ -126,58 +156,10 @@ func TestClientAddressesWorkAfterEveryServerStart(t *testing.T) {
 	}
 }
 
-// The server may never call getpeername. Dial must still return if the server sends an error or
-// closes the connection, or if ctx ends while the server stays silent.
-func TestDialReturnsIfServerNeverCallsGetpeername(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	a := &Addresses{server: ln.Addr().(*net.TCPAddr).AddrPort(), clients: map[netip.AddrPort]*clientConn{}}
-	client := netip.MustParseAddrPort("203.0.113.9:51234")
-	for _, says := range []string{"too many connections", ""} {
-		go func() {
-			if c, err := ln.Accept(); err == nil {
-				_, _ = io.WriteString(c, says)
-				_ = c.Close()
-			}
-		}()
-		c, err := a.Dial(t.Context(), client, testLoops())
-		if says == "" {
-			if err == nil {
-				t.Error("Dial returned a connection that the server had closed")
-			}
-			continue
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if b, err := io.ReadAll(c); string(b) != says || err != nil {
-			t.Errorf("got %q, %v", b, err)
-		}
-		_ = c.Close()
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	go func() {
-		if c, err := ln.Accept(); err == nil {
-			cancel()
-			_, _ = io.Copy(io.Discard, c)
-			_ = c.Close()
-		}
-	}()
-	if _, err := a.Dial(ctx, client, testLoops()); !errors.Is(err, context.Canceled) {
-		t.Errorf("with a silent server: %v", err)
-	}
-	if len(a.clients) > 0 {
-		t.Errorf("%d clients are still known", len(a.clients))
-	}
-}
-
 // A goroutine left over from an earlier server process must not overwrite the state of the current
 // server process.
 func TestErrorsFromPreviousServerProcessAreIgnored(t *testing.T) {
-	var a Addresses
+	a := Addresses{server: netip.MustParseAddrPort("127.0.0.1:1")}
 	earlier := a.begin()
 	a.begin()(nil)
 	notSocket, err := os.Open(os.DevNull)
