@@ -40,6 +40,7 @@ type dispatcher struct {
 	// These fields are used only if the role tracks the session's state.
 	command state.Command
 	state   state.Session
+	selects bool // the command executes a single SELECT, and nothing else
 }
 
 // maxIdleBuffer is the capacity in bytes of the largest command buffer that a session keeps between

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"math"
+	"strings"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -18,8 +19,8 @@ import (
 // followers could not reproduce from the binary log alone. The Guard also checks the sessions that
 // other members forward to this node, whichever release those members run.
 type Guard interface {
-	// Checks reports whether Admit must be called for a command. It is called for every query,
-	// and must be cheap.
+	// Checks reports whether Admit must be called for a command. It must be cheap, because it is
+	// called for every query, except a single SELECT without variables and optimizer hints.
 	Checks(script *sqltext.Script) bool
 	// Admit is called before the command is executed, and returns a *wire.Error to reject the
 	// command. Otherwise it may return a function done, which must not block. The proxy calls done
@@ -91,6 +92,9 @@ func (d *dispatcher) consultGuard() result {
 	s, guard := d.s, d.s.port.proxy.opt.Guard
 	g := &s.stages.guard
 	g.Watched = g.watched()
+	if d.selects && !g.Watched && !hasVariableOrHint(d.command.Text) {
+		return next()
+	}
 	script := d.script()
 	if guard == nil || len(script.Statements) == 0 || (!g.Watched && !guard.Checks(script)) {
 		return next()
@@ -187,4 +191,8 @@ func (p *Proxy) withSession(connection uint32, f func(*session)) {
 	if s.target.Kind == RouteLocal && s.handshake.Greeting.Connection == connection {
 		f(s)
 	}
+}
+
+func hasVariableOrHint(text string) bool {
+	return strings.Contains(text, "@") || strings.Contains(text, "/*+")
 }

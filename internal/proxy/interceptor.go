@@ -84,6 +84,9 @@ func (d *dispatcher) executeAsText() result {
 // intercept is the stage that lets the Interceptor answer a command, or replace its text.
 func (d *dispatcher) intercept() result {
 	s, payload := d.s, d.payload
+	if d.selects && payload[0] == wire.ComStmtExecute { // the interceptors have seen its preparation
+		return next()
+	}
 	interceptor := s.port.proxy.opt.Interceptor
 	script := d.script()
 	if script.Truncated {

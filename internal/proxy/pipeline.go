@@ -17,28 +17,28 @@ type stage func(*dispatcher) result
 // forwardedStages act only if the session's server is this node's; otherwise the master runs them.
 var trackedStages = []stage{
 	(*dispatcher).describe,
-	(*dispatcher).executeAsText,
+	exceptSelect((*dispatcher).executeAsText),
 	(*dispatcher).migrateIfDraining,
 	(*dispatcher).applyRules,
 	(*dispatcher).runOnFollower,
 	(*dispatcher).checkSession,
-	(*dispatcher).refuseUnreplicable,
+	exceptSelect((*dispatcher).refuseUnreplicable),
 	(*dispatcher).restoreMigratedValues,
 	(*dispatcher).awaitFreshData,
 	(*dispatcher).settleGTIDs,
 	(*dispatcher).refuseWrites,
 	(*dispatcher).announceIndirectKill,
-	(*dispatcher).keepDeniedSetting,
+	exceptSelect((*dispatcher).keepDeniedSetting),
 	(*dispatcher).intercept,
-	(*dispatcher).substitutePrepare,
+	exceptSelect((*dispatcher).substitutePrepare),
 	(*dispatcher).consultGuard,
 	(*dispatcher).translate,
-	(*dispatcher).addWarnings,
-	(*dispatcher).editRows,
-	(*dispatcher).setGlobals,
+	exceptSelect((*dispatcher).addWarnings),
+	exceptSelect((*dispatcher).editRows),
+	exceptSelect((*dispatcher).setGlobals),
 	(*dispatcher).bindVariables,
 	(*dispatcher).limitTransaction,
-	(*dispatcher).watchTableLocks,
+	exceptSelect((*dispatcher).watchTableLocks),
 	(*dispatcher).send,
 }
 
@@ -53,6 +53,17 @@ var forwardedStages = []stage{
 	(*dispatcher).limitTransaction,
 	(*dispatcher).watchTableLocks,
 	(*dispatcher).send,
+}
+
+// exceptSelect marks a stage that never acts on a command that executes a single SELECT. Not calling it saves
+// CPU time, because its code has usually left the processor's cache since the last command.
+func exceptSelect(run stage) stage {
+	return func(d *dispatcher) result {
+		if d.selects {
+			return next()
+		}
+		return run(d)
+	}
 }
 
 // stagesOf has the stages of each role.
@@ -152,6 +163,7 @@ func (d *dispatcher) dispatch() error {
 		r := d.runStages()
 		d.s.stages.recognizer.forgetCommand()
 		d.payload, d.observer = nil, nil
+		d.selects = false
 		switch r.action {
 		case actionRestart:
 			d.packet = wire.AppendPacket(nil, d.packet[3], r.payload)
@@ -175,7 +187,9 @@ func (d *dispatcher) runStages() result {
 		switch r := run(d); r.action {
 		case actionContinue:
 		case actionReplace:
-			d.s.stages.recognizer.replaced(d.payload, r.payload)
+			if d.s.stages.recognizer.replaced(d.payload, r.payload) {
+				d.selects = false
+			}
 			d.payload = r.payload
 		default:
 			return r

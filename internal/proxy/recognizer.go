@@ -58,11 +58,13 @@ func (r *recognizer) reset(h *protocol.Handshake) {
 	r.prepared = nil
 }
 
-// replaced is called when a stage replaces the command's payload.
-func (r *recognizer) replaced(before, after []byte) {
-	if hasText(after[0]) && (len(before) != len(after) || &before[0] != &after[0]) {
+// replaced is called when a stage replaces the command's payload. It reports whether the text may have changed.
+func (r *recognizer) replaced(before, after []byte) bool {
+	changed := hasText(after[0]) && (len(before) != len(after) || &before[0] != &after[0])
+	if changed {
 		r.current = false
 	}
+	return changed
 }
 
 // forgetCommand drops the references to the command's text, so that an idle session holds little memory.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/proxy/admission"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // This file has the stages that connect a command with the session's tracked state; see package state.
@@ -14,11 +15,13 @@ import (
 func (d *dispatcher) describe() result {
 	d.state.Describe(&d.command, d.payload)
 	d.observer = &d.command
-	if !d.command.NeedsTracking() {
-		return next()
+	var err error
+	if d.command.NeedsTracking() {
+		err = d.state.Track(d)
+		d.state.Describe(&d.command, d.payload)
 	}
-	err := d.state.Track(d)
-	d.state.Describe(&d.command, d.payload)
+	statements := d.command.Analysis.Statements
+	d.selects = len(statements) == 1 && statements[0].Kind == statement.Select && d.state.KnowsMode()
 	return nextUnless(err)
 }
 
