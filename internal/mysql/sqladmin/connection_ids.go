@@ -14,6 +14,5 @@ func (s *Sessions) NextID(ctx context.Context) (id uint32, err error) {
 func (s *Sessions) SkipID(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
-	user, password := s.Agent()
-	return s.TestLogin(ctx, user, password)
+	return s.Greets(ctx)
 }
