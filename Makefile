@@ -40,6 +40,7 @@ FAILOVER_SESSIONS    ?= 5000
 FAILOVER_KILLS       ?= 5
 FAILOVER_SWITCHOVERS ?= 20
 FAILOVER_PROGRAM     ?=
+MEMORY_SESSIONS      ?= 10000
 SCALE_SIZE    ?= 1GiB
 SCALE_TABLES  ?= 4
 ALTER_FAULTS  ?= 500
@@ -364,6 +365,9 @@ bench-scale: ## join, check, rebuild, backup, restore and restart with SCALE_SIZ
 
 bench-proxy: build ## the proxy against HAProxy, which must be installed
 	$(GO) run ./test/bench -door -threads 1,16,64 $(BENCH_FLAGS)
+
+bench-memory: build ## the memory of an agent with MEMORY_SESSIONS sessions, which need 2.2 file descriptors each
+	$(GO) run ./test/bench -sessions $(MEMORY_SESSIONS) $(BENCH_FLAGS)
 
 bench-split: build ## reads on the splitting port against the read-write port; needs root, cgroup v1
 	$(GO) run ./test/bench -split -cores 0.4 -threads 24 -tables 2 -rounds 5 -time 5s $(BENCH_FLAGS)

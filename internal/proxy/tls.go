@@ -156,6 +156,9 @@ func (r *readAhead) Read(b []byte) (int, error) {
 	}
 	n := copy(b, r.early)
 	r.early = r.early[n:]
+	if len(r.early) == 0 {
+		r.early = nil // an empty slice would keep the bytes in memory
+	}
 	return n, nil
 }
 

@@ -49,6 +49,7 @@ type settings struct {
 	backup     config.Size
 	takeover   bool
 	door       bool
+	sessions   int
 	split      bool
 	overload   bool
 	haproxy    bool
@@ -107,6 +108,8 @@ func run(ctx context.Context) (err error) {
 		benchmark, e.tests = runPaired, []string{writeTest}
 	case e.backup > 0:
 		benchmark, e.tests = runBackups, nil
+	case e.sessions > 0:
+		benchmark, e.tests = runMemory, nil
 	case e.door:
 		benchmark, e.tests = runProxyComparison, []string{proxyTest, writeTest}
 	case e.split:
@@ -154,6 +157,7 @@ func readFlags() (settings, error) {
 	flag.BoolVar(&s.haproxy, "haproxy", false, "reach all but PhxSQL through HAProxy: clients of the others need something like it to find the master")
 	flag.BoolVar(&s.takeover, "takeover", false, "only measure the throughput of PhxSQL after a switchover and after a restart")
 	flag.TextVar(&s.backup, "backup", config.Size(0), "only compare backups of this much data, such as 1GiB; needs six times as much disk space")
+	flag.IntVar(&s.sessions, "sessions", 0, "only measure the memory of an agent with this many sessions")
 	flag.BoolVar(&s.door, "door", false, "only compare the cost of a point select in the proxy and in HAProxy")
 	flag.BoolVar(&s.split, "split", false, "only compare reads on the splitting port and on the read-write port; needs -cores")
 	flag.BoolVar(&s.overload, "overload", false, "only measure a normal workload beside a flood of one query, with and without rules")

@@ -32,8 +32,7 @@ type cost struct {
 
 // runProxyComparison compares the agent's proxy with HAProxy, by their CPU time per point select.
 // HAProxy forwards TCP to a standalone server. Both proxies are measured without TLS and with TLS
-// termination. The benchmark then measures the agent's memory use for idle sessions, and the
-// agent's effect on write throughput.
+// termination. The benchmark then measures the agent's effect on write throughput.
 func runProxyComparison(ctx context.Context, e *environment) error {
 	s, dir := e.settings, e.dir
 	path, err := findHAProxy()
@@ -46,8 +45,8 @@ func runProxyComparison(ctx context.Context, e *environment) error {
 		return err
 	}
 	own, err := e.startPhxSQL(ctx, "phxsql", e.newDir(), variant{Options: drill.Options{Nodes: 1, Extra: fmt.Sprintf(
-		"max_connections = %d\n[proxy]\nmax_connections = %d\ntls_cert = %q\ntls_key = %q\ntls_client_ca = %q\n",
-		idleSessions+100, idleSessions+100, b.file("server-cert.pem"), b.file("server-key.pem"), b.file("cacert.pem"))}})
+		"[proxy]\ntls_cert = %q\ntls_key = %q\ntls_client_ca = %q\n",
+		b.file("server-cert.pem"), b.file("server-key.pem"), b.file("cacert.pem"))}})
 	if err != nil {
 		return fmt.Errorf("start phxsql: %w", err)
 	}
@@ -80,9 +79,6 @@ func runProxyComparison(ctx context.Context, e *environment) error {
 		}
 	}
 	reportProxyCosts(s, got)
-	if err := b.measureIdleSessions(ctx, own); err != nil {
-		return err
-	}
 	own.close()
 	b.systems = b.systems[1:]
 	return b.writes(ctx, path)

@@ -13,7 +13,7 @@ import (
 const (
 	// The heap may grow by its live size between two collections, but by at most maxHeapGrowth bytes, unless
 	// that is less than minGCPercent of it.
-	maxHeapGrowth = 64 << 20
+	maxHeapGrowth = 48 << 20
 	minGCPercent  = 25
 )
 
