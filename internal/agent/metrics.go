@@ -23,13 +23,14 @@ const countersTimeout = time.Second
 // nodeMetrics collects the metrics that are not part of the node's status: disks, clients and
 // statements.
 type nodeMetrics struct {
-	disks    map[string]string // directory of each disk, by metric label
-	clients  func() proxy.Stats
-	split    func() map[uint64]uint64
-	readers  func() []api.KeptReader
-	rules    func() map[string]api.RuleCounts
-	source   func() source.Stats
-	counters func(ctx context.Context, names ...string) (map[string]float64, error)
+	disks       map[string]string // directory of each disk, by metric label
+	clients     func() proxy.Stats
+	split       func() map[uint64]uint64
+	readers     func() []api.KeptReader
+	rules       func() map[string]api.RuleCounts
+	source      func() source.Stats
+	inspections func() uint64
+	counters    func(ctx context.Context, names ...string) (map[string]float64, error)
 	telemetry.Descriptions
 }
 
@@ -73,6 +74,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_rule_statements_total", "Statements that a rule has matched on this node since its last change, by outcome.", []string{"rule", "outcome"}},
 		{"phxsql_reader_behind_bytes", "Size of the binary log after the position of a registered reader.", []string{"reader"}},
 		{"phxsql_reader_reads", "1 while the registered reader is connected to any member.", []string{"reader"}},
+		{"phxsql_commit_inspections_total", "Number of times that commits have waited while the node queried mysqld about a transaction.", nil},
 		{"phxsql_relay_transactions_total", "Transactions that this node has sent to its own mysqld to apply.", nil},
 		{"phxsql_relay_batched_transactions_total", "Transactions that this node has sent to its own mysqld in batches of several.", nil},
 		{"phxsql_relay_batches_total", "Batches that this node has sent to its own mysqld.", nil},
@@ -141,6 +143,7 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 			send("phxsql_reader_behind_bytes", prometheus.GaugeValue, float64(r.Behind), r.Name)
 		}
 	}
+	send("phxsql_commit_inspections_total", prometheus.CounterValue, float64(m.inspections()))
 	sent := m.source()
 	send("phxsql_relay_transactions_total", prometheus.CounterValue, float64(sent.Transactions))
 	send("phxsql_relay_batched_transactions_total", prometheus.CounterValue, float64(sent.Batched))

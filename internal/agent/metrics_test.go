@@ -19,12 +19,13 @@ import (
 func TestNodeMetricsAreExportedAndDocumented(t *testing.T) {
 	var down error
 	m := &nodeMetrics{
-		disks:   map[string]string{"log": t.TempDir()},
-		clients: func() proxy.Stats { return proxy.Stats{RW: proxy.PortStats{Open: 3, Cut: 2}} },
-		split:   func() map[uint64]uint64 { return map[uint64]uint64{2: 5} },
-		source:  func() source.Stats { return source.Stats{Transactions: 9, Batched: 8, Batches: 2} },
-		readers: func() []api.KeptReader { return []api.KeptReader{{Name: "cdc", File: "binlog.000001", Behind: 7}} },
-		rules:   func() map[string]api.RuleCounts { return map[string]api.RuleCounts{"report": {Matched: 4}} },
+		disks:       map[string]string{"log": t.TempDir()},
+		clients:     func() proxy.Stats { return proxy.Stats{RW: proxy.PortStats{Open: 3, Cut: 2}} },
+		split:       func() map[uint64]uint64 { return map[uint64]uint64{2: 5} },
+		source:      func() source.Stats { return source.Stats{Transactions: 9, Batched: 8, Batches: 2} },
+		readers:     func() []api.KeptReader { return []api.KeptReader{{Name: "cdc", File: "binlog.000001", Behind: 7}} },
+		rules:       func() map[string]api.RuleCounts { return map[string]api.RuleCounts{"report": {Matched: 4}} },
+		inspections: func() uint64 { return 1 },
 		counters: func(_ context.Context, names ...string) (map[string]float64, error) {
 			return map[string]float64{names[0]: 70}, down
 		},

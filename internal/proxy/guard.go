@@ -21,7 +21,7 @@ import (
 type Guard interface {
 	// Checks reports whether Admit must be called for a command. It must be cheap, because it is
 	// called for every query, except a single SELECT without variables and optimizer hints.
-	Checks(script *sqltext.Script) bool
+	Checks(script *sqltext.Script, session *GuardedSession) bool
 	// Admit is called before the command is executed, and returns a *wire.Error to reject the
 	// command. Otherwise it may return a function done, which must not block. The proxy calls done
 	// once, when the command has been answered or abandoned. The context is canceled when the
@@ -45,7 +45,9 @@ type GuardedCommand struct {
 // GuardedSession is the Guard's per-session state.
 type GuardedSession struct {
 	Watched bool // if set, the Guard checks every statement of the session, regardless of Guard.Checks
-	Notes   []string
+	// ZoneInDoubt is set if a command may have changed the time zone since the Guard last examined it.
+	ZoneInDoubt bool
+	Notes       []string
 	// Schemas holds the default schemas in which the session may have prepared one of Notes.
 	Schemas []string
 	// Definitions holds the SQL texts that a later EXECUTE may run. The Guard must check these
@@ -96,7 +98,7 @@ func (d *dispatcher) consultGuard() result {
 		return next()
 	}
 	script := d.script()
-	if guard == nil || len(script.Statements) == 0 || (!g.Watched && !guard.Checks(script)) {
+	if guard == nil || len(script.Statements) == 0 || (!g.Watched && !guard.Checks(script, &g.GuardedSession)) {
 		return next()
 	}
 	// Another member executes the command. Only update the Guard's session state, in case the session later

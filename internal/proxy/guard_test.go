@@ -11,7 +11,7 @@ import (
 // countingGuard admits every command, and counts those whose callback has not been called yet.
 type countingGuard struct{ running atomic.Int64 }
 
-func (*countingGuard) Checks(*sqltext.Script) bool { return true }
+func (*countingGuard) Checks(*sqltext.Script, *GuardedSession) bool { return true }
 
 func (g *countingGuard) Admit(_ context.Context, c *GuardedCommand) (done func(), err error) {
 	if c.Query == nil {

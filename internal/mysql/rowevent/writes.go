@@ -60,6 +60,8 @@ type Writes struct {
 	// with the new key. At the commit, InnoDB finds the deleted record first, and does not index
 	// the row.
 	Unindexed []*Table
+	// Moved is like Unindexed, but includes changes of the key in both directions.
+	Moved []*Table
 
 	describe func(*Table) (fullText, descending bool)
 	written  map[uint64]bool // rows whose text was written, by hash of table ID and primary key
@@ -110,7 +112,11 @@ func (w writesHandler) Row(c *RawChange) error {
 		old, _ := c.Table.rowKey(c.Before, nil)
 		written = w.written[maphash.String(rowSeed, old)] || len(w.written) == maxWritten
 		backward := descending || !c.Table.Columns[moved].increases(c.Before[moved], c.After[moved])
-		if written && backward && !slices.ContainsFunc(w.Unindexed, func(t *Table) bool { return t.Signature == c.Table.Signature }) {
+		same := func(t *Table) bool { return t.Signature == c.Table.Signature }
+		if written && !slices.ContainsFunc(w.Moved, same) {
+			w.Moved = append(w.Moved, c.Table)
+		}
+		if written && backward && !slices.ContainsFunc(w.Unindexed, same) {
 			w.Unindexed = append(w.Unindexed, c.Table)
 		}
 	}

@@ -370,6 +370,7 @@ func variablesBehindGrant(t *testing.T, c *drill.Cluster) {
 	alters := map[string]*sql.Conn{
 		"local": session(m, "SET default_week_format = 3"), "forwarded": session(followers[0], "SET default_week_format = 3"),
 		"called": session(followers[1], "CALL weeks()"), "batched": session(followers[0]), "earlier": session(m),
+		"ahead": session(m, "SET session_track_system_variables = '', default_week_format = 3"),
 	}
 	execAll(t, ctx, monitor, "SET GLOBAL default_week_format = 2") // a session keeps the global value that it got at its login
 	alters["later"] = session(m)
@@ -383,7 +384,12 @@ func variablesBehindGrant(t *testing.T, c *drill.Cluster) {
 	defer reader.ExecContext(ctx, "ROLLBACK")
 	for name, conn := range alters { // each ALTER TABLE copies its table, and then waits for the reader
 		execAll(t, ctx, reader, "SELECT * FROM "+name)
-		start(conn, map[string]string{"batched": "SET default_week_format = 7; "}[name]+fmt.Sprintf(alter, name))
+		// The master reads the variables in advance only if the command does not mention them.
+		before, special := map[string]string{"batched": "SET default_week_format = 7; ", "ahead": ""}[name]
+		if !special {
+			before = "DO @@default_week_format; "
+		}
+		start(conn, before+fmt.Sprintf(alter, name))
 	}
 	execAll(t, ctx, reader, "SELECT * FROM restored")
 	start(session(m), "CALL restores()")

@@ -2,6 +2,7 @@ package replication
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -71,6 +72,8 @@ func omittedFullTextRows(t *testing.T, c *drill.Cluster) {
 	m := fixture.Master(t, c, ctx)
 	db, err := c.Open(m.RW, "", multiStatements)
 	conn := sessionOn(t, ctx, db, err, "omitted")
+	warned := func(name string) bool { return slices.Contains(unindexedTables(t, m), "omitted."+name) }
+	var complete []string
 	for name, script := range map[string]string{
 		"inserted": "INSERT INTO @ VALUES (7, 0, 'wanted'); UPDATE @ SET id = -1 WHERE id = 7",
 		"updated":  "UPDATE @ SET body = 'wanted'; UPDATE @ SET id = 1",
@@ -86,9 +89,14 @@ func omittedFullTextRows(t *testing.T, c *drill.Cluster) {
 		if err := conn.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+name+" WHERE MATCH (body) AGAINST ('wanted')").Scan(&found); err != nil {
 			t.Fatal(err)
 		}
-		if warned := strings.Contains(strings.Join(unindexedTables(t, m), " ")+" ", "omitted."+name+" "); warned == found {
-			t.Errorf("%s: found %v, warned %v", name, found, warned)
+		if found {
+			complete = append(complete, name)
+		} else { // the master may read the table's definition after the commit
+			testenv.Eventually(t, "the master has warned about "+name, func() bool { return warned(name) })
 		}
+	}
+	if i := slices.IndexFunc(complete, warned); i >= 0 {
+		t.Errorf("%s: the master has warned about a complete index", complete[i])
 	}
 }
 

@@ -2,9 +2,10 @@ package replication
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"os"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -12,20 +13,32 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/verify/determinism"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// tailQueries counts the executions of the statements with which the tail examines a transaction.
-const tailQueries = "SELECT COALESCE(SUM(COUNT_STAR), 0) FROM performance_schema.events_statements_summary_by_digest WHERE DIGEST_TEXT RLIKE " +
-	"'^SELECT .*FROM .performance_schema. . .variables_by_thread|^SHOW CREATE TABLE .quiet|^SELECT SUM . .?count.? . , MIN'"
+var inspections = regexp.MustCompile(`(?m)^phxsql_commit_inspections_total (\d+)$`)
 
 // zonedRow inserts a row whose generated column depends on the time zone, which MySQL does not log.
 const zonedRow = "INSERT INTO zoned (at) VALUES ('2026-01-02 01:00')"
 
 var zonedTransaction = []string{"BEGIN", "INSERT INTO first VALUES (1)", zonedRow, "COMMIT"}
 
-// queriesOfTail checks that transactions commit without a query of the tail, unless the time zone of
-// their session is in doubt. In either case, all members must compute the same values.
+const runProcedure = "CREATE PROCEDURE run(statement TEXT) BEGIN SET @s = statement; PREPARE s FROM @s; EXECUTE s; END"
+
+// mixedDDL is what schema migrations do. It leaves no objects.
+var mixedDDL = []string{
+	"SET default_week_format = 3", "CREATE TABLE a (id INT PRIMARY KEY, day DATE)", "INSERT INTO a VALUES (1, '2021-01-01')",
+	"ALTER TABLE a ADD w INT DEFAULT (WEEK(day))", "UPDATE a SET id = 2", "CREATE INDEX i ON a (w)", "DROP INDEX i ON a", "OPTIMIZE TABLE a",
+	"SET foreign_key_checks = 0; CREATE TABLE b LIKE a; INSERT INTO b TABLE a; ALTER TABLE b ADD title TEXT", "CREATE TABLE c SELECT * FROM a",
+	"CREATE FULLTEXT INDEX words ON b (title)", "UPDATE b SET title = 'x'", "ALTER TABLE c ADD CHECK (id > 0)", "DELETE FROM c",
+	"CREATE TABLE d (n INT)", "INSERT INTO d VALUES (1), (2)", "ALTER TABLE d ADD id SERIAL",
+	"CREATE VIEW v AS SELECT id FROM a", "GRANT SELECT ON v TO quiet", "TRUNCATE b", "RENAME TABLE a TO e", "UPDATE e SET w = 0",
+	"DROP VIEW v", "DROP TABLE b, c, d, e",
+}
+
+// queriesOfTail checks that transactions commit without a query of the tail, unless the command
+// itself may change its session's variables. In either case, all members must compute the same values.
 func queriesOfTail(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	db, err := c.Open(c.Nodes[0].RW, "")
@@ -33,7 +46,13 @@ func queriesOfTail(t *testing.T, c *drill.Cluster) {
 		"CREATE TABLE zoned (id SERIAL, at TIMESTAMP, h INT AS (HOUR(at)) STORED, CHECK (HOUR(at) = 1))",
 		"CREATE TABLE parent (id INT PRIMARY KEY, title TEXT, FULLTEXT (title))", "CREATE TABLE later (at TIMESTAMP, pad LONGBLOB)",
 		"CREATE TABLE child (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES parent (id) ON DELETE CASCADE)",
-		"CREATE PROCEDURE run(statement TEXT) BEGIN SET @s = statement; PREPARE s FROM @s; EXECUTE s; END")
+		"CREATE PROCEDURE stores() "+zonedRow, "CREATE USER quiet")
+	dynamic, err := table.Records[map[string]string](ctx, db, "SELECT CONCAT(routine_schema, '.', routine_name) AS name "+
+		"FROM information_schema.routines WHERE routine_schema NOT IN ('mysql', 'sys') AND routine_definition LIKE '%EXECUTE%'")
+	fixture.NoError(t, err)
+	for _, p := range dynamic { // other tests have left them
+		fixture.NoError(t, c.Exec(ctx, "DROP PROCEDURE "+p["name"]))
+	}
 	m := surveyedMaster(t, ctx, c)
 	local, forwarded := m.RW, fixture.OtherNode(c, m).RW
 	for _, step := range []struct {
@@ -48,18 +67,25 @@ func queriesOfTail(t *testing.T, c *drill.Cluster) {
 		{"cascades and FULLTEXT", local, []string{
 			"INSERT INTO parent VALUES (1, 'a')", "INSERT INTO child VALUES (1, 1)", "UPDATE parent SET title = 'b'", "DELETE FROM parent"}, 0},
 		{"a large transaction", local, []string{"INSERT INTO later (pad) VALUES (REPEAT('x', 2000000))"}, 0},
-		{"an expression", local, []string{"SET @z = '+05:00'", "SET time_zone = @z"}, 1},
-		{"dynamic SQL", forwarded, []string{"SET time_zone = '+01:00'", "CALL run(CONCAT('SET time_', 'zone = ''+06:00'''))"}, 1},
+		{"a procedure", forwarded, []string{"SET time_zone = '+04:00'", "BEGIN", "INSERT INTO first VALUES (1)", "CALL stores()", "COMMIT",
+			later + "CALL stores(); COMMIT"}, 0},
+		{"an expression", local, []string{"SET @z = '+05:00'", "SET time_zone = @z"}, 0},
+		{"EXECUTE", forwarded, []string{"SET @s = CONCAT('SET time_', 'zone = ''+03:00''')", "PREPARE s FROM @s", "EXECUTE s"}, 0},
+		{"a procedure of MySQL", local, []string{"CALL sys.execute_prepared_stmt(CONCAT('SET time_', 'zone = ''+02:00'''))"}, 0},
+		{"DDL", local, mixedDDL, 0},
+		{"DDL, forwarded", forwarded, mixedDDL, 0},
+		{"DDL that adds an expression", local, []string{"SET time_zone = '-02:00'", "ALTER TABLE later ADD h INT AS (HOUR(at)) STORED",
+			later + "INSERT INTO later (at) VALUES ('2026-01-02 01:00'); COMMIT"}, 0},
+		{"dynamic SQL", forwarded, []string{runProcedure, "SET time_zone = '+01:00'", "CALL run(CONCAT('SET time_', 'zone = ''+06:00'''))"}, 0},
+		{"a commit within dynamic SQL", local, []string{"CALL run(CONCAT('SET time_', 'zone = ''-06:00''')); " + later + zonedRow + "; COMMIT"}, 1},
+		{"SET before DDL within a text", local, []string{"SET max_sort_length = 100; ALTER TABLE first FORCE"}, 1},
+		{"DDL in dynamic SQL", local, []string{"CALL run('ALTER TABLE first FORCE')"}, 1},
 		{"an unreported SET", local, []string{"SET time_zone = '+01:00'", "SET session_track_system_variables = '', time_zone = '+07:00'"}, zonedRounds},
-		{"SET within a text", local, []string{"SET time_zone = '+09:00'; " + later + zonedRow + "; COMMIT; SET time_zone = '+10:00'"}, 2},
+		{"SET within a text", local, []string{"SET time_zone = '+09:00'; " + later + zonedRow + "; COMMIT; SET time_zone = '+10:00'"}, 1},
 		{"SET within a text of 16 MiB", forwarded, []string{
 			"SET time_zone = '+11:00'; " + later + zonedRow + "; COMMIT; DO /*" + strings.Repeat(" ", 16<<20) + "*/ 1"}, 1},
-		// The tail reads the variables of the DDL, and the new definition of only that table.
-		{"DDL", local, []string{"SET time_zone = '-02:00'", "ALTER TABLE later ADD h INT AS (HOUR(at)) STORED",
-			later + "INSERT INTO later (at) VALUES ('2026-01-02 01:00'); COMMIT"}, 2},
-		// The tail reads the variables of CREATE TABLE, the definition, and the variables of each zoned commit.
 		{"a trigger", local, []string{"CREATE TABLE sets (n INT)", "CREATE TRIGGER sets AFTER INSERT ON sets FOR EACH ROW SET time_zone = '+12:00'",
-			"INSERT INTO sets VALUES (1)"}, 2 + zonedRounds},
+			"INSERT INTO sets VALUES (1)"}, zonedRounds},
 	} {
 		if got := countTailQueries(t, ctx, c, m, step.addr, step.before); got != step.queries {
 			t.Errorf("%s: the tail has run %d queries, want %d", step.name, got, step.queries)
@@ -90,24 +116,27 @@ const zonedRounds = 3
 // returns the number of the tail's queries in that time.
 func countTailQueries(t *testing.T, ctx context.Context, c *drill.Cluster, m *drill.Node, addr string, statements []string) int {
 	t.Helper()
-	server := fixture.OpenSocket(t, m)
-	defer server.Close()
 	db, err := c.Open(addr, "quiet", multiStatements)
 	fixture.NoError(t, err)
 	defer db.Close()
 	conn, err := db.Conn(ctx)
 	fixture.NoError(t, err)
 	defer conn.Close()
-	before := countOf(t, ctx, server, tailQueries)
+	before := inspectionsOf(t, m)
 	execAll(t, ctx, conn, statements...)
 	for range zonedRounds {
 		execAll(t, ctx, conn, zonedTransaction...)
 	}
-	return countOf(t, ctx, server, tailQueries) - before
+	return inspectionsOf(t, m) - before
 }
 
-func countOf(t *testing.T, ctx context.Context, db *sql.DB, query string) (n int) {
+func inspectionsOf(t *testing.T, n *drill.Node) int {
 	t.Helper()
-	fixture.NoError(t, db.QueryRowContext(ctx, query).Scan(&n))
-	return n
+	match := inspections.FindSubmatch(fixture.Metrics(t, n))
+	if match == nil {
+		t.Fatalf("node %d lacks the metric %v", n.ID, inspections)
+	}
+	count, err := strconv.Atoi(string(match[1]))
+	fixture.NoError(t, err)
+	return count
 }

@@ -27,8 +27,11 @@ import (
 const (
 	timeZone    = "time_zone"
 	initConnect = "init_connect"
+	foldsNames  = "lower_case_table_names"
 	// maxCached limits the entries in each cache of tables or sessions. A full cache is emptied.
 	maxCached = 50_000
+	// maxBackground limits Amender.background. A query that does not fit is not run.
+	maxBackground = 1024
 )
 
 // Amender adds to the master's transactions the values that followers need but MySQL does not write
@@ -40,16 +43,42 @@ type Amender struct {
 	survey      atomic.Pointer[survey] // nil until it has been read
 	surveying   bool
 	definitions definitions
-	// programsSetZone is set if a stored program that mentions time_zone was created in this epoch.
-	// If the survey has found none either, none has existed since programsKnownSince.
-	programsSetZone    bool
-	programsKnownSince time.Time
+	catalog     *catalog
+	background  chan func() // queries whose results no commit waits for
 
-	emptyTables map[string]bool    // tables that were created in this epoch and have never had a row, by tableKey in lowercase
-	sessions    map[uint32]reading // each session's variables as last read, by connection ID
-	conflicts   map[uint32]uint64  // by connection ID: the server's count of lock conflicts when the session last ran a foreign key cascade
+	emptyTables map[string]bool   // tables that were created in this epoch and have never had a row, by tableKey in lowercase
+	conflicts   map[uint32]uint64 // by connection ID: the server's count of lock conflicts when the session last ran a foreign key cascade
 	key, folded []byte
 	scanner     *rowevent.Scanner // reads the current transaction for a systemCheck; nil unless the transaction is large
+}
+
+// inspect runs queries while the tail, and therefore every later commit, waits. It counts them for
+// Master.Inspections.
+func inspect[T any](ctx context.Context, m *Master, f func(context.Context) (T, error)) (T, error) {
+	m.inspections.Add(1)
+	return sqladmin.Inspect(ctx, m.o.Server, f)
+}
+
+// inBackground queues a function, and reports false if the queue is full.
+func (a *Amender) inBackground(f func()) bool {
+	select {
+	case a.background <- f:
+		return true
+	default:
+		return false
+	}
+}
+
+// runBackground runs the queued functions until ctx ends.
+func (a *Amender) runBackground(ctx context.Context) {
+	for {
+		select {
+		case f := <-a.background:
+			f()
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 func tableKey(b []byte, schema, name []byte) []byte {
@@ -118,9 +147,27 @@ func createdTable(event []byte) (table.Name, bool) {
 // AUTO_INCREMENT values. The given tables get a consistency check if the variables cannot be read;
 // see Amender.session.
 func (a *Amender) withSession(ctx context.Context, event []byte, tables ...table.Name) []byte {
-	values := maps.Clone(a.session(ctx, queryevent.Connection(event), DDLVariables, tables))
+	values := a.variablesOfDDL(ctx, event, tables)
 	delete(values, applier.ReadThreads)
 	return withValues(event, values)
+}
+
+// variablesOfDDL returns a new map with the DDLVariables of the session that has logged an event.
+func (a *Amender) variablesOfDDL(ctx context.Context, event binlog.Event, tables []table.Name) variables {
+	connection := queryevent.Connection(event)
+	values := a.readingOfCommand(connection)
+	if values == nil || !a.isOwn(event) {
+		values = a.session(ctx, connection, DDLVariables, tables)
+	}
+	values = maps.Clone(values)
+	maps.DeleteFunc(values, func(name, _ string) bool { return !slices.Contains(DDLVariables, name) })
+	return values
+}
+
+// isOwn reports whether an event comes from a session of this server. Otherwise its connection ID
+// belongs to the source of an import.
+func (a *Amender) isOwn(event binlog.Event) bool {
+	return event.Header().ServerID == a.m.o.Server.ServerID()
 }
 
 func withValues(event []byte, values variables) []byte {
@@ -147,7 +194,7 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 		if len(a.emptyTables) > 0 {
 			delete(a.emptyTables, string(bytes.ToLower(a.key)))
 		}
-		if needed && a.traitsOf(ctx, m.Schema, m.Name).zoned {
+		if needed && a.mayBeZoned(ctx, begin, m) {
 			if name := (table.Name{Schema: string(m.Schema), Name: string(m.Name)}); !slices.Contains(tables, name) {
 				tables = append(tables, name)
 			}
@@ -162,15 +209,21 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 	return queryevent.WithTimeZone(begin, a.zoneOf(ctx, begin, tables))
 }
 
+// mayBeZoned reports whether a table of a transaction may depend on the time zone. An unneeded zone
+// does no harm, so the tail waits for an unknown definition only if that can save a query for the zone.
+func (a *Amender) mayBeZoned(ctx context.Context, begin []byte, m rowevent.MapHead) bool {
+	if t, known := a.traitsOf(ctx, m.Schema, m.Name); known {
+		return t.zoned
+	}
+	return a.knownZone(begin) != "" || a.awaitTraits(ctx, m.Schema, m.Name).zoned
+}
+
 // zoneOf returns the time zone of the session that has logged a BEGIN event.
 func (a *Amender) zoneOf(ctx context.Context, begin binlog.Event, tables []table.Name) string {
-	connection := queryevent.Connection(begin)
-	if begin.Header().ServerID == a.m.o.Server.ServerID() { // otherwise the connection belongs to the source of an import
-		if zone := a.knownZone(connection); zone != "" {
-			return zone
-		}
+	if zone := a.knownZone(begin); zone != "" {
+		return zone
 	}
-	return cmp.Or(a.session(ctx, connection, rowVariables, tables)[timeZone], "SYSTEM")
+	return cmp.Or(a.session(ctx, queryevent.Connection(begin), rowVariables, tables)[timeZone], "SYSTEM")
 }
 
 // statement adds the session's variables to the binary log event of a statement, so that followers
@@ -212,7 +265,7 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	if d.Verb == ddl.Rename || d.Is(ddl.Drop, ddl.Table) {
 		return nil, nil
 	}
-	values := maps.Clone(a.session(ctx, connection, DDLVariables, []table.Name{subject}))
+	values := a.variablesOfDDL(ctx, event, []table.Name{subject})
 	n, numbers := rewrite.NumberingOf(q.Text, q.Mode)
 	if numbers && !empty {
 		n.Column = q.ToUTF8(n.Column)
@@ -234,15 +287,16 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 // when the table's rows change later.
 func (a *Amender) checkDefinition(ctx context.Context, event binlog.Event, text string) error {
 	server := a.m.o.Server
-	if event.Header().ServerID != server.ServerID() {
+	if !a.isOwn(event) {
 		return nil
 	}
+	known, global := a.readingOfCommand(queryevent.Connection(event)), a.m.globalsAt(time.Time{})
 	for i, affects := range affectedBy(text) {
-		if !affects {
+		p := pinned[i]
+		if !affects || (known[p.Name] != "" && !differsFromGlobal(p.Name, known, global)) {
 			continue
 		}
-		p := pinned[i]
-		differs, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
+		differs, err := inspect(ctx, a.m, func(ctx context.Context) (bool, error) {
 			global, err := server.GlobalVariables(ctx, p.Name)
 			session, failed := server.SessionVariables(ctx, queryevent.Connection(event), p.Name)
 			return differsFromGlobal(p.Name, session, global), errors.Join(err, failed)
@@ -269,7 +323,7 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 		return nil
 	}
 	server := a.m.o.Server
-	layout, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (sqladmin.Layout, error) { return server.Layout(ctx, name) })
+	layout, err := inspect(ctx, a.m, func(ctx context.Context) (sqladmin.Layout, error) { return server.Layout(ctx, name) })
 	if order, counter := needs(n, layout); err == nil && layout.Exists && (prepared || (!order && !counter)) && (!parallel || (layout.Keyed && !n.Primary)) {
 		return nil
 	}

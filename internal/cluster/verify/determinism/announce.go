@@ -9,7 +9,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -169,7 +168,7 @@ func (m *Master) conflicts(ctx context.Context, r *running, name table.Name, a a
 		return false
 	}
 	server := m.o.Server
-	differs, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (bool, error) {
+	differs, err := inspect(ctx, m, func(ctx context.Context) (bool, error) {
 		schema, _, err := server.Activity(ctx, r.connection)
 		if err != nil || (!r.dynamic && dependentIn(r.script, schema, map[string]string{qualifiedKey(name.Schema, name.Name): name.String()}) == "") {
 			return false, err

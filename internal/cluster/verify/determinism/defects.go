@@ -10,7 +10,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -44,6 +43,7 @@ type defectCheck struct {
 	tables   []table.Name // the transaction's tables; set only if MySQL may have discarded a deadlock error
 	writes   *rowevent.Writes
 	failed   error // why the events could not be decoded
+	guessed  bool  // a table's definition was not known, and was assumed to have a FULLTEXT index
 	received bool  // earlier parts of the transaction have already been proposed to the log
 }
 
@@ -53,16 +53,17 @@ type defectCheck struct {
 func (a *Amender) examine(ctx context.Context, amendment tail.Amendment, logged, begin, rest []byte, whole bool) (tail.Amendment, error) {
 	e := defectCheck{a: a, begin: begin, received: !whole}
 	h := binlog.Event(begin).Header()
-	recursive := func(m rowevent.MapHead) bool { return a.allTraitsOf(ctx, m.Schema, m.Name).recursive }
-	if h.ServerID == a.m.o.Server.ServerID() && rowevent.MayCascade(rest, whole, recursive) && a.mayHaveDeadlocked(ctx, begin) {
+	recursive := func(m rowevent.MapHead) bool { return a.awaitTraits(ctx, m.Schema, m.Name).recursive }
+	if a.isOwn(begin) && rowevent.MayCascade(rest, whole, recursive) && a.mayHaveDeadlocked(ctx, begin) {
 		e.tables = mappedTables(rest)
 	}
 	if e.tables == nil && !a.updatesFullText(ctx, rest, whole) {
 		return amendment, nil
 	}
 	e.writes = rowevent.NewWrites(func(t *rowevent.Table) (fullText, descending bool) {
-		traits := a.traitsOf(ctx, []byte(t.Schema), []byte(t.Name))
-		return traits.fullText, traits.descending
+		traits, known := a.traitsOf(ctx, []byte(t.Schema), []byte(t.Name))
+		e.guessed = e.guessed || !known
+		return traits.fullText || !known, traits.descending
 	})
 	e.write(logged)
 	if !whole {
@@ -99,9 +100,8 @@ func mappedTables(events []byte) (tables []table.Name) {
 // deadlock. It reads the server-wide count of lock conflicts. If the count has not changed since
 // the previous call for the same session, there was no deadlock.
 func (a *Amender) mayHaveDeadlocked(ctx context.Context, begin []byte) bool {
-	server, connection := a.m.o.Server, queryevent.Connection(begin)
-	count, err := sqladmin.Inspect(ctx, server, server.LockConflicts)
-	return err != nil || a.noteConflicts(connection, count)
+	count, err := inspect(ctx, a.m, a.m.o.Server.LockConflicts)
+	return err != nil || a.noteConflicts(queryevent.Connection(begin), count)
 }
 
 // Reconnected implements tail.Amender. It discards the stored counts of lock conflicts. After a
@@ -120,14 +120,15 @@ func (a *Amender) noteConflicts(connection uint32, count uint64) bool {
 	return count != previous
 }
 
-// updatesFullText reports whether a transaction both updates rows and changes a table with a
-// FULLTEXT index. If whole is false, the events are only the beginning of the transaction, and the
+// updatesFullText reports whether a transaction both updates rows and changes a table that may have
+// a FULLTEXT index. If whole is false, the events are only the beginning of the transaction, and the
 // rest is assumed to contain updates.
 func (a *Amender) updatesFullText(ctx context.Context, events []byte, whole bool) bool {
 	fullText, updates := false, false
 	for event := range binlog.LeadingEvents(events) {
 		if m, ok := rowevent.ReadMapHead(event); ok {
-			fullText = fullText || a.traitsOf(ctx, m.Schema, m.Name).fullText
+			t, known := a.traitsOf(ctx, m.Schema, m.Name)
+			fullText = fullText || t.fullText || !known
 		}
 		kind := event.Type()
 		updates = updates || kind == binlog.UpdateRows || kind == binlog.PartialUpdateRows
@@ -141,19 +142,38 @@ func (e *defectCheck) write(part []byte) {
 	}
 }
 
+// warnUnindexed logs a warning if the FULLTEXT indexes of a table in rowevent.Writes.Moved may lack a
+// row. If that depends on an unknown definition, it decides in the background.
+func (e *defectCheck) warnUnindexed(ctx context.Context, t *rowevent.Table) {
+	a, name := e.a, table.Name{Schema: t.Schema, Name: t.Name}
+	unindexed := slices.ContainsFunc(e.writes.Unindexed, func(u *rowevent.Table) bool { return u.Signature == t.Signature })
+	warnIf := func(affected bool) {
+		if affected {
+			a.m.o.Logger.Warn(UnindexedWarning, telemetry.KeyName, name.String())
+		}
+	}
+	decide := func() {
+		traits, err := a.readTraits(ctx, name)
+		warnIf((err != nil && unindexed) || (err == nil && traits.fullText && (unindexed || traits.descending)))
+	}
+	if !e.guessed || !a.inBackground(decide) {
+		warnIf(unindexed)
+	}
+}
+
 // finish checks whether the transaction ran into a deadlock that MySQL did not report. It is called
 // after the last event. It returns true if InnoDB has rolled back all of the transaction's changes.
 // It returns an error if InnoDB has rolled back only some of the changes.
 func (e *defectCheck) finish(ctx context.Context) (empty bool, err error) {
 	o, connection := &e.a.m.o, queryevent.Connection(e.begin)
 	e.writes.Close()
-	for _, t := range e.writes.Unindexed {
-		o.Logger.Warn(UnindexedWarning, telemetry.KeyName, table.Name{Schema: t.Schema, Name: t.Name}.String())
+	for _, t := range e.writes.Moved {
+		e.warnUnindexed(ctx, t)
 	}
 	if e.tables == nil {
 		return false, nil
 	}
-	kept, err := sqladmin.Inspect(ctx, o.Server, func(ctx context.Context) (int, error) { return o.Server.UndoRecords(ctx, connection) })
+	kept, err := inspect(ctx, e.a.m, func(ctx context.Context) (int, error) { return o.Server.UndoRecords(ctx, connection) })
 	if err != nil || kept >= e.writes.UndoRecords {
 		if err = errors.Join(err, e.failed); err != nil {
 			o.Logger.Warn("a foreign key action was not verified; the tables will be compared",
@@ -169,7 +189,7 @@ func (e *defectCheck) finish(ctx context.Context) (empty bool, err error) {
 	o.Logger.Info("deadlock in a foreign key action reported", telemetry.KeyName, e.tables[0].String())
 	// Close the connection, because a stored program or a multi-statement command would otherwise
 	// keep running.
-	_, _ = sqladmin.Inspect(ctx, o.Server, func(ctx context.Context) (bool, error) { return true, o.Server.Disconnect(ctx, connection) })
+	_, _ = inspect(ctx, e.a.m, func(ctx context.Context) (bool, error) { return true, o.Server.Disconnect(ctx, connection) })
 	return true, nil
 }
 

@@ -17,7 +17,7 @@
 // variable. Every member enforces this rule.
 //
 // The type Master has two roles. It provides the tail.Amender for the binary log reader (the
-// tail), which reads a session's variables while that session's commit waits. Master also
+// tail), which adds a session's variables while that session's commit waits. Master also
 // implements proxy.Guard, which checks client commands before they run. If a command may number
 // rows, Master keeps the ALTER TABLE from committing until the log has the table's row order and
 // AUTO_INCREMENT counter.
@@ -29,8 +29,9 @@
 //   - A transaction in which a client changes the mysql schema is never proposed in full. It is
 //     refused, and the server's restart rolls it back. Only the log tables can be emptied.
 //   - Writes to a scratch table (see scratch.go) are never proposed under the scratch table's name.
-//   - A transaction that only changes rows needs no query, with the exceptions in traits.go and
-//     sessionzone.go, and unless the server logs cascades; see defects.go.
+//   - The tail runs a query only if nothing that was read in advance is known to be current; see
+//     readahead.go, sessionzone.go and traits.go. The exceptions are the checks of rare DDL, and of
+//     cascades if the server logs them; see defects.go.
 //   - Amend never waits for a lock that a later commit can hold. If it cannot read a session's
 //     variables, it takes the global values at the session's login and the changes that the proxy
 //     has seen since. The proxy can miss a change, so Amend verifies the values afterward. If they

@@ -24,7 +24,12 @@ const maxNotes = 16
 var plainVerbs = []string{"select", "insert", "update", "delete", "begin", "commit", "rollback", "start", "replace", "with", "show"}
 
 // Checks implements proxy.Guard.
-func (m *Master) Checks(recognized *sqltext.Script) bool {
+func (m *Master) Checks(recognized *sqltext.Script, session *proxy.GuardedSession) bool {
+	return concerns(recognized) || m.needsZone(recognized, session)
+}
+
+// concerns reports whether the text of a command needs a check in any session.
+func concerns(recognized *sqltext.Script) bool {
 	for i := range recognized.Statements {
 		if needsCheck(&recognized.Statements[i]) {
 			return true
@@ -36,7 +41,7 @@ func (m *Master) Checks(recognized *sqltext.Script) bool {
 func needsCheck(s *sqltext.Statement) bool {
 	text := s.Text()
 	if !s.Verb.Is(plainVerbs...) {
-		return containsAny(text, "alter", "call", "execute", "prepare", "create", "_increment", "serial", timeZone, pinned[1].Name, pinned[2].Name)
+		return s.Verb.Is("truncate", "optimize", "repair", "drop") || containsAny(text, "alter", "call", "execute", "prepare", "create", "_increment", "serial", timeZone, pinned[1].Name, pinned[2].Name)
 	}
 	// Even a statement without DDL may need a check: SELECT ... INTO @v can build the text of a prepared
 	// statement, and an optimizer hint can set a variable.
@@ -61,7 +66,7 @@ func refuseUncertain(recognized *sqltext.Script) error {
 // Admit implements proxy.Guard.
 func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(), err error) {
 	var s script
-	if m.Checks(c.Script) {
+	if concerns(c.Script) {
 		s = readScript(c.Script)
 	}
 	for _, a := range s.assigned { // ignore DEFAULT, which is the global value; a session migration assigns it
@@ -101,6 +106,7 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 		return nil, err
 	}
 	if c.Executes {
+		done = both(done, m.readAhead(ctx, c, s))
 		done = both(done, m.noteZoneCommand(ctx, c, s))
 	}
 	return both(untrack, done), nil
@@ -233,7 +239,7 @@ func (m *Master) hiddenTexts(ctx context.Context, c *proxy.GuardedCommand, s scr
 // tables that already exist.
 func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s script, hidden []hiddenText) (done func(), err error) {
 	w := &watch{m: m, connection: c.Connection, holds: map[table.Name]*sqladmin.TableHold{}, created: make(chan newTable), prepared: map[string]bool{}}
-	w.modes = s.modes
+	w.modes, w.single = s.modes, s.single && len(hidden) == 0
 	if err := m.findTables(ctx, w, s, hidden); err != nil {
 		return nil, refusal(err.Error())
 	}

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -42,19 +43,24 @@ type Master struct {
 	o             Options
 	scratchPrefix string // name prefix of this process's scratch tables
 	dependents    dependentsCache
-	preparing     chan struct{} // semaphore for XA PREPARE; see serializeXA
-	verifying     chan struct{} // semaphore for verify
+	preparing     chan struct{}           // semaphore for XA PREPARE; see serializeXA
+	verifying     chan struct{}           // semaphore for verify
+	readingAhead  chan struct{}           // semaphore for readInTurn
+	catalog       atomic.Pointer[catalog] // that of the newest Amender
+	inspections   atomic.Uint64
 
 	mu              sync.Mutex
-	watches         map[uint32]*watch        // the commands being monitored, by connection ID
-	scratches       map[string]target        // the real table behind each scratch table, by scratch table name
-	changedTimeZone map[uint32]bool          // connections that may have changed their time zone within a transaction
-	zoneCommands    map[uint32]*zoneCommands // by connection ID
-	login           reading                  // the global values of time_zone and init_connect
-	created         uint64                   // number of scratch tables created
-	procedures      procedures               // cached procedures that may execute DDL; nil if they must be read again
-	changes         uint64                   // number of times that the cached procedures have been invalidated
-	globals         []reading                // history of the global values of DDLVariables, oldest first
+	watches         map[uint32]*watch          // the commands being monitored, by connection ID
+	scratches       map[string]target          // the real table behind each scratch table, by scratch table name
+	changedTimeZone map[uint32]bool            // connections that may have changed their time zone within a transaction
+	zoneCommands    map[uint32]*zoneCommands   // by connection ID
+	sessions        map[uint32]reading         // each session's variables as last read, by connection ID
+	commands        map[uint32]*commandReading // the variables of running DDL commands, by connection ID
+	login           reading                    // the global values of time_zone and init_connect
+	created         uint64                     // number of scratch tables created
+	procedures      procedures                 // cached procedures that may execute DDL; nil if they must be read again
+	changes         uint64                     // number of times that the cached procedures have been invalidated
+	globals         []reading                  // history of the global values of DDLVariables, oldest first
 }
 
 // target is the real table that a scratch table represents. The node cannot write to a table that
@@ -68,14 +74,19 @@ type target struct {
 
 // New returns the Master of a node.
 func New(o Options) *Master {
-	return &Master{
+	m := &Master{
 		o: o, scratchPrefix: sqladmin.ScratchPrefix + strings.ToLower(rand.Text()[:8]) + "_",
 		dependents: dependentsCache{pending: map[table.Name]announcement{}, running: map[*running]bool{}},
-		preparing:  make(chan struct{}, 1), verifying: make(chan struct{}, 1),
+		preparing:  make(chan struct{}, 1), verifying: make(chan struct{}, 1), readingAhead: make(chan struct{}, 1),
 		watches: map[uint32]*watch{}, scratches: map[string]target{}, changedTimeZone: map[uint32]bool{},
-		zoneCommands: map[uint32]*zoneCommands{},
+		zoneCommands: map[uint32]*zoneCommands{}, sessions: map[uint32]reading{}, commands: map[uint32]*commandReading{},
 	}
+	m.catalog.Store(&catalog{})
+	return m
 }
+
+// Inspections returns how often the tail has waited for queries.
+func (m *Master) Inspections() uint64 { return m.inspections.Load() }
 
 // NewAmender returns the Amender for the tail of one epoch. The Amender is valid until ctx ends or
 // the server stops.
@@ -84,10 +95,14 @@ func (m *Master) NewAmender(ctx context.Context) *Amender {
 	began := time.Now()
 	m.mu.Lock()
 	m.login = reading{} // the server may have been restarted with other options
+	clear(m.sessions)
 	m.mu.Unlock()
 	a := &Amender{
-		m: m, programsKnownSince: began, emptyTables: map[string]bool{}, sessions: map[uint32]reading{}, conflicts: map[uint32]uint64{},
+		m: m, catalog: &catalog{began: began, stored: programs{since: began}}, background: make(chan func(), maxBackground),
+		emptyTables: map[string]bool{}, conflicts: map[uint32]uint64{},
 	}
+	m.catalog.Store(a.catalog)
+	go a.runBackground(ctx)
 	go func() {
 		err := m.o.Server.Connect(ctx)
 		if err == nil {

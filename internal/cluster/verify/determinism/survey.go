@@ -2,27 +2,88 @@ package determinism
 
 import (
 	"context"
+	"slices"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 // SurveyMessage is the log message with which a master reports that it has read the definitions.
 const SurveyMessage = "table definitions read"
 
-// survey is what the Amender needs to know of the data dictionary. It is read once per epoch, in the
-// background, and is never modified.
+// maxZonedNames limits catalog.zoned. At the limit, the oldest name is dropped.
+const maxZonedNames = 64
+
+// survey lists the tables with an expression or a FULLTEXT index, by tableKey. The value is nil if the
+// definition could not be read. It is read once per epoch, in the background, and is never modified.
 //
 // The survey need not be a consistent snapshot. The tail sees every later change of a definition
 // before that change commits, and then ignores what the survey says about the object.
-type survey struct {
-	// tables lists the tables with an expression or a FULLTEXT index, by tableKey. The value is nil
-	// if the definition could not be read.
-	tables map[string]*traits
-	// programsSetZone is true if a stored program mentions time_zone.
-	programsSetZone bool
+type survey map[string]*traits
+
+// ability is a set of things that stored programs may do to a session.
+type ability uint8
+
+const (
+	setZone       ability = 1 << iota
+	setVariables          // any of sessionVariables
+	runDynamicSQL         // or hide changes from the session tracker
+)
+
+// abilityWords lists the words of which a program must contain one to have an ability.
+var abilityWords = map[ability][]string{
+	setZone:       {timeZone},
+	setVariables:  sessionVariables,
+	runDynamicSQL: {"execute", "session_track_", "javascript"},
+}
+
+// programs describes all stored programs that have existed since a point in time.
+type programs struct {
+	known     bool // the survey has ended
+	since     time.Time
+	abilities ability
+}
+
+func (p programs) may(a ability) bool { return !p.known || p.abilities&a != 0 }
+
+// catalog is what the tail and the sessions share of the data dictionary in one epoch. It is safe for
+// concurrent use.
+type catalog struct {
+	began time.Time
+
+	mu     sync.Mutex
+	stored programs
+	zoned  []string // lowercase names of tables that depend on the time zone; only a hint for Master.readAhead
+}
+
+func (c *catalog) programs() programs {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.stored
+}
+
+func (c *catalog) noteZoned(name string) {
+	name = strings.ToLower(name)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !slices.Contains(c.zoned, name) {
+		c.zoned = slices.Concat(c.zoned[max(0, len(c.zoned)+1-maxZonedNames):], []string{name})
+	}
+}
+
+// namesZonedTable reports whether the beginning of a text contains the name of a table that depends
+// on the time zone.
+func (c *catalog) namesZonedTable(text string) bool {
+	const enough = 1 << 10
+	c.mu.Lock()
+	names := c.zoned
+	c.mu.Unlock()
+	return len(names) > 0 && containsAny(text[:min(len(text), enough)], names...)
 }
 
 // startSurvey starts the survey, unless it has been started. It is called for each transaction that
@@ -34,10 +95,8 @@ func (a *Amender) startSurvey(ctx context.Context) {
 	a.surveying = true
 	go func() {
 		began := time.Now()
-		s, err := a.m.readSurvey(ctx)
-		switch {
+		switch err := a.readSurvey(ctx); {
 		case err == nil:
-			a.survey.Store(s)
 			a.m.o.Logger.Info(SurveyMessage, telemetry.KeyDuration, time.Since(began))
 		case ctx.Err() == nil:
 			a.m.o.Logger.Warn("table definitions not read; commits will read them one by one", telemetry.KeyError, err)
@@ -45,33 +104,71 @@ func (a *Amender) startSurvey(ctx context.Context) {
 	}()
 }
 
-func (m *Master) readSurvey(ctx context.Context) (*survey, error) {
-	server := m.o.Server
-	names, err := server.WithExpressionsOrFullText(ctx)
+func (a *Amender) readSurvey(ctx context.Context) error {
+	if err := a.readPrograms(ctx); err != nil {
+		return err
+	}
+	names, err := a.m.o.Server.WithExpressionsOrFullText(ctx)
+	if err != nil {
+		return err
+	}
+	s := survey{}
+	for _, name := range names {
+		s[string(tableKey(nil, []byte(name.Schema), []byte(name.Name)))], _ = a.readTraits(ctx, name)
+	}
+	a.survey.Store(&s)
+	return nil
+}
+
+func (a *Amender) readPrograms(ctx context.Context) error {
+	var found ability
+	for one, words := range abilityWords {
+		mentioned, err := a.m.o.Server.ProgramsMention(ctx, words...)
+		if err != nil {
+			return err
+		}
+		if mentioned {
+			found |= one
+		}
+	}
+	c := a.catalog
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stored.known = true
+	c.stored.abilities |= found
+	return nil
+}
+
+// readTraits queries a table's definition. Any goroutine may call it.
+func (a *Amender) readTraits(ctx context.Context, name table.Name) (*traits, error) {
+	definition, err := a.m.o.Server.CreateStatement(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	s := &survey{tables: map[string]*traits{}}
-	for _, name := range names {
-		var known *traits
-		if definition, err := server.CreateStatement(ctx, name); err == nil {
-			known = new(parseTraits(name.Name, definition))
-		}
-		s.tables[string(tableKey(nil, []byte(name.Schema), []byte(name.Name)))] = known
+	t := parseTraits(name.Name, definition)
+	if t.zoned {
+		a.catalog.noteZoned(name.Name)
 	}
-	s.programsSetZone, err = server.ProgramsMention(ctx, timeZone)
-	return s, err
+	return &t, nil
 }
 
 // noteStatement is called for each logged statement, before the statement commits. It records what
 // the statement makes outdated.
 func (a *Amender) noteStatement(q queryevent.Query, d ddl.Statement) {
-	a.definitions.forget(d)
-	isProgram := d.Unknown || d.Kind == ddl.Procedure || d.Kind == ddl.Function || d.Kind == ddl.Trigger
-	if isProgram && containsAny(q.Text, timeZone) {
-		a.programsSetZone = true
+	a.definitions.forget(d, addsTraits(d, q.Text, q.Mode))
+	var found ability
+	if d.Unknown || d.Kind == ddl.Procedure || d.Kind == ddl.Function || d.Kind == ddl.Trigger {
+		for one, words := range abilityWords {
+			if containsAny(q.Text, words...) {
+				found |= one
+			}
+		}
 	}
-	if a.survey.Load() == nil { // the statement may drop a program that sessions have used, and that the survey will miss
-		a.programsKnownSince = time.Now()
+	c := a.catalog
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stored.abilities |= found
+	if !c.stored.known { // the statement may drop a program that sessions have used, and that the survey will miss
+		c.stored.since = time.Now()
 	}
 }

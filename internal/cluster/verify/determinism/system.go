@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/systemschema"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -148,7 +148,10 @@ func (m *Master) isSystemSchema(ctx context.Context, written string) bool {
 	if written == systemschema.Name {
 		return true
 	}
-	stored, err := sqladmin.Inspect(ctx, m.o.Server, func(ctx context.Context) (table.Name, error) {
+	if folds, known := m.globalsAt(time.Time{})[foldsNames]; known {
+		return folds != "0" && strings.EqualFold(written, systemschema.Name)
+	}
+	stored, err := inspect(ctx, m, func(ctx context.Context) (table.Name, error) {
 		return m.o.Server.StoredName(ctx, table.Name{Schema: written})
 	})
 	return err != nil || stored.Schema == systemschema.Name

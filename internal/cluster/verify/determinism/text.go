@@ -36,6 +36,8 @@ type script struct {
 	calls            []string            // names of the called procedures, in lowercase
 	definesProcedure bool
 	setsInsertID     bool
+	logsVariables    bool                  // the tail needs the session's variables for a statement
+	queries          bool                  // a statement may run a function or a trigger
 	indexes          bool                  // the command defines an index
 	zone             string                // the time zone that the command sets, in lowercase
 	quotesNumbering  bool                  // a string literal may become part of a statement that assigns AUTO_INCREMENT values
@@ -92,11 +94,16 @@ func readScript(recognized *sqltext.Script) script {
 			}
 		}
 	}
+	tokens := 0
 	unchanged := true // no earlier statement can have changed a definition
 	for _, part := range statements {
 		t, inProgram := part.Tokens, part.inProgram
 		s.onlySets = s.onlySets && t.Is(0, "set") && t.Find(0, "(") < 0
-		switch d := ddl.Parse(t); {
+		d := ddl.Parse(t)
+		s.logsVariables = s.logsVariables || (!inProgram && logsVariables(d))
+		tokens += len(t)
+		s.queries = s.queries || (!inProgram && mayRunProgram(d, t))
+		switch {
 		case t.DefinesProgram():
 			s.definesProcedure = s.definesProcedure || d.Kind == ddl.Procedure
 		case t.Is(0, "use"):
@@ -133,10 +140,20 @@ func readScript(recognized *sqltext.Script) script {
 		s.quotesNumbering = s.quotesNumbering || (!inProgram && t.Is(0, "set", "prepare", "select", "call") &&
 			slices.ContainsFunc(t, func(k sqltext.Token) bool { return isQuoted(k) && mentionsNumbering(k.Text) }))
 	}
+	s.queries = s.queries || tokens >= maxTokens/2 // partsOf may have omitted tokens
 	if len(s.calls) > 0 {
 		s.calls = append(s.calls, nested...)
 	}
 	return s
+}
+
+// mayRunProgram reports whether a statement may run a function or a trigger. Of DDL, only CREATE TABLE
+// with a query can: SELECT, TABLE or VALUES ROW.
+func mayRunProgram(d ddl.Statement, t sqltext.Tokens) bool {
+	if d.Verb == ddl.NotDDL || d.Unknown {
+		return !t.Is(0, "use")
+	}
+	return d.Is(ddl.Create, ddl.Table) && slices.ContainsFunc(t.From(d.Next), func(k sqltext.Token) bool { return k.Is("select", "table", "row") })
 }
 
 // quotedDDL finds DDL that a statement may run as dynamic SQL. It returns the string literals that

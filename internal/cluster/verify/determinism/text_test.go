@@ -8,10 +8,43 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy"
 )
+
+func TestVariablesAreReadAheadOnlyIfTheCommandKeepsThem(t *testing.T) {
+	for text, want := range map[string]string{
+		"ALTER TABLE t ADD n INT":                                   "read",
+		"USE d; DROP INDEX i ON t; OPTIMIZE TABLE t":                "read",
+		"CREATE VIEW v AS SELECT f()":                               "read",
+		"CREATE TABLE t (n INT) ROW_FORMAT = COMPACT":               "read",
+		"CREATE TABLE t SELECT f()":                                 "unless programs set them",
+		"CREATE TABLE t AS TABLE v":                                 "unless programs set them",
+		"CREATE TABLE t VALUES ROW(f())":                            "unless programs set them",
+		"INSERT INTO u VALUES (1); ALTER TABLE t FORCE":             "unless programs set them",
+		"SET Old_Alter_Table = 1; ALTER TABLE t FORCE":              "",
+		"CREATE TABLE t SELECT /*+ SET_VAR(time_zone='UTC') */ 1":   "",
+		"CALL p(); ALTER TABLE t FORCE":                             "",
+		"EXECUTE s; ALTER TABLE t FORCE":                            "",
+		"DROP TABLE t; CREATE TEMPORARY TABLE t (n INT)":            "",
+		"CREATE PROCEDURE p() BEGIN DO 1; ALTER TABLE t FORCE; END": "",
+	} {
+		var got string
+		switch s := readScript(scriptOf(text)); {
+		case !concerns(scriptOf(text)) || !s.logsVariables || !keepsVariables(scriptOf(text), s):
+		case s.queries:
+			got = "unless programs set them"
+		default:
+			got = "read"
+		}
+		if got != want {
+			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
 
 func TestPotentiallyReplicationUnsafeStatementsAreDetected(t *testing.T) {
 	var m Master
+	session := &proxy.GuardedSession{}
 	for text, want := range map[string]bool{
 		"SELECT created_at, serial FROM calls":          false,
 		"insert into t values ('alter auto_increment')": false,
@@ -23,11 +56,11 @@ func TestPotentiallyReplicationUnsafeStatementsAreDetected(t *testing.T) {
 		"call p()":                             true,
 		"SET @@div_precision_increment = 2":    true,
 	} {
-		if got := m.Checks(scriptOf(text)); got != want {
+		if got := m.Checks(scriptOf(text), session); got != want {
 			t.Errorf("%s: got %v", text, got)
 		}
 	}
-	if query := scriptOf("SELECT c FROM sbtest1 WHERE id = 1"); testing.AllocsPerRun(10, func() { m.Checks(query) }) > 0 {
+	if query := scriptOf("SELECT c FROM sbtest1 WHERE id = 1"); testing.AllocsPerRun(10, func() { m.Checks(query, session) }) > 0 {
 		t.Error("an ordinary query allocates")
 	}
 }

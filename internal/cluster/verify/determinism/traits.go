@@ -4,11 +4,11 @@ import (
 	"context"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -32,11 +32,38 @@ func parseTraits(name, definition string) (t traits) {
 	return t
 }
 
+// addsTraits reports whether a statement can give a table its first expression or FULLTEXT index. It
+// errs toward true.
+func addsTraits(d ddl.Statement, text string, mode sqltext.Mode) bool {
+	if len(d.Tables()) == 0 || d.Is(ddl.Drop, ddl.Table, ddl.Index) {
+		return false
+	}
+	if len(d.Renames) > 0 || d.Has(ddl.ExchangePartition, ddl.TransferTablespace) {
+		return true
+	}
+	t := sqltext.Tokenize(text, mode)
+	for i := range t {
+		functionalKeyPart := t.Is(i, "(", ",") && t.Is(i+1, "(")
+		if functionalKeyPart || t.Is(i, "as", "check", "fulltext", "like") {
+			return true
+		}
+	}
+	return false
+}
+
+// definition holds a table's traits once they have been read. Its fields are set in the background.
+type definition struct {
+	traits atomic.Pointer[traits]
+	failed atomic.Bool
+}
+
 // definitions caches the traits of tables. The zero value is empty.
 type definitions struct {
-	// read holds the traits that the tail has read itself, by foldedKey and then by tableKey. The
-	// survey no longer applies to a table whose foldedKey is present, even without traits.
-	read map[string]map[string]traits
+	// read holds the definitions that the tail has asked for, by foldedKey and then by tableKey. The
+	// survey's traits no longer apply to a table whose foldedKey is present, even without a definition.
+	read map[string]map[string]*definition
+	// extended holds the foldedKeys of tables that may have traits although the survey omits them.
+	extended map[string]bool
 	// outdated is set if the survey no longer applies to any table.
 	outdated bool
 }
@@ -56,8 +83,9 @@ func foldedKey(b, tableKey []byte) []byte {
 
 // forget is called for each logged statement, before the statement commits. It discards the traits
 // of the tables that the statement may define. A table that is dropped with its database need not
-// be forgotten, because it is used again only after a statement that names it.
-func (c *definitions) forget(d ddl.Statement) {
+// be forgotten, because it is used again only after a statement that names it. For the
+// parameter extends, see addsTraits.
+func (c *definitions) forget(d ddl.Statement, extends bool) {
 	if d.Unknown {
 		*c = definitions{outdated: true}
 	}
@@ -65,12 +93,16 @@ func (c *definitions) forget(d ddl.Statement) {
 		return
 	}
 	for _, t := range d.Tables() {
-		clear(c.group(foldedKey(nil, tableKey(nil, []byte(t.Schema), []byte(t.Name)))))
+		folded := foldedKey(nil, tableKey(nil, []byte(t.Schema), []byte(t.Name)))
+		clear(c.group(folded))
+		if extends {
+			c.extended[string(folded)] = true
+		}
 	}
 }
 
 // group returns the map of c.read for a foldedKey, and creates it if necessary.
-func (c *definitions) group(folded []byte) map[string]traits {
+func (c *definitions) group(folded []byte) map[string]*definition {
 	group := c.read[string(folded)]
 	if group != nil {
 		return group
@@ -79,49 +111,75 @@ func (c *definitions) group(folded []byte) map[string]traits {
 		*c = definitions{outdated: true}
 	}
 	if c.read == nil {
-		c.read = map[string]map[string]traits{}
+		c.read, c.extended = map[string]map[string]*definition{}, map[string]bool{}
 	}
-	group = map[string]traits{}
+	group = map[string]*definition{}
 	c.read[string(folded)] = group
 	return group
 }
 
-// traitsOf returns a table's traits, usually without a query. Unless the table has an expression or
-// a FULLTEXT index, the fields descending and recursive may be missing; see allTraitsOf.
-func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) traits {
+// traitsOf returns a table's traits without a query. If they are not known, it has them read in the
+// background. Unless the table has an expression or a FULLTEXT index, the fields descending and
+// recursive may be missing; see awaitTraits.
+func (a *Amender) traitsOf(ctx context.Context, schema, name []byte) (t traits, known bool) {
 	a.key = tableKey(a.key, schema, name)
 	a.folded = foldedKey(a.folded, a.key)
-	if s := a.survey.Load(); s != nil && !a.definitions.outdated && a.definitions.read[string(a.folded)] == nil {
-		t, listed := s.tables[string(a.key)]
-		switch {
-		case !listed:
-			return traits{}
-		case t != nil:
-			return *t
+	c := &a.definitions
+	if s := a.survey.Load(); s != nil && !c.outdated {
+		switch t, listed := (*s)[string(a.key)]; {
+		case !listed && !c.extended[string(a.folded)]:
+			return traits{}, true
+		case t != nil && c.read[string(a.folded)] == nil:
+			return *t, true
 		}
 	}
-	return a.allTraitsOf(ctx, schema, name)
+	d := c.read[string(a.folded)][string(a.key)]
+	if d == nil || d.failed.Load() {
+		a.requestTraits(ctx, table.Name{Schema: string(schema), Name: string(name)}, a.newDefinition())
+	} else if t := d.traits.Load(); t != nil {
+		return *t, true
+	}
+	return traits{}, false
 }
 
-// allTraitsOf returns a table's traits, and queries the server unless it has done so since the last
-// DDL on the table. If the definition cannot be read now, it conservatively assumes that the table
-// depends on the time zone and has a foreign key to itself.
-func (a *Amender) allTraitsOf(ctx context.Context, schema, name []byte) traits {
-	a.key = tableKey(a.key, schema, name)
-	a.folded = foldedKey(a.folded, a.key)
-	if t, known := a.definitions.read[string(a.folded)][string(a.key)]; known {
-		return t
-	}
-	server, qualified := a.m.o.Server, table.Name{Schema: string(schema), Name: string(name)}
-	definition, err := sqladmin.Inspect(ctx, server, func(ctx context.Context) (string, error) { return server.CreateStatement(ctx, qualified) })
-	if err != nil {
-		return traits{zoned: true, recursive: true}
-	}
-	t := parseTraits(qualified.Name, definition)
+// newDefinition caches an empty definition for the table in a.key and a.folded.
+func (a *Amender) newDefinition() *definition {
 	group := a.definitions.group(a.folded)
 	if len(group) == maxCached {
 		clear(group)
 	}
-	group[string(a.key)] = t
-	return t
+	d := &definition{}
+	group[string(a.key)] = d
+	return d
+}
+
+// requestTraits fills d in the background. The result cannot be newer than a transaction that uses
+// it, because the tail drops d from the cache before later DDL on the table commits.
+func (a *Amender) requestTraits(ctx context.Context, name table.Name, d *definition) {
+	queued := a.inBackground(func() {
+		t, err := a.readTraits(ctx, name)
+		d.traits.Store(t)
+		d.failed.Store(err != nil)
+	})
+	if !queued {
+		d.failed.Store(true)
+	}
+}
+
+// awaitTraits returns all traits of a table, and queries the server unless they have been read since
+// the last DDL on the table. If the definition cannot be read now, it conservatively assumes that the
+// table depends on the time zone and has a foreign key to itself.
+func (a *Amender) awaitTraits(ctx context.Context, schema, name []byte) traits {
+	a.key = tableKey(a.key, schema, name)
+	a.folded = foldedKey(a.folded, a.key)
+	if d := a.definitions.read[string(a.folded)][string(a.key)]; d != nil && d.traits.Load() != nil {
+		return *d.traits.Load()
+	}
+	qualified := table.Name{Schema: string(schema), Name: string(name)}
+	t, err := inspect(ctx, a.m, func(ctx context.Context) (*traits, error) { return a.readTraits(ctx, qualified) })
+	if err != nil {
+		return traits{zoned: true, recursive: true}
+	}
+	a.newDefinition().traits.Store(t)
+	return *t
 }

@@ -7,6 +7,26 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
+func TestStatementsThatMayAddTraitsAreDetected(t *testing.T) {
+	for text, want := range map[string]bool{
+		"CREATE TABLE t (at TIMESTAMP, h INT AS (HOUR(at)))":          true,
+		"CREATE TABLE t (at TIMESTAMP /*!80016 CHECK (HOUR(at)) */)":  true,
+		"CREATE TABLE t (n INT, at TIMESTAMP, KEY (n, (HOUR(at))))":   true,
+		"CREATE TABLE t (LIKE u)":                                     true,
+		"CREATE INDEX i ON t ((HOUR(at)))":                            true,
+		"CREATE FULLTEXT INDEX i ON t (title)":                        true,
+		"RENAME TABLE u TO t":                                         true,
+		"ALTER TABLE u RENAME t":                                      true,
+		"CREATE TABLE t (at TIMESTAMP, `check` CHAR(2), KEY (at))":    false,
+		"ALTER TABLE t MODIFY at TIMESTAMP COMMENT 'as', ADD (n INT)": false,
+		"DROP TABLE t": false,
+	} {
+		if got := addsTraits(ddl.ParseText(text, sqltext.Mode{}), text, sqltext.Mode{}); got != want {
+			t.Errorf("%s: got %v", text, got)
+		}
+	}
+}
+
 func TestSurveyIsIgnoredForTablesThatDDLDefines(t *testing.T) {
 	for text, want := range map[string]bool{
 		"ALTER TABLE t ADD CHECK (HOUR(at) > 1)": true,
@@ -25,7 +45,7 @@ func TestSurveyIsIgnoredForTablesThatDDLDefines(t *testing.T) {
 		d := ddl.ParseText(text, sqltext.Mode{})
 		d.Resolve("d", nil)
 		var c definitions
-		c.forget(d)
+		c.forget(d, true)
 		if got := c.outdated || c.read["d\x00t"] != nil; got != want {
 			t.Errorf("%s: d.t is forgotten: %v", text, got)
 		}

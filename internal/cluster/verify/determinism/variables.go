@@ -38,11 +38,11 @@ type reading struct {
 	at     time.Time
 }
 
-// ReadGlobals reads the global values of the variables in DDLVariables. Sessions that log in after
+// ReadGlobals reads the global values of the variables in sessionVariables. Sessions that log in after
 // the given time are assumed to start with these values. Call ReadGlobals whenever the global
 // values may have changed.
 func (m *Master) ReadGlobals(ctx context.Context, at time.Time) error {
-	values, err := m.o.Server.GlobalVariables(ctx, append(slices.Clip(DDLVariables), initConnect)...)
+	values, err := m.o.Server.GlobalVariables(ctx, append(slices.Clip(sessionVariables), initConnect, foldsNames)...)
 	if err != nil {
 		return err
 	}
@@ -81,16 +81,12 @@ func (a *Amender) session(ctx context.Context, connection uint32, names []string
 	read := func(ctx context.Context) (variables, error) {
 		return server.SessionVariables(ctx, connection, names...)
 	}
-	began := time.Now()
-	values, err := sqladmin.Inspect(ctx, server, read)
+	a.m.inspections.Add(1)
+	r, err := a.m.readSession(ctx, connection, names)
 	if err == nil {
-		if len(a.sessions) == maxCached {
-			clear(a.sessions)
-		}
-		a.sessions[connection] = reading{values, began}
-		return values
+		return r.values
 	}
-	values = a.derive(connection, names)
+	values := a.derive(connection, names)
 	logged := values
 	if !slices.Equal(names, rowVariables) {
 		logged = nil
@@ -99,6 +95,31 @@ func (a *Amender) session(ctx context.Context, connection uint32, names []string
 		go a.m.verify(ctx, logged, read, tables, err)
 	}
 	return values
+}
+
+// readSession queries variables of a session, and remembers them.
+func (m *Master) readSession(ctx context.Context, connection uint32, names []string) (r reading, err error) {
+	r.at = time.Now()
+	r.values, err = sqladmin.Inspect(ctx, m.o.Server, func(ctx context.Context) (variables, error) {
+		return m.o.Server.SessionVariables(ctx, connection, names...)
+	})
+	if err != nil {
+		return r, err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if len(m.sessions) == maxCached {
+		clear(m.sessions)
+	}
+	m.sessions[connection] = r
+	return r, nil
+}
+
+// lastReading returns a session's variables as they were last read.
+func (m *Master) lastReading(connection uint32) reading {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.sessions[connection]
 }
 
 // verify runs when a session's variables could not be read at a commit, so that estimated values
@@ -138,7 +159,7 @@ func (m *Master) verify(ctx context.Context, logged variables, read func(context
 func (a *Amender) derive(connection uint32, names []string) variables {
 	tracked := a.m.o.Variables(connection)
 	layers := []variables{a.m.globalsAt(tracked.Reset)}
-	if last := a.sessions[connection]; last.at.After(tracked.Reset) {
+	if last := a.m.lastReading(connection); last.at.After(tracked.Reset) {
 		layers = append(layers, last.values)
 	}
 	values := variables{}

@@ -49,6 +49,7 @@ type watch struct {
 	wanted     []table.Name // tables that are not locked yet; only watch.run accesses the fields wanted and holds
 	holds      map[table.Name]*sqladmin.TableHold
 	anyTable   bool // the command may alter tables that it does not name
+	single     bool // the command is one ALTER TABLE
 	created    chan newTable
 
 	mu       sync.Mutex
@@ -90,6 +91,10 @@ func (w *watch) beforeCommit(ctx context.Context, t table.Name) (prepared bool) 
 	if w == nil {
 		return false
 	}
+	if w.single {
+		return w.setPrepared(t, false)
+	}
+	w.m.inspections.Add(1)
 	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	request := newTable{t, make(chan struct{})}
