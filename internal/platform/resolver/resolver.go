@@ -252,6 +252,15 @@ func normalize(answer []netip.Addr) []netip.Addr {
 	return slices.Compact(list)
 }
 
+// lookupFailure is a *net.DNSError with a shorter message.
+type lookupFailure struct {
+	host, cause string
+	dns         *net.DNSError
+}
+
+func (f lookupFailure) Error() string { return "look up " + f.host + ": " + f.cause }
+func (f lookupFailure) Unwrap() error { return f.dns }
+
 // lookupError states the cause of a failed lookup without the details of its socket.
 func lookupError(host string, err error) error {
 	dns, ok := errors.AsType[*net.DNSError](err)
@@ -259,11 +268,11 @@ func lookupError(host string, err error) error {
 	case !ok:
 		return fmt.Errorf("look up %s: %w", host, err)
 	case dns.IsNotFound:
-		return fmt.Errorf("look up %s: no such host", host)
+		return lookupFailure{host, "no such host", dns}
 	case dns.IsTimeout:
-		return fmt.Errorf("look up %s: no name server responds", host)
+		return lookupFailure{host, "no name server responds", dns}
 	}
-	return fmt.Errorf("look up %s: no name server is reachable or gives a valid answer", host)
+	return lookupFailure{host, "no name server is reachable or gives a valid answer", dns}
 }
 
 // update changes what is remembered of a name. The caller holds mu.

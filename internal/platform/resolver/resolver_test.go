@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -52,6 +53,17 @@ func lookUpAgain(t *testing.T, r *Resolver) {
 	_, _ = r.Known("db1")
 	r.await(t.Context(), "db1")
 	synctest.Wait()
+}
+
+// The proxy recognizes a failed lookup by the type of its error.
+func TestFailedLookupIsADNSError(t *testing.T) {
+	for _, cause := range []*net.DNSError{{IsNotFound: true}, {IsTimeout: true}, {Err: "read udp: connection refused"}} {
+		r := New(Options{Lookup: func(context.Context, string) ([]netip.Addr, error) { return nil, cause }})
+		_, err := r.Addresses(t.Context(), "db1")
+		if dns, _ := errors.AsType[*net.DNSError](err); dns != cause || strings.Contains(err.Error(), "udp") {
+			t.Errorf("%+v is reported as %#v", *cause, err)
+		}
+	}
 }
 
 func TestAddressesSurviveAnOutageAndARestart(t *testing.T) {
