@@ -24,6 +24,8 @@ const (
 	expiryWarning = 20 * 24 * time.Hour
 	// maxClientCAs limits the client CAs that are reported, because the file can be a system's whole bundle.
 	maxClientCAs = 4
+
+	nameExpired = "certificate_expired"
 )
 
 // Describe lists the certificates of the client ports. Of many client CAs, it lists those that expire
@@ -56,7 +58,7 @@ func Describe(u pki.InUse, now time.Time) (list []api.Certificate) {
 func certificateFindings(list []api.Certificate, now time.Time) (found []finding) {
 	hasClientCA := slices.ContainsFunc(list, func(c api.Certificate) bool { return c.Use == UseClientCA && !now.After(c.Expires) })
 	for _, c := range list {
-		f := finding{name: "certificate_expired", hint: certificateHint(c), level: degraded}
+		f := finding{name: nameExpired, hint: certificateHint(c), level: degraded}
 		switch left := c.Expires.Sub(now); {
 		case left < 0:
 			f.reason = fmt.Sprintf("%s expired at %s", certificateName(c), c.Expires.UTC().Format(time.RFC3339))
@@ -74,6 +76,13 @@ func certificateFindings(list []api.Certificate, now time.Time) (found []finding
 		found = append(found, f)
 	}
 	return found
+}
+
+// certificateStopsClients reports whether the certificate for clients, or every client CA, is not valid
+// now. The probes do not notice that, because they verify no certificate.
+func (e *evidence) certificateStopsClients() bool {
+	ofClients := slices.DeleteFunc(slices.Clone(e.certificates), func(c api.Certificate) bool { return c.Use != UseClients && c.Use != UseClientCA })
+	return slices.ContainsFunc(certificateFindings(ofClients, e.now), func(f finding) bool { return !f.notice })
 }
 
 func certificateName(c api.Certificate) string {

@@ -148,6 +148,9 @@ func (e *evidence) status() api.ClientPath {
 		case e.blocked(p.name):
 			t.State = api.PortFailing
 			t.Cause, t.Reason = nameBlocked, reasonBlocked
+		case e.certificateStopsClients():
+			t.State = api.PortFailing
+			t.Cause, t.Reason = nameExpired, "clients that verify or present certificates do not get in"
 		case p.waiting():
 			t.State = api.PortWaiting
 			t.Cause, t.Reason = string(p.fault.Cause), p.fault.Reason
