@@ -96,6 +96,10 @@ func renderReadShares(w io.Writer, st api.Status) {
 	}
 	if total > 0 {
 		fmt.Fprintf(w, "\nreads on the splitting ports in the last minute: %d, served by %s\n", total, strings.Join(shares, ", "))
+		renderMasterReadReasons(w, st.MasterReads[:min(len(st.MasterReads), reasonsInStatus)])
+		if len(st.MasterReads) > 0 {
+			fmt.Fprintln(w, "  'phxsql top' shows the statements.")
+		}
 	}
 }
 

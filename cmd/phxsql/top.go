@@ -89,6 +89,7 @@ func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err
 		total += s.Seconds
 	}
 	res.Top.Statements = list[:min(len(list), o.limit)]
+	res.Top.MasterReads = res.Top.MasterReads[:min(len(res.Top.MasterReads), o.limit)]
 	if o.output == formatJSON {
 		return printJSON(w, res)
 	}
@@ -96,6 +97,7 @@ func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err
 	renderResources(t, res.Members)
 	fmt.Fprintf(t, "Top SQL since %s\n", res.Top.From.Local().Format(time.DateTime))
 	renderTopSQL(t, res.Top.Statements, total)
+	renderMasterReads(t, res.Top.MasterReads, st.MasterReads)
 	fmt.Fprintf(t, "\nSessions: %d connected, %d running, %d waiting for a lock\n", res.Sessions.Total, res.Sessions.Running, res.Sessions.Waiting)
 	renderActiveSessions(t, res.Sessions.Sessions)
 	renderIncomplete(t, slices.Compact(slices.Sorted(slices.Values(slices.Concat(res.Top.Incomplete, res.Sessions.Incomplete)))))

@@ -71,6 +71,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_read_port_forwarding", "1 while the read-only port forwards new sessions to another member.", nil},
 		{"phxsql_read_port_forward_failures_total", "Sessions of the read-only port that another member did not accept.", nil},
 		{"phxsql_split_reads_total", "Reads on this node's splitting port, by the member that has served them.", []string{"member"}},
+		{"phxsql_split_master_reads_total", "Reads on this node's splitting port that the master has run, by reason.", []string{"reason"}},
 		{"phxsql_rule_statements_total", "Statements that a rule has matched on this node since its last change, by outcome.", []string{"rule", "outcome"}},
 		{"phxsql_reader_behind_bytes", "Size of the binary log after the position of a registered reader.", []string{"reader"}},
 		{"phxsql_reader_reads", "1 while the registered reader is connected to any member.", []string{"reader"}},
@@ -122,6 +123,9 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 	collectReadPort(stats.Reads, send)
 	for member, reads := range m.split() {
 		send("phxsql_split_reads_total", prometheus.CounterValue, float64(reads), strconv.FormatUint(member, 10))
+	}
+	for reason, reads := range stats.MasterReads {
+		send("phxsql_split_master_reads_total", prometheus.CounterValue, float64(reads), string(reason))
 	}
 	send("phxsql_sessions_migrated_total", prometheus.CounterValue, float64(stats.RW.Migrated))
 	send("phxsql_sessions_deferred", prometheus.GaugeValue, float64(stats.RW.Deferred))

@@ -5,6 +5,8 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/proxy/placement"
 )
 
 const (
@@ -51,10 +53,10 @@ func (b *balancer) load(id uint64) *memberLoad {
 	return b.members[id]
 }
 
-// choose returns the follower that should run a query, or false if the master should run the query.
+// choose returns the follower that should run a query, or the reason why the master should.
 // The parameter current is the session's existing connection to a follower, and is nil if the
 // session has none.
-func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
+func (b *balancer) choose(current *link) (chosen Follower, why placement.Reason) {
 	master, followers := b.cluster.Readers()
 	now := time.Now()
 	b.mu.Lock()
@@ -79,14 +81,17 @@ func (b *balancer) choose(current *link) (chosen Follower, ok bool) {
 			lowest = cost
 		}
 	}
+	if best == nil {
+		return Follower{}, placement.NoFollower
+	}
 	// Use the master if the follower is saturated and the master runs fewer queries. A follower is
 	// saturated when it runs one query per processor; assume that it has as many processors as this
 	// node.
-	if best == nil || (best.running >= runtime.GOMAXPROCS(0) && b.load(master).running < best.running) {
-		return Follower{}, false
+	if best.running >= runtime.GOMAXPROCS(0) && b.load(master).running < best.running {
+		return Follower{}, placement.Busy
 	}
 	best.running++
-	return chosen, true
+	return chosen, ""
 }
 
 // finish records the end of a query that was sent to the follower with the given ID. If the query

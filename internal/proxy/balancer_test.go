@@ -27,13 +27,13 @@ func TestBalancerAvoidsFollowerAfterFailedOrSlowAttempts(t *testing.T) {
 			{took: time.Hour, avoided: maxPenalty},
 			{answered: true},
 		} {
-			if _, ok := b.choose(nil); !ok {
+			if _, why := b.choose(nil); why != "" {
 				t.Fatalf("step %d: the follower is still avoided", i)
 			}
 			b.finish(2, c.answered, c.failed, c.took)
 			if c.avoided > 0 {
 				time.Sleep(c.avoided - time.Nanosecond)
-				if _, ok := b.choose(nil); ok {
+				if _, why := b.choose(nil); why == "" {
 					t.Fatalf("step %d: the follower is used again before %v", i, c.avoided)
 				}
 				time.Sleep(time.Nanosecond)

@@ -4,8 +4,8 @@ import (
 	"context"
 	"maps"
 	"math"
-	"strings"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 

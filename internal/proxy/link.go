@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/header"
+	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
@@ -30,11 +31,6 @@ const (
 	livenessInterval = 100 * time.Millisecond
 )
 
-var (
-	errTooLarge    = fmt.Errorf("its result is too large: %w", errUnsuitable)
-	errUnconfirmed = fmt.Errorf("tables are locked on the master: %w", errUnsuitable)
-)
-
 // link is the connection on which a session of the splitting port runs queries on a follower. It is
 // logged in with the client's account. Only the goroutine that has acquired the session's dispatcher uses
 // it, except for link.close.
@@ -42,7 +38,7 @@ type link struct {
 	proxy      *Proxy
 	member     uint64
 	opened     time.Time
-	generation uint64   // the value of Changes.Generation before the login
+	generation uint64   // a value of Changes.Generation up to which the login has seen all account statements
 	socket     net.Conn // the TCP connection
 
 	conn net.Conn // the socket, or the TLS connection on top of it
@@ -55,26 +51,25 @@ type link struct {
 }
 
 // linkTo returns the session's connection to follower f, with the session settings that the query
-// needs. The parameter generation increases with each DDL or account statement in the cluster. If
-// the generation has changed since the connection was opened, linkTo opens a new connection. The
-// old connection could still have privileges that its account has lost.
-func (d *dispatcher) linkTo(f Follower, o *state.Offload, generation uint64) (l *link, err error) {
-	s := d.s
+// needs. After an account statement, linkTo opens a new connection. The old connection
+// could still have privileges that its account has lost.
+func (d *dispatcher) linkTo(f Follower, o *state.Offload) (l *link, err error) {
+	s, changes := d.s, d.s.port.proxy.opt.Split.Changes
 	s.mu.Lock()
-	if l = s.split.link; l != nil && (l.member != f.ID || l.generation != generation || !l.mirror.Serves(o) || !l.idle()) {
+	if l = s.split.link; l != nil && (l.member != f.ID || changes.LoginsChanged(l.generation, endOfLog) || !l.mirror.Serves(o) || !l.idle()) {
 		s.split.dropLink()
 		l = nil
 	}
 	s.mu.Unlock()
 	if l == nil {
-		if l, err = d.openLink(f, generation); err != nil {
+		if l, err = d.openLink(f); err != nil {
 			return nil, err
 		}
 	}
-	if err := l.mirror.Update(l, d, o); err != nil {
+	l.generation = o.Generation()
+	if err := l.mirror.Update(l, o); err != nil {
 		if _, refused := errors.AsType[*wire.Error](err); refused {
-			s.split.exclude(o)
-			err = fmt.Errorf("%w: %s", errUnsuitable, err.Error())
+			err = fmt.Errorf("%w: %s", unsuitable(placement.Setting), err.Error())
 		}
 		return nil, err
 	}
@@ -82,7 +77,7 @@ func (d *dispatcher) linkTo(f Follower, o *state.Offload, generation uint64) (l 
 }
 
 // openLink connects to a follower, and logs in on behalf of the client.
-func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
+func (d *dispatcher) openLink(f Follower) (*link, error) {
 	s, p := d.s, d.s.port.proxy
 	dialer := net.Dialer{Timeout: followerTimeout, KeepAliveConfig: keepAlive}
 	conn, err := p.dialMember(context.Background(), &dialer, f.Addr)
@@ -90,10 +85,10 @@ func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
 		return nil, err
 	}
 	conn = socket.Wrap(conn)
-	l := &link{proxy: p, member: f.ID, opened: time.Now(), generation: generation, socket: conn, conn: conn}
+	l := &link{proxy: p, member: f.ID, opened: time.Now(), socket: conn, conn: conn}
 	p.balancer.addLinks(f.ID, 1)
 	s.mu.Lock()
-	s.split.link = l
+	s.split.link, s.split.linked = l, true
 	password, err := s.migration.password()
 	login := s.handshake.Relogin()
 	version := s.handshake.Greeting.Version
@@ -113,7 +108,7 @@ func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
 	login.Capabilities &^= wire.CapSessionTrack
 	g, secured, _, err := s.logInAt(route.route, conn, bytes.Clone(greeting), login, password)
 	if _, obstacle := errors.AsType[*state.Obstacle](err); obstacle || loginRefused(err) { // this concerns the account, not the follower
-		return nil, &wire.Error{Code: codeUnknown, State: stateGeneral, Message: err.Error()}
+		return nil, fmt.Errorf("%w: %s", unsuitable(placement.Login), err.Error())
 	}
 	if err != nil {
 		return nil, errors.New(err.Error()) // an error of the connection must not be taken for an error of the query
@@ -123,6 +118,26 @@ func (d *dispatcher) openLink(f Follower, generation uint64) (*link, error) {
 	}
 	l.conn = secured
 	return l, nil
+}
+
+// closeMirroredStatements closes the link's copies of the prepared statements that a command closes.
+func (d *dispatcher) closeMirroredStatements(c *state.Command) {
+	s := d.s
+	if code := c.Code(); code != wire.ComStmtClose && code != wire.ComReset {
+		return
+	}
+	s.mu.Lock()
+	l := s.split.link
+	s.mu.Unlock()
+	if l == nil || !l.mirror.Outlives(c) {
+		return
+	}
+	socket.HandOff(s.socket)
+	if l.mirror.Close(l, c) != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.split.dropLink()
+	}
 }
 
 // idle reports whether the follower has neither closed the link nor sent anything since the last query.
@@ -161,7 +176,7 @@ func (l *link) exchange(receive func(*bufio.Reader) error, payloads ...[]byte) e
 	var packets []byte
 	for _, payload := range payloads {
 		if len(payload) >= wire.MaxPayload {
-			return errUnsuitable
+			return unsuitable(placement.Protocol)
 		}
 		packets = wire.AppendPacket(packets, 0, payload)
 	}
@@ -187,7 +202,7 @@ func (l *link) response(in *bufio.Reader, code byte) (*protocol.Response, error)
 		}
 		n := wire.HeaderSize + wire.PayloadLen(head)
 		if size += n; size > maxResultSize || len(r.Rows) > state.MaxRows {
-			return nil, errTooLarge
+			return nil, unsuitable(placement.LargeResult)
 		}
 		packet = slices.Grow(packet[:0], n)[:n]
 		if _, err := io.ReadFull(in, packet); err != nil {
@@ -217,13 +232,14 @@ func (l *link) query(o *state.Offload, f Follower, keepAlive func() error) (r fo
 	if err != nil {
 		return r, err
 	}
+	began := time.Now()
 	position := func(in *bufio.Reader, code byte) (uint64, error) {
 		a, err := l.response(in, code)
 		if err != nil {
 			return 0, err
 		}
 		if a.Err != nil {
-			return 0, errUnconfirmed
+			return 0, unsuitable(placement.LockedTables)
 		}
 		return a.Result.AffectedRows, nil
 	}
@@ -251,6 +267,7 @@ func (l *link) query(o *state.Offload, f Follower, keepAlive func() error) (r fo
 		}
 		return err
 	}, l.proxy.readCommands(f, payload)...)
+	r.link, r.took = l, time.Since(began)
 	return r, err
 }
 

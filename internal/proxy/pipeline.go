@@ -102,6 +102,7 @@ func (d *dispatcher) resetStages() {
 func (d *dispatcher) commandEnded() {
 	d.s.stages.guard.commandEnded()
 	d.settleRollback()
+	d.endMasterRead()
 	d.endRules()
 }
 

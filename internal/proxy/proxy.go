@@ -28,6 +28,7 @@ type Proxy struct {
 	swept       sweepState // used only by EnforceRules
 	inspections inspections
 	credentials credentials
+	placements  placements
 	balancer    balancer
 	tableLocks  tableLocks
 	tlsAccounts coalesce.Queries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"net"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -20,8 +22,10 @@ import (
 //
 //   - Before the query, the follower had applied every write that was acknowledged when the query arrived.
 //   - After the query, the master had committed everything that the follower had applied.
-//   - The result is complete, and has no error and no warning.
-//   - No definition or privilege has changed since the query was analyzed and the link was opened.
+//   - The result is complete, and has no error, and no warning that the master could not reproduce.
+//   - The query's objects were not redefined since it was analyzed.
+//   - The link has the same account and roles as the session, and no privilege had changed between its login
+//     and the query.
 //   - In a transaction, the master's session holds the metadata locks of the query's tables.
 //   - In a transaction with a snapshot, none of the query's tables has changed since that snapshot.
 //
@@ -62,9 +66,13 @@ type Follower struct {
 // Changes reports which tables and definitions the transactions in the log have changed; see
 // changes.Index.
 type Changes interface {
-	Generation() uint64
+	state.Definitions
 	Unchanged(names []statement.Name, after uint64) bool
+	LoginsChanged(generation, through uint64) bool
 }
+
+// endOfLog is after every log position.
+const endOfLog = math.MaxUint64
 
 // SplitOptions are the options of the splitting port.
 type SplitOptions struct {
@@ -84,11 +92,9 @@ type splitListener struct{ net.Listener }
 const (
 	// followerTimeout limits each step before and after a query on a follower.
 	followerTimeout = 500 * time.Millisecond
-	// If a follower could not answer a query, that query runs on the master for the next
-	// exclusionTime. A session remembers up to maxExclusions such queries. At the limit, it forgets
-	// all of them.
-	exclusionTime = 10 * time.Second
-	maxExclusions = 64
+	// minOwnTimeout is the time after which max_execution_time has ended a query because of its own work. A query
+	// that waits for a lock on a follower fails earlier; see state.Mirror.
+	minOwnTimeout = 1500 * time.Millisecond
 	// recallInterval is how often recallQueries checks whether a session's query has moved from a
 	// follower to the master.
 	recallInterval = 10 * time.Millisecond
@@ -103,17 +109,43 @@ type splitState struct {
 	killed   bool // KILL QUERY has ended that query
 	recalled bool // that query must run on the master instead; see recallQueries
 	link     *link
+	onMaster masterRead
 
 	// The following fields belong to the goroutine that has acquired the dispatcher.
-	masterUsed time.Time            // when the last command was sent to the master
-	excluded   map[uint32]time.Time // the queries that must run on the master, by the result of shapeOf
+	masterUsed time.Time       // when the last command was sent to the master
+	linked     bool            // the session has opened a link
+	pause      placement.Pause // follows a link that a follower has refused
+	opening    placement.Shape // see placement.Read
+	lastShape  placement.Shape // of the last query that a follower has answered
+	// recheckInterval is 0 unless the session's state keeps its reads on the master; see dispatcher.recheck.
+	recheckInterval time.Duration
+	recheckAt       time.Time
 }
 
-// errUnsuitable means that a follower is healthy, but that the master must run the query.
-var errUnsuitable = errors.New("the query must run on the master")
+// unsuitable is the error for a query that the master must run, although the follower is healthy.
+type unsuitable placement.Reason
+
+func (u unsuitable) Error() string { return "the query must run on the master: " + string(u) }
+
+// errUnsuitable is for a query whose session has been interrupted.
+var errUnsuitable error = unsuitable(placement.FollowerFailed)
+
+// reasonOf returns the reason for the failure of a query on a follower, and whether the follower is at fault.
+func reasonOf(failure error) (why placement.Reason, followerFailed bool) {
+	if u, ok := errors.AsType[unsuitable](failure); ok {
+		return placement.Reason(u), false
+	}
+	if _, refused := errors.AsType[*wire.Error](failure); refused {
+		return placement.Error, false
+	}
+	return placement.FollowerFailed, failure != nil
+}
 
 // runOnFollower is the stage that lets a follower answer a query of the splitting port.
 func (d *dispatcher) runOnFollower() result {
+	if !d.s.split.enabled {
+		return next()
+	}
 	answered, err := d.offload(&d.command)
 	if answered || err != nil {
 		return end(err)
@@ -124,62 +156,60 @@ func (d *dispatcher) runOnFollower() result {
 // offload tries to run the current command on a follower, and to send the result to the client. If
 // it returns false without an error, the caller must send the command to the master.
 func (d *dispatcher) offload(c *state.Command) (answered bool, err error) {
-	p, split := d.s.port.proxy, &d.s.split
-	if !split.enabled {
-		return false, nil
+	opt, split := &d.s.port.proxy.opt.Split, &d.s.split
+	now := time.Now()
+	o, why := c.Offload(opt.Catalog, opt.Changes)
+	var read placement.Read
+	if o != nil {
+		split.recheckInterval = 0
+		read = d.identify(o, now)
+		why = d.reasonToStay(o, read, now)
 	}
-	generation := p.opt.Split.Changes.Generation()
-	o := c.Offload(p.opt.Split.Catalog, generation)
-	if o != nil && !d.s.stages.guard.watched() && time.Now().After(split.excluded[shapeOf(o)]) {
-		if answered, err = d.tryFollower(o, generation); answered || err != nil {
-			return answered, err
-		}
+	switch {
+	case o != nil && why == "":
+		why, err = d.tryFollower(o, read)
+		answered = why == ""
+	case why == placement.Held, why == placement.UnknownState:
+		err = d.recheck(now)
 	}
-	split.masterUsed = time.Now()
+	if answered || err != nil {
+		return answered, err
+	}
+	d.closeMirroredStatements(c)
 	if !protocol.HasResponse(c.Code()) {
 		return false, nil
 	}
-	if err := d.state.CatchUp(d); err != nil {
-		return false, err
+	split.masterUsed = now
+	raised, err := c.CatchUp(d)
+	if raised { // that costs the master more than a short query
+		d.learn(split.lastShape, placement.Warning)
 	}
-	if o != nil {
-		go d.afterCommand(p.balancer.useMaster())
-	} else if c.Analysis.Kind() == statement.Select {
-		p.balancer.useMaster()()
+	if err == nil && why != "" {
+		d.countMasterRead(read, why)
 	}
-	return false, nil
+	return false, err
 }
 
-// shapeOf returns a hash of a query without its literals.
-func shapeOf(o *state.Offload) (hash uint32) {
-	for _, name := range o.Names {
-		hash = 31*hash + uint32(name)
-	}
-	return hash
-}
-
-// tryFollower runs a query on a follower, and sends a valid result to the client.
-func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered bool, err error) {
+// tryFollower runs a query on a follower, and responds to the client. If it has not, it returns an error, or the
+// reason why the master must run the query.
+func (d *dispatcher) tryFollower(o *state.Offload, read placement.Read) (why placement.Reason, err error) {
 	s := d.s
 	split := &d.s.split
 	p := d.s.port.proxy
-	if o.InSnapshot && o.Floor() != 0 && !p.opt.Split.Changes.Unchanged(o.Names, o.Floor()) {
-		return false, nil
-	}
-	follower, ok := d.chooseFollower()
-	if !ok {
-		return false, nil
+	follower, why := d.chooseFollower()
+	if why != "" {
+		return why, nil
 	}
 	socket.HandOff(s.socket)
 	var r followerResult
 	began, failure := time.Now(), errUnsuitable
 	if err = d.keepMasterAlive(); err == nil {
-		r, failure = d.runOn(follower, o, generation)
+		r, failure = d.runOn(follower, o)
 	}
-	_, refused := errors.AsType[*wire.Error](failure)
-	followerFailed := failure != nil && !refused && !errors.Is(failure, errUnsuitable)
-	if failure == nil && o.InTransaction() {
-		failure, err = d.joinTransaction(o, r.from, generation)
+	why, followerFailed := reasonOf(failure)
+	if failure == nil {
+		failure, err = d.join(o, r)
+		why, _ = reasonOf(failure)
 	}
 	s.mu.Lock()
 	killed := split.killed
@@ -190,70 +220,66 @@ func (d *dispatcher) tryFollower(o *state.Offload, generation uint64) (answered 
 	if !connected || killed || split.recalled {
 		followerFailed, took = false, 0
 	}
+	if why == placement.Login {
+		split.dropLink()
+	}
 	split.running = false
 	split.killed = false
 	split.recalled = false
 	d.last = code
 	s.mu.Unlock()
-	refusal, refused := errors.AsType[*wire.Error](failure)
-	if refused || time.Now().Before(split.excluded[shapeOf(o)]) {
+	if why != placement.FollowerFailed && why != placement.Definition { // the follower is not to blame for the delay
 		took = 0
 	}
 	p.balancer.finish(follower.ID, failure == nil, followerFailed, took)
+	refusal, refused := errors.AsType[*wire.Error](failure)
 	switch {
 	case err != nil:
-		return false, err
+		return why, err
 	case !connected:
-		return false, errDetached
+		return why, errDetached
 	case failure == nil:
-		return true, d.respond(o.Finish(r.Response, r.foundRows))
+		split.lastShape = read.Shape
+		p.placements.memory.Ran(read, r.took, true)
+		return "", d.respond(o.Finish(r.Answer))
 	case refused && (refusal.Code == errKilled.Code || (refusal.Code == state.RolledBack.Code && r.Response != nil && r.Err == nil)):
 		// Do not retry the query on the master if it was killed, or if acquiring its locks on the
 		// master caused a deadlock.
-	case refused && refusal.Code == codeTimeout && hungUp(s.socket):
-		// The client has stopped waiting.
+	case refused && refusal.Code == codeTimeout && (r.took >= minOwnTimeout || hungUp(s.socket)):
+		// The query would time out on the master too, or the client has stopped waiting.
 	case killed:
 		refusal = &errKilled
 	default:
 		p.log.Debug("query not served by a follower", "member", follower.ID, "client", s.addr(), "err", failure)
-		if refused {
-			split.exclude(o)
-		}
-		return false, nil
+		d.learn(read.Shape, why)
+		return why, nil
 	}
 	if interruption != nil && refusal.Code == errKilled.Code {
 		refusal = interruption
 	}
-	if err := d.state.CatchUp(d); err != nil {
-		return false, err
+	if _, err := d.command.CatchUp(d); err != nil {
+		return why, err
 	}
-	return true, d.refuse(refusal, 1)
-}
-
-func (s *splitState) exclude(o *state.Offload) {
-	if s.excluded == nil || len(s.excluded) == maxExclusions {
-		s.excluded = map[uint32]time.Time{}
-	}
-	s.excluded[shapeOf(o)] = time.Now().Add(exclusionTime)
+	return "", d.refuse(refusal, 1)
 }
 
 // chooseFollower selects the follower for a query, and marks the query as running. The caller must then
-// call balancer.finish.
-func (d *dispatcher) chooseFollower() (Follower, bool) {
+// call balancer.finish. If the master should run the query, chooseFollower returns the reason.
+func (d *dispatcher) chooseFollower() (Follower, placement.Reason) {
 	s := d.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.kill.expected() { // a KILL that is under way finds the query only on the master
-		return Follower{}, false
+		return Follower{}, placement.NoFollower
 	}
 	if s.split.link == nil {
 		if _, err := s.migration.password(); err != nil {
-			return Follower{}, false
+			return Follower{}, placement.Login
 		}
 	}
-	follower, ok := s.port.proxy.balancer.choose(s.split.link)
-	s.split.running = ok
-	return follower, ok
+	follower, why := s.port.proxy.balancer.choose(s.split.link)
+	s.split.running = why == ""
+	return follower, why
 }
 
 // keepMasterAlive keeps the master from closing a session whose queries all run on followers.
@@ -265,35 +291,38 @@ func (d *dispatcher) keepMasterAlive() error {
 	return err
 }
 
-// joinTransaction is called after a follower has run a query that belongs to a transaction. The
-// transaction itself runs on the master, so it must acquire the query's snapshot and metadata locks
-// there; see Offload.Join. Afterward, joinTransaction checks that the follower's result is still
-// valid.
+// join is called after a follower has answered a query. It lets the master do its part; see Offload.Join.
+// In a transaction, it then checks that the follower's result is still valid.
 //
 // The first result, "invalid", is nil if the follower's result may be used. Otherwise it is
-// errUnsuitable or the master's *wire.Error. If the second result is not nil, the session must end.
-func (d *dispatcher) joinTransaction(o *state.Offload, floor, generation uint64) (invalid, err error) {
+// unsuitable or the master's *wire.Error. If the second result is not nil, the session must end.
+func (d *dispatcher) join(o *state.Offload, r followerResult) (invalid, err error) {
 	opt := &d.s.port.proxy.opt.Split
-	ok, err := o.Join(d, floor)
-	d.s.split.masterUsed = time.Now()
+	why, err := o.Join(d, &r.link.mirror, r.Answer, r.from)
 	if refusal, refused := errors.AsType[*wire.Error](err); refused {
 		return refusal, nil
 	}
-	if !ok {
-		return errUnsuitable, err
+	if why != "" || err != nil {
+		return unsuitable(why), err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
-	defer cancel()
-	if through, err := opt.Cluster.ReadIndex(ctx); err == nil && opt.stillValid(o, generation, o.Floor(), through) {
+	if !o.InTransaction() {
 		return nil, nil
 	}
-	return errUnsuitable, nil
+	d.s.split.masterUsed = time.Now()
+	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
+	defer cancel()
+	through, err := opt.Cluster.ReadIndex(ctx)
+	if err != nil {
+		return errUnsuitable, nil
+	}
+	return opt.validate(o, r, through), nil
 }
 
 // followerResult is a follower's response to a query.
 type followerResult struct {
-	*protocol.Response
-	foundRows uint64
+	state.Answer
+	link *link
+	took time.Duration
 	// from and through are log positions that bound the data that the query has read. The query has
 	// seen every transaction up to from, and no transaction after through. The master has committed
 	// both positions.
@@ -301,46 +330,51 @@ type followerResult struct {
 }
 
 // runOn runs a query on a follower, and checks that the result is valid. It returns a *wire.Error if the
-// follower has refused the query, and errUnsuitable if the result must not be used.
-func (d *dispatcher) runOn(follower Follower, o *state.Offload, generation uint64) (r followerResult, err error) {
+// follower has refused the query, and unsuitable if the result must not be used.
+func (d *dispatcher) runOn(follower Follower, o *state.Offload) (r followerResult, err error) {
 	s := d.s
-	l, err := d.linkTo(follower, o, generation)
+	var why placement.Reason
+	l, err := d.linkTo(follower, o)
 	if err == nil {
 		r, err = l.query(o, follower, d.keepMasterAlive)
 	}
 	if err == nil && r.Err == nil {
-		r.foundRows, err = o.FoundRows(l, r.Response)
+		r.Answer, why, err = o.Examine(l, r.Response)
 	}
-	unsuitable := errors.Is(err, errTooLarge) || errors.Is(err, errUnconfirmed) || (err == nil && (r.Result.Warnings > 0 || r.foundRows > state.MaxRows))
-	if unsuitable {
-		s.split.exclude(o)
-	}
-	if err != nil {
+	switch {
+	case err != nil:
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.split.dropLink()
 		return r, err
-	}
-	if r.Err != nil {
+	case r.Err != nil:
 		return r, r.Err
+	case why != "":
+		return r, unsuitable(why)
 	}
-	if unsuitable || !s.port.proxy.opt.Split.stillValid(o, generation, cmp.Or(o.Floor(), r.from), r.through) {
-		return r, errUnsuitable
-	}
-	return r, nil
+	return r, s.port.proxy.opt.Split.validate(o, r, r.through)
 }
 
-// stillValid reports whether the result of a query that ran on a follower may still be sent to the
+// validate returns unsuitable if the result of a query that ran on a follower must not be sent to the
 // client. It first waits until this node has read the log up to the position "through". The result
-// is invalid in either of these cases:
+// is invalid in each of these cases:
 //
-//   - A DDL or account statement has run, so Changes.Generation differs from the given generation.
+//   - DDL has changed the query's objects; see Offload.Outdated.
+//   - The link had outdated privileges when the query began.
 //   - The query must see a transaction's snapshot, and one of the query's tables has changed after
-//     the snapshot's log position, "floor".
-func (opt *SplitOptions) stillValid(o *state.Offload, generation, floor, through uint64) bool {
+//     the snapshot's log position.
+func (opt *SplitOptions) validate(o *state.Offload, r followerResult, through uint64) error {
 	ctx, cancel := context.WithTimeout(context.Background(), followerTimeout)
 	defer cancel()
-	return opt.Cluster.Observe(ctx, through) == nil && opt.Changes.Generation() == generation && (!o.InSnapshot || opt.Changes.Unchanged(o.Names, floor))
+	switch {
+	case opt.Cluster.Observe(ctx, through) != nil:
+		return errUnsuitable
+	case o.Outdated(), opt.Changes.LoginsChanged(r.link.generation, r.from):
+		return unsuitable(placement.Definition)
+	case o.InSnapshot && !opt.Changes.Unchanged(o.Names, cmp.Or(o.Floor(), r.from)):
+		return unsuitable(placement.Snapshot)
+	}
+	return nil
 }
 
 // dropLink closes the session's link, and ends any query on it. The caller holds the session's mu.

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
@@ -12,6 +13,8 @@ import (
 type Stats struct {
 	RW, RO PortStats
 	Reads  ReadStats
+	// MasterReads counts the reads of the splitting port that the master has run, by reason.
+	MasterReads map[placement.Reason]uint64
 }
 
 // ReadStats describes the data and the route of the read-only port.
@@ -93,5 +96,5 @@ func (c *portCounters) snapshot() PortStats {
 // Stats returns a snapshot of the counters.
 func (p *Proxy) Stats() Stats {
 	reads := ReadStats{Staleness: p.opt.Staleness(), Forwarding: p.ReadsForwardedTo() != "", ForwardFailures: p.forwardFailures.Load()}
-	return Stats{RW: p.rw.stats.snapshot(), RO: p.ro.stats.snapshot(), Reads: reads}
+	return Stats{RW: p.rw.stats.snapshot(), RO: p.ro.stats.snapshot(), Reads: reads, MasterReads: p.placements.tally.Totals()}
 }

@@ -57,6 +57,9 @@ type TopSQL struct {
 	TimeRange
 	Step       Seconds          `json:"step_seconds"`
 	Statements []StatementStats `json:"statements"`
+	// MasterReads lists the most frequent statements behind Status.MasterReads. It covers the last minute,
+	// whatever the time range is.
+	MasterReads []MasterRead `json:"master_reads,omitempty"`
 	// Incomplete describes the members whose statements are missing for all or part of the time
 	// range.
 	Incomplete []string `json:"incomplete,omitempty"`

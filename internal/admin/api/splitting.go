@@ -11,6 +11,26 @@ type SplitReads struct {
 	FollowerReads uint64 `json:"follower_reads"`
 	// Recent maps each member to the number of this port's reads that it served in the last minute.
 	Recent map[paxos.NodeID]uint64 `json:"recent,omitempty"`
+	// OnMaster counts this port's reads that the master ran in the last minute, by MasterReadReason.Reason.
+	OnMaster map[string]uint64 `json:"on_master,omitempty"`
+}
+
+// MasterReadReason counts the reads of all splitting ports that the master ran in the last minute for one reason.
+type MasterReadReason struct {
+	// Reason is a name such as "transaction". Later releases can add names.
+	Reason string `json:"reason"`
+	Reads  uint64 `json:"reads"`
+	Cause  string `json:"cause,omitempty"`
+	Remedy string `json:"remedy,omitempty"`
+}
+
+// MasterRead is the part of a MasterReadReason that belongs to one statement.
+type MasterRead struct {
+	Reason string `json:"reason"`
+	Schema string `json:"schema,omitempty"`
+	// Statement has no literals, and at most 1,000 bytes. It is empty in the entry for statements beyond a limit.
+	Statement string `json:"statement,omitempty"`
+	Reads     uint64 `json:"reads"`
 }
 
 // ReadShare is one member's share of the reads that all splitting ports received in the last

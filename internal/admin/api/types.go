@@ -85,6 +85,8 @@ type Status struct {
 	// ReadShares has an entry for each member that runs mysqld, sorted by ID. It is present if the
 	// splitting port of a reachable member has received a read in the last minute.
 	ReadShares []ReadShare `json:"read_shares,omitempty"`
+	// MasterReads says why the master has served its share, with the most frequent reason first.
+	MasterReads []MasterReadReason `json:"master_reads,omitempty"`
 	// ReadOnly is set while the cluster is in read-only mode.
 	ReadOnly bool `json:"read_only,omitempty"`
 	// KeylessTables lists the large tables without a usable key on the responding node's mysqld.

@@ -35,6 +35,8 @@ func TestEveryNameThatNodesSendHasChineseText(t *testing.T) {
 		{"messages.ts, group cause", keysOf(t, "messages.ts", "cause"), constantsOf(t, "admin/events", "Cause")},
 		{"messages.ts, group state", keysOf(t, "messages.ts", "state"), constantsOf(t, "admin/api", "State")},
 		{"messages.ts, group login", keysOf(t, "messages.ts", "login"), constantsOf(t, "proxy/logins.go", "Cause")},
+		{"messages.ts, group masterReadCause", keysOf(t, "messages.ts", "masterReadCause"), constantsOf(t, "proxy/placement", "Reason")},
+		{"messages.ts, group masterReadRemedy", keysOf(t, "messages.ts", "masterReadRemedy"), constantsOf(t, "proxy/placement", "Reason")},
 		{"messages.ts, group portState", keysOf(t, "messages.ts", "portState"), constantsOf(t, "admin/api", "PortState")},
 	} {
 		if len(c.want) == 0 {

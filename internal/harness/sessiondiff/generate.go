@@ -94,6 +94,8 @@ func (g *generator) addSteps() {
 		case g.seed&Extended != 0 && g.percent(15):
 			g.programStep()
 			length += len(g.commands) - before // calls do not displace other statements
+		case g.seed&Extended != 0 && g.port == splittingPort && g.percent(12):
+			g.lastResultStep()
 		case reader && g.percent(55):
 			g.readerStep()
 		default:

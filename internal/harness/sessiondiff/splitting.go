@@ -37,6 +37,27 @@ func (g *generator) readerStep() {
 	}
 }
 
+// lastResultStep adds a query whose warnings or row count the master must reproduce, and reads them.
+func (g *generator) lastResultStep() {
+	if g.percent(30) {
+		g.add(g.statement(pick(g, readOnlyTransactions...)))
+	}
+	g.add(g.statement(pick(g, pick(g, deprecatedQueries, sharedRows)...)))
+	if g.percent(25) {
+		g.add(command{op: comPing})
+	}
+	for range 1 + g.IntN(2) {
+		g.add(g.statement(pick(g, previousValues[1], previousValues[2])))
+	}
+}
+
+// deprecatedQueries lists queries whose text raises a warning.
+var deprecatedQueries = []string{
+	"SELECT k FROM sd.ro WHERE v {LIKE|=} BINARY 'one' ORDER BY v", "SELECT k FROM sd.ro WHERE k > 0 && k < 3 ORDER BY v",
+	"SELECT {SQL_NO_CACHE|SQL_CALC_FOUND_ROWS} k FROM sd.ro ORDER BY v LIMIT {0|1|9}",
+	"SELECT CONVERT(v USING utf8) AS n{|, k / 0 AS warned} FROM sd.ro ORDER BY k",
+}
+
 func (g *generator) tableQuery() string {
 	return pick(g, pick(g, ownRows, ownRows, settingDependent, sharedRows, sharedRows, masterQueries)...)
 }

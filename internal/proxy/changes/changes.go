@@ -3,7 +3,8 @@
 // the transaction's snapshot, an up-to-date follower returns the same rows as that snapshot.
 //
 // Tables are identified by the hash of their name without the schema. A transaction whose tables
-// are unknown, such as DDL or XA COMMIT, counts as a change of all tables.
+// are unknown, such as XA COMMIT, counts as a change of all tables. The package also records
+// which objects the most recent DDL statements have changed.
 package changes
 
 import (
@@ -36,7 +37,10 @@ type Index struct {
 	cascades   Cascades
 	generation atomic.Uint64
 
-	mu       sync.Mutex
+	mu sync.Mutex
+	// definitions holds the newest statements. The index is the generation before the statement, modulo the length.
+	definitions [maxDefinitions]definition
+
 	tables   map[statement.Name]uint64 // the position of each table's last change
 	all      uint64                    // the position of the last change that may affect any table
 	listedAt uint64                    // the generation for which parents is valid
@@ -65,8 +69,13 @@ func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 		}
 	}
 	if isStatement {
+		d := definitionOf(position, events)
+		x.definitions[x.Generation()%maxDefinitions] = d
 		x.generation.Add(1)
-		attributed = false
+		for _, name := range d.names {
+			x.tables[name] = position
+		}
+		attributed = !d.unknown
 	}
 	if !attributed || len(x.tables) > maxTables { // XA COMMIT and compressed transactions have no table maps
 		x.all = position
@@ -82,11 +91,12 @@ func (x *Index) Generation() uint64 { return x.generation.Load() }
 func (x *Index) Unchanged(names []statement.Name, after uint64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if generation := x.Generation(); x.listedAt != generation {
-		if !x.listing {
-			x.listing = true
-			go x.listParents(generation)
-		}
+	if generation := x.Generation(); x.listedAt != generation && !x.listing {
+		x.listing = true
+		go x.listParents(generation)
+	}
+	// The foreign keys must be known as of that position. A later foreign key is DDL, which changes its child table.
+	if x.anySince(x.listedAt, func(d *definition) bool { return d.position <= after }) {
 		return false
 	}
 	return x.all <= after && !x.changedSince(names, after)

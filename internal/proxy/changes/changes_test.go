@@ -4,8 +4,10 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -41,4 +43,52 @@ func TestChangeOfParentAffectsItsDescendants(t *testing.T) {
 			}
 		}
 	})
+}
+
+// logged returns the events of a statement.
+func logged(text string) []byte {
+	return queryevent.Append(binlog.AppendEvent(nil, binlog.Header{Type: binlog.GTID}, make([]byte, 42), 0), text, 1, time.Now(), 0)
+}
+
+func TestStatementAffectsOnlyItsObjects(t *testing.T) {
+	names := []statement.Name{statement.NameOf("t"), statement.NameOf("shop")}
+	for text, want := range map[string]struct{ redefined, logins bool }{
+		"ALTER TABLE other ADD c INT":                      {},
+		"CREATE PROCEDURE p() SELECT * FROM t":             {},
+		"ALTER TABLE s.T ADD c INT":                        {redefined: true},
+		"TRUNCATE t":                                       {redefined: true},
+		"DROP TABLE other, t":                              {redefined: true},
+		"RENAME TABLE a TO b, other TO t":                  {redefined: true},
+		"ALTER TABLE other RENAME TO t":                    {redefined: true},
+		"ALTER TABLE p EXCHANGE PARTITION p0 WITH TABLE t": {redefined: true},
+		"DROP INDEX i ON t":                                {redefined: true},
+		"CREATE OR REPLACE VIEW t AS SELECT 1":             {redefined: true},
+		"DROP DATABASE shop":                               {redefined: true, logins: true},
+		"DROP DATABASE other":                              {logins: true},
+		"CREATE USER u":                                    {logins: true},
+		"REVOKE SELECT ON *.* FROM u":                      {logins: true},
+		"SET DEFAULT ROLE ALL TO u":                        {logins: true},
+		"FLUSH PRIVILEGES":                                 {redefined: true, logins: true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			x := New(func(context.Context) (map[string][]string, error) { return nil, nil })
+			x.Record(1, nil, true)
+			x.Unchanged(nil, 1)
+			synctest.Wait()
+			before := x.Generation()
+			x.Record(2, logged(text), true)
+			if x.Redefined(names, before) != want.redefined || x.Unchanged(names, 1) == want.redefined || x.LoginsChanged(before, 2) != want.logins {
+				t.Errorf("%s: redefined %v, logins %v", text, x.Redefined(names, before), x.LoginsChanged(before, 2))
+			}
+			if x.LoginsChanged(before, 1) || x.Redefined(names, x.Generation()) {
+				t.Errorf("%s counts outside its position", text)
+			}
+			for range maxDefinitions {
+				x.Record(3, logged("TRUNCATE other"), true)
+			}
+			if !x.Redefined(names, before) || !x.LoginsChanged(before, 2) {
+				t.Errorf("%s is forgotten", text)
+			}
+		})
+	}
 }

@@ -163,6 +163,15 @@ type Response struct {
 	Err *wire.Error
 }
 
+// PrepareWarnings returns the warning count of a successful response to COM_STMT_PREPARE.
+func (r *Response) PrepareWarnings() uint16 {
+	const offset = 10
+	if len(r.Payloads) == 0 || len(r.Payloads[0]) < offset+2 {
+		return 0
+	}
+	return binary.LittleEndian.Uint16(r.Payloads[0][offset:])
+}
+
 // Packets encodes the response for a client. Each payload must fit into one packet.
 func (r *Response) Packets() (b []byte) {
 	for i, p := range r.Payloads {

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 
@@ -28,6 +29,7 @@ type lastResult struct {
 	// ranOnFollower is set if the last statement ran on a follower, and the master's session does not
 	// have that statement's FOUND_ROWS() and ROW_COUNT() yet; see Session.CatchUp.
 	ranOnFollower bool
+	warned        *warnedQuery // that statement, if the master's session lacks its warnings
 
 	// conditions holds the rows that the proxy adds to the result of SHOW WARNINGS. These rows are
 	// warnings from the session's previous server, and the proxy's warnings about statements that
@@ -71,6 +73,7 @@ func (l *lastResult) setRowCount(n int64) {
 func (l *lastResult) setDiagnostics(count uint16, notices []string) {
 	l.overwritten(statement.ReadsDiagnostics)
 	l.replacement = nil
+	l.warned = nil
 	l.conditions = nil
 	l.captured = false
 	l.warnings = count + uint16(len(notices))
@@ -188,12 +191,28 @@ func (l *lastResult) restoreFoundRows(server server) error {
 	}
 	query := fmt.Sprintf("1 LIMIT %d", l.foundRows)
 	if l.foundRows > 1 { // produce the count without returning rows: FOUND_ROWS() includes the rows that the LIMIT offset skips
-		query = fmt.Sprintf("n FROM JSON_TABLE(CONCAT(_utf8mb4'[0', REPEAT(_utf8mb4',0', %d), _utf8mb4']'), "+
-			"_utf8mb4'$[*]' COLUMNS (n FOR ORDINALITY)) j LIMIT %d, 1", l.foundRows-1, l.foundRows)
+		query = fmt.Sprintf("n FROM %s LIMIT %d, 1", rowSource(l.foundRows), l.foundRows)
 	}
 	err := server.exec(SelectClause + query)
 	if refused(err) {
 		l.lost, err = l.lost|statement.ReadsFoundRows, nil
+	}
+	return err
+}
+
+// rowSource returns a table expression with the given positive number of rows.
+func rowSource(rows uint64) string {
+	return fmt.Sprintf("JSON_TABLE(CONCAT(_utf8mb4'[0', REPEAT(_utf8mb4',0', %d), _utf8mb4']'), _utf8mb4'$[*]' COLUMNS (n FOR ORDINALITY)) j", rows-1)
+}
+
+// exec runs a statement that restores the given values. If the account has used up MAX_QUERIES_PER_HOUR, they are
+// lost instead: the client's next statement then gets the server's error.
+func (l *lastResult) exec(server server, text string, values statement.Effects) error {
+	const codeUserLimit = 1226 // ER_USER_LIMIT_REACHED
+	err := server.exec(text)
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == codeUserLimit {
+		l.lost |= values
+		return nil
 	}
 	return err
 }
@@ -203,7 +222,7 @@ func (l *lastResult) restoreFoundRows(server server) error {
 func (l *lastResult) restoreRowCount(server server) error {
 	l.repeat = true
 	if l.rowCount < 0 {
-		return server.exec("SHOW WARNINGS LIMIT 0")
+		return l.exec(server, "SHOW WARNINGS LIMIT 0", statement.ReadsRowCount|statement.ReadsDiagnostics)
 	}
 	if l.rowCount > 0 {
 		l.lost |= statement.ReadsRowCount
@@ -217,7 +236,7 @@ func (l *lastResult) reinstate(server server) error {
 	if err := l.restoreFoundRows(server); err != nil {
 		return err
 	}
-	if err := server.exec(clearDiagnostics); err != nil {
+	if err := l.exec(server, clearDiagnostics, statement.ReadsDiagnostics); err != nil {
 		return err
 	}
 	return l.restoreRowCount(server)

@@ -1,7 +1,7 @@
 package state
 
 import (
-	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -36,9 +36,9 @@ func profileOf(s *Session) *profile {
 		switch v.name {
 		case "autocommit", "completion_type", "transaction_isolation", "transaction_read_only", "wait_timeout":
 			continue
-		case "sql_auto_is_null", "profiling":
+		case "sql_auto_is_null", "profiling", "session_track_gtids":
 			p.portable = p.portable && v.value == "OFF"
-		case "timestamp", "insert_id", "gtid_next", "optimizer_trace", "session_track_gtids", "character_set_database", "collation_database":
+		case "timestamp", "insert_id", "gtid_next", "optimizer_trace", "character_set_database", "collation_database":
 			p.portable = false
 		}
 		p.variables, assignments = append(p.variables, v.name), append(assignments, v.assignment())
@@ -58,8 +58,22 @@ func profileOf(s *Session) *profile {
 type Mirror struct {
 	profile    *profile
 	schema     string
-	statements map[string]uint32 // the IDs of prepared statements, by parameter types and text
+	statements map[mirrored]uint32 // the IDs of prepared statements
+	// unverified is the follower's row for identityColumns, until Offload.Join has compared it with the master's.
+	unverified []byte
 }
+
+// mirrored identifies the copy of a client's prepared statement.
+type mirrored struct {
+	original   *prepared
+	types      string // the types of the parameters
+	generation uint64 // see portability.generation
+}
+
+// identityColumns select what must be equal in the sessions on the follower and on the master. The two logins
+// can match different accounts and activate different roles. A server's own options can also set a different
+// character set.
+var identityColumns = strings.Join(asBinary("CURRENT_USER()", "CURRENT_ROLE()", "@@character_set_results"), ", ")
 
 // maxMirroredStatements limits the prepared statements of a Mirror. At the limit, an arbitrary statement
 // is closed.
@@ -74,7 +88,7 @@ func (m *Mirror) Serves(o *Offload) bool {
 }
 
 // Update gives the connection the session's settings. After an error, the connection must be closed.
-func (m *Mirror) Update(follower, master Conn, o *Offload) error {
+func (m *Mirror) Update(follower Conn, o *Offload) error {
 	s, p := o.command.session, o.profile
 	server := server{follower, s.caps}
 	if m.profile != nil && m.profile.key == p.key {
@@ -83,7 +97,7 @@ func (m *Mirror) Update(follower, master Conn, o *Offload) error {
 	}
 	e := &environment{server: server, schema: m.schema}
 	steps := []func() error{
-		func() error { return m.closeStatements(server, 0) },
+		func() error { return m.closeStatements(server, func(mirrored) bool { return true }) },
 		func() error { return s.restoreIdentity(server) },
 		func() error { return e.enter(p.settings) },
 		func() error { return server.exec("SET " + p.assignments) },
@@ -91,8 +105,8 @@ func (m *Mirror) Update(follower, master Conn, o *Offload) error {
 	if m.profile == nil {
 		steps = slices.Insert(steps, 0, func() error { return s.restoreConnection(server) })
 	}
-	if m.profile == nil || m.profile.role != p.role {
-		steps = append(steps, func() error { return s.checkIdentity(server, master) })
+	if m.profile == nil || m.profile.role != p.role || m.unverified != nil {
+		steps = append(steps, func() error { return m.readIdentity(server) })
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -103,32 +117,23 @@ func (m *Mirror) Update(follower, master Conn, o *Offload) error {
 	return nil
 }
 
-// checkIdentity checks that the session has the same account, active roles and
-// character_set_results on the follower as on the master. The two logins can match different
-// accounts and activate different roles. A server's own options can also set a different character
-// set.
-func (s *Session) checkIdentity(follower server, master Conn) error {
-	identity := []string{"CURRENT_USER()", "CURRENT_ROLE()", "@@character_set_results"}
-	in := Inspection{session: s, server: server{master, s.caps}}
-	if err := in.save(); err != nil {
+func (m *Mirror) readIdentity(follower server) error {
+	r, err := follower.query(SelectClause + identityColumns + " LIMIT 1")
+	if err != nil {
 		return err
 	}
-	want, err := in.server.values(identity...)
-	if err := cmp.Or(in.Restore(), err); err != nil {
-		return err
+	if len(r.Rows) != 1 {
+		return fmt.Errorf("read the session's identity: %w", protocol.ErrProtocol)
 	}
-	got, err := follower.values(identity...)
-	if err == nil && !slices.Equal(got, want) {
-		return &wire.Error{Message: "the follower's login has resulted in " + strings.Join(got, ", ")}
-	}
-	return err
+	m.unverified = r.Rows[0]
+	return nil
 }
 
-// closeStatements closes prepared statements until the given number remains.
-func (m *Mirror) closeStatements(server server, keep int) error {
+// closeStatements closes the prepared statements that satisfy a condition.
+func (m *Mirror) closeStatements(server server, condition func(mirrored) bool) error {
 	for key, id := range m.statements {
-		if len(m.statements) <= keep {
-			break
+		if !condition(key) {
+			continue
 		}
 		delete(m.statements, key)
 		if err := server.closeStatement(id); err != nil {
@@ -138,9 +143,34 @@ func (m *Mirror) closeStatements(server server, keep int) error {
 	return nil
 }
 
+// Outlives reports whether the follower has a copy of a prepared statement that the command closes.
+func (m *Mirror) Outlives(c *Command) bool {
+	if code := c.Code(); code != wire.ComStmtClose {
+		return code == wire.ComReset && len(m.statements) > 0
+	}
+	for key := range m.statements {
+		if key.original == c.prepared {
+			return true
+		}
+	}
+	return false
+}
+
+// Close closes those copies, so that a follower has no statement that the master has not. After an error, the
+// connection must be closed.
+func (m *Mirror) Close(follower Conn, c *Command) error {
+	return m.closeStatements(server{follower, c.session.caps}, func(key mirrored) bool { return c.Code() == wire.ComReset || key.original == c.prepared })
+}
+
+// FirstExecution reports whether the query is a prepared statement that has never been executed.
+func (o *Offload) FirstExecution() bool {
+	p := o.command.prepared
+	return p != nil && !p.executed
+}
+
 // Command returns the payload that runs the query on the follower. If the query is a prepared
 // statement, Command first prepares it on the follower if necessary. The statement is prepared
-// separately for each combination of parameter types, because the server remembers the types from
+// again for other parameter types, because the server remembers the types from
 // one execution to the next.
 func (m *Mirror) Command(follower Conn, o *Offload) ([]byte, error) {
 	c := o.command
@@ -148,10 +178,11 @@ func (m *Mirror) Command(follower Conn, o *Offload) ([]byte, error) {
 		return c.payload, nil
 	}
 	p, server := c.prepared, server{follower, c.session.caps}
-	key := string(o.types) + "\xff" + p.text
+	key := mirrored{p, string(o.types), p.generation}
 	id, ok := m.statements[key]
 	if !ok {
-		if err := m.closeStatements(server, maxMirroredStatements-1); err != nil {
+		obsolete := func(other mirrored) bool { return other.original == p || len(m.statements) >= maxMirroredStatements }
+		if err := m.closeStatements(server, obsolete); err != nil {
 			return nil, err
 		}
 		r, err := server.do(append([]byte{wire.ComStmtPrepare}, p.text...))
@@ -159,7 +190,7 @@ func (m *Mirror) Command(follower Conn, o *Offload) ([]byte, error) {
 			return nil, err
 		}
 		if m.statements == nil {
-			m.statements = map[string]uint32{}
+			m.statements = map[mirrored]uint32{}
 		}
 		id, m.statements[key] = r.Statement, r.Statement
 	}

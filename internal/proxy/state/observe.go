@@ -134,7 +134,7 @@ func (c *Command) Done(code uint16) {
 	case c.prepared != nil && (command == wire.ComStmtExecute || command == wire.ComStmtReset):
 		s.prepared.clearLongData(c.prepared)
 		if command == wire.ComStmtExecute && code == 0 {
-			c.prepared.generation = s.split.generation
+			c.prepared.generation, c.prepared.executed = s.split.generation, true
 		}
 	case code != 0:
 	case command == wire.ComSetOption && len(c.payload) > 1:
@@ -204,8 +204,8 @@ func (c *Command) recordStatements(code uint16) {
 	s, statements := c.session, c.Analysis.Statements
 	s.rewriter = c.rewriter
 	if s.tracked {
-		s.used.Add(c.Analysis.Names...)
-		s.used.Add(statement.NameOf(c.Schema))
+		s.use(c.Analysis.Names...)
+		s.use(statement.NameOf(c.Schema))
 	}
 	if _, ok := s.settings.get("insert_id"); ok {
 		s.trackers.markStale("insert_id")

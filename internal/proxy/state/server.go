@@ -81,13 +81,19 @@ func (s server) row(expressions []string) ([]protocol.Column, [][]byte, error) {
 // values evaluates the expressions and returns their values as UTF-8 text, regardless of the
 // session's character sets. A NULL value is returned as "".
 func (s server) values(expressions ...string) ([]string, error) {
-	list := make([]string, len(expressions))
-	for i, e := range expressions {
-		list[i] = "CAST(CONVERT(" + e + " USING utf8mb4) AS BINARY)"
-	}
+	list := asBinary(expressions...)
 	_, fields, err := s.row(list)
 	for i, field := range fields {
 		list[i] = string(field)
 	}
 	return list, err
+}
+
+// asBinary returns expressions for the UTF-8 bytes of the given ones.
+func asBinary(expressions ...string) []string {
+	list := make([]string, len(expressions))
+	for i, e := range expressions {
+		list[i] = "CAST(CONVERT(" + e + " USING utf8mb4) AS BINARY)"
+	}
+	return list
 }

@@ -8,9 +8,11 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 const defaultSchema = "shop"
@@ -23,6 +25,7 @@ type session struct {
 
 	caps             uint32
 	splits, readOnly bool
+	rechecks         bool
 	state            state.Session
 	command          state.Command
 	master, follower *connection
@@ -64,7 +67,8 @@ func (s *session) step(line string) string {
 }
 
 // connect takes the options "split" and "read-only" for those ports, "tracking" for a client with
-// CLIENT_SESSION_TRACK, and "eof" for one without CLIENT_DEPRECATE_EOF.
+// CLIENT_SESSION_TRACK, and "eof" for one without CLIENT_DEPRECATE_EOF. With "recheck", the master is asked
+// about each state that keeps a read there.
 func (s *session) connect(options []string) {
 	const multiResults = 1<<17 | 1<<18 // CLIENT_MULTI_RESULTS and CLIENT_PS_MULTI_RESULTS
 	s.master.close()
@@ -76,6 +80,8 @@ func (s *session) connect(options []string) {
 		switch option {
 		case "split":
 			s.splits = true
+		case "recheck":
+			s.rechecks = true
 		case "read-only":
 			s.readOnly = true
 		case "tracking":
@@ -145,15 +151,28 @@ func (s *session) admit() ([]byte, error) {
 
 // offload returns a follower's response to the command, or nil if the master must run it.
 func (s *session) offload() []byte {
-	if o := s.command.Offload(s.catalog, s.generation); o != nil {
+	o, why := s.command.Offload(s.catalog, s)
+	if o != nil {
 		if packets := s.tryFollower(o); packets != nil {
 			return packets
 		}
 	}
+	if s.rechecks && (why == placement.Held || why == placement.UnknownState) {
+		s.recording.check(s.command.Recheck(s.master, s.master.inventory()))
+	}
 	if protocol.HasResponse(s.command.Code()) {
-		s.recording.check(s.state.CatchUp(s.master))
+		_, err := s.command.CatchUp(s.master)
+		s.recording.check(err)
 	}
 	return nil
+}
+
+// Generation implements state.Definitions.
+func (s *session) Generation() uint64 { return s.generation }
+
+// Redefined implements state.Definitions.
+func (s *session) Redefined(_ []statement.Name, generation uint64) bool {
+	return generation != s.generation
 }
 
 func (s *session) tryFollower(o *state.Offload) []byte {
@@ -163,23 +182,22 @@ func (s *session) tryFollower(o *state.Offload) []byte {
 		s.follower.close()
 		s.follower, s.mirror = s.recording.connect(s.caps&^wire.CapSessionTrack, ""), state.Mirror{}
 	}
-	check(s.mirror.Update(s.follower, s.master, o))
+	check(s.mirror.Update(s.follower, o))
 	payload, err := s.mirror.Command(s.follower, o)
 	check(err)
 	r := s.follower.roundTrip(payload, nil)
-	if r.Err != nil || r.Result.Warnings > 0 {
+	if r.Err != nil {
 		return nil
 	}
-	foundRows, err := o.FoundRows(s.follower, r)
-	check(err)
-	if o.InTransaction() {
-		joined, err := o.Join(s.master, logPosition)
-		check(err)
-		if !joined {
-			return nil
-		}
+	answer, why, err := o.Examine(s.follower, r)
+	if why == "" && err == nil {
+		why, err = o.Join(s.master, &s.mirror, answer, logPosition)
 	}
-	return o.Finish(r, foundRows)
+	check(err)
+	if why != "" {
+		return nil
+	}
+	return o.Finish(answer)
 }
 
 func (s *session) switchOver(inspects bool) string {

@@ -204,7 +204,7 @@ func (s *Session) schemaReported(name string, transient bool) {
 	}
 	dropped := name == "" && s.settings.schema != "" // the dropped schema may be the session's
 	stale := s.trackers.staleSchema || dropped
-	s.used.Add(statement.NameOf(name))
+	s.use(statement.NameOf(name))
 	s.schemaSelected(s.settings.schema)
 	s.trackers.staleSchema = stale
 }
@@ -214,7 +214,7 @@ func (s *Session) schemaSelected(name string) {
 	s.schemaChanged = true
 	s.trackers.staleSchema = false
 	s.settings = s.settings.without("character_set_database").without("collation_database") // the server resets these variables without reporting it
-	s.used.Add(statement.NameOf(name))
+	s.use(statement.NameOf(name))
 }
 
 func (s *Session) variableChanged(name, value string, transient bool) {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy/placement"
 )
 
 // Read describes a portable query: one that changes nothing, and whose result depends only on
@@ -16,21 +17,26 @@ type Read struct {
 	Names []Name
 	// SkipsRows is set if FOUND_ROWS() can differ from the number of rows in the result.
 	SkipsRows bool
+	// TopLevel is set if the query has a modifier that a subquery must not have; see AsSubquery.
+	TopLevel bool
 }
 
-// ReadOf analyzes one statement. It returns nil unless the statement is a portable query (see Read)
-// that reads a table or a view. Unlike Analyze, it uses an allowlist: a call of a function that it
+// ReadOf analyzes one statement. Unless the statement is a portable query (see Read) that reads a
+// table or a view, it returns nil and the reason. Unlike Analyze, it uses an allowlist: a call of a function that it
 // does not know makes the query nonportable.
-func ReadOf(text string, mode sqltext.Mode) *Read {
+func ReadOf(text string, mode sqltext.Mode) (*Read, placement.Reason) {
 	lexer := sqltext.NewLexer(text, mode)
-	if ahead := lexer; !ahead.Next().Is("select", "with", "table", "(") || hasServerHint(text) {
-		return nil
+	if ahead := lexer; !ahead.Next().Is("select", "with", "table", "(") {
+		return nil, placement.NoTable
 	}
-	r, portable, hasTables := scanRead(lexer)
-	if !portable || !hasTables {
-		return nil
+	if hasServerHint(text) {
+		return nil, placement.Variable
 	}
-	return &r
+	r, why := scanRead(lexer)
+	if why != "" {
+		return nil, why
+	}
+	return &r, ""
 }
 
 // AsSubquery rewrites a portable query as a subquery, with constants in place of its parameters.
@@ -59,10 +65,9 @@ func hasServerHint(text string) bool {
 	return strings.Contains(hints, "set_var") || strings.Contains(hints, "resource_group")
 }
 
-// scanRead examines the remaining tokens of a query or of a view's definition. It reports whether
-// any server with the same data can run the query (see Read), and whether the query reads a table
-// or a view.
-func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
+// scanRead examines the remaining tokens of a query or of a view's definition. It returns a reason
+// unless any server with the same data can run the query (see Read), and the query reads a table or a view.
+func scanRead(lexer sqltext.Lexer) (r Read, why placement.Reason) {
 	var second, previous sqltext.Token // the two tokens before the current one
 	var sources, common []Name         // the names that appear where a table is expected, and the names of common table expressions
 	t := lexer.Next()
@@ -72,33 +77,47 @@ func scanRead(lexer sqltext.Lexer) (r Read, portable, hasTables bool) {
 	}
 	for ; t.Kind != sqltext.End; advance() {
 		switch {
-		case t.Is("@", "@@"), previous.Is(";"), previous.Is("for") && t.Is("share"):
-			return r, false, false
+		case t.Is("@", "@@"):
+			return r, placement.Variable
+		case previous.Is(";"):
+			return r, placement.Protocol
+		case previous.Is("for") && t.Is("share"), t.Is("update", "delete", "into", "lock") && !previous.Is("."):
+			return r, placement.Locking
 		case t.Is("(") && previous.IsName() && second.Is("with", "recursive"): // a list of columns
 			common = append(common, NameOf(previous.Value()))
 		case t.Is(")") && second.Is("unix_timestamp"): // without an argument, it reads the clock
-			return r, false, false
+			return r, placement.Function
 		case t.Is("(") && previous.IsName():
 			if previous.Is("as") && second.IsName() {
 				common = append(common, NameOf(second.Value()))
 			}
 			if previous.Kind != sqltext.Word || second.Is(".") || !portableCalls[CallName(false, previous.Text)].is(previous) {
-				return r, false, false
+				return r, placement.Function
 			}
 			r.Names = appendName(r.Names, CallName(false, previous.Text))
 		case t.IsName():
 			name := NameOf(t.Value())
-			if slices.Contains(systemSchemas[:], name) || (t.Kind == sqltext.Word && masterWords[name] != "" && !previous.Is(".")) {
-				return r, false, false
+			if slices.Contains(systemSchemas[:], name) {
+				return r, placement.SystemTable
 			}
+			if t.Kind == sqltext.Word && masterWords[name] != "" && !previous.Is(".") {
+				return r, placement.Function
+			}
+			r.TopLevel = r.TopLevel || topLevelWords[name] != ""
 			r.Names = appendName(r.Names, name)
 			if ahead := lexer; previous.Is("from", "join", "table") && !t.Is("dual", "lateral") && !ahead.Next().Is("(") {
 				sources = appendName(sources, name)
 			}
 		}
-		r.SkipsRows = r.SkipsRows || t.Is("offset", "union", "except", "intersect") || (t.Is(",") && second.Is("limit"))
+		r.SkipsRows = r.SkipsRows || t.Is("offset", "union", "except", "intersect", "sql_calc_found_rows") || (t.Is(",") && second.Is("limit"))
 	}
-	return r, !lexer.Unterminated(), slices.ContainsFunc(sources, func(n Name) bool { return !slices.Contains(common, n) })
+	switch {
+	case lexer.Unterminated():
+		return r, placement.Error
+	case !slices.ContainsFunc(sources, func(n Name) bool { return !slices.Contains(common, n) }):
+		return r, placement.NoTable
+	}
+	return r, ""
 }
 
 // systemSchemas show the state of one server, or hold tables that are not replicated.
@@ -120,10 +139,11 @@ func wordsByName(name func(string) Name, list string) map[Name]word {
 	return words
 }
 
-// masterWords are the reserved words that force a query to run on the master. They make the query
-// write, take locks, or read the server's clock or the session's identity.
-var masterWords = wordsByName(NameOf, `update delete into lock sql_calc_found_rows current_user
-	current_date current_time current_timestamp localtime localtimestamp utc_date utc_time utc_timestamp`)
+// masterWords are the reserved words that read the server's clock or the session's identity.
+var masterWords = wordsByName(NameOf, `current_user current_date current_time current_timestamp localtime localtimestamp utc_date utc_time utc_timestamp`)
+
+// topLevelWords are the modifiers that only the outermost query can have.
+var topLevelWords = wordsByName(NameOf, `sql_calc_found_rows sql_no_cache sql_buffer_result high_priority`)
 
 // portableCalls are the words that can precede a parenthesis in a portable query: keywords, type names,
 // and the built-in functions whose results depend only on their arguments and the session's settings.
@@ -166,7 +186,7 @@ func portabilityOf(view bool, text string, mode sqltext.Mode, head int) Effects 
 	}
 	lexer := sqltext.NewLexer(text, mode)
 	lexer.Take(head)
-	if _, portable, _ := scanRead(lexer); !portable {
+	if _, why := scanRead(lexer); why != "" && why != placement.NoTable {
 		return HidesTables | NeedsMaster
 	}
 	return HidesTables

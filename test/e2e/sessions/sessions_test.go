@@ -81,7 +81,8 @@ func TestSessionsMatchStockServer(t *testing.T) {
 	if *sessionOracle != "" {
 		oracle = mysqltest.Series(t, *sessionOracle)
 	}
-	stock := mysqltest.Start(quietOracle{t}, mysqltest.Options{Template: mysqltest.Template{Engine: oracle}, Args: sessiondiff.OracleArgs, TCP: true})
+	args := append(slices.Clone(sessiondiff.OracleArgs), "--performance-schema=ON") // for sessiondiff.CountExecutions
+	stock := mysqltest.Start(quietOracle{t}, mysqltest.Options{Template: mysqltest.Template{Engine: oracle}, Args: args, TCP: true})
 	tester, skip := sessionTester(t, c, stock)
 	t.Run("splitting_rules", func(t *testing.T) { checkSplittingRules(t, c) })
 	t.Run("applications", func(t *testing.T) {

@@ -58,12 +58,13 @@ const (
 
 // requireFollowerReads checks that the splitting port really sends queries of the generated
 // sessions to followers. Otherwise, matching the stock server's results would prove nothing about
-// read/write splitting. It runs the sessions without a fault.
+// read/write splitting. It also checks that no query runs twice without a cause. It runs the sessions without a
+// fault, and one at a time, so that no session's write makes another one's result unusable.
 func requireFollowerReads(t *testing.T, c *drill.Cluster, tester *sessiondiff.Tester, generate func(uint64) sessiondiff.Session) {
-	_, all := openServers(t, c)
+	nodes, all := openServers(t, c)
 	var sessions []sessiondiff.Session
 	for seed := range uint64(200) {
-		sessions = append(sessions, generate(1<<40+seed))
+		sessions = append(sessions, generate(1<<40+seed|seed%2*sessiondiff.Extended))
 	}
 	// Without faults the endpoints do not change, so the batches need not wait for a health check.
 	target := tester.Target
@@ -72,8 +73,10 @@ func requireFollowerReads(t *testing.T, c *drill.Cluster, tester *sessiondiff.Te
 	fixture.NoError(t, err)
 	tester.Target.Endpoints = func(context.Context) ([]sessiondiff.Endpoint, error) { return endpoints, nil }
 	masterBefore, followersBefore := all.count(t, serverSorts)
+	fixture.NoError(t, sessiondiff.ResetExecutions(t.Context(), append(servers{tester.Oracle.DB}, all...)...))
+	failuresBefore := masterReads(t, nodes, "follower_failed")
 	var report sessiondiff.Report
-	for batch := range slices.Chunk(sessions, 4) {
+	for batch := range slices.Chunk(sessions, 1) {
 		results, err := tester.Run(fixture.Timeout(t, 8*time.Minute), batch, nil)
 		fixture.NoError(t, err)
 		for _, f := range report.Add(results) {
@@ -85,6 +88,18 @@ func requireFollowerReads(t *testing.T, c *drill.Cluster, tester *sessiondiff.Te
 	t.Logf("sorted rows without faults: %d on the master, %d on followers", master, followers)
 	if followers < len(sessions) {
 		t.Error("followers have run too few queries")
+	}
+	executions := func(on ...*sql.DB) sessiondiff.Executions {
+		counts, err := sessiondiff.CountExecutions(t.Context(), on...)
+		fixture.NoError(t, err)
+		return counts
+	}
+	failures := masterReads(t, nodes, "follower_failed") - failuresBefore
+	r := sessiondiff.FindRepetitions(executions(tester.Oracle.DB), executions(all[0]), executions(all[1:]...))
+	t.Logf("%d executions on followers; repeated: %d after an error or a warning, %d otherwise; %d failures of followers",
+		r.OnFollowers, r.Explained, r.Unexplained, failures)
+	if r.OnFollowers < len(sessions) || r.Unexplained > failures {
+		t.Errorf("too few queries are counted, or some have run twice:\n%s", strings.Join(r.Queries, "\n"))
 	}
 }
 
@@ -109,6 +124,13 @@ func checkSplittingRules(t *testing.T, c *drill.Cluster) {
 	s.write(t, "CREATE DATABASE split", "CREATE TABLE split.t (k INT PRIMARY KEY, n INT)", "INSERT INTO split.t VALUES (1, 0), (2, 0)",
 		"CREATE TABLE split.many (k INT PRIMARY KEY, v VARCHAR(9))", "INSERT INTO split.many (k) "+fixture.Sequence(1), "UPDATE split.many SET v = 'a'",
 		"CREATE USER "+splitUser+" IDENTIFIED BY '"+c.Password+"'", "GRANT ALL ON split.* TO "+splitUser)
+	t.Run("statement counts", s.statementCounts)
+	t.Run("warnings", s.warnings)
+	t.Run("reasons", s.reasons)
+	t.Run("other DDL", s.otherDDL)
+	t.Run("released state", s.releasedState)
+	t.Run("closed statements", s.closedStatements)
+	t.Run("queries per hour", s.queriesPerHour)
 	t.Run("snapshots", s.snapshots)
 	t.Run("metadata locks", s.metadataLocks)
 	t.Run("cascades", s.cascades)

@@ -10,6 +10,7 @@ import { usePoll } from "../poll";
 import { linkTo, readable, selectedStatement, shortDigest } from "../statements";
 import { LimitButton, LimitDialog, Rules } from "./rules";
 import { Sessions } from "./sessions";
+import { MasterReads } from "./splitting";
 import { StatementPage } from "./statement";
 
 type Stats = Schema["StatementStats"];
@@ -44,6 +45,7 @@ function Lists({ range, setRange, ...props }: PageProps & { range: Range; setRan
       <Panel title={t("topSql")} tools={<RangePicker range={range} onChange={setRange} />}>
         <Live of={top}>{(data) => <TopSql may={props.may} top={data} onSelect={setRange} onLimit={setLimited} />}</Live>
       </Panel>
+      <MasterReads status={props.status} reads={top.data?.master_reads ?? []} />
       <Rules may={props.may} revision={limited} />
       <Sessions {...props} />
       {limited && <LimitDialog statement={limited} onClose={() => setLimited(undefined)} />}

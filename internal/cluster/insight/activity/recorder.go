@@ -105,6 +105,7 @@ func New(o Options) *Recorder {
 		return json.Marshal(&r.history)
 	})
 	peers.Handle(o.Peers, callTop, r.ownTop)
+	peers.Handle(o.Peers, callMasterReads, r.ownMasterReads)
 	peers.Handle(o.Peers, callSessions, r.sessions.list)
 	return r
 }
@@ -146,7 +147,11 @@ func (r *Recorder) Run(ctx context.Context) {
 		})
 		queries, last = total, now
 		followerReads := r.o.Proxy.FollowerReads() // read this count before the total, so that it cannot exceed the total
-		r.split.Store(reads.observe(now, r.o.Proxy.SplitReads(), followerReads))
+		split := reads.observe(now, r.o.Proxy.SplitReads(), followerReads)
+		if split != nil {
+			split.OnMaster = readsByReason(r.o.Proxy.MasterReads())
+		}
+		r.split.Store(split)
 		if st, err := r.o.Status(ctx); err == nil {
 			r.addLoad(now, st.Members)
 			if e, due := outcomes.observe(now, st.Members, stats.RW); due {
@@ -257,8 +262,11 @@ func (r *Recorder) ownTop(ctx context.Context, _ paxos.NodeID, q topQuery) (a to
 // api.GetTopSQL.
 func (r *Recorder) TopSQL(ctx context.Context, span api.TimeRange) api.TopSQL {
 	q := newTopQuery(span, time.Now())
+	masterReads := make(chan []api.MasterRead, 1)
+	go func() { masterReads <- r.masterReads(ctx) }()
 	all, incomplete := r.rank(ctx, q)
 	res := api.TopSQL{TimeRange: q.TimeRange, Step: api.Seconds(q.Step), Statements: []api.StatementStats{}, Incomplete: incomplete}
+	res.MasterReads = <-masterReads
 	for _, s := range all.top(maxListed) {
 		res.Statements = append(res.Statements, s.StatementStats)
 	}

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"fmt"
+	"io"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+)
+
+// reasonsInStatus is the number of reasons for reads on the master that 'phxsql status' shows.
+const reasonsInStatus = 3
+
+// renderMasterReadReasons prints why reads of the splitting ports have run on the master.
+func renderMasterReadReasons(w io.Writer, reasons []api.MasterReadReason) {
+	for _, r := range reasons {
+		fmt.Fprintf(w, "  %d on the master [%s]: %s\n    remedy: %s\n", r.Reads, tableCell(r.Reason), orDash(r.Cause), orDash(r.Remedy))
+	}
+}
+
+// renderMasterReads prints the statements of the splitting ports that the master has run, and the remedies.
+func renderMasterReads(w io.Writer, reads []api.MasterRead, reasons []api.MasterReadReason) {
+	if len(reads) == 0 {
+		return
+	}
+	fmt.Fprintln(w, "\nReads of the splitting ports that ran on the master in the last minute\nCOUNT\tREASON\tSCHEMA\tSTATEMENT")
+	for _, r := range reads {
+		text := singleLine(r.Statement)
+		if text == "" {
+			text = "(other statements)"
+		}
+		fmt.Fprintf(w, "%d\t%s\t%s\t%.120s\n", r.Reads, tableCell(r.Reason), orDash(tableCell(r.Schema)), text)
+	}
+	renderMasterReadReasons(w, reasons)
+}

@@ -1,0 +1,82 @@
+package activity
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/proxy/placement"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	callMasterReads = "master_reads" // nothing -> []api.MasterRead
+	// maxMasterReads limits the statements in api.TopSQL.MasterReads, and those that each member contributes.
+	maxMasterReads = 100
+)
+
+// readsByReason returns the value of api.SplitReads.OnMaster.
+func readsByReason(counts []placement.Count) map[string]uint64 {
+	reads := map[string]uint64{}
+	for _, c := range counts {
+		reads[string(c.Reason)] += c.Reads
+	}
+	return reads
+}
+
+// MasterReadReasons returns the value of api.Status.MasterReads. It ignores the counts of unreachable members.
+func MasterReadReasons(members []api.MemberStatus) (reasons []api.MasterReadReason) {
+	reads := map[string]uint64{}
+	for _, m := range members {
+		if m.Alive && m.Split != nil {
+			for reason, n := range m.Split.OnMaster {
+				reads[reason] += n
+			}
+		}
+	}
+	for reason, n := range reads {
+		e := placement.Explain(placement.Reason(reason))
+		reasons = append(reasons, api.MasterReadReason{Reason: reason, Reads: n, Cause: e.Cause, Remedy: e.Remedy})
+	}
+	slices.SortFunc(reasons, func(a, b api.MasterReadReason) int {
+		return cmp.Or(cmp.Compare(b.Reads, a.Reads), cmp.Compare(a.Reason, b.Reason))
+	})
+	return reasons
+}
+
+func (r *Recorder) ownMasterReads(context.Context, paxos.NodeID, peers.Nothing) (reads []api.MasterRead, _ error) {
+	for _, c := range r.o.Proxy.MasterReads() {
+		reads = append(reads, api.MasterRead{Reason: string(c.Reason), Schema: c.Schema, Statement: c.Statement, Reads: c.Reads})
+	}
+	return mostFrequent(reads), nil
+}
+
+// masterReads returns the value of api.TopSQL.MasterReads. It omits members that fail or run an earlier release.
+func (r *Recorder) masterReads(ctx context.Context) (reads []api.MasterRead) {
+	if st, err := r.o.Status(ctx); err != nil || len(st.MasterReads) == 0 {
+		return nil
+	}
+	replies, _ := askServers[[]api.MasterRead](ctx, r.o, callMasterReads, peers.Nothing{}) // TopSQL reports the same error
+	for _, reply := range replies {
+		reads = append(reads, reply.Value...)
+	}
+	return mostFrequent(reads)
+}
+
+// mostFrequent adds up the entries for the same statement and reason, and returns the largest sums first.
+func mostFrequent(reads []api.MasterRead) (merged []api.MasterRead) {
+	sums := map[api.MasterRead]uint64{}
+	for _, read := range reads {
+		sums[api.MasterRead{Reason: read.Reason, Schema: read.Schema, Statement: read.Statement}] += read.Reads
+	}
+	for read, n := range sums {
+		read.Reads = n
+		merged = append(merged, read)
+	}
+	slices.SortFunc(merged, func(a, b api.MasterRead) int {
+		return cmp.Or(cmp.Compare(b.Reads, a.Reads), cmp.Compare(a.Statement, b.Statement), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Schema, b.Schema))
+	})
+	return merged[:min(len(merged), maxMasterReads)]
+}
