@@ -372,6 +372,9 @@ bench-memory: build ## the memory of an agent with MEMORY_SESSIONS sessions, whi
 bench-split: build ## reads on the splitting port against the read-write port; needs root, cgroup v1
 	$(GO) run ./test/bench -split -cores 0.4 -threads 24 -tables 2 -rounds 5 -time 5s $(BENCH_FLAGS)
 
+bench-apps: build ## the master's CPU time for WordPress, Django and Node.js on both ports; needs Debian 12, Node.js
+	$(GO) run ./test/bench/apps $(BENCH_FLAGS)
+
 bench-rules: build ## a normal workload beside a flood of one query, with rules and through a failover
 	$(GO) run ./test/bench -overload -tables 1 -time 3s $(BENCH_FLAGS)
 

@@ -1,0 +1,12 @@
+CREATE DATABASE wordpress;
+CREATE DATABASE blog;
+CREATE USER site IDENTIFIED BY 'site-secret';
+GRANT ALL ON wordpress.* TO site;
+GRANT ALL ON blog.* TO site;
+CREATE TABLE blog.author (id INT PRIMARY KEY, name VARCHAR(50) NOT NULL);
+CREATE TABLE blog.post (id INT PRIMARY KEY, author_id INT NOT NULL, title VARCHAR(100) NOT NULL, body TEXT NOT NULL, KEY (author_id));
+CREATE TABLE blog.comment (id INT AUTO_INCREMENT PRIMARY KEY, post_id INT NOT NULL, body TEXT NOT NULL, KEY (post_id));
+INSERT INTO blog.author WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 50) SELECT i, CONCAT('Author ', i) FROM n;
+INSERT INTO blog.post SELECT 50 * (a.id - 1) + b.id, b.id, CONCAT('Title ', a.id, ' ', b.id), REPEAT('Some text. ', 50) FROM blog.author a, blog.author b;
+INSERT INTO blog.comment (post_id, body) SELECT p.id, 'A comment.' FROM blog.post p, blog.author a WHERE a.id <= 4;
+ANALYZE TABLE blog.author, blog.post, blog.comment;
