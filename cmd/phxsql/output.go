@@ -120,10 +120,13 @@ const maxCell = 60
 
 // tableCell formats client-supplied text for a table cell. It removes line breaks and control
 // characters, and truncates long text.
-func tableCell(text string) string {
+func tableCell(text string) string { return shorten(text, maxCell) }
+
+// shorten returns a text as one line of at most n characters, and marks a cut with an ellipsis.
+func shorten(text string, n int) string {
 	text = singleLine(text)
-	if r := []rune(text); len(r) > maxCell {
-		return string(r[:maxCell-1]) + "…"
+	if r := []rune(text); len(r) > n {
+		return string(r[:n-1]) + "…"
 	}
 	return text
 }

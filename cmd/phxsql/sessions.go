@@ -21,7 +21,9 @@ func sessionsCommand(io stdio) *cobra.Command {
 		Short: "List client sessions and their statements on all members",
 		Long: `List the client sessions on all members and their current statements. SESSION consists of the
 member whose mysqld runs the session and its CONNECTION_ID() there. VIA is the member to which
-the client is connected.`,
+the client is connected. A client of the splitting port has one session, on the master; STATE names
+the follower that is running its query. A session that has not migrated yet after a change of
+master has a substitute ID of at least 4000000000.`,
 		Example: `  phxsql sessions
   phxsql sessions end 1:4711`,
 		Args: noArgs,
@@ -45,6 +47,14 @@ the client is connected.`,
 func renderEnded(w io.Writer, res api.EndSessionResult) error {
 	_, err := fmt.Fprintf(w, "ended session %s of %s from %s\n", res.Name(), orDash(res.User), res.Client)
 	return err
+}
+
+// onFollower returns the words that follow the state of a session whose query runs on a follower.
+func onFollower(s api.Session) string {
+	if s.RunsOn == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" (on member %d)", s.RunsOn)
 }
 
 // parseSession parses a session identifier of the form MEMBER:ID.
@@ -71,7 +81,7 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 		}
 		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Client, s.Via, s.Port, tls,
 			orDash(tableCell(s.User)), orDash(tableCell(s.Schema)),
-			shortTime(time.Duration(s.Seconds)*time.Second), tableCell(state), orDash(tableCell(string(s.Statement))))
+			shortTime(time.Duration(s.Seconds)*time.Second), tableCell(state)+onFollower(s), orDash(tableCell(string(s.Statement))))
 	}
 	if err := t.Flush(); err != nil {
 		return err

@@ -104,21 +104,24 @@ func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err
 	return t.Flush()
 }
 
+// maxTopText is the number of characters that the list of top SQL shows of a statement.
+const maxTopText = 120
+
 func renderTopSQL(w io.Writer, list []api.StatementStats, total float64) {
 	fmt.Fprintln(w, "DIGEST\tTIME\tSHARE\tCOUNT\tMEAN\tROWS EXAMINED\tERRORS\tSCHEMA\tSTATEMENT")
 	for _, s := range list {
-		text, took := singleLine(s.Text), time.Duration(s.Seconds*float64(time.Second))
+		text, took := shorten(s.Text, maxTopText), time.Duration(s.Seconds*float64(time.Second))
 		if s.Digest == "" {
 			text = "(other statements)"
 		}
-		fmt.Fprintf(w, "%.8s\t%v\t%.0f%%\t%d\t%v\t%d\t%d\t%s\t%.120s\n", orDash(s.Digest),
+		fmt.Fprintf(w, "%.8s\t%v\t%.0f%%\t%d\t%v\t%d\t%d\t%s\t%s\n", orDash(s.Digest),
 			took.Round(time.Millisecond), 100*s.Seconds/max(total, 1e-9), s.Executions,
 			(took / time.Duration(max(s.Executions, 1))).Round(10*time.Microsecond), s.RowsExamined, s.Errors, orDash(tableCell(s.Schema)), text)
 	}
 }
 
 func renderActiveSessions(w io.Writer, list []api.ActiveSession) {
-	header := "SESSION\tUSER\tTIME\tSTATE\tSTATEMENT\n"
+	header := "SESSION\tUSER\tTIME\tSTATE\tDIGEST\tSTATEMENT\n"
 	for _, s := range list {
 		state := sessionState(s)
 		if state == "" {
@@ -128,8 +131,8 @@ func renderActiveSessions(w io.Writer, list []api.ActiveSession) {
 		if statement == "" {
 			statement = rowdata.Value(s.Normalized)
 		}
-		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%s\n", header, s.Name(), orDash(tableCell(s.User)),
-			shortTime(time.Duration(s.Seconds)*time.Second), singleLine(state), orDash(tableCell(string(statement))))
+		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%.8s\t%s\n", header, s.Name(), orDash(tableCell(s.User)),
+			shortTime(time.Duration(s.Seconds)*time.Second), singleLine(state)+onFollower(s.Session), orDash(s.Digest), orDash(tableCell(string(statement))))
 		header = ""
 	}
 }
@@ -148,7 +151,11 @@ func sessionState(s api.ActiveSession) string {
 			if i == 0 {
 				fact += " behind"
 			}
-			fact += " " + api.Session{Server: s.Server, ID: id}.Name()
+			name := api.Session{Server: s.Server, ID: id}.Name()
+			if i < len(s.Blockers) {
+				name = s.Blockers[i]
+			}
+			fact += " " + name
 		}
 		facts = append(facts, fact)
 	case s.Progress != nil:

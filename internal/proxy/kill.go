@@ -189,7 +189,8 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 		Connection: s.handshake.Greeting.Connection, Port: s.port.name, Addr: s.address(s.socket), User: s.handshake.Login.User,
 	}}
 	s.mu.Unlock()
-	target, local, ok := resolveKillTarget(caller, k, known, p.Clients())
+	clients := p.Clients()
+	target, local, ok := resolveKillTarget(caller, k, known, clients)
 	switch refusal := p.rw.ids.refusal(k.ID); {
 	case s.port.rw && len(known) == 0 && !caller.listed && refusal != nil:
 		return refusal
@@ -197,7 +198,8 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 		return ambiguousID(k.ID)
 	case local, target.Port == p.ro.name && target.Via == p.opt.Node && target.Connection != k.ID: // or a local read-only session's handshake ID
 		text := "KILL "
-		if k.Query {
+		// A splitting port would take a closed link for a failure of the follower, and repeat the query on the master.
+		if k.Query || slices.ContainsFunc(clients, func(c Client) bool { return c.Connection == target.Connection && c.Link && c.Busy }) {
 			text = "KILL QUERY "
 		}
 		_, _, err := x.Query(fmt.Sprint(text, target.Connection))

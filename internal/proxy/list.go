@@ -17,7 +17,24 @@ type Client struct {
 	// KnowsID is true if the session has called CONNECTION_ID(). An administrator may then use that
 	// ID in a KILL on any port.
 	KnowsID bool
+	// AcceptedOn is the TCP port of member Via to which the client has connected.
+	AcceptedOn uint16
+	// Link is set if the session only runs queries for a client of a splitting port. The client's own
+	// session is on the master, and has the same Key.
+	Link bool
+	// Busy is set while a command of the client is in progress.
+	Busy bool
 }
+
+// ClientKey identifies a client's connection in the cluster.
+type ClientKey struct {
+	Via        uint64
+	Addr       netip.AddrPort
+	AcceptedOn uint16
+}
+
+// Key returns the identity of the client's connection.
+func (c Client) Key() ClientKey { return ClientKey{Via: c.Via, Addr: c.Addr, AcceptedOn: c.AcceptedOn} }
 
 // Clients lists the client sessions on the local server. A session that is forwarded to another
 // member is listed by that member.
@@ -25,18 +42,88 @@ func (p *Proxy) Clients() []Client {
 	var all []Client
 	for _, pt := range []*port{p.rw, p.ro} {
 		for _, s := range pt.all() {
-			from := s.from()
 			s.mu.Lock()
 			if s.server != nil && s.ending == nil && s.target.Kind == RouteLocal && s.handshake.Greeting.Connection != 0 {
-				c := Client{Connection: s.handshake.Greeting.Connection, Port: pt.name, Addr: from, Via: p.opt.Node, User: s.handshake.Login.User,
-					TLS: s.handshake.Secure, Since: s.connected, KnowsID: s.kill.knowsID}
-				if s.isForwarded() {
-					c.Via = s.hop.Node
-				}
-				all = append(all, c)
+				all = append(all, s.describeClient())
 			}
 			s.mu.Unlock()
 		}
 	}
 	return all
+}
+
+// describeClient returns the session's Client. The caller holds mu.
+func (s *session) describeClient() Client {
+	c := Client{
+		Connection: s.handshake.Greeting.Connection, Port: s.port.name, Addr: s.address(s.socket), Via: s.port.proxy.opt.Node,
+		User: s.handshake.Login.User, TLS: s.handshake.Secure, Since: s.connected, KnowsID: s.kill.knowsID,
+		AcceptedOn: addrPort(s.socket.LocalAddr()).Port(), Link: s.role == roleLink, Busy: s.conversation.ClientBusy(),
+	}
+	if s.isForwarded() {
+		c.Via, c.AcceptedOn = s.hop.Node, s.hop.Local.Port()
+	}
+	return c
+}
+
+// A session that is between two masters has no connection ID. Listings show a substitute: the ID from its
+// login, moved into a range that a server reaches only after four billion connections.
+const firstSubstituteID, substituteIDs = 4_000_000_000, 200_000_000
+
+// substituteID returns 0 if the session has never had a server.
+func (s *session) substituteID() uint32 {
+	if ids := s.port.ids.of(s); len(ids) > 0 {
+		return firstSubstituteID + ids[0]%substituteIDs
+	}
+	return 0
+}
+
+// DetachedClients lists this node's clients that have left a master, and have not logged in to the next
+// one yet. Client.Connection is an ID for EndDetached, and Client.Since is when the session left.
+func (p *Proxy) DetachedClients() []Client {
+	var all []Client
+	for _, s := range p.rw.all() {
+		s.mu.Lock()
+		if m := &s.migration; m.stage != detached || s.ending != nil {
+			s.mu.Unlock()
+			continue
+		}
+		c := s.describeDetached()
+		s.mu.Unlock()
+		c.Connection = s.substituteID()
+		all = append(all, c)
+	}
+	return all
+}
+
+// describeDetached is like describeClient, for a session without a server.
+func (s *session) describeDetached() Client {
+	c := s.describeClient()
+	c.Since = s.migration.since
+	c.Busy = s.dispatcher.waiting || s.migration.interrupted != nil
+	return c
+}
+
+// EndDetached ends the session that DetachedClients has listed with the given ID, even if it has migrated
+// since. It returns false if there is no such session.
+func (p *Proxy) EndDetached(id uint32) (Client, bool) {
+	if id < firstSubstituteID {
+		return Client{}, false
+	}
+	for _, s := range p.rw.all() {
+		if s.substituteID() != id {
+			continue
+		}
+		s.mu.Lock()
+		c := s.describeDetached()
+		ended := !s.isForwarded() && s.stop(ending{kind: endClosed})
+		if ended {
+			s.startKill(false)
+		}
+		s.mu.Unlock()
+		if ended {
+			c.Connection = id
+			return c, true
+		}
+	}
+	return Client{}, false
 }

@@ -132,6 +132,9 @@ type ActiveSession struct {
 	Internal bool `json:"internal,omitempty"`
 	// Normalized is Statement without literals.
 	Normalized string `json:"normalized,omitempty"`
+	// Digest identifies the running statement for a rule. It is MySQL's digest, unless MySQL has none or has
+	// computed it from only a part of the statement.
+	Digest string `json:"digest,omitempty"`
 	// Transaction is the age of the open InnoDB transaction in seconds, if there is one.
 	Transaction *int64 `json:"transaction_seconds,omitempty"`
 	// Lock is the type of lock that the session waits for: row, metadata, global or user. For a
@@ -141,6 +144,8 @@ type ActiveSession struct {
 	// BlockedBy lists the IDs of up to five sessions that block this session. The ID 0 stands for a
 	// prepared XA transaction that has no session.
 	BlockedBy []uint32 `json:"blocked_by,omitempty"`
+	// Blockers holds the MEMBER:ID of each entry of BlockedBy. Members of earlier releases omit it.
+	Blockers []string `json:"blockers,omitempty"`
 	// Blocks is the number of sessions that this session is blocking.
 	Blocks int `json:"blocks,omitempty"`
 	// Suspect is true if this session's transaction might be blocking other sessions. It is set

@@ -8,11 +8,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Session is a client's session on one member's mysqld.
+// Session is a client's session. A client has one session, even while a follower runs its query.
 type Session struct {
-	// Server is the member whose mysqld runs the session, and ID is its CONNECTION_ID() there.
+	// Server is the member whose mysqld runs the session, and ID is its CONNECTION_ID() there. While
+	// a session is between two masters, Server equals Via, and ID is a substitute of at least 4,000,000,000.
 	Server paxos.NodeID `json:"server"`
 	ID     uint32       `json:"id"`
+	// RunsOn is the follower that is running the statement, for a client of the splitting port.
+	RunsOn paxos.NodeID `json:"runs_on,omitempty"`
 	// Via is the member that the client is connected to.
 	Via    paxos.NodeID `json:"via"`
 	Port   string       `json:"port"`   // rw or ro

@@ -3,7 +3,6 @@
 package sessions
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,8 +10,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -21,6 +18,7 @@ import (
 const (
 	callSessions   = "client_sessions"    // returns the sessions on the called node's server as []api.Session
 	callEndSession = "client_session_end" // takes an api.EndSessionRequest and returns an api.EndSessionResult
+	callOwners     = "client_owners"      // takes []proxy.ClientKey and returns []owner
 )
 
 // Clients serves the admin API calls about the cluster's client sessions. It is safe for concurrent
@@ -43,51 +41,36 @@ func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, members *Members)
 	peers.Handle(others, callEndSession, func(ctx context.Context, _ paxos.NodeID, req api.EndSessionRequest) (api.EndSessionResult, error) {
 		return c.end(ctx, req)
 	})
+	peers.Handle(others, callOwners, c.onOwners)
 	c.handleKills()
 	return c
 }
 
-// localSessions returns the sessions on this node's server, with their process list state.
+// localSessions returns the sessions of Local, with their process list state.
 func (c *Clients) localSessions(ctx context.Context) ([]api.Session, error) {
-	clients := c.proxy.Clients()
-	if len(clients) == 0 {
-		return []api.Session{}, nil
+	local := c.Local(ctx)
+	all := append([]api.Session{}, local.Detached...)
+	if len(local.Clients) == 0 {
+		return all, nil
 	}
 	processes, err := c.db.Sessions.Processes(ctx)
 	if err != nil {
 		return nil, err
 	}
-	all := make([]api.Session, 0, len(clients))
-	for _, x := range clients {
-		p, ok := processes[x.Connection]
-		if !ok {
-			continue // the session has ended since the proxy listed it
+	for id, x := range local.Clients {
+		if p, ok := processes[id]; ok && x.Listed(p) { // a session can have ended since the proxy listed it
+			all = append(all, x.Describe(p))
 		}
-		all = append(all, Describe(c.self, x.Connection, x, p))
 	}
 	return all, nil
-}
-
-// Describe combines the proxy's and the server's information about a session. The proxy's
-// information, x, is zero for a session that bypasses the proxy.
-func Describe(server paxos.NodeID, id uint32, x proxy.Client, p sqladmin.Process) api.Session {
-	s := api.Session{
-		Server: server, ID: id, Via: paxos.NodeID(x.Via), Port: x.Port, TLS: x.TLS,
-		User: p.User, Schema: p.Schema, Command: p.Command, State: p.State, Seconds: p.Seconds, Statement: rowdata.Value(p.Statement),
-	}
-	if x.Addr.IsValid() {
-		s.Client = x.Addr.String()
-	}
-	return s
 }
 
 // Sessions lists the clients of all members that are up.
 func (c *Clients) Sessions(ctx context.Context) (api.SessionList, error) {
 	lists, incomplete := peers.AskAll[[]api.Session](ctx, c.peers, callSessions, peers.Nothing{})
 	list := api.SessionList{Sessions: slices.Concat(lists...), Incomplete: incomplete}
-	slices.SortFunc(list.Sessions, func(a, b api.Session) int {
-		return cmp.Or(cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))
-	})
+	slices.SortFunc(list.Sessions, Compare)
+	list.Sessions = slices.CompactFunc(list.Sessions, Same)
 	return list, nil
 }
 
@@ -98,17 +81,36 @@ func (c *Clients) EndSession(ctx context.Context, req api.EndSessionRequest) (ap
 }
 
 func (c *Clients) end(ctx context.Context, req api.EndSessionRequest) (api.EndSessionResult, error) {
-	all, err := c.localSessions(ctx)
+	if x, ok := c.proxy.EndDetached(req.ID); ok {
+		return api.EndSessionResult{Session: c.describeDetached(x)}, nil
+	}
+	gone := api.NotFound("no_such_session", fmt.Sprintf("member %d has no client session %d", req.Server, req.ID),
+		"it may have ended or migrated; 'phxsql sessions' lists the sessions")
+	clients := c.proxy.Clients()
+	i := slices.IndexFunc(clients, func(x proxy.Client) bool { return x.Connection == req.ID })
+	if i < 0 {
+		return api.EndSessionResult{}, gone
+	}
+	x := clients[i]
+	if x.Link {
+		if owner, ok := c.owners(ctx, []proxy.ClientKey{x.Key()})[x.Key()]; ok {
+			return c.EndSession(ctx, api.EndSessionRequest{Server: owner.Server, ID: owner.ID, By: req.By})
+		}
+	}
+	processes, err := c.db.Sessions.Processes(ctx)
 	if err != nil {
 		return api.EndSessionResult{}, err
 	}
-	i := slices.IndexFunc(all, func(s api.Session) bool { return s.ID == req.ID })
-	if i < 0 {
-		return api.EndSessionResult{}, api.NotFound("no_such_session", fmt.Sprintf("member %d has no client session %d", req.Server, req.ID),
-			"it may have ended; 'phxsql sessions' lists the sessions")
+	p, ok := processes[req.ID]
+	if !ok {
+		return api.EndSessionResult{}, gone
 	}
-	if all[i].Port == "rw" { // only these sessions survive a change of master, so only their statements could be retried
+	res := api.EndSessionResult{Session: c.own(x).Describe(p)}
+	if x.Link && p.Command != commandIdle { // if the link were closed, the master would repeat the query
+		return res, c.db.Sessions.Interrupt(ctx, req.ID)
+	}
+	if x.Port == portRW { // only these sessions survive a change of master, so only their statements could be retried
 		c.proxy.AnnounceKill(ctx, proxy.Kill{ID: req.ID})
 	}
-	return api.EndSessionResult{Session: all[i]}, c.db.Sessions.End(ctx, uint64(req.ID))
+	return res, c.db.Sessions.End(ctx, uint64(req.ID))
 }

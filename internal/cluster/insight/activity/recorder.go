@@ -23,6 +23,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -55,6 +56,8 @@ type Options struct {
 	Self  paxos.NodeID
 	Peers *peers.Peers
 	Proxy *proxy.Proxy
+	// Sessions returns this node's part of a list of sessions.
+	Sessions func(context.Context) sessions.Local
 	// Server queries this node's mysqld. It is nil on a witness.
 	Server *diagnostics.Queries
 	// Status returns this node's view of the cluster.
@@ -93,7 +96,7 @@ type Recorder struct {
 
 // New returns a Recorder, and registers the calls that it answers for other members.
 func New(o Options) *Recorder {
-	r := &Recorder{o: o, started: time.Now(), sessions: sessionCache{self: o.Self, server: o.Server, clients: o.Proxy.Clients}}
+	r := &Recorder{o: o, started: time.Now(), sessions: sessionCache{self: o.Self, server: o.Server, local: o.Sessions}}
 	r.since = r.started
 	r.loadSaved = r.started
 	r.statements.started = r.started
@@ -141,8 +144,9 @@ func (r *Recorder) Run(ctx context.Context) {
 	for range retry.Every(ctx, sampleEvery) {
 		now, stats := time.Now(), r.o.Proxy.Stats()
 		total := stats.RW.Queries + stats.RO.Queries
+		clients := slices.DeleteFunc(r.o.Proxy.Clients(), func(c proxy.Client) bool { return c.Link })
 		r.load.Store(&api.Load{
-			Queries: float64(total-queries) / now.Sub(last).Seconds(), Connections: len(r.o.Proxy.Clients()),
+			Queries: float64(total-queries) / now.Sub(last).Seconds(), Connections: len(clients),
 			CommitMS: float64(r.o.CommitTime()) / float64(time.Millisecond),
 		})
 		queries, last = total, now
@@ -317,6 +321,7 @@ func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.A
 		res.Running = res.Running + a.Running
 		res.Waiting = res.Waiting + a.Waiting
 	}
+	res.Sessions = mergeSessions(res.Sessions)
 	slices.SortFunc(res.Sessions, byImportance)
 	res.Sessions = res.Sessions[:min(len(res.Sessions), q.Limit)]
 	return res

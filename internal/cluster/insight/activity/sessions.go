@@ -12,8 +12,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
-	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -24,9 +24,9 @@ const minReuse, reusePerSession = time.Second, 2 * time.Millisecond
 // sessionCache lists the sessions of this node's server. It caches the list, so that the load on
 // the server does not grow with the number of callers.
 type sessionCache struct {
-	self    paxos.NodeID
-	server  *diagnostics.Queries
-	clients func() []proxy.Client
+	self   paxos.NodeID
+	server *diagnostics.Queries
+	local  func(context.Context) sessions.Local
 
 	mu    sync.Mutex
 	all   api.ActiveSessions
@@ -54,11 +54,7 @@ func (c *sessionCache) list(ctx context.Context, _ paxos.NodeID, q api.SessionQu
 }
 
 func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err error) {
-	connected := c.clients()
-	clients := make(map[uint32]proxy.Client, len(connected))
-	for _, x := range connected {
-		clients[x.Connection] = x
-	}
+	local := c.local(ctx)
 	processes, err := c.server.Processes(ctx)
 	if err != nil {
 		return res, err
@@ -83,12 +79,22 @@ func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err er
 			blocks[id]++
 		}
 	}
-	res.Sessions = make([]api.ActiveSession, 0, len(connected))
+	connection := func(id uint32) sessions.Connection {
+		return cmp.Or(local.Clients[id], sessions.Connection{Server: c.self, ID: id})
+	}
+	res.Sessions = make([]api.ActiveSession, 0, len(local.Clients))
+	ids := map[string]uint32{} // the connection ID on this server, by the name of the session
 	for id, p := range processes {
-		client, isClient := clients[id]
-		w := locks.Waits[id]
-		s := api.ActiveSession{Session: sessions.Describe(c.self, id, client, p),
-			Internal: !isClient, Lock: w.Lock, Object: w.Object, BlockedBy: w.Blockers, Blocks: blocks[id]}
+		_, isClient := local.Clients[id]
+		conn, w := connection(id), locks.Waits[id]
+		if !conn.Listed(p) {
+			continue
+		}
+		s := api.ActiveSession{Session: conn.Describe(p), Internal: !isClient, Lock: w.Lock, Object: w.Object, BlockedBy: w.Blockers, Blocks: blocks[id]}
+		ids[s.Name()] = id
+		for _, blocker := range w.Blockers {
+			s.Blockers = append(s.Blockers, connection(blocker).Describe(sqladmin.Process{}).Name())
+		}
 		if age, ok := locks.Transactions[id]; ok {
 			s.Transaction, s.Suspect = &age, locks.Unattributed && s.Lock == ""
 		}
@@ -99,9 +105,12 @@ func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err er
 			res.Sessions = append(res.Sessions, s)
 		}
 	}
+	for _, s := range local.Detached {
+		res.Sessions = append(res.Sessions, api.ActiveSession{Session: s})
+	}
 	count(&res)
 	slices.SortFunc(res.Sessions, byImportance)
-	return res, c.addStatements(ctx, res.Sessions[:min(len(res.Sessions), api.MaxActiveSessions)])
+	return res, c.addStatements(ctx, res.Sessions[:min(len(res.Sessions), api.MaxActiveSessions)], ids)
 }
 
 func count(res *api.ActiveSessions) {
@@ -109,7 +118,9 @@ func count(res *api.ActiveSessions) {
 		if s.Internal {
 			continue
 		}
-		res.Total++
+		if s.RunsOn == 0 { // otherwise the master counts the session
+			res.Total++
+		}
 		if s.Lock != "" {
 			res.Waiting++
 		} else if running(s) {
@@ -118,17 +129,18 @@ func count(res *api.ActiveSessions) {
 	}
 }
 
-// addStatements adds the current statement to the sessions that are not idle.
-func (c *sessionCache) addStatements(ctx context.Context, list []api.ActiveSession) error {
+// addStatements adds the current statement to the sessions that are not idle. The map has their connection
+// IDs on this server.
+func (c *sessionCache) addStatements(ctx context.Context, list []api.ActiveSession, connections map[string]uint32) error {
 	var ids []uint32
 	for _, s := range list {
 		if class(s) != classIdle && !s.Internal {
-			ids = append(ids, s.ID)
+			ids = append(ids, connections[s.Name()])
 		}
 	}
 	current, err := c.server.CurrentStatements(ctx, ids)
 	for i := range list {
-		s, now := &list[i], current[list[i].ID]
+		s, now := &list[i], current[connections[list[i].Name()]]
 		s.Normalized = now.Normalized
 		if len(now.Text) > len(s.Statement) {
 			s.Statement = rowdata.Value(now.Text)
@@ -138,6 +150,24 @@ func (c *sessionCache) addStatements(ctx context.Context, list []api.ActiveSessi
 		}
 	}
 	return err
+}
+
+// mergeSessions leaves one entry for each session whose query runs on a follower. It has the follower's
+// statement, and the master's transaction and locks.
+func mergeSessions(all []api.ActiveSession) []api.ActiveSession {
+	slices.SortFunc(all, func(a, b api.ActiveSession) int { return sessions.Compare(a.Session, b.Session) })
+	merged := all[:0]
+	for _, s := range all {
+		if len(merged) == 0 || !sessions.Same(merged[len(merged)-1].Session, s.Session) {
+			merged = append(merged, s)
+			continue
+		}
+		first := &merged[len(merged)-1]
+		first.Transaction = s.Transaction
+		first.Blocks += s.Blocks
+		first.Suspect = first.Suspect || s.Suspect
+	}
+	return merged
 }
 
 // running reports whether a session is executing a statement. Binary log readers do not count,

@@ -1,6 +1,7 @@
 package activity
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
 	"slices"
@@ -10,11 +11,11 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/proxy"
 )
 
 // contended creates lock contention on a real server. Each of its sessions runs a list of
@@ -91,11 +92,12 @@ func TestBlockingSessionsAreIdentifiedOnRealServer(t *testing.T) {
 	}
 	defer own.Close()
 	c := &contended{t: t, db: db}
-	c.cache = &sessionCache{self: 1, server: &diagnostics.Queries{Sessions: sqladmin.SessionsOf(own)}, clients: func() (all []proxy.Client) {
+	c.cache = &sessionCache{self: 1, server: &diagnostics.Queries{Sessions: sqladmin.SessionsOf(own)}, local: func(context.Context) sessions.Local {
+		all := map[uint32]sessions.Connection{}
 		for _, id := range c.ids {
-			all = append(all, proxy.Client{Connection: id})
+			all[id] = sessions.Connection{Server: 1, ID: id}
 		}
-		return all
+		return sessions.Local{Clients: all}
 	}}
 	const update = "UPDATE d.t SET n = 5 WHERE id = 1"
 	for _, x := range []struct{ lock, hold, bystander, wait string }{
