@@ -55,8 +55,8 @@ func ruleAddCommand(io stdio) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add NAME",
 		Short: "Add a rule",
-		Long: `Add a rule for the statements that meet all given conditions: --digest or --statement, --user and
---database. Literals, comments and the case of letters do not matter in a statement.
+		Long: `Add a rule for the statements that meet all given conditions: --digest or --statement, --kind,
+--user and --database. Literals, comments and the case of letters do not matter in a statement.
 
 A statement above --concurrency or --rate waits for up to --wait, and then gets error 1226. When
 the rule takes effect, running queries above its limit are ended; running writes are ended only by
@@ -64,11 +64,13 @@ the rule takes effect, running queries above its limit are ended; running writes
 		Example: `  phxsql rule add report --digest 3fa85f64 --concurrency 2
   phxsql rule add search --statement 'SELECT * FROM posts WHERE body LIKE ?' --refuse --count-only
   phxsql rule add analysts --user analyst --timeout 30s
+  phxsql rule add writes --kind write --rate 2000
   phxsql rule add idle --idle-transaction 1m`,
 	}
 	f := cmd.Flags()
 	f.StringVar(&req.Digest, "digest", "", "match the statement of 'phxsql top' whose digest begins with this text")
 	f.StringVar(&req.Statement, "statement", "", "match statements like this one; with ... at its end, all that begin like it")
+	f.StringVar(&req.Kind, "kind", "", "match the statements of this kind: read or write")
 	f.StringVar(&req.User, "user", "", "match the sessions of accounts with this user name")
 	f.StringVar(&req.Database, "database", "", "match the sessions with this default database")
 	f.IntVar(&req.Concurrency, "concurrency", 0, "run at most this many statements at a time")
@@ -97,7 +99,7 @@ func checkRuleFlags(cmd *cobra.Command, _ []string) error {
 	if f.Changed("digest") && f.Changed("statement") {
 		return hint.Usage("--digest and --statement exclude each other", "")
 	}
-	for _, name := range []string{"digest", "statement", "user", "database"} {
+	for _, name := range []string{"digest", "statement", "kind", "user", "database"} {
 		if f.Changed(name) && f.Lookup(name).Value.String() == "" {
 			return hint.Usage("--"+name+" is empty", "omit it to match everything")
 		}

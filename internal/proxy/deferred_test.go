@@ -3,6 +3,7 @@ package proxy
 import (
 	"database/sql"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -83,6 +84,31 @@ func TestIdleSessionsMigrateOnDemandOrInBackground(t *testing.T) {
 	for i := 1; i < size; i++ {
 		checkNumber(t, pool, i)
 	}
+}
+
+func TestDeferredSessionsAreListedAndCanBeEnded(t *testing.T) {
+	n := startNodes(t)
+	node := n.all[2]
+	pool := openPool(t, node, 3)
+	var ids []uint32
+	for _, conn := range pool {
+		ids = append(ids, firstSubstituteID+connectionID(t, conn))
+	}
+	defer stopBackgroundMigrations(node)()
+	n.loseMaster()
+	testenv.Eventually(t, "all sessions are deferred", func() bool { return node.Stats().RW.Deferred == 3 })
+	listed := node.DetachedClients()
+	if len(listed) != 3 || slices.ContainsFunc(listed, func(c Client) bool { return !slices.Contains(ids, c.Connection) || c.User != "sha2" }) {
+		t.Errorf("listed %+v, want the IDs %v", listed, ids)
+	}
+	n.route()
+	checkNumber(t, pool, 1) // this session migrates before it is ended
+	for i, id := range ids[:2] {
+		if _, ok := node.EndDetached(id); !ok || pool[i].PingContext(t.Context()) == nil {
+			t.Errorf("session %d has not ended", i)
+		}
+	}
+	checkNumber(t, pool, 2)
 }
 
 func TestFewIdleSessionsLookForMaster(t *testing.T) {

@@ -286,11 +286,12 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 }
 
 // closed handles the end of the client's stream. A client that has only half-closed its connection
-// still gets the server's response.
+// still gets the server's response. A session whose connection breaks during a command also lasts until that
+// response, because the server goes on with the command, and listings and rules must still reach it.
 func (in *inbound) closed(err error) {
 	s := in.s
 	s.mu.Lock()
-	in.eof = err == nil || errors.Is(err, io.EOF)
+	in.eof = err == nil || errors.Is(err, io.EOF) || (s.ending == nil && s.conversation.ClientBusy() && !s.conversation.Streaming())
 	half, ok := s.server.(halfCloser)
 	ok = ok && in.eof && s.migration.stage == attached
 	server, quits := s.server, s.role == roleLink && s.dispatcher.ready()

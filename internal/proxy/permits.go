@@ -19,10 +19,11 @@ import (
 // master, with protocol.ComPermit. The master releases those permits when the session's connection
 // closes.
 type permits struct {
-	held []*limit.Active // permits of this node, for the current command
-	lent []*limit.Active // permits of this node that the forwarding member has requested for its command
+	held []limit.Permit // permits of this node, for the current command
+	lent []limit.Permit // permits of this node that the forwarding member has requested for its command
 	// upstream is set while the session holds permits of the master. It changes only under the session's mu.
 	upstream atomic.Bool
+	client   limit.Client // belongs to the goroutine that has acquired the dispatcher
 }
 
 const (
@@ -74,12 +75,13 @@ func (s *session) canceledSince(began time.Time) bool {
 // takePermits waits until the given rules admit the statement on this node. It stores the acquired
 // permits in *into, which the session's mu guards. If the flag "yields" is true, a drain ends the
 // wait, so that waiting statements do not delay a switchover.
-func (d *dispatcher) takePermits(into *[]*limit.Active, rules []*limit.Active, yields bool) (err error) {
+func (d *dispatcher) takePermits(into *[]limit.Permit, rules []*limit.Active, yields bool) (err error) {
 	s := d.s
-	var taken []*limit.Active
+	var taken []limit.Permit
 	began, canceled := time.Now(), false
 	for _, r := range rules { // all sessions take permits in the order of the rules' names
-		err = r.Acquire(func() bool {
+		var permit limit.Permit
+		permit, err = r.Acquire(&s.stages.rules.permits.client, func() bool {
 			socket.HandOff(s.socket)
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -87,7 +89,7 @@ func (d *dispatcher) takePermits(into *[]*limit.Active, rules []*limit.Active, y
 			return canceled || !d.connected() || (yields && s.drainer.active())
 		})
 		if err == nil && r.Concurrency > 0 {
-			taken = append(taken, r)
+			taken = append(taken, permit)
 		}
 		switch now := s.port.proxy.rules.Load().Find(r.Name); {
 		case canceled:
@@ -123,11 +125,20 @@ func permitError(r *limit.Active, err error) *wire.Error {
 	return new(failure(codeYield, stateLost, "the master is changing"))
 }
 
-func release(permits *[]*limit.Active) {
-	for _, r := range *permits {
-		r.Release()
+func release(permits *[]limit.Permit) {
+	for _, p := range *permits {
+		p.Release()
 	}
 	*permits = nil
+}
+
+// occupyPermit lets a command that began before a rule count toward that rule's concurrency. That is not possible
+// while another member's connection is busy with the command. The caller holds mu.
+func (s *session) occupyPermit(r *limit.Active) {
+	held := &s.stages.rules.permits.held
+	if r.Concurrency > 0 && !s.viaMember && !slices.ContainsFunc(*held, func(p limit.Permit) bool { return p.Of(r) }) {
+		*held = append(*held, r.Occupy())
+	}
 }
 
 // requestPermits asks the master's proxy for permission to run a statement under the given rules.

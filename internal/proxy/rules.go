@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -91,7 +92,9 @@ func ruleError(code uint16, sqlState string, r *limit.Active, what string) *wire
 
 // match returns the rules for a command.
 func (s *session) match(set *limit.Set, c *state.Command) []*limit.Active {
-	return set.Match(limit.Command{User: s.handshake.Login.User, Databases: c.Schemas(), Text: c.Executed(), Mode: c.Mode})
+	return set.Match(limit.Command{
+		User: s.handshake.Login.User, Databases: c.Schemas(), Text: c.Executed(), Mode: c.Mode, Programs: s.port.proxy.opt.Programs,
+	})
 }
 
 // applyRules is the stage that waits until the rules allow the command to begin, or refuses it.
@@ -159,6 +162,18 @@ func (d *dispatcher) delayRefusal() {
 		d.s.stages.rules.backoff = min(2*d.s.stages.rules.backoff, maxRefusalInterval)
 	}
 	d.s.stages.rules.refusedAt, d.s.stages.rules.backoff = time.Now(), max(d.s.stages.rules.backoff, minRefusalInterval)
+}
+
+// killUnwatchedCommand is called when a session ends. The server could go on with the session's command, beyond
+// the reach of the rules, so the command is killed if a rule limits it. The caller holds mu.
+func (s *session) killUnwatchedCommand() {
+	c := s.stages.rules.command
+	if c == nil || s.ending.kind != endClosed || !s.conversation.ClientBusy() {
+		return
+	}
+	if slices.ContainsFunc(c.matched, func(r *limit.Active) bool { return !r.CountOnly && (r.Concurrency > 0 || r.Timeout > 0) }) {
+		s.startKill(false)
+	}
 }
 
 // endRules releases what the rules have granted to the command that has ended. The caller holds the

@@ -22,8 +22,8 @@ const killRetryInterval = 500 * time.Millisecond
 
 // maxAttempts is how many times the proxy sends KILL QUERY for one command before it closes the
 // session instead. KILL QUERY can fail repeatedly, because it has no effect while the server is
-// waiting for the client. The session is closed only if the command cannot have committed. Such a
-// command is either a read-only query, or a LOAD DATA LOCAL that is still waiting for its file.
+// waiting for the client, and a stored program can ignore it. The session is closed only if the command cannot have
+// committed. Such a command either changes no data, or is a LOAD DATA LOCAL that is still waiting for its file.
 const maxAttempts = 6
 
 // idleWatch measures how long a session has been idle in a transaction.
@@ -126,11 +126,14 @@ func (w *sweep) adopt(s *session) {
 			continue
 		}
 		r.Matched.Add(1)
-		if w.spared[r]++; w.spared[r] <= maxSurvivors(r) || r.CountOnly || c.interruption != nil || !d.command.OnlyReads(s.port.proxy.opt.Programs) {
-			continue
+		w.spared[r]++
+		if w.spared[r] > maxSurvivors(r) && c.interruption == nil && d.command.HasNothingToRollBack(s.port.proxy.opt.Programs) {
+			r.Ended.Add(1)
+			if !r.CountOnly {
+				c.interruption = ruleError(codeLimit, stateInvalid, r, "has ended this query, which began before the rule")
+			}
 		}
-		r.Ended.Add(1)
-		c.interruption = ruleError(codeLimit, stateInvalid, r, "has ended this query, which began before the rule")
+		s.occupyPermit(r)
 	}
 }
 
@@ -165,7 +168,7 @@ func (s *session) interruptCommand(e *wire.Error) {
 	case d.command.HidesInterruption(programs):
 		queryOnly = false
 		s.stop(ending{kind: endClosed, failure: outcomeUnknown(strings.TrimPrefix(e.Message, "phxsql: "))})
-	case c.attempts > maxAttempts && (s.conversation.AwaitsFile() || d.command.OnlyReads(programs)): // the client has stalled
+	case c.attempts > maxAttempts && (s.conversation.AwaitsFile() || d.command.HasNothingToRollBack(programs)):
 		queryOnly = false
 		s.stop(ending{kind: endClosed, failure: *e})
 	default:

@@ -333,6 +333,7 @@ func (s *session) end() {
 	why, server := *s.ending, s.server
 	reportEnd(s, why)
 	s.split.dropLink()
+	s.killUnwatchedCommand()
 	s.dispatcher.commandEnded()
 	release(&s.stages.rules.permits.lent)
 	s.mu.Unlock()

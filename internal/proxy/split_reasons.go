@@ -177,7 +177,7 @@ func (d *dispatcher) endMasterRead() {
 // describeRead returns the default schema and the fingerprint of the current command.
 func (d *dispatcher) describeRead() (schema, text string) {
 	for f := range fingerprint.Each(d.command.Text, d.command.Mode) {
-		text = string(f[:min(len(f), maxShownStatement)])
+		text = string(f.Exact[:min(len(f.Exact), maxShownStatement)])
 	}
 	return d.command.Schema, text
 }

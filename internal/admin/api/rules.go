@@ -18,14 +18,17 @@ type Rule struct {
 
 	// Statement is the text of the matching statements. In a request, the text may contain
 	// literals, which are not stored. If the text ends with three dots, the rule matches every
-	// statement that begins with the text before the dots.
+	// statement that begins with the text before the dots. A very long statement is stored as its
+	// two ends and a hash.
 	Statement string `json:"statement,omitempty"`
 	// Digest is MySQL's digest of Statement. A request may give a digest, or a prefix of one,
-	// instead of Statement. The text is then taken from the statistics that 'phxsql top' shows.
+	// instead of Statement. The text is then taken from a statement that 'phxsql top' shows.
 	Digest string `json:"digest,omitempty"`
 	// User is the user name of the session's account, and Database is the session's default database.
 	User     string `json:"user,omitempty"`
 	Database string `json:"database,omitempty"`
+	// Kind is "read" or "write". A write is a statement that a read-only server may refuse.
+	Kind string `json:"kind,omitempty"`
 
 	// Refuse is true if the statements are refused.
 	Refuse bool `json:"refuse,omitempty"`
@@ -49,6 +52,9 @@ type Rule struct {
 // Conditions describes what the rule matches.
 func (r *Rule) Conditions() string {
 	var parts []string
+	if r.Kind != "" {
+		parts = append(parts, r.Kind+"s")
+	}
 	for _, c := range [][2]string{{"user ", r.User}, {"database ", r.Database}, {"", r.Statement}} {
 		if c[1] != "" {
 			parts = append(parts, c[0]+c[1])
@@ -87,6 +93,8 @@ const (
 	maxRuleCount    = 1_000_000
 	maxRuleText     = 32 << 10
 	maxRuleSubject  = 256
+	maxUserName     = 32
+	maxDatabaseName = 64
 )
 
 var (
@@ -95,6 +103,7 @@ var (
 	// app@localhost. It does not match every "@", because a valid user name can be an email
 	// address.
 	accountHost = regexp.MustCompile(`@(['"\x60].*|.*%.*|localhost|[0-9.]+)$`)
+	quoted      = regexp.MustCompile(`^['"\x60].*['"\x60]$`)
 )
 
 func checkRuleName(name string) error {
@@ -116,16 +125,22 @@ func (r *Rule) fault() string {
 		return fmt.Sprintf("the statement has more than %d bytes", maxRuleText)
 	case !isName(r.User) || !isName(r.Database) || !isName(r.Digest):
 		return "the user, the database or the digest is too long, or has control characters"
-	case accountHost.MatchString(r.User):
+	case accountHost.MatchString(r.User), quoted.MatchString(r.User):
 		return "the user must be a name without quotes and without a host"
+	case quoted.MatchString(r.Database):
+		return "the database must be a name without quotes"
+	case utf8.RuneCountInString(r.User) > maxUserName, utf8.RuneCountInString(r.Database) > maxDatabaseName:
+		return fmt.Sprintf("no user name has more than %d characters, and no database name more than %d", maxUserName, maxDatabaseName)
+	case r.Kind != "" && r.Kind != "read" && r.Kind != "write":
+		return `the kind must be "read" or "write"`
 	case !r.Refuse && !throttles && r.Timeout == 0 && r.IdleTransaction == 0:
 		return "the rule does nothing: give it a concurrency, a rate, a timeout or an idle time, or let it refuse"
 	case r.Refuse && (throttles || r.Timeout != 0):
 		return "a rule that refuses statements cannot also have a concurrency, a rate or a timeout"
-	case r.Refuse && !byStatement && r.User == "" && r.Database == "":
-		return "the rule would refuse every statement: give it a statement, a digest, a user or a database"
-	case r.IdleTransaction != 0 && byStatement:
-		return "a rule for idle transactions can match a user and a database, but not a statement"
+	case r.Refuse && !byStatement && r.User == "" && r.Database == "" && r.Kind == "":
+		return "the rule would refuse every statement: give it a statement, a digest, a kind, a user or a database"
+	case r.IdleTransaction != 0 && (byStatement || r.Kind != ""):
+		return "a rule for idle transactions can match a user and a database, but not a statement or a kind"
 	case r.Concurrency < 0 || r.Concurrency > maxRuleCount:
 		return fmt.Sprintf("the concurrency must be between 1 and %d", maxRuleCount)
 	case r.Rate != 0 && !(r.Rate >= minRuleRate && r.Rate <= maxRuleCount):

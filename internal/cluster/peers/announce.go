@@ -117,6 +117,9 @@ type Announcement struct {
 	SingleReads bool `json:"single_reads,omitempty"`
 	// Rules is set if the sender applies the rules that limit statements.
 	Rules bool `json:"rules,omitempty"`
+	// ExtendedRules is set if the sender applies rules for reads, writes and very long statements, and
+	// compares general fingerprints.
+	ExtendedRules bool `json:"extended_rules,omitempty"`
 	// Unresponsive is set while the sender's server does not answer the agent's polls.
 	Unresponsive bool `json:"unresponsive,omitempty"`
 	// SystemTimeZone is the SYSTEM time zone of the sender's server. After the cluster's setting

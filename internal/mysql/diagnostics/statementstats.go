@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
@@ -149,7 +150,9 @@ func (s Queries) ResetDigests(ctx context.Context) error {
 
 // CurrentStatement is the running statement of a session, or its last one.
 type CurrentStatement struct {
+	// Text is truncated to sqladmin.MaxStatement characters. Normalized is the whole digest text.
 	Text, Normalized string
+	Digest           string
 	// Completed and Estimated are the finished and the total work units of an ALTER TABLE.
 	Completed, Estimated uint64
 }
@@ -161,20 +164,64 @@ func (s Queries) CurrentStatements(ctx context.Context, ids []uint32) (map[uint3
 	if len(ids) == 0 {
 		return all, nil
 	}
-	args := []any{sqladmin.MaxStatement, sqladmin.MaxStatement}
+	args := []any{sqladmin.MaxStatement}
 	for _, id := range ids {
 		args = append(args, id)
 	}
-	err := s.QueryRows(ctx, "list current statements", `SELECT t.processlist_id, COALESCE(LEFT(e.sql_text, ?), ''), COALESCE(LEFT(e.digest_text, ?), ''),
-			COALESCE(s.work_completed, 0), COALESCE(s.work_estimated, 0)
+	err := s.QueryRows(ctx, "list current statements", `SELECT t.processlist_id, COALESCE(LEFT(e.sql_text, ?), ''), COALESCE(e.digest_text, ''),
+			COALESCE(e.digest, ''), COALESCE(s.work_completed, 0), COALESCE(s.work_estimated, 0)
 		FROM performance_schema.threads t
 		STRAIGHT_JOIN performance_schema.events_statements_current e ON e.thread_id = t.thread_id AND e.nesting_event_level = 0
 		LEFT JOIN performance_schema.events_stages_current s ON s.thread_id = t.thread_id AND s.end_event_id IS NULL
 		WHERE t.processlist_id IN (?`+strings.Repeat(", ?", len(ids)-1)+")", args, func(row *sql.Rows) error {
 		var id uint32
 		var c CurrentStatement
-		err := row.Scan(&id, &c.Text, &c.Normalized, &c.Completed, &c.Estimated)
+		err := row.Scan(&id, &c.Text, &c.Normalized, &c.Digest, &c.Completed, &c.Estimated)
 		all[id] = c
+		return err
+	})
+	return all, err
+}
+
+// maxProcessText is the length in bytes at which the process list may have truncated a statement.
+const maxProcessText = 65535 - utf8.UTFMax
+
+// RunningTexts returns the statements that the given sessions are running, by connection ID. It omits those
+// that are too long for the process list.
+func (s Queries) RunningTexts(ctx context.Context, ids []uint32) (map[uint32]string, error) {
+	all := map[uint32]string{}
+	if len(ids) == 0 {
+		return all, nil
+	}
+	args := []any{maxProcessText}
+	for _, id := range ids {
+		args = append(args, id)
+	}
+	err := s.QueryRows(ctx, "list running statements", `SELECT id, info FROM information_schema.processlist
+		WHERE LENGTH(info) < ? AND id IN (?`+strings.Repeat(", ?", len(ids)-1)+")", args, func(row *sql.Rows) error {
+		var id uint32
+		var text string
+		err := row.Scan(&id, &text)
+		all[id] = text
+		return err
+	})
+	return all, err
+}
+
+// DigestSize returns the number of bytes after which the server truncates a digest or its text.
+func (s Queries) DigestSize(ctx context.Context) (size int, err error) {
+	err = s.QueryRow(ctx, "read the length of digests", "SELECT LEAST(@@max_digest_length, @@performance_schema_max_digest_length)", &size)
+	return size, err
+}
+
+// DigestTexts returns the whole texts of a few digests that begin with the given hexadecimal digits.
+func (s Queries) DigestTexts(ctx context.Context, prefix string) (map[string]string, error) {
+	all := map[string]string{}
+	err := s.QueryRows(ctx, "read digest texts", `SELECT digest, digest_text FROM performance_schema.events_statements_summary_by_digest
+		WHERE digest LIKE ? AND digest_text IS NOT NULL LIMIT 64`, []any{prefix + "%"}, func(row *sql.Rows) error {
+		var digest, text string
+		err := row.Scan(&digest, &text)
+		all[digest] = text
 		return err
 	})
 	return all, err

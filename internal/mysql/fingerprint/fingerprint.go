@@ -8,6 +8,9 @@
 // example:
 //
 //	select * from t where a in ( ? ) and b = ? limit ? , ?
+//
+// Stored rules contain this exact form, so it must not change. The general form also ignores
+// differences that MySQL's digests keep; see general.go.
 package fingerprint
 
 import (
@@ -18,31 +21,53 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// MaxLength limits the length of a Pattern, in bytes. A longer fingerprint is truncated shortly
-// after this length.
-const MaxLength = 4096
+const (
+	// MaxLength limits the length of a Pattern, in bytes.
+	MaxLength = 4096
+	// An exact and a general fingerprint are truncated shortly after these lengths.
+	maxExact, maxGeneral = 2 * MaxLength, 1 << 20
+)
 
-// Each yields the fingerprint of each statement in a text. Each yielded slice is valid only until
-// the next iteration.
-func Each(text string, mode sqltext.Mode) iter.Seq[[]byte] {
-	return func(yield func([]byte) bool) {
+// Statement holds both fingerprints of a statement.
+type Statement struct{ Exact, General []byte }
+
+// Each yields the fingerprints of each statement in a text. They are valid only until the next
+// iteration.
+func Each(text string, mode sqltext.Mode) iter.Seq[Statement] {
+	return func(yield func(Statement) bool) {
 		var memory [512]byte
 		lexer := sqltext.NewLexer(text, mode)
 		for more := true; more; {
-			var f form
-			if f, more = read(&lexer, memory[:0]); len(f) > 1 && !yield(f[1:len(f)-1]) {
+			var s Statement
+			if s, more = readBoth(&lexer, memory[:0]); len(s.Exact) > 0 && !yield(s) {
 				return
 			}
 		}
 	}
 }
 
+// readBoth returns the fingerprints of the lexer's next statement, and may use b for them. The second
+// result is false at the end of the text.
+func readBoth(lexer *sqltext.Lexer, b []byte) (s Statement, more bool) {
+	start := *lexer
+	var g generalizer
+	f, more := read(lexer, b, &g)
+	s.General = f.trimmed()
+	if g.differs {
+		f, _ = read(&start, nil, nil)
+	}
+	s.Exact = f.trimmed()
+	return s, more
+}
+
 // form is a fingerprint that is being built. It has a space before and after each token.
 type form []byte
 
-// read appends the fingerprint of the lexer's next statement to b. The second result is false at
-// the end of the text.
-func read(lexer *sqltext.Lexer, b []byte) (f form, more bool) {
+func (f form) trimmed() []byte { return f[1:max(1, len(f)-1)] }
+
+// read appends the fingerprint of the lexer's next statement to b: the general one, or the exact one if
+// g is nil. The second result is false at the end of the text.
+func read(lexer *sqltext.Lexer, b []byte, g *generalizer) (f form, more bool) {
 	f = append(b, ' ')
 	compound := false // the statement defines a stored program, whose body has semicolons
 	for t := lexer.Next(); t.Kind != sqltext.End; {
@@ -54,7 +79,11 @@ func read(lexer *sqltext.Lexer, b []byte) (f form, more bool) {
 		if t.Is("@") && following.From == t.To() && (following.Kind != sqltext.Symbol || following.Is("?")) { // a user variable or a host
 			following = lexer.Next()
 		}
-		if len(f) <= 2*MaxLength && !introduces(t, following) && (!t.Is(";") || following.Kind != sqltext.End) {
+		switch {
+		case introduces(t, following), t.Is(";") && following.Kind == sqltext.End:
+		case g != nil && len(f) <= maxGeneral:
+			f = g.add(f, t, following)
+		case g == nil && len(f) <= maxExact:
 			f = f.add(t)
 		}
 		t = following

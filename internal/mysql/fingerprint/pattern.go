@@ -2,6 +2,8 @@ package fingerprint
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"regexp"
@@ -11,59 +13,150 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Pattern selects statements by their fingerprints. It is either a whole fingerprint, or a prefix
-// followed by " ...", which matches every fingerprint with that prefix.
+// Pattern selects statements by their fingerprints. It has one of these forms:
+//
+//	select a from t            an exact fingerprint
+//	select a from ...          the beginning of one
+//	select a ... from t #HASH  both ends of a long general fingerprint, and its SHA-256 hash
 type Pattern string
 
-const ellipsis = " ..."
+const (
+	ellipsis = " ..."
+	// shownLength is how many bytes of each end of a long fingerprint its pattern has, at most.
+	shownLength = 400
+)
 
-// Matches reports whether a fingerprint matches the pattern.
-func (p Pattern) Matches(fingerprint []byte) bool {
-	start, open := strings.CutSuffix(string(p), ellipsis)
-	if !open || len(fingerprint) <= len(start) {
-		return string(fingerprint) == start
+var hashedPattern = regexp.MustCompile(`(?s)^(.*?) \.\.\. .* #([0-9a-f]{64})$`)
+
+// IsHashed reports whether the pattern has the third form, which earlier releases do not know.
+func (p Pattern) IsHashed() bool { return hashedPattern.MatchString(string(p)) }
+
+func hashOf(fingerprint []byte) string {
+	sum := sha256.Sum256(fingerprint)
+	return hex.EncodeToString(sum[:])
+}
+
+// Digest returns a hash of the pattern in the format of MySQL's digests.
+func (p Pattern) Digest() string {
+	m := p.Matcher()
+	if m.hash != "" {
+		return m.hash
 	}
-	return fingerprint[len(start)] == ' ' && string(fingerprint[:len(start)]) == start
+	return hashOf([]byte(m.general))
+}
+
+// Matcher is a Pattern that is prepared for comparisons.
+type Matcher struct {
+	exact, general string
+	open           bool // exact and general are prefixes
+	hash           string
+}
+
+// Matcher prepares the pattern for comparisons.
+func (p Pattern) Matcher() Matcher {
+	if parts := hashedPattern.FindStringSubmatch(string(p)); parts != nil {
+		return Matcher{general: parts[1], hash: parts[2]}
+	}
+	exact, open := strings.CutSuffix(string(p), ellipsis)
+	lexer := sqltext.NewLexer(exact, sqltext.Mode{})
+	s, _ := readBoth(&lexer, nil)
+	return Matcher{exact: exact, general: string(s.General), open: open}
+}
+
+// Generalizes reports whether the pattern has a part that matches only itself in earlier releases.
+func (m Matcher) Generalizes() bool { return m.exact != m.general }
+
+// Matches reports whether a statement matches the pattern.
+func (m Matcher) Matches(s Statement) bool {
+	switch {
+	case m.hash != "":
+		return begins(s.General, m.general) && hashOf(s.General) == m.hash
+	case m.open:
+		return begins(s.Exact, m.exact) || begins(s.General, m.general)
+	}
+	return string(s.Exact) == m.exact || string(s.General) == m.general
+}
+
+// begins reports whether a fingerprint begins with the tokens of start.
+func begins(fingerprint []byte, start string) bool {
+	n := len(start)
+	return len(fingerprint) >= n && string(fingerprint[:n]) == start && (len(fingerprint) == n || fingerprint[n] == ' ')
 }
 
 // abbreviations expands the abbreviations in digest texts to SQL, such as "(...)" to "(?, ?)". An
 // abbreviation that begins with a shorter one is listed before the shorter one.
 var abbreviations = strings.NewReplacer(
-	"(...) /* , ... */", "(?, ?), (?, ?)", "(?) /* , ... */", "(?), (?)", "(...)", "(?, ?)", "?, ...", "?, ?", "(_charset)", "")
+	"(...) /* , ... */", "(?, ?), (?, ?)", "(?) /* , ... */", "(?), (?)", "(...)", "(?, ?)", "?, ...", "?, ?", "(_charset)", "",
+	"), ...)", "))", " IS ! NULL", " IS NOT NULL")
 
 // Parse returns the pattern of one statement, with or without literals, or of a digest text. If the
-// text ends with three dots, the pattern matches every statement that begins in that way.
+// text ends with three dots, the pattern matches every statement that begins in that way. Parse rejects
+// a text that evidently is not what a client sends.
 func Parse(text string) (Pattern, error) {
 	if !utf8.ValidString(text) {
 		return "", errors.New("the statement is not valid UTF-8")
 	}
+	if p := Pattern(text); len(p) <= MaxLength && p.IsHashed() {
+		return p, nil
+	}
+	if strings.HasSuffix(strings.TrimSpace(text), "…") {
+		return "", errShortened
+	}
 	text, open := strings.CutSuffix(strings.TrimSpace(abbreviations.Replace(strings.TrimPrefix(text, "\ufeff"))), "...")
-	lexer := sqltext.NewLexer(text, sqltext.Mode{})
-	f, _ := read(&lexer, nil)
+	mode, err := guessMode(text)
+	if err != nil {
+		return "", err
+	}
+	lexer := sqltext.NewLexer(text, mode)
+	s, _ := readBoth(&lexer, nil)
 	switch {
 	case lexer.Next().Kind != sqltext.End:
 		return "", errors.New("the text has more than one statement")
 	case lexer.Unterminated():
 		return "", errors.New("the statement ends inside a string, a quoted name or a comment")
-	case len(f) > MaxLength:
-		return "", fmt.Errorf("the statement has more than %d bytes without its literals; give its beginning, followed by three dots", MaxLength)
+	case len(s.Exact) > MaxLength && open:
+		return "", fmt.Errorf("the beginning of a statement may have at most %d bytes without its literals", MaxLength)
 	}
+	f := s.Exact
 	if open { // in a prefix, drop the tokens after the last name, because their form depends on how the statement continues
 		f = bytes.TrimRight(f, " ?@(),+-<")
 	}
-	if f = bytes.TrimSpace(f); len(f) == 0 {
+	if len(f) == 0 {
 		return "", errors.New("the statement is empty")
 	}
-	if open {
-		f = append(f, ellipsis...)
+	if err := checkSyntax(sqltext.Tokenize(text, mode), open); err != nil {
+		return "", err
+	}
+	switch {
+	case open:
+		return Pattern(f) + ellipsis, nil
+	case len(f) > MaxLength:
+		return hashed(s.General), nil
 	}
 	return Pattern(f), nil
 }
 
-// digestSize is the default of max_digest_length. MySQL truncates a digest text at the first token
-// that does not fit into that many bytes. maxTokenSize is the size of the largest token, a name of
-// 64 characters.
-const digestSize, maxTokenSize = 1024, 4 + 64
+// hashed returns the pattern for a long general fingerprint.
+func hashed(f []byte) Pattern {
+	n := min(len(f)/2, shownLength)
+	head, tail := f[:n], f[len(f)-n:]
+	head = head[:max(0, bytes.LastIndexByte(head, ' '))]
+	tail = tail[bytes.IndexByte(tail, ' ')+1:]
+	if len(head) == 0 {
+		head, _, _ = bytes.Cut(f, []byte(" "))
+	}
+	return Pattern(fmt.Sprintf("%s%s %s #%s", head, ellipsis, bytes.ToValidUTF8(tail, nil), hashOf(f)))
+}
+
+// DefaultDigestSize is the default of max_digest_length. MySQL truncates a digest at the first token that
+// does not fit into that many bytes.
+const DefaultDigestSize = 1024
+
+// maxTokenSize is the size of the largest token in a digest, a name of 64 characters.
+const maxTokenSize = 4 + 64
+
+// ErrTruncated means that a digest may stand for all statements with the same beginning.
+var ErrTruncated = errors.New("only the beginning of the statement is known, and other statements may begin in the same way")
 
 var (
 	// singleTokens prepares a digest text so that its tokens can be counted as MySQL counts them.
@@ -75,10 +168,9 @@ var (
 	lostName = regexp.MustCompile("[^ @]`[^ @]|[^,] \\.{3}|[^?*] , \\.{3}[^ ]")
 )
 
-// ParseDigestText is like Parse, for a digest text from the Performance Schema. Set cut to true if
-// the caller has truncated the text. If the text is truncated, or MySQL may have truncated it, the
-// pattern matches every statement that begins with the text.
-func ParseDigestText(text string, cut bool) (Pattern, error) {
+// ParseDigestText is like Parse, for a digest text from a server whose digests have at most digestSize
+// bytes. It returns ErrTruncated if the server may have truncated the text.
+func ParseDigestText(text string, digestSize int) (Pattern, error) {
 	if lostName.MatchString(text) {
 		return "", errors.New("the digest text does not show a very long name, or a name with a backtick; give the statement itself")
 	}
@@ -89,20 +181,12 @@ func ParseDigestText(text string, cut bool) (Pattern, error) {
 			size += 2 + len(t.Value())
 		}
 	}
+	if size+maxTokenSize > digestSize {
+		return "", ErrTruncated
+	}
 	if t := sqltext.Head(text, sqltext.Mode{}, 3); t.Is(0, "prepare", "execute", "deallocate") && len(t) == 3 &&
 		t[1].Kind != sqltext.Quoted && !t.Is(1, "prepare") && (!t.Is(2, "using", "from") || t.Is(1, "delete")) {
 		text = text[t[1].From:] // MySQL 9 puts these words before the text of a prepared statement
 	}
-	if !cut && size+maxTokenSize <= digestSize {
-		return Parse(text)
-	}
-	// The text may have been truncated inside a token. Drop the last token, and keep the rest only
-	// up to its last name or keyword.
-	tokens := sqltext.Tokenize(text, sqltext.Mode{})
-	for i := len(tokens) - 2; i >= 0; i-- {
-		if tokens[i].IsName() && !tokens[i].Is("_charset") {
-			return Parse(text[:tokens[i].To()] + ellipsis)
-		}
-	}
-	return "", errors.New("too little of the statement is known")
+	return Parse(text)
 }

@@ -2,6 +2,7 @@ package fingerprint_test
 
 import (
 	"database/sql"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -35,7 +36,7 @@ var grammar = map[string][]string{
 		"DOUBLE CHAR CHARACTER VARCHAR(9) VARCHARACTER(9)"),
 	"long":   {strings.Repeat("{name}, ", 60), strings.Repeat("{name}, ", 130), strings.Repeat("{expr}, ", 50)},
 	"list":   {"{expr}", "{expr}, {list}", "{value}, {value}", "{value},{value},{list}"},
-	"rows":   {"({list})", "({value}), ({value}), ({value})", "({value}, {value}), {rows}"},
+	"rows":   {"({list})", "({value}), ({value}), ({value})", "({value}, {value}), {rows}", "(DEFAULT, {value}), {rows}", "(1, NOW()), {rows}"},
 	"name":   {"a", "B", "`c`", "t.a", "`x y`", "名前", "1a", "status", "`select`", "t.order", "_id", "mid", "n"},
 	"number": {"1", "-2", "+3", "1.5", "2e3", ".5", "18446744073709551616"},
 	"value": {
@@ -48,6 +49,7 @@ var grammar = map[string][]string{
 		"{name} IS NOT NULL", "(NOT {value})", "({name}, {name}) IN ((1, 2), (3, 4), (5, 6))", "{name} BETWEEN {number} AND {number}", "@v", "@`a b`",
 		"@@sql_mode", "@@global.port", "COALESCE({list})", "CASE WHEN {expr} THEN {value} ELSE {value} END", "{function}", "j->'$.a'", "j->>'$.a'",
 		"(SELECT {expr})", "DATE '2020-01-01'", "a + INTERVAL {number} DAY", "a = SOME (SELECT 1)", "a = ANY (SELECT 1)",
+		"{name} NOT IN (UNHEX({value}), UNHEX({value}), {list})", "{name} IS NOT TRUE", "(! {value})", "{name} NOT LIKE {value}",
 	},
 	"function": strings.Fields("NOW() CURRENT_TIMESTAMP LOCALTIME LOCALTIMESTAMP() CURDATE() CURRENT_DATE CURTIME() CURRENT_TIME USER() SESSION_USER() " +
 		"SYSTEM_USER() DATABASE() SCHEMA() SUBSTR(a,1) MID(a,1,2) SUBSTRING(a,1) STD(a) STDDEV(a) STDDEV_POP(a) VARIANCE(a) VAR_POP(a) COUNT(*) " +
@@ -61,12 +63,16 @@ func generate(rng *rand.Rand, name string) string {
 	return symbol.ReplaceAllStringFunc(alternatives[rng.IntN(len(alternatives))], func(s string) string { return generate(rng, s[1:len(s)-1]) })
 }
 
-// The pattern that is built from a statement's digest text must match that statement. This must
-// hold even if the text is truncated, as in the list of top SQL statements. The pattern of a
-// complete digest text must not match a longer statement.
+// digestSize is the server's max_digest_length. Some of the generated statements exceed it.
+const digestSize = 2048
+
+// The pattern that is built from a statement's digest text must match that statement, and no longer one. Only a
+// digest text that may be truncated has no pattern.
 func TestPatternOfDigestTextMatchesStatement(t *testing.T) {
 	testenv.OnlyFull(t)
-	server := mysqltest.Start(t, mysqltest.Options{Args: []string{"--performance-schema=ON"}})
+	server := mysqltest.Start(t, mysqltest.Options{Args: []string{
+		"--performance-schema=ON", fmt.Sprint("--max-digest-length=", digestSize), fmt.Sprint("--performance-schema-max-digest-length=", digestSize),
+	}})
 	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
 	var version string
 	if err := server.DB.QueryRow("SELECT VERSION()").Scan(&version); err != nil {
@@ -83,8 +89,11 @@ func TestPatternOfDigestTextMatchesStatement(t *testing.T) {
 	server.Exec(t, "USE mysql")
 	checkPrepared(t, server.DB, mode)
 	compared, failures := 0, 0
-	for _, statement := range statements {
+	for i, statement := range statements {
 		var digestText string
+		modes := []string{"", "HIGH_NOT_PRECEDENCE,PIPES_AS_CONCAT", "ANSI_QUOTES,IGNORE_SPACE"}
+		server.Exec(t, "SET sql_mode = '"+modes[i%len(modes)]+"'")
+		mode.ANSIQuotes = i%len(modes) == 2
 		if server.DB.QueryRow(fmt.Sprintf("SELECT STATEMENT_DIGEST_TEXT(_utf8mb4 X'%x')", statement)).Scan(&digestText) != nil {
 			continue // a syntax error
 		}
@@ -106,27 +115,35 @@ func TestPatternOfDigestTextMatchesStatement(t *testing.T) {
 var oddName = regexp.MustCompile("``|[\\pL\\pM\\d_]{65}|`[^`]{65,}`")
 
 func matches(t *testing.T, digestText, statement string, mode sqltext.Mode) bool {
-	own := fingerprints(statement, mode)
-	for _, n := range []int{len(digestText), min(len(digestText), 1000)} {
-		p, err := fingerprint.ParseDigestText(strings.ToValidUTF8(digestText[:n], ""), n < len(digestText))
-		if err != nil && oddName.MatchString(statement) {
-			continue
-		}
-		if err != nil || len(own) != 1 || !p.Matches([]byte(own[0])) {
-			got, at := strings.Join(own, "; "), 0
-			for at < min(len(got), len(p)) && got[at] == p[at] {
-				at++
-			}
-			at = max(0, at-30)
-			t.Errorf("%.150q (%v)\ndigest text: %.150s\npattern:     %.80s\nfingerprint: %.80s", statement, err, digestText, p[at:], got[at:])
-			return false
-		}
-		if len(digestText) < 600 && p.Matches([]byte(own[0]+" limit ?")) {
-			t.Errorf("the pattern of %s matches a longer statement", digestText)
-			return false
-		}
+	p, err := fingerprint.ParseDigestText(digestText, digestSize)
+	switch {
+	case err != nil && oddName.MatchString(statement), errors.Is(err, fingerprint.ErrTruncated) && len(digestText) > digestSize/2:
+	case err != nil || !patternMatches(p, statement, mode):
+		t.Errorf("%.300q (%v)\ndigest text: %.300s\npattern:     %.300s\nfingerprint: %.300s", statement, err, digestText, p, fingerprints(statement, mode))
+		return false
+	case patternMatches(p, strings.TrimSuffix(statement, ";")+"\nLIMIT 1", mode):
+		t.Errorf("the pattern of %s matches a longer statement", digestText)
+		return false
 	}
 	return true
+}
+
+// A stored rule has an exact fingerprint. It must lead to the same general fingerprint as its statement.
+func TestExactFingerprintDeterminesGeneralOne(t *testing.T) {
+	rng := rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
+	for range 5000 {
+		statement := generate(rng, "statement")
+		for own := range fingerprint.Each(statement, sqltext.Mode{}) {
+			if exact := fingerprint.ExactOf(statement); string(own.Exact) != exact {
+				t.Fatalf("%s\ngot:  %s\nwant: %s", statement, own.Exact, exact)
+			}
+			for again := range fingerprint.Each(string(own.Exact), sqltext.Mode{}) {
+				if len(own.Exact) <= fingerprint.MaxLength && string(again.General) != string(own.General) {
+					t.Fatalf("%s\nexact:   %s\ngeneral: %s\nagain:   %s", statement, own.Exact, own.General, again.General)
+				}
+			}
+		}
+	}
 }
 
 // checkPrepared reads the digest texts that MySQL 9 records for a prepared statement, and checks

@@ -17,6 +17,9 @@ const (
 // LeanPerformanceSchemaOptions are option file lines that keep only statement and transaction
 // statistics, the progress of ALTER TABLE, and the tables that describe sessions: threads,
 // metadata_locks, user_variables_by_thread, variables_by_thread and prepared_statements_instances.
+//
+// Digests are longer than by default, because the column list of an ORM's query can fill 1,024 bytes. Each thread
+// reserves a digest for each level of its statement stack, so that stack is lower than by default.
 const LeanPerformanceSchemaOptions = `performance_schema_instrument='%=OFF'
 performance_schema_instrument='statement/%=ON'
 performance_schema_instrument='wait/lock/metadata/sql/mdl=ON'
@@ -27,6 +30,9 @@ performance_schema_instrument='transaction=ON'
 performance_schema_instrument='idle=ON'
 performance_schema_consumer_events_stages_current=ON
 performance_schema_digests_size=2000
+max_digest_length=8192
+performance_schema_max_digest_length=8192
+performance_schema_max_statement_stack=4
 performance_schema_error_size=0
 performance_schema_accounts_size=0
 performance_schema_hosts_size=0

@@ -54,20 +54,55 @@ func (g *gate) admitQueued() {
 }
 
 // Running returns the number of statements that hold a permit, and of those that wait for one.
+// It also brings the counters of a rule that only counts up to date.
 func (a *Active) Running() (running, waiting int) {
+	a.forecast.mu.Lock()
+	a.advance(time.Now())
+	a.forecast.mu.Unlock()
 	a.gate.mu.Lock()
 	defer a.gate.mu.Unlock()
 	return a.gate.running, len(a.gate.queue)
 }
 
-// Acquire waits until the rule allows a statement to begin, for at most Rule.Wait. The parameter
+// Permit is the right of one statement to run under a rule. The zero value belongs to no rule.
+type Permit struct {
+	rule   *Active
+	ticket *ticket // set if the rule only counts
+}
+
+// Of reports whether the permit counts toward the concurrency of a rule, in any of the rule's versions.
+func (p Permit) Of(a *Active) bool { return p.rule != nil && p.rule.gate == a.gate }
+
+// Acquire waits until the rule allows a statement of a client to begin, for at most Rule.Wait. The parameter
 // "canceled" is a function that reports whether to stop waiting. Acquire calls that function before
-// it blocks, and periodically while it waits. If Acquire succeeds and the rule has a concurrency
-// limit, the caller must call Release.
-func (a *Active) Acquire(canceled func() bool) error {
+// it blocks, and periodically while it waits. The caller must release the permit when the statement ends.
+func (a *Active) Acquire(c *Client, canceled func() bool) (Permit, error) {
+	if a.CountOnly {
+		p := a.Occupy()
+		p.ticket = a.predict(c)
+		return p, nil
+	}
+	if err := a.await(canceled); err != nil || a.Concurrency == 0 {
+		return Permit{}, err
+	}
+	return Permit{rule: a}, nil
+}
+
+// Occupy returns a permit for a statement that runs regardless of the limits.
+func (a *Active) Occupy() Permit {
+	if a.Concurrency == 0 {
+		return Permit{}
+	}
+	a.gate.mu.Lock()
+	defer a.gate.mu.Unlock()
+	a.gate.running++
+	return Permit{rule: a}
+}
+
+func (a *Active) await(canceled func() bool) error {
 	deadline := time.Now().Add(max(a.Wait, minWait))
 	delay, err := a.reserve()
-	if delay > 0 && !a.CountOnly && errors.Is(wait(nil, time.Now().Add(delay), canceled), ErrCanceled) {
+	if delay > 0 && errors.Is(wait(nil, time.Now().Add(delay), canceled), ErrCanceled) {
 		a.gate.mu.Lock()
 		defer a.gate.mu.Unlock()
 		a.gate.due = a.gate.due.Add(-a.interval())
@@ -108,13 +143,10 @@ func (a *Active) reserve() (time.Duration, error) {
 		g.due = now
 	}
 	delay := g.due.Add(interval - burst).Sub(now)
-	switch {
-	case delay > 0 && a.CountOnly:
-	case delay > a.Wait:
+	if delay > a.Wait {
 		return 0, ErrRate
-	default:
-		g.due = g.due.Add(interval)
 	}
+	g.due = g.due.Add(interval)
 	return delay, nil
 }
 
@@ -141,7 +173,14 @@ func (a *Active) enter(deadline time.Time, canceled func() bool) (queued bool, e
 }
 
 // Release returns the permit of a statement that has ended.
-func (a *Active) Release() {
+func (p Permit) Release() {
+	a := p.rule
+	if a == nil {
+		return
+	}
+	if p.ticket != nil {
+		a.finish(p.ticket)
+	}
 	a.gate.mu.Lock()
 	defer a.gate.mu.Unlock()
 	a.gate.running--

@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // Rule limits the statements that meet all of its conditions. An empty condition matches
@@ -19,6 +20,7 @@ type Rule struct {
 
 	Statement      fingerprint.Pattern
 	User, Database string
+	Kind           Kind
 
 	Refuse      bool
 	Concurrency int
@@ -32,6 +34,16 @@ type Rule struct {
 	CountOnly bool
 }
 
+// Kind is a class of statements. The zero value stands for all statements.
+type Kind string
+
+// A write is a statement that a read-only server may refuse. Any other statement is a read, except for
+// control statements, which are neither; see isControl.
+const (
+	Read  Kind = "read"
+	Write Kind = "write"
+)
+
 // Throttles reports whether statements need a permit; see Active.Acquire.
 func (r *Rule) Throttles() bool { return r.Concurrency > 0 || r.Rate > 0 }
 
@@ -41,7 +53,9 @@ type Active struct {
 	// These counters start at zero whenever the rule is changed; see api.RuleCounts.
 	Matched, Delayed, Refused, Ended atomic.Uint64
 
-	gate *gate // shared with earlier versions of the rule, whose statements may still be running
+	matcher  fingerprint.Matcher
+	forecast forecast // used only if CountOnly is set
+	gate     *gate    // shared with earlier versions of the rule, whose statements may still be running
 }
 
 // Set is an immutable list of rules, sorted by name. A nil Set has no rules.
@@ -86,9 +100,9 @@ func (s *Set) with(rules []Rule) *Set {
 		a := s.Find(r.Name)
 		switch {
 		case a == nil:
-			a = &Active{Rule: r, gate: &gate{}}
+			a = &Active{Rule: r, matcher: r.Statement.Matcher(), gate: &gate{}}
 		case a.Rule != r:
-			a = &Active{Rule: r, gate: a.gate}
+			a = &Active{Rule: r, matcher: r.Statement.Matcher(), gate: a.gate}
 		}
 		next.rules = append(next.rules, a)
 	}
@@ -129,6 +143,7 @@ type Command struct {
 	Databases []string // the default database, and those that the command selects
 	Text      string   // empty if it is not known
 	Mode      sqltext.Mode
+	Programs  statement.ProgramEffects
 }
 
 // MatchesSession reports whether the rule's conditions on the user and the database hold.
@@ -139,39 +154,59 @@ func (r *Rule) MatchesSession(user string, databases ...string) bool {
 // Match returns the rules that apply to any statement of a command, sorted by name.
 func (s *Set) Match(c Command) (matched []*Active) {
 	var memory [16]*Active
-	candidates, hasPattern := memory[:0], false
+	candidates, needsText := memory[:0], false
 	for _, a := range s.All() {
 		if a.MatchesSession(c.User, c.Databases...) && (a.Refuse || a.Throttles() || a.Timeout > 0) {
-			candidates, hasPattern = append(candidates, a), hasPattern || a.Statement != ""
+			candidates, needsText = append(candidates, a), needsText || a.Statement != "" || a.Kind != ""
 		}
 	}
 	if len(candidates) == 0 {
 		return nil
 	}
-	add := func(statement []byte, exempt bool) {
+	add := func(f fingerprint.Statement) {
+		control := isControl(string(f.General))
+		var kind Kind
 		for _, a := range candidates {
-			if ((a.Statement == "" && !exempt) || (a.Statement != "" && a.Statement.Matches(statement))) && !slices.Contains(matched, a) {
+			if (a.Statement == "" && control) || (a.Statement != "" && !a.matcher.Matches(f)) || slices.Contains(matched, a) {
+				continue
+			}
+			if a.Kind != "" && kind == "" {
+				kind = KindOf(string(f.General), c.Programs)
+			}
+			if a.Kind == "" || a.Kind == kind {
 				matched = append(matched, a)
 			}
 		}
 	}
 	switch first := sqltext.NewLexer(c.Text, c.Mode); {
-	case c.Text == "", !hasPattern && first.Next().Is("select", "insert", "update", "delete"):
-		add(nil, false)
+	case c.Text == "", !needsText && first.Next().Is("select", "insert", "update", "delete"):
+		add(fingerprint.Statement{})
 	default:
-		for statement := range fingerprint.Each(c.Text, c.Mode) {
-			add(statement, isControl(string(statement)))
+		for f := range fingerprint.Each(c.Text, c.Mode) {
+			add(f)
 		}
 	}
 	slices.SortFunc(matched, func(a, b *Active) int { return strings.Compare(a.Name, b.Name) })
 	return matched
 }
 
+// KindOf returns the kind of a statement, given as its fingerprint. A statement whose text is not known counts
+// as a write, and a control statement has no kind.
+func KindOf(text string, programs statement.ProgramEffects) Kind {
+	switch first, _, _ := strings.Cut(text, " "); {
+	case isControl(text):
+		return ""
+	case slices.Contains([]string{"", "insert", "replace", "update", "delete"}, first), statement.MayChangeData(text, sqltext.Mode{}, programs):
+		return Write
+	}
+	return Read
+}
+
 // Releases reports whether a statement, given as its fingerprint, ends a transaction, releases
 // locks, or ends another statement. Examples are COMMIT, UNLOCK TABLES and KILL. No rule may delay
 // or refuse these statements.
-func Releases(statement string) bool {
-	first, _, _ := strings.Cut(statement, " ")
+func Releases(text string) bool {
+	first, _, _ := strings.Cut(text, " ")
 	return slices.Contains([]string{"commit", "rollback", "release", "xa", "unlock", "kill"}, first)
 }
 
@@ -179,12 +214,12 @@ func Releases(statement string) bool {
 // SHOW. Drivers send these statements automatically, and administrators need them. A rule therefore
 // applies to a control statement only if the rule has a statement pattern, and that pattern
 // matches.
-func isControl(statement string) bool {
-	switch first, _, _ := strings.Cut(statement, " "); first {
+func isControl(text string) bool {
+	switch first, _, _ := strings.Cut(text, " "); first {
 	case "begin", "start", "savepoint", "use", "show", "prepare", "deallocate":
 		return true
 	case "set":
-		return !strings.Contains(statement, " select ")
+		return !strings.Contains(text, " select ")
 	}
-	return Releases(statement)
+	return Releases(text)
 }

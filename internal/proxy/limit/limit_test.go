@@ -3,6 +3,7 @@ package limit
 import (
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 func one(r Rule) (*Current, *Active) {
@@ -21,6 +23,85 @@ func one(r Rule) (*Current, *Active) {
 }
 
 func never() bool { return false }
+
+func acquire(r *Active) error {
+	_, err := r.Acquire(new(Client), never)
+	return err
+}
+
+// writingPrograms has the procedure w and the function w, which write.
+type writingPrograms struct{}
+
+func (writingPrograms) Effects(names []statement.Name) (statement.Effects, bool) {
+	if slices.Contains(names, statement.CallName(true, "w")) || slices.Contains(names, statement.CallName(false, "w")) {
+		return statement.MayWrite, true
+	}
+	return 0, true
+}
+
+func TestRulesMatchReadsAndWrites(t *testing.T) {
+	set := (*Set)(nil).with([]Rule{{Name: "read", Kind: Read, Rate: 1}, {Name: "write", Kind: Write, Rate: 1}})
+	for want, texts := range map[string][]string{
+		"read": {"SELECT 'insert'", "(TABLE t)", "WITH c AS (SELECT 1) SELECT REPLACE(a, 1, 2) FROM c", "CALL r()", "SET @a = (SELECT 1)", "BEGIN; DO 1"},
+		"write": {
+			"", "/* SELECT */ INSERT t SELECT 1", "WITH c AS (SELECT 1) DELETE FROM t", "CALL W()", "SELECT d.w(1)", "SELECT a FROM t FOR UPDATE",
+			"ALTER TABLE t FORCE", "TRUNCATE t", "CREATE DATABASE d", "DROP SCHEMA d", "CREATE USER u", "LOAD DATA LOCAL INFILE 'f' INTO TABLE t",
+		},
+		"read write": {"SELECT 1; UPDATE t SET a = 1"},
+		"":           {"COMMIT", "SHOW TABLES", "START TRANSACTION READ WRITE"},
+	} {
+		for _, text := range texts {
+			var names []string
+			for _, r := range set.Match(Command{Text: text, Programs: writingPrograms{}}) {
+				names = append(names, r.Name)
+			}
+			if got := strings.Join(names, " "); got != want {
+				t.Errorf("%s: %q, want %q", text, got, want)
+			}
+		}
+	}
+}
+
+// With clients that do not wait for each other, the counts of a rule equal those that it has when it is enforced.
+// With a few clients that send one statement after another, both refuse nothing.
+func TestCountingPredictsEnforcing(t *testing.T) {
+	seed := testenv.Seed(t, 1)
+	run := func(rule Rule, clients, statements int) (counts [2]uint64) {
+		synctest.Test(t, func(*testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			_, r := one(rule)
+			var wg sync.WaitGroup
+			for range clients {
+				time.Sleep(time.Duration(rng.Int64N(int64(100 * time.Millisecond))))
+				took := time.Duration(rng.Int64N(int64(200 * time.Millisecond)))
+				wg.Go(func() {
+					var c Client
+					for range statements {
+						if permit, err := r.Acquire(&c, never); err == nil {
+							time.Sleep(2 * took)
+							permit.Release()
+						}
+					}
+				})
+			}
+			wg.Wait()
+			time.Sleep(time.Minute)
+			r.Running()
+			counts = [2]uint64{r.Delayed.Load(), r.Refused.Load()}
+		})
+		return counts
+	}
+	for _, rule := range []Rule{{Concurrency: 1}, {Concurrency: 2, Wait: time.Second}, {Rate: 5}, {Rate: 5, Wait: time.Second}} {
+		counting := rule
+		counting.CountOnly = true
+		if got, want := run(counting, 300, 1), run(rule, 300, 1); got != want || want[1] == 0 {
+			t.Errorf("%+v: delayed and refused: counted %v, enforced %v", rule, got, want)
+		}
+		if got, want := run(counting, 3, 100), run(rule, 3, 100); rule.Wait > 0 && (got[1] != 0 || want[1] != 0 || got[0] == 0) {
+			t.Errorf("%+v, three clients: counted %v, enforced %v", rule, got, want)
+		}
+	}
+}
 
 func TestRulesMatchByUserDatabaseAndStatement(t *testing.T) {
 	set := (*Set)(nil).with([]Rule{
@@ -64,7 +145,7 @@ func TestLimitsHoldUnderRandomLoad(t *testing.T) {
 					for range 30 {
 						time.Sleep(time.Duration(rng.IntN(500)) * time.Millisecond)
 						began := time.Now()
-						err := r.Acquire(func() bool { return rng.IntN(30) == 0 })
+						permit, err := r.Acquire(new(Client), func() bool { return rng.IntN(30) == 0 })
 						if time.Since(began) > max(r.Wait, minWait) {
 							t.Errorf("%+v: waited for %v", r.Rule, time.Since(began))
 						}
@@ -80,7 +161,7 @@ func TestLimitsHoldUnderRandomLoad(t *testing.T) {
 						}
 						time.Sleep(time.Duration(rng.IntN(300)) * time.Millisecond)
 						running.Add(-1)
-						r.Release()
+						permit.Release()
 					}
 				})
 			}
@@ -98,7 +179,7 @@ func TestRateLimitAdmitsStatementsAtConfiguredRate(t *testing.T) {
 		_, r := one(Rule{Rate: 10, Wait: time.Second})
 		start := time.Now()
 		for range 110 {
-			if err := r.Acquire(never); err != nil {
+			if err := acquire(r); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -113,15 +194,15 @@ func TestRateLimitAdmitsStatementsAtConfiguredRate(t *testing.T) {
 func TestRunningStatementsCountTowardChangedConcurrencyLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		set, counting := one(Rule{Concurrency: 1, Wait: time.Second, CountOnly: true})
-		if err := errors.Join(counting.Acquire(never), counting.Acquire(never)); err != nil || counting.Delayed.Load() != 1 {
-			t.Fatalf("%v, %d delayed", err, counting.Delayed.Load())
+		if err := errors.Join(acquire(counting), acquire(counting)); err != nil {
+			t.Fatal(err)
 		}
 		set.Replace([]Rule{{Name: "r", Concurrency: 2, Wait: time.Second}})
-		if err := set.Load().Find("r").Acquire(never); !errors.Is(err, ErrConcurrency) {
+		if err := acquire(set.Load().Find("r")); !errors.Is(err, ErrConcurrency) {
 			t.Errorf("a third statement: %v", err)
 		}
 		time.AfterFunc(time.Second/2, func() { set.Replace(nil) })
-		if err := set.Load().Find("r").Acquire(never); err != nil {
+		if err := acquire(set.Load().Find("r")); err != nil {
 			t.Errorf("after the removal: %v", err)
 		}
 	})

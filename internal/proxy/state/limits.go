@@ -70,6 +70,13 @@ func (c *Command) OnlyReads(programs Programs) bool {
 	return !w.Certain && len(w.Tables) == 0 && (complete || !w.Calls) && (w.Effects|indirect|c.Analysis.Effects)&(statement.MayWrite|hidden) == 0
 }
 
+// HasNothingToRollBack reports whether an interruption of the command undoes no change of data. Unlike OnlyReads,
+// it accepts several statements, CALL, and changes of the session.
+func (c *Command) HasNothingToRollBack(programs Programs) bool {
+	text := c.Executed()
+	return c.OnlyReads(programs) || (text != "" && !statement.MayChangeData(text, c.Mode, programs) && !c.HidesInterruption(programs))
+}
+
 // Schema returns the session's default schema.
 func (s *Session) Schema() string { return s.settings.schema }
 

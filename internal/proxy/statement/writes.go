@@ -36,6 +36,23 @@ func WritesOf(text string, mode sqltext.Mode) Writes {
 	return w.Writes
 }
 
+// ProgramEffects reports the effects of the stored programs with the given names. The result is incomplete while
+// definitions are being read.
+type ProgramEffects interface {
+	Effects(names []Name) (effects Effects, complete bool)
+}
+
+// MayChangeData reports whether a text, or a stored program that it uses, may change data or lock rows for a
+// change. If programs is nil, only the text itself counts.
+func MayChangeData(text string, mode sqltext.Mode, programs ProgramEffects) bool {
+	w := WritesOf(text, mode)
+	indirect, complete := Effects(0), true
+	if programs != nil {
+		indirect, complete = programs.Effects(w.Names)
+	}
+	return w.Certain || w.Logged || len(w.Tables) > 0 || (w.Calls && !complete) || (w.Effects|indirect)&MayWrite != 0
+}
+
 // CallName returns the Name that represents a call of the given routine. The routine's writes are
 // recorded under the same Name. It differs from NameOf(routine), so that a table or a column with
 // the same name is not mistaken for a call.

@@ -91,7 +91,8 @@ export function LimitDialog({ statement: s, onClose }: { statement: Statement; o
 
 function conditionsOf(r: Rule): string {
   const statement = r.statement && readable({ digest: "any", text: r.statement });
-  const parts = [r.user && `${t("user")} ${r.user}`, r.database && `${t("schema")} ${r.database}`, statement];
+  const kind = r.kind && t(r.kind === "write" ? "kindWrites" : "kindReads");
+  const parts = [kind, r.user && `${t("user")} ${r.user}`, r.database && `${t("schema")} ${r.database}`, statement];
   return parts.filter(Boolean).join(" · ") || t("everything");
 }
 

@@ -6,11 +6,17 @@ import { Dialog, Guarded } from "../components/dialog";
 import { count, duration } from "../format";
 import { t, term } from "../i18n";
 import { usePoll } from "../poll";
+import { LimitButton, LimitDialog } from "./rules";
 
 type Session = Schema["ActiveSession"];
 
 const idOf = (s: Session) => `${s.server}:${s.id}`;
 const statementOf = (s: Session) => s.statement || s.normalized;
+const limitable = (s: Session) => ({
+  digest: s.digest ?? "",
+  schema: s.schema,
+  text: s.normalized || s.statement || "",
+});
 const isIdle = (s: Session) => s.command === "Sleep" && s.transaction_seconds === undefined && !s.blocks;
 
 /** The polling interval grows with the number of sessions, because members then refresh the list less often. */
@@ -20,6 +26,7 @@ export function Sessions({ status, may }: PageProps) {
   const [filter, setFilter] = useState("");
   const [idle, setIdle] = useState(false);
   const [opened, setOpened] = useState<Session>();
+  const [limited, setLimited] = useState<Session>();
   const sessions = usePoll((signal) => get("/v1/sessions/active", { filter }, signal), interval, filter, true);
   const search = (
     <input
@@ -72,7 +79,10 @@ export function Sessions({ status, may }: PageProps) {
                       kind: "number",
                       cell: (s) =>
                         !s.internal && (
-                          <Guarded may={may} needs="operator" label={t("end")} onClick={() => setOpened(s)} />
+                          <>
+                            <LimitButton may={may} of={limitable(s)} onClick={() => setLimited(s)} />{" "}
+                            <Guarded may={may} needs="operator" label={t("end")} onClick={() => setOpened(s)} />
+                          </>
                         ),
                     },
                   ]}
@@ -82,6 +92,7 @@ export function Sessions({ status, may }: PageProps) {
           );
         }}
       </Live>
+      {limited && <LimitDialog statement={limitable(limited)} onClose={() => setLimited(undefined)} />}
       {opened && (
         <EndSession session={opened} member={nameOf(status, opened.server)} onClose={() => setOpened(undefined)} />
       )}
@@ -90,10 +101,13 @@ export function Sessions({ status, may }: PageProps) {
 }
 
 function State({ session: s }: { session: Session }) {
-  const blockers = s.blocked_by?.map((id) => (id ? `${s.server}:${id}` : t("preparedXa"))).join(", ");
+  const blockers = s.blocked_by
+    ?.map((id, i) => (id ? (s.blockers?.[i] ?? `${s.server}:${id}`) : t("preparedXa")))
+    .join(", ");
   return (
     <>
       {!!s.blocks && <Badge tone="bad">{t("blocks", s.blocks)}</Badge>}
+      {!!s.runs_on && <Badge tone="info">{t("runsOn", s.runs_on)}</Badge>}
       {s.suspect && <Badge tone="bad">{t("mayBlock")}</Badge>}{" "}
       {s.lock ? (
         <>

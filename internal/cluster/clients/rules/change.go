@@ -3,7 +3,7 @@ package rules
 import (
 	"context"
 	"fmt"
-	"maps"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -27,7 +27,13 @@ func (r *Rules) Add(ctx context.Context, req api.RuleRequest) (api.RuleResult, e
 	if err := r.normalize(ctx, &req.Rule); err != nil {
 		return api.RuleResult{}, err
 	}
-	return r.request(ctx, callAdd, req)
+	if !isExtended(&req.Rule) {
+		return r.request(ctx, callAdd, req)
+	}
+	if err := r.requireExtended(peers.UseLastKnown); err != nil {
+		return api.RuleResult{}, err
+	}
+	return r.request(ctx, callAddExtended, req)
 }
 
 // SetMode sets whether a rule is enforced or only counts its matches. It serves api.SetRuleMode.
@@ -48,6 +54,9 @@ func (r *Rules) request(ctx context.Context, method string, req any) (api.RuleRe
 		return api.RuleResult{}, err
 	}
 	_, incomplete := r.collect(ctx, c.At)
+	if method != callRemove {
+		incomplete = append(incomplete, r.olderMembers(&c.Rule)...)
+	}
 	return api.RuleResult{Rule: c.Rule, Incomplete: incomplete}, nil
 }
 
@@ -61,12 +70,9 @@ func (r *Rules) normalize(ctx context.Context, rule *api.Rule) (err error) {
 	case rule.Statement != "":
 		pattern, err = fingerprint.Parse(rule.Statement)
 	case rule.Digest != "":
-		var found api.Statement
-		if found, err = r.o.Statement(ctx, rule.Digest); err != nil {
+		if rule.Digest, pattern, err = r.o.Pattern(ctx, rule.Digest); err != nil {
 			return err
 		}
-		rule.Digest = found.Digest
-		pattern, err = fingerprint.ParseDigestText(found.Text, found.Truncated)
 	}
 	if err != nil {
 		return api.BadRequest("bad_rule", err.Error(), "")
@@ -74,6 +80,19 @@ func (r *Rules) normalize(ctx context.Context, rule *api.Rule) (err error) {
 	if rule.Statement = string(pattern); limit.Releases(rule.Statement) {
 		return api.BadRequest("bad_rule", "a rule cannot hold back a statement that ends transactions, locks or other statements",
 			"limit the statements that begin the work instead")
+	}
+	return checkKind(rule)
+}
+
+// checkKind rejects a rule whose statement can never have the rule's kind. A statement that looks like a read
+// can be a write, because of a stored program or of the part that a pattern omits.
+func checkKind(rule *api.Rule) error {
+	if rule.Kind == "" || rule.Statement == "" {
+		return nil
+	}
+	kind := limit.KindOf(rule.Statement, nil)
+	if (kind == "" && !strings.HasSuffix(rule.Statement, "...")) || (kind == limit.Write && rule.Kind == string(limit.Read)) {
+		return api.BadRequest("bad_rule", "the statement is not a "+rule.Kind, "omit the kind")
 	}
 	return nil
 }
@@ -122,16 +141,22 @@ func noSuchRule(name string) error {
 // nil, change removes the named rule instead.
 func (r *Rules) change(ctx context.Context, name, by string, compute func(all map[string]stored) (*api.Rule, error)) (res changed, err error) {
 	s, err := r.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		all, c := maps.Collect(Keys.All(now)), entry.Change{By: by}
+		all, c := allRules(now), entry.Change{By: by}
 		rule, err := compute(all)
 		switch {
 		case err != nil:
 		case rule == nil:
 			res.Rule = all[name].Rule
-			Keys.Key(name).Unset(&c, now)
+			basicKeys.Key(name).Unset(&c, now)
+			extendedKeys.Key(name).Unset(&c, now)
 		default:
 			res.Rule = *rule
-			err = Keys.Key(name).Set(&c, stored{Rule: *rule, Changed: time.Now().UTC().Truncate(time.Second), By: by})
+			keys, others := basicKeys, extendedKeys
+			if isExtended(rule) {
+				keys, others = others, keys
+			}
+			others.Key(name).Unset(&c, now)
+			err = keys.Key(name).Set(&c, stored{Rule: *rule, Changed: time.Now().UTC().Truncate(time.Second), By: by})
 		}
 		return c, err
 	})

@@ -21,8 +21,43 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Keys is the prefix of the settings that hold the rules. A rule's name follows it.
-const Keys journal.Prefix[stored] = "rule."
+// These are the prefixes of the settings that hold the rules. A rule's name follows the prefix. Earlier releases
+// would misread an extended rule, for example a rule for writes as one for all statements, so they must not see it.
+const (
+	basicKeys    journal.Prefix[stored] = "rule."
+	extendedKeys journal.Prefix[stored] = "extended_rule."
+)
+
+// isExtended reports whether only members with Announcement.ExtendedRules can apply a rule.
+func isExtended(r *api.Rule) bool { return r.Kind != "" || fingerprint.Pattern(r.Statement).IsHashed() }
+
+// allRules returns the rules by name.
+func allRules(s *journal.Settings) map[string]stored {
+	all := maps.Collect(basicKeys.All(s))
+	maps.Insert(all, extendedKeys.All(s))
+	return all
+}
+
+// requireExtended returns an error unless all members can apply extended rules.
+func (r *Rules) requireExtended(ifDown peers.DownPolicy) error {
+	return r.o.Peers.Require(peers.Capability{
+		Name: "rules for reads, writes or very long statements", IfDown: ifDown,
+		Has: func(an peers.Announcement) bool { return an.ExtendedRules },
+	})
+}
+
+// olderMembers returns a line for RuleResult.Incomplete if members of an earlier release do not fully apply a rule.
+func (r *Rules) olderMembers(rule *api.Rule) []string {
+	switch {
+	case r.requireExtended(peers.IgnoreDown) == nil:
+	case isExtended(rule):
+		return []string{fmt.Sprintf("members that run an earlier release do not apply the rule %s; upgrade them", rule.Name)}
+	case fingerprint.Pattern(rule.Statement).Matcher().Generalizes():
+		return []string{fmt.Sprintf("members that run an earlier release apply the rule %s only to lists of the same length, "+
+			"and with the same TRUE, FALSE, DEFAULT and NOT", rule.Name)}
+	}
+	return nil
+}
 
 // stored is the value of a rule's setting.
 type stored struct {
@@ -34,10 +69,12 @@ type stored struct {
 // The names of the peer calls for rules. The leader answers the calls that change a rule. Every
 // member answers callCounts.
 const (
-	callAdd    = "rule_add"    // api.RuleRequest -> changed
-	callMode   = "rule_mode"   // api.RuleModeRequest -> changed
-	callRemove = "rule_remove" // api.RuleTarget -> changed
-	callCounts = "rule_counts" // paxos.Instance -> report: answered once the settings through that position are in effect
+	callAdd = "rule_add" // api.RuleRequest -> changed
+	// callAddExtended is like callAdd. A leader of an earlier release rejects it instead of dropping conditions.
+	callAddExtended = "rule_add_extended"
+	callMode        = "rule_mode"   // api.RuleModeRequest -> changed
+	callRemove      = "rule_remove" // api.RuleTarget -> changed
+	callCounts      = "rule_counts" // paxos.Instance -> report: answered once the settings through that position are in effect
 )
 
 // Options configures Rules.
@@ -49,8 +86,8 @@ type Options struct {
 	Proxy   *proxy.Proxy
 	// PassesTLS is set if this node's proxy cannot see the statements of clients that use TLS.
 	PassesTLS bool
-	// Statement looks up a statement in the top SQL statistics by a prefix of its digest.
-	Statement func(ctx context.Context, digest string) (api.Statement, error)
+	// Pattern looks up a recorded or running statement by a prefix of its digest.
+	Pattern func(ctx context.Context, prefix string) (digest string, p fingerprint.Pattern, err error)
 }
 
 // Rules serves the admin API calls about rules. It is safe for concurrent use.
@@ -63,6 +100,7 @@ type Rules struct {
 func New(o Options) *Rules {
 	r := &Rules{o: o}
 	peers.Handle(o.Peers, callAdd, r.onAdd)
+	peers.Handle(o.Peers, callAddExtended, r.onAdd)
 	peers.Handle(o.Peers, callMode, r.onMode)
 	peers.Handle(o.Peers, callRemove, r.onRemove)
 	peers.Handle(o.Peers, callCounts, r.onCounts)
@@ -98,9 +136,9 @@ func (r *Rules) apply() <-chan struct{} {
 	defer r.applying.Unlock()
 	s, changed := r.o.Journal.Settings()
 	var all []limit.Rule
-	for _, rule := range Keys.All(s) {
+	for _, rule := range allRules(s) {
 		l := limit.Rule{
-			Name: rule.Name, Statement: fingerprint.Pattern(rule.Statement), User: rule.User, Database: rule.Database,
+			Name: rule.Name, Statement: fingerprint.Pattern(rule.Statement), User: rule.User, Database: rule.Database, Kind: limit.Kind(rule.Kind),
 			Refuse: rule.Refuse, Concurrency: rule.Concurrency, Rate: rule.Rate,
 			Timeout: time.Duration(rule.Timeout), IdleTransaction: time.Duration(rule.IdleTransaction), CountOnly: rule.CountOnly,
 		}
@@ -123,9 +161,10 @@ type report struct {
 func (r *Rules) Counts() map[string]api.RuleCounts {
 	counts := map[string]api.RuleCounts{}
 	for _, a := range r.o.Proxy.Rules().All() {
-		c := api.RuleCounts{Matched: a.Matched.Load(), Delayed: a.Delayed.Load(), Refused: a.Refused.Load(), Ended: a.Ended.Load()}
-		c.Running, c.Waiting = a.Running()
-		counts[a.Name] = c
+		running, waiting := a.Running()
+		counts[a.Name] = api.RuleCounts{
+			Matched: a.Matched.Load(), Delayed: a.Delayed.Load(), Refused: a.Refused.Load(), Ended: a.Ended.Load(), Running: running, Waiting: waiting,
+		}
 	}
 	return counts
 }
@@ -156,7 +195,7 @@ func (r *Rules) collect(ctx context.Context, through paxos.Instance) (reports []
 // List returns all rules, with their counters summed over the members. It serves api.ListRules.
 func (r *Rules) List(ctx context.Context) (api.RuleList, error) {
 	s, _ := r.o.Journal.Settings()
-	rules, list := maps.Collect(Keys.All(s)), api.RuleList{Rules: []api.RuleStatus{}}
+	rules, list := allRules(s), api.RuleList{Rules: []api.RuleStatus{}}
 	if len(rules) == 0 {
 		return list, nil
 	}
@@ -170,7 +209,9 @@ func (r *Rules) List(ctx context.Context) (api.RuleList, error) {
 				Ended: a.Ended + b.Ended, Running: a.Running + b.Running, Waiting: a.Waiting + b.Waiting}
 		}
 		list.Rules = append(list.Rules, st)
+		list.Incomplete = append(list.Incomplete, r.olderMembers(&rule.Rule)...)
 	}
+	slices.Sort(list.Incomplete)
 	slices.SortFunc(list.Rules, func(a, b api.RuleStatus) int { return cmp.Compare(a.Name, b.Name) })
 	return list, nil
 }

@@ -9,19 +9,49 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
 )
 
 var digestPrefix = regexp.MustCompile(`^[0-9a-f]{4,64}$`)
 
-// FindStatement returns the statement whose digest begins with a prefix, from the history of any
-// member. If the statement has run in several default databases, Schema is empty. The errors are
-// bad_digest, unknown_digest and ambiguous_digest.
-func (r *Recorder) FindStatement(ctx context.Context, prefix string) (api.Statement, error) {
+// FindPattern returns the digest that begins with a prefix, and the pattern of its statement. It searches the
+// history of all members. It asks their servers only if the statement is not there, because it has never finished, or
+// if the history has only its beginning. The errors are bad_digest, unknown_digest, ambiguous_digest and bad_rule.
+func (r *Recorder) FindPattern(ctx context.Context, prefix string) (string, fingerprint.Pattern, error) {
 	if prefix = strings.ToLower(prefix); !digestPrefix.MatchString(prefix) {
-		return api.Statement{}, badDigest(prefix)
+		return "", "", badDigest(prefix)
 	}
-	all, incomplete := r.search(ctx, prefix)
-	return uniqueStatement(prefix, all, incomplete)
+	recorded, incomplete := r.search(ctx, prefix)
+	var found []digestPattern
+	for _, s := range recorded {
+		size := fingerprint.DefaultDigestSize
+		if s.Truncated {
+			size = 0
+		}
+		found = append(found, parseDigest(s.Digest, s.Text, size))
+	}
+	if !slices.ContainsFunc(found, digestPattern.usable) {
+		replies, _ := askServers[[]digestPattern](ctx, r.o, callPatterns, prefix) // search has reported such an error
+		answers, failed := peers.Split(replies)
+		found, incomplete = append(slices.Concat(answers...), found...), append(incomplete, failed...)
+	}
+	return uniquePattern(prefix, found, incomplete)
+}
+
+func uniquePattern(prefix string, found []digestPattern, incomplete []string) (string, fingerprint.Pattern, error) {
+	var all []api.Statement
+	for _, x := range found {
+		all = append(all, api.Statement{Digest: x.Digest})
+	}
+	if _, err := uniqueStatement(prefix, all, incomplete); err != nil {
+		return "", "", err
+	}
+	if i := slices.IndexFunc(found, digestPattern.usable); i >= 0 {
+		return found[i].Digest, found[i].Pattern, nil
+	}
+	return "", "", api.BadRequest("bad_rule", found[0].Fault,
+		"use the digest that 'phxsql top' shows for a session that runs the statement, or give the statement with --statement")
 }
 
 // search returns the statements in the whole history whose digest begins with a prefix. The

@@ -48,6 +48,7 @@ const (
 	callHistory  = "load_history"    // nothing -> history
 	callTop      = "top_sql"         // topQuery -> topAnswer
 	callPlan     = "statement_plan"  // api.PlanQuery -> api.StatementPlan
+	callPatterns = "digest_patterns" // a prefix of a digest -> []digestPattern
 	callSessions = "active_sessions" // api.SessionQuery -> api.ActiveSessions
 )
 
@@ -109,6 +110,7 @@ func New(o Options) *Recorder {
 	})
 	peers.Handle(o.Peers, callTop, r.ownTop)
 	peers.Handle(o.Peers, callMasterReads, r.ownMasterReads)
+	peers.Handle(o.Peers, callPatterns, r.sessions.patterns)
 	peers.Handle(o.Peers, callSessions, r.sessions.list)
 	return r
 }

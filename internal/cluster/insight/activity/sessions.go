@@ -12,7 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
+	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -31,6 +33,7 @@ type sessionCache struct {
 	mu    sync.Mutex
 	all   api.ActiveSessions
 	until time.Time
+	seen  map[string]fingerprint.Pattern // the statements that lists have shown running, by digest
 }
 
 func (c *sessionCache) list(ctx context.Context, _ paxos.NodeID, q api.SessionQuery) (api.ActiveSessions, error) {
@@ -141,7 +144,7 @@ func (c *sessionCache) addStatements(ctx context.Context, list []api.ActiveSessi
 	current, err := c.server.CurrentStatements(ctx, ids)
 	for i := range list {
 		s, now := &list[i], current[connections[list[i].Name()]]
-		s.Normalized = now.Normalized
+		s.Normalized = strings.ToValidUTF8(display.Prefix(now.Normalized, maxText), "")
 		if len(now.Text) > len(s.Statement) {
 			s.Statement = rowdata.Value(now.Text)
 		}
@@ -149,7 +152,10 @@ func (c *sessionCache) addStatements(ctx context.Context, list []api.ActiveSessi
 			s.Progress = new(min(1, float64(now.Completed)/float64(now.Estimated)))
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return c.addDigests(ctx, list, connections, current)
 }
 
 // mergeSessions leaves one entry for each session whose query runs on a follower. It has the follower's

@@ -1,0 +1,10 @@
+package fingerprint
+
+import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+
+// ExactOf computes an exact fingerprint without the general one.
+func ExactOf(text string) string {
+	lexer := sqltext.NewLexer(text, sqltext.Mode{})
+	f, _ := read(&lexer, nil, nil)
+	return string(f.trimmed())
+}
