@@ -78,8 +78,10 @@ func (x Connection) Listed(p sqladmin.Process) bool { return !x.Link || p.Comman
 func (x Connection) Describe(p sqladmin.Process) api.Session {
 	s := api.Session{
 		Server: x.Server, ID: x.ID, RunsOn: x.RunsOn, Via: paxos.NodeID(x.Via), Port: x.Port, TLS: x.TLS,
-		User:   cmp.Or(x.User, p.User), // in a stored program, the process list shows the definer
-		Schema: p.Schema, Command: p.Command, State: p.State, Seconds: p.Seconds, Statement: rowdata.Value(p.Statement),
+		User: p.User, Schema: p.Schema, Command: p.Command, State: p.State, Seconds: p.Seconds, Statement: rowdata.Value(p.Statement),
+	}
+	if x.User != "" && p.Command != "Connect" { // in a stored program, the process list shows the definer
+		s.User = x.User
 	}
 	if x.Addr.IsValid() {
 		s.Client = x.Addr.String()
@@ -88,7 +90,7 @@ func (x Connection) Describe(p sqladmin.Process) api.Session {
 }
 
 func (c *Clients) describeDetached(x proxy.Client) api.Session {
-	p := sqladmin.Process{Command: commandIdle, State: "not migrated yet", Seconds: int64(time.Since(x.Since).Seconds())}
+	p := sqladmin.Process{User: x.User, Command: commandIdle, State: "not migrated yet", Seconds: int64(time.Since(x.Since).Seconds())}
 	if x.Busy {
 		p.Command, p.State = "Connect", "waiting for a master"
 	}
