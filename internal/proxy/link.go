@@ -216,12 +216,27 @@ func (l *link) response(in *bufio.Reader, code byte) (*protocol.Response, error)
 }
 
 // Do implements state.Conn.
-func (l *link) Do(payload []byte) (r *protocol.Response, err error) {
-	err = l.exchange(func(in *bufio.Reader) (err error) {
-		r, err = l.response(in, payload[0])
-		return err
-	}, payload)
-	return r, err
+func (l *link) Do(payload []byte) (*protocol.Response, error) {
+	responses, err := l.DoAll([][]byte{payload})
+	if err != nil {
+		return nil, err
+	}
+	return responses[0], nil
+}
+
+// DoAll implements state.Pipeline.
+func (l *link) DoAll(payloads [][]byte) (responses []*protocol.Response, err error) {
+	err = l.exchange(func(in *bufio.Reader) error {
+		for _, payload := range payloads {
+			r, err := l.response(in, payload[0])
+			if err != nil {
+				return err
+			}
+			responses = append(responses, r)
+		}
+		return nil
+	}, payloads...)
+	return responses, err
 }
 
 // query runs a query on the follower, after the follower has caught up with the master. It waits

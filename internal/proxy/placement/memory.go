@@ -23,6 +23,8 @@ const (
 	// if its queries take linkTime.
 	shortTime = time.Millisecond
 	linkTime  = 3 * time.Millisecond
+	// A statement that takes heavyTime on average is never short, even if many of its executions are.
+	heavyTime = 20 * time.Millisecond
 
 	// maxShapes limits a Memory. At the limit, it forgets an arbitrary statement.
 	maxShapes = 10_000
@@ -66,8 +68,28 @@ type Memory struct {
 
 type lesson struct {
 	pause Pause
-	// execution is the statement's time. session is the time of all early reads of a session that begins with it.
+	// execution is the statement's time. session is the typical time of all early reads of a session that begins with it.
 	execution, session mean
+	// typical is about the first quintile of the statement's time. Unlike the mean, it hardly includes waiting for a
+	// processor, so an overload does not make short statements look long.
+	typical time.Duration
+}
+
+func (l *lesson) ran(took time.Duration) {
+	switch {
+	case l.execution.samples == 0:
+		l.typical = took
+	case took < l.typical:
+		l.typical -= l.typical / 8
+	default:
+		l.typical += l.typical/32 + 1
+	}
+	l.execution.begin()
+	l.execution.add(took)
+}
+
+func (l *lesson) below(limit time.Duration) bool {
+	return l.execution.below(heavyTime) && l.typical < limit
 }
 
 // mean is an exponential moving average.
@@ -107,7 +129,7 @@ func (m *Memory) Recall(r Read, now time.Time) Advice {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	l, opening := m.shapes[r.Shape], m.shapes[r.Opening]
-	return Advice{Stay: l.pause.Reason(now), Short: l.execution.below(shortTime), Brief: l.execution.below(linkTime) && opening.session.below(linkTime)}
+	return Advice{Stay: l.pause.Reason(now), Short: l.below(shortTime), Brief: l.below(linkTime) && opening.session.below(linkTime)}
 }
 
 // Opened records that a session's first read has the given shape.
@@ -124,8 +146,8 @@ func (m *Memory) Avoid(s Shape, why Reason, now time.Time) {
 // a statement whose results are rarely unusable mostly runs on followers.
 func (m *Memory) Ran(r Read, took time.Duration, onFollower bool) {
 	m.update(r.Shape, func(l *lesson) {
-		l.execution.begin()
-		l.execution.add(took)
+		l.ran(took)
+		took = l.typical
 		if onFollower {
 			l.pause.length -= l.pause.length / 16
 		}

@@ -30,7 +30,13 @@ func TestOneSlowExecutionEndsBeingShort(t *testing.T) {
 		}
 		m.Ran(read, shortTime/2, false)
 	}
-	m.Ran(read, smoothing*shortTime, false)
+	for i := range 1000 { // the machine is overloaded
+		m.Ran(read, shortTime/2+time.Duration(i%2)*heavyTime, false)
+	}
+	if !m.Recall(read, start).Short {
+		t.Error("waits have made the statement long")
+	}
+	m.Ran(read, smoothing*heavyTime, false)
 	if m.Recall(read, start).Short {
 		t.Error("the statement is still short")
 	}

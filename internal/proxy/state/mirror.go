@@ -87,14 +87,32 @@ func (m *Mirror) Serves(o *Offload) bool {
 		!slices.ContainsFunc(old.variables, func(name string) bool { return !slices.Contains(p.variables, name) }))
 }
 
-// Update gives the connection the session's settings. After an error, the connection must be closed.
-func (m *Mirror) Update(follower Conn, o *Offload) error {
+// Pipeline is a Conn that can send several commands at once.
+type Pipeline interface {
+	Conn
+	// DoAll returns a response for each command. It returns an error only if the connection fails.
+	DoAll(payloads [][]byte) ([]*protocol.Response, error)
+}
+
+// script is a Conn that only collects commands, and reports success for each.
+type script [][]byte
+
+// Do implements Conn.
+func (s *script) Do(payload []byte) (*protocol.Response, error) {
+	*s = append(*s, payload)
+	return new(protocol.Response), nil
+}
+
+// Update gives the connection the session's settings, in one round trip. After an error, the connection must be
+// closed.
+func (m *Mirror) Update(follower Pipeline, o *Offload) error {
 	s, p := o.command.session, o.profile
-	server := server{follower, s.caps}
 	if m.profile != nil && m.profile.key == p.key {
 		m.profile = p
 		return nil
 	}
+	var commands script
+	server := server{&commands, s.caps}
 	e := &environment{server: server, schema: m.schema}
 	steps := []func() error{
 		func() error { return m.closeStatements(server, func(mirrored) bool { return true }) },
@@ -105,28 +123,38 @@ func (m *Mirror) Update(follower Conn, o *Offload) error {
 	if m.profile == nil {
 		steps = slices.Insert(steps, 0, func() error { return s.restoreConnection(server) })
 	}
-	if m.profile == nil || m.profile.role != p.role || m.unverified != nil {
-		steps = append(steps, func() error { return m.readIdentity(server) })
+	identifies := m.profile == nil || m.profile.role != p.role || m.unverified != nil
+	if identifies {
+		steps = append(steps, func() error { return server.exec(SelectClause + identityColumns + " LIMIT 1") })
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
 			return err
 		}
 	}
+	last, err := commands.run(follower)
+	if err != nil {
+		return err
+	}
+	if identifies && len(last.Rows) != 1 {
+		return fmt.Errorf("read the session's identity: %w", protocol.ErrProtocol)
+	}
+	if identifies {
+		m.unverified = last.Rows[0]
+	}
 	m.profile, m.schema = p, e.schema
 	return nil
 }
 
-func (m *Mirror) readIdentity(follower server) error {
-	r, err := follower.query(SelectClause + identityColumns + " LIMIT 1")
-	if err != nil {
-		return err
+// run sends the commands, and returns the last response or the first error.
+func (s script) run(conn Pipeline) (last *protocol.Response, err error) {
+	responses, err := conn.DoAll(s)
+	for _, last = range responses {
+		if last.Err != nil {
+			return nil, last.Err
+		}
 	}
-	if len(r.Rows) != 1 {
-		return fmt.Errorf("read the session's identity: %w", protocol.ErrProtocol)
-	}
-	m.unverified = r.Rows[0]
-	return nil
+	return last, err
 }
 
 // closeStatements closes the prepared statements that satisfy a condition.

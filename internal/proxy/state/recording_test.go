@@ -192,3 +192,11 @@ func (c *connection) inventory() *state.Inventory {
 	r.check(json.Unmarshal([]byte(text), &inventory))
 	return inventory
 }
+
+// DoAll implements state.Pipeline.
+func (c *connection) DoAll(payloads [][]byte) (responses []*protocol.Response, _ error) {
+	for _, payload := range payloads {
+		responses = append(responses, c.roundTrip(payload, nil))
+	}
+	return responses, nil
+}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 var (
@@ -86,6 +87,7 @@ func run(ctx context.Context) error {
 type bench struct {
 	cluster          *drill.Cluster
 	master, follower *drill.Node
+	idle             cost // for each second without requests
 }
 
 func start(ctx context.Context, c *drill.Cluster) (*bench, error) {
@@ -106,11 +108,14 @@ func start(ctx context.Context, c *drill.Cluster) (*bench, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &bench{c, master, c.Nodes[(slices.Index(c.Nodes, master)+1)%len(c.Nodes)]}, nil
+	return &bench{cluster: c, master: master, follower: c.Nodes[(slices.Index(c.Nodes, master)+1)%len(c.Nodes)]}, nil
 }
 
 // cost is the master's CPU time for one request, in milliseconds.
 type cost struct{ agent, server float64 }
+
+func (c cost) minus(d cost) cost    { return cost{c.agent - d.agent, c.server - d.server} }
+func (c cost) times(f float64) cost { return cost{c.agent * f, c.server * f} }
 
 // compare measures an application on the ports of the master and of a follower, in turns, and prints the results.
 func (b *bench) compare(ctx context.Context, a application) error {
@@ -118,6 +123,9 @@ func (b *bench) compare(ctx context.Context, a application) error {
 		if _, err := a.run(ctx, b.master.RW, "setup"); err != nil {
 			return err
 		}
+	}
+	if err := b.measureIdle(ctx); err != nil {
+		return err
 	}
 	ports := []string{b.master.RW, b.master.Split, b.follower.RW, b.follower.Split}
 	costs := make([][]cost, len(ports))
@@ -143,7 +151,22 @@ func (b *bench) compare(ctx context.Context, a application) error {
 	return err
 }
 
+// measureIdle sets b.idle, after a pause for background work. Otherwise that time would count against the slower port.
+func (b *bench) measureIdle(ctx context.Context) error {
+	if err := retry.Sleep(ctx, *slice); err != nil {
+		return err
+	}
+	before, err := b.used()
+	if err := cmp.Or(err, retry.Sleep(ctx, *slice)); err != nil {
+		return err
+	}
+	after, err := b.used()
+	b.idle = after.minus(before).times(1 / slice.Seconds())
+	return err
+}
+
 func (b *bench) measure(ctx context.Context, a application, addr string) (cost, error) {
+	began := time.Now()
 	before, err := b.used()
 	if err != nil {
 		return cost{}, err
@@ -157,7 +180,7 @@ func (b *bench) measure(ctx context.Context, a application, addr string) (cost, 
 		return cost{}, err
 	}
 	after, err := b.used()
-	return cost{(after.agent - before.agent) / requests, (after.server - before.server) / requests}, err
+	return after.minus(before).minus(b.idle.times(time.Since(began).Seconds())).times(1 / requests), err
 }
 
 // used returns the CPU time that the master has used since it started.
