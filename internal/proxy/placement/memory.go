@@ -22,7 +22,7 @@ const (
 	// Below shortTime, a query costs the master little more than parsing it does. A connection to a follower pays
 	// if its queries take linkTime.
 	shortTime = time.Millisecond
-	linkTime  = 3 * time.Millisecond
+	linkTime  = 5 * time.Millisecond
 	// A statement that takes heavyTime on average is never short, even if many of its executions are.
 	heavyTime = 20 * time.Millisecond
 

@@ -27,9 +27,9 @@ const mysql2Version = "mysql2@3.11.5"
 
 // application is a script that serves requests for the number of seconds in its argument, and prints their number.
 type application struct {
-	name    string
-	command func(ctx context.Context, argument string) *exec.Cmd
-	setUp   bool // the script must first run with the argument "setup"
+	name, schema string
+	command      func(ctx context.Context, argument string) *exec.Cmd
+	setUp        bool // the script must first run with the argument "setup"
 }
 
 // fetchApplications unpacks the packages into a directory, unless they are there, and writes the scripts into another.
@@ -61,7 +61,12 @@ func fetchApplications(ctx context.Context, packages, scripts string) ([]applica
 		cmd.Env = append(os.Environ(), "PACKAGES="+modules)
 		return cmd
 	}
-	return []application{{"WordPress", wordPress, true}, {"Django", django, false}, {"Node.js", node, false}}, nil
+	return []application{
+		{"WordPress, 500 posts", "wordpress", wordPress, true},
+		{"Django, 2,500 posts", "blog", django, false},
+		{"Django, 25,000 posts", "large_blog", django, false},
+		{"Node.js, 2,500 posts", "blog", node, false},
+	}, nil
 }
 
 // run runs the script against a client port, and returns its output.
@@ -71,7 +76,7 @@ func (a application) run(ctx context.Context, addr, argument string) ([]byte, er
 		return nil, err
 	}
 	cmd := a.command(ctx, argument)
-	cmd.Env = append(cmd.Env, "DB_HOST="+host, "DB_PORT="+port, "DB_USER="+user, "DB_PASSWORD="+password)
+	cmd.Env = append(cmd.Env, "DB_HOST="+host, "DB_PORT="+port, "DB_USER="+user, "DB_PASSWORD="+password, "DB_NAME="+a.schema)
 	return output(cmd)
 }
 

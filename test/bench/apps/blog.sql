@@ -10,3 +10,12 @@ INSERT INTO blog.author WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1
 INSERT INTO blog.post SELECT 50 * (a.id - 1) + b.id, b.id, CONCAT('Title ', a.id, ' ', b.id), REPEAT('Some text. ', 50) FROM blog.author a, blog.author b;
 INSERT INTO blog.comment (post_id, body) SELECT p.id, 'A comment.' FROM blog.post p, blog.author a WHERE a.id <= 4;
 ANALYZE TABLE blog.author, blog.post, blog.comment;
+CREATE DATABASE large_blog;
+GRANT ALL ON large_blog.* TO site;
+CREATE TABLE large_blog.author LIKE blog.author;
+CREATE TABLE large_blog.post LIKE blog.post;
+CREATE TABLE large_blog.comment LIKE blog.comment;
+INSERT INTO large_blog.author TABLE blog.author;
+INSERT INTO large_blog.post SELECT 2500 * (a.id - 1) + p.id, p.author_id, p.title, p.body FROM blog.post p, blog.author a WHERE a.id <= 10;
+INSERT INTO large_blog.comment TABLE blog.comment;
+ANALYZE TABLE large_blog.author, large_blog.post, large_blog.comment;

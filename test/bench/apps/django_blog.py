@@ -13,8 +13,8 @@ from django.conf import settings
 settings.configure(
     ROOT_URLCONF=__name__, SECRET_KEY="bench", ALLOWED_HOSTS=["localhost"], DEBUG_PROPAGATE_EXCEPTIONS=True,
     DATABASES={"default": {
-        "ENGINE": "django.db.backends.mysql", "NAME": "blog", "USER": os.environ["DB_USER"], "PASSWORD": os.environ["DB_PASSWORD"],
-        "HOST": os.environ["DB_HOST"], "PORT": os.environ["DB_PORT"]}})
+        "ENGINE": "django.db.backends.mysql", "NAME": os.environ["DB_NAME"], "USER": os.environ["DB_USER"],
+        "PASSWORD": os.environ["DB_PASSWORD"], "HOST": os.environ["DB_HOST"], "PORT": os.environ["DB_PORT"]}})
 django.setup()
 
 from django.core.handlers.wsgi import WSGIHandler

@@ -2,9 +2,9 @@
 // the given number of seconds, and prints their number.
 import { createRequire } from 'node:module';
 
-const { DB_HOST, DB_PORT, DB_USER, DB_PASSWORD, PACKAGES } = process.env;
+const { DB_HOST, DB_PORT, DB_USER, DB_PASSWORD, DB_NAME, PACKAGES } = process.env;
 const mysql = createRequire(PACKAGES + '/')('mysql2/promise');
-const pool = mysql.createPool({ host: DB_HOST, port: +DB_PORT, user: DB_USER, password: DB_PASSWORD, database: 'blog' });
+const pool = mysql.createPool({ host: DB_HOST, port: +DB_PORT, user: DB_USER, password: DB_PASSWORD, database: DB_NAME });
 const rows = async (sql, ...values) => (await pool.execute(sql, values))[0];
 
 async function pageOf(condition, ...values) {

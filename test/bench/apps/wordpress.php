@@ -2,7 +2,7 @@
 // With the argument "setup", installs a site with 500 posts. With a number of seconds, renders its pages for that
 // time, each in a process and on a connection of its own, and prints their number.
 error_reporting(E_ERROR);
-define('DB_NAME', 'wordpress');
+define('DB_NAME', getenv('DB_NAME'));
 define('DB_USER', getenv('DB_USER'));
 define('DB_PASSWORD', getenv('DB_PASSWORD'));
 define('DB_HOST', getenv('DB_HOST') . ':' . getenv('DB_PORT'));
