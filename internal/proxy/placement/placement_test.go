@@ -10,10 +10,10 @@ var start = time.Unix(1e9, 0)
 func TestPauseDoublesUpToLimit(t *testing.T) {
 	var m Memory
 	now := start
-	for _, seconds := range []time.Duration{1, 2, 4, 8, 16, 32, 60, 60} {
+	for _, seconds := range []int{1, 2, 4, 8, 16, 32, 60, 60} {
 		m.Avoid(1, Error, now)
 		m.Avoid(1, Error, now) // a concurrent query
-		now = now.Add(seconds * time.Second)
+		now = now.Add(time.Duration(seconds) * time.Second)
 		during, after := m.Recall(Read{Shape: 1}, now.Add(-1)).Stay, m.Recall(Read{Shape: 1}, now).Stay
 		if other := m.Recall(Read{Shape: 2}, now.Add(-1)).Stay; during != Error || after != "" || other != "" {
 			t.Fatalf("pause of %d s: %q during, %q after, %q for another statement", seconds, during, after, other)

@@ -17,7 +17,7 @@ func (c *Command) Recheck(conn Conn, inventory *Inventory) error {
 	s := c.session
 	held := s.held
 	held.inspected(inventory)
-	if held.check() != nil || s.trackers.overridden {
+	if held.any() || s.trackers.overridden {
 		return nil
 	}
 	in := c.Inspect(conn)
@@ -44,6 +44,8 @@ func (c *Command) Recheck(conn Conn, inventory *Inventory) error {
 	}
 	return nil
 }
+
+func (r *resources) any() bool { return r.check() != nil }
 
 // use records identifiers that may name stored programs or their schemas.
 func (s *Session) use(names ...statement.Name) {
