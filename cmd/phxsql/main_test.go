@@ -25,6 +25,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/golden"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -71,6 +72,16 @@ func TestStatusShowsPercentageOfReadsServedByEachNode(t *testing.T) {
 	const want = "\nreads on the splitting ports in the last minute: 100, served by node1 60%, node2 0%, node3 40%\n"
 	if _, out, _ := phxsql(t, "", "status", "--config", node(t, &fakeNode{status: st})); !strings.Contains(out, want) {
 		t.Errorf("got:\n%s", out)
+	}
+}
+
+func TestReasonsForMasterReadsDoNotLookLikeMembers(t *testing.T) {
+	for _, e := range placement.Explanations {
+		var out strings.Builder
+		renderMasterReadReasons(&out, []api.MasterReadReason{{Reason: string(e.Reason), Reads: 1, Cause: e.Cause, Remedy: e.Remedy}})
+		if text := out.String(); strings.Contains(text, " master ") || strings.Contains(text, " follower ") || !strings.Contains(text, e.Remedy) {
+			t.Errorf("got:\n%s", text)
+		}
 	}
 }
 

@@ -13,7 +13,7 @@ const reasonsInStatus = 3
 // renderMasterReadReasons prints why reads of the splitting ports have run on the master.
 func renderMasterReadReasons(w io.Writer, reasons []api.MasterReadReason) {
 	for _, r := range reasons {
-		fmt.Fprintf(w, "  %d on the master [%s]: %s\n    remedy: %s\n", r.Reads, tableCell(r.Reason), orDash(r.Cause), orDash(r.Remedy))
+		fmt.Fprintf(w, "  %d on the master: [%s] %s\n    remedy: %s\n", r.Reads, tableCell(r.Reason), orDash(r.Cause), orDash(r.Remedy))
 	}
 }
 

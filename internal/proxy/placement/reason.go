@@ -51,7 +51,8 @@ type Explanation struct {
 	Cause, Remedy string
 }
 
-// Explanations has an entry for each Reason.
+// Explanations has an entry for each Reason. Scripts find the members in the output of 'phxsql status' by the
+// words "master" and "follower" between spaces, so the texts avoid those.
 var Explanations = []Explanation{
 	{NoTable, "the query reads no table", "none is needed: such queries are usually cheap"},
 	{Locking, "the query has a locking clause or INTO", "remove FOR UPDATE or FOR SHARE where no write follows"},
@@ -61,20 +62,20 @@ var Explanations = []Explanation{
 	{SystemTable, "the query reads a system schema", "cache the result in the application"},
 	{Protocol, "the query uses a cursor or long data, or was prepared with other settings", "fetch without a cursor, and prepare after SET and USE"},
 	{Transaction, "the query is in a transaction that may write", "read with autocommit, or after START TRANSACTION READ ONLY"},
-	{Snapshot, "a follower cannot reproduce the transaction's snapshot", "read with autocommit, or at READ COMMITTED"},
+	{Snapshot, "followers cannot reproduce the transaction's snapshot", "read with autocommit, or at READ COMMITTED"},
 	{Held, "the session holds a lock, a temporary table, a handler or a cursor", "release it, or use a separate connection for it"},
 	{Setting, "a setting of the session applies only to the master", "remove the setting; the manual's page on splitting lists them"},
-	{UnknownState, "a stored program or dynamic SQL may have changed the session", "none is needed if engine.performance_schema is on: the master is asked"},
-	{Login, "the session cannot log in to a follower with the same account and roles", "connect again, and check the account's limits"},
-	{Short, "the query is so short that a follower would not relieve the master", "use a connection pool with autocommit, and reuse prepared statements"},
-	{Warning, "the query raises warnings that the master must report", "run SHOW WARNINGS after the query, and correct it"},
+	{UnknownState, "a stored program or dynamic SQL may have changed the session", "none is needed if engine.performance_schema is on: the state is checked"},
+	{Login, "the session cannot log in to followers with the same account and roles", "connect again, and check the account's limits"},
+	{Short, "the query is so short that followers would not relieve the master", "use a connection pool with autocommit, and reuse prepared statements"},
+	{Warning, "the query raises warnings that followers cannot pass on", "run SHOW WARNINGS after the query, and correct it"},
 	{Error, "the query has failed on a follower, or follows an error", "correct the query, or end the lock on the follower"},
 	{LargeResult, "the result exceeds 10,000 rows or 4 MiB", "read it in pages, or from the read-only port"},
 	{Definition, "DDL or an account statement has just run", "none is needed"},
 	{LockedTables, "a session holds LOCK TABLES ... WRITE", "use transactions instead of table locks"},
 	{Busy, "the followers are busier than the master", "add a learner"},
-	{NoFollower, "no follower is healthy and current", "see the members in 'phxsql status'"},
-	{FollowerFailed, "a follower has failed or lagged during the query", "see the members in 'phxsql status'"},
+	{NoFollower, "all followers are unhealthy or behind", "see the members in 'phxsql status'"},
+	{FollowerFailed, "the query's server has failed or lagged", "see the members in 'phxsql status'"},
 }
 
 // Explain returns the explanation of a reason. A reason of a later release has neither cause nor remedy.
