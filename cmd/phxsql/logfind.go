@@ -51,7 +51,9 @@ The value must match before or after the change. Values are compared as they are
 TIMESTAMP columns in UTC, binary data as 0x followed by hexadecimal digits.
 
 Statements that remove rows, such as TRUNCATE TABLE, are also shown with --key. A note reports
-what could not be searched, for example a period that log.keep has trimmed from the log.`,
+what could not be searched, for example a period that log.keep has trimmed from the log.
+
+A transaction that is in the access log is shown with the user and the address of its client.`,
 		Example: `  phxsql log find --table 'shop.*' --from 30m --min-rows 1000
   phxsql log find --table shop.orders --from '2026-12-18 10:40' --to '2026-12-18 10:45'
   phxsql log find --table shop.orders --key 42
@@ -182,13 +184,21 @@ func changePrinter() func(io.Writer, api.LogChange) error {
 		}
 		if c.GTID != last {
 			last = c.GTID
-			if _, err := fmt.Fprintf(w, "%s  %s\n", c.GTID, c.Committed.Local().Format("2006-01-02 15:04:05.000 -07:00")); err != nil {
+			if _, err := fmt.Fprintln(w, transactionLine(c)); err != nil {
 				return err
 			}
 		}
 		_, err := fmt.Fprintln(w, "  "+changeLine(c))
 		return err
 	}
+}
+
+func transactionLine(c api.LogChange) string {
+	line := c.GTID + "  " + c.Committed.Local().Format("2006-01-02 15:04:05.000 -07:00")
+	if a := c.Author; a != nil {
+		line += "  by " + clientName(a.User, a.Client, a.Session)
+	}
+	return line
 }
 
 // changeLine formats a change as one line. For an update, the line shows the old row, followed by

@@ -108,11 +108,11 @@ To try it, run 'phxsql demo'.`,
 	}
 	group("Evaluation", demoCommand(io), drillCommand(io))
 	group("Installation", setupCommand(io), engineCommand(io), serverCommand(io), initCommand(io), joinCommand(io))
-	group("Monitoring", statusCommand(io), consoleCommand(io), topCommand(io), tablesCommand(io), whyCommand(io),
+	group("Monitoring", statusCommand(io), consoleCommand(io), topCommand(io), slowLogCommand(io), tablesCommand(io), whyCommand(io),
 		eventsCommand(io), sessionsCommand(io), readersCommand(io), auditCommand(io), orphansCommand(io), diagnoseCommand(io))
 	group("Cluster administration", switchoverCommand(io), promoteCommand(io), memberCommand(io), configCommand(io), ruleCommand(io),
 		rollingRestartCommand(io), pauseCommand(io), resumeCommand(io), readOnlyCommand(io))
-	group("Security", accountsCommand(io), tokenCommand(io), secretCommand(io))
+	group("Security", accountsCommand(io), tokenCommand(io), secretCommand(io), accessLogCommand(io))
 	group("Backup, recovery and migration", backupCommand(io), restoreCommand(io), logCommand(io),
 		undoCommand(io), recoverCommand(io), forkCommand(io), standbyCommand(io), importCommand(io), failbackCommand(io))
 	root.AddCommand(versionCommand(io), manCommand(io))
@@ -138,6 +138,9 @@ var missingCommands = map[string]string{
 	"phxsql config get":     "did you mean 'phxsql config show'?",
 	"phxsql config list":    "did you mean 'phxsql config show'?",
 	"phxsql logs":           "'phxsql events' shows a node's recent messages, and 'journalctl -u phxsql' all of them",
+	"phxsql audit-log":      "did you mean 'phxsql access-log'? 'phxsql audit' compares the members' data",
+	"phxsql audit log":      "did you mean 'phxsql access-log'? 'phxsql audit' compares the members' data",
+	"phxsql log slow":       "did you mean 'phxsql slow-log'?",
 	"phxsql start":          "start a node with 'systemctl start phxsql' or 'phxsql server', and the demo with 'phxsql demo'",
 	"phxsql stop":           "stop a node with 'systemctl stop phxsql', and the demo with 'phxsql demo stop'",
 	"phxsql standby status": "did you mean 'phxsql import status'?",

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/admin/console"
+	"github.com/phxsql/phxsql/internal/cluster/clients/clientlog"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -32,6 +33,9 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.Handle(api.GetStatement, a.activity.Statement),
 		apiserver.Handle(api.GetPlan, a.activity.Plan),
 
+		apiserver.HandleStream(api.ReadSlowLog, a.clientLogs.Reader(clientlog.Slow)),
+		apiserver.HandleStream(api.ReadAccessLog, a.clientLogs.Reader(clientlog.Access)),
+
 		apiserver.HandleResource(api.ListSessions, a.sessions.Sessions),
 		apiserver.Handle(api.ListActiveSessions, func(ctx context.Context, q api.SessionQuery) (api.ActiveSessions, error) {
 			return a.activity.ActiveSessions(ctx, q), nil
@@ -42,7 +46,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 			return a.LogDump(ctx, r.From, r.To, send)
 		}),
 		apiserver.HandleStream(api.FindOrphans, a.checker.FindOrphans),
-		apiserver.HandleStream(api.FindChanges, a.changes.FindChanges),
+		apiserver.HandleStream(api.FindChanges, a.clientLogs.WithAuthors(a.changes.FindChanges)),
 		apiserver.Handle(api.Undo, a.changes.Undo),
 		apiserver.HandleResource(api.ListReaders, a.listReaders),
 		apiserver.Handle(api.KeepReader, a.readers.KeepReader),
@@ -120,7 +124,8 @@ func (a *Agent) newAdminServer() *apiserver.Server {
 	so.OpenMetrics = func() bool { return a.settings.Now().Admin.OpenMetrics }
 	if a.opt.Registry != nil {
 		own := &nodeMetrics{clients: a.proxy.Stats, split: a.proxy.SplitReads, readers: a.readers.kept.List, rules: a.rules.Counts,
-			source: a.source.Stats, inspections: a.inputs.Inspections, counters: a.db.Sessions.Counters, disks: map[string]string{
+			dropped: a.clientLogs.Dropped,
+			source:  a.source.Stats, inspections: a.inputs.Inspections, counters: a.db.Sessions.Counters, disks: map[string]string{
 				"log": datadir.LogDir(a.cfg.Node.DataDir), "data": filepath.Dir(a.cfg.SocketPath()),
 			}}
 		so.Metrics = prometheus.Gatherers{a.opt.Registry, own.gatherer()}

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/clients/accountadmin"
+	"github.com/phxsql/phxsql/internal/cluster/clients/clientlog"
 	"github.com/phxsql/phxsql/internal/cluster/clients/readforward"
 	"github.com/phxsql/phxsql/internal/cluster/clients/rules"
 	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
@@ -114,6 +115,7 @@ type Agent struct {
 
 	// The client ports.
 	frontend   frontend
+	clientLogs *clientlog.Logs
 	proxy      *proxy.Proxy
 	programs   *programs.Catalog
 	sessions   *sessions.Clients

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/clients/accountadmin"
+	"github.com/phxsql/phxsql/internal/cluster/clients/clientlog"
 	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
@@ -250,6 +251,10 @@ func (a *Agent) buildProxy() (*gates, error) {
 	members := &sessions.Members{Peers: a.peers}
 	po.Members, po.Evicting = members, a.db.evicting.Load
 	a.frontend.configureProxy(&po)
+	a.clientLogs = clientlog.New(clientlog.Options{
+		Dir: a.cfg.Node.DataDir, Self: a.cfg.Node.ID, Peers: a.peers, Journal: a.journal.Journal, Logger: a.component("proxy"),
+	})
+	po.OnConnection, po.OnCommand = a.clientLogs.OnConnection, a.clientLogs.OnCommand
 	reads := freshness.New(a.group, a.journal, a.db)
 	po.Fresh, po.AwaitCompleteGTIDSet = a.freshReads(reads), a.db.Batches.Settle
 	po.Outage = a.describeOutage
@@ -274,6 +279,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 		return nil, err
 	}
 	a.proxy, g.proxy = p, p
+	p.SetLogging(a.clientLogs.Configure(a.settings.Now())) // before the first client
 	a.forwarder = newReadForwarder(a)
 	a.sessions = sessions.New(a.cfg.Node.ID, p, a.db.Server, members)
 	return g, nil

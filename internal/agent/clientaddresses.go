@@ -33,7 +33,6 @@ func (d *frontend) dial(ctx context.Context, client netip.AddrPort, loops *socke
 // applySettings applies changed settings to the client ports.
 func (d *frontend) applySettings(p *proxy.Proxy, c *config.Config) {
 	d.passAddresses.Store(c.Proxy.ClientAddresses)
-	d.connLog.On.Store(c.Proxy.LogClients)
 	p.SetRequireTLS(requiresTLS(c))
 	p.SetClientAddresses(c.Proxy.ClientAddresses)
 }

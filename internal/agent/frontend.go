@@ -16,7 +16,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/clients/accountcache"
-	"github.com/phxsql/phxsql/internal/cluster/clients/connlog"
 	"github.com/phxsql/phxsql/internal/cluster/clients/passwords"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -49,7 +48,6 @@ type frontend struct {
 	addresses     *clientaddr.Addresses
 	credentials   *accountcache.Cache[[]credential.Account]
 	wantsTLS      *accountcache.Cache[bool]
-	connLog       *connlog.Log
 	passAddresses atomic.Bool // value of the setting proxy.client_addresses, which lets mysqld see client addresses
 }
 
@@ -82,10 +80,6 @@ func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, k *membership.Keys)
 	d.db = db
 	d.peers = p
 	d.keys = k
-	d.connLog = connlog.New(filepath.Join(d.cfg.Node.DataDir, "clients.log"), d.cfg.Node.ID, d.log, func(addr string) paxos.NodeID {
-		id, _ := d.peers.MemberAt(addr)
-		return id
-	})
 	d.passwords = passwords.Open(d.cfg, d.secret, p, d.log)
 }
 
@@ -96,7 +90,6 @@ func (d *frontend) configureProxy(o *proxy.Options) {
 	o.Passwords = d.passwords.Cache()
 	o.Member = d.mayBeMember
 	o.Locate = d.peers.ClientAddrs
-	o.OnConnection = d.connLog.Enqueue
 	o.Peer = d.peer
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)
 	o.Trusted, _ = d.cfg.Proxy.Trusted() // validated when the configuration was loaded

@@ -156,7 +156,7 @@ func (a *Agent) start() {
 	// Start serving clients, and then the admin API. The client ports stay open until Agent.close
 	// stops the proxy.
 	a.admin = a.newAdminServer()
-	t.start(a.frontend.passwords.Run, a.frontend.connLog.Run, a.readers.ensureFilesKnown, a.readers.kept.Run)
+	t.start(a.frontend.passwords.Run, a.clientLogs.Run, a.readers.ensureFilesKnown, a.readers.kept.Run)
 	for _, port := range a.clientPorts() {
 		t.startCritical(func(context.Context) error { return port.serve(port.listener) })
 	}
@@ -203,6 +203,7 @@ func (a *Agent) close() {
 	// Disconnect the clients first, so that no response of the server reaches them any more.
 	if a.proxy != nil {
 		_ = a.proxy.Close()
+		a.clientLogs.Close()
 	}
 
 	// Kill mysqld if it still runs. It must have exited before the log is closed.

@@ -25,7 +25,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized(), Unverified: s.Unverified, Repairing: s.Repairing(),
 		Near: s.Lag <= peers.NearLag, CatchingUp: a.arriving(s), Counted: s.Counted, ReadsClosed: !s.View.Reads,
 		Notices: true, Leases: true, AnyOption: true, FileOptions: true, Pauses: true, RestrictsAccess: true,
-		ExternalReplication: true, Filters: true, KeepsReaders: true, RowLimit: true,
+		ExternalReplication: true, Filters: true, KeepsReaders: true, RowLimit: true, AccessLog: true,
 		Readers: a.readers.kept.Known(), TerminatesTLS: a.frontend.ports != nil, ReportsPosition: true,
 		DrainNotices: true, Links: true, SingleReads: true, ReadHops: true,
 		Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(),

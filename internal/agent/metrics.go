@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/clients/clientlog"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -23,6 +24,7 @@ const countersTimeout = time.Second
 // nodeMetrics collects the metrics that are not part of the node's status: disks, clients and
 // statements.
 type nodeMetrics struct {
+	dropped     func() map[clientlog.Name]uint64
 	disks       map[string]string // directory of each disk, by metric label
 	clients     func() proxy.Stats
 	split       func() map[uint64]uint64
@@ -73,6 +75,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_split_reads_total", "Reads on this node's splitting port, by the member that has served them.", []string{"member"}},
 		{"phxsql_split_master_reads_total", "Reads on this node's splitting port that the master has run, by reason.", []string{"reason"}},
 		{"phxsql_rule_statements_total", "Statements that a rule has matched on this node since its last change, by outcome.", []string{"rule", "outcome"}},
+		{"phxsql_client_log_dropped_total", "Records that the connection log, the slow query log or the access log has dropped.", []string{"log"}},
 		{"phxsql_reader_behind_bytes", "Size of the binary log after the position of a registered reader.", []string{"reader"}},
 		{"phxsql_reader_reads", "1 while the registered reader is connected to any member.", []string{"reader"}},
 		{"phxsql_commit_inspections_total", "Number of times that commits have waited while the node queried mysqld about a transaction.", nil},
@@ -136,6 +139,9 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 		for outcome, n := range map[string]uint64{"matched": c.Matched, "delayed": c.Delayed, "refused": c.Refused, "ended": c.Ended} {
 			send("phxsql_rule_statements_total", prometheus.CounterValue, float64(n), name, outcome)
 		}
+	}
+	for name, n := range m.dropped() {
+		send("phxsql_client_log_dropped_total", prometheus.CounterValue, float64(n), string(name))
 	}
 	for _, r := range m.readers() {
 		reads := 0.0

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/clients/clientlog"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/relay/source"
 )
@@ -19,6 +20,7 @@ import (
 func TestNodeMetricsAreExportedAndDocumented(t *testing.T) {
 	var down error
 	m := &nodeMetrics{
+		dropped:     func() map[clientlog.Name]uint64 { return map[clientlog.Name]uint64{clientlog.Access: 1} },
 		disks:       map[string]string{"log": t.TempDir()},
 		clients:     func() proxy.Stats { return proxy.Stats{RW: proxy.PortStats{Open: 3, Cut: 2}} },
 		split:       func() map[uint64]uint64 { return map[uint64]uint64{2: 5} },

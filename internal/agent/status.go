@@ -104,6 +104,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.Problems, m.Notices = append(m.Problems, a.frontend.problems()...), a.frontend.notices
 	problems, notices := a.virtualIP.Problems()
 	m.Problems, m.Notices = append(m.Problems, problems...), slices.Concat(m.Notices, notices, a.preference.Notices(), a.forwarder.Notices())
+	m.Notices = append(m.Notices, a.clientLogs.Notices()...)
 	problems, notices = a.peers.LookupProblems()
 	m.Problems = slices.Concat(m.Problems, problems, a.addresses.Problems())
 	m.Notices = append(m.Notices, notices...)

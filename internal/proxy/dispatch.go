@@ -144,6 +144,7 @@ func (d *dispatcher) send() result {
 		s.conversation.Begin(packet, d.observer, nil)
 	}
 	d.last, d.sentAt = code, s.port.chosen(s.handshake.Track)
+	s.recordSent()
 	d.dispatched()
 	s.mu.Unlock()
 	_, _ = d.server.Write(packet) // a failure is detected by the next read from the server
@@ -174,6 +175,7 @@ func (d *dispatcher) respond(b []byte) error {
 		s.mu.Unlock()
 		return errDetached
 	}
+	s.recordOwnResponse(b)
 	d.dispatched()
 	d.commandEnded()
 	b = s.appendMessages(b)

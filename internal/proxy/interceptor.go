@@ -55,6 +55,7 @@ type Exchange struct {
 	s        *session
 	head     []byte // the payload before Argument
 	forward  []byte // the payload for the server; see Forward
+	wrote    bool
 }
 
 // interception is a session's state for the Interceptor. The session's mu guards it.
@@ -174,6 +175,10 @@ func (x *Exchange) Port() uint16 {
 
 // Write sends packets to the client.
 func (x *Exchange) Write(b []byte) (int, error) {
+	if !x.wrote {
+		x.wrote = true
+		x.s.recordIntercepted(b)
+	}
 	if err := x.s.write(b); err != nil {
 		return 0, err
 	}

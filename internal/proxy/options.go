@@ -111,6 +111,9 @@ type Options struct {
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
 	OnConnection func(ConnectionEvent)
+	// OnCommand, if set, is called for each command that SetLogging selects. It must not block or call the
+	// proxy.
+	OnCommand func(CommandEvent)
 	// Members, if set, lets KILL find the sessions of other members.
 	Members Members
 	// Evicting, if set, reports whether this node is currently killing the local server's sessions

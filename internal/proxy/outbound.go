@@ -175,6 +175,7 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	case c.Upstream.Closed:
 		s.migration.handleDrainMarker()
 	case done && forClient:
+		s.recordServerResponse()
 		s.dispatcher.settleTableLocks()
 		s.dispatcher.commandEnded()
 		step.ToClient = s.appendMessages(step.ToClient)

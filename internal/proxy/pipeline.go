@@ -17,6 +17,7 @@ type stage func(*dispatcher) result
 // forwardedStages act only if the session's server is this node's; otherwise the master runs them.
 var trackedStages = []stage{
 	(*dispatcher).describe,
+	(*dispatcher).beginRecord,
 	exceptSelect((*dispatcher).executeAsText),
 	(*dispatcher).migrateIfDraining,
 	(*dispatcher).applyRules,
@@ -79,6 +80,7 @@ var stagesOf = [...][]stage{
 // stageStates holds what the stages remember about a session. Each part belongs to the file of its stage.
 type stageStates struct {
 	recognizer   recognizer
+	record       commandRecord
 	rules        ruleState
 	reads        readPolicy
 	gtids        gtidState

@@ -41,6 +41,7 @@ type Proxy struct {
 	forwardFailures atomic.Uint64
 	sizeChecks      atomic.Uint64 // number of calls of RefuseOversized
 	requireTLS      atomic.Bool
+	logging         atomic.Pointer[Logging] // nil if no command is logged
 	clientAddresses atomic.Bool
 	lateHopAt       atomic.Pointer[time.Time] // when a hop header last arrived after its connection had been accepted
 	otherFiles      atomic.Int64              // see CountFiles

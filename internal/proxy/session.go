@@ -331,7 +331,6 @@ func (s *session) end() {
 	s.finish(ending{kind: endClosed})
 	s.mu.Lock()
 	why, server := *s.ending, s.server
-	reportEnd(s, why)
 	s.split.dropLink()
 	s.killUnwatchedCommand()
 	s.dispatcher.commandEnded()
@@ -344,6 +343,8 @@ func (s *session) end() {
 	s.port.proxy.tableLocks.release(s)
 	skipped := s.inbound.skipLongCommand()
 	s.mu.Lock()
+	s.endRecord(false)
+	reportEnd(s, why)
 	s.ending.closing = true
 	_ = s.client.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
 	last, returns := s.lastPacket(nil), s.drainer.returnsCommands()

@@ -78,20 +78,40 @@ export async function post<P extends keyof paths>(
   return (await send(path, { method: "POST", body: JSON.stringify(body) })).json();
 }
 
-/** Yields the changes in the log that match a query. It throws if the stream ends early. */
-export async function* findChanges(query: Query, signal: AbortSignal): AsyncGenerator<Schema["LogChange"]> {
-  const { body } = await send(url("/v1/log/find", query), { signal });
+/** Yields the lines of a streamed response. It throws if the stream ends early. */
+async function* lines<Line extends Pick<Schema["FindLine"], "end" | "error">>(
+  path: keyof paths,
+  query: Query,
+  signal: AbortSignal,
+): AsyncGenerator<Line> {
+  const { body } = await send(url(path, query), { signal });
   const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
   let rest = "";
   for (let chunk = await reader?.read(); chunk && !chunk.done; chunk = await reader?.read()) {
-    const lines = (rest + chunk.value).split("\n");
-    rest = lines.pop() ?? "";
-    for (const text of lines) {
-      const line: Schema["FindLine"] = JSON.parse(text);
+    const texts = (rest + chunk.value).split("\n");
+    rest = texts.pop() ?? "";
+    for (const text of texts) {
+      const line: Line = JSON.parse(text);
       if (line.end) return;
       if (line.error) throw new ApiError(500, line.error);
-      if (line.change) yield line.change;
+      yield line;
     }
   }
   throw new Error("the stream was interrupted");
+}
+
+/** Yields the changes in the log that match a query. */
+export async function* findChanges(query: Query, signal: AbortSignal): AsyncGenerator<Schema["LogChange"]> {
+  for await (const { change } of lines<Schema["FindLine"]>("/v1/log/find", query, signal)) if (change) yield change;
+}
+
+/** Returns the slow queries that match, oldest first, and the reasons why some may be missing. */
+export async function slowQueries(query: Query, signal: AbortSignal) {
+  const entries: Schema["ClientRecord"][] = [];
+  const incomplete: string[] = [];
+  for await (const { record } of lines<Schema["SlowLogLine"]>("/v1/slow-log", query, signal)) {
+    if (record?.event === "incomplete") incomplete.push(record.reason ?? "");
+    else if (record) entries.push(record);
+  }
+  return { entries, incomplete };
 }

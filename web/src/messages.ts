@@ -6,6 +6,7 @@ export const messages = {
   overview: ["Overview", "概览"],
   failovers: ["Failovers", "主库切换"],
   queries: ["Queries", "SQL 分析"],
+  slow: ["Slow queries", "慢查询"],
   tables: ["Tables", "表分析"],
   recovery: ["Recovery", "备份恢复"],
   cluster: ["Cluster", "集群管理"],
@@ -18,6 +19,24 @@ export const messages = {
   signInByLink: ["Run this command, and open the link that it prints:", "请执行以下命令，并打开它输出的链接："],
   signInByToken: ["Sign in with an API token. Create one on any member:", "请使用 API 令牌登录。可在任一成员上创建："],
   needsRole: ["Requires the role {0}", "需要 {0} 角色"],
+
+  // Slow queries
+  slowLog: ["Slow query log", "慢查询日志"],
+  slowTook: ["Duration", "耗时"],
+  slowAtLeast: ["At least (s)", "耗时至少（秒）"],
+  slowNone: ["No slow queries in this time range.", "此时间范围内没有慢查询。"],
+  slowThreshold: [
+    "The log has the statements that were killed, timed out, or took at least long_query_time (1 s if it is not set).",
+    "日志记录被终止、超时或耗时达到 long_query_time（未设置时为 1 秒）的语句。",
+  ],
+  slowNewest: [
+    "Only the latest {0} entries are shown. This command prints all:",
+    "仅显示最近 {0} 条。以下命令可输出全部：",
+  ],
+  slowError: ["Error {0}", "错误 {0}"],
+  slowInterrupted: ["Interrupted", "已中断"],
+  slowSessionEnded: ["Session ended", "会话已结束"],
+  changedBy: ["by {0} from {1}", "由 {0} 从 {1} 提交"],
 
   // Common
   action: ["Action", "操作"],

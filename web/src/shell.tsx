@@ -9,6 +9,7 @@ import { Cluster } from "./pages/members";
 import { Overview } from "./pages/overview";
 import { Queries } from "./pages/queries";
 import { Recovery } from "./pages/recovery";
+import { SlowQueries } from "./pages/slow";
 import { Tables } from "./pages/tables";
 import { usePoll } from "./poll";
 import { Preferences } from "./preferences";
@@ -17,6 +18,7 @@ const pages = [
   { name: "overview", Page: Overview, icon: "M3 12h4l3-8 4 16 3-8h4" },
   { name: "failovers", Page: Failovers, icon: "M4 8h15l-4-4M20 16H5l4 4" },
   { name: "queries", Page: Queries, icon: "M5 20v-7M12 20V4M19 20V9" },
+  { name: "slow", Page: SlowQueries, icon: "M6 3h12M6 21h12M7 3v4l10 10v4M17 3v4L7 17v4" },
   { name: "tables", Page: Tables, icon: "M4 5h16v14H4zM4 10h16M10 10v9" },
   { name: "recovery", Page: Recovery, icon: "M4 4v5h5M4.5 9A8 8 0 1 1 4 13M12 8v5l3 2" },
   { name: "cluster", Page: Cluster, icon: "M4 4h16v6H4zM4 14h16v6H4zM8 7h.1M8 17h.1" },

@@ -202,6 +202,14 @@ describe("console", { timeout: 600_000 }, () => {
       new RegExp(`SLEEP[^]*${session} .*blocks 1[^]*row lock behind ${session}`),
     );
 
+    await cluster.sql("DO SLEEP(1), '<b>confidential'");
+    await visit("Slow queries");
+    await region("Slow query log").getByRole("button", { name: "DO SLEEP(1), '<b>confidential'" }).click();
+    await page.getByRole("dialog").getByText("DO SLEEP(1), '<b>confidential'").waitFor();
+    await page.keyboard.press("Escape");
+    await inspect("slow");
+    await visit("Queries");
+
     // Here a node serves the console directly, using the certificate of its client ports.
     const token = (await cluster.phxsql("token", "create", "--role", "viewer")).trim().split("\n")[0];
     writeFileSync(join(cluster.parent, "look.token"), token);
@@ -215,6 +223,9 @@ describe("console", { timeout: 600_000 }, () => {
     await region("Sessions", look).getByText("Blocks 1").waitFor();
     assert.doesNotMatch(await look.content(), /private|mystery/);
     assert.ok(await look.getByRole("button", { name: "End…" }).first().isDisabled());
+    await visit("Slow queries", look);
+    await region("Slow query log", look).getByText("DO SLEEP(?), ?").waitFor();
+    assert.doesNotMatch(await look.content(), /confidential/);
     await visit("Recovery", look);
     await look.getByText("Row data requires the role admin").waitFor();
     const answers = await look.evaluate(async (token) => {

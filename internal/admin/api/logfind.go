@@ -29,6 +29,8 @@ type LogQuery struct {
 type LogChange struct {
 	GTID      string    `json:"gtid,omitempty"`
 	Committed time.Time `json:"committed,omitzero"`
+	// Author is present if the access log has the transaction.
+	Author *LogAuthor `json:"author,omitempty"`
 	// Kind is insert, update, delete, statement, note or warning. A note describes a part of the
 	// log that could not be searched. A warning is about the query.
 	Kind string `json:"kind"`
@@ -48,6 +50,13 @@ type LogChange struct {
 	// Text is the statement, the note or the warning. In a summary of row changes, it is their first
 	// statement, if the log has it.
 	Text string `json:"text,omitempty"`
+}
+
+// LogAuthor is the client that has committed a transaction; see ClientRecord.
+type LogAuthor struct {
+	User    string `json:"user"`
+	Client  string `json:"client"`
+	Session string `json:"session"`
 }
 
 // The kinds of changes in the log.

@@ -101,7 +101,8 @@ func (s schemas) content(t reflect.Type) object {
 }
 
 // lineNames maps each streaming route to the schema name of one line of its response.
-var lineNames = map[*Route]string{DumpLog.Route: "LogLine", FindChanges.Route: "FindLine"}
+var lineNames = map[*Route]string{DumpLog.Route: "LogLine", FindChanges.Route: "FindLine",
+	ReadSlowLog.Route: "SlowLogLine", ReadAccessLog.Route: "AccessLogLine"}
 
 func (s schemas) response(r *Route) object {
 	switch {

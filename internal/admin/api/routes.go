@@ -106,6 +106,17 @@ var (
 		Route{Summary: "Remove a rule", LogMessage: "rule removal requested", Console: true})
 )
 
+// The routes for the logs of clients' statements. Each merges the records of all members that respond, and
+// ends with a record of the event "incomplete" for each gap.
+var (
+	// ReadSlowLog returns slow queries. Their literals are hidden from callers with the role "viewer".
+	ReadSlowLog = stream[ClientLogQuery, ClientRecord]("/v1/slow-log", AccessViewer,
+		Route{Summary: "The slow queries of all members", ItemField: "record", EarlyHeader: true, Console: true})
+	// ReadAccessLog returns the records of the access log.
+	ReadAccessLog = stream[ClientLogQuery, ClientRecord]("/v1/access-log", AccessAdmin,
+		Route{Summary: "The access log of all members", ItemField: "record", EarlyHeader: true})
+)
+
 // GetTables inspects the tables of the master, which can take 20 seconds.
 var GetTables = get[TableQuery, TableReport]("/v1/tables", AccessViewer, 25*time.Second,
 	Route{Summary: "The largest tables, tables without a key, redundant indexes and AUTO_INCREMENT columns that are running out", Console: true})

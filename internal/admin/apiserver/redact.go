@@ -33,7 +33,7 @@ var (
 		"master_pinned", "virtual_ip_conflict", "virtual_ip_differs", "virtual_ip_unassigned", "virtual_ip_unusable", "zone_majority", "zone_unknown",
 		"name_lookup_failing", "name_unresolved", "clock_differs", "clocks_disagree",
 		"buffer_pool_too_large", "buffer_pool_resizing",
-		"preferred_member_unknown", "backups_off", "performance_schema_off",
+		"preferred_member_unknown", "backups_off", "access_log_incomplete", "performance_schema_off",
 	}
 	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost, events.VirtualIPAcquired}
 	publicCauses = []events.Cause{

@@ -35,6 +35,8 @@ type Config struct {
 	Replication      Replication      `toml:"replication"`
 	Proxy            Proxy            `toml:"proxy"`
 	ReadPort         ReadPort         `toml:"read_port"`
+	SlowLog          SlowLog          `toml:"slow_log"`
+	AccessLog        AccessLog        `toml:"access_log"`
 	Switchover       Switchover       `toml:"switchover"`
 	Audit            Audit            `toml:"audit"`
 	Backup           Backup           `toml:"backup"`
@@ -334,6 +336,8 @@ func Default() Config {
 		Replication: Replication{BatchedApply: true, ConcurrentAlter: true, GroupCommit: true, MaxReaderDelay: Duration(5 * time.Second)},
 		Proxy:       Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true},
 		ReadPort:    ReadPort{Forward: ForwardStale, MaxStaleness: Duration(proxy.DefaultMaxStaleness)},
+		SlowLog:     SlowLog{Enabled: true, MaxSize: 64 << 20},
+		AccessLog:   AccessLog{MaxSize: 256 << 20},
 		Switchover:  Switchover{Limit: Duration(15 * time.Second), Drain: Duration(2 * time.Second)},
 		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), MaxInterval: week, Rate: 5000, VerifyRate: 50000, MaxRate: 500000},
 		Backup:      Backup{Keep: week, Interval: Duration(24 * time.Hour), Verify: Duration(24 * time.Hour)},

@@ -110,6 +110,8 @@ func TestLoadReadsFullConfiguration(t *testing.T) {
 		Proxy: Proxy{MaxConnections: 100, ConnectTimeout: Duration(90 * time.Second), Reads: "500ms", RequireTLS: true,
 			LogClients: true, TLSCert: "/certs/door.pem", TLSKey: "/certs/door.key", TLSClientCA: "/certs/clients.pem"},
 		ReadPort:   ReadPort{Forward: ForwardMaster, MaxStaleness: Duration(time.Minute)},
+		SlowLog:    SlowLog{MaxSize: 8 << 20},
+		AccessLog:  AccessLog{Enabled: true, Writes: true, MaxSize: 1 << 30},
 		Switchover: Switchover{Limit: Duration(20 * time.Second), Drain: Duration(5 * time.Second)},
 		Audit:      Audit{Interval: Duration(30 * time.Minute), MaxInterval: Duration(48 * time.Hour), Rate: 700, VerifyRate: 7000, MaxRate: 70000},
 		Backup: Backup{

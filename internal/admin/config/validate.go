@@ -102,6 +102,7 @@ func (c *Config) checkShared(k *checker) {
 	_, err = c.Proxy.VirtualAddress()
 	k.add(err == nil, VirtualIPKey, fmt.Sprint(err), "use an unused address of the members' network, without a prefix length or a port")
 	c.ReadPort.check(k)
+	c.checkClientLogs(k)
 	c.Switchover.checkPreference(k)
 	k.between("switchover.limit", c.Switchover.Limit, time.Second, 10*time.Minute)
 	if !k.bad["switchover.limit"] {

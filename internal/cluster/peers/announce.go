@@ -84,6 +84,8 @@ type Announcement struct {
 	Memory *Memory `json:"memory,omitempty"`
 	// RowLimit is set if the sender enforces the setting flow.max_transaction_rows.
 	RowLimit bool `json:"row_limit,omitempty"`
+	// AccessLog is set if the sender applies the settings of the access log.
+	AccessLog bool `json:"access_log,omitempty"`
 	// Pauses is set if the sender supports pausing failover: it does not take over while failover
 	// is paused.
 	Pauses bool `json:"pauses,omitempty"`

@@ -118,7 +118,7 @@ const disconnectedTimeout = time.Second
 // AskAll calls a method on all nodes concurrently, including this node. It returns the responses that
 // arrived in time, and describes the missing ones.
 func AskAll[Res any](ctx context.Context, p *Peers, method string, req any) (got []Res, incomplete []string) {
-	return Split(ask[Res](ctx, p, append(p.others(), p.o.Self), method, req))
+	return Split(ask[Res](ctx, p, p.Nodes(), method, req))
 }
 
 // AskOthers calls a method on all other nodes concurrently. It returns the responses that arrived
@@ -133,6 +133,14 @@ func AskOthers[Res any](ctx context.Context, p *Peers, method string, req any) (
 	}
 	return got, failed
 }
+
+// AskEach is like AskAll, for the given nodes. It returns their replies in the same order.
+func AskEach[Res any](ctx context.Context, p *Peers, nodes []paxos.NodeID, method string, req any) []Reply[Res] {
+	return ask[Res](ctx, p, nodes, method, req)
+}
+
+// Nodes returns the nodes that AskAll calls.
+func (p *Peers) Nodes() []paxos.NodeID { return append(p.others(), p.o.Self) }
 
 // ask is like CallEach, but limits the duration of each call.
 func ask[Res any](ctx context.Context, p *Peers, nodes []paxos.NodeID, method string, req any) []Reply[Res] {

@@ -57,6 +57,8 @@ func capabilities(key, value string) (all []peers.Capability) {
 		c.Has = func(an peers.Announcement) bool { return an.ReadHops }
 	case key == config.MaxTransactionRowsKey:
 		c.Has, c.DataOnly = func(an peers.Announcement) bool { return an.RowLimit }, true
+	case key == config.AccessLogKey && value != "false": // the member's clients would leave no trace
+		c.Has = func(an peers.Announcement) bool { return an.AccessLog }
 	case key == config.BufferPoolKey:
 		c.Has, c.DataOnly = func(an peers.Announcement) bool { return an.Memory != nil }, true
 	case slices.Contains(accessRestrictionKeys, key):

@@ -1,12 +1,15 @@
 package telemetry
 
 import (
+	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"sync"
 )
 
-// Limits of a File. Together with its rotated files, a File uses at most five times fileSize.
+// Limits of a File. Together with its rotated files, a File uses at most five times fileSize, unless
+// SetBudget says otherwise.
 const (
 	fileSize = 16 << 20
 	oldFiles = 4
@@ -43,6 +46,45 @@ func (f *File) open() error {
 	return nil
 }
 
+// Paths returns the names that the files of a log can have, oldest first.
+func Paths(path string) (paths []string) {
+	for i := oldFiles; i > 0; i-- {
+		paths = append(paths, fmt.Sprintf("%s.%d", path, i))
+	}
+	return append(paths, path)
+}
+
+// SetBudget limits the total size of the file and its rotated files. It deletes the oldest files at once if
+// they do not fit.
+func (f *File) SetBudget(bytes int64) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.limit = bytes / (oldFiles + 1)
+	if f.size > f.limit {
+		return f.rotate()
+	}
+	return f.prune()
+}
+
+// prune deletes the rotated files that exceed their share of the budget. That happens only after the budget
+// has been lowered.
+func (f *File) prune() error {
+	left := oldFiles * f.limit
+	for _, path := range slices.Backward(Paths(f.path)[:oldFiles]) {
+		fi, err := os.Stat(path)
+		if err != nil {
+			continue
+		}
+		if left -= fi.Size(); left >= 0 {
+			continue
+		}
+		if err := os.Remove(path); err != nil {
+			return fmt.Errorf("keep %s within its budget: %w", f.path, err)
+		}
+	}
+	return nil
+}
+
 // Write appends whole lines.
 func (f *File) Write(b []byte) (int, error) {
 	f.mu.Lock()
@@ -75,7 +117,7 @@ func (f *File) rotate() error {
 	if err := f.open(); err != nil {
 		return err // the old file stays open, and the next Write tries to rotate again
 	}
-	return old.Close()
+	return errors.Join(old.Close(), f.prune())
 }
 
 // Close closes the file.

@@ -43,6 +43,7 @@ func NewConversation(caps uint32, status uint16, viaMember bool) Conversation {
 func (c *Conversation) Begin(packet []byte, o Observer, capture *Response) {
 	p := &c.parser
 	p.command = 0
+	p.summary = Summary{}
 	p.observer = o
 	p.capture = capture
 	p.interruption = nil

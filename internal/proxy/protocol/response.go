@@ -52,6 +52,7 @@ type parser struct {
 	stage    stage
 	left     int // number of packets that remain in stageColumns or stageDefinitions
 	result   Result
+	summary  Summary
 	failed   bool // the last response has ended with an error
 	// wantsCursor is set if the command is a COM_STMT_EXECUTE that requests a cursor.
 	wantsCursor bool
@@ -83,6 +84,7 @@ func (p *parser) data(payload []byte) {
 		// A row can also arrive in stageColumnsEnd. MySQL 9.7 omits that EOF packet if a statement
 		// is executed first with a cursor and then without one.
 		p.stage = stageRows
+		p.summary.RowsSent++
 		if p.capture != nil {
 			p.capture.Rows = append(p.capture.Rows, payload)
 		}
@@ -263,6 +265,8 @@ func (p *parser) endResult(payload []byte) []byte {
 	if p.capture != nil {
 		p.capture.Result = *r
 	}
+	p.summary.Results++
+	p.summary.RowsAffected += r.AffectedRows
 	r.Info, r.Changes = nil, nil // drop these references, so that an idle session does not keep the read buffer alive
 	p.stage = stageFirst
 	if (r.Status|implied)&wire.StatusMoreResults == 0 {
@@ -285,6 +289,7 @@ func (p *parser) record(change Change, _ []byte) {
 
 func (p *parser) finish(code uint16) {
 	p.stage, p.failed = stageDone, code != 0
+	p.summary.Code = code
 	if p.observer != nil {
 		p.observer.Done(code)
 	}

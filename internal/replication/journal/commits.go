@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -84,37 +85,57 @@ func EpochEnd(ctx context.Context, j *Journal, i paxos.Instance) (paxos.Instance
 // The scan starts at the nearest earlier checkpoint, so the list may also include transactions that
 // precede the requested range. The result from is the position at which the scan started.
 func Commits(ctx context.Context, j *Journal, after, before paxos.Instance) (from paxos.Instance, list []Commit, err error) {
+	scan, err := scanAfter(j, after)
+	if err != nil {
+		return 0, nil, err
+	}
+	if err := scan.advance(ctx, before); err != nil {
+		return 0, nil, err
+	}
+	return scan.from, scan.list, nil
+}
+
+// commitScan holds the commits at the log positions in [from, next).
+type commitScan struct {
+	walk       *walk
+	from, next paxos.Instance
+	list       []Commit
+}
+
+// scanAfter returns an empty scan at the last checkpoint from which the position after+1 can be reached.
+func scanAfter(j *Journal, after paxos.Instance) (scan *commitScan, err error) {
 	first := j.log.First()
 	j.mu.Lock()
-	var w *walk
-	for _, c := range j.index.list {
+	defer j.mu.Unlock()
+	for _, c := range slices.Backward(j.index.list) {
 		if c.next >= first && c.next <= after+1 {
-			from, w = c.next, &walk{log: j.log, classifier: c.classifier}
+			return &commitScan{walk: &walk{log: j.log, classifier: c.classifier}, from: c.next, next: c.next}, nil
 		}
 	}
-	j.mu.Unlock()
-	if w == nil {
-		return 0, nil, fmt.Errorf("read the transactions after instance %d: %w", after, ErrTrimmed)
-	}
-	for i := from; i < before; i++ {
+	return nil, fmt.Errorf("read the transactions after instance %d: %w", after, ErrTrimmed)
+}
+
+// advance reads the log up to the given position, exclusive. After an error, the scan must not be used.
+func (s *commitScan) advance(ctx context.Context, before paxos.Instance) error {
+	for ; s.next < before; s.next++ {
 		if err := ctx.Err(); err != nil {
-			return 0, nil, err
-		}
-		err := w.step(i, func(g gtid.GTID, events io.Reader) error {
-			if g.UUID != w.classifier.epoch.ServerUUID {
-				return nil
-			}
-			c := Commit{Instance: i, GTID: g}
-			var err error
-			c.Thread, c.Known, err = threadOf(events)
-			list = append(list, c)
 			return err
-		})
-		if err != nil {
-			return 0, nil, fmt.Errorf("read the transactions of instance %d: %w", i, err)
+		}
+		if err := s.walk.step(s.next, s.add); err != nil {
+			return fmt.Errorf("read the transactions of instance %d: %w", s.next, err)
 		}
 	}
-	return from, list, nil
+	return nil
+}
+
+func (s *commitScan) add(g gtid.GTID, events io.Reader) (err error) {
+	if g.UUID != s.walk.classifier.epoch.ServerUUID {
+		return nil
+	}
+	c := Commit{Instance: s.next, GTID: g}
+	c.Thread, c.Known, err = threadOf(events)
+	s.list = append(s.list, c)
+	return err
 }
 
 // maxBefore limits how many events of a transaction threadOf reads to find the query event, which

@@ -143,6 +143,7 @@ func checkSplittingRules(t *testing.T, c *drill.Cluster) {
 	t.Run("global variables", s.globalVariables)
 	t.Run("large results", s.largeResults)
 	t.Run("wait_timeout", s.waitTimeout)
+	t.Run("logs", s.checkLogs)
 	t.Run("limits", s.checkLimits)
 }
 

@@ -45,6 +45,10 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
     "在“SQL 分析”中终止空闲会话，或在“集群管理”中调高 engine.max_connections 或 proxy.max_connections。",
   ],
   files_near_limit: ["文件描述符即将耗尽。", "调高服务的 LimitNOFILE，或减少连接数。"],
+  access_log_incomplete: [
+    "访问日志最近丢弃了记录。",
+    "检查数据目录所在磁盘的剩余空间和速度，或关闭 access_log.writes。",
+  ],
   logins_denied: ["大量登录因客户端自身的原因失败，例如密码错误。", "检查应用的账号、密码和 TLS 配置。"],
 
   // Connections between members

@@ -1,5 +1,8 @@
 /** The description of each cluster-wide setting. The server supplies the English text. */
 export const settings: Record<string, string> = {
+  "access_log.enabled": "记录登录、DDL、账号语句和被拒绝的操作。",
+  "access_log.max_size": "每个节点上 access.log 及其旧文件可用的磁盘空间。最旧的记录会被删除。",
+  "access_log.writes": "启用访问日志后，同时记录修改行或提交事务的语句。",
   "admin.open_metrics": "无需认证即可读取监控指标。为 false 时需要 viewer 角色的令牌。",
   "audit.enabled": "定期执行一致性校验。",
   "audit.interval": "两轮全表校验之间的最短间隔。",
@@ -59,6 +62,9 @@ export const settings: Record<string, string> = {
     "主库 CPU 饱和时，提交会短暂地互相等待，以共用一轮共识。写会话达到 32 个时，mysqld 还会改用 SCHED_BATCH 调度策略。为 false 时提交从不等待，调度策略也不变。",
   "replication.max_reader_delay":
     "从库上客户端的锁最多可以使复制等待多久，至少为 1s，0s 表示不限。超时后，造成阻塞的会话以错误 1152 终止。",
+  "slow_log.enabled":
+    "记录被终止、超时或耗时达到 long_query_time 的语句。未设置该参数时，阈值为 1 秒。mysqld 自身的 slow_query_log 对此日志没有影响。",
+  "slow_log.max_size": "每个节点上 slow.log 及其旧文件可用的磁盘空间。最旧的记录会被删除。",
   "switchover.drain":
     "切换开始后，未提交的事务还可以执行多久，之后将被回滚；最多为 switchover.limit 的一半。会话可以迁移时，客户端收到错误 1213。",
   "switchover.limit": "计划内切换的时限。超时后切换中止，原主库继续服务。",

@@ -136,6 +136,7 @@ function Results({ found, onUndo }: { found: Found; onUndo: (gtid?: string) => v
           <header>
             <b>{first.committed && dateTime(first.committed)}</b>
             <code class="muted">{first.gtid}</code>
+            {first.author && <bdi>{t("changedBy", first.author.user, first.author.client)}</bdi>}
             {changes.some((change) => change.table) && (
               <button type="button" onClick={() => onUndo(first.gtid)}>
                 {t("previewUndo")}

@@ -1,0 +1,137 @@
+package logtext
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/platform/display"
+)
+
+// MaxLength is the length in bytes at which a text is truncated.
+const MaxLength = 16 << 10
+
+// omitted stands for the rest of a statement.
+const omitted = " ..."
+
+// Validity is what the server's response has shown about a statement's syntax. In an invalid statement, any
+// token can be a password or a part of one, as in IDENTIFIED BY 'it's mine'.
+type Validity uint8
+
+// The degrees of validity.
+const (
+	Invalid  Validity = iota // the server has reported a syntax error
+	Unproven                 // the statement has failed otherwise, perhaps before it was parsed
+	Valid                    // the statement has succeeded
+)
+
+// WithoutValues returns a statement without its comments, and with ? in place of each literal.
+func WithoutValues(s *sqltext.Statement, v Validity) string { return hide(s, v, Other) }
+
+// WithNames is like WithoutValues, but keeps the names of accounts in account statements and in DDL, and the
+// decimal numbers in DDL.
+func WithNames(s *sqltext.Statement, v Validity) string { return hide(s, v, ClassOf(s)) }
+
+// hide keeps the literals that describe the object of a statement of the given class.
+func hide(s *sqltext.Statement, v Validity, keep Class) string {
+	if v == Invalid {
+		return verbOf(s) + omitted
+	}
+	tokens := s.Head(MaxLength)
+	end := safeLength(s, tokens, v)
+	var b strings.Builder
+	for i, t := range tokens[:end] {
+		if i > 0 && t.From > tokens[i-1].To() {
+			b.WriteByte(' ')
+		}
+		if isLiteral(s, t) && !describesObject(tokens, i, keep) {
+			b.WriteByte('?')
+		} else {
+			b.WriteString(display.Prefix(t.Text, MaxLength))
+		}
+		if b.Len() > MaxLength {
+			return display.Clip(b.String(), MaxLength)
+		}
+	}
+	if end < len(tokens) || end == MaxLength {
+		b.WriteString(omitted)
+	}
+	return b.String()
+}
+
+// verbOf returns the first token, unless it could be anything.
+func verbOf(s *sqltext.Statement) string {
+	if ClassOf(s) == Other {
+		return "?"
+	}
+	return s.Verb.Text
+}
+
+// safeLength returns the number of leading tokens among which a password can only be a literal.
+func safeLength(s *sqltext.Statement, tokens sqltext.Tokens, v Validity) int {
+	quotesInDoubt := !s.Certain() || (v != Valid && unterminated(s))
+	secretFollows := v != Valid && !s.Verb.Is("select", "insert", "update", "delete", "replace", "with", "(") &&
+		(ClassOf(s) == Account || MentionsSecret(s.Text()))
+	for i, t := range tokens {
+		switch {
+		case quotesInDoubt && (t.Kind == sqltext.String || t.Kind == sqltext.Quoted):
+			return i
+		case secretFollows && introducesSecret(t, tokens.At(i+1)):
+			return i + 1
+		}
+	}
+	return len(tokens)
+}
+
+func unterminated(s *sqltext.Statement) bool {
+	rest := s.Rest
+	for t := rest.Next(); t.Kind != sqltext.End && t.From < s.To; {
+		if rest.Unterminated() {
+			return true
+		}
+		t = rest.Next()
+	}
+	return false
+}
+
+func introducesSecret(t, next sqltext.Token) bool {
+	return t.Is("identified", "by", "as", "replace", "=", ":=") ||
+		(t.Kind == sqltext.Word && strings.HasSuffix(t.Lower(), "password") && !next.Is("for"))
+}
+
+func isLiteral(s *sqltext.Statement, t sqltext.Token) bool {
+	mayBeString := t.Kind == sqltext.Quoted && t.Text[0] == '"' && s.Doubts&sqltext.DoubtQuotes != 0
+	return t.Kind == sqltext.String || t.Kind == sqltext.Number || mayBeString
+}
+
+// describesObject reports whether a literal is at a place where the grammar has no password.
+func describesObject(tokens sqltext.Tokens, i int, class Class) bool {
+	t, before := tokens[i], tokens.At(i-1)
+	switch {
+	case class != DDL && class != Account:
+		return false
+	case t.Kind == sqltext.Number:
+		return class == DDL && !strings.ContainsAny(t.Text, "xb") && !before.Is("by", "password")
+	case before.Is("@"), tokens.Is(i+1, "@") && !before.Is("by", "as", "replace", "password"):
+		return true
+	}
+	return class == Account && before.Is("user", "role", "exists", "grant", "revoke", "on", "to", "from", "for", ",")
+}
+
+// MayHavePassword reports whether a text must be logged without its values. Besides account statements, that
+// applies to SET and PREPARE, which can hold parts of such a statement in any spelling.
+func MayHavePassword(script *sqltext.Script) bool {
+	return MentionsSecret(script.Text) || slices.ContainsFunc(script.Statements, func(s sqltext.Statement) bool {
+		return ClassOf(&s) == Account || s.Verb.Is("set", "prepare")
+	})
+}
+
+// secretWords occur in each statement that takes a password or a key: mysql:// begins the connection string
+// of a FEDERATED table, and aes_ the names of the encryption functions.
+var secretWords = []string{"identified", "password", "mysql://", "aes_"}
+
+// MentionsSecret reports whether a text, including its strings and comments, has a word that suggests a password.
+func MentionsSecret(text string) bool {
+	text = strings.ToLower(text)
+	return slices.ContainsFunc(secretWords, func(word string) bool { return strings.Contains(text, word) })
+}

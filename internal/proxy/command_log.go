@@ -1,0 +1,245 @@
+package proxy
+
+import (
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// The node that tracks a session's state reports its commands for the slow query log and the access log.
+// That node sees each command once, whichever servers run it, and outlives the loss of the master.
+
+// Logging selects the commands that are passed to Options.OnCommand. The zero value selects none.
+type Logging struct {
+	// Slow selects the statements that take at least Threshold, or are interrupted.
+	Slow      bool
+	Threshold time.Duration
+	// Access selects DDL, account statements and denied commands. Writes adds every command that may
+	// change rows or commit.
+	Access, Writes bool
+}
+
+// SetLogging applies to the commands that begin afterward.
+func (p *Proxy) SetLogging(l Logging) {
+	l.Writes = l.Writes && l.Access
+	if p.opt.OnCommand == nil || (!l.Slow && !l.Access) {
+		p.logging.Store(nil)
+		return
+	}
+	p.logging.Store(&l)
+}
+
+// CommandEvent describes a client's command that has ended.
+type CommandEvent struct {
+	// Slow, Access and Writes are the parts of Logging that have selected the command.
+	Slow, Access, Writes bool
+
+	At   time.Time // when the command ended
+	Took time.Duration
+	// These fields are as in ConnectionEvent, except that Schema is the command's default schema.
+	Client       netip.AddrPort
+	Port         string
+	User, Schema string
+	Server       string
+	Connection   uint32
+	// Sent is set if the session's server has received the command. Follower is the member that has run it
+	// instead, if any.
+	Sent     bool
+	Follower uint64
+
+	Code byte // the command's code
+	// Text is the SQL that the command executes or prepares, with all its passwords. If Partial is set, it is
+	// only the beginning, or is not known.
+	Text    string
+	Syntax  rewrite.Syntax
+	Partial bool
+
+	// Answered is false if the session has ended before the response did.
+	Answered bool
+	Response protocol.Summary
+	// Commits is the part of the replicated log in which Connection's transactions belong to the command.
+	Commits LogSpan
+}
+
+// LogSpan is a range of log positions. It ends at Through, or with the epoch that contains the position Epoch.
+type LogSpan struct{ Epoch, After, Through uint64 }
+
+// IsEmpty reports whether the span has no position.
+func (s LogSpan) IsEmpty() bool { return s.Epoch == 0 || s.Through <= s.After }
+
+// Denied reports whether the command has failed for lack of a privilege.
+func (e *CommandEvent) Denied() bool { return slices.Contains(denials, e.Response.Code) }
+
+var denials = []uint16{
+	wire.CodeDatabaseAccessDenied, wire.CodeAccessDenied, wire.CodeTableAccessDenied, wire.CodePrivilegeNeeded,
+	1095, // ER_KILL_DENIED_ERROR
+	1143, // ER_COLUMNACCESS_DENIED_ERROR
+	1345, // ER_VIEW_NO_EXPLAIN
+	1370, // ER_PROCACCESS_DENIED_ERROR
+	1410, // ER_CANT_CREATE_USER_WITH_GRANT
+	1419, // ER_BINLOG_CREATE_ROUTINE_NEED_SUPER
+	1698, // ER_ACCESS_DENIED_NO_PASSWORD_ERROR
+	3530, // ER_ROLE_NOT_GRANTED
+	3879, // ER_DB_ACCESS_DENIED
+}
+
+// commandRecord is what a session remembers about its current command. The stages begin it. From the time
+// when the command is sent or answered, the session's mu guards it.
+type commandRecord struct {
+	logging *Logging // nil if no command is being recorded
+	began   time.Duration
+	event   CommandEvent
+}
+
+// started is the origin of commandRecord.began. Reading only the monotonic clock is cheaper than time.Now.
+var started = time.Now()
+
+// beginRecord is the stage that notes the start of a command. A command that is restarted, or repeated on
+// the next master, keeps its record.
+func (d *dispatcher) beginRecord() result {
+	r, code := &d.s.stages.record, d.payload[0]
+	logging := d.s.port.proxy.logging.Load()
+	if logging == nil || r.logging != nil || !protocol.HasResponse(code) || code == wire.ComChangeUser || code == wire.ComClone {
+		return next()
+	}
+	r.logging, r.began = logging, time.Since(started)
+	r.event.Code, r.event.Schema = code, d.command.Schema
+	switch {
+	case d.selects && !logging.Writes:
+		r.event.Text, r.event.Syntax.Mode = d.command.Text, d.command.Mode
+	case hasText(code), code == wire.ComStmtExecute:
+		d.recordText(&r.event)
+		r.event.Access = logging.Access && code != wire.ComStmtPrepare && (r.event.Partial || d.mayChange(logging.Writes))
+	case code == wire.ComInitDB:
+		r.event.Text = "USE " + sqltext.Name(string(d.payload[1:min(len(d.payload), logtext.MaxLength)]))
+	}
+	return next()
+}
+
+func (d *dispatcher) recordText(e *CommandEvent) {
+	script := d.script()
+	e.Text, e.Syntax = script.Text, d.s.stages.recognizer.syntax
+	switch only := script.Only(); {
+	case e.Code == wire.ComStmtExecute:
+		e.Syntax.Mode, e.Partial = d.command.Mode, e.Text == ""
+	case len(d.payload) == wire.MaxPayload:
+		at, _ := protocol.ArgumentOffset(d.payload, d.s.handshake.Caps)
+		e.Text, e.Partial = string(d.payload[at:min(at+logtext.MaxLength, len(d.payload))]), true
+	case only != nil && only.Verb.Is("execute") && d.command.Executed() != "":
+		e.Text = d.command.Executed()
+		e.Syntax.Doubts = sqltext.DoubtQuotes | sqltext.DoubtEscapes | sqltext.DoubtEncoding // it was prepared in an earlier mode
+	}
+}
+
+// mayChange reports whether the current command may change a definition or an account. With writes, it also
+// reports whether the command may change rows or commit.
+func (d *dispatcher) mayChange(writes bool) bool {
+	statements := d.script().Statements
+	for i := range statements {
+		s := &statements[i]
+		if logtext.ClassOf(s) > logtext.Write || (writes && !s.Verb.Is("select", "show")) {
+			return true
+		}
+	}
+	if !writes {
+		return false
+	}
+	effects, complete := d.s.port.proxy.opt.Programs.Effects(d.command.Analysis.Names)
+	return !complete || effects&statement.MayWrite != 0
+}
+
+// recordSent is called when the server gets the current command. The caller holds mu.
+func (s *session) recordSent() {
+	r := &s.stages.record
+	if r.logging == nil {
+		return
+	}
+	position := s.position
+	if s.viaMember {
+		position = s.conversation.Upstream.Position
+	}
+	r.event.Sent = true
+	r.event.Server, r.event.Connection = s.target.Addr, s.handshake.Greeting.Connection
+	r.event.Commits = LogSpan{Epoch: position, After: max(position, s.dispatcher.sentAt)}
+}
+
+// recordServerResponse ends the record when the server's response is complete. The caller holds mu.
+func (s *session) recordServerResponse() {
+	if r := &s.stages.record; r.logging != nil {
+		r.event.Response = s.conversation.Summary()
+		s.endRecord(true)
+	}
+}
+
+// recordIntercepted takes the outcome from the first packets that the Interceptor writes.
+func (s *session) recordIntercepted(packets []byte) {
+	if r := &s.stages.record; r.logging != nil {
+		r.event.Response = protocol.Summarize(r.event.Code, s.handshake.Caps, packets)
+	}
+}
+
+// recordOwnResponse ends the record when the proxy responds with the given packets. The caller holds mu.
+func (s *session) recordOwnResponse(packets []byte) {
+	r := &s.stages.record
+	if r.logging == nil {
+		return
+	}
+	failed := len(packets) > wire.HeaderSize && packets[wire.HeaderSize] == wire.MarkERR
+	if len(packets) > 0 && (failed || r.event.Access || time.Since(started)-r.began >= r.logging.Threshold) {
+		r.event.Response = protocol.Summarize(r.event.Code, s.handshake.Caps, packets)
+	}
+	// The proxy has no rows of its own for a query.
+	if l := s.split.link; l != nil && !failed && len(packets) > 0 && !r.event.Sent && s.dispatcher.command.Analysis.Has(statement.Select, statement.Update) {
+		r.event.Follower = l.member
+	}
+	s.endRecord(true)
+}
+
+// endRecord reports the current command, if it is selected. The caller holds mu.
+func (s *session) endRecord(answered bool) {
+	r, e := &s.stages.record, &s.stages.record.event
+	if r.logging == nil {
+		return
+	}
+	e.Took = time.Since(started) - r.began
+	e.Slow = r.logging.Slow && s.isSlow(e, r.logging.Threshold)
+	e.Access = e.Access || (r.logging.Access && e.Denied())
+	if e.Slow || e.Access {
+		e.Writes, e.Answered = r.logging.Writes, answered
+		s.reportCommand(*e)
+	}
+	*r = commandRecord{}
+}
+
+// isSlow reports whether a command belongs in the slow query log. The caller holds mu.
+func (s *session) isSlow(e *CommandEvent, threshold time.Duration) bool {
+	switch code := e.Response.Code; {
+	case code == 0:
+	case code == errKilled.Code, code == wire.CodeQueryTimeout, s.stages.rules.interruption() != nil:
+		threshold = 0
+	case code == codeLimit && !e.Sent: // a rule delays its refusals, which would displace the entries of the incident itself
+		return false
+	}
+	return e.Took >= threshold && (hasText(e.Code) || e.Code == wire.ComStmtExecute)
+}
+
+func (s *session) reportCommand(e CommandEvent) {
+	e.At = time.Now()
+	e.Client, e.Port = s.address(s.socket), s.port.name
+	e.User = s.handshake.Login.User
+	if !e.Sent {
+		e.Server, e.Connection = s.target.Addr, s.handshake.Greeting.Connection
+	}
+	e.Commits.Through = s.port.chosen(e.Sent)
+	if upstream := &s.conversation.Upstream; upstream.Current { // this node may not have learned the commit yet
+		e.Commits.Through = max(e.Commits.Through, upstream.Position)
+	}
+	s.port.proxy.opt.OnCommand(e)
+}
