@@ -92,6 +92,17 @@ func (d Driver) compare(ctx context.Context, cluster, single *session, statement
 	if err = errors.Join(err, clusterErr); err == nil && !slices.Equal(got, want) {
 		again, err = d.run(ctx, single, accepted)
 	}
+	if err == nil && slices.ContainsFunc(want, showsRootGrants) {
+		err = single.withRootLike(ctx, cluster, func() error {
+			alike, err := d.run(ctx, single, accepted)
+			for i, result := range alike {
+				if showsRootGrants(want[i]) {
+					want[i], again[i] = result, result
+				}
+			}
+			return err
+		})
+	}
 	if err != nil {
 		return Replay{}, err
 	}

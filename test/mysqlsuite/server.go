@@ -40,9 +40,7 @@ type session struct {
 	relays       sync.WaitGroup
 }
 
-// open connects to a server and unlocks the account that tests log in with: root@localhost, without
-// a password.
-func (s Server) open(ctx context.Context, socket string) (*session, error) {
+func (s Server) connect() (*sql.DB, error) {
 	c := mysql.NewConfig()
 	c.User = s.User
 	c.Passwd = s.Password
@@ -53,7 +51,17 @@ func (s Server) open(ctx context.Context, socket string) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	one := &session{Server: s, db: sql.OpenDB(connector), socket: socket}
+	return sql.OpenDB(connector), nil
+}
+
+// open connects to a server and unlocks the account that tests log in with: root@localhost, without
+// a password.
+func (s Server) open(ctx context.Context, socket string) (*session, error) {
+	db, err := s.connect()
+	if err != nil {
+		return nil, err
+	}
+	one := &session{Server: s, db: db, socket: socket}
 	for _, endpoint := range [][2]string{{"unix", socket}, {"tcp", "127.0.0.1:0"}} {
 		l, err := net.Listen(endpoint[0], endpoint[1])
 		if err != nil {
