@@ -32,18 +32,86 @@ func (o Oracle) checkAll(ctx context.Context, results []*Result) error {
 	for w := range workers {
 		running.Go(func() {
 			for i := w; i < len(results) && errs[w] == nil; i += workers {
-				results[i].difference, errs[w] = o.check(ctx, results[i])
+				results[i].difference, errs[w] = o.check(ctx, results[i], nil)
 			}
 		})
 	}
 	running.Wait()
-	return errors.Join(errs[:]...)
+	if err := errors.Join(errs[:]...); err != nil {
+		return err
+	}
+	for _, r := range results { // one at a time, because an emptied cache affects all sessions
+		if err := o.checkWithReloads(ctx, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// A loaded stored program keeps the values that some variables had when its statements first ran. A
+// server discards the loaded programs of all sessions whenever anybody creates a procedure or a view,
+// so it can respond with the old or the current values; see testReloadedPrograms. A
+// migrated session has no loaded programs either.
+var (
+	capturedVariables = []string{"div_precision_increment", "sql_buffer_result", "default_week_format", "lc_time_names", "group_concat_max_len"}
+	reloadPrograms    = []string{"CREATE PROCEDURE sd.unrelated() DO 1", "DROP PROCEDURE sd.unrelated"}
+)
+
+// checkWithReloads checks a differing session again, if it has set one of capturedVariables. This time,
+// the stock server discards its loaded programs at the points at which the session can have migrated.
+func (o Oracle) checkWithReloads(ctx context.Context, r *Result) error {
+	captures := func(c command) bool {
+		return slices.ContainsFunc(capturedVariables, func(name string) bool { return strings.Contains(strings.ToLower(c.text), name) })
+	}
+	if r.difference == nil || !slices.ContainsFunc(r.session.commands, captures) {
+		return nil
+	}
+	for _, reloads := range r.migrationPoints() {
+		if len(reloads) == 0 {
+			continue
+		}
+		if err := restoreRows(ctx, o.DB, r.key); err != nil {
+			return err
+		}
+		switch d, err := o.check(ctx, r, reloads); {
+		case err != nil:
+			return err
+		case d == nil:
+			r.difference = nil
+			return nil
+		}
+	}
+	return nil
+}
+
+// migrationPoints lists the possible sets of exchanges that were the first on a new master. For each
+// fault, that is one of those that overlap the fault, or the next one.
+func (r *Result) migrationPoints() [][]int {
+	sets := [][]int{nil}
+	for fault := range r.faults {
+		var extended [][]int
+		for i, e := range r.exchanges {
+			if e.answered <= 2*fault {
+				continue
+			}
+			for _, set := range sets {
+				extended = append(extended, append(slices.Clip(set), i))
+			}
+			if e.sent > 2*fault+1 {
+				break
+			}
+		}
+		if extended != nil {
+			sets = extended
+		}
+	}
+	return sets
 }
 
 // check replays a session on the stock server, and compares the responses and the final data with
 // the cluster's. If the outcome of the last commands is unknown, it tries each possible outcome
-// until one matches.
-func (o Oracle) check(ctx context.Context, r *Result) (*difference, error) {
+// until one matches. The server discards its loaded programs before the exchanges in reloads.
+func (o Oracle) check(ctx context.Context, r *Result, reloads []int) (*difference, error) {
 	if d := r.checkClaims(); d != nil {
 		return d, nil
 	}
@@ -55,7 +123,7 @@ func (o Oracle) check(ctx context.Context, r *Result) (*difference, error) {
 				return nil, err
 			}
 		}
-		out, err := o.replay(ctx, r, ending)
+		out, err := o.replay(ctx, r, ending, reloads)
 		if err != nil || out.difference != nil {
 			return out.difference, err
 		}
@@ -83,7 +151,7 @@ type replayed struct {
 	pinned     bool
 }
 
-func (o Oracle) replay(ctx context.Context, r *Result, ending []command) (out replayed, err error) {
+func (o Oracle) replay(ctx context.Context, r *Result, ending []command, reloads []int) (out replayed, err error) {
 	c, err := dial(o.Endpoint, r.session.caps, r.key)
 	if err != nil {
 		return out, err
@@ -93,8 +161,13 @@ func (o Oracle) replay(ctx context.Context, r *Result, ending []command) (out re
 		defer c.do(command{op: comReset}) // releases locks before the next replay begins
 	}
 	ids := idMap{}
-	if out.difference = replayExchanges(c, r, ids); out.difference != nil {
-		return out, nil
+	before := func(exchange int) {
+		if slices.Contains(reloads, exchange) {
+			err = errors.Join(err, execAll(ctx, o.DB, reloadPrograms...))
+		}
+	}
+	if out.difference = replayExchanges(c, r, ids, before); out.difference != nil || err != nil {
+		return out, err
 	}
 	for _, cmd := range ending {
 		c.do(cmd)
@@ -115,7 +188,8 @@ func startsWithCharacteristics(c command) bool { return characteristics.MatchStr
 
 var enablesTracker = regexp.MustCompile(`(?i)^SET session_track_transaction_info = (STATE|CHARACTERISTICS)$`)
 
-func replayExchanges(c *conn, r *Result, ids idMap) *difference {
+// replayExchanges calls before with the index of each exchange, before it sends the command.
+func replayExchanges(c *conn, r *Result, ids idMap, before func(int)) *difference {
 	t := tolerance{unrequested: true}
 	texts := map[int]string{}
 	// The variables previous and deferred describe the response to the preceding command. previous
@@ -125,6 +199,7 @@ func replayExchanges(c *conn, r *Result, ids idMap) *difference {
 	previous, deferred := 0, false
 	for i, e := range r.delivered() {
 		cmd := r.session.commands[i]
+		before(i)
 		switch e.claim() {
 		case answered:
 			t.rebuilt = len(e.packets) == 1 && r.killed(e.sent, e.answered)

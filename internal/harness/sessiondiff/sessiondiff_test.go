@@ -47,7 +47,39 @@ func TestDifferentialTesterWorksOnTwoStockServers(t *testing.T) {
 	must(t, tester.Setup(t.Context(), nil))
 	t.Run("no differences", func(t *testing.T) { testNoDifferences(t, tester) })
 	t.Run("verdicts", func(t *testing.T) { testVerdicts(t, tester) })
+	t.Run("reloaded programs", func(t *testing.T) { testReloadedPrograms(t, tester) })
 	t.Run("shrinking", func(t *testing.T) { testShrinking(t, tester) })
+}
+
+// testReloadedPrograms shows on a stock server that a procedure keeps each of capturedVariables until
+// another session runs unrelated DDL. The oracle must accept the current value only after a fault.
+func testReloadedPrograms(t *testing.T, tester *Tester) {
+	must(t, tester.execOnBoth(t.Context(), "CREATE PROCEDURE sd.captures() BEGIN SELECT k / 7, WEEK('2021-01-01'), "+
+		"MONTHNAME(FROM_DAYS(738000 + k)) FROM sd.ro ORDER BY k; SELECT k FROM sd.ro; SELECT GROUP_CONCAT(k) FROM sd.ro; END"))
+	var sessions []Session
+	for i, value := range []string{"2", "1", "3", "'fr_FR'", "5"} {
+		s := script("CALL sd.captures()", "SET "+capturedVariables[i]+" = "+value, "CALL sd.captures()")
+		s.positions[0].command = 2
+		sessions = append(sessions, s)
+	}
+	faults := pause(true)
+	faults[0].Inject = func(ctx context.Context, _ func(time.Duration)) error {
+		return execAll(ctx, tester.Target.DB, reloadPrograms...)
+	}
+	results, err := tester.Run(t.Context(), sessions, faults)
+	must(t, err)
+	for i, r := range results {
+		if r.difference != nil {
+			t.Errorf("%s: %+v", capturedVariables[i], r.difference)
+		}
+		r.faults = nil
+	}
+	must(t, tester.Oracle.checkAll(t.Context(), results))
+	for i, r := range results {
+		if r.difference == nil {
+			t.Errorf("%s: a reload makes no difference", capturedVariables[i])
+		}
+	}
 }
 
 func testNoDifferences(t *testing.T, tester *Tester) {
