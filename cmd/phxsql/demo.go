@@ -71,8 +71,8 @@ loopback ports. The first start finds MySQL or downloads it into a private direc
 creates the cluster; later starts reuse the data. A node that exits is restarted after two
 seconds, so you can kill a node and watch it rejoin.
 
-Node i uses the ports BASE+10*i+5 (read/write splitting), +6 (read-write), +7 (read-only),
-+8 (peers) and +9 (admin API) on 127.0.0.1. With the default base 6100, node 1 uses
+Node i uses the ports BASE+10*i+6 (read-write), +7 (read-only), +8 (peers) and +9 (admin API)
+on 127.0.0.1, and +5 (read/write splitting) on 127.0.0.2. With the default base 6100, node 1 uses
 6115 to 6119. To run several demos at once, give each its own --dir and --base-port.`
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error { return runDemo(cmd.Context(), o, io) }
 	cmd.PersistentFlags().StringVar(&o.dir, "dir", ".demo", "directory of the demo")

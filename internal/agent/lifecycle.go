@@ -160,9 +160,6 @@ func (a *Agent) start() {
 	for _, port := range a.clientPorts() {
 		t.startCritical(func(context.Context) error { return port.serve(port.listener) })
 	}
-	if also := a.listeners.splitAlso; also != nil {
-		t.startCritical(func(context.Context) error { return a.proxy.ServeSplit(also) })
-	}
 	t.start(a.clientPath.Run)
 	t.startDetached(a.clientPath.WatchCertificates)
 	t.start(a.virtualIP.Run, a.preference.Run, a.endAbandonedTransactions, a.forwarder.Run, a.rules.Run)

@@ -11,19 +11,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/resolver"
 )
 
-// listeners are the ports of a node. Those of the splitting port are nil unless they are configured.
-type listeners struct{ rw, ro, split, splitAlso, peer, admin net.Listener }
+// listeners are the ports of a node. The splitting port is nil unless it is configured.
+type listeners struct{ rw, ro, split, peer, admin net.Listener }
 
 // open opens all ports. The caller must call close even if open fails.
 func (l *listeners) open(ctx context.Context, c *config.Config, names *resolver.Resolver) (err error) {
 	for _, port := range []struct {
 		listener *net.Listener
 		addr     string
-	}{
-		{&l.rw, c.Listen.RW}, {&l.ro, c.Listen.RO}, {&l.split, c.Listen.Split}, {&l.splitAlso, c.Listen.SplitAlso},
-		{&l.peer, c.Listen.Peer}, {&l.admin, c.Listen.Admin},
-	} {
-		if (port.listener == &l.split || port.listener == &l.splitAlso) && port.addr == "" {
+	}{{&l.rw, c.Listen.RW}, {&l.ro, c.Listen.RO}, {&l.split, c.Listen.Split}, {&l.peer, c.Listen.Peer}, {&l.admin, c.Listen.Admin}} {
+		if port.listener == &l.split && port.addr == "" {
 			continue
 		}
 		addr := names.Local(ctx, port.addr)
@@ -38,7 +35,7 @@ func (l *listeners) open(ctx context.Context, c *config.Config, names *resolver.
 }
 
 func (l *listeners) close() {
-	for _, port := range []net.Listener{l.rw, l.ro, l.split, l.splitAlso, l.peer, l.admin} {
+	for _, port := range []net.Listener{l.rw, l.ro, l.split, l.peer, l.admin} {
 		if port != nil {
 			_ = port.Close()
 		}

@@ -114,8 +114,6 @@ type Addresses struct {
 	Peer  string `toml:"peer"`  // connections from other members
 	Admin string `toml:"admin"` // the admin API
 	Split string `toml:"split"` // MySQL clients; like RW, but runs queries on followers; empty if the port is off
-	// SplitAlso is a second address of the splitting port, or empty. It is not advertised.
-	SplitAlso string `toml:"split_also"`
 }
 
 // Advertise holds the addresses at which clients and other members reach the node. They are needed

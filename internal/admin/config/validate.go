@@ -176,9 +176,6 @@ func (a Addresses) named(prefix string) []namedAddress {
 	if a.Split != "" {
 		all = append(all, namedAddress{prefix + "split", a.Split})
 	}
-	if a.SplitAlso != "" {
-		all = append(all, namedAddress{prefix + "split_also", a.SplitAlso})
-	}
 	return all
 }
 

@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -72,12 +73,33 @@ func newLayout(t *testing.T, nodes int) Layout {
 func TestNodePortsAreDerivedFromBasePort(t *testing.T) {
 	l := Layout{BasePort: 6100}
 	a := l.Addresses(2)
-	if a.Split != "127.0.0.1:6125" || a.SplitAlso != "127.0.0.2:6125" || a.RW != "127.0.0.1:6126" || a.RO != "127.0.0.1:6127" ||
+	if a.Split != "127.0.0.2:6125" || a.RW != "127.0.0.1:6126" || a.RO != "127.0.0.1:6127" ||
 		a.Peer != "127.0.0.1:6128" || a.Admin != "127.0.0.1:6129" {
 		t.Errorf("%+v", a)
 	}
 	if l.RWPort(2) != 6126 {
 		t.Errorf("%d", l.RWPort(2))
+	}
+}
+
+func TestSplittingPortsDoNotConflictWithOtherDemos(t *testing.T) {
+	conflict := func(distance int, withSplit bool) bool {
+		var all []string
+		for _, base := range []int{6100, 6100 + distance} {
+			for _, n := range (Layout{Nodes: MaxNodes, BasePort: base}).nodes() {
+				all = append(all, n.RW, n.RO, n.Peer, n.Admin)
+				if withSplit {
+					all = append(all, n.Split)
+				}
+			}
+		}
+		slices.Sort(all)
+		return len(slices.Compact(all)) < len(all)
+	}
+	for distance := range 10*MaxNodes + 10 {
+		if conflict(distance, true) && !conflict(distance, false) {
+			t.Errorf("demos whose base ports are %d apart conflict", distance)
+		}
 	}
 }
 
@@ -89,7 +111,7 @@ func TestSplittingPortIsNotAddedToDemoFromEarlierRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := l.node(1)
-	old.Split, old.SplitAlso = "", ""
+	old.Split = ""
 	if err := errors.Join(old.WriteConfig(launch.Settings{}), l.write()); err != nil {
 		t.Fatal(err)
 	}

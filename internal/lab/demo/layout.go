@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -61,13 +60,14 @@ func (l Layout) MySQLPath() string { return l.path("mysql") }
 
 func (l Layout) statePath() string { return l.path("demo.json") }
 
-// Addresses returns the listen addresses of a node, which are on 127.0.0.1. The splitting port also listens
-// on 127.0.0.2, where scripts for earlier releases expect it.
+// Addresses returns the listen addresses of a node. The splitting port listens on 127.0.0.2, and
+// all other ports on 127.0.0.1. This avoids a conflict between two demos whose base ports differ by
+// 4 or 6: one demo's splitting port then has the same number as the other demo's admin port.
 func (l Layout) Addresses(i int) config.Addresses {
 	const host = "127.0.0.1"
 	rw := l.RWPort(i)
 	a := launch.Addresses(host, host, [5]int{rw - 1, rw, rw + 1, rw + 2, rw + 3})
-	a.SplitAlso = net.JoinHostPort("127.0.0.2", strconv.Itoa(rw-1))
+	a.Split = net.JoinHostPort("127.0.0.2", strconv.Itoa(rw-1))
 	return a
 }
 
@@ -223,7 +223,7 @@ func (l Layout) checkPorts() error {
 	ports := map[string][]string{} // the ports in use, by the process that holds them
 	for i := 1; i <= l.Nodes; i++ {
 		a := l.ListenAddresses(i)
-		for _, addr := range []string{a.Split, a.SplitAlso, a.RW, a.RO, a.Peer, a.Admin} {
+		for _, addr := range []string{a.Split, a.RW, a.RO, a.Peer, a.Admin} {
 			if addr == "" {
 				continue
 			}
@@ -239,7 +239,7 @@ func (l Layout) checkPorts() error {
 			if ports[holder] == nil {
 				holders = append(holders, holder)
 			}
-			ports[holder] = slices.Compact(append(ports[holder], port))
+			ports[holder] = append(ports[holder], port)
 		}
 	}
 	if len(holders) == 0 {

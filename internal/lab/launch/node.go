@@ -93,9 +93,6 @@ func (n Node) WriteConfig(s Settings) error {
 	if n.Split != "" { // earlier releases refuse the key, even with an empty value
 		more = fmt.Sprintf("split = %q\n", listen.Split)
 	}
-	if n.SplitAlso != "" {
-		more += fmt.Sprintf("split_also = %q\n", listen.SplitAlso)
-	}
 	if n.Host != "" {
 		more += fmt.Sprintf("\n[advertise]\nhost = %q\n", n.Host)
 	}
