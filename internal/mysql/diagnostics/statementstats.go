@@ -209,9 +209,10 @@ func (s Queries) RunningTexts(ctx context.Context, ids []uint32) (map[uint32]str
 }
 
 // DigestSize returns the number of bytes after which the server truncates a digest or its text.
-func (s Queries) DigestSize(ctx context.Context) (size int, err error) {
-	err = s.QueryRow(ctx, "read the length of digests", "SELECT LEAST(@@max_digest_length, @@performance_schema_max_digest_length)", &size)
-	return size, err
+func (s Queries) DigestSize(ctx context.Context) (int, error) {
+	var computed, stored int
+	err := s.QueryRow(ctx, "read the length of digests", "SELECT @@max_digest_length, @@performance_schema_max_digest_length", &computed, &stored)
+	return min(computed, stored), err
 }
 
 // DigestTexts returns the whole texts of a few digests that begin with the given hexadecimal digits.

@@ -8,7 +8,7 @@ type PerformanceSchema uint8
 const (
 	// PerformanceSchemaOff disables the Performance Schema.
 	PerformanceSchemaOff PerformanceSchema = iota
-	// PerformanceSchemaLean applies LeanPerformanceSchemaOptions. It takes about 50 MiB of memory.
+	// PerformanceSchemaLean applies LeanPerformanceSchemaOptions. It takes about 70 MiB of memory.
 	PerformanceSchemaLean
 	// PerformanceSchemaFull keeps MySQL's defaults. It takes about 240 MiB of memory.
 	PerformanceSchemaFull
