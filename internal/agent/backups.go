@@ -37,7 +37,7 @@ func buildBackups(a *Agent) {
 		Config: a.backups.config, Elected: a.backups.sends, Chosen: a.backups.chosen, CaughtUp: a.caughtUp,
 		ConfigThrough: a.backups.configThrough, Now: a.peers.Now,
 		Self: a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
-		UsedByOthers: a.backups.usedByOthers, Repaired: a.backups.repaired,
+		UsedByOthers: a.backups.usedByOthers, LocatedByOthers: a.backups.locatedByOthers, Repaired: a.backups.repaired,
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
 		TestRestores: backup.TestRestores{
 			Config: a.settings.Now, Install: a.install, Record: a.checker.Record, Publish: a.events.Record, Group: datadir.LogGroup, Serve: serveTrial,
@@ -115,8 +115,26 @@ func (b *backups) chosen() (paxos.Instance, time.Time, bool) {
 func (b *backups) usedByOthers(target string) bool {
 	return slices.ContainsFunc(b.a.group.Leader().Members.List, func(m paxos.Member) bool {
 		an, ok := b.a.peers.Alive(m.ID)
-		return ok && an.Member.Backup != nil && an.Member.Backup.Target == target && an.Member.Backup.Through > 0
+		return ok && hasWritten(an.Member.Backup, target)
 	})
+}
+
+func hasWritten(s *api.Backup, target string) bool {
+	return s != nil && s.Target == target && s.Through > 0
+}
+
+// locatedByOthers implements backup.Options.LocatedByOthers.
+func (b *backups) locatedByOthers(target string) (stores []string) {
+	for _, m := range b.a.group.Leader().Members.List {
+		switch an, ok := b.a.peers.Alive(m.ID); {
+		case !ok:
+		case an.BackupLocation != nil && an.BackupLocation.Target == target:
+			stores = append(stores, an.BackupLocation.Store)
+		case an.BackupLocation == nil && hasWritten(an.Member.Backup, target):
+			stores = append(stores, target) // an earlier release, which ignores AWS's variables
+		}
+	}
+	return stores
 }
 
 // repaired returns a log position through which the local server has no pending row repairs. A

@@ -11,7 +11,7 @@ func newForkGuard(a *Agent) (*diskcopy.ForkGuard, error) {
 		Dir: a.cfg.Node.DataDir, Cluster: a.roster.Cluster(), Settings: a.journal.Settings, Change: a.settings.Change, Logger: a.log,
 		Target: func() string { return a.settings.Now().Backup.Target },
 		Open: func(target string) (archive.Store, error) {
-			return archive.Open(target, archive.Options{CredentialsFile: a.cfg.Backup.CredentialsFile})
+			return a.backups.OpenOnce(target)
 		},
 	})
 }

@@ -23,7 +23,7 @@ func newChanges(a *Agent) *undo.Changes {
 func describeBackups(ctx context.Context, a *Agent) undo.Backups {
 	settings := a.backups.config()
 	b := undo.Backups{
-		Target: settings.Target, CredentialsFile: a.cfg.Backup.CredentialsFile, Encrypted: settings.PublicKey != "none",
+		Target: a.backups.Locate(settings.Target), CredentialsFile: a.cfg.Backup.CredentialsFile, Encrypted: settings.PublicKey != "none",
 		Cluster: a.roster.Cluster(), Address: a.advertised.RW,
 	}
 	ctx, cancel := context.WithTimeout(ctx, backupListTimeout)

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -58,6 +60,38 @@ func ParseTarget(target string) (Target, error) {
 	}
 	return Target{Dir: filepath.Clean(target)}, nil
 }
+
+// LocateTarget completes an S3 target that has no endpoint with the endpoint and the region in the
+// variables of the AWS SDKs. It returns any other target unchanged.
+func LocateTarget(target string) string {
+	u, err := url.Parse(target)
+	if err != nil || !strings.HasPrefix(target, schemeS3) || u.Query().Get("endpoint") != "" {
+		return target
+	}
+	options, err := url.ParseQuery(u.RawQuery)
+	if err != nil {
+		return target
+	}
+	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"))
+	region := cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
+	changed := false
+	if endpoint != "" && !strings.EqualFold(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), "true") {
+		options.Set("endpoint", endpointUser.ReplaceAllString(endpoint, "$1"))
+		changed = true
+	}
+	if region != "" && options.Get("region") == "" {
+		options.Set("region", region)
+		changed = true
+	}
+	if !changed {
+		return target
+	}
+	u.RawQuery = strings.NewReplacer("%3A", ":", "%2F", "/").Replace(options.Encode())
+	return u.String()
+}
+
+// endpointUser matches credentials in an endpoint, which are not used and must not be displayed.
+var endpointUser = regexp.MustCompile(`^(\w+://)?.*@`)
 
 // parseS3 reads BUCKET/FOLDER?endpoint=URL&region=NAME.
 func parseS3(text string) (*Bucket, error) {

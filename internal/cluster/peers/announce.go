@@ -139,6 +139,9 @@ type Announcement struct {
 	// retention of backups. BackupMember is set if the setting backup.member names the sender.
 	RetentionPeriods bool `json:"retention_periods,omitempty"`
 	BackupMember     bool `json:"backup_member,omitempty"`
+	// BackupLocation says where the sender knows the backups to be; it is empty if it knows of none.
+	// Older releases omit it.
+	BackupLocation *BackupLocation `json:"backup_location,omitempty"`
 	// Placement is set if the sender supports the virtual IP, the preferred zone, and automatic
 	// switchover back to a preferred member.
 	Placement bool `json:"placement,omitempty"`
@@ -163,6 +166,12 @@ type Memory struct {
 	BootID  string `json:"boot_id"`
 	// BufferPool is the size in the node's configuration file.
 	BufferPool int64 `json:"buffer_pool"`
+}
+
+// BackupLocation is a value of backup.target, and the store that it stands for; see backup.Location.
+type BackupLocation struct {
+	Target string `json:"target"`
+	Store  string `json:"store"`
 }
 
 // Outage names the last master that a node saw accepting writes, and how long ago that was.

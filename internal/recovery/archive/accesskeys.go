@@ -2,11 +2,13 @@ package archive
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -21,48 +23,99 @@ import (
 const maxKeysFile = 1 << 20
 
 // ReadAccessKeys reads object store credentials from a file in the AWS credentials format. It uses
-// the [default] section, or the first section if there is no default. If path is empty, it reads
-// the environment.
+// the section that AWS_PROFILE names, or else [default], or else the first section. If path is
+// empty, it reads the environment.
 func ReadAccessKeys(path string) (AccessKeys, error) {
 	if path == "" {
-		return AccessKeys{
-			ID: os.Getenv("AWS_ACCESS_KEY_ID"), Secret: os.Getenv("AWS_SECRET_ACCESS_KEY"), Session: os.Getenv("AWS_SESSION_TOKEN"),
-			Web: WebIdentity{os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_ROLE_ARN"), os.Getenv("AWS_ENDPOINT_URL_STS")},
-		}, nil
+		return environmentKeys()
 	}
+	return readProfile(path, os.Getenv("AWS_PROFILE"), "default", firstSection)
+}
+
+// environmentKeys returns the credentials in AWS's variables. Without any, it reads the shared
+// credentials file, but only if a variable names that file or a profile.
+func environmentKeys() (AccessKeys, error) {
+	k := AccessKeys{
+		ID: os.Getenv("AWS_ACCESS_KEY_ID"), Secret: os.Getenv("AWS_SECRET_ACCESS_KEY"), Session: os.Getenv("AWS_SESSION_TOKEN"),
+		Web: WebIdentity{os.Getenv(webTokenVariable), os.Getenv("AWS_ROLE_ARN"), cmp.Or(os.Getenv("AWS_ENDPOINT_URL_STS"), os.Getenv("AWS_ENDPOINT_URL"))},
+	}
+	path, profile := os.Getenv("AWS_SHARED_CREDENTIALS_FILE"), os.Getenv("AWS_PROFILE")
+	if k.usable() || (path == "" && profile == "") {
+		return k, nil
+	}
+	return readProfile(cmp.Or(path, filepath.Join(os.Getenv("HOME"), ".aws", "credentials")), cmp.Or(profile, "default"))
+}
+
+// readProfile returns the first of the named sections that a credentials file has.
+func readProfile(path string, names ...string) (AccessKeys, error) {
 	b, err := readSmallFile(path)
 	if err != nil {
 		return AccessKeys{}, fmt.Errorf("read the object store's access keys: %w", err)
 	}
-	k := parseAccessKeys(b)
-	if !k.static() && k.Web.TokenFile == "" {
-		return k, hint.Add(fmt.Errorf("read the object store's access keys: %s contains none", path),
-			"it needs lines with aws_access_key_id = ... and aws_secret_access_key = ...")
+	sections, where := parseProfiles(b), ""
+	for _, name := range names {
+		if name == "" {
+			continue
+		}
+		k := sections[name]
+		if k != nil && k.role() == role(k.Machine) && k.Web.Role != "" {
+			return AccessKeys{}, hint.Add(fmt.Errorf("read %s: role_arn is not supported with credential_source", path),
+				"remove role_arn, and give the machine's own role access to the bucket")
+		}
+		if k != nil && k.usable() {
+			return *k, nil
+		}
+		if len(names) == 1 {
+			where = " for the profile " + name
+		}
+		if k != nil {
+			break
+		}
 	}
-	return k, nil
+	return AccessKeys{}, hint.Add(fmt.Errorf("read the object store's access keys: %s contains none%s", path, where),
+		"it needs lines with aws_access_key_id = ... and aws_secret_access_key = ...")
 }
 
 func (k AccessKeys) static() bool { return k.ID != "" && k.Secret != "" }
 
-func parseAccessKeys(b []byte) AccessKeys {
+func (k AccessKeys) usable() bool { return k.static() || k.role() != nil }
+
+// role returns the source of temporary keys, or nil if the keys are static or missing.
+func (k AccessKeys) role() role {
+	switch {
+	case k.static():
+		return nil
+	case k.Web.TokenFile != "":
+		return k.Web
+	case k.Machine.Source != "":
+		return k.Machine
+	}
+	return nil
+}
+
+// firstSection is a further name of the first section in the result of parseProfiles. No header can
+// have this name.
+const firstSection = "\n"
+
+func parseProfiles(b []byte) map[string]*AccessKeys {
 	sections := map[string]*AccessKeys{}
-	first, section := "", ""
+	section := ""
 	lines := bufio.NewScanner(strings.NewReader(textfile.Decode(b)))
 	for lines.Scan() {
 		line := strings.TrimSpace(lines.Text())
 		if strings.HasPrefix(line, "[") {
-			section = strings.Trim(line, "[] ")
+			section = strings.TrimPrefix(strings.Trim(line, "[] "), "profile ")
 			continue
 		}
 		key, value, ok := strings.Cut(line, "=")
 		if !ok || strings.HasPrefix(line, "#") || strings.HasPrefix(line, ";") {
 			continue
 		}
-		if len(sections) == 0 {
-			first = section
-		}
 		if sections[section] == nil {
 			sections[section] = &AccessKeys{}
+		}
+		if sections[firstSection] == nil {
+			sections[firstSection] = sections[section]
 		}
 		value = strings.TrimSpace(value)
 		switch strings.ToLower(strings.TrimSpace(key)) {
@@ -78,27 +131,25 @@ func parseAccessKeys(b []byte) AccessKeys {
 			sections[section].Web.Role = value
 		case "sts_endpoint":
 			sections[section].Web.Endpoint = value
+		case "credential_source":
+			sections[section].Machine.Source = value
+		case "ec2_metadata_service_endpoint":
+			sections[section].Machine.MetadataService = value
 		}
 	}
-	if k := sections["default"]; k != nil {
-		return *k
-	}
-	if k := sections[first]; k != nil {
-		return *k
-	}
-	return AccessKeys{}
+	return sections
 }
 
 // keySource is a credentials.Provider that reads the access keys again for every request, so that
-// rotated keys and session tokens take effect at once. It never contacts a metadata service. The S3
-// client never calls it concurrently.
+// rotated keys and session tokens take effect at once. The S3 client
+// never calls it concurrently.
 type keySource struct {
 	path      string
 	last      AccessKeys // the keys last read; used while the file is being replaced
 	transport http.RoundTripper
 	role      roleSession
 
-	temporary atomic.Bool // the keys come from a web identity
+	temporary atomic.Bool // the keys come from a role
 	rejected  atomic.Bool // the store has rejected the session token
 }
 
@@ -106,8 +157,8 @@ func newKeySource(path string, transport http.RoundTripper) (*keySource, error) 
 	keys, err := ReadAccessKeys(path)
 	switch {
 	case err != nil, keys.static():
-	case keys.Web.TokenFile != "":
-		err = keys.Web.check()
+	case keys.role() != nil:
+		err = keys.role().check()
 	default:
 		err = hint.Add(errors.New("no access keys for the object store are configured"),
 			"specify a file with the keys in backup.credentials_file, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
@@ -118,7 +169,7 @@ func newKeySource(path string, transport http.RoundTripper) (*keySource, error) 
 func (s *keySource) IsExpired() bool { return true }
 
 func (s *keySource) Retrieve() (credentials.Value, error) {
-	if keys, err := ReadAccessKeys(s.path); err == nil {
+	if keys, err := ReadAccessKeys(s.path); err == nil && keys.usable() {
 		s.last = keys
 	}
 	keys := s.last
@@ -127,11 +178,8 @@ func (s *keySource) Retrieve() (credentials.Value, error) {
 		if s.rejected.Swap(false) {
 			s.role.renew = time.Time{}
 		}
-		err := keys.Web.check()
-		if err == nil {
-			keys, err = s.role.get(context.Background(), keys.Web, s.transport)
-		}
-		if err != nil {
+		var err error
+		if keys, err = s.role.get(context.Background(), keys.role(), s.transport); err != nil {
 			return credentials.Value{}, err
 		}
 	}

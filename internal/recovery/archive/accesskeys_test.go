@@ -42,3 +42,26 @@ func TestAccessKeysAreParsedFromCredentialsFile(t *testing.T) {
 		t.Errorf("from the environment: %+v, %v", got, err)
 	}
 }
+
+func TestProfileSelectsAccessKeys(t *testing.T) {
+	withoutAWSVariables(t)
+	file := tempFile(t, "[default]\naws_access_key_id = D\naws_secret_access_key = S\n[profile p]\naws_access_key_id = P\naws_secret_access_key = S")
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", file)
+	for _, c := range []struct{ path, profile, want string }{
+		{file, "p", "P"}, {file, "absent", "D"}, {"", "", "D"}, {"", "p", "P"}, {"", "absent", ""},
+	} {
+		t.Setenv("AWS_PROFILE", c.profile)
+		if got, err := ReadAccessKeys(c.path); got.ID != c.want || (err != nil) != (c.want == "") {
+			t.Errorf("%+v: got %q, %v", c, got.ID, err)
+		}
+	}
+}
+
+func TestEndpointVariableSelectsStore(t *testing.T) {
+	withoutAWSVariables(t)
+	t.Setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1")
+	store, err := Open("s3://vault", Options{CredentialsFile: tempFile(t, "aws_access_key_id = A\naws_secret_access_key = S")})
+	if err != nil || store.(*bucket).Endpoint.Host != "127.0.0.1:1" {
+		t.Errorf("got %+v, %v", store, err)
+	}
+}

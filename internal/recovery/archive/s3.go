@@ -21,10 +21,11 @@ import (
 )
 
 // AccessKeys authenticate requests to an object store. If ID or Secret is empty, temporary keys are
-// obtained with the web identity in the field Web.
+// obtained with Web or Machine.
 type AccessKeys struct {
 	ID, Secret, Session string
 	Web                 WebIdentity
+	Machine             MachineRole
 }
 
 // s3Page is the largest number of names that a store returns for one listing request.

@@ -47,6 +47,8 @@ type Options struct {
 	// CredentialsFile holds the access keys of a bucket. It is read for every request. Without it,
 	// the keys come from the environment.
 	CredentialsFile string
+	// Located means that the target is final. Otherwise Open applies config.LocateTarget to it.
+	Located bool
 	// RetryFor is how long a request to a bucket is repeated after a transient failure.
 	RetryFor time.Duration
 	// OnRetry, if set, is called with the error before each retry. After the last retry, it is
@@ -63,6 +65,9 @@ type Options struct {
 
 // Open returns the store that a target names, without accessing it.
 func Open(target string, o Options) (Store, error) {
+	if !o.Located {
+		target = config.LocateTarget(target)
+	}
 	t, err := config.ParseTarget(target)
 	if err != nil {
 		return nil, err

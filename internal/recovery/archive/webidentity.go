@@ -15,14 +15,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-const (
-	stsTimeout = 10 * time.Second
-	// stsPause is how long to wait after a failed renewal of the temporary keys before trying
-	// again. It applies only while the current keys are still valid.
-	stsPause       = 10 * time.Second
-	maxSTSResponse = 1 << 20
-)
-
 // WebIdentity describes an object store role that the node assumes with an OpenID Connect token.
 // The address of the token service has no default, so the token is only ever sent to an address
 // that the operator has configured.
@@ -31,15 +23,19 @@ type WebIdentity struct {
 }
 
 func (w WebIdentity) check() error {
-	u, err := url.Parse(w.Endpoint)
 	switch {
 	case w.Endpoint == "":
 		return hint.Add(errors.New("a web identity token is configured, but no token service"),
 			"set AWS_ENDPOINT_URL_STS, or sts_endpoint in the credentials file")
-	case err != nil || u.Host == "" || u.User != nil || (u.Scheme != "https" && u.Scheme != "http"):
+	case !isServiceURL(w.Endpoint):
 		return hint.Add(errors.New("the address of the token service is invalid"), "use https://HOST or https://HOST:PORT")
 	}
 	return nil
+}
+
+func (w WebIdentity) explain(err error) error {
+	return hint.Add(fmt.Errorf("get credentials for the web identity from %s: %w", w.Endpoint, err),
+		"check the token file, the role's trust policy and the token service")
 }
 
 // stsResponse is the result of AssumeRoleWithWebIdentity, or its error.
@@ -71,8 +67,6 @@ func (w WebIdentity) assume(ctx context.Context, transport http.RoundTripper) (k
 	if w.Role != "" { // the role is optional, because some stores derive it from the token
 		form.Set("RoleArn", w.Role)
 	}
-	ctx, cancel := context.WithTimeout(ctx, stsTimeout)
-	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, w.Endpoint, strings.NewReader(form.Encode()))
 	if err != nil {
 		return keys, expires, err
@@ -84,7 +78,7 @@ func (w WebIdentity) assume(ctx context.Context, transport http.RoundTripper) (k
 	}
 	defer res.Body.Close()
 	var r stsResponse
-	err = xml.NewDecoder(io.LimitReader(res.Body, maxSTSResponse)).Decode(&r)
+	err = xml.NewDecoder(io.LimitReader(res.Body, maxRoleResponse)).Decode(&r)
 	c := r.Credentials
 	switch {
 	case res.StatusCode != http.StatusOK:
@@ -93,31 +87,6 @@ func (w WebIdentity) assume(ctx context.Context, transport http.RoundTripper) (k
 		return keys, expires, errors.New("the response contains no credentials")
 	}
 	return AccessKeys{ID: c.ID, Secret: c.Secret, Session: c.Session}, c.Expiration, nil
-}
-
-// roleSession caches the temporary keys of a role, and renews them after half of their lifetime.
-type roleSession struct {
-	identity       WebIdentity
-	keys           AccessKeys
-	renew, expires time.Time
-}
-
-func (s *roleSession) get(ctx context.Context, w WebIdentity, transport http.RoundTripper) (AccessKeys, error) {
-	now := time.Now()
-	if s.identity == w && now.Before(s.renew) && now.Before(s.expires) {
-		return s.keys, nil
-	}
-	keys, expires, err := w.assume(ctx, transport)
-	switch {
-	case err == nil:
-		*s = roleSession{w, keys, now.Add(expires.Sub(now) / 2), expires}
-	case s.identity == w && time.Now().Before(s.expires):
-		s.renew = time.Now().Add(stsPause)
-	default:
-		return AccessKeys{}, hint.Add(fmt.Errorf("get credentials for the web identity from %s: %w", w.Endpoint, err),
-			"check the token file, the role's trust policy and the token service")
-	}
-	return s.keys, nil
 }
 
 // readSmallFile reads a file of at most maxKeysFile bytes.

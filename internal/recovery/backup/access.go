@@ -68,6 +68,11 @@ func (c AccessCheck) Run(ctx context.Context) {
 // target or runs an earlier release proves nothing, so only the write counts then.
 func (c AccessCheck) check(ctx context.Context, target string) (complete bool, err error) {
 	b := c.Backup
+	for _, other := range b.o.LocatedByOthers(target) {
+		if own := b.Locate(target); other != own {
+			return true, fmt.Errorf("check target %s, which is %s for another member: %w", own, other, errNotShared)
+		}
+	}
 	store, err := b.openShared(target)
 	if err != nil {
 		return true, err
@@ -90,14 +95,15 @@ func (c AccessCheck) check(ctx context.Context, target string) (complete bool, e
 // openShared returns the store for the checks of a target. They share one, so that a hung file system
 // blocks a limited number of threads, and a bucket's connections are reused.
 func (b *Backup) openShared(target string) (archive.Store, error) {
+	location := b.Locate(target)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.probed == nil || b.probedTarget != target {
-		store, err := archive.Open(target, b.storeOptions(target))
+	if b.probed == nil || b.probedTarget != location {
+		store, err := archive.Open(location, b.storeOptions(target))
 		if err != nil {
 			return nil, err
 		}
-		b.probed, b.probedTarget = store, target
+		b.probed, b.probedTarget = store, location
 	}
 	return b.probed, nil
 }
@@ -120,7 +126,8 @@ func accessProblem(err error) api.Problem {
 	if errors.Is(err, errNotShared) || errors.Is(err, archive.ErrNotMounted) {
 		return api.Problem{
 			Name: "backup_target_not_shared", Reason: "the backup target is not the same storage on all nodes: " + err.Error(),
-			Hint: "mount one network file system there on every node, or use a bucket; backups on a node's own disk are lost with that node",
+			Hint: "mount one network file system there on every node, or use a bucket; backups on a node's own disk are lost with that node; " +
+				"for a bucket, add the option endpoint to backup.target",
 		}
 	}
 	next := "this node could not take over the backups"

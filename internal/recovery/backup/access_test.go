@@ -12,8 +12,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-func memberWithTarget(target string) *Backup {
-	return New(Options{Cluster: func() string { return "C" }, Config: func() config.Backup { return config.Backup{Target: target} }})
+func memberWithTarget(t *testing.T, target string) *Backup {
+	return New(Options{
+		Server:  downServer{filepath.Join(t.TempDir(), "mysqld")},
+		Cluster: func() string { return "C" }, Config: func() config.Backup { return config.Backup{Target: target} },
+	})
 }
 
 func TestTargetThatAMemberCannotUseIsReported(t *testing.T) {
@@ -30,10 +33,10 @@ func TestTargetThatAMemberCannotUseIsReported(t *testing.T) {
 			if err := c.mount(shared, own); err != nil {
 				t.Fatal(err)
 			}
-			member := memberWithTarget(own)
+			member := memberWithTarget(t, own)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			go AccessCheck{Backup: member, Eligible: func() bool { return true }, AskSender: memberWithTarget(shared).Sees}.Run(ctx)
+			go AccessCheck{Backup: member, Eligible: func() bool { return true }, AskSender: memberWithTarget(t, shared).Sees}.Run(ctx)
 			after := func(d time.Duration) (names string) {
 				_ = retry.Sleep(ctx, d)
 				synctest.Wait()

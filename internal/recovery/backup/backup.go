@@ -78,6 +78,9 @@ type Options struct {
 	StagingDir string
 	// UsedByOthers reports whether another member has written backups to a target.
 	UsedByOthers func(target string) bool
+	// LocatedByOthers returns the stores in which other members know a target's backups to be. It
+	// may be nil.
+	LocatedByOthers func(target string) []string
 	// Repaired returns a log instance. The local server has performed every row repair (see
 	// archive.Repair) that a consistency check started at or before that instance.
 	Repaired func() paxos.Instance
@@ -110,13 +113,15 @@ type Backup struct {
 	// valid. Only Run uses these fields.
 	keyCache      *archive.KeyCache
 	keyCacheScope string
-	timeline      string       // the name of the archive that keyCache belongs to
-	usedTarget    atomic.Value // the target that is known to hold backups, as a string; see usedTargetName
+	timeline      string // the name of the archive that keyCache belongs to
+
+	loadUsed sync.Once
+	used     atomic.Pointer[Location] // see Used
 
 	mu      sync.Mutex
 	status  *api.Backup // nil if this node is not the sender
 	failing map[string]failure
-	// probed is the store of probedTarget; see openShared.
+	// probed is the store of the located target probedTarget; see openShared.
 	probed       archive.Store
 	probedTarget string
 }
@@ -131,6 +136,9 @@ type failure struct {
 func New(o Options) *Backup {
 	if o.Settle == nil {
 		o.Settle = func(context.Context) (func(), error) { return func() {}, nil }
+	}
+	if o.LocatedByOthers == nil {
+		o.LocatedByOthers = func(string) []string { return nil }
 	}
 	if o.Now == nil {
 		o.Now = func() (time.Time, bool) { return time.Now(), true }
@@ -149,7 +157,6 @@ func (b *Backup) Run(ctx context.Context) {
 	for _, dir := range []string{b.cloneDir(), b.testRestoreDir(), filepath.Join(b.serverDir(), cloneName), filepath.Join(b.dataDir(), testRestoreName)} {
 		_ = os.RemoveAll(dir) // remove what a crash may have left; on error, the next full backup or test restore tries again
 	}
-	b.loadUsedTarget()
 	previous := ""
 	for range retry.Every(ctx, pollInterval) {
 		c, cluster := b.o.Config(), b.o.Cluster()
@@ -195,9 +202,14 @@ func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 	}
 	options := b.storeOptions(c.Target)
 	options.RetryFor, options.OnRetry = archive.RetryTransfer, func(err error) { b.recordResult("store", err) }
-	store, err := archive.Open(c.Target, options)
+	location := b.Locate(c.Target)
+	store, err := archive.Open(location, options)
 	if err != nil {
 		return nil, err
+	}
+	if location != config.LocateTarget(c.Target) {
+		b.o.Logger.Warn("backups stay in their store, although this node's AWS variables differ", telemetry.KeyName, location,
+			telemetry.KeyHint, "to move the backups, add the options endpoint and region to backup.target")
 	}
 	if scope := c.Target + " " + c.PublicKey + " " + cluster; b.keyCacheScope != scope {
 		// The backup target, the public key or the cluster has changed, so request a new full
@@ -208,7 +220,7 @@ func (b *Backup) open(c config.Backup, cluster string) (*session, error) {
 		}
 		b.keyCache, b.keyCacheScope = archive.NewKeyCache(), scope
 	}
-	return &session{b: b, config: c, store: store, timeline: archive.Timeline{Cluster: cluster}, to: to}, nil
+	return &session{b: b, config: c, location: location, store: store, timeline: archive.Timeline{Cluster: cluster}, to: to}, nil
 }
 
 // repeat calls the function work until ctx is canceled. After each failure, it records the error

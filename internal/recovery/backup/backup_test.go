@@ -93,7 +93,7 @@ func TestRunRemovesLeftoverDirectories(t *testing.T) {
 // A change of backup.public_key must request a new full backup, because the new secret key cannot
 // decrypt the existing backups.
 func TestChangingKeyTriggersFullBackup(t *testing.T) {
-	b := New(Options{})
+	b := New(Options{Server: downServer{filepath.Join(t.TempDir(), "mysqld")}})
 	c := config.Backup{Target: t.TempDir()}
 	for n, wantCopy := range []bool{false, false, true} {
 		c.PublicKey = config.NoKey

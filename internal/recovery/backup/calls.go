@@ -21,7 +21,7 @@ func (b *Backup) Backups(ctx context.Context) (api.BackupList, error) {
 	if c.Target == "" {
 		return list, NoTarget()
 	}
-	store, err := archive.Open(c.Target, b.storeOptions(c.Target))
+	store, err := archive.Open(b.Locate(c.Target), b.storeOptions(c.Target))
 	if err != nil {
 		return list, unavailable(err)
 	}

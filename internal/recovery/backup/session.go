@@ -18,9 +18,11 @@ import (
 type session struct {
 	b      *Backup
 	config config.Backup
-	store  archive.Store
-	to     archive.Recipients
-	end    func(cause error)
+	// location is the result of Backup.Locate for the target.
+	location string
+	store    archive.Store
+	to       archive.Recipients
+	end      func(cause error)
 
 	// The goroutine that sends the log initializes the next three fields. Other goroutines may read
 	// them only after that goroutine has set session.archived.
@@ -49,7 +51,7 @@ type session struct {
 func (s *session) run(ctx context.Context) error {
 	ctx, s.end = context.WithCancelCause(ctx)
 	defer s.end(nil)
-	s.b.o.Logger.Info("backups started", telemetry.KeyTo, s.config.Target)
+	s.b.o.Logger.Info("backups started", telemetry.KeyTo, s.location)
 	var wg sync.WaitGroup
 	wg.Go(func() { s.b.repeat(ctx, "log", maxBackoff, s.followLog) })
 	wg.Go(func() { s.b.repeat(ctx, "survey", maxBackoff, s.watchTarget) })

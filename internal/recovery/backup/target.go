@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -25,18 +26,63 @@ func (b *Backup) usedTargetFile() string { return filepath.Join(b.dataDir(), use
 
 func (b *Backup) dataDir() string { return filepath.Dir(filepath.Dir(b.o.Server.Socket())) }
 
-func (b *Backup) loadUsedTarget() {
-	if target, err := os.ReadFile(b.usedTargetFile()); err == nil {
-		b.usedTarget.Store(string(target))
-	}
+// locationName is the name of a file beside usedTargetName that holds its Location, if that differs
+// from the target. Earlier releases ignore AWS's variables, so they rightly have no such file.
+const locationName = "backup-location.json"
+
+// Location says where the backups of a target are.
+type Location struct {
+	// Target is the value of backup.target.
+	Target string `json:"target"`
+	// Store is the result of config.LocateTarget on the member that first wrote to the target.
+	Store string `json:"store"`
 }
 
-// setUsedTarget records the target that holds backups; empty means none.
-func (b *Backup) setUsedTarget(target string) {
-	if b.usedTarget.Swap(target) == target {
+// Used returns the target that is known to hold backups, or the zero value.
+func (b *Backup) Used() Location {
+	b.loadUsed.Do(func() {
+		target, _ := os.ReadFile(b.usedTargetFile())
+		l, _, err := datadir.Load[Location](filepath.Join(b.dataDir(), locationName))
+		if err != nil {
+			b.o.Logger.Warn("backup location not read", telemetry.KeyError, err)
+			l = Location{}
+		} else if l.Target != string(target) {
+			l = Location{string(target), string(target)}
+		}
+		b.used.Store(&l)
+	})
+	return *b.used.Load()
+}
+
+// Locate returns the store of a target. AWS's variables select it only for a target without backups,
+// so that neither a change of the variables nor a member with other variables moves the backups.
+func (b *Backup) Locate(target string) string {
+	if used := b.Used(); used.Target == target {
+		return used.Store
+	}
+	if stores := b.o.LocatedByOthers(target); len(stores) > 0 {
+		return stores[0]
+	}
+	return config.LocateTarget(target)
+}
+
+// setUsed records the target that holds backups; the zero value means none.
+func (b *Backup) setUsed(l Location) {
+	if b.Used() == l {
 		return
 	}
-	if err := datadir.WriteFile(b.usedTargetFile(), []byte(target)); err != nil {
+	b.used.Store(&l)
+	path := filepath.Join(b.dataDir(), locationName)
+	var err error
+	if l.Store == l.Target {
+		err = datadir.Remove(path)
+	} else {
+		err = datadir.Save(path, l)
+	}
+	if err == nil {
+		err = datadir.WriteFile(b.usedTargetFile(), []byte(l.Target))
+	}
+	if err != nil {
 		b.o.Logger.Warn("backup target not recorded", telemetry.KeyError, err)
 	}
 }
@@ -49,18 +95,23 @@ func (b *Backup) setUsedTarget(target string) {
 func (b *Backup) trackTarget(previous, target string) {
 	switch {
 	case target != "" && b.o.UsedByOthers(target):
-		b.setUsedTarget(target)
-	case previous != target && previous != "" && b.usedTarget.Load() == previous:
-		b.setUsedTarget("")
+		b.setUsed(Location{target, b.Locate(target)})
+	case previous != target && previous != "" && b.Used().Target == previous:
+		b.setUsed(Location{})
 	}
 }
 
 // storeOptions returns the store options for interactive requests, where a user is waiting.
 func (b *Backup) storeOptions(target string) archive.Options {
 	return archive.Options{
-		CredentialsFile: b.o.CredentialsFile, RetryFor: archive.RetryInteractive, Now: b.o.Now,
-		InUse: func() bool { return b.usedTarget.Load() == target },
+		CredentialsFile: b.o.CredentialsFile, Located: true, RetryFor: archive.RetryInteractive, Now: b.o.Now,
+		InUse: func() bool { return b.Used().Target == target },
 	}
+}
+
+// OpenOnce returns the store of a target, which does not repeat failed requests.
+func (b *Backup) OpenOnce(target string) (archive.Store, error) {
+	return archive.Open(b.Locate(target), archive.Options{CredentialsFile: b.o.CredentialsFile, Located: true})
 }
 
 // probeTimeout bounds the delay that CheckTarget adds to a change of the settings.
@@ -71,7 +122,7 @@ const probeTimeout = 3 * time.Second
 func (b *Backup) CheckTarget(ctx context.Context, target string) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	store, err := archive.Open(target, archive.Options{CredentialsFile: b.o.CredentialsFile})
+	store, err := b.OpenOnce(target)
 	if err == nil {
 		err = archive.CheckOverwrite(ctx, store, b.o.Cluster())
 	}
@@ -92,6 +143,6 @@ func (s *session) claimTarget(ctx context.Context) error {
 			return err
 		}
 	}
-	s.b.setUsedTarget(s.config.Target)
+	s.b.setUsed(Location{s.config.Target, s.location})
 	return s.archive.UseKey(ctx, s.to)
 }
