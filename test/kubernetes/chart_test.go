@@ -72,6 +72,8 @@ func TestChart(t *testing.T) {
 		"bootstrap.create=true":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: ""`,
 
 		"zoneLabel=topology.kubernetes.io/zone":           "metadata.labels['topology.kubernetes.io/zone']",
+		"backup.podIdentity=true":                         "credential_source = EcsContainer",
+		"service.overrides=null":                          "type: ClusterIP",
 		"backup.staging.size=50Gi":                        "PHXSQL_BACKUP_STAGING_DIR",
 		"backup.staging=null,backup.webIdentity=null":     "kind: StatefulSet",
 		"backup.webIdentity.stsEndpoint=https://sts.test": "serviceAccountToken: {path: token",
@@ -86,6 +88,7 @@ func TestChart(t *testing.T) {
 	for _, values := range []string{
 		"replicas=2", "replica=3", "backup.target=s3://b/f", "config.node.id=1", "image.tag=0.1+2",
 		"fork.from=X,move.fromName=a", "fork.from=X,fork.ordinal=3", "bootstrap.create=once", "backup.webIdentity.roleArn=r",
+		"service.overrides.admin.type=NodePort", "backup.podIdentity=true,backup.credentialsSecret=s",
 		"resources.limits.memory=512Mi", "resources.limits.memory=0.5Gi", "resources.limits.memory=2048", "resources.limits.memory=2000m",
 	} {
 		if _, err := render("db", values); err == nil {
@@ -102,6 +105,11 @@ func TestChart(t *testing.T) {
 		if out, err := render("db", values); err != nil || strings.Contains(out, "3305") || strings.Contains(out, "db-phxsql-split") {
 			t.Errorf("%s: the splitting port is offered: %v", values, err)
 		}
+	}
+	out, err := render("db", "service.annotations.a=all,service.overrides.write.annotations.a=own,service.overrides.write.type=LoadBalancer")
+	own := "annotations: {\"a\":\"own\"}\nspec:\n  type: LoadBalancer"
+	if err != nil || !strings.Contains(out, own) || strings.Count(out, "annotations: {\"a\":\"all\"}\nspec:\n  type: ClusterIP") != 2 {
+		t.Errorf("the values of one Service: %v\n%s", err, out)
 	}
 	// Helm accepts these release names, but they are not valid Service names.
 	for _, release := range []string{"123", "shop.db", strings.Repeat("a", 53)} {

@@ -41,6 +41,8 @@ backup:
   publicKey: ""
   # Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, also used for a restore.
   credentialsSecret: ""
+  # Use the role of the service account's EKS Pod Identity association instead of that Secret.
+  podIdentity: false
   # Short-lived credentials instead of that Secret, from a token of the pods' service account.
   webIdentity:
     # Address of the token service (STS). If empty, no token is mounted or sent.
@@ -76,10 +78,14 @@ storage:
   # If empty, the default class.
   className: ""
 
-# The Services for writes and for reads.
+# The Services for writes, for reads and for splitting.
 service:
+  # These two apply to all three Services.
   type: ClusterIP
   annotations: {}
+  # The type and further annotations of one Service: write, read or split. A host name or a fixed
+  # address belongs here, such as {write: {type: LoadBalancer, annotations: {KEY: VALUE}}}.
+  overrides: {}
   # Add the Service NAME-split, which runs reads on followers. Set it to false with the image of a
   # release that has no splitting port.
   split: true

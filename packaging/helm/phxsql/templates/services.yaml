@@ -4,17 +4,18 @@
 {{- $_ := set $ports "-split" "split" }}
 {{- end }}
 {{- range $suffix, $port := $ports }}
+{{- $own := dig (trimPrefix "-" $suffix | default "write") dict ($.Values.service.overrides | default dict) }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ $name }}{{ $suffix }}
   labels: {{- include "phxsql.labels" $ | nindent 4 }}
-  {{- with $.Values.service.annotations }}
+  {{- with mergeOverwrite (dict) ($.Values.service.annotations | default dict) ($own.annotations | default dict) }}
   annotations: {{ toJson . }}
   {{- end }}
 spec:
-  type: {{ $.Values.service.type }}
+  type: {{ $own.type | default $.Values.service.type }}
   selector: {{- include "phxsql.selector" $ | nindent 4 }}
   ports: [{name: mysql, port: 3306, targetPort: {{ $port }}}]
 {{- end }}

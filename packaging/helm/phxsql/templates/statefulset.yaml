@@ -80,6 +80,9 @@ spec:
             - {name: AWS_ROLE_ARN, value: {{ $identity.roleArn | default "" | quote }}}
             - {name: AWS_WEB_IDENTITY_TOKEN_FILE, value: /etc/phxsql-identity/token}
             {{- end }}
+            {{- if .Values.backup.podIdentity }}
+            - {name: AWS_SHARED_CREDENTIALS_FILE, value: /etc/phxsql-role/credentials}
+            {{- end }}
             {{- if $staging.size }}
             - {name: PHXSQL_BACKUP_STAGING_DIR, value: /var/lib/phxsql-staging}
             {{- end }}
@@ -127,6 +130,9 @@ spec:
             {{- if $identity.stsEndpoint }}
             - {name: identity, mountPath: /etc/phxsql-identity, readOnly: true}
             {{- end }}
+            {{- if .Values.backup.podIdentity }}
+            - {name: role, mountPath: /etc/phxsql-role, readOnly: true}
+            {{- end }}
             {{- if $staging.size }}
             - {name: staging, mountPath: /var/lib/phxsql-staging}
             {{- end }}
@@ -148,6 +154,9 @@ spec:
           projected:
             sources:
               - serviceAccountToken: {path: token, expirationSeconds: 3600, audience: {{ $identity.audience | default "sts.amazonaws.com" | quote }}}
+        {{- end }}
+        {{- if .Values.backup.podIdentity }}
+        - {name: role, configMap: {name: {{ $name }}-role}}
         {{- end }}
         {{- if $staging.size }}
         - name: staging
