@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -111,7 +112,7 @@ func (a *Agent) build(ctx context.Context) error {
 }
 
 // claimDirectory marks the data directory as belonging to this node, loads or creates the node's
-// key, and checks the disk.
+// key, checks the log's disk, and puts the log there.
 func (a *Agent) claimDirectory() (err error) {
 	if err := datadir.Claim(a.cfg.Node.DataDir, a.cfg.Node.ID); err != nil {
 		return err
@@ -119,8 +120,11 @@ func (a *Agent) claimDirectory() (err error) {
 	if a.key, err = identity.MakeKey(a.cfg.Node.DataDir); err != nil {
 		return err
 	}
-	_, err = datadir.CheckDisk(a.cfg.Node.DataDir, time.Duration(a.cfg.Consensus.Lease)/2)
-	return err
+	logDisk := cmp.Or(a.cfg.Node.LogDir, a.cfg.Node.DataDir)
+	if _, err := datadir.CheckDisk(logDisk, time.Duration(a.cfg.Consensus.Lease)/2); err != nil {
+		return err
+	}
+	return datadir.PlaceLog(a.cfg.Node.DataDir, a.cfg.Node.LogDir, func() { a.log.Info("moving the log", telemetry.KeyTo, logDisk) })
 }
 
 func (a *Agent) buildDatabase() error {

@@ -105,6 +105,9 @@ type Node struct {
 	Zone string `toml:"zone"`
 	// DataDir holds the log, mysqld's data and the node's own secrets.
 	DataDir string `toml:"data_dir"`
+	// LogDir holds the log instead, if it is set. The log is still opened by its name in DataDir; see
+	// datadir.PlaceLog.
+	LogDir string `toml:"log_dir"`
 }
 
 // Addresses are the node's ports, each host:port.
@@ -374,7 +377,7 @@ func load(path string, environ []string, memory Size) (Config, error) {
 		return Config{}, fmt.Errorf("resolve configuration path: %w", err)
 	}
 	for _, p := range []*string{
-		&c.Node.DataDir, &c.Cluster.SecretFile, &c.Engine.Basedir, &c.Proxy.TLSCert, &c.Proxy.TLSKey, &c.Proxy.TLSClientCA,
+		&c.Node.DataDir, &c.Node.LogDir, &c.Cluster.SecretFile, &c.Engine.Basedir, &c.Proxy.TLSCert, &c.Proxy.TLSKey, &c.Proxy.TLSClientCA,
 		&c.Backup.CredentialsFile, &c.Backup.StagingDir, &c.Bootstrap.PasswordFile, &c.Bootstrap.RestoreKeyFile,
 	} {
 		if *p != "" && !filepath.IsAbs(*p) {

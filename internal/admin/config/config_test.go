@@ -87,7 +87,7 @@ func TestLoadReadsFullConfiguration(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := Config{
-		Node:      Node{ID: 2, Name: "shanghai-b", DataDir: filepath.Join(here, "data")},
+		Node:      Node{ID: 2, Name: "shanghai-b", DataDir: filepath.Join(here, "data"), LogDir: filepath.Join(here, "log")},
 		Listen:    Addresses{RW: "127.0.0.1:6126", RO: "127.0.0.1:6127", Peer: "127.0.0.2:6126", Admin: "[::1]:6129"},
 		Advertise: Advertise{Host: "db2.example.com", Peer: "203.0.113.2:16126"},
 		Bootstrap: Default().Bootstrap,

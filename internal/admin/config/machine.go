@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -38,6 +39,9 @@ func (c *Config) checkFiles() Faults {
 		faults = append(faults, Fault{"node.data_dir", why, hint})
 	} else if _, err := identity.LoadKey(c.Node.DataDir); err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, identity.ErrSecretMode) {
 		faults = append(faults, Fault{"node.data_dir", err.Error(), "the node cannot start without its key"})
+	}
+	if why, hint := c.Node.logDirFault(); why != "" {
+		faults = append(faults, Fault{"node.log_dir", why, hint})
 	}
 	if why, hint := SecretFault(c.Cluster.SecretFile); why != "" {
 		faults = append(faults, Fault{"cluster.secret_file", why, hint})
@@ -112,6 +116,25 @@ func dataDirFault(dir string) (why, hint string) {
 	if err := unix.Access(at, unix.W_OK|unix.X_OK); err != nil {
 		return fmt.Sprintf("cannot write to %s: %v", at, err),
 			fmt.Sprintf("create %s, owned by the user that runs the node", dir)
+	}
+	return "", ""
+}
+
+// logDirFault returns the reason why node.log_dir cannot be used, if any. The node never creates that
+// directory, because a missing one probably means a missing disk.
+func (n Node) logDirFault() (why, hint string) {
+	if n.LogDir == "" {
+		return "", ""
+	}
+	logDir, err := filepath.EvalSymlinks(n.LogDir)
+	if err != nil {
+		return err.Error(), "create or mount it, owned by the user that runs the node"
+	}
+	if dataDir, err := filepath.EvalSymlinks(n.DataDir); err == nil && strings.HasPrefix(logDir+"/", dataDir+"/") {
+		return n.LogDir + " is within node.data_dir", "use a directory outside it, or leave node.log_dir empty"
+	}
+	if why, _ = dataDirFault(n.LogDir); why != "" {
+		return why, "mount the disk, and give the directory to the user that runs the node"
 	}
 	return "", ""
 }

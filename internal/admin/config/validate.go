@@ -128,7 +128,9 @@ func (c *Config) checkNode(k *checker) {
 	k.add(c.Node.DataDir != "", "node.data_dir", "must not be empty", "")
 	k.add(!strings.ContainsAny(c.Node.DataDir, "\"'\\\n\r"), "node.data_dir",
 		fmt.Sprintf("is %q, must not contain quotes, backslashes or line breaks", c.Node.DataDir), "")
-	for key, path := range map[string]string{"node.data_dir": c.Node.DataDir, "cluster.secret_file": c.Cluster.SecretFile, "engine.basedir": c.Engine.Basedir} {
+	for key, path := range map[string]string{
+		"node.data_dir": c.Node.DataDir, "node.log_dir": c.Node.LogDir, "cluster.secret_file": c.Cluster.SecretFile, "engine.basedir": c.Engine.Basedir,
+	} {
 		k.add(!strings.Contains("/"+path+"/", "/~/"), key, path+": ~ is not expanded to a home directory", "use the full path")
 	}
 	c.checkSocketPath(k)

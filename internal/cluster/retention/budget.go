@@ -23,7 +23,7 @@ const (
 // usage describes the space on the volume that holds the log. All sizes are in bytes.
 type usage struct {
 	size, free int64 // total and free space of the volume; 0 if unknown
-	data       int64 // size of mysqld's data
+	data       int64 // size of mysqld's data, if it is on this volume
 	log        int64 // size of the log on disk
 	values     int64 // total size of the values in the log, without record overhead
 }

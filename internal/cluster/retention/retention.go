@@ -179,9 +179,14 @@ func (r *Retention) measure() usage {
 			r.dataSize, r.measured = size, time.Now()
 		}
 	}
-	u.data = r.dataSize
+	if r.sharesVolume() {
+		u.data = r.dataSize
+	}
 	return u
 }
+
+// sharesVolume reports whether the log is on the volume of mysqld's files.
+func (r *Retention) sharesVolume() bool { return datadir.SameVolume(r.o.Dir, r.o.Bases.Dir) }
 
 // expired returns the last log position that the setting log.keep_for allows to be trimmed.
 // Normally, that is the last entry that is older than log.keep_for. However, log.keep_for protects
@@ -226,6 +231,9 @@ func (r *Retention) publishExtent(b budget) {
 // so they are in the replicated log, and nothing reads the file again.
 func (r *Retention) purgeBinlogs(ctx context.Context, b budget) {
 	size := b.limit / 4
+	if volume, free := datadir.Volume(r.o.Bases.Dir); volume > 0 && !r.sharesVolume() {
+		size = min(size, free/4) // the log's budget says nothing about the volume of the binary logs
+	}
 	if s := r.o.Loop.Last(); s == nil || !s.Serves() || r.o.WAL.Size() <= min(size, b.keep) {
 		return
 	}

@@ -13,6 +13,9 @@ func Blank(dir string) (bool, error) {
 	if !HasLog(dir) {
 		return true, nil
 	}
+	if err := CheckLog(dir); err != nil {
+		return false, err
+	}
 	for r, err := range wal.Records(vfs.OS{}, LogDir(dir)) {
 		switch {
 		case errors.Is(err, wal.ErrNoLog):

@@ -13,6 +13,9 @@ import (
 // its start, so CheckClaim then also accepts an incomplete restore, and a directory that Discard
 // has marked.
 func CheckClaim(dir string, node paxos.NodeID, automatic bool) error {
+	if err := CheckLog(dir); err != nil {
+		return err
+	}
 	if !automatic {
 		if err := checkRestored(dir); err != nil {
 			return err

@@ -94,15 +94,6 @@ func Mark(dir string, node paxos.NodeID) error {
 	return nil
 }
 
-// LogDir returns the log directory within a data directory.
-func LogDir(dir string) string { return filepath.Join(dir, "log") }
-
-// HasLog reports whether a node has run in a data directory.
-func HasLog(dir string) bool {
-	_, err := os.Stat(LogDir(dir))
-	return err == nil
-}
-
 // MakeDir creates a directory durably, unless it exists.
 func MakeDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
@@ -130,13 +121,13 @@ func CheckDisk(dir string, limit time.Duration) (took time.Duration, err error) 
 		}
 		began := time.Now()
 		if err := unix.Fdatasync(int(f.Fd())); err != nil {
-			return 0, hint.Add(fmt.Errorf("check disk: sync %s: %w", dir, err), "put node.data_dir on a file system that supports fsync")
+			return 0, hint.Add(fmt.Errorf("check disk: sync %s: %w", dir, err), "put node.data_dir or node.log_dir on a file system that supports fsync")
 		}
 		best = min(best, time.Since(began))
 	}
 	if best > limit {
 		return best, hint.Add(fmt.Errorf("check disk: a sync of %s takes %v, half a lease is %v", dir, best, limit),
-			"use a faster disk for node.data_dir, or a longer consensus.lease on all members")
+			"use a faster disk for node.data_dir or node.log_dir, or a longer consensus.lease on all members")
 	}
 	return best, nil
 }

@@ -36,3 +36,9 @@ func Volume(dir string) (size, free int64) {
 	}
 	return int64(st.Blocks) * st.Bsize, int64(st.Bavail) * st.Bsize
 }
+
+// SameVolume reports whether two paths are on one file system. It returns true if that is unknown.
+func SameVolume(a, b string) bool {
+	var x, y unix.Stat_t
+	return unix.Stat(a, &x) != nil || unix.Stat(b, &y) != nil || x.Dev == y.Dev
+}

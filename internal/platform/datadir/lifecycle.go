@@ -32,6 +32,9 @@ const JoinFileName = "join.json"
 // finished joining under its current ID. Settle then deletes the current content, and keeps
 // ".former".
 func Settle(dir string) (paxos.NodeID, error) {
+	if err := CheckLog(dir); err != nil {
+		return 0, err
+	}
 	id, err := Owner(dir)
 	switch {
 	case err != nil:
@@ -101,7 +104,13 @@ func Discard(dir string) error {
 func HasFormer(dir string) bool { return has(dir, formerName) }
 
 // RemoveFormer deletes the old content that Settle has moved aside.
-func RemoveFormer(dir string) error { return os.RemoveAll(filepath.Join(dir, formerName)) }
+func RemoveFormer(dir string) error {
+	former := filepath.Join(dir, formerName)
+	if err := RemoveLog(former); err != nil {
+		return err
+	}
+	return os.RemoveAll(former)
+}
 
 // setAside moves the directory's content to the subdirectory ".former". It removes the marker file
 // ".discard" last, so that the move is repeated after a crash.
@@ -133,6 +142,9 @@ func setAside(dir string) error {
 // after a crash.
 func abandonJoin(dir string) error {
 	entries, err := os.ReadDir(dir)
+	if err == nil {
+		err = RemoveLog(dir)
+	}
 	for _, e := range entries {
 		if err == nil && isContent(e) && e.Name() != nodeFileName {
 			err = os.RemoveAll(filepath.Join(dir, e.Name()))

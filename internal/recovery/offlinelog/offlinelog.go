@@ -64,6 +64,9 @@ func ReadState(dataDir string) (paxos.State, error) {
 // open scans the log of a data directory, and returns its state without the entries. It
 // changes nothing and takes no lock.
 func open(dataDir string) (*reader, paxos.State, error) {
+	if err := datadir.CheckLog(dataDir); err != nil {
+		return nil, paxos.State{}, err
+	}
 	o := &reader{dir: datadir.LogDir(dataDir), states: map[uint8][]byte{}, latest: map[uint64]int{}}
 	if _, err := wal.ReadIdentity(vfs.OS{}, o.dir); err != nil {
 		return nil, paxos.State{}, hint.Add(err, "specify the data directory of a node (node.data_dir)")

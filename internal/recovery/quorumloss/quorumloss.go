@@ -72,6 +72,9 @@ func Open(cfg config.Config) (*Survivor, error) {
 	if cfg.Running() {
 		return nil, errRunning
 	}
+	if err := datadir.CheckLog(cfg.Node.DataDir); err != nil {
+		return nil, err
+	}
 	if !datadir.HasLog(cfg.Node.DataDir) {
 		return nil, hint.Add(fmt.Errorf("%s does not contain a node's log", cfg.Node.DataDir),
 			"specify the configuration of a member whose data directory is intact")

@@ -162,7 +162,7 @@ func (r *restorer) prepare(ctx context.Context, from baseBackup) error {
 			return err
 		}
 	}
-	if err := errors.Join(os.RemoveAll(r.server.Dir), os.RemoveAll(datadir.LogDir(dir)), os.MkdirAll(r.server.Dir, 0o750)); err != nil {
+	if err := errors.Join(os.RemoveAll(r.server.Dir), datadir.RemoveLog(dir), os.MkdirAll(r.server.Dir, 0o750)); err != nil {
 		return fmt.Errorf("prepare the data directory: %w", err)
 	}
 	if err := datadir.CheckFreeSpace(dir, from.Bytes, "free space on that disk, or restore into a directory on another disk"); err != nil {

@@ -29,6 +29,7 @@ func TestRestoreConfig(member config.Config, dir string) config.Config {
 	const anyPort = "127.0.0.1:0"
 	c := member
 	c.Node.DataDir, c.Cluster.SecretFile = dir, filepath.Join(dir, "cluster.secret")
+	c.Node.LogDir = ""
 	c.Listen, c.Advertise = config.Addresses{RW: anyPort, RO: anyPort, Peer: anyPort, Admin: anyPort}, config.Advertise{}
 	c.Backup = config.Default().Backup
 	c.Bootstrap = config.Default().Bootstrap
