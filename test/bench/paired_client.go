@@ -9,8 +9,10 @@ import (
 	"math/rand/v2"
 	"net"
 	"strings"
+	"syscall"
 
 	"github.com/go-sql-driver/mysql"
+	"golang.org/x/sys/unix"
 )
 
 // peer says with what a row of the paired benchmark compares.
@@ -71,9 +73,20 @@ func newConnector(t target) (driver.Connector, error) {
 	var dialer net.Dialer
 	if strings.HasPrefix(cfg.Addr, "127.") {
 		dialer.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 9)}
+		dialer.Control = choosePortAtConnect
 	}
 	cfg.DialFunc = dialer.DialContext
 	return mysql.NewConnector(cfg)
+}
+
+// choosePortAtConnect lets a socket with a source address reuse ports that are in TIME_WAIT.
+// Otherwise the search for a free port takes milliseconds, and hides the differences between targets.
+func choosePortAtConnect(_, _ string, conn syscall.RawConn) error {
+	var failed error
+	err := conn.Control(func(fd uintptr) {
+		failed = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1)
+	})
+	return errors.Join(err, failed)
 }
 
 func (c *client) connect() (err error) {
