@@ -311,7 +311,7 @@ virtual-ip-drill: ## measure how fast the virtual IP moves after each kind of fa
 
 environment-drill: build ## ENVIRONMENT_FAULTS faults of DNS, ports, limits, certificates and clocks for each of ENVIRONMENT_SEEDS; needs root
 	printf '%s\n' $(ENVIRONMENT_SEEDS) | xargs -P $(ENVIRONMENT_PARALLEL) -I SEED \
-	  ./$(BIN) drill environment --seed SEED --faults $(ENVIRONMENT_FAULTS) --dir .environment/SEED $(ENVIRONMENT_FLAGS)
+	  ./$(BIN) drill environment --random-seed SEED --faults $(ENVIRONMENT_FAULTS) --dir .environment/SEED $(ENVIRONMENT_FLAGS)
 
 power-drill: ## cut the power of all nodes DISK_ROUNDS times; needs root and /dev/fuse
 	$(LONG) $(GO) test ./test/e2e/failover -count=1 -v -run TestPowerCuts -disk-rounds $(DISK_ROUNDS) -disk-seed $(DISK_SEED) -timeout 4h

@@ -12,7 +12,7 @@ import (
 )
 
 func accountsCommand(io stdio) *cobra.Command {
-	return group("accounts", "Manage client accounts and the nodes' own passwords",
+	return collection("account", "Manage client accounts and the nodes' own passwords",
 		accountsListCommand(io), accountsResetCommand(io), accountsRotateCommand(io))
 }
 
@@ -81,9 +81,9 @@ account's authentication plugin, the account changes to caching_sha2_password.
 
 While an import replicates, the command accepts only the password that the account has on the
 source server. Without @HOST, it then applies to all accounts that have this name and password.`,
-		Example: `  phxsql accounts reset app
-  phxsql accounts reset app@10.0.0.% --password-file app.password
-  phxsql accounts reset rescue --admin`,
+		Example: `  phxsql account reset app
+  phxsql account reset app@10.0.0.% --password-file app.password
+  phxsql account reset rescue --admin`,
 		Args: oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.ResetResult, error) {
 		text, err := password.read(io.in)

@@ -23,7 +23,7 @@ func TestAccountCommands(t *testing.T) {
 		{"reset app --admin -o json --password-file " + file, `"admin": true`, exitDone},
 		{"reset app --password-file " + file + " --password-stdin", "mutually exclusive", exitUsage},
 		{"reset", "NAME", exitUsage},
-		{"reset phxsql_agent", "phxsql accounts rotate", exitFailed},
+		{"reset phxsql_agent", "phxsql account rotate", exitFailed},
 	} {
 		args := append([]string{"accounts"}, strings.Fields(c.args)...)
 		code, out, errOut := phxsql(t, "", append(args, "--config", cfg)...)

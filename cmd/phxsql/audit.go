@@ -16,17 +16,13 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-func auditCommand(io stdio) *cobra.Command {
-	return group("audit", "Check that rows and accounts are consistent on all members", auditNowCommand(io))
-}
-
-func auditNowCommand(io stdio) *cobra.Command {
+func checkConsistencyCommand(io stdio) *cobra.Command {
 	var t target
 	var output format
 	var accept []string
 	cmd := &cobra.Command{
-		Use:   "now",
-		Short: "Run a consistency check on all members now",
+		Use:   "check-consistency",
+		Short: "Check that rows and accounts are equal on all members",
 		Long: `Compare the rows, indexes, definitions, accounts and grants of all members now. The exit code is
 4 if anything differs or was left out.`,
 		Args: noArgs,
@@ -57,14 +53,14 @@ func auditNowCommand(io stdio) *cobra.Command {
 	}
 	t.flags(cmd)
 	outputFlag(cmd, &output)
-	cmd.Flags().StringArrayVar(&accept, "accept-master", nil,
+	cmd.Flags().StringArrayVar(&accept, "trust-master", nil,
 		"repair the followers in this `schema.table` even if they agree against the master; * for all tables (repeatable)")
 	return cmd
 }
 
 func renderAudit(w io.Writer, res api.AuditResult) {
-	fmt.Fprintf(w, "compared %d rows of %d tables on nodes %v in %v\n",
-		res.Rows, res.Tables, res.Nodes, time.Duration(res.Took).Round(time.Millisecond))
+	fmt.Fprintf(w, "compared %d rows of %d tables on members %s in %v: %s\n", res.Rows, res.Tables,
+		strings.ReplaceAll(strings.Trim(fmt.Sprint(res.Nodes), "[]"), " ", ", "), time.Duration(res.Took).Round(time.Millisecond), auditVerdict(res))
 	for _, s := range res.Skipped {
 		fmt.Fprintf(w, "not compared: %s\n", singleLine(s))
 	}
@@ -79,10 +75,22 @@ func renderAudit(w io.Writer, res api.AuditResult) {
 	}
 }
 
+func auditVerdict(res api.AuditResult) string {
+	switch {
+	case len(res.Diverged) > 0:
+		return "differences were found"
+	case len(res.Skipped) > 0 || res.Incomplete:
+		return "no difference was found, but the check is incomplete"
+	case len(res.Advice) > 0:
+		return "see the warnings"
+	}
+	return "all are equal"
+}
+
 const (
 	auditProgressEvery = 5 * time.Second
 	// auditResumable is how long a consistency check must have run before it is assumed to have
-	// stored a checkpoint. If a check fails after that time, 'phxsql audit now' tells the user that
+	// stored a checkpoint. If a check fails after that time, 'phxsql check-consistency' tells the user that
 	// the master will resume the check.
 	auditResumable = 15 * time.Second
 )

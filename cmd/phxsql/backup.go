@@ -21,8 +21,8 @@ import (
 )
 
 func backupCommand(io stdio) *cobra.Command {
-	return group("backup", "Create, list and verify backups, and generate their keys", backupListCommand(io),
-		backupCheckCommand(io), backupNowCommand(io), backupVerifyCommand(io), backupKeyCommand(io))
+	return collection("backup", "Create, list and test backups, and generate their keys", backupListCommand(io), backupStatusCommand(io),
+		backupCheckCommand(io), backupNowCommand(io), backupTestRestoreCommand(io), backupKeyCommand(io))
 }
 
 // backupTarget holds the flags that specify where backups are stored. With these flags, a command
@@ -115,7 +115,7 @@ func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 		if c.Self {
 			self = " (this one)"
 		}
-		fmt.Fprintf(w, "\ncluster %s%s, copies of the data: %d (%s), log: %s\n",
+		fmt.Fprintf(w, "\ncluster %s%s, full backups: %d (%s), log: %s\n",
 			c.Cluster, self, c.FullBackups, display.Size(c.CopyBytes), display.Size(c.LogBytes))
 		if t := c.Timeline; t != nil && t.Began.IsZero() {
 			fmt.Fprintf(w, "  timeline %s\n", t.ID)
@@ -152,20 +152,20 @@ func renderBackupDefects(w io.Writer, c api.BackupCluster) {
 	}
 }
 
-// keyUsage is the help text of --key.
+// keyUsage is the help text of --key-file.
 const keyUsage = "key file written by 'phxsql backup key'"
 
 func backupCheckCommand(io stdio) *cobra.Command {
 	var b backupTarget
 	var key string
 	cmd := &cobra.Command{
-		Use:   "check --from TARGET --key FILE",
-		Short: "Verify the checksums of all backups and report damaged objects",
-		Long: `Read all backups and verify their checksums. The command fails if an object is missing or
+		Use:   "check --from TARGET --key-file FILE",
+		Short: "Check the checksums of all backups and report damaged objects",
+		Long: `Read all backups and check their checksums, without restoring anything. The command fails if an object is missing or
 damaged, or if the latest point in time cannot be restored. If the target is writable, the
 command marks damaged objects there, and the cluster replaces them. It needs the secret key, so
 run it outside the cluster.`,
-		Example: "  phxsql backup check --from /mnt/backup --key backup.key",
+		Example: "  phxsql backup check --from /mnt/backup --key-file backup.key",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if b.from == "" {
@@ -183,7 +183,7 @@ run it outside the cluster.`,
 		},
 	}
 	b.flags(cmd)
-	cmd.Flags().StringVar(&key, "key", "", keyUsage)
+	cmd.Flags().StringVar(&key, "key-file", "", keyUsage)
 	return cmd
 }
 
@@ -246,7 +246,7 @@ func backupNowCommand(std stdio) *cobra.Command {
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.BackupResult, error) {
 		return api.StartBackup.Call(ctx, c, api.BackupRequest{By: c.By})
 	}, func(w io.Writer, res api.BackupResult) error {
-		_, err := fmt.Fprintf(w, "node %d is taking a full backup: 'phxsql status' shows the progress\n", res.Member)
+		_, err := fmt.Fprintf(w, "node %d is taking a full backup: 'phxsql backup status' shows the progress\n", res.Member)
 		return err
 	})
 }
@@ -331,11 +331,11 @@ func trialText(t *api.BackupTrial, when func(time.Time) string) string {
 	case t == nil:
 		return "no test restore has run yet"
 	case t.Defect == "" && t.Partial:
-		return "restored on trial " + when(t.At) + "; only some rows were compared, and they matched"
+		return "the test restore " + when(t.At) + " succeeded; only some rows were compared, and they matched"
 	case t.Defect == "":
-		return "restored on trial " + when(t.At) + ", and all rows were right"
+		return "the test restore " + when(t.At) + " succeeded, and all rows matched"
 	case t.LastSuccess.IsZero():
-		return "restored on trial " + when(t.At) + ": " + string(t.Defect)
+		return "the test restore " + when(t.At) + " failed: " + string(t.Defect)
 	}
-	return "restored on trial " + when(t.At) + ": " + string(t.Defect) + "; the last successful test restore ended " + when(t.LastSuccess)
+	return "the test restore " + when(t.At) + " failed: " + string(t.Defect) + "; the last successful test restore ended " + when(t.LastSuccess)
 }

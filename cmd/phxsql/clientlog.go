@@ -44,8 +44,8 @@ that were killed or timed out. The role viewer gets them without values.
 If entries may be missing, for example because a member is down, the command says so on standard
 error, and exits with 4.`,
 		Example: `  phxsql slow-log
-  phxsql slow-log --from 2h --user shop --min-time 5s
-  phxsql slow-log --from '2026-12-18 10:40' --to '2026-12-18 10:45' | pt-query-digest`,
+  phxsql slow-log --since 2h --user shop --min-time 5s
+  phxsql slow-log --since '2026-12-18 10:40' --until '2026-12-18 10:45' | pt-query-digest`,
 	})
 	cmd.Flags().DurationVar(&o.query.MinTime, "min-time", 0, "show only statements that took at least this long, such as 5s")
 	return cmd
@@ -63,8 +63,8 @@ access_log.enabled is set, and reading it requires the role admin.
 
 If records may be missing, for example because a member is down, the command says so on standard
 error, and exits with 4.`,
-		Example: `  phxsql access-log --from 1d --user deploy
-  phxsql access-log --from '2026-12-18 00:00' --to '2026-12-19 00:00' -o json`,
+		Example: `  phxsql access-log --since 1d --user deploy
+  phxsql access-log --since '2026-12-18 00:00' --until '2026-12-19 00:00' -o json`,
 	})
 }
 
@@ -83,9 +83,9 @@ func (o *clientLogOptions) command(io stdio, cmd *cobra.Command) *cobra.Command 
 	o.flags(cmd)
 	outputFlag(cmd, &o.output)
 	f := cmd.Flags()
-	f.StringVar(&o.from, "from", "", "earliest time: 10m, 2h or 1d before now, or '2026-12-18 10:42:07', "+
+	f.StringVar(&o.from, "since", "", "earliest time: 10m, 2h or 1d before now, or '2026-12-18 10:42:07', "+
 		"which is local time unless followed by UTC or an offset such as +01:00")
-	f.StringVar(&o.to, "to", "", "latest time")
+	f.StringVar(&o.to, "until", "", "latest time")
 	f.StringVar(&o.query.User, "user", "", "show only this user name")
 	f.IntVar(&o.query.Limit, "limit", 0, "show only this many of the latest entries, at most 1000; 0 shows all (default: 20 on a terminal)")
 	return cmd

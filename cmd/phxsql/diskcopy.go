@@ -17,7 +17,7 @@ import (
 func forkCommand(io stdio) *cobra.Command {
 	var o diskcopy.ForkOptions
 	cmd := &cobra.Command{
-		Use:   "fork --from CLUSTER",
+		Use:   "fork --cluster CLUSTER",
 		Short: "Turn a copy of a member's disk into a separate cluster",
 		Long: `Turn a copy of a member's data directory into a separate cluster, for example for staging. Run
 the command on the machine with the copy, while its node is stopped. The node refuses to start
@@ -28,19 +28,19 @@ does not use a backup target that holds the original's backups.
 
 With bootstrap.members, run the command on every host that has a copy. One of them provides the
 data; the others set their copies aside and join it. Repeating the command changes nothing.`,
-		Example: "  phxsql fork --from FQ555IJXM75KNZ43",
+		Example: "  phxsql fork --cluster FQ555IJXM75KNZ43",
 	}
-	cmd.Flags().StringVar(&o.From, "from", "", "ID of the original cluster")
-	cmd.Flags().StringVar(&o.Keep, "keep", "", "host in bootstrap.members whose copy provides the data (default the first)")
-	cmd.Flags().BoolVar(&o.SameHost, "same-host", false, "confirm that this is a copy, although its host has the name of the original")
-	return diskCopyCommand(io, cmd, &o.From, func(cfg config.Config) (diskcopy.Result, error) { return diskcopy.Fork(cfg, o) })
+	cmd.Flags().StringVar(&o.From, "cluster", "", "ID of the original cluster")
+	cmd.Flags().StringVar(&o.Keep, "donor", "", "host in bootstrap.members whose copy provides the data (default the first)")
+	acceptFlag(cmd, &o.SameHost, "same_host", "treat this as a copy, although its host has the name of the original")
+	return diskCopyCommand(io, cmd, "cluster", func(cfg config.Config) (diskcopy.Result, error) { return diskcopy.Fork(cfg, o) })
 }
 
 func memberMoveCommand(io stdio) *cobra.Command {
 	var from string
 	var others map[string]string
 	cmd := &cobra.Command{
-		Use:   "move --from HOST",
+		Use:   "move --former-host HOST",
 		Short: "Let a member continue on a new host with its data directory",
 		Long: `Let a member continue on this host, with the data directory that it had on another one. Stop the
 member, copy or attach the directory, and run the command here before you start the node. The
@@ -49,11 +49,11 @@ cluster then records the new address, and refuses the directory that was left be
 The command is refused while something accepts connections at the former address. If a majority
 moves at once without bootstrap.members, name the others' new addresses with --other. Repeating the
 command changes nothing.`,
-		Example: "  phxsql member move --from db3",
+		Example: "  phxsql member move --former-host db3",
 	}
-	cmd.Flags().StringVar(&from, "from", "", "host that the member advertised before")
+	cmd.Flags().StringVar(&from, "former-host", "", "host that the member advertised before")
 	cmd.Flags().StringToStringVar(&others, "other", nil, "new peer address of a member that moves at the same time, as ID=HOST:PORT")
-	return diskCopyCommand(io, cmd, &from, func(cfg config.Config) (diskcopy.Result, error) {
+	return diskCopyCommand(io, cmd, "former-host", func(cfg config.Config) (diskcopy.Result, error) {
 		o := diskcopy.MoveOptions{From: from, Others: map[paxos.NodeID]string{}}
 		for text, addr := range others {
 			id, err := strconv.ParseUint(text, 10, 64)
@@ -68,16 +68,16 @@ command changes nothing.`,
 
 // diskCopyCommand sets up cmd as 'phxsql fork' or 'phxsql member move', which share their flags and
 // most of their code. The parameter change does the part that differs: it modifies the data
-// directory of the stopped node.
-func diskCopyCommand(io stdio, cmd *cobra.Command, from *string, change func(config.Config) (diskcopy.Result, error)) *cobra.Command {
+// directory of the stopped node. The flag with the name required must have a value.
+func diskCopyCommand(io stdio, cmd *cobra.Command, required string, change func(config.Config) (diskcopy.Result, error)) *cobra.Command {
 	var path string
 	var output format
 	cmd.Flags().StringVar(&path, "config", "", "configuration file of the node")
 	outputFlag(cmd, &output)
 	cmd.Args = noArgs
 	cmd.RunE = func(*cobra.Command, []string) error {
-		if *from == "" {
-			return hint.Usage("--from is required", "'phxsql status' on a running member shows the cluster's ID and the former host")
+		if cmd.Flag(required).Value.String() == "" {
+			return hint.Usage("--"+required+" is required", "'phxsql status' on a running member shows the cluster's ID and the former host")
 		}
 		cfg, _, err := loadStoppedNode(path)
 		if err != nil {

@@ -44,6 +44,29 @@ func TestDocumentedCommandsAreValid(t *testing.T) {
 	}
 }
 
+// The commands that messages and help texts quote are valid, and use no alias.
+func TestQuotedCommandsAreValid(t *testing.T) {
+	for _, dir := range []string{"cmd", "internal"} {
+		err := fs.WalkDir(os.DirFS(repository), dir, func(name string, _ fs.DirEntry, err error) error {
+			if err != nil || path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") {
+				return err
+			}
+			for _, quoted := range commandInMessage.FindAllStringSubmatch(readPage(t, name), -1) {
+				if err := checkInvocation(invocations(quoted[1])[0], false); err != nil {
+					t.Errorf("%s: %s: %v", name, quoted[1], err)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+// commandInMessage matches a quoted command in Go source, unless a part of it is computed.
+var commandInMessage = regexp.MustCompile(`'(phxsql [^'"%\n]+)'`)
+
 func TestTranslationsHaveTheSameCommands(t *testing.T) {
 	pages := manualPages(t)
 	originals := map[string]string{"README.zh-CN.md": "README.md"}
@@ -74,7 +97,8 @@ func TestDocsCheckDetectsInvalidCommands(t *testing.T) {
 		"`phxsql status [--colour]`":                                     1,
 		"`phxsql status -x`":                                             1,
 		"`phxsql pause --for soon`":                                      1,
-		"`phxsql why [--last N]`, `phxsql join --replace`":               0,
+		"`phxsql why [--limit N]`, `phxsql join --replace`":              0,
+		"`phxsql why --last 1`, `phxsql audit now`, `phxsql rules list`": 3,
 		"`phxsql COMMAND --help`, `phxsql member remove <name>`":         0,
 		"```sh\nphxsql member remove\n```":                               1,
 		"```sh\nphxsql switchover --to\n```":                             1,
@@ -223,16 +247,28 @@ func checkInvocation(args []string, complete bool) error {
 	if err != nil {
 		return err
 	}
+	if isAlias(cmd, args) {
+		return fmt.Errorf("an alias is used for: %s", cmd.Short)
+	}
 	operands, err := checkFlags(cmd, rest, complete)
 	switch {
 	case err != nil:
 		return err
-	case cmd.HasSubCommands() && len(operands) > 0 && !placeholder.MatchString(operands[0]):
+	case cmd.HasAvailableSubCommands() && len(operands) > 0 && !placeholder.MatchString(operands[0]):
 		return cmd.ValidateArgs(operands)
 	case !complete || cmd.Flags().Changed("help") || slices.ContainsFunc(operands, placeholder.MatchString):
 		return nil
 	}
 	return cmd.ValidateArgs(operands)
+}
+
+// isAlias reports whether args reach cmd by another name than the one in its help.
+func isAlias(cmd *cobra.Command, args []string) bool {
+	path := strings.Fields(cmd.CommandPath())[1:]
+	if cmd.Hidden {
+		return !slices.Contains([]string{"man", "completion"}, path[0])
+	}
+	return slices.ContainsFunc(path, func(name string) bool { return !slices.Contains(args, name) })
 }
 
 // checkFlags parses the flags of a command line, and skips flag values that are placeholders. It
@@ -256,6 +292,8 @@ func checkFlags(cmd *cobra.Command, args []string, complete bool) (operands []st
 		switch {
 		case flag == nil:
 			return nil, fmt.Errorf("%s has no flag %s", cmd.CommandPath(), name)
+		case len(name) > 2 && name != "--"+flag.Name:
+			return nil, fmt.Errorf("%s is an alias of --%s", name, flag.Name)
 		case hasValue:
 		case flag.NoOptDefVal != "":
 			value = flag.NoOptDefVal

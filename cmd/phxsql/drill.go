@@ -62,7 +62,7 @@ The report directory contains report.html, verdict.json, the history of all oper
 node's log. The exit code is 0 if all guarantees held, 1 if one was violated, and 2 if the drill
 could not be run or checked.`
 	cmd.Example = `  phxsql drill
-  phxsql drill --seed 7 --faults 50
+  phxsql drill --random-seed 7 --faults 50
   phxsql drill --for 10m --nodes 5 --faults-of partition,kill-master`
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if o.target != "" {
@@ -80,7 +80,7 @@ could not be run or checked.`
 	cmd.MarkFlagsMutuallyExclusive("each", "for")
 	f.StringVar(&o.dir, "dir", "", "directory for the report (default ./drill-SEED)")
 	f.StringVar(&o.target, "target", "", "file that describes a running cluster to test, and the commands that inject its faults")
-	f.BoolVar(&o.confirmed, "break-this-cluster", false, "with --target: confirm that faults may be injected into that cluster")
+	acceptFlag(cmd, &o.confirmed, "cluster_damage", "inject faults into the cluster of --target")
 	for _, own := range []string{"nodes", "loopback", "each", "faults-of", "restores"} {
 		cmd.MarkFlagsMutuallyExclusive("target", own)
 	}
@@ -107,7 +107,7 @@ func drillExit(io stdio, err error) error {
 // flags registers the flags that the drill and soak commands share.
 func (o *drillOptions) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.Uint64Var(&o.seed, "seed", 0, "seed of the fault schedule (default: random)")
+	f.Uint64Var(&o.seed, "random-seed", 0, "seed of the fault schedule (default: random)")
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes: 3 or 5")
 	f.IntVar(&o.rate, "rate", drill.DefaultRate, "total operations per second of all clients; 0 is unlimited")
 	f.TextVar(&o.large, "large", config.Size(drill.DefaultLarge),
@@ -134,7 +134,7 @@ because disks with fault injection take as much time as everything else together
 An interrupt ends the current fault. The cluster must then become healthy again, and the
 completed faults are checked and counted; if it does not, all its files are kept. A second
 interrupt exits immediately. Several soak tests can run in parallel, each with its own --dir and
---seed.`,
+--random-seed.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return drillExit(io, runSoak(cmd.Context(), o, chunk, io)) },
 	}
@@ -253,9 +253,9 @@ func listDrill(io stdio) error {
 
 // command returns the command line that repeats this drill.
 func (o drillOptions) command() string {
-	c := fmt.Sprintf("phxsql drill --seed %d --nodes %d", o.seed, o.nodes)
+	c := fmt.Sprintf("phxsql drill --random-seed %d --nodes %d", o.seed, o.nodes)
 	if o.target != "" {
-		c = fmt.Sprintf("phxsql drill --seed %d --target %s --break-this-cluster", o.seed, o.target)
+		c = fmt.Sprintf("phxsql drill --random-seed %d --target %s --accept cluster_damage", o.seed, o.target)
 	}
 	if o.faults > 0 {
 		c += fmt.Sprintf(" --faults %d", o.faults)
@@ -346,7 +346,7 @@ func runOnTarget(ctx context.Context, o drillOptions, io stdio) error {
 	if !o.confirmed {
 		fmt.Fprintf(io.out, "These faults would be injected into a running cluster:\n\n%s\n", stage)
 		return hint.Usage("nothing was done: the cluster of "+o.target+" was not started by the drill",
-			"to allow faults in that cluster, add --break-this-cluster")
+			"to allow faults in that cluster, add --accept cluster_damage")
 	}
 	o.loopback = true // an existing cluster needs no network namespaces
 	p, err := o.plan(io)

@@ -33,12 +33,12 @@ If the client fails at the virtual IP for more than 10 s, the status must name t
 node may be able to serve the client at its own address. Without a fault, the status must report
 no problem. The exit codes are those of 'phxsql drill'.`,
 		Example: `  phxsql drill environment --faults 50
-  phxsql drill environment --seed 7 --faults-of dns,certificate-expired`,
+  phxsql drill environment --random-seed 7 --faults-of dns,certificate-expired`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return drillExit(io, o.run(cmd.Context(), io)) },
 	}
 	f := cmd.Flags()
-	f.Uint64Var(&o.plan.Seed, "seed", 0, "seed of the fault schedule (default: random)")
+	f.Uint64Var(&o.plan.Seed, "random-seed", 0, "seed of the fault schedule (default: random)")
 	f.IntVar(&o.plan.Faults, "faults", drill.DefaultFaults, "number of faults")
 	f.DurationVar(&o.plan.For, "for", 0, "inject no further fault after this long (default: no limit)")
 	f.StringSliceVar(&o.kinds, "faults-of", nil, "faults or fault families to inject, see 'phxsql drill list' (default: all except port-client)")
@@ -65,7 +65,7 @@ func (o *environmentOptions) complete(io stdio) (err error) {
 	if p.Out == "" {
 		p.Out = fmt.Sprintf("drill-%d", p.Seed)
 	}
-	p.Command = fmt.Sprintf("phxsql drill environment --seed %d --faults %d", p.Seed, p.Faults)
+	p.Command = fmt.Sprintf("phxsql drill environment --random-seed %d --faults %d", p.Seed, p.Faults)
 	if len(o.kinds) > 0 {
 		p.Command += " --faults-of " + strings.Join(o.kinds, ",")
 	}

@@ -76,11 +76,11 @@ has a MySQL installation, root runs the program as that user.`,
 	run.Flags().SetInterspersed(false)
 	g := group("engine", "Find, download, check and upgrade the MySQL that the nodes run", fetch, path, run)
 	g.AddCommand(engineCheckCommand(&o, io), upgradeCommand(io))
-	g.PersistentFlags().StringVar(&o.basedir, "basedir", "", "use the MySQL installation in this directory")
+	g.PersistentFlags().StringVar(&o.basedir, "engine", "", "use the MySQL installation in this directory")
 	return g
 }
 
-// localNode returns the configuration of this machine's node, with --basedir applied. If no
+// localNode returns the configuration of this machine's node, with --engine applied. If no
 // configuration can be loaded, it returns an empty one whose data directory is /dev/null.
 func (o *engineOptions) localNode() *config.Config {
 	c, err := config.LoadNode(cmp.Or(os.Getenv(config.FileVariable), config.PackagedFile))

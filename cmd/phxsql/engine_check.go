@@ -53,14 +53,14 @@ func engineCheckCommand(engine *engineOptions, io stdio) *cobra.Command {
 		Short: "Check a MySQL build for known defects, and find what they affect in the cluster",
 		Long: `Check a MySQL build for known defects and incompatibilities. Each has a short probe, which runs on
 a temporary server of that build. The build is the one that this machine's node would use, or the
-one that --series or --basedir selects.
+one that --series or --engine selects.
 
 If a node's configuration is found, the command also lists the cluster's objects and accounts that
 the build's defects would affect. It changes nothing in the cluster.
 
 The exit code is 4 if something in the cluster is affected, or if a probe gets an unexpected wrong
 answer.`,
-		Example: "  phxsql engine check\n  phxsql engine check --series 9.7\n  phxsql engine check --basedir /opt/mysql --no-cluster",
+		Example: "  phxsql engine check\n  phxsql engine check --series 9.7\n  phxsql engine check --engine /opt/mysql --no-cluster",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), io) },
 	}
@@ -135,7 +135,7 @@ func (o *engineCheck) build(ctx context.Context, io stdio) (install.Install, err
 	}
 	in, err := install.Find(ctx, options)
 	if err != nil {
-		err = hint.Add(err, "fetch it with 'phxsql engine fetch --series "+o.series+"', or specify it with --basedir")
+		err = hint.Add(err, "fetch it with 'phxsql engine fetch --series "+o.series+"', or specify it with --engine")
 	}
 	return in, err
 }

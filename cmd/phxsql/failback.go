@@ -16,25 +16,25 @@ import (
 func failbackCommand(io stdio) *cobra.Command {
 	cmd := group("failback", "Keep the source of a migration up to date, and return to it",
 		failbackStartCommand(io), failbackFinishCommand(io), failbackStopCommand(io))
-	cmd.Long = `After 'phxsql import finish', 'failback start' makes the source server a replica of the cluster.
-'failback finish' returns to that server without losing a transaction, which rolls the migration back.
-'failback stop' ends the replication instead.`
+	cmd.Long = `After 'phxsql import finish', 'phxsql import failback start' makes the source server a replica of the cluster.
+'phxsql import failback finish' returns to that server without losing a transaction, which rolls the migration back.
+'phxsql import failback stop' ends the replication instead.`
 	return cmd
 }
 
 // withFormerSource makes cmd open two connections and pass them to f: one to the cluster, and one
-// to the MySQL server from which the cluster was migrated. The flag --to gives that server's
+// to the MySQL server from which the cluster was migrated. The flag --source gives that server's
 // address.
 func withFormerSource(cmd *cobra.Command, io stdio, f func(context.Context, *api.Client, *failback.Server) error) *cobra.Command {
 	var t target
-	to := sourceFlags{tls: "preferred"}
+	former := sourceFlags{tls: "preferred"}
 	t.flags(cmd)
-	to.password.flags(cmd)
-	cmd.Flags().StringVar(&to.address, "to", "", "the source server and an account with SUPER, RELOAD and EVENT, as USER@HOST:PORT")
-	cmd.Flags().StringVar(&to.ca, "tls-ca", "", "file with the CA that has signed the source server's certificate")
+	former.password.flags(cmd)
+	cmd.Flags().StringVar(&former.address, "source", "", "the source server and an account with SUPER, RELOAD and EVENT, as USER@HOST:PORT")
+	cmd.Flags().StringVar(&former.ca, "tls-ca", "", "file with the CA that has signed the source server's certificate")
 	cmd.Args = noArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		source, err := to.resolve(cmd.Context(), io, "--to")
+		source, err := former.resolve(cmd.Context(), io)
 		if err != nil {
 			return err
 		}
@@ -53,7 +53,7 @@ func failbackStartCommand(io stdio) *cobra.Command {
 	var via string
 	var force bool
 	cmd := withFormerSource(&cobra.Command{
-		Use:   "start --to USER@HOST:PORT",
+		Use:   "start --source USER@HOST:PORT",
 		Short: "Make the source server a replica of the cluster",
 		Long: `Make the source server a replica of the cluster, from the cut-over on. The command creates the
 account ` + failback.User + `, has the log kept for it, and returns when the server has caught up.
@@ -70,18 +70,18 @@ Repeat it to continue at another member.`,
 			renderProblem(io.out, "failback", p)
 		}
 		_, err = fmt.Fprintf(io.out, "the source server replicates from %s\n"+
-			"to fail back:  phxsql failback finish\nto cancel:     phxsql failback stop\n", link.Addr)
+			"to fail back:  phxsql import failback finish\nto cancel:     phxsql import failback stop\n", link.Addr)
 		return err
 	})
 	cmd.Flags().StringVar(&via, "via", "", "HOST:PORT at which the source server reaches the cluster (default: the master's read-write port)")
-	cmd.Flags().BoolVar(&force, "force", false, "start although the source server has committed transactions since the cut-over")
+	acceptFlag(cmd, &force, "source_changes", "start although the source server has committed transactions since the cut-over")
 	return cmd
 }
 
 func failbackFinishCommand(io stdio) *cobra.Command {
 	var limit time.Duration
 	cmd := withFormerSource(&cobra.Command{
-		Use:   "finish --to USER@HOST:PORT",
+		Use:   "finish --source USER@HOST:PORT",
 		Short: "Stop writes on the cluster and make the source server writable again",
 		Long: `Return to the source server: the cluster becomes read-only, the server applies the last transaction
 and becomes writable, and its replication ends. If it does not catch up in time, the cluster accepts

@@ -29,7 +29,7 @@ type importOptions struct {
 func importCommand(io stdio) *cobra.Command {
 	o := importOptions{finish: "cut over:            phxsql import finish"}
 	cmd := o.command(io, &cobra.Command{
-		Use:   "import --from USER@HOST:PORT",
+		Use:   "import --source USER@HOST:PORT",
 		Short: "Migrate from a running MySQL server, which serves until the cut-over",
 		Long: `Migrate from a running MySQL server (5.7 or later), which serves applications until the cut-over.
 
@@ -49,15 +49,15 @@ a name. --exclude takes precedence.
 
 The source account's password comes from --password-file, --password-stdin or the environment
 variable ` + importer.PasswordVariable + `, or from a prompt.`,
-		Example: `  phxsql import --from root@old-db:3306 --check
-  phxsql import --from root@old-db:3306 --password-file old.password
-  phxsql import --from root@old-db:3306 --include shop --exclude 'shop.tmp_*'
+		Example: `  phxsql import --source root@old-db:3306 --check
+  phxsql import --source root@old-db:3306 --password-file old.password
+  phxsql import --source root@old-db:3306 --include shop --exclude 'shop.tmp_*'
   phxsql import status
   phxsql import finish`,
 	})
 	cmd.Flags().BoolVar(&o.CopyOnly, "copy-only", false, "copy a consistent snapshot and do not replicate")
 	cmd.MarkFlagsMutuallyExclusive("no-copy", "copy-only")
-	cmd.AddCommand(importStatusCommand(io), importFinishCommand(io), importAbortCommand(io), importBackCommand(io))
+	cmd.AddCommand(importStatusCommand(io), importFinishCommand(io), importAbortCommand(io), failbackCommand(io))
 	cmd.AddCommand(importResumeCommands(io)...)
 	return cmd
 }
@@ -70,7 +70,7 @@ func (o *importOptions) command(io stdio, cmd *cobra.Command) *cobra.Command {
 	o.source.password.flags(cmd)
 	outputFlag(cmd, &o.output)
 	f := cmd.Flags()
-	f.StringVar(&o.source.address, "from", "", "the source server, as USER@HOST:PORT; for a cluster, several members separated by commas")
+	f.StringVar(&o.source.address, "source", "", "the source server, as USER@HOST:PORT; for a cluster, several members separated by commas")
 	f.StringVar(&o.source.tls, "tls", "preferred",
 		"TLS from this command and all members to the source server: preferred, true (verified), skip-verify or false")
 	f.StringVar(&o.source.ca, "tls-ca", "", "file with the CA of the source server's certificate; this command and all members refuse any other server")
@@ -105,7 +105,7 @@ func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
 	if o.Rate, err = parseRate(o.rate); err != nil {
 		return err
 	}
-	if o.Source, err = o.source.resolve(ctx, io, "--from"); err != nil {
+	if o.Source, err = o.source.resolve(ctx, io); err != nil {
 		return err
 	}
 	o.reportTo(io)

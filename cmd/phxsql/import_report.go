@@ -43,7 +43,7 @@ func renderCopied(w io.Writer, done *migrate.Result) {
 	}
 	fmt.Fprintf(w, "; writers on the source server were paused for %v\n", done.WritePause.Round(time.Millisecond))
 	if len(done.Locked) > 0 {
-		fmt.Fprintf(w, "accounts that need a password before the cut-over ('phxsql accounts reset NAME --password-stdin'): %s\n",
+		fmt.Fprintf(w, "accounts that need a password before the cut-over ('phxsql account reset NAME --password-stdin'): %s\n",
 			singleLine(strings.Join(done.Locked, ", ")))
 	}
 	for _, l := range done.LeftOut {

@@ -79,7 +79,7 @@ func importResumeCommand(io stdio, action string, cmd *cobra.Command) *cobra.Com
 	}, renderImport)
 	cmd.Flags().StringVar(&req.GTID, "gtid", "", "refuse unless the import is paused at this transaction")
 	if action == api.ResumeRetry {
-		cmd.Flags().StringVar(&req.Statement, "before", "", "a DDL `statement` to execute in the cluster first, for example to correct a table")
+		cmd.Flags().StringVar(&req.Statement, "run-first", "", "a DDL `statement` to execute in the cluster first, for example to correct a table")
 	}
 	return cmd
 }

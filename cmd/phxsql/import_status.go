@@ -90,7 +90,7 @@ func renderPause(w io.Writer, p *api.FollowPause) {
 	if p.Truncated {
 		fmt.Fprintln(w, "  the statement is truncated; the source's binary log has all of it")
 	}
-	fmt.Fprintln(w, "  to continue:\n    phxsql import retry               after removing the cause, or with --before DDL")
+	fmt.Fprintln(w, "  to continue:\n    phxsql import retry               after removing the cause, or with --run-first DDL")
 	if p.Replaceable {
 		fmt.Fprintln(w, "    phxsql import replace STATEMENT   to apply another statement instead")
 	}

@@ -45,8 +45,9 @@ func cutoverCommand(io stdio, cmd *cobra.Command) *cobra.Command {
 			renderCompared(io.err, compared)
 		})
 	}, renderFinished)
-	cmd.Flags().BoolVar(&req.Force, "force", false, "cut over even if rows differ or the source is unreachable; transactions that have not arrived are lost")
-	cmd.Flags().StringSliceVar(&req.Accept, "accept", nil, "checks to waive and tables to accept, by the names that a refusal prints")
+	accept := acceptFlag(cmd, &req.Force, "data_loss", "cut over even if rows differ or the source is unreachable, and lose the transactions "+
+		"that have not arrived; or checks to waive and tables to accept, by the names that a refusal prints")
+	accept.others = &req.Accept
 	return cmd
 }
 
@@ -63,7 +64,8 @@ func renderFinished(w io.Writer, res api.FollowResult) error {
 		fmt.Fprintf(w, "the source can replicate from the cluster, starting at %s:%d\n", res.File, res.Position)
 	}
 	if res.Lost == "" {
-		fmt.Fprintf(w, "to be able to fail back: phxsql failback start --to USER@%s (on a former primary cluster: phxsql import back)\n", res.Source)
+		fmt.Fprintf(w, "to be able to fail back: phxsql import failback start --source USER@%s "+
+			"(on a former primary cluster: phxsql standby rejoin)\n", res.Source)
 	}
 	fmt.Fprintln(w, "a cut-over does not verify views' queries, expressions, table and index options, partition bounds, AUTO_INCREMENT counters, "+
 		"definers, routines' parameters, events' start and end times, or defaults of binary, floating-point and TIMESTAMP columns")
@@ -87,7 +89,7 @@ The command is refused while clients use the read-write ports.`,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (migrate.Aborted, error) {
 		return migrate.Abort(ctx, c, req, remove, func(err error) { fmt.Fprintln(io.err, "warning:", err) })
 	}, renderAborted)
-	cmd.Flags().BoolVar(&req.Force, "force", false, "abort although clients use the read-write ports; they then write to the cluster's copy")
+	acceptFlag(cmd, &req.Force, "connected_clients", "abort although clients use the read-write ports; they then write to the cluster's copy")
 	cmd.Flags().BoolVar(&remove, "remove", false, "drop everything that the import has created in the cluster")
 	return cmd
 }

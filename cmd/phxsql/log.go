@@ -29,22 +29,22 @@ func logCommand(io stdio) *cobra.Command {
 		Long: `Print the replicated log, one line per entry, with its transactions. Log positions begin at
 1. An entry marked void was written by a deposed master and has no effect.
 
-The entries are read from a running node or, with --dir, from the files in a data directory.
---dir is read-only and also works on a stopped node or a damaged log. It prints the entries in
+The entries are read from a running node or, with --data-dir, from the files in a data directory.
+--data-dir is read-only and also works on a stopped node or a damaged log. It prints the entries in
 the order in which they were written and reports any damage.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.to != 0 && o.from > o.to {
-				return hint.Usage(fmt.Sprintf("--from %d is after --to %d", o.from, o.to), "")
+				return hint.Usage(fmt.Sprintf("--start-position %d is after --stop-position %d", o.from, o.to), "")
 			}
 			return printStream(io.out, o.output, printEntry, func(f func(api.LogEntry) error) error { return o.dump(cmd.Context(), f) })
 		},
 	}
 	o.flags(dump)
 	outputFlag(dump, &o.output)
-	dump.Flags().Uint64Var(&o.from, "from", 0, "first log position (default: the oldest retained)")
-	dump.Flags().Uint64Var(&o.to, "to", 0, "last log position (default: the latest committed)")
-	dump.Flags().StringVar(&o.dir, "dir", "", "read the log files in this data directory (node.data_dir)")
+	dump.Flags().Uint64Var(&o.from, "start-position", 0, "first log position (default: the oldest retained)")
+	dump.Flags().Uint64Var(&o.to, "stop-position", 0, "last log position (default: the latest committed)")
+	dump.Flags().StringVar(&o.dir, "data-dir", "", "read the log files in this data directory (node.data_dir)")
 	return group("log", "Inspect and search the replicated log", dump, logFindCommand(io))
 }
 

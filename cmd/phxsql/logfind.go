@@ -54,8 +54,8 @@ Statements that remove rows, such as TRUNCATE TABLE, are also shown with --key. 
 what could not be searched, for example a period that log.keep has trimmed from the log.
 
 A transaction that is in the access log is shown with the user and the address of its client.`,
-		Example: `  phxsql log find --table 'shop.*' --from 30m --min-rows 1000
-  phxsql log find --table shop.orders --from '2026-12-18 10:40' --to '2026-12-18 10:45'
+		Example: `  phxsql log find --table 'shop.*' --since 30m --min-rows 1000
+  phxsql log find --table shop.orders --since '2026-12-18 10:40' --until '2026-12-18 10:45'
   phxsql log find --table shop.orders --key 42
   phxsql log find --gtid 6e3b1a5e-0000-4000-8000-0123456789ab:4711 --rows`,
 		Args: noArgs,
@@ -75,9 +75,9 @@ A transaction that is in the access log is shown with the user and the address o
 	o.flags(find)
 	outputFlag(find, &o.output)
 	f := find.Flags()
-	f.StringVar(&o.from, "from", "", "earliest commit time: 10m, 2h or 1d before now, or '2026-12-18 10:42:07', "+
+	f.StringVar(&o.from, "since", "", "earliest commit time: 10m, 2h or 1d before now, or '2026-12-18 10:42:07', "+
 		"which is local time unless followed by UTC or an offset such as +01:00")
-	f.StringVar(&o.to, "to", "", "latest commit time")
+	f.StringVar(&o.to, "until", "", "latest commit time")
 	f.StringArrayVar(&o.tables, "table", nil, "schema-qualified table, such as shop.orders, or a pattern with * and ?, such as 'shop.*'; repeatable")
 	f.StringArrayVar(&o.keys, "key", nil, "primary key value, or COLUMN=VALUE; if repeated, a row must match all")
 	f.StringVar(&o.gtids, "gtid", "", "GTID set, such as UUID:NUMBER or UUID:NUMBER-NUMBER")

@@ -113,6 +113,6 @@ func countLine(c api.LogChange) string {
 // renderOmitted says how many transactions the limit has hidden.
 func renderOmitted(w io.Writer, omitted int) {
 	if omitted > 0 {
-		fmt.Fprintf(w, "earlier transactions not shown: %d; narrow the search with --table, --to or --min-rows, or raise --limit\n", omitted)
+		fmt.Fprintf(w, "earlier transactions not shown: %d; narrow the search with --table, --until or --min-rows, or raise --limit\n", omitted)
 	}
 }

@@ -2,7 +2,7 @@
 // the commands that create, monitor and administer a cluster through the admin API.
 //
 // Exit codes: 0 success; 1 refused or failed; 2 usage or configuration error; 3 no node is
-// reachable; 4 a check has found a problem, as in "status --exit-code" or "audit now". "drill" has
+// reachable; 4 a check has found a problem, as in "status --exit-code" or "orphans". "drill" has
 // its own exit codes, and "engine exec" returns the exit code of the program that it runs.
 package main
 

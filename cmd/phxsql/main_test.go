@@ -332,7 +332,7 @@ func TestMemberCommandsSendExpectedRequests(t *testing.T) {
 		{"member add 4=db4:3308 --role learner", api.AddRequest{ID: 4, Peer: "db4:3308", Role: "learner"}},
 		{"member replace node2 --with 5=db5", api.AddRequest{ID: 5, Peer: "db5:3308", Role: "voter", Replace: "node2"}},
 		{"member remove 2", api.RemoveRequest{Member: "2"}},
-		{"member remove 2 --force-lose-majority", api.RemoveRequest{Member: "2", Force: true}},
+		{"member remove 2 --accept quorum_loss", api.RemoveRequest{Member: "2", Force: true}},
 		{"member role 2 learner", api.RoleRequest{Member: "2", Role: "learner"}},
 		{"token create --lifetime 10m", api.TokenRequest{Lifetime: api.Seconds(10 * time.Minute), By: operatorName()}},
 		{"token create --role witness", api.TokenRequest{Lifetime: api.Seconds(time.Hour), Role: "witness", By: operatorName()}},
@@ -416,7 +416,7 @@ func TestInvalidCommandLinesGiveUsageErrors(t *testing.T) {
 		{"init", "--config", cfg}, {"init", "--config", cfg, "--members", "0=a:1"}, {"init", "--config", cfg, "--members", "1=a:1,b:2"},
 		{"init", "--config", cfg, "--members", "1=:3308"}, {"init", "--config", cfg, "--members", "a", "--password-stdin"},
 		{"init", "--config", cfg, "--members", "a", "--password-stdin", "--password-file", "x"},
-		{"log", "dump", "--from", "9", "--to", "3"}, {"log", "tail"}, {"config", "check"},
+		{"log", "dump", "--start-position", "9", "--stop-position", "3"}, {"log", "tail"}, {"config", "check"},
 		{"engine", "exec"}, {"status", "--config", t.TempDir()},
 		{"status", "--json"}, {"config", "get", "log.keep"}, {"stop"}, {"logs"}, {"switchover", "node2"},
 		{"config", "unset"}, {"top", "a", "b"}, {"import", "--no-copy", "--copy-only"},
@@ -613,9 +613,9 @@ func TestStatusNamesMemberThatChangesItsState(t *testing.T) {
 
 func TestErrorsDoNotNameGoFunctions(t *testing.T) {
 	for want, args := range map[string][]string{
-		`invalid argument "x" for "--last" flag: expected an integer`: {"why", "--last", "x"},
-		"expected a duration, such as 90s":                            {"top", "--last", "x"},
-		"expected an integer that is not negative":                    {"log", "dump", "--from", "-1"},
+		`invalid argument "x" for "--limit" flag: expected an integer`: {"why", "--limit", "x"},
+		"expected a duration, such as 90s":                             {"top", "--last", "x"},
+		"expected an integer that is not negative":                     {"log", "dump", "--from", "-1"},
 	} {
 		if _, _, errOut := phxsql(t, "", args...); !strings.Contains(errOut, want) {
 			t.Errorf("%v: %s", args, errOut)

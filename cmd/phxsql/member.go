@@ -13,9 +13,9 @@ import (
 )
 
 func memberCommand(io stdio) *cobra.Command {
-	return group("member", "List, add, replace, move and remove members, and change their roles",
+	return collection("member", "List, add, replace, restart, move and remove members, and change their roles",
 		memberListCommand(io), memberAddCommand(io), memberReplaceCommand(io), memberRemoveCommand(io),
-		memberRoleCommand(io), memberSetCommand(io), memberMoveCommand(io))
+		memberRoleCommand(io), memberSetCommand(io), memberMoveCommand(io), memberRestartCommand(io))
 }
 
 func memberListCommand(io stdio) *cobra.Command {
@@ -135,7 +135,7 @@ machine can rejoin only as a new node, with a new ID and an empty data directory
 		fmt.Fprintln(io.err,
 			"its machine can no longer connect to the cluster; for what it retains, see 'Removed members' in docs/operate/security.md")
 	}
-	cmd.Flags().BoolVar(&force, "force-lose-majority", false, "remove the member even if the cluster loses its quorum and can no longer accept writes")
+	acceptFlag(cmd, &force, "quorum_loss", "remove the member even if the cluster loses its quorum and can no longer accept writes")
 	return cmd
 }
 

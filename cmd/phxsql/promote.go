@@ -13,11 +13,11 @@ import (
 func promoteCommand(std stdio) *cobra.Command {
 	var req api.PromoteRequest
 	cmd := apiCommand(&cobra.Command{
-		Use:   "promote NODE",
+		Use:   "promote MEMBER",
 		Short: "Make a member the master although its data may be wrong",
 		Long: `Promote a member whose data differs or is unverified, when 'phxsql status' reports
 no_eligible_member. Its rows then replace those of all other members, so acknowledged changes may be
-lost. Without --accept-data-loss, the command only describes the possible data loss.`,
+lost. Without --accept data_loss, the command only describes the possible data loss.`,
 		Args: oneArg,
 	}, std.out, func(ctx context.Context, c *api.Client, args []string) (api.PromoteResult, error) {
 		req.Member = args[0]
@@ -26,6 +26,6 @@ lost. Without --accept-data-loss, the command only describes the possible data l
 		_, err := fmt.Fprintf(w, "the master is %s, although %s\n", req.Member, singleLine(res.Reason))
 		return err
 	})
-	cmd.Flags().BoolVar(&req.AcceptDataLoss, "accept-data-loss", false, "promote the member")
+	acceptFlag(cmd, &req.AcceptDataLoss, "data_loss", "promote the member although acknowledged changes may be lost")
 	return cmd
 }

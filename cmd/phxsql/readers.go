@@ -13,42 +13,42 @@ import (
 )
 
 func readersCommand(io stdio) *cobra.Command {
-	cmd := apiCommand(&cobra.Command{
-		Use:   "readers",
+	list := apiCommand(&cobra.Command{
+		Use:   "list",
 		Short: "List the readers of the binary log and their positions",
 		Long: `List the readers of the cluster's binary log, such as replicas and change data capture (CDC)
 tools. AT is the position sent to the reader, in the binary log files that all members present.
 BEHIND is the amount of log after that position. To disconnect a reader, use
-'phxsql sessions end SESSION'.
+'phxsql session end SESSION'.
 
 A second list shows the readers for which the log is retained while they are disconnected; see
-'phxsql readers keep'.`,
+'phxsql reader keep'.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.ReaderList, error) {
 		return api.ListReaders.Call(ctx, c)
 	}, renderReaders)
-	cmd.AddCommand(apiCommand(&cobra.Command{
+	keep := apiCommand(&cobra.Command{
 		Use:   "keep NAME",
 		Short: "Retain the log for a disconnected reader, up to log.limit",
 		Long: `Retain the log for a disconnected reader, up to log.limit and without a time limit. The reader
 can then resume from its position on any member.
 
-NAME is a NAME or ACCOUNT shown by 'phxsql readers', or the user name of an account. Use the
+NAME is a NAME or ACCOUNT shown by 'phxsql reader list', or the user name of an account. Use the
 account if the tool has a dedicated one. The reader need not have connected yet: until it does,
 the whole log is retained.`,
-		Example: "  phxsql readers keep debezium",
+		Example: "  phxsql reader keep debezium",
 		Args:    oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
 		return api.KeepReader.Call(ctx, c, api.ReaderRequest{Name: args[0], By: c.By})
-	}, renderKept))
-	cmd.AddCommand(apiCommand(&cobra.Command{
+	}, renderKept)
+	forget := apiCommand(&cobra.Command{
 		Use:   "forget NAME",
 		Short: "Stop retaining the log for a reader",
 		Args:  oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
 		return api.ForgetReader.Call(ctx, c, api.ReaderRequest{Name: args[0], By: c.By})
-	}, renderForgotten))
-	return cmd
+	}, renderForgotten)
+	return collection("reader", "List the readers of the binary log, and retain the log for them", list, keep, forget)
 }
 
 func renderKept(w io.Writer, r api.KeptReader) error {

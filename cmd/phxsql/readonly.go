@@ -39,7 +39,7 @@ standby has taken over, and after a failback, 'off' is refused: both sides would
 		_, err := fmt.Fprintln(w, text)
 		return err
 	})
-	cmd.Flags().BoolVar(&force, "force", false, "resume writes although another server has taken over from this cluster")
+	acceptFlag(cmd, &force, "split_brain", "resume writes although another server has taken over from this cluster")
 	return cmd
 }
 

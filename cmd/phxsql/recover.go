@@ -16,7 +16,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// recoverResult is the output of 'phxsql recover'. It describes the data of a surviving member, and
+// recoverResult is the output of 'phxsql recover-quorum'. It describes the data of a surviving member, and
 // names the new cluster if the command created one.
 type recoverResult struct {
 	quorumloss.Report
@@ -29,7 +29,7 @@ func recoverCommand(io stdio) *cobra.Command {
 	var output format
 	var lost []uint
 	cmd := &cobra.Command{
-		Use:   "recover [--abandon-cluster ID --lost MEMBER,...]",
+		Use:   "recover-quorum [--abandon-cluster ID --lost MEMBER,...]",
 		Short: "Create a new cluster from one survivor after permanent loss of quorum",
 		Long: `Create a new cluster from one surviving member after a majority of the members is permanently
 lost. The survivor may lack committed transactions. Without --abandon-cluster, the command only
@@ -46,11 +46,11 @@ The command is refused if anything answers at another member's address, if this 
 probe those addresses, or if the members that are not lost form a majority. It cannot detect
 members behind a network partition: to avoid split-brain, make sure that they are shut down.`,
 		Example: `  systemctl stop phxsql
-  phxsql recover`,
+  phxsql recover-quorum`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if (abandon == "") != (len(lost) == 0) {
-				return hint.Usage("--abandon-cluster and --lost must be used together", "run 'phxsql recover' without them first, and review its report")
+				return hint.Usage("--abandon-cluster and --lost must be used together", "run 'phxsql recover-quorum' without them first, and review its report")
 			}
 			cfg, file, err := loadStoppedNode(path)
 			if err != nil {
@@ -115,7 +115,7 @@ func recoverNode(ctx context.Context, cfg config.Config, abandon string, lost []
 		return res, err
 	}
 	return res, hint.Usage(fmt.Sprintf("node %d belongs to cluster %s, not %s", s.Self, s.Members.Cluster, abandon),
-		"run 'phxsql recover' first, and review its report")
+		"run 'phxsql recover-quorum' first, and review its report")
 }
 
 func renderRecover(w io.Writer, res recoverResult, path string) {
@@ -161,7 +161,7 @@ still be serving clients behind a network partition: make sure that they are shu
 Run this command on all remaining machines: the node with the highest ballot, and then the highest
 log position, has the most data. To continue with this node alone and abandon the others permanently:
 
-  phxsql recover%s --abandon-cluster %s --lost IDS
+  phxsql recover-quorum%s --abandon-cluster %s --lost IDS
 
 where IDS are the members that you know to be permanently lost, such as 7,8.
 `, flag, res.Members.Cluster)

@@ -35,7 +35,7 @@ func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	}
 	fmt.Fprintln(w)
 	t := newTable(w)
-	fmt.Fprintln(t, "ID\tNAME\tROLE\tSTATE\tEPOCH\tLEASE\tCHOSEN\tAPPLIED\tLAG\tENGINE\tREAD-WRITE\tREAD-ONLY")
+	fmt.Fprintln(t, "ID\tNAME\tROLE\tSTATE\tEPOCH\tLEASE\tCOMMITTED\tAPPLIED\tLAG\tENGINE\tREAD-WRITE\tREAD-ONLY")
 	for _, m := range st.Members {
 		fmt.Fprintln(t, strings.Join(row(st, m), "\t"))
 	}

@@ -14,11 +14,11 @@ import (
 // members of each zone, if zones are configured.
 func renderPlacement(w io.Writer, st api.Status) {
 	if v := st.VirtualIP; v != nil {
-		holder := "no known member"
+		holder := "is not assigned to any reachable member"
 		if v.Holder != 0 {
-			holder = st.NameOf(v.Holder)
+			holder = "on " + st.NameOf(v.Holder)
 		}
-		fmt.Fprintf(w, "\nvirtual IP: %s on %s\n", v.Address, holder)
+		fmt.Fprintf(w, "\nvirtual IP: %s %s\n", v.Address, holder)
 	}
 	members := map[string][]string{}
 	for _, m := range st.Members {

@@ -58,11 +58,11 @@ cluster.
 With --table and --into, the command instead restores one table into a running cluster, under an
 unused name. With --database, it restores one database, which must be absent or empty there;
 --into gives it another name. In both cases --dir temporarily needs space for all data.`,
-		Example: `  phxsql restore --from /mnt/backup --latest --key backup.key --dir /srv/shop
-  phxsql restore --from s3://vault/shop --at '2026-12-18 10:42:07' --key backup.key \
+		Example: `  phxsql restore --from /mnt/backup --latest --key-file backup.key --dir /srv/shop
+  phxsql restore --from s3://vault/shop --at '2026-12-18 10:42:07' --key-file backup.key \
     --config /etc/phxsql/node.toml
-  phxsql restore --from /mnt/backup --at '2026-12-18 10:42:07' --key backup.key --dir /srv/aside \
-    --table shop.orders --into shop.orders_old --to db1 --user ann --password-file ann.password`,
+  phxsql restore --from /mnt/backup --at '2026-12-18 10:42:07' --key-file backup.key --dir /srv/aside \
+    --table shop.orders --into shop.orders_old --host db1 --user ann --password-file ann.password`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), io) },
 	}
@@ -70,13 +70,13 @@ unused name. With --database, it restores one database, which must be absent or 
 	f := cmd.Flags()
 	f.BoolVar(&o.latest, "latest", false, "restore to the latest point in the backups")
 	f.StringVar(&o.at, "at", "", "restore to this time, such as '2026-12-18 10:42:07'; local time unless followed by UTC, +08:00 or Asia/Shanghai")
-	f.BoolVar(&o.inexact, "allow-inexact", false, "accept a point in time that lacks rows which a consistency check repaired, and unreadable tables")
+	acceptFlag(cmd, &o.inexact, "inexact_data", "restore a point in time that lacks rows which a consistency check repaired, or has unreadable tables")
 	f.StringVar(&o.before, "before", "", "restore to the point just before this GTID")
 	f.StringVar(&o.backup, "backup", "", "restore the daily, weekly or monthly full backup with this ID, from 'phxsql backup list'")
 	f.StringVar(&o.cluster, "cluster", "", "ID of the cluster to restore, if the target holds backups of several; ID.NUMBER selects a timeline")
 	f.StringVar(&o.series, "series", "", "MySQL series to find or download, such as 8.4; required to restore into a later series than the backup's")
 	f.StringVar(&o.basedir, "engine", "", "with --dir: use the MySQL in this directory (default: engine.basedir of this machine's node, or mysqld on PATH)")
-	f.StringVar(&o.key, "key", "", keyUsage)
+	f.StringVar(&o.key, "key-file", "", keyUsage)
 	f.StringVar(&o.dir, "dir", "", "create the node in this new directory")
 	f.IntVar(&o.basePort, "base-port", 0, "with --dir: first of the node's four ports, on loopback only, so that it can run alongside another node")
 	f.StringVar(&o.config, "config", "", "restore the node of this configuration file")

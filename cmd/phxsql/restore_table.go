@@ -35,7 +35,7 @@ func (t *restoreTable) flags(cmd *cobra.Command) {
 	f.StringVar(&t.table, "table", "", "restore this table (schema.table) into a running cluster")
 	f.StringVar(&t.database, "database", "", "restore this database into a running cluster, where it must be absent or empty")
 	f.StringVar(&t.into, "into", "", "the name of the restored table (schema.table), or another name for the database")
-	f.StringVar(&t.to, "to", "", "with --table or --database: the read-write port of any node (host or host:port)")
+	f.StringVar(&t.to, "host", "", "with --table or --database: the read-write port of any node (host or host:port)")
 	f.StringVar(&t.user, "user", "", "with --table or --database: the account that creates the objects")
 	t.password.flags(cmd)
 }
@@ -110,10 +110,10 @@ func (t *restoreTable) validate(dir string) error {
 	case t.database != "" && t.table != "":
 		return hint.Usage("--table and --database cannot be combined", "use --table schema.table for one table")
 	case t.database != "" && noAccount:
-		return hint.Usage("--database needs --to and --user", "--database shop --to db1 --user ann --password-file FILE")
+		return hint.Usage("--database needs --host and --user", "--database shop --host db1 --user ann --password-file FILE")
 	case t.database == "" && (t.table == "" || t.into == "" || noAccount):
-		return hint.Usage("restoring a table requires --table, --into, --to and --user",
-			"--table shop.orders --into shop.orders_old --to db1 --user ann --password-file FILE")
+		return hint.Usage("restoring a table requires --table, --into, --host and --user",
+			"--table shop.orders --into shop.orders_old --host db1 --user ann --password-file FILE")
 	case dir == "":
 		return hint.Usage("restoring a database or a table requires --dir",
 			"specify a directory with space for all data of the cluster; nothing is left there afterward")

@@ -57,19 +57,19 @@ func TestRestoreRejectsInvalidArguments(t *testing.T) {
 		"restore --before abc --from " + dir: "not a single GTID",
 		"restore --latest":                   "no backup target",
 		"restore --latest --from " + dir:     "location of the restored node",
-		"restore --latest --from " + dir + " --config x --dir " + full:                                        "mutually exclusive",
-		"restore --latest --from " + dir + " --key /none":                                                     "read the key",
-		"restore --latest --from " + dir + " --dir " + full:                                                   "not empty",
-		"restore --latest --from " + dir + " --base-port 4306 --config x":                                     "the file sets the ports",
-		"restore --latest --from " + dir + " --engine /none --config x":                                       "--engine requires --dir",
-		"restore --latest --from " + dir + " --engine /none --dir " + dir + "/new":                            "open engine /none",
-		"restore --latest --from " + dir + " --table shop.a":                                                  "--into, --to and --user",
-		"restore --latest --from " + dir + " --table shop.a --into shop.b --to db1 --user ann":                "requires --dir",
-		"restore --latest --from " + dir + " --table a --into shop.b --to db1 --user ann --dir " + dir:        "not a table name",
-		"restore --latest --from " + dir + " --table shop.a --into a.b.c --to db1 --user ann --dir " + dir:    "not a table name",
-		"restore --latest --from " + dir + " --table a.b --into a.c --to 127.0.0.1:1 --user ann --dir " + dir: "connect to the cluster",
-		"backup list --from " + dir + "/none":                                                                 "open target",
-		"backup key " + full:                                                                                  "already exists",
+		"restore --latest --from " + dir + " --config x --dir " + full:                                          "mutually exclusive",
+		"restore --latest --from " + dir + " --key /none":                                                       "read the key",
+		"restore --latest --from " + dir + " --dir " + full:                                                     "not empty",
+		"restore --latest --from " + dir + " --base-port 4306 --config x":                                       "the file sets the ports",
+		"restore --latest --from " + dir + " --engine /none --config x":                                         "--engine requires --dir",
+		"restore --latest --from " + dir + " --engine /none --dir " + dir + "/new":                              "open engine /none",
+		"restore --latest --from " + dir + " --table shop.a":                                                    "--into, --host and --user",
+		"restore --latest --from " + dir + " --table shop.a --into shop.b --host db1 --user ann":                "requires --dir",
+		"restore --latest --from " + dir + " --table a --into shop.b --host db1 --user ann --dir " + dir:        "not a table name",
+		"restore --latest --from " + dir + " --table shop.a --into a.b.c --host db1 --user ann --dir " + dir:    "not a table name",
+		"restore --latest --from " + dir + " --table a.b --into a.c --host 127.0.0.1:1 --user ann --dir " + dir: "connect to the cluster",
+		"backup list --from " + dir + "/none":                                                                   "open target",
+		"backup key " + full:                                                                                    "already exists",
 	} {
 		var out, errs bytes.Buffer
 		if code := run(t.Context(), strings.Fields(line), stdio{strings.NewReader(""), &out, &errs}); code == exitDone ||
@@ -177,7 +177,7 @@ func TestBackupCheckDetectsDamagedBackup(t *testing.T) {
 	if err != nil || len(files) != 1 || os.Truncate(files[0], s.Size-1) != nil {
 		t.Fatal(files, err)
 	}
-	if code, out := check(); code == exitDone || !strings.Contains(out, "instances 7 to 7") || !strings.Contains(out, "cannot be restored") {
+	if code, out := check(); code == exitDone || !strings.Contains(out, "positions 7 to 7") || !strings.Contains(out, "cannot be restored") {
 		t.Errorf("exit %d: %s", code, out)
 	}
 }
@@ -192,12 +192,12 @@ func TestBackupListTextOutput(t *testing.T) {
 	}}, time.UTC)
 	want := `backups in /mnt/backup
 
-cluster A (this one), copies of the data: 3 (5.0 GiB), log: 1.0 MiB
+cluster A (this one), full backups: 3 (5.0 GiB), log: 1.0 MiB
   restorable to any moment from 2026-12-18 01:00:01 UTC to 2026-12-18 02:00:00 UTC
   restorable to any moment from 2026-12-18 03:00:01 UTC to 2026-12-18 04:00:00 UTC
-  restored on trial at 2026-12-18 04:00:00 UTC: it is damaged; the last successful test restore ended at 2026-12-18 02:00:00 UTC
+  the test restore at 2026-12-18 04:00:00 UTC failed: it is damaged; the last successful test restore ended at 2026-12-18 02:00:00 UTC
 
-cluster B, copies of the data: 0 (0 B), log: 0 B
+cluster B, full backups: 0 (0 B), log: 0 B
   nothing can be restored yet: the first full backup is not complete
 `
 	if got := out.String(); got != want {
@@ -216,7 +216,7 @@ func TestBackupSummaryLineInStatus(t *testing.T) {
 			At:          now.Add(-2 * time.Second),
 			FullBackups: 1, LastFullBackup: now.Add(-3 * time.Hour),
 		},
-		"backups: the log is archived up to 2.0s ago in /b; the latest full backup is 3h00m old; restored on trial 2h00m ago, and all rows were right": {
+		"backups: the log is archived up to 2.0s ago in /b; the latest full backup is 3h00m old; the test restore 2h00m ago succeeded, and all rows matched": {
 			At: now.Add(-2 * time.Second), FullBackups: 1, LastFullBackup: now.Add(-3 * time.Hour),
 			Trial: &api.BackupTrial{At: now.Add(-2 * time.Hour), LastSuccess: now.Add(-2 * time.Hour)},
 		},

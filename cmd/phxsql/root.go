@@ -109,13 +109,14 @@ To try it, run 'phxsql demo'.`,
 	group("Evaluation", demoCommand(io), drillCommand(io))
 	group("Installation", setupCommand(io), engineCommand(io), serverCommand(io), initCommand(io), joinCommand(io))
 	group("Monitoring", statusCommand(io), consoleCommand(io), topCommand(io), slowLogCommand(io), tablesCommand(io), whyCommand(io),
-		eventsCommand(io), sessionsCommand(io), readersCommand(io), auditCommand(io), orphansCommand(io), diagnoseCommand(io))
+		eventsCommand(io), sessionsCommand(io), readersCommand(io), checkConsistencyCommand(io), orphansCommand(io), diagnoseCommand(io))
 	group("Cluster administration", switchoverCommand(io), promoteCommand(io), memberCommand(io), configCommand(io), ruleCommand(io),
 		rollingRestartCommand(io), pauseCommand(io), resumeCommand(io), readOnlyCommand(io))
-	group("Security", accountsCommand(io), tokenCommand(io), secretCommand(io), accessLogCommand(io))
+	group("Security", accountsCommand(io), tokenCommand(io), secretCommand(io), caCommand(io), accessLogCommand(io))
 	group("Backup, recovery and migration", backupCommand(io), restoreCommand(io), logCommand(io),
-		undoCommand(io), recoverCommand(io), forkCommand(io), standbyCommand(io), importCommand(io), failbackCommand(io))
+		undoCommand(io), recoverCommand(io), forkCommand(io), standbyCommand(io), importCommand(io))
 	root.AddCommand(versionCommand(io), manCommand(io))
+	addAliases(root)
 	return root
 }
 
@@ -136,15 +137,14 @@ func checkArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 // the command with the most similar spelling would be misleading in these cases.
 var missingCommands = map[string]string{
 	"phxsql config get":     "did you mean 'phxsql config show'?",
-	"phxsql config list":    "did you mean 'phxsql config show'?",
 	"phxsql logs":           "'phxsql events' shows a node's recent messages, and 'journalctl -u phxsql' all of them",
-	"phxsql audit-log":      "did you mean 'phxsql access-log'? 'phxsql audit' compares the members' data",
-	"phxsql audit log":      "did you mean 'phxsql access-log'? 'phxsql audit' compares the members' data",
+	"phxsql audit-log":      "did you mean 'phxsql access-log'? 'phxsql check-consistency' compares the members' data",
+	"phxsql audit log":      "did you mean 'phxsql access-log'? 'phxsql check-consistency' compares the members' data",
 	"phxsql log slow":       "did you mean 'phxsql slow-log'?",
 	"phxsql start":          "start a node with 'systemctl start phxsql' or 'phxsql server', and the demo with 'phxsql demo'",
 	"phxsql stop":           "stop a node with 'systemctl stop phxsql', and the demo with 'phxsql demo stop'",
 	"phxsql standby status": "did you mean 'phxsql import status'?",
-	"phxsql restart":        "did you mean 'phxsql rolling-restart'?",
+	"phxsql restart":        "'phxsql member restart MEMBER' restarts one member, and 'phxsql rolling-restart' all of them",
 }
 
 // noArgs rejects any argument, and suggests the command that the user may have meant.
@@ -163,7 +163,7 @@ func noArgs(cmd *cobra.Command, args []string) error {
 	if cmd.Name() == "switchover" {
 		next = "did you mean '" + cmd.CommandPath() + " --to " + args[0] + "'?"
 	}
-	if cmd.HasSubCommands() {
+	if cmd.HasAvailableSubCommands() {
 		return hint.Usage(fmt.Sprintf("%s has no command %q", cmd.CommandPath(), args[0]), next)
 	}
 	return hint.Usage(fmt.Sprintf("%s takes no arguments, but got %q", cmd.CommandPath(), args[0]), next)
@@ -185,5 +185,15 @@ func group(use, short string, sub ...*cobra.Command) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	cmd.AddCommand(sub...)
+	return cmd
+}
+
+// collection returns a group with the subcommands list and sub. Run by itself, the group runs list.
+func collection(noun, short string, list *cobra.Command, sub ...*cobra.Command) *cobra.Command {
+	cmd := renamed(list, noun)
+	cmd.Short = short
+	cmd.Long = short + ". Without a subcommand, this is 'phxsql " + noun + " list'."
+	cmd.Example = ""
+	cmd.AddCommand(append(sub, list)...)
 	return cmd
 }

@@ -16,28 +16,24 @@ import (
 )
 
 func ruleCommand(std stdio) *cobra.Command {
-	list := func(cmd *cobra.Command) *cobra.Command {
-		return apiCommand(cmd, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.RuleList, error) {
-			return api.ListRules.Call(ctx, c)
-		}, renderRules)
-	}
+	list := apiCommand(&cobra.Command{
+		Use:   "list",
+		Short: "List the rules and what they have done",
+		Long: `List the rules and what they have done since their last change. For a rule that only counts, the
+numbers tell what it would have done. Rules are stored in the log, apply on every client port, and
+survive a failover.`,
+		Args: noArgs,
+	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.RuleList, error) {
+		return api.ListRules.Call(ctx, c)
+	}, renderRules)
 	mode := func(use, short string, countOnly bool) *cobra.Command {
 		return apiCommand(&cobra.Command{Use: use, Short: short, Args: oneArg}, std.out,
 			func(ctx context.Context, c *api.Client, args []string) (api.RuleResult, error) {
 				return api.SetRuleMode.Call(ctx, c, api.RuleModeRequest{RuleTarget: api.RuleTarget{Name: args[0], By: c.By}, CountOnly: &countOnly})
 			}, renderRule)
 	}
-	cmd := list(&cobra.Command{
-		Use:     "rule",
-		Aliases: []string{"rules"},
-		Short:   "Limit, end or refuse statements, and end idle transactions",
-		Long: `Rules protect the cluster from overload. They are stored in the log, apply on every client port,
-and survive a failover. Without a subcommand, list the rules and what they have done since their
-last change. For a rule that only counts, the numbers tell what it would have done.`,
-		Args: noArgs,
-	})
-	cmd.AddCommand(list(&cobra.Command{Use: "list", Short: "List the rules and what they have done", Args: noArgs}), ruleAddCommand(std),
-		mode("enforce NAME", "Enforce a rule that only counts", false), mode("count NAME", "Stop enforcing a rule, and only count", true),
+	return collection("rule", "Limit, end or refuse statements, and end idle transactions", list, ruleAddCommand(std),
+		mode("enforce NAME", "Enforce a rule that only counts", false), mode("count-only NAME", "Stop enforcing a rule, and only count", true),
 		apiCommand(&cobra.Command{Use: "remove NAME", Short: "Remove a rule", Args: oneArg}, std.out,
 			func(ctx context.Context, c *api.Client, args []string) (api.RuleResult, error) {
 				return api.RemoveRule.Call(ctx, c, api.RuleTarget{Name: args[0], By: c.By})
@@ -46,7 +42,6 @@ last change. For a rule that only counts, the numbers tell what it would have do
 				renderIncomplete(w, r.Incomplete)
 				return nil
 			}))
-	return cmd
 }
 
 func ruleAddCommand(io stdio) *cobra.Command {
@@ -58,7 +53,7 @@ func ruleAddCommand(io stdio) *cobra.Command {
 		Long: `Add a rule for the statements that meet all given conditions: --digest or --statement, --kind,
 --user and --database. Literals, comments and the case of letters do not matter in a statement.
 
-A statement above --concurrency or --rate waits for up to --wait, and then gets error 1226. When
+A statement above --concurrency or --rate waits for up to --max-wait, and then gets error 1226. When
 the rule takes effect, running queries above its limit are ended; running writes are ended only by
 --timeout. Each error names the rule.`,
 		Example: `  phxsql rule add report --digest 3fa85f64 --concurrency 2
@@ -75,16 +70,16 @@ the rule takes effect, running queries above its limit are ended; running writes
 	f.StringVar(&req.Database, "database", "", "match the sessions with this default database")
 	f.IntVar(&req.Concurrency, "concurrency", 0, "run at most this many statements at a time")
 	f.Float64Var(&req.Rate, "rate", 0, "begin at most this many statements per second")
-	f.DurationVar(&wait, "wait", api.DefaultRuleWait, "how long a statement above --concurrency or --rate waits")
+	f.DurationVar(&wait, "max-wait", api.DefaultRuleWait, "how long a statement above --concurrency or --rate waits")
 	f.DurationVar((*time.Duration)(&req.Timeout), "timeout", 0, "end a statement after this time")
 	f.BoolVar(&req.Refuse, "refuse", false, "refuse the statements")
 	f.DurationVar((*time.Duration)(&req.IdleTransaction), "idle-transaction", 0, "close a session whose transaction holds locks and is idle for this time")
 	f.BoolVar(&req.CountOnly, "count-only", false, "only count what the rule would do; see 'phxsql rule enforce'")
-	f.BoolVar(&req.Replace, "replace", false, "replace the rule with this name, if there is one")
+	f.BoolVar(&req.Replace, "overwrite", false, "replace the rule with this name, if there is one")
 	cmd.Args = cobra.MatchAll(oneArg, checkRuleFlags)
 	return apiCommand(cmd, io.out, func(ctx context.Context, c *api.Client, args []string) (api.RuleResult, error) {
 		req.Name, req.By = args[0], c.By
-		if f.Changed("wait") {
+		if f.Changed("max-wait") {
 			req.Wait = (*api.Seconds)(&wait)
 		}
 		return api.AddRule.Call(ctx, c, req)
@@ -140,7 +135,7 @@ func renderRules(w io.Writer, list api.RuleList) error {
 	for _, r := range list.Rules {
 		mode, c := "enforce", r.Counts
 		if r.CountOnly {
-			mode = "count"
+			mode = "count-only"
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\n", r.Name, mode, r.Limits(), c.Matched, c.Delayed, c.Refused, c.Ended, tableCell(r.Conditions()))
 	}

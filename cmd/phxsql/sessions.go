@@ -16,21 +16,21 @@ import (
 )
 
 func sessionsCommand(io stdio) *cobra.Command {
-	cmd := apiCommand(&cobra.Command{
-		Use:   "sessions",
+	list := apiCommand(&cobra.Command{
+		Use:   "list",
 		Short: "List client sessions and their statements on all members",
 		Long: `List the client sessions on all members and their current statements. SESSION consists of the
 member whose mysqld runs the session and its CONNECTION_ID() there. VIA is the member to which
 the client is connected. A client of the splitting port has one session, on the master; STATE names
 the follower that is running its query. A session that has not migrated yet after a change of
 master has a substitute ID of at least 4000000000.`,
-		Example: `  phxsql sessions
-  phxsql sessions end 1:4711`,
+		Example: `  phxsql session list
+  phxsql session end 1:4711`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.SessionList, error) {
 		return api.ListSessions.Call(ctx, c)
 	}, renderSessions)
-	cmd.AddCommand(apiCommand(&cobra.Command{
+	end := apiCommand(&cobra.Command{
 		Use:   "end SESSION",
 		Short: "Terminate a client session and roll back its open transaction",
 		Args:  oneArg,
@@ -40,8 +40,8 @@ master has a substitute ID of at least 4000000000.`,
 			return api.EndSessionResult{}, err
 		}
 		return api.EndSession.Call(ctx, c, api.EndSessionRequest{Server: member, ID: id, By: c.By})
-	}, renderEnded))
-	return cmd
+	}, renderEnded)
+	return collection("session", "List and end client sessions", list, end)
 }
 
 func renderEnded(w io.Writer, res api.EndSessionResult) error {
@@ -63,14 +63,14 @@ func parseSession(text string) (paxos.NodeID, uint32, error) {
 	member, err := strconv.ParseUint(m, 10, 32)
 	id, err2 := strconv.ParseUint(s, 10, 32)
 	if !ok || err != nil || err2 != nil || member == 0 || id == 0 {
-		return 0, 0, hint.Usage(fmt.Sprintf("%q is not a session ID", text), "use MEMBER:ID, as listed by 'phxsql sessions'")
+		return 0, 0, hint.Usage(fmt.Sprintf("%q is not a session ID", text), "use MEMBER:ID, as listed by 'phxsql session list'")
 	}
 	return paxos.NodeID(member), uint32(id), nil
 }
 
 func renderSessions(w io.Writer, list api.SessionList) error {
 	t := newTable(w)
-	fmt.Fprintln(t, "SESSION\tCLIENT\tVIA\tPORT\tTLS\tUSER\tSCHEMA\tTIME\tSTATE\tSTATEMENT")
+	fmt.Fprintln(t, "SESSION\tCLIENT\tVIA\tPORT\tTLS\tUSER\tDATABASE\tTIME\tSTATE\tSTATEMENT")
 	for _, s := range list.Sessions {
 		tls, state := "-", s.State
 		if s.TLS {

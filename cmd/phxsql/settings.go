@@ -23,15 +23,38 @@ func settingsCommands(io stdio) []*cobra.Command {
 
 func configShowCommand(io stdio) *cobra.Command {
 	return apiCommand(&cobra.Command{
-		Use:   "show",
+		Use:   "show [KEY]...",
 		Short: "Show the cluster-wide settings",
 		Long: `Show the settings that can be changed cluster-wide, with the values in effect on the node that
 answers. FROM is the origin of a value: "cluster" is a cluster-wide value, which overrides the
-members' configuration files, and "file" is that node's configuration file.`,
-		Args: noArgs,
-	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (api.SettingsResult, error) {
-		return api.GetSettings.Call(ctx, c)
+members' configuration files, and "file" is that node's configuration file.
+
+A KEY selects one setting, such as log.limit, or a section, such as backup.`,
+	}, io.out, func(ctx context.Context, c *api.Client, keys []string) (api.SettingsResult, error) {
+		res, err := api.GetSettings.Call(ctx, c)
+		if err == nil && len(keys) > 0 {
+			res.Settings, err = selectSettings(res.Settings, keys)
+		}
+		return res, err
 	}, renderSettings)
+}
+
+// selectSettings returns the settings that have the given keys, or are in sections with those names.
+func selectSettings(all []api.Setting, keys []string) (selected []api.Setting, err error) {
+	for _, key := range keys {
+		key = config.FullKey(key)
+		found := slices.DeleteFunc(slices.Clone(all), func(s api.Setting) bool { return !strings.HasPrefix(s.Key+".", key+".") })
+		switch {
+		case len(found) > 0:
+			selected = append(selected, found...)
+		case config.IsShared(key):
+			return nil, hint.Add(fmt.Errorf("%s has no cluster-wide value", key), "SHOW GLOBAL VARIABLES shows the value of a mysqld option")
+		default:
+			why, next := config.WhyNotShared(key)
+			return nil, hint.Usage(key+": "+why, next)
+		}
+	}
+	return selected, nil
 }
 
 func configSetCommand(io stdio) *cobra.Command {
@@ -172,7 +195,7 @@ func renderHistory(w io.Writer, res api.SettingsHistory) error {
 		return err
 	}
 	tw := newTable(w)
-	fmt.Fprintln(tw, "CHANGED\tINSTANCE\tBY\tCHANGE")
+	fmt.Fprintln(tw, "CHANGED\tLOG POSITION\tBY\tCHANGE")
 	for _, c := range res.Changes {
 		var what []string
 		for key, v := range c.Set {

@@ -22,12 +22,11 @@ type sourceFlags struct {
 	tls, ca  string
 }
 
-// resolve returns the connection settings, including the password. The parameter flag names the
-// command-line flag that holds the address, such as --from.
-func (f *sourceFlags) resolve(ctx context.Context, io stdio, flag string) (s migrate.Source, err error) {
+// resolve returns the connection settings, including the password.
+func (f *sourceFlags) resolve(ctx context.Context, io stdio) (s migrate.Source, err error) {
 	at := strings.LastIndex(f.address, "@")
 	if at <= 0 || at == len(f.address)-1 {
-		return s, hint.Usage(fmt.Sprintf("%s is %q", flag, f.address), "specify the source server: "+flag+" root@old-db:3306")
+		return s, hint.Usage(fmt.Sprintf("--source is %q", f.address), "specify the source server: --source root@old-db:3306")
 	}
 	addrs := strings.Split(f.address[at+1:], ",")
 	for i, a := range addrs {
@@ -40,7 +39,7 @@ func (f *sourceFlags) resolve(ctx context.Context, io stdio, flag string) (s mig
 		}
 		if _, err = pki.SignedBy([]byte(e.CA)); err != nil {
 			return s, hint.Usage("--tls-ca "+f.ca+": "+err.Error(),
-				"specify the ca.pem in the source server's data directory; a cluster's is in mysqld/data of each node")
+				"specify the ca.pem in the source server's data directory; 'phxsql ca' prints a cluster's")
 		}
 	}
 	if e.Password, err = f.readPassword(ctx, io, e); err != nil {

@@ -10,16 +10,17 @@ import (
 // import from another cluster. 'standby create' therefore works like 'import', and 'standby
 // promote' like 'import finish'.
 func standbyCommand(io stdio) *cobra.Command {
-	return group("standby", "Create and promote a standby cluster for disaster recovery", standbyCreateCommand(io), standbyPromoteCommand(io))
+	return group("standby", "Create and promote a standby cluster for disaster recovery",
+		standbyCreateCommand(io), standbyPromoteCommand(io), standbyRejoinCommand(io))
 }
 
 func standbyCreateCommand(io stdio) *cobra.Command {
 	o := importOptions{finish: "promote:             phxsql standby promote"}
 	return o.command(io, &cobra.Command{
-		Use:   "create --from USER@HOST:PORT,HOST:PORT",
+		Use:   "create --source USER@HOST:PORT,HOST:PORT",
 		Short: "Make this cluster the standby of a primary cluster",
 		Long: `Copy the data of a primary cluster into this cluster, which then replicates from it asynchronously
-until 'phxsql standby promote'. --from lists the primary's read-write ports. After an interruption,
+until 'phxsql standby promote'. --source lists the primary's read-write ports. After an interruption,
 run the same command again. If this cluster was restored from the primary's backups, add --no-copy.
 
 This is an alias of 'phxsql import', and its messages call the primary the source server.
@@ -27,7 +28,7 @@ This is an alias of 'phxsql import', and its messages call the primary the sourc
 
 The account's password comes from --password-file, --password-stdin or the environment variable
 ` + importer.PasswordVariable + `, or from a prompt.`,
-		Example: `  phxsql standby create --from site@db1:3306,db2:3306,db3:3306
+		Example: `  phxsql standby create --source site@db1:3306,db2:3306,db3:3306
   phxsql import status`,
 	})
 }
@@ -42,12 +43,12 @@ func standbyPromoteCommand(io stdio) *cobra.Command {
 For a planned switchover, first run 'phxsql read-only on' on the primary. The command then waits for
 the last transaction, so nothing is lost. It is refused if rows differ.
 
-If the primary is lost, add --force. Transactions that have not arrived are then missing, and the
+If the primary is lost, add --accept data_loss. Transactions that have not arrived are then missing, and the
 former primary still accepts writes if it returns: keep applications away from it.
 
-'phxsql import back' makes the former primary the standby.`,
+'phxsql standby rejoin' makes the former primary the standby.`,
 		Example: `  phxsql standby promote
-  phxsql standby promote --force`,
+  phxsql standby promote --accept data_loss`,
 		Args: noArgs,
 	})
 }

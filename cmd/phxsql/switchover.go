@@ -14,7 +14,7 @@ func switchoverCommand(io stdio) *cobra.Command {
 	var to string
 	var output format
 	cmd := &cobra.Command{
-		Use:   "switchover [--to NODE]",
+		Use:   "switchover [--to MEMBER]",
 		Short: "Hand the master role over to another member (planned switchover)",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -19,7 +19,7 @@ func tablesCommand(std stdio) *cobra.Command {
 	var q api.TableQuery
 	cmd := apiCommand(&cobra.Command{
 		Use:   "tables",
-		Short: "Show the largest tables, missing keys, redundant indexes and full counters",
+		Short: "Show the largest tables, missing keys, redundant indexes and AUTO_INCREMENT overflow",
 		Long: `Show the largest tables, the tables without a key, the redundant indexes, and the AUTO_INCREMENT
 columns that have used at least half of their range. The command inspects the master for at most
 20 seconds, and reads no rows. Sizes and row counts are InnoDB's estimates.`,

@@ -10,15 +10,18 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 func tokenCommand(std stdio) *cobra.Command {
-	return group("token", "Create, list and revoke join tokens and admin API tokens", tokenCreateCommand(std), tokenListCommand(std), tokenRevokeCommand(std))
+	return collection("token", "Create, list and revoke join tokens and admin API tokens",
+		tokenListCommand(std), tokenCreateCommand(std), tokenRevokeCommand(std))
 }
 
 func tokenCreateCommand(std stdio) *cobra.Command {
 	var req api.TokenRequest
 	var lifetime time.Duration
+	var access string
 	cmd := apiCommand(&cobra.Command{
 		Use:   "create",
 		Short: "Create a single-use join token or an admin API token",
@@ -27,18 +30,21 @@ exchanged for the cluster secret, so treat it like a password. It is shown only 
 members store only what they need to verify it. --role voter, witness or learner restricts it to
 that role.
 
-With --role viewer, operator or admin, the token authenticates users and programs to the admin
+With --access viewer, operator or admin, the token authenticates users and programs to the admin
 API and cannot be used to join. viewer is read-only, operator also allows switchovers, settings,
 restarts and backups, and admin allows everything. The token is valid until it is revoked or
-its --lifetime has elapsed.
-
-JSON output names these roles look, operate and members. --role accepts those names too.`,
+its --lifetime has elapsed.`,
 		Example: `  phxsql token create > token.txt
-  phxsql token create --role viewer --name prometheus > phxsql.token`,
-		Args: noArgs,
+  phxsql token create --access viewer --name prometheus > phxsql.token`,
+		Args: cobra.MatchAll(noArgs, func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flags().Changed("access") && api.AccessOf(access) == api.AccessOpen { // the request would create a join token
+				return hint.Usage(fmt.Sprintf("--access is %q", access), "use viewer, operator or admin")
+			}
+			return nil
+		}),
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.TokenResult, error) {
 		req.Lifetime, req.By = api.Seconds(lifetime), c.By
-		req.Role = api.StoredRole(req.Role) // the node may run an earlier release
+		req.Role = api.StoredRole(cmp.Or(access, req.Role)) // the node may run an earlier release
 		if lifetime == 0 && api.AccessOf(req.Role) == api.AccessOpen {
 			req.Lifetime = api.Seconds(time.Hour)
 		}
@@ -54,8 +60,9 @@ JSON output names these roles look, operate and members. --role accepts those na
 		return err
 	})
 	cmd.Flags().DurationVar(&lifetime, "lifetime", 0, "validity period; for a join token, 1h by default and at most 168h")
-	cmd.Flags().StringVar(&req.Role, "role", "",
-		"role of the new node (voter, witness or learner; default: chosen by 'phxsql join'), or admin API role (viewer, operator or admin)")
+	cmd.Flags().StringVar(&req.Role, "role", "", "role of the new member: voter, witness or learner (default: chosen when it joins)")
+	cmd.Flags().StringVar(&access, "access", "", "create an admin API token with this access level: viewer, operator or admin")
+	cmd.MarkFlagsMutuallyExclusive("role", "access")
 	cmd.Flags().StringVar(&req.Name, "name", "", "name of an admin API token in actions.log")
 	return cmd
 }

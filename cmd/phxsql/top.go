@@ -38,7 +38,7 @@ func topCommand(std stdio) *cobra.Command {
 		Short: "Show the top SQL statements, active sessions and lock waits on all members",
 		Long: `Show the statements that took the most time on all members, and the sessions that block others,
 wait for a lock, run a statement or have an open transaction. Statements count when they end.
-'phxsql sessions end' ends a session. The first lines show each member's use of CPU, memory, disk
+'phxsql session end' ends a session. The first lines show each member's use of CPU, memory, disk
 and buffer pool in the last seconds; "-" means unknown.
 
 With a digest, or at least its first four digits, show that statement's trend, latency percentiles,
@@ -52,7 +52,7 @@ a sample and its plan. The sample is explained, but never executed.`,
 				return hint.Usage(fmt.Sprintf("--limit is %d and --last is %v", o.limit, o.last), "use a limit from 1 to 100, and a period of up to 24h")
 			}
 			if len(args) == 0 && o.schema != "" {
-				return hint.Usage("--schema needs a digest", "use 'phxsql top DIGEST --schema NAME'")
+				return hint.Usage("--database needs a digest", "use 'phxsql top DIGEST --database NAME'")
 			}
 			return o.use(func(c *api.Client) error {
 				if len(args) > 0 {
@@ -67,7 +67,7 @@ a sample and its plan. The sample is explained, but never executed.`,
 	cmd.Flags().DurationVar(&o.last, "last", 5*time.Minute, "period of the statement statistics, up to 24h")
 	cmd.Flags().IntVar(&o.limit, "limit", 10, "number of statements, and of sessions")
 	cmd.Flags().BoolVar(&o.system, "system", false, "include statements that only monitor, configure or replicate the servers")
-	cmd.Flags().StringVar(&o.schema, "schema", "", "default database of the statement, if it has run in several")
+	cmd.Flags().StringVar(&o.schema, "database", "", "default database of the statement, if it has run in several")
 	return cmd
 }
 
@@ -108,7 +108,7 @@ func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err
 const maxTopText = 120
 
 func renderTopSQL(w io.Writer, list []api.StatementStats, total float64) {
-	fmt.Fprintln(w, "DIGEST\tTIME\tSHARE\tCOUNT\tMEAN\tROWS EXAMINED\tERRORS\tSCHEMA\tSTATEMENT")
+	fmt.Fprintln(w, "DIGEST\tTIME\tSHARE\tCOUNT\tMEAN\tROWS EXAMINED\tERRORS\tDATABASE\tSTATEMENT")
 	for _, s := range list {
 		text, took := shorten(s.Text, maxTopText), time.Duration(s.Seconds*float64(time.Second))
 		if s.Digest == "" {

@@ -48,7 +48,7 @@ func latencyText(seconds float64) string {
 func renderStatement(w io.Writer, s api.StatementDetail) {
 	schema := orDash(tableCell(s.Schema))
 	if len(s.OtherSchemas) > 0 {
-		schema += " (use --schema for " + singleLine(strings.Join(s.OtherSchemas, ", ")) + ")"
+		schema += " (use --database for " + singleLine(strings.Join(s.OtherSchemas, ", ")) + ")"
 	}
 	if s.Truncated {
 		s.Text += "..."

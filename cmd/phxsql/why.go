@@ -12,34 +12,34 @@ import (
 )
 
 func whyCommand(std stdio) *cobra.Command {
-	var last int
+	var limit int
 	cmd := apiCommand(&cobra.Command{
-		Use:   "why [--last N]",
+		Use:   "why [--limit N]",
 		Short: "Explain each change of master and its unacknowledged transactions",
 		Long: `Show the most recent failovers and switchovers: which member lost the master role, when and why,
 how long each step took until clients were served again, and which transactions the old master
 rolled back, with evidence that none of them had been acknowledged.`,
 		Args: func(cmd *cobra.Command, args []string) error {
-			if last < 1 {
-				return hint.Usage(fmt.Sprintf("--last is %d", last), "use 1 or more")
+			if limit < 1 {
+				return hint.Usage(fmt.Sprintf("--limit is %d", limit), "use 1 or more")
 			}
 			return noArgs(cmd, args)
 		},
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.WhyResult, error) {
 		res, err := api.GetWhy.Call(ctx, c, api.WhyQuery{})
-		res.Failovers = res.Failovers[max(0, len(res.Failovers)-last):]
+		res.Failovers = res.Failovers[max(0, len(res.Failovers)-limit):]
 		return res, err
 	}, func(w io.Writer, res api.WhyResult) error {
-		printWhy(w, res, last)
+		printWhy(w, res, limit)
 		return nil
 	})
-	cmd.Flags().IntVar(&last, "last", 3, "number of master changes to show")
+	cmd.Flags().IntVar(&limit, "limit", 3, "number of master changes to show")
 	return cmd
 }
 
 // printWhy writes the failover reports, oldest first. It then writes the most recent events that
 // belong to no failover, such as consistency checks.
-func printWhy(w io.Writer, res api.WhyResult, last int) {
+func printWhy(w io.Writer, res api.WhyResult, limit int) {
 	if res.Partition != nil {
 		defer func() {
 			fmt.Fprintln(w, "\nWarning: the latest changes may be missing from this list")
@@ -54,7 +54,7 @@ func printWhy(w io.Writer, res api.WhyResult, last int) {
 		fmt.Fprint(w, res.Failovers[i].Text())
 	}
 	others := res.OtherEvents
-	if n := 5 * last; len(others) > n {
+	if n := 5 * limit; len(others) > n {
 		others = others[len(others)-n:]
 	}
 	if len(others) > 0 {

@@ -98,6 +98,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.Handle(api.CreateToken, a.tokens.CreateToken),
 		apiserver.Handle(api.RevokeToken, a.tokens.RevokeToken),
 		apiserver.HandleJoin(a.tokens.Redeem),
+		apiserver.HandleResource(api.GetCA, a.frontend.clientCA),
 
 		apiserver.HandleResource(api.ListBackups, a.backups.Backups),
 		apiserver.Handle(api.StartBackup, a.backups.BackupNow),

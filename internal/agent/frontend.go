@@ -270,6 +270,15 @@ func (d *frontend) needsTLS(ctx context.Context, user string) bool {
 	return needs
 }
 
+// clientCA returns the cluster's CA, unless this node presents a certificate that it has not signed.
+func (d *frontend) clientCA(context.Context) (api.CA, error) {
+	if d.ports == nil || d.ports.HasOwnCertificate() {
+		return api.CA{}, api.Refused("other_ca", "this node presents a certificate that the cluster's CA has not signed",
+			"give clients the CA of your own certificate; for one that mysqld has generated, that is "+d.authorityPath())
+	}
+	return api.CA{PEM: string(d.ports.Authority())}, nil
+}
+
 func (d *frontend) authorityPath() string {
 	return filepath.Join(filepath.Dir(d.cfg.SocketPath()), "data", "ca.pem")
 }

@@ -107,6 +107,31 @@ func TestProxyHonorsRequireSecureTransport(t *testing.T) {
 	}
 }
 
+// The cluster's CA is not offered to clients if it would not verify the node.
+func TestClientCAIsRefusedForAnotherCertificate(t *testing.T) {
+	d := testFrontend(t, nil)
+	if ca, err := d.clientCA(t.Context()); err == nil {
+		t.Errorf("with TLS passthrough: %q", ca.PEM)
+	}
+	if err := d.openTLS(config.Addresses{}, false); err != nil {
+		t.Fatal(err)
+	}
+	if ca, err := d.clientCA(t.Context()); err != nil || !pki.IsAuthority([]byte(ca.PEM)) {
+		t.Errorf("with the cluster's certificate: %q, %v", ca.PEM, err)
+	}
+	dir := t.TempDir()
+	if err := d.ports.ServerFiles(dir); err != nil {
+		t.Fatal(err)
+	}
+	d.cfg.Proxy.TLSCert, d.cfg.Proxy.TLSKey = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	if err := d.openTLS(config.Addresses{}, false); err != nil {
+		t.Fatal(err)
+	}
+	if ca, err := d.clientCA(t.Context()); err == nil {
+		t.Errorf("with proxy.tls_cert: %q", ca.PEM)
+	}
+}
+
 // A ca.pem that a crash has truncated is rewritten. A ca.pem that the user or mysqld has created is
 // kept.
 func TestTruncatedCACertificateIsRewritten(t *testing.T) {

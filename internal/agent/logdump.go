@@ -15,7 +15,7 @@ func (a *Agent) LogDump(ctx context.Context, from, to paxos.Instance, f func(api
 		from = first
 	}
 	if from < first {
-		return api.NotFound("trimmed", fmt.Sprintf("the log on this node begins at instance %d", first), "query another member, or start from that instance")
+		return api.NotFound("trimmed", fmt.Sprintf("the log on this node begins at position %d", first), "query another member, or start from that position")
 	}
 	if to == 0 || to > chosen {
 		to = chosen

@@ -79,7 +79,7 @@ func noEligibleMember(members []api.MemberStatus) (api.Problem, bool) {
 			risks = append(risks, fmt.Sprintf("node %d: %s", m.ID, m.Ineligible))
 		}
 	}
-	hint := "'phxsql promote NODE --accept-data-loss' makes a member the master anyway; its rows then replace those of all other members"
+	hint := "'phxsql promote MEMBER --accept data_loss' makes a member the master anyway; its rows then replace those of all other members"
 	if len(down) > 0 {
 		hint = "restart " + strings.Join(down, " or ") + ", whose data may be correct. If that is impossible, " + hint
 	}

@@ -11,7 +11,7 @@ const removedText = "this node was removed from the cluster; connect to a member
 
 // reduceIfRemoved leaves "removed" as the only problem in the status of a removed node, and reports
 // whether the node is removed. The members refuse such a node, so it sees a partition and
-// unreachable members. The remedies for those, such as 'phxsql recover', would do harm.
+// unreachable members. The remedies for those, such as 'phxsql recover-quorum', would do harm.
 func reduceIfRemoved(st *api.Status) bool {
 	if !slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.ID == st.Self && m.State == api.StateRemoved }) {
 		return false

@@ -3,10 +3,7 @@ package agent
 import (
 	"context"
 	"errors"
-	"fmt"
-	"net"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -130,26 +127,6 @@ func (s *switchovers) find(who string) (paxos.NodeID, error) {
 	if who == "" {
 		return 0, nil
 	}
-	var found, onHost []paxos.NodeID
-	for _, m := range s.members() {
-		if fmt.Sprint(m.ID) == who {
-			return m.ID, nil
-		}
-		if m.Name == who {
-			found = append(found, m.ID)
-		}
-		if host, _, _ := net.SplitHostPort(m.PeerAddr); strings.EqualFold(host, who) {
-			onHost = append(onHost, m.ID)
-		}
-	}
-	if found == nil {
-		found = onHost
-	}
-	switch len(found) {
-	case 1:
-		return found[0], nil
-	case 0:
-		return 0, api.NotFound("unknown_member", fmt.Sprintf("no member has the name or ID %q", who), "'phxsql status' lists the members")
-	}
-	return 0, api.BadRequest("ambiguous_member", fmt.Sprintf("several members have the name %q", who), "specify the member by its ID")
+	m, err := api.FindMember(s.members(), who)
+	return m.ID, err
 }

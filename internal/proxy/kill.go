@@ -171,7 +171,7 @@ func unknownThread(id string) *wire.Error {
 }
 
 // sessionsRemedy is the hint at the end of the error message for a refused KILL.
-const sessionsRemedy = "; use 'phxsql sessions' and 'phxsql sessions end'"
+const sessionsRemedy = "; use 'phxsql session list' and 'phxsql session end'"
 
 func ambiguousID(id uint32) *wire.Error {
 	return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("connection ID %d can mean several sessions of the cluster", id)+sessionsRemedy))

@@ -43,7 +43,7 @@ func (d *dispatcher) announceIndirectKill() result {
 	}
 	return refuse(new(failure(codeNoSession, stateGeneral, fmt.Sprintf(
 		"this statement can execute KILL, and connection ID %d can mean several sessions of the cluster;"+
-			" send KILL as a statement of its own, or end the read-only session with 'phxsql sessions end %d:%[1]d'", known[i].Connection, known[i].Via))))
+			" send KILL as a statement of its own, or end the read-only session with 'phxsql session end %d:%[1]d'", known[i].Connection, known[i].Via))))
 }
 
 // killObserver adds a remedy to the error of an indirect KILL, if the server does not know the target by

@@ -70,7 +70,7 @@ function App() {
       </h1>
       {state.error && <Failure problem={state.error.problem} />}
       <p>{t(viaGateway ? "signInByLink" : "signInByToken")}</p>
-      <Command text={viaGateway ? "phxsql console" : "phxsql token create --role viewer"} />
+      <Command text={viaGateway ? "phxsql console" : "phxsql token create --access viewer"} />
       {!viaGateway && (
         <form class="fields" onSubmit={useToken}>
           <Field label={t("token")}>

@@ -103,8 +103,8 @@ export const messages = {
     "请修复该节点与 leader 之间的网络。在此期间，请使用其他成员{0}的控制台。",
   ],
   remedyNoQuorum: [
-    "open the console of another member{0}. If none responds, start them or repair the network. Only if a majority is permanently lost, run 'phxsql recover --help' on a member.",
-    "请打开其他成员{0}的控制台。如果都无响应，请启动它们或修复网络。只有多数派永久丢失时，才在成员上参阅 'phxsql recover --help'。",
+    "open the console of another member{0}. If none responds, start them or repair the network. Only if a majority is permanently lost, run 'phxsql recover-quorum --help' on a member.",
+    "请打开其他成员{0}的控制台。如果都无响应，请启动它们或修复网络。只有多数派永久丢失时，才在成员上参阅 'phxsql recover-quorum --help'。",
   ],
   remedyBackups: ["set up backups as the Recovery page describes.", "按“备份恢复”中的说明配置备份。"],
   remedyPinned: [

@@ -328,7 +328,7 @@ describe("console", { timeout: 600_000 }, () => {
   });
 
   it("lists each statement of the application once, and none of the cluster's own", async () => {
-    await cluster.phxsql("audit", "now");
+    await cluster.phxsql("check-consistency");
     const { statements } = JSON.parse(await cluster.phxsql("top", "--limit", "100", "-o", "json")).top;
     const listed = (pattern) => statements.filter((s) => pattern.test(s.text));
     assert.deepEqual(listed(/SHA2|SAVEPOINT|SNAPSHOT|EXPLAIN|MAX_EXECUTION_TIME|@@|RECOVER/), []);

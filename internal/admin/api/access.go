@@ -45,7 +45,10 @@ func StoredRole(role string) string { return cmp.Or(accessRoles[AccessOf(role)].
 
 // DisplayRole converts an admin API role to its display name, such as "look" to "viewer". Other
 // roles, such as a join token's "voter", are returned unchanged.
-func DisplayRole(role string) string { return cmp.Or(accessRoles[AccessOf(role)].name, role) }
+func DisplayRole(role string) string { return cmp.Or(AccessName(role), role) }
+
+// AccessName returns the display name of an admin API role, and "" for any other role.
+func AccessName(role string) string { return accessRoles[AccessOf(role)].name }
 
 // Caller is the authenticated sender of a request, with its access level.
 type Caller struct {

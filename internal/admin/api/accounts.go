@@ -86,10 +86,10 @@ func (r *ResetRequest) check() error {
 	user, host := r.Name()
 	switch {
 	case user == "" || len(user) > 4*32 || len(host) > 255:
-		return BadRequest("bad_user", fmt.Sprintf("%q is not an account name", r.Account), "'phxsql accounts list' shows the accounts")
+		return BadRequest("bad_user", fmt.Sprintf("%q is not an account name", r.Account), "'phxsql account list' shows the accounts")
 	case user != "root" && reserved(user):
 		return BadRequest("bad_user", fmt.Sprintf("%q is a reserved account", user),
-			"use 'phxsql accounts rotate' to change the passwords of the agents' accounts")
+			"use 'phxsql account rotate' to change the passwords of the agents' accounts")
 	case r.FromSource && (r.Password == "" || r.Admin || len(r.Password) > maxSourcePassword):
 		return BadRequest("import_replicates", "while an import replicates, an account can only get the password that it has on the source server",
 			"give that password with --password-stdin or --password-file, without --admin; change accounts on the source")

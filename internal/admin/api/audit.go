@@ -27,7 +27,7 @@ const AllTables = "*"
 // which the followers agree with each other, but differ from the master.
 func OutvotedHint(table string) string {
 	return "compare the rows on the read-only ports. To keep the followers' rows, run 'phxsql switchover --to FOLLOWER'; the old master is then repaired. " +
-		"To keep the master's rows, run 'phxsql audit now --accept-master " + table + "'"
+		"To keep the master's rows, run 'phxsql check-consistency --trust-master " + table + "'"
 }
 
 // AuditResult is the result of one consistency check of all tables.

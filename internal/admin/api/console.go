@@ -13,8 +13,9 @@ const ConsolePath = "/console/"
 
 // CallerInfo is the name and role with which the node has authenticated a client.
 type CallerInfo struct {
-	Name string `json:"name"`
-	Role string `json:"role"`
+	Name   string `json:"name"`
+	Role   string `json:"role"`             // the stored name of Access
+	Access string `json:"access,omitempty"` // viewer, operator or admin; older releases omit it
 }
 
 // ForBrowsers extends cfg, a result of ServerTLS, to support browsers. Browsers cannot verify the

@@ -22,7 +22,7 @@ type FormerSource struct {
 func (r *FormerSource) check() error {
 	const hashSize, maxVersion = 20, 100
 	if _, err := gtid.ParseUUID(r.UUID); err != nil || len(r.Version) > maxVersion || (len(r.NativeHash) != 0 && len(r.NativeHash) != hashSize) {
-		return BadRequest("bad_source", "the server's UUID, version or password hash is invalid", "use 'phxsql failback start'")
+		return BadRequest("bad_source", "the server's UUID, version or password hash is invalid", "use 'phxsql import failback start'")
 	}
 	return checkBy(r.By)
 }

@@ -36,7 +36,7 @@ type FollowStart struct {
 	// Include and Exclude select databases and tables, by patterns such as db or db.table*.
 	Include []string `json:"include,omitempty"`
 	Exclude []string `json:"exclude,omitempty"`
-	// Back is true for 'phxsql import back': another cluster has taken over from this one in an
+	// Back is true for 'phxsql standby rejoin': another cluster has taken over from this one in an
 	// earlier cut-over, and now becomes the source. GTIDs then holds the other cluster's GTID set
 	// as of that cut-over. All of this cluster's transactions must be in that set.
 	Back bool `json:"back,omitempty"`

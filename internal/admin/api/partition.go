@@ -58,6 +58,6 @@ func (c *Partition) Problem() Problem {
 			"clients of its read-write port are refused, its data is becoming stale, and the others may have a master",
 			heard, c.OtherVoters, since),
 		"on a machine that can reach them, query the other members: add --addr " + others + " to the command. " +
-			"If none responds, start them or repair the network; only if a majority is permanently lost, see 'phxsql recover --help'",
+			"If none responds, start them or repair the network; only if a majority is permanently lost, see 'phxsql recover-quorum --help'",
 	}
 }

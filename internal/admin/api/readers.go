@@ -33,7 +33,7 @@ type Reader struct {
 // Session returns the identifier of the reader's session, MEMBER:ID, as used on the command line.
 func (r Reader) Session() string { return fmt.Sprintf("%d:%d", r.Server, r.ID) }
 
-// KeptReader describes a binary log reader that was registered with 'phxsql readers keep'. The
+// KeptReader describes a binary log reader that was registered with 'phxsql reader keep'. The
 // members retain the log entries that such a reader still needs, even while it is disconnected.
 // Each member includes KeptReader values in the status that it sends periodically to the others.
 type KeptReader struct {
@@ -74,7 +74,7 @@ const maxReaderName = 100
 
 func (r *ReaderRequest) check() error {
 	if r.Name == "" || len(r.Name) > maxReaderName || !utf8.ValidString(r.Name) || strings.ContainsFunc(r.Name, unicode.IsControl) {
-		return BadRequest("bad_reader", fmt.Sprintf("%.*q is not a reader name", maxReaderName, r.Name), "'phxsql readers' lists their names and accounts")
+		return BadRequest("bad_reader", fmt.Sprintf("%.*q is not a reader name", maxReaderName, r.Name), "'phxsql reader list' lists their names and accounts")
 	}
 	return checkBy(r.By)
 }

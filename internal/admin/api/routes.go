@@ -266,6 +266,9 @@ var (
 		Route{Summary: "Exchange a join token for the cluster secret"})
 )
 
+// GetCA returns the CA with which MySQL clients verify the nodes.
+var GetCA = resource[CA]("/v1/ca", AccessViewer, noTimeout, Route{Summary: "The CA certificate for MySQL clients"})
+
 // The routes for backups.
 var (
 	// ListBackups lists the backups in the backup target.

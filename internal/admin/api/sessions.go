@@ -52,7 +52,7 @@ type EndSessionResult struct {
 
 func (r *EndSessionRequest) check() error {
 	if r.Server == 0 || r.ID == 0 {
-		return BadRequest("bad_session", "a session is identified by its member and its connection ID", "'phxsql sessions' lists the sessions")
+		return BadRequest("bad_session", "a session is identified by its member and its connection ID", "'phxsql session list' lists the sessions")
 	}
 	return checkBy(r.By)
 }

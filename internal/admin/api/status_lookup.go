@@ -2,7 +2,9 @@ package api
 
 import (
 	"fmt"
+	"net"
 	"slices"
+	"strings"
 
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -41,4 +43,30 @@ func (s *Status) CurrentMaster() (MemberStatus, bool) {
 		return MemberStatus{}, false
 	}
 	return s.Members[i], true
+}
+
+// FindMember returns the member that has the given ID, name or host name.
+func FindMember(members []MemberStatus, who string) (MemberStatus, error) {
+	var found, onHost []MemberStatus
+	for _, m := range members {
+		if fmt.Sprint(m.ID) == who {
+			return m, nil
+		}
+		if m.Name != "" && m.Name == who {
+			found = append(found, m)
+		}
+		if host, _, _ := net.SplitHostPort(m.PeerAddr); host != "" && strings.EqualFold(host, who) {
+			onHost = append(onHost, m)
+		}
+	}
+	if found == nil {
+		found = onHost
+	}
+	switch len(found) {
+	case 1:
+		return found[0], nil
+	case 0:
+		return MemberStatus{}, NotFound("unknown_member", fmt.Sprintf("no member has the name or ID %q", who), "'phxsql status' lists the members")
+	}
+	return MemberStatus{}, BadRequest("ambiguous_member", fmt.Sprintf("several members have the name %q", who), "specify the member by its ID")
 }

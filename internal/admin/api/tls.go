@@ -52,3 +52,9 @@ func ClientTLS(c *identity.Credentials) *tls.Config {
 	}
 	return cfg
 }
+
+// CA is the certificate authority that signs the certificates of the client ports.
+type CA struct {
+	// PEM is its certificate. During a rotation of the cluster secret, it holds two certificates.
+	PEM string `json:"pem"`
+}

@@ -47,6 +47,7 @@ type TokenResult struct {
 	ID      string    `json:"id"`
 	Token   string    `json:"token"`
 	Role    string    `json:"role,omitempty"`   // empty if any role is allowed
+	Access  string    `json:"access,omitempty"` // viewer, operator or admin for an admin API token
 	Name    string    `json:"name,omitempty"`   // name of an admin API token; see TokenRequest
 	Expires time.Time `json:"expires,omitzero"` // zero if the token never expires
 }
@@ -62,9 +63,10 @@ const (
 // TokenInfo describes a token, without its secret.
 type TokenInfo struct {
 	ID      string    `json:"id"`
-	Role    string    `json:"role,omitempty"` // empty if any role is allowed
-	Name    string    `json:"name,omitempty"` // name of an admin API token; see TokenRequest
-	State   string    `json:"state"`          // one of the token states, such as TokenValid
+	Role    string    `json:"role,omitempty"`   // empty if any role is allowed
+	Access  string    `json:"access,omitempty"` // viewer, operator or admin for an admin API token
+	Name    string    `json:"name,omitempty"`   // name of an admin API token; see TokenRequest
+	State   string    `json:"state"`            // one of the token states, such as TokenValid
 	Created time.Time `json:"made"`
 	By      string    `json:"by,omitempty"`
 	Expires time.Time `json:"expires,omitzero"` // zero if the token never expires

@@ -13,7 +13,7 @@ func forbidden(c api.Caller, need api.Access) error {
 	return &api.Error{Status: http.StatusForbidden, Problem: api.Problem{
 		Name:   "not_allowed",
 		Reason: fmt.Sprintf("this requires the role %v, but %s has %v", need, c.Name, c.Role),
-		Hint:   "'phxsql token create --role " + need.String() + "' creates a token with that role",
+		Hint:   "'phxsql token create --access " + need.String() + "' creates a token with that access level",
 	}}
 }
 
@@ -69,7 +69,7 @@ func (s *Server) caller(r *http.Request) (api.Caller, error) {
 	if r.TLS == nil || s.o.VerifyToken == nil || !strings.EqualFold(scheme, "Bearer") {
 		return api.Caller{}, api.Unauthenticated("unauthenticated", "this route requires a cluster certificate or a token",
 			"use the phxsql command with --config, which derives a certificate from the cluster secret, "+
-				"or with --token-file and a token from 'phxsql token create --role viewer'")
+				"or with --token-file and a token from 'phxsql token create --access viewer'")
 	}
 	return s.o.VerifyToken(strings.TrimSpace(token))
 }

@@ -97,7 +97,7 @@ func (s *Server) ownHandlers() []Handler {
 		Handle(api.GetEvents, s.events),
 		HandleResource(api.GetCaller, func(ctx context.Context) (api.CallerInfo, error) {
 			c := callerOf(ctx)
-			return api.CallerInfo{Name: c.Name, Role: c.Role.Stored()}, nil
+			return api.CallerInfo{Name: c.Name, Role: c.Role.Stored(), Access: c.Role.String()}, nil
 		}),
 	}
 	if s.o.Console != nil {

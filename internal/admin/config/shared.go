@@ -83,7 +83,7 @@ func (c Config) Overlay(values map[string]string) (Config, error) {
 			continue
 		}
 		if shared[key] == nil {
-			why, hint := whyNotShared(key)
+			why, hint := WhyNotShared(key)
 			k.add(false, key, why, hint)
 			continue
 		}
@@ -97,8 +97,8 @@ func (c Config) Overlay(values map[string]string) (Config, error) {
 	return c, k.faults.orNil()
 }
 
-// whyNotShared explains why a key cannot be set cluster-wide.
-func whyNotShared(key string) (why, hint string) {
+// WhyNotShared explains why a key cannot be set cluster-wide.
+func WhyNotShared(key string) (why, hint string) {
 	if key == "consensus.heartbeat" || key == "consensus.clock_error" {
 		return "cannot be changed while the cluster is running", "stop all members, change every configuration file, then start them"
 	}

@@ -235,7 +235,7 @@ const aliveInterval = 2 * time.Second
 // Description returns a text that says whether an acknowledged transaction was rolled back, and
 // gives the evidence.
 func (d *Discard) Description() string {
-	proof := fmt.Sprintf("the log through instance %d contains none of them", d.Through)
+	proof := fmt.Sprintf("the log through position %d contains none of them", d.Through)
 	if d.EngineKnown {
 		proof += "; the server contains none"
 	}
@@ -244,7 +244,7 @@ func (d *Discard) Description() string {
 	}
 	switch {
 	case d.Count == 0:
-		return fmt.Sprintf("nothing was rolled back: all %d transactions in its binary log are in the log through instance %d", d.Chosen, d.Through)
+		return fmt.Sprintf("nothing was rolled back: all %d transactions in its binary log are in the log through position %d", d.Chosen, d.Through)
 	case d.Clean():
 		return "none of them was acknowledged: " + proof
 	}
@@ -321,10 +321,27 @@ func reporterText(a *FailoverReport) string {
 	return fmt.Sprintf("as observed by node %d; node %d has not reported yet", a.Reporter, a.Old)
 }
 
+// phaseLabels names the phases in the order in which they are shown, as the console does. All other
+// phases are short steps of the promotion.
+var phaseLabels = []struct{ phase, label string }{
+	{phaseStalled, "server stalled"},
+	{phaseEarlier, "drain or earlier elections"},
+	{phaseDetected, "failure detection"},
+	{"elected", "election"},
+	{"applied", "applying the log"},
+}
+
 func phases(ps []Phase) string {
 	var parts []string
-	for _, p := range ps {
-		parts = append(parts, p.Name+" "+round(p.Took))
+	rest := slices.Clone(ps)
+	for _, l := range phaseLabels {
+		if i := slices.IndexFunc(rest, func(p Phase) bool { return p.Name == l.phase }); i >= 0 {
+			parts = append(parts, l.label+" "+round(rest[i].Took))
+			rest = slices.Delete(rest, i, i+1)
+		}
+	}
+	if len(rest) > 0 {
+		parts = append(parts, "promotion "+round(total(rest)))
 	}
 	return strings.Join(parts, ", ")
 }

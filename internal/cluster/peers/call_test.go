@@ -32,7 +32,7 @@ func (s silent) Status() transport.Status {
 	return transport.Status{Peers: all}
 }
 
-// KILL and 'phxsql sessions' must not wait the whole AskLimit for a dead node.
+// KILL and 'phxsql session list' must not wait the whole AskLimit for a dead node.
 func TestRequestsToDisconnectedNodesTimeOutEarly(t *testing.T) {
 	for _, c := range []struct {
 		connected []paxos.NodeID

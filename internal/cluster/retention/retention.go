@@ -482,11 +482,11 @@ func (r *Retention) logLargeProblem(l api.Log) api.Problem {
 	}
 	if len(l.RetainedForReaders) > 0 {
 		p.Reason += "; it is retained for the readers " + strings.Join(l.RetainedForReaders, ", ")
-		p.Hint = strings.TrimPrefix(p.Hint+". Start these readers, or remove one with 'phxsql readers forget NAME'; "+
+		p.Hint = strings.TrimPrefix(p.Hint+". Start these readers, or remove one with 'phxsql reader forget NAME'; "+
 			"at the limit the log is trimmed anyway, and they must take a new snapshot", ". ")
 	}
 	if at := r.o.Journal.Undecided(); at != 0 {
-		p.Reason += fmt.Sprintf("; an XA transaction prepared at instance %d is not yet committed or rolled back", at)
+		p.Reason += fmt.Sprintf("; an XA transaction prepared at position %d is not yet committed or rolled back", at)
 		p.Hint = "XA RECOVER on the master lists prepared transactions: end them with XA COMMIT or XA ROLLBACK. Or: " + p.Hint
 	}
 	return p

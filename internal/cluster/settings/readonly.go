@@ -24,7 +24,7 @@ func superseded(s *journal.Settings) bool {
 
 // MarkSuperseded extends the settings change c to record that a server outside this cluster has
 // taken over the writes. The cluster must be in read-only mode. Afterward, only the cut-over of an
-// import or a request with --force turns that mode off.
+// import or a request with --accept split_brain turns that mode off.
 func MarkSuperseded(c *entry.Change, now *journal.Settings) error {
 	switch {
 	case !ReadOnlyKey.IsSet(now):
@@ -69,7 +69,7 @@ func (sh *Shared) ChangeReadOnly(ctx context.Context, req api.ReadOnlyRequest) e
 		switch {
 		case !on && superseded(now) && !req.Force:
 			return c, api.Refused("superseded", "another server has taken over from this cluster, and both would accept writes",
-				"'phxsql import back' makes this cluster its standby; if the other server accepts no writes, use --force")
+				"'phxsql standby rejoin' makes this cluster its standby; if the other server accepts no writes, use --accept split_brain")
 		case !on:
 			supersededKey.Unset(&c, now)
 			ReadOnlyKey.Unset(&c, now)

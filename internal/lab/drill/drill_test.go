@@ -206,7 +206,7 @@ func TestFailoverPhasesIncludeTimeToFirstCommit(t *testing.T) {
 func TestReportPageShowsFaultsAndFindings(t *testing.T) {
 	sec := int64(time.Second)
 	v := &Verdict{
-		Seed: 42, Command: "phxsql drill --seed 42", Nodes: 3, Took: 12 * time.Second,
+		Seed: 42, Command: "phxsql drill --random-seed 42", Nodes: 3, Took: 12 * time.Second,
 		Faults: []FaultRecord{{N: 1, Kind: "kill-master", Text: "kill <it>", Master: 2,
 			InjectedAt: 2 * sec, RepairedAt: 4 * sec, HealthyAt: 5 * sec, Pause: 1500 * time.Millisecond}},
 		Changes:  []Change{{sec, 1, api.StateFollower}, {sec, 2, api.StateMaster}, {3 * sec, 2, stateSilent}},
@@ -274,7 +274,7 @@ func TestSoakResumesFromSavedState(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(again, st) || again.Done != 2 || len(again.Results) != 1 {
 		t.Errorf("got %+v, want %+v: %v", again, st, err)
 	}
-	again.add(&Verdict{Seed: 8, Command: "phxsql drill --seed 8"})
+	again.add(&Verdict{Seed: 8, Command: "phxsql drill --random-seed 8"})
 	if again.OK() || !strings.Contains(again.String(), "VIOLATION: seed 8") {
 		t.Error(again)
 	}
@@ -357,7 +357,7 @@ func TestSoakSummaryIsFormattedAsMarkdown(t *testing.T) {
 			t.Errorf("the summary lacks %q:\n%s", want, text)
 		}
 	}
-	st.add(&Verdict{Seed: 2, Command: "phxsql drill --seed 2", Findings: []Finding{{Load: "set", Acked: 1, Violations: []string{"lost"}}}})
+	st.add(&Verdict{Seed: 2, Command: "phxsql drill --random-seed 2", Findings: []Finding{{Load: "set", Acked: 1, Violations: []string{"lost"}}}})
 	if text = st.Markdown(); !strings.Contains(text, "1 clusters violated a guarantee") || !strings.Contains(text, "| set | 41 | 1 |") {
 		t.Errorf("a violation is not in the summary:\n%s", text)
 	}

@@ -216,7 +216,7 @@ func (r *run) check(ctx context.Context) error {
 	})
 }
 
-// auditFindsNothing runs the cluster's own consistency check ('phxsql audit'), and returns an error
+// auditFindsNothing runs the cluster's own consistency check ('phxsql check-consistency'), and returns an error
 // if the check finds a difference. It does nothing unless the drill included the workload named
 // "sql".
 func (r *run) auditFindsNothing(ctx context.Context) error {

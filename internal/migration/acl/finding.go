@@ -28,7 +28,7 @@ const (
 )
 
 const (
-	resetHint  = "phxsql accounts reset NAME --password-stdin"
+	resetHint  = "phxsql account reset NAME --password-stdin"
 	renameHint = "RENAME USER app@localhost TO app@'10.1.%', with the clients' addresses"
 )
 
@@ -74,8 +74,8 @@ var findingKinds = []Finding{
 	},
 	{
 		Name: "root", What: "root can log in to the source from other hosts, but is not imported",
-		Do:    "if applications use it, run while the import replicates: phxsql accounts reset root --password-stdin",
-		After: "if applications use it: phxsql accounts reset root@% --password-stdin",
+		Do:    "if applications use it, run while the import replicates: phxsql account reset root --password-stdin",
+		After: "if applications use it: phxsql account reset root@% --password-stdin",
 	},
 	{
 		Name: "localhost", What: "accounts that no client on another machine can use: they need a local connection, a host name, or a new password",

@@ -90,7 +90,7 @@ func (a *assessment) missingPrivileges(have map[string]bool) {
 // accountFinding reports accounts that will behave differently in the cluster.
 func (a *assessment) accountFinding(f acl.Finding) {
 	if a.facts.CopyOnly && f.Name == acl.PasswordNeeded {
-		f.Do = "after the copy, run phxsql accounts reset NAME --password-stdin; or, for mysql_native_password, use a cluster with MySQL 8.4"
+		f.Do = "after the copy, run phxsql account reset NAME --password-stdin; or, for mysql_native_password, use a cluster with MySQL 8.4"
 	} else if a.facts.CopyOnly && strings.Contains(f.Do, "while the import replicates") {
 		f.Do = "after the copy, " + f.After
 	}

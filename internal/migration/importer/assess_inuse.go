@@ -47,7 +47,7 @@ func (a *assessment) earlierCopy(record *Record) {
 	a.report.addFor(unselected, Finding{
 		Name: "earlier_copy", Severity: Blocker,
 		What: "databases that an unfinished import has copied, and that this import would drop because it does not select them",
-		Do:   "keep them with 'phxsql import finish --force'; or accept this if nothing uses them",
+		Do:   "keep them with 'phxsql import finish --accept data_loss'; or accept this if nothing uses them",
 	})
 }
 

@@ -288,7 +288,7 @@ func TestAccountFindingsAreWordedForKindOfImport(t *testing.T) {
 		{acl.Finding{Name: "a", What: "it may not work after the cut-over"}, "work after the cut-over", "work after the copy"},
 		{acl.Finding{Name: "a", Do: "before the cut-over, create it"}, "before the cut-over", "before the copy, create it"},
 		{acl.Finding{Name: "a", Do: "while the import replicates, set it", After: "reset it"}, "set it", "after the copy, reset it"},
-		{acl.Finding{Name: acl.PasswordNeeded, Do: "give it"}, "give it", "after the copy, run phxsql accounts reset"},
+		{acl.Finding{Name: acl.PasswordNeeded, Do: "give it"}, "give it", "after the copy, run phxsql account reset"},
 	} {
 		verifyAll(t, func(a *assessment) { a.accountFinding(c.Finding) }, []scenario{
 			{want: c.Name + ":changes", mentions: c.replicating},

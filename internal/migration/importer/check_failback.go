@@ -16,7 +16,7 @@ func (c *checker) failback(ctx context.Context) error {
 	}
 	note := func(name, what, do string) { c.report.add(Finding{Name: name, Severity: Note, What: what, Do: do}) }
 	if c.source.Version.Before(8, 0, 4) {
-		note("failback_57", "a failback to MySQL 5.7 needs 'phxsql failback start', because 5.7 cannot log in to the cluster by itself; "+
+		note("failback_57", "a failback to MySQL 5.7 needs 'phxsql import failback start', because 5.7 cannot log in to the cluster by itself; "+
 			"its replication stops at CREATE USER, password changes, REVOKE ALL and syntax of later versions",
 			"run that command after 'phxsql import finish', and avoid those statements for as long as you want to be able to fail back")
 	}
@@ -38,7 +38,7 @@ func (c *checker) failback(ctx context.Context) error {
 	if !allowed {
 		note("failback_privileges",
 			"no failback with this account: it may not configure replication on the source; hosted services do not grant this privilege",
-			"give 'phxsql failback start' an account with SUPER, RELOAD and EVENT, or use the service's procedure for an external source")
+			"give 'phxsql import failback start' an account with SUPER, RELOAD and EVENT, or use the service's procedure for an external source")
 	}
 	own, err := c.replica(ctx)
 	if own != nil {

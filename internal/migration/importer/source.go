@@ -89,7 +89,7 @@ func loginHint(err error) string {
 	if wire.HasCode(err, wire.CodeAccessDenied) {
 		return "the password comes from --password-file, from $" + PasswordVariable + ", or from a prompt"
 	}
-	return "specify it as --from USER@HOST:PORT; this machine and all members must reach it"
+	return "specify it as --source USER@HOST:PORT; this machine and all members must reach it"
 }
 
 // PasswordVariable is the environment variable that may hold the source account's password.

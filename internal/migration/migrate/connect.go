@@ -165,7 +165,7 @@ func refuseConcurrent(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	return hint.Add(errors.New("another import into this cluster is running, from "+other.Client),
-		"wait for it or interrupt it; if its machine is lost, end the sessions of "+importAccount+" that 'phxsql sessions' lists")
+		"wait for it or interrupt it; if its machine is lost, end the sessions of "+importAccount+" that 'phxsql session list' lists")
 }
 
 // memberAddrs returns the read-write addresses of the members, with the master's address first.

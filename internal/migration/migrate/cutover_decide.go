@@ -38,7 +38,7 @@ func hadCutover(r *importer.Record, latest *api.FollowResult) bool {
 
 func errNoCutover(source string) error {
 	return hint.Add(errors.New("the cluster is not replicating from a source server, and has not taken over from "+source),
-		"run 'phxsql import' until it succeeds; or keep an incomplete copy, and remove the import's bookkeeping: --force")
+		"run 'phxsql import' until it succeeds; or keep an incomplete copy, and remove the import's bookkeeping: --accept data_loss")
 }
 
 // repeatsFinish reports whether a request for the cut-over is repeated after the given result. The

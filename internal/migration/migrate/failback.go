@@ -120,7 +120,7 @@ func checkUnchanged(ctx context.Context, s *failback.Server, cutover api.FollowR
 	default:
 		if found, err = s.CommittedAfter(ctx, failback.Position{File: cutover.SourceFile, Offset: cutover.SourcePosition}); err != nil {
 			return nil, hint.Add(fmt.Errorf("verify that the source server is unchanged since the cut-over: %w", err),
-				"that needs its binary log and the REPLICATION SLAVE privilege; if you know that it is unchanged, use --force")
+				"that needs its binary log and the REPLICATION SLAVE privilege; if you know that it is unchanged, use --accept source_changes")
 		} else if found != "" {
 			found = "the first is at " + found
 		}
@@ -129,7 +129,7 @@ func checkUnchanged(ctx context.Context, s *failback.Server, cutover api.FollowR
 		return nil, nil
 	}
 	return nil, hint.Add(errors.New("the source server has committed transactions since the cut-over: "+found),
-		"inspect them with mysqlbinlog (a restart logs the emptying of MEMORY tables); if they change no data that you need, use --force")
+		"inspect them with mysqlbinlog (a restart logs the emptying of MEMORY tables); if they change no data that you need, use --accept source_changes")
 }
 
 // readsCluster reports whether the server is connected to this cluster as a replica.
@@ -181,7 +181,7 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 			"if it has not, run SET GLOBAL super_read_only = ON there")
 	case !r.Running || !readsCluster(ctx, c, s):
 		return hint.Add(errors.New("the source server does not replicate from this cluster: "+cmp.Or(r.Problem, "-")),
-			"see SHOW REPLICA STATUS there, or run 'phxsql failback start'")
+			"see SHOW REPLICA STATUS there, or run 'phxsql import failback start'")
 	default:
 		if err := s.CheckAppliesAll(ctx); err != nil {
 			return err

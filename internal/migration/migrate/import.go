@@ -129,7 +129,7 @@ func (i *Import) restored(ctx context.Context, c *api.Client) (at importer.Posit
 	}
 	if st.Ended != nil {
 		return at, hint.Add(errors.New("the cluster has taken over from "+st.Ended.Source+", and would send its clients to the source server"),
-			"restore a new cluster from the backups; or, if the other cluster has taken over from this one, run 'phxsql import back'")
+			"restore a new cluster from the backups; or, if the other cluster has taken over from this one, run 'phxsql standby rejoin'")
 	}
 	var own *gtid.Set
 	err = withTarget(ctx, c, func(to *importer.Cluster) (err error) {
@@ -291,7 +291,7 @@ func (i *Import) checkMembers(ctx context.Context, c *api.Client, tables []strin
 		return hint.Add(fmt.Errorf("check the members: %w", err), "run the same command again when 'phxsql status' shows no problem")
 	}
 	if res.Incomplete {
-		i.OnMessage("not everything was compared on all members; run 'phxsql audit now --accept-master " + strings.Join(tables, " --accept-master ") +
+		i.OnMessage("not everything was compared on all members; run 'phxsql check-consistency --trust-master " + strings.Join(tables, " --trust-master ") +
 			"' when they are up: " + strings.Join(res.Skipped, "; "))
 	}
 	return nil

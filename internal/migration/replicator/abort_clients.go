@@ -58,5 +58,5 @@ func (f *Replicator) checkNoClients(ctx context.Context) error {
 	}
 	return api.Refused("clients_connected",
 		fmt.Sprintf("clients reach %s through the cluster's read-write ports; after an abort they would write to the copy instead", st.Addr()),
-		"point them back at the source first, or use --force")
+		"point them back at the source first, or use --accept connected_clients")
 }

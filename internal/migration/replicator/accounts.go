@@ -55,7 +55,7 @@ func (m *mirror) executeMirrored(ctx context.Context, s Statement) error {
 	return m.applier.execute(ctx, s)
 }
 
-// onReset handles 'phxsql accounts reset' during an import. It checks that the supplied password is
+// onReset handles 'phxsql account reset' during an import. It checks that the supplied password is
 // valid for the named account on the source, and then sets the same password in the cluster. If the
 // request matches several accounts, each is handled in this way.
 func (m *mirror) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetRequest) (res api.ResetResult, err error) {

@@ -17,7 +17,7 @@ import (
 // replicated from it.
 var errDiverged = errors.New("the history of the primary cluster differs from this standby's; its disks were probably reverted")
 
-const divergedHint = "both clusters keep their data: promote this one with 'phxsql import finish --force', or recreate it and import again"
+const divergedHint = "both clusters keep their data: promote this one with 'phxsql import finish --accept data_loss', or recreate it and import again"
 
 const (
 	// sourceLagLimit is how long a standby cluster waits for a lagging member of the primary

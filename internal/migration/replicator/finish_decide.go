@@ -46,9 +46,10 @@ func judgeReadiness(now *api.FollowStatus, p *api.FollowPause, caughtUp bool) er
 		return errPaused(p)
 	case now != nil && !now.Connected && now.Problem != nil:
 		return api.Refused("not_connected", "the leader is not connected to the source: "+now.Problem.Reason,
-			now.Problem.Hint+"; if the source is lost, use --force")
+			now.Problem.Hint+"; if the source is lost, use --accept data_loss")
 	case now == nil || !now.Connected:
-		return api.Refused("not_connected", "the leader is not connected to the source", "see 'phxsql import status'; if the source is lost, use --force")
+		return api.Refused("not_connected", "the leader is not connected to the source",
+			"see 'phxsql import status'; if the source is lost, use --accept data_loss")
 	case !caughtUp || time.Duration(now.Lag) > maxLag || now.Unapplied > maxUnapplied:
 		return api.Refused("behind", fmt.Sprintf("the replication lag is %v, with %d transactions to apply", time.Duration(now.Lag).Round(time.Second),
 			now.Unapplied),
@@ -153,7 +154,7 @@ func judgeUnreachable(st State, elapsed time.Duration, why error) (proceed bool,
 		return st.ReadOnly || elapsed >= cutoverTimeout, nil
 	}
 	if st.Finishing && elapsed > cutoverTimeout {
-		return false, hint.Add(fmt.Errorf("the source is unreachable: %w", why), "if it is lost, use 'phxsql import finish --force'")
+		return false, hint.Add(fmt.Errorf("the source is unreachable: %w", why), "if it is lost, use 'phxsql import finish --accept data_loss'")
 	}
 	return false, nil
 }

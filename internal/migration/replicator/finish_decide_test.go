@@ -46,8 +46,8 @@ func TestCutoverBeginsOnlyIfReplicationIsCurrent(t *testing.T) {
 		"lag":           {status: &status{Connected: true, Lag: api.Seconds(maxLag + time.Second)}, want: "refuse behind", remedy: "small lag"},
 		"backlog":       {status: &status{Connected: true, Unapplied: maxUnapplied + 1}, want: "refuse behind"},
 		"wait failed":   {status: &status{Connected: true}, late: true, want: "refuse behind"},
-		"no status":     {want: "refuse not_connected", remedy: "--force"},
-		"disconnected":  {status: &status{}, late: true, want: "refuse not_connected", remedy: "--force"},
+		"no status":     {want: "refuse not_connected", remedy: "--accept data_loss"},
+		"disconnected":  {status: &status{}, late: true, want: "refuse not_connected", remedy: "--accept data_loss"},
 		"known cause":   {status: &status{Problem: &api.Problem{Hint: "log in"}}, want: "refuse not_connected", remedy: "log in; if the source is lost"},
 		"paused":        {status: &status{}, pause: &api.FollowPause{}, want: "refuse import_paused", remedy: "phxsql import skip"},
 	} {
@@ -183,7 +183,7 @@ func TestOnlyForcedCutoverProceedsWithoutSource(t *testing.T) {
 		"forced, long partition":  {st: State{Finishing: true, Force: true}, elapsed: cutoverTimeout, proceed: true},
 	} {
 		proceed, err := judgeUnreachable(c.st, c.elapsed, errors.New("no route"))
-		if proceed != c.proceed || (err != nil) != c.refused || strings.Contains(hint.Of(err), "--force") != c.refused {
+		if proceed != c.proceed || (err != nil) != c.refused || strings.Contains(hint.Of(err), "--accept data_loss") != c.refused {
 			t.Errorf("%s: proceed %t, %v (%s)", name, proceed, err, hint.Of(err))
 		}
 	}

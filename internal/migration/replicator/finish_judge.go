@@ -9,7 +9,7 @@ import (
 )
 
 // This file decides which differences between the source and the cluster prevent a cut-over, and
-// what --accept and --force change. See also mismatchKind.judge, suspect and differingDefinitions.
+// what --accept changes. See also mismatchKind.judge, suspect and differingDefinitions.
 
 // staleNotices returns the notices of a forced cut-over about the tables that wait to be copied
 // again.

@@ -200,7 +200,8 @@ func (f *Replicator) checkResume(p *api.FollowPause, req api.FollowResume) error
 	case req.Statement == "":
 		return nil
 	case req.Action == api.ResumeReplace && !p.Replaceable:
-		return api.Refused("not_replaceable", "only a DDL statement can be replaced", "to correct a table first, use 'phxsql import retry --before STATEMENT'")
+		return api.Refused("not_replaceable", "only a DDL statement can be replaced",
+			"to correct a table first, use 'phxsql import retry --run-first STATEMENT'")
 	}
 	s := sqltext.Tokenize(req.Statement, sqltext.Mode{})
 	_, why := rewrite.FromExternalSource(p.Schema, req.Statement, sqltext.Mode{})

@@ -179,6 +179,15 @@ func (p *Ports) current() *signers {
 // certificate and, during a secret rotation, the certificate of the second secret's public CA.
 func (p *Ports) Authority() []byte { return p.current().published }
 
+// HasOwnCertificate reports whether clients see a certificate from files, which Authority does not
+// verify.
+func (p *Ports) HasOwnCertificate() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.reloadIfDue()
+	return p.own.cert != nil
+}
+
 // IsAuthority reports whether text is a bundle that Authority returned, for any cluster secret.
 func IsAuthority(text []byte) bool {
 	found := false

@@ -79,7 +79,7 @@ func (a *Archive) RecordClockSteps(ctx context.Context, c *Clock, e paxos.Entry)
 func (l *Log) checkClock(i paxos.Instance, keep int) error {
 	for _, c := range l.clockSteps {
 		if (c.instance > i || (c.instance == i && c.index >= keep)) && l.moment.At.Sub(c.committed) > maxClockSkew {
-			return hint.Add(fmt.Errorf("%w: instance %d was committed after %v, but the later instance %d at %v",
+			return hint.Add(fmt.Errorf("%w: position %d was committed after %v, but the later position %d at %v",
 				ErrClockStep, i, l.moment, c.instance, RecoveryTarget{At: c.committed.In(l.moment.At.Location())}),
 				"a master's clock was wrong, or the log was imported from MySQL 5.7, which records when statements begin; "+
 					"select the position with --before, using a GTID from 'phxsql log find' or 'phxsql log dump'")

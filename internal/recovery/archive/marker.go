@@ -132,7 +132,7 @@ func (e *InexactError) Error() string {
 
 // ErrorHint returns advice for the operator on what to do next.
 func (e *InexactError) ErrorHint() string {
-	return listHint + "; 'phxsql restore --allow-inexact' accepts the difference"
+	return listHint + "; 'phxsql restore --accept inexact_data' accepts the difference"
 }
 
 // ObjectError is a failure to read a log object or a full backup.
@@ -155,7 +155,7 @@ func (c FullBackup) failed(err error) error {
 func (s Span) path() string { return logFolder + "/" + s.name() }
 
 func (s Span) failed(err error) error {
-	return &ObjectError{fmt.Sprintf("instances %d to %d of the log", s.First, s.Last), s.path(), err}
+	return &ObjectError{fmt.Sprintf("positions %d to %d of the log", s.First, s.Last), s.path(), err}
 }
 
 func damageMarker(object string) string {

@@ -196,7 +196,7 @@ func unseal(r io.Reader, keys Keys) (*unsealer, error) {
 }
 
 func decrypt(r io.Reader, keys Keys) (io.Reader, error) {
-	const next = "use --key with the file written by 'phxsql backup key'"
+	const next = "use --key-file with the file written by 'phxsql backup key'"
 	if len(keys.list) == 0 {
 		return nil, hint.Add(errors.New("the archive is encrypted, and no secret key is specified"), next)
 	}

@@ -61,7 +61,7 @@ type GapError struct {
 }
 
 func (e *GapError) Error() string {
-	return fmt.Sprintf("the archive lacks instances %d to %d of the log", e.First, e.Last)
+	return fmt.Sprintf("the archive lacks positions %d to %d of the log", e.First, e.Last)
 }
 
 // ErrorHint returns advice for the operator on what to do next.

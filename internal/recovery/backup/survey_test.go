@@ -232,8 +232,8 @@ func TestStatusReportsLostLogAndBackups(t *testing.T) {
 	}{
 		"intact":           {1, "nothing", ""},
 		"log is refilled":  {1, "log", ""},
-		"log is lost":      {8, "log", "lacks instances 1 to 7"},
-		"log was trimmed":  {10, "nothing", "lacks instances 8 to 9"},
+		"log is lost":      {8, "log", "lacks positions 1 to 7"},
+		"log was trimmed":  {10, "nothing", "lacks positions 8 to 9"},
 		"data is lost":     {1, "data", "part 1 is missing"},
 		"manifest is lost": {1, "copies", "no full backup"},
 	} {

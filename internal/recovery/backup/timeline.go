@@ -73,9 +73,9 @@ func (s *session) findTimeline(ctx context.Context) (t archive.Timeline, isNew b
 		case c.Relation == archive.Prefix, c.Relation == archive.Unverified && t == newest:
 			return t, false, nil
 		case t == newest && c.Relation == archive.Ahead:
-			reason = fmt.Sprintf("the cluster's log ends before instance %d, which timeline %d has", c.At, t.Number)
+			reason = fmt.Sprintf("the cluster's log ends before position %d, which timeline %d has", c.At, t.Number)
 		case t == newest:
-			reason = fmt.Sprintf("the cluster's log differs from timeline %d at or before instance %d", t.Number, c.At)
+			reason = fmt.Sprintf("the cluster's log differs from timeline %d at or before position %d", t.Number, c.At)
 		}
 	}
 	return archive.Timeline{
@@ -111,7 +111,7 @@ func (s *session) awaitChosen(ctx context.Context, i paxos.Instance) (lost bool,
 		case at.Sub(since) >= aheadConfirmDelay:
 			return true, nil
 		}
-		s.b.recordResult("log", fmt.Errorf("the archive has instance %d, and this member's log ends at %d", i, s.b.o.Log.Chosen()))
+		s.b.recordResult("log", fmt.Errorf("the archive has position %d, and this member's log ends at %d", i, s.b.o.Log.Chosen()))
 		if err := retry.Sleep(ctx, pollInterval/4); err != nil {
 			return false, err
 		}

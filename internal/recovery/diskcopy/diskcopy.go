@@ -126,10 +126,10 @@ func (d *disk) fork(o ForkOptions) (Outcome, error) {
 	case d.recordedPeer == "" && (d.Members.Cluster != o.From || (joins && join.Cluster != o.From)):
 		return Unchanged, nil
 	case d.Members.Cluster != o.From:
-		return "", hint.Add(fmt.Errorf("fork: %s is a copy from cluster %s, not %s", dir, d.Members.Cluster, o.From), "correct --from")
+		return "", hint.Add(fmt.Errorf("fork: %s is a copy from cluster %s, not %s", dir, d.Members.Cluster, o.From), "correct --cluster")
 	case d.recordedPeer == "" && !o.SameHost:
 		return "", hint.Add(fmt.Errorf("fork: %s belongs to this host, so it may be member %d of cluster %s itself", dir, d.Self, o.From),
-			"if it is a copy on a machine with the same name, add --same-host")
+			"if it is a copy on a machine with the same name, add --accept same_host")
 	case o.Keep != "" && o.Keep != bootstrap.HostOf(d.peer):
 		return Discarded, datadir.Discard(dir)
 	case !member || joins || m.Role == paxos.Witness:
@@ -188,7 +188,7 @@ func (d *disk) move(ctx context.Context, o MoveOptions) (Outcome, error) {
 		return "", hint.Add(fmt.Errorf("move: node %d is no longer a member of cluster %s", d.Self, d.Members.Cluster), "join with an empty data directory")
 	case !from(d.recordedPeer):
 		return "", hint.Add(fmt.Errorf("move: the data directory belongs to %s, not to %s", d.recordedPeer, o.From),
-			"correct --from, or use 'phxsql fork' for a copy")
+			"correct --former-host, or use 'phxsql fork' for a copy")
 	}
 	for id, addr := range o.Others {
 		if _, _, err := net.SplitHostPort(addr); err != nil {

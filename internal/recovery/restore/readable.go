@@ -55,5 +55,5 @@ func checkReadable(ctx context.Context, s *mysqld.Server) error {
 	}
 	return hint.Add(fmt.Errorf("%w: %s: %w", errUnreadable, display.List(names, maxUnreadable), first),
 		"for encrypted tables, install the keyring of the member that made the full backup, and repeat the command; "+
-			"--allow-inexact completes the restore although these tables are unreadable")
+			"--accept inexact_data completes the restore although these tables are unreadable")
 }

@@ -141,7 +141,7 @@ func advise(s scope, b Backups, exists func(table.Name) bool) string {
 		if name.Name == "" {
 			flag = "--database"
 		}
-		advice += fmt.Sprintf("%s %s %s --into %s --to %s --user USER --password-file PASSWORD_FILE",
+		advice += fmt.Sprintf("%s %s %s --into %s --host %s --user USER --password-file PASSWORD_FILE",
 			command, flag, argument(name), argument(into), display.ShellWord(b.Address))
 	}
 	return advice
@@ -155,7 +155,7 @@ func (b Backups) restoreCommand(before gtid.GTID) string {
 	}
 	command += " --cluster " + display.ShellWord(b.Cluster) + " --before " + before.String()
 	if b.Encrypted {
-		command += " --key KEY_FILE"
+		command += " --key-file KEY_FILE"
 	}
 	return command + " --dir NEW_DIRECTORY"
 }

@@ -45,8 +45,8 @@ func TestAdvise(t *testing.T) {
 	} {
 		var got []string
 		for _, line := range strings.Split(advice(testBackups, statements), "\n  ")[1:] {
-			line = strings.TrimPrefix(line, "phxsql restore --from /mnt/backup --cluster c1 --before "+first+" --key KEY_FILE --dir NEW_DIRECTORY ")
-			got = append(got, strings.TrimSuffix(line, " --to db1:3306 --user USER --password-file PASSWORD_FILE"))
+			line = strings.TrimPrefix(line, "phxsql restore --from /mnt/backup --cluster c1 --before "+first+" --key-file KEY_FILE --dir NEW_DIRECTORY ")
+			got = append(got, strings.TrimSuffix(line, " --host db1:3306 --user USER --password-file PASSWORD_FILE"))
 		}
 		if strings.Join(got, "|") != want {
 			t.Errorf("%s: got %q, want %q", statements, got, want)

@@ -50,7 +50,7 @@ func TestDrill(t *testing.T) {
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			cmd := exec.CommandContext(fixture.Timeout(t, 15*time.Minute), fixture.Program,
-				"drill", "--seed", fmt.Sprint(seed), "--faults", strconv.Itoa(drillLength),
+				"drill", "--random-seed", fmt.Sprint(seed), "--faults", strconv.Itoa(drillLength),
 				"--faults-of", faults, "--workloads", drillLoads, "--dir", filepath.Join(fixture.TempDir(t), "report"))
 			out, err := cmd.CombinedOutput()
 			t.Logf("%s", out)
@@ -88,17 +88,17 @@ func TestFaultDrillOnRunningCluster(t *testing.T) {
 		return string(out), err
 	}
 	if out, err := run(); err == nil || !strings.Contains(out, "nothing was done") {
-		t.Error("the drill was not refused without --break-this-cluster")
+		t.Error("the drill was not refused without --accept cluster_damage")
 	}
 	for range 2 { // run twice, to check that the first run cleans up after itself
-		if _, err := run("--faults", "2", "--break-this-cluster"); err != nil {
+		if _, err := run("--faults", "2", "--accept", "cluster_damage"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if err := c.Exec(fixture.Timeout(t, time.Minute), "CREATE DATABASE bank"); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := run("--break-this-cluster"); err == nil || !strings.Contains(out, "schemas with names that the drill uses: bank") {
+	if out, err := run("--accept", "cluster_damage"); err == nil || !strings.Contains(out, "schemas with names that the drill uses: bank") {
 		t.Error("a cluster with schemas of the drill's names was not refused")
 	}
 }

@@ -154,19 +154,19 @@ func binlogReaders(t *testing.T, c *drill.Cluster, o *externalReplica, r *logRea
 	retainLogForReader(t, c, o) // runs last, because it purges the log
 }
 
-// awaitListed waits until the output of phxsql readers contains a text.
+// awaitListed waits until the output of phxsql reader list contains a text.
 func awaitListed(t *testing.T, ctx context.Context, c *drill.Cluster, text string) {
 	t.Helper()
 	fixture.NoError(t, drill.Eventually(ctx, func() error {
 		out, err := c.Run(ctx, "readers")
 		if err == nil && !strings.Contains(out, text) {
-			err = fmt.Errorf("phxsql readers does not print %q:\n%s", text, out)
+			err = fmt.Errorf("phxsql reader list does not print %q:\n%s", text, out)
 		}
 		return err
 	}))
 }
 
-// retainLogForReader tests 'phxsql readers keep'. It stops an external replica. Every node must
+// retainLogForReader tests 'phxsql reader keep'. It stops an external replica. Every node must
 // then retain the log entries that the replica still needs, and must stop retaining them after the
 // replica has resumed.
 func retainLogForReader(t *testing.T, c *drill.Cluster, o *externalReplica) {
@@ -175,7 +175,7 @@ func retainLogForReader(t *testing.T, c *drill.Cluster, o *externalReplica) {
 	if out, err := c.Run(ctx, "config", "set", "log.keep", "4MiB"); err != nil {
 		t.Fatal(err, out)
 	}
-	if out, err := c.Run(ctx, "readers", "keep", "outside"); err != nil {
+	if out, err := c.Run(ctx, "reader", "keep", "outside"); err != nil {
 		t.Fatal(err, out)
 	}
 	await := func(what string, ok func(m api.MemberStatus) bool) {

@@ -163,11 +163,11 @@ func refusedGlobals(s session) {
 }
 
 // passwordPolicySparesNodes checks that a strict validate_password policy does not disrupt the
-// cluster itself. 'phxsql accounts rotate' must still change the passwords of the agents' accounts.
+// cluster itself. 'phxsql account rotate' must still change the passwords of the agents' accounts.
 // Also, if the policy is lifted just long enough to create a user without a password, every
 // follower must apply that CREATE USER, including a former master.
 func passwordPolicySparesNodes(t *testing.T, ctx context.Context, c *drill.Cluster, admin session) {
-	if out, err := c.Run(ctx, "accounts", "rotate"); err != nil {
+	if out, err := c.Run(ctx, "account", "rotate"); err != nil {
 		t.Fatal(out, err)
 	}
 	admin.exec("UNINSTALL "+validatePassword, "CREATE USER weak", "INSTALL "+validatePassword)

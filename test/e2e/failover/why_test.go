@@ -93,7 +93,7 @@ func TestWhyCommandExplainsFailovers(t *testing.T) {
 		}
 	}
 	readEvidence(t, a.Rollbacks[0].Discard.Evidence)
-	if text, err := c.Run(ctx, "why", "--last", "1"); err != nil {
+	if text, err := c.Run(ctx, "why", "--limit", "1"); err != nil {
 		t.Fatal(err)
 	} else {
 		t.Logf("\n%s", text)

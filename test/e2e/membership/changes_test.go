@@ -61,7 +61,7 @@ func TestMembershipChangesUnderLoad(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, err := c.Run(ctx, "member", "remove", "2")
-	if err == nil || !strings.Contains(err.Error(), "--force-lose-majority") {
+	if err == nil || !strings.Contains(err.Error(), "--accept quorum_loss") {
 		t.Errorf("a removal that loses the quorum was not refused: %s %v", out, err)
 	}
 	replaceAtSameAddress(t, c, dead)
@@ -329,7 +329,7 @@ func recoverFromQuorumLoss(t *testing.T, c *drill.Cluster, n *drill.Node, w *dri
 	t.Helper()
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	runRecover := func(args ...string) (string, error) {
-		return c.Run(ctx, append([]string{"recover", "--config", n.Dir() + ".toml"}, args...)...)
+		return c.Run(ctx, append([]string{"recover-quorum", "--config", n.Dir() + ".toml"}, args...)...)
 	}
 	if out, err := runRecover(); err == nil || !strings.Contains(err.Error(), "stop it first") {
 		t.Errorf("recover while the node is running: %s %v", out, err)

@@ -97,7 +97,7 @@ func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 		fixture.NoError(t, err)
 	}
 	stopNodes(t, nodes)
-	nodes[0].requireOutput("--same-host", "fork", "--from", original)
+	nodes[0].requireOutput("--accept same_host", "fork", "--cluster", original)
 	copies, _ := copyToOtherHosts(t, nodes, hosts, 0x40)
 	copies[0].requireOutput("node.data_dir: belongs to the member at", "config", "check", "")
 	startNodes(nodes)
@@ -106,11 +106,11 @@ func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 	// Nodes must refuse to start on the copied disks until 'phxsql fork' has turned the copies into
 	// a separate cluster. The fork must not affect the original cluster or its backups.
 	for i, c := range copies {
-		c.requireOutput("phxsql fork --from "+original, "server")
-		c.requireOutput("is still up", "member", "move", "--from", hosts[i])
-		c.requireOutput("not OTHER", "fork", "--from", "OTHER")
+		c.requireOutput("phxsql fork --cluster "+original, "server")
+		c.requireOutput("is still up", "member", "move", "--former-host", hosts[i])
+		c.requireOutput("not OTHER", "fork", "--cluster", "OTHER")
 		for range 2 {
-			_, err := c.run("fork", "--from", original)
+			_, err := c.run("fork", "--cluster", original)
 			fixture.NoError(t, err)
 		}
 		c.start()
@@ -130,7 +130,7 @@ func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 		t.Fatalf("the target holds backups of %v: %v", clusters, err)
 	}
 	for _, c := range copies {
-		c.requireOutput("Nothing was changed", "fork", "--from", original)
+		c.requireOutput("Nothing was changed", "fork", "--cluster", original)
 		fixture.NoError(t, os.RemoveAll(c.dir))
 	}
 
@@ -138,8 +138,8 @@ func TestClusterIsForkedOrMovedFromDiskCopies(t *testing.T) {
 	stopNodes(t, nodes)
 	moved, newHosts := copyToOtherHosts(t, nodes, hosts, 0x80)
 	for i, n := range moved {
-		n.requireOutput("is now at", "member", "move", "--from", hosts[i])
-		n.requireOutput("Nothing was changed", "member", "move", "--from", hosts[i])
+		n.requireOutput("is now at", "member", "move", "--former-host", hosts[i])
+		n.requireOutput("Nothing was changed", "member", "move", "--former-host", hosts[i])
 		n.start()
 	}
 	if awaitVoters(t, moved, 1, 2, 3) != original || moved[1].query("SELECT COUNT(*) FROM d.t") != 1 {
@@ -223,7 +223,8 @@ func TestMemberWithConflictingHistoryIsFenced(t *testing.T) {
 	// start a separate cluster from that data.
 	fixture.NoError(t, reverted.KillAll())
 	fixture.NoError(t, lagging.KillAll())
-	if out, err := exec.Command(fixture.Program, "fork", "--config", first.Config(), "--from", st.Cluster, "--same-host").CombinedOutput(); err != nil {
+	if out, err := exec.Command(fixture.Program, "fork", "--config", first.Config(),
+		"--cluster", st.Cluster, "--accept", "same_host").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	fixture.NoError(t, first.Start())

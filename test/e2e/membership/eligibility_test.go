@@ -109,7 +109,7 @@ func killDuringRepair(t *testing.T, c *drill.Cluster, ctx context.Context, m *dr
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = c.Run(ctx, "audit", "now", "--addr", m.Admin) // the command ends when the master is killed
+		_, _ = c.Run(ctx, "check-consistency", "--addr", m.Admin) // the command ends when the master is killed
 	}()
 	for _, n := range repaired {
 		awaitLogLine(t, n, "rows copied from the master")
@@ -173,7 +173,7 @@ func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 	promote := func(flags ...string) (string, error) {
 		return c.Run(ctx, append([]string{"promote", fmt.Sprint(a.ID), "--addr", b.Admin}, flags...)...)
 	}
-	if out, err := promote("--accept-data-loss"); err == nil {
+	if out, err := promote("--accept", "data_loss"); err == nil {
 		t.Fatalf("a member was promoted although there is a master: %s", out)
 	}
 	fixture.ExecUnlogged(t, ctx, a, "UPDATE shop.items SET v = 2")
@@ -183,14 +183,14 @@ func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectState(t, a, api.StateVerifying)
-	statusReports(t, c, ctx, b, "no running member is promoted", "shop.items", "phxsql promote NODE --accept-data-loss")
+	statusReports(t, c, ctx, b, "no running member is promoted", "shop.items", "phxsql promote MEMBER --accept data_loss")
 	if fixture.CheckValue(c, a, "SELECT 1", "1") == nil || fixture.CheckValue(c, b, "SELECT 1", "1") == nil {
 		t.Error("a half-repaired member serves reads")
 	}
 	if out, err := promote(); err == nil || !strings.Contains(out+err.Error(), "shop.items") {
 		t.Fatalf("without confirmation: %s, %v", out, err)
 	}
-	if out, err := promote("--accept-data-loss"); err != nil {
+	if out, err := promote("--accept", "data_loss"); err != nil {
 		t.Fatalf("%s, %v", out, err)
 	}
 	if e := latestEvent(t, c, ctx, b, events.Promoted); !strings.Contains(e.Reason, "shop.items") {
@@ -211,7 +211,7 @@ func TestOperatorPromotesAnIneligibleMember(t *testing.T) {
 
 // Both followers agree with each other but differ from the master. Nothing may be repaired until an
 // operator decides which data is right. The test tries both decisions: a switchover keeps the
-// followers' data, and 'phxsql audit now --accept-master' keeps the master's data.
+// followers' data, and 'phxsql check-consistency --trust-master' keeps the master's data.
 func TestOperatorDecidesWhenMasterDiffersFromBothFollowers(t *testing.T) {
 	testenv.OnlyLong(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
@@ -230,7 +230,7 @@ func TestOperatorDecidesWhenMasterDiffersFromBothFollowers(t *testing.T) {
 				t.Fatalf("%+v, %v", res, err)
 			}
 		}
-		statusReports(t, c, ctx, m, "followers agree with each other", "--accept-master shop.items", "phxsql switchover")
+		statusReports(t, c, ctx, m, "followers agree with each other", "--trust-master shop.items", "phxsql switchover")
 		if err := fixture.CheckValue(c, fixture.OtherNode(c, m), sumOfItems, fmt.Sprint(7999+value)); err != nil {
 			t.Fatal(err)
 		}
@@ -248,7 +248,7 @@ func TestOperatorDecidesWhenMasterDiffersFromBothFollowers(t *testing.T) {
 	}
 
 	outvote(next, 3)
-	if out, _ := c.Run(ctx, "audit", "now", "--accept-master", "shop.items"); strings.Count(out, "its previous rows are in") != 2 ||
+	if out, _ := c.Run(ctx, "check-consistency", "--trust-master", "shop.items"); strings.Count(out, "its previous rows are in") != 2 ||
 		!strings.Contains(out, api.RepairHint) {
 		t.Errorf("want two repairs:\n%s", out)
 	}

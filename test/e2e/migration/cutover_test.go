@@ -239,7 +239,7 @@ func TestForcedCutOverSucceedsAfterSourceLoss(t *testing.T) {
 	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	fixture.ImportPassword(c, "secret-1")
-	if out, err := c.Run(ctx, "import", "--from", "mover@"+old.Addr); err != nil {
+	if out, err := c.Run(ctx, "import", "--source", "mover@"+old.Addr); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	old.exec("INSERT INTO shop.orders (n) VALUES (2), (3)")
@@ -261,10 +261,10 @@ func TestForcedCutOverSucceedsAfterSourceLoss(t *testing.T) {
 	}
 	rows(3)
 	old.Kill()
-	if out, err := c.Run(ctx, "import", "finish"); err == nil || !strings.Contains(err.Error(), "--force") {
+	if out, err := c.Run(ctx, "import", "finish"); err == nil || !strings.Contains(err.Error(), "--accept data_loss") {
 		t.Errorf("the cut-over was not refused without the source server: %v\n%s", err, out)
 	}
-	out, err := c.Run(ctx, "import", "finish", "--force")
+	out, err := c.Run(ctx, "import", "finish", "--accept", "data_loss")
 	if want := "possibly missing: the source's binary log after old.000001:"; err != nil || !strings.Contains(out, want) {
 		t.Errorf("%v\n%s\nwant %q", err, out, want)
 	}

@@ -181,7 +181,7 @@ func revokeAll(t *testing.T, ctx context.Context, c *drill.Cluster) {
 func lostPassword(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	fixture.MySQLClient(t, ctx, c, c.Nodes[0].RW, "CREATE USER lost IDENTIFIED BY 'nobody knows'; ALTER USER lost ACCOUNT LOCK;")
 	for _, n := range c.Nodes {
-		out, err := c.Run(ctx, "accounts", "reset", "lost", "--addr", n.Admin, "-o", "json")
+		out, err := c.Run(ctx, "account", "reset", "lost", "--addr", n.Admin, "-o", "json")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -193,7 +193,7 @@ func lostPassword(t *testing.T, ctx context.Context, c *drill.Cluster) {
 			t.Errorf("%q", got)
 		}
 	}
-	if out, err := c.Run(ctx, "accounts", "list"); err != nil || !strings.Contains(out, "lost") || strings.Contains(out, "phxsql_") {
+	if out, err := c.Run(ctx, "account", "list"); err != nil || !strings.Contains(out, "lost") || strings.Contains(out, "phxsql_") {
 		t.Errorf("%s: %v", out, err)
 	}
 }

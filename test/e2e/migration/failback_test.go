@@ -21,7 +21,7 @@ import (
 
 // After a migration, the former source server replicates from the cluster, during a normal workload
 // and a failover. Its replication then stops at a statement that it cannot apply, and the test
-// removes the cause. Finally, 'phxsql failback finish' makes the former source server writable
+// removes the cause. Finally, 'phxsql import failback finish' makes the former source server writable
 // again, with the same data as the cluster.
 func TestFailbackReturnsWritesToSourceServer(t *testing.T) {
 	testenv.OnlyFull(t)
@@ -71,7 +71,7 @@ func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
 
 func (r *failbackRun) run() {
 	t, to := r.t, "mover@"+r.source.Addr
-	fixture.MustRun(t, r.ctx, r.cluster, "import", "--from", to, "--exclude", "archive.log")
+	fixture.MustRun(t, r.ctx, r.cluster, "import", "--source", to, "--exclude", "archive.log")
 	r.abortIsRefusedWithClient()
 	r.source.Exec(t, "SET GLOBAL super_read_only = ON")
 	if out, err := r.cluster.Run(r.ctx, "import", "finish"); err != nil || strings.Contains(out, "read_only_not_persisted") != r.legacy {
@@ -79,21 +79,22 @@ func (r *failbackRun) run() {
 	}
 	r.write("INSERT INTO shop.t VALUES (2)")
 	r.source.Exec(t, "FLUSH BINARY LOGS", "FLUSH PRIVILEGES") // MySQL logs FLUSH PRIVILEGES even on a read-only server
-	r.refused("has committed transactions since the cut-over", "failback", "start", "--to", to)
+	r.refused("has committed transactions since the cut-over", "import", "failback", "start", "--source", to)
 	r.source.Exec(t, "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (shop)")
-	r.refused("replicate_ignore_db = shop", "failback", "start", "--to", to, "--force")
+	r.refused("replicate_ignore_db = shop", "import", "failback", "start", "--source", to, "--accept", "source_changes")
 	r.source.Exec(t, "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = ()")
-	r.refused("has committed transactions since the cut-over", "failback", "start", "--to", to) // the refusal has left no channel behind
+	r.refused("has committed transactions since the cut-over", "import", "failback", "start", "--source", to) // the refusal has left no channel behind
 	if !r.legacy {
 		r.replicateManually()
 	}
 	r.source.Exec(t, "SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0",
 		"CREATE USER blind IDENTIFIED BY 'secret-1'", "GRANT SUPER, RELOAD ON *.* TO blind",
 		"SET sql_log_bin = 1", "SET GLOBAL super_read_only = ON")
-	if _, err := r.cluster.Run(r.ctx, "failback", "start", "--to", "blind@"+r.source.Addr); err == nil || !strings.Contains(err.Error(), "EVENT") {
+	if _, err := r.cluster.Run(r.ctx, "import", "failback", "start",
+		"--source", "blind@"+r.source.Addr); err == nil || !strings.Contains(err.Error(), "EVENT") {
 		t.Errorf("an account that cannot see the events: %v", err)
 	}
-	out, err := r.cluster.Run(r.ctx, "failback", "start", "--to", to, "--force")
+	out, err := r.cluster.Run(r.ctx, "import", "failback", "start", "--source", to, "--accept", "source_changes")
 	if err != nil || !strings.Contains(out, "failback_excluded") || !strings.Contains(out, "shop.halves.half") ||
 		strings.Contains(out, "failback_collation") != r.legacy {
 		t.Fatalf("%v\n%s", err, out)
@@ -107,7 +108,7 @@ func (r *failbackRun) run() {
 	r.failOver()
 	r.write("INSERT INTO shop.t (id) VALUES (3)")
 	r.refusedAfterApplyError(to)
-	fixture.MustRun(t, r.ctx, r.cluster, "failback", "start", "--to", to) // the source server resumes from its current position
+	fixture.MustRun(t, r.ctx, r.cluster, "import", "failback", "start", "--source", to) // the source server resumes from its current position
 	r.write("INSERT INTO shop.t (id) VALUES (4)")
 	if r.legacy { // stop replication before the restart, because by default a replica without GTIDs is not crash-safe
 		r.source.Exec(t, "STOP SLAVE")
@@ -122,7 +123,7 @@ func (r *failbackRun) run() {
 	}
 	r.write("INSERT INTO shop.t (id) VALUES (5)", "CREATE DEFINER = ghost TRIGGER shop.orphan BEFORE DELETE ON shop.halves FOR EACH ROW DO 1")
 	testenv.EventuallyNil(t, "the failback", func() error { // retry, because the failback is refused until the source server has reconnected
-		out, err := r.cluster.Run(r.ctx, "failback", "finish", "--to", to)
+		out, err := r.cluster.Run(r.ctx, "import", "failback", "finish", "--source", to)
 		if err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
@@ -133,7 +134,7 @@ func (r *failbackRun) run() {
 	})
 	r.verify()
 	r.refused("another server has taken over", "read-only", "off")
-	fixture.MustRun(t, r.ctx, r.cluster, "read-only", "off", "--force")
+	fixture.MustRun(t, r.ctx, r.cluster, "read-only", "off", "--accept", "split_brain")
 	r.copiedEventStaysDisabled(to)
 }
 
@@ -170,8 +171,8 @@ func (r *failbackRun) refusedIfChangesAreDiscarded(to string) {
 			"SET GLOBAL "+replica+"_exec_mode = "+mode, "START "+replica+" SQL_THREAD")
 	}
 	set("'none.%'", "IDEMPOTENT")
-	r.refused("replica_exec_mode = IDEMPOTENT, replicate_wild_ignore_table = none.%", "failback", "finish", "--to", to)
-	r.refused("replicate_wild_ignore_table", "failback", "start", "--to", to)
+	r.refused("replica_exec_mode = IDEMPOTENT, replicate_wild_ignore_table = none.%", "import", "failback", "finish", "--source", to)
+	r.refused("replicate_wild_ignore_table", "import", "failback", "start", "--source", to)
 	set("", "STRICT")
 }
 
@@ -210,7 +211,7 @@ func (r *failbackRun) excludedTableSurvives() {
 // on the cluster, because it keeps running on the source server.
 func (r *failbackRun) copiedEventStaysDisabled(from string) {
 	r.source.Exec(r.t, "CREATE DATABASE jobs", "CREATE DEFINER = mover EVENT jobs.mail ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1")
-	fixture.MustRun(r.t, r.ctx, r.cluster, "import", "--from", from, "--copy-only", "--include", "jobs")
+	fixture.MustRun(r.t, r.ctx, r.cluster, "import", "--source", from, "--copy-only", "--include", "jobs")
 	db := fixture.OpenAs(r.t, r.cluster.Nodes[0].RW, r.cluster.User, r.cluster.Password)
 	if status := r.value(db, "SELECT status FROM information_schema.events WHERE event_schema = 'jobs'"); status != "DISABLED" {
 		r.t.Errorf("the copied event is %s", status)
@@ -295,7 +296,7 @@ func (r *failbackRun) refusedAfterApplyError(to string) {
 	r.source.Exec(r.t, "SET GLOBAL super_read_only = OFF", "SET sql_log_bin = 0", "CREATE TABLE shop.clash (id INT)", "SET GLOBAL super_read_only = ON")
 	r.write("CREATE TABLE shop.clash (id INT PRIMARY KEY)")
 	r.awaitError("CREATE TABLE shop.clash")
-	if out, err := r.cluster.Run(r.ctx, "failback", "finish", "--to", to); err == nil || !strings.Contains(err.Error(), "does not replicate") {
+	if out, err := r.cluster.Run(r.ctx, "import", "failback", "finish", "--source", to); err == nil || !strings.Contains(err.Error(), "does not replicate") {
 		r.t.Fatalf("the failback is not refused: %v\n%s", err, out)
 	}
 	r.write("INSERT INTO shop.clash VALUES (1)")

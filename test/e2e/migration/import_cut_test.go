@@ -82,7 +82,7 @@ func (m *partitionedImport) importWithFault(cut bool, f func() error) {
 			done <- errors.New("no rows were copied")
 		}
 	}()
-	m.run("phxsql import finish", "import", "--from", "mover@"+m.addr)
+	m.run("phxsql import finish", "import", "--source", "mover@"+m.addr)
 	if err := <-done; err != nil {
 		m.t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 // source that also has the database blog. It ends by dropping shop in the cluster.
 func (m importFixture) refusesReplicationBesideLiveData(addr string) {
 	t := m.t
-	second := []string{"import", "--from", "mover@" + addr, "--include", "blog"}
+	second := []string{"import", "--source", "mover@" + addr, "--include", "blog"}
 	if out, err := m.c.Run(t.Context(), append(second, "--check")...); err == nil || !strings.Contains(out, "stops: cluster_in_use") {
 		t.Fatalf("the check returned %v\n%s", err, out)
 	}
@@ -48,7 +48,7 @@ func (m importFixture) refusesReplicationBesideLiveData(addr string) {
 // without being accepted, and that a selection of nothing is no success.
 func (m importFixture) refusesAccessToLiveData(addr string) {
 	copyOf := func(schema string) []string {
-		return []string{"import", "--from", "mover@" + addr, "--copy-only", "--include", schema}
+		return []string{"import", "--source", "mover@" + addr, "--copy-only", "--include", schema}
 	}
 	m.refused("filter_unmatched", copyOf("nosuch")...)
 	m.source.exec("CREATE VIEW blog.v AS SELECT * FROM shop.u", "CREATE USER reporter",

@@ -26,7 +26,7 @@ func startImport(t *testing.T, c *drill.Cluster, source *sourceServer, flags ...
 	t.Helper()
 	m := importFixture{t, c, source}
 	fixture.ImportPassword(c, "secret-1")
-	m.run(append([]string{"import", "--from", "mover@" + source.Addr}, flags...)...)
+	m.run(append([]string{"import", "--source", "mover@" + source.Addr}, flags...)...)
 	return m
 }
 
@@ -120,7 +120,7 @@ func TestImportPausesAndResumes(t *testing.T) {
 			`PRIMEM["Greenwich",0],UNIT["degree",0.017453292519943278],AXIS["Lat",NORTH],AXIS["Lon",EAST]]'`
 	source.exec(append(implicitIndexes, srs)...)
 	fixture.ImportPassword(c, "secret-1")
-	importFixture{t, c, source}.refused("90001 (own)", "import", "--from", "mover@"+source.Addr)
+	importFixture{t, c, source}.refused("90001 (own)", "import", "--source", "mover@"+source.Addr)
 	m := startImport(t, c, source, "--exclude", "shop.excluded", "--accept", "spatial_reference_systems")
 	source.exec(srs, "CREATE USER blank2")
 	source.exec(replaceImplicitIndexes...)
@@ -159,7 +159,7 @@ func TestImportPausesAndResumes(t *testing.T) {
 		return nil
 	})
 	m.refused("paused", "import", "finish")
-	m.refused("paused", "import", "finish", "--force")
+	m.refused("paused", "import", "finish", "--accept", "data_loss")
 	m.sourceIsWritable()
 	m.refused("failed again", "import", "retry")
 	m.refused("only a DDL statement", "import", "replace", "DROP TABLE t")
@@ -174,8 +174,8 @@ func TestImportPausesAndResumes(t *testing.T) {
 	m.run("import", "replace", "CREATE TABLE shop.page (id BIGINT PRIMARY KEY, url TEXT, hash CHAR(32) AS (LEFT(url, 32)) VIRTUAL)")
 	source.exec("INSERT INTO shop.page (id) VALUES (1)")
 	m.paused("cannot be converted")
-	m.refused("doesn't exist", "import", "retry", "--before", "ALTER TABLE shop.missing MODIFY id INT")
-	m.run("import", "retry", "--before", "ALTER TABLE shop.page MODIFY id INT")
+	m.refused("doesn't exist", "import", "retry", "--run-first", "ALTER TABLE shop.missing MODIFY id INT")
+	m.run("import", "retry", "--run-first", "ALTER TABLE shop.page MODIFY id INT")
 	m.agrees("SELECT COUNT(*) FROM shop.page")
 	m.agrees(allRows)
 	m.has("SELECT SUM(LENGTH(x)) FROM shop.large", "3000000")
@@ -210,7 +210,7 @@ func TestImportPausesAndResumes(t *testing.T) {
 
 	fixture.NoError(t, m.c.Exec(t.Context(), "DROP DATABASE shop", "DROP DATABASE links")) // a cluster in use does not replicate
 	source.exec("SET GLOBAL read_only = OFF", "RESET MASTER", "CREATE DATABASE fresh")
-	m.refused("will reuse GTIDs", "import", "--from", "mover@"+source.Addr, "--include", "fresh")
+	m.refused("will reuse GTIDs", "import", "--source", "mover@"+source.Addr, "--include", "fresh")
 }
 
 // This test imports from MySQL 5.7 without GTIDs. Unlike later releases, MySQL 5.7 logs statements
@@ -225,7 +225,7 @@ func TestImportFromMySQL57(t *testing.T) {
 		t.Fatal(err)
 	}
 	fixture.ImportPassword(c, "secret-1")
-	importFixture{t, c, source}.refused("ALTER DATABASE `shop` COLLATE utf8_general_ci", "import", "--from", "mover@"+source.Addr)
+	importFixture{t, c, source}.refused("ALTER DATABASE `shop` COLLATE utf8_general_ci", "import", "--source", "mover@"+source.Addr)
 	if err := c.Exec(t.Context(), "ALTER DATABASE shop COLLATE utf8_general_ci"); err != nil {
 		t.Fatal(err)
 	}
@@ -299,7 +299,7 @@ func TestImportFromMySQL57(t *testing.T) {
 	// operator must then set the variable.
 	source.exec("REVOKE SUPER ON *.* FROM mover", "INSERT INTO shop.t VALUES (5, 'e')")
 	source.exec(implicitIndexes...)
-	m.refused("cluster_in_use", "import", "--from", "mover@"+source.Addr, "--accept", "not_innodb")
+	m.refused("cluster_in_use", "import", "--source", "mover@"+source.Addr, "--accept", "not_innodb")
 	fixture.NoError(t, c.Exec(t.Context(), "DELETE FROM own.t"))
 	m = startImport(t, c, source, "--accept", "not_innodb")
 	source.exec(replaceImplicitIndexes...)

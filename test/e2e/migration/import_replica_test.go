@@ -40,7 +40,7 @@ func TestImportFromReplicaKeepsUnloggedCascades(t *testing.T) {
 		"INSERT INTO shop.parent VALUES (1), (2), (3)", "INSERT INTO shop.child VALUES (1, 1), (2, 2), (3, 3)")
 	m := importFixture{t, fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease}), source}
 	fixture.ImportPassword(m.c, "secret-1")
-	m.run("import", "--from", "mover@"+source.Addr)
+	m.run("import", "--source", "mover@"+source.Addr)
 
 	write("DELETE FROM shop.parent WHERE id = 1", "UPDATE shop.parent SET id = 20 WHERE id = 2")
 	source.exec("STOP REPLICA", "RESET REPLICA ALL")

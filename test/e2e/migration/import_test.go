@@ -42,8 +42,8 @@ func TestImportWithOneCommand(t *testing.T) {
 		}
 	}
 	w := startWriter(t, old.Addr)
-	run(`"name": "fewer_privileges"`, "import", "--from", from, "--exclude", "shop.cache", "--check", "-o", "json")
-	run("phxsql import finish", "import", "--from", from, "--exclude", "shop.cache")
+	run(`"name": "fewer_privileges"`, "import", "--source", from, "--exclude", "shop.cache", "--check", "-o", "json")
+	run("phxsql import finish", "import", "--source", from, "--exclude", "shop.cache")
 	old.exec("INSERT INTO shop.cache VALUES (1)") // the import excludes this table, so the row is neither replicated nor compared
 	run("following", "import", "status")
 	w.end()
@@ -58,7 +58,7 @@ func TestImportWithOneCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	rotateSingleNodeSecret(t, c)
-	run("new passwords on member 1", "accounts", "rotate")
+	run("new passwords on member 1", "account", "rotate")
 	awaitSourceComparison(t, ctx, c, "")
 	fixture.JoinNode(t, c, 2, "1 voter, 2 voter") // a cluster has no master during an import, so the new node's rows are compared with the leader's rows
 	fixture.ExecUnlogged(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = 4711 WHERE id = 5", "DELETE FROM shop.orders WHERE id = 7")
@@ -69,9 +69,9 @@ func TestImportWithOneCommand(t *testing.T) {
 		t.Fatalf("the cut-over was not refused although rows differ: %v\n%s", err, out)
 	}
 	fixture.ExecUnlogged(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = -1 WHERE id = 5")
-	run("has taken over", "import", "finish", "--force")
+	run("has taken over", "import", "finish", "--accept", "data_loss")
 	w.end()
-	old.isReadOnly("after --force")
+	old.isReadOnly("after --accept data_loss")
 	old.Kill()
 	old.start()
 	old.isReadOnly("after a restart")
@@ -94,7 +94,7 @@ func TestImportWithOneCommand(t *testing.T) {
 	}) != nil {
 		t.Error("the source server's event does not run in the cluster")
 	}
-	if out, err := c.Run(ctx, "accounts", "list"); err != nil || strings.Contains(out, "cluster-import") {
+	if out, err := c.Run(ctx, "account", "list"); err != nil || strings.Contains(out, "cluster-import") {
 		t.Errorf("the accounts are %v\n%s", err, out)
 	}
 }

@@ -38,7 +38,7 @@ func newMariaDBImport(t *testing.T, from *mariaDBServer, series string) *mariaDB
 }
 
 func (m *mariaDBImport) command(more ...string) []string {
-	return append([]string{"import", "--from", moverUser + "@" + m.from.addr}, more...)
+	return append([]string{"import", "--source", moverUser + "@" + m.from.addr}, more...)
 }
 
 // check runs 'phxsql import --check' and returns its report. The command must fail, because the
@@ -288,7 +288,7 @@ func (m *mariaDBImport) refusesWritesDuringCopy() {
 func (m *mariaDBImport) resetPassword(account, password string) {
 	file := filepath.Join(m.t.TempDir(), "password")
 	fixture.NoError(m.t, os.WriteFile(file, []byte(password), 0o600))
-	fixture.MustRun(m.t, m.t.Context(), m.to, "accounts", "reset", account, "--password-file", file)
+	fixture.MustRun(m.t, m.t.Context(), m.to, "account", "reset", account, "--password-file", file)
 }
 
 // checkAccounts checks that the cluster and the source server allow and deny the same statements

@@ -27,7 +27,7 @@ func (m *migration) failBack(events inventory.Inventory) {
 		m.execOnCluster(statement)
 	}
 	if m.from.cluster != nil {
-		m.mustRun(m.from.cluster.Run(m.ctx, "import", "back", "--from", moverUser+"@"+m.to.Nodes[0].RW))
+		m.mustRun(m.from.cluster.Run(m.ctx, "standby", "rejoin", "--source", moverUser+"@"+m.to.Nodes[0].RW))
 	} else {
 		m.startFailback()
 	}
@@ -42,7 +42,7 @@ func (m *migration) failBack(events inventory.Inventory) {
 		testenv.EventuallyNil(m.t, "the former primary cluster to catch up", m.ledger.has(m.from.own, written))
 		m.mustRun(m.from.cluster.Run(m.ctx, "import", "finish"))
 	} else {
-		m.mustRun(m.to.Run(m.ctx, "failback", "finish", "--to", authorUser+"@"+m.from.addr))
+		m.mustRun(m.to.Run(m.ctx, "import", "failback", "finish", "--source", authorUser+"@"+m.from.addr))
 	}
 	m.ledger.awaitWrite(m.from.addr)
 	relax()
@@ -51,16 +51,16 @@ func (m *migration) failBack(events inventory.Inventory) {
 	m.ledger.verify(m.from.own, events["event scheduler"] == "ON", 2)
 }
 
-// startFailback runs 'phxsql failback start'. It retries with --force if the command is refused
+// startFailback runs 'phxsql import failback start'. It retries with --accept if the command is refused
 // because the source server has committed transactions since the cut-over. Even a read-only server
 // logs some harmless transactions: FLUSH statements, and the emptying of a MEMORY table after a
-// restart. Using --force hides no real change, because the test compares the data after the
+// restart. Using --accept hides no real change, because the test compares the data after the
 // failback.
 func (m *migration) startFailback() {
-	args := []string{"failback", "start", "--to", authorUser + "@" + m.from.addr}
+	args := []string{"import", "failback", "start", "--source", authorUser + "@" + m.from.addr}
 	out, err := m.to.Run(m.ctx, args...)
 	if err != nil && strings.Contains(err.Error(), "has committed transactions since the cut-over") {
-		out, err = m.to.Run(m.ctx, append(args, "--force")...)
+		out, err = m.to.Run(m.ctx, append(args, "--accept", "source_changes")...)
 	}
 	m.mustRun(out, err)
 }

@@ -33,7 +33,7 @@ var acceptedFindings = []string{"not_innodb"}
 
 func (m *migration) importArgs(more ...string) []string {
 	accepted := strings.Join(slices.Concat(acceptedFindings, m.accepted), ",")
-	return append([]string{"import", "--from", moverUser + "@" + m.from.addr, "--accept", accepted}, more...)
+	return append([]string{"import", "--source", moverUser + "@" + m.from.addr, "--accept", accepted}, more...)
 }
 
 // dropInvalidViews drops the source server's views that refer to missing tables or columns. The
@@ -261,7 +261,7 @@ func (m *migration) resetPasswords() {
 			if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
 				m.t.Fatal(err)
 			}
-			m.mustRun(m.to.Run(m.ctx, "accounts", "reset", account, "--password-file", file))
+			m.mustRun(m.to.Run(m.ctx, "account", "reset", account, "--password-file", file))
 		}
 	}
 	if err := rows.Err(); err != nil {
@@ -269,7 +269,7 @@ func (m *migration) resetPasswords() {
 	}
 }
 
-// cutOver finishes the import without --force, and retries after a failure. A failure must not
+// cutOver finishes the import without --accept data_loss, and retries after a failure. A failure must not
 // leave both sides read-only: the source server or the cluster must accept writes without an
 // operator's help.
 //

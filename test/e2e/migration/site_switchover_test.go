@@ -30,7 +30,7 @@ func requireReadOnly(t *testing.T, ctx context.Context, c *drill.Cluster, write 
 	})
 }
 
-// A primary cluster and its standby exchange their roles repeatedly, without --force or a new copy.
+// A primary cluster and its standby exchange their roles repeatedly, without --accept data_loss or a new copy.
 // Meanwhile, a client and a scheduled event keep writing. The primary's master is killed while that
 // cluster is in read-only mode.
 func TestPlannedSiteSwitchover(t *testing.T) {
@@ -59,7 +59,7 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 	}
 	fixture.ImportPassword(primary, "secret-1")
 	fixture.ImportPassword(standby, "secret-1")
-	fixture.MustRun(t, ctx, standby, "standby", "create", "--from", from(primary))
+	fixture.MustRun(t, ctx, standby, "standby", "create", "--source", from(primary))
 	w := startWriter(t, primary.Nodes[0].RW) // whenever this node's cluster is the standby, the node forwards these writes to the other cluster
 	progress := func() {
 		orders, ticks := w.acked.Load(), count(primary, "ticks")
@@ -89,7 +89,7 @@ func TestPlannedSiteSwitchover(t *testing.T) {
 			t.Fatalf("the former primary resumes writes: %v\n%s", err, out)
 		}
 		primary, standby = standby, primary
-		fixture.MustRun(t, ctx, standby, "import", "back", "--from", from(primary))
+		fixture.MustRun(t, ctx, standby, "standby", "rejoin", "--source", from(primary))
 	}
 	progress()
 	w.end()

@@ -52,7 +52,7 @@ func TestStandbyStopsReplicatingAfterPrimaryRevertsToOldSnapshot(t *testing.T) {
 		"GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, LOCK TABLES, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO mover",
 		"CREATE DATABASE shop", "CREATE TABLE shop.orders (n INT PRIMARY KEY)"))
 	fixture.ImportPassword(standby, "secret-1")
-	fixture.MustRun(t, ctx, standby, "import", "--from", "mover@"+node.RW)
+	fixture.MustRun(t, ctx, standby, "import", "--source", "mover@"+node.RW)
 	insert(1, 1)
 	testenv.Eventually(t, "the first row", func() bool { return replicated() == "1" })
 	snapshot := node.Dir() + ".snapshot"
@@ -66,7 +66,7 @@ func TestStandbyStopsReplicatingAfterPrimaryRevertsToOldSnapshot(t *testing.T) {
 	reports("it lacks transaction")
 	insert(101, 120)
 	reports("but this cluster's at")
-	fixture.MustRun(t, ctx, standby, "import", "finish", "--force")
+	fixture.MustRun(t, ctx, standby, "import", "finish", "--accept", "data_loss")
 	if rows := replicated(); rows != "1,2,3,4" {
 		t.Errorf("the standby has the rows %s", rows)
 	}

@@ -108,7 +108,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	fixture.ImportPassword(second, "secret-1")
-	if out, err := second.Run(ctx, "import", "--from", "site@"+first.Nodes[0].RW, "--tls-ca",
+	if out, err := second.Run(ctx, "import", "--source", "site@"+first.Nodes[0].RW, "--tls-ca",
 		filepath.Join(first.Nodes[0].Dir(), "mysqld", "data", "ca.pem")); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -206,7 +206,7 @@ func TestStandbySurvivesLossOfPrimaryMember(t *testing.T) {
 			from += "," + n.RW
 		}
 	}
-	if out, err := second.Run(ctx, "import", "--from", from); err != nil {
+	if out, err := second.Run(ctx, "import", "--source", from); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if err := master.KillAll(); err != nil {

@@ -24,14 +24,16 @@ import (
 // canary is part of every planted text.
 const canary = "zanzibar"
 
-// TestDiagnoseAndBufferPool resizes the buffer pool. It then plants secrets and row data in the logs,
-// settings and events of the cluster, and searches archives for them, also after the loss of the quorum.
+// TestDiagnoseAndBufferPool resizes the buffer pool and restarts the master. It then plants secrets and
+// row data in the logs, settings and events of the cluster, and searches archives for them, also after
+// the loss of the quorum.
 func TestDiagnoseAndBufferPool(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{BufferPool: "32MiB", Extra: fixture.LongLease + refusingObjectStore(t)})
 	ctx := fixture.Timeout(t, 5*time.Minute)
 	resizeBufferPool(t, ctx, c)
+	restartMaster(t, c)
 
 	secrets := plantSecrets(t, ctx, c)
 	follower := plantRows(t, ctx, c)

@@ -79,6 +79,26 @@ func TestRollingRestartUnderLoad(t *testing.T) {
 	}
 }
 
+// restartMaster restarts only the master, through its own admin port.
+func restartMaster(t *testing.T, c *drill.Cluster) {
+	t.Helper()
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	m, err := c.Master(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	before := bootIDs(t, c)
+	out := fixture.MustRun(t, ctx, c, "member", "restart", fmt.Sprint(m.ID), "--addr", m.Admin)
+	if !strings.Contains(out, "switched over") || !strings.Contains(out, "the master is node") {
+		t.Errorf("the output is %q", out)
+	}
+	for id, boot := range bootIDs(t, c) {
+		if restarted := before[id] != boot; restarted != (id == m.ID) {
+			t.Errorf("node %d restarted: %v, and the master was node %d", id, restarted, m.ID)
+		}
+	}
+}
+
 // rotateAccounts rotates the passwords of the agents' accounts twice. One node is killed during the
 // first rotation and is down during the second. In the end all nodes and replication use new
 // passwords, and no secret is exposed.
@@ -96,7 +116,7 @@ func rotateAccounts(t *testing.T, c *drill.Cluster) {
 	}
 	done := make(chan error, 1)
 	go func() {
-		out, err := c.Run(ctx, "accounts", "rotate")
+		out, err := c.Run(ctx, "account", "rotate")
 		t.Logf("accounts rotate: %s", out)
 		done <- err
 	}()
@@ -115,7 +135,7 @@ func rotateAccounts(t *testing.T, c *drill.Cluster) {
 		t.Fatal(err)
 	}
 	between := agentSecrets(t, c)
-	out, err := c.Run(ctx, "accounts", "rotate")
+	out, err := c.Run(ctx, "account", "rotate")
 	t.Logf("accounts rotate: %s", out)
 	if err != nil || !strings.Contains(out, fmt.Sprint(victim.ID)) {
 		t.Errorf("a rotation without node %d: %q, %v", victim.ID, out, err)

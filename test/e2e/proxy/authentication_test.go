@@ -117,6 +117,9 @@ func checkSharedCA(t *testing.T, ctx context.Context, c *drill.Cluster, when str
 	if err != nil {
 		t.Fatal(err)
 	}
+	if printed := fixture.MustRun(t, ctx, c, "ca"); strings.TrimSpace(printed) != strings.TrimSpace(string(one)) {
+		t.Errorf("%s: 'phxsql ca' prints %q", when, printed)
+	}
 	for _, n := range c.Nodes {
 		if b, err := os.ReadFile(filepath.Join(n.Dir(), "mysqld", "data", "ca.pem")); err != nil || !bytes.Equal(b, one) {
 			t.Errorf("%s: node %d has a different CA: %v", when, n.ID, err)
@@ -156,7 +159,7 @@ func listAndEndSessions(t *testing.T, ctx context.Context, c *drill.Cluster) {
 			}
 			return name != ""
 		})
-		if out, err := c.Run(ctx, "sessions", "end", name); err != nil || !strings.Contains(out, "ended session "+name+" of near") {
+		if out, err := c.Run(ctx, "session", "end", name); err != nil || !strings.Contains(out, "ended session "+name+" of near") {
 			t.Errorf("%q, %v", out, err)
 		}
 		if out := <-done; !strings.Contains(out, "ERROR") {

@@ -45,7 +45,7 @@ func TestBackupUsesConfiguredMemberAndStagingDirectory(t *testing.T) {
 		}
 		return err
 	})
-	fixture.MustRun(t, ctx, c, "backup", "verify", "--wait")
+	fixture.MustRun(t, ctx, c, "backup", "test-restore", "--wait")
 	if used, _ := filepath.Glob(filepath.Join(dir, fmt.Sprintf("%d-*", member.ID))); len(used) != 1 {
 		t.Errorf("the member's staging directories are %q", used)
 	}
@@ -62,7 +62,7 @@ func TestBackupUsesConfiguredMemberAndStagingDirectory(t *testing.T) {
 	password := filepath.Join(dir, "password")
 	fixture.NoError(t, os.WriteFile(password, []byte(c.Password), 0o600))
 	fixture.MustRun(t, ctx, c, "restore", "--from", target, "--backup", v.FullBackups[0].ID, "--dir", dir,
-		"--table", "shop.orders", "--into", "shop.earlier", "--to", master.RW, "--user", c.User, "--password-file", password)
+		"--table", "shop.orders", "--into", "shop.earlier", "--host", master.RW, "--user", c.User, "--password-file", password)
 	var rows string
 	fixture.NoError(t, fixture.OpenAs(t, master.RW, c.User, c.Password).QueryRowContext(ctx, "SELECT GROUP_CONCAT(n) FROM shop.earlier").Scan(&rows))
 	if rows != "1" {

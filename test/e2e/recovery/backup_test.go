@@ -28,7 +28,7 @@ func attachAsStandby(t *testing.T, s *fixture.Backup, n *drill.Node) {
 	t.Helper()
 	ctx := fixture.Timeout(t, time.Minute)
 	fixture.ImportPassword(s.Cluster, s.Cluster.Password)
-	if out, err := s.Cluster.Run(ctx, "import", "--config", n.Config(), "--from", s.Cluster.User+"@"+s.Cluster.Nodes[0].RW, "--no-copy"); err != nil {
+	if out, err := s.Cluster.Run(ctx, "import", "--config", n.Config(), "--source", s.Cluster.User+"@"+s.Cluster.Nodes[0].RW, "--no-copy"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if err := s.Cluster.Exec(ctx, "CREATE DATABASE IF NOT EXISTS site",
@@ -52,7 +52,7 @@ func refuseStandbyInUse(t *testing.T, s *fixture.Backup, n *drill.Node) {
 	defer db.Close()
 	_, err = db.ExecContext(ctx, "REPLACE INTO t VALUES (8)")
 	fixture.NoError(t, err)
-	out, err := s.Cluster.Run(ctx, "import", "--config", n.Config(), "--from", s.Cluster.User+"@"+s.Cluster.Nodes[0].RW, "--no-copy")
+	out, err := s.Cluster.Run(ctx, "import", "--config", n.Config(), "--source", s.Cluster.User+"@"+s.Cluster.Nodes[0].RW, "--no-copy")
 	if err == nil || !strings.Contains(err.Error(), "clients have changed site.t") {
 		t.Errorf("a cluster in use was not refused: %v\n%s", err, out)
 	}
@@ -76,8 +76,9 @@ func restoreTable(t *testing.T, s *fixture.Backup) {
 		t.Fatal(err)
 	}
 	began := time.Now()
-	out, err := s.Cluster.Run(ctx, "restore", "--from", s.Target, "--key", s.Key, "--dir", dir, "--at", s.At.UTC().Format("2006-01-02 15:04:05.000000")+" UTC",
-		"--table", "drill.writes", "--into", "drill.writes", "--to", s.Cluster.Nodes[0].RW, "--user", s.Cluster.User, "--password-file", password)
+	out, err := s.Cluster.Run(ctx, "restore", "--from", s.Target, "--key-file", s.Key, "--dir", dir,
+		"--at", s.At.UTC().Format("2006-01-02 15:04:05.000000")+" UTC",
+		"--table", "drill.writes", "--into", "drill.writes", "--host", s.Cluster.Nodes[0].RW, "--user", s.Cluster.User, "--password-file", password)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +129,7 @@ func awaitTestRestore(t *testing.T, s *fixture.Backup, since time.Time) api.Back
 // corruption, and the next full backup must pass its test restore.
 func verifyCorruptBackup(t *testing.T, s *fixture.Backup) {
 	t.Helper()
-	if out, err := s.Cluster.Run(fixture.Timeout(t, 5*time.Minute), "backup", "verify", "--wait"); err != nil {
+	if out, err := s.Cluster.Run(fixture.Timeout(t, 5*time.Minute), "backup", "test-restore", "--wait"); err != nil {
 		t.Fatalf("verify --wait: %v\n%s", err, out)
 	}
 	store, err := archive.Open(s.Target, archive.Options{})
@@ -141,7 +142,7 @@ func verifyCorruptBackup(t *testing.T, s *fixture.Backup) {
 	}
 	corruptNewestObject(t, archive.Sub(store, st.Cluster), "data")
 	since := time.Now()
-	out, err := s.Cluster.Run(fixture.Timeout(t, 5*time.Minute), "backup", "verify", "--wait")
+	out, err := s.Cluster.Run(fixture.Timeout(t, 5*time.Minute), "backup", "test-restore", "--wait")
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 4 {
 		t.Fatalf("verify --wait with a damaged backup: %v\n%s", err, out)
 	}

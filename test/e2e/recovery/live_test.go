@@ -165,7 +165,7 @@ func (r *round) mistake(table string, statements ...string) (gtids []string) {
 	from := time.Now().Format(time.RFC3339Nano)
 	r.exec(statements...)
 	testenv.EventuallyNil(r, "the mistake in the log", func() error {
-		out, err := r.Cluster.Run(r.ctx, "log", "find", "--table", table, "--from", from)
+		out, err := r.Cluster.Run(r.ctx, "log", "find", "--table", table, "--since", from)
 		if gtids = transactionLine.FindAllString(out, -1); err == nil && len(gtids) != len(statements) {
 			err = fmt.Errorf("found %v", gtids)
 		}

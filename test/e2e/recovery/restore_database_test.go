@@ -43,8 +43,8 @@ func TestDroppedDatabaseIsRestoredOnAllMembers(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.Await(t)
-	args := []string{"restore", "--from", s.Target, "--key", s.Key, "--dir", mysqltest.Dir(t), "--at", s.At.Format(time.RFC3339Nano),
-		"--database", "shop", "--to", c.Nodes[0].RW, "--user", "ann", "--password-file", password}
+	args := []string{"restore", "--from", s.Target, "--key-file", s.Key, "--dir", mysqltest.Dir(t), "--at", s.At.Format(time.RFC3339Nano),
+		"--database", "shop", "--host", c.Nodes[0].RW, "--user", "ann", "--password-file", password}
 	if out, err := c.Run(ctx, args...); err != nil || !strings.Contains(out, `"shop.tidy" is disabled`) {
 		t.Fatal(out, err)
 	}

@@ -39,7 +39,7 @@ func TestArchiveFromEarlierReleaseIsRestorable(t *testing.T) {
 		t.Errorf("restore printed:\n%s", out)
 	}
 	ctx, node := fixture.Timeout(t, 3*time.Minute), c.Nodes[0]
-	if out, err := c.Run(ctx, "backup", "check", "--from", from, "--key", from+"/backup.key"); err != nil {
+	if out, err := c.Run(ctx, "backup", "check", "--from", from, "--key-file", from+"/backup.key"); err != nil {
 		t.Errorf("%v\n%s", err, out)
 	}
 	awaitValue(t, c, node, rows, "1,2,3")
@@ -146,7 +146,7 @@ func TestPreparedXASurvivesRestoreAndJoin(t *testing.T) {
 func TestRestoreDrill(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
-	out, err := exec.CommandContext(fixture.Timeout(t, 15*time.Minute), fixture.Program, "drill", "--loopback", "--seed", fmt.Sprint(testenv.Seed(t, 1)),
+	out, err := exec.CommandContext(fixture.Timeout(t, 15*time.Minute), fixture.Program, "drill", "--loopback", "--random-seed", fmt.Sprint(testenv.Seed(t, 1)),
 		"--faults", "2", "--faults-of", "kill-master,kill-follower", "--workloads", "set,bank,xa,ddl", "--rate", "100", "--restores", "3",
 		"--dir", filepath.Join(fixture.TempDir(t), "report")).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "3 points in time restored") {

@@ -36,7 +36,7 @@ func TestAuditWithDDL(t *testing.T) {
 
 	m := fixture.Master(t, c, ctx)
 	ddl := weekSession(t, ctx, c, m)
-	go c.Run(ctx, "audit", "now") //nolint:errcheck // the switchover interrupts this command
+	go c.Run(ctx, "check-consistency") //nolint:errcheck // the switchover interrupts this command
 	testenv.Eventually(t, "the check reads a table", func() bool {
 		return queryIsTrue(ctx, ddl, `SELECT COUNT(*) FROM performance_schema.events_statements_summary_by_digest WHERE digest_text LIKE '%BIT\\_XOR%'`)
 	})

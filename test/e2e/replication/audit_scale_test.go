@@ -60,7 +60,7 @@ func TestInterruptedAuditIsRecorded(t *testing.T) {
 	follower := fixture.OtherNode(c, m)
 	failed := make(chan error, 1)
 	go func() {
-		_, err := c.Run(ctx, "audit", "now")
+		_, err := c.Run(ctx, "check-consistency")
 		failed <- err
 	}()
 	awaitHalfOfCheck(t, ctx, c)
@@ -116,7 +116,7 @@ func TestAuditResumesAfterFullRestart(t *testing.T) {
 	}
 	output := make(chan string, 1)
 	go func() {
-		out, err := c.Run(ctx, "audit", "now")
+		out, err := c.Run(ctx, "check-consistency")
 		output <- fmt.Sprint(out, err)
 	}()
 	awaitHalfOfCheck(t, ctx, c)

@@ -57,7 +57,7 @@ func (s *splitting) beginOnFollower(t *testing.T, addr string) (name string, fol
 		s.awaitEndless(t, 1)
 		follower = slices.IndexFunc(s.servers, func(db *sql.DB) bool { return db.QueryRowContext(t.Context(), running).Scan(&link) == nil })
 		if follower == 0 {
-			fixture.MustRun(t, t.Context(), s.Cluster, "sessions", "end", name)
+			fixture.MustRun(t, t.Context(), s.Cluster, "session", "end", name)
 			s.awaitEndless(t, 0)
 		}
 		return follower > 0
@@ -77,9 +77,9 @@ func (s *splitting) oneSession(t *testing.T) {
 		}
 		switch i {
 		case 0:
-			fixture.MustRun(t, t.Context(), s.Cluster, "sessions", "end", name)
+			fixture.MustRun(t, t.Context(), s.Cluster, "session", "end", name)
 		case 1:
-			fixture.MustRun(t, t.Context(), s.Cluster, "sessions", "end", fmt.Sprint(s.nodes[follower].ID, ":", link))
+			fixture.MustRun(t, t.Context(), s.Cluster, "session", "end", fmt.Sprint(s.nodes[follower].ID, ":", link))
 		default:
 			s.connect(t, s.nodes[follower].RO).exec("SHOW PROCESSLIST", fmt.Sprint("KILL ", link))
 		}
@@ -154,7 +154,7 @@ func (s *splitting) kindRule(t *testing.T) {
 
 // A query whose client has reset its connection keeps its permit, and can still be ended.
 func (s *splitting) lostClient(t *testing.T) {
-	s.addRule(t, "--statement", endlessQuery, "--concurrency", "1", "--wait", "0s")
+	s.addRule(t, "--statement", endlessQuery, "--concurrency", "1", "--max-wait", "0s")
 	for _, addr := range []string{s.nodes[0].RW, s.nodes[1].RW} {
 		var socket *net.TCPConn
 		config := mysql.NewConfig()
@@ -177,7 +177,7 @@ func (s *splitting) lostClient(t *testing.T) {
 		fixture.NoError(t, socket.Close())
 		shown := s.shown(t, func(x api.ActiveSession) bool { return x.Client == client })
 		s.connect(t, addr).requireRuleError(1226, endlessQuery)
-		fixture.MustRun(t, t.Context(), s.Cluster, "sessions", "end", shown.Name())
+		fixture.MustRun(t, t.Context(), s.Cluster, "session", "end", shown.Name())
 		s.awaitEndless(t, 0)
 	}
 }

@@ -41,7 +41,7 @@ func (s *splitting) ports() []string {
 
 // addRule adds the rule "r", which is removed at the end of the test.
 func (s *splitting) addRule(t *testing.T, args ...string) {
-	fixture.MustRun(t, t.Context(), s.Cluster, append([]string{"rule", "add", "r", "--replace"}, args...)...)
+	fixture.MustRun(t, t.Context(), s.Cluster, append([]string{"rule", "add", "r", "--overwrite"}, args...)...)
 	t.Cleanup(func() { _, _ = s.Run(context.Background(), "rule", "remove", "r") })
 }
 
@@ -162,7 +162,7 @@ func (s *splitting) timeoutRule(t *testing.T) {
 func (s *splitting) waitingStatements(t *testing.T) {
 	holder, admin := s.connect(t, s.nodes[0].RW), s.connect(t, s.nodes[0].RW)
 	admin.exec("DO GET_LOCK('permit', 0)")
-	s.addRule(t, "--user", splitUser, "--concurrency", "1", "--wait", "10s")
+	s.addRule(t, "--user", splitUser, "--concurrency", "1", "--max-wait", "10s")
 	var wg sync.WaitGroup
 	var waiters []session
 	var ids []string
@@ -250,7 +250,7 @@ func (s *splitting) idleRule(t *testing.T) {
 // fails only if two of the statements overlap.
 func (s *splitting) concurrencyRule(t *testing.T) {
 	const query = "SELECT GET_LOCK('only', 0) + SLEEP(0.01) + RELEASE_LOCK('only')"
-	s.addRule(t, "--statement", query, "--concurrency", "1", "--wait", "10s")
+	s.addRule(t, "--statement", query, "--concurrency", "1", "--max-wait", "10s")
 	flood := func(during func()) {
 		var wg sync.WaitGroup
 		ctx, stop := context.WithCancel(t.Context())

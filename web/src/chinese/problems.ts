@@ -11,7 +11,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   ],
   cut_off: [
     "该节点连不上多数派或 leader：其读写端口拒绝客户端，数据逐渐过期。其他成员中可能仍有主库。",
-    "请打开其他成员的控制台。如果都无响应，请启动它们或修复网络。只有多数派永久丢失时，才参阅 'phxsql recover --help'。",
+    "请打开其他成员的控制台。如果都无响应，请启动它们或修复网络。只有多数派永久丢失时，才参阅 'phxsql recover-quorum --help'。",
   ],
   no_leader: ["该节点不知道谁是 leader，或连不上主库。", "确认多数派在运行，且成员之间的端口互通。"],
   no_lease: ["多数派未及时应答 leader。", "检查网络，以及其他成员的磁盘和负载。"],
@@ -181,7 +181,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
     "复制日志即将占满磁盘，主库因此变为只读。",
     "消除 log_large 指出的原因，或扩容该卷。写入会自动恢复。",
   ],
-  reader_lost: ["某个 binlog 订阅端所需的日志已被清理。", "让它重做快照，或执行 'phxsql readers forget NAME'。"],
+  reader_lost: ["某个 binlog 订阅端所需的日志已被清理。", "让它重做快照，或执行 'phxsql reader forget NAME'。"],
 
   // Configuration
   options_differ: [

@@ -88,7 +88,6 @@ function Report({ status, change: c }: { status: Status; change: Change }) {
         ) : (
           seen && <li>{seen}</li>
         )}
-        {c.phases && <li>{c.phases.map((p) => `${p.name} ${duration(p.took_ns / 1e9)}`).join(", ")}</li>}
         {c.first_commit_ns && <li>{t("firstCommit", duration(c.first_commit_ns / 1e9))}</li>}
         {c.undone?.map((u) => (
           <li key={u.sentence}>

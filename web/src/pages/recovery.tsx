@@ -98,7 +98,7 @@ function Backups({ status, list, encrypted }: { status: Status; list: Schema["Ba
           ranges={own.ranges}
           newest={backup?.unrestorable ? undefined : backup?.at}
           trial={trial}
-          command={`phxsql restore --from ${shellWord(list.target)} --cluster ${shellWord(own.cluster)}${encrypted ? " --key backup.key" : ""}`}
+          command={`phxsql restore --from ${shellWord(list.target)} --cluster ${shellWord(own.cluster)}${encrypted ? " --key-file backup.key" : ""}`}
         />
       ) : (
         <Empty text={t("firstBackup")} />

@@ -112,5 +112,5 @@ func (a *Keeper) findAccount(ctx context.Context, req api.ResetRequest) (account
 		return account.Client{}, account.CheckUserName(user)
 	}
 	return account.Client{}, api.NotFound("no_such_account", "there is no account "+req.Account,
-		"'phxsql accounts list' shows the accounts; --admin creates a new administrator")
+		"'phxsql account list' shows the accounts; --admin creates a new administrator")
 }

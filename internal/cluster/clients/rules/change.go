@@ -104,7 +104,7 @@ func (r *Rules) onAdd(ctx context.Context, _ paxos.NodeID, req api.RuleRequest) 
 	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*api.Rule, error) {
 		switch _, exists := all[req.Name]; {
 		case exists && !req.Replace:
-			return nil, api.Refused("rule_exists", fmt.Sprintf("a rule named %s exists", req.Name), "choose another name, or use --replace")
+			return nil, api.Refused("rule_exists", fmt.Sprintf("a rule named %s exists", req.Name), "choose another name, or use --overwrite")
 		case !exists && len(all) >= api.MaxRules:
 			return nil, api.Refused("too_many_rules", fmt.Sprintf("the cluster already has %d rules", api.MaxRules),
 				"remove one with 'phxsql rule remove NAME'")

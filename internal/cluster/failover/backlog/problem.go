@@ -26,7 +26,7 @@ func Problems(m api.MemberStatus) []api.Problem {
 func hintFor(cause api.Cause) string {
 	switch cause {
 	case api.CauseLock:
-		return "a client that holds the lock is ended after replication.max_reader_delay, unless that is 0s; 'phxsql sessions end' ends it now"
+		return "a client that holds the lock is ended after replication.max_reader_delay, unless that is 0s; 'phxsql session end' ends it now"
 	case api.CauseTransactions, api.CauseUnknown:
 		return "if the backlog does not shrink, check this member's CPU and disk, and look for tables without a primary key in 'phxsql status'"
 	}

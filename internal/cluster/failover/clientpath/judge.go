@@ -183,7 +183,7 @@ var hints = map[proxy.Cause]string{
 	proxy.CauseNoRoute:     "see the other problems, and 'phxsql events' for a switchover or an undo that does not finish",
 	proxy.CauseNameLookup:  "repair the name servers of this machine, or add the name to /etc/hosts",
 	proxy.CauseUnreachable: "check the firewalls on the way to that address, and the problems of the member there",
-	proxy.CauseConnections: "see who holds them with 'phxsql sessions', or raise the limit with 'phxsql config set'",
+	proxy.CauseConnections: "see who holds them with 'phxsql session list', or raise the limit with 'phxsql config set'",
 	proxy.CauseFiles:       "raise the limit on open files (LimitNOFILE in the service), or lower proxy.max_connections",
 	proxy.CauseServer:      "see mysqld's error log, and the load and the free memory of its machine",
 	proxy.CauseMemberTLS:   "compare the clocks of the members, and run 'phxsql secret status'",

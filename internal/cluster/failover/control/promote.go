@@ -80,7 +80,7 @@ func (l *loop) refusePromotion(v *decide.View, confirm bool) *api.Error {
 		return api.Refused("confirmation_required",
 			"the member is ineligible: "+v.Ineligible()+
 				". If it is promoted, its rows replace those of all other members, and acknowledged changes may be lost",
-			"start a member with correct data instead, or repeat the command with --accept-data-loss")
+			"start a member with correct data instead, or repeat the command with --accept data_loss")
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func (t *TokenService) createAccess(ctx context.Context, req api.TokenRequest) (
 		return api.TokenResult{}, explainOldLeader(err)
 	}
 	token := identity.Access{Secret: secret, Authority: t.o.Secret.AuthorityKey()}
-	return api.TokenResult{ID: tokenID(r.Hash), Token: token.String(), Role: r.Role, Name: r.Name, Expires: r.Expires}, nil
+	return api.TokenResult{ID: tokenID(r.Hash), Token: token.String(), Role: r.Role, Access: api.AccessName(r.Role), Name: r.Name, Expires: r.Expires}, nil
 }
 
 // explainOldLeader adds an upgrade hint to the error if the leader runs a release that does not
@@ -81,7 +81,7 @@ func (t *TokenService) onAddAccess(ctx context.Context, _ paxos.NodeID, req addT
 
 // Bearer authenticates an admin API token and returns the caller's name and role.
 func (t *TokenService) Bearer(text string) (api.Caller, error) {
-	again := "create a new one: phxsql token create --role viewer"
+	again := "create a new one: phxsql token create --access viewer"
 	a, err := identity.ParseAccess(text)
 	if err != nil {
 		return api.Caller{}, api.Unauthenticated("bad_token", err.Error(), again)
@@ -109,7 +109,7 @@ func bearer(s *journal.Settings, secret string, now time.Time) (api.Caller, erro
 	}
 	if state := r.state(now); state != api.TokenValid {
 		return api.Caller{}, api.Unauthenticated("token_"+state, fmt.Sprintf("the token %q is %s", r.Name, state),
-			"create a new one: phxsql token create --role "+api.DisplayRole(r.Role))
+			"create a new one: phxsql token create --access "+api.DisplayRole(r.Role))
 	}
 	return api.Caller{Name: "token " + r.Name, Role: api.AccessOf(r.Role)}, nil
 }

@@ -98,7 +98,7 @@ func ForeignHint(ms paxos.Members, self paxos.NodeID, own, peer string) string {
 				m.ID, hostOf(own), m.ID)
 		}
 	}
-	return fmt.Sprintf("to make this copy a separate cluster, run 'phxsql fork --from %s'; "+
-		"if the member has moved here, run 'phxsql member move --from %s'; otherwise correct advertise.host",
+	return fmt.Sprintf("to make this copy a separate cluster, run 'phxsql fork --cluster %s'; "+
+		"if the member has moved here, run 'phxsql member move --former-host %s'; otherwise correct advertise.host",
 		ms.Cluster, hostOf(own))
 }

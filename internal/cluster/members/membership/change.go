@@ -247,7 +247,7 @@ func (s *Service) checkMajority(ctx context.Context, list []paxos.Member, force 
 		return api.Refused("no_voter", "no running voter with data would remain", "add another member first")
 	case up <= votes/2 && !force:
 		return api.Refused("would_lose_majority", fmt.Sprintf("of the %d remaining voters only %d are up: the cluster would lose its quorum", votes, up),
-			"start the others first, or remove those that are down; --force-lose-majority overrides this check")
+			"start the others first, or remove those that are down; --accept quorum_loss overrides this check")
 	}
 	return nil
 }

@@ -128,7 +128,7 @@ func (s *Service) resumeInit(ctx context.Context, ms paxos.Members, members []ap
 
 func notBlank(cluster string) *api.Error {
 	return api.Refused("not_blank", "this node belongs to cluster "+cluster+" already",
-		"init is only for new clusters; 'phxsql status' shows this one, and 'phxsql accounts reset NAME' resets the password of an account")
+		"init is only for new clusters; 'phxsql status' shows this one, and 'phxsql account reset NAME' resets the password of an account")
 }
 
 // newClusterID generates a random cluster ID.

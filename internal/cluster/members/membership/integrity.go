@@ -31,7 +31,7 @@ func lostReason(by paxos.NodeID) string {
 }
 
 func conflictError(c replica.Conflict) error {
-	return fmt.Errorf("the log of member %d differs at or before instance %d, because a disk was reverted or duplicated: %w",
+	return fmt.Errorf("the log of member %d differs at or before position %d, because a disk was reverted or duplicated: %w",
 		c.Member, c.Instance, transport.ErrHistoryConflict)
 }
 

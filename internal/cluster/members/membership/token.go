@@ -118,7 +118,10 @@ func (r tokenRecord) refusal(now time.Time) error {
 
 // info returns the user-visible description of the token.
 func (r tokenRecord) info(now time.Time) api.TokenInfo {
-	t := api.TokenInfo{ID: tokenID(r.Hash), Role: r.Role, Name: r.Name, State: r.state(now), Created: r.Created.UTC(), By: r.By, Expires: r.Expires.UTC()}
+	t := api.TokenInfo{
+		ID: tokenID(r.Hash), Role: r.Role, Access: api.AccessName(r.Role), Name: r.Name,
+		State: r.state(now), Created: r.Created.UTC(), By: r.By, Expires: r.Expires.UTC(),
+	}
 	switch t.State {
 	case api.TokenUsed:
 		t.Ended = &r.Used

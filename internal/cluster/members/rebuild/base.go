@@ -105,7 +105,7 @@ func (s BaseStore) Read() (journal.Base, error) {
 		if first <= 1 {
 			return nil
 		}
-		return hint.Add(fmt.Errorf("the log begins at instance %d, and %s does not describe the earlier state: %w", first, baseFileName, err),
+		return hint.Add(fmt.Errorf("the log begins at position %d, and %s does not describe the earlier state: %w", first, baseFileName, err),
 			"replace this node: run 'phxsql join --replace' on a new one")
 	}
 	if fi, err := os.Stat(path); err == nil && fi.Size() > maxBaseFile {
@@ -124,7 +124,7 @@ func (s BaseStore) Read() (journal.Base, error) {
 	}
 	b, err := f.base()
 	if err == nil && uint64(b.Next) < first {
-		err = lost(fmt.Errorf("it ends before instance %d", b.Next))
+		err = lost(fmt.Errorf("it ends before position %d", b.Next))
 	}
 	return b, err
 }

@@ -102,7 +102,7 @@ func (p *verifier) wait(now time.Time) error {
 	if left := p.notBefore.Sub(now); left > 0 {
 		return hint.Add(fmt.Errorf("%d consecutive clones differed from the master; the next attempt is in %v", p.refused, left.Round(time.Second)),
 			"check the memory and disks of this machine; 'phxsql why' lists the tables, "+
-				"and 'phxsql audit now' checks whether the serving members are consistent")
+				"and 'phxsql check-consistency' checks whether the serving members are consistent")
 	}
 	return nil
 }

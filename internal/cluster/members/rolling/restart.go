@@ -54,13 +54,33 @@ type Options struct {
 // Restart restarts all members in turn, the master last. It refuses to begin if a restart would
 // upgrade any member to a later MySQL series.
 func Restart(ctx context.Context, c *api.Client, o Options) (Result, error) {
-	if engines, err := api.ListEngines.Call(ctx, c); err == nil { // an error is ignored, because earlier releases lack this API route
-		if err := refuseNewSeries(engines); err != nil {
-			return Result{}, err
-		}
-	}
 	r := restarter{Options: o, client: c}
+	if err := r.checkSeries(ctx); err != nil {
+		return Result{}, err
+	}
 	return r.run(ctx)
+}
+
+// RestartMember restarts the member with the given ID, name or host name. Unlike Restart, it accepts
+// an unhealthy cluster, because a restart can be the remedy. The leader refuses a restart that would
+// cost the quorum.
+func RestartMember(ctx context.Context, c *api.Client, who string, o Options) (Result, error) {
+	st, err := c.Status(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	m, err := api.FindMember(st.Members, who)
+	if err != nil {
+		return Result{}, err
+	}
+	if !m.Alive {
+		return Result{}, api.Refused("not_up", m.DisplayName()+" is unreachable", "start its service on its machine")
+	}
+	r := restarter{Options: o, client: c, only: map[paxos.NodeID]bool{m.ID: true}}
+	if err := r.checkSeries(ctx); err != nil {
+		return Result{}, err
+	}
+	return r.restartAll(ctx, st, []api.MemberStatus{m})
 }
 
 // restarter is one rolling restart.
@@ -69,24 +89,37 @@ type restarter struct {
 	client *api.Client
 	only   map[paxos.NodeID]bool          // the members to restart; nil means all members
 	series map[paxos.NodeID]*seriesChange // the members that upgrade to a later MySQL series
+	// hadMaster is false if the restart began without a master, as during an import.
+	hadMaster bool
 }
 
-func (r *restarter) run(ctx context.Context) (res Result, err error) {
-	began := time.Now()
-	defer func() { res.Took = api.Seconds(time.Since(began)) }()
+func (r *restarter) skips(id paxos.NodeID) bool { return r.only != nil && !r.only[id] }
+
+// checkSeries refuses a restart that would upgrade a member to a later MySQL series.
+func (r *restarter) checkSeries(ctx context.Context) error {
+	engines, _ := api.ListEngines.Call(ctx, r.client) // an error is ignored, because earlier releases lack this API route
+	return refuseNewSeries(slices.DeleteFunc(engines, func(e api.MemberEngine) bool { return r.skips(e.Member) }))
+}
+
+func (r *restarter) run(ctx context.Context) (Result, error) {
 	st, err := r.client.Status(ctx)
 	if err != nil {
-		return res, err
-	}
-	for _, m := range st.Members {
-		r.client.AddFallbacks(m.AdminAddr)
+		return Result{}, err
 	}
 	todo, err := restartOrder(st)
 	if err != nil {
-		return res, err
+		return Result{}, err
 	}
-	if r.only != nil {
-		todo = slices.DeleteFunc(todo, func(m api.MemberStatus) bool { return !r.only[m.ID] })
+	return r.restartAll(ctx, st, slices.DeleteFunc(todo, func(m api.MemberStatus) bool { return r.skips(m.ID) }))
+}
+
+// restartAll restarts the members in todo, in that order.
+func (r *restarter) restartAll(ctx context.Context, st api.Status, todo []api.MemberStatus) (res Result, err error) {
+	began := time.Now()
+	defer func() { res.Took = api.Seconds(time.Since(began)) }()
+	_, r.hadMaster = st.CurrentMaster()
+	for _, m := range st.Members {
+		r.client.AddFallbacks(m.AdminAddr)
 	}
 	for _, m := range todo {
 		took, err := r.restartOne(ctx, m)
@@ -226,7 +259,7 @@ func (r *restarter) awaitReady(ctx context.Context, before api.MemberStatus, fai
 					return err
 				}
 			}
-			if isReady(m) && m.Log.Chosen+maxLag >= maxChosen(st) {
+			if r.hasReturned(st, m) {
 				return nil
 			}
 			last = fmt.Sprintf("it is %s, %d transactions behind", m.State, m.LagTransactions)
@@ -236,6 +269,15 @@ func (r *restarter) awaitReady(ctx context.Context, before api.MemberStatus, fai
 				"see its log and its problems in 'phxsql status', then repeat the command")
 		}
 	}
+}
+
+// hasReturned reports whether a restarted member serves again. The status can come from that member
+// itself, which sees no lag until it has heard from the others.
+func (r *restarter) hasReturned(st api.Status, m api.MemberStatus) bool {
+	if _, ok := st.CurrentMaster(); st.Partition != nil || (r.hadMaster && !ok) {
+		return false
+	}
+	return isReady(m) && m.Log.Chosen+maxLag >= maxChosen(st)
 }
 
 // maxChosen returns the highest chosen instance that any member reports.

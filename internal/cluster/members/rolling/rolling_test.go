@@ -48,6 +48,26 @@ func TestRollingRestartEndsWithMaster(t *testing.T) {
 	}
 }
 
+func TestRestartedMemberHasReturnedOnceItKnowsTheCluster(t *testing.T) {
+	isolated, masterless := healthy(), healthy()
+	isolated.Partition = &api.Partition{}
+	masterless.Members[0].Alive = false
+	for name, c := range map[string]struct {
+		st              api.Status
+		hadMaster, want bool
+	}{
+		"healthy":            {healthy(), true, true},
+		"no quorum yet":      {isolated, false, false},
+		"master not yet met": {masterless, true, false},
+		"no master before":   {masterless, false, true},
+	} {
+		r := restarter{hadMaster: c.hadMaster}
+		if got := r.hasReturned(c.st, c.st.Members[1]); got != c.want {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
 // The plan selects the members to restart, or refuses the upgrade before any restart.
 func TestUpgradePlanSelectsMembersOrRefusesUpgrade(t *testing.T) {
 	st := api.Status{Members: []api.MemberStatus{

@@ -251,7 +251,7 @@ func (k *Registry) Problems() []api.Problem {
 		if k.lost[name] {
 			list = append(list, api.Problem{
 				Name: "reader_lost", Reason: lostText(name, k.positions[name]),
-				Hint: fmt.Sprintf("the reader must take a new snapshot and continue from there; run 'phxsql readers forget %s' if it will not return", name),
+				Hint: fmt.Sprintf("the reader must take a new snapshot and continue from there; run 'phxsql reader forget %s' if it will not return", name),
 			})
 		}
 	}
@@ -275,7 +275,7 @@ func (k *Registry) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderReq
 		}
 		if len(registered(now)) >= maxKept {
 			return entry.Change{}, api.Refused("too_many_readers",
-				fmt.Sprintf("the log is already retained for %d readers", maxKept), "remove one with 'phxsql readers forget NAME'")
+				fmt.Sprintf("the log is already retained for %d readers", maxKept), "remove one with 'phxsql reader forget NAME'")
 		}
 		if err := k.o.Peers.Require(retainsLog); err != nil {
 			return entry.Change{}, err
@@ -294,7 +294,7 @@ func (k *Registry) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderR
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if !readerKeys.Key(req.Name).IsSet(now) {
 			return entry.Change{}, api.NotFound("unknown_reader",
-				fmt.Sprintf("the log is not retained for a reader named %s", req.Name), "'phxsql readers' lists the registered readers")
+				fmt.Sprintf("the log is not retained for a reader named %s", req.Name), "'phxsql reader list' lists the registered readers")
 		}
 		return entry.Change{By: req.By, Unset: []string{string(readerKeys.Key(req.Name))}}, nil
 	})

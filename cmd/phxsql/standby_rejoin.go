@@ -7,12 +7,12 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/migrate"
 )
 
-func importBackCommand(io stdio) *cobra.Command {
+func standbyRejoinCommand(io stdio) *cobra.Command {
 	var t target
 	var from sourceFlags
 	var gtids string
 	cmd := &cobra.Command{
-		Use:   "back --from USER@HOST:PORT",
+		Use:   "rejoin --source USER@HOST:PORT",
 		Short: "Make this former primary cluster the standby of the new one",
 		Long: `Replicate from the cluster that has taken over from this one, without a new copy. If this cluster has
 transactions that the other one lacks, the command names them and changes nothing.
@@ -21,7 +21,7 @@ Read-only mode stays set, so that 'phxsql import abort' cannot leave two writabl
 'phxsql standby promote' ends it.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			source, err := from.resolve(cmd.Context(), io, "--from")
+			source, err := from.resolve(cmd.Context(), io)
 			if err != nil {
 				return err
 			}
@@ -36,8 +36,8 @@ Read-only mode stays set, so that 'phxsql import abort' cannot leave two writabl
 	}
 	t.flags(cmd)
 	from.password.flags(cmd)
-	cmd.Flags().StringVar(&from.address, "from", "", "ports of the other cluster, as USER@HOST:PORT,HOST:PORT")
+	cmd.Flags().StringVar(&from.address, "source", "", "ports of the other cluster, as USER@HOST:PORT,HOST:PORT")
 	cmd.Flags().StringVar(&from.ca, "tls-ca", "", "file with the CA that has signed the other cluster's certificates: members refuse any other server")
-	cmd.Flags().StringVar(&gtids, "gtids", "", "the other cluster's GTID set at the cut-over (default: read from that cluster)")
+	cmd.Flags().StringVar(&gtids, "gtid", "", "the other cluster's GTID set at the cut-over (default: read from that cluster)")
 	return cmd
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/restore"
 )
 
-func backupVerifyCommand(std stdio) *cobra.Command {
+func backupTestRestoreCommand(std stdio) *cobra.Command {
 	var t target
 	var output format
 	var wait bool
 	cmd := &cobra.Command{
-		Use:   "verify",
-		Short: "Test-restore the latest backup now and verify all rows",
+		Use:   "test-restore",
+		Short: "Restore the latest backup into a temporary cluster and compare all rows",
 		Long: `Test-restore the latest backup now. A follower restores it from the target into a temporary
 cluster, compares all rows with this cluster's, starts it and commits a write. The same happens
 automatically at the interval backup.verify.
@@ -35,7 +35,7 @@ test restore could not be completed.`,
 					return err
 				}
 				return output.print(std.out, res, func() {
-					fmt.Fprintf(std.out, "node %d is starting a test restore: 'phxsql status' shows the result\n", res.Member)
+					fmt.Fprintf(std.out, "node %d is starting a test restore: 'phxsql backup status' shows the result\n", res.Member)
 				})
 			})
 		},
