@@ -42,6 +42,7 @@ type Catalog struct {
 	loaded   []definition
 	observed []definition  // definitions seen in the log since the last load began
 	effects  effectsByName // combined effects of the loaded and observed definitions; nil if they must be recomputed
+	bits     uint64        // the union of bitOf for the names in effects; it saves most lookups there
 	retired  map[object]retirement
 	evicted  retirement // the combined entries that were removed from retired; it applies to every name
 	gaps     int        // number of times that statements may have been missed; see Invalidate
@@ -174,17 +175,27 @@ func (c *Catalog) evictRetired() {
 func (c *Catalog) current() effectsByName {
 	if c.effects == nil {
 		c.effects = closure(slices.Concat(c.loaded, c.observed))
+		c.bits = 0
+		for name := range c.effects {
+			c.bits |= bitOf(name)
+		}
 	}
 	return c.effects
 }
+
+func bitOf(name statement.Name) uint64 { return 1 << (name / 2 % 64) } // hashed names are odd
 
 // Effects returns the effects that a statement with the given identifiers can have through stored
 // programs. The second result is false if the catalog may be missing some programs.
 func (c *Catalog) Effects(names []statement.Name) (effects statement.Effects, complete bool) {
 	c.mu.Lock()
 	all, complete := c.current(), c.complete
+	bits := c.bits
 	c.mu.Unlock()
 	for _, name := range names {
+		if bits&bitOf(name) == 0 {
+			continue
+		}
 		for _, e := range all[name] {
 			effects |= e
 		}
