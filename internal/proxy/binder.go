@@ -75,12 +75,17 @@ func (d *dispatcher) substitutePrepare() result {
 	return nextOrRefuse(d.command.SubstitutePrepare(binder.Substitute))
 }
 
+// followsNames reports whether a query with the given text can concern followNamed.
+func (d *dispatcher) followsNames(text string) bool {
+	return d.s.port.proxy.opt.Binder != nil && (len(d.s.stages.bound.byName) > 0 || strings.Contains(text, boundPrefix))
+}
+
 // followNamed returns the user variables that the Binder must set before the EXECUTE statements of
 // a COM_QUERY. To know these variables, followNamed also watches for PREPARE and DEALLOCATE
 // PREPARE. It remembers, by statement name, which @phxsql_* variables each prepared statement
 // reads.
 func (d *dispatcher) followNamed(script *sqltext.Script) (variables []string) {
-	if d.s.port.proxy.opt.Binder == nil || (len(d.s.stages.bound.byName) == 0 && !strings.Contains(script.Text, boundPrefix)) {
+	if !d.followsNames(script.Text) {
 		return nil
 	}
 	named := d.boundHere().byName

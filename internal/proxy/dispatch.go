@@ -213,11 +213,13 @@ func (d *dispatcher) Do(payload []byte) (*protocol.Response, error) {
 		return d.roundTrip(payload, nil)
 	}
 	// A migration prepares the client's statements again, and the server must get the same substitutes.
-	script := d.scriptOf(payload)
 	if payload[0] == wire.ComQuery {
-		d.followNamed(script)
+		if d.followsNames(d.textOf(payload)) {
+			d.followNamed(d.scriptOf(payload))
+		}
 		return d.roundTrip(payload, nil)
 	}
+	script := d.scriptOf(payload)
 	if substitute, record, _ := d.bindable(script); substitute != nil { // a text that the Binder refuses was never prepared
 		return d.roundTrip(substitute, &prepareObserver{record: record})
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -35,7 +36,7 @@ type inbound struct {
 }
 
 func (in *inbound) run() {
-	reserveStack()
+	proc.ReserveStack()
 	src := newConnReader(in.s.client)
 	b, err := in.start(src)
 	if err != nil || len(b) == 0 {

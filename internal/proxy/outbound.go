@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -78,6 +79,7 @@ func (s *session) markGreeting(b []byte) (again, ok bool) {
 func (s *session) relay(leave func(sequel)) {
 	reader := s.serverReader
 	reader.each(s.deliver, func(stopped bool, _ error) {
+		proc.ReserveStack()
 		reader.release()
 		if !stopped {
 			s.endIfKilled()

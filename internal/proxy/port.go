@@ -13,6 +13,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/header"
 )
 
@@ -208,7 +209,13 @@ func (pt *port) serve(ln net.Listener) error {
 }
 
 func (pt *port) accept(c net.Conn, splits bool) {
-	if pt.takeProbe(c) || pt.refuseForFiles(c) {
+	first := make([]byte, header.ProbeSize)
+	sent := socket.Peek(c, first)
+	if header.IsProbe(first[:sent]) {
+		go pt.answerProbe(c, first)
+		return
+	}
+	if pt.refuseForFiles(c) {
 		return
 	}
 	pt.stats.accepted.Add(1)
@@ -216,6 +223,7 @@ func (pt *port) accept(c net.Conn, splits bool) {
 		_ = tcp.SetKeepAliveConfig(keepAlive)
 	}
 	s := newSession(pt, c)
+	s.sentFirst = sent > 0
 	s.split.enabled = splits && pt.proxy.opt.Split.Changes != nil
 	err := pt.add(s)
 	switch {

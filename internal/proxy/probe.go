@@ -218,23 +218,13 @@ func (p *Proxy) exchangeProbe(c net.Conn, probe []byte) (*PathFault, error) {
 	return nil, err
 }
 
-// takeProbe reports whether a new connection is a probe, and if so, responds to it in the background.
-func (pt *port) takeProbe(c net.Conn) bool {
-	b := make([]byte, header.ProbeSize)
-	if n := socket.Peek(c, b); !header.IsProbe(b[:n]) {
-		return false
-	}
-	go pt.answerProbe(c, b)
-	return true
-}
-
 // answerProbe tells a prober whether this node would accept a forwarded session. It takes at most
 // Options.DialLimit.
 func (pt *port) answerProbe(c net.Conn, probe []byte) {
 	opt := &pt.proxy.opt
 	defer c.Close()
 	_ = c.SetDeadline(time.Now().Add(opt.DialLimit))
-	_, _ = io.ReadFull(c, probe) // consumes the bytes that takeProbe has seen
+	_, _ = io.ReadFull(c, probe) // consumes the bytes that port.accept has seen
 	var answer probeAnswer
 	switch hop, _, err := header.ParseHop(probe, opt.VerificationKeysOf); {
 	case err != nil:

@@ -5,12 +5,12 @@ import (
 	"crypto/x509"
 	"net"
 	"net/netip"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -128,19 +128,10 @@ func (s *session) from() netip.AddrPort {
 
 // run starts to serve a new session.
 func (s *session) run() {
-	reserveStack()
-	s.sentFirst = unread(s.socket)
+	proc.ReserveStack()
 	go s.inbound.run()
 	s.awaitHop()
 	s.serve()
-}
-
-// reserveStack grows the stack of a new goroutine in one step, while there are few frames to copy.
-//
-//go:noinline
-func reserveStack() {
-	var frame [6 << 10]byte
-	runtime.KeepAlive(&frame)
 }
 
 // sequel says how a session goes on after a server's greeting has been handled.

@@ -48,7 +48,7 @@ func (a *Addresses) dial(client netip.AddrPort, loops *socket.Loops) (net.Conn, 
 		forget()
 		return nil, err
 	}
-	return &conn{Stream: c, forget: forget}, nil
+	return &conn{Conn: c, forget: forget}, nil
 }
 
 // copyOf returns the family and a copy of an address, because package unix writes to the addresses that it gets.
@@ -105,12 +105,12 @@ func (a *Addresses) register(name string, client netip.AddrPort) (forget func())
 
 // conn is a connection that is registered with Addresses.
 type conn struct {
-	socket.Stream
+	*socket.Conn
 	forget func()
 }
 
 // Close removes the connection from Addresses, and closes the socket.
 func (c *conn) Close() error {
 	c.forget()
-	return c.Stream.Close()
+	return c.Conn.Close()
 }

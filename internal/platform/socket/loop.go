@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // loop is an event loop that reads many connections in one goroutine. See Watched.ServeReads.
@@ -93,6 +95,7 @@ type runner struct {
 
 // work handles events until another worker replaces this one.
 func (l *loop) work(worker uint64) {
+	proc.ReserveStack()
 	self := &runner{l, worker}
 	n := 0 // events since the last wait
 	fetch := func(uintptr) bool {
