@@ -126,12 +126,21 @@ console: web/node_modules ## rebuild the embedded web console after a change in 
 	npm --prefix web run build
 
 image: ## build a container image with MySQL, for this architecture, in dist/
-	mkdir -p dist
-	$(BUILD) -o dist/phxsql ./cmd/phxsql
-	engine=$$(dist/phxsql engine fetch | sed 's/.* in //; s,/usr$$,,'); \
-	$(GO) -C packaging run ./image -program ../dist/phxsql -engine "$$engine" -version $(VERSION) \
-	  -arch $$($(GO) env GOARCH) -o ../dist/phxsql-$(VERSION)-image.tar
-	rm dist/phxsql
+	$(call IMAGE,-version $(VERSION) -arch $$($(GO) env GOARCH) -o ../dist/phxsql-$(VERSION)-image.tar)
+
+image-root: ## unpack the image's files into IMAGE_ROOT, for the Containerfile; needs root
+	mkdir $(IMAGE_ROOT)
+	$(call IMAGE,-root ../dist/root.tar)
+	tar -xpf dist/root.tar --numeric-owner -C $(IMAGE_ROOT)
+	rm dist/root.tar
+
+define IMAGE
+mkdir -p dist
+$(BUILD) -o dist/phxsql ./cmd/phxsql
+engine=$$(dist/phxsql engine fetch | sed 's/.* in //; s,/usr$$,,'); \
+$(GO_ENV) $(GO) -C packaging run ./image -program ../dist/phxsql -engine "$$engine" $(1)
+rm dist/phxsql
+endef
 
 clean: ## remove bin/ and dist/
 	rm -rf bin dist
@@ -298,6 +307,9 @@ test-kubernetes: test-chart image ## the chart on a real Kubernetes under writes
 	$(GO_ENV) $(GO) test -c -o bin/kubernetes.test ./test/kubernetes
 	cd test/kubernetes; trap cluster/down EXIT; cluster/down; cluster/up; \
 	cluster/inside ../../bin/kubernetes.test -test.v -test.timeout 1h -test.run TestKubernetes -image ../../dist/phxsql-$(VERSION)-image.tar
+
+test-compose: ## the Compose file with real containers; needs the Containerfile's image, and COMPOSE and ENGINE unless they are Docker's
+	$(GO_ENV) $(GO) test ./test/compose -count=1 -v -timeout 20m -compose '$(or $(COMPOSE),docker compose)' -engine '$(or $(ENGINE),docker)' $(TEST_FLAGS)
 
 test-schema-tools: ## online schema changes under writes and faults; needs gh-ost 1.1.10 and percona-toolkit 3.2.1
 	$(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 60m -run TestSchemaChangeTools -schema-tools

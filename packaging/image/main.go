@@ -1,11 +1,13 @@
 // Command image writes a container image with PhxSQL, CA certificates and the MySQL distribution
 // that 'phxsql engine fetch' downloaded. It needs no base image, because that distribution includes
-// its own libraries.
+// its own libraries. The Containerfile gets the same files from this command, and this command gets
+// the same configuration from the Containerfile.
 package main
 
 import (
 	"archive/tar"
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -34,23 +36,58 @@ func main() {
 	engine := flag.String("engine", "", "root of the fetched MySQL")
 	version := flag.String("version", "", "version of the program")
 	arch := flag.String("arch", "", "architecture of the program and of MySQL")
+	containerfile := flag.String("containerfile", "../Containerfile", "file with the image's configuration")
 	out := flag.String("o", "", "file to write, for 'podman load' or 'docker load'")
+	root := flag.String("root", "", "write only the image's files, to this tar file")
 	flag.Parse()
-	if err := write(*program, *engine, *version, *arch, *out); err != nil {
+	layers, err := contents(*program, *engine)
+	if err == nil && *root != "" {
+		err = writeRoot(layers, *root)
+	} else if err == nil {
+		err = write(layers, *containerfile, *version, *arch, *out)
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
 	}
 }
 
-func write(program, engine, version, arch, out string) error {
+// filler adds the files of one layer.
+type filler func(*tar.Writer) error
+
+func contents(program, engine string) ([]filler, error) {
 	if loaders, err := filepath.Glob(filepath.Join(engine, "usr/lib/*/ld-linux-*")); err != nil || len(loaders) == 0 {
-		return fmt.Errorf("%s is not a fetched MySQL: one that is installed on this machine needs the machine's libraries", engine)
+		return nil, fmt.Errorf("%s is not a fetched MySQL: one that is installed on this machine needs the machine's libraries", engine)
 	}
-	var layers []v1.Layer
-	for _, fill := range []func(*tar.Writer) error{
+	return []filler{
 		func(w *tar.Writer) error { return addTree(w, engine, "opt/mysql") },
 		func(w *tar.Writer) error { return addNode(w, program) },
-	} {
+	}, nil
+}
+
+// writeRoot writes the files of all layers to one archive, which the Containerfile unpacks.
+func writeRoot(fillers []filler, out string) error {
+	f, err := os.Create(out)
+	if err != nil {
+		return err
+	}
+	w := tar.NewWriter(f)
+	for _, fill := range fillers {
+		if err == nil {
+			err = fill(w)
+		}
+	}
+	return errors.Join(err, w.Close(), f.Close())
+}
+
+func write(fillers []filler, containerfile, version, arch, out string) error {
+	config, err := readConfig(containerfile)
+	if err != nil {
+		return err
+	}
+	config.Labels["org.opencontainers.image.version"] = version
+	var layers []v1.Layer
+	for _, fill := range fillers {
 		l, err := layer(fill)
 		if err != nil {
 			return err
@@ -61,14 +98,7 @@ func write(program, engine, version, arch, out string) error {
 	if err != nil {
 		return fmt.Errorf("append layers: %w", err)
 	}
-	img, err = mutate.ConfigFile(img, &v1.ConfigFile{OS: "linux", Architecture: arch, RootFS: rootFS(img), Config: v1.Config{
-		User: fmt.Sprint(uid), WorkingDir: "/var/lib/phxsql", Entrypoint: []string{"/usr/bin/phxsql"},
-		Cmd:          []string{"server", "--config", "/etc/phxsql/node.toml"},
-		Env:          []string{"PATH=/usr/bin", "HOME=/var/lib/phxsql", "PHXSQL_ENGINE=/opt/mysql"},
-		ExposedPorts: map[string]struct{}{"3305/tcp": {}, "3306/tcp": {}, "3307/tcp": {}, "3308/tcp": {}, "3309/tcp": {}},
-		Volumes:      map[string]struct{}{"/etc/phxsql": {}, "/var/lib/phxsql": {}},
-		Labels:       map[string]string{"org.opencontainers.image.version": version, "org.opencontainers.image.source": "https://github.com/phxsql/phxsql"},
-	}})
+	img, err = mutate.ConfigFile(img, &v1.ConfigFile{OS: "linux", Architecture: arch, RootFS: rootFS(img), Config: config})
 	if err != nil {
 		return fmt.Errorf("set configuration: %w", err)
 	}
@@ -110,7 +140,7 @@ func rootFS(img v1.Image) v1.RootFS {
 	return c.RootFS
 }
 
-func layer(fill func(*tar.Writer) error) (v1.Layer, error) {
+func layer(fill filler) (v1.Layer, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	if err := fill(w); err != nil {

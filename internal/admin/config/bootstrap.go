@@ -24,6 +24,9 @@ type Bootstrap struct {
 	// CreateUntil is a deadline in RFC 3339 format. After it, a new cluster can be created only by
 	// restoring a backup. Empty means no deadline.
 	CreateUntil string `toml:"create_until"`
+	// CreateSecret makes an empty node generate the cluster secret if its file is missing. All nodes
+	// must share that file.
+	CreateSecret bool `toml:"create_secret"`
 	// ReportOutdated makes the node report a problem if Members differs from the hosts of the
 	// cluster's actual members.
 	ReportOutdated bool `toml:"report_outdated"`

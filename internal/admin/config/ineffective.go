@@ -26,6 +26,7 @@ func Ineffective(c *Config, environ []string) Faults {
 	}
 	requires("bootstrap.members", b.Members != "", map[string]bool{
 		"bootstrap.user": b.User != defaults.User, "bootstrap.password_file": b.PasswordFile != "", "bootstrap.create_until": b.CreateUntil != "",
+		"bootstrap.create_secret": b.CreateSecret,
 	})
 	requires("bootstrap.restore_from", b.RestoreFrom != "", map[string]bool{
 		"bootstrap.restore_key_file": b.RestoreKeyFile != "", "bootstrap.restore_at": b.RestoreAt != "", "bootstrap.restore_cluster": b.RestoreCluster != "",

@@ -149,6 +149,23 @@ func CreateSecret(path string) (*Secret, error) {
 	return NewSecret(text)
 }
 
+// EnsureSecret creates a secret file unless it exists. Processes that call it at the same time all
+// get the same, complete file.
+func EnsureSecret(path string) error {
+	if _, err := os.Lstat(path); err == nil {
+		return nil
+	}
+	draft := path + "." + rand.Text()
+	defer os.Remove(draft) //nolint:errcheck // a leftover draft is harmless
+	if _, err := CreateSecret(draft); err != nil {
+		return err
+	}
+	if err := os.Link(draft, path); err != nil && !errors.Is(err, os.ErrExist) {
+		return fmt.Errorf("create secret file: %w", err)
+	}
+	return datadir.Sync(filepath.Dir(path))
+}
+
 func writeNew(path string, text []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -54,6 +54,11 @@ func Await(ctx context.Context, cfg config.Config, origin Origin, log *slog.Logg
 	if err != nil || id != 0 {
 		return id, err
 	}
+	if cfg.Bootstrap.CreateSecret {
+		if err := identity.EnsureSecret(cfg.Cluster.SecretFile); err != nil {
+			return 0, err
+		}
+	}
 	w, err := newWaiter(cfg, origin, log)
 	if err != nil {
 		return 0, err
