@@ -230,9 +230,9 @@ var schemaScenarios = []scenario{
 	{name: "check added", mistake: increment, later: "ALTER TABLE t ADD CHECK (a > 10)", failure: "id=1 (Check constraint"},
 	{name: "no partition", mistake: deleteAll, later: "ALTER TABLE t PARTITION BY LIST (id) (PARTITION p VALUES IN (1))",
 		failure: "id=2 (Table has no partition"},
-	{name: "table dropped", mistake: deleteAll, later: "DROP TABLE t", failure: "DROP TABLE", hint: "--table test.t --into test.t --to"},
+	{name: "table dropped", mistake: deleteAll, later: "DROP TABLE t", failure: "DROP TABLE", hint: "--table test.t --into test.t --host"},
 	{name: "TRUNCATE", mistake: "TRUNCATE t", failure: "more than row changes", hint: "--table test.t --into test.t_before_"},
-	{name: "DROP DATABASE", mistake: "DROP DATABASE test", failure: "more than row changes", hint: "--database test --into test --to"},
+	{name: "DROP DATABASE", mistake: "DROP DATABASE test", failure: "more than row changes", hint: "--database test --into test --host"},
 	{name: "table recreated", mistake: deleteAll, later: "RENAME TABLE t TO u; CREATE TABLE t LIKE u", failure: "RENAME TABLE"},
 	{name: "table truncated overwrite", mistake: deleteAll, later: "TRUNCATE t", overwrite: true, want: original},
 }
