@@ -9,7 +9,10 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/rowsearch"
@@ -66,7 +69,7 @@ func describeFound(x rowsearch.Found) api.LogChange {
 	case x.Change == nil:
 		c.Kind = api.LogStatement
 		c.Schema = x.Schema
-		c.Text = x.Statement
+		c.Text = withoutPasswords(x.Statement)
 	default:
 		c.Kind = api.LogUpdate
 		if x.Change.Before == nil {
@@ -78,6 +81,20 @@ func describeFound(x rowsearch.Found) api.LogChange {
 		c.Before, c.After = describeRow(x.Change.Before), describeRow(x.Change.After)
 	}
 	return c
+}
+
+// withoutPasswords removes the values of a statement that may have a password, as the access log does. The server
+// hashes the passwords of account statements, but not those in a stored program or a connection string.
+func withoutPasswords(text string) string {
+	if !logtext.MentionsSecret(text) {
+		return text
+	}
+	var script sqltext.Script
+	rewrite.Recognize(&script, text, rewrite.Syntax{Doubts: sqltext.DoubtQuotes | sqltext.DoubtEscapes})
+	if len(script.Statements) == 0 {
+		return ""
+	}
+	return logtext.WithNames(&script.Statements[0], logtext.Valid)
 }
 
 func describeRow(row rowevent.Row) []api.LogValue {
