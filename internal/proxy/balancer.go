@@ -22,11 +22,12 @@ const (
 
 // balancer distributes the queries of this node's splitting port among the members. A session keeps
 // its connection to a follower (its link) as long as all followers have about the same number of
-// links. The master takes over a query from an available follower only if two conditions hold: the
-// follower is saturated, and the balancer has fewer queries running on the master than on that
-// follower.
+// links. If its follower is saturated, the session moves to one that has much less to do. If there
+// is none, the master takes over the query, provided that the balancer has fewer queries running there.
 type balancer struct {
 	cluster Cluster
+	// node determines which of several equal followers is chosen, so that all nodes do not prefer the same one.
+	node uint64
 
 	mu      sync.Mutex
 	members map[uint64]*memberLoad
@@ -63,7 +64,8 @@ func (b *balancer) choose(current *link) (chosen Follower, why placement.Reason)
 	defer b.mu.Unlock()
 	var best *memberLoad
 	var lowest int
-	for _, f := range followers {
+	for i := range followers {
+		f := followers[(b.node+uint64(i))%uint64(len(followers))]
 		m := b.load(f.ID)
 		cost := m.links + m.running
 		if current != nil {
@@ -84,10 +86,18 @@ func (b *balancer) choose(current *link) (chosen Follower, why placement.Reason)
 	if best == nil {
 		return Follower{}, placement.NoFollower
 	}
-	// Use the master if the follower is saturated and the master runs fewer queries. A follower is
-	// saturated when it runs one query per processor; assume that it has as many processors as this
-	// node.
-	if best.running >= runtime.GOMAXPROCS(0) && b.load(master).running < best.running {
+	// A follower is saturated when it runs one query per processor; assume that it has as many
+	// processors as this node.
+	processors := runtime.GOMAXPROCS(0)
+	if best.running >= processors && (current == nil || now.Sub(current.opened) >= minLinkAge) {
+		for _, f := range followers {
+			// A move costs a login, so it is not worthwhile for a small difference.
+			if m := b.load(f.ID); m.running <= processors/2 && m.running < best.running && !now.Before(m.avoidUntil) {
+				chosen, best = f, m
+			}
+		}
+	}
+	if best.running >= processors && b.load(master).running < best.running {
 		return Follower{}, placement.Busy
 	}
 	best.running++

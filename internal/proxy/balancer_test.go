@@ -1,9 +1,13 @@
 package proxy
 
 import (
+	"runtime"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/proxy/placement"
 )
 
 // oneFollower is a Cluster for a balancer, which calls only Readers.
@@ -40,4 +44,32 @@ func TestBalancerAvoidsFollowerAfterFailedOrSlowAttempts(t *testing.T) {
 			}
 		}
 	})
+}
+
+type twoFollowers struct{ Cluster }
+
+func (twoFollowers) Readers() (uint64, []Follower) { return 1, []Follower{{ID: 2}, {ID: 3}} }
+
+func TestBalancerPrefersIdleFollowerToMaster(t *testing.T) {
+	b := &balancer{cluster: twoFollowers{}}
+	current := &link{member: 2, opened: time.Now().Add(-minLinkAge)}
+	b.addLinks(2, 1)
+	b.addLinks(3, 1)
+	for _, want := range append(slices.Repeat([]uint64{2}, runtime.GOMAXPROCS(0)), 3) {
+		if f, why := b.choose(current); f.ID != want {
+			t.Fatalf("got member %d (%s), want %d", f.ID, why, want)
+		}
+	}
+	b.load(3).running = b.load(2).running
+	if _, why := b.choose(current); why != placement.Busy {
+		t.Errorf("the reason is %q, although all followers are saturated", why)
+	}
+}
+
+func TestNodesPreferDifferentFollowers(t *testing.T) {
+	first, _ := (&balancer{cluster: twoFollowers{}, node: 1}).choose(nil)
+	second, _ := (&balancer{cluster: twoFollowers{}, node: 2}).choose(nil)
+	if first.ID == second.ID {
+		t.Errorf("both nodes choose member %d", first.ID)
+	}
 }

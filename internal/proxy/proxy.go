@@ -62,7 +62,7 @@ func New(opt Options) (*Proxy, error) {
 	p.inspections.inspector = opt.Inspector
 	p.inspections.log = opt.Logger
 	p.inspections.queries.Pause = pauseAfterInspection
-	p.balancer.cluster = opt.Split.Cluster
+	p.balancer.cluster, p.balancer.node = opt.Split.Cluster, opt.Node
 	p.SetLimits(opt.MaxSessions, opt.HoldLimit)
 	p.SetReads(Reads{})
 	p.rw = newPort(p, "rw", true)
