@@ -97,7 +97,7 @@ func (d *dispatcher) takePermits(into *[]limit.Permit, rules []*limit.Active, yi
 		case err != nil:
 			err = permitError(r, err)
 		case now != nil: // the rule may have been replaced during the wait
-			err = refuseByRule([]*limit.Active{now})
+			_, err = refuseByRule([]*limit.Active{now})
 		}
 		if err != nil {
 			break

@@ -114,18 +114,20 @@ func (d *dispatcher) admitByRules(c *state.Command) error {
 		return nil
 	}
 	matched := s.match(set, c)
-	err := refuseByRule(matched)
+	refuser, err := refuseByRule(matched)
 	if err == nil {
 		err = d.acquirePermits(matched)
 	}
 	if now := s.port.proxy.rules.Load(); err == nil && now != set { // the rules have changed during the wait
-		err = refuseByRule(s.match(now, c))
+		_, err = refuseByRule(s.match(now, c))
 	}
 	if errors.Is(err, errDetached) { // the command is dispatched again, and counted then
 		return err
 	}
 	for _, r := range matched {
-		r.Matched.Add(1)
+		if r != refuser {
+			r.Matched.Add(1)
+		}
 		if r.Refuse && r.CountOnly {
 			r.Refused.Add(1)
 		}
@@ -144,15 +146,17 @@ func (d *dispatcher) admitByRules(c *state.Command) error {
 	return nil
 }
 
-// refuseByRule returns the error of the first rule that refuses statements, if any.
-func refuseByRule(rules []*limit.Active) error {
+// refuseByRule returns the first rule that refuses statements, if any, and its error. It counts the statement as
+// matched and refused, because a rule that was changed during the statement's wait has not counted it yet.
+func refuseByRule(rules []*limit.Active) (*limit.Active, error) {
 	for _, r := range rules {
 		if r.Refuse && !r.CountOnly {
+			r.Matched.Add(1)
 			r.Refused.Add(1)
-			return ruleError(codeLimit, stateInvalid, r, "refuses this statement")
+			return r, ruleError(codeLimit, stateInvalid, r, "refuses this statement")
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 func (d *dispatcher) delayRefusal() {
