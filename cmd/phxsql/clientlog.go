@@ -143,7 +143,7 @@ func printSlowQuery(w io.Writer, r api.ClientRecord) error {
 	fmt.Fprintf(w, "# Time: %s\n", r.Time.UTC().Format("2006-01-02T15:04:05.000000Z"))
 	fmt.Fprintf(w, "# User@Host: %s[%s] @ %s [%s]  Id: %s\n", user, user, host, host, cmp.Or(id, "0"))
 	fmt.Fprintf(w, "# Query_time: %.6f  Rows_sent: %d  Rows_affected: %d  Errno: %d\n", r.Seconds, r.RowsSent, r.RowsAffected, r.Code)
-	fmt.Fprintf(w, "# Outcome: %s  Member: %d  Via: %d  Port: %s", r.Outcome, r.Server, r.Node, r.Port)
+	fmt.Fprintf(w, "# Outcome: %s  Member: %d  Via: %d  Port: %s", r.Outcome, r.Server, r.Node, portName(r.Port, r.Split))
 	if r.Schema != "" {
 		fmt.Fprintf(w, "  Schema: %s", logWord(r.Schema))
 	}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -121,6 +123,12 @@ const maxCell = 60
 // tableCell formats client-supplied text for a table cell. It removes line breaks and control
 // characters, and truncates long text.
 func tableCell(text string) string { return shorten(text, maxCell) }
+
+// statementCell formats the first text that is not empty for the last column of a table. The caller lists a
+// statement's summaries before its text.
+func statementCell(texts ...string) string {
+	return orDash(shorten(cmp.Or(texts...), logtext.LineLength))
+}
 
 // shorten returns a text as one line of at most n characters, and marks a cut with an ellipsis.
 func shorten(text string, n int) string {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -137,7 +138,8 @@ func renderRules(w io.Writer, list api.RuleList) error {
 		if r.CountOnly {
 			mode = "count-only"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\n", r.Name, mode, r.Limits(), c.Matched, c.Delayed, c.Refused, c.Ended, tableCell(r.Conditions()))
+		r.Statement = cmp.Or(r.Summary, r.Statement)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\n", r.Name, mode, r.Limits(), c.Matched, c.Delayed, c.Refused, c.Ended, statementCell(r.Conditions()))
 	}
 	if err := t.Flush(); err != nil {
 		return err

@@ -57,6 +57,14 @@ func onFollower(s api.Session) string {
 	return fmt.Sprintf(" (on member %d)", s.RunsOn)
 }
 
+// portName returns the name of a client's port. For the API, the splitting port is a kind of read-write port.
+func portName(port string, split bool) string {
+	if split {
+		return "split"
+	}
+	return port
+}
+
 // parseSession parses a session identifier of the form MEMBER:ID.
 func parseSession(text string) (paxos.NodeID, uint32, error) {
 	m, s, ok := strings.Cut(text, ":")
@@ -79,9 +87,9 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 		if state == "" {
 			state = strings.ToLower(s.Command)
 		}
-		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Client, s.Via, s.Port, tls,
+		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Client, s.Via, portName(s.Port, s.Split), tls,
 			orDash(tableCell(s.User)), orDash(tableCell(s.Schema)),
-			shortTime(time.Duration(s.Seconds)*time.Second), tableCell(state)+onFollower(s), orDash(tableCell(string(s.Statement))))
+			shortTime(time.Duration(s.Seconds)*time.Second), tableCell(state)+onFollower(s), statementCell(string(s.Summary), string(s.Statement)))
 	}
 	if err := t.Flush(); err != nil {
 		return err

@@ -12,7 +12,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
 type topOptions struct {
@@ -37,7 +36,8 @@ func topCommand(std stdio) *cobra.Command {
 		Use:   "top [DIGEST]",
 		Short: "Show the top SQL statements, active sessions and lock waits on all members",
 		Long: `Show the statements that took the most time on all members, and the sessions that block others,
-wait for a lock, run a statement or have an open transaction. Statements count when they end.
+wait for a lock, run a statement or have an open transaction. Statements count when they end;
+those that have been running for two seconds or more are listed first.
 'phxsql session end' ends a session. The first lines show each member's use of CPU, memory, disk
 and buffer pool in the last seconds; "-" means unknown.
 
@@ -80,9 +80,11 @@ func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err
 	if res.Top, err = api.GetTopSQL.Call(ctx, c, api.RangeQuery{Last: new(o.last)}); err != nil {
 		return err
 	}
-	if res.Sessions, err = api.ListActiveSessions.Call(ctx, c, api.SessionQuery{Limit: o.limit}); err != nil {
+	if res.Sessions, err = api.ListActiveSessions.Call(ctx, c, api.SessionQuery{Limit: api.MaxActiveSessions}); err != nil {
 		return err
 	}
+	running := runningStatements(res.Sessions.Sessions)
+	res.Sessions.Sessions = res.Sessions.Sessions[:min(len(res.Sessions.Sessions), o.limit)]
 	list := slices.DeleteFunc(res.Top.Statements, func(s api.StatementStats) bool { return s.System && !o.system })
 	var total float64
 	for _, s := range list {
@@ -95,6 +97,7 @@ func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err
 	}
 	t := newTable(w)
 	renderResources(t, res.Members)
+	renderRunning(t, running[:min(len(running), o.limit)])
 	fmt.Fprintf(t, "Top SQL since %s\n", res.Top.From.Local().Format(time.DateTime))
 	renderTopSQL(t, res.Top.Statements, total)
 	renderMasterReads(t, res.Top.MasterReads, st.MasterReads)
@@ -104,13 +107,10 @@ func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err
 	return t.Flush()
 }
 
-// maxTopText is the number of characters that the list of top SQL shows of a statement.
-const maxTopText = 120
-
 func renderTopSQL(w io.Writer, list []api.StatementStats, total float64) {
 	fmt.Fprintln(w, "DIGEST\tTIME\tSHARE\tCOUNT\tMEAN\tROWS EXAMINED\tERRORS\tDATABASE\tSTATEMENT")
 	for _, s := range list {
-		text, took := shorten(s.Text, maxTopText), time.Duration(s.Seconds*float64(time.Second))
+		text, took := statementCell(s.Summary, s.Text), time.Duration(s.Seconds*float64(time.Second))
 		if s.Digest == "" {
 			text = "(other statements)"
 		}
@@ -127,14 +127,15 @@ func renderActiveSessions(w io.Writer, list []api.ActiveSession) {
 		if state == "" {
 			continue
 		}
-		statement := s.Statement
-		if statement == "" {
-			statement = rowdata.Value(s.Normalized)
-		}
 		fmt.Fprintf(w, "%s%s\t%s\t%s\t%s\t%.8s\t%s\n", header, s.Name(), orDash(tableCell(s.User)),
-			shortTime(time.Duration(s.Seconds)*time.Second), singleLine(state)+onFollower(s.Session), orDash(s.Digest), orDash(tableCell(string(statement))))
+			shortTime(time.Duration(s.Seconds)*time.Second), singleLine(state)+onFollower(s.Session), orDash(s.Digest), activeStatement(s))
 		header = ""
 	}
+}
+
+// activeStatement returns the statement of a session, with its values if they are known.
+func activeStatement(s api.ActiveSession) string {
+	return statementCell(string(s.Summary), s.NormalizedSummary, string(s.Statement), s.Normalized)
 }
 
 // sessionState describes a session's activity. It returns "" if the session is idle, has no open

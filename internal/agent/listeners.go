@@ -14,6 +14,15 @@ import (
 // listeners are the ports of a node. The splitting port is nil unless it is configured.
 type listeners struct{ rw, ro, split, peer, admin net.Listener }
 
+// splitPort returns the number that tells the splitting port from the read-write port, or 0.
+func (l *listeners) splitPort() uint16 {
+	number := func(ln net.Listener) uint16 { return ln.Addr().(*net.TCPAddr).AddrPort().Port() }
+	if l.split == nil || number(l.split) == number(l.rw) {
+		return 0
+	}
+	return number(l.split)
+}
+
 // open opens all ports. The caller must call close even if open fails.
 func (l *listeners) open(ctx context.Context, c *config.Config, names *resolver.Resolver) (err error) {
 	for _, port := range []struct {

@@ -46,11 +46,12 @@ type CommandEvent struct {
 	// These fields are as in ConnectionEvent, except that Schema is the command's default schema.
 	Client       netip.AddrPort
 	Port         string
+	Split        bool
 	User, Schema string
 	Server       string
 	Connection   uint32
 	// Sent is set if the session's server has received the command. Follower is the member that has run it
-	// instead, if any.
+	// instead, if any. Of a command that was repeated, they describe the last attempt.
 	Sent     bool
 	Follower uint64
 
@@ -96,6 +97,8 @@ type commandRecord struct {
 	logging *Logging // nil if no command is being recorded
 	began   time.Duration
 	event   CommandEvent
+	// uses holds the names through which a query could run a stored function, if Logging.Writes is set.
+	uses []statement.Name
 }
 
 // started is the origin of commandRecord.began. Reading only the monotonic clock is cheaper than time.Now.
@@ -117,6 +120,10 @@ func (d *dispatcher) beginRecord() result {
 	case hasText(code), code == wire.ComStmtExecute:
 		d.recordText(&r.event)
 		r.event.Access = logging.Access && code != wire.ComStmtPrepare && (r.event.Partial || d.mayChange(logging.Writes))
+		if logging.Writes && code != wire.ComStmtPrepare && !r.event.Access {
+			r.uses = statement.WritesOf(r.event.Text, r.event.Syntax.Mode).Names
+			r.event.Access = d.s.usesWritingProgram()
+		}
 	case code == wire.ComInitDB:
 		r.event.Text = "USE " + sqltext.Name(string(d.payload[1:min(len(d.payload), logtext.MaxLength)]))
 	}
@@ -139,19 +146,26 @@ func (d *dispatcher) recordText(e *CommandEvent) {
 }
 
 // mayChange reports whether the current command may change a definition or an account. With writes, it also
-// reports whether the command may change rows or commit.
+// reports whether the command is anything but queries, and may therefore change rows or commit.
 func (d *dispatcher) mayChange(writes bool) bool {
 	statements := d.script().Statements
 	for i := range statements {
 		s := &statements[i]
-		if logtext.ClassOf(s) > logtext.Write || (writes && !s.Verb.Is("select", "show")) {
+		if logtext.ClassOf(s) > logtext.Write || (writes && (!s.Verb.Is("select", "show") || !s.Certain())) {
 			return true
 		}
 	}
-	if !writes {
+	return false
+}
+
+// usesWritingProgram reports whether the recorded query may change rows through a stored function. It is called
+// before and after the query, because this node may learn of a new function only while the query runs.
+func (s *session) usesWritingProgram() bool {
+	names := s.stages.record.uses
+	if len(names) == 0 {
 		return false
 	}
-	effects, complete := d.s.port.proxy.opt.Programs.Effects(d.command.Analysis.Names)
+	effects, complete := s.port.proxy.opt.Programs.Effects(names)
 	return !complete || effects&statement.MayWrite != 0
 }
 
@@ -165,9 +179,17 @@ func (s *session) recordSent() {
 	if s.viaMember {
 		position = s.conversation.Upstream.Position
 	}
-	r.event.Sent = true
+	r.event.Sent, r.event.Follower = true, 0
 	r.event.Server, r.event.Connection = s.target.Addr, s.handshake.Greeting.Connection
 	r.event.Commits = LogSpan{Epoch: position, After: max(position, s.dispatcher.sentAt)}
+}
+
+// recordFollower is called when a follower gets the current command. The caller holds mu.
+func (s *session) recordFollower(member uint64) {
+	if r := &s.stages.record; r.logging != nil {
+		r.event.Sent, r.event.Follower = false, member
+		r.event.Commits = LogSpan{}
+	}
 }
 
 // recordServerResponse ends the record when the server's response is complete. The caller holds mu.
@@ -195,10 +217,6 @@ func (s *session) recordOwnResponse(packets []byte) {
 	if len(packets) > 0 && (failed || r.event.Access || time.Since(started)-r.began >= r.logging.Threshold) {
 		r.event.Response = protocol.Summarize(r.event.Code, s.handshake.Caps, packets)
 	}
-	// The proxy has no rows of its own for a query.
-	if l := s.split.link; l != nil && !failed && len(packets) > 0 && !r.event.Sent && s.dispatcher.command.Analysis.Has(statement.Select, statement.Update) {
-		r.event.Follower = l.member
-	}
 	s.endRecord(true)
 }
 
@@ -210,7 +228,7 @@ func (s *session) endRecord(answered bool) {
 	}
 	e.Took = time.Since(started) - r.began
 	e.Slow = r.logging.Slow && s.isSlow(e, r.logging.Threshold)
-	e.Access = e.Access || (r.logging.Access && e.Denied())
+	e.Access = e.Access || (r.logging.Access && e.Denied()) || s.usesWritingProgram()
 	if e.Slow || e.Access {
 		e.Writes, e.Answered = r.logging.Writes, answered
 		s.reportCommand(*e)
@@ -233,7 +251,7 @@ func (s *session) isSlow(e *CommandEvent, threshold time.Duration) bool {
 func (s *session) reportCommand(e CommandEvent) {
 	e.At = time.Now()
 	e.Client, e.Port = s.address(s.socket), s.port.name
-	e.User = s.handshake.Login.User
+	e.User, e.Split = s.handshake.Login.User, s.split.enabled
 	if !e.Sent {
 		e.Server, e.Connection = s.target.Addr, s.handshake.Greeting.Connection
 	}

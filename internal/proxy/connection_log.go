@@ -16,6 +16,7 @@ type ConnectionEvent struct {
 	At     time.Time
 	Client netip.AddrPort
 	Port   string // the client port: "rw" or "ro"
+	Split  bool   // the port is the splitting port, which counts as "rw"
 	TLS    bool
 	// User, Schema and Plugin come from the login packet; they are empty if none was received.
 	User, Schema, Plugin string
@@ -64,7 +65,7 @@ func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
 	}
 	login, now := &s.handshake.Login, time.Now()
 	listen(ConnectionEvent{
-		Kind: k, At: now, Client: s.address(s.socket), Port: s.port.name, TLS: s.handshake.Secure,
+		Kind: k, At: now, Client: s.address(s.socket), Port: s.port.name, Split: s.split.enabled, TLS: s.handshake.Secure,
 		User: login.User, Schema: login.Database, Plugin: login.Plugin,
 		Server: s.target.Addr, Connection: s.handshake.Greeting.Connection, Lasted: now.Sub(s.accepted), Code: f.Code, Reason: f.Message,
 	})

@@ -22,6 +22,8 @@ type Client struct {
 	// Link is set if the session only runs queries for a client of a splitting port. The client's own
 	// session is on the master, and has the same Key.
 	Link bool
+	// Split is set for a link, and for a client of this node's splitting port.
+	Split bool
 	// Busy is set while a command of the client is in progress.
 	Busy bool
 }
@@ -59,6 +61,7 @@ func (s *session) describeClient() Client {
 		User: s.handshake.Login.User, TLS: s.handshake.Secure, Since: s.connected, KnowsID: s.kill.knowsID,
 		AcceptedOn: addrPort(s.socket.LocalAddr()).Port(), Link: s.role == roleLink, Busy: s.conversation.ClientBusy(),
 	}
+	c.Split = c.Link || s.split.enabled
 	if s.isForwarded() {
 		c.Via, c.AcceptedOn = s.hop.Node, s.hop.Local.Port()
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -86,7 +87,7 @@ func (d *dispatcher) reasonToStay(o *state.Offload, read placement.Read, now tim
 	case o.InSnapshot && o.Floor() != 0 && !p.opt.Split.Changes.Unchanged(o.Names, o.Floor()):
 		return placement.Snapshot
 	case o.InSnapshot && o.Floor() == 0 && !p.opt.Split.Changes.Unchanged(nil, endOfLog): // the foreign keys are not known yet
-		return placement.Definition
+		return placement.Loading
 	case advice.Short && (o.InTransaction() || o.FirstExecution()), advice.Brief && !s.split.linked:
 		return placement.Short
 	}
@@ -174,12 +175,13 @@ func (d *dispatcher) endMasterRead() {
 	}
 }
 
-// describeRead returns the default schema and the fingerprint of the current command.
-func (d *dispatcher) describeRead() (schema, text string) {
+// describeRead adds the current command to a count.
+func (d *dispatcher) describeRead(c *placement.Count) {
+	c.Schema = d.command.Schema
 	for f := range fingerprint.Each(d.command.Text, d.command.Mode) {
-		text = string(f.Exact[:min(len(f.Exact), maxShownStatement)])
+		c.Statement = cmp.Or(logtext.Summary(string(f.Exact)), string(f.Exact[:min(len(f.Exact), maxShownStatement)]))
+		c.Fingerprint = f.Digest()
 	}
-	return d.command.Schema, text
 }
 
 // MasterReads returns the reads of this node's splitting port that the master has run in the last minute.

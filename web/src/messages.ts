@@ -559,6 +559,10 @@ const groups = {
     error: ["The query has failed on a follower, or follows an error", "查询曾在从库上失败，或紧跟在错误之后"],
     large_result: ["The result exceeds 10,000 rows or 4 MiB", "结果超过 10,000 行或 4 MiB"],
     ddl: ["DDL or an account statement has just run", "刚刚执行过 DDL 或账号语句"],
+    loading: [
+      "The node is reading the definitions of views, stored programs and foreign keys, as after its start",
+      "节点正在读取视图、存储程序和外键的定义，例如在刚启动之后",
+    ],
     locked_tables: ["A session holds LOCK TABLES ... WRITE", "有会话持有 LOCK TABLES ... WRITE"],
     busy: ["The followers are busier than the master", "从库比主库更忙"],
     no_follower: ["All followers are unhealthy or behind", "没有健康且数据最新的从库"],
@@ -594,6 +598,7 @@ const groups = {
     error: ["Correct the query, or end the lock on the follower", "修正查询，或解除从库上的锁"],
     large_result: ["Read it in pages, or from the read-only port", "分页读取，或使用只读端口"],
     ddl: ["None is needed", "无需处理"],
+    loading: ["None is needed", "无需处理"],
     locked_tables: ["Use transactions instead of table locks", "用事务代替表锁"],
     busy: ["Add a learner", "添加只读成员"],
     no_follower: ["See the members in 'phxsql status'", "查看 'phxsql status' 中的成员"],

@@ -17,6 +17,10 @@ export function readable(s: Pick<Schema["StatementStats"], "digest" | "text" | "
   return s.truncated ? `${text}…` : text;
 }
 
+/** Like readable, for a line of a list: it omits long lists of columns. */
+export const summarized = (s: Schema["StatementStats"]) =>
+  readable(s.summary ? { digest: s.digest, text: s.summary } : s);
+
 /** Returns as much of a digest as 'phxsql top' shows. */
 export const shortDigest = (s: { digest: string }) => s.digest.slice(0, 8);
 

@@ -75,6 +75,10 @@ type Statement struct {
 	Text string `json:"text"`
 	// Truncated is true if Text may be only the beginning of the statement.
 	Truncated bool `json:"truncated,omitempty"`
+	// Summary is the beginning of the statement without its long lists of columns, if it has any.
+	Summary string `json:"summary,omitempty"`
+	// Fingerprint stands for the whole text if Text is truncated; see MasterRead.Fingerprint.
+	Fingerprint string `json:"fingerprint,omitempty"`
 	// System is true for statements that only monitor or configure the server, such as the agent's
 	// own queries. It is also true for statements that replication executes. System statements have
 	// no Schema.
@@ -132,6 +136,8 @@ type ActiveSession struct {
 	Internal bool `json:"internal,omitempty"`
 	// Normalized is Statement without literals.
 	Normalized string `json:"normalized,omitempty"`
+	// NormalizedSummary is like Summary, for Normalized.
+	NormalizedSummary string `json:"normalized_summary,omitempty"`
 	// Digest identifies the running statement for a rule. It is MySQL's digest, unless MySQL has none or has
 	// computed it from only a part of the statement.
 	Digest string `json:"digest,omitempty"`

@@ -62,6 +62,7 @@ type ClientRecord struct {
 	// Node is the member that has written the record.
 	Node   paxos.NodeID `json:"node"`
 	Port   string       `json:"port,omitempty"`   // rw or ro
+	Split  bool         `json:"split,omitempty"`  // the client uses the splitting port, whose Port is rw
 	Client string       `json:"client,omitempty"` // address and port
 	User   string       `json:"user,omitempty"`
 	Schema string       `json:"schema,omitempty"`
@@ -87,6 +88,8 @@ type ClientRecord struct {
 	Statement rowdata.Value `json:"statement,omitempty"`
 	// Normalized is a slow query without its literals and comments.
 	Normalized string `json:"normalized,omitempty"`
+	// NormalizedSummary is the beginning of Normalized without its long lists of columns, if it has any.
+	NormalizedSummary string `json:"normalized_summary,omitempty"`
 }
 
 // The events of a ClientRecord.

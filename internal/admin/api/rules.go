@@ -228,6 +228,8 @@ type RuleCounts struct {
 // RuleStatus is a rule with its counters, and with the time and author of its last change.
 type RuleStatus struct {
 	Rule
+	// Summary is the beginning of Statement without its long lists of columns, if it has any.
+	Summary string     `json:"summary,omitempty"`
 	Changed time.Time  `json:"changed"`
 	By      string     `json:"by,omitempty"`
 	Counts  RuleCounts `json:"counts"`

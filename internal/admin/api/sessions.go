@@ -17,17 +17,21 @@ type Session struct {
 	// RunsOn is the follower that is running the statement, for a client of the splitting port.
 	RunsOn paxos.NodeID `json:"runs_on,omitempty"`
 	// Via is the member that the client is connected to.
-	Via    paxos.NodeID `json:"via"`
-	Port   string       `json:"port"`   // rw or ro
-	Client string       `json:"client"` // address and port
-	TLS    bool         `json:"tls"`
-	User   string       `json:"user"`
-	Schema string       `json:"schema"`
+	Via  paxos.NodeID `json:"via"`
+	Port string       `json:"port"` // rw or ro
+	// Split is true for a client of the splitting port, whose Port is rw.
+	Split  bool   `json:"split,omitempty"`
+	Client string `json:"client"` // address and port
+	TLS    bool   `json:"tls"`
+	User   string `json:"user"`
+	Schema string `json:"schema"`
 	// Command, State, Seconds and Statement come from the server's process list.
 	Command   string        `json:"command"`
 	State     string        `json:"state"`
 	Seconds   int64         `json:"seconds"`
 	Statement rowdata.Value `json:"statement,omitempty"`
+	// Summary is the beginning of Statement without its long lists of columns, if it has any.
+	Summary rowdata.Value `json:"summary,omitempty"`
 }
 
 // SessionList lists the sessions on all running members.

@@ -28,9 +28,14 @@ type MasterReadReason struct {
 type MasterRead struct {
 	Reason string `json:"reason"`
 	Schema string `json:"schema,omitempty"`
-	// Statement has no literals, and at most 1,000 bytes. It is empty in the entry for statements beyond a limit.
+	// Statement has no literals, and at most 1,000 bytes. Long lists of columns are omitted. It is empty in the entry
+	// for statements beyond a limit.
 	Statement string `json:"statement,omitempty"`
-	Reads     uint64 `json:"reads"`
+	// Fingerprint is a hash of the whole statement without its literals.
+	Fingerprint string `json:"fingerprint,omitempty"`
+	// Digest is that of the most expensive statement of TopSQL with the same fingerprint, if there is one yet.
+	Digest string `json:"digest,omitempty"`
+	Reads  uint64 `json:"reads"`
 }
 
 // ReadShare is one member's share of the reads that all splitting ports received in the last

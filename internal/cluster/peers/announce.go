@@ -117,6 +117,8 @@ type Announcement struct {
 	Links bool `json:"links,omitempty"`
 	// SingleReads is set if the sender's links accept a query with a single command of the proxy's own.
 	SingleReads bool `json:"single_reads,omitempty"`
+	// SplitPort is the TCP port of the sender's splitting port, unless its read-write port has the same number.
+	SplitPort uint16 `json:"split_port,omitempty"`
 	// Rules is set if the sender applies the rules that limit statements.
 	Rules bool `json:"rules,omitempty"`
 	// ExtendedRules is set if the sender applies rules for reads, writes and very long statements, and

@@ -16,8 +16,9 @@ type Unexplainable string
 func (u Unexplainable) Error() string { return string(u) }
 
 const (
-	errTruncated = Unexplainable("the sample is truncated; see performance_schema_max_sql_text_length")
-	errMisread   = Unexplainable("the sample depends on the sql_mode or the character set of its session")
+	errTruncated = Unexplainable("the sample is truncated; for longer samples, run " +
+		"'phxsql config set mysqld.performance_schema_max_sql_text_length 8192', and then 'phxsql switchover' when the followers have restarted")
+	errMisread = Unexplainable("the sample depends on the sql_mode or the character set of its session")
 )
 
 // beforeParenthesis lists the words that may precede "(" in a statement that is passed to EXPLAIN.

@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
@@ -61,7 +62,7 @@ func (s Queries) Digests(ctx context.Context, recent time.Duration) (all []Diges
 		UNION ALL SELECT '', '`+PreparedDigest+`', 'EXECUTE (all prepared statements)', 0, FALSE,
 			count_star, sum_timer_wait, sum_lock_time, sum_rows_examined, sum_rows_sent, sum_rows_affected, sum_errors, sum_no_index_used
 		FROM performance_schema.events_statements_summary_global_by_event_name WHERE @@version LIKE '8.%' AND event_name = 'statement/com/Execute'
-		LIMIT ?`, []any{int64(recent.Seconds()) + 1, sqladmin.MaxStatement, maxDigests}, func(row *sql.Rows) error {
+		LIMIT ?`, []any{int64(recent.Seconds()) + 1, logtext.MaxLength, maxDigests}, func(row *sql.Rows) error {
 		var d Digest
 		err := row.Scan(&d.Schema, &d.Digest, &d.Text, &d.FirstSeen, &d.ReadOnly,
 			&d.Count, &d.Picoseconds, &d.LockPicoseconds, &d.RowsExamined, &d.RowsSent, &d.RowsAffected, &d.Errors, &d.FullScans)

@@ -45,6 +45,9 @@ func (p Pattern) Digest() string {
 	return hashOf([]byte(m.general))
 }
 
+// Digest returns the same hash as Pattern.Digest of the statement's pattern.
+func (s Statement) Digest() string { return hashOf(s.General) }
+
 // Matcher is a Pattern that is prepared for comparisons.
 type Matcher struct {
 	exact, general string

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -121,6 +122,8 @@ func (c *Client) IDs(ctx context.Context, query string) ([]uint64, error) {
 type Process struct {
 	User, Schema, Command, State, Statement string
 	Seconds                                 int64
+	// Summary is the logtext.Summary of the statement, including its part beyond MaxStatement.
+	Summary string
 }
 
 // MaxStatement is how much of a running statement Processes returns, in characters.
@@ -130,10 +133,11 @@ const MaxStatement = 1000
 func (s *Sessions) Processes(ctx context.Context) (map[uint32]Process, error) {
 	all := map[uint32]Process{}
 	err := s.QueryRows(ctx, "list sessions", `SELECT id, COALESCE(user, ''), COALESCE(db, ''), command, COALESCE(state, ''), COALESCE(LEFT(info, ?), ''), time
-		FROM information_schema.processlist`, []any{MaxStatement}, func(row *sql.Rows) error {
+		FROM information_schema.processlist`, []any{logtext.MaxLength}, func(row *sql.Rows) error {
 		var id uint32
 		var p Process
 		err := row.Scan(&id, &p.User, &p.Schema, &p.Command, &p.State, &p.Statement, &p.Seconds)
+		p.Statement, p.Summary = fmt.Sprintf("%.*s", MaxStatement, p.Statement), logtext.Summary(p.Statement)
 		all[id] = p
 		return err
 	})

@@ -68,7 +68,7 @@ func TestMemoryAndTallyAreBounded(t *testing.T) {
 	var tally Tally
 	for s := range Shape(shapes) {
 		m.Avoid(s+1, Warning, start)
-		tally.Add(Warning, s+1, start, func() (string, string) { return "s", "q" })
+		tally.Add(Warning, s+1, start, func(c *Count) { c.Schema, c.Statement = "s", "q" })
 	}
 	var sum uint64
 	counts := tally.Recent(start.Add((steps - 1) * step))

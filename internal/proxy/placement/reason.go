@@ -39,6 +39,7 @@ const (
 // These reasons follow from the cluster.
 const (
 	Definition     Reason = "ddl"
+	Loading        Reason = "loading"
 	LockedTables   Reason = "locked_tables"
 	Busy           Reason = "busy"
 	NoFollower     Reason = "no_follower"
@@ -72,6 +73,7 @@ var Explanations = []Explanation{
 	{Error, "the query has failed on a follower, or follows an error", "correct the query, or end the lock on the follower"},
 	{LargeResult, "the result exceeds 10,000 rows or 4 MiB", "read it in pages, or from the read-only port"},
 	{Definition, "DDL or an account statement has just run", "none is needed"},
+	{Loading, "the node is reading the definitions of views, stored programs and foreign keys, as after its start", "none is needed"},
 	{LockedTables, "a session holds LOCK TABLES ... WRITE", "use transactions instead of table locks"},
 	{Busy, "the followers are busier than the master", "add a learner"},
 	{NoFollower, "all followers are unhealthy or behind", "see the members in 'phxsql status'"},

@@ -19,6 +19,7 @@ type Count struct {
 	Reason Reason
 	// Schema and Statement are empty for the reads beyond the limit. Statement has no literals.
 	Schema, Statement string
+	Fingerprint       string // a hash of the whole statement
 	Reads             uint64
 }
 
@@ -40,8 +41,8 @@ type tallyEntry struct {
 	reads [steps]uint32
 }
 
-// Add counts a read. It calls describe only for a statement that has no recent reads.
-func (t *Tally) Add(why Reason, s Shape, now time.Time, describe func() (schema, statement string)) {
+// Add counts a read. It calls describe, which adds the statement to a Count, only for a statement that has no recent reads.
+func (t *Tally) Add(why Reason, s Shape, now time.Time, describe func(*Count)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.advance(now)
@@ -54,7 +55,7 @@ func (t *Tally) Add(why Reason, s Shape, now time.Time, describe func() (schema,
 	if e == nil {
 		e = &tallyEntry{Count: Count{Reason: why}}
 		if key.shape != 0 {
-			e.Schema, e.Statement = describe()
+			describe(&e.Count)
 		}
 		t.recent[key] = e
 	}

@@ -267,7 +267,9 @@ func (o *Offload) checkPrograms() placement.Reason {
 	effects, complete := o.catalog.Effects(o.Names)
 	o.hidesTables = o.hidesTables || effects&statement.HidesTables != 0
 	switch {
-	case !complete, c.prepared != nil && o.redefined(c.prepared.generation):
+	case !complete:
+		return placement.Loading
+	case c.prepared != nil && o.redefined(c.prepared.generation):
 		return placement.Definition
 	case effects&statement.NeedsMaster != 0:
 		return placement.Function
@@ -293,7 +295,7 @@ func (o *Offload) checkSession() placement.Reason {
 	case s.Holds() != nil:
 		return placement.Held
 	case !s.updateCalled(o.catalog):
-		return placement.Definition
+		return placement.Loading
 	case t.check() != nil, s.role.unknown, s.checkUnobserved((s.unknown|s.split.called)&rechecked, "") != nil:
 		return placement.UnknownState
 	}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"net"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -72,7 +73,7 @@ func (s *splitting) oneSession(t *testing.T) {
 		list, err := api.ListSessions.Call(t.Context(), s.API())
 		fixture.NoError(t, err)
 		own := slices.DeleteFunc(list.Sessions, func(x api.Session) bool { return x.Client != shown.Client })
-		if len(own) != 1 || own[0].Name() != name || own[0].Statement != endlessQuery {
+		if len(own) != 1 || own[0].Name() != name || own[0].Statement != endlessQuery || !own[0].Split {
 			t.Errorf("the client of %s has the sessions %+v", name, own)
 		}
 		switch i {
@@ -138,6 +139,34 @@ func (s *splitting) longStatements(t *testing.T) {
 		c.exec(query + "k = 1")
 	}
 	fixture.CheckRefused(t, s.Cluster, "only the beginning", "rule", "add", "x", "--digest", digestOf(longQuery(401)+"k = 1"), "--refuse")
+}
+
+// The lists of an operator show the end of an ORM's query, and the port of its session.
+func (s *splitting) listsOfLongStatements(t *testing.T) {
+	const condition = `split ?\. ?many WHERE k < (\?|0) FOR UPDATE`
+	query := longQuery(40) + "k < 0 FOR UPDATE"
+	awaitLine := func(pattern string, args ...string) {
+		testenv.EventuallyNil(t, pattern, func() error {
+			out := strings.ReplaceAll(fixture.MustRun(t, t.Context(), s.Cluster, args...), "`", "")
+			if !regexp.MustCompile("(?im)" + pattern).MatchString(out) {
+				return fmt.Errorf("not in\n%s", out)
+			}
+			return nil
+		})
+	}
+	holder, c := s.connect(t, s.nodes[0].RW), s.connect(t, s.nodes[1].Split)
+	digest := holder.value("SELECT STATEMENT_DIGEST('" + query + "')")[:8]
+	holder.exec("LOCK TABLES split.many WRITE")
+	wait := c.begin(query)
+	awaitLine(` split .* SELECT … FROM `+condition, "sessions")
+	awaitLine(`^Still running.*\n.*\n`+digest+` .* SELECT … FROM `+condition, "top")
+	holder.exec("UNLOCK TABLES")
+	fixture.NoError(t, wait())
+	awaitLine(`^`+digest+` .*% .* SELECT … FROM `+condition, "top", "--limit", "100")
+	awaitLine(` locking +`+digest+` .* SELECT … FROM `+condition, "top", "--limit", "100")
+	awaitLine(`Port: split\n.*\n.* FROM `+condition, "slow-log")
+	s.addRule(t, "--digest", digest, "--refuse")
+	awaitLine(`SELECT … FROM `+condition, "rule")
 }
 
 func (s *splitting) kindRule(t *testing.T) {

@@ -1,6 +1,7 @@
 package sessions
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -19,6 +20,7 @@ func (s *splitting) checkLogs(t *testing.T) {
 	fixture.MustRun(t, t.Context(), s.Cluster, "config", "set", "access_log.enabled", "true", "access_log.writes", "true", "mysqld.long_query_time", "0")
 	defer fixture.MustRun(t, context.Background(), s.Cluster, "config", "unset", "access_log.enabled", "access_log.writes", "mysqld.long_query_time")
 	t.Run("authors", s.logsAuthors)
+	t.Run("functions", s.logsWritingQueries)
 	t.Run("denials", s.logsDenials)
 	t.Run("followers", s.logsFollowerQueries)
 	t.Run("rules", s.logsEndedQueries)
@@ -76,6 +78,33 @@ func (s *splitting) logsAuthors(t *testing.T) {
 		}))
 		return rows == 4*rounds*4
 	})
+}
+
+// A query that commits through a stored function has a record with its GTID.
+func (s *splitting) logsWritingQueries(t *testing.T) {
+	s.write(t, "CREATE TABLE split.called (k INT AUTO_INCREMENT PRIMARY KEY)",
+		"CREATE FUNCTION split.writes(n INT) RETURNS INT DETERMINISTIC BEGIN INSERT INTO split.called VALUES (); RETURN n; END",
+		"CREATE FUNCTION split.outer_call() RETURNS INT DETERMINISTIC RETURN split.writes(1)",
+		"CREATE VIEW split.calling AS SELECT split.outer_call() AS n")
+	queries := []string{
+		"SELECT split.writes(1) AS writing", "SELECT `split`.`WRITES` (k) AS writing FROM split.t WHERE k = 1",
+		"SELECT split.outer_call() AS writing", "SELECT n AS writing FROM split.calling",
+	}
+	ports := s.ports()[:4]
+	for _, addr := range ports {
+		c := s.connect(t, addr)
+		c.exec("SELECT COUNT(*) AS writing FROM split.called") // has no record
+		for _, query := range queries {
+			c.exec(query, "PREPARE s FROM '"+query+"'", "EXECUTE s")
+			_, err := c.ExecContext(t.Context(), query+" LIMIT ?", 1)
+			fixture.NoError(t, err)
+		}
+	}
+	for _, r := range s.awaitRecords(t, api.ReadAccessLog.Call, "AS writing", 3*len(queries)*len(ports)) {
+		if r.Event != api.RecordCommit || r.GTID == "" {
+			t.Errorf("%+v", r)
+		}
+	}
 }
 
 func (s *splitting) logsDenials(t *testing.T) {
@@ -139,5 +168,30 @@ func (s *splitting) logsEndedQueries(t *testing.T) {
 	s.awaitRecords(t, api.ReadSlowLog.Call, "after the refusal", len(sessions))
 	if records := s.awaitRecords(t, api.ReadSlowLog.Call, "AS ended", 0); len(records) != len(sessions) || records[0].Code != 1226 {
 		t.Errorf("%+v", records)
+	}
+}
+
+// A query that a switchover moves is logged with the member and the session that it had last.
+func (s *splitting) logsMovedQuery(t *testing.T) {
+	s.nodes, s.servers = openServers(t, s.Cluster)
+	_, follower, _, wait := s.beginOnFollower(t, s.nodes[0].Split)
+	master := s.nodes[follower].ID
+	fixture.MustRun(t, t.Context(), s.Cluster, "switchover", "--to", fmt.Sprint(master))
+	shown := s.shown(t, func(x api.ActiveSession) bool { return int(x.Server) == master && x.Port == "rw" })
+	s.addRule(t, "--statement", endlessQuery, "--refuse")
+	if err := wait(); !isRuleError(err, 1226) {
+		t.Fatal(err)
+	}
+	var logged api.ClientRecord
+	testenv.Eventually(t, "the record", func() bool {
+		for _, r := range s.awaitRecords(t, api.ReadSlowLog.Call, "AS endless", 1) {
+			if r.Client == shown.Client {
+				logged = r
+			}
+		}
+		return logged.Client != ""
+	})
+	if logged.Server != cmp.Or(shown.RunsOn, shown.Server) || logged.Session != shown.Name() {
+		t.Errorf("%+v is logged as %+v", shown, logged)
 	}
 }

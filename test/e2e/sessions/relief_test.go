@@ -62,11 +62,11 @@ func (s *splitting) statementCounts(t *testing.T) {
 		testenv.Eventually(t, "all reads on followers", func() bool {
 			const sorts = 702 // of the queries with 2 and 700 rows
 			masterBefore, followersBefore := s.servers.count(t, userSorts)
-			stayed := masterReads(t, s.nodes[:1], "follower_failed", "no_follower", "ddl", "busy", "short")
+			stayed := masterReads(t, s.nodes[:1], "follower_failed", "no_follower", "ddl", "loading", "busy", "short")
 			got = s.statementsOnMaster(t, s.nodes[0].Split, c.statements)
 			master, followers := s.servers.count(t, userSorts)
 			return master <= masterBefore && followers >= followersBefore+sorts &&
-				stayed == masterReads(t, s.nodes[:1], "follower_failed", "no_follower", "ddl", "busy", "short")
+				stayed == masterReads(t, s.nodes[:1], "follower_failed", "no_follower", "ddl", "loading", "busy", "short")
 		})
 		if got > want {
 			t.Errorf("the master has executed %d statements, want at most %d: %q", got, want, c.statements)

@@ -27,6 +27,7 @@ func (s *splitting) checkLimits(t *testing.T) {
 	t.Run("one session", s.oneSession)
 	t.Run("running digests", s.runningDigests)
 	t.Run("long statements", s.longStatements)
+	t.Run("lists", s.listsOfLongStatements)
 	t.Run("reads and writes", s.kindRule)
 	t.Run("lost client", s.lostClient)
 	t.Run("waiting statements", s.waitingStatements)
@@ -193,6 +194,9 @@ func (s *splitting) waitingStatements(t *testing.T) {
 	s.addRule(t, "--user", splitUser, "--refuse")
 	admin.exec("SET @released = RELEASE_LOCK('permit')")
 	wg.Wait()
+	if counts := s.ruleCounts(t); counts.Refused != 2 || counts.Matched < counts.Refused {
+		t.Errorf("two waiting statements were refused, but the counts are %+v", counts)
+	}
 }
 
 // awaitEndless waits until exactly n instances of endlessQuery are running, counted over all

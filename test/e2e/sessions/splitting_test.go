@@ -145,6 +145,7 @@ func checkSplittingRules(t *testing.T, c *drill.Cluster) {
 	t.Run("wait_timeout", s.waitTimeout)
 	t.Run("logs", s.checkLogs)
 	t.Run("limits", s.checkLimits)
+	t.Run("moved query", s.logsMovedQuery)
 }
 
 func (s *splitting) write(t *testing.T, statements ...string) {

@@ -7,7 +7,7 @@ import { intervalOf, type Range, RangePicker } from "../components/range";
 import { count, duration, percent } from "../format";
 import { t } from "../i18n";
 import { usePoll } from "../poll";
-import { linkTo, readable, selectedStatement, shortDigest } from "../statements";
+import { linkTo, selectedStatement, shortDigest, summarized } from "../statements";
 import { LimitButton, LimitDialog, Rules } from "./rules";
 import { Sessions } from "./sessions";
 import { MasterReads } from "./splitting";
@@ -105,7 +105,7 @@ function TopSql({ may, top, onSelect, onLimit }: TopProps) {
               cell: (s) => (
                 <a class="sql" href={s.digest ? linkTo(s) : undefined}>
                   <Swatch color={Math.min(list.indexOf(s), colored)} />
-                  {readable(s)}
+                  {summarized(s)}
                 </a>
               ),
             },

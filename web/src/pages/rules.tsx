@@ -147,7 +147,7 @@ export function Rules({ may, revision }: Pick<PageProps, "may"> & { revision: un
                     kind: "grow",
                     cell: (r) => (
                       <span class="sql" title={conditionsOf(r)}>
-                        {conditionsOf(r)}
+                        {conditionsOf({ ...r, statement: r.summary || r.statement })}
                       </span>
                     ),
                   },

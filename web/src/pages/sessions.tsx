@@ -70,7 +70,7 @@ export function Sessions({ status, may }: PageProps) {
                       kind: "grow",
                       cell: (s) => (
                         <span class="sql" title={statementOf(s)}>
-                          {statementOf(s)}
+                          {s.summary || s.normalized_summary || statementOf(s)}
                         </span>
                       ),
                     },

@@ -68,7 +68,7 @@ function Entries({ status, entries, onOpen }: { status: Status; entries: Entry[]
             heads: true,
             cell: (e) => (
               <button type="button" class="sql" onClick={() => onOpen(e)}>
-                {textOf(e).slice(0, 300)}
+                {e.normalized_summary || textOf(e).slice(0, 300)}
               </button>
             ),
           },

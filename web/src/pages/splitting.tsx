@@ -14,7 +14,7 @@ export function MasterReads({ status, reads }: { status: Status; reads: Schema["
       .filter((read) => read.reason === reason && read.statement)
       .slice(0, statementsPerReason)
       .map((read) => (
-        <div key={`${read.schema} ${read.statement}`}>
+        <div key={`${read.schema} ${read.fingerprint ?? read.statement}`}>
           {exact(read.reads)} × <code title={read.statement}>{read.statement?.slice(0, 200)}</code>
         </div>
       ));

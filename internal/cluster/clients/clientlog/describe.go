@@ -61,7 +61,7 @@ var connectionEvents = map[proxy.ConnectionEventKind]string{proxy.LoggedIn: "log
 
 func (d *describer) connection(e *proxy.ConnectionEvent) []api.ClientRecord {
 	r := api.ClientRecord{
-		Time: e.At, Event: connectionEvents[e.Kind], Port: e.Port, User: field(e.User), Schema: field(e.Schema),
+		Time: e.At, Event: connectionEvents[e.Kind], Port: e.Port, Split: e.Split, User: field(e.User), Schema: field(e.Schema),
 		TLS: &e.TLS, Plugin: field(e.Plugin), Session: d.session(e.Server, e.Connection),
 		Connected: new(api.Seconds(e.Lasted)), Code: e.Code, Reason: field(e.Reason),
 	}
@@ -74,7 +74,7 @@ func (d *describer) connection(e *proxy.ConnectionEvent) []api.ClientRecord {
 // command returns the fields that all records of a command have, and its statements.
 func (d *describer) command(e *proxy.CommandEvent) (api.ClientRecord, *sqltext.Script) {
 	r := api.ClientRecord{
-		Time: e.At, Port: e.Port, User: field(e.User), Schema: field(e.Schema), Session: d.session(e.Server, e.Connection),
+		Time: e.At, Port: e.Port, Split: e.Split, User: field(e.User), Schema: field(e.Schema), Session: d.session(e.Server, e.Connection),
 		Outcome: api.OutcomeOK, Code: e.Response.Code,
 	}
 	if e.Client.IsValid() {
@@ -117,6 +117,7 @@ func (d *describer) slow(e *proxy.CommandEvent) []api.ClientRecord {
 	}
 	validity := validityOf(&r)
 	r.Normalized = statementField(withoutValues(script, validity))
+	r.NormalizedSummary = logtext.Summary(r.Normalized)
 	r.Statement = rowdata.Value(r.Normalized)
 	if validity != logtext.Invalid && !logtext.MayHavePassword(script) {
 		r.Statement = rowdata.Value(statementField(e.Text))

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/limit"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -163,7 +164,8 @@ func (r *Rules) Counts() map[string]api.RuleCounts {
 	for _, a := range r.o.Proxy.Rules().All() {
 		running, waiting := a.Running()
 		counts[a.Name] = api.RuleCounts{
-			Matched: a.Matched.Load(), Delayed: a.Delayed.Load(), Refused: a.Refused.Load(), Ended: a.Ended.Load(), Running: running, Waiting: waiting,
+			Delayed: a.Delayed.Load(), Refused: a.Refused.Load(), Ended: a.Ended.Load(), Running: running, Waiting: waiting,
+			Matched: a.Matched.Load(), // last, so that it includes the statements in the other counts
 		}
 	}
 	return counts
@@ -202,7 +204,7 @@ func (r *Rules) List(ctx context.Context) (api.RuleList, error) {
 	var reports []report
 	reports, list.Incomplete = r.collect(ctx, s.At)
 	for name, rule := range rules {
-		st := api.RuleStatus{Rule: rule.Rule, Changed: rule.Changed, By: rule.By}
+		st := api.RuleStatus{Rule: rule.Rule, Summary: logtext.Summary(rule.Statement), Changed: rule.Changed, By: rule.By}
 		for _, one := range reports {
 			a, b := st.Counts, one.Counts[name]
 			st.Counts = api.RuleCounts{Matched: a.Matched + b.Matched, Delayed: a.Delayed + b.Delayed, Refused: a.Refused + b.Refused,

@@ -68,6 +68,10 @@ func (c *Clients) Local(ctx context.Context) Local {
 
 // own returns a connection under its own name.
 func (c *Clients) own(x proxy.Client) Connection {
+	if via := paxos.NodeID(x.Via); via != c.self && x.Port == portRW {
+		a, _ := c.peers.Alive(via)
+		x.Split = a.SplitPort != 0 && a.SplitPort == x.AcceptedOn
+	}
 	return Connection{Client: x, Server: c.self, ID: x.Connection}
 }
 
@@ -77,8 +81,9 @@ func (x Connection) Listed(p sqladmin.Process) bool { return !x.Link || p.Comman
 // Describe combines the proxy's and the server's information about a session.
 func (x Connection) Describe(p sqladmin.Process) api.Session {
 	s := api.Session{
-		Server: x.Server, ID: x.ID, RunsOn: x.RunsOn, Via: paxos.NodeID(x.Via), Port: x.Port, TLS: x.TLS,
+		Server: x.Server, ID: x.ID, RunsOn: x.RunsOn, Via: paxos.NodeID(x.Via), Port: x.Port, Split: x.Split, TLS: x.TLS,
 		User: p.User, Schema: p.Schema, Command: p.Command, State: p.State, Seconds: p.Seconds, Statement: rowdata.Value(p.Statement),
+		Summary: rowdata.Value(p.Summary),
 	}
 	if x.User != "" && p.Command != "Connect" { // in a stored program, the process list shows the definer
 		s.User = x.User

@@ -114,6 +114,11 @@ func TestClassificationOfStatementDigests(t *testing.T) {
 			t.Errorf("%s is misclassified", text)
 		}
 	}
+	for _, text := range []string{"SIGNAL SQLSTATE ? SET MYSQL_ERRNO = ? , MESSAGE_TEXT = (_charset) ?", "SIGNAL SQLSTATE ? SET MESSAGE_TEXT = ?"} {
+		if !identify(diagnostics.Digest{Schema: "shop", Text: text}).System {
+			t.Errorf("%s is misclassified", text)
+		}
+	}
 	for text, applied := range map[string]bool{
 		"BEGIN": true, "ALTER TABLE `t` FORCE": true, "XA START ?": true,
 		"START TRANSACTION": false, "CREATE TEMPORARY TABLE `t` LIKE `u`": false, "SELECT * FROM `t`": false,

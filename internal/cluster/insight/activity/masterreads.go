@@ -3,10 +3,12 @@ package activity
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
 	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -48,7 +50,7 @@ func MasterReadReasons(members []api.MemberStatus) (reasons []api.MasterReadReas
 
 func (r *Recorder) ownMasterReads(context.Context, paxos.NodeID, peers.Nothing) (reads []api.MasterRead, _ error) {
 	for _, c := range r.o.Proxy.MasterReads() {
-		reads = append(reads, api.MasterRead{Reason: string(c.Reason), Schema: c.Schema, Statement: c.Statement, Reads: c.Reads})
+		reads = append(reads, api.MasterRead{Reason: string(c.Reason), Schema: c.Schema, Statement: c.Statement, Fingerprint: c.Fingerprint, Reads: c.Reads})
 	}
 	return mostFrequent(reads), nil
 }
@@ -65,18 +67,49 @@ func (r *Recorder) masterReads(ctx context.Context) (reads []api.MasterRead) {
 	return mostFrequent(reads)
 }
 
+// addDigests sets the digests of the reads. The proxy does not know them, because MySQL computes digests.
+func addDigests(reads []api.MasterRead, all ranking) {
+	if len(reads) == 0 {
+		return
+	}
+	digests := map[string]string{}
+	for _, s := range slices.Backward(all.statements()) {
+		if !s.Truncated && !s.System {
+			s.Fingerprint = fingerprintOf(s.Text)
+		}
+		if s.Fingerprint != "" {
+			digests[s.Fingerprint] = s.Digest
+		}
+	}
+	for i := range reads {
+		reads[i].Digest = digests[reads[i].Fingerprint]
+	}
+}
+
+// fingerprintOf returns the value of api.MasterRead.Fingerprint for a digest text, or "".
+func fingerprintOf(text string) string {
+	p, err := fingerprint.ParseDigestText(text, math.MaxInt)
+	if err != nil {
+		return ""
+	}
+	return p.Digest()
+}
+
 // mostFrequent adds up the entries for the same statement and reason, and returns the largest sums first.
 func mostFrequent(reads []api.MasterRead) (merged []api.MasterRead) {
 	sums := map[api.MasterRead]uint64{}
 	for _, read := range reads {
-		sums[api.MasterRead{Reason: read.Reason, Schema: read.Schema, Statement: read.Statement}] += read.Reads
+		key := read
+		key.Reads = 0
+		sums[key] += read.Reads
 	}
 	for read, n := range sums {
 		read.Reads = n
 		merged = append(merged, read)
 	}
 	slices.SortFunc(merged, func(a, b api.MasterRead) int {
-		return cmp.Or(cmp.Compare(b.Reads, a.Reads), cmp.Compare(a.Statement, b.Statement), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Schema, b.Schema))
+		return cmp.Or(cmp.Compare(b.Reads, a.Reads), cmp.Compare(a.Statement, b.Statement), cmp.Compare(a.Reason, b.Reason), cmp.Compare(a.Schema, b.Schema),
+			cmp.Compare(a.Fingerprint, b.Fingerprint))
 	})
 	return merged[:min(len(merged), maxMasterReads)]
 }

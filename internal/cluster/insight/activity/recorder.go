@@ -273,6 +273,7 @@ func (r *Recorder) TopSQL(ctx context.Context, span api.TimeRange) api.TopSQL {
 	all, incomplete := r.rank(ctx, q)
 	res := api.TopSQL{TimeRange: q.TimeRange, Step: api.Seconds(q.Step), Statements: []api.StatementStats{}, Incomplete: incomplete}
 	res.MasterReads = <-masterReads
+	addDigests(res.MasterReads, all)
 	for _, s := range all.top(maxListed) {
 		res.Statements = append(res.Statements, s.StatementStats)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
@@ -102,7 +103,7 @@ func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err er
 			s.Transaction, s.Suspect = &age, locks.Unattributed && s.Lock == ""
 		}
 		if s.Internal {
-			s.Statement = "" // the node's own statements can hold passwords
+			s.Statement, s.Summary = "", "" // the node's own statements can hold passwords
 		}
 		if isClient || s.Blocks > 0 || s.Lock != "" {
 			res.Sessions = append(res.Sessions, s)
@@ -145,8 +146,9 @@ func (c *sessionCache) addStatements(ctx context.Context, list []api.ActiveSessi
 	for i := range list {
 		s, now := &list[i], current[connections[list[i].Name()]]
 		s.Normalized = strings.ToValidUTF8(display.Prefix(now.Normalized, maxText), "")
+		s.NormalizedSummary = logtext.Summary(now.Normalized)
 		if len(now.Text) > len(s.Statement) {
-			s.Statement = rowdata.Value(now.Text)
+			s.Statement, s.Summary = rowdata.Value(now.Text), rowdata.Value(logtext.Summary(now.Text))
 		}
 		if now.Estimated > 0 {
 			s.Progress = new(min(1, float64(now.Completed)/float64(now.Estimated)))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -35,9 +36,10 @@ var systemStatement = regexp.MustCompile("(?i)^(SELECT ((IF \\( )?@@|`(WAIT_FOR_
 	"^USE `performance_schema`$|`(performance_schema|information_schema|mysql|sys)` \\.")
 
 // proxyStatement matches the digest text of the statements that the proxy itself issues to inspect
-// or set up a client's session. They run with the client's default database, so only their text
+// or set up a client's session, or to raise an error there. They run with the client's default database, so only their text
 // identifies them.
-var proxyStatement = regexp.MustCompile("^SET (@@SESSION |`session_track_|`collation_connection` = \\? , `character_set_c)|^SELECT " +
+var proxyStatement = regexp.MustCompile("^SIGNAL SQLSTATE \\? SET (MYSQL_ERRNO = \\? , )?MESSAGE_TEXT = |" +
+	"^SET (@@SESSION |`session_track_|`collation_connection` = \\? , `character_set_c)|^SELECT " +
 	regexp.QuoteMeta("/*+ MAX_EXECUTION_TIME (?) ") +
 	"(SET_VAR \\( `sql_big_selects`|\\*/ (CAST \\( CON(VERT|CAT) |\\? LIMIT \\?$|`n` FROM JSON_TABLE))")
 
@@ -194,7 +196,10 @@ func identify(d diagnostics.Digest) api.Statement {
 		return api.Statement{}
 	}
 	text := strings.ToValidUTF8(display.Prefix(d.Text, maxText), "")
-	s := api.Statement{Schema: d.Schema, Digest: d.Digest, Text: text, Truncated: truncated(text)}
+	s := api.Statement{Schema: d.Schema, Digest: d.Digest, Text: text, Truncated: truncated(text), Summary: logtext.Summary(d.Text)}
+	if s.Truncated {
+		s.Fingerprint = fingerprintOf(d.Text)
+	}
 	// On a read-only server, recognize the statements of the replication applier by their text.
 	// Their default database does not identify them, because the applier uses the same default
 	// database as the client that ran the statement on the master.
