@@ -85,7 +85,8 @@ func PlaceLog(dir, logDir string, moving func()) error {
 		}
 	}
 	if err != nil {
-		return hint.Add(fmt.Errorf("put the log where node.log_dir says: %w", err), "no entry was lost; correct this, or restore the former value of node.log_dir")
+		return hint.Add(fmt.Errorf("put the log where node.log_dir says: %w", err),
+			"no entry was lost; correct this, or restore the former value of node.log_dir")
 	}
 	return nil
 }
