@@ -1,8 +1,8 @@
 package sqltext
 
 import (
-	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -29,11 +29,18 @@ func (m Mode) WithSQLMode(value string) Mode {
 // ParseVersion converts a version string such as "9.7.4-log" to the number that Mode.Version uses.
 // It returns 0 for other text.
 func ParseVersion(text string) int {
-	var major, minor, patch int
-	if _, err := fmt.Sscanf(text, "%d.%d.%d", &major, &minor, &patch); err != nil {
-		return 0
+	major, rest, _ := strings.Cut(text, ".")
+	minor, rest, _ := strings.Cut(rest, ".")
+	patch := strings.TrimSuffix(rest, strings.TrimLeft(rest, "0123456789"))
+	version := 0
+	for _, part := range [...]string{major, minor, patch} {
+		n, err := strconv.Atoi(part)
+		if err != nil {
+			return 0
+		}
+		version = version*100 + n
 	}
-	return major*10000 + minor*100 + patch
+	return version
 }
 
 // Encoding is a class of client character sets that are tokenized alike. The class matters because
