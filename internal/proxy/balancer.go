@@ -2,10 +2,10 @@ package proxy
 
 import (
 	"maps"
-	"runtime"
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/proxy/placement"
 )
 
@@ -88,7 +88,7 @@ func (b *balancer) choose(current *link) (chosen Follower, why placement.Reason)
 	}
 	// A follower is saturated when it runs one query per processor; assume that it has as many
 	// processors as this node.
-	processors := runtime.GOMAXPROCS(0)
+	processors := proc.CPUs()
 	if best.running >= processors && (current == nil || now.Sub(current.opened) >= minLinkAge) {
 		for _, f := range followers {
 			// A move costs a login, so it is not worthwhile for a small difference.

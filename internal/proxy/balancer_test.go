@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/proxy/placement"
 )
 
@@ -51,11 +52,12 @@ type twoFollowers struct{ Cluster }
 func (twoFollowers) Readers() (uint64, []Follower) { return 1, []Follower{{ID: 2}, {ID: 3}} }
 
 func TestBalancerPrefersIdleFollowerToMaster(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in a node with little load, which must not matter
 	b := &balancer{cluster: twoFollowers{}}
 	current := &link{member: 2, opened: time.Now().Add(-minLinkAge)}
 	b.addLinks(2, 1)
 	b.addLinks(3, 1)
-	for _, want := range append(slices.Repeat([]uint64{2}, runtime.GOMAXPROCS(0)), 3) {
+	for _, want := range append(slices.Repeat([]uint64{2}, proc.CPUs()), 3) {
 		if f, why := b.choose(current); f.ID != want {
 			t.Fatalf("got member %d (%s), want %d", f.ID, why, want)
 		}
