@@ -22,7 +22,7 @@ func renderMasterReads(w io.Writer, reads []api.MasterRead, reasons []api.Master
 	if len(reads) == 0 {
 		return
 	}
-	fmt.Fprintln(w, "\nReads of the splitting ports that ran on the master in the last minute\nCOUNT\tREASON\tDIGEST\tSCHEMA\tSTATEMENT")
+	fmt.Fprintln(w, "\nReads of the splitting ports that ran on the master in the last minute\nCOUNT\tREASON\tDIGEST\tDATABASE\tSTATEMENT")
 	for _, r := range reads {
 		fmt.Fprintf(w, "%d\t%s\t%.8s\t%s\t%s\n", r.Reads, tableCell(r.Reason), orDash(r.Digest), orDash(tableCell(r.Schema)),
 			statementCell(r.Statement, "(other statements)"))

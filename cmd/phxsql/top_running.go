@@ -48,7 +48,7 @@ func renderRunning(w io.Writer, list []runningStatement) {
 	if len(list) == 0 {
 		return
 	}
-	fmt.Fprintln(w, "Still running, and not yet counted in Top SQL\nDIGEST\tTIME\tSESSIONS\tLONGEST\tSCHEMA\tSTATEMENT")
+	fmt.Fprintln(w, "Still running, and not yet counted in Top SQL\nDIGEST\tTIME\tSESSIONS\tLONGEST\tDATABASE\tSTATEMENT")
 	for _, r := range list {
 		s := r.oldest
 		fmt.Fprintf(w, "%.8s\t%v\t%d\t%v\t%s\t%s\n", orDash(s.Digest), time.Duration(r.seconds)*time.Second, r.sessions,

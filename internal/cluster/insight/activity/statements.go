@@ -118,6 +118,26 @@ type reading struct {
 	diagnostics.Digest
 	// latency is nil unless the histogram has been read since the counters last changed.
 	latency histogram
+	derived derivedTexts
+}
+
+// derivedTexts holds the fields of api.Statement that need the whole text. They are kept between samples, because
+// computing them is expensive.
+type derivedTexts struct{ summary, fingerprint string }
+
+// complete sets the derived fields of a statement.
+func (t *derivedTexts) complete(s api.Statement, text string) api.Statement {
+	if s.Digest == "" {
+		return s
+	}
+	if *t == (derivedTexts{}) {
+		t.summary = logtext.Summary(text)
+		if s.Truncated {
+			t.fingerprint = fingerprintOf(text)
+		}
+	}
+	s.Summary, s.Fingerprint = t.summary, t.fingerprint
+	return s
 }
 
 // before returns the baseline for a digest: the counters to subtract from its current counters.
@@ -164,14 +184,15 @@ func (s *statements) add(now time.Time, digests []diagnostics.Digest) (full bool
 		readOnly, d.ReadOnly = readOnly || d.ReadOnly, d.ReadOnly || s.readOnly
 		latency := before.latency
 		if d.Count != before.Count {
-			id, m := unique.Make(identify(d)), measures{StatementTotals: difference(d, before.Digest)}
+			id := unique.Make(before.derived.complete(identify(d), d.Text))
+			m := measures{StatementTotals: difference(d, before.Digest)}
 			if latency = pack(d.Latency); before.Count == 0 || before.latency != nil {
 				m.Latency = latency.minus(before.latency)
 			}
 			changed[id], full = sum(changed[id], m), full || d.Digest == ""
 		}
 		d.Text, d.Latency = "", nil
-		last[digestKey{d.Schema, d.Digest}] = reading{d, latency}
+		last[digestKey{d.Schema, d.Digest}] = reading{d, latency, before.derived}
 	}
 	s.last, s.readOnly = last, readOnly
 	for i, r := range statementResolutions {
@@ -196,10 +217,7 @@ func identify(d diagnostics.Digest) api.Statement {
 		return api.Statement{}
 	}
 	text := strings.ToValidUTF8(display.Prefix(d.Text, maxText), "")
-	s := api.Statement{Schema: d.Schema, Digest: d.Digest, Text: text, Truncated: truncated(text), Summary: logtext.Summary(d.Text)}
-	if s.Truncated {
-		s.Fingerprint = fingerprintOf(d.Text)
-	}
+	s := api.Statement{Schema: d.Schema, Digest: d.Digest, Text: text, Truncated: truncated(text)}
 	// On a read-only server, recognize the statements of the replication applier by their text.
 	// Their default database does not identify them, because the applier uses the same default
 	// database as the client that ran the statement on the master.

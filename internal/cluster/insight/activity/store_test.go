@@ -134,7 +134,8 @@ func TestDiskUseIsBounded(t *testing.T) {
 	dir, digests := t.TempDir(), make([]diagnostics.Digest, 2*keptPerStep)
 	for i := range digests {
 		digests[i] = diagnostics.Digest{
-			Schema: random(64), Digest: random(64), Text: random(maxText), FirstSeen: math.MaxInt32, Latency: new(diagnostics.Latency),
+			Schema: random(64), Digest: random(64), Text: ormQuery(random(maxText), random(maxText)),
+			FirstSeen: math.MaxInt32, Latency: new(diagnostics.Latency),
 		}
 		for bucket := range digests[i].Latency {
 			digests[i].Latency[bucket] = mathrand.Uint64N(1000)
@@ -207,4 +208,9 @@ func TestRecentStatementStatisticsSurviveLossOfMaster(t *testing.T) {
 	if a := c.read(q, 1, down); len(a.Statements) != 0 || a.Incomplete[0] != "member 1: it is down" {
 		t.Errorf("an earlier master: %+v", a)
 	}
+}
+
+// ormQuery returns a digest text that has a summary and a fingerprint.
+func ormQuery(column, table string) string {
+	return "SELECT `a` , `" + column + "` FROM `" + table + "`"
 }
