@@ -38,6 +38,7 @@ var flagAliases = map[string]map[string]string{
 	"read-only":              {"force": "accept split_brain"},
 	"restore":                {"key": "key-file", "to": "host", "allow-inexact": "accept inexact_data"},
 	"rule add":               {"wait": "max-wait", "replace": "overwrite"},
+	"setup":                  {"user": "system-user"},
 	"slow-log":               {"from": "since", "to": "until"},
 	"standby create":         {"from": "source"},
 	"standby promote":        {"force": "accept data_loss"},

@@ -261,20 +261,9 @@ restore is possible without this file: keep two copies, both separate from the b
 		Example: "  phxsql backup key backup.key",
 		Args:    oneArg,
 		RunE: func(_ *cobra.Command, args []string) error {
-			public, text, err := archive.NewKey()
+			public, err := createBackupKey(args[0])
 			if err != nil {
 				return err
-			}
-			f, err := os.OpenFile(args[0], os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-			if errors.Is(err, os.ErrExist) {
-				return hint.Usage(args[0]+" already exists", "backups encrypted with its key still need it: choose another file")
-			}
-			if err != nil {
-				return fmt.Errorf("write the keys: %w", err)
-			}
-			_, err = f.Write(text)
-			if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-				return fmt.Errorf("write the keys: %w", err)
 			}
 			fmt.Fprintf(io.out, "%s contains the key pair: store it in two places outside the cluster\n\n"+
 				"configure the cluster with the public key:\n  phxsql config set backup.public_key %s backup.target TARGET\n",
@@ -338,4 +327,24 @@ func trialText(t *api.BackupTrial, when func(time.Time) string) string {
 		return "the test restore " + when(t.At) + " failed: " + string(t.Defect)
 	}
 	return "the test restore " + when(t.At) + " failed: " + string(t.Defect) + "; the last successful test restore ended " + when(t.LastSuccess)
+}
+
+// createBackupKey writes a new key pair to a file that must not exist, and returns the public key.
+func createBackupKey(path string) (string, error) {
+	public, text, err := archive.NewKey()
+	if err != nil {
+		return "", err
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if errors.Is(err, os.ErrExist) {
+		return "", hint.Usage(path+" already exists", "backups encrypted with its key still need it: choose another file")
+	}
+	if err != nil {
+		return "", fmt.Errorf("write the keys: %w", err)
+	}
+	_, err = f.Write(text)
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return "", fmt.Errorf("write the keys: %w", err)
+	}
+	return public, nil
 }

@@ -11,10 +11,12 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"github.com/phxsql/phxsql/internal/admin/access"
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/display"
@@ -37,7 +39,8 @@ type target struct {
 
 func (t *target) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&t.config, "config", "",
-		"configuration file of a node, or a directory of node*.toml files (default: $"+config.FileVariable+", ./node.toml, ./.demo, /etc/phxsql/node.toml)")
+		"configuration file of a node, a directory of node*.toml files, or an access file of 'phxsql deploy' "+
+			"(default: $"+config.FileVariable+", ./node.toml, ./.demo, /etc/phxsql/node.toml, the only access file)")
 	cmd.Flags().StringSliceVar(&t.addrs, "addr", nil, "admin address (host:port) of the node to query, instead of the one in the configuration; repeatable")
 	cmd.Flags().StringVar(&t.token, "token-file", "", "file with an admin API token (see 'phxsql token create'), used with --addr instead of a configuration")
 }
@@ -132,6 +135,9 @@ func (t *target) open() (*api.Client, error) {
 	if t.token != "" {
 		return t.openWithToken()
 	}
+	if files, err := t.files(); err == nil && filepath.Ext(files[0]) == access.Extension {
+		return t.openWithAccessFile(files[0])
+	}
 	cs, err := t.configs()
 	if err != nil {
 		return nil, err
@@ -166,6 +172,9 @@ func (t *target) configs() ([]config.Config, error) {
 	if err != nil {
 		return nil, err
 	}
+	if filepath.Ext(files[0]) == access.Extension {
+		return nil, hint.Usage("this command needs the configuration of a node", "run it on a member, or specify the file with --config")
+	}
 	load := config.Load
 	if len(files) == 1 {
 		load = config.LoadNode
@@ -194,11 +203,28 @@ func (t *target) openWithToken() (*api.Client, error) {
 	if err != nil {
 		return nil, hint.Usage(err.Error(), "specify a file that contains a token")
 	}
-	token, err := identity.ParseAccess(textfile.Trim(text))
+	return tokenClient(t.addrs, textfile.Trim(text), t.token)
+}
+
+// openWithAccessFile returns a client for the cluster of a file that 'phxsql deploy' has written.
+func (t *target) openWithAccessFile(path string) (*api.Client, error) {
+	f, err := access.Load(path)
 	if err != nil {
-		return nil, hint.Usage(t.token+": "+err.Error(), "create one on a member with 'phxsql token create --role viewer'")
+		return nil, err
 	}
-	c := api.NewClient(t.addrs, token.ClientConfig())
+	if len(t.addrs) > 0 {
+		f.Addresses = t.addrs
+	}
+	return tokenClient(f.Addresses, f.Token, path)
+}
+
+// tokenClient returns a client that presents a token, which was read from the file at path.
+func tokenClient(addrs []string, text, path string) (*api.Client, error) {
+	token, err := identity.ParseAccess(text)
+	if err != nil {
+		return nil, hint.Usage(path+": "+err.Error(), "create one on a member with 'phxsql token create --role viewer'")
+	}
+	c := api.NewClient(addrs, token.ClientConfig())
 	c.By, c.Token = operatorName(), token.String()
 	return c, nil
 }
@@ -226,7 +252,15 @@ func (t *target) files() ([]string, error) {
 	if config.InEnvironment() {
 		return []string{""}, nil
 	}
-	return nil, hint.Usage("no node configuration was found", "specify one with --config, or set "+config.FileVariable)
+	switch files := access.List(); len(files) {
+	case 0:
+		return nil, hint.Usage("no node configuration was found",
+			"'phxsql deploy' or 'phxsql setup' installs a cluster; for an existing node, use --config or set "+config.FileVariable)
+	case 1:
+		return files, nil
+	default:
+		return nil, hint.Usage("this machine has access to several clusters", "select one with --config: "+strings.Join(files, ", "))
+	}
 }
 
 // expand lists the configuration files at path. For a directory, it returns the node*.toml files in

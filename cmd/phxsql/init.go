@@ -1,13 +1,18 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 type initOptions struct {
@@ -21,15 +26,15 @@ type initOptions struct {
 func initCommand(io stdio) *cobra.Command {
 	var o initOptions
 	cmd := &cobra.Command{
-		Use:   "init --members ID=HOST:PORT,...",
+		Use:   "init --members HOST,HOST,HOST",
 		Short: "Create a cluster from blank nodes",
 		Long: `Create a cluster from running nodes that belong to no cluster. Run the command once, against any
-one of them. Specify each member as ID=HOST:PORT, with its node.id and the address of its peer
-port. The default port is ` + setup.DefaultPeerPort + `. Without IDs, the members are numbered from 1 in the order given.
+one of them, with the same list as for 'phxsql setup'. The members are numbered from 1 in that order. For
+another node.id, or a peer port other than ` + setup.DefaultPeerPort + `, write each member as ID=HOST:PORT.
 
 The command also creates the first client account. Its password is read from a file or from
 standard input; otherwise it is generated randomly, printed once and not stored.`,
-		Example: `  phxsql init --config node.toml --members 1=db1:3308,2=db2:3308,3=db3:3308
+		Example: `  phxsql init --members db1,db2,db3
   phxsql init --members 10.0.0.1,10.0.0.2,10.0.0.3 --user app --password-file app.password`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -38,7 +43,7 @@ standard input; otherwise it is generated randomly, printed once and not stored.
 				return err
 			}
 			return o.use(func(c *api.Client) error {
-				res, err := api.InitCluster.Call(cmd.Context(), c, req)
+				res, err := initCluster(cmd.Context(), io.err, c, req)
 				if err != nil {
 					return err
 				}
@@ -65,6 +70,42 @@ func (o *initOptions) request(in io.Reader) (api.InitRequest, error) {
 		return api.InitRequest{}, err
 	}
 	return api.InitRequest{Members: members, User: o.user, Password: password}, nil
+}
+
+// initCluster creates a cluster. While that takes long, it prints what the members are doing.
+func initCluster(ctx context.Context, w io.Writer, c *api.Client, req api.InitRequest) (api.InitResult, error) {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	watching.Go(func() {
+		printer := &progressPrinter{w: w}
+		for retry.Sleep(ctx, initPatience) == nil {
+			if st, err := c.Status(ctx); err == nil {
+				printer.print("init", initProgress(st))
+			}
+		}
+	})
+	return api.InitCluster.Call(ctx, c, req)
+}
+
+// initPatience is the interval at which a waiting init looks at the status.
+const initPatience = 3 * time.Second
+
+// initProgress describes what a new cluster is waiting for.
+func initProgress(st api.Status) string {
+	if st.Cluster == "" {
+		return "waiting for the members to respond"
+	}
+	var states []string
+	for _, m := range st.Members {
+		state := m.DisplayName() + " is " + string(m.State)
+		if len(m.Problems) > 0 {
+			state += " (" + m.Problems[0].Reason + ")"
+		}
+		states = append(states, state)
+	}
+	return "waiting for the first master: " + strings.Join(states, "; ")
 }
 
 func renderInit(w io.Writer, res api.InitResult) {

@@ -14,19 +14,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// isHealthy reports whether all members are serving and no problem is reported.
-func isHealthy(st api.Status) bool {
-	if len(st.Problems) > 0 {
-		return false
-	}
-	for _, m := range st.Members {
-		if len(m.Problems) > 0 || !m.State.Steady() {
-			return false
-		}
-	}
-	return true
-}
-
 // renderStatus writes the status as text. The notes are printed after the headline.
 func renderStatus(w io.Writer, st api.Status, notes ...string) {
 	fmt.Fprintln(w, headline(st))
@@ -300,7 +287,7 @@ func timeLeft(c api.RebuildProgress) string {
 }
 
 func renderProblems(w io.Writer, st api.Status) {
-	if isHealthy(st) {
+	if st.Healthy() {
 		return
 	}
 	fmt.Fprintln(w, "\nProblems:")

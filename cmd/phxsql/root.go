@@ -107,7 +107,7 @@ To try it, run 'phxsql demo'.`,
 		}
 	}
 	group("Evaluation", demoCommand(io), drillCommand(io))
-	group("Installation", setupCommand(io), engineCommand(io), serverCommand(io), initCommand(io), joinCommand(io))
+	group("Installation", deployCommand(io), setupCommand(io), engineCommand(io), serverCommand(io), initCommand(io), joinCommand(io))
 	group("Monitoring", statusCommand(io), consoleCommand(io), topCommand(io), slowLogCommand(io), tablesCommand(io), whyCommand(io),
 		eventsCommand(io), sessionsCommand(io), readersCommand(io), checkConsistencyCommand(io), orphansCommand(io), diagnoseCommand(io))
 	group("Cluster administration", switchoverCommand(io), promoteCommand(io), memberCommand(io), configCommand(io), ruleCommand(io),
@@ -115,7 +115,7 @@ To try it, run 'phxsql demo'.`,
 	group("Security", accountsCommand(io), tokenCommand(io), secretCommand(io), caCommand(io), accessLogCommand(io))
 	group("Backup, recovery and migration", backupCommand(io), restoreCommand(io), logCommand(io),
 		undoCommand(io), recoverCommand(io), forkCommand(io), standbyCommand(io), importCommand(io))
-	root.AddCommand(versionCommand(io), manCommand(io))
+	root.AddCommand(versionCommand(io), manCommand(io), deployHostCommand(io))
 	addAliases(root)
 	return root
 }

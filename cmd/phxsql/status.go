@@ -45,7 +45,7 @@ func (o *statusOptions) run(ctx context.Context, c *api.Client, w io.Writer) err
 				return c.At(addr).Status(ctx)
 			})...)
 		})
-		if err == nil && o.exitCode && !o.watch && !isHealthy(st) {
+		if err == nil && o.exitCode && !o.watch && !st.Healthy() {
 			return &exitError{exitUnhealthy}
 		}
 		return err

@@ -3,7 +3,6 @@ package agent
 import (
 	"context"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -78,7 +77,8 @@ func (b *backups) elected() bool {
 // configuration files differ.
 func (b *backups) named() bool {
 	member := b.a.settings.Now().Backup.Member
-	return member != "" && (member == b.a.cfg.DisplayName() || member == strconv.FormatUint(uint64(b.a.cfg.Node.ID), 10))
+	_, err := api.FindMember([]api.MemberStatus{{ID: b.a.cfg.Node.ID, Name: b.a.cfg.DisplayName()}}, member)
+	return err == nil
 }
 
 // configThrough implements backup.Options.ConfigThrough.

@@ -246,7 +246,7 @@ tests:
           - exp_labels: {severity: warning, job: phxsql}
             exp_annotations:
               summary: No test restore has succeeded for 4d 0h 0m 0s
-              description: Run 'phxsql backup verify --wait'.
+              description: Run 'phxsql backup test-restore --wait'.
   - name: backups of an idle standby cluster
     interval: 1m
     input_series:
@@ -288,7 +288,7 @@ tests:
           - exp_labels: {severity: warning, job: phxsql, instance: db1, scope: server}
             exp_annotations:
               summary: db1 uses 90% of its connections or file descriptors
-              description: "'phxsql status' names the limit, and 'phxsql sessions' lists the clients."
+              description: "'phxsql status' names the limit, and 'phxsql session list' lists the clients."
       - eval_time: 15m
         alertname: PhxSQLCertificateExpiring
         exp_alerts:

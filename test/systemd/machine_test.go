@@ -21,10 +21,10 @@ import (
 
 const commandTimeout = 5 * time.Minute
 
-// imageScript builds a Debian 12 image in the directory $1. The image has one SSH key, which all
-// machines accept.
+// imageScript builds an image of the Debian suite $2 in the directory $1. The image has one SSH key,
+// which all its machines accept.
 const imageScript = `rm -rf "$1.new"
-debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,openssh-server bookworm "$1.new"
+debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus,openssh-server,sudo,openssl "$2" "$1.new"
 cd "$1.new"
 mkdir -p root/.ssh
 chroot . ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
@@ -33,16 +33,21 @@ printf 'StrictHostKeyChecking accept-new\nLogLevel ERROR\n' >root/.ssh/config
 rm -f etc/hostname etc/resolv.conf var/cache/apt/archives/*.deb
 mv "$1.new" "$1"`
 
-// image returns the machines' root directory. It is built once, in the user's cache directory.
-func image(t *testing.T) string {
+const (
+	debian12 = "bookworm"
+	debian13 = "trixie"
+)
+
+// image returns the root directory for a Debian suite. It is built once, in the user's cache directory.
+func image(t *testing.T, suite string) string {
 	t.Helper()
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir := filepath.Join(cache, "phxsql", "test-debian-12")
+	dir := filepath.Join(cache, "phxsql", "test-debian-"+suite)
 	if _, err := os.Stat(dir); err != nil {
-		if out, err := exec.CommandContext(t.Context(), "sh", "-ec", imageScript, "sh", dir).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), "sh", "-ec", imageScript, "sh", dir, suite).CombinedOutput(); err != nil {
 			t.Fatalf("build the image: %v\n%s", err, out)
 		}
 	}
@@ -54,12 +59,15 @@ type machine struct {
 	name       string
 	clientAddr string // address in the client network
 	init       int    // PID of the container's systemd, as seen from the host
+	destroyed  bool
+	lab        *netlab.Lab
 }
 
-// boot starts the machines db1 to dbN in a network without a default route. Each bind mount has the
-// syntax of systemd-nspawn's --bind option.
-func boot(t *testing.T, n int, binds ...string) []*machine {
+// boot starts the machines db1 to dbN, one for each Debian suite, in a network without a default
+// route. Each bind mount has the syntax of systemd-nspawn's --bind option.
+func boot(t *testing.T, suites []string, binds ...string) []*machine {
 	t.Helper()
+	n := len(suites)
 	lab, err := netlab.New(n)
 	if err != nil {
 		t.Fatal(err)
@@ -71,12 +79,12 @@ func boot(t *testing.T, n int, binds ...string) []*machine {
 	}
 	var machines []*machine
 	for i := 1; i <= n; i++ {
-		m := &machine{name: fmt.Sprint("db", i), clientAddr: lab.ClientAddr(i)}
+		m := &machine{name: fmt.Sprint("db", i), clientAddr: lab.ClientAddr(i), lab: lab}
 		args := append([]string{
 			"systemd-nspawn", "--boot", "--quiet", "--register=no", "--keep-unit",
 			"--volatile=overlay", "--link-journal=no", "--resolv-conf=off", "--timezone=off",
 			"--system-call-filter=pidfd_getfd", // nodes use it to pass client addresses to mysqld
-			"--directory=" + image(t), fmt.Sprintf("--machine=phxsql-%d-%s", os.Getpid(), m.name), "--hostname=" + m.name,
+			"--directory=" + image(t, suites[i-1]), fmt.Sprintf("--machine=phxsql-%d-%s", os.Getpid(), m.name), "--hostname=" + m.name,
 		}, binds...)
 		if i < n { // the last machine is like a container that may not configure its network
 			args = append(args, "--capability=CAP_NET_ADMIN")
@@ -105,12 +113,12 @@ func (m *machine) start(t *testing.T, args []string, within func(func() error) e
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		if t.Failed() && m.init != 0 {
+		if t.Failed() && m.init != 0 && !m.destroyed {
 			out, _ := m.try("journalctl -u phxsql -n 40 -o cat")
 			t.Logf("journal of %s:\n%s", m.name, out)
 		}
 		_ = cmd.Process.Signal(syscall.SIGTERM) // powers the container off
-		if err := cmd.Wait(); err != nil {
+		if err := cmd.Wait(); err != nil && !m.destroyed {
 			t.Errorf("%s: %v\n%s", m.name, err, &console)
 		}
 	})
@@ -162,15 +170,30 @@ func removeCgroup(root string) error {
 	return err
 }
 
-// try runs a script as root in /root, without a terminal, and stops at the first error.
-func (m *machine) try(script string) (string, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
-	defer cancel()
+// destroy kills all processes of the machine at once.
+func (m *machine) destroy(t *testing.T) {
+	t.Helper()
+	m.destroyed = true
+	if err := syscall.Kill(m.init, syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// command returns a command that runs a script as root in /root, without a terminal, and stops at
+// the first error.
+func (m *machine) command(ctx context.Context, script string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "nsenter", "--all", fmt.Sprint("--target=", m.init), "bash", "-eo", "pipefail", "-c", "cd; "+script)
 	cmd.Env = []string{"HOME=/root", "PATH=/usr/sbin:/usr/bin"}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	cmd.WaitDelay = time.Second
-	out, err := cmd.CombinedOutput()
+	return cmd
+}
+
+// try runs a script, and returns its output.
+func (m *machine) try(script string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
+	defer cancel()
+	out, err := m.command(ctx, script).CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("%s# %s\n%s%w", m.name, script, out, err)
 	}

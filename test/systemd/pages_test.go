@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -56,7 +57,8 @@ func TestDocumentedProceduresWorkUnderSystemd(t *testing.T) {
 	if !later.Private() {
 		later = mysqltest.Series(t, "9.6")
 	}
-	m := boot(t, 4, "--bind-ro="+*deb+":/root/"+filepath.Base(*deb), "--bind="+mysqltest.Dir(t)+":/mnt/backup",
+	m := boot(t, slices.Repeat([]string{debian12}, 4), "--bind-ro="+*deb+":/root/"+filepath.Base(*deb),
+		"--bind="+mysqltest.Dir(t)+":/mnt/backup",
 		"--bind-ro="+old.Basedir+":/opt/engine-8.4", "--bind-ro="+cmp.Or(later.Root, later.Basedir)+":/opt/engine-"+later.Version.Series())
 	c := &cluster{db1: m[0], db2: m[1], db3: m[2], db4: m[3], later: later.Version}
 	for _, step := range []struct {
@@ -132,14 +134,14 @@ func (c *cluster) install(t *testing.T) {
 	c.healthy(t, 3, "8.4")
 	c.db1.run(t, "phxsql engine path | grep "+downloads)
 	// The command must work although the user phxsql cannot access the working directory, /root.
-	c.db1.run(t, "runuser -u phxsql -- phxsql status | grep 'PhxSQL version: .* on node1, node2, node3'")
+	c.db1.run(t, "runuser -u phxsql -- phxsql status | grep 'PhxSQL version: .* on db1, db2, db3'")
 }
 
 // master returns the master's machine. It works only while the members are nodes 1 to 3.
 func (c *cluster) master(t *testing.T) *machine {
 	t.Helper()
-	name := c.db1.run(t, `phxsql status | sed -n '1s/.*master \(node.\).*/\1/p'`)
-	return map[string]*machine{"node1": c.db1, "node2": c.db2, "node3": c.db3}[name]
+	name := c.db1.run(t, `phxsql status | sed -n '1s/.*master \(db.\).*/\1/p'`)
+	return map[string]*machine{"db1": c.db1, "db2": c.db2, "db3": c.db3}[name]
 }
 
 func (c *cluster) repeatSetup(t *testing.T) {
@@ -248,8 +250,8 @@ func (c *cluster) replaceWithJoin(t *testing.T) {
 func (c *cluster) restore(t *testing.T) {
 	c.db1.run(t, "chmod 777 /mnt/backup; "+
 		"phxsql config set backup.public_key $(phxsql backup key backup.key | grep -om1 'age1[a-z0-9]*') backup.target /mnt/backup")
-	c.db1.await(t, "phxsql backup check --from /mnt/backup --key backup.key")
+	c.db1.await(t, "phxsql backup check --from /mnt/backup --key-file backup.key")
 	c.db4.run(t, loseDisk+"; rm /etc/phxsql/{node.toml,cluster.secret}; scp -p db1:backup.key .; phxsql setup --members db4 --buffer-pool 32MiB --no-start")
-	c.db4.run(t, "phxsql restore --from /mnt/backup --latest --key backup.key --config /etc/phxsql/node.toml; systemctl enable --now phxsql")
-	c.db4.await(t, "phxsql status | grep 'master node1'")
+	c.db4.run(t, "phxsql restore --from /mnt/backup --latest --key-file backup.key --config /etc/phxsql/node.toml; systemctl enable --now phxsql")
+	c.db4.await(t, "phxsql status | grep 'master db4'")
 }

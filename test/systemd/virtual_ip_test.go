@@ -16,9 +16,9 @@ func (c *cluster) virtualIP(t *testing.T) {
 	members := []*machine{c.db1, c.db2, c.db3}
 	holder := func(ids string) *machine {
 		t.Helper()
-		c.db1.await(t, fmt.Sprintf("phxsql status >status; grep 'virtual IP: %s on node[%s]' status", ip, ids))
+		c.db1.await(t, fmt.Sprintf("phxsql status >status; grep 'virtual IP: %s on db[%s]' status", ip, ids))
 		var id int
-		_, _ = fmt.Sscan(c.db1.run(t, "sed -n 's/^virtual IP: .* on node//p' status"), &id)
+		_, _ = fmt.Sscan(c.db1.run(t, "sed -n 's/^virtual IP: .* on db//p' status"), &id)
 		return members[id-1]
 	}
 	read := func() {

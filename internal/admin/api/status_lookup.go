@@ -45,9 +45,10 @@ func (s *Status) CurrentMaster() (MemberStatus, bool) {
 	return s.Members[i], true
 }
 
-// FindMember returns the member that has the given ID, name or host name.
+// FindMember returns the member that has the given ID, name or host name. If there is none, the
+// default name "nodeN" means the ID N.
 func FindMember(members []MemberStatus, who string) (MemberStatus, error) {
-	var found, onHost []MemberStatus
+	var found, onHost, byDefault []MemberStatus
 	for _, m := range members {
 		if fmt.Sprint(m.ID) == who {
 			return m, nil
@@ -58,9 +59,15 @@ func FindMember(members []MemberStatus, who string) (MemberStatus, error) {
 		if host, _, _ := net.SplitHostPort(m.PeerAddr); host != "" && strings.EqualFold(host, who) {
 			onHost = append(onHost, m)
 		}
+		if fmt.Sprint("node", m.ID) == who {
+			byDefault = append(byDefault, m)
+		}
 	}
 	if found == nil {
 		found = onHost
+	}
+	if found == nil {
+		found = byDefault
 	}
 	switch len(found) {
 	case 1:
@@ -69,4 +76,10 @@ func FindMember(members []MemberStatus, who string) (MemberStatus, error) {
 		return MemberStatus{}, NotFound("unknown_member", fmt.Sprintf("no member has the name or ID %q", who), "'phxsql status' lists the members")
 	}
 	return MemberStatus{}, BadRequest("ambiguous_member", fmt.Sprintf("several members have the name %q", who), "specify the member by its ID")
+}
+
+// Healthy reports whether the cluster and its members have no problems, and no member is changing
+// its state.
+func (s *Status) Healthy() bool {
+	return len(s.Problems) == 0 && !slices.ContainsFunc(s.Members, func(m MemberStatus) bool { return len(m.Problems) > 0 || !m.State.Steady() })
 }

@@ -202,7 +202,7 @@ func (a *apt) run(ctx context.Context, o Options, args ...string) error {
 		}
 	}
 	if err := cmd.Wait(); err != nil {
-		return fmt.Errorf("run apt-get: %w: %s (hint: check that this machine can reach its apt mirror, or install MySQL or Percona Server >= 8.4)",
+		return fmt.Errorf("run apt-get: %w: %s (hint: check that this machine can reach its apt mirror, or use --tarball FILE with a vendor's binary tarball)",
 			err, lastLines(stderr.String(), 5))
 	}
 	return nil

@@ -102,7 +102,7 @@ func findTrees(cache, name string) ([]string, error) {
 			roots = append(roots, root)
 		}
 	}
-	slices.SortFunc(roots, func(a, b string) int { return compareReleases(b, a) }) // the newest first
+	slices.SortFunc(roots, func(a, b string) int { return CompareReleases(b, a) }) // the newest first
 	return roots, nil
 }
 

@@ -32,7 +32,7 @@ func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) 
 			"install a newer one with 'phxsql engine fetch --tarball FILE'")
 	case m.Suite == condaChannel:
 		release := Pinned(old.Version.Series())
-		if compareReleases(release, old.Version.Release()) <= 0 {
+		if CompareReleases(release, old.Version.Release()) <= 0 {
 			return old, false, nil
 		}
 		in, err = FetchRelease(ctx, o, release)
@@ -54,7 +54,7 @@ func updateDebian(ctx context.Context, o Options, cache string, old Install) (in
 	if err != nil {
 		return old, false, fmt.Errorf("look for a newer engine: %w", err)
 	}
-	if root := filepath.Join(cache, engineTree.Name+"-"+version); compareReleases(filepath.Base(old.Root), filepath.Base(root)) >= 0 {
+	if root := filepath.Join(cache, engineTree.Name+"-"+version); CompareReleases(filepath.Base(old.Root), filepath.Base(root)) >= 0 {
 		return old, false, nil
 	}
 	root, err := engineTree.build(ctx, o, cache, func(root string) error {
@@ -100,8 +100,8 @@ func parseOfferedVersion(uris, name string) (string, error) {
 	return "", fmt.Errorf("read the mirror's package list: %q does not contain %s", FirstLine([]byte(uris)), name)
 }
 
-// compareReleases compares names in natural order, so that engine-9.7.4-2 precedes engine-9.7.4-10.
-func compareReleases(a, b string) int {
+// CompareReleases compares names in natural order, so that engine-9.7.4-2 precedes engine-9.7.4-10.
+func CompareReleases(a, b string) int {
 	for a != "" && b != "" {
 		na, nb := digits(a), digits(b)
 		if na == 0 || nb == 0 {

@@ -14,7 +14,7 @@ func TestCompareReleasesUsesNaturalOrder(t *testing.T) {
 	list := []string{"engine-8.4.10-1", "engine-9.7.4-2", "engine-9.7.4-2+deb14u1", "engine-9.7.4-10", "engine-9.7.10-1", "engine-10.1.0-1"}
 	for i, a := range list {
 		for j, b := range list {
-			if got := compareReleases(a, b); got < 0 != (i < j) || got > 0 != (i > j) {
+			if got := CompareReleases(a, b); got < 0 != (i < j) || got > 0 != (i > j) {
 				t.Errorf("%s to %s is %d", a, b, got)
 			}
 		}

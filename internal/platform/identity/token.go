@@ -105,10 +105,12 @@ func validAt(leaf *x509.Certificate, now time.Time) error {
 // StoreSecret writes a received secret to a file that must not exist. The file has mode 0600, and
 // is synced along with its directory.
 func StoreSecret(path, text string) error {
-	if _, err := NewSecret([]byte(text)); err != nil {
+	f, err := ReserveFile(path)
+	if err != nil {
 		return err
 	}
-	return writeNew(path, []byte(text))
+	defer f.Close()
+	return f.Store(text)
 }
 
 // HasSecret reports whether there is a secret file.

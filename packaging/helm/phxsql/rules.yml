@@ -109,7 +109,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No test restore has succeeded for {{ $value | humanizeDuration }}
-          description: Run 'phxsql backup verify --wait'.
+          description: Run 'phxsql backup test-restore --wait'.
       - alert: PhxSQLCertificateNotRenewed
         expr: phxsql_certificate_expiry_timestamp_seconds{job="phxsql"} - time() < 20 * 86400
         for: 1h
@@ -147,7 +147,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its connections or file descriptors"
-          description: "'phxsql status' names the limit, and 'phxsql sessions' lists the clients."
+          description: "'phxsql status' names the limit, and 'phxsql session list' lists the clients."
       - alert: PhxSQLCertificateExpiring
         expr: phxsql_tls_expiry_timestamp_seconds{job="phxsql",use!="node"} - time() < 20 * 86400
         for: 10m

@@ -169,25 +169,15 @@ func addressTaken(id paxos.NodeID, addr string) *api.Error {
 
 // replaced looks up the member to be replaced, by name or ID. It may already have been removed.
 func replaced(ms paxos.Members, s *journal.Settings, who string) (paxos.NodeID, error) {
-	var found []paxos.NodeID
-	for _, m := range ms.List {
-		if who == fmt.Sprint(m.ID) {
-			return m.ID, nil
-		}
-		if who == m.Name {
-			found = append(found, m.ID)
-		}
-	}
 	if id, err := strconv.ParseUint(who, 10, 64); err == nil && retired(s)[paxos.NodeID(id)] {
 		return paxos.NodeID(id), nil
 	}
-	switch len(found) {
-	case 1:
-		return found[0], nil
-	case 0:
-		return 0, api.NotFound("unknown_member", fmt.Sprintf("no member has the name or ID %q", who), "'phxsql member list' shows the members")
+	var members []api.MemberStatus
+	for _, m := range ms.List {
+		members = append(members, api.MemberStatus{ID: m.ID, Name: m.Name, PeerAddr: m.Addr})
 	}
-	return 0, api.BadRequest("ambiguous_member", fmt.Sprintf("several members have the name %q", who), "specify the member by its ID")
+	m, err := api.FindMember(members, who)
+	return m.ID, err
 }
 
 // retire records in the log that the given members have left the cluster, or are about to. From

@@ -83,8 +83,9 @@ func (u *Upgrade) upToDate(st api.Status, engines []api.MemberEngine) string {
 // selected returns the members that the upgrade applies to: the one in u.First, or else all. It omits
 // witnesses, which run no MySQL.
 func (u *Upgrade) selected(st api.Status, engines []api.MemberEngine) []api.MemberEngine {
+	first, _ := api.FindMember(st.Members, u.First) // plan reports an unknown member
 	return slices.DeleteFunc(slices.Clone(engines), func(e api.MemberEngine) bool {
-		return (e.Running == "" && e.Problem == "") || (u.First != "" && u.First != fmt.Sprint(e.Member) && u.First != st.NameOf(e.Member))
+		return (e.Running == "" && e.Problem == "") || (u.First != "" && e.Member != first.ID)
 	})
 }
 

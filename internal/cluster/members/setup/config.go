@@ -2,19 +2,21 @@ package setup
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
-	"regexp"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/members/membership"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -34,36 +36,59 @@ func (o *Options) splitObstacle(address string, members []api.InitMember) string
 	return why
 }
 
-// nodeConfig returns the commented sample configuration, filled in for this node. The member list
-// is nil unless a new cluster is being created. The argument split is the value of listen.split.
+// configHeader begins the configuration file of a new node.
+const configHeader = `# Configuration of this PhxSQL node. Keys that are absent have their default;
+# 'phxsql config sample' shows and explains all keys.
+
+[node]
+
+[engine]
+
+# Additional mysqld options, as in the [mysqld] section of an option file.
+[engine.options]
+`
+
+// chosen returns the keys that the options specify.
+func (o *Options) chosen() config.Values {
+	set := config.Values{}
+	maps.Copy(set, o.Values)
+	for key, value := range map[string]string{
+		"node.id": strconv.FormatUint(o.ID, 10), "node.data_dir": o.DataDir, "node.zone": o.Zone,
+		"engine.basedir": o.Engine, "engine.buffer_pool_size": o.BufferPool,
+	} {
+		if value != "" {
+			set.Put(key, value)
+		}
+	}
+	return set
+}
+
+// NewConfig returns the configuration that setup would write for a new node, if the splitting port
+// is free.
+func (o *Options) NewConfig() (config.Config, error) {
+	text, err := o.nodeConfig(nil, o.measure(), splitAddress)
+	if err != nil {
+		return config.Config{}, err
+	}
+	return config.Parse([]byte(text))
+}
+
+// measure measures the machine, and the disk of the chosen data directory.
+func (o *Options) measure() machine {
+	text, _ := config.SetKeys(configHeader, o.chosen()) // nodeConfig reports the errors
+	c, _ := config.Parse([]byte(text))
+	return measureMachine(cmp.Or(c.Node.DataDir, config.Default().Node.DataDir))
+}
+
+// nodeConfig returns the configuration file of a new node. It has only the keys that the options
+// specify, and those that depend on the machine. The member list is nil unless a new cluster is
+// being created. The argument split is the value of listen.split.
 func (o *Options) nodeConfig(members []api.InitMember, hardware machine, split string) (string, error) {
-	set := map[string]string{
-		"node.id": strconv.FormatUint(o.ID, 10), "engine.buffer_pool_size": strconv.Quote(cmp.Or(o.BufferPool, hardware.bufferPool().String())),
-		"listen.split": strconv.Quote(split),
-	}
-	if o.DataDir != "" {
-		set["node.data_dir"] = strconv.Quote(o.DataDir)
-	}
-	if o.Zone != "" {
-		set["node.zone"] = strconv.Quote(o.Zone)
-	}
-	if o.Engine != "" {
-		set["engine.basedir"] = strconv.Quote(o.Engine)
-	}
-	for _, m := range members {
-		if m.ID != paxos.NodeID(o.ID) {
-			continue
-		}
-		host, port, err := net.SplitHostPort(m.Peer)
-		if err != nil {
-			return "", fmt.Errorf("read address of member %d: %w", m.ID, err)
-		}
-		set["advertise.host"] = strconv.Quote(host)
-		if port != DefaultPeerPort {
-			set["listen.peer"] = strconv.Quote(":" + port)
-		}
-	}
-	text, err := config.SetKeys(config.Sample, set)
+	set := o.addresses(members)
+	set.Put("engine.buffer_pool_size", hardware.bufferPool().String())
+	set.Put("listen.split", split)
+	maps.Copy(set, o.chosen())
+	text, err := config.SetKeys(configHeader, set)
 	if err != nil {
 		return "", err
 	}
@@ -71,119 +96,120 @@ func (o *Options) nodeConfig(members []api.InitMember, hardware machine, split s
 	if err != nil {
 		return "", err
 	}
-	if redo := hardware.redoLog(c.Engine.BufferPoolSize); redo > 0 {
-		const section = "\n[engine.options]\n"
-		text = strings.Replace(text, section, fmt.Sprintf("%sinnodb_redo_log_capacity = \"%dM\"\n", section, redo>>20), 1)
+	const redoKey = "engine.options.innodb_redo_log_capacity"
+	if redo := hardware.redoLog(c.Engine.BufferPoolSize); redo > 0 && set[redoKey] == "" {
+		set.Put(redoKey, fmt.Sprintf("%dM", redo>>20))
 	}
-	return text, nil
+	return config.SetKeys(configHeader, set)
 }
 
-// existingConfig reports whether the configuration file already exists. Setup keeps an existing
-// file. It is an error if the file belongs to another node.
-func (o *Options) existingConfig() (found bool, err error) {
-	c, err := config.Load(o.Join.Config)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
+// addresses returns the keys for the node's name and its address in the member list. A node that
+// joins a cluster is named after the machine.
+func (o *Options) addresses(members []api.InitMember) config.Values {
+	set := config.Values{}
+	own, _ := os.Hostname() // without a name, the node is named after its ID
+	var others []string
+	for _, m := range members {
+		host, port, _ := net.SplitHostPort(m.Peer) // ParseMembers has checked it
+		if m.ID != paxos.NodeID(o.ID) {
+			others = append(others, host)
+			continue
+		}
+		own = host
+		set.Put("advertise.host", host)
+		if port != DefaultPeerPort {
+			set.Put("listen.peer", ":"+port)
+		}
 	}
-	if err == nil && c.Node.ID != paxos.NodeID(o.ID) {
-		err = hint.Usage(fmt.Sprintf("%s is the configuration of node %d, not of node %d", o.Join.Config, c.Node.ID, o.ID),
-			"remove it if it is no longer needed, or omit --id")
+	if name := config.HostName(own, others); name != "" && !slices.Contains(others, own) {
+		set.Put("node.name", name)
 	}
-	return true, err
+	return set
 }
 
-// checkZone returns an error if the configuration file already exists and specifies a different
-// zone than --zone. Setup keeps an existing file, so the flag would have no effect.
-func (o *Options) checkZone() error {
-	if c, err := config.Load(o.Join.Config); err == nil && o.Zone != "" && c.Node.Zone != o.Zone {
-		return hint.Usage(fmt.Sprintf("%s already exists, and its node.zone is %q, not %q", o.Join.Config, c.Node.Zone, o.Zone),
-			"change node.zone in that file and restart the node, or omit --zone")
+func (s *setup) writeConfig(context.Context) error {
+	c, err := config.Load(s.Join.Config)
+	if err == nil {
+		return s.updateConfig(c)
 	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	split := splitAddress
+	if why := s.splitObstacle(split, s.members); why != "" && s.Values["listen.split"] == "" {
+		split = ""
+		s.warn("the read/write splitting port is off, because %s; to use it, set listen.split in %s", why, s.Join.Config)
+	}
+	text, err := s.nodeConfig(s.members, s.measure(), split)
+	if err != nil {
+		return err
+	}
+	if err := s.WriteFile(s.Join.Config, []byte(text), 0o640); err != nil {
+		return err
+	}
+	s.printf("configuration  %s", s.Join.Config)
 	return nil
 }
 
-// renumberConfig updates the existing configuration file when a new node replaces a member on the
-// same machine. It writes the new node ID into the file, and also the zone if --zone is given. It
-// does nothing unless the file belongs to the replaced member. The result is true if the file was
-// changed.
-func (s *setup) renumberConfig() (bool, error) {
-	c, err := config.Load(s.Join.Config)
-	if err != nil || s.Join.Replace == 0 || c.Node.ID != paxos.NodeID(s.Join.Replace) {
-		return false, nil //nolint:nilerr // existingConfig reports it
+// updateConfig applies the options to an existing configuration file, and keeps its other lines. It
+// refuses to change the file of a node that belongs to a cluster.
+func (s *setup) updateConfig(c config.Config) error {
+	path := s.Join.Config
+	if c.Node.ID != paxos.NodeID(s.ID) && c.Node.ID != paxos.NodeID(s.Join.Replace) && !s.Renumber {
+		return hint.Usage(fmt.Sprintf("%s is the configuration of node %d, not of node %d", path, c.Node.ID, s.ID),
+			"remove it if it is no longer needed, or omit --id")
 	}
-	if err := membership.CheckNew(c); err != nil {
-		return false, hint.Add(err, "stop the service, and move the data directory away")
-	}
-	old, err := os.ReadFile(s.Join.Config)
+	old, err := os.ReadFile(path)
 	if err != nil {
-		return false, fmt.Errorf("read configuration: %w", err)
+		return fmt.Errorf("read configuration: %w", err)
 	}
-	text, err := config.SetKeys(string(old), map[string]string{"node.id": strconv.FormatUint(s.ID, 10)})
+	changes, err := changesTo(string(old), s.chosen())
 	if err != nil {
-		return false, hint.Usage("cannot change node.id in "+s.Join.Config, "change it manually, then repeat the command")
+		return fmt.Errorf("change %s: %w", path, err)
 	}
-	if s.Zone != "" && s.Zone != c.Node.Zone {
-		text = withZone(text, s.Zone)
-		if _, err := config.Parse([]byte(text)); err != nil {
-			return false, fmt.Errorf("change node.zone in %s: %w", s.Join.Config, err)
-		}
+	if len(changes) == 0 {
+		s.printf("configuration  %s, unchanged", path)
+		return nil
 	}
-	if err := os.WriteFile(s.Join.Config, []byte(text), 0o640); err != nil {
-		return false, fmt.Errorf("write configuration: %w", err)
+	keys := strings.Join(slices.Sorted(maps.Keys(changes)), ", ")
+	blank, err := datadir.Blank(c.Node.DataDir)
+	switch {
+	case err != nil:
+		return err
+	case !blank && changes["node.id"] != "":
+		return hint.Add(fmt.Errorf("%s contains the log of node %d", c.Node.DataDir, c.Node.ID), "stop the service, and move the data directory away")
+	case !blank:
+		return hint.Usage(fmt.Sprintf("the node already belongs to a cluster, and %s has another value for %s", path, keys),
+			"change that file and restart the node, or omit the option")
 	}
-	s.printf("configuration  %s, now with node.id %d", s.Join.Config, s.ID)
-	return true, nil
+	text, err := config.SetKeys(string(old), changes)
+	if err != nil {
+		return fmt.Errorf("change %s: %w", path, err)
+	}
+	if err := s.WriteFile(path, []byte(text), 0o640); err != nil {
+		return err
+	}
+	s.printf("configuration  %s, with a new value for %s", path, keys)
+	return nil
 }
 
-// withZone sets node.zone in the text of a configuration file. It adds the key if the key is
-// missing, as in a file that an earlier PhxSQL release has written.
-func withZone(text, zone string) string {
-	if changed, err := config.SetKeys(text, map[string]string{"node.zone": strconv.Quote(zone)}); err == nil {
-		return changed
-	}
-	return nodeSection.ReplaceAllLiteralString(text, "[node]\nzone = "+strconv.Quote(zone))
-}
-
-var nodeSection = regexp.MustCompile(`(?m)^\[node\]$`)
-
-// localNames returns the host names and addresses that can identify this machine in a member list.
-func localNames() map[string]bool {
-	names := map[string]bool{}
-	if h, err := os.Hostname(); err == nil {
-		names[strings.ToLower(h)] = true
-		short, _, _ := strings.Cut(h, ".")
-		names[strings.ToLower(short)] = true
-	}
-	addrs, err := net.InterfaceAddrs()
+// changesTo returns the values that would change the meaning of a configuration file.
+func changesTo(text string, set config.Values) (config.Values, error) {
+	before, err := config.Parse([]byte(text))
 	if err != nil {
-		return names
+		return nil, err
 	}
-	for _, a := range addrs {
-		if ip, ok := a.(*net.IPNet); ok && !ip.IP.IsLoopback() {
-			names[ip.IP.String()] = true
+	changes := config.Values{}
+	for _, key := range slices.Sorted(maps.Keys(set)) {
+		if text, err = config.SetKeys(text, config.Values{key: set[key]}); err != nil {
+			return nil, err
 		}
+		after, _ := config.Parse([]byte(text)) // a key can be valid only together with a later one
+		if !reflect.DeepEqual(before, after) {
+			changes[key] = set[key]
+		}
+		before = after
 	}
-	return names
-}
-
-// findSelfAmong returns the ID of the member whose host is among the given names. It returns 0
-// unless exactly one member matches.
-func findSelfAmong(members []api.InitMember, names map[string]bool) paxos.NodeID {
-	var found paxos.NodeID
-	for _, m := range members {
-		host, _, err := net.SplitHostPort(m.Peer)
-		if err != nil {
-			continue
-		}
-		host = strings.ToLower(host)
-		short, _, _ := strings.Cut(host, ".")
-		if !names[host] && (net.ParseIP(host) != nil || !names[short]) {
-			continue
-		}
-		if found != 0 {
-			return 0
-		}
-		found = m.ID
-	}
-	return found
+	_, err = config.Parse([]byte(text))
+	return changes, err
 }

@@ -62,7 +62,7 @@ var seriesPattern = regexp.MustCompile(`\d+\.\d+`)
 // findEngine finds or downloads MySQL. It does so as the service user and not as root, because root
 // could find an installation that the service user cannot access.
 func (s *setup) findEngine(ctx context.Context, series string) error {
-	cmd := s.asUser(ctx, "engine", "fetch", "--basedir", s.Engine, "--series", series)
+	cmd := s.asUser(ctx, "engine", "fetch", "--engine", s.Engine, "--series", series)
 	if s.Tarball != "" {
 		f, err := os.Open(s.Tarball)
 		if err != nil {
@@ -78,9 +78,9 @@ func (s *setup) findEngine(ctx context.Context, series string) error {
 	switch {
 	case errors.As(err, &exit): // the command has already printed the reason
 		return hint.Add(fmt.Errorf("no suitable MySQL installation is available to user %s", s.User),
-			"see above, or specify an installation that this user can run: --engine DIR")
+			"see above; or repeat the command with --tarball FILE for a vendor's binary tarball, or with --engine DIR for an installation")
 	case errors.Is(err, fs.ErrPermission):
-		return hint.Add(fmt.Errorf("user %s cannot run %s", s.User, s.program), "install the package, or copy the program to /usr/local/bin")
+		return hint.Add(fmt.Errorf("user %s cannot run %s", s.User, s.Program), "install the package, or copy the program to /usr/local/bin")
 	case err != nil:
 		return fmt.Errorf("find MySQL: %w", err)
 	}

@@ -144,10 +144,20 @@ func (o *Join) registerKey(ctx context.Context, cfg config.Config) error {
 	if err := o.useTokenRole(t); err != nil {
 		return err
 	}
-	if node, err := o.addRequest(cfg); err == nil {
-		_, _ = o.presentToken(ctx, t, node)
+	node, err := o.addRequest(cfg)
+	if err == nil {
+		_, err = o.presentToken(ctx, t, node)
+	}
+	if IDTaken(err) {
+		return err
 	}
 	return nil
+}
+
+// IDTaken reports whether a cluster has refused a node because its ID is or was in use.
+func IDTaken(err error) bool {
+	refusal, ok := errors.AsType[*api.Error](err)
+	return ok && refusal.Name == "id_taken"
 }
 
 // presentToken exchanges the token for the secret, and registers the node's key with the cluster.

@@ -2,6 +2,7 @@ package setup
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,7 +42,7 @@ func (s *setup) checkMachine(ctx context.Context) error {
 		_, _ = s.Err.Write(out) // the output includes the command's own hints
 		return &CheckError{exit.ExitCode()}
 	}
-	s.checkSpace(c.Node.DataDir, c.Log.Limit)
+	s.checkSpace(cmp.Or(c.Node.LogDir, c.Node.DataDir), c.Log.Limit)
 	s.checkClock()
 	s.checkNames(ctx)
 	s.checkServices(ctx)
@@ -81,10 +82,18 @@ func (s *setup) checkNames(ctx context.Context) {
 // checkServices warns about other MySQL services that could occupy the node's ports at the next
 // boot.
 func (s *setup) checkServices(ctx context.Context) {
+	for _, name := range OtherServers(ctx) {
+		s.warn("the service %s starts at boot and may use the node's ports: systemctl disable --now %s", name, name)
+	}
+}
+
+// OtherServers returns the names of the MySQL and MariaDB services that start at boot.
+func OtherServers(ctx context.Context) (names []string) {
 	for _, name := range []string{"mysql", "mysqld", "mariadb"} {
 		out, err := exec.CommandContext(ctx, "systemctl", "is-enabled", name).Output()
 		if err == nil && string(bytes.TrimSpace(out)) == "enabled" {
-			s.warn("the service %s starts at boot and may use the node's ports: systemctl disable --now %s", name, name)
+			names = append(names, name)
 		}
 	}
+	return names
 }

@@ -30,7 +30,7 @@ const (
 // startService starts the node, if this machine runs systemd.
 func (s *setup) startService(ctx context.Context) error {
 	if s.NoStart || !exists("/run/systemd/system") {
-		s.printf("service        not started: runuser -u %s -- %s server --config %s", s.User, s.program, s.Join.Config)
+		s.printf("service        not started: runuser -u %s -- %s server --config %s", s.User, s.Program, s.Join.Config)
 		return nil
 	}
 	if err := s.writeUnit(); err != nil {
@@ -56,17 +56,20 @@ func (s *setup) writeUnit() error {
 	if err != nil {
 		return err
 	}
-	dir, err := filepath.EvalSymlinks(c.Node.DataDir)
-	if err == nil {
-		err = os.MkdirAll(filepath.Dir(dataDropIn), 0o755)
+	var settings string
+	for _, dir := range nodeDirs(&c) {
+		if dir, err = filepath.EvalSymlinks(dir); err != nil {
+			return fmt.Errorf("write service: %w", err)
+		}
+		settings += dataDirSettings(dir)
 	}
-	if err == nil {
-		err = os.WriteFile(dataDropIn, []byte(dataDirSettings(dir)), 0o644)
+	if err = os.MkdirAll(filepath.Dir(dataDropIn), 0o755); err == nil {
+		err = os.WriteFile(dataDropIn, []byte(settings), 0o644)
 	}
 	if err != nil {
 		return fmt.Errorf("write service: %w", err)
 	}
-	text := serviceOf(s.program, s.Join.Config, s.User, s.home, s.DataDir)
+	text := serviceOf(s.Program, s.Join.Config, s.User, s.home, c.Node.DataDir)
 	if text == unit && exists(packagedUnit) {
 		return nil
 	}
@@ -76,10 +79,18 @@ func (s *setup) writeUnit() error {
 	return nil
 }
 
+// nodeDirs returns the data directory, and the directory of the log if it has its own.
+func nodeDirs(c *config.Config) []string {
+	if c.Node.LogDir == "" {
+		return []string{c.Node.DataDir}
+	}
+	return []string{c.Node.DataDir, c.Node.LogDir}
+}
+
 // dataDirSettings returns the text of a systemd drop-in file. It makes the service wait until the
 // data directory is mounted, and exempts that directory from the service's sandbox.
 func dataDirSettings(dir string) string {
-	text := fmt.Sprintf(`# Written by 'phxsql setup' for node.data_dir.
+	text := fmt.Sprintf(`# Written by 'phxsql setup' for a directory of the node.
 [Unit]
 RequiresMountsFor="%[1]s"
 

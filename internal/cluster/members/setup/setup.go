@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -31,7 +32,14 @@ type Options struct {
 	BufferPool string
 	DataDir    string
 	Zone       string
+	Values     config.Values // further keys of the configuration file
 	NoStart    bool
+
+	// The following have no flags. They are for package deploy.
+	Program  string // the program that the service runs; by default, this one
+	Secret   string // the cluster secret, instead of SecretFile
+	Renumber bool   // a node that belongs to no cluster may get another ID
+	Quiet    bool   // do not print the next steps
 
 	// Prompt asks the user for a missing value. It is nil if there is no terminal.
 	Prompt   func(question string) string

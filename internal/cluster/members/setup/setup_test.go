@@ -4,10 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,6 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/paxos"
+	"github.com/phxsql/phxsql/vfs"
+	"github.com/phxsql/phxsql/wal"
 )
 
 // scriptedPrompter answers each prompt with the next line of answers.
@@ -74,6 +77,7 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 	}
 	want := config.Default()
 	want.Node.ID = 2
+	want.Node.Name = "db2"
 	want.Node.DataDir = "/srv/phx"
 	want.Node.Zone = "east"
 	want.Engine.BufferPoolSize = 1 << 30
@@ -85,8 +89,10 @@ func TestSetupWritesAConfiguration(t *testing.T) {
 		a.Engine.BufferPoolSize != b.Engine.BufferPoolSize || a.Log != b.Log {
 		t.Errorf("got %+v\nwant %+v", got, want)
 	}
-	if strings.Count(text, "#") != strings.Count(config.Sample, "#") {
-		t.Error("comments are lost")
+	keys, _ := config.ValuesOf([]byte(text))
+	const chosen = "advertise.host engine.buffer_pool_size listen.peer listen.split node.data_dir node.id node.name node.zone"
+	if got := strings.Join(slices.Sorted(maps.Keys(keys)), " "); got != chosen {
+		t.Errorf("the file sets %s, want only %s", got, chosen)
 	}
 	o.Zone = "rack 1"
 	if _, err := o.nodeConfig(members, machine{}, splitAddress); err == nil {
@@ -102,13 +108,13 @@ func TestSetupOmitsASplittingPortThatIsTaken(t *testing.T) {
 	configure := func(members string) (split, warnings string) {
 		t.Helper()
 		var stderr strings.Builder
-		s := setup{Options: &Options{ID: 1, Out: io.Discard, Err: &stderr}}
+		s := setup{Options: &Options{ID: 1, Out: io.Discard, Err: &stderr}, Owner: Owner{os.Getuid(), os.Getgid()}}
 		s.Join.Config = filepath.Join(t.TempDir(), "node.toml")
 		var err error
 		if s.members, err = ParseMembers(members); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.writeConfig(t.Context()); err != nil && !errors.Is(err, fs.ErrPermission) { // only root can change the owner
+		if err := s.writeConfig(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		c, err := config.Load(s.Join.Config)
@@ -182,26 +188,51 @@ func TestSetupPromptsForMissingOptions(t *testing.T) {
 	}
 }
 
-// An existing configuration may contain an operator's changes, so setup must not overwrite it.
-func TestSetupKeepsExistingConfiguration(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "node.toml")
-	o := Options{ID: 2, Join: Join{Config: path}}
-	if found, err := o.existingConfig(); found || err != nil {
-		t.Errorf("none: %v, %v", found, err)
-	}
-	if err := os.WriteFile(path, []byte("[node]\nid = 2\n"), 0o600); err != nil {
+// A repeated setup applies its options until the node is a member, and keeps the operator's lines.
+func TestRepeatedSetupAppliesOrRefusesItsOptions(t *testing.T) {
+	dir := t.TempDir()
+	path, data := filepath.Join(dir, "node.toml"), filepath.Join(dir, "data")
+	old := fmt.Sprintf("[node]\nid=2 # mine\ndata_dir = %q\n[engine]\nbuffer_pool_size = \"1024MiB\"\n", data)
+	if err := os.WriteFile(path, []byte(old), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if found, err := o.existingConfig(); !found || err != nil {
-		t.Errorf("the same node's: %v, %v", found, err)
+	repeat := func(o Options) (string, error) {
+		o.Join.Config, o.Out = path, io.Discard
+		err := (&setup{Options: &o, Owner: Owner{os.Getuid(), os.Getgid()}}).writeConfig(t.Context())
+		text, _ := os.ReadFile(path)
+		return string(text), err
 	}
-	o.Zone = "east"
-	if err := (&setup{Options: &o}).writeConfig(t.Context()); !hint.IsUsage(err) {
-		t.Errorf("another zone's: %v", err)
+	if text, err := repeat(Options{ID: 2, BufferPool: "1GiB"}); text != old || err != nil {
+		t.Errorf("the same values: %v\n%s", err, text)
 	}
-	o.ID = 3
-	if _, err := o.existingConfig(); !hint.IsUsage(err) {
-		t.Errorf("another node's: %v", err)
+	if text, err := repeat(Options{ID: 3}); text != old || !hint.IsUsage(err) {
+		t.Errorf("another node's file: %v\n%s", err, text)
+	}
+	want := old + "basedir = \"/opt/mysql\"\n"
+	if text, err := repeat(Options{ID: 2, Engine: "/opt/mysql"}); text != want || err != nil {
+		t.Errorf("a new engine: %v\n%s", err, text)
+	}
+	writeLog(t, data)
+	if text, err := repeat(Options{ID: 2, Engine: "/opt/mysql"}); text != want || err != nil {
+		t.Errorf("a member with the same values: %v\n%s", err, text)
+	}
+	for _, o := range []Options{{ID: 2, Engine: "/opt/other"}, {ID: 2, Zone: "east"}, {ID: 2, DataDir: dir}, {ID: 3, Renumber: true}} {
+		if text, err := repeat(o); text != want || err == nil {
+			t.Errorf("a member with %+v: %v\n%s", o, err, text)
+		}
+	}
+}
+
+// writeLog gives a data directory the log of a member.
+func writeLog(t *testing.T, dir string) {
+	t.Helper()
+	log, err := wal.Open(wal.Options{FS: vfs.OS{}, Dir: datadir.LogDir(dir)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = log.Append(wal.Record{Group: 1, Payload: []byte("a promise")})
+	if err = errors.Join(err, log.Close()); err != nil {
+		t.Fatal(err)
 	}
 }
 
@@ -218,7 +249,7 @@ func TestSetupUpdatesZoneWhenReplacingMemberOnSameMachine(t *testing.T) {
 		if err := os.WriteFile(path, []byte(old), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		s := setup{Options: &Options{ID: 5, Zone: x.flag, Join: Join{Config: path, Replace: 3}, Out: io.Discard}}
+		s := setup{Options: &Options{ID: 5, Zone: x.flag, Join: Join{Config: path, Replace: 3}, Out: io.Discard}, Owner: Owner{os.Getuid(), os.Getgid()}}
 		for range 2 { // setup may be repeated
 			err := s.writeConfig(t.Context())
 			text, _ := os.ReadFile(path)

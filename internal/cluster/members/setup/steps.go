@@ -1,15 +1,12 @@
 package setup
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"os/user"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -26,7 +23,6 @@ import (
 type setup struct {
 	*Options
 	members     []api.InitMember // the members of a new cluster; nil when joining an existing cluster
-	program     string           // the path of this executable
 	home        string           // the service user's home directory
 	Owner                        // the service user's IDs
 	foundSeries string           // the MySQL series, set once the installation is found
@@ -39,52 +35,26 @@ func (s *setup) warn(format string, args ...any) {
 }
 
 func (s *setup) findSelf(context.Context) error {
+	if s.Program != "" {
+		return nil
+	}
 	path, err := os.Executable()
 	if err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
-	s.program, err = filepath.EvalSymlinks(path)
+	s.Program, err = filepath.EvalSymlinks(path)
 	return err
 }
 
-// makeUser looks up the service user. If the user is missing, makeUser creates the user with the
-// same settings that the installation packages use.
-func (s *setup) makeUser(ctx context.Context) error {
-	u, err := user.Lookup(s.User)
-	if _, ok := errors.AsType[user.UnknownUserError](err); ok {
-		out, failed := exec.CommandContext(ctx, "useradd", "--system", "--user-group", "--home-dir", config.Default().Node.DataDir,
-			"--no-create-home", "--shell", "/usr/sbin/nologin", s.User).CombinedOutput()
-		if failed != nil {
-			return fmt.Errorf("create user %s: %w: %s", s.User, failed, bytes.TrimSpace(out))
-		}
-		u, err = user.Lookup(s.User)
-	}
-	if err != nil {
-		return fmt.Errorf("look up user %s: %w", s.User, err)
-	}
-	if s.Owner, err = ownerFrom(u); err != nil {
-		return fmt.Errorf("look up user %s: %w", s.User, err)
-	}
-	s.home = u.HomeDir
-	return errors.Join(s.makeDir(filepath.Dir(s.Join.Config), 0), s.makeDir(s.home, s.uid))
-}
-
-// makeDir creates a directory that the service user's group can access. An existing directory is
-// left unchanged.
-func (s *setup) makeDir(path string, owner int) error {
-	if exists(path) {
-		return nil
-	}
-	if err := os.MkdirAll(path, 0o750); err != nil {
-		return fmt.Errorf("create directory: %w", err)
-	}
-	return os.Chown(path, owner, s.gid)
+func (s *setup) makeUser(ctx context.Context) (err error) {
+	s.Owner, s.home, err = MakeUser(ctx, s.User, s.Join.Config)
+	return err
 }
 
 // asUser returns a command that runs this program with the service user's privileges and home
 // directory, like the systemd service.
 func (s *setup) asUser(ctx context.Context, args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, s.program, args...)
+	cmd := exec.CommandContext(ctx, s.Program, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(s.uid), Gid: uint32(s.gid)}}
 	cmd.Dir = "/"
 	for _, kv := range os.Environ() {
@@ -96,37 +66,6 @@ func (s *setup) asUser(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-func (s *setup) writeConfig(context.Context) error {
-	if replaced, err := s.renumberConfig(); replaced || err != nil {
-		return err
-	}
-	if err := s.checkZone(); err != nil {
-		return err
-	}
-	found, err := s.existingConfig()
-	if err != nil {
-		return err
-	}
-	if found {
-		s.printf("configuration  %s, unchanged", s.Join.Config)
-		return nil
-	}
-	split := splitAddress
-	if why := s.splitObstacle(split, s.members); why != "" {
-		split = ""
-		s.warn("the read/write splitting port is off, because %s; to use it, set listen.split in %s", why, s.Join.Config)
-	}
-	text, err := s.nodeConfig(s.members, measureMachine(cmp.Or(s.DataDir, config.Default().Node.DataDir)), split)
-	if err != nil {
-		return err
-	}
-	if err := os.WriteFile(s.Join.Config, []byte(text), 0o640); err != nil {
-		return fmt.Errorf("write configuration: %w", err)
-	}
-	s.printf("configuration  %s", s.Join.Config)
-	return os.Chown(s.Join.Config, 0, s.gid)
-}
-
 // claimData claims the data directory for this node. It fails if the directory is used for
 // something else.
 func (s *setup) claimData(context.Context) error {
@@ -135,8 +74,10 @@ func (s *setup) claimData(context.Context) error {
 		return err
 	}
 	dir := c.Node.DataDir
-	if err := s.makeDir(dir, s.uid); err != nil {
-		return err
+	for _, path := range nodeDirs(&c) {
+		if err := errors.Join(s.makeDir(path, s.uid), s.Adopt(path)); err != nil {
+			return err
+		}
 	}
 	if err := datadir.Claim(dir, c.Node.ID); err != nil {
 		return err
@@ -162,6 +103,8 @@ func (s *setup) getSecret(ctx context.Context) error {
 		if s.SecretFile != "" {
 			s.warn("%s already exists and is kept; remove it if it belongs to another cluster", path)
 		}
+	case s.Secret != "":
+		err = identity.StoreSecret(path, s.Secret)
 	case s.SecretFile != "":
 		err = s.copySecret(path)
 	case s.members != nil && s.ID == uint64(s.members[0].ID):
@@ -202,6 +145,9 @@ func (s *setup) copySecret(to string) error {
 }
 
 func (s *setup) printNextSteps() {
+	if s.Quiet {
+		return
+	}
 	if s.isMember {
 		s.printf("\nThe node continues with its existing data: phxsql status")
 		return
@@ -210,11 +156,7 @@ func (s *setup) printNextSteps() {
 		s.printf("\nThe node receives its data and its role automatically: phxsql status --watch")
 		return
 	}
-	var list []string
-	for _, m := range s.members {
-		list = append(list, fmt.Sprintf("%d=%s", m.ID, m.Peer))
-	}
-	s.printf("\nAfter setting up all members, run this once on any of them:\n  phxsql init --members %s", strings.Join(list, ","))
+	s.printf("\nAfter setting up all members, run this once on any of them:\n  phxsql init --members %s", s.Members)
 	if s.NoStart {
 		s.printf("Start the nodes first. To restore a backup instead, run 'phxsql restore --config %s' before the start, and omit init.", s.Join.Config)
 	}

@@ -1,0 +1,91 @@
+// Package access stores what an operator's machine needs to reach a cluster's admin API: the
+// members' addresses and a token. 'phxsql deploy' writes one such access file for each cluster.
+package access
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
+)
+
+// Extension ends the name of every access file.
+const Extension = ".access"
+
+// File is the contents of an access file.
+type File struct {
+	Cluster   string   `json:"cluster"`
+	Addresses []string `json:"addresses"`
+	TokenID   string   `json:"token_id"`
+	Token     string   `json:"token"`
+}
+
+func directory() (string, error) {
+	dir, err := os.UserConfigDir()
+	return filepath.Join(dir, "phxsql"), err
+}
+
+// List returns the paths of the user's access files.
+func List() (paths []string) {
+	dir, err := directory()
+	if err != nil {
+		return nil
+	}
+	entries, _ := os.ReadDir(dir) // a user without the directory has no files
+	for _, e := range entries {
+		if filepath.Ext(e.Name()) == Extension {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths
+}
+
+// Locate returns the user's access file for a cluster. If there is none, it returns an empty one,
+// whose path has the given name.
+func Locate(cluster, name string) (string, File, error) {
+	for _, path := range List() {
+		if f, err := Load(path); err == nil && f.Cluster == cluster {
+			return path, f, nil
+		}
+	}
+	dir, err := directory()
+	if err != nil {
+		return "", File{}, fmt.Errorf("find the directory for the access file: %w", err)
+	}
+	return filepath.Join(dir, name+Extension), File{}, nil
+}
+
+// Load reads an access file.
+func Load(path string) (f File, err error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return f, fmt.Errorf("read access file: %w", err)
+	}
+	if json.Unmarshal([]byte(text), &f) != nil || f.Token == "" {
+		return f, fmt.Errorf("%s is not an access file (hint: remove it, and repeat 'phxsql deploy')", path)
+	}
+	return f, nil
+}
+
+// Save atomically writes a file that only the user can read.
+func (f File) Save(path string) error {
+	text, err := json.MarshalIndent(f, "", "  ")
+	if err == nil {
+		err = os.MkdirAll(filepath.Dir(path), 0o700)
+	}
+	temporary := path + ".new"
+	if err == nil {
+		err = os.WriteFile(temporary, append(text, '\n'), 0o600)
+	}
+	if err == nil {
+		err = errors.Join(datadir.Sync(temporary), os.Rename(temporary, path))
+	}
+	if err != nil {
+		return fmt.Errorf("write access file: %w", err)
+	}
+	return nil
+}

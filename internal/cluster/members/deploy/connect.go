@@ -1,0 +1,173 @@
+package deploy
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"debug/elf"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
+	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/pki"
+)
+
+// machineTypes maps the processor of a program to the output of uname on a host that can run it.
+var machineTypes = map[elf.Machine]string{elf.EM_X86_64: "Linux x86_64", elf.EM_AARCH64: "Linux aarch64"}
+
+// readProgram returns the program for the hosts, and the type of machine that it needs.
+func (o *Options) readProgram() (program []byte, machineType string, err error) {
+	program, err = os.ReadFile(o.Program)
+	if err != nil {
+		return nil, "", fmt.Errorf("read the program: %w", err)
+	}
+	file, err := elf.NewFile(bytes.NewReader(program))
+	if err != nil || machineTypes[file.Machine] == "" {
+		return nil, "", hint.Usage(o.Program+" is not a Linux program for amd64 or arm64", "specify the file phxsql from the tar package")
+	}
+	return program, machineTypes[file.Machine], nil
+}
+
+// checkLocalFiles refuses a package or tarball that cannot be the intended one.
+func (o *Options) checkLocalFiles() error {
+	name := filepath.Base(o.Package)
+	if o.Package != "" && (!slices.Contains([]string{".deb", ".rpm"}, filepath.Ext(name)) || !strings.Contains(name, o.Version)) {
+		return hint.Usage(name+" is not a deb or rpm package of this program's version, "+o.Version, "run the program of the same version as the package")
+	}
+	for _, path := range []string{o.Package, o.Tarball} {
+		if info, err := os.Stat(path); path != "" && (err != nil || !info.Mode().IsRegular()) {
+			return hint.Usage(path+" is not a file", "")
+		}
+	}
+	return nil
+}
+
+// readFiles reads and validates the files that a host receives.
+func (o *Options) readFiles(m *machine) error {
+	pathOf := func(key string) string { return strings.ReplaceAll(o.Files[key], hostPlaceholder, m.name) }
+	m.files = host.Files{}
+	for key := range o.Files {
+		data, err := os.ReadFile(pathOf(key))
+		if err != nil {
+			return fmt.Errorf("read %s: %w", copiedFiles[key].flag, err)
+		}
+		m.files[host.FilePath(copiedFiles[key].name)] = data
+	}
+	if err := pki.CheckPair(pathOf("proxy.tls_cert"), pathOf("proxy.tls_key")); err != nil {
+		return err
+	}
+	return pki.CheckAuthorities(pathOf("proxy.tls_client_ca"))
+}
+
+// connect starts the program on all hosts, and inspects them. The logins happen in turn, because ssh
+// and sudo may ask questions.
+func (r *run) connect(ctx context.Context) (faults []string, err error) {
+	program, machineType, err := r.readProgram()
+	if err != nil {
+		return nil, err
+	}
+	r.machineType = machineType
+	sessions := map[*machine]*link.Session{}
+	for _, m := range r.machines {
+		r.printf("%s: connecting", m.name)
+		s, err := r.SSH.Dial(ctx, m.destination)
+		if err != nil {
+			faults = append(faults, faultOf(m, err))
+			continue
+		}
+		sessions[m] = s
+		r.cleanups = append(r.cleanups, s.Close)
+		if s.Machine != machineType {
+			faults = append(faults, faultOf(m, hint.Add(fmt.Errorf("it is %s, but the program is for %s", s.Machine, machineType),
+				"all hosts must have one architecture; give the program for it with --program")))
+		}
+	}
+	if len(faults) > 0 {
+		return faults, nil
+	}
+	faults = faultsOf(r.machines, func(m *machine) error {
+		conn, version, err := sessions[m].Start(ctx, program, r.HostArguments)
+		m.conn = conn
+		if err == nil && version != r.Version {
+			return fmt.Errorf("the program in --program has version %s, but this one has %s", version, r.Version)
+		}
+		return err
+	})
+	if len(faults) == 0 {
+		faults = r.lock(ctx)
+	}
+	if len(faults) > 0 {
+		return faults, nil
+	}
+	return faultsOf(r.machines, func(m *machine) (err error) {
+		m.Facts, err = host.Inspect.Call(ctx, m.conn, host.None{}, link.Streams{})
+		return err
+	}), nil
+}
+
+// lock locks the hosts in the order of their addresses, so that two runs do not block each other.
+func (r *run) lock(ctx context.Context) (faults []string) {
+	deployment := rand.Text()
+	for _, m := range slices.SortedFunc(slices.Values(r.machines), func(a, b *machine) int { return strings.Compare(a.address, b.address) }) {
+		if _, err := host.Lock.Call(ctx, m.conn, deployment, r.progress(m)); err != nil {
+			return []string{faultOf(m, err)}
+		}
+	}
+	return nil
+}
+
+// forEach calls a function for all items at once, and returns the errors in their order.
+func forEach[T any](items []T, do func(T) error) []error {
+	errs := make([]error, len(items))
+	var calls sync.WaitGroup
+	for i, item := range items {
+		calls.Go(func() { errs[i] = do(item) })
+	}
+	calls.Wait()
+	return errs
+}
+
+func faultsOf(machines []*machine, do func(*machine) error) (faults []string) {
+	for i, err := range forEach(machines, do) {
+		if err != nil {
+			faults = append(faults, faultOf(machines[i], err))
+		}
+	}
+	return faults
+}
+
+func faultOf(m *machine, err error) string {
+	reason, remedy := hint.Split(err)
+	return config.Fault{Key: m.name, Reason: reason, Hint: remedy}.String()
+}
+
+// progress returns streams that print a host's messages behind its name.
+func (r *run) progress(m *machine) link.Streams {
+	return link.Streams{Progress: &linePrinter{run: r, prefix: m.name + ": "}}
+}
+
+// linePrinter prints complete lines, so that those of different hosts do not mix.
+type linePrinter struct {
+	run    *run
+	prefix string
+	rest   []byte
+}
+
+func (p *linePrinter) Write(b []byte) (int, error) {
+	p.rest = append(p.rest, b...)
+	for {
+		line, rest, complete := bytes.Cut(p.rest, []byte("\n"))
+		if !complete {
+			return len(b), nil
+		}
+		p.rest = rest
+		p.run.printf("  %s%s", p.prefix, bytes.TrimPrefix(line, []byte(p.prefix)))
+	}
+}

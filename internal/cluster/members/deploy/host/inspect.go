@@ -1,0 +1,167 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
+	"github.com/phxsql/phxsql/internal/cluster/members/membership"
+	"github.com/phxsql/phxsql/internal/cluster/members/setup"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// Facts describes what a host has of PhxSQL. The fields from ID on are zero without a configuration.
+type Facts struct {
+	Program  string // the path of the service's program, also if it is not installed yet
+	Version  string // the program's version; empty if it is not installed
+	Packaged bool   // a package manager has installed the program
+	Running  bool   // the service is running or starting
+
+	ID      paxos.NodeID
+	Values  config.Values    // the keys of the configuration file
+	Secret  string           // the fingerprint of the cluster secret, if the host has one
+	HasData bool             // the node's log is not empty, so it is or was a member
+	Size    int64            // the size of the MySQL data in bytes
+	Joining *membership.Join // the node's unfinished request to join a cluster
+	Series  string           // the MySQL series that setup has chosen for the node
+	Engine  string           // the directory of the node's MySQL, if that is a download
+	Status  *api.Status      // nil unless the node has data and responds
+}
+
+const (
+	// defaultProgram is where the program is installed without a package.
+	defaultProgram = "/usr/local/bin/phxsql"
+	// statusWait is how long a running member may take to respond and to know a master.
+	statusWait = 30 * time.Second
+)
+
+func (s *server) inspect(ctx context.Context, _ None, _ link.Streams) (f Facts, err error) {
+	if _, err := os.Stat("/run/systemd/system"); err != nil {
+		return f, hint.Add(errors.New("it does not run systemd"), "see 'Manual setup' in the installation page")
+	}
+	if f.Program, err = serviceProgram(ctx); err != nil {
+		return f, err
+	}
+	f.Version = versionOf(ctx, f.Program)
+	f.Packaged = f.Version != "" && (succeeds(ctx, "dpkg-query", "-S", f.Program) || succeeds(ctx, "rpm", "-qf", f.Program))
+	state := serviceProperty(ctx, "ActiveState")
+	f.Running = state == "active" || state == "activating"
+	c, err := config.Load(config.PackagedFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return f, nil
+	}
+	if err != nil {
+		return f, err
+	}
+	if err := f.readNode(&c); err != nil || !f.HasData {
+		return f, err
+	}
+	f.Size = sizeOf(filepath.Join(filepath.Dir(c.SocketPath()), "data"))
+	if base, err := exec.CommandContext(ctx, f.Program, "engine", "path").Output(); err == nil && c.Engine.Basedir == "" {
+		f.Engine = install.TreeOf(strings.TrimSpace(string(base)))
+	}
+	if f.Running {
+		f.Status = s.awaitMaster(ctx)
+	}
+	return f, nil
+}
+
+func (f *Facts) readNode(c *config.Config) error {
+	if c.Bootstrap.Members != "" {
+		return hint.Add(errors.New("its node has automatic membership (bootstrap.members)"), "see the page on automatic membership")
+	}
+	f.ID = c.Node.ID
+	f.Series = c.Series()
+	text, err := os.ReadFile(config.PackagedFile)
+	if err == nil {
+		f.Values, err = config.ValuesOf(text)
+	}
+	if err != nil {
+		return err
+	}
+	if identity.HasSecret(c.Cluster.SecretFile) {
+		secret, err := identity.LoadSecret(c.Cluster.SecretFile)
+		if err != nil {
+			return err
+		}
+		f.Secret = secret.Fingerprint()
+	}
+	pending, err := membership.ReadPendingJoin(c.Node.DataDir)
+	if err != nil {
+		return err
+	}
+	if join, ok := pending.Get(); ok {
+		f.Joining = &join
+	}
+	blank, err := datadir.Blank(c.Node.DataDir)
+	f.HasData = !blank
+	return err
+}
+
+// execStart finds the program and its arguments in the property ExecStart of a service.
+var execStart = regexp.MustCompile(`path=(\S+) ; argv\[\]=(.*?) ;`)
+
+// serviceProgram returns the program of the service, or the path that it will have.
+func serviceProgram(ctx context.Context) (string, error) {
+	m := execStart.FindStringSubmatch(serviceProperty(ctx, "ExecStart"))
+	switch {
+	case m == nil:
+		return defaultProgram, nil
+	case !strings.HasSuffix(m[2], " server --config "+config.PackagedFile):
+		return "", hint.Add(fmt.Errorf("its service runs %q", m[2]), "deploy manages only nodes with the configuration "+config.PackagedFile)
+	}
+	return m[1], nil
+}
+
+// serviceProperty returns a property of the systemd service, which is empty if there is no service.
+func serviceProperty(ctx context.Context, name string) string {
+	out, _ := exec.CommandContext(ctx, "systemctl", "show", "--value", "--property", name, "phxsql").Output()
+	return strings.TrimSpace(string(out))
+}
+
+func serviceUser(ctx context.Context) string {
+	return cmp.Or(serviceProperty(ctx, "User"), setup.DefaultUser)
+}
+
+// versionOf returns the version of a program, or "" if it does not run.
+func versionOf(ctx context.Context, program string) string {
+	out, _ := exec.CommandContext(ctx, program, "version").Output()
+	if words := strings.Fields(string(out)); len(words) > 1 {
+		return words[1]
+	}
+	return ""
+}
+
+func succeeds(ctx context.Context, name string, args ...string) bool {
+	return exec.CommandContext(ctx, name, args...).Run() == nil
+}
+
+// sizeOf returns the size of the files in a directory, other than binary logs, which a new member
+// does not receive. It skips those that it cannot read.
+func sizeOf(dir string) (size int64) {
+	_ = filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if err != nil || strings.HasPrefix(d.Name(), "binlog.") {
+			return nil //nolint:nilerr // the server creates and deletes files meanwhile
+		}
+		if info, err := d.Info(); err == nil {
+			size += info.Size()
+		}
+		return nil
+	})
+	return size
+}

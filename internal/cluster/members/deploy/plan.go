@@ -1,0 +1,232 @@
+package deploy
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
+	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
+	"github.com/phxsql/phxsql/internal/cluster/members/setup"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+const (
+	voter   = "voter"
+	witness = "witness"
+	// minVoters is the number of voters and witnesses with which a cluster survives a failure.
+	minVoters = 3
+)
+
+// plan is what a run has to do. It is a pure function of the options and the hosts' facts.
+type plan struct {
+	o        *Options
+	machines []*machine
+
+	cluster  *api.Status // nil if there is no cluster yet
+	members  []*machine  // the hosts that are members already
+	founders []*node     // the voters of a new cluster
+	joiners  []*node     // the nodes that join afterward, in this order
+	series   string      // the MySQL series of new nodes; empty means the default
+	// faults are the reasons why the plan cannot be executed.
+	faults []string
+}
+
+// node is a node to set up on a host.
+type node struct {
+	*machine
+	setup host.Setup
+}
+
+func makePlan(o *Options, machines []*machine) *plan {
+	p := &plan{o: o, machines: machines, cluster: bestStatus(machines), series: o.Series}
+	if slices.ContainsFunc(machines, func(m *machine) bool { return m.HasData }) {
+		p.planChanges()
+	} else {
+		p.planCluster()
+	}
+	if len(p.faults) == 0 {
+		p.checkPrograms()
+	}
+	return p
+}
+
+// fault records a reason against the plan. The machine may be nil.
+func (p *plan) fault(m *machine, reason, remedy string) {
+	f := config.Fault{Reason: reason, Hint: remedy}
+	if m != nil {
+		f.Key = m.name
+	}
+	p.faults = append(p.faults, f.String())
+}
+
+// bestStatus returns the status with the latest master, or nil if no host knows a master. The order
+// of the hosts decides between clusters.
+func bestStatus(machines []*machine) (best *api.Status) {
+	var epoch uint64
+	for _, m := range machines {
+		if m.Status == nil || (best != nil && m.Status.Cluster != best.Cluster) {
+			continue
+		}
+		if master, ok := m.Status.CurrentMaster(); ok && (best == nil || master.Epoch > epoch) {
+			best, epoch = m.Status, master.Epoch
+		}
+	}
+	return best
+}
+
+// nodes returns all nodes to set up.
+func (p *plan) nodes() []*node { return slices.Concat(p.founders, p.joiners) }
+
+// planCluster plans a new cluster. Its witnesses and learners join when the voters have created it.
+func (p *plan) planCluster() {
+	if p.o.Replace != "" || p.o.Upgrade {
+		p.fault(nil, "no listed host is a member of a cluster", "list the cluster's running members too")
+		return
+	}
+	if len(p.machines)-len(p.o.Learners) < minVoters || len(p.machines)-len(p.o.Learners)-len(p.o.Witnesses) < 2 {
+		p.fault(nil, "no listed host is a member of a cluster, and a new cluster needs three voters, or two and a witness",
+			"to add a host to a cluster, list its members too")
+		return
+	}
+	var members []string
+	for i, m := range p.machines {
+		n := p.newNode(m, paxos.NodeID(i+1), cmp.Or(p.o.roleOf(m), voter), nil)
+		p.series = cmp.Or(p.series, m.Series) // an interrupted run has chosen it
+		if n.setup.Role != voter {
+			p.joiners = append(p.joiners, n)
+			continue
+		}
+		p.founders = append(p.founders, n)
+		members = append(members, fmt.Sprintf("%d=%s", n.setup.ID, net.JoinHostPort(m.address, peerPort(n.setup.Values))))
+	}
+	for _, n := range p.founders {
+		n.setup.Members = strings.Join(members, ",")
+	}
+	p.checkSecrets(p.machines)
+}
+
+func peerPort(values config.Values) string {
+	_, port, _ := net.SplitHostPort(strings.Trim(values["listen.peer"], `"`))
+	return cmp.Or(port, setup.DefaultPeerPort)
+}
+
+// checkSecrets refuses a host whose secret differs from that of the first host that has one.
+func (p *plan) checkSecrets(machines []*machine) {
+	first := ""
+	for _, m := range machines {
+		first = cmp.Or(first, m.Secret)
+		if m.Secret != "" && m.Secret != first && !m.HasData {
+			p.fault(m, "it has the secret of another cluster", "if that is no longer needed, stop the service and remove "+config.Default().Cluster.SecretFile)
+		}
+	}
+}
+
+// newNode returns the node for a host. The options take precedence over the inherited keys.
+func (p *plan) newNode(m *machine, id paxos.NodeID, role string, inherited config.Values) *node {
+	values := config.Values{}
+	for key, value := range inherited {
+		if m.Values[key] == "" { // a repaired machine keeps its own
+			values[key] = value
+		}
+	}
+	var names []string
+	for _, other := range p.machines {
+		names = append(names, other.name)
+	}
+	if name := config.HostName(m.name, names); name != "" {
+		values.Put("node.name", name)
+	}
+	values.Put("advertise.host", m.address)
+	if zone, ok := p.o.Zones[m.name]; ok {
+		values.Put("node.zone", zone)
+	}
+	maps.Copy(values, p.o.nodeValues())
+	if p.o.Tarball != "" || role == witness {
+		values.Put("engine.basedir", "")
+	}
+	return &node{m, host.Setup{ID: id, Role: role, Values: values, By: p.o.By}}
+}
+
+// needsEngine reports whether the run copies MySQL to the node's host.
+func (n *node) needsEngine() bool {
+	basedir := cmp.Or(n.setup.Values["engine.basedir"], n.Values["engine.basedir"], `""`)
+	return n.setup.Role != witness && basedir == `""` && !n.HasData && (n.Series == "" || (n.setup.Series != "" && n.Series != n.setup.Series))
+}
+
+// checkPrograms refuses to mix up a package manager's files, and to install an earlier release.
+func (p *plan) checkPrograms() {
+	for _, n := range p.nodes() {
+		n.setup.Series = p.series
+		if n.setup.Role == witness {
+			n.setup.Series = ""
+		}
+	}
+	targets := p.programTargets()
+	for _, m := range targets {
+		switch {
+		case m.Packaged && p.o.Package == "":
+			p.fault(m, fmt.Sprintf("a package has installed PhxSQL %s", m.Version), "give the package of "+p.o.Version+" with --package")
+		case !m.Packaged && m.Version != "" && p.o.Package != "":
+			p.fault(m, "PhxSQL is installed without a package, as "+m.Program, "omit --package")
+		}
+	}
+	if p.cluster == nil || (len(targets) == 0 && !p.o.Upgrade) {
+		return
+	}
+	for _, member := range p.cluster.Members {
+		if isEarlier(p.o.Version, member.Version) {
+			p.fault(nil, fmt.Sprintf("%s runs PhxSQL %s, which is later than this program, %s", member.DisplayName(), member.Version, p.o.Version),
+				"run the command with that version or a later one")
+			return
+		}
+	}
+}
+
+// programTargets returns the hosts that get this version of PhxSQL.
+func (p *plan) programTargets() (targets []*machine) {
+	for _, m := range p.machines {
+		if m.Version != p.o.Version && (p.o.Upgrade || !slices.Contains(p.members, m)) {
+			targets = append(targets, m)
+		}
+	}
+	return targets
+}
+
+// isEarlier reports whether version a is known to precede b. A version is a release, and optionally
+// "+", the time of the commit and its hash.
+func isEarlier(a, b string) bool {
+	releaseA, buildA, _ := strings.Cut(a, "+")
+	releaseB, buildB, _ := strings.Cut(b, "+")
+	if order := install.CompareReleases(releaseA, releaseB); order != 0 {
+		return order < 0
+	}
+	timeA, _, _ := strings.Cut(buildA, ".")
+	timeB, _, _ := strings.Cut(buildB, ".")
+	return timeA != "" && timeA < timeB
+}
+
+// memberWith returns the cluster's member that satisfies a condition, or nil.
+func (p *plan) memberWith(match func(api.MemberStatus) bool) *api.MemberStatus {
+	if i := slices.IndexFunc(p.cluster.Members, match); i >= 0 {
+		return &p.cluster.Members[i]
+	}
+	return nil
+}
+
+func (p *plan) memberByID(id paxos.NodeID) *api.MemberStatus {
+	return p.memberWith(func(m api.MemberStatus) bool { return m.ID == id })
+}
+
+// memberAt returns the member that has the address of a host, or nil.
+func (p *plan) memberAt(m *machine) *api.MemberStatus {
+	return p.memberWith(func(member api.MemberStatus) bool {
+		return strings.EqualFold(bootstrap.HostOf(member.PeerAddr), m.address)
+	})
+}

@@ -1,0 +1,145 @@
+package deploy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+// Result is the outcome of a run. Its password is valid also if a later step has failed.
+type Result struct {
+	Status api.Status // zero after a dry run or an error
+	// Password is the generated password of the first account, if this run has created it.
+	Password string
+	Created  bool   // this run has created the first account
+	Access   string // the path of the access file
+}
+
+// run is one execution of the command.
+type run struct {
+	*Options
+	machines    []*machine
+	machineType string // that of all hosts, such as "Linux x86_64"
+	plan        *plan
+	engine      *os.File // the tarball of MySQL for new hosts
+	result      Result
+	cleanups    []func()
+	printing    sync.Mutex
+}
+
+// step is a part of the plan that the user sees.
+type step struct {
+	text string
+	run  func(context.Context) error
+}
+
+// Run brings the hosts to the state that the options describe.
+func Run(ctx context.Context, o Options) (Result, error) {
+	r := &run{Options: &o}
+	defer func() {
+		forEach(r.cleanups, func(cleanup func()) error {
+			cleanup()
+			return nil
+		})
+	}()
+	if err := r.prepare(ctx); err != nil {
+		return r.result, err
+	}
+	steps := r.steps()
+	if r.DryRun {
+		r.printf("\nAll checks have passed. Without --dry-run, the command would:")
+		for i, s := range steps {
+			r.printf("  %d. %s", i+1, s.text)
+		}
+		return r.result, nil
+	}
+	for i, s := range steps {
+		r.printf("[%d/%d] %s", i+1, len(steps), s.text)
+		err := s.run(ctx)
+		if err == nil {
+			continue
+		}
+		const repeat = "repeat the command to continue"
+		if ctx.Err() != nil {
+			return r.result, hint.Add(errors.New("interrupted"), repeat)
+		}
+		reason, remedy := hint.Split(err)
+		return r.result, hint.Add(errors.New(reason), strings.TrimPrefix(remedy+"; "+repeat, "; "))
+	}
+	return r.result, nil
+}
+
+// prepare makes the plan and checks it. It changes no host.
+func (r *run) prepare(ctx context.Context) (err error) {
+	if err := r.Options.check(); err != nil {
+		return err
+	}
+	if err := r.checkLocalFiles(); err != nil {
+		return err
+	}
+	if r.machines, err = r.parseHosts(ctx); err != nil {
+		return err
+	}
+	for _, m := range r.machines {
+		if err := r.readFiles(m); err != nil {
+			return err
+		}
+	}
+	faults, err := r.connect(ctx)
+	if err != nil {
+		return err
+	}
+	if len(faults) == 0 {
+		r.printf("checking the hosts")
+		r.plan = makePlan(r.Options, r.machines)
+		faults = r.plan.faults
+	}
+	if len(faults) == 0 {
+		faults = slices.Concat(r.check(ctx), r.checkEngineSource())
+	}
+	switch {
+	case ctx.Err() != nil:
+		return errors.New("interrupted; no host was changed")
+	case len(faults) > 0:
+		return errors.New("no host was changed, because the checks have failed:\n  " + strings.Join(faults, "\n  "))
+	}
+	return nil
+}
+
+func (r *run) printf(format string, args ...any) {
+	r.printing.Lock()
+	defer r.printing.Unlock()
+	fmt.Fprintf(r.Out, format+"\n", args...)
+}
+
+// onAll runs a function for all hosts at once, and returns the error of the first that fails.
+func onAll(machines []*machine, do func(*machine) error) error {
+	for i, err := range forEach(machines, do) {
+		if err != nil {
+			return fmt.Errorf("%s: %w", machines[i].name, err)
+		}
+	}
+	return nil
+}
+
+func namesOf(machines []*machine) string {
+	var names []string
+	for _, m := range machines {
+		names = append(names, m.name)
+	}
+	return strings.Join(names, ", ")
+}
+
+func machinesOf(nodes []*node) (machines []*machine) {
+	for _, n := range nodes {
+		machines = append(machines, n.machine)
+	}
+	return machines
+}

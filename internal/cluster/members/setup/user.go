@@ -1,0 +1,101 @@
+package setup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+)
+
+// DefaultUser is the system user that runs a node.
+const DefaultUser = "phxsql"
+
+// MakeUser returns the service user and its home directory. If the user is missing, MakeUser creates
+// it as the packages do. It also creates the home directory, and that of the configuration file.
+func MakeUser(ctx context.Context, name, configFile string) (o Owner, home string, err error) {
+	u, err := user.Lookup(name)
+	if _, ok := errors.AsType[user.UnknownUserError](err); ok {
+		// useradd is not interrupted, because it could then leave a group without its user.
+		out, failed := exec.CommandContext(context.WithoutCancel(ctx), "useradd", "--system", "--user-group",
+			"--home-dir", config.Default().Node.DataDir, "--no-create-home", "--shell", "/usr/sbin/nologin", name).CombinedOutput()
+		if failed != nil {
+			return o, "", fmt.Errorf("create user %s: %w: %s", name, failed, bytes.TrimSpace(out))
+		}
+		u, err = user.Lookup(name)
+	}
+	if err == nil {
+		o, err = ownerFrom(u)
+	}
+	if err != nil {
+		return o, "", fmt.Errorf("look up user %s: %w", name, err)
+	}
+	return o, u.HomeDir, errors.Join(o.makeDir(filepath.Dir(configFile), 0), o.makeDir(u.HomeDir, o.uid))
+}
+
+// makeDir creates a directory that belongs to the given user and to o's group. It appears only with
+// that owner. An existing directory is left unchanged.
+func (o Owner) makeDir(path string, uid int) error {
+	if exists(path) {
+		return nil
+	}
+	path = filepath.Clean(path)
+	temporary := path + ".new"
+	err := os.MkdirAll(filepath.Dir(path), 0o755)
+	if err == nil {
+		err = os.MkdirAll(temporary, 0o750)
+	}
+	if err == nil {
+		err = errors.Join(os.Chown(temporary, uid, o.gid), os.Chmod(temporary, 0o750))
+	}
+	if err == nil {
+		err = os.Rename(temporary, path)
+	}
+	if err != nil {
+		return fmt.Errorf("create directory: %w", err)
+	}
+	return nil
+}
+
+// WriteFile atomically writes a file that belongs to this process's user and to o's group. If path
+// is a symbolic link, its target is replaced.
+func (o Owner) WriteFile(path string, data []byte, mode fs.FileMode) error {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target
+	}
+	temporary := path + ".new"
+	_ = os.Remove(temporary) // the remains of an interrupted call, if any
+	err := os.WriteFile(temporary, data, 0o600)
+	if err == nil {
+		err = errors.Join(os.Chown(temporary, -1, o.gid), os.Chmod(temporary, mode), datadir.Sync(temporary))
+	}
+	if err == nil {
+		err = os.Rename(temporary, path)
+	}
+	if err == nil {
+		err = datadir.Sync(filepath.Dir(path))
+	}
+	if err != nil {
+		_ = os.Remove(temporary)
+		return fmt.Errorf("write %s: %w", path, err)
+	}
+	return nil
+}
+
+// Adopt makes o the owner of a directory if it is empty and belongs to root.
+func (o Owner) Adopt(dir string) error {
+	entries, err := os.ReadDir(dir)
+	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return e.Name() == "lost+found" })
+	if err != nil || len(entries) > 0 || FileOwner(dir).uid != 0 {
+		return err
+	}
+	return os.Chown(dir, o.uid, o.gid)
+}

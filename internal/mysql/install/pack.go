@@ -1,0 +1,100 @@
+package install
+
+import (
+	"archive/tar"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+)
+
+// EnsureDownload returns a downloaded installation, which can be copied to other machines. It ignores
+// all other installations, and downloads one if necessary.
+func EnsureDownload(ctx context.Context, o Options) (Install, error) {
+	cache, err := o.cacheDir()
+	if err != nil {
+		return Install{}, err
+	}
+	roots, _ := findTrees(cache, engineTree.Name) // the download reports an unusable directory
+	for _, root := range roots {
+		if in, err := o.open(ctx, root); err == nil {
+			return in, nil
+		}
+	}
+	return download(ctx, o, thisSystem())
+}
+
+// TreeOf returns the root of the downloaded installation with a base directory, or "" if the
+// installation is not a download.
+func TreeOf(basedir string) string {
+	for _, root := range []string{basedir, filepath.Dir(basedir)} {
+		if _, err := readManifest(root); err == nil {
+			return root
+		}
+	}
+	return ""
+}
+
+// Pack writes a downloaded installation as a tarball for FetchTarball. It reads nothing outside
+// the installation's root.
+func Pack(w io.Writer, root string) error {
+	dir, err := os.OpenRoot(root)
+	if err != nil {
+		return fmt.Errorf("pack MySQL: %w", err)
+	}
+	defer dir.Close()
+	compressed, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
+	archive := tar.NewWriter(compressed)
+	err = fs.WalkDir(dir.FS(), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		return packFile(archive, dir, name, d)
+	})
+	if err := errors.Join(err, archive.Close(), compressed.Close()); err != nil {
+		return fmt.Errorf("pack MySQL: %w", err)
+	}
+	return nil
+}
+
+// packFile adds a file without its owner and time, so that equal installations have equal tarballs.
+func packFile(archive *tar.Writer, dir *os.Root, name string, d fs.DirEntry) error {
+	info, err := d.Info()
+	if err != nil {
+		return err
+	}
+	h := &tar.Header{Name: path.Join("mysql", name), Mode: 0o644}
+	if info.Mode()&0o100 != 0 {
+		h.Mode = 0o755
+	}
+	switch d.Type() {
+	case fs.ModeDir:
+		h.Typeflag = tar.TypeDir
+		return archive.WriteHeader(h)
+	case fs.ModeSymlink:
+		h.Typeflag = tar.TypeSymlink
+		if h.Linkname, err = dir.Readlink(name); err != nil {
+			return err
+		}
+		return archive.WriteHeader(h)
+	case 0:
+	default:
+		return fmt.Errorf("%s is not a regular file", name)
+	}
+	f, err := dir.Open(name)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	h.Size = info.Size()
+	if err := archive.WriteHeader(h); err != nil {
+		return err
+	}
+	_, err = io.Copy(archive, f)
+	return err
+}

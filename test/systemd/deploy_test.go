@@ -1,0 +1,238 @@
+package systemd
+
+import (
+	"bufio"
+	"context"
+	"database/sql"
+	"flag"
+	"fmt"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	_ "github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/install"
+)
+
+var previous = flag.String("previous", "", "the program of the release to upgrade from; see 'make test-deploy'")
+
+const password = "a password with spaces"
+
+// site is four hosts with Debian 12 and 13, without MySQL or PhxSQL, and an operator's machine. The
+// operator logs in as the user ops, who has sudo.
+type site struct {
+	hosts     []*machine
+	operator  *machine
+	virtualIP string
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	if *deb == "" || *previous == "" {
+		testenv.RunBy(t, "test-deploy")
+	}
+	engine := install.TreeOf(mysqltest.Engine(t).Basedir)
+	if engine == "" {
+		engine = install.TreeOf(mysqltest.Series(t, "8.4").Basedir)
+	}
+	m := boot(t, []string{debian13, debian12, debian13, debian12, debian12}, "--bind-ro="+*deb+":/media/"+filepath.Base(*deb),
+		"--bind-ro="+*previous+":/media/previous", "--bind-ro="+engine+":/media/download", "--bind="+mysqltest.Dir(t)+":/mnt/backup")
+	s := &site{hosts: m[:4], operator: m[4]}
+	address := netip.MustParseAddr(m[0].clientAddr).As4()
+	address[3] = 100
+	s.virtualIP = netip.AddrFrom4(address).String()
+	// The operator's machine has no route to a mirror either, so it gets an earlier download.
+	s.operator.run(t, "dpkg-deb -x /media/*.deb /; mkdir -p .cache/phxsql; ln -s /media/download .cache/phxsql/engine; "+
+		"echo 'User ops' >>.ssh/config; echo '"+password+"' >password")
+	key := s.operator.run(t, "cat .ssh/id_ed25519.pub")
+	for _, h := range s.hosts {
+		h.run(t, "useradd -m -s /bin/bash ops; mkdir ~ops/.ssh; echo '"+key+"' >~ops/.ssh/authorized_keys; "+
+			"echo 'ops ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ops; printf 'printf noise\\n' >~ops/.bashrc")
+	}
+	return s
+}
+
+// variable matches the parts of a progress line that differ between hosts and runs.
+var variable = regexp.MustCompile(`^\[\S+\]|db\d|[\d.]+|\(.*\)|[A-Z2-7]{16}|in /\S+|, lag.*`)
+
+// interrupt runs a command, and kills it at the first line of a kind that it has not printed before.
+// It repeats that until the command completes, and returns the output of the last run.
+func (s *site) interrupt(t *testing.T, command string) string {
+	t.Helper()
+	seen := map[string]bool{}
+	for kills := 0; ; kills++ {
+		ctx, cancel := context.WithTimeout(t.Context(), commandTimeout)
+		cmd := s.operator.command(ctx, "exec "+command+" 2>&1")
+		pipe, err := cmd.StdoutPipe()
+		if err == nil {
+			err = cmd.Start()
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		var out strings.Builder
+		killed, ending := false, false
+		for lines := bufio.NewScanner(pipe); !killed && lines.Scan(); {
+			fmt.Fprintln(&out, lines.Text())
+			kind := variable.ReplaceAllString(lines.Text(), "")
+			ending = ending || kind == "" || strings.HasPrefix(kind, "error")
+			if killed = !ending && !seen[kind]; killed {
+				seen[kind] = true
+				_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+				t.Logf("killed after: %s", lines.Text())
+			}
+		}
+		err = cmd.Wait()
+		cancel()
+		if killed {
+			continue
+		}
+		if err != nil {
+			t.Fatalf("%s, after %d interruptions: %v\n%s", command, kills, err, &out)
+		}
+		t.Logf("%s, after %d interruptions:\n%s", command, kills, &out)
+		return out.String()
+	}
+}
+
+// write inserts rows through the virtual IP. The returned function stops that, and checks that all
+// acknowledged rows exist.
+func (s *site) write(t *testing.T) (verify func()) {
+	t.Helper()
+	db, err := sql.Open("mysql", "app:"+password+"@tcp("+s.virtualIP+")/?timeout=1s&readTimeout=5s")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, statement := range []string{"CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)"} {
+		if _, err := db.ExecContext(t.Context(), statement); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ctx, stop := context.WithCancel(t.Context())
+	var writer sync.WaitGroup
+	acknowledged := map[int]bool{}
+	writer.Go(func() {
+		pace := time.Tick(50 * time.Millisecond)
+		for id := 1; ctx.Err() == nil; id++ {
+			if _, err := db.ExecContext(ctx, fmt.Sprint("INSERT INTO shop.t VALUES (", id, ")")); err == nil {
+				acknowledged[id] = true
+			}
+			<-pace
+		}
+	})
+	return func() {
+		defer db.Close()
+		stop()
+		writer.Wait()
+		total := len(acknowledged)
+		rows, err := db.QueryContext(t.Context(), "SELECT id FROM shop.t")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer rows.Close()
+		for id := 0; rows.Next() && rows.Scan(&id) == nil; {
+			delete(acknowledged, id)
+		}
+		t.Logf("%d of %d acknowledged rows are missing", len(acknowledged), total)
+		if rows.Err() != nil || total == 0 || len(acknowledged) > 0 {
+			t.Errorf("missing: %v; %v", acknowledged, rows.Err())
+		}
+	}
+}
+
+// expectMembers checks the names and roles in the status on the operator's machine.
+func (s *site) expectMembers(t *testing.T, want string) {
+	t.Helper()
+	s.operator.await(t, "phxsql status --exit-code")
+	if got := s.operator.run(t, `phxsql status | sed -nE 's/^([0-9]+) +(\S+) +(voter|witness|learner) .*/\1 \2 \3,/p' | xargs`); got != want {
+		t.Fatalf("the members are %q, want %q", got, want)
+	}
+}
+
+func TestDeployRefusesBeforeItChangesAHost(t *testing.T) {
+	s := newSite(t)
+	const deploy = "phxsql deploy db1 db2 db3 --buffer-pool 32MiB"
+	s.operator.refuse(t, `printf 'User ops\nStrictHostKeyChecking yes\n' >strict; `+deploy+" --ssh-config strict", "Host key verification failed")
+	s.operator.refuse(t, "phxsql deploy db1 db2", "needs three voters")
+	s.operator.refuse(t, "phxsql deploy db1 db2 "+s.hosts[0].clientAddr, "the same machine")
+	s.operator.refuse(t, "phxsql deploy db1 db2 db3=nowhere", "db1: it cannot connect to nowhere:3306")
+	s.operator.refuse(t, "phxsql deploy db1=db2 db2=db1 db3 --buffer-pool 32MiB", "leads to another machine")
+	s.operator.refuse(t, "phxsql deploy db1 db2 db3 --buffer-pool 4000GiB", "of memory")
+	s.operator.refuse(t, deploy+" --data-dir /etc", "/etc")
+	s.operator.refuse(t, deploy+" --data-dir /dev/db", "free, but the node needs")
+	s.operator.refuse(t, deploy+" --set listen.ro=:22", "port 22 is in use by")
+	s.operator.refuse(t, deploy+" --virtual-ip 192.0.2.1", "192.0.2.1")
+	s.operator.refuse(t, deploy+" --backup-target /mnt/none --backup-key key", "is not a directory")
+	s.hosts[2].run(t, `printf '[Service]\nExecStart=/bin/true\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/mysql.service; systemctl enable mysql`)
+	s.operator.refuse(t, deploy, "db3: the service mysql starts at boot")
+	s.hosts[2].run(t, "systemctl disable mysql; echo 'ops ALL=(ALL) ALL' >/etc/sudoers.d/ops; echo 'ops:a\\b c' | chpasswd")
+	s.operator.refuse(t, deploy, "db3: sudo requires a password")
+	onTerminal := `(until grep -qs Password screen; do sleep 0.1; done; echo 'a\b c'; until grep -q 'healthy\|error' screen; do sleep 0.1; done) | ` +
+		"script -qefc '" + deploy + " --dry-run' screen"
+	if out := s.operator.run(t, onTerminal); !strings.Contains(out, "create the cluster") {
+		t.Errorf("the dry run prints no plan")
+	}
+	s.operator.run(t, "[ ! -e key ]")
+	for _, h := range s.hosts {
+		h.run(t, `! getent passwd phxsql && [ ! -e /etc/phxsql ] && [ -z "$(ls -A /usr/local/bin)" ]`)
+	}
+}
+
+func TestDeployCreatesAndChangesAClusterDespiteInterruptions(t *testing.T) {
+	s := newSite(t)
+	s.operator.run(t, "for h in db1 db2 db3 db4; do openssl req -x509 -newkey ed25519 -nodes -subj /CN=$h -keyout $h.key -out $h.pem; done 2>/dev/null")
+	options := " --buffer-pool 32MiB --tls-cert {host}.pem --tls-key {host}.key"
+	out := s.interrupt(t, "phxsql deploy db1 db2 db3 --witness db3 --password-file password --virtual-ip "+s.virtualIP+options+
+		" --backup-target /mnt/backup --backup-key backup.key --set engine.options.lower_case_table_names=1 --set node.log_dir=/srv/log")
+	if !strings.Contains(out, "mysql -h "+s.virtualIP+" -P 3306 -u app") {
+		t.Errorf("the output does not say how to connect")
+	}
+	s.expectMembers(t, "1 db1 voter, 2 db2 voter, 3 db3 witness,")
+	verify := s.write(t)
+	s.operator.await(t, "phxsql backup check --from /mnt/backup --key-file backup.key")
+	s.operator.run(t, "timeout 2 phxsql console >link || true; grep http link")
+
+	s.operator.refuse(t, "phxsql deploy db1 db2 db3 --buffer-pool 64MiB", "does not change a member's configuration")
+	s.operator.refuse(t, "phxsql deploy db1 db4", "give this host its own with --tls-cert")
+	s.operator.run(t, "phxsql deploy db1 db4 --learner db4"+options)
+	s.expectMembers(t, "1 db1 voter, 2 db2 voter, 3 db3 witness, 4 db4 learner,")
+	s.hosts[3].run(t, "grep lower_case_table_names /etc/phxsql/node.toml; ls /srv/log/*/")
+	s.operator.run(t, "phxsql member remove db4")
+	s.operator.refuse(t, "phxsql deploy db1 db4"+options, "db4: it has the data of node 4")
+
+	// A repaired host replaces its own member. The ID 4 is no longer free.
+	s.hosts[1].run(t, "systemctl stop phxsql; rm -r /var/lib/phxsql/{*,.cache} /srv/log/*; systemctl start phxsql || true")
+	s.operator.refuse(t, "phxsql deploy db1 db2 db3"+options, "add --replace db2")
+	s.interrupt(t, "phxsql deploy db1 db2 db3 --replace db2"+options)
+	s.expectMembers(t, "1 db1 voter, 3 db3 witness, 5 db2 voter,")
+	verify()
+}
+
+func TestDeployReplacesAHostAndUpgradesAnEarlierRelease(t *testing.T) {
+	s := newSite(t)
+
+	for _, h := range s.hosts[:3] {
+		h.run(t, "cp /media/previous /usr/local/bin/phxsql; tar -C /media -cf mysql.tar download; echo "+strings.Repeat("s", 64)+" >secret; "+
+			"/usr/local/bin/phxsql setup --members db1,db2,db3 --buffer-pool 32MiB --tarball mysql.tar --secret-file secret; rm mysql.tar")
+	}
+	s.hosts[0].run(t, "PATH+=:/usr/local/bin; echo '"+password+"' | phxsql init --members db1,db2,db3 --password-stdin; "+
+		"phxsql config set proxy.virtual_ip "+s.virtualIP)
+	s.hosts[0].await(t, "/usr/local/bin/phxsql status | grep 'virtual IP: .* on node'")
+	verify := s.write(t)
+	s.hosts[0].destroy(t)
+	s.operator.refuse(t, "phxsql deploy db2 db3 --upgrade", "the host of node1 is not listed")
+	s.interrupt(t, "phxsql deploy db2 db3 db4 --replace db1 --buffer-pool 32MiB --package /media/*.deb")
+	s.expectMembers(t, "2 node2 voter, 3 node3 voter, 4 db4 voter,")
+	s.interrupt(t, "phxsql deploy db2 db3 db4 --upgrade")
+	s.operator.run(t, `phxsql status | grep -F "PhxSQL version: $(phxsql version | cut -d' ' -f2) on node2, node3, db4"`)
+	s.hosts[3].run(t, "dpkg --verify phxsql")
+	verify()
+}
