@@ -22,6 +22,9 @@ const (
 	witness = "witness"
 	// minVoters is the number of voters and witnesses with which a cluster survives a failure.
 	minVoters = 3
+	// The ID of a new service user is between these. Distributions assign those of system users from
+	// both ends of 100 to 999, so it is likely to be free on later hosts too.
+	firstUID, lastUID = 806, 500
 )
 
 // plan is what a run has to do. It is a pure function of the options and the hosts' facts.
@@ -197,6 +200,22 @@ func (p *plan) programTargets() (targets []*machine) {
 		}
 	}
 	return targets
+}
+
+// uidFor returns the ID for a missing service user on a host, or 0 for any. A shared backup directory
+// needs the same ID on all hosts.
+func (p *plan) uidFor(m *machine) int {
+	for _, other := range slices.Concat(p.members, p.machines) {
+		if other.UID != 0 && !slices.Contains(m.UsedUIDs, other.UID) {
+			return other.UID
+		}
+	}
+	for uid := firstUID; uid > lastUID; uid-- {
+		if !slices.ContainsFunc(p.machines, func(other *machine) bool { return slices.Contains(other.UsedUIDs, uid) }) {
+			return uid
+		}
+	}
+	return 0
 }
 
 // isEarlier reports whether version a is known to precede b. A version is a release, and optionally

@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -86,7 +87,8 @@ func (r *run) installer(machines []*machine) func(context.Context) error {
 				defer file.Close()
 				streams.In = file
 			}
-			_, err := host.InstallProgram.Call(ctx, m.conn, host.Program{Version: r.Version, Package: filepath.Ext(r.Package)}, streams)
+			program := host.Program{Version: r.Version, Package: filepath.Ext(r.Package), UID: r.plan.uidFor(m)}
+			_, err := host.InstallProgram.Call(ctx, m.conn, program, streams)
 			return err
 		})
 	}
@@ -227,9 +229,20 @@ func (r *run) awaitHealth(ctx context.Context) (err error) {
 		r.result.Status = st
 		lost := slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return !m.Alive && !r.lists(m) })
 		held := (st.VirtualIP == nil && r.VirtualIP == "") || (st.VirtualIP != nil && st.VirtualIP.Holder != 0)
-		return err == nil && ((st.Healthy() && held) || lost), nil
+		return err == nil && ((st.Healthy() && held) || lost) && r.hasBackups(st), nil
 	})
+	if canceled == nil && err == nil && !r.hasBackups(r.result.Status) {
+		return hint.Add(errors.New("no member has written to the backup target yet"),
+			"see 'phxsql status'; a directory must be shared, and the user phxsql must have the same ID on all hosts")
+	}
 	return errors.Join(canceled, err)
+}
+
+// hasBackups reports whether the log is being archived, if the options ask for backups.
+func (r *run) hasBackups(st api.Status) bool {
+	return r.BackupTarget == "" || slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool {
+		return m.Alive && m.Backup != nil && !m.Backup.Unexamined && m.Backup.Through > 0
+	})
 }
 
 // lists reports whether a member is on one of the listed hosts.

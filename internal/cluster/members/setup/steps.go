@@ -47,7 +47,7 @@ func (s *setup) findSelf(context.Context) error {
 }
 
 func (s *setup) makeUser(ctx context.Context) (err error) {
-	s.Owner, s.home, err = MakeUser(ctx, s.User, s.Join.Config)
+	s.Owner, s.home, err = MakeUser(ctx, s.User, 0, s.Join.Config)
 	return err
 }
 

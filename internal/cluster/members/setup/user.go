@@ -11,6 +11,7 @@ import (
 	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
@@ -20,13 +21,17 @@ import (
 const DefaultUser = "phxsql"
 
 // MakeUser returns the service user and its home directory. If the user is missing, MakeUser creates
-// it as the packages do. It also creates the home directory, and that of the configuration file.
-func MakeUser(ctx context.Context, name, configFile string) (o Owner, home string, err error) {
+// it as the packages do, with the given ID unless that is 0. It also creates the home directory, and
+// that of the configuration file.
+func MakeUser(ctx context.Context, name string, uid int, configFile string) (o Owner, home string, err error) {
 	u, err := user.Lookup(name)
 	if _, ok := errors.AsType[user.UnknownUserError](err); ok {
+		args := []string{"--system", "--user-group", "--home-dir", config.Default().Node.DataDir, "--no-create-home", "--shell", "/usr/sbin/nologin"}
+		if uid != 0 {
+			args = append(args, "--uid", strconv.Itoa(uid))
+		}
 		// useradd is not interrupted, because it could then leave a group without its user.
-		out, failed := exec.CommandContext(context.WithoutCancel(ctx), "useradd", "--system", "--user-group",
-			"--home-dir", config.Default().Node.DataDir, "--no-create-home", "--shell", "/usr/sbin/nologin", name).CombinedOutput()
+		out, failed := exec.CommandContext(context.WithoutCancel(ctx), "useradd", append(args, name)...).CombinedOutput()
 		if failed != nil {
 			return o, "", fmt.Errorf("create user %s: %w: %s", name, failed, bytes.TrimSpace(out))
 		}

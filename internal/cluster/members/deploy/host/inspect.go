@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -31,6 +32,8 @@ type Facts struct {
 	Version  string // the program's version; empty if it is not installed
 	Packaged bool   // a package manager has installed the program
 	Running  bool   // the service is running or starting
+	UID      int    // the ID of the service user; 0 if there is none
+	UsedUIDs []int  // the IDs of all users
 
 	ID      paxos.NodeID
 	Values  config.Values    // the keys of the configuration file
@@ -59,6 +62,7 @@ func (s *server) inspect(ctx context.Context, _ None, _ link.Streams) (f Facts, 
 	}
 	f.Version = versionOf(ctx, f.Program)
 	f.Packaged = f.Version != "" && (succeeds(ctx, "dpkg-query", "-S", f.Program) || succeeds(ctx, "rpm", "-qf", f.Program))
+	f.readUsers(ctx)
 	state := serviceProperty(ctx, "ActiveState")
 	f.Running = state == "active" || state == "activating"
 	c, err := config.Load(config.PackagedFile)
@@ -79,6 +83,23 @@ func (s *server) inspect(ctx context.Context, _ None, _ link.Streams) (f Facts, 
 		f.Status = s.awaitMaster(ctx)
 	}
 	return f, nil
+}
+
+// readUsers lists the local users. If that fails, useradd reports a conflict later.
+func (f *Facts) readUsers(ctx context.Context) {
+	name := serviceUser(ctx)
+	text, _ := os.ReadFile("/etc/passwd")
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Split(line, ":")
+		if len(fields) < 3 {
+			continue
+		}
+		uid, _ := strconv.Atoi(fields[2])
+		f.UsedUIDs = append(f.UsedUIDs, uid)
+		if fields[0] == name {
+			f.UID = uid
+		}
+	}
 }
 
 func (f *Facts) readNode(c *config.Config) error {

@@ -21,6 +21,7 @@ import (
 type Program struct {
 	Version string // the version that the service must have afterward
 	Package string // the file name extension of the package in the input, or "" to copy this program
+	UID     int    // the ID for the service user if that is missing; 0 is any
 }
 
 // Files maps paths to their contents. Only root and the service user can read the files.
@@ -47,6 +48,9 @@ type Setup struct {
 const maxIDs = 1000
 
 func installProgram(ctx context.Context, p Program, s link.Streams) (None, error) {
+	if _, _, err := setup.MakeUser(ctx, serviceUser(ctx), p.UID, config.PackagedFile); err != nil {
+		return None{}, err
+	}
 	if p.Package != "" {
 		if err := installPackage(ctx, p.Package, s.In); err != nil {
 			return None{}, err
@@ -106,7 +110,7 @@ func receive(in io.Reader) (file *os.File, path string, err error) {
 }
 
 func serviceOwner(ctx context.Context) (setup.Owner, error) {
-	owner, _, err := setup.MakeUser(ctx, serviceUser(ctx), config.PackagedFile)
+	owner, _, err := setup.MakeUser(ctx, serviceUser(ctx), 0, config.PackagedFile)
 	return owner, err
 }
 
