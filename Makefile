@@ -321,7 +321,7 @@ test-systemd: ## the manual's commands on the deb, in containers; needs root, sy
 test-deploy: ## 'phxsql deploy' with interruptions, in containers with Debian 12 and 13; needs root, systemd-nspawn, debootstrap
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
 	previous=$$(test/previous 89c43c2e); \
-	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 60m -run TestDeploy -deb $(CURDIR)/dist/phxsql_*.deb -previous "$$previous" $(TEST_FLAGS)
+	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 60m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb -previous "$$previous" $(TEST_FLAGS)
 
 virtual-ip-drill: ## measure how fast the virtual IP moves after each kind of fault; needs root
 	$(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 30m -run TestVirtualIPMoves -virtual-ip-moves $(or $(MOVES),5)

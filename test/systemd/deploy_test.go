@@ -171,7 +171,8 @@ func TestDeployRefusesBeforeItChangesAHost(t *testing.T) {
 	s.operator.refuse(t, deploy+" --set listen.ro=:22", "port 22 is in use by")
 	s.operator.refuse(t, deploy+" --virtual-ip 192.0.2.1", "192.0.2.1")
 	s.operator.refuse(t, deploy+" --backup-target /mnt/none --backup-key key", "is not a directory")
-	s.hosts[2].run(t, `printf '[Service]\nExecStart=/bin/true\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/mysql.service; systemctl enable mysql`)
+	s.hosts[2].run(t, `printf '[Service]\nExecStart=/bin/true\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/mysql.service; `+
+		"systemctl enable mysql")
 	s.operator.refuse(t, deploy, "db3: the service mysql starts at boot")
 	s.hosts[2].run(t, "systemctl disable mysql; echo 'ops ALL=(ALL) ALL' >/etc/sudoers.d/ops; echo 'ops:a\\b c' | chpasswd")
 	s.operator.refuse(t, deploy, "db3: sudo requires a password")

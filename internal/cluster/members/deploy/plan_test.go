@@ -27,7 +27,8 @@ func site() map[string]*machine {
 			continue
 		}
 		st.Members = append(st.Members, api.MemberStatus{
-			ID: id, Name: name, Role: voter, Alive: id < 3, Master: id == 1, PeerAddr: name + ":3308", Version: version, Engine: api.Engine{Version: "8.4.2"},
+			ID: id, Name: name, Role: voter, Alive: id < 3, Master: id == 1, PeerAddr: name + ":3308",
+			Version: version, Engine: api.Engine{Version: "8.4.2"},
 		})
 		if id < 3 {
 			hosts[name].Facts = host.Facts{ID: id, Version: version, Running: true, HasData: true, Secret: "s", Series: "8.4", Status: st, Values: config.Values{}}

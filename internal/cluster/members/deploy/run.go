@@ -52,6 +52,9 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if err := r.prepare(ctx); err != nil {
 		return r.result, err
 	}
+	if r.Replace != "" && len(r.plan.joiners) == 0 {
+		r.printf("nothing is left to replace: all listed hosts are members")
+	}
 	steps := r.steps()
 	if r.DryRun {
 		r.printf("\nAll checks have passed. Without --dry-run, the command would:")

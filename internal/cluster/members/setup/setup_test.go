@@ -230,7 +230,7 @@ func writeLog(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = log.Append(wal.Record{Group: 1, Payload: []byte("a promise")})
+	_, err = log.Append(wal.Record{Group: 1, Kind: wal.KindState, Payload: []byte("a promise")})
 	if err = errors.Join(err, log.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -119,7 +119,7 @@ func (v *Verdict) checkTools() {
 }
 
 func (v *Verdict) checkMemory(c *config.Config) {
-	have, need := int64(proc.Memory()), int64(c.Engine.BufferPoolSize)+minMemory
+	have, need := proc.Memory(), int64(c.Engine.BufferPoolSize)+minMemory
 	if have < need {
 		v.fault(fmt.Sprintf("it has %s of memory, but a buffer pool of %v needs %s", display.Size(have), c.Engine.BufferPoolSize, display.Size(need)),
 			"choose a smaller one with --buffer-pool")

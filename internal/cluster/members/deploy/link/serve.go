@@ -53,7 +53,7 @@ func Serve(ctx context.Context, r io.Reader, w io.Writer, h Handlers) {
 			in, next := io.Pipe()
 			inputs = next
 			running.Go(func() {
-				defer in.Close() // discards the rest of the input
+				defer in.Close() //nolint:errcheck // discards the rest of the input
 				streams := Streams{In: in, Out: stream{out, output}, Progress: stream{out, progress}}
 				_ = out.send(h.run(ctx, f, streams)) // if the link is broken, r ends too
 			})
