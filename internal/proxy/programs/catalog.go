@@ -146,7 +146,7 @@ func (c *Catalog) load(ctx context.Context, began time.Time) error {
 	c.complete = gaps == c.gaps
 	for name, schemas := range before {
 		for schema, effects := range schemas {
-			if o, gone := (object{schema, name}), effects&statement.ChangesSession&^c.current()[name][schema]; gone != 0 {
+			if o, gone := (object{schema, name}), effects&(statement.ChangesSession|schemaEffects)&^c.current()[name][schema]; gone != 0 {
 				c.retired[o] = retirement{c.retired[o].effects | gone, began}
 			}
 		}
@@ -200,7 +200,7 @@ func (c *Catalog) Effects(names []statement.Name) (effects statement.Effects, co
 			effects |= e
 		}
 	}
-	return effects, complete
+	return effects &^ schemaEffects, complete
 }
 
 // EffectsSince returns the effects that a session may have had through stored programs since the
@@ -223,22 +223,41 @@ func (c *Catalog) EffectsSince(ctx context.Context, used *statement.NameSet, sin
 // the given time. Unlike EffectsSince, it does not wait until the catalog is complete. The second
 // result is false if the catalog may be missing some programs.
 func (c *Catalog) KnownEffectsSince(used *statement.NameSet, since time.Time) (effects statement.Effects, complete bool) {
+	complete = c.visit(used, since, func(_ statement.Name, e statement.Effects) { effects |= e })
+	return effects &^ schemaEffects, complete
+}
+
+// schemaEffects are reported only through LeavesSchema.
+const schemaEffects = statement.SelectsSchema | statement.CrossesSchemas
+
+// LeavesSchema reports whether a session with the given default schema may have used a stored routine or trigger
+// of another schema since the given time. Call it after EffectsSince.
+func (c *Catalog) LeavesSchema(used *statement.NameSet, schema statement.Name, since time.Time) (leaves bool) {
+	complete := c.visit(used, since, func(owner statement.Name, e statement.Effects) {
+		leaves = leaves || e&statement.CrossesSchemas != 0 || (owner != schema && e&statement.SelectsSchema != 0)
+	})
+	return leaves || !complete
+}
+
+// visit calls f with the schema and the effects of each program that a session may have used since the given time.
+// It returns false if the catalog may be missing some programs.
+func (c *Catalog) visit(used *statement.NameSet, since time.Time, f func(statement.Name, statement.Effects)) (complete bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for name, schemas := range c.current() {
 		for schema, e := range schemas {
 			if (object{schema, name}).in(used) {
-				effects |= e
+				f(schema, e)
 			}
 		}
 	}
 	for o, r := range c.retired {
 		if !r.at.Before(since) && o.in(used) {
-			effects |= r.effects
+			f(o.schema, r.effects)
 		}
 	}
 	if !c.evicted.at.Before(since) {
-		effects |= c.evicted.effects
+		f(anySchema, c.evicted.effects)
 	}
-	return effects, c.complete
+	return c.complete
 }

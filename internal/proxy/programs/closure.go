@@ -29,7 +29,7 @@ type effectsByName map[statement.Name]map[statement.Name]statement.Effects
 // sysSchema represents the routines of the sys schema. Those routines keep their settings in user
 // variables, two of them can write, and one executes its argument.
 var sysSchema = []definition{
-	{Program: statement.Program{Name: statement.NameOf("sys"), Effects: statement.SetsUserVariables}},
+	{Program: statement.Program{Name: statement.NameOf("sys"), Effects: statement.SetsUserVariables | statement.SelectsSchema}},
 	{Program: statement.Program{Name: statement.CallName(true, "create_synonym_db"), Effects: statement.MayWrite}},
 	{Program: statement.Program{Name: statement.CallName(true, "execute_prepared_stmt"), Effects: statement.MayWrite}},
 	{Program: statement.Program{Name: statement.NameOf("execute_prepared_stmt"), Effects: statement.All}},
@@ -47,7 +47,7 @@ func closure(all []definition) effectsByName {
 			for _, name := range d.Uses {
 				for schema, effects := range result[name] {
 					if d.sees(schema) {
-						d.Effects |= effects
+						d.inherit(effects, schema)
 					}
 				}
 			}
@@ -62,6 +62,14 @@ func closure(all []definition) effectsByName {
 		}
 	}
 	return result
+}
+
+// inherit adds the effects of a program of the given schema that d uses.
+func (d *definition) inherit(effects statement.Effects, schema statement.Name) {
+	d.Effects |= effects
+	if effects&statement.SelectsSchema != 0 && schema != d.schema {
+		d.Effects |= statement.CrossesSchemas
+	}
 }
 
 // sees reports whether the program can refer to objects of a schema: the schema is the program's

@@ -75,7 +75,7 @@ func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Pro
 	case inventory == nil && s.user.overflow:
 		return s.user.check()
 	case inventory == nil:
-		if err := cmp.Or(s.checkUnobserved(s.unknown, "a statement"), s.CheckPrograms(ctx, programs)); err != nil {
+		if err := cmp.Or(s.checkUnobserved(s.unknown, "a statement"), s.checkProgramEffects(ctx, programs)); err != nil {
 			return err
 		}
 	case s.tx.savepoints.called:
@@ -98,6 +98,9 @@ func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 	values, err := s.last.captureWith(server, "CURRENT_ROLE()", "DATABASE()", "@@"+trackVariables, "@@"+trackTransaction)
 	if err == nil {
 		err = s.readStale(server)
+	}
+	if err == nil {
+		err = s.readDatabaseCollation(server)
 	}
 	if err != nil {
 		return restoreFailed(err)
@@ -183,8 +186,13 @@ func restoreFailed(err error) error {
 // order must be kept, because both steps change collation_database: selecting a schema sets the
 // schema's collation, and the reset sets the global value.
 func (s *Session) restoreResetSchema(e *environment) error {
-	if !s.wasReset || s.schemaChanged || s.settings.schema == "" || !charset.IsASCII(s.settings.schema) {
+	if !s.keepsResetSchema() {
 		return nil
+	}
+	if !charset.IsASCII(s.settings.schema) {
+		if err := e.exec("SET " + useUTF8); err != nil {
+			return err
+		}
 	}
 	e.schema = s.settings.schema
 	return e.command(wire.ComInitDB, e.schema)

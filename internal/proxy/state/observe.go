@@ -81,6 +81,7 @@ func (c *Command) Prepared(id uint32, parameters int, warnings uint16) uint32 {
 		p.analysis = c.analyze(new(statement.Analysis), p.text, false)
 	}
 	c.warnings = warnings
+	s.preparedWithoutReport(p.analysis)
 	return s.prepared.open(p)
 }
 
@@ -129,6 +130,9 @@ func (c *Command) Done(code uint16) {
 	}
 	if len(c.Analysis.Statements) > 0 {
 		c.recordStatements(code)
+	}
+	if s.trackers.pending || s.trackers.overridden {
+		c.recordUnreported()
 	}
 	switch command := c.Code(); {
 	case c.prepared != nil && (command == wire.ComStmtExecute || command == wire.ComStmtReset):
@@ -327,6 +331,7 @@ func (c *Command) recordSet(st *statement.Statement, result outcome) {
 			t.markStale(st.Variables...)
 		}
 		s.recordCollation(st.Collation, !c.late)
+		s.recordDatabaseCollation(st.Variables)
 	}
 }
 

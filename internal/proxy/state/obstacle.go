@@ -59,6 +59,7 @@ func tooLarge(what string) error {
 type Programs interface {
 	Effects(names []statement.Name) (effects statement.Effects, complete bool)
 	EffectsSince(ctx context.Context, used *statement.NameSet, since time.Time) (statement.Effects, error)
+	LeavesSchema(used *statement.NameSet, schema statement.Name, since time.Time) bool
 }
 
 // Holds returns an Obstacle if the session may hold a resource that cannot migrate, such as a lock
@@ -100,6 +101,14 @@ func (s *Session) Check() error {
 // session state. It complements Check, which considers only the session's own statements. It works
 // only while the cluster has a master, and waits until the catalog of stored programs is complete.
 func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
+	if err := s.checkProgramEffects(ctx, p); err != nil {
+		return err
+	}
+	return s.checkDatabaseCollation(p)
+}
+
+// checkProgramEffects is the part of CheckPrograms that Capture cannot replace without an inventory.
+func (s *Session) checkProgramEffects(ctx context.Context, p Programs) error {
 	effects, err := s.programEffects(ctx, p)
 	if err != nil {
 		return &Obstacle{UnknownState, "it may have run stored programs: " + err.Error()}

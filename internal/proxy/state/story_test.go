@@ -75,7 +75,11 @@ func runStory(t *testing.T, path string, s *session) {
 func catalogOf(t *testing.T, statements []string) *programs.Catalog {
 	var stored []sqladmin.Program
 	for _, text := range statements {
-		stored = append(stored, sqladmin.Program{Schema: defaultSchema, Definition: text})
+		schema := defaultSchema
+		if strings.HasPrefix(text, "CREATE FUNCTION archive.") {
+			schema = "archive"
+		}
+		stored = append(stored, sqladmin.Program{Schema: schema, Definition: text})
 	}
 	catalog := programs.New(programs.Source{
 		Load:    func(context.Context) ([]sqladmin.Program, error) { return stored, nil },

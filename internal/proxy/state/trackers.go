@@ -80,6 +80,8 @@ type trackers struct {
 	failure  string          // if not empty, explains why the proxy may have missed state changes that it cannot read later
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
+	// unreported holds the identifiers of the commands that may have changed collation_database without a report.
+	unreported statement.NameSet
 	// unsettled is a prepared statement whose settings are not known yet. When the statement was
 	// prepared, the proxy did not know the current values of some variables. This happens, for
 	// example, if one command has SET CHARACTER SET followed by PREPARE.
@@ -213,7 +215,9 @@ func (s *Session) schemaSelected(name string) {
 	s.settings = s.settings.withSchema(name)
 	s.schemaChanged = true
 	s.trackers.staleSchema = false
-	s.settings = s.settings.without("character_set_database").without("collation_database") // the server resets these variables without reporting it
+	s.trackers.unreported = statement.NameSet{}
+	delete(s.trackers.stale, databaseCollation)
+	s.settings = s.settings.without(databaseCharset).without(databaseCollation) // the server resets these variables without reporting it
 	s.use(statement.NameOf(name))
 }
 

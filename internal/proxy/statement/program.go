@@ -41,6 +41,9 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	// matter, because only a procedure can change the caller's LAST_INSERT_ID(), and every CALL is
 	// already assumed to change that value.
 	p.Effects &^= ReadsDiagnostics | SetsInsertID
+	if d.Kind != ddl.View {
+		p.Effects |= SelectsSchema
+	}
 	defined = []Program{p}
 	if d.Kind == ddl.Procedure || d.Kind == ddl.Function {
 		defined = append(defined, Program{callClass(d.Kind == ddl.Procedure, p.Name == nonASCII), p.Effects, p.Uses})

@@ -61,6 +61,11 @@ const (
 	// reports these two effects. They come from the stored programs that Read.Names refers to.
 	NeedsMaster
 	HidesTables
+	// SelectsSchema marks every stored routine and trigger: the server selects a program's schema to load or run
+	// it. CrossesSchemas marks a program or view that uses such a program of another schema. Analyze never reports
+	// these two effects.
+	SelectsSchema
+	CrossesSchemas
 
 	// ChangesSession is the set of effects that change session state.
 	ChangesSession = ReadsInsertID - 1

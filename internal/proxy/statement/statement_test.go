@@ -67,7 +67,7 @@ func TestSideEffectsOfStoredProgramsAreDetected(t *testing.T) {
 		"EXECUTE s":                        All &^ (ReadsDiagnostics | SetsInsertID),
 	} {
 		p, _ := Programs("CREATE DEFINER = `a`@`%` PROCEDURE s.p(x INT) BEGIN "+body+"; END", sqltext.Mode{})
-		if len(p) == 0 || p[0].Name != NameOf("P") || p[0].Effects != want {
+		if len(p) == 0 || p[0].Name != NameOf("P") || p[0].Effects != want|SelectsSchema {
 			t.Errorf("%s: %+v, want %d", body, p, want)
 		}
 	}
