@@ -187,6 +187,19 @@ func TestDeployRefusesBeforeItChangesAHost(t *testing.T) {
 	}
 }
 
+func TestDeployUsesANewDiskAndAcceptsACorrectedOption(t *testing.T) {
+	s := newSite(t)
+	const deploy = "phxsql deploy db1 db2 db3 --buffer-pool 32MiB"
+	s.hosts[1].run(t, "mkdir -p /var/lib/phxsql/lost+found; echo 'Defaults requiretty' >/etc/sudoers.d/tty")
+	s.operator.refuse(t, deploy, "requiretty")
+	s.hosts[1].run(t, "rm /etc/sudoers.d/tty")
+	s.operator.refuse(t, deploy+" --set engine.options.no_such_option=1", "no_such_option")
+	_, generated, _ := strings.Cut(s.operator.run(t, deploy), "shown only once: ")
+	s.expectMembers(t, "1 db1 voter, 2 db2 voter, 3 db3 voter,")
+	s.operator.run(t, "MYSQL_PWD="+generated+" phxsql engine exec -- mysql -h db3 -u app -e 'CREATE DATABASE shop'")
+	s.operator.run(t, "phxsql switchover --to node2; phxsql status | grep 'master db2'")
+}
+
 func TestDeployCreatesAndChangesAClusterDespiteInterruptions(t *testing.T) {
 	s := newSite(t)
 	s.operator.run(t, "for h in db1 db2 db3 db4; do openssl req -x509 -newkey ed25519 -nodes -subj /CN=$h -keyout $h.key -out $h.pem; done 2>/dev/null")

@@ -43,7 +43,11 @@ func MakeUser(ctx context.Context, name string, uid int, configFile string) (o O
 	if err != nil {
 		return o, "", fmt.Errorf("look up user %s: %w", name, err)
 	}
-	return o, u.HomeDir, errors.Join(o.makeDir(filepath.Dir(configFile), 0), o.makeDir(u.HomeDir, o.uid))
+	err = errors.Join(o.makeDir(filepath.Dir(configFile), 0), o.makeDir(u.HomeDir, o.uid))
+	if err == nil && u.HomeDir == config.Default().Node.DataDir { // it receives MySQL, and may be a newly mounted disk
+		err = o.Adopt(u.HomeDir)
+	}
+	return o, u.HomeDir, err
 }
 
 // makeDir creates a directory that belongs to the given user and to o's group. It appears only with

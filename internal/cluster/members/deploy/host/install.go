@@ -3,6 +3,7 @@ package host
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -161,12 +162,17 @@ func (s *server) setUp(ctx context.Context, n Setup, streams link.Streams) (paxo
 		return 0, err
 	}
 	o.Engine = c.Engine.Basedir
+	_, unconfigured := os.Stat(config.PackagedFile)
 	err = setup.Run(ctx, o)
 	for tries := 0; setup.IDTaken(err) && tries < maxIDs; tries++ {
 		fmt.Fprintf(streams.Progress, "ID %d belonged to a former member\n", o.ID)
 		o.ID++
 		o.Tarball = ""
 		err = setup.Run(ctx, o)
+	}
+	// A repeated command can change a key of a refused file, but cannot remove one.
+	if _, refused := errors.AsType[*setup.CheckError](err); refused && unconfigured != nil {
+		err = errors.Join(err, os.Remove(config.PackagedFile))
 	}
 	return paxos.NodeID(o.ID), err
 }

@@ -26,7 +26,8 @@ const (
 	// The final exit keeps the shell the parent of each sudo, which remembers the password for it.
 	becomeRoot = `if [ "$(id -u)" = 0 ]; then exec sh -c "$1"; fi; ` +
 		`command -v sudo >/dev/null || { echo "the user is not root, and sudo is not installed" >&2; exit 1; }; ` +
-		`if sudo -n true 2>/dev/null; then exec sudo -n sh -c "$1"; fi; ` +
+		`if e=$(LC_ALL=C sudo -n true 2>&1); then exec sudo -n sh -c "$1"; fi; ` +
+		`case "$e" in *"have a tty"*) echo "sudo has the option requiretty; turn it off for this user" >&2; exit 1;; esac; ` +
 		`echo; echo "` + mark + `password"; IFS= read -r p || exit; printf "%s\n" "$p" | sudo -S -p "" -v || exit; ` +
 		`sudo -n sh -c "$1"; exit $?`
 
