@@ -47,7 +47,7 @@ func Pack(w io.Writer, root string) error {
 	if err != nil {
 		return fmt.Errorf("pack MySQL: %w", err)
 	}
-	defer dir.Close() //nolint:errcheck // opened for reading
+	defer dir.Close()                                       //nolint:errcheck // opened for reading
 	compressed, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
 	archive := tar.NewWriter(compressed)
 	err = fs.WalkDir(dir.FS(), ".", func(name string, d fs.DirEntry, err error) error {

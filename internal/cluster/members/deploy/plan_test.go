@@ -31,7 +31,9 @@ func site() map[string]*machine {
 			Version: version, Engine: api.Engine{Version: "8.4.2"},
 		})
 		if id < 3 {
-			hosts[name].Facts = host.Facts{ID: id, Version: version, Running: true, HasData: true, Secret: "s", Series: "8.4", Status: st, Values: config.Values{}}
+			hosts[name].Facts = host.Facts{
+				ID: id, Version: version, Running: true, HasData: true, Secret: "s", Series: "8.4", Status: st, Values: config.Values{},
+			}
 		}
 	}
 	return hosts
