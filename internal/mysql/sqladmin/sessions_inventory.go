@@ -31,6 +31,8 @@ var ErrNotInstrumented = errors.New("the Performance Schema is disabled or incom
 // owner, name and text. The owner is a thread ID, or a connection ID for a temporary table. Only
 // InnoDB's temporary tables are listed, because clients cannot create any others.
 //
+// The locks of LOCK TABLES are found by their type, because their duration is not shown as EXPLICIT.
+//
 // The query also checks that metadata locks are instrumented, by looking for its own locks. If it
 // finds none, it returns no rows of the kind "session". The query avoids joins, because each index
 // lookup in these Performance Schema tables is a full scan.
@@ -40,6 +42,7 @@ const inventoryQuery = `
 		AND EXISTS (SELECT 1 FROM performance_schema.metadata_locks WHERE owner_thread_id = PS_CURRENT_THREAD_ID())
 	UNION ALL SELECT object_type, COALESCE(owner_thread_id, 0), COALESCE(object_name, ''), ''
 		FROM performance_schema.metadata_locks WHERE lock_duration = 'EXPLICIT'
+			OR (object_type = 'TABLE' AND lock_status = 'GRANTED' AND lock_type IN ('SHARED_READ_ONLY', 'SHARED_NO_READ_WRITE'))
 	UNION ALL SELECT 'variable', thread_id, variable_name, '' FROM performance_schema.user_variables_by_thread
 	UNION ALL SELECT 'prepared', owner_thread_id, statement_name, sql_text
 		FROM performance_schema.prepared_statements_instances WHERE statement_name IS NOT NULL
