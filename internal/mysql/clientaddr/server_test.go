@@ -51,6 +51,7 @@ func TestMain(m *testing.M) {
 func start(t *testing.T) *Addresses {
 	t.Helper()
 	testenv.NotShort(t)
+	testenv.NeedsClientAddresses(t)
 	a, err := New()
 	if err != nil {
 		t.Fatal(err)

@@ -61,8 +61,9 @@ func dialDirectly(t *testing.T, a *Addresses) net.Conn {
 	return c
 }
 
-// TestGetpeernameReturnsClientAddress needs neither mysqld nor privileges, so it runs anywhere.
+// TestGetpeernameReturnsClientAddress needs neither mysqld nor root.
 func TestGetpeernameReturnsClientAddress(t *testing.T) {
+	testenv.NeedsClientAddresses(t)
 	t.Run("unix", func(t *testing.T) { testGetpeername(t, true) })
 	t.Run("tcp", func(t *testing.T) { testGetpeername(t, false) })
 }
@@ -134,6 +135,7 @@ func addrOf(a unix.Sockaddr) netip.AddrPort {
 // how far exec has progressed.
 func TestClientAddressesWorkAfterEveryServerStart(t *testing.T) {
 	testenv.OnlyFull(t)
+	testenv.NeedsClientAddresses(t)
 	a, err := New()
 	if err != nil {
 		t.Fatal(err)

@@ -37,6 +37,7 @@ func login(ctx context.Context, c *drill.Cluster, addr, user, query string, args
 // switchover and after a restart.
 func TestClientAuthenticationOnAllPorts(t *testing.T) {
 	testenv.OnlyFull(t)
+	testenv.NeedsClientAddresses(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + fixture.SmallLog})
 	ctx := fixture.Timeout(t, 4*time.Minute)
