@@ -102,8 +102,14 @@ func download(t *testing.T, series string, machines ...*machine) {
 // sql runs statements on a machine, using the login command from the manual's installation page.
 func (c *cluster) sql(t *testing.T, m *machine, statements string) string {
 	t.Helper()
+	return m.run(t, c.sqlCommand(t, statements)+" 2> >(grep -v Warning)")
+}
+
+// sqlCommand returns the manual's login command, extended to run the statements.
+func (c *cluster) sqlCommand(t *testing.T, statements string) string {
+	t.Helper()
 	connect := blocks(t, "deploy/installation.md#4. Connect")[1]
-	return m.run(t, fmt.Sprintf("%s'%s' -Nse '%s' 2> >(grep -v Warning)", connect, c.password, statements))
+	return fmt.Sprintf("%s'%s' -Nse '%s'", connect, c.password, statements)
 }
 
 // healthy waits until n members are healthy voters that run the given MySQL series, and then checks
@@ -214,8 +220,7 @@ func (c *cluster) upgradeSeries(t *testing.T) {
 	c.db2.run(t, upgrade[1])
 	c.healthy(t, 1, c.later.Series())
 	// The rehearsal is shortened, and needs statements to compare.
-	login := blocks(t, "deploy/installation.md#4. Connect")[1]
-	queries := fmt.Sprintf("while [ -e querying ]; do %s'%s' -e 'SELECT id FROM shop.t' || true; sleep 0.2; done", login, c.password)
+	queries := fmt.Sprintf("while [ -e querying ]; do %s || true; sleep 0.2; done", c.sqlCommand(t, "SELECT id FROM shop.t"))
 	c.db1.run(t, "touch querying; { "+queries+"; } </dev/null >/dev/null 2>&1 &")
 	c.db1.run(t, strings.Replace(upgrade[0], "--for 1h", "--for 10s", 1)+"\nrm querying")
 	c.healthy(t, 3, c.later.Series())
