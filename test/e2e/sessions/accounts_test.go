@@ -29,6 +29,7 @@ var (
 // compareAccounts runs generated account statements, logins and KILL statements across switchovers
 // and kills. Error codes, the access of each account and SHOW GRANTS must match the stock server.
 func compareAccounts(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) {
+	testenv.NeedsClientAddresses(t)
 	if *accountBatch < 1 {
 		t.Fatal("-accounts-batch must be positive")
 	}

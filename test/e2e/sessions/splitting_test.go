@@ -394,17 +394,21 @@ func (s *splitting) revoke(t *testing.T) {
 func (s *splitting) newIdentity(t *testing.T) {
 	const other = splitUser + "@'127.%'"
 	s.write(t, "CREATE DATABASE hidden", "CREATE TABLE hidden.t (k INT PRIMARY KEY)", "INSERT INTO hidden.t VALUES (1), (2)")
-	for undo, change := range map[string][]string{
-		"DROP USER " + other: {"CREATE USER " + other + " IDENTIFIED BY '" + s.Password + "'", "GRANT SELECT ON *.* TO " + other},
-		"DROP ROLE insider": {"CREATE ROLE insider", "GRANT SELECT ON *.* TO insider", "GRANT insider TO " + splitUser,
-			"SET DEFAULT ROLE ALL TO " + splitUser},
-	} {
+	check := func(t *testing.T, undo string, change ...string) {
 		reader := s.connect(t, s.nodes[1].Split)
 		s.write(t, change...)
 		s.onFollower(t, func() { s.connect(t, s.nodes[1].Split).value("SELECT k FROM hidden.t ORDER BY k + 1") })
 		requireCode(t, reader.QueryRowContext(t.Context(), "SELECT k FROM hidden.t").Scan(new(int)), 1142)
 		s.write(t, undo)
 	}
+	t.Run("account", func(t *testing.T) {
+		testenv.NeedsClientAddresses(t)
+		check(t, "DROP USER "+other, "CREATE USER "+other+" IDENTIFIED BY '"+s.Password+"'", "GRANT SELECT ON *.* TO "+other)
+	})
+	t.Run("role", func(t *testing.T) {
+		check(t, "DROP ROLE insider", "CREATE ROLE insider", "GRANT SELECT ON *.* TO insider", "GRANT insider TO "+splitUser,
+			"SET DEFAULT ROLE ALL TO "+splitUser)
+	})
 }
 
 // A session keeps the values that the global variables had at its login.
