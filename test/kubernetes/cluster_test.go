@@ -195,7 +195,7 @@ func awaitLog(t *testing.T, object, text string) {
 }
 
 func logPods(t *testing.T) {
-	for _, args := range [][]string{{"get", "pods,pvc"}, {"logs", "-l", "app.kubernetes.io/name=phxsql", "--prefix", "--tail=40"}} {
+	for _, args := range [][]string{{"get", "pods,pvc,services", "-o", "wide"}, {"logs", "-l", "app.kubernetes.io/name=phxsql", "--prefix", "--tail=40"}} {
 		out, err := try("", append([]string{"kubectl"}, args...)...)
 		t.Log(out, err)
 	}

@@ -80,6 +80,7 @@ type Manager struct {
 	risks     atomic.Pointer[[]api.Problem]
 	cleanedUp bool      // used only by Run
 	assessed  time.Time // used only by Run
+	absence   string    // the last reason that logAbsent has found; used only by Run
 }
 
 // NewManager returns the Manager of a node, and registers the peer calls.
@@ -299,7 +300,8 @@ func (m *Manager) reconcile(ctx context.Context, c *api.Client, self api.Discove
 	if !shrink && !vacant {
 		return nil
 	}
-	now, _ := survey(ctx, c, m.o.Config, self) // ignore the error, because the cluster status already reports members that are down
+	now, failures := survey(ctx, c, m.o.Config, self)
+	m.logAbsent(self, now, failures)
 	if !slices.Equal(self.Hosts, m.report().Hosts) {
 		return nil
 	}
@@ -319,6 +321,24 @@ func (m *Manager) reconcile(ctx context.Context, c *api.Client, self api.Discove
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// logAbsent logs why a listed host cannot be admitted, whenever the reason changes. The cluster
+// status reports only the members that are down.
+func (m *Manager) logAbsent(self api.Discovery, now reports, failures error) {
+	absent := slices.ContainsFunc(self.Hosts, func(h string) bool {
+		_, member := memberOn(self.Leader, h)
+		_, responded := now[h]
+		return !member && !responded
+	})
+	reason := ""
+	if absent {
+		reason = strings.ReplaceAll(failures.Error(), "\n", "; ")
+	}
+	if absent && reason != m.absence {
+		m.o.Logger.Warn("a listed host does not respond, and cannot be admitted", telemetry.KeyError, reason)
+	}
+	m.absence = reason
 }
 
 // complete finishes the setup of a new cluster by creating its first account. It waits until a

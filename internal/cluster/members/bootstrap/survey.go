@@ -43,15 +43,26 @@ func survey(ctx context.Context, c *api.Client, cfg *config.Config, self api.Dis
 	wg.Wait()
 	rs := reports{}
 	for i, h := range hosts {
+		// An outdated address can lead to a different node. Its connection is dropped, because later
+		// surveys would otherwise reuse it, and never look up the name again.
 		switch {
+		case isResponse(errs[i]):
+			c.Close()
 		case errs[i] != nil:
-		case got[i].Host != h: // a different node has responded, which an outdated DNS entry can cause
+		case got[i].Host != h:
+			c.Close()
 			errs[i] = fmt.Errorf("ask %s: %s responds", h, got[i].Host)
 		default:
 			rs[h] = got[i]
 		}
 	}
 	return rs, errors.Join(errs...)
+}
+
+// isResponse reports whether an error is a node's response, rather than a failure to reach the node.
+func isResponse(err error) bool {
+	named, ok := errors.AsType[*api.Error](err)
+	return ok && named.Status != 0
 }
 
 // onHost combines another host's name with the port of one of this node's listen addresses. All
