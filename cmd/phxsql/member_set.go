@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -55,10 +56,10 @@ machines can then be stopped.`,
 // because the request or its credentials are wrong.
 func isOutage(err error) bool {
 	if e, ok := errors.AsType[*api.Error](err); ok && e.Status == 0 { // no node has responded
-		return e.Name == "unreachable" || e.Name == "timeout"
+		return e.Name == problem.Unreachable || e.Name == "timeout"
 	}
 	e := api.ToError(err)
-	return e.Status >= http.StatusInternalServerError || e.Name == "blank" // a blank node has not joined the cluster yet
+	return e.Status >= http.StatusInternalServerError || e.Name == problem.Blank // a blank node has not joined the cluster yet
 }
 
 // awaitRemovals waits until the cluster has removed all members whose hosts are not in the given

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -28,7 +29,7 @@ type progress struct {
 }
 
 // refusals are the names of the problems that block a joining node until an operator intervenes.
-var refusals = []string{"id_taken", "address_taken", "bad_replace", "unknown_member", "ambiguous_member", "too_many_members", "wrong_series"}
+var refusals = []string{problem.IDTaken, problem.AddressTaken, "bad_replace", "unknown_member", "ambiguous_member", problem.TooManyMembers, problem.WrongSeries}
 
 // refusedError reports why a cluster does not admit a node.
 type refusedError struct{ api.Problem }
@@ -55,7 +56,7 @@ func progressOf(st api.Status, id paxos.NodeID, role, replaces string) progress 
 		}
 	}
 	for _, p := range m.Problems {
-		if p.Name != "joining" && p.Name != "unproved" && p.Name != "rebuilding" && p.Name != "no_leader" {
+		if p.Name != problem.Joining && p.Name != problem.Unproved && p.Name != problem.Rebuilding && p.Name != problem.NoLeader {
 			who += " (" + p.Name + ": " + p.Reason + ")"
 			break
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // renderStatus writes the status as text. The notes are printed after the headline.
@@ -311,7 +312,7 @@ func renderProblems(w io.Writer, st api.Status) {
 // impliedByPartition reports whether a problem arises only because the responding node is
 // partitioned from the other members. The partition itself is reported separately.
 func impliedByPartition(st api.Status, p api.Problem) bool {
-	return st.Partition != nil && (p.Name == "no_master" || p.Name == "no_leader")
+	return st.Partition != nil && (p.Name == problem.NoMaster || p.Name == problem.NoLeader)
 }
 
 func renderProblem(w io.Writer, who string, p api.Problem) {

@@ -1,6 +1,9 @@
 package agent
 
-import "github.com/phxsql/phxsql/internal/admin/api"
+import (
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
+)
 
 // notices returns a notice while backups are off. Only the master reports it, so that the status
 // shows it once.
@@ -9,7 +12,7 @@ func (b *backups) notices(master bool) []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name:   "backups_off",
+		Name:   problem.BackupsOff,
 		Reason: "backups are off, so a dropped table or a lost cluster cannot be restored",
 		Hint:   "run 'phxsql backup key FILE', and then 'phxsql config set backup.public_key KEY backup.target TARGET'",
 	}}

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy"
 )
@@ -51,7 +52,7 @@ func (d *frontend) problems() []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name:   "client_addresses",
+		Name:   problem.ClientAddresses,
 		Reason: "this node cannot pass client addresses to mysqld: " + d.addresses.Fault().Error() + "; all clients appear as 'user'@'localhost'",
 		Hint:   "allow the node to use the system calls seccomp and pidfd_getfd (in a container: the capability SYS_PTRACE), then restart it",
 	}}

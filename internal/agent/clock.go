@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -54,7 +55,7 @@ func leaseClock(log *slog.Logger) (clock func() paxos.Time, skewed bool, err err
 // skewedClockProblem is reported whenever a fault drill can skew the clock. It is reported even
 // while the skew is zero, because the skew can change at any time.
 var skewedClockProblem = api.Problem{
-	Name: "clock_skewed",
+	Name: problem.ClockSkewed,
 	Reason: host.EnvSkew + " is set, so a file can skew the clock that measures this node's leases: " +
 		"a deposed master could return stale data",
 	Hint: "unless this is a fault drill, remove the variable from the node's environment and restart the node",

@@ -7,6 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -117,7 +118,7 @@ func unreachableLeader(heard []paxos.NodeID, self paxos.NodeID, leaderless bool,
 // problem includes the duration and cause of the outage if st.Outage is set. That field is unset on
 // a node that is partitioned or is not a member.
 func noMaster(st api.Status) api.Problem {
-	p := api.Problem{Name: "no_master", Reason: "no member is known to accept writes",
+	p := api.Problem{Name: problem.NoMaster, Reason: "no member is known to accept writes",
 		Hint: "query another member: add --addr HOST:3309 to the command"}
 	if st.Partition != nil {
 		p.Hint = st.Partition.Problem().Hint
@@ -148,7 +149,7 @@ func clarifyNoLeader(members []api.MemberStatus) {
 	}
 	for k := range members {
 		m := &members[k]
-		j := slices.IndexFunc(m.Problems, func(p api.Problem) bool { return p.Name == "no_leader" })
+		j := slices.IndexFunc(m.Problems, func(p api.Problem) bool { return p.Name == problem.NoLeader })
 		if j < 0 || k == i {
 			continue
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -95,7 +96,7 @@ func mixedVendors(members []api.MemberStatus) []api.Problem {
 			first = &m
 		case m.Engine.Vendor != first.Engine.Vendor:
 			return []api.Problem{{
-				Name: "mixed_vendors",
+				Name: problem.MixedVendors,
 				Reason: fmt.Sprintf("node %d runs %s and node %d runs %s, so their accounts are not compared, and cloning may fail",
 					first.ID, first.Engine.Vendor, m.ID, m.Engine.Vendor),
 				Hint: "install the same server on all members, then run 'phxsql rolling-restart'",

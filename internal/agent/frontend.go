@@ -25,6 +25,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/pki"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/header"
@@ -66,7 +67,7 @@ func (d *frontend) open(advertised config.Addresses, witness bool) error {
 // status.
 func (d *frontend) noteDeprecations(witness bool) {
 	for _, f := range config.Deprecations(d.cfg) {
-		if witness && f.Name != "tls_passthrough" { // a witness has no mysqld
+		if witness && f.Name != problem.TLSPassthrough { // a witness has no mysqld
 			continue
 		}
 		notice := api.Problem{Name: f.Name, Reason: f.Key + " " + f.Reason, Hint: f.Hint}

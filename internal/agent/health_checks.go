@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/failover/health"
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // healthChecks adds what the server's start has found to the problems that affect elections.
@@ -30,7 +31,7 @@ func (h healthChecks) Problems(passed time.Duration) []decide.Problem {
 
 func fullTextProblem(tables []error) decide.Problem {
 	return decide.Problem{
-		Name: "fulltext_not_rebuilt", Deprioritized: true,
+		Name: problem.FulltextNotRebuilt, Deprioritized: true,
 		Reason: fmt.Sprintf("FULLTEXT searches on this member may miss rows after a crash or a clone; tables not rebuilt: %d, the first is %v",
 			len(tables), tables[0]),
 		Hint: "other members are preferred as master. A follower rebuilds large tables in the background while another follower can take over; " +

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -84,7 +85,7 @@ func noEligibleMember(members []api.MemberStatus) (api.Problem, bool) {
 		hint = "restart " + strings.Join(down, " or ") + ", whose data may be correct. If that is impossible, " + hint
 	}
 	return api.Problem{
-		Name: "no_eligible_member", Hint: hint,
+		Name: problem.NoEligibleMember, Hint: hint,
 		Reason: "no running member is promoted automatically, because acknowledged changes could be lost: " + strings.Join(risks, "; "),
 	}, len(risks) > 0
 }

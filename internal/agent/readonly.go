@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/replicator"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -104,7 +105,7 @@ func (m *readOnlyMode) await(ctx context.Context, on bool) error {
 		case s != nil && !s.View.Lead.Self:
 			return peers.LeaderMoved()
 		case time.Now().After(until):
-			return api.Unavailable("no_master", "the mode is stored, but no master has applied it yet",
+			return api.Unavailable(problem.NoMaster, "the mode is stored, but no master has applied it yet",
 				"see the problems in 'phxsql status', and repeat the command")
 		}
 		if err := retry.Sleep(ctx, modePoll); err != nil {

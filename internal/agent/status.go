@@ -101,21 +101,22 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m.Problems = slices.Insert(m.Problems, 0, a.peers.Refused()...)
 	m.Problems = slices.Insert(m.Problems, 0, a.roster.Problems()...)
-	m.Problems, m.Notices = append(m.Problems, a.frontend.problems()...), a.frontend.notices
+	m.Report(a.frontend.problems()...)
+	m.Report(a.frontend.notices...)
 	problems, notices := a.virtualIP.Problems()
 	m.Problems, m.Notices = append(m.Problems, problems...), slices.Concat(m.Notices, notices, a.preference.Notices(), a.forwarder.Notices())
-	m.Notices = append(m.Notices, a.clientLogs.Notices()...)
+	m.Report(a.clientLogs.Notices()...)
 	problems, notices = a.peers.LookupProblems()
 	m.Problems = slices.Concat(m.Problems, problems, a.addresses.Problems())
 	m.Notices = append(m.Notices, notices...)
 	problems, notices = a.settings.BufferPoolProblems()
 	m.Problems = append(m.Problems, problems...)
 	m.Notices = append(m.Notices, notices...)
-	m.Problems = append(m.Problems, a.settings.Problems(s.Serves())...)
+	m.Report(a.settings.Problems(s.Serves())...)
 	problems, notices = a.settings.ForeignKeyRisks()
 	m.Problems = append(m.Problems, problems...)
 	m.Notices = append(m.Notices, notices...)
-	m.Notices = append(m.Notices, a.backups.notices(m.Master)...)
+	m.Report(a.backups.notices(m.Master)...)
 	if s.Seen.Executed != nil {
 		m.Engine.GTIDExecuted = s.Seen.Executed.String()
 	}
@@ -129,37 +130,37 @@ func (a *Agent) member() api.MemberStatus {
 	if master, alive := a.peers.Alive(a.peers.Master()); alive {
 		backlog.AddUnfetched(&m, master.Member)
 	}
-	m.Problems = append(m.Problems, backlog.Problems(m)...)
+	m.Report(backlog.Problems(m)...)
 	m.Log.Limit, m.Log.Since = a.retention.Extent()
 	m.Log.RetainedFor, m.Log.RetainedForReaders = a.retention.HeldBy(), a.retention.HeldByReaders()
-	m.Problems = append(m.Problems, a.readers.kept.Problems()...)
+	m.Report(a.readers.kept.Problems()...)
 	_, m.DiskFree = datadir.Volume(a.cfg.Node.DataDir)
 	m.CertificateExpires = a.creds.Expires().UTC()
 	at := a.settings.At()
 	m.SettingsAt, m.AccountsAt = &at, a.accounts.Rotated()
-	m.Problems = append(m.Problems, a.retention.Problems(m.Log, s.Serves())...)
+	m.Report(a.retention.Problems(m.Log, s.Serves())...)
 	m.Rebuild = a.rebuild.Progress()
 	m.Load = a.resources.AddTo(a.activity.Load())
 	m.Split = a.activity.SplitReads()
 	m.Repaired, m.Audit = a.checker.Repaired(), a.checker.Progress()
 	if m.Follow = a.replicator.Status(); m.Follow != nil && m.Follow.Problem != nil {
-		m.Problems = append(m.Problems, *m.Follow.Problem)
+		m.Report(*m.Follow.Problem)
 	}
 	m.Backup = a.backups.Status()
-	m.Problems = append(m.Problems, a.backups.Problems()...)
-	m.Problems = append(m.Problems, a.bootstrap.Risks()...)
+	m.Report(a.backups.Problems()...)
+	m.Report(a.bootstrap.Risks()...)
 	m.Secrets = a.keys.Secrets()
 	for _, problem := range []func() (api.Problem, bool){a.pendingJoin.Problem, a.keys.Problem,
 		a.bootstrap.Problem, a.fork.Problem, a.checker.Eligibility.Problem} {
 		if p, ok := problem(); ok {
-			m.Problems = append(m.Problems, p)
+			m.Report(p)
 		}
 	}
 	m.ClockOffset = a.peers.ClockOffset()
-	m.Problems = append(m.Problems, a.peers.ClockProblems()...)
+	m.Report(a.peers.ClockProblems()...)
 	a.addClientPath(&m)
 	if a.skewedClock {
-		m.Problems = append(m.Problems, skewedClockProblem)
+		m.Report(skewedClockProblem)
 	}
 	return m
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // removedText is what the clients of a removed node are told.
@@ -19,7 +20,7 @@ func reduceIfRemoved(st *api.Status) bool {
 	st.Partition = nil
 	for i := range st.Members {
 		m := &st.Members[i]
-		m.Problems = slices.DeleteFunc(slices.Clone(m.Problems), func(p api.Problem) bool { return m.ID != st.Self || p.Name != "removed" })
+		m.Problems = slices.DeleteFunc(slices.Clone(m.Problems), func(p api.Problem) bool { return m.ID != st.Self || p.Name != problem.Removed })
 		m.Notices = nil
 	}
 	return true

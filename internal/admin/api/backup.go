@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -54,7 +55,7 @@ type BackupTimeline struct {
 }
 
 // ProblemBackupStopped is the name of the problem that a member reports if it cannot write backups.
-const ProblemBackupStopped = "backup_stopped"
+var ProblemBackupStopped = problem.BackupStopped
 
 // BackupVerification describes a test restore that was run on request. The restore succeeded if it
 // has ended and the fields Defect and Error are both empty.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // The server's limits, which clients must observe.
@@ -278,7 +279,7 @@ func unreachable(failed []error) error {
 		lines = append(lines, err.Error())
 	}
 	err := errors.Join(failed...)
-	e := &Error{Problem: Problem{"unreachable", strings.Join(lines, "; "),
+	e := &Error{Problem: Problem{problem.Unreachable, strings.Join(lines, "; "),
 		"is the node running? systemctl start phxsql, or phxsql server --config FILE; " + otherMemberHint}, cause: err}
 	var ua x509.UnknownAuthorityError
 	var op *net.OpError
@@ -286,9 +287,9 @@ func unreachable(failed []error) error {
 	case notTLS(err):
 		e.Name, e.Hint = "not_admin_port", "that is not an admin port: use the address in listen.admin (port 3309 by default)"
 	case errors.Is(err, identity.ErrOtherCluster):
-		e.Name, e.Hint = "other_cluster", "the token and that node belong to different clusters: check --seed against the cluster that created the token"
+		e.Name, e.Hint = problem.OtherCluster, "the token and that node belong to different clusters: check --seed against the cluster that created the token"
 	case expired(err):
-		e.Name, e.Hint = "certificate_expired", "check the clocks of both machines; certificates are renewed automatically"
+		e.Name, e.Hint = problem.CertificateExpired, "check the clocks of both machines; certificates are renewed automatically"
 	case errors.As(err, &ua), errors.As(err, &op) && op.Op == "remote error":
 		e.Name, e.Hint = "another_secret", "that node has a different cluster secret: compare cluster.secret_file on both machines"
 	case handshakeTimedOut(err), errors.Is(err, errNoResponse):

@@ -5,6 +5,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -102,7 +103,7 @@ type TrialResult struct {
 
 // WrongSeries returns the error for a new member whose MySQL series differs from the cluster's.
 func WrongSeries(has, cluster string) *Error {
-	return Refused("wrong_series", "the new node has MySQL "+has+", but the cluster runs "+cluster,
+	return Refused(problem.WrongSeries, "the new node has MySQL "+has+", but the cluster runs "+cluster,
 		"on its machine, run 'phxsql setup' with --series "+cluster+", or set engine.basedir to an installation of that series")
 }
 

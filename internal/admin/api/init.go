@@ -5,6 +5,7 @@ import (
 	"net"
 	"regexp"
 
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -22,7 +23,7 @@ func (r *InitRequest) check() error {
 		return BadRequest("no_members", "the list of members is empty", "specify all members of the new cluster: --members 1=host:port,2=host:port,3=host:port")
 	}
 	if len(r.Members) > paxos.MaxMembers {
-		return BadRequest("too_many_members", fmt.Sprintf("%d members are specified, but the limit is %d", len(r.Members), paxos.MaxMembers), "")
+		return BadRequest(problem.TooManyMembers, fmt.Sprintf("%d members are specified, but the limit is %d", len(r.Members), paxos.MaxMembers), "")
 	}
 	ids, peers := map[paxos.NodeID]bool{}, map[string]bool{}
 	for _, m := range r.Members {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -41,7 +42,7 @@ func (c *Partition) Problem() Problem {
 	if c.Leader != 0 {
 		reachable, _, _ := strings.Cut(others, ",")
 		return Problem{
-			"cut_off",
+			problem.CutOff,
 			fmt.Sprintf("this node has had no contact with member %d %s, although the others follow it: "+
 				"clients of its read-write port are refused, and its data is becoming stale",
 				c.Leader, since),
@@ -53,7 +54,7 @@ func (c *Partition) Problem() Problem {
 		heard = strconv.Itoa(len(c.Reachable))
 	}
 	return Problem{
-		"cut_off",
+		problem.CutOff,
 		fmt.Sprintf("this node reaches %s of the %d other voters, and has had no quorum %s: "+
 			"clients of its read-write port are refused, its data is becoming stale, and the others may have a master",
 			heard, c.OtherVoters, since),

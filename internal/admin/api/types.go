@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -36,8 +37,19 @@ type Problem struct {
 	Hint   string `json:"hint,omitempty"`
 }
 
+// Report adds each entry to the member's problems or notices, according to its declared severity.
+func (m *MemberStatus) Report(found ...Problem) {
+	for _, p := range found {
+		if problem.IsNotice(p.Name) {
+			m.Notices = append(m.Notices, p)
+		} else {
+			m.Problems = append(m.Problems, p)
+		}
+	}
+}
+
 // ProblemKeyringMissing is the name of the problem of a member that cannot read its encrypted tables.
-const ProblemKeyringMissing = "keyring_missing"
+var ProblemKeyringMissing = problem.KeyringMissing
 
 // State is what a member is doing, in one word.
 type State string
@@ -194,7 +206,7 @@ type MemberStatus struct {
 // EngineStalled reports whether the member's mysqld is running but does not respond. If so, the
 // status of that mysqld is stale.
 func (m *MemberStatus) EngineStalled() bool {
-	return slices.ContainsFunc(m.Problems, func(p Problem) bool { return p.Name == "engine_stalled" })
+	return slices.ContainsFunc(m.Problems, func(p Problem) bool { return p.Name == problem.EngineStalled })
 }
 
 // Lease is a member's view of the lease.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -22,7 +23,7 @@ func (s *Server) partition(ctx context.Context) *api.Partition {
 }
 
 // leaderless lists the error names that a node returns when it knows of no leader or master.
-var leaderless = []string{"no_leader", "no_master", "not_master"}
+var leaderless = []string{problem.NoLeader, problem.NoMaster, "not_master"}
 
 // explainPartition rewords a "no leader" or "no master" error if this node is partitioned. The new
 // text says that the cluster may have a master that this node cannot reach.

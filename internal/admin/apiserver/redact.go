@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -19,22 +20,8 @@ import (
 // Callers with the role "viewer" must not see row data. Every response passes through visibleTo,
 // which searches all nested fields and redacts them according to their Go type. The text of
 // problems, events and log records can quote mysqld errors, which may contain row data. Such text
-// is redacted unless the lists below mark it as safe.
+// is redacted unless the problem's declaration or the lists below mark it as safe.
 var (
-	publicProblems = []string{
-		"address_taken", "address_unreachable", "blank", "certificate_expired", "client_addresses", "clock_skewed", "commit_stalled", "cut_off",
-		"data_disk_fails", "data_disk_full", "data_stalled", "disk_low", "diverged", "duplicate_node", "engine_stalled", "history_conflict",
-		"id_taken", "joining", "log_disk_full", "log_fills_disk", "log_large", "log_stalled", "lost_state", "member_alive",
-		"member_unreachable", "mixed_vendors", "no_leader", "no_lease", "no_master", "other_cluster", "other_secret", "paused",
-		"reader_lost", "reads_forwarded", "removed", "replication_stands", "secret_changes", "time_zone_missing", "tls_passthrough",
-		"too_many_members", "unreachable", "writes_refused", "wrong_cluster", "wrong_key", "wrong_log", "wrong_secret", "wrong_series",
-		"no_route", "name_lookup_failed", "port_unreachable", "port_blocked", "too_many_connections", "too_many_files", "server_unavailable",
-		"member_tls_failed", "certificate_expiring", "connections_near_limit", "files_near_limit", "logins_denied",
-		"master_pinned", "virtual_ip_conflict", "virtual_ip_differs", "virtual_ip_unassigned", "virtual_ip_unusable", "zone_majority", "zone_unknown",
-		"name_lookup_failing", "name_unresolved", "clock_differs", "clocks_disagree",
-		"buffer_pool_too_large", "buffer_pool_resizing",
-		"preferred_member_unknown", "backups_off", "access_log_incomplete", "performance_schema_off",
-	}
 	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost, events.VirtualIPAcquired}
 	publicCauses = []events.Cause{
 		events.CauseSwitchover, events.CauseStop, events.CauseLease, events.CauseAgentDied, events.CauseMachineDown, events.CauseSilent,
@@ -119,9 +106,9 @@ func redactByType(pointer any) (done bool) {
 	case *rowdata.Message:
 		redactUnless(false, v)
 	case *api.Problem:
-		redactUnless(slices.Contains(publicProblems, v.Name), &v.Reason)
+		redactUnless(problem.IsPublic(v.Name), &v.Reason)
 	case *api.Error: // keep the reason of an error with a 4xx status, because it describes only the request
-		redactUnless(v.Status < http.StatusInternalServerError || slices.Contains(publicProblems, v.Name), &v.Reason)
+		redactUnless(v.Status < http.StatusInternalServerError || problem.IsPublic(v.Name), &v.Reason)
 		return true
 	case *events.Event:
 		redactUnless(slices.Contains(publicKinds, v.Kind) || slices.Contains(publicCauses, v.Cause), &v.Reason)

@@ -1,6 +1,9 @@
 package config
 
-import "github.com/phxsql/phxsql/internal/mysql/mysqld"
+import (
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/problem"
+)
 
 // Deprecation describes a mode that still works, but weakens some guarantees.
 type Deprecation struct {
@@ -11,10 +14,10 @@ type Deprecation struct {
 // Deprecations returns the deprecated modes that a configuration uses.
 func Deprecations(c *Config) (all []Deprecation) {
 	if f, passes := ClientTLSOf(c).Passthrough(); passes {
-		all = append(all, Deprecation{"tls_passthrough", f})
+		all = append(all, Deprecation{problem.TLSPassthrough, f})
 	}
 	if c.Engine.PerformanceSchema == mysqld.PerformanceSchemaOff {
-		all = append(all, Deprecation{"performance_schema_off", Fault{
+		all = append(all, Deprecation{problem.PerformanceSchemaOff, Fault{
 			Key: "engine.performance_schema",
 			Reason: "is false, which is deprecated and weakens the guarantees of consistent followers, automatic recovery, " +
 				"point-in-time recovery and session continuity",

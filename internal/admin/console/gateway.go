@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 const (
@@ -131,7 +132,7 @@ func (g *Gateway) forward(w http.ResponseWriter, r *http.Request) {
 	}
 	resp, err := g.members.send(r, body)
 	if err != nil {
-		apiserver.WriteError(w, r, api.Unavailable("unreachable", err.Error(), hint.Of(err)))
+		apiserver.WriteError(w, r, api.Unavailable(problem.Unreachable, err.Error(), hint.Of(err)))
 		return
 	}
 	defer resp.Body.Close()

@@ -28,7 +28,6 @@ func TestEveryNameThatNodesSendHasChineseText(t *testing.T) {
 	}{
 		{"chinese/settings.ts", keysOf(t, "chinese/settings.ts", ""), config.SharedKeys()},
 		{"chinese/events.ts", keysOf(t, "chinese/events.ts", ""), kinds},
-		{"chinese/problems.ts", problems, documentedProblems(t)},
 		{"chinese/problems.ts or chinese/errors.ts", all, namesInSource(t, problemName, "agent", "cluster", "proxy", "recovery/backup")},
 		{"chinese/errors.ts", all, namesInSource(t, errorName, behindConsoleRoutes...)},
 		{"messages.ts, group event", keysOf(t, "messages.ts", "event"), kinds},
@@ -65,17 +64,6 @@ func keysOf(t *testing.T, file, group string) []string {
 		indent += indent
 	}
 	return submatches(`(?m)^`+indent+`"?([\w.]+)"?:`, text)
-}
-
-// documentedProblems returns the names in the troubleshooting guide's tables of problems. They include
-// names that the source computes.
-func documentedProblems(t *testing.T) (names []string) {
-	for block := range strings.SplitSeq(readFile(t, "docs/operate/troubleshooting.md"), "\n\n") {
-		if strings.HasPrefix(block, "| Problem") {
-			names = append(names, submatches("`(\\w+)`", strings.Join(submatches(`(?m)^\| ([^|]*)`, block), " "))...)
-		}
-	}
-	return names
 }
 
 // constantsOf returns the values of a package's string constants of one type.

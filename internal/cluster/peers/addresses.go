@@ -14,6 +14,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/socket"
@@ -212,7 +213,7 @@ func (c *AddressCheck) Problems() []api.Problem {
 	for _, id := range slices.Sorted(maps.Keys(c.failed)) {
 		if f := c.failed[id]; time.Since(f.since) >= addressGrace {
 			ps = append(ps, api.Problem{
-				Name: "address_unreachable", Reason: fmt.Sprintf("member %d is up, but this node cannot reach its %s", id, f.reason),
+				Name: problem.AddressUnreachable, Reason: fmt.Sprintf("member %d is up, but this node cannot reach its %s", id, f.reason),
 				Hint: "set advertise.host on that member to a name that all members can resolve, and check the firewall",
 			})
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -133,7 +134,7 @@ func (p *Peers) ClockProblems() []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name: "clock_differs", Reason: fmt.Sprintf("its clock is %s the clocks of the majority", describeOffset(-c.offset)),
+		Name: problem.ClockDiffers, Reason: fmt.Sprintf("its clock is %s the clocks of the majority", describeOffset(-c.offset)),
 		Hint: "synchronize the clock of that machine, for example with chrony; no restart is needed",
 	}}
 }
@@ -151,7 +152,7 @@ func (p *Peers) ClusterClockProblems() []api.Problem {
 		}
 	}
 	return []api.Problem{{
-		Name: "clocks_disagree", Reason: "no majority agrees on the time: " + strings.Join(others, ", and "),
+		Name: problem.ClocksDisagree, Reason: "no majority agrees on the time: " + strings.Join(others, ", and "),
 		Hint: "synchronize the clocks of all machines, for example with chrony; until then, no backups expire",
 	}}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // lookupGrace is how long the lookups of a name must fail before that is reported. A single lost
@@ -45,13 +46,13 @@ func (p *Peers) LookupProblems() (problems, notices []api.Problem) {
 			}
 			if s.Connected && (host == hostOf(s.Addr) || len(p.o.Resolver.Answer(host)) > 0) {
 				notices = append(notices, api.Problem{
-					Name: "name_lookup_failing", Hint: hint,
+					Name: problem.NameLookupFailing, Hint: hint,
 					Reason: fmt.Sprintf("this node reaches member %d at its last known address, but cannot %v", s.ID, f.Err),
 				})
 				continue
 			}
 			problems = append(problems, api.Problem{
-				Name: "name_unresolved", Hint: hint,
+				Name: problem.NameUnresolved, Hint: hint,
 				Reason: fmt.Sprintf("this node has no working address of member %d, and cannot %v", s.ID, f.Err),
 			})
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -78,20 +79,20 @@ func explainedByClock(r transport.Refusal, links []transport.PeerStatus) bool {
 // Unreachable returns the problem to report for an unreachable member, including the cause that the
 // transport gives.
 func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
-	problem := api.Problem{
-		Name: "unreachable", Reason: "there has been no recent contact with this member",
+	found := api.Problem{
+		Name: problem.Unreachable, Reason: "there has been no recent contact with this member",
 		Hint: "start its service (phxsql), or check the network between the members",
 	}
 	for _, s := range p.o.Transport.Status().Peers {
 		if s.ID != id || s.Connected || s.LastError == "" {
 			continue
 		}
-		problem.Reason += ": " + api.OneLine(s.LastError)
+		found.Reason += ": " + api.OneLine(s.LastError)
 		if hint, ok := refusalHints[s.Reason]; ok {
-			problem.Name, problem.Hint = s.Reason, hint
+			found.Name, found.Hint = s.Reason, hint
 		}
 	}
-	return problem
+	return found
 }
 
 // Removed reports whether this node has been removed from the cluster. A node counts as removed if

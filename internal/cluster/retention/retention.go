@@ -22,6 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -475,7 +476,7 @@ func heldBy(hs []memberPosition, readers map[string]paxos.Instance, most paxos.I
 
 // logLargeProblem returns the problem to report when the log is near its limit and cannot be trimmed.
 func (r *Retention) logLargeProblem(l api.Log) api.Problem {
-	p := api.Problem{Name: "log_large", Reason: fmt.Sprintf("the log size is %v, and its limit is %v", config.Size(l.Bytes), config.Size(l.Limit>>20<<20))}
+	p := api.Problem{Name: problem.LogLarge, Reason: fmt.Sprintf("the log size is %v, and its limit is %v", config.Size(l.Bytes), config.Size(l.Limit>>20<<20))}
 	if len(l.RetainedFor) > 0 || len(l.RetainedForReaders) == 0 {
 		p.Reason += fmt.Sprintf("; it is needed by members %v", l.RetainedFor)
 		p.Hint = "start or remove these members; at the limit the log is trimmed anyway once a majority has the data, and they are rebuilt by cloning"

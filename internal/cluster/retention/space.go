@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -14,10 +15,6 @@ import (
 // master refuses writes when too many members are about to run out of space. The master must do so
 // before the disks are full, because the operations that resolve the situation also write to disk:
 // XA COMMIT, a membership change, and the purge itself.
-
-// fillsDisk is the name of the problem that a member reports to tell the master that it is running
-// out of disk space.
-const fillsDisk = "log_fills_disk"
 
 // stuckAfter is how long a log that needs purging must go without a purge before it counts as
 // stuck. Within this time, healthy members flush their data and announce their new durable
@@ -103,11 +100,12 @@ func (r *Retention) Problems(l api.Log, master bool) (ps []api.Problem) {
 	}
 	const hint = "remove the cause of the log retention (see log_large), or grow the volume"
 	if r.exhausted.Load() {
-		ps = append(ps, api.Problem{Name: fillsDisk, Reason: "the log exceeds its limit, cannot be purged, and has almost filled its volume", Hint: hint})
+		ps = append(ps, api.Problem{Name: problem.LogFillsDisk,
+			Reason: "the log exceeds its limit, cannot be purged, and has almost filled its volume", Hint: hint})
 	}
 	if ids := r.lacking.Load(); master && ids != nil && len(*ids) > 0 {
 		ps = append(ps, api.Problem{
-			Name: "writes_refused", Reason: fmt.Sprintf("the master is read-only, because the log has almost filled the volumes of members %v", *ids),
+			Name: problem.WritesRefused, Reason: fmt.Sprintf("the master is read-only, because the log has almost filled the volumes of members %v", *ids),
 			Hint: hint + "; writes then resume automatically",
 		})
 	}
@@ -115,5 +113,5 @@ func (r *Retention) Problems(l api.Log, master bool) (ps []api.Problem) {
 }
 
 func reportsExhaustion(m api.MemberStatus) bool {
-	return slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == fillsDisk })
+	return slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == problem.LogFillsDisk })
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -112,7 +113,7 @@ func (sh *Shared) BufferPoolProblems() (problems, notices []api.Problem) {
 	now := sh.now.Load()
 	problems, notices = describePool(sh.o.Server.Options.BufferPool())
 	if now.tooLargePool != 0 {
-		problems = append(problems, api.Problem{Name: "buffer_pool_too_large",
+		problems = append(problems, api.Problem{Name: problem.BufferPoolTooLarge,
 			Reason: fmt.Sprintf("%s is %v, but this node has room for %v; it uses its own size, %v",
 				config.BufferPoolKey, now.tooLargePool, largestPool(now.memory, 1), now.Engine.BufferPoolSize),
 			Hint: "lower or unset the setting, or add memory and restart the node"})
@@ -123,11 +124,11 @@ func (sh *Shared) BufferPoolProblems() (problems, notices []api.Problem) {
 func describePool(p mysqld.PoolState) (problems, notices []api.Problem) {
 	sizes := fmt.Sprintf("the buffer pool has %s instead of %v", display.Size(p.Size), config.Size(p.Wanted))
 	notice := func(reason, hint string) []api.Problem {
-		return []api.Problem{{Name: "buffer_pool_resizing", Reason: sizes + ": " + reason, Hint: hint}}
+		return []api.Problem{{Name: problem.BufferPoolResizing, Reason: sizes + ": " + reason, Hint: hint}}
 	}
 	switch {
 	case p.Failed:
-		return []api.Problem{{Name: "buffer_pool_too_large", Reason: sizes + ": mysqld could not allocate more memory",
+		return []api.Problem{{Name: problem.BufferPoolTooLarge, Reason: sizes + ": mysqld could not allocate more memory",
 			Hint: "lower " + config.BufferPoolKey}}, nil
 	case p.Refusal != "":
 		return nil, notice(p.Refusal, "retried automatically; 'phxsql rolling-restart' also applies the size")

@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -105,7 +106,7 @@ func (sh *Shared) checkForeignKeys(ctx context.Context, now *journal.Settings, c
 	}
 	reasons, err := NeedLoggedCascades(ctx, sh.o.Server)
 	if err != nil {
-		return api.Unavailable("no_master", "cannot check the triggers: "+err.Error(), "retry when the cluster has a master")
+		return api.Unavailable(problem.NoMaster, "cannot check the triggers: "+err.Error(), "retry when the cluster has a master")
 	}
 	if len(reasons) > 0 {
 		return api.BadRequest("bad_setting", "with native foreign keys, "+strings.Join(reasons, "; and "), "change these triggers first")
@@ -152,7 +153,7 @@ func (sh *Shared) ForeignKeyRisks() (problems, notices []api.Problem) {
 		return nil, nil
 	}
 	risk := api.Problem{
-		Name: "unsafe_cascades",
+		Name: problem.UnsafeCascades,
 		Reason: fmt.Sprintf("MySQL %s executes the foreign key actions of %s in its SQL layer, which can leave orphans "+
 			"and commit a part of a statement", sh.o.Install.Version.Release(), display.List(*parents, 3)),
 		Hint: "run 'phxsql config set mysqld.innodb_native_foreign_keys ON', wait until the followers have restarted, and run " +

@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -95,7 +96,7 @@ func (sh *Shared) storeGlobals(ctx context.Context, c proxy.GlobalChange) error 
 		return err
 	}
 	if err := sh.awaitEffect(ctx, res.At, req); err != nil {
-		return api.Unavailable("options_differ", "the setting is stored, but is not in effect yet: "+err.Error(), "see 'phxsql status'")
+		return api.Unavailable(problem.OptionsDiffer, "the setting is stored, but is not in effect yet: "+err.Error(), "see 'phxsql status'")
 	}
 	return nil
 }

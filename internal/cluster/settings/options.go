@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
@@ -234,11 +235,11 @@ func (sh *Shared) Problems(master bool) []api.Problem {
 		if master || sh.awaitsPromotion() {
 			hint = "run 'phxsql switchover': members then restart with them; in a single-member cluster, restart the node"
 		}
-		ps = append(ps, api.Problem{Name: "options_differ",
+		ps = append(ps, api.Problem{Name: problem.OptionsDiffer,
 			Reason: "mysqld is not running with the cluster's options yet: " + strings.Join(*left, ", "), Hint: hint})
 	}
 	if sh.o.File.Engine.IgnoreClusterOptions {
-		ps = append(ps, api.Problem{Name: "options_differ", Reason: "this node ignores the cluster's options",
+		ps = append(ps, api.Problem{Name: problem.OptionsDiffer, Reason: "this node ignores the cluster's options",
 			Hint: "unset the option with which mysqld does not start, remove engine.ignore_cluster_options from the file, and restart the node"})
 	}
 	s, _ := sh.o.Journal.Settings()
@@ -248,15 +249,16 @@ func (sh *Shared) Problems(master bool) []api.Problem {
 	}
 	if zone := common[config.ZoneOption]; !zoneinfo.Available(zone) {
 		ps = append(ps, api.Problem{
-			Name: "time_zone_missing", Reason: "neither this machine nor PhxSQL knows the cluster's time zone, " + zone + ": NOW() returns UTC on this node",
-			Hint: "update the tzdata package, then run 'phxsql rolling-restart'; if the name is wrong, set engine.time_zone",
+			Name:   problem.TimeZoneMissing,
+			Reason: "neither this machine nor PhxSQL knows the cluster's time zone, " + zone + ": NOW() returns UTC on this node",
+			Hint:   "update the tzdata package, then run 'phxsql rolling-restart'; if the name is wrong, set engine.time_zone",
 		})
 	}
 	own := sh.o.Own()
 	for _, name := range config.OptionsFixedAtInit() {
 		if own[name] != common[name] {
 			ps = append(ps, api.Problem{
-				Name: "options_differ", Reason: fmt.Sprintf("this node has %s = %q, but the cluster has %q", name, own[name], common[name]),
+				Name: problem.OptionsDiffer, Reason: fmt.Sprintf("this node has %s = %q, but the cluster has %q", name, own[name], common[name]),
 				Hint: "this option is fixed at initialization: correct the node's configuration file, remove the node, and let it join again",
 			})
 		}

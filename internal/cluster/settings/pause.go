@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -159,7 +160,7 @@ func (sh *Shared) pauseProblem() []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name: "paused", Reason: fmt.Sprintf("member %d remains the master until %s: this node does not take over under any circumstances",
+		Name: problem.Paused, Reason: fmt.Sprintf("member %d remains the master until %s: this node does not take over under any circumstances",
 			p.Master, p.Until.Format(time.RFC3339)),
 		Hint: "'phxsql resume' ends the pause",
 	}}

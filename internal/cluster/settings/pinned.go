@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
@@ -46,7 +47,7 @@ func (sh *Shared) checkPinned(ctx context.Context, now *journal.Settings, common
 		}
 		table, err := sh.o.Dependent(ctx, name)
 		if err != nil {
-			return api.Unavailable("no_master", fmt.Sprintf("cannot determine whether a table depends on %s: %v", name, err),
+			return api.Unavailable(problem.NoMaster, fmt.Sprintf("cannot determine whether a table depends on %s: %v", name, err),
 				"retry when the cluster has a master")
 		}
 		if table != "" {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -73,14 +74,14 @@ var reasons = []struct {
 	code string
 	err  error
 }{
-	{"wrong_secret", ErrWrongSecret},
-	{"certificate_expired", ErrCertificateExpired},
+	{problem.WrongSecret, ErrWrongSecret},
+	{problem.CertificateExpired, ErrCertificateExpired},
 	{"wrong_node", ErrWrongNode},
-	{"wrong_cluster", ErrWrongCluster},
-	{"wrong_log", ErrWrongLog},
-	{"wrong_key", ErrWrongKey},
-	{"history_conflict", ErrHistoryConflict},
-	{"duplicate_node", ErrDuplicateNode},
+	{problem.WrongCluster, ErrWrongCluster},
+	{problem.WrongLog, ErrWrongLog},
+	{problem.WrongKey, ErrWrongKey},
+	{problem.HistoryConflict, ErrHistoryConflict},
+	{problem.DuplicateNode, ErrDuplicateNode},
 	{"not_member", ErrNotMember},
 	{"version", ErrVersion},
 	{"malformed", ErrMalformed},
@@ -100,7 +101,7 @@ func Reason(err error) string {
 			return r.code
 		}
 	}
-	return "unreachable"
+	return problem.Unreachable
 }
 
 // RefusedError reports that the other node refused a connection. It wraps the error of this package

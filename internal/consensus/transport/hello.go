@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -57,7 +58,7 @@ func appendHello(b []byte, kind frameKind, h Hello) ([]byte, error) {
 
 func appendRefusal(b []byte, err error) []byte {
 	r := refusal{Code: Reason(err), Text: err.Error()}
-	if r.Code == "unreachable" {
+	if r.Code == problem.Unreachable {
 		r.Code = "refused"
 	}
 	if len(r.Text) > maxHello/8 { // truncate the text with a wide margin, because JSON escaping may expand one byte to six

@@ -117,7 +117,7 @@ var rules = []rule{
 	{"protocol packages know no consensus", []string{"internal/mysql/binlog", "internal/mysql/semisync", "internal/mysql/gtid",
 		"internal/replication/entry"}, []string{"paxos", "wal", "internal/consensus/host", "internal/consensus/replica"}, nil},
 	{"decisions have no I/O", []string{"internal/cluster/failover/decide"},
-		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, nil},
+		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, []string{"internal/platform/problem"}},
 	{"events are values", []string{"internal/admin/events"},
 		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"},
 		[]string{"internal/platform/rowdata", "internal/platform/display"}},

@@ -22,6 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // pollInterval is how often a condition of the cluster is checked.
@@ -377,7 +378,7 @@ func (c *Cluster) unhealthy(ctx context.Context, lagging bool) error {
 }
 
 func lostState(m api.MemberStatus) bool {
-	return slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == "lost_state" })
+	return slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == problem.LostState })
 }
 
 // Self returns the status that the node reports for itself.

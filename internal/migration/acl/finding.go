@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // Finding describes one reason why accounts do not work in the cluster as they do on the source,
@@ -21,12 +22,6 @@ type Finding struct {
 	Blocks bool
 }
 
-// These constants name the findings that callers treat specially.
-const (
-	PasswordNeeded = "password_needed"
-	NotApplied     = "accounts_differ"
-)
-
 const (
 	resetHint  = "phxsql account reset NAME --password-stdin"
 	renameHint = "RENAME USER app@localhost TO app@'10.1.%', with the clients' addresses"
@@ -35,50 +30,52 @@ const (
 // findingKinds lists the findings in the order of their importance.
 var findingKinds = []Finding{
 	{
-		Name: PasswordNeeded, Blocks: true,
+		Name: problem.PasswordNeeded, Blocks: true,
 		What: "accounts whose authentication plugin the cluster's MySQL lacks; they stay locked until they get their password",
 		Do: "while the import replicates, give each the password that it has on the source: " + resetHint +
 			"; or, for mysql_native_password, use a cluster with MySQL 8.4",
 		After: resetHint,
 	},
 	{
-		Name: "unmatched_host", Blocks: true,
+		Name: problem.UnmatchedHost, Blocks: true,
 		What: "users who cannot log in to the cluster from other machines, because it matches those clients by IP address and not by host name or localhost",
 		Do: "before the cut-over, create the account on the source for the clients' addresses too, " +
 			"such as app@'10.1.%', with the same password and privileges",
 		After: renameHint,
 	},
 	{
-		Name: NotApplied, Blocks: true, What: "accounts that the cluster's server cannot make identical to the source's",
+		Name: problem.AccountsDiffer, Blocks: true, What: "accounts that the cluster's server cannot make identical to the source's",
 		Do: "change or drop them on the source", After: "compare SHOW GRANTS on both servers, and correct them in the cluster",
 	},
 	{
-		Name: partialRevokes, Blocks: true, What: "accounts with partial revokes, which a cluster does not support; they do not get those global privileges",
+		Name: problem.PartialRevokes, Blocks: true,
+		What:  "accounts with partial revokes, which a cluster does not support; they do not get those global privileges",
 		Do:    "on the source, replace them with grants on the schemas that the accounts need",
 		After: "grant the privileges on the schemas that the accounts need",
 	},
 	{
-		Name: "same_name", What: "accounts that the cluster already had; they keep the cluster's password, and the source's may not work after the cut-over",
+		Name:  problem.SameName,
+		What:  "accounts that the cluster already had; they keep the cluster's password, and the source's may not work after the cut-over",
 		Do:    "if applications use the source's password, set it while the import replicates: " + resetHint,
 		After: "if applications use the source's password: " + resetHint,
 	},
 	{
-		Name: "own_privileges", What: "accounts that the cluster already had, and that lack privileges which they have on the source",
+		Name: problem.OwnPrivileges, What: "accounts that the cluster already had, and that lack privileges which they have on the source",
 		Do:    "drop or rename them in the cluster before the import, or grant the privileges after the cut-over",
 		After: "grant the privileges in the cluster",
 	},
 	{
-		Name: "dormant_grants", What: "privileges on columns or routines that do not exist, which MySQL keeps but cannot grant",
+		Name: problem.DormantGrants, What: "privileges on columns or routines that do not exist, which MySQL keeps but cannot grant",
 		Do:    "no action is needed; if the object is created again after the cut-over, grant them again",
 		After: "if the object is created again, grant them again",
 	},
 	{
-		Name: "root", What: "root can log in to the source from other hosts, but is not imported",
+		Name: problem.Root, What: "root can log in to the source from other hosts, but is not imported",
 		Do:    "if applications use it, run while the import replicates: phxsql account reset root --password-stdin",
 		After: "if applications use it: phxsql account reset root@% --password-stdin",
 	},
 	{
-		Name: "localhost", What: "accounts that no client on another machine can use: they need a local connection, a host name, or a new password",
+		Name: problem.Localhost, What: "accounts that no client on another machine can use: they need a local connection, a host name, or a new password",
 		Do:    "if applications use them, create accounts on the source that have the clients' IP addresses and a valid password",
 		After: "if applications use them: " + renameHint + ", and " + resetHint,
 	},
@@ -87,7 +84,7 @@ var findingKinds = []Finding{
 // findings lists the accounts that do not work in the cluster as they do on the source, grouped by
 // cause. The parameter failed holds the statements that could not be applied.
 func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
-	accounts := map[string][]string{"dormant_grants": t.dormant}
+	accounts := map[string][]string{problem.DormantGrants: t.dormant}
 	reachable := map[string]bool{}
 	for _, a := range j.Source {
 		reachable[a.User] = reachable[a.User] || (!a.Locked && t.matchesClients(a.Host))
@@ -96,14 +93,14 @@ func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
 		a := &j.Source[i]
 		for _, name := range r.classify(j, t, a, reachable[a.User]) {
 			text := a.String()
-			if name == PasswordNeeded {
+			if name == problem.PasswordNeeded {
 				text += " (" + a.Plugin + ")"
 			}
 			accounts[name] = append(accounts[name], text)
 		}
 	}
 	for _, s := range failed {
-		accounts[NotApplied] = append(accounts[NotApplied], fmt.Sprintf("%v: %v", s.account, r.refused[s.text]))
+		accounts[problem.AccountsDiffer] = append(accounts[problem.AccountsDiffer], fmt.Sprintf("%v: %v", s.account, r.refused[s.text]))
 	}
 	var all []Finding
 	for _, f := range findingKinds {
@@ -122,10 +119,10 @@ func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (na
 	managed := j.manages(a, have)
 	same := have != nil && (have.Credentials == a.Credentials || have.convertedFrom(a) || (a.verifiable() && a.Hash == "" && have.Hash == ""))
 	if !managed && have != nil && !a.root() && !j.Replicated && t.lacks(have, a) {
-		names = append(names, "own_privileges")
+		names = append(names, problem.OwnPrivileges)
 	}
 	if managed && len(t.restrictions(a)) > 0 {
-		names = append(names, partialRevokes)
+		names = append(names, problem.PartialRevokes)
 	}
 	_, _, usable := r.credentials(j, t, a)
 	switch socket := a.Plugin == "auth_socket"; {
@@ -133,18 +130,18 @@ func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (na
 	case !managed && same && !have.Locked:
 	case !managed && a.root():
 		if !slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, a.Host) {
-			names = append(names, "root")
+			names = append(names, problem.Root)
 		}
 	case !managed:
-		names = append(names, "same_name")
+		names = append(names, problem.SameName)
 	case !t.matchesClients(a.Host) && !reachable && !socket && !a.Expired && a.User != "":
-		names = append(names, "unmatched_host")
+		names = append(names, problem.UnmatchedHost)
 	case !t.matchesClients(a.Host), !usable && (socket || a.Expired):
-		names = append(names, "localhost")
+		names = append(names, problem.Localhost)
 	case !usable && a.Name != j.Self:
-		names = append(names, PasswordNeeded)
+		names = append(names, problem.PasswordNeeded)
 	case a.Host == "localhost": // other machines can use a localhost account only while proxy.client_addresses is false
-		names = append(names, "localhost")
+		names = append(names, problem.Localhost)
 	}
 	return names
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // fixture holds a source server and a cluster server. The tests use the cluster server's agent
@@ -264,7 +265,7 @@ func (p *fixture) random() {
 				history = append(history, s)
 			}
 		}
-		p.expect(NotApplied, "")
+		p.expect(problem.AccountsDiffer, "")
 		if there, here := p.shown(p.source.DB), p.shown(p.cluster); !slices.Equal(there, here) || p.t.Failed() {
 			only := func(a, b []string) string {
 				return strings.Join(slices.DeleteFunc(slices.Clone(a), func(s string) bool { return slices.Contains(b, s) }), "\n")
@@ -283,11 +284,11 @@ func (p *fixture) passwords() {
 	if t, err := readTarget(p.t.Context(), p.cluster); err != nil {
 		p.t.Fatal(err)
 	} else if t.plugins[nativePassword] {
-		p.expect(PasswordNeeded, "")
+		p.expect(problem.PasswordNeeded, "")
 		p.checkAccess(true, "web", "wp", "DO 1")
 		return
 	}
-	p.expect(PasswordNeeded, "web@% (mysql_native_password), web@local% (mysql_native_password)")
+	p.expect(problem.PasswordNeeded, "web@% (mysql_native_password), web@local% (mysql_native_password)")
 	p.checkAccess(true, "blank", "", "DO 1")
 	p.checkAccess(true, "mover", "of the import", "DO 1")
 	p.checkAccess(false, "web", "", "DO 1")
@@ -296,14 +297,14 @@ func (p *fixture) passwords() {
 	p.setPassword(Name{"nobody", ""}, "wp", ErrNoAccount)
 	p.setPassword(Name{"web", ""}, "wp", nil)
 	p.setPassword(Name{"former", ""}, "x", nil)
-	p.expect(PasswordNeeded, "web@% (mysql_native_password)")
+	p.expect(problem.PasswordNeeded, "web@% (mysql_native_password)")
 	p.checkAccess(true, "web", "wp", "DO 1")
 	p.checkAccess(false, "former", "x", "DO 1")
 
 	p.setPassword(Name{"web", "%"}, long, nil)
 	p.r = Reconciler{}
 	p.source.Exec(p.t, "RENAME USER web TO shop", "ALTER USER web@'local%'"+native+"'changed'")
-	p.expect(PasswordNeeded, "web@local% (mysql_native_password)")
+	p.expect(problem.PasswordNeeded, "web@local% (mysql_native_password)")
 	p.checkAccess(true, "shop", long, "DO 1")
 	p.checkAccess(false, "web", "wp", "DO 1")
 	if p.series == "5.7" {
@@ -317,7 +318,7 @@ func (p *fixture) passwords() {
 	p.setPassword(Name{"late", ""}, "l1", nil)
 	p.checkAccess(true, "late", "l1", "DO 1")
 	p.source.Exec(p.t, "ALTER USER early DISCARD OLD PASSWORD, late DISCARD OLD PASSWORD")
-	p.expect(PasswordNeeded, "late@% (mysql_native_password), web@local% (mysql_native_password)")
+	p.expect(problem.PasswordNeeded, "late@% (mysql_native_password), web@local% (mysql_native_password)")
 	p.checkAccess(true, "early", "e2", "DO 1")
 	p.checkAccess(false, "late", "l1", "DO 1")
 }
@@ -353,7 +354,7 @@ func (p *fixture) privileges() {
 
 	// With partial_revokes, the source reads schema names literally.
 	p.source.Exec(p.t, "SET GLOBAL partial_revokes = ON", "CREATE USER most", "GRANT SELECT ON *.* TO most", "REVOKE SELECT ON shop.* FROM most")
-	p.expect(partialRevokes, "most@%")
+	p.expect(problem.PartialRevokes, "most@%")
 	p.checkAccess(false, "most", "", "SELECT * FROM shop.t")
 	p.checkAccess(false, "tenant", "", "SELECT * FROM blog.`a b`")
 }

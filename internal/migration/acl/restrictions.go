@@ -7,10 +7,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// partialRevokes is the name of the finding for accounts whose partial revokes the cluster cannot
-// represent.
-const partialRevokes = "partial_revokes"
-
 // restrictions returns the partial revokes of a source account that the cluster cannot represent.
 // It ignores partial revokes of write privileges on the mysql schema, because no client of a
 // cluster can write to that schema anyway.

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // maxNamed is the number of objects that a notice names.
@@ -97,7 +98,7 @@ func (s *Server) CheckAppliesAll(ctx context.Context) error {
 func (s *Server) Differences(ctx context.Context) (notices []api.Problem, err error) {
 	if s.version.Before(8, 0, 0) {
 		notices = append(notices, api.Problem{
-			Name:   "failback_collation",
+			Name:   problem.FailbackCollation,
 			Reason: "MySQL 5.7 lacks utf8mb4_0900_ai_ci, so new tables and databases get utf8mb4_general_ci there, which compares and sorts differently",
 			Hint:   "specify a collation that both servers have, such as utf8mb4_unicode_520_ci",
 		})
@@ -110,7 +111,7 @@ func (s *Server) Differences(ctx context.Context) (notices []api.Problem, err er
 	}
 	if len(columns) > 0 {
 		notices = append(notices, api.Problem{
-			Name: "failback_generated",
+			Name: problem.FailbackGenerated,
 			Reason: "the source server computes these stored generated columns itself, and can round a division differently: " +
 				display.List(columns, maxNamed),
 			Hint: "make them ordinary columns, or compare their values before you fail back",
@@ -138,13 +139,13 @@ func (s *Server) MissingDefiners(ctx context.Context) []api.Problem {
 	switch {
 	case err != nil:
 		return []api.Problem{{
-			Name:   "failback_definers_unchecked",
+			Name:   problem.FailbackDefinersUnchecked,
 			Reason: "the definers of views and stored programs were not checked: " + err.Error(),
 			Hint:   "make sure that each DEFINER exists on the source server",
 		}}
 	case len(objects) > 0:
 		return []api.Problem{{
-			Name:   "failback_definers",
+			Name:   problem.FailbackDefiners,
 			Reason: "these objects fail on the source server with error 1449, because it lacks their definers: " + display.List(objects, maxNamed),
 			Hint:   remedy,
 		}}

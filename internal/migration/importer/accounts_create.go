@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // accounts creates the source's accounts in the cluster. It returns the accounts that stay locked
@@ -42,9 +43,9 @@ func (m *objectCreator) accounts(ctx context.Context, objects []Object) (locked 
 	})
 	for _, f := range findings {
 		switch f.Name {
-		case acl.PasswordNeeded:
+		case problem.PasswordNeeded:
 			locked = f.Accounts
-		case acl.NotApplied:
+		case problem.AccountsDiffer:
 			for _, text := range f.Accounts {
 				m.failed = append(m.failed, "account "+text)
 			}

@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // assessment turns facts about the source server and the cluster into findings. Its methods, in the
@@ -89,7 +90,7 @@ func (a *assessment) missingPrivileges(have map[string]bool) {
 
 // accountFinding reports accounts that will behave differently in the cluster.
 func (a *assessment) accountFinding(f acl.Finding) {
-	if a.facts.CopyOnly && f.Name == acl.PasswordNeeded {
+	if a.facts.CopyOnly && f.Name == problem.PasswordNeeded {
 		f.Do = "after the copy, run phxsql account reset NAME --password-stdin; or, for mysql_native_password, use a cluster with MySQL 8.4"
 	} else if a.facts.CopyOnly && strings.Contains(f.Do, "while the import replicates") {
 		f.Do = "after the copy, " + f.After
@@ -103,7 +104,7 @@ func (a *assessment) accountFinding(f acl.Finding) {
 func (a *assessment) primaryGrants(source []acl.Account) {
 	if a.member && !a.facts.CopyOnly && len(source) > 0 && !source[0].Patterns && a.variables["partial_revokes"] != "ON" {
 		a.report.add(Finding{
-			Name: "grants_not_converted", Severity: Blocker, What: "the primary cluster runs with partial_revokes, and this cluster does not",
+			Name: problem.GrantsNotConverted, Severity: Blocker, What: "the primary cluster runs with partial_revokes, and this cluster does not",
 			Do: "upgrade all members of the primary cluster, and see 'phxsql status' there",
 		})
 	}
@@ -128,12 +129,12 @@ func (a *assessment) scheduledEvents(events []catalog.EventStatus) {
 	switch running := a.source.on("event_scheduler"); {
 	case !running && a.facts.CopyOnly:
 		f = Finding{
-			Name: "scheduler_off", Severity: Warning,
+			Name: problem.SchedulerOff, Severity: Warning,
 			What: "the source's event scheduler is off, so its events are disabled in the cluster", Do: enable,
 		}
 	case !running:
 		f = Finding{
-			Name: "scheduler_off", Severity: Warning,
+			Name: problem.SchedulerOff, Severity: Warning,
 			What: "the source's event scheduler is off; if it is at the cut-over, these events do not run in the cluster either",
 			Do:   "to start the scheduler after the cut-over: phxsql config set " + config.RunEventsKey + " true",
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/mariadb"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // mariaDBAdvice adapts the findings that MariaDB shares with MySQL, and adds general advice.
@@ -26,13 +27,13 @@ func (a *assessment) mariaDBAdvice() {
 // relies on read_only, which it does not if it moves only part of a writable server.
 func (a *assessment) mariaDBWritable() (needsReadOnly bool) {
 	if !a.source.readOnlyMariaDB() && a.source.movesPart() {
-		a.report.add(Finding{Name: AcceptWritable, Severity: Warning,
+		a.report.add(Finding{Name: problem.SourceWritable, Severity: Warning,
 			What: "the source server accepts writes; the copy fails if the selected data changes, and later writes never reach the cluster",
 			Do:   "stop the application that moves, and its events; accept this only for a trial copy"})
 		return false
 	}
 	if !a.source.readOnlyMariaDB() {
-		a.report.add(Finding{Name: AcceptWritable, Severity: Blocker,
+		a.report.add(Finding{Name: problem.SourceWritable, Severity: Blocker,
 			What: "the source server accepts writes, and those after the start of the copy never reach the cluster",
 			Do:   "SET GLOBAL read_only = ON there, and add read_only = ON to its option file; accept this only for a trial copy"})
 	}

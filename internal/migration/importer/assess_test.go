@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // scenario is the facts of a check, and the findings that they must give.
@@ -288,7 +289,7 @@ func TestAccountFindingsAreWordedForKindOfImport(t *testing.T) {
 		{acl.Finding{Name: "a", What: "it may not work after the cut-over"}, "work after the cut-over", "work after the copy"},
 		{acl.Finding{Name: "a", Do: "before the cut-over, create it"}, "before the cut-over", "before the copy, create it"},
 		{acl.Finding{Name: "a", Do: "while the import replicates, set it", After: "reset it"}, "set it", "after the copy, reset it"},
-		{acl.Finding{Name: acl.PasswordNeeded, Do: "give it"}, "give it", "after the copy, run phxsql account reset"},
+		{acl.Finding{Name: problem.PasswordNeeded, Do: "give it"}, "give it", "after the copy, run phxsql account reset"},
 	} {
 		verifyAll(t, func(a *assessment) { a.accountFinding(c.Finding) }, []scenario{
 			{want: c.Name + ":changes", mentions: c.replicating},
@@ -302,8 +303,8 @@ func TestAssessMariaDBWriters(t *testing.T) {
 	verifyAll(t, func(a *assessment) { a.mariaDBWritable() }, []scenario{
 		{version: version, source: "read_only=ON"},
 		{version: version, source: "read_only=NO_LOCK"},
-		{version: version, source: "read_only=OFF", want: AcceptWritable + ":stops"},
-		{version: version, source: "read_only=OFF", filter: filter.Filter{Include: []string{"shop"}}, want: AcceptWritable + ":changes"},
+		{version: version, source: "read_only=OFF", want: problem.SourceWritable + ":stops"},
+		{version: version, source: "read_only=OFF", filter: filter.Filter{Include: []string{"shop"}}, want: problem.SourceWritable + ":changes"},
 	})
 	events := []catalog.EventStatus{{Schema: "shop", Name: "e", Status: "ENABLED"}}
 	for _, c := range []struct {

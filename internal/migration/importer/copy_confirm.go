@@ -10,11 +10,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
-
-// AcceptWritable is the name of the finding that the source server can still be written to. If it
-// is accepted, the copy is a snapshot for a trial.
-const AcceptWritable = "source_writable"
 
 // movesPart reports whether a copy moves one application while others may keep using the source
 // server, which therefore need not be read-only.
@@ -59,7 +56,7 @@ func (c *copier) changedHint() string {
 	if c.source.readOnlyMariaDB() {
 		return "stop the writers that read_only does not stop, then run the same command again"
 	}
-	return "stop everything that writes to these objects, then run the same command again; for a trial copy, add --accept " + AcceptWritable
+	return "stop everything that writes to these objects, then run the same command again; for a trial copy, add --accept " + problem.SourceWritable
 }
 
 // confirmReadOnly fails if a MariaDB server has left read-only mode during the copy.

@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // FailbackLink describes the replication from the cluster to the former source server.
@@ -113,7 +114,7 @@ func checkUnchanged(ctx context.Context, s *failback.Server, cutover api.FollowR
 		}
 	case cutover.SourceFile == "":
 		return []api.Problem{{
-			Name:   "failback_unverified",
+			Name:   problem.FailbackUnverified,
 			Reason: "the cut-over has not recorded the end of the source's binary log, so later writes on the source were not detected",
 			Hint:   "make sure that it has been read-only since the cut-over",
 		}}, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // Options are the settings of an import. All callback fields must be set.
@@ -242,7 +243,7 @@ func (i *Import) copy(ctx context.Context, c *api.Client, to *importer.Cluster, 
 	res.Result, err = importer.Copy(ctx, i.src, to, importer.Options{
 		Workers: i.Workers, Verify: i.Verify, CopyOnly: i.CopyOnly, Rate: i.rate(), PriorCutover: prior,
 		LeaveOut: accepts(importer.AcceptLeftOut), RunEvents: accepts(importer.AcceptEvents),
-		Trial: accepts(importer.AcceptWritable), SkipVirtual: accepts(importer.AcceptGenerated),
+		Trial: accepts(problem.SourceWritable), SkipVirtual: accepts(importer.AcceptGenerated),
 		CheckMembers: func(ctx context.Context, tables []string) error { return i.checkMembers(ctx, c, tables) },
 		OnProgress:   func(p importer.Progress) { i.OnProgress(p, time.Since(began)) }, OnMessage: i.OnMessage,
 	})

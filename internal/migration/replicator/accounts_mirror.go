@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -198,7 +199,7 @@ func (m *mirror) checkAccounts(ctx context.Context, st State, accept []string) e
 		return m.reconcile(ctx, s, false)
 	})
 	if err != nil {
-		return api.Refused("not_reconciled", "accounts and events cannot be compared with the source's: "+err.Error(),
+		return api.Refused(problem.NotReconciled, "accounts and events cannot be compared with the source's: "+err.Error(),
 			"see 'phxsql import status', and try again").Because(err)
 	}
 	if reason, do := lockedOut(m.lastFindings(), accept); reason != "" {
@@ -257,13 +258,13 @@ func (m *mirror) handOver(ctx context.Context, stopped bool, failed error) hando
 		h.notices = append(h.notices, notice(a.Name, a.What, a.Accounts, a.After))
 	}
 	for _, n := range m.notices() {
-		if n.Name == eventsDiffer {
+		if n.Name == problem.EventsDiffer {
 			h.notices = append(h.notices, n)
 		}
 	}
 	if failed != nil {
 		h.notices = append(h.notices, api.Problem{
-			Name: "not_reconciled", Reason: "the latest changes of accounts and events on the source may be missing: " + failed.Error(),
+			Name: problem.NotReconciled, Reason: "the latest changes of accounts and events on the source may be missing: " + failed.Error(),
 			Hint: "repeat them in the cluster, and make sure that the source runs no events when it returns",
 		})
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -141,7 +142,7 @@ func checkNotReplicating(s *journal.Settings) error {
 func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.FollowStart) (sourceInfo, error) {
 	creds := login{Addrs: st.Addrs(), User: st.User, Password: req.Password, TLS: st.TLS, CA: st.CA}
 	refused := func(err error) error {
-		return api.Refused("source_refuses", err.Error(),
+		return api.Refused(problem.SourceRefuses, err.Error(),
 			"the leader must reach the server, with an account that has REPLICATION SLAVE and REPLICATION CLIENT").Because(err)
 	}
 	src, err := openSource(creds)

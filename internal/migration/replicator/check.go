@@ -5,6 +5,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -20,7 +21,7 @@ func (f *Replicator) CheckFollow(ctx context.Context, req api.FollowCheck) (st a
 
 func (f *Replicator) onCheck(ctx context.Context, _ paxos.NodeID, req api.FollowCheck) (st api.FollowStatus, _ error) {
 	if err := f.tryDump(ctx, login{Addrs: req.Addrs, User: req.User, Password: req.Password, TLS: endpoint.TLSMode(req.TLS), CA: req.CA}); err != nil {
-		st.Problem = &api.Problem{Name: "source_refuses", Reason: err.Error(),
+		st.Problem = &api.Problem{Name: problem.SourceRefuses, Reason: err.Error(),
 			Hint: "every member must reach the server, and may log in from its address with REPLICATION SLAVE and REPLICATION CLIENT"}
 	}
 	return st, nil

@@ -128,9 +128,6 @@ const (
 	// catchUpTimeout limits how long each comparison of definitions waits for the cluster to
 	// receive the source's latest transactions.
 	catchUpTimeout = 2 * time.Second
-	// definitionsUnread names the error with which a cut-over is refused if the definitions cannot
-	// be read. The operator can override the refusal by passing this name to --accept.
-	definitionsUnread = "definitions_unread"
 )
 
 // checkDefinitions refuses the cut-over if object definitions differ between the source and the

@@ -7,6 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // A cut-over requires that every object in the cluster is known to equal the same object on the
@@ -30,11 +31,11 @@ type mismatchKind struct {
 }
 
 var (
-	rowsDiffer = mismatchKind{"rows_differ", "rows differ between the cluster and the source server",
+	rowsDiffer = mismatchKind{problem.RowsDiffer, "rows differ between the cluster and the source server",
 		recopyHint, "copy these rows from the source yourself"}
-	tablesSkipped = mismatchKind{"tables_skipped", "tables cannot be compared with the source",
+	tablesSkipped = mismatchKind{problem.TablesSkipped, "tables cannot be compared with the source",
 		"correct the cause, or compare them yourself", "compare these tables yourself"}
-	definitionsDiffer = mismatchKind{"definitions_differ", "definitions differ from the source",
+	definitionsDiffer = mismatchKind{problem.DefinitionsDiffer, "definitions differ from the source",
 		recopyHint, "run the missing DDL in the cluster"}
 )
 

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -123,21 +124,17 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final b
 		}
 	}
 	if len(refused) > 0 {
-		notices = append(notices, notice(eventsDiffer, "events whose status in the cluster differs from the source's", refused,
+		notices = append(notices, notice(problem.EventsDiffer, "events whose status in the cluster differs from the source's", refused,
 			"after the cut-over, run ALTER EVENT ... ENABLE or DISABLE"))
 	}
 	if len(idle) > 0 {
-		notices = append(notices, notice(schedulerOff, "the source's event scheduler is off, so these events will not run in the cluster either", idle,
+		notices = append(notices, notice(problem.SchedulerOff, "the source's event scheduler is off, so these events will not run in the cluster either", idle,
 			"after the cut-over: "+startScheduler))
 	}
 	return notices, nil
 }
 
-const (
-	schedulerOff   = "scheduler_off"
-	eventsDiffer   = "events_differ"
-	startScheduler = "phxsql config set " + config.RunEventsKey + " true"
-)
+const startScheduler = "phxsql config set " + config.RunEventsKey + " true"
 
 // alterEvent enables or disables a scheduled event. It does not retry a statement that the server
 // has already rejected, because each rejection interrupts the replication applier on every member.

@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -37,16 +38,17 @@ func (m *mirror) handOverEvents(ctx context.Context, stopped bool) handover {
 	case !es.SchedulerOff && stopped:
 		h.apply = releaseEvents("true")
 	case !es.SchedulerOff:
-		n = notice("events_disabled", "the source still accepts writes and runs its events, so they are disabled in the cluster", enabled,
+		n = notice(problem.EventsDisabled, "the source still accepts writes and runs its events, so they are disabled in the cluster", enabled,
 			"stop them on the source, then run "+enable)
 	case len(es.Own) > 0: // the cluster's own events need the scheduler, so it cannot stay off
-		n = notice(schedulerOff, "the source's event scheduler was off, so its events are disabled in the cluster", enabled, "to run them: "+enable)
+		n = notice(problem.SchedulerOff, "the source's event scheduler was off, so its events are disabled in the cluster", enabled, "to run them: "+enable)
 	default:
 		h.apply = releaseEvents("false")
 		if len(enabled) == 0 {
 			enabled = []string{"none"}
 		}
-		n = notice(schedulerOff, "the source's event scheduler was off, so the cluster's is off too; enabled events", enabled, "to start it: "+startScheduler)
+		n = notice(problem.SchedulerOff, "the source's event scheduler was off, so the cluster's is off too; enabled events", enabled,
+			"to start it: "+startScheduler)
 	}
 	if n.Name != "" && len(enabled) > 0 {
 		h.notices = append(h.notices, n)

@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/migration/failback"
 	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -124,7 +125,7 @@ func (b *Failback) SetFormerSource(ctx context.Context, req api.FormerSource) (a
 		SourceFile: former.Left.File, SourcePosition: former.Left.Position}
 	if !former.Left.Migrated.Empty() {
 		res.Notices = append(res.Notices, api.Problem{
-			Name:   "failback_excluded",
+			Name:   problem.FailbackExcluded,
 			Reason: "the source has the only copy of the excluded objects, so DDL that would change them, such as DROP DATABASE, stops its replication",
 			Hint:   "if that happens, apply the statement there to the migrated objects only, and skip the transaction",
 		})

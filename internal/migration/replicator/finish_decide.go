@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // This file holds the decisions about the course of a cut-over or an abort; finish_judge.go holds
@@ -59,7 +60,7 @@ func judgeReadiness(now *api.FollowStatus, p *api.FollowPause, caughtUp bool) er
 }
 
 func errPaused(p *api.FollowPause) error {
-	return api.Refused(problemPaused, "the import is paused at a transaction that cannot be applied: "+string(p.Reason), pausedHint)
+	return api.Refused(problem.ImportPaused, "the import is paused at a transaction that cannot be applied: "+string(p.Reason), pausedHint)
 }
 
 // isRepeated reports whether a request asks for no more than the cut-over that is in progress.
@@ -104,7 +105,7 @@ func (st State) refusal() error {
 	if st.Refused == errRecopying.Error() {
 		return errRecopying
 	}
-	return api.Refused("not_taken_over", st.Refused, st.Hint)
+	return api.Refused(problem.NotTakenOver, st.Refused, st.Hint)
 }
 
 // beginAbort records that an abort begins at the given time. It cancels a cut-over in progress.
@@ -125,7 +126,7 @@ func (st State) abortProblem() *api.Problem {
 		return nil
 	}
 	return &api.Problem{
-		Name: "source_read_only", Reason: "the source was unreachable, and may still be read-only from the interrupted cut-over",
+		Name: problem.SourceReadOnly, Reason: "the source was unreachable, and may still be read-only from the interrupted cut-over",
 		Hint: "run 'SET GLOBAL read_only = OFF' on " + st.Addr() + ", and on MySQL 8.0 or later 'RESET PERSIST IF EXISTS super_read_only'",
 	}
 }
@@ -182,7 +183,7 @@ func supersedeOutcome(err error, force bool) ([]api.Problem, error) {
 		return nil, nil
 	case force, wire.HasCode(err, wire.CodeUnknownVariable):
 		return []api.Problem{{
-			Name: "source_not_told", Reason: "the former primary cluster has not recorded the cut-over: " + err.Error(),
+			Name: problem.SourceNotTold, Reason: "the former primary cluster has not recorded the cut-over: " + err.Error(),
 			Hint: "run 'phxsql read-only on' there, and never 'phxsql read-only off', because both clusters would accept writes",
 		}}, nil
 	}
@@ -193,7 +194,7 @@ func supersedeOutcome(err error, force bool) ([]api.Problem, error) {
 // The last argument is when the source last reported its GTID set, or zero if that is unknown.
 func forcedNotices(st State, answered time.Time) []api.Problem {
 	notices := []api.Problem{{
-		Name:   "source_writable",
+		Name:   problem.SourceWritable,
 		Reason: "the source was not made read-only; while it runs, and when it returns, it accepts writes that never reach the cluster",
 		Hint:   "keep applications away from it; then run 'phxsql read-only on' there if it is a cluster, or else SET GLOBAL super_read_only = ON",
 	}}
@@ -207,7 +208,7 @@ func forcedNotices(st State, answered time.Time) []api.Problem {
 		when = answered.UTC().Format(time.DateTime) + " UTC"
 	}
 	return append(notices, api.Problem{
-		Name: "loss_unknown", Reason: "transactions that the source committed after " + when + " may be missing too, and cannot be named",
+		Name: problem.LossUnknown, Reason: "transactions that the source committed after " + when + " may be missing too, and cannot be named",
 		Hint: "when the source is available, compare its gtid_executed with the GTIDs of the cut-over in 'phxsql import status'",
 	})
 }

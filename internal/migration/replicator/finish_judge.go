@@ -6,6 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // This file decides which differences between the source and the cluster prevent a cut-over, and
@@ -43,11 +44,11 @@ func judgeDefinitions(differ []mismatch, err error, accept []string) ([]api.Prob
 		return definitionsDiffer.judge(differ, accept)
 	}
 	reason := "definitions were not compared with the source: " + err.Error()
-	if slices.Contains(accept, definitionsUnread) {
-		return []api.Problem{{Name: definitionsUnread, Reason: reason, Hint: "compare them with mysqldump --no-data"}}, nil
+	if slices.Contains(accept, problem.DefinitionsUnread) {
+		return []api.Problem{{Name: problem.DefinitionsUnread, Reason: reason, Hint: "compare them with mysqldump --no-data"}}, nil
 	}
-	return nil, api.Refused(definitionsUnread, reason,
-		"repeat the command, or cut over anyway: 'phxsql import finish --accept "+definitionsUnread+"'").Because(err)
+	return nil, api.Refused(problem.DefinitionsUnread, reason,
+		"repeat the command, or cut over anyway: 'phxsql import finish --accept "+problem.DefinitionsUnread+"'").Because(err)
 }
 
 // changedSettings returns the sorted names of the settings that have changed on the source since
@@ -76,7 +77,7 @@ func judgeSettings(changed, accept []string) ([]api.Problem, error) {
 			"the source's time zone has changed during the import, so NOW() and TIMESTAMP columns would show different times in the cluster",
 			"phxsql config set mysqld.default_time_zone=ZONE; or cut over anyway: 'phxsql import finish --accept "+zone+"'")
 	}
-	return []api.Problem{notice("settings_changed", "settings that have changed on the source during the import, and differ in the cluster", changed,
+	return []api.Problem{notice(problem.SettingsChanged, "settings that have changed on the source during the import, and differ in the cluster", changed,
 		"if applications depend on them: phxsql config set mysqld.NAME VALUE")}, nil
 }
 
@@ -88,20 +89,20 @@ func (s suspectTables) refusal() error {
 	}
 	names := namesOf(s.required)
 	slices.Reverse(names)
-	return api.Refused(unloggedWrites, "rows may have changed since they were compared, because "+s.cause+": "+display.List(names, maxNamed),
+	return api.Refused(problem.UnloggedWrites, "rows may have changed since they were compared, because "+s.cause+": "+display.List(names, maxNamed),
 		"end the sessions that turn off sql_log_bin and repeat the command, which compares all rows again; "+
-			"or cut over anyway: 'phxsql import finish --accept "+unloggedWrites+"'")
+			"or cut over anyway: 'phxsql import finish --accept "+problem.UnloggedWrites+"'")
 }
 
 // notices reports the tables for which the cut-over cannot rule out unlogged changes.
 func (s suspectTables) notices(accept []string) []api.Problem {
 	const verify = "if a session may have written to them with sql_log_bin = 0, compare them with the source yourself"
 	switch {
-	case slices.Contains(accept, unloggedWrites):
-		return []api.Problem{notice(unloggedWrites, "unlogged changes since the comparison were not looked for", []string{"all tables"}, verify)}
+	case slices.Contains(accept, problem.UnloggedWrites):
+		return []api.Problem{notice(problem.UnloggedWrites, "unlogged changes since the comparison were not looked for", []string{"all tables"}, verify)}
 	case len(s.unchecked) == 0:
 		return nil
 	}
-	return []api.Problem{notice("unlogged_unchecked", "the source's Performance Schema does not show whether sessions have turned off the binary log, "+
+	return []api.Problem{notice(problem.UnloggedUnchecked, "the source's Performance Schema does not show whether sessions have turned off the binary log, "+
 		"and these tables were in use since their comparison", namesOf(s.unchecked), verify)}
 }

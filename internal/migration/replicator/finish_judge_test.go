@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 func TestEveryDifferenceMustBeAccepted(t *testing.T) {
@@ -105,8 +106,8 @@ func TestUnreadDefinitionsNeedTheirOwnAcceptance(t *testing.T) {
 		accept, want string
 	}{
 		{context.DeadlineExceeded, "s.t", "refuse definitions_unread"},
-		{context.DeadlineExceeded, definitionsUnread, "proceed definitions_unread"},
-		{nil, definitionsUnread, "refuse definitions_differ"},
+		{context.DeadlineExceeded, problem.DefinitionsUnread, "proceed definitions_unread"},
+		{nil, problem.DefinitionsUnread, "refuse definitions_differ"},
 	} {
 		if got := verdictOf(judgeDefinitions(differ, c.err, []string{c.accept})); got != c.want {
 			t.Errorf("%+v: %s", c, got)
@@ -160,7 +161,7 @@ func TestUnloggedChangesAreComparedRefusedOrReported(t *testing.T) {
 		"few rows":  {suspects: suspectTables{required: tables, rows: fewRows}, want: "proceed"},
 		"many rows": {suspects: suspectTables{required: tables, rows: fewRows + 1}, want: "refuse unlogged_writes"},
 		"unchecked": {suspects: suspectTables{unchecked: tables}, want: "proceed unlogged_unchecked"},
-		"accepted":  {accept: unloggedWrites, want: "proceed unlogged_writes"},
+		"accepted":  {accept: problem.UnloggedWrites, want: "proceed unlogged_writes"},
 	} {
 		err := c.suspects.refusal()
 		if got := verdictOf(c.suspects.notices(strings.Fields(c.accept)), err); got != c.want {
@@ -173,12 +174,12 @@ func TestUnloggedChangesAreComparedRefusedOrReported(t *testing.T) {
 }
 
 func TestLockedAccountsPreventCutoverUnlessAccepted(t *testing.T) {
-	findings := []acl.Finding{{Name: acl.PasswordNeeded, Blocks: true}, {Name: acl.NotApplied, Blocks: true}, {Name: "root"}}
+	findings := []acl.Finding{{Name: problem.PasswordNeeded, Blocks: true}, {Name: problem.AccountsDiffer, Blocks: true}, {Name: "root"}}
 	for accept, refused := range map[string]bool{
-		"":                   true,
-		acl.PasswordNeeded:   true,
-		AcceptLockedAccounts: false,
-		acl.PasswordNeeded + " " + acl.NotApplied: false,
+		"":                     true,
+		problem.PasswordNeeded: true,
+		AcceptLockedAccounts:   false,
+		problem.PasswordNeeded + " " + problem.AccountsDiffer: false,
 	} {
 		if reason, _ := lockedOut(findings, strings.Fields(accept)); (reason != "") != refused {
 			t.Errorf("--accept %s: %q", accept, reason)

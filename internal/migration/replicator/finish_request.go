@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -84,7 +85,7 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	}
 	found, err := c.checkFencing(ctx, st, req.Force)
 	if err != nil && !req.Force {
-		return 0, api.Refused("not_taken_over", err.Error(), hint.Of(err))
+		return 0, api.Refused(problem.NotTakenOver, err.Error(), hint.Of(err))
 	}
 	found.readOnly = found.readOnly || err != nil // a forced cut-over leaves a source alone that it cannot make read-only
 	return c.change(ctx, func(now *journal.Settings) (entry.Change, error) {
@@ -124,7 +125,7 @@ func (c *cutover) checkFencing(ctx context.Context, st State, force bool) (f fen
 func (c *cutover) check(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
 	err := c.account.withSource(st, func(src *source) error { return c.verifyAnchor(ctx, st, src) })
 	if errors.Is(err, errLogReset) { // other errors are ignored here, because checkReady reports an unreachable source
-		return nil, api.Refused("source_reset", err.Error(), recopyHint)
+		return nil, api.Refused(problem.SourceReset, err.Error(), recopyHint)
 	}
 	if err := c.checkReady(ctx); err != nil {
 		return nil, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -80,7 +81,7 @@ func (n *node) awaitMaster(ctx context.Context) error {
 	if ok || err != nil {
 		return err
 	}
-	return api.Unavailable("no_master", "the import has ended, but no member is the master yet", "see the problems in 'phxsql status'")
+	return api.Unavailable(problem.NoMaster, "the import has ended, but no member is the master yet", "see the problems in 'phxsql status'")
 }
 
 // announcements returns the import status that each of the other members last announced.

@@ -14,14 +14,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
-
-const problemPaused = "import_paused"
 
 const pausedHint = "'phxsql import status' shows the transaction; continue with 'phxsql import retry', 'phxsql import replace' or 'phxsql import skip'"
 
@@ -57,7 +56,7 @@ func (n *node) paused() *api.FollowPause {
 }
 
 func pausedProblem(p *api.FollowPause) *api.Problem {
-	return &api.Problem{Name: problemPaused, Reason: string("a transaction of the source cannot be applied: " + p.Reason), Hint: pausedHint}
+	return &api.Problem{Name: problem.ImportPaused, Reason: string("a transaction of the source cannot be applied: " + p.Reason), Hint: pausedHint}
 }
 
 // pauseAt describes a pause of the import that is caused by the statement q, which the members

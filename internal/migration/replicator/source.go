@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // queryTimeout is the time limit for one query. lockTimeout is how long the statement that makes
@@ -156,7 +157,7 @@ func (s *source) persistReadOnly(ctx context.Context) []api.Problem {
 		reason = err.Error()
 	}
 	return []api.Problem{{
-		Name: "read_only_not_persisted", Reason: "the source may accept writes again after a restart: " + reason,
+		Name: problem.ReadOnlyNotPersisted, Reason: "the source may accept writes again after a restart: " + reason,
 		Hint: "add super_read_only = ON to its option file; on a hosted service, keep the read_only parameter on",
 	}}
 }

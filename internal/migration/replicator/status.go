@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // progress is this node's view of replication from the source. It is safe for concurrent use.
@@ -55,10 +56,10 @@ func (f *Replicator) Status() *api.FollowStatus {
 		s.State = api.FollowFinishing
 	}
 	if s.Problem == nil && st.Refused != "" && time.Since(st.Since) < failedCutoverRetention {
-		s.Problem = &api.Problem{Name: "not_taken_over", Reason: st.Refused, Hint: st.Hint}
+		s.Problem = &api.Problem{Name: problem.NotTakenOver, Reason: st.Refused, Hint: st.Hint}
 	}
 	if s.Compared = f.comparison.compared(st); s.Problem == nil && s.Compared != nil && len(s.Compared.Differences) > 0 {
-		s.Problem = &api.Problem{Name: "rows_differ", Reason: "rows differ from the source: " + s.Compared.Differences[0].Summary, Hint: recopyHint}
+		s.Problem = &api.Problem{Name: problem.RowsDiffer, Reason: "rows differ from the source: " + s.Compared.Differences[0].Summary, Hint: recopyHint}
 	}
 	if f.known != nil {
 		s.SourceGTIDs = f.known.String()
@@ -76,7 +77,7 @@ func withPause(s api.FollowStatus, p *api.FollowPause) api.FollowStatus {
 		s.Connected = false
 		s.Lag = pausedLag(p)
 		s.Problem = pausedProblem(p)
-	} else if s.Problem != nil && s.Problem.Name == problemPaused {
+	} else if s.Problem != nil && s.Problem.Name == problem.ImportPaused {
 		s.Problem = nil
 	}
 	return s
@@ -174,7 +175,7 @@ func (p *progress) setError(err error) {
 	if p.unreachableSince.IsZero() {
 		p.unreachableSince = time.Now()
 	}
-	p.status.Connected, p.status.Problem = false, &api.Problem{Name: "not_followed", Reason: err.Error(), Hint: next}
+	p.status.Connected, p.status.Problem = false, &api.Problem{Name: problem.NotFollowed, Reason: err.Error(), Hint: next}
 }
 
 // pollSource returns the end of the source's binary log, and records the source's executed GTID

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // A member learns of a pause from the log, possibly before the leader announces its new status. The
@@ -14,7 +15,7 @@ func TestMemberReportsImportPauseBeforeLeaderAnnouncesIt(t *testing.T) {
 	for age, minLag := range map[time.Duration]time.Duration{time.Minute: time.Minute, -time.Hour: time.Millisecond} {
 		at := time.Now().Add(-age)
 		s := withPause(announced, &api.FollowPause{Committed: at, Since: at})
-		if s.Paused == nil || s.Connected || time.Duration(s.Lag) < minLag || s.Problem == nil || s.Problem.Name != problemPaused {
+		if s.Paused == nil || s.Connected || time.Duration(s.Lag) < minLag || s.Problem == nil || s.Problem.Name != problem.ImportPaused {
 			t.Errorf("paused for %v: %+v", age, s)
 		}
 		if s = withPause(s, nil); s.Paused != nil || s.Problem != nil {

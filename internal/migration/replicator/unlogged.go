@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // A session with sql_log_bin = 0 can change rows on the source after they have been compared, and
@@ -20,9 +21,6 @@ import (
 // refuses the cut-over.
 
 const (
-	// unloggedWrites names the error with which a cut-over is refused if the source may have
-	// unlogged changes. The operator can override the refusal by passing this name to --accept.
-	unloggedWrites = "unlogged_writes"
 	// As a precaution, the cut-over compares some tables again even if nothing suggests that they
 	// were changed without binary logging. It chooses among the tables that have logged changes,
 	// smallest first. These constants limit the total number of tables, rows and bytes.
@@ -95,7 +93,7 @@ func suspect(before, now importer.Activity, logged func(table.Name) bool) (s sus
 // are stopped, suspectUnlogged refuses the cut-over and requires a new comparison.
 func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string) (s suspectTables, err error) {
 	base := c.comparison.coveredBaseline(st)
-	if base == nil || slices.Contains(accept, unloggedWrites) {
+	if base == nil || slices.Contains(accept, problem.UnloggedWrites) {
 		return s, nil
 	}
 	var now importer.Activity

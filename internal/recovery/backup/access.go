@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
@@ -125,7 +126,7 @@ func (b *Backup) Sees(ctx context.Context, p Probe) (bool, error) {
 func accessProblem(err error) api.Problem {
 	if errors.Is(err, errNotShared) || errors.Is(err, archive.ErrNotMounted) {
 		return api.Problem{
-			Name: "backup_target_not_shared", Reason: "the backup target is not the same storage on all nodes: " + err.Error(),
+			Name: problem.BackupTargetNotShared, Reason: "the backup target is not the same storage on all nodes: " + err.Error(),
 			Hint: "mount one network file system there on every node, or use a bucket; backups on a node's own disk are lost with that node; " +
 				"for a bucket, add the option endpoint to backup.target",
 		}
@@ -134,5 +135,5 @@ func accessProblem(err error) api.Problem {
 	if h := hint.Of(err); h != "" {
 		next = h + "; " + next
 	}
-	return api.Problem{Name: "backup_target_unwritable", Reason: "this node cannot write to the backup target: " + err.Error(), Hint: next}
+	return api.Problem{Name: problem.BackupTargetUnwritable, Reason: "this node cannot write to the backup target: " + err.Error(), Hint: next}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
@@ -287,9 +288,9 @@ func (b *Backup) Status() *api.Backup {
 	return b.status
 }
 
-// problem defines how the failure of a task is reported: the problem's name, how long the failure
+// problemKind defines how the failure of a task is reported: the problem's name, how long the failure
 // must last before it is reported, and the hint for the operator.
-type problem struct {
+type problemKind struct {
 	task, name string
 	after      time.Duration
 	hint       string
@@ -300,16 +301,16 @@ const stoppedHint = "retried automatically; the cluster keeps running, but new c
 
 // problems lists the reportable failures in order of precedence. If several failures have the same
 // problem name, only the first is reported.
-var problems = []problem{
+var problems = []problemKind{
 	{"target", api.ProblemBackupStopped, 0, stoppedHint},
 	{"log", api.ProblemBackupStopped, problemDelay, stoppedHint},
 	{"store", api.ProblemBackupStopped, problemDelay, stoppedHint},
 	{"survey", api.ProblemBackupStopped, problemDelay, stoppedHint},
 	{"copy", api.ProblemBackupStopped, problemDelay, "retried automatically; older full backups remain usable until they expire"},
-	{"restore", "backup_not_restorable", 0, testRestoreHint},
-	{"archive", "backup_not_restorable", 0, "a new full backup starts automatically"},
-	{"timelines", "backup_ambiguous", 0, "see \"Timelines\" in docs/recover/backup.md"},
-	{"trial", "backup_not_tried", 15 * time.Minute, "retried automatically; backup.verify sets the interval of test restores"},
+	{"restore", problem.BackupNotRestorable, 0, testRestoreHint},
+	{"archive", problem.BackupNotRestorable, 0, "a new full backup starts automatically"},
+	{"timelines", problem.BackupAmbiguous, 0, "see \"Timelines\" in docs/recover/backup.md"},
+	{"trial", problem.BackupNotTried, 15 * time.Minute, "retried automatically; backup.verify sets the interval of test restores"},
 }
 
 // Problems returns the current backup problems.

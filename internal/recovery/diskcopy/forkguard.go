@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
@@ -118,7 +119,7 @@ func (k *ForkGuard) Problem() (api.Problem, bool) {
 	if v.err == nil {
 		return api.Problem{}, false
 	}
-	return api.Problem{Name: "backup_target_refused", Reason: "this cluster is a fork, and takes no backups: " + v.err.Error(),
+	return api.Problem{Name: problem.BackupTargetRefused, Reason: "this cluster is a fork, and takes no backups: " + v.err.Error(),
 		Hint: "set a separate backup.target, or unset it"}, true
 }
 

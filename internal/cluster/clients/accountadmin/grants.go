@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -115,7 +116,7 @@ func (a *Keeper) Problems() []api.Problem {
 		list += fmt.Sprintf("; and %d more", more)
 	}
 	return []api.Problem{{
-		Name:   "grants_not_converted",
+		Name:   problem.GrantsNotConverted,
 		Reason: "grants on patterns do not work as in MySQL, because partial_revokes cannot be turned off: " + list,
 		Hint: "replace such privileges with grants on the schemas that the accounts need, and drop or redefine such objects; " +
 			"the master then converts all grants",

@@ -19,6 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -151,7 +152,7 @@ func (l *Logs) Notices() []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name:   "access_log_incomplete",
+		Name:   problem.AccessLogIncomplete,
 		Reason: fmt.Sprintf("the access log has dropped %d records since this node started, some within the last hour", f.dropped.Load()),
 		Hint:   "check the free space and the speed of the data directory's disk, or turn access_log.writes off",
 	}}

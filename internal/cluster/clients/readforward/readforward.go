@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -237,7 +238,7 @@ func (f *Forwarder) Notices() []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name: "reads_forwarded", Reason: fmt.Sprintf("its read-only port forwards new sessions to member %d: %s", c.id, c.reason),
+		Name: problem.ReadsForwarded, Reason: fmt.Sprintf("its read-only port forwards new sessions to member %d: %s", c.id, c.reason),
 		Hint: "see " + config.ForwardKey,
 	}}
 }

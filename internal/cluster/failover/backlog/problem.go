@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // problemLag is the replication lag above which a follower reports a problem.
@@ -17,7 +18,7 @@ func Problems(m api.MemberStatus) []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name:   "replication_lags",
+		Name:   problem.ReplicationLags,
 		Reason: fmt.Sprintf("this member is %v behind: it %v", lag.Round(time.Second), b),
 		Hint:   hintFor(b.Cause),
 	}}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/pki"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // The values of api.Certificate.Use.
@@ -24,8 +25,6 @@ const (
 	expiryWarning = 20 * 24 * time.Hour
 	// maxClientCAs limits the client CAs that are reported, because the file can be a system's whole bundle.
 	maxClientCAs = 4
-
-	nameExpired = "certificate_expired"
 )
 
 // Describe lists the certificates of the client ports. Of many client CAs, it lists those that expire
@@ -58,7 +57,7 @@ func Describe(u pki.InUse, now time.Time) (list []api.Certificate) {
 func certificateFindings(list []api.Certificate, now time.Time) (found []finding) {
 	hasClientCA := slices.ContainsFunc(list, func(c api.Certificate) bool { return c.Use == UseClientCA && !now.After(c.Expires) })
 	for _, c := range list {
-		f := finding{name: nameExpired, hint: certificateHint(c), level: degraded}
+		f := finding{name: problem.CertificateExpired, hint: certificateHint(c), level: degraded}
 		switch left := c.Expires.Sub(now); {
 		case left < 0:
 			f.reason = fmt.Sprintf("%s expired at %s", certificateName(c), c.Expires.UTC().Format(time.RFC3339))
@@ -66,7 +65,7 @@ func certificateFindings(list []api.Certificate, now time.Time) (found []finding
 			f.reason = fmt.Sprintf("%s is not valid before %s", certificateName(c), c.NotBefore.UTC().Format(time.RFC3339))
 		case left < expiryWarning && !c.Automatic:
 			f.reason = fmt.Sprintf("%s expires at %s", certificateName(c), c.Expires.UTC().Format(time.RFC3339))
-			f.name, f.notice = "certificate_expiring", true
+			f.name, f.notice = problem.CertificateExpiring, true
 		default:
 			continue
 		}

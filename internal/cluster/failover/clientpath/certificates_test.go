@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 func TestPortsFailWithAnExpiredCertificate(t *testing.T) {
@@ -17,8 +18,8 @@ func TestPortsFailWithAnExpiredCertificate(t *testing.T) {
 		cause   string
 	}{
 		"expiring":      {[]func(*evidence){certificate(UseClients, day)}, ""},
-		"expired":       {[]func(*evidence){certificate(UseClients, -day)}, nameExpired},
-		"the client CA": {[]func(*evidence){certificate(UseClientCA, -day)}, nameExpired},
+		"expired":       {[]func(*evidence){certificate(UseClients, -day)}, problem.CertificateExpired},
+		"the client CA": {[]func(*evidence){certificate(UseClientCA, -day)}, problem.CertificateExpired},
 		"an old CA":     {[]func(*evidence){certificate(UseClientCA, -day), certificate(UseClientCA, 99*day)}, ""},
 	} {
 		e := healthy()
@@ -44,7 +45,7 @@ func TestCertificateIsLoggedOnceWhenItNearsAndPassesItsExpiry(t *testing.T) {
 		defer cancel()
 		m.WatchCertificates(ctx)
 		lines := strings.Split(strings.TrimSpace(log.String()), "\n")
-		if len(lines) != 2 || !strings.Contains(lines[0], "certificate_expiring") || !strings.Contains(lines[1], nameExpired) {
+		if len(lines) != 2 || !strings.Contains(lines[0], "certificate_expiring") || !strings.Contains(lines[1], problem.CertificateExpired) {
 			t.Errorf("the log has %q", lines)
 		}
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -147,10 +148,10 @@ func (e *evidence) status() api.ClientPath {
 			t.Cause, t.Reason = string(p.fault.Cause), p.fault.Reason
 		case e.blocked(p.name):
 			t.State = api.PortFailing
-			t.Cause, t.Reason = nameBlocked, reasonBlocked
+			t.Cause, t.Reason = problem.PortBlocked, reasonBlocked
 		case e.certificateStopsClients():
 			t.State = api.PortFailing
-			t.Cause, t.Reason = nameExpired, "clients that verify or present certificates do not get in"
+			t.Cause, t.Reason = problem.CertificateExpired, "clients that verify or present certificates do not get in"
 		case p.waiting():
 			t.State = api.PortWaiting
 			t.Cause, t.Reason = string(p.fault.Cause), p.fault.Reason
@@ -227,10 +228,7 @@ func usageOf(list []api.Usage, name string) api.Usage {
 	return api.Usage{}
 }
 
-const (
-	nameBlocked   = "port_blocked"
-	reasonBlocked = "no other member can connect to it"
-)
+const reasonBlocked = "no other member can connect to it"
 
 // blocked reports whether all other members are unable to connect to a port of this node. The node's own
 // probes do not pass its network interface, so they miss most firewall rules.
@@ -245,7 +243,7 @@ func (e *evidence) blockedFindings() (found []finding) {
 			continue
 		}
 		f := finding{
-			name: nameBlocked, level: doubtful,
+			name: problem.PortBlocked, level: doubtful,
 			reason: fmt.Sprintf("clients probably cannot reach the %s port at %s: %s", portTitles[p.name], p.address, reasonBlocked),
 			hint:   "open the port in this machine's firewall, and check the keys listen and advertise",
 		}
@@ -277,7 +275,7 @@ func (e *evidence) addLoginFindings(found []finding) []finding {
 		}
 		if s, high := h.highShare(proxy.Cause.ByClient); high {
 			found = append(found, finding{
-				name: "logins_denied", reason: describe(s), notice: true,
+				name: problem.LoginsDenied, reason: describe(s), notice: true,
 				hint: "to find the clients, run 'phxsql config set proxy.log_clients true', and read clients.log in the data directory",
 			})
 		}
@@ -302,8 +300,8 @@ func (e *evidence) addWarnings(found []finding) []finding {
 			}
 		}
 	}
-	near(e.connections, "connections_near_limit", proxy.CauseConnections)
-	near(e.files, "files_near_limit", proxy.CauseFiles)
+	near(e.connections, problem.ConnectionsNearLimit, proxy.CauseConnections)
+	near(e.files, problem.FilesNearLimit, proxy.CauseFiles)
 	if has(found, string(proxy.CauseUnreachable)) {
 		return found
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 const (
@@ -41,14 +42,14 @@ func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now t
 	h.list = nil
 	if o.DiskFull != nil && o.DiskFull() {
 		h.list = append(h.list, decide.Problem{
-			Name: "log_disk_full", Severe: true,
+			Name: problem.LogDiskFull, Severe: true,
 			Reason: "the log disk has no space for the next segment",
 			Hint:   "free space on that disk; no data is lost",
 		})
 	}
 	if h.hung(o, runs, passed) {
 		h.list = append(h.list, decide.Problem{
-			Name: "engine_stalled", Severe: true,
+			Name: problem.EngineStalled, Severe: true,
 			Reason: "mysqld has not responded for " + h.silent.Truncate(time.Second).String(),
 			Hint:   "check the disk of its data directory and its process list",
 		})
@@ -62,7 +63,7 @@ func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now t
 // stalled returns how long the server has been unresponsive, or zero if the server does not count
 // as hung.
 func (h *healthState) stalled() time.Duration {
-	if !h.has("engine_stalled") {
+	if !h.has(problem.EngineStalled) {
 		return 0
 	}
 	return h.silent
@@ -143,7 +144,7 @@ func (h *healthState) updateProbation(now time.Time) {
 		return
 	}
 	h.list = append(h.list, decide.Problem{
-		Name: "on_probation", Deprioritized: true,
+		Name: problem.OnProbation, Deprioritized: true,
 		Reason: fmt.Sprintf("it was recently unable to lead (%s); recent occurrences: %d", h.lastUnfit, h.probation.Times),
 		Hint:   "no action is needed; other members are preferred as master for another " + left.Truncate(time.Second).String(),
 	})

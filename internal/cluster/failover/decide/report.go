@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -11,10 +12,10 @@ import (
 const stallThreshold = 10 * time.Second
 
 // Rebuilding is the problem name for a member that needs a clone of another member.
-const Rebuilding = "rebuilding"
+var Rebuilding = problem.Rebuilding
 
 // RowsDiffer is the problem name for a member whose data is known to differ from the master's.
-const RowsDiffer = "rows_differ"
+var RowsDiffer = problem.RowsDiffer
 
 // report emits all current problems. Each decision's problems replace the problems of the previous
 // decision.
@@ -33,25 +34,25 @@ func (v *View) problems() []Problem {
 	e := v.Engine
 	switch {
 	case v.Removed:
-		add("removed", "this node was removed from the cluster",
+		add(problem.Removed, "this node was removed from the cluster",
 			"stop it, and delete its data once the cluster is healthy. It can return only as a new node, "+
 				"with a new node.id, an empty data directory and 'phxsql join'")
 	case !v.Member && v.Role != 0:
-		add("joining", "this node is joining the cluster", "the join continues automatically")
+		add(problem.Joining, "this node is joining the cluster", "the join continues automatically")
 	case !v.Member:
-		add("blank", "this node does not belong to a cluster",
+		add(problem.Blank, "this node does not belong to a cluster",
 			"if this node was a member, mount its data disk and restart it, or replace it. Only for a new cluster, run 'phxsql init' on one node")
 	}
 	switch {
 	case e.State == EngineCrashed && e.StartFailed:
-		add("engine_crashed", fmt.Sprintf("the server cannot be started (attempt %d): %s", e.Crashes, e.Reason),
+		add(problem.EngineCrashed, fmt.Sprintf("the server cannot be started (attempt %d): %s", e.Crashes, e.Reason),
 			"remove the cause; the start is retried automatically")
 	case e.State == EngineCrashed:
-		add("engine_crashed", fmt.Sprintf("the server exited unexpectedly (%d times): %s", e.Crashes, e.Reason),
+		add(problem.EngineCrashed, fmt.Sprintf("the server exited unexpectedly (%d times): %s", e.Crashes, e.Reason),
 			"see the server's error log in the node's directory")
 	}
 	if e.Errant != "" {
-		add("diverged", "the server holds transactions that the log does not: "+e.Errant,
+		add(problem.Diverged, "the server holds transactions that the log does not: "+e.Errant,
 			"it clones another member automatically; its own data is moved to data.old")
 	}
 	if v.Rebuild.Differs != "" {
@@ -72,23 +73,23 @@ func (v *View) problems() []Problem {
 			reason, hint = "the server's data is new, and cannot be verified against another member now: "+v.Rebuild.VerifyBlocker,
 				"retried automatically; a master must be serving and able to reach this node"
 		}
-		add("unproved", reason, hint)
+		add(problem.Unproved, reason, hint)
 	}
 	if e.Replica == ReplicaBroken && !e.Retrying {
-		add("replication_stopped", e.ReplicaError, "retried automatically; see the server's error log")
+		add(problem.ReplicationStopped, e.ReplicaError, "retried automatically; see the server's error log")
 	}
 	if e.Replica == ReplicaRunning && e.StalledFor > stallThreshold {
-		add("replication_stands", fmt.Sprintf("the server is lagging and has applied no transaction for more than %v", stallThreshold),
+		add(problem.ReplicationStands, fmt.Sprintf("the server is lagging and has applied no transaction for more than %v", stallThreshold),
 			"this is normal during a long transaction; otherwise a client of the read-only port may hold a lock: see the server's process list")
 	}
 	if v.Failed.Times > 0 {
-		add("step_failing", fmt.Sprintf("%s failed %d times: %s", v.Failed.Action, v.Failed.Times, v.Failed.Reason), "retried automatically")
+		add(problem.StepFailing, fmt.Sprintf("%s failed %d times: %s", v.Failed.Action, v.Failed.Times, v.Failed.Reason), "retried automatically")
 	}
 	if v.Member && !v.Removed && v.Lead.Leader == 0 {
-		add("no_leader", "there is no leader", "a majority of the members must be up and able to reach each other")
+		add(problem.NoLeader, "there is no leader", "a majority of the members must be up and able to reach each other")
 	}
 	if v.Lead.Self && v.Lead.Lapsed > 0 && !v.Lead.Lease {
-		add("no_lease", "the quorum does not respond to the leader in time", "check the network, and the disks and load of the other members")
+		add(problem.NoLease, "the quorum does not respond to the leader in time", "check the network, and the disks and load of the other members")
 	}
 	return append(ps, v.leadProblems()...)
 }
@@ -100,7 +101,7 @@ func (v *View) leadProblems() []Problem {
 		return nil
 	}
 	if reason := v.unfit(); reason != "" && v.best() == 0 {
-		return []Problem{{Name: "nobody_able", Reason: "this leader cannot serve (" + reason + ") and no other member can",
+		return []Problem{{Name: problem.NobodyAble, Reason: "this leader cannot serve (" + reason + ") and no other member can",
 			Hint: "see the problems of the other members"}}
 	}
 	return nil

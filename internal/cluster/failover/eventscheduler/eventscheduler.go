@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -154,7 +155,7 @@ func (e *Scheduler) Problems() []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name: "events_off", Reason: "scheduled events are not running on this master: " + e.problem.Error(),
+		Name: problem.EventsOff, Reason: "scheduled events are not running on this master: " + e.problem.Error(),
 		Hint: cmp.Or(hint.Of(e.problem), "retried automatically; an event in a read-only schema can be enabled when the schema is writable"),
 	}}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/vfs"
 )
@@ -117,11 +118,12 @@ func (c *Checks) Problems(passed time.Duration) []decide.Problem {
 			ps = append(ps, decide.Problem{Name: name, Severe: true, Reason: fmt.Sprintf("%s for %v", what, d.Truncate(time.Second)), Hint: hint})
 		}
 	}
-	stalled("log_stalled", c.logAge.update(&c.log, passed), "the log disk has not responded",
+	stalled(problem.LogStalled, c.logAge.update(&c.log, passed), "the log disk has not responded",
 		"check the log disk for errors and load, and its network if it is remote")
-	stalled("data_stalled", c.dataAge.update(&c.data, passed), "the data disk has not responded",
+	stalled(problem.DataStalled, c.dataAge.update(&c.data, passed), "the data disk has not responded",
 		"check the data disk for errors and load, and its network if it is remote")
-	stalled("commit_stalled", time.Duration(c.commits.Load()), "no commit has reached the binary log", "check the server's process list, error log and disk")
+	stalled(problem.CommitStalled, time.Duration(c.commits.Load()), "no commit has reached the binary log",
+		"check the server's process list, error log and disk")
 	for _, p := range []*decide.Problem{c.found.Load(), c.lowSpace.Load()} {
 		if p != nil {
 			ps = append(ps, *p)
@@ -156,7 +158,7 @@ func (c *Checks) Probe(ctx context.Context, dir, log string) {
 }
 
 // DiskFull is the problem name for a data disk without any free space.
-const DiskFull = "data_disk_full"
+var DiskFull = problem.DataDiskFull
 
 // probeFile checks whether a file can be written and synced.
 func probeFile(path string) *decide.Problem {
@@ -178,7 +180,7 @@ func probeFile(path string) *decide.Problem {
 		}
 	}
 	return &decide.Problem{
-		Name: "data_disk_fails", Severe: true, Reason: "the data disk is failing: " + err.Error(),
+		Name: problem.DataDiskFails, Severe: true, Reason: "the data disk is failing: " + err.Error(),
 		Hint: "check the disk; replace the node if it is broken",
 	}
 }
@@ -193,7 +195,7 @@ func (c *Checks) checkFreeSpace(dirs ...string) *decide.Problem {
 	for _, dir := range dirs {
 		if size, free := datadir.Volume(dir); size > 0 && free < need {
 			return &decide.Problem{
-				Name: "disk_low", Deprioritized: true, Yield: true,
+				Name: problem.DiskLow, Deprioritized: true, Yield: true,
 				Reason: fmt.Sprintf("the disk of %s has only %v free", dir, config.Size(max(0, free>>20<<20))),
 				Hint:   fmt.Sprintf("free at least %v on that disk; a master hands over to a member with enough free space", config.Size(need)),
 			}

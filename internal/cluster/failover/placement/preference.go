@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -105,7 +106,7 @@ func (p *Preference) Notices() []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name: "master_pinned", Reason: "an operator made this node the master, so the role does not return to a preferred member",
+		Name: problem.MasterPinned, Reason: "an operator made this node the master, so the role does not return to a preferred member",
 		Hint: "'phxsql switchover' returns it",
 	}}
 }

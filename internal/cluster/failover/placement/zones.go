@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -29,7 +30,7 @@ func ZoneProblems(members []api.MemberStatus) []api.Problem {
 	for _, zone := range slices.Sorted(maps.Keys(in)) {
 		if zone != "" && voters >= 3 && 2*in[zone] >= voters {
 			return []api.Problem{{
-				Name:   "zone_majority",
+				Name:   problem.ZoneMajority,
 				Reason: fmt.Sprintf("zone %s has %d of the %d voters, so the cluster would stop if that zone were lost", zone, in[zone], voters),
 				Hint:   "spread the voters over at least three zones; a witness is enough for the third",
 			}}
@@ -48,7 +49,7 @@ func PreferenceProblems(members []api.MemberStatus, zone string) []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name: "zone_unknown", Reason: "no voter with data is in the preferred zone, " + zone,
+		Name: problem.ZoneUnknown, Reason: "no voter with data is in the preferred zone, " + zone,
 		Hint: "correct switchover.prefer_zone, or node.zone in the members' files",
 	}}
 }
@@ -64,7 +65,7 @@ func PreferredMemberProblems(members []api.MemberStatus, s *config.Switchover) [
 		return nil
 	}
 	return []api.Problem{{
-		Name: "preferred_member_unknown", Reason: "no voter with data is among the preferred members, " + s.Prefer,
+		Name: problem.PreferredMemberUnknown, Reason: "no voter with data is among the preferred members, " + s.Prefer,
 		Hint: "correct switchover.prefer; 'phxsql status' lists the members",
 	}}
 }

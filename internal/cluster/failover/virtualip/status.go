@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/hostaddr"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -103,7 +104,7 @@ func (k *Keeper) ClusterProblems() []api.Problem {
 		return nil
 	}
 	return []api.Problem{{
-		Name: "virtual_ip_unassigned", Reason: fmt.Sprintf("no member is known to hold the virtual IP %s", address),
+		Name: problem.VirtualIPUnassigned, Reason: fmt.Sprintf("no member is known to hold the virtual IP %s", address),
 		Hint: "see the problems of the members; a majority must be up, run a release with this feature, and have the same proxy.virtual_ip",
 	}}
 }
@@ -125,7 +126,7 @@ func (k *Keeper) Problems() (problems, notices []api.Problem) {
 	f := &k.faults
 	if f.unable != nil {
 		reason, remedy := hint.Split(f.unable)
-		p := api.Problem{Name: "virtual_ip_unusable", Reason: fmt.Sprintf("this node cannot hold the virtual IP %s: %s", address, reason), Hint: remedy}
+		p := api.Problem{Name: problem.VirtualIPUnusable, Reason: fmt.Sprintf("this node cannot hold the virtual IP %s: %s", address, reason), Hint: remedy}
 		if errors.Is(f.unable, hostaddr.ErrNoNetwork) && !k.vacant() {
 			notices = append(notices, p)
 		} else {
@@ -134,13 +135,13 @@ func (k *Keeper) Problems() (problems, notices []api.Problem) {
 	}
 	if f.conflict {
 		problems = append(problems, api.Problem{
-			Name: "virtual_ip_conflict", Reason: fmt.Sprintf("another machine, with the hardware address %s, has the virtual IP %s", f.owner, address),
+			Name: problem.VirtualIPConflict, Reason: fmt.Sprintf("another machine, with the hardware address %s, has the virtual IP %s", f.owner, address),
 			Hint: "remove the address from that machine, or set proxy.virtual_ip to an unused address",
 		})
 	}
 	if time.Since(f.otherAt) < conflictGrace && f.otherAt.Sub(f.otherSince) >= conflictGrace {
 		problems = append(problems, api.Problem{
-			Name:   "virtual_ip_differs",
+			Name:   problem.VirtualIPDiffers,
 			Reason: fmt.Sprintf("member %d has the virtual IP %s in its configuration, but this node does not", f.otherFrom, f.other),
 			Hint:   "set it for all members: phxsql config set proxy.virtual_ip ADDRESS",
 		})

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/coalesce"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -63,7 +64,7 @@ func (r *Reporter) Report(ctx context.Context, q api.TableQuery) (res api.TableR
 		why = "the master runs an earlier release"
 	}
 	if r.o.Server == nil {
-		return res, api.Unavailable("no_master", why+", and this node is a witness", "ask another member with --addr")
+		return res, api.Unavailable(problem.NoMaster, why+", and this node is a witness", "ask another member with --addr")
 	}
 	res, err = r.own(ctx, r.o.Self, q)
 	res.Incomplete = append([]string{why + ", so the data can be stale and AUTO_INCREMENT counters too low"}, res.Incomplete...)

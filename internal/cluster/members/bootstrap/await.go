@@ -21,6 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -81,7 +82,7 @@ func Await(ctx context.Context, cfg config.Config, origin Origin, log *slog.Logg
 	return p.ID, w.prepare(ctx, p)
 }
 
-var starting = api.Problem{Name: "starting", Reason: "this node is asking the other hosts"}
+var starting = api.Problem{Name: problem.Starting, Reason: "this node is asking the other hosts"}
 
 // waiter holds the state of a node that has no ID yet, and is waiting to join or create a cluster.
 type waiter struct {
@@ -151,23 +152,23 @@ func (w *waiter) wait(ctx context.Context) (Plan, error) {
 				w.learn(r.Known)
 			}
 		}
-		p, problem := plan(w.learn(nil), before, now)
+		p, obstacle := plan(w.learn(nil), before, now)
 		before = now
 		pause := surveyEvery
 		if p.ID != 0 && p.Cluster == "" && !listened {
-			p, problem = Plan{}, starting
+			p, obstacle = Plan{}, starting
 		}
 		if p.ID != 0 && p.Cluster == "" {
 			if err := w.origin.Check(ctx); err != nil {
 				p = Plan{}
-				problem = api.Problem{Name: "creation_refused", Reason: err.Error(), Hint: hint.Of(err)}
+				obstacle = api.Problem{Name: problem.CreationRefused, Reason: err.Error(), Hint: hint.Of(err)}
 				pause = refusalRetryDelay
 			}
 		}
 		if p.ID != 0 {
 			return p, nil
 		}
-		w.report(problem, failures)
+		w.report(obstacle, failures)
 		if retry.Sleep(ctx, pause) != nil {
 			return Plan{}, context.Cause(ctx)
 		}
@@ -201,7 +202,7 @@ func (w *waiter) prepare(ctx context.Context, p Plan) error {
 		return datadir.EndCreation(dir)
 	}
 	w.log.Info("creating a cluster", telemetry.KeyMembers, cfg.Bootstrap.Members)
-	w.problem.Store(&api.Problem{Name: "creating", Reason: "this node is creating the cluster"})
+	w.problem.Store(&api.Problem{Name: problem.Creating, Reason: "this node is creating the cluster"})
 	if err := datadir.BeginCreation(dir); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -45,13 +46,13 @@ func plan(self api.Discovery, before, now reports) (Plan, api.Problem) {
 	leader := leaders[0]
 	if i := slices.IndexFunc(leaders, func(r api.Discovery) bool { return r.Cluster != leader.Cluster }); i >= 0 {
 		return Plan{}, api.Problem{
-			Name: "several_clusters", Reason: fmt.Sprintf("%s and %s lead different clusters", leader.Host, leaders[i].Host),
+			Name: problem.SeveralClusters, Reason: fmt.Sprintf("%s and %s lead different clusters", leader.Host, leaders[i].Host),
 			Hint: "correct bootstrap.members, or stop the nodes of the other cluster",
 		}
 	}
 	if !slices.Contains(leader.Hosts, self.Host) {
 		return Plan{}, api.Problem{
-			Name: "not_listed", Reason: fmt.Sprintf("%s is not among the intended members of cluster %s", self.Host, leader.Cluster),
+			Name: problem.NotListed, Reason: fmt.Sprintf("%s is not among the intended members of cluster %s", self.Host, leader.Cluster),
 			Hint: "run 'phxsql member set' on a member",
 		}
 	}
@@ -83,27 +84,27 @@ func obstacle(self api.Discovery, before, now reports) api.Problem {
 	switch {
 	case len(used) > 0:
 		return api.Problem{
-			Name: "no_leader", Reason: "a cluster exists on " + strings.Join(used, ", ") + ", but no leader responds",
+			Name: problem.NoLeader, Reason: "a cluster exists on " + strings.Join(used, ", ") + ", but no leader responds",
 			Hint: "this node joins when the cluster has a quorum; if a majority has lost its data, see docs/recover/quorum-loss.md",
 		}
 	case len(silent) > 0:
 		return api.Problem{
-			Name: "hosts_unreachable", Reason: "waiting for " + strings.Join(silent, ", "),
+			Name: problem.HostsUnreachable, Reason: "waiting for " + strings.Join(silent, ", "),
 			Hint: "a cluster is created only when all hosts in bootstrap.members respond and are empty",
 		}
 	case former.Former != "":
 		return api.Problem{
-			Name: "creation_refused", Reason: fmt.Sprintf("all hosts are empty, but %s has been a member of cluster %s", former.Host, former.Former),
+			Name: problem.CreationRefused, Reason: fmt.Sprintf("all hosts are empty, but %s has been a member of cluster %s", former.Host, former.Former),
 			Hint: fmt.Sprintf("attach the members' disks, or set bootstrap.restore_from; "+
 				"to start over without the data, delete %s there, and that file on the other hosts", former.FormerFile),
 		}
 	case len(differing) > 0:
 		return api.Problem{
-			Name: "lists_differ", Reason: "bootstrap.members is different on " + strings.Join(differing, ", "),
+			Name: problem.ListsDiffer, Reason: "bootstrap.members is different on " + strings.Join(differing, ", "),
 			Hint: "use the same list, in the same order, on all nodes",
 		}
 	case self.Host != self.Hosts[0] || len(changed) > 0:
-		return api.Problem{Name: "not_created", Reason: "waiting for " + self.Hosts[0] + " to create the cluster", Hint: "see that node's log"}
+		return api.Problem{Name: problem.NotCreated, Reason: "waiting for " + self.Hosts[0] + " to create the cluster", Hint: "see that node's log"}
 	}
 	return api.Problem{}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -232,7 +233,7 @@ func (m *Manager) Run(ctx context.Context) error {
 		case err == nil:
 			m.problem.Store(nil)
 		case ctx.Err() == nil:
-			p := api.Problem{Name: "bootstrap_waits", Reason: err.Error(), Hint: "retried automatically"}
+			p := api.Problem{Name: problem.BootstrapWaits, Reason: err.Error(), Hint: "retried automatically"}
 			if was := m.problem.Swap(&p); was == nil || *was != p {
 				m.o.Logger.Warn("automatic membership change failed", telemetry.KeyError, err)
 			}

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -87,7 +88,7 @@ func (t *TokenService) Bearer(text string) (api.Caller, error) {
 		return api.Caller{}, api.Unauthenticated("bad_token", err.Error(), again)
 	}
 	if !t.o.Secret.HasAuthority(a.Authority) {
-		return api.Caller{}, api.Unauthenticated("other_cluster", "the token belongs to another cluster, or predates the current cluster secret", again)
+		return api.Caller{}, api.Unauthenticated(problem.OtherCluster, "the token belongs to another cluster, or predates the current cluster secret", again)
 	}
 	if !t.o.Replayed() { // the token may be revoked in the part of the log that is still unread
 		return api.Caller{}, api.Unavailable("reading_log", "this node has just started, and cannot check tokens until it has read its log",

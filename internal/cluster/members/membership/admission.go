@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -70,7 +71,7 @@ func (u idSet) free() string {
 }
 
 func (u idSet) taken(why string) *api.Error {
-	return api.Refused("id_taken", why, "set node.id to an ID that was never used: "+u.free()+"; use --replace to replace an old member")
+	return api.Refused(problem.IDTaken, why, "set node.id to an ID that was never used: "+u.free()+"; use --replace to replace an old member")
 }
 
 // newcomer describes a node that has passed the admission checks.
@@ -92,7 +93,7 @@ func (s *Service) Admit(ctx context.Context, req api.AddRequest) error {
 	defer cancel()
 	for {
 		_, err := s.admit(s.o.Group.Leader().Members, req)
-		if named, ok := errors.AsType[*api.Error](err); !ok || named.Name != memberAlive {
+		if named, ok := errors.AsType[*api.Error](err); !ok || named.Name != problem.MemberAlive {
 			return err
 		}
 		if retry.Sleep(ctx, alivePollInterval) != nil {
@@ -101,18 +102,14 @@ func (s *Service) Admit(ctx context.Context, req api.AddRequest) error {
 	}
 }
 
-// memberAlive is the error name for a node that claims the address of a live member.
-// alivePollInterval is the interval between rechecks.
-const (
-	memberAlive       = "member_alive"
-	alivePollInterval = 100 * time.Millisecond
-)
+// alivePollInterval is the interval between checks of a live member whose address a node claims.
+const alivePollInterval = 100 * time.Millisecond
 
 func (s *Service) admit(ms paxos.Members, req api.AddRequest) (newcomer, error) {
 	settings, _ := s.o.Settings()
 	n, err := admit(ms, settings, req)
 	if err == nil && n.dead && s.alive(n.replace) {
-		return n, api.Unavailable(memberAlive, fmt.Sprintf("member %d, which is to be replaced, is still running at %s", n.replace, req.Peer),
+		return n, api.Unavailable(problem.MemberAlive, fmt.Sprintf("member %d, which is to be replaced, is still running at %s", n.replace, req.Peer),
 			"stop it first, or give the new node a different address")
 	}
 	return n, err
@@ -157,13 +154,13 @@ func admit(ms paxos.Members, s *journal.Settings, req api.AddRequest) (newcomer,
 		}
 	}
 	if !again && len(ms.List) >= paxos.MaxMembers {
-		return n, api.Refused("too_many_members", fmt.Sprintf("the cluster already has the maximum of %d members", len(ms.List)), "remove a member first")
+		return n, api.Refused(problem.TooManyMembers, fmt.Sprintf("the cluster already has the maximum of %d members", len(ms.List)), "remove a member first")
 	}
 	return n, nil
 }
 
 func addressTaken(id paxos.NodeID, addr string) *api.Error {
-	return api.Refused("address_taken", fmt.Sprintf("member %d has the address %s", id, addr),
+	return api.Refused(problem.AddressTaken, fmt.Sprintf("member %d has the address %s", id, addr),
 		fmt.Sprintf("use the peer address of the new machine; if member %d is permanently lost, replace it: --replace %d", id, id))
 }
 

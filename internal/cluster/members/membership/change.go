@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -149,7 +150,7 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 		return ans, unreachable(req.ID, req.Peer, err, "it must be running with this cluster's secret; check that the members can reach its peer address")
 	}
 	if ans.Cluster != "" && ans.Cluster != ms.Cluster {
-		return ans, api.Refused("other_cluster", fmt.Sprintf("node %d belongs to cluster %s", req.ID, ans.Cluster),
+		return ans, api.Refused(problem.OtherCluster, fmt.Sprintf("node %d belongs to cluster %s", req.ID, ans.Cluster),
 			"give it an empty data directory if its data is not needed")
 	}
 	return ans, nil

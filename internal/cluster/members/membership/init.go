@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -189,7 +190,7 @@ func (s *Service) callNew(ctx context.Context, id paxos.NodeID, req joinRequest,
 // unreachable returns the error for a new node that has not responded to a join request.
 func unreachable(id paxos.NodeID, addr string, cause error, hint string) error {
 	reason := fmt.Sprintf("node %d at %s does not respond: %s", id, addr, strings.ReplaceAll(cause.Error(), "\n", "; "))
-	return api.Unavailable("member_unreachable", reason, hint).Because(cause)
+	return api.Unavailable(problem.MemberUnreachable, reason, hint).Because(cause)
 }
 
 func (s *Service) askToJoin(ctx context.Context, m api.InitMember, members []api.InitMember) (joinAnswer, error) {
@@ -235,7 +236,7 @@ func (s *Service) accept(req joinRequest, n State) error {
 			"a new member must be empty; remove its data directory if its data is not needed")
 	}
 	if w.Cluster != "" && w.Cluster != req.Cluster {
-		return api.Refused("other_cluster", fmt.Sprintf("node %d is joining cluster %s", s.o.Self, w.Cluster),
+		return api.Refused(problem.OtherCluster, fmt.Sprintf("node %d is joining cluster %s", s.o.Self, w.Cluster),
 			"remove its data directory if its data is not needed")
 	}
 	w.Cluster = req.Cluster

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/replica"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -68,7 +69,7 @@ func (r *Roster) Problems() []api.Problem {
 	in := r.o.Group.Leader().Integrity
 	if in.LostBy != 0 {
 		ps = append(ps, api.Problem{
-			Name:   "lost_state",
+			Name:   problem.LostState,
 			Reason: lostReason(in.LostBy) + "; the node does not vote",
 			Hint:   "it votes again once the other members have a quorum without it; start them, or see docs/recover/snapshots.md",
 		})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -36,7 +37,7 @@ func (s *Service) RunJoin(ctx context.Context) {
 		done, err := s.joinStep(ctx, w)
 		switch {
 		case err != nil && ctx.Err() == nil:
-			p := api.Problem{Name: "join_waits", Reason: err.Error(), Hint: "retried automatically"}
+			p := api.Problem{Name: problem.JoinWaits, Reason: err.Error(), Hint: "retried automatically"}
 			if named, ok := errors.AsType[*api.Error](err); ok {
 				p = named.Problem
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -53,7 +54,7 @@ func (n fingerprints) list() []string {
 }
 
 // errOtherSecret means that the secret files contain none of the secrets that the node uses.
-var errOtherSecret = &api.Error{Problem: api.Problem{Name: "other_secret", Reason: "the secret file differs from the secret that this node uses",
+var errOtherSecret = &api.Error{Problem: api.Problem{Name: problem.OtherSecret, Reason: "the secret file differs from the secret that this node uses",
 	Hint: "restore the old secret next to it, with " + identity.SecondSuffix + " appended to the file name; or restart all nodes with the new secret"}}
 
 // nextRotationStep returns the secrets that the node should use next. The parameter "now" holds the
@@ -67,7 +68,7 @@ func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string)
 	all := func(what string, good func(list []string) bool) error {
 		for id, list := range others {
 			if len(list) == 0 || !good(list) {
-				return &api.Error{Problem: api.Problem{Name: "secret_changes", Reason: fmt.Sprintf("this node is waiting until node %d %s", id, what),
+				return &api.Error{Problem: api.Problem{Name: problem.SecretChanges, Reason: fmt.Sprintf("this node is waiting until node %d %s", id, what),
 					Hint: "install the same secret files on all nodes; 'phxsql secret status' shows the progress of each"}}
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -182,7 +183,7 @@ func (t *TokenService) checkCluster(token identity.Token) error {
 	if t.o.Secret.HasAuthority(token.Authority) {
 		return nil
 	}
-	return refusedToken("other_cluster", "it belongs to another cluster", "check --seed against the cluster that created the token")
+	return refusedToken(problem.OtherCluster, "it belongs to another cluster", "check --seed against the cluster that created the token")
 }
 
 func (t *TokenService) onRedeem(ctx context.Context, _ paxos.NodeID, req redemption) (api.RedeemResult, error) {

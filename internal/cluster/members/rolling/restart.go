@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -169,7 +170,7 @@ func restartOrder(st api.Status) ([]api.MemberStatus, error) {
 			"see the problems in 'phxsql status'; repeat the command when the cluster is healthy")
 	}
 	if master == nil {
-		return nil, api.Refused("no_master", "the cluster has no master", "see the problems in 'phxsql status'")
+		return nil, api.Refused(problem.NoMaster, "the cluster has no master", "see the problems in 'phxsql status'")
 	}
 	return append(todo, *master), nil
 }

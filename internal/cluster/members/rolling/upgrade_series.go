@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // seriesChange is one member's upgrade to a later MySQL series.
@@ -61,7 +62,7 @@ func (r *restarter) verify(ctx context.Context, m api.MemberStatus, before api.T
 // upgradeFailure returns errBroken if a member's status shows that waiting is pointless.
 func upgradeFailure(m api.MemberStatus) error {
 	for _, p := range m.Problems {
-		if p.Name == "engine_crashed" || p.Name == "replication_stopped" || p.Name == api.ProblemKeyringMissing {
+		if p.Name == problem.EngineCrashed || p.Name == problem.ReplicationStopped || p.Name == api.ProblemKeyringMissing {
 			return fmt.Errorf("%w: %s", errBroken, p.Reason)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -157,7 +158,7 @@ func (o *Join) registerKey(ctx context.Context, cfg config.Config) error {
 // IDTaken reports whether a cluster has refused a node because its ID is or was in use.
 func IDTaken(err error) bool {
 	refusal, ok := errors.AsType[*api.Error](err)
-	return ok && refusal.Name == "id_taken"
+	return ok && refusal.Name == problem.IDTaken
 }
 
 // presentToken exchanges the token for the secret, and registers the node's key with the cluster.

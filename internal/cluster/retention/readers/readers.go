@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
@@ -250,7 +251,7 @@ func (k *Registry) Problems() []api.Problem {
 	for _, name := range slices.Sorted(maps.Keys(k.lost)) {
 		if k.lost[name] {
 			list = append(list, api.Problem{
-				Name: "reader_lost", Reason: lostText(name, k.positions[name]),
+				Name: problem.ReaderLost, Reason: lostText(name, k.positions[name]),
 				Hint: fmt.Sprintf("the reader must take a new snapshot and continue from there; run 'phxsql reader forget %s' if it will not return", name),
 			})
 		}

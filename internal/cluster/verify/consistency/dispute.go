@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -24,7 +25,7 @@ func (e *Eligibility) Problem() (api.Problem, bool) {
 		return api.Problem{}, false
 	}
 	return api.Problem{
-		Name: "master_outvoted", Hint: api.OutvotedHint(list[0].String()),
+		Name: problem.MasterOutvoted, Hint: api.OutvotedHint(list[0].String()),
 		Reason: "followers agree with each other but not with the master, and no DDL explains it, so nothing is repaired in " + summary(list),
 	}, true
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -85,7 +86,8 @@ func (a *Checker) runCheck(ctx context.Context, from *checkpoint, req api.AuditR
 		return outcome{err: errOldMembers()}
 	}
 	if a.o.State().Unverified {
-		return outcome{err: api.Refused("unproved", "the master's own data is new and not verified yet", "retry when 'phxsql status' no longer reports this")}
+		return outcome{err: api.Refused(problem.Unproved, "the master's own data is new and not verified yet",
+			"retry when 'phxsql status' no longer reports this")}
 	}
 	p := a.newRun(a.passes.Add(1))
 	p.accept = req.AcceptMaster

@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay/source"
@@ -130,7 +131,7 @@ func poolSize(requested, hostPool, memory int64) (int64, error) {
 	case requested == 0:
 		return min(hostPool, max(left/poolShare>>20<<20, minPool)), nil
 	case memory > 0 && requested > left/2:
-		return 0, api.Refused("buffer_pool_too_large",
+		return 0, api.Refused(problem.BufferPoolTooLarge,
 			fmt.Sprintf("the candidate may take half of the %d MiB that the host's buffer pool leaves", max(left, 0)>>20), "choose a smaller size")
 	}
 	return requested, nil
