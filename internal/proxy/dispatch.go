@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"net"
+	"sync/atomic"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
@@ -21,6 +22,8 @@ var errDetached = errors.New("the connection to the server is lost")
 // dispatcher.state.
 type dispatcher struct {
 	s *session
+
+	lostServers atomic.Int32 // the servers that were lost under the current command; see limitAttempts
 
 	// The session's mu guards the following fields.
 	busy         bool   // a goroutine has acquired the dispatcher
@@ -85,7 +88,8 @@ func (d *dispatcher) release(err error) {
 // submit dispatches a command. It first waits until the previous command has been answered and any
 // migration has finished. It returns false if the session ends before the command is dispatched.
 func (d *dispatcher) submit(packet []byte) bool {
-	for s := d.s; ; {
+	s := d.s
+	for first := true; ; first = false {
 		s.mu.Lock()
 		for s.ending == nil && !d.ready() {
 			s.migration.expedite()
@@ -97,6 +101,9 @@ func (d *dispatcher) submit(packet []byte) bool {
 			return false
 		}
 		d.acquire()
+		if first {
+			d.lostServers.Store(0)
+		}
 		d.draining = s.drainer.migrates()
 		s.mu.Unlock()
 		s.beginCompressedResponse()

@@ -29,6 +29,9 @@ type interruption struct {
 	// resolved: the command is known to have committed nothing. returned: the old master's proxy
 	// sent the command back to this node without passing it to a server.
 	resolved, returned bool
+
+	server ServerConnection
+	closed bool // the other end has closed that connection
 }
 
 // resolve searches the replicated log for commits of the command whose response was lost. If the
@@ -77,10 +80,14 @@ func (m *migration) resolve() error {
 }
 
 // retry dispatches the interrupted command again on the new server. The client gets an error
-// instead if the command's transaction was lost with the old server, or if the command was killed.
+// instead if the command's transaction was lost with the old server, or if the command was killed or has
+// crashed that server.
 func (i *interruption) retry(d *dispatcher) error {
 	if i.killed(d.s) && !d.state.InTransaction() {
 		return d.refuse(&errKilled, i.seq)
+	}
+	if i.causedLoss(d.s.port.proxy) && !d.state.InTransaction() {
+		return d.refuse(&errCausedCrash, i.seq)
 	}
 	if !i.returned && !repeatable(d) {
 		return d.refuse(&state.RolledBack, i.seq)

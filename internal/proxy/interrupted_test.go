@@ -45,6 +45,8 @@ type failoverFixture struct {
 	// since is a connection ID that is higher than all IDs of earlier tests. It is used to ignore
 	// the statements of those tests, which may still be running.
 	since int64
+	// crashedBy is the connection that is reported as the cause of the master's loss.
+	crashedBy atomic.Uint32
 }
 
 func startFailoverFixture(t *testing.T) *failoverFixture {
@@ -59,6 +61,12 @@ func startFailoverFixture(t *testing.T) *failoverFixture {
 		opt.Passwords = passwords
 		opt.Outcomes = &l.outcomes
 		opt.Guard = &l.guard
+		opt.ExplainLoss = func(c ServerConnection) Loss {
+			if c.ID == l.crashedBy.Load() {
+				return LossByCommand
+			}
+			return LossOfServer
+		}
 		return startNode(t, opt)
 	}
 	l.master, l.other = start(), start()

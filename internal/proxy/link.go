@@ -38,6 +38,7 @@ type link struct {
 	proxy      *Proxy
 	member     uint64
 	opened     time.Time
+	server     ServerConnection
 	generation uint64   // a value of Changes.Generation up to which the login has seen all account statements
 	socket     net.Conn // the TCP connection
 
@@ -117,6 +118,7 @@ func (d *dispatcher) openLink(f Follower) (*link, error) {
 		return nil, fmt.Errorf("the follower runs MySQL %s, and the master %s", g.Version, version)
 	}
 	l.conn = secured
+	l.server = ServerConnection{Addr: f.Addr, ID: g.Connection, Opened: l.opened}
 	return l, nil
 }
 

@@ -171,7 +171,9 @@ func (m *migration) detachFromLost() bool {
 		m.interrupted = &interruption{seq: seq, lost: outcome.Lost{
 			Epoch: position, After: max(position, s.dispatcher.sentAt), Connection: s.handshake.Greeting.Connection,
 		}}
+		m.interrupted.server = ServerConnection{Addr: s.target.Addr, ID: s.handshake.Greeting.Connection, Opened: s.connected}
 	}
+	s.dispatcher.countLostServer()
 	m.epoch = position
 	m.detach()
 	return true
@@ -201,6 +203,9 @@ func (m *migration) serverClosed() {
 	case s.server == nil, !s.port.rw:
 	case m.applies():
 		m.closedByServer = m.evict("the connection to the master is lost") && stage != restoring
+		if m.closedByServer && m.interrupted != nil {
+			m.interrupted.closed = true
+		}
 	case s.handshake.Phase == protocol.PhaseAuth && !s.loginState.refused:
 		s.stop(ending{kind: endCut, failure: notExecuted(errLoginLost.Error())})
 	}

@@ -51,6 +51,8 @@ type Options struct {
 	// Outcomes determines the outcome of commands whose master was lost. If Outcomes is nil, the
 	// outcome of these commands is reported as unknown.
 	Outcomes Outcomes
+	// ExplainLoss, if set, asks a member why its server has closed a connection. It may block briefly.
+	ExplainLoss func(ServerConnection) Loss
 	// Split configures the splitting port; see ServeSplit.
 	Split SplitOptions
 	// Guard, if set, sees commands before they are sent to the local server.

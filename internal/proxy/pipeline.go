@@ -20,6 +20,7 @@ var trackedStages = []stage{
 	(*dispatcher).describe,
 	(*dispatcher).beginRecord,
 	(*dispatcher).beginSample,
+	(*dispatcher).limitAttempts,
 	exceptSelect((*dispatcher).executeAsText),
 	(*dispatcher).migrateIfDraining,
 	(*dispatcher).applyRules,

@@ -243,8 +243,8 @@ func (d *dispatcher) tryFollower(o *state.Offload, read placement.Read) (why pla
 		p.placements.memory.Ran(read, r.took, true)
 		return "", d.respond(o.Finish(r.Answer))
 	case refused && (refusal.Code == errKilled.Code || (refusal.Code == state.RolledBack.Code && r.Response != nil && r.Err == nil)):
-		// Do not retry the query on the master if it was killed, or if acquiring its locks on the
-		// master caused a deadlock.
+		// Do not retry the query on the master if it was killed or has crashed the follower, or if acquiring
+		// its locks on the master caused a deadlock.
 	case refused && refusal.Code == codeTimeout && (r.took >= minOwnTimeout || hungUp(s.socket)):
 		// The query would time out on the master too, or the client has stopped waiting.
 	case killed:
@@ -340,6 +340,7 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload) (r followerResul
 	l, err := d.linkTo(follower, o)
 	if err == nil {
 		r, err = l.query(o, follower, d.keepMasterAlive)
+		err = d.linkFailed(l, err)
 	}
 	if err == nil && r.Err == nil {
 		r.Answer, why, err = o.Examine(l, r.Response)
