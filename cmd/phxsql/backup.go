@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -66,9 +67,9 @@ func backupListCommand(io stdio) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "Show the restorable time ranges and the sizes of the backups",
-		Long: `Show the time ranges that are available for point-in-time recovery, and the sizes of the
-backups. By default a node of the cluster reads the backup target. With --from, the command
-reads it directly and needs no cluster.`,
+		Long: `Show the time ranges that are available for point-in-time recovery, the keys that they need, and
+the sizes of the backups. By default a node of the cluster reads the backup target. With --from, the
+command reads it directly and needs no cluster.`,
 		Example: "  phxsql backup list\n  phxsql backup list --from /mnt/backup",
 		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -132,10 +133,41 @@ func renderBackups(w io.Writer, list api.BackupList, zone *time.Location) {
 			from := r.From.Add(time.Second - time.Nanosecond).Truncate(time.Second)
 			fmt.Fprintf(w, "  restorable to any moment from %s to %s\n", from.In(zone).Format(timestampLayout), r.To.In(zone).Format(timestampLayout))
 		}
+		renderBackupKeys(w, c.KeyPeriods, zone)
 		if len(c.Ranges) > 0 {
 			fmt.Fprintf(w, "  %s\n", trialText(c.Trial, func(t time.Time) string { return "at " + t.In(zone).Format(timestampLayout) }))
 		}
 	}
+}
+
+func renderBackupKeys(w io.Writer, periods []api.BackupKeyPeriod, zone *time.Location) {
+	if len(periods) > 0 && !slices.ContainsFunc(periods, func(p api.BackupKeyPeriod) bool { return !slices.Equal(p.Keys, periods[0].Keys) }) {
+		fmt.Fprintf(w, "  keys: %s\n", backupKeysText(periods[0].Keys))
+		return
+	}
+	for _, p := range periods {
+		from := p.From.Add(time.Second - time.Nanosecond).Truncate(time.Second)
+		when := "at " + p.To.In(zone).Format(timestampLayout)
+		if from.Before(p.To) {
+			when = "from " + from.In(zone).Format(timestampLayout) + " to " + p.To.In(zone).Format(timestampLayout)
+		}
+		fmt.Fprintf(w, "  keys %s: %s\n", when, backupKeysText(p.Keys))
+	}
+}
+
+func backupKeysText(keys []string) string {
+	if len(keys) == 0 {
+		return "none (not encrypted)"
+	}
+	names := slices.Clone(keys)
+	for n, key := range keys {
+		if key == archive.UnknownKey {
+			names[n] = "those used by an earlier release (not recorded)"
+		} else if strings.Contains(key, ",") {
+			names[n] = "(" + strings.ReplaceAll(key, ",", " or ") + ")"
+		}
+	}
+	return strings.Join(names, " and ")
 }
 
 func renderBackupDefects(w io.Writer, c api.BackupCluster) {

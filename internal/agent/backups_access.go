@@ -64,5 +64,5 @@ func (b *backups) checkNewTarget(ctx context.Context, target string) error {
 			return api.Refused("backup_target", "no node can write to the backup target: "+err.Error(), hint.Of(err))
 		}
 	}
-	return b.CheckTarget(ctx, target)
+	return nil
 }

@@ -5,11 +5,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
-// notices returns a notice while backups are off. Only the master reports it, so that the status
-// shows it once.
+// notices returns the notices about backups. Only the master reports that they are off, so that the
+// status shows it once.
 func (b *backups) notices(master bool) []api.Problem {
 	if !master || b.config().Target != "" {
-		return nil
+		return b.keyNotices()
 	}
 	return []api.Problem{{
 		Name:   problem.BackupsOff,

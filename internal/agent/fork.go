@@ -20,6 +20,7 @@ func newForkGuard(a *Agent) (*diskcopy.ForkGuard, error) {
 // and must not write to the configured backup target, the returned target is empty.
 func (b *backups) config() config.Backup {
 	c := b.a.settings.Now().Backup
+	c.PublicKey = b.keyFor(c.PublicKey)
 	if !b.a.fork.Allows(c.Target) {
 		c.Target = ""
 	}

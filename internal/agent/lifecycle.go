@@ -115,7 +115,7 @@ func (a *Agent) start() {
 	)
 
 	// Maintain the log and the data.
-	t.start(a.retention.Run, func(ctx context.Context) { a.host.Scrub(ctx, a.group) })
+	t.start(a.retention.Run, a.backups.recordKey, func(ctx context.Context) { a.host.Scrub(ctx, a.group) })
 	t.startDetached(func(ctx context.Context) {
 		if err := datadir.WatchLog(ctx, a.cfg.Node.DataDir); err != nil {
 			t.cancel(err)

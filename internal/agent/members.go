@@ -28,7 +28,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		ExternalReplication: true, Filters: true, KeepsReaders: true, RowLimit: true, AccessLog: true,
 		Readers: a.readers.kept.Known(), TerminatesTLS: a.frontend.ports != nil, ReportsPosition: true,
 		DrainNotices: true, Links: true, SingleReads: true, ReadHops: true, SplitPort: a.listeners.splitPort(),
-		Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(),
+		Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(), BackupKey: &a.cfg.Backup.PublicKey,
 		ReadOnlyMode: true, Key: a.key.Public(), ElectableIn: new(a.group.ElectableIn()), Outage: s.AnnouncedOutage(time.Now()),
 		RetentionPeriods: true, ConvertsGrants: true, BackupMember: a.backups.named(), Globals: true, Placement: true,
 		Memory:         a.settings.Memory(),

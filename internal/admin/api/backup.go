@@ -160,6 +160,8 @@ type BackupCluster struct {
 	// Ranges are the restorable periods, oldest first.
 	Ranges      []BackupRange `json:"ranges"`
 	FullBackups int           `json:"copies"`
+	// KeyPeriods names the keys for Ranges and LongTerm. Where periods overlap, the keys of either are sufficient.
+	KeyPeriods []BackupKeyPeriod `json:"key_periods,omitempty"`
 	// LongTerm lists the daily, weekly and monthly full backups that are older than Ranges.
 	LongTerm []LongTermBackup `json:"long_term,omitempty"`
 	// Unrestorable is the reason why the latest point in time cannot be restored; empty if it can.
@@ -184,6 +186,15 @@ type LongTermBackup struct {
 type BackupRange struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
+}
+
+// BackupKeyPeriod is a period whose points in time can be restored with the same keys.
+type BackupKeyPeriod struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
+	// Keys are values of backup.public_key, or "unknown" for keys that an earlier release has not recorded.
+	// A restore needs one secret key for each value. The list is empty if nothing is encrypted.
+	Keys []string `json:"keys"`
 }
 
 // BackupRequest requests a full backup or a test restore.

@@ -141,6 +141,8 @@ type Announcement struct {
 	// retention of backups. BackupMember is set if the setting backup.member names the sender.
 	RetentionPeriods bool `json:"retention_periods,omitempty"`
 	BackupMember     bool `json:"backup_member,omitempty"`
+	// BackupKey is backup.public_key in the sender's file or environment. Earlier releases omit it.
+	BackupKey *string `json:"backup_key,omitempty"`
 	// BackupLocation says where the sender knows the backups to be; it is empty if it knows of none.
 	// Older releases omit it.
 	BackupLocation *BackupLocation `json:"backup_location,omitempty"`

@@ -144,6 +144,7 @@ var (
 // Backups.
 var (
 	BackupsOff             = declare("backups_off", Notice, public)
+	BackupKeyDiffers       = declare("backup_key_differs", Notice, public)
 	BackupStopped          = declare("backup_stopped", Fault, redacted)
 	BackupTargetUnwritable = declare("backup_target_unwritable", Fault, redacted)
 	BackupTargetNotShared  = declare("backup_target_not_shared", Fault, redacted)

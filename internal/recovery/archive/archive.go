@@ -2,8 +2,11 @@ package archive
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"iter"
 	"math"
 	"time"
 
@@ -16,6 +19,7 @@ import (
 //	CLUSTER/log/LAST-FIRST-TIME                  a range of log entries
 //	CLUSTER/copies/THROUGH-NEXT-TIME-BYTES-ID    the manifest of a full backup
 //	CLUSTER/data/COPY.PART                       one part of a full backup's data
+//	CLUSTER/keys/NUMBER-FROM-KEY-THROUGH-TIME    the public keys of the log from an instance onward
 //	CLUSTER/current                              how far the log has been archived
 //	CLUSTER/trial                                the result of the latest test restore
 const (
@@ -23,6 +27,7 @@ const (
 	logFolder      = "log"
 	copiesFolder   = "copies"
 	dataFolder     = "data"
+	keysFolder     = "keys"
 	currentName    = "current"
 )
 
@@ -33,11 +38,17 @@ type Archive struct {
 	store    Store
 	Cluster  string
 	keyCache *KeyCache // see SetKeyCache
+
+	progress, testRestore *record
 }
 
 // Of returns the archive of a cluster without accessing the store.
 func Of(store Store, cluster string) *Archive {
-	return &Archive{Sub(store, cluster), cluster, NewKeyCache()}
+	store = Sub(store, cluster)
+	return &Archive{
+		store: store, Cluster: cluster, keyCache: NewKeyCache(),
+		progress: &record{store: store, name: currentName}, testRestore: &record{store: store, name: testRestoreName},
+	}
 }
 
 // Clusters returns the names of the archives in a store.
@@ -78,11 +89,11 @@ func (a *Archive) PutCurrent(ctx context.Context, c Progress) error {
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", currentName, err)
 	}
-	return a.store.Put(ctx, currentName, append(b, '\n'))
+	return a.progress.put(ctx, append(b, '\n'))
 }
 
 func (a *Archive) current(ctx context.Context) (Progress, error) {
-	b, err := a.store.Get(ctx, currentName)
+	b, err := a.progress.get(ctx)
 	if err != nil {
 		return Progress{}, err
 	}
@@ -100,15 +111,24 @@ func (a *Archive) current(ctx context.Context) (Progress, error) {
 // instance.
 func (a *Archive) Spans(ctx context.Context, from paxos.Instance) ([]Span, error) {
 	var spans []Span
-	for o, err := range a.store.List(ctx, logFolder, listStartKey(from)) {
+	for s, err := range a.eachSpan(ctx, from) {
 		if err != nil {
 			return nil, err
 		}
-		if s, ok := parseSpan(o); ok {
-			spans = append(spans, s)
-		}
+		spans = append(spans, s)
 	}
 	return spans, nil
+}
+
+// eachSpan is like Spans, but does not keep the list in memory. An error ends the sequence.
+func (a *Archive) eachSpan(ctx context.Context, from paxos.Instance) iter.Seq2[Span, error] {
+	return func(yield func(Span, error) bool) {
+		for o, err := range a.store.List(ctx, logFolder, listStartKey(from)) {
+			if s, ok := parseSpan(o); (ok || err != nil) && !yield(s, err) {
+				return
+			}
+		}
+	}
 }
 
 // PutLog writes consecutive log entries as one object. Unlike PutLogAfter, it stores no fingerprint
@@ -121,8 +141,29 @@ func (a *Archive) PutLog(ctx context.Context, entries []paxos.Entry, newest time
 // PutLogAfter writes consecutive entries as one log object. The given Anchor is stored with them,
 // and must be the fingerprint of the log's history up to the instance before the first entry. The
 // given time must be an upper bound on all commit times up to the last entry; see Span.Newest.
+//
+// The keys must be those that UseKey has recorded for the entries. If the object exists, it is left
+// unchanged, and the entries are written as by PutLabeledLog.
 func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
-	s := Span{First: entries[0].Instance, Last: entries[len(entries)-1].Instance, Newest: newest}
+	s := spanOf(entries, newest)
+	switch _, err := a.store.Get(ctx, s.path()); {
+	case errors.Is(err, ErrNotFound):
+		return a.putLog(ctx, s, link, entries, to)
+	case err != nil && !IsLost(err):
+		return s, err
+	}
+	return a.PutLabeledLog(ctx, link, entries, newest, to)
+}
+
+// PutLabeledLog is like PutLogAfter, for any keys, and for entries that may be archived already. The
+// object has a Span.Label.
+func (a *Archive) PutLabeledLog(ctx context.Context, link Anchor, entries []paxos.Entry, newest time.Time, to Recipients) (Span, error) {
+	s := spanOf(entries, newest)
+	s.Label = to.fingerprint() + "-" + rand.Text()[:8]
+	return a.putLog(ctx, s, link, entries, to)
+}
+
+func (a *Archive) putLog(ctx context.Context, s Span, link Anchor, entries []paxos.Entry, to Recipients) (Span, error) {
 	name := s.path()
 	b, err := sealLinked(link, encodeLog(a.Cluster, entries), a.cachingRecipients(name, to))
 	if err != nil {
@@ -130,7 +171,7 @@ func (a *Archive) PutLogAfter(ctx context.Context, link Anchor, entries []paxos.
 	}
 	s.Size = int64(len(b))
 	if err = a.store.Put(ctx, name, b); err != nil {
-		a.keyCache.remove(name) // forget the encryption key, because the store may still hold an earlier version of the object, encrypted with another key
+		a.keyCache.remove(name) // another writer may create an object of this name
 	}
 	return s, err
 }
@@ -154,9 +195,4 @@ func (a *Archive) readLog(ctx context.Context, s Span, keys Keys) (logObject, er
 		return logObject{}, s.failed(err)
 	}
 	return o, nil
-}
-
-// DeleteLog deletes a log object.
-func (a *Archive) DeleteLog(ctx context.Context, s Span) error {
-	return a.deleteAll(ctx, []string{s.path()})
 }

@@ -23,8 +23,14 @@ func (a *Archive) Check(ctx context.Context, keys Keys, progress func(done, tota
 			return nil, err
 		}
 	}
-	for _, s := range v.spans {
-		_, err := a.ReadLog(ctx, s, keys)
+	for s, err := range a.eachSpan(ctx, 0) {
+		if err != nil {
+			return nil, err
+		}
+		if s.First > v.lastLogged {
+			break // written during the check
+		}
+		_, err = a.ReadLog(ctx, s, keys)
 		if err := c.record(s.Size, err); err != nil {
 			return nil, err
 		}
@@ -34,11 +40,7 @@ func (a *Archive) Check(ctx context.Context, keys Keys, progress func(done, tota
 	}
 	// List the archive again, so that objects merged or expired during the check are not reported
 	// as missing.
-	if v, err = a.Inventory(ctx); err != nil {
-		return nil, err
-	}
-	v.damaged = c.failed
-	return v, nil
+	return a.inventory(ctx, c.failed)
 }
 
 // checker collects the results of reading objects.
@@ -68,7 +70,7 @@ func (c *checker) record(size int64, err error) error {
 		return err
 	}
 	c.done += size
-	c.progress(c.done, c.total)
+	c.progress(min(c.done, c.total), c.total)
 	return nil
 }
 
@@ -94,7 +96,7 @@ func (v *Inventory) SaveDamage(ctx context.Context) error {
 			return err
 		}
 	}
-	return v.archive.deleteAll(ctx, v.obsoleteMarkers())
+	return v.archive.deleteAll(ctx, pathsOf(v.obsoleteMarkers()...))
 }
 
 func (v *Inventory) obsoleteMarkers() []string {

@@ -161,9 +161,9 @@ func newestCommit(log journal.Log, first, last paxos.Instance) (newest time.Time
 }
 
 // Continues reports whether a member's log may be used to fill a gap in the archive. It returns
-// false if the objects before the gap belong to another history.
-func (v *Inventory) Continues(log journal.Log, gap *GapError) (bool, error) {
-	spans := slices.DeleteFunc(v.Spans(), func(s Span) bool { return s.Last >= gap.First || s.Last+1 < log.First() })
+// false if the objects before the gap belong to another history. The spans are a result of Archive.Spans.
+func Continues(log journal.Log, spans []Span, gap *GapError) (bool, error) {
+	spans = slices.DeleteFunc(slices.Clone(spans), func(s Span) bool { return s.Last >= gap.First || s.Last+1 < log.First() })
 	c, err := compareTimes(log, spans, 0)
 	return c.Relation != Diverged, err
 }

@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -9,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -82,12 +80,14 @@ func partName(copyName string, n int) string {
 // PutFullBackup writes a full backup. It compresses, encrypts and uploads the stream that the
 // callback writes. It then uploads the manifest, which makes the backup valid. The caller need not
 // set c.ID or m.Parts: the ID is generated, and the parts are counted. On failure, PutFullBackup
-// tries to delete the uploaded objects.
+// tries to delete the uploaded objects, unless the backup is already valid.
 func (a *Archive) PutFullBackup(ctx context.Context, c FullBackup, m Manifest, to Recipients, data func(io.Writer) error) (_ FullBackup, err error) {
 	c.ID = rand.Text()[:8]
-	p := &partWriter{ctx: ctx, store: a.store, name: c.name(), lastUpload: time.Now()}
+	p := a.newPartWriter(ctx, c.name())
+	defer p.cancel(nil)
+	listed := false
 	defer func() {
-		if err != nil {
+		if err != nil && !listed {
 			p.abort()
 		}
 	}()
@@ -98,7 +98,7 @@ func (a *Archive) PutFullBackup(ctx context.Context, c FullBackup, m Manifest, t
 	if err := data(w); err != nil {
 		return c, err
 	}
-	if err := errors.Join(w.Close(), p.flush()); err != nil {
+	if err := cmp.Or(w.Close(), p.finish()); err != nil {
 		return c, err
 	}
 	m.Format = 1
@@ -112,82 +112,20 @@ func (a *Archive) PutFullBackup(ctx context.Context, c FullBackup, m Manifest, t
 	if err != nil {
 		return c, err
 	}
-	if err := p.put(c.path(), b); err != nil {
-		return c, err
-	}
-	if err := p.put(completionMarker{c, p.stored, m.Repaired}.path(), nil); err != nil {
-		return c, err
-	}
 	if err := p.put(keyMarker{c.ID, to.fingerprint()}.path(), nil); err != nil {
 		return c, err
 	}
+	if err := p.put(c.path(), b); err != nil {
+		return c, err
+	}
+	listed = true
 	a.keyCache.removeBefore(c)
-	return c, nil
+	return c, p.put(completionMarker{c, p.stored, m.Repaired}.path(), nil)
 }
 
-// partWriter splits a stream into objects.
-type partWriter struct {
-	ctx        context.Context
-	store      Store
-	name       string
-	parts      int
-	stored     int64     // total size of the uploaded parts in bytes
-	written    []string  // names of the objects written, including failed writes, which may have taken effect
-	lastUpload time.Time // when the last part was uploaded
-	buf        bytes.Buffer
-}
-
-// abortTimeout limits the time spent deleting the objects of a failed backup. Sweep later deletes
-// any objects that remain.
-const abortTimeout = 5 * time.Second
-
-func (p *partWriter) put(path string, data []byte) error {
-	p.written = append(p.written, path)
-	return p.store.Put(p.ctx, path, data)
-}
-
-// abort deletes the uploaded objects, newest first. This frees space on a backup target that is
-// full.
-func (p *partWriter) abort() {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(p.ctx), abortTimeout)
-	defer cancel()
-	for _, path := range slices.Backward(p.written) {
-		if p.store.Delete(ctx, path) != nil {
-			return
-		}
-	}
-}
-
-func (p *partWriter) Write(b []byte) (int, error) {
-	n := len(b)
-	for len(b) > 0 {
-		k := min(len(b), partSize-p.buf.Len())
-		p.buf.Write(b[:k])
-		b = b[k:]
-		if p.buf.Len() == partSize {
-			if err := p.flush(); err != nil {
-				return 0, err
-			}
-		}
-	}
-	return n, nil
-}
-
-func (p *partWriter) flush() error {
-	if p.buf.Len() == 0 {
-		return nil
-	}
-	if err := p.put(partName(p.name, p.parts+1), p.buf.Bytes()); err != nil {
-		return err
-	}
-	if time.Since(p.lastUpload) > abandonedAfter/2 {
-		return errUploadStalled
-	}
-	p.lastUpload = time.Now()
-	p.parts++
-	p.stored += int64(p.buf.Len())
-	p.buf.Reset()
-	return nil
+// partsOf lists the data parts of the full backup with the given name.
+func (a *Archive) partsOf(ctx context.Context, name string) pathSeq {
+	return pathsWhile(ctx, a.store, dataFolder, name+".", func(o Object) bool { return strings.HasPrefix(o.Name, name+".") })
 }
 
 // Manifest reads the manifest of a full backup.

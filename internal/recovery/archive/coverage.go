@@ -32,6 +32,7 @@ func (v *Inventory) contiguousFrom(spans []Span, next paxos.Instance) contiguous
 	if r.gap == nil && r.last < v.end() {
 		r.gap = &GapError{r.last + 1, v.end()}
 	}
+	r.to = later(r.to, v.keys.completeUntil(r.last))
 	if r.last >= v.Progress.Through {
 		r.to = later(r.to, v.Progress.At)
 	}
@@ -63,7 +64,7 @@ type Coverage struct {
 
 // Coverage returns the coverage of each full backup, oldest first.
 func (v *Inventory) Coverage() []Coverage {
-	spans := v.Spans()
+	spans := v.intact()
 	all := make([]Coverage, len(v.FullBackups))
 	for n, c := range v.FullBackups {
 		all[n] = v.cover(c, spans)

@@ -17,6 +17,8 @@
 //     it accepts the object's last byte.
 //   - A reader of the log gets each instance once and in order, or an error that identifies the
 //     gap.
+//   - Backups and log objects are not overwritten, so a point in time stays restorable with the keys
+//     that it first needed; see KeyHistory. A store may refuse to overwrite or delete any object.
 //   - Nothing that a retained full backup needs is deleted; see Archive.Sweep.
 //   - Object names contain only instances, times, sizes and fingerprints of public keys. User data
 //     and accounts are only in the contents, which are encrypted for keys that the cluster does

@@ -1,14 +1,17 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"iter"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,6 +29,8 @@ type folder struct {
 }
 
 const (
+	// folderPage is the number of names that a listing sorts at a time. It reads the directory once for each page.
+	folderPage = 1 << 16
 	// tempPrefix is the name prefix of files that are being written.
 	tempPrefix = ".unfinished-"
 	// tempFileMaxAge is the age after which a temporary file is treated as left over from a crash.
@@ -175,36 +180,75 @@ func (f folder) List(ctx context.Context, folder, after string) iter.Seq2[Object
 			return
 		}
 		dir := filepath.Join(f.root, filepath.FromSlash(folder))
-		entries, err := os.ReadDir(dir)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			yield(Object{}, fmt.Errorf("list %s: %w", dir, err))
-			return
-		}
-		for _, e := range entries {
-			if err := ctx.Err(); err != nil {
-				yield(Object{}, err)
-				return
+		for name, err := range f.sortedNames(dir, after, folderPage) {
+			var st fs.FileInfo
+			if err = cmp.Or(err, ctx.Err()); err == nil {
+				st, err = os.Lstat(filepath.Join(dir, name))
 			}
-			if (e.Name() <= after && !strings.HasPrefix(e.Name(), tempPrefix)) || !e.Type().IsRegular() {
-				continue
-			}
-			st, err := e.Info()
-			if errors.Is(err, fs.ErrNotExist) {
-				continue // the file was deleted during the listing
-			}
-			if err != nil {
+			switch {
+			case errors.Is(err, fs.ErrNotExist): // there is no such folder, or the file was deleted during the listing
+			case err != nil:
 				yield(Object{}, fmt.Errorf("list %s: %w", dir, err))
 				return
-			}
-			if strings.HasPrefix(e.Name(), tempPrefix) {
-				if f.isLeftOver(st) {
-					_ = os.Remove(filepath.Join(dir, e.Name())) // if the removal fails, the next listing tries again
-				}
-				continue
-			}
-			if !yield(Object{Name: e.Name(), Size: st.Size(), Time: st.ModTime()}, nil) {
+			case !yield(Object{Name: name, Size: st.Size(), Time: st.ModTime()}, nil):
 				return
 			}
+		}
+	}
+}
+
+// sortedNames yields the names of a directory's objects that sort after a string, in pages of the given size.
+func (f folder) sortedNames(dir, after string, size int) iter.Seq2[string, error] {
+	return func(yield func(string, error) bool) {
+		for last := after; ; {
+			page, err := f.firstNames(dir, last, size)
+			if err != nil {
+				yield("", err)
+				return
+			}
+			for _, last = range page {
+				if !yield(last, nil) {
+					return
+				}
+			}
+			if len(page) < size {
+				return
+			}
+		}
+	}
+}
+
+// firstNames returns one page for sortedNames. It also removes the temporary files that a crash has left.
+func (f folder) firstNames(dir, after string, size int) (names []string, err error) {
+	d, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	defer d.Close()
+	limit := "" // if set, the page ends at or before this name
+	for {
+		entries, err := d.ReadDir(1024)
+		if errors.Is(err, io.EOF) {
+			slices.Sort(names)
+			return names[:min(size, len(names))], nil
+		}
+		if err != nil {
+			return nil, err
+		}
+		for _, e := range entries {
+			switch name := e.Name(); {
+			case !e.Type().IsRegular():
+			case strings.HasPrefix(name, tempPrefix):
+				if st, err := e.Info(); err == nil && f.isLeftOver(st) {
+					_ = os.Remove(filepath.Join(dir, name)) // if the removal fails, the next listing tries again
+				}
+			case name > after && (limit == "" || name < limit):
+				names = append(names, name)
+			}
+		}
+		if len(names) > size+size/2 {
+			slices.Sort(names)
+			names, limit = names[:size], names[size-1]
 		}
 	}
 }

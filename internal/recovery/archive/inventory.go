@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -16,6 +18,7 @@ import (
 //
 // An Inventory is built from object names and sizes, and needs no decryption key. It therefore
 // knows of corruption inside an object only if an earlier reader has reported it with MarkDamaged.
+// Its size depends on the number of backups, keys and defects, but not on the number of intact objects.
 type Inventory struct {
 	FullBackups []FullBackup // full backups that have a manifest, oldest first
 	Progress    Progress
@@ -25,8 +28,11 @@ type Inventory struct {
 	Objects             int
 
 	archive     *Archive
-	spans       []Span
-	parts       map[string][]Object // the data parts of each full backup, by backup name
+	keys        KeyHistory
+	runs        map[string][]Span      // the ranges that intact log objects cover, in order, by the fingerprint of their keys
+	suspect     []Span                 // the log objects that were known to be damaged when they were listed
+	lastLogged  paxos.Instance         // the last instance of any log object
+	parts       map[string]storedParts // by backup name
 	completions []completionMarker
 	keyMarkers  []keyMarker
 	repairs     []Repair
@@ -34,14 +40,26 @@ type Inventory struct {
 	longTerm    map[string]bool  // IDs of the full backups that are marked as long-term; see longTermPath
 	marks       []string         // paths of the objects that have a damage marker, even if the marker is obsolete
 	damaged     map[string]error // the known damage, by object path
+	checked     bool             // whether the damage is the result of Check
 	currentErr  error
 }
 
+// storedParts summarizes the data parts of a full backup.
+type storedParts struct {
+	count  int       // the number of parts before the first missing one
+	bytes  int64     // their total size
+	newest time.Time // when any part was last written
+}
+
 // Inventory lists the archive. An error means that the store failed, not that objects are missing.
-func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) {
-	v, err := a.list(ctx)
+func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) { return a.inventory(ctx, nil) }
+
+// inventory lists the archive. If checked is not nil, it holds the damage by object path, and replaces
+// the damage markers.
+func (a *Archive) inventory(ctx context.Context, checked map[string]error) (*Inventory, error) {
+	v, err := a.list(ctx, checked)
 	if err == nil && len(v.Defects()) > 0 {
-		return a.list(ctx) // list again: a listing is not atomic, and a writer may have merged or expired objects meanwhile
+		return a.list(ctx, checked) // list again: a listing is not atomic, and a writer may have merged or expired objects meanwhile
 	}
 	return v, err
 }
@@ -50,8 +68,12 @@ func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) {
 // from looking like a backup with missing objects. Writers store the log first, then a backup's
 // data, and then its manifest. list reads the folders in the opposite order, so it finds everything
 // that a listed manifest depends on.
-func (a *Archive) list(ctx context.Context) (*Inventory, error) {
-	v := &Inventory{archive: a, parts: map[string][]Object{}, damaged: map[string]error{}, longTerm: map[string]bool{}}
+func (a *Archive) list(ctx context.Context, checked map[string]error) (*Inventory, error) {
+	v := &Inventory{
+		archive: a, runs: map[string][]Span{}, parts: map[string]storedParts{}, longTerm: map[string]bool{},
+		damaged: map[string]error{}, checked: checked != nil,
+	}
+	maps.Copy(v.damaged, checked)
 	if v.Progress, v.currentErr = a.current(ctx); v.currentErr != nil && !IsLost(v.currentErr) {
 		return nil, v.currentErr
 	}
@@ -63,6 +85,9 @@ func (a *Archive) list(ctx context.Context) (*Inventory, error) {
 		return nil, err
 	}
 	if err := v.listFolder(ctx, dataFolder, v.addPart); err != nil {
+		return nil, err
+	}
+	if v.keys, err = a.KeyHistory(ctx); err != nil {
 		return nil, err
 	}
 	return v, v.listFolder(ctx, logFolder, v.addLog)
@@ -79,7 +104,7 @@ func (v *Inventory) listFolder(ctx context.Context, folder string, add func(Obje
 			marks[name], v.marks = o, append(v.marks, folder+"/"+name)
 			continue
 		}
-		if mark, ok := marks[o.Name]; ok && !o.Time.After(mark.Time) {
+		if mark, ok := marks[o.Name]; ok && !v.checked && !o.Time.After(mark.Time) {
 			v.damaged[folder+"/"+o.Name] = ErrDamaged
 		}
 		add(o)
@@ -109,19 +134,41 @@ func (v *Inventory) addCopy(o Object) {
 
 func (v *Inventory) addPart(o Object) {
 	backup := o.Name[:max(0, strings.LastIndexByte(o.Name, '.'))]
-	v.parts[backup] = append(v.parts[backup], o)
+	p := v.parts[backup]
+	if dataFolder+"/"+o.Name == partName(backup, p.count+1) {
+		p.count++
+		p.bytes += o.Size
+	}
+	p.newest = later(p.newest, o.Time)
+	v.parts[backup] = p
 	v.CopyBytes += o.Size
 }
 
 func (v *Inventory) addLog(o Object) {
 	if s, ok := parseSpan(o); ok {
-		v.spans = append(v.spans, s)
-		v.LogBytes += s.Size
+		v.addSpan(s)
 	} else if r, ok := parseRepair(o.Name); ok {
 		v.repairs = append(v.repairs, r)
 	} else if c, ok := parseClockStep(o.Name); ok {
 		v.clockSteps = append(v.clockSteps, c)
 	}
+}
+
+// addSpan adds a log object that ends no earlier than those before it.
+func (v *Inventory) addSpan(s Span) {
+	v.LogBytes += s.Size
+	v.lastLogged = s.Last
+	if v.spanDefect(s) != nil {
+		v.suspect = append(v.suspect, s)
+		return
+	}
+	key := v.keys.keyOf(s)
+	runs, run := v.runs[key], Span{First: s.First, Last: s.Last, Newest: s.Newest}
+	for len(runs) > 0 && runs[len(runs)-1].Last+1 >= run.First {
+		run.First = min(run.First, runs[len(runs)-1].First)
+		runs = runs[:len(runs)-1]
+	}
+	v.runs[key] = append(runs, run)
 }
 
 // IgnoreDamageMarkers makes the inventory disregard the damage that earlier readers recorded. It is
@@ -136,9 +183,13 @@ func (v *Inventory) IgnoreRepairs() { v.repairs = nil }
 // IgnoreClockSteps allows a restore to a time to omit later transactions with earlier commit times.
 func (v *Inventory) IgnoreClockSteps() { v.clockSteps = nil }
 
-// Spans returns the log objects that are not known to be damaged.
-func (v *Inventory) Spans() []Span {
-	return slices.DeleteFunc(slices.Clone(v.spans), func(s Span) bool { return v.spanDefect(s) != nil })
+// intact returns the ranges of the log objects that are not known to be damaged.
+func (v *Inventory) intact() []Span {
+	spans := slices.DeleteFunc(slices.Clone(v.suspect), func(s Span) bool { return v.spanDefect(s) != nil })
+	for _, key := range slices.Sorted(maps.Keys(v.runs)) {
+		spans = append(spans, v.runs[key]...)
+	}
+	return spans
 }
 
 func (v *Inventory) spanDefect(s Span) error {
@@ -153,10 +204,7 @@ func (v *Inventory) spanDefect(s Span) error {
 
 // end returns the last instance that is known to have been archived.
 func (v *Inventory) end() paxos.Instance {
-	end := max(v.Progress.Through, v.Progress.End)
-	if n := len(v.spans); n > 0 {
-		end = max(end, v.spans[n-1].Last)
-	}
+	end := max(v.Progress.Through, v.Progress.End, v.lastLogged)
 	if n := len(v.FullBackups); n > 0 {
 		end = max(end, v.FullBackups[n-1].Through)
 	}
@@ -179,12 +227,7 @@ func (v *Inventory) copyDefect(c FullBackup) error {
 	if err := v.damaged[c.path()]; err != nil {
 		return err
 	}
-	parts, stored := 0, int64(0)
-	for _, o := range v.parts[c.name()] {
-		if dataFolder+"/"+o.Name == partName(c.name(), parts+1) {
-			parts, stored = parts+1, stored+o.Size
-		}
-	}
+	parts, stored := v.parts[c.name()].count, v.parts[c.name()].bytes
 	r, known := v.completionOf(c)
 	switch {
 	case known && stored == r.stored:
@@ -198,7 +241,7 @@ func (v *Inventory) copyDefect(c FullBackup) error {
 }
 
 // Gaps returns the missing ranges of the log, from an instance to the end of the archive.
-func (v *Inventory) Gaps(next paxos.Instance) []*GapError { return v.gaps(v.Spans(), next) }
+func (v *Inventory) Gaps(next paxos.Instance) []*GapError { return v.gaps(v.intact(), next) }
 
 func (v *Inventory) gaps(spans []Span, next paxos.Instance) []*GapError {
 	var gaps []*GapError
@@ -224,11 +267,12 @@ func (v *Inventory) FirstNeeded() paxos.Instance {
 // Defects returns an error for each object that is known to be missing or damaged.
 func (v *Inventory) Defects() []error {
 	var defects []error
+	present := append(v.intact(), v.suspect...)
 	for _, c := range v.FullBackups {
 		if err := v.copyDefect(c); err != nil {
 			defects = append(defects, c.failed(err))
 		} else if v.longTerm[c.ID] {
-			if log := v.contiguousFrom(v.spans, c.Next); log.last < c.Through {
+			if log := v.contiguousFrom(present, c.Next); log.last < c.Through {
 				defects = append(defects, c.failed(log.gap))
 			}
 		}
@@ -238,18 +282,23 @@ func (v *Inventory) Defects() []error {
 			defects = append(defects, r.backup.failed(fmt.Errorf("its manifest is missing: %w", ErrNotFound)))
 		}
 	}
-	for _, s := range v.spans {
-		if err := v.spanDefect(s); err != nil {
+	for _, s := range v.suspect {
+		if err := v.spanDefect(s); err != nil && !v.isReplaced(s) {
 			defects = append(defects, s.failed(err))
 		}
 	}
-	for _, gap := range v.gaps(v.spans, v.FirstNeeded()) {
+	for _, gap := range v.gaps(present, v.FirstNeeded()) {
 		defects = append(defects, gap)
 	}
 	if len(v.FullBackups) > 0 && v.currentErr != nil {
 		defects = append(defects, fmt.Errorf("the end of the log cannot be confirmed: %w", v.currentErr))
 	}
 	return defects
+}
+
+// isReplaced reports whether a log object is damaged, and intact objects contain its instances.
+func (v *Inventory) isReplaced(s Span) bool {
+	return errors.Is(v.spanDefect(s), ErrDamaged) && v.contiguousFrom(v.intact(), s.First).last >= s.Last
 }
 
 // lostManifest reports whether the manifest of a completed backup is missing although the backup
@@ -260,7 +309,8 @@ func (v *Inventory) lostManifest(backup FullBackup) bool {
 	if slices.ContainsFunc(v.FullBackups, func(c FullBackup) bool { return c.ID == backup.ID }) {
 		return false
 	}
-	return len(v.parts[backup.name()]) > 0 || len(v.FullBackups) == 0 || v.FullBackups[0].Through < backup.Through
+	_, hasData := v.parts[backup.name()]
+	return hasData || len(v.FullBackups) == 0 || v.FullBackups[0].Through < backup.Through
 }
 
 // IsLost reports whether an error means that an object is missing or damaged, as opposed to a

@@ -53,6 +53,14 @@ func inventory(t tester, a *Archive) *Inventory {
 	return v
 }
 
+func logObjects(t tester, a *Archive) []Span {
+	spans, err := a.Spans(t.Context(), 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return spans
+}
+
 func checkAndSave(t tester, a *Archive) {
 	v, err := a.Check(t.Context(), Keys{}, func(int64, int64) {})
 	if err == nil {

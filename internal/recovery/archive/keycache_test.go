@@ -85,7 +85,7 @@ func TestWriterDecryptsUploadedObjectsWithCachedKeys(t *testing.T) {
 			t.Errorf("with byte %d of %d changed: %v", i, len(b), err)
 		}
 	}
-	if _, err := Of(store, "SHOP").PutLog(ctx, entries, s.Newest, to); err != nil {
+	if _, err := Of(store, "SHOP").putLog(ctx, s, Anchor{}, entries, to); err != nil { // as an earlier release does
 		t.Fatal(err)
 	}
 	if _, err := a.ReadLog(ctx, s, m.Keys()); !errors.Is(err, ErrKeyNotCached) || errors.Is(err, ErrDamaged) {

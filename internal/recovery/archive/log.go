@@ -33,10 +33,12 @@ type Log struct {
 	gap     *GapError      // the gap after end; nil if end is the end of the archive
 
 	clockSteps []clockStep
+	keyHistory KeyHistory
 
-	reading    sync.Mutex // held while an object is read; guards the fields below
-	spans      []Span     // the log objects to read, in log order and without a gap
-	unreadable []Span
+	reading    sync.Mutex     // held while an object is read; guards the fields below
+	spans      []Span         // the log objects, ordered by their last instance; nil until the first read
+	longest    paxos.Instance // the largest difference between Last and First among them
+	unreadable map[Span]error
 	history    continuity
 	cache      []cachedSpan // most recently used last
 
@@ -55,10 +57,10 @@ type cachedSpan struct {
 
 // Log returns a reader of the archived log, from the position in base up to a point in time.
 func (v *Inventory) Log(ctx context.Context, base journal.Base, m RecoveryTarget, keys Keys) *Log {
-	r := v.contiguousFrom(v.Spans(), base.Next)
+	r := v.contiguousFrom(v.intact(), base.Next)
 	return &Log{
-		archive: v.archive, keys: keys, base: base, moment: m, to: r.to, end: r.last, gap: r.gap, spans: r.spans,
-		clockSteps: v.clockSteps, ctx: ctx, chosen: base.Next - 1,
+		archive: v.archive, keys: keys, base: base, moment: m, to: r.to, end: r.last, gap: r.gap, unreadable: map[Span]error{},
+		clockSteps: v.clockSteps, keyHistory: v.keys, ctx: ctx, chosen: base.Next - 1,
 	}
 }
 
@@ -131,33 +133,75 @@ func (l *Log) read(ctx context.Context, i paxos.Instance) (paxos.Entry, error) {
 	return entries[i-s.First], nil
 }
 
-// fetch reads the log object that holds instance i. That object may be unreadable, or may have been
-// deleted after a merge into a larger object. fetch then lists the archive again and tries other
-// objects that hold the instance, provided that they still cover the log up to l.end.
+// fetch reads a log object that holds instance i. An object may be damaged, be encrypted for other keys,
+// or have been merged into a larger one. fetch therefore tries all objects, and lists the archive again
+// before it gives up.
 func (l *Log) fetch(ctx context.Context, i paxos.Instance) (Span, []paxos.Entry, error) {
-	for {
-		n, _ := slices.BinarySearchFunc(l.spans, i, func(s Span, i paxos.Instance) int { return cmp.Compare(s.Last, i) })
-		s := l.spans[n]
-		o, readErr := l.archive.readLog(ctx, s, l.keys)
-		if readErr == nil {
-			if err := l.history.add(o); err != nil {
-				return s, nil, s.failed(err)
+	for listed := false; ; {
+		s, err := l.nextCandidate(i)
+		if err != nil && listed {
+			return s, nil, err
+		}
+		if err != nil {
+			if err := l.list(ctx); err != nil {
+				return s, nil, err
 			}
+			listed = true
+			continue
 		}
-		if !IsLost(readErr) && !errors.Is(readErr, ErrKeyNotCached) && !errors.Is(readErr, ErrWrongKey) {
-			return s, o.entries, readErr
+		o, err := l.archive.readLog(ctx, s, l.keys)
+		if IsLost(err) || errors.Is(err, ErrKeyNotCached) || errors.Is(err, ErrWrongKey) {
+			l.unreadable[s], listed = err, false
+			continue
 		}
-		l.unreadable = append(l.unreadable, s)
-		spans, err := l.archive.Spans(ctx, l.base.Next)
 		if err != nil {
 			return s, nil, err
 		}
-		spans, _ = Chain(slices.DeleteFunc(spans, func(s Span) bool { return slices.Contains(l.unreadable, s) }), l.base.Next)
-		if len(spans) == 0 || spans[len(spans)-1].Last < l.end {
-			return s, nil, readErr
+		if err := l.history.add(o); err != nil {
+			return s, nil, s.failed(err)
 		}
-		l.spans = spans
+		return s, o.entries, nil
 	}
+}
+
+func (l *Log) list(ctx context.Context) (err error) {
+	l.spans, err = l.archive.Spans(ctx, l.base.Next)
+	for _, s := range l.spans {
+		l.longest = max(l.longest, s.Last-s.First)
+	}
+	return err
+}
+
+// nextCandidate returns the object with instance i that extends furthest and has not failed. If there is
+// none, it returns the reason. Damage takes precedence over a missing key.
+func (l *Log) nextCandidate(i paxos.Instance) (best Span, reason error) {
+	reason = &GapError{i, i}
+	n, _ := slices.BinarySearchFunc(l.spans, i, func(s Span, i paxos.Instance) int { return cmp.Compare(s.Last, i) })
+	for _, s := range l.spans[n:] {
+		if s.Last > i+l.longest {
+			break
+		}
+		switch err := l.unreadable[s]; {
+		case s.First > i:
+		case err == nil:
+			best = s
+		case !IsLost(reason):
+			reason = err
+		}
+	}
+	if best.Last == 0 {
+		return best, reason
+	}
+	return best, nil
+}
+
+// endsAtKeyChange reports whether instance i needs other keys, and the point in time precedes it.
+func (l *Log) endsAtKeyChange(ctx context.Context, i paxos.Instance) bool {
+	if l.moment.At.IsZero() || l.moment.At.After(l.keyHistory.completeUntil(i-1)) {
+		return false
+	}
+	_, err := l.read(ctx, i)
+	return errors.Is(err, ErrWrongKey)
 }
 
 // Advance reads the log up to the requested point in time, and returns the last instance to apply.
@@ -172,6 +216,9 @@ func (l *Log) Advance(ctx context.Context) (end paxos.Instance, err error) {
 	for i := l.base.Next; i <= l.end; i++ {
 		if err := ctx.Err(); err != nil {
 			return 0, err
+		}
+		if l.endsAtKeyChange(ctx, i) {
+			return l.cut(i, 0, c.newest)
 		}
 		keep, found, err := c.at(i)
 		if err != nil {

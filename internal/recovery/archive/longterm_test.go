@@ -46,15 +46,15 @@ func TestPruningKeepsDailyWeeklyAndMonthlyBackups(t *testing.T) {
 	if want := []string{"Jan 1", "Feb 1", "Mar 1", "Mar 15", "Mar 22", "Mar 24", "Mar 25"}; !slices.Equal(dates, want) {
 		t.Errorf("kept %q, want %q", dates, want)
 	}
-	if len(v.Defects()) > 0 || v.CheckLatest() != nil || len(v.Ranges()) != 1 || len(v.Spans()) != len(dates)+3 {
-		t.Errorf("defects %v, latest %v, ranges %v, %d log objects", v.Defects(), v.CheckLatest(), v.Ranges(), len(v.Spans()))
+	if len(v.Defects()) > 0 || v.CheckLatest() != nil || len(v.Ranges()) != 1 || len(logObjects(t, a)) != len(dates)+3 {
+		t.Errorf("defects %v, latest %v, ranges %v, %d log objects", v.Defects(), v.CheckLatest(), v.Ranges(), len(logObjects(t, a)))
 	}
-	check(a.DeleteLog(ctx, v.Spans()[0]))
+	check(a.DeleteLog(ctx, logObjects(t, a)[0]))
 	if defects := inventory(t, a).Defects(); len(defects) != 1 {
 		t.Errorf("without the log of a long-term backup, the defects are %v", defects)
 	}
 	check(a.Sweep(ctx, Retention{Horizon: r.Horizon}, r.Horizon))
-	if v = inventory(t, a); len(v.FullBackups) != 2 || len(v.longTerm) > 0 || len(v.Spans()) != 3 || len(v.Defects()) > 0 {
+	if v = inventory(t, a); len(v.FullBackups) != 2 || len(v.longTerm) > 0 || len(logObjects(t, a)) != 3 || len(v.Defects()) > 0 {
 		t.Errorf("without periods: backups %v, markers %v, defects %v", v.FullBackups, v.longTerm, v.Defects())
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -49,8 +48,7 @@ func parseCompletionMarker(name string) (completionMarker, bool) {
 	return completionMarker{backup, stored, repaired}, ok && err1 == nil && err2 == nil
 }
 
-// keyMarker records that a full backup and the log after it are encrypted for the public keys with
-// the given fingerprint.
+// keyMarker records that a full backup is encrypted for the public keys with the given fingerprint.
 type keyMarker struct{ backupID, fingerprint string }
 
 func (k keyMarker) path() string {
@@ -61,28 +59,6 @@ func parseKeyMarker(name string) (keyMarker, bool) {
 	rest, marked := strings.CutPrefix(name, keyPrefix)
 	id, fingerprint, ok := strings.Cut(rest, "-")
 	return keyMarker{id, fingerprint}, marked && ok
-}
-
-// UseKey must be called before log objects are written for the given public keys. It deletes the
-// key markers of other public keys, whose secret keys will no longer decrypt the whole log.
-func (a *Archive) UseKey(ctx context.Context, to Recipients) error {
-	var others []string
-	for o, err := range a.store.List(ctx, copiesFolder, "") {
-		if err != nil {
-			return err
-		}
-		if k, ok := parseKeyMarker(o.Name); ok && k.fingerprint != to.fingerprint() {
-			others = append(others, k.path())
-		}
-	}
-	return a.deleteAll(ctx, others)
-}
-
-// MayNeedOtherKey reports whether the newest full backup, or the log after it, may be encrypted for
-// other public keys than the given ones. This includes every backup made by an earlier release.
-func (v *Inventory) MayNeedOtherKey(to Recipients) bool {
-	n := len(v.FullBackups)
-	return n > 0 && !slices.Contains(v.keyMarkers, keyMarker{v.FullBackups[n-1].ID, to.fingerprint()})
 }
 
 // Repair records that replaying the log may not reproduce the master's rows. Typically, a

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -19,13 +20,16 @@ const probesFolder = "probes"
 // stays, because clients of a network file system cache the absence of a directory.
 func PutProbe(ctx context.Context, store Store, owner string) (name string, err error) {
 	prefix := "member-" + owner + "-"
-	name = prefix + rand.Text()[:8]
+	name = prefix + stamp(time.Now()) + "-" + rand.Text()[:8]
 	if err := store.Put(ctx, probesFolder+"/"+name, nil); err != nil {
 		return "", err
 	}
 	for o, err := range store.List(ctx, probesFolder, prefix) {
 		if err == nil && o.Name != name && strings.HasPrefix(o.Name, prefix) {
 			err = store.Delete(ctx, probesFolder+"/"+o.Name)
+		}
+		if errors.Is(err, ErrLocked) {
+			break // the later probes are locked too
 		}
 		if err != nil {
 			return "", err
@@ -36,7 +40,7 @@ func PutProbe(ctx context.Context, store Store, owner string) (name string, err 
 
 // HasProbe reports whether a store has the object that PutProbe has written.
 func HasProbe(ctx context.Context, store Store, name string) (bool, error) {
-	for o, err := range store.List(ctx, probesFolder, "") {
+	for o, err := range store.List(ctx, probesFolder, name[:max(0, len(name)-1)]) {
 		if err != nil || o.Name == name {
 			return err == nil, err
 		}

@@ -78,7 +78,26 @@ func (b *bucket) do(ctx context.Context, verb, name string, size int, request fu
 }
 
 func (b *bucket) Put(ctx context.Context, name string, data []byte) error {
-	return b.do(ctx, "write", name, len(data), func(ctx context.Context) error {
+	err := b.put(ctx, name, data)
+	if b.refused(err) {
+		// A bucket with a lock refuses the repetition of a write whose response was lost.
+		if stored, readErr := b.Get(ctx, name); readErr == nil && bytes.Equal(stored, data) {
+			return nil
+		}
+	}
+	return err
+}
+
+// refused reports whether the store has understood a request, and does not allow it. Stores have no
+// common error code for a locked object.
+func (b *bucket) refused(err error) bool {
+	r, answered := errors.AsType[minio.ErrorResponse](err)
+	return answered && r.StatusCode/100 == 4 && r.StatusCode != http.StatusNotFound && !b.transient(err)
+}
+
+func (b *bucket) put(ctx context.Context, name string, data []byte) error {
+	shared := parallelUploads * len(data) // concurrent uploads share the bandwidth
+	return b.do(ctx, "write", name, shared, func(ctx context.Context) error {
 		_, err := b.client.PutObject(ctx, b.Name, b.Prefix+name, bytes.NewReader(data), int64(len(data)), minio.PutObjectOptions{
 			ContentType: "application/octet-stream", SendContentMd5: true, DisableMultipart: true,
 			// Disable the SHA-256 payload signature. Over plain HTTP, it makes the client use
@@ -152,6 +171,9 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 	})
 	if errors.Is(err, ErrNotFound) {
 		return nil
+	}
+	if b.refused(err) {
+		return fmt.Errorf("%w: %w", ErrLocked, err)
 	}
 	return err
 }

@@ -3,20 +3,18 @@ package archive
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
-
-	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// ErrImmutable means that a bucket does not allow an object to be replaced.
-var ErrImmutable = hint.Add(errors.New("the bucket does not allow overwriting objects"),
-	"allow overwriting; to protect backups against changes, enable versioning for the bucket")
+// errImmutable means that a bucket does not allow an object to be replaced.
+var errImmutable = errors.New("the bucket does not allow overwriting objects")
 
-// CheckOverwrite returns ErrImmutable if the store is a bucket that rejects or ignores a second
+// checkOverwrite returns errImmutable if the store is a bucket that rejects or ignores a second
 // write of an object. It probes with an object of the given name, so concurrent callers must use
 // different names. For a directory, it always returns nil.
-func CheckOverwrite(ctx context.Context, store Store, name string) error {
+func checkOverwrite(ctx context.Context, store Store, name string) error {
 	b, ok := store.(*bucket)
 	if !ok {
 		return nil
@@ -33,14 +31,15 @@ func CheckOverwrite(ctx context.Context, store Store, name string) error {
 		return cmp.Or(writeErr, err)
 	}
 	defer func() { _ = b.Delete(ctx, name) }() // ignore the error: if the bucket forbids deletion, that is reported later, when old backups expire
-	if err := b.Put(ctx, name, []byte("second")); b.transient(err) {
+	second := rand.Text()
+	if err := b.Put(ctx, name, []byte(second)); b.transient(err) {
 		return err
 	} else if err != nil {
-		return fmt.Errorf("%w: %w", ErrImmutable, err)
+		return fmt.Errorf("%w: %w", errImmutable, err)
 	}
 	stored, err := b.Get(ctx, name)
-	if err == nil && string(stored) != "second" {
-		return ErrImmutable
+	if err == nil && string(stored) != second {
+		return errImmutable
 	}
 	return err
 }

@@ -114,7 +114,7 @@ func TestBucketSupportsVirtualHostAddressing(t *testing.T) {
 func TestImmutableBucketIsDetected(t *testing.T) {
 	for _, status := range []int{http.StatusOK, http.StatusForbidden, http.StatusConflict, http.StatusPreconditionFailed} {
 		s, b := openInProcess(t, "")
-		if err := CheckOverwrite(t.Context(), b, "C"); err != nil || len(s.objects) > 0 {
+		if err := checkOverwrite(t.Context(), b, "C"); err != nil || len(s.objects) > 0 {
 			t.Fatalf("an ordinary bucket: %v, left %v", err, s.objects)
 		}
 		s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
@@ -125,7 +125,7 @@ func TestImmutableBucketIsDetected(t *testing.T) {
 			return locked
 		}
 		for range 2 { // the second probe finds the object that the first probe left behind
-			if err := CheckOverwrite(t.Context(), b, "C"); !errors.Is(err, ErrImmutable) {
+			if err := checkOverwrite(t.Context(), b, "C"); !errors.Is(err, errImmutable) {
 				t.Errorf("status %d: %v", status, err)
 			}
 		}

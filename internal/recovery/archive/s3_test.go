@@ -133,7 +133,7 @@ func TestRealObjectStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	checkStore(t, Sub(store, "CLUSTER"))
-	if err := CheckOverwrite(t.Context(), store, "CLUSTER"); err != nil {
+	if err := checkOverwrite(t.Context(), store, "CLUSTER"); err != nil {
 		t.Error(err)
 	}
 	// Write enough objects for a listing to need more than one page.

@@ -3,6 +3,7 @@ package archive
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
@@ -38,6 +39,13 @@ var ErrDamaged = errors.New("it is damaged or truncated")
 // ErrWrongKey means that an archive is encrypted for other keys.
 var ErrWrongKey = errors.New("none of the keys can decrypt the archive")
 
+// noKeyError is the ErrWrongKey of a reader that has no key at all.
+type noKeyError struct{}
+
+func (noKeyError) Error() string { return "the archive is encrypted, and no secret key is specified" }
+
+func (noKeyError) Unwrap() error { return ErrWrongKey }
+
 // Recipients are the public keys for which an archive is encrypted. The zero value disables
 // encryption.
 type Recipients struct{ list []age.Recipient }
@@ -48,14 +56,22 @@ func ParseRecipients(text string) (Recipients, error) {
 	return Recipients{list}, err
 }
 
-// fingerprint identifies the set of public keys.
-func (r Recipients) fingerprint() string {
+// names returns the public keys in sorted order.
+func (r Recipients) names() []string {
 	var keys []string
 	for _, key := range r.list {
 		keys = append(keys, fmt.Sprint(key))
 	}
 	slices.Sort(keys)
-	sum := sha256.Sum256([]byte(strings.Join(keys, " ")))
+	return keys
+}
+
+// String returns the keys as a value of backup.public_key.
+func (r Recipients) String() string { return cmp.Or(strings.Join(r.names(), ","), config.NoKey) }
+
+// fingerprint identifies the set of public keys.
+func (r Recipients) fingerprint() string {
+	sum := sha256.Sum256([]byte(strings.Join(r.names(), " ")))
 	return hex.EncodeToString(sum[:8])
 }
 
@@ -206,9 +222,10 @@ func unseal(r io.Reader, keys Keys) (*unsealer, error) {
 }
 
 func decrypt(r io.Reader, keys Keys) (io.Reader, error) {
-	const next = "use --key-file with the file written by 'phxsql backup key'"
+	const next = "use --key-file with the file written by 'phxsql backup key'; " +
+		"'phxsql backup list' names the keys for each point in time, and one file can hold several"
 	if len(keys.list) == 0 {
-		return nil, hint.Add(errors.New("the archive is encrypted, and no secret key is specified"), next)
+		return nil, hint.Add(noKeyError{}, next)
 	}
 	c, err := age.Decrypt(r, keys.list...)
 	if _, ok := errors.AsType[*age.NoIdentityMatchError](err); ok {

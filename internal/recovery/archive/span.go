@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,6 +20,16 @@ type Span struct {
 	Newest time.Time
 	// Size is the size of the object in bytes.
 	Size int64
+	// Label, if set, is FINGERPRINT-RANDOM. It identifies the object's public keys, and distinguishes it
+	// from other objects with the same range. Earlier releases ignore objects with a label.
+	Label string
+}
+
+// labelPattern matches a Span.Label.
+var labelPattern = regexp.MustCompile(`^[0-9a-f]{16}-[0-9A-Z]{8}$`)
+
+func spanOf(entries []paxos.Entry, newest time.Time) Span {
+	return Span{First: entries[0].Instance, Last: entries[len(entries)-1].Instance, Newest: newest}
 }
 
 // stampLayout is the format of times in object names: UTC with microseconds. It sorts
@@ -27,11 +38,15 @@ const stampLayout = "20060102T150405.000000Z"
 
 func stamp(t time.Time) string { return t.UTC().Format(stampLayout) }
 
-// name returns the object's name, LAST-FIRST-TIME, where FIRST and LAST are the object's range of
+// name returns the object's name, LAST-FIRST-TIME[-LABEL], where FIRST and LAST are the object's range of
 // log positions. The name begins with LAST, so that a sorted listing can skip all objects that end
 // before a given position.
 func (s Span) name() string {
-	return fmt.Sprintf("%020d-%020d-%s", s.Last, s.First, stamp(s.Newest))
+	name := fmt.Sprintf("%020d-%020d-%s", s.Last, s.First, stamp(s.Newest))
+	if s.Label != "" {
+		name += "-" + s.Label
+	}
+	return name
 }
 
 // listStartKey returns the name after which to start a listing, so that the listing includes every
@@ -39,14 +54,17 @@ func (s Span) name() string {
 func listStartKey(i paxos.Instance) string { return fmt.Sprintf("%020d", i) }
 
 func parseSpan(o Object) (Span, bool) {
-	f := strings.SplitN(o.Name, "-", 3)
-	if len(f) != 3 {
+	f := strings.SplitN(o.Name, "-", 4)
+	if len(f) < 3 {
 		return Span{}, false
 	}
 	last, err1 := parseInstance(f[0])
 	first, err2 := parseInstance(f[1])
 	newest, err3 := time.Parse(stampLayout, f[2])
 	s := Span{First: first, Last: last, Newest: newest, Size: o.Size}
+	if len(f) == 4 && labelPattern.MatchString(f[3]) {
+		s.Label = f[3]
+	}
 	return s, err1 == nil && err2 == nil && err3 == nil && first > 0 && first <= last && s.name() == o.Name
 }
 

@@ -35,7 +35,7 @@ type Store interface {
 	// List yields the objects of a folder whose names sort after the given string, in name order,
 	// fetching them page by page. An error ends the sequence.
 	List(ctx context.Context, folder, after string) iter.Seq2[Object, error]
-	// Delete removes an object. A missing object is not an error.
+	// Delete removes an object. A missing object is not an error, and a protected one is ErrLocked.
 	Delete(ctx context.Context, name string) error
 }
 

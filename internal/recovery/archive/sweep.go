@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/phxsql/phxsql/paxos"
 )
 
 // abandonedAfter is how long Sweep keeps the uploaded parts of an unfinished full backup, counted
@@ -17,6 +19,9 @@ var errUploadStalled = errors.New("the upload has stalled for too long")
 
 // Sweep deletes the objects that the retention policy no longer requires, and the parts of
 // abandoned full backups. A majority of the members must agree on the time now.
+//
+// A backup that the store refuses to delete stays restorable. Sweep then deletes what it can, and returns
+// ErrLocked.
 func (a *Archive) Sweep(ctx context.Context, r Retention, now time.Time) error {
 	v, err := a.Inventory(ctx)
 	if err != nil {
@@ -31,34 +36,61 @@ func (a *Archive) Sweep(ctx context.Context, r Retention, now time.Time) error {
 			return err
 		}
 	}
-	manifests := map[string]FullBackup{}
+	var locked error
 	for _, c := range e.old {
-		manifests[c.path()] = c
-	}
-	for _, path := range slices.Concat(v.expired(e), v.abandoned(now), v.replaced(), v.obsoleteMarkers()) {
-		if err := a.deleteAll(ctx, []string{path}); err != nil {
+		switch err := v.deleteManifest(ctx, c); {
+		case errors.Is(err, ErrLocked):
+			locked, e.locked = err, append(e.locked, c)
+		case err != nil:
 			return err
-		}
-		if c, ok := manifests[path]; ok && r.Deleted != nil {
+		case r.Deleted != nil:
 			r.Deleted(c)
 		}
 	}
-	return nil
-}
-
-func (a *Archive) deleteAll(ctx context.Context, paths []string) error {
-	for _, path := range paths {
-		a.keyCache.remove(path)
-		if err := a.store.Delete(ctx, path); err != nil {
+	for _, paths := range v.garbage(ctx, e, now) {
+		if err := a.deleteAll(ctx, paths); errors.Is(err, ErrLocked) {
+			locked = err
+		} else if err != nil {
 			return err
 		}
 	}
-	return nil
+	return locked
+}
+
+// deleteManifest removes a backup from the list. Its completion marker is deleted first, so that the
+// manifest does not appear to be lost after an interruption.
+func (v *Inventory) deleteManifest(ctx context.Context, c FullBackup) error {
+	if marker, ok := v.completionOf(c); ok {
+		if err := v.archive.store.Delete(ctx, marker.path()); err != nil {
+			return err
+		}
+	}
+	return v.archive.deleteAll(ctx, pathsOf(c.path()))
+}
+
+// garbage returns the objects that nothing needs once the expired manifests are deleted. The long
+// sequences begin with their oldest object, whose lock expires first.
+func (v *Inventory) garbage(ctx context.Context, e expiry, now time.Time) []pathSeq {
+	a := v.archive
+	var all []pathSeq
+	for _, c := range e.old {
+		if !slices.Contains(e.locked, c) {
+			all = append(all, a.partsOf(ctx, c.name()))
+		}
+	}
+	if e.recent != nil {
+		all = append(all, v.expiredLog(ctx, e), pathsOf(v.expiredMarkers(e)...))
+	}
+	for _, name := range v.abandoned(now) {
+		all = append(all, a.partsOf(ctx, name))
+	}
+	return append(all, pathsOf(v.replaced()...), pathsOf(v.obsoleteMarkers()...), a.progress.superseded(ctx), a.testRestore.superseded(ctx))
 }
 
 // expiry classifies the full backups of an archive according to the retention policy.
 type expiry struct {
 	old      []FullBackup // backups to delete
+	locked   []FullBackup // those of them that the store has refused to delete
 	longTerm []FullBackup // backups kept with only the log entries needed to make them consistent
 	recent   []FullBackup // backups kept with all later log entries; the first of them is the newest usable backup before Retention.Horizon
 }
@@ -87,14 +119,34 @@ func (v *Inventory) expiry(r Retention, now time.Time) (e expiry) {
 	return e
 }
 
-// expired returns the objects to delete. They are ordered so that the archive stays consistent if
-// the deletion is interrupted.
-func (v *Inventory) expired(e expiry) []string {
-	if e.recent == nil {
-		return nil
+// firstNeeded returns the instance from which the whole log is kept.
+func (e expiry) firstNeeded() paxos.Instance {
+	needed := e.recent[0].Next
+	for _, c := range slices.Concat(e.locked, e.recent) {
+		needed = min(needed, c.Next)
 	}
+	return needed
+}
+
+// expiredLog lists the log objects that no retained backup needs.
+func (v *Inventory) expiredLog(ctx context.Context, e expiry) pathSeq {
+	needed := e.firstNeeded()
+	return func(yield func(string, error) bool) {
+		for s, err := range v.archive.eachSpan(ctx, 0) {
+			if err == nil && slices.ContainsFunc(e.longTerm, func(c FullBackup) bool { return s.Last >= c.Next && s.First <= c.Through }) {
+				continue
+			}
+			if s.Last >= needed || !yield(s.path(), err) {
+				return
+			}
+		}
+	}
+}
+
+// expiredMarkers returns the markers that describe no retained backup or log.
+func (v *Inventory) expiredMarkers(e expiry) []string {
 	kept := map[string]bool{}
-	for _, c := range slices.Concat(e.longTerm, e.recent) {
+	for _, c := range slices.Concat(e.locked, e.longTerm, e.recent) {
 		kept[c.ID] = true
 	}
 	var paths []string
@@ -102,9 +154,6 @@ func (v *Inventory) expired(e expiry) []string {
 		if r.backup.Through <= e.recent[0].Through && !kept[r.backup.ID] {
 			paths = append(paths, r.path())
 		}
-	}
-	for _, c := range e.old {
-		paths = append(append(paths, c.path()), partPaths(v.parts[c.name()])...)
 	}
 	for id := range v.longTerm {
 		if !kept[id] {
@@ -116,22 +165,7 @@ func (v *Inventory) expired(e expiry) []string {
 			paths = append(paths, k.path())
 		}
 	}
-	return append(paths, v.expiredLog(e)...)
-}
-
-// expiredLog returns the log objects and their markers that can be deleted, because no retained
-// backup needs them.
-func (v *Inventory) expiredLog(e expiry) []string {
-	needed := e.recent[0].Next
-	for _, c := range e.recent {
-		needed = min(needed, c.Next)
-	}
-	var paths []string
-	for _, s := range v.spans {
-		if s.Last < needed && !slices.ContainsFunc(e.longTerm, func(c FullBackup) bool { return s.Last >= c.Next && s.First <= c.Through }) {
-			paths = append(paths, s.path())
-		}
-	}
+	needed := e.firstNeeded()
 	for _, r := range v.repairs {
 		if r.Instance < needed && !slices.ContainsFunc(e.longTerm, func(c FullBackup) bool { return r.Instance >= c.Next }) {
 			paths = append(paths, r.path())
@@ -145,36 +179,28 @@ func (v *Inventory) expiredLog(e expiry) []string {
 	return paths
 }
 
-// abandoned returns the parts that have no manifest and are no longer being uploaded.
+// abandoned returns the names of the backups that have no manifest and are no longer being uploaded.
 func (v *Inventory) abandoned(now time.Time) []string {
 	complete := map[string]bool{}
 	for _, c := range v.FullBackups {
 		complete[c.name()] = true
 	}
-	var paths []string
+	var names []string
 	for backup, parts := range v.parts {
-		if !complete[backup] && !slices.ContainsFunc(parts, func(o Object) bool { return now.Sub(o.Time) <= abandonedAfter }) {
-			paths = append(paths, partPaths(parts)...)
+		if !complete[backup] && now.Sub(parts.newest) > abandonedAfter {
+			names = append(names, backup)
 		}
 	}
-	return paths
+	return names
 }
 
 // replaced returns the damaged log objects whose instances are covered by other objects.
 func (v *Inventory) replaced() []string {
 	var paths []string
-	for _, s := range v.spans {
-		if v.spanDefect(s) != nil && v.contiguousFrom(v.Spans(), s.First).last >= s.Last {
+	for _, s := range v.suspect {
+		if v.isReplaced(s) {
 			paths = append(paths, s.path())
 		}
-	}
-	return paths
-}
-
-func partPaths(parts []Object) []string {
-	paths := make([]string, len(parts))
-	for n, o := range parts {
-		paths[n] = dataFolder + "/" + o.Name
 	}
 	return paths
 }

@@ -86,7 +86,7 @@ func TestRetentionPeriodStaysRestorableAfterPruning(t *testing.T) {
 
 func listing(t *rapid.T, a *Archive) ([]FullBackup, []Span) {
 	v := inventory(t, a)
-	return v.FullBackups, v.Spans()
+	return v.FullBackups, logObjects(t, a)
 }
 
 // Sweep eventually deletes the parts of an interrupted backup, but not those of an upload in

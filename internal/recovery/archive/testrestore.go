@@ -32,14 +32,14 @@ func (a *Archive) PutTestRestore(ctx context.Context, t TestRestore) error {
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", testRestoreName, err)
 	}
-	return a.store.Put(ctx, testRestoreName, append(b, '\n'))
+	return a.testRestore.put(ctx, append(b, '\n'))
 }
 
 // TestRestore returns the result of the latest test restore. It returns the zero Trial if the record is
 // missing or cannot be parsed; the next test restore rewrites it.
 func (a *Archive) TestRestore(ctx context.Context) (TestRestore, error) {
 	var t TestRestore
-	b, err := a.store.Get(ctx, testRestoreName)
+	b, err := a.testRestore.get(ctx)
 	if errors.Is(err, ErrNotFound) {
 		return t, nil
 	}

@@ -16,7 +16,7 @@ const (
 	minThroughput  = 128 << 10 // bytes per second
 	// maxInFlight limits the number of concurrent operations on a directory. An operation that has
 	// timed out still counts, until its blocked system call returns.
-	maxInFlight = 4
+	maxInFlight = 4 + max(parallelUploads, parallelDeletes)
 )
 
 // baseTimeout is the time allowed for an operation in addition to its transfer time.
@@ -87,22 +87,36 @@ func (p *timeoutStore) Delete(ctx context.Context, name string) error {
 
 func (p *timeoutStore) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
 	return func(yield func(Object, error) bool) {
-		list, err := callWithTimeout(ctx, p, MaxObject, func(ctx context.Context) (list []Object, err error) {
-			for o, err := range p.Store.List(ctx, folder, after) {
-				if err != nil {
-					return list, err
+		for last := after; ; {
+			page, err := p.page(ctx, folder, last)
+			for _, o := range page {
+				if !yield(o, nil) {
+					return
 				}
-				list = append(list, o)
+				last = o.Name
 			}
-			return list, nil
-		})
-		for _, o := range list {
-			if !yield(o, nil) {
+			if err != nil {
+				yield(Object{}, err)
+			}
+			if err != nil || len(page) < folderPage {
 				return
 			}
 		}
-		if err != nil {
-			yield(Object{}, err)
-		}
 	}
+}
+
+// page returns the first folderPage objects of a listing.
+func (p *timeoutStore) page(ctx context.Context, folder, after string) ([]Object, error) {
+	return callWithTimeout(ctx, p, MaxObject, func(ctx context.Context) (page []Object, err error) {
+		for o, err := range p.Store.List(ctx, folder, after) {
+			if err != nil {
+				return page, err
+			}
+			page = append(page, o)
+			if len(page) == folderPage {
+				break
+			}
+		}
+		return page, nil
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -52,9 +53,12 @@ func TestOperationsOnHungDirectoryTimeOut(t *testing.T) {
 type limitedStore struct {
 	*memStore
 	capacity int
+	writing  *sync.Mutex
 }
 
 func (f limitedStore) Put(ctx context.Context, name string, data []byte) error {
+	f.writing.Lock()
+	defer f.writing.Unlock()
 	if len(f.objects) == f.capacity {
 		return withHint(unix.ENOSPC)
 	}
@@ -63,7 +67,7 @@ func (f limitedStore) Put(ctx context.Context, name string, data []byte) error {
 
 // A full backup that runs out of space deletes its parts, so that the log can still be archived.
 func TestPartialBackupIsDeletedWhenStoreIsFull(t *testing.T) {
-	f := limitedStore{newMemStore(), 2}
+	f := limitedStore{newMemStore(), 2, new(sync.Mutex)}
 	a := Of(f, "C")
 	c := FullBackup{Through: 1, Next: 1, Newest: time.Unix(1, 0)}
 	_, err := a.PutFullBackup(t.Context(), c, Manifest{}, Recipients{}, func(w io.Writer) error {

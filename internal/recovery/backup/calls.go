@@ -59,6 +59,13 @@ func List(ctx context.Context, store archive.Store, self string) ([]api.BackupCl
 		for _, r := range c.Ranges() {
 			e.Ranges = append(e.Ranges, api.BackupRange{From: r.From, To: r.To})
 		}
+		periods, err := c.KeyPeriods(ctx)
+		if err != nil {
+			return nil, fmt.Errorf("read the keys of cluster %s: %w", name, err)
+		}
+		for _, p := range periods {
+			e.KeyPeriods = append(e.KeyPeriods, api.BackupKeyPeriod{From: p.From, To: p.To, Keys: p.Keys})
+		}
 		for _, kept := range c.LongTerm() {
 			e.LongTerm = append(e.LongTerm, api.LongTermBackup{ID: kept.ID, At: kept.Newest})
 		}

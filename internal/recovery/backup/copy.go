@@ -46,7 +46,7 @@ func (s *session) makeCopy(ctx context.Context, v *archive.Inventory) error {
 		return err
 	}
 	if v.MayNeedOtherKey(s.to) {
-		s.b.keyCache.Clear() // a sender with another key may have rewritten this process's log objects, so resealLog must not skip them
+		s.b.keyCache.Clear() // a sender of an earlier release may have rewritten this process's log objects, so resealLog must not skip them
 	}
 	if err := s.refillLog(ctx, v, min(base.Next, v.FirstNeeded())); err != nil {
 		return err

@@ -11,6 +11,6 @@
 //     immediately.
 //   - A member appends to a timeline only if the archived log matches the member's own log.
 //     Otherwise it begins a new timeline, and leaves the earlier timelines unchanged.
-//   - Small objects are deleted only after they have been merged into one object.
+//   - Small objects are deleted only after they have been merged into one object with the same keys.
 //   - A full backup is valid only when the log that it needs is also archived.
 package backup

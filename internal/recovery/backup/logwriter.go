@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -24,10 +25,12 @@ type logWriter struct {
 	to      archive.Recipients
 	log     journal.Log
 	size    int // target object size; see objectSize
+	// labeled is set if the entries may be archived already, or belong to the period of another key.
+	labeled bool
 
 	next     paxos.Instance // first instance that is not archived; 0 if unknown
 	newest   time.Time      // upper bound on the commit times of the archived transactions; see archive.Span
-	unmerged []unmergedSpan // consecutive objects that are not merged yet
+	unmerged []unmergedSpan // consecutive objects of this writer that are not merged yet; other writers' may have other keys
 	// interrupted is set when the restorable points in time may have changed, and makes
 	// session.advance list the archive again. There are two causes: the writer has just started,
 	// possibly after a gap in the log, or it has recorded a row repair.
@@ -38,38 +41,44 @@ type logWriter struct {
 
 type unmergedSpan struct {
 	archive.Span
-	bytes int // the object's size before compression and encryption; may be an underestimate
+	bytes int // the object's size before compression and encryption
 }
 
 // locate positions the writer at the end of the archived log. If this node has already trimmed the
 // entries that follow, the writer starts at the oldest entry that this node has. That leaves a gap
 // in the archive, which session.refreshInventory detects.
+// It records the writer's keys in the archive, unless they are in use already.
 func (w *logWriter) locate(ctx context.Context, now time.Time) error {
 	first := w.log.First()
+	keys, err := w.archive.KeyHistory(ctx)
+	if err != nil {
+		return err
+	}
 	spans, err := w.archive.Spans(ctx, max(first, 2)-1)
 	if err != nil {
 		return err
 	}
-	w.unmerged = nil
-	w.newest = time.Time{}
-	w.next = first
-	w.interrupted = true
+	var end archive.Span
 	for _, s := range spans {
-		if s.Newest.After(w.newest) {
-			w.newest = s.Newest
+		end.Last = s.Last
+		if s.Newest.After(end.Newest) {
+			end.Newest = s.Newest
 		}
 	}
+	w.unmerged = nil
+	w.newest = end.Newest
+	w.next = max(first, end.Last+1, keys.Since())
+	w.interrupted = true
 	w.clock = archive.Clock{Newest: w.newest}
-	list, _ := archive.Chain(spans, first)
-	for _, s := range list {
-		w.next = s.Last + 1
-		w.unmerged = append(w.unmerged, unmergedSpan{s, int(s.Size)})
-	}
-	if len(spans) == 0 {
+	continues := len(spans) > 0 && w.next == end.Last+1
+	if !continues {
 		// The earlier commit times are unknown, so use the current time as their upper bound.
 		w.newest = now
 	}
-	return nil
+	if keys.Uses(w.to) && (continues || w.next == keys.Since()) {
+		return nil
+	}
+	return w.archive.UseKey(ctx, keys, w.to, w.next, end)
 }
 
 // write uploads at most one object of new entries, and reports whether more entries remain.
@@ -120,6 +129,9 @@ func (w *logWriter) putLinked(ctx context.Context, entries []paxos.Entry, newest
 	if err != nil {
 		return archive.Span{}, err
 	}
+	if w.labeled {
+		return w.archive.PutLabeledLog(ctx, link, entries, newest, w.to)
+	}
 	return w.archive.PutLogAfter(ctx, link, entries, newest, w.to)
 }
 
@@ -161,19 +173,17 @@ func (w *logWriter) mergeRun(ctx context.Context, run []unmergedSpan) error {
 	}
 	entries, _, err := w.gather(first, last, 2*w.size)
 	if err != nil || len(entries) < int(last-first)+1 {
-		return nil //nolint:nilerr // trimmed meanwhile, or larger than estimated: keep the small objects
+		return nil //nolint:nilerr // trimmed meanwhile, or too large: keep the small objects
 	}
-	whole, err := w.putLinked(ctx, entries, run[len(run)-1].Newest)
-	if err != nil {
+	if _, err := w.putLinked(ctx, entries, run[len(run)-1].Newest); err != nil {
 		return err
 	}
-	for _, s := range run {
-		if s.First == whole.First && s.Last == whole.Last {
-			continue // this small object has the same name as the merged object, so it must not be deleted
-		}
-		if err := w.archive.DeleteLog(ctx, s.Span); err != nil {
-			return err
-		}
+	small := make([]archive.Span, len(run))
+	for n, s := range run {
+		small[n] = s.Span
 	}
-	return nil
+	if err := w.archive.DeleteLog(ctx, small...); !errors.Is(err, archive.ErrLocked) {
+		return err
+	}
+	return nil // the small objects expire with the rest of the log
 }

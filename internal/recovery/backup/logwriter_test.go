@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -44,13 +46,16 @@ func (c *fakeLog) Read(i paxos.Instance) (paxos.Entry, error) {
 // The failure occurs either before or after the operation takes effect, and the caller cannot tell
 // which.
 type flakyStore struct {
-	objects map[string][]byte
-	fail    func() bool
+	objects  map[string][]byte
+	fail     func() bool
+	changing sync.Mutex // deletions are concurrent
 }
 
 var errRefused = errors.New("the store refuses")
 
 func (s *flakyStore) change(do func()) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
 	if s.fail() {
 		return errRefused
 	}
@@ -103,7 +108,8 @@ func TestFailingWritersLeaveNoGapInArchivedLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		mem := &flakyStore{objects: map[string][]byte{}}
 		failing := rapid.IntRange(0, 4).Draw(t, "failing")
-		mem.fail = func() bool { return rapid.IntRange(0, 99).Draw(t, "fail") < failing }
+		random := rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))
+		mem.fail = func() bool { return random.IntN(100) < 5*failing }
 		a := archive.Of(mem, "C")
 		log := &fakeLog{first: 1, size: rapid.SampledFrom([]int{1, 300}).Draw(t, "size")}
 		var writers [2]*logWriter
@@ -181,8 +187,8 @@ func TestSmallObjectsAreMerged(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if len(mem.objects) != 3 {
-		t.Errorf("%d objects are left of %d", len(mem.objects), 3*mergeCount)
+	if spans, _ := a.Spans(t.Context(), 1); len(spans) != 3 {
+		t.Errorf("%d objects are left of %d", len(spans), 3*mergeCount)
 	}
 	if err := checkArchivedLog(t.Context(), a, log); err != nil {
 		t.Error(err)

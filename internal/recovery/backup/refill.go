@@ -19,7 +19,15 @@ func (s *session) refillLog(ctx context.Context, v *archive.Inventory, next paxo
 		if gap.Last < w.log.First() {
 			continue
 		}
-		same, err := v.Continues(w.log, gap)
+		spans, err := s.archive.Spans(ctx, max(w.log.First(), 2)-1)
+		if err != nil {
+			return err
+		}
+		keys, err := s.archive.KeyHistory(ctx)
+		if err != nil {
+			return err
+		}
+		same, err := archive.Continues(w.log, spans, gap)
 		if err != nil {
 			return err
 		}
@@ -27,7 +35,8 @@ func (s *session) refillLog(ctx context.Context, v *archive.Inventory, next paxo
 			continue // the objects before the gap belong to another history, so the gap must not be filled
 		}
 		w.next = max(gap.First, w.log.First())
-		w.newest = newestBefore(v.Spans(), w.next, s.archived.Load().Newest)
+		w.labeled = !keys.Uses(w.to) || w.next < keys.Since()
+		w.newest = newestBefore(spans, w.next, s.archived.Load().Newest)
 		w.clock.Newest = w.newest
 		if err := w.upload(ctx, gap.Last); err != nil {
 			return err
@@ -44,10 +53,9 @@ func newestBefore(spans []archive.Span, i paxos.Instance, fallback time.Time) ti
 	return fallback
 }
 
-// resealLog makes the archived log readable for a test restore, starting at the given instance. A
-// test restore can decrypt only the objects that this process has written; see archive.KeyCache.
-// resealLog therefore encrypts and uploads all other log objects again, using the entries in this
-// node's log. Entries that this node has trimmed are skipped.
+// resealLog uploads a second copy of the log objects that other processes have written, starting at the
+// given instance. The originals may be encrypted for other keys, and a test restore cannot decrypt them
+// in any case; see archive.KeyCache. Entries that this node has trimmed are skipped.
 func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {
 	s.rewriting.Lock()
 	defer s.rewriting.Unlock()
@@ -56,12 +64,17 @@ func (s *session) resealLog(ctx context.Context, next paxos.Instance) error {
 		return err
 	}
 	chain, _ := archive.Chain(spans, next)
+	own := slices.DeleteFunc(spans, func(span archive.Span) bool { return !s.b.keyCache.HasLog(span) })
 	for _, span := range chain {
 		if s.b.keyCache.HasLog(span) {
 			continue
 		}
 		w := s.writer()
-		w.next = max(span.First, w.log.First())
+		w.labeled = true
+		w.next = max(span.First, next, w.log.First())
+		if copied, _ := archive.Chain(own, w.next); len(copied) > 0 {
+			w.next = copied[len(copied)-1].Last + 1
+		}
 		w.newest = span.Newest
 		w.size = archive.MaxObject
 		if err := w.upload(ctx, span.Last); err != nil {

@@ -99,7 +99,9 @@ func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
 		s.b.o.Logger.Info("expired full backup deleted", telemetry.KeyName, old.ID, telemetry.KeyBytes, old.Bytes, telemetry.KeyReason,
 			fmt.Sprintf("it was completed at %s, and backup.keep is %v", old.Completed.UTC().Format(time.RFC3339), c.Keep.D()))
 	}
-	if err := s.archive.Sweep(ctx, r, now); err != nil {
+	if err := s.archive.Sweep(ctx, r, now); errors.Is(err, archive.ErrLocked) {
+		s.b.o.Logger.Info("expired objects are kept until the target allows deleting them", telemetry.KeyError, err)
+	} else if err != nil {
 		return nil, err
 	}
 	return s.refreshInventory(ctx)

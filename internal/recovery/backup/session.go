@@ -39,7 +39,7 @@ type session struct {
 	testRestoreBackoff time.Duration       // current delay before an incomplete test restore is retried; see minTestRestoreBackoff
 	restarts           int                 // number of restarts of the requested test restore
 
-	rewriting   sync.Mutex // held while log objects are rewritten, so that the cached key matches the stored object
+	rewriting   sync.Mutex // held while log objects are uploaded again
 	surveying   sync.Mutex // serializes the surveys of the target, and guards hadBackup
 	hadBackup   bool
 	restorable  atomic.Bool // whether the archive was restorable at the last inventory
@@ -57,6 +57,7 @@ func (s *session) run(ctx context.Context) error {
 	wg.Go(func() { s.b.repeat(ctx, "survey", maxBackoff, s.watchTarget) })
 	wg.Go(func() { s.b.repeat(ctx, "copy", maxCopyBackoff, s.makeCopies) })
 	wg.Wait()
+	s.retireKey(ctx)
 	return context.Cause(ctx)
 }
 

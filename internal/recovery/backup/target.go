@@ -2,16 +2,12 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"time"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
-	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
@@ -114,35 +110,16 @@ func (b *Backup) OpenOnce(target string) (archive.Store, error) {
 	return archive.Open(b.Locate(target), archive.Options{CredentialsFile: b.o.CredentialsFile, Located: true})
 }
 
-// probeTimeout bounds the delay that CheckTarget adds to a change of the settings.
-const probeTimeout = 3 * time.Second
-
-// CheckTarget returns an error for a bucket that forbids overwriting objects. It accepts a target
-// that cannot be reached now, because the backup sender checks the target again later.
-func (b *Backup) CheckTarget(ctx context.Context, target string) error {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	store, err := b.OpenOnce(target)
-	if err == nil {
-		err = archive.CheckOverwrite(ctx, store, b.o.Cluster())
-	}
-	if errors.Is(err, archive.ErrImmutable) {
-		return api.Refused("backup_target", err.Error(), hint.Of(err))
-	}
-	return nil
-}
-
-// claimTarget checks that the target allows overwriting objects, selects the timeline to write to,
-// and declares the session's public key.
+// claimTarget selects the timeline to write to, and prepares its archive for writing.
 func (s *session) claimTarget(ctx context.Context) error {
-	if err := archive.CheckOverwrite(ctx, s.store, fmt.Sprintf("%s-%d", s.timeline.Cluster, s.b.o.Self)); err != nil {
-		return err
-	}
 	if s.archive == nil {
 		if err := s.enterTimeline(ctx); err != nil {
 			return err
 		}
 	}
+	if err := s.archive.PrepareWrites(ctx, s.store, fmt.Sprintf("%s-%d", s.timeline.Cluster, s.b.o.Self)); err != nil {
+		return err
+	}
 	s.b.setUsed(Location{s.config.Target, s.location})
-	return s.archive.UseKey(ctx, s.to)
+	return s.confirmKey(ctx)
 }

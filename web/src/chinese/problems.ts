@@ -218,6 +218,10 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   ],
 
   // Backups
+  backup_key_differs: [
+    "该节点配置中的备份公钥与其他成员不同，备份继续使用原公钥。",
+    "为所有成员配置相同的公钥并重启，或用 phxsql config set 设置 backup.public_key。",
+  ],
   backups_off: ["备份未开启，被删除的表或丢失的集群无法恢复。", "按“备份恢复”中的说明配置备份。"],
   backup_stopped: ["日志归档或全量备份失败，新提交的事务可能没有备份。", "检查备份目标的挂载、凭据、权限和剩余空间。"],
   backup_target_unwritable: ["该节点无法写入备份目标。", "检查该机器上备份目标的挂载、凭据和权限。"],

@@ -37,6 +37,8 @@ type plan struct {
 	founders []*node     // the voters of a new cluster
 	joiners  []*node     // the nodes that join afterward, in this order
 	series   string      // the MySQL series of new nodes; empty means the default
+	// backupKey is the cluster's backup.public_key, if it has one. That can name further keys.
+	backupKey string
 	// faults are the reasons why the plan cannot be executed.
 	faults []string
 }

@@ -42,6 +42,7 @@ func (p *plan) planChanges() {
 	p.chooseSeries()
 	p.planJoins(others)
 	p.checkMembers()
+	p.checkBackupKey()
 }
 
 // rank orders the members by their suitability for receiving requests and for being imitated.
@@ -220,9 +221,6 @@ func (p *plan) checkMembers() {
 		}
 	}
 	for _, member := range p.cluster.Members {
-		if p.o.NewBackupKey && member.Backup != nil {
-			p.fault(nil, "the cluster has backups, but the file in --backup-key does not exist", "specify the existing key file")
-		}
 		listed := slices.ContainsFunc(p.machines, func(m *machine) bool { return m.ID == member.ID })
 		replaced := slices.ContainsFunc(p.joiners, func(n *node) bool { return n.setup.Replace == member.ID })
 		if p.o.Upgrade && !listed && !replaced {

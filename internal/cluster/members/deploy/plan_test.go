@@ -52,6 +52,7 @@ func describe(p *plan) string {
 
 func TestPlanDoesWhatIsMissingOrRefuses(t *testing.T) {
 	type hosts = map[string]*machine
+	keyFile := func() (string, error) { return "age1b", nil }
 	joining := func(h hosts) {
 		h["db4"].Facts = host.Facts{ID: 7, Secret: "s", Joining: &membership.Join{Role: witness, Replace: 3}}
 	}
@@ -67,6 +68,10 @@ func TestPlanDoesWhatIsMissingOrRefuses(t *testing.T) {
 		{"db3 db4 db5", Options{Replace: "db1"}, nil, "no listed host is a member"},
 		{"db3 db4 db5", Options{}, func(h hosts) { h["db3"].Secret, h["db5"].Secret = "a", "b" }, "db5: it has the secret of another"},
 		{"db1 db2", Options{}, nil, "[]"},
+		{"db1 db2", Options{BackupKey: keyFile}, nil, "[]"},
+		{"db1 db2", Options{BackupKey: keyFile}, func(h hosts) { h["db2"].BackupKey = "age1a,age1b" }, "[]"},
+		{"db1 db2", Options{BackupKey: keyFile}, func(h hosts) { h["db2"].BackupKey = "age1a" }, "--backup-key has age1b"},
+		{"db1 db2", Options{BackupKey: keyFile, NewBackupKey: true}, func(h hosts) { h["db2"].BackupKey = "age1a" }, "does not exist"},
 		{"db5 db1 db4", Options{}, nil, "[db5=4 voter for 0, db4=5 voter for 0]"},
 		{"db1 db3", Options{}, nil, "add --replace db3"},
 		{"db1 db3", Options{Replace: "node3"}, nil, "[db3=4 voter for 3]"},

@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -211,6 +212,7 @@ func (r *run) setVirtualIP(ctx context.Context) error {
 
 func (r *run) setBackups(ctx context.Context) error {
 	key, err := r.BackupKey()
+	key = cmp.Or(r.plan.backupKey, key)
 	if err == nil && strings.HasPrefix(r.BackupTarget, "/") {
 		_, err = host.AdoptDirectory.Call(ctx, r.contact().conn, r.BackupTarget, link.Streams{})
 	}

@@ -44,6 +44,8 @@ type Facts struct {
 	Series  string           // the MySQL series that setup has chosen for the node
 	Engine  string           // the directory of the node's MySQL, if that is a download
 	Status  *api.Status      // nil unless the node has data and responds
+
+	BackupKey string // backup.public_key in effect on the node, if Status is set
 }
 
 const (
@@ -82,7 +84,25 @@ func (s *server) inspect(ctx context.Context, _ None, _ link.Streams) (f Facts, 
 	if f.Running {
 		f.Status = s.awaitMaster(ctx)
 	}
-	return f, nil
+	if f.Status != nil {
+		f.BackupKey, err = s.backupKey(ctx)
+	}
+	return f, err
+}
+
+func (s *server) backupKey(ctx context.Context) (string, error) {
+	c, err := s.Connect()
+	if err != nil {
+		return "", err
+	}
+	defer c.Close()
+	res, err := api.GetSettings.Call(ctx, c)
+	for _, setting := range res.Settings {
+		if setting.Key == "backup.public_key" {
+			return setting.Value, nil
+		}
+	}
+	return "", err
 }
 
 // readUsers lists the local users. If that fails, useradd reports a conflict later.
