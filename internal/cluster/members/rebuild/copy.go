@@ -94,7 +94,7 @@ func (c *cloneProgress) status() *api.RebuildProgress {
 
 // FetchCopy clones another member's data into a directory next to this node's own data.
 func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
-	if err := s.verifier.wait(time.Now()); err != nil {
+	if err := s.budget.admit(time.Now()); err != nil {
 		return 0, err
 	}
 	o, err := s.awaitDonor(ctx)
@@ -112,6 +112,9 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	s.o.Logger.Info("clone started", telemetry.KeyFrom, uint64(o.Node), telemetry.KeyBytes, o.Bytes)
 	began := time.Now()
 	err = s.o.Server.Clones.Fetch(ctx, mysqld.Donor{Host: "127.0.0.1", Port: port, Password: o.Password, Bytes: o.Bytes})
+	if s.clone.bytes.Load() > 0 && !errors.Is(err, mysqld.ErrDonorBusy) {
+		s.budget.attempt(time.Now())
+	}
 	var at location
 	if err == nil {
 		err = s.o.Peers.Call(ctx, o.Node, callLocate, locateRequest{Any: true, Cloned: true}, &at)
@@ -128,6 +131,7 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 		return 0, fmt.Errorf("clone member %d: %w", o.Node, err)
 	}
 	s.donors.endSearch()
+	s.budget.add(costOfCompletion, time.Now())
 	s.clone.harmless.Store(harmless)
 	s.clone.through.Store(max(s.clone.through.Load(), uint64(at.Chosen)))
 	s.clone.set(copyApplying, o)
@@ -145,7 +149,14 @@ func (s *Rebuilder) AdoptCopy(ctx context.Context, keep bool) error {
 
 // SetAside replaces data on which the server cannot run with a new data directory.
 func (s *Rebuilder) SetAside(ctx context.Context) error {
-	return s.replaceData(func() error { return s.o.Server.SetAside(ctx) })
+	if err := s.budget.admit(time.Now()); err != nil {
+		return err
+	}
+	if err := s.replaceData(func() error { return s.o.Server.SetAside(ctx) }); err != nil {
+		return err
+	}
+	s.budget.attempt(time.Now())
+	return nil
 }
 
 func (s *Rebuilder) replaceData(replace func() error) error {

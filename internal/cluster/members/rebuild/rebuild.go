@@ -110,6 +110,7 @@ type Rebuilder struct {
 	replay   replayProgress
 	donors   donors
 	verifier verifier
+	budget   budget
 	pacer    *pacer
 	account  account
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
-	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -20,12 +19,6 @@ const (
 	verifyInterval = 200 * time.Millisecond
 	// verifyBackoff is the delay after a failed verification round.
 	verifyBackoff = 2 * time.Second
-	// These constants delay the next clone if clones repeatedly fail verification. The first
-	// rejectedWithoutBackoff consecutive failures cause no delay. The next failure causes a delay
-	// of rejectedBackoff, and each further failure doubles it, up to rejectedMaxBackoff.
-	rejectedWithoutBackoff = 2
-	rejectedBackoff        = time.Minute
-	rejectedMaxBackoff     = time.Hour
 )
 
 // verifier tracks the verification of this node's new data. It is safe for concurrent use.
@@ -36,9 +29,6 @@ type verifier struct {
 	stored time.Time
 	verification
 	tables, tablesTotal int // completed and total tables, from the master's latest response
-
-	refused   int       // consecutive clones that failed verification
-	notBefore time.Time // earliest start of the next clone
 }
 
 // continues reports whether verification has already started for the given data generation; see
@@ -84,36 +74,11 @@ func (p *verifier) note(ans consistency.VerifyAnswer) (v verification, store boo
 	return p.verification, store
 }
 
-// refuse records a clone that failed verification, and sets the backoff before the next clone.
-func (p *verifier) refuse(now time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.began = time.Time{}
-	if p.refused++; p.refused > rejectedWithoutBackoff {
-		p.notBefore = now.Add(min(rejectedMaxBackoff, rejectedBackoff<<min(p.refused-rejectedWithoutBackoff-1, 10)))
-	}
-}
-
-// wait returns an error while the next clone is delayed because earlier clones have failed
-// verification. It does not block.
-func (p *verifier) wait(now time.Time) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if left := p.notBefore.Sub(now); left > 0 {
-		return hint.Add(fmt.Errorf("%d consecutive clones differed from the master; the next attempt is in %v", p.refused, left.Round(time.Second)),
-			"check the memory and disks of this machine; 'phxsql why' lists the tables, "+
-				"and 'phxsql check-consistency' checks whether the serving members are consistent")
-	}
-	return nil
-}
-
 // done ends the verification, and returns the number of compared rows and the skipped tables.
 func (p *verifier) done() (rows uint64, skipped []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.began = time.Time{}
-	p.refused = 0
-	p.notBefore = time.Time{}
 	return p.Rows, p.Skipped
 }
 
@@ -246,7 +211,8 @@ func (s *Rebuilder) verifyStep(ctx context.Context, data int) (more bool, err er
 	}
 	switch {
 	case ans.Differs != "":
-		s.verifier.refuse(time.Now())
+		s.verifier.done()
+		s.budget.add(costOfRefusal, time.Now())
 		s.donors.refused(s.clone.from(), time.Now()) // prefer other donors for a while
 		s.clone.set(copyNone, offer{})
 		s.o.Node.Refuse(data, ans.Differs, master)

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"reflect"
 	"testing"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
@@ -70,27 +69,5 @@ func TestVerificationStartsOverForNewDataDirectory(t *testing.T) {
 	}
 	if err := file.remove(); err != nil || file.read("a").From != nil {
 		t.Errorf("it is not removed: %v", err)
-	}
-}
-
-// Repeated verification failures cause an exponential backoff with an upper bound.
-func TestBackoffGrowsWithEachFailedVerification(t *testing.T) {
-	var p verifier
-	now := time.Now()
-	for n, want := range []time.Duration{0, 0, rejectedBackoff, 2 * rejectedBackoff, 4 * rejectedBackoff} {
-		p.refuse(now)
-		if got := max(0, p.notBefore.Sub(now)); got != want || (p.wait(now) != nil) != (want > 0) {
-			t.Errorf("after %d copies the next one waits %v, want %v", n+1, got, want)
-		}
-	}
-	for range 100 {
-		p.refuse(now)
-	}
-	if got := p.notBefore.Sub(now); got != rejectedMaxBackoff {
-		t.Errorf("it waits %v", got)
-	}
-	p.done()
-	if err := p.wait(now); err != nil {
-		t.Error(err)
 	}
 }

@@ -43,6 +43,7 @@ type recheck struct {
 // it asks the master to compare them again, so that the member can return to service.
 func (e *Eligibility) serveRechecks(ctx context.Context) {
 	var r *recheck
+	var budget recheckBudget
 	backoff := retry.Backoff{Min: recheckPoll, Max: recheckRetryMax}
 	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
 		pause = recheckPoll
@@ -53,9 +54,14 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 		list, s := e.findings.where(differs), e.a.o.State()
 		if len(list) == 0 {
 			r, pause = nil, 2*recheckPoll
+			budget = recheckBudget{}
 			e.recheckWaits.Store(nil)
 		}
 		if len(list) == 0 || s.Unverified || s.Unable != "" {
+			continue
+		}
+		if err := budget.admit(time.Now()); err != nil {
+			e.recheckWaits.Store(new(err.Error()))
 			continue
 		}
 		if r == nil || !slices.ContainsFunc(list, func(f finding) bool { return f.Table == r.Table }) {
@@ -72,6 +78,8 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 		pause = 0
 		if done {
 			e.rechecked(r.finding)
+			differsAgain := slices.ContainsFunc(e.findings.where(differs), func(f finding) bool { return f.Table == r.Table })
+			budget.note(!differsAgain, time.Now())
 			r = nil
 		}
 	}
