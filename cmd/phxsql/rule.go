@@ -138,8 +138,12 @@ func renderRules(w io.Writer, list api.RuleList) error {
 		if r.CountOnly {
 			mode = "count-only"
 		}
+		limits := r.Limits()
+		if !r.Expires.IsZero() {
+			limits += " until " + r.Expires.Format("15:04:05 UTC")
+		}
 		r.Statement = cmp.Or(r.Summary, r.Statement)
-		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\n", r.Name, mode, r.Limits(), c.Matched, c.Delayed, c.Refused, c.Ended, statementCell(r.Conditions()))
+		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%d\t%d\t%s\n", r.Name, mode, limits, c.Matched, c.Delayed, c.Refused, c.Ended, statementCell(r.Conditions()))
 	}
 	if err := t.Flush(); err != nil {
 		return err

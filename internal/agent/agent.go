@@ -19,6 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/failover/clientpath"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/health"
+	"github.com/phxsql/phxsql/internal/cluster/failover/incident"
 	"github.com/phxsql/phxsql/internal/cluster/failover/placement"
 	"github.com/phxsql/phxsql/internal/cluster/failover/virtualip"
 	"github.com/phxsql/phxsql/internal/cluster/failover/warmup"
@@ -129,6 +130,7 @@ type Agent struct {
 
 	// Failover and switchover.
 	loop        *control.Control
+	incidents   *incident.Examiner
 	canaries    *health.Checks
 	switchovers *switchovers
 	preference  *placement.Preference

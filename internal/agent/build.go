@@ -263,6 +263,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.OnConnection, po.OnCommand = a.clientLogs.OnConnection, a.clientLogs.OnCommand
 	reads := freshness.New(a.group, a.journal, a.db)
 	po.Fresh, po.AwaitCompleteGTIDSet = a.freshReads(reads), a.db.Batches.Settle
+	po.ExplainLoss = a.incidents.ExplainLoss
 	po.Outage = a.describeOutage
 	po.Credentials = a.frontend.serveCredentials()
 	po.Writable, po.WritesLocally = func() bool { return g.term() != paxos.Ballot{} }, a.db.WritesLocally
@@ -321,8 +322,8 @@ func (a *Agent) buildControlLoop(g *gates) {
 			s, err := proc.StatOf(a.db.PID())
 			return s.Busy, err == nil
 		},
-		Restarting: a.db.restarting,
-		HasData:    a.db.Data.Initialized() || a.db.Data.Damaged() != nil, Unverified: a.db.Data.Unverified() || unproved, FromLog: unproved,
+		Restarting: a.db.restarting, StallsFollow: a.incidents.StallsFollow,
+		HasData: a.db.Data.Initialized() || a.db.Data.Damaged() != nil, Unverified: a.db.Data.Unverified() || unproved, FromLog: unproved,
 	})
 }
 

@@ -28,13 +28,14 @@ func (a *Agent) buildEvents() error {
 	}
 	a.salvage = eventlog.NewSalvage(a.events, filepath.Join(filepath.Dir(a.cfg.SocketPath()), "discarded"), a.tail.Acked)
 	a.journal.Listen(a.events.Notice)
+	a.incidents = newExaminer(a)
 	return nil
 }
 
 // reporter returns the callbacks through which the control loop reports events.
 func (a *Agent) reporter() control.Reporter {
 	return control.Reporter{
-		Record: a.events.Record, Loss: a.peers.Loss, Lease: func() time.Duration { return a.settings.Now().Consensus.Lease.D() },
+		Record: a.incidents.Record, Loss: a.peers.Loss, Lease: func() time.Duration { return a.settings.Now().Consensus.Lease.D() },
 		Commit: a.journal.AwaitTransaction, SetMaster: a.events.SetMaster, ResolveInDoubt: a.salvage.Check,
 	}
 }

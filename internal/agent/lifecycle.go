@@ -102,7 +102,7 @@ func (a *Agent) start() {
 	a.events.Begin()
 
 	// The control loop starts mysqld, and gives it a role.
-	t.start(a.loop.Run)
+	t.start(a.loop.Run, a.incidents.Run)
 
 	// Track the members, their keys and their states.
 	t.start(a.roster.Follow)

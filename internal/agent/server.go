@@ -177,6 +177,8 @@ func (d *localServer) exitCause() error {
 	switch c := d.Crashes(); {
 	case e.Requested && d.xa.killing.Load():
 		return control.HarmlessError{Err: applier.ErrPreparedLost}
+	case !e.Requested && c.Last.Damage:
+		return control.DamageError{Err: errors.New(c.Reason)}
 	case !e.Requested && c.Reason != "":
 		return errors.New(c.Reason)
 	}

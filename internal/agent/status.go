@@ -117,6 +117,10 @@ func (a *Agent) member() api.MemberStatus {
 	m.Problems = append(m.Problems, problems...)
 	m.Notices = append(m.Notices, notices...)
 	m.Report(a.backups.notices(m.Master)...)
+	if m.Master {
+		_, failovers := a.incidents.Problems()
+		m.Notices = append(m.Notices, failovers...)
+	}
 	if s.Seen.Executed != nil {
 		m.Engine.GTIDExecuted = s.Seen.Executed.String()
 	}
@@ -210,6 +214,8 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 			Members: st.Members, Quorum: members.Quorum(), Lease: a.settings.Now().Consensus.Lease.D(), Paused: a.settings.Paused(),
 		})
 	}
+	failovers, _ := a.incidents.Problems()
+	st.Problems = slices.Concat(st.Problems, a.rules.Problems(), failovers)
 	st.Problems = append(st.Problems, mixedVendors(st.Members)...)
 	st.Problems = append(st.Problems, a.peers.ClusterClockProblems()...)
 	if belongs {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"net"
 	"sync/atomic"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
@@ -31,6 +32,8 @@ type dispatcher struct {
 	interrupting bool   // the proxy's own KILL QUERY is under way; the next command must wait for its end
 	last         byte   // the code of the last command; 0 after the login
 	sentAt       uint64 // the newest chosen log position when the last command was sent
+	// sentTime is when the last command was sent, relative to the variable started.
+	sentTime time.Duration
 
 	// These fields hold the session's values from when the dispatcher was acquired.
 	server   net.Conn
@@ -151,6 +154,7 @@ func (d *dispatcher) send() result {
 		s.conversation.Begin(packet, d.observer, nil)
 	}
 	d.last, d.sentAt = code, s.port.chosen(s.handshake.Track)
+	d.sentTime = time.Since(started)
 	s.recordSent()
 	d.dispatched()
 	s.mu.Unlock()

@@ -144,7 +144,10 @@ func (d *dispatcher) countRows(sql string) (int, error) {
 // e as the response to its current command. The caller must make sure that the command does not
 // commit.
 func (p *Proxy) Refuse(connection uint32, e *wire.Error) {
-	p.withSession(connection, func(s *session) { s.stop(ending{kind: endClosed, failure: *e}) })
+	p.withSession(connection, func(s *session) {
+		s.noteLostStatement() // the rollback can take a restart of the server
+		s.stop(ending{kind: endClosed, failure: *e})
+	})
 }
 
 // Variables is what the proxy knows about a session's system variables without asking the server.

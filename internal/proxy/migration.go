@@ -182,6 +182,7 @@ func (m *migration) detachFromLost() bool {
 // evict detaches the session from a server that is no longer the master. If the session cannot
 // migrate, evict ends the session and returns false. The caller holds mu.
 func (m *migration) evict(reason string) bool {
+	m.s.noteLostStatement()
 	switch {
 	case m.detachFromLost():
 		return true
@@ -199,6 +200,9 @@ func (m *migration) serverClosed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stage := m.stage
+	if !m.applies() {
+		s.noteLostStatement()
+	}
 	switch {
 	case s.server == nil, !s.port.rw:
 	case m.applies():

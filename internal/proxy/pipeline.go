@@ -78,7 +78,7 @@ var stagesOf = [...][]stage{
 	roleForwardedOld:  trackedStages,
 	roleForwarded:     forwardedStages,
 	roleReadRelay:     {(*dispatcher).send},
-	roleLink:          {(*dispatcher).advanceLink, (*dispatcher).sendForLink},
+	roleLink:          {(*dispatcher).advanceLink, (*dispatcher).rememberPrepared, (*dispatcher).sendForLink},
 }
 
 // stageStates holds what the stages remember about a session. Each part belongs to the file of its stage.

@@ -32,6 +32,7 @@ type Proxy struct {
 	sampler     sampler
 	balancer    balancer
 	tableLocks  tableLocks
+	lost        lostStatements
 	tlsAccounts coalesce.Queries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name
 	spareUsers  coalesce.Queries[string, bool] // does the same for Options.MayUseSpare
 	loops       *socket.Loops

@@ -233,6 +233,8 @@ type RuleStatus struct {
 	Changed time.Time  `json:"changed"`
 	By      string     `json:"by,omitempty"`
 	Counts  RuleCounts `json:"counts"`
+	// Expires is present for an automatic rule, which refuses a statement that has crashed servers.
+	Expires time.Time `json:"expires,omitzero"`
 }
 
 // RuleList lists the rules, sorted by name.

@@ -231,6 +231,8 @@ type Proxy struct {
 	// ConnectTimeout is how long a new client waits for a master before it gets
 	// an error.
 	ConnectTimeout Duration `toml:"connect_timeout" scope:"cluster"`
+	// RefuseCrashingFor is how long a rule refuses a statement that has crashed two servers. With 0, no rule is added.
+	RefuseCrashingFor Duration `toml:"refuse_crashing_for" scope:"cluster"`
 	// ClientAddresses passes the real address of each client to mysqld. Otherwise all clients
 	// appear to come from localhost.
 	ClientAddresses bool `toml:"client_addresses" scope:"cluster"`
@@ -337,15 +339,16 @@ func Default() Config {
 		Copy:        Copy{Rate: 100 << 20, ReplayRate: 8 << 20},
 		Flow:        Flow{MaxLag: Duration(5 * time.Second)},
 		Replication: Replication{BatchedApply: true, ConcurrentAlter: true, GroupCommit: true, MaxReaderDelay: Duration(5 * time.Second)},
-		Proxy:       Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true},
-		ReadPort:    ReadPort{Forward: ForwardStale, MaxStaleness: Duration(proxy.DefaultMaxStaleness)},
-		SlowLog:     SlowLog{Enabled: true, MaxSize: 64 << 20},
-		AccessLog:   AccessLog{MaxSize: 256 << 20},
-		Switchover:  Switchover{Limit: Duration(15 * time.Second), Drain: Duration(2 * time.Second)},
-		Audit:       Audit{Enabled: true, Interval: Duration(time.Hour), MaxInterval: week, Rate: 5000, VerifyRate: 50000, MaxRate: 500000},
-		Backup:      Backup{Keep: week, Interval: Duration(24 * time.Hour), Verify: Duration(24 * time.Hour)},
-		Admin:       Admin{OpenMetrics: true},
-		Logging:     Logging{Level: "info", Format: "text"},
+		Proxy: Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true,
+			RefuseCrashingFor: Duration(10 * time.Minute)},
+		ReadPort:   ReadPort{Forward: ForwardStale, MaxStaleness: Duration(proxy.DefaultMaxStaleness)},
+		SlowLog:    SlowLog{Enabled: true, MaxSize: 64 << 20},
+		AccessLog:  AccessLog{MaxSize: 256 << 20},
+		Switchover: Switchover{Limit: Duration(15 * time.Second), Drain: Duration(2 * time.Second)},
+		Audit:      Audit{Enabled: true, Interval: Duration(time.Hour), MaxInterval: week, Rate: 5000, VerifyRate: 50000, MaxRate: 500000},
+		Backup:     Backup{Keep: week, Interval: Duration(24 * time.Hour), Verify: Duration(24 * time.Hour)},
+		Admin:      Admin{OpenMetrics: true},
+		Logging:    Logging{Level: "info", Format: "text"},
 	}
 }
 

@@ -90,6 +90,7 @@ func (c *Config) checkShared(k *checker) {
 	}
 	c.Log.check(k)
 	k.add(c.Proxy.MaxConnections >= 1, "proxy.max_connections", "must be at least 1", "")
+	k.between("proxy.refuse_crashing_for", c.Proxy.RefuseCrashingFor, 0, 24*time.Hour)
 	k.between("proxy.connect_timeout", c.Proxy.ConnectTimeout, 100*time.Millisecond, time.Hour)
 	_, err := proxy.ParseReads(c.Proxy.Reads)
 	k.add(err == nil, "proxy.reads", fmt.Sprint(err), "")

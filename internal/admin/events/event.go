@@ -42,6 +42,10 @@ const (
 	Discarded Kind = "discarded"
 	// Crashed: the server of a node other than the master exited unexpectedly.
 	Crashed Kind = "crashed"
+	// FailureExamined: a node reports the Event.Evidence for its preceding Crashed or MasterEnded event.
+	FailureExamined Kind = "failure_examined"
+	// StatementRefused: an automatic rule refuses a statement that has crashed two servers.
+	StatementRefused Kind = "statement_refused"
 	// SwitchoverRequested: an operator requested a switchover. SwitchoverFailed: the switchover
 	// failed, and the event says why.
 	SwitchoverRequested Kind = "switchover_asked"
@@ -187,6 +191,9 @@ type Event struct {
 	GTID    string        `json:"gtid,omitempty"`
 	Discard *Discard      `json:"discard,omitempty"`
 	Audit   *Audit        `json:"audit,omitempty"`
+	// Problem is the name of the problem behind the cause "unhealthy", in a MasterEnded event.
+	Problem  string    `json:"problem,omitempty"`
+	Evidence *Evidence `json:"evidence,omitempty"`
 	// Sessions holds the numbers of migrated and closed client sessions, in a SessionsMoved event.
 	Sessions *SessionOutcomes `json:"sessions,omitempty"`
 	// LastEpoch is used in MasterStarted events. It is the last epoch in which a master accepted

@@ -26,6 +26,10 @@ type FailoverReport struct {
 	Reason      string       `json:"why"`
 	Reporter    paxos.NodeID `json:"by"`
 	OutageStart time.Time    `json:"lost,omitzero"`
+	// Problem is the name of the problem behind the cause "unhealthy".
+	Problem string `json:"problem,omitempty"`
+	// Evidence is what the old master has found out about its failure.
+	Evidence *Evidence `json:"evidence,omitempty"`
 	// Observed describes how the old master's failure appeared to the new master.
 	Observed string `json:"seen,omitempty"`
 	// Took is how long clients had no master, which can include several elections. Phases breaks
@@ -101,13 +105,16 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 			a.FirstCommit = max(e.Took, 1)
 		case e.Epoch == began.Epoch && e.Sessions != nil:
 			a.Sessions = a.Sessions.plus(*e.Sessions)
-		case !past, e.Kind == MasterEnded && resumed(e, list):
+		case !past, (e.Kind == MasterEnded || e.Kind == FailureExamined) && resumed(e, list):
 			continue
 		case e.Node == a.Old && ((e.Kind == MasterEnded && oldReport.Kind != MasterEnded) || (e.Kind == MasterRestarted && oldReport.Kind == "")):
 			oldReport = e
 			a.Cause = e.Cause
 			a.Reason = e.Reason
 			a.Reporter = e.Node
+			a.Problem = e.Problem
+		case e.Node == a.Old && e.Kind == FailureExamined:
+			a.Evidence = e.Evidence
 		case e.Kind == Discarded && e.Discard != nil:
 			a.Rollbacks = append(a.Rollbacks, Rollback{Node: e.Node, Discard: *e.Discard, Clean: e.Discard.Clean(), Description: e.Discard.Description()})
 		case e.Kind == SwitchoverRequested || e.Kind == SwitchoverFailed || e.Kind == UnfitForMaster || e.Kind == MasterEnded || e.Kind == MasterRestarted:
@@ -269,6 +276,7 @@ func (a *FailoverReport) Text() string {
 	if a.Old != 0 {
 		line("outage", "%s", stamp(a.OutageStart))
 		line("cause", "%s: %s (%s)", a.Cause, reasonOrUnknown(a.Reason), reporterText(a))
+		a.Evidence.write(line)
 	}
 	if a.Reporter != a.New && a.Observed != "" {
 		line("observed", "node %d: %s", a.New, a.Observed)
@@ -371,6 +379,11 @@ func (e *Event) Line() string {
 	if e.Sessions != nil {
 		s += ": " + e.Sessions.String()
 	}
+	separator := ": "
+	e.Evidence.write(func(key, format string, args ...any) {
+		s += separator + key + " " + fmt.Sprintf(format, args...)
+		separator = "; "
+	})
 	if e.Instance == 0 {
 		s += " [on that node's disk only]"
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/lab/outage"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // The pace of the observer. An attempt does not wait for the previous one to end.
@@ -138,7 +139,9 @@ func (o *observer) ask(ctx context.Context, n launch.Node) {
 func problemsOf(st api.Status) []string {
 	var problems []string
 	for _, p := range st.Problems {
-		problems = append(problems, p.Name+": "+p.Reason)
+		if p.Name != problem.FrequentFailovers { // it reports earlier faults, and must not count as a report of this one
+			problems = append(problems, p.Name+": "+p.Reason)
+		}
 	}
 	for _, m := range st.Members {
 		for _, p := range m.Problems {

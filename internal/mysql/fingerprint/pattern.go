@@ -132,13 +132,18 @@ func Parse(text string) (Pattern, error) {
 	if err := checkSyntax(sqltext.Tokenize(text, mode), open); err != nil {
 		return "", err
 	}
-	switch {
-	case open:
+	if open {
 		return Pattern(f) + ellipsis, nil
-	case len(f) > MaxLength:
-		return hashed(s.General), nil
 	}
-	return Pattern(f), nil
+	return s.Pattern(), nil
+}
+
+// Pattern returns the pattern that matches the statement.
+func (s Statement) Pattern() Pattern {
+	if len(s.Exact) > MaxLength {
+		return hashed(s.General)
+	}
+	return Pattern(s.Exact)
 }
 
 // hashed returns the pattern for a long general fingerprint.

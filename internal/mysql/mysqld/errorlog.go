@@ -14,8 +14,8 @@ const (
 	// maxErrorLog is the size in bytes above which the error log is rotated when the server starts.
 	maxErrorLog = 16 << 20
 	// errorLogWindow is the number of bytes at the end of the error log that are searched for the
-	// cause of an exit.
-	errorLogWindow = 64 << 10
+	// cause of an exit. InnoDB's dump of a damaged page can follow the cause.
+	errorLogWindow = 256 << 10
 	// errorLogLines is the maximum number of log lines that are reported as the cause of an exit.
 	errorLogLines = 3
 )
@@ -29,6 +29,12 @@ var abortNotice = regexp.MustCompile(`\[MY-(010020|010119|010168|010334)\]|Plugi
 // offset. It takes the last [ERROR] lines as the cause. If no error was logged, it takes the last
 // lines of any kind.
 func lastErrors(path string, offset int64) string {
+	_, cause := parseCrash(readErrorLog(path, offset))
+	return cause
+}
+
+// readErrorLog returns the end of the error log after the given offset, or why it cannot be read.
+func readErrorLog(path string, offset int64) string {
 	f, err := os.Open(path)
 	if err != nil {
 		return "its error log cannot be read: " + err.Error()
@@ -46,7 +52,7 @@ func lastErrors(path string, offset int64) string {
 	if err != nil {
 		return "its error log cannot be read: " + err.Error()
 	}
-	return pickErrors(string(b))
+	return string(b)
 }
 
 func pickErrors(text string) string {

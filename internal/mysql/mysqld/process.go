@@ -70,9 +70,11 @@ func (p *process) signal(sig syscall.Signal) error {
 	return fmt.Errorf("send %v to mysqld, pid %d: %w", sig, p.pid, err)
 }
 
-// kill sends SIGKILL and waits until the process is reaped.
+// kill sends SIGKILL and waits until the process is reaped. An exit that is already under way remains a crash.
 func (p *process) kill() error {
-	p.exitRequested.Store(true)
+	if !p.exiting() {
+		p.exitRequested.Store(true)
+	}
 	if err := p.signal(syscall.SIGKILL); err != nil {
 		return err
 	}
@@ -93,6 +95,9 @@ func (p *process) running() bool {
 	}
 }
 
+// exiting reports whether the process has begun to exit. That is so before any of its connections closes.
+func (p *process) exiting() bool { return !p.running() || proc.Exiting(p.pid) }
+
 // reason describes how the process exited. It is valid only after the exit.
 func (p *process) reason() string {
 	if p.err == nil {
@@ -104,22 +109,29 @@ func (p *process) reason() string {
 	return p.err.Error()
 }
 
-// crashReason explains an unexpected exit, normally with the last errors in the error log. The
+// crash explains an unexpected exit, normally with the last errors in the error log. The
 // parameter offset is the position in the error log at which the output of this process begins.
-// After SIGKILL, crashReason does not read the error log: a killed server logs nothing about its
+// After SIGKILL, crash does not read the error log: a killed server logs nothing about its
 // exit, so the last lines would be misleading.
-func (p *process) crashReason(errorLog string, offset int64) string {
+func (p *process) crash(errorLog string, offset int64) (c Crash, reason string) {
 	var status syscall.WaitStatus
 	if exit, ok := errors.AsType[*exec.ExitError](p.err); ok {
 		status, _ = exit.Sys().(syscall.WaitStatus)
 	}
 	switch {
 	case status.Signal() != syscall.SIGKILL:
-		return p.reason() + ": " + lastErrors(errorLog, offset)
+		c, reason = parseCrash(readErrorLog(errorLog, offset))
 	case proc.OOMKills() > p.oomKills:
-		return p.reason() + ": out of memory; raise the memory limit, or lower engine.buffer_pool_size or engine.max_connections"
+		c.OutOfMemory = true
+		reason = "out of memory; raise the memory limit, or lower engine.buffer_pool_size or engine.max_connections"
+	default:
+		reason = "by another process, or by the kernel for lack of memory"
 	}
-	return p.reason() + ": by another process, or by the kernel for lack of memory"
+	c.At = p.end
+	if c.Signal == 0 && status.Signaled() {
+		c.Signal = status.Signal()
+	}
+	return c, p.reason() + ": " + reason
 }
 
 // openErrorLog opens the server's error log, after rotating it if it is large. The file also

@@ -327,10 +327,12 @@ func TestStartRestoresDroppedAgentAccount(t *testing.T) {
 	sqltest.Start(t, again)
 }
 
-func TestRepeatedCrashesDelayRestart(t *testing.T) {
+func TestOnlyRepeatedCrashesAtStartDelayRestart(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
-	s := startServer(t, testConfig(t))
+	cfg := testConfig(t)
+	cfg.PerformanceSchema = PerformanceSchemaLean
+	s := startServer(t, cfg)
 	exited, pid := s.Exited(), s.PID()
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
 		t.Fatal(err)
@@ -349,7 +351,12 @@ func TestRepeatedCrashesDelayRestart(t *testing.T) {
 	}
 	sqltest.Start(t, s) // there is no delay after the first crash
 	s.mu.Lock()
-	s.crashes.Count = 10 // makes the restart delay longer than this test
+	s.crashes.Count = 9 // makes any restart delay longer than this test
+	s.mu.Unlock()
+	checkCrashByStatement(t, s)
+	sqltest.Start(t, s)
+	s.mu.Lock()
+	s.ready = false
 	s.mu.Unlock()
 	if err := syscall.Kill(s.PID(), syscall.SIGKILL); err != nil {
 		t.Fatal(err)

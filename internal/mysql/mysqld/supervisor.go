@@ -112,7 +112,7 @@ func (s *supervisor) awaitRecord() {
 	s.mu.Lock()
 	p, recorded := s.proc, s.recorded
 	s.mu.Unlock()
-	if recorded == nil || p.running() {
+	if recorded == nil || !p.exiting() {
 		return
 	}
 	select {
@@ -126,9 +126,13 @@ func (s *supervisor) recordExit(p *process, offset int64) {
 	if p.exitRequested.Load() {
 		return
 	}
-	reason := p.crashReason(s.errorLog, offset)
+	crash, reason := p.crash(s.errorLog, offset)
 	s.mu.Lock()
 	s.crashes = s.crashes.add(p.end, p.end.Sub(p.start), reason)
+	s.crashes.Last = crash
+	if s.ready { // a client's statement can crash all members in turn, and a delay would then leave no master
+		s.crashes.Retry = p.end
+	}
 	count := s.crashes.Count
 	s.mu.Unlock()
 	s.log.Error("mysqld exited unexpectedly", "pid", p.pid, "crashes", count, "reason", reason)
@@ -185,6 +189,13 @@ func (s *supervisor) Crashes() Crashes {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.crashes
+}
+
+// LastCrash returns the server's last crash, or the zero value. It includes a crash whose effect on a connection
+// the caller has seen.
+func (s *supervisor) LastCrash() Crash {
+	s.awaitRecord()
+	return s.Crashes().Last
 }
 
 // Kill sends SIGKILL to the server and waits until it has exited. It is always safe, because the

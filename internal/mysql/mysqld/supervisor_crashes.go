@@ -9,7 +9,7 @@ const (
 	// healthyRun is how long a server must run for the crash count to be reset.
 	healthyRun = time.Minute
 	// firstPause is the restart delay after the second consecutive crash. The delay doubles with
-	// each further crash. After the first crash, there is no delay.
+	// each further crash. There is no delay after the first crash, or if the server had started successfully.
 	firstPause = 500 * time.Millisecond
 	// maxPause is the longest restart delay. It bounds how long the server stays down after the
 	// cause of its crashes has been fixed.
@@ -26,6 +26,7 @@ type Crashes struct {
 	Count  int
 	Retry  time.Time // Start is rejected before this time
 	Reason string    // cause of the last crash
+	Last   Crash
 }
 
 // Wait returns the remaining restart delay.

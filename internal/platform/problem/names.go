@@ -2,17 +2,19 @@ package problem
 
 // Availability.
 var (
-	NoMaster         = declare("no_master", Fault, public)
-	NoEligibleMember = declare("no_eligible_member", Fault, redacted)
-	CutOff           = declare("cut_off", Fault, public)
-	NoLeader         = declare("no_leader", Fault, public)
-	NoLease          = declare("no_lease", Fault, public)
-	NobodyAble       = declare("nobody_able", Fault, redacted)
-	Paused           = declare("paused", Fault, public)
-	OnProbation      = declare("on_probation", Fault, redacted)
-	ClockDiffers     = declare("clock_differs", Fault, public)
-	ClocksDisagree   = declare("clocks_disagree", Fault, public)
-	ClockSkewed      = declare("clock_skewed", Fault, public)
+	NoMaster          = declare("no_master", Fault, public)
+	NoEligibleMember  = declare("no_eligible_member", Fault, redacted)
+	FrequentFailovers = declare("frequent_failovers", Varies, public)
+	StatementRefused  = declare("statement_refused", Fault, public)
+	CutOff            = declare("cut_off", Fault, public)
+	NoLeader          = declare("no_leader", Fault, public)
+	NoLease           = declare("no_lease", Fault, public)
+	NobodyAble        = declare("nobody_able", Fault, redacted)
+	Paused            = declare("paused", Fault, public)
+	OnProbation       = declare("on_probation", Fault, redacted)
+	ClockDiffers      = declare("clock_differs", Fault, public)
+	ClocksDisagree    = declare("clocks_disagree", Fault, public)
+	ClockSkewed       = declare("clock_skewed", Fault, public)
 )
 
 // New clients.

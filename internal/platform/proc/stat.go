@@ -2,9 +2,11 @@ package proc
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
+	"syscall"
 	"time"
 )
 
@@ -44,6 +46,18 @@ func parseStat(b []byte) (Stat, error) {
 		}
 	}
 	return Stat{Parent: n[0], Busy: time.Duration(n[1]+n[2]) * tick, Resident: int64(n[3]) * int64(os.Getpagesize())}, nil
+}
+
+// Exiting reports whether a process has begun to exit, or is gone.
+func Exiting(pid int) bool {
+	const flagExiting = 0x4 // PF_EXITING, in field 9
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	f := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
+	if err != nil || len(f) < 7 {
+		return errors.Is(syscall.Kill(pid, 0), syscall.ESRCH)
+	}
+	flags, _ := strconv.ParseUint(string(f[6]), 10, 64)
+	return flags&flagExiting != 0
 }
 
 // IO returns the bytes that a process has read and written on any kind of file, or zeros if it has

@@ -38,7 +38,7 @@ type Rule struct {
 type Kind string
 
 // A write is a statement that a read-only server may refuse. Any other statement is a read, except for
-// control statements, which are neither; see isControl.
+// control statements, which are neither; see IsControl.
 const (
 	Read  Kind = "read"
 	Write Kind = "write"
@@ -164,7 +164,7 @@ func (s *Set) Match(c Command) (matched []*Active) {
 		return nil
 	}
 	add := func(f fingerprint.Statement) {
-		control := isControl(string(f.General))
+		control := IsControl(string(f.General))
 		var kind Kind
 		for _, a := range candidates {
 			if (a.Statement == "" && control) || (a.Statement != "" && !a.matcher.Matches(f)) || slices.Contains(matched, a) {
@@ -194,7 +194,7 @@ func (s *Set) Match(c Command) (matched []*Active) {
 // as a write, and a control statement has no kind.
 func KindOf(text string, programs statement.ProgramEffects) Kind {
 	switch first, _, _ := strings.Cut(text, " "); {
-	case isControl(text):
+	case IsControl(text):
 		return ""
 	case slices.Contains([]string{"", "insert", "replace", "update", "delete"}, first), statement.MayChangeData(text, sqltext.Mode{}, programs):
 		return Write
@@ -210,11 +210,11 @@ func Releases(text string) bool {
 	return slices.Contains([]string{"commit", "rollback", "release", "xa", "unlock", "kill"}, first)
 }
 
-// isControl reports whether a fingerprint belongs to a control statement, such as BEGIN, USE or
+// IsControl reports whether a fingerprint belongs to a control statement, such as BEGIN, USE or
 // SHOW. Drivers send these statements automatically, and administrators need them. A rule therefore
 // applies to a control statement only if the rule has a statement pattern, and that pattern
 // matches.
-func isControl(text string) bool {
+func IsControl(text string) bool {
 	switch first, _, _ := strings.Cut(text, " "); first {
 	case "begin", "start", "savepoint", "use", "show", "prepare", "deallocate":
 		return true

@@ -7,6 +7,8 @@ export const events: Record<string, string> = {
   returned: "节点进程在担任主库期间退出，现已重新启动。",
   discarded: "回滚了未经多数派确认的事务。",
   crashed: "mysqld 异常退出。",
+  failure_examined: "节点记录了故障发生时的情况。",
+  statement_refused: "某条语句已使两个 mysqld 崩溃，自动规则暂时拒绝该语句。",
   switchover_asked: "运维人员发起了计划内切换。",
   switchover_failed: "计划内切换没有完成。",
   unfit: "磁盘或实例持续异常，该成员无法担任主库。",

@@ -1,6 +1,14 @@
 /** The meaning and the remedy of each problem and notice in a status. The server supplies the English text. */
 export const problems: Record<string, readonly [meaning: string, remedy: string]> = {
   // Availability
+  frequent_failovers: [
+    "主库在 10 分钟内多次发生故障。",
+    "在切换历史中查看原因和当时正在执行的语句。可以用规则拒绝某条语句。",
+  ],
+  statement_refused: [
+    "某条语句已使两个 mysqld 崩溃，自动规则暂时拒绝该语句。",
+    "修改该语句或升级 MySQL。删除该规则即可重新允许执行。",
+  ],
   no_master: [
     "据该节点所知，当前没有成员接受写入。",
     "如果已有成员当选并正在回放日志，请等待，不要重启它。否则请处理各成员的问题。",

@@ -42,6 +42,7 @@ export const settings: Record<string, string> = {
     '为落后的成员保留的日志上限，至少为 log.keep 的两倍。超出部分在多数派回放后清理，仍需要它的成员改用克隆。"0B" 表示卷容量的四分之一，最多 32GiB。剩余空间不足时上限会降低。',
   "proxy.client_addresses":
     "把客户端地址传给 mysqld。为 false 时，所有客户端都被视为 'user'@'localhost'。新集群会将其设为 true。",
+  "proxy.refuse_crashing_for": '某条语句使两个成员的 mysqld 崩溃后，自动规则拒绝该语句的时长。"0s" 表示不添加规则。',
   "proxy.connect_timeout": "新连接等待主库的最长时间，超时后返回错误。",
   "proxy.log_clients": "把每次登录、登录失败和断开记录到数据目录的 clients.log。",
   "proxy.max_connections": "每个客户端端口的连接数上限。",

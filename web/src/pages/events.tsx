@@ -30,6 +30,7 @@ export function OtherEvents({ status, events }: { status: Status; events: Cluste
 export const eventName = (e: ClusterEvent) => (e.cause === "joined" ? term("cause", e.cause) : term("event", e.kind));
 
 export function EventDetails({ status, event: e }: { status: Status; event: ClusterEvent }) {
+  if (e.evidence) return <Evidence evidence={e.evidence} />;
   const figures = figuresOf(status, e);
   // The reason of this kind is only the address, which the figures contain.
   if (figures && (!e.reason || e.kind === "virtual_ip_acquired")) return <>{figures}</>;
@@ -39,6 +40,21 @@ export function EventDetails({ status, event: e }: { status: Status; event: Clus
     <>
       {figures && <p>{figures}</p>}
       <ServerText text={e.reason} translation={sentence && cause ? t("because", sentence, cause) : sentence} />
+    </>
+  );
+}
+
+/** Shows what a node has found out about its failure. */
+export function Evidence({ evidence: e }: { evidence: NonNullable<ClusterEvent["evidence"]> }) {
+  return (
+    <>
+      {e.signal && <p>{e.out_of_memory ? t("endedByKernel") : t("endedBySignal", e.signal)}</p>}
+      {e.overload && <p>{t("wasOverloaded", e.overload)}</p>}
+      {e.suspects?.map((s) => (
+        <p key={s.account + s.statement}>
+          {t(s.proof ? "causedCrash" : "wasRunning", s.account, duration(s.took_ns / 1e9))} <code>{s.statement}</code>
+        </p>
+      ))}
     </>
   );
 }

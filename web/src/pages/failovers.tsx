@@ -6,7 +6,7 @@ import { Original } from "../components/servertext";
 import { ago, dateTime, duration } from "../format";
 import { language, t, term } from "../i18n";
 import { usePoll } from "../poll";
-import { discardText, EventDetails, eventName, OtherEvents, sessionsText } from "./events";
+import { discardText, EventDetails, Evidence, eventName, OtherEvents, sessionsText } from "./events";
 
 type Change = Schema["MasterChange"];
 
@@ -64,6 +64,7 @@ function Entry({ status, change: c }: { status: Status; change: Change }) {
                 [t("rolledBack"), rolledBackText(status, c)],
               ]}
             />
+            {c.evidence && <Evidence evidence={c.evidence} />}
             <Phases phases={c.phases ?? []} />
             <Report status={status} change={c} />
           </>

@@ -3,7 +3,7 @@ import { get, post, type Schema } from "../api";
 import type { PageProps } from "../cluster";
 import { Badge, Empty, Field, Incomplete, Live, Panel, Table } from "../components/basics";
 import { Dialog, Guarded } from "../components/dialog";
-import { count, duration } from "../format";
+import { count, dateTime, duration } from "../format";
 import { t } from "../i18n";
 import { usePoll } from "../poll";
 import { readable, shortDigest } from "../statements";
@@ -99,6 +99,7 @@ function conditionsOf(r: Rule): string {
 function limitsOf(r: Rule): string {
   const parts = [
     r.refuse && t("limitRefuse"),
+    r.expires && t("expiresAt", dateTime(r.expires)),
     r.concurrency && t("concurrencyIs", r.concurrency),
     r.rate && t("rateIs", r.rate),
     r.wait_seconds !== undefined && t("waitIs", duration(r.wait_seconds)),

@@ -101,36 +101,39 @@ func (r *Rules) onAdd(ctx context.Context, _ paxos.NodeID, req api.RuleRequest) 
 	if err := r.o.Peers.Require(peers.Capability{Name: "rules", Has: func(an peers.Announcement) bool { return an.Rules }}); err != nil {
 		return changed{}, err
 	}
-	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*api.Rule, error) {
+	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*stored, error) {
 		switch _, exists := all[req.Name]; {
 		case exists && !req.Replace:
 			return nil, api.Refused("rule_exists", fmt.Sprintf("a rule named %s exists", req.Name), "choose another name, or use --overwrite")
 		case !exists && len(all) >= api.MaxRules:
-			return nil, api.Refused("too_many_rules", fmt.Sprintf("the cluster already has %d rules", api.MaxRules),
-				"remove one with 'phxsql rule remove NAME'")
+			return nil, tooManyRules()
 		}
-		return &req.Rule, nil
+		return &stored{Rule: req.Rule}, nil
 	})
 }
 
 func (r *Rules) onMode(ctx context.Context, _ paxos.NodeID, req api.RuleModeRequest) (changed, error) {
-	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*api.Rule, error) {
+	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*stored, error) {
 		rule, exists := all[req.Name]
 		if !exists {
 			return nil, noSuchRule(req.Name)
 		}
 		rule.CountOnly = *req.CountOnly
-		return &rule.Rule, nil
+		return &rule, nil
 	})
 }
 
 func (r *Rules) onRemove(ctx context.Context, _ paxos.NodeID, req api.RuleTarget) (changed, error) {
-	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*api.Rule, error) {
+	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*stored, error) {
 		if _, exists := all[req.Name]; !exists {
 			return nil, noSuchRule(req.Name)
 		}
 		return nil, nil // no rule is the new value
 	})
+}
+
+func tooManyRules() error {
+	return api.Refused("too_many_rules", fmt.Sprintf("the cluster already has %d rules", api.MaxRules), "remove one with 'phxsql rule remove NAME'")
 }
 
 func noSuchRule(name string) error {
@@ -139,25 +142,30 @@ func noSuchRule(name string) error {
 
 // change calls compute with the existing rules, and stores the resulting rule. If compute returns
 // nil, change removes the named rule instead.
-func (r *Rules) change(ctx context.Context, name, by string, compute func(all map[string]stored) (*api.Rule, error)) (res changed, err error) {
+func (r *Rules) change(ctx context.Context, name, by string, compute func(all map[string]stored) (*stored, error)) (res changed, err error) {
 	s, err := r.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		all, c := allRules(now), entry.Change{By: by}
+		all, c := r.allRules(now), entry.Change{By: by}
 		rule, err := compute(all)
-		switch {
-		case err != nil:
-		case rule == nil:
-			res.Rule = all[name].Rule
-			basicKeys.Key(name).Unset(&c, now)
-			extendedKeys.Key(name).Unset(&c, now)
-		default:
-			res.Rule = *rule
-			keys, others := basicKeys, extendedKeys
-			if isExtended(rule) {
-				keys, others = others, keys
-			}
-			others.Key(name).Unset(&c, now)
-			err = keys.Key(name).Set(&c, stored{Rule: *rule, Changed: time.Now().UTC().Truncate(time.Second), By: by})
+		if err != nil {
+			return c, err
 		}
+		for other := range automaticKeys.All(now) {
+			if _, current := all[other]; !current && other != name {
+				automaticKeys.Key(other).Unset(&c, now)
+			}
+		}
+		for _, keys := range []journal.Prefix[stored]{basicKeys, extendedKeys, automaticKeys} {
+			if rule == nil || keys != rule.keys() {
+				keys.Key(name).Unset(&c, now)
+			}
+		}
+		if rule == nil {
+			res.Rule = all[name].Rule
+			return c, nil
+		}
+		res.Rule = rule.Rule
+		rule.Changed, rule.By = time.Now().UTC().Truncate(time.Second), by
+		err = rule.keys().Key(name).Set(&c, *rule)
 		return c, err
 	})
 	if err == nil {

@@ -27,14 +27,19 @@ import (
 const (
 	basicKeys    journal.Prefix[stored] = "rule."
 	extendedKeys journal.Prefix[stored] = "extended_rule."
+	// Earlier releases would also never let an automatic rule expire.
+	automaticKeys journal.Prefix[stored] = "automatic_rule."
 )
 
 // isExtended reports whether only members with Announcement.ExtendedRules can apply a rule.
 func isExtended(r *api.Rule) bool { return r.Kind != "" || fingerprint.Pattern(r.Statement).IsHashed() }
 
-// allRules returns the rules by name.
-func allRules(s *journal.Settings) map[string]stored {
-	all := maps.Collect(basicKeys.All(s))
+// allRules returns the rules by name, except for those that have expired.
+func (r *Rules) allRules(s *journal.Settings) map[string]stored {
+	now, _ := r.o.Peers.Now()
+	all := maps.Collect(automaticKeys.All(s))
+	maps.DeleteFunc(all, func(_ string, rule stored) bool { return !now.Before(rule.Expires) })
+	maps.Insert(all, basicKeys.All(s))
 	maps.Insert(all, extendedKeys.All(s))
 	return all
 }
@@ -65,6 +70,18 @@ type stored struct {
 	api.Rule
 	Changed time.Time `json:"changed"`
 	By      string    `json:"by,omitempty"`
+	Expires time.Time `json:"expires,omitzero"` // set only for an automatic rule
+}
+
+// keys returns the prefix under which the rule is stored.
+func (s *stored) keys() journal.Prefix[stored] {
+	switch {
+	case !s.Expires.IsZero():
+		return automaticKeys
+	case isExtended(&s.Rule):
+		return extendedKeys
+	}
+	return basicKeys
 }
 
 // The names of the peer calls for rules. The leader answers the calls that change a rule. Every
@@ -72,10 +89,11 @@ type stored struct {
 const (
 	callAdd = "rule_add" // api.RuleRequest -> changed
 	// callAddExtended is like callAdd. A leader of an earlier release rejects it instead of dropping conditions.
-	callAddExtended = "rule_add_extended"
-	callMode        = "rule_mode"   // api.RuleModeRequest -> changed
-	callRemove      = "rule_remove" // api.RuleTarget -> changed
-	callCounts      = "rule_counts" // paxos.Instance -> report: answered once the settings through that position are in effect
+	callAddExtended  = "rule_add_extended"
+	callAddAutomatic = "rule_add_automatic" // automaticRequest -> changed
+	callMode         = "rule_mode"          // api.RuleModeRequest -> changed
+	callRemove       = "rule_remove"        // api.RuleTarget -> changed
+	callCounts       = "rule_counts"        // paxos.Instance -> report: answered once the settings through that position are in effect
 )
 
 // Options configures Rules.
@@ -102,6 +120,7 @@ func New(o Options) *Rules {
 	r := &Rules{o: o}
 	peers.Handle(o.Peers, callAdd, r.onAdd)
 	peers.Handle(o.Peers, callAddExtended, r.onAdd)
+	peers.Handle(o.Peers, callAddAutomatic, r.onAddAutomatic)
 	peers.Handle(o.Peers, callMode, r.onMode)
 	peers.Handle(o.Peers, callRemove, r.onRemove)
 	peers.Handle(o.Peers, callCounts, r.onCounts)
@@ -112,7 +131,7 @@ func New(o Options) *Rules {
 // Run keeps the proxy's rules current, and enforces their time limits, until ctx is canceled.
 func (r *Rules) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		changed := r.apply()
+		changed, expiry := r.apply()
 		for wait := true; wait; {
 			var tick <-chan time.Time
 			r.o.Proxy.EnforceRules()
@@ -121,6 +140,8 @@ func (r *Rules) Run(ctx context.Context) {
 			}
 			select {
 			case <-tick:
+			case <-expiry:
+				wait = false
 			case <-changed:
 				wait = false
 			case <-ctx.Done():
@@ -131,13 +152,13 @@ func (r *Rules) Run(ctx context.Context) {
 }
 
 // apply passes the current rules to the proxy. It returns a channel that is closed when the
-// settings change.
-func (r *Rules) apply() <-chan struct{} {
+// settings change, and one that delivers when a rule may have expired.
+func (r *Rules) apply() (changed <-chan struct{}, expiry <-chan time.Time) {
 	r.applying.Lock()
 	defer r.applying.Unlock()
 	s, changed := r.o.Journal.Settings()
 	var all []limit.Rule
-	for _, rule := range allRules(s) {
+	for _, rule := range r.allRules(s) {
 		l := limit.Rule{
 			Name: rule.Name, Statement: fingerprint.Pattern(rule.Statement), User: rule.User, Database: rule.Database, Kind: limit.Kind(rule.Kind),
 			Refuse: rule.Refuse, Concurrency: rule.Concurrency, Rate: rule.Rate,
@@ -146,10 +167,13 @@ func (r *Rules) apply() <-chan struct{} {
 		if rule.Wait != nil {
 			l.Wait = time.Duration(*rule.Wait)
 		}
+		if !rule.Expires.IsZero() {
+			expiry = time.After(time.Second)
+		}
 		all = append(all, l)
 	}
 	r.o.Proxy.SetRules(all)
-	return changed
+	return changed, expiry
 }
 
 // report holds one member's counters for the rules, and any reasons why they are incomplete.
@@ -197,14 +221,14 @@ func (r *Rules) collect(ctx context.Context, through paxos.Instance) (reports []
 // List returns all rules, with their counters summed over the members. It serves api.ListRules.
 func (r *Rules) List(ctx context.Context) (api.RuleList, error) {
 	s, _ := r.o.Journal.Settings()
-	rules, list := allRules(s), api.RuleList{Rules: []api.RuleStatus{}}
+	rules, list := r.allRules(s), api.RuleList{Rules: []api.RuleStatus{}}
 	if len(rules) == 0 {
 		return list, nil
 	}
 	var reports []report
 	reports, list.Incomplete = r.collect(ctx, s.At)
 	for name, rule := range rules {
-		st := api.RuleStatus{Rule: rule.Rule, Summary: logtext.Summary(rule.Statement), Changed: rule.Changed, By: rule.By}
+		st := api.RuleStatus{Rule: rule.Rule, Summary: logtext.Summary(rule.Statement), Changed: rule.Changed, By: rule.By, Expires: rule.Expires}
 		for _, one := range reports {
 			a, b := st.Counts, one.Counts[name]
 			st.Counts = api.RuleCounts{Matched: a.Matched + b.Matched, Delayed: a.Delayed + b.Delayed, Refused: a.Refused + b.Refused,

@@ -15,6 +15,9 @@ const (
 	idleAfter  = time.Second           // after this long without a response, the server's CPU time is monitored
 	idleBusy   = 30 * time.Millisecond // a server that uses no more CPU time than this counts as idle
 
+	// stallGrace is how much longer a stall may last if failovers have not ended the stalls of the last masters.
+	stallGrace = time.Minute
+
 	unresponsiveAfter = 1500 * time.Millisecond // see Snapshot.Unresponsive
 )
 
@@ -27,6 +30,7 @@ type healthState struct {
 	idleFrom *time.Duration
 	// startBusy is the CPU time that a restarting server had used at the previous check.
 	startBusy time.Duration
+	tolerated time.Duration // how long tolerateStalls has been accepting the current stall
 	begun     time.Time
 	probation decide.Probation
 	lastUnfit string // the last problem that made this node unable to lead
@@ -57,7 +61,37 @@ func (h *healthState) refresh(o *Options, runs bool, passed time.Duration, now t
 	if o.HealthChecks != nil {
 		h.list = append(h.list, o.HealthChecks.Problems(passed)...)
 	}
+	h.tolerateStalls(o, passed)
 	h.updateProbation(now)
+}
+
+// tolerateStalls keeps a slow server in its role for stallGrace, if the last masters have stalled too. The
+// workload is then the likely cause, and each failover adds a crash recovery to it. A server that does no work
+// is not slow, but hung.
+func (h *healthState) tolerateStalls(o *Options, passed time.Duration) {
+	isSlow := func(p decide.Problem) bool {
+		return p.Name == problem.DataStalled || (p.Name == problem.EngineStalled && h.works(o))
+	}
+	if o.StallsFollow == nil || !slices.ContainsFunc(h.list, isSlow) || !o.StallsFollow() {
+		h.tolerated = 0
+		return
+	}
+	h.tolerated += passed
+	for i := range h.list {
+		if p := &h.list[i]; isSlow(*p) && h.tolerated < stallGrace {
+			p.Severe, p.Deprioritized = false, true
+			p.Hint = "the last two masters have stalled too, so a failover waits for a minute; find the load with 'phxsql why' and 'phxsql top'"
+		}
+	}
+}
+
+// works reports whether the server has used CPU time since it was first found unresponsive.
+func (h *healthState) works(o *Options) bool {
+	if h.idleFrom == nil {
+		return false
+	}
+	n, ok := o.Busy()
+	return ok && n-*h.idleFrom > idleBusy
 }
 
 // stalled returns how long the server has been unresponsive, or zero if the server does not count

@@ -105,3 +105,23 @@ func TestRecoveredNodeReportsLowerElectionPriority(t *testing.T) {
 		t.Errorf("after the probation: %s", got)
 	}
 }
+
+// After two masters have stalled, a busy server gets more time, but a frozen one does not.
+func TestStallThatFollowsWorkloadDelaysFailover(t *testing.T) {
+	for _, c := range []struct {
+		follows    bool
+		busy, want time.Duration
+	}{{false, tickSteady, stallLimit}, {true, tickSteady, stallLimit + stallGrace}, {true, 0, 3 * time.Second}} {
+		var silent, used time.Duration
+		h := &healthState{}
+		o := &Options{HealthChecks: &canaries{}, Busy: func() (time.Duration, bool) { return used, true }, StallsFollow: func() bool { return c.follows }}
+		for unfit := ""; unfit == "" && silent < time.Hour; unfit, _ = h.unfit() {
+			silent += tickSteady
+			used += c.busy
+			h.refresh(o, true, tickSteady, time.Now())
+		}
+		if (silent - c.want).Abs() > 2*tickSteady {
+			t.Errorf("%+v: unfit after %v", c, silent)
+		}
+	}
+}

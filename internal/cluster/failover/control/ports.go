@@ -43,6 +43,11 @@ func (e HarmlessError) Error() string { return e.Err.Error() }
 
 func (e HarmlessError) Unwrap() error { return e.Err }
 
+// DamageError wraps the cause of a running server's exit, if the server's report indicates damaged data.
+type DamageError struct{ Err error }
+
+func (e DamageError) Error() string { return e.Err.Error() }
+
 // Server is the local database server. Its methods block until they are done, except for Kill.
 type Server interface {
 	ServerUUID() gtid.UUID
@@ -195,6 +200,8 @@ type Options struct {
 	DiskFull func() bool
 	// Busy returns the CPU time that the server has used. Busy is nil if HealthChecks is nil.
 	Busy func() (time.Duration, bool)
+	// StallsFollow reports whether the last masters have stalled one after the other. May be nil.
+	StallsFollow func() bool
 	// Restarting reports whether the server is restarting as part of a promotion. May be nil.
 	Restarting func() bool
 	// Wanted returns the role that a joining node will have, or 0 if the node is not joining. May

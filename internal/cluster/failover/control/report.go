@@ -158,13 +158,18 @@ func (r *reports) gateClosed(v *decide.View, reason string, stalled time.Duratio
 		e.Peer = v.Switch.Target
 	}
 	e.Cause, e.Reason = endCause(v, r.leaving, reason)
+	if e.Cause == events.CauseHealth {
+		e.Problem = v.Health[slices.IndexFunc(v.Health, endsService)].Name
+	}
 	r.ended = e
 	r.record(e)
 }
 
+func endsService(h decide.Problem) bool { return h.Severe || h.Yield }
+
 // endCause returns why this node is no longer the master, as a cause and as text.
 func endCause(v *decide.View, leaving bool, reason string) (events.Cause, string) {
-	unfit := slices.IndexFunc(v.Health, func(h decide.Problem) bool { return h.Severe || h.Yield })
+	unfit := slices.IndexFunc(v.Health, endsService)
 	switch {
 	case leaving || v.Stopping:
 		return events.CauseStop, "this node was shut down"

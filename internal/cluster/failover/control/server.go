@@ -21,9 +21,11 @@ const (
 	observeTimeout = 5 * time.Second        // timeout for one poll
 	// healthyAfter is how long a server must run for its crash count to be reset.
 	healthyAfter = time.Minute
-	// maxDataFaults is the number of consecutive crashes after which the server's data is
-	// considered damaged. A minute of healthy operation resets the count.
+	// maxDataFaults is the number of consecutive failed starts, or crashes that indicate damage, after
+	// which the server's data is considered damaged. A minute of healthy operation resets the count.
 	maxDataFaults = 4
+	// maxRestartDelay limits the delay after the crash of a server that had started successfully.
+	maxRestartDelay = 500 * time.Millisecond
 	// maxApplyFailures is how many consecutive times replication must stop on a data difference
 	// before the data is replaced.
 	maxApplyFailures = 5
@@ -155,7 +157,11 @@ func (s *server) crashed(cause error, refused time.Duration, now time.Time) {
 	s.view.State, s.view.Reason = decide.EngineCrashed, cause.Error()
 	s.view.Crashes++
 	s.countFault(cause)
-	s.waitUntil = now.Add(max(refused, backoff(s.view.Crashes)))
+	delay := backoff(s.view.Crashes)
+	if !s.view.StartFailed && s.faults == 0 {
+		delay = min(delay, maxRestartDelay)
+	}
+	s.waitUntil = now.Add(max(refused, delay))
 }
 
 // replaced records that the server has stopped and its data has been replaced.
@@ -200,9 +206,10 @@ func isHarmless(cause error) bool {
 	return slices.ContainsFunc(harmless, func(h string) bool { return strings.Contains(text, h) }) && !strings.Contains(text, damagedHeader)
 }
 
-// countFault counts an exit that may be due to damaged data.
+// countFault counts an exit that may be due to damaged data. A server that has started has recovered its
+// data, so its crash counts only with evidence: a client's statement would crash it on new data too.
 func (s *server) countFault(cause error) {
-	if isHarmless(cause) {
+	if isHarmless(cause) || (!s.view.StartFailed && !errors.As(cause, new(DamageError))) {
 		s.faults = 0
 		return
 	}

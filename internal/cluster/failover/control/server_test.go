@@ -32,12 +32,25 @@ func TestErrorMessageDeterminesWhetherCrashIndicatesDamagedData(t *testing.T) {
 		causes[errors.New(reason)] = want
 	}
 	for cause, want := range causes {
-		s := &server{}
+		s := &server{view: decide.Engine{StartFailed: true}}
 		for range maxDataFaults {
 			s.crashed(cause, 0, time.Now())
 		}
 		if s.dataDamaged() != want {
 			t.Errorf("after %d exits with %q the data counts as damaged: %v", maxDataFaults, cause, !want)
+		}
+	}
+}
+
+func TestCrashOfRunningServerNeedsEvidenceOfDamage(t *testing.T) {
+	crash := errors.New("exit status 2: mysqld got signal 11 (SIGSEGV)")
+	for cause, want := range map[error]bool{crash: false, DamageError{crash}: true} {
+		s, now := &server{}, time.Now()
+		for range 20 {
+			s.crashed(cause, 0, now)
+		}
+		if wait := s.at(now).Wait; s.dataDamaged() != want || (wait > maxRestartDelay) != want {
+			t.Errorf("%T: damaged %v, next start in %v", cause, s.dataDamaged(), wait)
 		}
 	}
 }
