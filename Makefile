@@ -17,6 +17,7 @@ FUZZ_TIME     ?= 10s
 SNAPSHOT_SCHEDULES ?= 1000000
 SNAPSHOT_FAULTS    ?= 100
 DRIVERS_FLAGS ?=
+EVENT_RUNS    ?= 10
 SESSIONS      ?= 100000
 SESSION_PORTS ?= applications|splitting_port|read_only_port
 SESSION_FLAGS ?=
@@ -240,6 +241,9 @@ test-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and 
 
 test-connecting: ## the examples of the page Connecting while nodes fail; needs root, HAProxy and the drivers of test-drivers
 	$(GO_ENV) $(GO) test ./test/drivers -count=1 -v -timeout 40m -connecting -connector-j '$(CONNECTOR_J)' -connector-python '$(CONNECTOR_PYTHON)' $(TEST_FLAGS)
+
+failed-requests: ## count the failed requests of applications without retries in EVENT_RUNS runs of each event; needs what test-connecting needs
+	$(GO_ENV) $(GO) test ./test/drivers -count=1 -v -timeout 4h -run TestFailedRequests -runs $(EVENT_RUNS) $(TEST_FLAGS)
 
 test-sessions: ## compare SESSIONS generated sessions on each of SESSION_PORTS with a stock server across switchovers and kills
 	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 4h -run 'TestSessionsMatchStockServer/($(SESSION_PORTS))' \

@@ -33,7 +33,8 @@ var (
 
 func TestMain(m *testing.M) {
 	flag.Parse()
-	if *connecting {
+	if *connecting || *runs > 0 {
+		fixture.Program = *program
 		fixture.Main(m)
 	} else {
 		m.Run()

@@ -21,21 +21,30 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// startHAProxy runs HAProxy with the configuration from the manual's page "Connecting". It returns
-// a connection pool for each of HAProxy's ports. The pools keep no idle connection, and have no
-// timeouts of their own.
+// startHAProxy runs HAProxy, and returns a connection pool for each of its ports. The pools keep no idle
+// connection, and have no timeouts of their own.
 func startHAProxy(t *testing.T, c *drill.Cluster) map[string]*sql.DB {
-	ports, err := netlab.FreePorts(netlab.Loopback(), 3)
-	fixture.NoError(t, err)
-	pairs, pools := hostNames(c, ":"), map[string]*sql.DB{}
-	for i, port := range []string{"3305", "3306", "3307"} {
-		addr := net.JoinHostPort(netlab.Loopback(), strconv.Itoa(ports[i]))
-		pairs = append(pairs, "bind :"+port, "bind "+addr)
+	pools := map[string]*sql.DB{}
+	for port, addr := range runHAProxy(t, c) {
 		db, err := sql.Open("mysql", fmt.Sprintf("%s:%s@tcp(%s)/", c.User, c.Password, addr))
 		fixture.NoError(t, err)
 		t.Cleanup(func() { db.Close() })
 		db.SetMaxIdleConns(0)
 		pools[port] = db
+	}
+	return pools
+}
+
+// runHAProxy runs HAProxy with the configuration from the manual's page "Connecting", changed by pairs of
+// old and new text. It returns the address that stands for each port of the manual.
+func runHAProxy(t *testing.T, c *drill.Cluster, changes ...string) map[string]string {
+	ports, err := netlab.FreePorts(netlab.Loopback(), 3)
+	fixture.NoError(t, err)
+	pairs := append(hostNames(c, ":"), changes...)
+	addresses := map[string]string{}
+	for i, port := range []string{"3305", "3306", "3307"} {
+		addresses[port] = net.JoinHostPort(netlab.Loopback(), strconv.Itoa(ports[i]))
+		pairs = append(pairs, "bind :"+port, "bind "+addresses[port])
 	}
 	path := filepath.Join(t.TempDir(), "haproxy.cfg")
 	fixture.NoError(t, os.WriteFile(path, []byte(strings.NewReplacer(pairs...).Replace(example(t, "Load balancer", "haproxy"))), 0o600))
@@ -43,7 +52,7 @@ func startHAProxy(t *testing.T, c *drill.Cluster) map[string]*sql.DB {
 	cmd.Stdout, cmd.Stderr = t.Output(), t.Output()
 	fixture.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() })
-	return pools
+	return addresses
 }
 
 // awaitUsable waits until ten consecutive new sessions work on each port. Ten sessions are enough

@@ -37,9 +37,10 @@ var drivers = []driver{
 }
 
 // modules are the npm packages that the clients need.
-var modules = []string{"mysql2@3.27.0", "mariadb@3.5.5"}
+var modules = []string{"mysql2@3.27.0", "mariadb@3.5.5", "sequelize@6.37.7"}
 
-const howToInstall = "apt-get install nodejs npm php-cli php-mysql python3-pymysql python3-mysqldb libmariadb-java libhikaricp-java default-jdk-headless"
+const howToInstall = "apt-get install nodejs npm php-cli php-mysql python3-pymysql python3-mysqldb " +
+	"python3-sqlalchemy python3-django libmariadb-java libhikaricp-java default-jdk-headless"
 
 // prepare checks that the clients' dependencies are installed, and builds the clients in dir.
 func prepare(ctx context.Context, dir string) error {
@@ -67,7 +68,7 @@ func prepare(ctx context.Context, dir string) error {
 		return err
 	}
 	for _, build := range [][]string{
-		append([]string{"npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", dir}, modules...),
+		append([]string{"npm", "install", "--prefer-offline", "--no-audit", "--no-fund", "--ignore-scripts", "--prefix", dir}, modules...),
 		{"javac", "-cp", java + "HikariCP.jar", "-d", dir, filepath.Join(dir, "Jdbc.java")},
 	} {
 		if out, err := exec.CommandContext(ctx, build[0], build[1:]...).CombinedOutput(); err != nil {

@@ -34,13 +34,24 @@ type pool struct {
 	again  int
 	failed []failure
 	recent int // operations acknowledged since awaitProgress last reset the count
+
+	// These fields need a client that reports the stages of its operations.
+	running map[int64]request
+	longest time.Duration
+}
+
+// request is an operation in progress.
+type request struct {
+	began time.Time
+	stage string
 }
 
 // failure is an error that a driver has reported.
 type failure struct {
-	id   int64
-	code int
-	text string
+	id    int64
+	code  int
+	text  string
+	stage string
 }
 
 // outcome is the result of a statement, as far as the client knows it.
@@ -92,6 +103,7 @@ func (b *bench) start(ctx context.Context, d driver, tls bool, phase string, at 
 // error.
 func (p *pool) run(errs string) error {
 	p.errs = errs
+	p.running = map[int64]request{}
 	file, err := os.Create(errs)
 	if err != nil {
 		return err
@@ -123,7 +135,15 @@ func (p *pool) readResults(out io.Reader) error {
 			word, rest = "failed", "0 it says "+lines.Text()
 		}
 		p.mu.Lock()
+		r := p.running[id]
+		delete(p.running, id)
+		if r.began.IsZero() {
+			r.began = time.Now()
+		}
+		p.longest = max(p.longest, time.Since(r.began))
 		switch word {
+		case "stage":
+			p.running[id] = request{r.began, rest}
 		case "done":
 			p.done[id] = true
 			p.recent++
@@ -133,7 +153,7 @@ func (p *pool) readResults(out io.Reader) error {
 		default:
 			code, text, _ := strings.Cut(rest, " ")
 			n, _ := strconv.Atoi(code) // n is 0 for driver errors that have no number
-			p.failed = append(p.failed, failure{id, n, text})
+			p.failed = append(p.failed, failure{id, n, text, r.stage})
 			fmt.Printf("%s %s: operation %d: error %s\n", time.Now().Format(time.TimeOnly), p.name, id, rest)
 		}
 		p.mu.Unlock()
