@@ -26,7 +26,13 @@ func newOrphanTest(ctx context.Context, s Session, k catalog.ForeignKey, child t
 	if strings.EqualFold(k.Child.Name, alias) { // the alias would hide the child table
 		alias = "referenced"
 	}
+	parent, err := table.Describe(ctx, s, k.Parent)
+	hasParent := !errors.Is(err, table.ErrNotFound)
+	if hasParent && err != nil {
+		return orphanTest{}, err
+	}
 	var terms, matches, values []string
+	var paddings string
 	for i, name := range k.ChildColumns {
 		at := slices.IndexFunc(child.Columns, func(c table.Column) bool { return strings.EqualFold(c.Name, name) })
 		if at < 0 {
@@ -36,20 +42,37 @@ func newOrphanTest(ctx context.Context, s Session, k catalog.ForeignKey, child t
 		referenced := alias + "." + sqltext.Name(k.ParentColumns[i])
 		terms = append(terms, own+" IS NOT NULL")
 		values = append(values, valueAsText(child.Columns[at], own))
-		if dataType := child.Columns[at].DataType; dataType == "enum" || dataType == "set" {
+		// Trailing spaces do not count between CHAR and VARCHAR, even in a NO PAD collation.
+		switch dataType, other := child.Columns[at].DataType, columnOf(parent, k.ParentColumns[i]); {
+		case dataType == "enum", dataType == "set":
 			matches = append(matches, referenced+" + 0 = "+own+" + 0") // InnoDB compares the numbers of the members
-		} else {
+		case dataType == "varchar" && other.DataType == "char":
+			matches = append(matches, referenced+" = RTRIM("+own+")")
+		case dataType == "char" && other.DataType == "varchar":
+			// Each number of spaces is looked up in turn, because any other condition would scan the parent's index.
+			pad := fmt.Sprintf("phxsql_pad%d", i)
+			length := strings.TrimPrefix(other.Type, "varchar") // in parentheses
+			paddings += fmt.Sprintf("JSON_TABLE(CONCAT('[0', REPEAT(',0', %s), ']'), '$[*]' COLUMNS (n FOR ORDINALITY)) %s STRAIGHT_JOIN ", length, pad)
+			matches = append(matches, fmt.Sprintf("%s = RPAD(%s, CHAR_LENGTH(%[2]s) + %s.n - 1, ' ')", referenced, own, pad))
+		default:
 			matches = append(matches, referenced+" = "+own)
 		}
 	}
-	switch _, err := table.Describe(ctx, s, k.Parent); {
-	case err == nil:
+	if hasParent {
 		// With NOT EXISTS, the server could read the whole parent table for each chunk.
-		terms = append(terms, fmt.Sprintf("(SELECT 1 FROM %s %s WHERE %s LIMIT 1) IS NULL", k.Parent.Quoted(), alias, strings.Join(matches, " AND ")))
-	case !errors.Is(err, table.ErrNotFound):
-		return orphanTest{}, err
+		from := paddings + k.Parent.Quoted() + " " + alias
+		terms = append(terms, fmt.Sprintf("(SELECT 1 FROM %s WHERE %s LIMIT 1) IS NULL", from, strings.Join(matches, " AND ")))
 	}
 	return orphanTest{condition: strings.Join(terms, " AND "), values: "CONCAT_WS(', ', " + strings.Join(values, ", ") + ")"}, nil
+}
+
+func columnOf(d table.Definition, column string) table.Column {
+	for _, c := range d.Columns {
+		if strings.EqualFold(c.Name, column) {
+			return c
+		}
+	}
+	return table.Column{}
 }
 
 // valueAsText returns an expression that formats a column's value like a literal.

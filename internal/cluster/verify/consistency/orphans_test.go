@@ -131,5 +131,14 @@ func plantOrphans(rng *rand.Rand, exec func(...string)) map[string]uint64 {
 		"CREATE TABLE shirt (k ENUM('small', 'medium'), FOREIGN KEY (k) REFERENCES size (k))", "INSERT INTO shirt VALUES ('small')")
 	want["parent"], want["lost"] = 1, 1
 	want["shirt"] = 0
+	for _, charset := range []string{"utf8mb4", "latin1", "utf16"} {
+		for child, parent := range map[string]string{"char": "varchar", "varchar": "char"} {
+			name := child + "_" + charset
+			exec(fmt.Sprintf("CREATE TABLE p%s (k %s(4) PRIMARY KEY) CHARSET %s", name, parent, charset),
+				fmt.Sprintf("CREATE TABLE %s (k %s(4), FOREIGN KEY (k) REFERENCES p%[1]s (k)) CHARSET %[3]s", name, child, charset),
+				"INSERT INTO p"+name+" VALUES ('a   '), ('b c')", "INSERT INTO "+name+" VALUES ('a   '), ('b   ')")
+			want[name] = 1
+		}
+	}
 	return want
 }
