@@ -129,6 +129,10 @@ func (o *importOptions) run(ctx context.Context, io stdio) (err error) {
 		return err
 	}
 	res, err := imp.Run(ctx, c)
+	if errors.As(err, new(migrate.BlockedError)) {
+		printError(io.err, err)
+		return &exitError{exitUnhealthy}
+	}
 	if err != nil {
 		return err
 	}

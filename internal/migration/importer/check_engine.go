@@ -44,5 +44,8 @@ func (c *checker) engine(ctx context.Context) error {
 				"); it can be upgraded later, but not downgraded",
 		})
 	}
+	if c.source.Beside != nil { // a cluster that is in use has its series
+		c.report.Series = ""
+	}
 	return nil
 }
