@@ -7,9 +7,7 @@ import (
 // Sizes in bytes.
 const (
 	// maxAutoLimit caps the automatic size limit of the log, which is otherwise a quarter of the
-	// volume. The cap bounds the catch-up time after downtime: a returning member replays at most
-	// about this much log. If the entries that it missed have been trimmed, it clones another
-	// member instead.
+	// volume; see usage.autoCap for large data.
 	maxAutoLimit = 32 << 30
 	// unknownLimit is the size limit of the log if the size of the volume is unknown.
 	unknownLimit = 8 << 30
@@ -24,6 +22,7 @@ const (
 type usage struct {
 	size, free int64 // total and free space of the volume; 0 if unknown
 	data       int64 // size of mysqld's data, if it is on this volume
+	clone      int64 // size of mysqld's data on any volume
 	log        int64 // size of the log on disk
 	values     int64 // total size of the values in the log, without record overhead
 }
@@ -40,7 +39,7 @@ type budget struct {
 }
 
 func budgetFor(c config.Log, u usage) budget {
-	b := budget{limit: configuredLimit(c, u.size)}
+	b := budget{limit: configuredLimit(c, u)}
 	history := b.limit / 2
 	if u.size > 0 {
 		reserve := reserveOf(u.size)
@@ -58,13 +57,19 @@ func budgetFor(c config.Log, u usage) budget {
 
 func reserveOf(volume int64) int64 { return min(max(volume/10, minReserve), maxReserve) }
 
-func configuredLimit(c config.Log, volume int64) int64 {
+// autoCap returns the highest automatic limit. A member that has missed more must be cloned, so large data
+// justifies a log of its own size. That log takes at most half of the space that a second copy of the data leaves.
+func (u usage) autoCap() int64 {
+	return max(maxAutoLimit, min(u.clone, (u.size-2*u.data-u.data/10)/2))
+}
+
+func configuredLimit(c config.Log, u usage) int64 {
 	if c.Limit != 0 {
 		return int64(c.Limit)
 	}
 	limit := int64(unknownLimit)
-	if volume > 0 {
-		limit = min(max(volume/4, 2*segment), maxAutoLimit)
+	if u.size > 0 {
+		limit = min(max(u.size/4, 2*segment), u.autoCap())
 	}
 	if c.Keep > config.DefaultLogKeep {
 		limit = max(limit, 2*int64(c.Keep))

@@ -27,6 +27,10 @@ func TestLogSizeLimitsDependOnConfigAndDiskSize(t *testing.T) {
 			usage{size: 20 * gib, free: 19 * gib}, budget{limit: 16 * mib, keep: mib, history: 8 * mib}},
 		"limit exceeds volume": {config.Log{Keep: 256 * mib, Limit: 8 * gib},
 			usage{size: gib, free: 256 * mib, log: 512 * mib, values: 500 * mib}, budget{512 * mib, 256 * mib, 256 * mib, true}},
+		"large data": {auto, usage{size: 5000 * gib, free: 3000 * gib, data: 2000 * gib, clone: 2000 * gib},
+			budget{limit: 400 * gib, keep: 256 * mib, history: 200 * gib}},
+		"large data on another volume": {auto, usage{size: 1000 * gib, free: 1000 * gib, clone: 2000 * gib},
+			budget{limit: 250 * gib, keep: 256 * mib, history: 125 * gib}},
 		"small transactions": {auto, usage{size: 8 * gib, free: 6 * gib, log: gib + segment, values: 128 * mib},
 			budget{limit: 2 * gib, keep: 128 * mib, history: 128 * mib}},
 	} {

@@ -180,6 +180,7 @@ func (r *Retention) measure() usage {
 			r.dataSize, r.measured = size, time.Now()
 		}
 	}
+	u.clone = r.dataSize
 	if r.sharesVolume() {
 		u.data = r.dataSize
 	}
