@@ -327,7 +327,9 @@ func backupLine(st api.Status, b api.Backup) string {
 	if b.Defects > 0 {
 		s += fmt.Sprintf("; missing or damaged objects: %d (see phxsql backup list)", b.Defects)
 	}
-	if c := b.FullBackupProgress; c != nil {
+	if c := b.FullBackupProgress; c != nil && c.Bytes == 0 && c.Staged > 0 {
+		s += fmt.Sprintf("; a full backup is in progress, %s of %s staged for the upload", display.Size(c.Staged), display.Size(c.Total))
+	} else if c != nil {
 		s += fmt.Sprintf("; a full backup is in progress, %s of %s", display.Size(c.Bytes), display.Size(c.Total))
 	}
 	switch {

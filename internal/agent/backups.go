@@ -9,6 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/staging"
 	"github.com/phxsql/phxsql/internal/recovery/backup"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -25,12 +27,14 @@ const callVerifyBackup = "verify_backup"
 // member that writes backups to the target.
 type backups struct {
 	*backup.Backup
-	a *Agent
+	a        *Agent
+	election backup.Election
+	space    *staging.Space // shared with rehearsals and upgrade trials
 }
 
 // buildBackups creates a.backups and registers its peer calls.
 func buildBackups(a *Agent) {
-	a.backups = &backups{a: a}
+	a.backups = &backups{a: a, space: &staging.Space{MinFree: int64(a.cfg.Health.MinFree)}}
 	a.backups.Backup = backup.New(backup.Options{
 		Log: a.group, Journal: a.journal.Journal, Server: a.db.Server, Size: a.db.Data.Size, Engine: a.install.Version.Release(), Cluster: a.roster.Cluster,
 		Config: a.backups.config, Elected: a.backups.sends, Chosen: a.backups.chosen, CaughtUp: a.caughtUp,
@@ -38,8 +42,10 @@ func buildBackups(a *Agent) {
 		Self: a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
 		UsedByOthers: a.backups.usedByOthers, LocatedByOthers: a.backups.locatedByOthers, Repaired: a.backups.repaired,
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
+		Clone: a.rebuild.CopyLocal, Space: a.backups.space, PassRequest: a.backups.passRequest,
 		TestRestores: backup.TestRestores{
 			Config: a.settings.Now, Install: a.install, Record: a.checker.Record, Publish: a.events.Record, Group: datadir.LogGroup, Serve: serveTrial,
+			BufferPool: func() int64 { return staging.BufferPool(a.db.Options.BufferPool().Size, proc.CurrentLimits().Memory) },
 			IsFollower: func() bool { return a.backups.state() == api.StateFollower },
 		},
 	})
@@ -55,20 +61,35 @@ func (b *backups) elected() bool {
 	for _, m := range b.a.group.Leader().Members.List {
 		var ms api.MemberStatus
 		var chosen bool
+		var ability *peers.BackupAbility
 		if m.ID == b.a.cfg.Node.ID {
 			ms, chosen = api.MemberStatus{State: b.state(), Backup: b.Status()}, b.named()
+			ability = b.announcedAbility()
 		} else if an, age, ok := b.a.peers.Get(m.ID, now); ok && age < peers.AliveFor {
 			ms, chosen = an.Member, an.BackupMember
+			ability = an.BackupAbility
 		}
 		if ms.State != api.StateFollower && ms.State != api.StateMaster {
 			continue
 		}
 		all = append(all, backup.Candidate{
-			ID: m.ID, Master: ms.State == api.StateMaster, Preferred: chosen,
+			ID: m.ID, Master: ms.State == api.StateMaster, Preferred: chosen, Ability: abilityOf(ability), Earlier: ability == nil,
 			IsSender: ms.Backup != nil, Copying: ms.Backup != nil && ms.Backup.FullBackupProgress != nil,
 		})
 	}
-	return backup.Elect(all) == b.a.cfg.Node.ID
+	return b.election.Sender(all, now) == b.a.cfg.Node.ID
+}
+
+func (b *backups) announcedAbility() *peers.BackupAbility {
+	a := b.Ability()
+	return &peers.BackupAbility{Obstacle: int(a.Obstacle), Unchecked: a.Unchecked}
+}
+
+func abilityOf(a *peers.BackupAbility) backup.Ability {
+	if a == nil {
+		return backup.Ability{}
+	}
+	return backup.Ability{Obstacle: backup.Obstacle(a.Obstacle), Unchecked: a.Unchecked}
 }
 
 // named reports whether the setting backup.member selects this node to write the backups. Each
@@ -78,7 +99,7 @@ func (b *backups) elected() bool {
 func (b *backups) named() bool {
 	member := b.a.settings.Now().Backup.Member
 	_, err := api.FindMember([]api.MemberStatus{{ID: b.a.cfg.Node.ID, Name: b.a.cfg.DisplayName()}}, member)
-	return err == nil
+	return err == nil && !b.FailedRecently()
 }
 
 // configThrough implements backup.Options.ConfigThrough.
@@ -177,6 +198,16 @@ func (b *backups) BackupNow(ctx context.Context, req api.BackupRequest) (api.Bac
 // VerifyBackup serves api.VerifyBackup.
 func (b *backups) VerifyBackup(ctx context.Context, req api.BackupRequest) (api.BackupResult, error) {
 	return b.askSender(ctx, callVerifyBackup, req)
+}
+
+// passRequest implements backup.Options.PassRequest.
+func (b *backups) passRequest(ctx context.Context, fullBackup bool) error {
+	call := callVerifyBackup
+	if fullBackup {
+		call = callBackupNow
+	}
+	_, err := b.askSender(ctx, call, api.BackupRequest{})
+	return err
 }
 
 // askSender forwards a request to the member that writes the backups.

@@ -37,6 +37,11 @@ func (b *backups) checkAccess(ctx context.Context) {
 			_, joining := b.a.pendingJoin.Get()
 			return !joining && (b.state() == api.StateFollower || b.state() == api.StateMaster)
 		},
+		SenderFails: func() bool {
+			sender, err := b.sender()
+			an, alive := b.a.peers.Alive(sender)
+			return err == nil && alive && abilityOf(an.BackupAbility).Obstacle == backup.CannotArchive
+		},
 		AskSender: func(ctx context.Context, p backup.Probe) (seen bool, err error) {
 			ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
 			defer cancel()

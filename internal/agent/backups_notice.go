@@ -9,7 +9,7 @@ import (
 // status shows it once.
 func (b *backups) notices(master bool) []api.Problem {
 	if !master || b.config().Target != "" {
-		return b.keyNotices()
+		return append(b.Notices(), b.keyNotices()...)
 	}
 	return []api.Problem{{
 		Name:   problem.BackupsOff,

@@ -357,6 +357,7 @@ func (a *Agent) buildMembers() {
 		Check: a.opt.Restart, Runs: a.engineRelease(), Config: nextConfig(a), Logger: a.log,
 		Install: a.install, Server: a.db.Server, Settings: a.journal, TrialDir: config.UpgradeTrialDirOf(&a.cfg),
 		Settle: func(ctx context.Context) (func(), error) { return a.db.alters.Settle(ctx) },
+		Clone:  a.rebuild.CopyLocal, Space: a.backups.space,
 	})
 	a.accounts = accountadmin.New(accountadmin.Options{
 		Self: a.cfg.Node.ID, Clients: a.db.Accounts, Agents: a.db.Agents,

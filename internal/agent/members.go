@@ -33,7 +33,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		RetentionPeriods: true, ConvertsGrants: true, BackupMember: a.backups.named(), Globals: true, Placement: true,
 		Memory:         a.settings.Memory(),
 		SystemTimeZone: a.systemTimeZone(), Unresponsive: s.Unresponsive, RebuildsIndexes: a.fullText.active.Load(), Rules: true,
-		ExtendedRules: true, BackupLocation: new(peers.BackupLocation(a.backups.Used())),
+		ExtendedRules: true, BackupLocation: new(peers.BackupLocation(a.backups.Used())), BackupAbility: a.backups.announcedAbility(),
 	}, true
 }
 

@@ -15,7 +15,7 @@ func newRehearsals(a *Agent) *rehearsal.Host {
 		Follower: rehearsal.Follower{
 			Server: a.db.Server, Install: a.install, Source: a.source, Log: a.group, Journal: a.journal.Journal,
 			Trials: a.restart, Config: nextConfig(a), Executed: a.db.executed, Unfit: a.unfitForRehearsal,
-			Busy: a.busyForRehearsal, MinFree: int64(a.cfg.Health.MinFree),
+			Busy: a.busyForRehearsal,
 		},
 	})
 }

@@ -10,12 +10,14 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 const (
-	// trialServeLimit is how long a restored node may take to commit its first write.
+	// trialServeLimit is how long a restored node may take to commit its first write, in addition to the first
+	// start of its server, which lasts as long as it makes progress.
 	trialServeLimit = 10 * time.Minute
 	trialPoll       = 200 * time.Millisecond
 	// trialWrites is the maximum number of attempts to commit the test write. Retries are needed
@@ -23,10 +25,12 @@ const (
 	trialWrites = 5
 )
 
+var errTrialNotServing = fmt.Errorf("it has committed no write within %v", trialServeLimit)
+
 // serveTrial tests a restored backup. It runs a temporary node on the restored data until a test
 // write through the node's read-write port has committed.
 func serveTrial(ctx context.Context, cfg config.Config) error {
-	ctx, stop := context.WithTimeout(ctx, trialServeLimit)
+	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	started, ended := make(chan *Agent, 1), make(chan error, 1)
 	go func() {
@@ -44,7 +48,17 @@ func serveTrial(ctx context.Context, cfg config.Config) error {
 }
 
 func awaitTrialWrite(ctx context.Context, node *Agent) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	limit := time.AfterFunc(trialServeLimit, func() { cancel(errTrialNotServing) })
+	defer limit.Stop()
+	firstPID := 0
 	for attempt := 0; retry.Sleep(ctx, trialPoll) == nil; {
+		pid := node.db.PID()
+		firstPID = cmp.Or(firstPID, pid)
+		if s := node.loop.Last(); s != nil && s.View.Engine.State == decide.EngineStarting && pid != 0 && pid == firstPID {
+			limit.Reset(trialServeLimit)
+		}
 		if !node.serves() {
 			continue
 		}
@@ -53,7 +67,7 @@ func awaitTrialWrite(ctx context.Context, node *Agent) error {
 			return err
 		}
 	}
-	return fmt.Errorf("wait for a master: the node is in state %s: %w", node.backups.state(), ctx.Err())
+	return fmt.Errorf("wait for a master: the node is in state %s: %w", node.backups.state(), context.Cause(ctx))
 }
 
 func trialWrite(ctx context.Context, node *Agent) error {

@@ -128,8 +128,10 @@ func (s *Status) LastTrialRestore() time.Time {
 
 // FullBackupProgress is the progress of a full backup.
 type FullBackupProgress struct {
-	Bytes int64 `json:"bytes"`
-	Total int64 `json:"total"`
+	// Staged counts the bytes copied to the member's own disk. The upload follows, and Bytes counts it.
+	Staged int64 `json:"staged,omitempty"`
+	Bytes  int64 `json:"bytes"`
+	Total  int64 `json:"total"`
 }
 
 // RestoreProgress is the progress of a restore.

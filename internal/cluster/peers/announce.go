@@ -146,6 +146,8 @@ type Announcement struct {
 	// BackupLocation says where the sender knows the backups to be; it is empty if it knows of none.
 	// Older releases omit it.
 	BackupLocation *BackupLocation `json:"backup_location,omitempty"`
+	// BackupAbility says which backup work the sender can do. Older releases omit it.
+	BackupAbility *BackupAbility `json:"backup_ability,omitempty"`
 	// Placement is set if the sender supports the virtual IP, the preferred zone, and automatic
 	// switchover back to a preferred member.
 	Placement bool `json:"placement,omitempty"`
@@ -176,6 +178,12 @@ type Memory struct {
 type BackupLocation struct {
 	Target string `json:"target"`
 	Store  string `json:"store"`
+}
+
+// BackupAbility is the announced form of backup.Ability.
+type BackupAbility struct {
+	Obstacle  int  `json:"obstacle,omitempty"`
+	Unchecked bool `json:"unchecked,omitempty"`
 }
 
 // Outage names the last master that a node saw accepting writes, and how long ago that was.

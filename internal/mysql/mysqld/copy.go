@@ -110,15 +110,7 @@ func (c *Clones) Fetch(ctx context.Context, d Donor) (err error) {
 		return err
 	}
 	began := time.Now()
-	addr := fmt.Sprintf("%s:%d", d.Host, d.Port)
-	if err = c.Exec(ctx, "set the donor", "SET GLOBAL clone_valid_donor_list = ?", addr); err != nil {
-		return err
-	}
-	err = c.clone(ctx, d, dir, false)
-	if isDonorError(err, errCloneNeedsTLS) && c.cfg.discard(dataCopyName) == nil {
-		err = c.clone(ctx, d, dir, true)
-	}
-	if err != nil {
+	if err := c.cloneInstance(ctx, d, sqladmin.CopyUser, dir); err != nil {
 		_ = c.cfg.discard(dataCopyName) // an error is harmless: the next Fetch begins by removing the incomplete clone
 		return err
 	}
@@ -130,19 +122,31 @@ func (c *Clones) Fetch(ctx context.Context, d Donor) (err error) {
 	return nil
 }
 
-// clone runs CLONE INSTANCE, and kills the statement when ctx ends. If the connection to the donor
-// breaks, the server tries for several minutes to resume. TLS is normally unnecessary, because the
-// server connects to the local agent, which encrypts the traffic between nodes. Set the parameter
-// tls to true only for data that the donor refuses to send without TLS.
-func (c *Clones) clone(ctx context.Context, d Donor, dir string, tls bool) error {
-	conn, err := c.DB().Conn(ctx)
-	if err != nil {
-		return fmt.Errorf("clone another server: %w", err)
+// cloneInstance runs CLONE INSTANCE. If the connection to the donor breaks, the server tries for
+// several minutes to resume. The server connects to the local agent, which encrypts the traffic
+// between nodes, so it uses TLS only for data that the donor refuses to send without it.
+func (c *Clones) cloneInstance(ctx context.Context, d Donor, user, dir string) error {
+	if err := c.Exec(ctx, "set the donor", "SET GLOBAL clone_valid_donor_list = ?", fmt.Sprintf("%s:%d", d.Host, d.Port)); err != nil {
+		return err
 	}
-	defer conn.Close() //nolint:errcheck // only returns the connection to the pool
+	statement := fmt.Sprintf("CLONE INSTANCE FROM '%s'@'%s':%d IDENTIFIED BY ? DATA DIRECTORY = ? REQUIRE ", user, d.Host, d.Port)
+	err := c.clone(ctx, statement+"NO SSL", d.Password, dir)
+	if isDonorError(err, errCloneNeedsTLS) && os.RemoveAll(dir) == nil {
+		err = c.clone(ctx, statement+"SSL", d.Password, dir)
+	}
+	return err
+}
+
+// clone runs a CLONE statement, and kills it when ctx ends.
+func (c *Clones) clone(ctx context.Context, statement string, args ...any) error {
+	conn, end, err := c.Session(ctx)
+	if err != nil {
+		return fmt.Errorf("clone the data: %w", err)
+	}
+	defer end()
 	var id uint64
 	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
-		return fmt.Errorf("clone another server: %w", err)
+		return fmt.Errorf("clone the data: %w", err)
 	}
 	stop := context.AfterFunc(ctx, func() {
 		bound, cancel := context.WithTimeout(context.Background(), sqladmin.QueryTimeout)
@@ -150,20 +154,15 @@ func (c *Clones) clone(ctx context.Context, d Donor, dir string, tls bool) error
 		_, _ = c.DB().ExecContext(bound, "KILL ?", id) // the session may have ended already
 	})
 	defer stop()
-	require := "NO SSL"
-	if tls {
-		require = "SSL"
-	}
-	_, err = conn.ExecContext(context.WithoutCancel(ctx), fmt.Sprintf(
-		"CLONE INSTANCE FROM '%s'@'%s':%d IDENTIFIED BY ? DATA DIRECTORY = ? REQUIRE %s", sqladmin.CopyUser, d.Host, d.Port, require), d.Password, dir)
+	_, err = conn.ExecContext(context.WithoutCancel(ctx), statement, args...)
 	if cause := context.Cause(ctx); err != nil && cause != nil {
-		return fmt.Errorf("clone another server: %w", cause)
+		return fmt.Errorf("clone the data: %w", cause)
 	}
 	if isDonorError(err, errCloneDonorBusy) {
-		return fmt.Errorf("clone another server: %w", ErrDonorBusy)
+		return fmt.Errorf("clone the data: %w", ErrDonorBusy)
 	}
 	if err != nil {
-		return fmt.Errorf("clone another server: %w", err)
+		return fmt.Errorf("clone the data: %w", err)
 	}
 	return nil
 }

@@ -2,25 +2,27 @@ package mysqld
 
 import (
 	"context"
-	"database/sql"
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"os"
-	"time"
+	"sync"
+	"sync/atomic"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
-// Sessions opens sessions of the agent on a server; see sqladmin.Client.
-type Sessions interface {
-	Session(ctx context.Context) (session *sql.Conn, end func(), err error)
-}
-
 // CopyTo clones the running server's data for a second server on this machine, which has the given
-// configuration and no data yet.
-func (c *Clones) CopyTo(ctx context.Context, second Config) error {
+// configuration and no data yet. The function clone fills a new directory; see CloneLocal.
+func (c *Clones) CopyTo(second Config, clone func(dir string) error) error {
 	if err := os.MkdirAll(second.Dir, 0o750); err != nil {
 		return fmt.Errorf("create directory: %w", err)
 	}
 	data := second.path(dataName)
-	if err := CloneLocal(ctx, c, data); err != nil {
+	if err := clone(data); err != nil {
 		return err
 	}
 	if err := c.cfg.copyKeys(data); err != nil {
@@ -43,32 +45,98 @@ func (o *Options) Imitate(first *Options) {
 	o.keepsLoggedCascades = first.keepsLoggedCascades
 }
 
-// CloneLocal makes the server clone its data into a new directory. The server stays online.
-func CloneLocal(ctx context.Context, s Sessions, dir string) error {
-	conn, end, err := s.Session(ctx)
-	if err != nil {
+// Throttle limits the rate of a local clone.
+type Throttle struct {
+	// Wait blocks until some more bytes may be copied. It must return at once when the clone's context has ended.
+	Wait func(bytes int)
+	// Rate is the limit in bytes per second for a clone that cannot use Wait.
+	Rate int64
+}
+
+// cloneHandshake is more than a donor sends before the first data.
+const cloneHandshake = 256 << 10
+
+// CloneLocal makes the server clone its data into a directory, which it replaces. The server stays online.
+//
+// The server is its own donor, through a connection that the agent throttles. MySQL's own throttle lets
+// CLONE LOCAL write hundreds of megabytes at full speed, so that statement is only the fallback for a
+// server that cannot be a donor, for example because max_allowed_packet is below 2 MiB.
+func (c *Clones) CloneLocal(ctx context.Context, dir string, t Throttle) error {
+	if err := os.RemoveAll(dir); err != nil {
 		return fmt.Errorf("clone the data: %w", err)
 	}
-	defer end()
-	var id uint64
-	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
-		return fmt.Errorf("clone the data: %w", err)
+	var copied atomic.Int64
+	err := c.cloneSelf(ctx, dir, func(bytes int) {
+		copied.Add(int64(bytes))
+		t.Wait(bytes)
+	})
+	_, refused := errors.AsType[*mysql.MySQLError](err)
+	if !refused || copied.Load() > cloneHandshake || os.RemoveAll(dir) != nil {
+		return err
 	}
-	stop := context.AfterFunc(ctx, func() { // kill the CLONE statement when ctx is canceled, because the server does not notice the cancellation
-		bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	c.cfg.Logger.Warn("the rate of the copy is limited less exactly", "error", err)
+	const setLimit = "SET GLOBAL clone_max_data_bandwidth = "
+	if err := c.Exec(ctx, "limit the rate of the clone", setLimit+"?", max(1, t.Rate>>20)); err != nil {
+		return err
+	}
+	defer func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sqladmin.CleanupTimeout)
 		defer cancel()
-		if other, end, err := s.Session(bound); err == nil {
-			defer end()
-			_, _ = other.ExecContext(bound, "KILL ?", id) // fails harmlessly if the session has already ended
+		_ = c.Exec(ctx, "reset the rate of clones", setLimit+"DEFAULT") // if the limit stays, it equals that of a donor
+	}()
+	return c.clone(ctx, "CLONE LOCAL DATA DIRECTORY = ?", dir)
+}
+
+func (c *Clones) cloneSelf(ctx context.Context, dir string, wait func(bytes int)) error {
+	user, password := c.Agent()
+	if err := c.TestLogin(ctx, user, password); err != nil { // see PrepareDonor
+		return err
+	}
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return fmt.Errorf("listen for the clone: %w", err)
+	}
+	// The connections outlast ctx, because the server would try to resume the clone if they broke.
+	open, end := context.WithCancel(context.WithoutCancel(ctx))
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer end()
+	defer ln.Close()
+	wg.Go(func() {
+		for {
+			recipient, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			wg.Go(func() { c.forwardToSelf(open, recipient, wait) })
 		}
 	})
-	defer stop()
-	_, err = conn.ExecContext(context.WithoutCancel(ctx), "CLONE LOCAL DATA DIRECTORY = ?", dir)
-	if cause := context.Cause(ctx); err != nil && cause != nil {
-		err = cause
-	}
+	return c.cloneInstance(ctx, Donor{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, Password: password}, user, dir)
+}
+
+// forwardToSelf connects a recipient to the server's socket. The CLONE statement reports any failure.
+func (c *Clones) forwardToSelf(ctx context.Context, recipient net.Conn, wait func(bytes int)) {
+	defer recipient.Close()
+	var d net.Dialer
+	donor, err := d.DialContext(ctx, "unix", c.Socket())
 	if err != nil {
-		return fmt.Errorf("clone the data: %w", err)
+		return
 	}
-	return nil
+	defer donor.Close()
+	defer context.AfterFunc(ctx, func() { _ = recipient.Close() })()
+	go func() {
+		defer donor.Close()
+		_, _ = io.Copy(donor, recipient)
+	}()
+	buf := make([]byte, 256<<10)
+	for {
+		n, err := donor.Read(buf)
+		if err != nil {
+			return
+		}
+		wait(n)
+		if _, err := recipient.Write(buf[:n]); err != nil {
+			return
+		}
+	}
 }

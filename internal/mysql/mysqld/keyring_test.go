@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
@@ -128,6 +129,11 @@ func TestEncryptedTablesAreCopied(t *testing.T) {
 	}
 	if err := donor.Clones.PrepareDonor(sqltest.Context(t)); err != nil {
 		t.Fatal(err)
+	}
+	var throttled atomic.Int64
+	err := donor.Clones.CloneLocal(sqltest.Context(t), filepath.Join(t.TempDir(), "clone"), Throttle{Wait: func(n int) { throttled.Add(int64(n)) }})
+	if err != nil || throttled.Load() < 10<<20 {
+		t.Errorf("a local clone has throttled %d bytes: %v", throttled.Load(), err)
 	}
 	at := Donor{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, donor), Password: donor.Clones.Password(), Bytes: 64 << 20}
 	if err := other.Clones.Fetch(sqltest.Context(t), at); err != nil {

@@ -34,6 +34,11 @@ func usageOf(pid int) resourceUsage {
 	return resourceUsage{s.Busy, read + written}
 }
 
+// WhileWorking returns a context that is canceled with ErrNoProgress once the server has done no work for the given time.
+func (s *Server) WhileWorking(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	return withProgressTimeout(ctx, timeout, func() resourceUsage { return usageOf(s.PID()) })
+}
+
 // withProgressTimeout returns a context that is canceled once a process has made no progress for
 // the given time. It calls sample periodically to get the CPU time and I/O of the process.
 func withProgressTimeout(ctx context.Context, timeout time.Duration, sample func() resourceUsage) (context.Context, context.CancelFunc) {

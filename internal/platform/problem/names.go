@@ -147,6 +147,7 @@ var (
 var (
 	BackupsOff             = declare("backups_off", Notice, public)
 	BackupKeyDiffers       = declare("backup_key_differs", Notice, public)
+	BackupMemberUnable     = declare("backup_member_unable", Notice, redacted)
 	BackupStopped          = declare("backup_stopped", Fault, redacted)
 	BackupTargetUnwritable = declare("backup_target_unwritable", Fault, redacted)
 	BackupTargetNotShared  = declare("backup_target_not_shared", Fault, redacted)

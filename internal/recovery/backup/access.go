@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,10 +14,14 @@ import (
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
-// A member that does not send the backups checks the target at these intervals.
+// The intervals and limits of an AccessCheck.
 const (
 	accessCheckEvery = time.Minute
-	accessRetryEvery = 5 * time.Second // after a check that has failed or was incomplete
+	accessRetryEvery = 5 * time.Second // after a check that has failed or was incomplete, and while the sender fails
+	// accessTimeout limits the writing of a probe.
+	accessTimeout = 12 * time.Second
+	// stalledAfter is how long the sender archives nothing before it checks whether the target hangs or is merely slow.
+	stalledAfter = 10 * time.Second
 )
 
 // Probe names an object that a member has written to a backup target.
@@ -28,47 +33,81 @@ type Probe struct {
 var errNotShared = errors.New("the member that sends the backups does not see what this node writes there")
 
 // AccessCheck finds out whether a member could take over the backups: it must be able to write to the
-// target, and that must be the same storage as the sender's.
+// target, that must be the same storage as the sender's, and a copy of the data must fit on its disk.
 type AccessCheck struct {
 	Backup *Backup
 	// Eligible reports whether this member can become the sender.
 	Eligible func() bool
 	// AskSender calls Backup.Sees on the sender.
 	AskSender func(ctx context.Context, p Probe) (bool, error)
+	// SenderFails reports whether the sender announces CannotArchive.
+	SenderFails func() bool
 }
 
 // Run checks the target until ctx ends. Backup.Problems reports the result.
 func (c AccessCheck) Run(ctx context.Context) {
 	b := c.Backup
 	var checked string
-	var due time.Time
+	var last time.Time
+	var passed bool
 	for range retry.Every(ctx, pollInterval) {
 		target := b.o.Config().Target
-		if b.Status() != nil || !c.Eligible() {
-			target = "" // the sender reports its own failures
+		if !c.Eligible() {
+			target = ""
 		}
 		if target != checked {
-			checked, due = target, time.Time{}
+			checked, last = target, time.Time{}
+			b.setChecked("")
 			b.recordResult("access", nil)
+			b.recordResult("space", nil)
 		}
-		if target == "" || time.Now().Before(due) {
+		interval := accessCheckEvery
+		if !passed || b.Ability().Obstacle >= CannotCopy || c.SenderFails() || (b.Status() != nil && !b.advancing()) {
+			interval = accessRetryEvery
+		}
+		if target == "" || time.Since(last) < interval {
 			continue
 		}
 		complete, err := c.check(ctx, target)
 		if complete {
 			b.recordResult("access", err)
 		}
-		due = time.Now().Add(accessCheckEvery)
-		if err != nil || !complete {
-			due = time.Now().Add(accessRetryEvery)
-		}
+		b.recordResult("space", b.checkSpace())
+		b.setChecked(target)
+		last, passed = time.Now(), complete && err == nil
 	}
+}
+
+func (b *Backup) setChecked(target string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.checked = target
+}
+
+// recordAdvance records that this member is archiving the log, which proves its access to the target.
+func (b *Backup) recordAdvance() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.advanced = time.Now()
+	delete(b.failing, "access")
+}
+
+func (b *Backup) advancing() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return time.Since(b.advanced) < stalledAfter
 }
 
 // check writes a probe and lets the sender look for it. A sender that is unknown, cannot read the
 // target or runs an earlier release proves nothing, so only the write counts then.
 func (c AccessCheck) check(ctx context.Context, target string) (complete bool, err error) {
 	b := c.Backup
+	if b.advancing() {
+		return true, nil
+	}
+	if _, err := archive.ParseRecipients(b.o.Config().PublicKey); err != nil {
+		return true, err
+	}
 	for _, other := range b.o.LocatedByOthers(target) {
 		if own := b.Locate(target); other != own {
 			return true, fmt.Errorf("check target %s, which is %s for another member: %w", own, other, errNotShared)
@@ -78,9 +117,11 @@ func (c AccessCheck) check(ctx context.Context, target string) (complete bool, e
 	if err != nil {
 		return true, err
 	}
-	name, err := archive.PutProbe(ctx, store, fmt.Sprintf("%s-%d", b.o.Cluster(), b.o.Self))
+	limited, cancel := context.WithTimeoutCause(ctx, accessTimeout, fmt.Errorf("target %s does not respond within %v", target, accessTimeout))
+	defer cancel()
+	name, err := archive.PutProbe(limited, store, fmt.Sprintf("%s-%d", b.o.Cluster(), b.o.Self))
 	if err != nil {
-		return ctx.Err() == nil, err
+		return ctx.Err() == nil, cmp.Or(context.Cause(limited), err)
 	}
 	seen, err := c.AskSender(ctx, Probe{Target: target, Name: name})
 	switch {

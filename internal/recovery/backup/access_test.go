@@ -15,7 +15,8 @@ import (
 func memberWithTarget(t *testing.T, target string) *Backup {
 	return New(Options{
 		Server:  downServer{filepath.Join(t.TempDir(), "mysqld")},
-		Cluster: func() string { return "C" }, Config: func() config.Backup { return config.Backup{Target: target} },
+		Cluster: func() string { return "C" }, Config: func() config.Backup { return config.Backup{Target: target, PublicKey: config.NoKey} },
+		Size: func() (int64, error) { return 0, nil },
 	})
 }
 
@@ -36,7 +37,8 @@ func TestTargetThatAMemberCannotUseIsReported(t *testing.T) {
 			member := memberWithTarget(t, own)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
-			go AccessCheck{Backup: member, Eligible: func() bool { return true }, AskSender: memberWithTarget(t, shared).Sees}.Run(ctx)
+			go AccessCheck{Backup: member, Eligible: func() bool { return true }, SenderFails: func() bool { return false },
+				AskSender: memberWithTarget(t, shared).Sees}.Run(ctx)
 			after := func(d time.Duration) (names string) {
 				_ = retry.Sleep(ctx, d)
 				synctest.Wait()

@@ -2,9 +2,9 @@ package backup
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/staging"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -51,7 +52,6 @@ type Journal interface {
 // Server is the local mysqld.
 type Server interface {
 	Socket() string
-	Session(ctx context.Context) (session *sql.Conn, end func(), err error)
 	GTIDExecuted(ctx context.Context) (string, error)
 	ExecutedSet(ctx context.Context) (*gtid.Set, error)
 }
@@ -90,8 +90,14 @@ type Options struct {
 	// start until the caller calls the returned function, which it may do more than once.
 	Settle func(ctx context.Context) (end func(), err error)
 	// Elected reports whether this node is the backup sender, the member that uploads the backups;
-	// see Elect.
+	// see Election.
 	Elected func() bool
+	// PassRequest asks the current sender for a full backup, or else for a test restore.
+	PassRequest func(ctx context.Context, fullBackup bool) error
+	// Space holds the node's reservations of disk space.
+	Space *staging.Space
+	// Clone copies the server's data into a directory; see rebuild.Rebuilder.CopyLocal.
+	Clone func(ctx context.Context, dir string, progress func(bytes int64)) error
 	// Chosen returns the last chosen instance that the master has reported, and the time of that
 	// report. It returns false if no report is available.
 	Chosen func() (paxos.Instance, time.Time, bool)
@@ -119,9 +125,14 @@ type Backup struct {
 	loadUsed sync.Once
 	used     atomic.Pointer[Location] // see Used
 
-	mu      sync.Mutex
-	status  *api.Backup // nil if this node is not the sender
-	failing map[string]failure
+	staging sync.Mutex // held while this member has a copy on its disk
+
+	mu       sync.Mutex
+	status   *api.Backup // nil if this node is not the sender
+	failing  map[string]failure
+	setback  setback
+	checked  string    // the target that an AccessCheck has tried
+	advanced time.Time // when the archiving of the log last completed a step
 	// probed is the store of the located target probedTarget; see openShared.
 	probed       archive.Store
 	probedTarget string
@@ -131,6 +142,7 @@ type Backup struct {
 type failure struct {
 	since time.Time
 	err   error
+	times int // the failures that may be this member's own fault
 }
 
 // New returns the Backup of a node.
@@ -140,6 +152,9 @@ func New(o Options) *Backup {
 	}
 	if o.LocatedByOthers == nil {
 		o.LocatedByOthers = func(string) []string { return nil }
+	}
+	if o.Space == nil {
+		o.Space = &staging.Space{}
 	}
 	if o.Now == nil {
 		o.Now = func() (time.Time, bool) { return time.Now(), true }
@@ -158,13 +173,16 @@ func (b *Backup) Run(ctx context.Context) {
 	for _, dir := range []string{b.cloneDir(), b.testRestoreDir(), filepath.Join(b.serverDir(), cloneName), filepath.Join(b.dataDir(), testRestoreName)} {
 		_ = os.RemoveAll(dir) // remove what a crash may have left; on error, the next full backup or test restore tries again
 	}
-	previous := ""
+	var previous config.Backup
 	for range retry.Every(ctx, pollInterval) {
 		c, cluster := b.o.Config(), b.o.Cluster()
-		b.trackTarget(previous, c.Target)
-		previous = c.Target
+		b.trackTarget(previous.Target, c.Target)
+		if c != previous {
+			b.forgetSetback()
+		}
+		previous = c
 		if c.Target != "" && cluster != "" && b.o.Elected() {
-			b.serve(ctx, c, cluster)
+			b.passRequests(ctx, b.serve(ctx, c, cluster))
 		} else if b.requests.get().copy { // only the loss of the sender role cancels a pending request; a change of the settings does not
 			b.o.Logger.Warn("requested full backup canceled: this member no longer sends backups")
 			b.requests.remove(requestSet{copy: true})
@@ -172,14 +190,15 @@ func (b *Backup) Run(ctx context.Context) {
 	}
 }
 
-// serve uploads backups until this node is no longer the sender or the backup settings change.
-func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
+// serve uploads backups until this node is no longer the sender or the backup settings change. If a failure
+// has cost it the role, it returns the requests that it has not served.
+func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) requestSet {
+	b.forgetSetback()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	b.updateStatus(func(s *api.Backup) { *s = api.Backup{Target: c.Target, Unexamined: true} })
 	defer b.stopSending()
 	var wg sync.WaitGroup
-	defer wg.Wait()
 	wg.Go(func() {
 		b.repeat(ctx, "target", maxBackoff, func(ctx context.Context) error {
 			s, err := b.open(c, cluster) // for a bucket, this call fails until the credentials are available
@@ -192,7 +211,32 @@ func (b *Backup) serve(ctx context.Context, c config.Backup, cluster string) {
 		})
 	})
 	_ = retry.Until(ctx, pollInterval, func() bool { return b.o.Config() != c || !b.o.Elected() })
+	var failure error
+	if ctx.Err() == nil && b.o.Config() == c {
+		failure = b.recordSetback()
+	}
 	cancel()
+	wg.Wait()
+	if failure == nil {
+		return requestSet{}
+	}
+	b.o.Logger.Warn("backups left to another member", telemetry.KeyError, failure)
+	return b.requests.get()
+}
+
+// passRequests repeats an operator's requests to the next sender.
+func (b *Backup) passRequests(ctx context.Context, left requestSet) {
+	ctx, cancel := context.WithTimeout(ctx, announceDelay)
+	defer cancel()
+	pass := func(fullBackup bool) bool {
+		return retry.Until(ctx, pollInterval, func() bool { return b.o.PassRequest(ctx, fullBackup) == nil }) == nil
+	}
+	if left.copy && pass(true) {
+		b.requests.remove(requestSet{copy: true})
+	}
+	if left.testRestore && !pass(false) {
+		b.o.Logger.Warn("requested test restore canceled: this member no longer sends backups")
+	}
 }
 
 // open creates a session for a backup target, without accessing the target.
@@ -257,7 +301,14 @@ func (b *Backup) recordResult(what string, err error) {
 		t.since = time.Now()
 	}
 	t.err = err
+	t.times++
 	b.failing[what] = t
+	for task, f := range b.failing {
+		if o := obstacleOf(task); !o.checked && o.obstacle < obstacleOf(what).obstacle { // this failure explains the lesser one
+			f.times = 0
+			b.failing[task] = f
+		}
+	}
 }
 
 // updateStatus changes the status.
@@ -277,7 +328,8 @@ func (b *Backup) stopSending() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.status = nil
-	clear(b.failing)
+	b.advanced = time.Time{}
+	maps.DeleteFunc(b.failing, func(task string, _ failure) bool { return !obstacleOf(task).checked })
 	b.requests.remove(requestSet{testRestore: true})
 }
 
@@ -305,6 +357,7 @@ var problems = []problemKind{
 	{"target", api.ProblemBackupStopped, 0, stoppedHint},
 	{"log", api.ProblemBackupStopped, problemDelay, stoppedHint},
 	{"store", api.ProblemBackupStopped, problemDelay, stoppedHint},
+	{"access", api.ProblemBackupStopped, problemDelay, stoppedHint},
 	{"survey", api.ProblemBackupStopped, problemDelay, stoppedHint},
 	{"copy", api.ProblemBackupStopped, problemDelay, "retried automatically; older full backups remain usable until they expire"},
 	{"restore", problem.BackupNotRestorable, 0, testRestoreHint},
@@ -317,6 +370,9 @@ var problems = []problemKind{
 func (b *Backup) Problems() []api.Problem {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	if t, failing := b.failing["access"]; failing && b.status == nil && time.Since(t.since) >= problemDelay {
+		return []api.Problem{accessProblem(t.err)}
+	}
 	var ps []api.Problem
 	for _, p := range problems {
 		t, failing := b.failing[p.task]
@@ -328,9 +384,6 @@ func (b *Backup) Problems() []api.Problem {
 			next = h + "; " + next
 		}
 		ps = append(ps, api.Problem{Name: p.name, Reason: fmt.Sprintf("since %s: %v", t.since.UTC().Format("2006-01-02 15:04:05 UTC"), t.err), Hint: next})
-	}
-	if t, failing := b.failing["access"]; failing && time.Since(t.since) >= problemDelay {
-		ps = append(ps, accessProblem(t.err))
 	}
 	return ps
 }

@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"os"
 	"path/filepath"
@@ -21,10 +20,9 @@ type downServer struct{ dir string }
 
 var errDown = errors.New("the server is down")
 
-func (d downServer) Socket() string                                     { return filepath.Join(d.dir, "mysqld.sock") }
-func (d downServer) Session(context.Context) (*sql.Conn, func(), error) { return nil, nil, errDown }
-func (d downServer) GTIDExecuted(context.Context) (string, error)       { return "", errDown }
-func (d downServer) ExecutedSet(context.Context) (*gtid.Set, error)     { return nil, errDown }
+func (d downServer) Socket() string                                 { return filepath.Join(d.dir, "mysqld.sock") }
+func (d downServer) GTIDExecuted(context.Context) (string, error)   { return "", errDown }
+func (d downServer) ExecutedSet(context.Context) (*gtid.Set, error) { return nil, errDown }
 func problemTexts(b *Backup) (list []string, hints string) {
 	for _, p := range b.Problems() {
 		list, hints = append(list, p.Reason), hints+p.Hint

@@ -3,26 +3,22 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/members/rebuild"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/platform/datadir"
-	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/staging"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// cloneName is the name of the directory into which CLONE LOCAL copies the server's data for a full
+// cloneName is the name of the directory into which the server clones its data for a full
 // backup. It is created in Options.StagingDir, or by default next to the server's data.
 const cloneName = "data.backup"
 
@@ -59,15 +55,16 @@ func (s *session) makeCopy(ctx context.Context, v *archive.Inventory) error {
 		return err
 	}
 	dir := s.b.cloneDir()
-	if err := errors.Join(os.RemoveAll(dir), s.b.checkFreeSpace(total)); err != nil {
+	ctx, unstage, err := s.b.stage(ctx, staging.Copy{Purpose: "a full backup", Dir: dir, Bytes: total})
+	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	s.progress(0, total)
+	defer unstage()
+	s.progress(0, 0, total)
 	defer s.b.updateStatus(func(st *api.Backup) { st.FullBackupProgress = nil })
 	o.Logger.Info("full backup started", telemetry.KeyBytes, total)
 	if err := s.cloneAndUpload(ctx, base, dir, total, cloned); err != nil {
-		return err
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	o.Logger.Info("full backup complete", telemetry.KeyBytes, total, telemetry.KeyDuration, time.Since(began))
 	return nil
@@ -79,10 +76,10 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 	if m.Base, err = rebuild.EncodeBase(base); err != nil {
 		return err
 	}
-	if err := mysqld.CloneLocal(ctx, o.Server, dir); err != nil {
+	if err := o.Clone(ctx, dir, func(staged int64) { s.progress(staged, 0, total) }); err != nil {
 		return err
 	}
-	if m.Executed, err = o.Server.GTIDExecuted(ctx); err != nil {
+	if m.Executed, err = sqladmin.Patiently(ctx, o.Server.GTIDExecuted); err != nil {
 		return err
 	}
 	cloned()
@@ -118,9 +115,9 @@ func (s *session) locate(ctx context.Context) (base journal.Base, err error) {
 	return s.b.o.Journal.Locate(set)
 }
 
-func (s *session) progress(sent, total int64) {
+func (s *session) progress(staged, sent, total int64) {
 	s.b.updateStatus(func(st *api.Backup) {
-		st.FullBackupProgress = &api.FullBackupProgress{Bytes: min(sent, total), Total: total}
+		st.FullBackupProgress = &api.FullBackupProgress{Staged: min(staged, total), Bytes: min(sent, total), Total: total}
 	})
 }
 
@@ -141,7 +138,7 @@ func (s *session) send(ctx context.Context, w io.Writer, dir string, total int64
 			sent += int64(n)
 			if time.Since(reported) > pollInterval {
 				reported = time.Now()
-				s.progress(sent, total)
+				s.progress(total, sent, total)
 			}
 			return n, err
 		})
@@ -160,16 +157,4 @@ func (s *session) awaitThrough(ctx context.Context, i paxos.Instance) (archived 
 		return archived != nil && archived.Last >= i
 	})
 	return archived, err
-}
-
-// checkFreeSpace verifies that a full backup fits on the staging disk. That disk holds test
-// restores, and clones that have not been uploaded yet.
-func (b *Backup) checkFreeSpace(bytes int64) error {
-	if dir := b.o.StagingDir; dir != "" {
-		if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, os.ErrExist) {
-			return hint.Add(fmt.Errorf("use backup.staging_dir: %w", err), "create or mount it, writable by the user that runs the node")
-		}
-	}
-	return datadir.CheckFreeSpace(cmp.Or(b.o.StagingDir, b.serverDir()), bytes,
-		"free space on that disk, or set backup.staging_dir: a full backup temporarily needs as much space as the data")
 }

@@ -9,14 +9,17 @@ import (
 
 func TestStagingDirectoryIsCheckedAndUsed(t *testing.T) {
 	mount := filepath.Join(t.TempDir(), "mnt")
-	b := New(Options{Server: downServer{filepath.Join(t.TempDir(), "mysqld")}, StagingDir: filepath.Join(mount, "node")})
-	if err := b.checkFreeSpace(0); err == nil || !strings.Contains(err.Error(), "backup.staging_dir") {
+	var size int64
+	b := New(Options{Size: func() (int64, error) { return size, nil },
+		Server: downServer{filepath.Join(t.TempDir(), "mysqld")}, StagingDir: filepath.Join(mount, "node")})
+	if err := b.checkSpace(); err == nil || !strings.Contains(err.Error(), "backup.staging_dir") {
 		t.Errorf("without the directory: %v", err)
 	}
 	if err := os.Mkdir(mount, 0o750); err != nil {
 		t.Fatal(err)
 	}
-	if err := b.checkFreeSpace(1 << 60); err == nil || !strings.Contains(err.Error(), mount) {
+	size = 1 << 60
+	if err := b.checkSpace(); err == nil || !strings.Contains(err.Error(), mount) {
 		t.Errorf("without space: %v", err)
 	}
 	if !strings.HasPrefix(b.cloneDir(), mount) || !strings.HasPrefix(b.testRestoreDir(), mount) {

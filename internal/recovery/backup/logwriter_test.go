@@ -239,7 +239,7 @@ func TestPreferredMemberIsElectedToUploadBackups(t *testing.T) {
 		{"unless it is the master", []Candidate{{ID: 1, Master: true, Preferred: true, IsSender: true}, {ID: 2}}, 2},
 		{"but ends its copy", []Candidate{{ID: 1, Master: true, IsSender: true, Copying: true}, {ID: 3, IsSender: true}}, 1},
 	} {
-		if got := Elect(c.all); got != c.want {
+		if got := new(Election).Sender(c.all, time.Now()); got != c.want {
 			t.Errorf("%s: got %d, want %d", c.what, got, c.want)
 		}
 	}

@@ -137,6 +137,7 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Pro
 		}
 		w.interrupted = false
 	}
+	s.b.recordAdvance()
 	s.archived.Store(&archive.Span{Last: now.End, Newest: w.newest})
 	s.b.updateStatus(func(st *api.Backup) {
 		st.Through = now.End

@@ -6,9 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"os"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -16,8 +16,10 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
+	"github.com/phxsql/phxsql/internal/platform/staging"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/recovery/restore"
@@ -35,8 +37,8 @@ import (
 const (
 	// testRestoreName is the scratch directory of test restores, in the staging or data directory.
 	testRestoreName = "trial"
-	// testRestoreTimeout limits the duration of a test restore.
-	testRestoreTimeout = 24 * time.Hour
+	// The buffer pool of a test restore is at most the size of the data divided by dataPerPool.
+	dataPerPool = 4
 	// recordTimeout limits the wait for the consistency check that computes the expected row
 	// checksums. If the check takes longer, the test restore compares only the rows whose checksums
 	// have been computed.
@@ -52,6 +54,8 @@ type TestRestores struct {
 	Config  func() *config.Config
 	Install install.Install
 	Group   paxos.Group
+	// BufferPool returns the largest buffer pool that the machine can spare.
+	BufferPool func() int64
 	// Serve starts the restored node, commits a write and stops the node; see restore.TestRestore.
 	Serve func(context.Context, config.Config) error
 	// Record runs a consistency check and returns the row checksums that this member has computed.
@@ -137,6 +141,11 @@ func (s *session) runTestRestore(ctx context.Context, newest archive.FullBackup)
 		if err := s.saveTestRestore(ctx, newest, r); err != nil {
 			r = testRestoreResult{err: err}
 		}
+	}
+	if r.err == nil && r.defect == nil {
+		s.b.recordResult("test", nil)
+	} else if !r.interrupted() {
+		s.b.recordResult("test", errTestsFailed)
 	}
 	if r.err != nil {
 		s.postponeTestRestore(r)
@@ -224,13 +233,13 @@ func redactedReason(err error) string {
 // restored rows with those checksums.
 func (s *session) recordAndRestore(ctx context.Context, backup archive.FullBackup) testRestoreResult {
 	o := &s.b.o
-	ctx, end := context.WithTimeout(ctx, testRestoreTimeout)
-	defer end()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	if err := errors.Join(os.RemoveAll(s.b.testRestoreDir()), s.b.checkFreeSpace(backup.Bytes)); err != nil {
+	ctx, unstage, err := s.b.stage(ctx, staging.Copy{Purpose: "a test restore", Dir: s.b.testRestoreDir(), Bytes: backup.Bytes})
+	if err != nil {
 		return testRestoreResult{err: err}
 	}
+	defer unstage()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	go s.guardTestRestore(ctx, cancel)
 	want, err := o.TestRestores.Record(ctx, recordTimeout)
 	if errors.Is(err, consistency.ErrDiffered) {
@@ -253,18 +262,27 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.FullBackup,
 	pace, done := o.Pace()
 	defer done()
 	store := &testRestoreStore{Store: s.store, pace: pace}
+	pool := max(staging.MinBufferPool, min(o.TestRestores.BufferPool(), backup.Bytes/dataPerPool>>20<<20))
 	rows, err := restore.RunTestRestore(ctx, restore.Options{
 		Store: store, Cluster: s.timeline.ID(), Backup: backup.ID, Keys: s.b.keyCache.Keys(),
-		Config: restore.TestRestoreConfig(*o.TestRestores.Config(), s.b.testRestoreDir()), Group: o.TestRestores.Group, Install: o.TestRestores.Install,
-		Logger: o.Logger,
+		Config: restore.TestRestoreConfig(*o.TestRestores.Config(), s.b.testRestoreDir(), pool),
+		Group:  o.TestRestores.Group, Install: o.TestRestores.Install, Logger: o.Logger,
 		OnProgress: func(p restore.Progress) {
 			s.b.updateStatus(func(st *api.Backup) { st.TrialProgress = new(api.RestoreProgress(p)) })
+			if p.Phase == "copy" {
+				store.paceUnpacked(ctx, p.Done)
+			}
 		},
 	}, restore.TestRestore{Want: want, Serve: o.TestRestores.Serve})
-	if r := (testRestoreResult{err: cmp.Or(context.Cause(ctx), err)}); err != nil && (ctx.Err() != nil || store.failed.Load() || r.interrupted()) {
+	if r := (testRestoreResult{err: cmp.Or(context.Cause(ctx), err)}); err != nil && (ctx.Err() != nil || store.failed.Load() || r.interrupted() || overloaded(err)) {
 		return r
 	}
 	return testRestoreResult{rows: rows, partial: want.Partial(), defect: err}
+}
+
+// overloaded reports whether an error says more about the machine than about the backup.
+func overloaded(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, mysqld.ErrNoProgress) || errors.Is(err, syscall.ENOSPC)
 }
 
 // testRestoreDir returns the scratch directory of test restores.
@@ -272,11 +290,10 @@ func (b *Backup) testRestoreDir() string {
 	return filepath.Join(cmp.Or(b.o.StagingDir, b.dataDir()), testRestoreName)
 }
 
-// guardTestRestore cancels a test restore when the node stops being a follower, a full backup is needed,
-// or the disk is nearly full.
+// guardTestRestore cancels a test restore when the node stops being a follower, or a full backup is needed.
 func (s *session) guardTestRestore(ctx context.Context, cancel func(error)) {
 	for retry.Sleep(ctx, pollInterval) == nil {
-		err := s.b.checkFreeSpace(0)
+		var err error
 		switch {
 		case !s.b.o.TestRestores.IsFollower():
 			err = errNoFollower
@@ -295,7 +312,16 @@ func (s *session) guardTestRestore(ctx context.Context, cancel func(error)) {
 type testRestoreStore struct {
 	archive.Store
 	pace   func(ctx context.Context, bytes int)
+	paced  atomic.Int64 // bytes
 	failed atomic.Bool
+}
+
+// paceUnpacked limits the rate at which the backup is written to the disk, which exceeds that of its compressed download.
+func (t *testRestoreStore) paceUnpacked(ctx context.Context, total int64) {
+	if more := total - t.paced.Load(); more > 0 {
+		t.paced.Add(more)
+		t.pace(ctx, int(more))
+	}
 }
 
 func (t *testRestoreStore) recordError(ctx context.Context, err error) {
@@ -307,6 +333,7 @@ func (t *testRestoreStore) recordError(ctx context.Context, err error) {
 func (t *testRestoreStore) Get(ctx context.Context, name string) ([]byte, error) {
 	b, err := t.Store.Get(ctx, name)
 	t.recordError(ctx, err)
+	t.paced.Add(int64(len(b)))
 	t.pace(ctx, len(b))
 	return b, err
 }

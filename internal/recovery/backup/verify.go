@@ -20,11 +20,7 @@ func (b *Backup) Verify() (time.Time, error) {
 		return time.Time{}, api.Refused("no_follower", "only a follower runs test restores, and none is available",
 			"see the members in 'phxsql status', or run 'phxsql restore' on another machine")
 	}
-	size, err := b.o.Size()
-	if err == nil {
-		err = b.checkFreeSpace(size)
-	}
-	if err != nil {
+	if err := b.checkSpace(); err != nil {
 		return time.Time{}, api.Refused("no_room", err.Error(), hint.Of(err))
 	}
 	b.mu.Lock()

@@ -14,11 +14,16 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay/source"
 	"github.com/phxsql/phxsql/paxos"
 )
+
+// stallTimeout is how long the server may do no work before a restore fails. Nothing else limits its duration.
+const stallTimeout = time.Hour
 
 // execute starts a server on the unpacked backup, replays the log, and then calls the given
 // function to finish the restore.
@@ -31,6 +36,9 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 	common, _ := settings.CommonKey.Decode(r.firstCommon(ctx, from.base)) // nil if the log has no value
 	p.options, p.restart = newOptionHistory(r.o.Config, common, from.base), make(chan paxos.Instance)
 	p.journal.OnSettings(p.options.observe)
+	if r.temporary { // nobody has sized this server, and a node may be using most of the memory
+		r.server.BufferPool = max(r.server.BufferPool, min(from.Bytes/4, proc.CurrentLimits().Memory/8)>>20<<20)
+	}
 	if p.server, err = mysqld.Open(r.server); err != nil {
 		return res, err
 	}
@@ -46,8 +54,22 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 	if from.Limit != nil && res.Newest.After(from.To) {
 		return res, from.Limit
 	}
-	err = finish(ctx, p, &res)
-	return res, err
+	if !r.temporary { // the user of a temporary server may leave it idle
+		var stop func()
+		ctx, stop = p.server.WhileWorking(ctx, stallTimeout)
+		defer stop()
+	}
+	if err = finish(ctx, p, &res); err != nil {
+		return res, explainStall(ctx, err)
+	}
+	return res, nil
+}
+
+func explainStall(ctx context.Context, err error) error {
+	if errors.Is(context.Cause(ctx), mysqld.ErrNoProgress) {
+		return fmt.Errorf("wait for mysqld: %w for %v", mysqld.ErrNoProgress, stallTimeout)
+	}
+	return err
 }
 
 // replay applies the log up to the requested point in time and returns the server's GTID set.
@@ -80,11 +102,18 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 	if err := r.startServer(ctx, p, p.from.Through); err != nil {
 		return nil, startError{err}
 	}
-	executed, err := r.awaitApplied(ctx, p, end)
-	if err != nil {
-		return nil, err
+	working, stop := p.server.WhileWorking(ctx, stallTimeout)
+	defer stop()
+	executed, err := r.awaitApplied(working, p, end)
+	if err == nil {
+		err = p.stopReplica(working)
 	}
-	return executed, p.server.Replica.Stop(ctx, true)
+	return executed, explainStall(working, err)
+}
+
+func (p *replay) stopReplica(ctx context.Context) error {
+	_, err := sqladmin.Patiently(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, p.server.Replica.Stop(ctx, true) })
+	return err
 }
 
 // replay holds the components that apply the archived log.
@@ -109,7 +138,7 @@ func (r *restorer) startServer(ctx context.Context, p *replay, i paxos.Instance)
 
 func (r *restorer) restartServer(ctx context.Context, p *replay, i paxos.Instance) error {
 	r.o.Logger.Info("restarting mysqld with the options that the master had", "instance", i)
-	if err := p.server.Replica.Stop(ctx, true); err != nil {
+	if err := p.stopReplica(ctx); err != nil {
 		return err
 	}
 	if err := p.server.Shutdown(ctx); err != nil {
@@ -201,7 +230,7 @@ func (r *restorer) awaitApplied(ctx context.Context, p *replay, end <-chan paxos
 			done, all, at := p.log.Progress()
 			r.o.OnProgress(Progress{Phase: "log", Done: int64(done), Total: int64(all), At: at})
 		}
-		st, err := p.server.Replica.Status(ctx)
+		st, err := sqladmin.Patiently(ctx, p.server.Replica.Status)
 		if err == nil {
 			err = st.Err()
 		}
@@ -211,7 +240,7 @@ func (r *restorer) awaitApplied(ctx context.Context, p *replay, end <-chan paxos
 		if want == nil || p.source.Stats().Through < last {
 			continue
 		}
-		if has, err := p.server.ExecutedSet(ctx); err != nil || has.ContainsSet(want) {
+		if has, err := sqladmin.Patiently(ctx, p.server.ExecutedSet); err != nil || has.ContainsSet(want) {
 			return has, err
 		}
 	}

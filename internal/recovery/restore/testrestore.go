@@ -12,20 +12,19 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // The server of a test restore runs on the same machine as a node's own server, and must use few
 // resources.
-const (
-	testRestoreBufferPool  = 64 << 20
-	testRestoreConnections = 50
-)
+const testRestoreConnections = 50
 
 // TestRestoreConfig returns the configuration for the node of a test restore, based on the configuration
 // of the member that runs it. The node keeps its data in dir, listens only on loopback, has
 // its own secret and makes no backups.
-func TestRestoreConfig(member config.Config, dir string) config.Config {
+func TestRestoreConfig(member config.Config, dir string, bufferPool int64) config.Config {
 	const anyPort = "127.0.0.1:0"
 	c := member
 	c.Node.DataDir, c.Cluster.SecretFile = dir, filepath.Join(dir, "cluster.secret")
@@ -35,7 +34,7 @@ func TestRestoreConfig(member config.Config, dir string) config.Config {
 	c.Bootstrap = config.Default().Bootstrap
 	c.Proxy.TrustedProxies = ""
 	c.Proxy.VirtualIP = ""
-	c.Engine.BufferPoolSize, c.Engine.MaxConnections = testRestoreBufferPool, testRestoreConnections
+	c.Engine.BufferPoolSize, c.Engine.MaxConnections = config.Size(bufferPool), testRestoreConnections
 	c.Engine.PerformanceSchema, c.Engine.StrictFlush = mysqld.PerformanceSchemaOff, false
 	return c
 }
@@ -107,7 +106,11 @@ func lowestPriority(c *mysqld.Config) {
 		if nice, err := exec.LookPath("nice"); err == nil { // if the nice program is missing, the server runs at normal priority
 			cmd.Path, cmd.Args = nice, append([]string{"nice", "-n", "19", cmd.Path}, cmd.Args[1:]...)
 		}
-		return func() {}
+		return func() {
+			if cmd.Process != nil {
+				_ = proc.YieldMemory(cmd.Process.Pid) // a sandbox may forbid it
+			}
+		}
 	}
 }
 
@@ -115,5 +118,5 @@ func lowestPriority(c *mysqld.Config) {
 type comparedServer struct{ *mysqld.Server }
 
 func (h comparedServer) Executed(ctx context.Context) (*gtid.Set, error) {
-	return h.ExecutedSet(ctx)
+	return sqladmin.Patiently(ctx, h.ExecutedSet)
 }

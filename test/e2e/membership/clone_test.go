@@ -15,7 +15,7 @@ import (
 )
 
 // slowCopy is a configuration that throttles cloning, so that a test has time to interrupt a clone.
-const slowCopy = fixture.SmallLog + "[copy]\nrate = \"16MiB\"\n"
+const slowCopy = fixture.SmallLog + "[copy]\nrate = \"8MiB\"\n"
 
 // awaitDonor waits until a node has cloned at least 1 MiB from a donor that is not excluded, and
 // returns that donor.

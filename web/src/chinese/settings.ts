@@ -25,7 +25,7 @@ export const settings: Record<string, string> = {
     '全量备份的开始时刻，如 "02:30"（UTC）或 "02:30 Asia/Shanghai"。此时 backup.interval 必须是 24 小时的约数或倍数。为空时不限。',
   "backup.verify": '两次恢复演练之间的间隔。演练时，一个从库把最新备份恢复到临时集群并校验全部数据。"0s" 表示不演练。',
   "consensus.lease": "leader 收不到多数派应答时还能继续服务的时间，至少为三个心跳。主库崩溃后的故障切换比它略长。",
-  "copy.rate": "所有克隆合计的每秒最大字节数。主库的提交延迟高于克隆之前时，最低降到该值的十六分之一。",
+  "copy.rate": "克隆、全量备份等数据复制合计的每秒最大字节数。复制拖慢提交时，最低降到该值的十六分之一。",
   "engine.buffer_pool_size": "InnoDB 缓冲池的大小。在专用机器上建议使用一半以上的内存。集群级的值会在线调整缓冲池。",
   "engine.max_connections": "mysqld 中客户端会话数的上限。",
   "engine.run_events": "在主库上运行定时事件。从备份恢复的新集群会关闭此项。",
@@ -39,7 +39,7 @@ export const settings: Record<string, string> = {
   "log.keep_for":
     '为闪回和 binlog 订阅保留日志的时长，如 "72h"，前提是不超过 log.limit 的一半，且磁盘还能容纳一份数据。"0s" 表示关闭。为空时是 24 小时，除非 log.keep 低于默认值。',
   "log.limit":
-    '为落后的成员保留的日志上限，至少为 log.keep 的两倍。超出部分在多数派回放后清理，仍需要它的成员改用克隆。"0B" 表示卷容量的四分之一，最多 32GiB。剩余空间不足时上限会降低。',
+    '为落后的成员保留的日志上限，至少为 log.keep 的两倍。超出部分在多数派回放后清理，仍需要它的成员改用克隆。"0B" 表示卷容量的四分之一，最多为 32GiB 与数据量中的较大者。剩余空间不足时上限会降低。',
   "proxy.client_addresses":
     "把客户端地址传给 mysqld。为 false 时，所有客户端都被视为 'user'@'localhost'。新集群会将其设为 true。",
   "proxy.refuse_crashing_for": '某条语句使两个成员的 mysqld 崩溃后，自动规则拒绝该语句的时长。"0s" 表示不添加规则。',

@@ -119,7 +119,7 @@ function operationsOf(m: Member): Operation[] {
     backup?.copying && {
       name: t("fullBackup"),
       detail: backup.target,
-      ratio: part(backup.copying.bytes, backup.copying.total),
+      ratio: part((backup.copying.staged ?? backup.copying.bytes) + backup.copying.bytes, 2 * backup.copying.total),
     },
     backup?.trying && { name: t("trialRestore"), detail: backup.target },
     applying && { name: applying.kind, detail: applying.statement ?? applying.table ?? "", ratio: applying.progress },

@@ -62,6 +62,7 @@ function Backups({ status, list, encrypted }: { status: Status; list: Schema["Ba
   const own = list.clusters?.find((cluster) => cluster.self);
   const backup = backupOf(status);
   const { copying, trying } = backup ?? {};
+  const copied = copying ? (copying.staged ?? copying.bytes) + copying.bytes : 0;
   const trial = backup?.trial ?? own?.trial;
   const defects = [own?.unrestorable, trial?.wrong, backup?.verification?.error, ...(own?.defects ?? [])];
   return (
@@ -78,7 +79,7 @@ function Backups({ status, list, encrypted }: { status: Status; list: Schema["Ba
           [
             t("lastFullBackup"),
             copying ? (
-              <Progress key="p" label={t("lastFullBackup")} ratio={copying.bytes / (copying.total || 1)} />
+              <Progress key="p" label={t("lastFullBackup")} ratio={copied / (2 * copying.total || 1)} />
             ) : (
               backup?.copied && ago(backup.copied, status.time)
             ),

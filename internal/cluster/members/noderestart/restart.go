@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/staging"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -83,6 +84,10 @@ type Options struct {
 	TrialDir string
 	// Settle waits until the server's data can be cloned, and keeps it so until end is called.
 	Settle func(ctx context.Context) (end func(), err error)
+	// Clone copies the server's data into a directory; see rebuild.Rebuilder.CopyLocal.
+	Clone func(ctx context.Context, dir string, progress func(bytes int64)) error
+	// Space holds the node's reservations of disk space.
+	Space  *staging.Space
 	Logger *slog.Logger
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/defects"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/staging"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -44,12 +44,17 @@ func (r *Restarter) onTrial(ctx context.Context, _ paxos.NodeID, req api.TrialRe
 		return api.TrialResult{}, err
 	}
 	defer t.End()
+	ctx, cancel := r.o.Space.Guard(ctx, t.Dir())
+	defer cancel()
 	later, err := r.copyForTrial(ctx, t)
 	if err != nil {
 		return api.TrialResult{}, api.Refused("no_trial", err.Error(),
 			"correct this and repeat the command; --no-trial upgrades without a copy").Because(err)
 	}
 	res, err := tryServer(ctx, later)
+	if err != nil && ctx.Err() != nil {
+		return res, context.Cause(ctx)
+	}
 	if err != nil {
 		reason, _ := hint.Split(err) // the hint names a file that is about to be removed
 		return res, api.Refused("trial_failed", fmt.Sprintf("%v fails on a copy of the data: %s", later.Install.Version, reason),
@@ -59,13 +64,16 @@ func (r *Restarter) onTrial(ctx context.Context, _ paxos.NodeID, req api.TrialRe
 }
 
 // copyForTrial clones the member's data, and returns the configuration of a later server for it.
-func (r *Restarter) copyForTrial(ctx context.Context, t Trial) (mysqld.Config, error) {
+func (r *Restarter) copyForTrial(ctx context.Context, t *Trial) (mysqld.Config, error) {
 	later, err := r.laterServer(ctx)
 	if err != nil {
 		return later, err
 	}
 	if !install.NewerSeries(later.Install.Version.Release(), r.o.Runs) {
 		return later, errors.New("no later series of MySQL is installed")
+	}
+	if err := t.Reserve("an upgrade trial"); err != nil {
+		return later, err
 	}
 	later.BufferPool = trialBufferPool
 	later.MaxConnections = trialConnections
@@ -75,40 +83,52 @@ func (r *Restarter) copyForTrial(ctx context.Context, t Trial) (mysqld.Config, e
 
 // Trial is the exclusive use of the directory in which a member runs a second server. The directory is also
 // removed at each start of the node.
-type Trial struct{ r *Restarter }
+type Trial struct {
+	r       *Restarter
+	release func() // frees the reserved space
+}
 
 // BeginTrial reserves the directory until Trial.End is called.
-func (r *Restarter) BeginTrial() (Trial, error) {
+func (r *Restarter) BeginTrial() (*Trial, error) {
 	if !r.trial.TryLock() {
-		return Trial{}, api.Refused("trial_running", "the member is still running an earlier trial or a rehearsal", "repeat the command when it has ended")
+		return nil, api.Refused("trial_running", "the member is still running an earlier trial or a rehearsal", "repeat the command when it has ended")
 	}
-	return Trial{r}, nil
+	return &Trial{r, func() {}}, nil
 }
 
 // Dir returns the directory, which may not exist yet.
-func (t Trial) Dir() string { return t.r.o.TrialDir }
+func (t *Trial) Dir() string { return t.r.o.TrialDir }
+
+// Reserve sets disk space aside for Copy, until End is called. The purpose appears in messages.
+func (t *Trial) Reserve(purpose string) error {
+	size, err := t.r.o.Server.Data.Size()
+	if err = errors.Join(err, os.MkdirAll(t.Dir(), 0o750)); err != nil {
+		return err
+	}
+	release, err := t.r.o.Space.Reserve(staging.Copy{Purpose: purpose, Dir: t.Dir(), Bytes: size})
+	if err == nil {
+		t.release = release
+	}
+	return err
+}
+
+// CheckSpace returns an error if the trial must end, because the member is about to need its disk space.
+func (t *Trial) CheckSpace() error { return t.r.o.Space.CheckFloor(t.Dir()) }
 
 // Copy clones the member's data for a second server, and returns that server's configuration with the directory.
-func (t Trial) Copy(ctx context.Context, second mysqld.Config) (mysqld.Config, error) {
+func (t *Trial) Copy(ctx context.Context, second mysqld.Config) (mysqld.Config, error) {
 	o := &t.r.o
 	second.Dir = t.Dir()
-	size, err := o.Server.Data.Size()
-	if err = errors.Join(err, os.MkdirAll(second.Dir, 0o750)); err != nil {
-		return second, err
-	}
-	if err := datadir.CheckFreeSpace(second.Dir, size, "free space on that disk, or set backup.staging_dir"); err != nil {
-		return second, err
-	}
 	end, err := o.Settle(ctx)
 	if err != nil {
 		return second, err
 	}
 	defer end()
-	return second, o.Server.Clones.CopyTo(ctx, second)
+	return second, o.Server.Clones.CopyTo(second, func(dir string) error { return o.Clone(ctx, dir, func(int64) {}) })
 }
 
 // KeepLog moves the second server's error log out of the directory, and says where it is.
-func (t Trial) KeepLog() string {
+func (t *Trial) KeepLog() string {
 	kept := t.Dir() + ".log"
 	if err := os.Rename(t.Dir()+"/error.log", kept); err != nil {
 		return "the server has left no error log"
@@ -117,8 +137,9 @@ func (t Trial) KeepLog() string {
 }
 
 // End removes the directory. The second server must have exited.
-func (t Trial) End() {
+func (t *Trial) End() {
 	t.r.removeTrial()
+	t.release()
 	t.r.trial.Unlock()
 }
 

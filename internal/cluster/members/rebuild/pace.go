@@ -6,23 +6,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/failover/flowcontrol"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// The setting copy.rate limits how fast a donor sends. The donor slows down further while the
-// master's commit latency is higher than it was before the clone.
+// The setting copy.rate limits how fast a node copies its data. A governor slows the copies down further
+// while they delay commits.
 const (
 	paceInterval = time.Second
 	// paceBurst limits how much data a clone may send at once after a pause. The limit is the
 	// current transfer rate multiplied by paceBurst.
 	paceBurst = 50 * time.Millisecond
-	// These constants define a clone's transfer rate as fractions of the setting copy.rate. The
-	// rate starts at 1/paceInitial, and grows in steps of 1/paceStep while commits are fast. It
-	// never falls below 1/paceMin, so that every clone completes.
-	paceInitial = 4
-	paceStep    = 10
-	paceMin     = 16
 )
 
 // pacer limits the combined transfer rate of all clones from this node. It is safe for concurrent
@@ -30,21 +23,19 @@ const (
 type pacer struct {
 	mu       sync.Mutex
 	maxRate  int64 // bytes per second
-	rate     int64
-	baseline flowcontrol.Baseline
+	governor governor
 	ahead    time.Time // the time at which the bytes admitted so far will have been sent at the current rate
 	active   int       // clones in progress
+	turns    cloneTurns
 }
 
-func newPacer(maxRate int64) *pacer { return &pacer{maxRate: maxRate, rate: maxRate / paceInitial} }
+func newPacer(maxRate int64) *pacer { return &pacer{maxRate: maxRate, governor: governor{allowed: 1}} }
 
 // limit sets the maximum rate. The new rate also applies to clones in progress.
 func (p *pacer) limit(maxRate int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if maxRate != p.maxRate {
-		p.maxRate, p.rate = maxRate, maxRate/paceInitial
-	}
+	p.maxRate = maxRate
 }
 
 // limited returns the maximum rate.
@@ -59,7 +50,8 @@ func (p *pacer) begin() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.active++; p.active == 1 {
-		p.rate, p.ahead = p.maxRate/paceInitial, time.Time{}
+		p.governor.start()
+		p.ahead = time.Time{}
 	}
 }
 
@@ -75,21 +67,11 @@ func (p *pacer) end() {
 func (p *pacer) learn(commit time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch {
-	case commit == 0:
-	case p.active > 0:
-		p.adapt(commit)
-	default:
-		p.baseline.Learn(commit)
+	if p.active > 0 {
+		p.governor.observe(commit)
+	} else if commit > 0 {
+		p.governor.baseline.Learn(commit)
 	}
-}
-
-func (p *pacer) adapt(commit time.Duration) {
-	if p.baseline.Exceeded(commit) {
-		p.rate = max(p.maxRate/paceMin, p.rate/4*3)
-		return
-	}
-	p.rate = min(p.maxRate, p.rate+p.maxRate/paceStep)
 }
 
 // wait counts n bytes against the rate limit, and returns how long the caller must delay them.
@@ -99,7 +81,7 @@ func (p *pacer) wait(n int, now time.Time) time.Duration {
 	if early := now.Add(-paceBurst); p.ahead.Before(early) {
 		p.ahead = early
 	}
-	p.ahead = p.ahead.Add(time.Duration(float64(n) / float64(p.rate) * float64(time.Second)))
+	p.ahead = p.ahead.Add(time.Duration(float64(n) / (float64(p.maxRate) * p.governor.share()) * float64(time.Second)))
 	return max(0, p.ahead.Sub(now))
 }
 
@@ -112,6 +94,7 @@ type paced struct {
 }
 
 func (p *pacer) pace(ctx context.Context, c net.Conn) net.Conn {
+	p.turns.beginDonor(ctx)
 	p.begin()
 	return &paced{Conn: c, ctx: ctx, p: p}
 }
@@ -128,7 +111,10 @@ func (c *paced) Read(b []byte) (int, error) {
 }
 
 func (c *paced) Close() error {
-	c.once.Do(c.p.end)
+	c.once.Do(func() {
+		c.p.end()
+		c.p.turns.endDonor()
+	})
 	return c.Conn.Close()
 }
 

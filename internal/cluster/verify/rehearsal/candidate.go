@@ -15,20 +15,15 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/staging"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay/source"
 )
 
-const (
-	candidateConnections = 20
-	// By default, the candidate's buffer pool takes this fraction of the memory that the host's leaves.
-	poolShare = 4
-	minPool   = 64 << 20
-)
+const candidateConnections = 20
 
 // Follower is the member's own server, which is the baseline and provides the candidate's data.
 type Follower struct {
@@ -47,8 +42,6 @@ type Follower struct {
 	Unfit func() string
 	// Busy returns why the member's replication must not pause now, or "".
 	Busy func() string
-	// MinFree is the free space in bytes below which the member counts as unhealthy.
-	MinFree int64
 }
 
 // candidate is the subject before an upgrade. It is a second server on the host's machine, which replicates the
@@ -56,7 +49,7 @@ type Follower struct {
 type candidate struct {
 	host    *Follower
 	hostPID int
-	trial   noderestart.Trial
+	trial   *noderestart.Trial
 	config  mysqld.Config
 
 	server         *mysqld.Server // nil until the data is copied
@@ -86,6 +79,11 @@ func newCandidate(ctx context.Context, host *Follower, req api.RehearsalRequest)
 	c.config.Wrap = yieldMemory
 	if c.trial, err = host.Trials.BeginTrial(); err != nil {
 		return nil, err
+	}
+	if err := c.trial.Reserve("a rehearsal"); err != nil {
+		c.trial.End()
+		reason, next := hint.Split(err)
+		return nil, api.Refused("no_room", reason, next).Because(err)
 	}
 	return c, nil
 }
@@ -129,7 +127,7 @@ func poolSize(requested, hostPool, memory int64) (int64, error) {
 	left := memory - hostPool
 	switch {
 	case requested == 0:
-		return min(hostPool, max(left/poolShare>>20<<20, minPool)), nil
+		return staging.BufferPool(hostPool, memory), nil
 	case memory > 0 && requested > left/2:
 		return 0, api.Refused(problem.BufferPoolTooLarge,
 			fmt.Sprintf("the candidate may take half of the %d MiB that the host's buffer pool leaves", max(left, 0)>>20), "choose a smaller size")
@@ -254,9 +252,8 @@ func (c *candidate) check() error {
 	if c.host.Server.PID() != c.hostPID {
 		return errors.New("the host's server has restarted")
 	}
-	// End the rehearsal well before the lack of space affects the member.
-	if size, free := datadir.Volume(c.trial.Dir()); size > 0 && free < 2*c.host.MinFree {
-		return fmt.Errorf("the disk of %s has only %d MiB free", c.trial.Dir(), free>>20)
+	if err := c.trial.CheckSpace(); err != nil {
+		return err
 	}
 	if !c.ready.Load() {
 		return nil

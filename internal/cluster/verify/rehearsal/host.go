@@ -86,17 +86,40 @@ func (h *Host) Start(ctx context.Context, req api.RehearsalRequest) (res api.Reh
 	if err != nil {
 		return res, err
 	}
-	hosts, err := chooseHosts(st, req.Member)
-	for _, m := range hosts {
-		if err = h.o.Peers.Call(ctx, m.ID, callStart, req, &res); !transport.IsUnknownMethod(err) {
-			break
-		}
+	latest, _ := h.find(ctx, api.RehearsalQuery{}) // there may be none
+	hosts, err := chooseHosts(st, req.Member, failedHost(latest))
+	if err != nil {
+		return res, err
 	}
+	err = askInTurn(hosts, func(id paxos.NodeID) error { return h.o.Peers.Call(ctx, id, callStart, req, &res) })
 	return res, explainOldRelease(err)
 }
 
+// askInTurn asks each host until one accepts, because another may have the space, the memory or the installation.
+// If none does, it returns the refusal of the most suitable one.
+func askInTurn(hosts []api.MemberStatus, start func(paxos.NodeID) error) (refusal error) {
+	for _, m := range hosts {
+		err := start(m.ID)
+		if err == nil {
+			return nil
+		}
+		if refusal == nil || transport.IsUnknownMethod(refusal) {
+			refusal = err
+		}
+	}
+	return refusal
+}
+
+// failedHost returns the host of a rehearsal that was interrupted, unless the operator did that.
+func failedHost(r api.Rehearsal) paxos.NodeID {
+	if slices.Contains([]string{"", errStopped.Error(), errAbandoned.Error()}, string(r.Interrupted)) {
+		return 0
+	}
+	return r.Member
+}
+
 // chooseHosts returns the members that may be the host, the most suitable first.
-func chooseHosts(st api.Status, who string) ([]api.MemberStatus, error) {
+func chooseHosts(st api.Status, who string, failed paxos.NodeID) ([]api.MemberStatus, error) {
 	unfit := func(m api.MemberStatus) bool { return !m.Alive || m.State != api.StateFollower }
 	if who != "" {
 		m, err := api.FindMember(st.Members, who)
@@ -114,12 +137,17 @@ func chooseHosts(st api.Status, who string) ([]api.MemberStatus, error) {
 	}
 	// Among voters, prefer the last, which is the least likely to become the master.
 	slices.Reverse(hosts)
-	slices.SortStableFunc(hosts, func(a, b api.MemberStatus) int { return cmp.Compare(votes(a), votes(b)) })
+	slices.SortStableFunc(hosts, func(a, b api.MemberStatus) int { return cmp.Compare(drawback(a, failed), drawback(b, failed)) })
 	return hosts, nil
 }
 
-func votes(m api.MemberStatus) int {
-	if api.RoleOf(m.Role) == paxos.Voter {
+func drawback(m api.MemberStatus, failed paxos.NodeID) int {
+	switch {
+	case m.ID == failed:
+		return 3
+	case m.Backup != nil && (m.Backup.FullBackupProgress != nil || m.Backup.TrialRunning):
+		return 2
+	case api.RoleOf(m.Role) == paxos.Voter:
 		return 1
 	}
 	return 0

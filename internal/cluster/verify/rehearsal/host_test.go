@@ -20,13 +20,27 @@ func TestHostIsLearnerOrElseFollower(t *testing.T) {
 		member(4, "voter", api.StateFollower), member(5, "witness", api.StateWitness), member(6, "learner", api.StateVerifying),
 	}}
 	for who, want := range map[string]string{"": "[1 4 2]", "2": "[2]", "3": "[]", "5": "[]", "6": "[]", "7": "[]"} {
-		hosts, err := chooseHosts(st, who)
+		hosts, err := chooseHosts(st, who, 0)
 		var ids []paxos.NodeID
 		for _, m := range hosts {
 			ids = append(ids, m.ID)
 		}
 		if fmt.Sprint(ids) != want || (err == nil) != (len(ids) > 0) {
 			t.Errorf("hosts for %q: %v, %v; want %s", who, ids, err, want)
+		}
+	}
+	hosts, _ := chooseHosts(st, "", failedHost(api.Rehearsal{Member: 1, Interrupted: "the disk is full"}))
+	for able, want := range map[paxos.NodeID]string{4: "[4] <nil>", 1: "[4 2 1] <nil>", 0: "[4 2 1] 4 has no space"} {
+		var asked []paxos.NodeID
+		err := askInTurn(hosts, func(id paxos.NodeID) error {
+			asked = append(asked, id)
+			if id != able {
+				return fmt.Errorf("%d has no space", id)
+			}
+			return nil
+		})
+		if got := fmt.Sprint(asked, err); got != want {
+			t.Errorf("after a failure of member 1, with space on %d: %s, want %s", able, got, want)
 		}
 	}
 }
@@ -57,8 +71,8 @@ func TestCandidateLeavesMemoryToHost(t *testing.T) {
 	for _, c := range []struct{ requested, hostPool, memory, want int64 }{
 		{0, gib, 64 * gib, gib},
 		{0, 32 * gib, 64 * gib, 8 * gib},
-		{0, gib, gib, minPool},
-		{0, gib, 0, minPool},
+		{0, gib, gib, 64 << 20},
+		{0, gib, 0, 64 << 20},
 		{16 * gib, 32 * gib, 64 * gib, 16 * gib},
 		{17 * gib, 32 * gib, 64 * gib, 0},
 	} {

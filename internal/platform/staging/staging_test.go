@@ -1,0 +1,56 @@
+package staging
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+)
+
+const gib = 1 << 30
+
+func TestCopiesDoNotCountOnTheSameSpace(t *testing.T) {
+	free := int64(20 * gib)
+	s := &Space{volume: func(string) (int64, int64) { return 100 * gib, free }}
+	first := Copy{"a rehearsal", t.TempDir(), 10 * gib}
+	second := Copy{"a full backup", t.TempDir(), 10 * gib}
+	release, err := s.Reserve(first)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.Reserve(second); err == nil || !strings.Contains(err.Error(), first.Purpose) {
+		t.Errorf("before the first copy has written anything: %v", err)
+	}
+	file := filepath.Join(first.Dir, "t.ibd")
+	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Truncate(file, 8*gib)); err != nil {
+		t.Fatal(err)
+	}
+	free -= 8 * gib
+	if s.Fits(second) == nil {
+		t.Error("the rest of the first copy is not reserved")
+	}
+	if err := s.Fits(Copy{"a small copy", second.Dir, 7 * gib}); err != nil {
+		t.Errorf("what the first copy has written counts twice: %v", err)
+	}
+	release()
+	if err := s.Fits(second); err != nil {
+		t.Errorf("after the release: %v", err)
+	}
+}
+
+func TestCopyEndsBeforeTheNodeLacksSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var used atomic.Int64
+		s := &Space{MinFree: gib, volume: func(string) (int64, int64) { return 10 * gib, 10*gib - used.Add(gib/4) }}
+		ctx, cancel := s.Guard(t.Context(), t.TempDir())
+		defer cancel()
+		<-ctx.Done()
+		if err := context.Cause(ctx); !strings.Contains(err.Error(), "only 1792 MiB free") {
+			t.Error(err)
+		}
+	})
+}
