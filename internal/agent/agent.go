@@ -21,6 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/failover/health"
 	"github.com/phxsql/phxsql/internal/cluster/failover/incident"
 	"github.com/phxsql/phxsql/internal/cluster/failover/placement"
+	"github.com/phxsql/phxsql/internal/cluster/failover/runaway"
 	"github.com/phxsql/phxsql/internal/cluster/failover/virtualip"
 	"github.com/phxsql/phxsql/internal/cluster/failover/warmup"
 	"github.com/phxsql/phxsql/internal/cluster/insight/activity"
@@ -132,6 +133,8 @@ type Agent struct {
 	loop        *control.Control
 	incidents   *incident.Examiner
 	canaries    *health.Checks
+	diskGuard   *runaway.Guard
+	memoryGuard *runaway.Guard
 	switchovers *switchovers
 	preference  *placement.Preference
 	progress    *progress

@@ -92,6 +92,7 @@ func (a *Agent) build(ctx context.Context) error {
 		return err
 	}
 	a.gates = gate
+	a.diskGuard, a.memoryGuard = newGuards(a)
 	a.buildControlLoop(gate)
 	a.retention = retention.New(retention.Options{
 		Self: a.cfg.Node.ID, Dir: datadir.LogDir(a.cfg.Node.DataDir), Group: a.group,
@@ -307,13 +308,14 @@ func (a *Agent) buildControlLoop(g *gates) {
 	unproved := a.needsVerification()
 	a.loop = control.New(control.Options{
 		Self: a.cfg.Node.ID, Consensus: consensusAdapter{a.group}, Journal: a.journal, Server: a.db, Tail: a.tail, Gate: g, Restorer: a.rebuild,
-		Peers: a.peers.Table, HealthChecks: healthChecks{a.canaries, a.db.Controls}, Findings: &a.checker.Eligibility, Reporter: a.reporter(), Logger: a.log,
+		Peers: a.peers.Table, HealthChecks: healthChecks{a.canaries, a.db.Controls, a.diskGuard},
+		Findings: &a.checker.Eligibility, Reporter: a.reporter(), Logger: a.log,
 		AwaitCatchUp: func(ctx context.Context, next paxos.NodeID) bool {
 			return a.intake.AwaitCatchUp(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })
 		},
 		DetachIdle:   func(ctx context.Context) bool { return a.proxy.DetachIdle(ctx) > 0 },
 		Veto:         func(to paxos.NodeID) decide.Problem { return a.switchovers.objection(to) },
-		AwaitApplied: a.progress.await, StartupPosition: a.caughtUp, DiskFull: a.host.DiskFull, Removed: a.peers.Removed, Wanted: a.pendingJoin.Role,
+		AwaitApplied: a.progress.await, StartupPosition: a.caughtUp, DiskFull: a.logDiskFull, Removed: a.peers.Removed, Wanted: a.pendingJoin.Role,
 		Rank:            a.rank,
 		FailoverBlocked: func() bool { return a.settings.FailoverBlocked() },
 		ReadOnly:        func() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() },

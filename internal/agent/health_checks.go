@@ -7,6 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/failover/health"
+	"github.com/phxsql/phxsql/internal/cluster/failover/runaway"
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/problem"
@@ -16,10 +17,14 @@ import (
 type healthChecks struct {
 	*health.Checks
 	server *applier.Controls
+	disk   *runaway.Guard
 }
 
 func (h healthChecks) Problems(passed time.Duration) []decide.Problem {
 	problems := h.Checks.Problems(passed)
+	if h.disk.Relieving() {
+		problems = health.TolerateShortage(problems)
+	}
 	if tables := h.server.FullText.Damaged(); len(tables) > 0 {
 		problems = append(problems, fullTextProblem(tables))
 	}

@@ -129,6 +129,8 @@ func (a *Agent) start() {
 			func(ctx context.Context) {
 				a.canaries.Probe(ctx, filepath.Dir(a.db.Socket()), datadir.LogDir(a.cfg.Node.DataDir))
 			},
+			a.diskGuard.Run,
+			a.memoryGuard.Run,
 			a.warmer.Run,
 			a.endBlockingReaders,
 			func(ctx context.Context) { a.fullText.run(ctx, a) },
@@ -140,6 +142,7 @@ func (a *Agent) start() {
 			a.staleness.Run,
 			func(ctx context.Context) { a.sessions.SkipHeldIDs(ctx, a.isFollower) },
 			a.refuseOversizedTransactions,
+			a.leaveLowDisk,
 			a.db.protectGTIDs,
 			newAlterAnnouncer(a).Run,
 			func(ctx context.Context) { a.canaries.WatchCommits(ctx, localCommits{a.db, a.tail, a.gateOpen}, a.log) },

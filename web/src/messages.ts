@@ -743,6 +743,7 @@ const groups = {
     failure_examined: ["Failure examined", "故障分析"],
     statement_refused: ["Statement refused", "语句被拒绝"],
     switchover_asked: ["Switchover requested", "发起切换"],
+    statement_ended: ["Statement ended", "语句被终止"],
     switchover_failed: ["Switchover failed", "切换失败"],
     unfit: ["Cannot be master", "无法成为主库"],
     rebuilt: ["Rebuilt", "已重建"],

@@ -22,7 +22,7 @@ import (
 // problems, events and log records can quote mysqld errors, which may contain row data. Such text
 // is redacted unless the problem's declaration or the lists below mark it as safe.
 var (
-	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost, events.VirtualIPAcquired, events.StatementRefused}
+	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost, events.VirtualIPAcquired, events.StatementRefused, events.StatementEnded}
 	publicCauses = []events.Cause{
 		events.CauseSwitchover, events.CauseStop, events.CauseLease, events.CauseAgentDied, events.CauseMachineDown, events.CauseSilent,
 		events.CauseNotRunning, events.CauseUnreachable, events.CauseFirst, events.CauseUnknown, events.CauseNamedSuccessor,

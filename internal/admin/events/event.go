@@ -77,6 +77,9 @@ const (
 	ReaderLost Kind = "reader_lost"
 	// StatementSkipped: a statement from the source server of an import was not applied.
 	StatementSkipped Kind = "left_out"
+	// StatementEnded: a node ended a statement that was exhausting its disk space or memory. Reason has the
+	// user, and the statement without its values.
+	StatementEnded Kind = "statement_ended"
 	// TrialRestoreRan: a test restore of the latest backup ran. Reason describes the defect, if any.
 	TrialRestoreRan Kind = "backup_tried"
 	// BackupTimeline: a new series of backups (a timeline) began, because the member's replicated

@@ -37,4 +37,5 @@
 //	DIR/data.refused   replacement data that was found to be wrong, kept for inspection
 //	DIR/data.drop      a data directory that is being deleted
 //	DIR/load           the server's replica_load_tmpdir, emptied at every start
+//	DIR/tmp            the server's default tmpdir
 package mysqld

@@ -21,6 +21,7 @@ const (
 	accountsName    = "accounts.sql"
 	errorLogName    = "error.log"
 	loadName        = "load"
+	tempName        = "tmp"
 	pidName         = "mysqld.pid"
 	socketName      = "mysqld.sock"
 	dataName        = "data"

@@ -219,6 +219,9 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	if cmd.Env, err = s.Options.environment(cmd.Env); err != nil {
 		return nil, 0, err
 	}
+	if err := s.cfg.placeTemporaryFiles(cmd); err != nil {
+		return nil, 0, err
+	}
 	cmd.Dir = s.cfg.Dir
 	cmd.Stdout = log
 	cmd.Stderr = log

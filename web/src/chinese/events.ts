@@ -10,6 +10,7 @@ export const events: Record<string, string> = {
   failure_examined: "节点记录了故障发生时的情况。",
   statement_refused: "某条语句已使两个 mysqld 崩溃，自动规则暂时拒绝该语句。",
   switchover_asked: "运维人员发起了计划内切换。",
+  statement_ended: "一条语句即将耗尽磁盘空间或内存，已被终止。",
   switchover_failed: "计划内切换没有完成。",
   unfit: "磁盘或实例持续异常，该成员无法担任主库。",
   rebuilt: "该成员已获得新数据，并开始复制。",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/health"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -174,6 +175,9 @@ func endCause(v *decide.View, leaving bool, reason string) (events.Cause, string
 	case leaving || v.Stopping:
 		return events.CauseStop, "this node was shut down"
 	case v.Switch != nil && v.Switch.Accepted && v.Lead.Self && v.Engine.State == decide.EngineRunning:
+		if low := slices.IndexFunc(v.Health, health.IsDiskLow); low >= 0 {
+			return events.CauseHealth, "disk_low: " + v.Health[low].Reason
+		}
 		return events.CauseSwitchover, "planned switchover"
 	case !v.Member || v.Role != paxos.Voter:
 		return events.CauseRemoved, reason

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -195,11 +196,24 @@ func (c *Checks) checkFreeSpace(dirs ...string) *decide.Problem {
 	for _, dir := range dirs {
 		if size, free := datadir.Volume(dir); size > 0 && free < need {
 			return &decide.Problem{
-				Name: problem.DiskLow, Deprioritized: true, Yield: true,
+				Name: problem.DiskLow, Deprioritized: true,
 				Reason: fmt.Sprintf("the disk of %s has only %v free", dir, config.Size(max(0, free>>20<<20))),
-				Hint:   fmt.Sprintf("free at least %v on that disk; a master hands over to a member with enough free space", config.Size(need)),
+				Hint:   fmt.Sprintf("free at least %v on that disk; a master switches over to a member with enough, at most once in 10 minutes", config.Size(need)),
 			}
 		}
 	}
 	return nil
+}
+
+// IsDiskLow reports whether a problem is that of a disk that is almost full.
+func IsDiskLow(p decide.Problem) bool { return p.Name == problem.DiskLow }
+
+// TolerateShortage changes a list of problems so that a lack of disk space causes no change of master.
+func TolerateShortage(problems []decide.Problem) []decide.Problem {
+	for i := range problems {
+		if problems[i].Name == DiskFull {
+			problems[i].Severe = false
+		}
+	}
+	return slices.DeleteFunc(problems, IsDiskLow)
 }

@@ -1,0 +1,224 @@
+// Package runaway ends a client's statement before it exhausts the node's disk space or memory. A change
+// of master would not help, because the statement would do the same on the next node.
+//
+// A Guard watches the free amount of one resource. Only while that amount falls does it examine the
+// sessions, to learn which of them grow. It never ends replication, the agent's own sessions, a commit, or a
+// session that uses little.
+package runaway
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
+
+const (
+	// fastestGrowth, in bytes per second, determines the pause between two measurements of the free amount.
+	fastestGrowth = 2 << 30
+	minPause      = 20 * time.Millisecond
+	maxPause      = time.Second
+	// reliefTime is how long a shortage may be attributed to a statement; see Guard.Relieving.
+	reliefTime = 5 * time.Second
+	// releaseTimeout is how long a session has to leave its connection before that is killed.
+	releaseTimeout = 500 * time.Millisecond
+	// repeatAfter is the least time between two events about the same statement and user, so that a client that
+	// retries does not displace the cluster's history.
+	repeatAfter = 5 * time.Minute
+)
+
+// Clients ends statements with an error that explains why; see proxy.Proxy.
+type Clients interface {
+	InterruptStatement(connection uint32, code uint16, message string) bool
+	ReleaseConnection(ctx context.Context, connection uint32, code uint16, message string) bool
+}
+
+// Options connects a Guard to its node.
+type Options struct {
+	Server  *sqladmin.Sessions
+	PID     func() int // of mysqld; 0 if it is not running
+	Clients Clients
+	Record  func(events.Event)
+	Logger  *slog.Logger
+}
+
+// resource is something that statements can exhaust.
+type resource interface {
+	// free returns the available bytes, or false if they are unknown.
+	free() (int64, bool)
+	// measure fills in the usage of the sessions in now. The sample before is empty for a new server process.
+	measure(ctx context.Context, before, now *sample) error
+}
+
+// Guard protects one resource. It is safe for concurrent use.
+type Guard struct {
+	o        Options
+	resource resource
+	limits   limits
+	name     string // of the resource, in messages
+	code     uint16 // the client's error
+
+	mu         sync.Mutex
+	ending     map[uint32]bool      // the connections whose statements are being ended
+	reported   map[string]time.Time // by user and statement
+	grownAt    time.Time            // when a session with considerable usage last grew
+	sufficedAt time.Time            // when the reserve was last free
+}
+
+// Relieving reports whether a current or very recent shortage is probably due to a statement, and so ends
+// without a change of master. A shortage that has lasted for reliefTime does not count.
+func (g *Guard) Relieving() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Since(g.grownAt) < reliefTime && time.Since(g.sufficedAt) < reliefTime
+}
+
+// Run guards the resource until ctx is canceled. It blocks while a disk stalls.
+func (g *Guard) Run(ctx context.Context) {
+	if g.limits.reserve == 0 {
+		return
+	}
+	g.ending, g.reported = map[uint32]bool{}, map[string]time.Time{}
+	var last sample
+	var peak int64 // the most that was free since the last sample
+	for pause := minPause; retry.Sleep(ctx, pause) == nil; {
+		pause = retry.UntilTick(maxPause)
+		free, known := g.resource.free()
+		pid := g.o.PID()
+		if !known || pid == 0 {
+			continue
+		}
+		if free >= g.limits.reserve {
+			g.mu.Lock()
+			g.sufficedAt = time.Now()
+			g.mu.Unlock()
+		}
+		peak = max(peak, free)
+		margin := g.limits.margin(free, &last)
+		if peak-free >= max(margin/4, 1<<20) || (last.growing(g.limits) && time.Since(last.at) >= maxPause) {
+			if err := g.examine(ctx, pid, &last); err != nil {
+				g.o.Logger.Debug("usage of sessions not measured", telemetry.KeyError, err)
+				pause = maxPause / 10
+				continue
+			}
+			peak = last.free
+		}
+		if margin < fastestGrowth {
+			pause = max(minPause, time.Duration(margin)*time.Second/fastestGrowth)
+		}
+	}
+}
+
+// examine replaces the last sample, and begins to end the statements that must not continue.
+func (g *Guard) examine(ctx context.Context, pid int, last *sample) error {
+	if last.pid != pid {
+		*last = sample{}
+	}
+	now, err := g.sample(ctx, pid, last)
+	if err != nil {
+		return err
+	}
+	*last = *now
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if now.growing(g.limits) {
+		g.grownAt = now.at
+	}
+	for _, s := range g.limits.victims(now, g.ending) {
+		g.ending[s.id] = true
+		g.report(s, now.free)
+		go func() {
+			if err := g.end(ctx, pid, s); err != nil && ctx.Err() == nil {
+				g.o.Logger.Warn("statement not ended", telemetry.KeyConn, s.id, telemetry.KeyError, err)
+			}
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			delete(g.ending, s.id)
+		}()
+	}
+	return nil
+}
+
+// sample measures the usage of all sessions that are active or have just been.
+func (g *Guard) sample(ctx context.Context, pid int, before *sample) (*sample, error) {
+	sessions, err := listSessions(ctx, g.o.Server, "(command <> 'Sleep' OR time <= 2)")
+	if err != nil {
+		return nil, err
+	}
+	free, known := g.resource.free()
+	if !known {
+		return nil, fmt.Errorf("measure the free %s", g.name)
+	}
+	now := &sample{at: time.Now(), pid: pid, free: free, sessions: sessions}
+	if err := g.resource.measure(ctx, before, now); err != nil {
+		return nil, err
+	}
+	now.compare(before)
+	return now, nil
+}
+
+// end interrupts a session's statement, and waits until it has ended. If the connection then still holds
+// much of the resource, end closes it.
+func (g *Guard) end(ctx context.Context, pid int, victim *session) error {
+	cause := "because the server is running out of " + g.name + " (hint: see 'phxsql why')"
+	if victim.running && !g.o.Clients.InterruptStatement(victim.id, g.code, "the statement was ended, "+cause) {
+		if err := g.o.Server.Interrupt(ctx, victim.id); err != nil {
+			return err
+		}
+	}
+	after, err := g.awaitEnd(ctx, pid, victim)
+	if err != nil || after == nil {
+		return err
+	}
+	err = g.resource.measure(ctx, &sample{}, &sample{pid: pid, sessions: map[uint32]*session{after.id: after}})
+	if err != nil || after.usage() < max(g.limits.least, victim.usage()/4) || after.committing() {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	if !g.o.Clients.ReleaseConnection(limited, victim.id, g.code, "the session was ended, "+cause) {
+		err = g.o.Server.End(ctx, uint64(victim.id))
+	}
+	return err
+}
+
+// awaitEnd returns the session once its statement has ended, which can include a long rollback. It returns nil
+// if the session has ended too.
+func (g *Guard) awaitEnd(ctx context.Context, pid int, victim *session) (*session, error) {
+	backoff := retry.Backoff{Min: 5 * time.Millisecond, Max: 250 * time.Millisecond}
+	for g.o.PID() == pid {
+		sessions, err := listSessions(ctx, g.o.Server, fmt.Sprint("id = ", victim.id))
+		s := sessions[victim.id]
+		if err != nil || s == nil || !s.continues(victim) {
+			return s, err
+		}
+		if err := retry.Sleep(ctx, backoff.Next()); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// report records that a session's statement is ended. The caller holds mu.
+func (g *Guard) report(s *session, free int64) {
+	statement := s.withoutValues()
+	reason := fmt.Sprintf("connection %d of user %q used about %s of %s, and %s were left: %s",
+		s.id, s.user, display.Size(s.usage()), g.name, display.Size(max(free, 0)), statement)
+	g.o.Logger.Warn("runaway statement ended", telemetry.KeyConn, s.id, telemetry.KeyUser, s.user, telemetry.KeyReason, reason)
+	for key, at := range g.reported {
+		if time.Since(at) > repeatAfter {
+			delete(g.reported, key)
+		}
+	}
+	if key := s.user + " " + statement; g.reported[key].IsZero() {
+		g.reported[key] = time.Now()
+		g.o.Record(events.Event{Kind: events.StatementEnded, Reason: reason})
+	}
+}

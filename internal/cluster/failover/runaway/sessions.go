@@ -1,0 +1,89 @@
+package runaway
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"strings"
+	"unicode"
+
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/platform/display"
+)
+
+// maxReported is the length in bytes at which a reported statement is truncated.
+const maxReported = 700
+
+// session is a client's connection to mysqld. Its amounts are in bytes.
+type session struct {
+	id                uint32
+	user, state, text string
+	running           bool
+	// thread is the kernel's thread ID, and event identifies the running statement within the session. Both are
+	// zero without the Performance Schema.
+	thread int
+	event  uint64
+
+	counter     int64 // the kernel's counter for the thread, from which estimate is derived
+	estimate    int64 // what the running statement has taken since it was first seen
+	tablespaces int64 // the session temporary tablespaces, which shrink only when the connection ends
+	cache       int64 // the file of the binary log cache
+	growth      int64 // since the previous sample
+	ahead       int64 // the expected growth within reactionTime
+}
+
+func (s *session) usage() int64 { return max(s.estimate, s.tablespaces+s.cache) }
+
+// continues reports whether the session still runs the statement that it ran in an earlier sample.
+func (s *session) continues(old *session) bool {
+	return old != nil && s.running && old.running && s.event == old.event && (s.event != 0 || s.text == old.text)
+}
+
+func (s *session) committing() bool {
+	return strings.Contains(s.state, "semi-sync") || strings.Contains(s.state, "handler commit")
+}
+
+// withoutValues returns the session's statement in a form that the role viewer may see.
+func (s *session) withoutValues() string {
+	// The session's sql_mode is unknown, so it is also unknown where a string with a backslash ends.
+	text, _, _ := strings.Cut(s.text, `\`)
+	var script sqltext.Script
+	rewrite.Recognize(&script, text, rewrite.Syntax{})
+	if text == "" || len(script.Statements) == 0 {
+		return "its statement had already finished"
+	}
+	text = logtext.WithoutValues(&script.Statements[0], logtext.Unproven)
+	printable := strings.FieldsFunc(cmp.Or(logtext.Summary(text), text), unicode.IsControl)
+	return display.Clip(strings.Join(printable, " "), maxReported)
+}
+
+// listSessions returns the client sessions that meet a condition on the process list.
+func listSessions(ctx context.Context, server *sqladmin.Sessions, condition string) (map[uint32]*session, error) {
+	sessions := map[uint32]*session{}
+	err := server.QueryRows(ctx, "list sessions", `SELECT id, COALESCE(user, ''), command <> 'Sleep', COALESCE(state, ''), COALESCE(LEFT(info, 4000), '')
+		FROM information_schema.processlist WHERE `+sqladmin.IsClientSession+" AND "+condition, nil, func(row *sql.Rows) error {
+		s := &session{}
+		err := row.Scan(&s.id, &s.user, &s.running, &s.state, &s.text)
+		sessions[s.id] = s
+		return err
+	})
+	if err != nil || len(sessions) == 0 {
+		return nil, err
+	}
+	err = server.QueryRows(ctx, "list threads", `SELECT t.processlist_id, COALESCE(t.thread_os_id, 0), e.event_id, COALESCE(e.sql_text, '')
+		FROM performance_schema.threads t STRAIGHT_JOIN performance_schema.events_statements_current e ON e.thread_id = t.thread_id
+		WHERE t.processlist_id IS NOT NULL AND (t.processlist_command <> 'Sleep' OR t.processlist_time <= 2) AND e.nesting_event_level = 0`,
+		nil, func(row *sql.Rows) error {
+			var t session
+			err := row.Scan(&t.id, &t.thread, &t.event, &t.text)
+			if s := sessions[t.id]; s != nil {
+				s.thread, s.event = t.thread, t.event
+				s.text = cmp.Or(s.text, t.text)
+			}
+			return err
+		})
+	return sessions, err
+}

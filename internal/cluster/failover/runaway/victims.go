@@ -1,0 +1,94 @@
+package runaway
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// reactionTime is how long a statement may keep growing until it has been found and interrupted.
+	reactionTime = 150 * time.Millisecond
+	// maxFloor bounds limits.floor.
+	maxFloor = 32 << 20
+)
+
+// limits are the thresholds of a resource, in bytes.
+type limits struct {
+	reserve int64 // statements must leave this much free
+	least   int64 // a session that uses less is never ended
+}
+
+// floor replaces the reserve if something other than statements has already used a part of that.
+func (l limits) floor() int64 { return min(l.reserve/2, maxFloor) }
+
+// margin returns how far the free amount can fall before a statement may have to be ended.
+func (l limits) margin(free int64, last *sample) int64 {
+	var needed int64
+	for _, s := range last.sessions {
+		needed = max(needed, s.cache)
+	}
+	if free < l.reserve {
+		return max(0, min(free-l.floor(), l.reserve-free)-needed)
+	}
+	return max(0, free-l.reserve-needed)
+}
+
+// sample is the usage of a resource at one time.
+type sample struct {
+	at       time.Time
+	pid      int
+	free     int64
+	counter  int64 // like session.counter, for the whole process
+	resident int64
+	sessions map[uint32]*session
+}
+
+// compare derives each session's growth from the previous sample.
+func (now *sample) compare(before *sample) {
+	for id, s := range now.sessions {
+		s.growth = s.usage()
+		if old := before.sessions[id]; old != nil {
+			s.growth -= old.usage()
+			s.text = cmp.Or(s.text, old.text)
+			s.ahead = min(s.usage(), int64(float64(s.growth)*reactionTime.Seconds()/max(now.at.Sub(before.at), minPause).Seconds()))
+		}
+	}
+}
+
+// growing reports whether a session with considerable usage has grown.
+func (now *sample) growing(l limits) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(now.sessions)), l.grows)
+}
+
+func (l limits) grows(s *session) bool { return s.growth > 0 && s.usage() >= l.least }
+
+// victims returns the sessions whose statements must be ended, the largest first. It spares the others if what
+// these and the connections in ending will release is enough.
+func (l limits) victims(now *sample, ending map[uint32]bool) (victims []*session) {
+	var used, released int64
+	for _, s := range now.sessions {
+		used += s.usage()
+		if ending[s.id] {
+			released += s.usage()
+		}
+	}
+	reserve := l.reserve
+	if now.free+used < reserve {
+		reserve = l.floor()
+	}
+	largestFirst := func(a, b *session) int { return cmp.Or(cmp.Compare(b.usage(), a.usage()), cmp.Compare(a.id, b.id)) }
+	for _, s := range slices.SortedFunc(maps.Values(now.sessions), largestFirst) {
+		if ending[s.id] || !l.grows(s) || s.committing() {
+			continue
+		}
+		left := now.free - s.cache // the commit copies the cache to the binary log
+		// A session that would use up the rest by itself cannot wait for the others to release theirs.
+		if left+released < max(reserve, l.floor()+s.ahead) || (s.ahead >= l.least && left < s.ahead) {
+			victims = append(victims, s)
+			released += s.usage()
+		}
+	}
+	return victims
+}

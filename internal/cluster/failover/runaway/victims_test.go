@@ -1,0 +1,59 @@
+package runaway
+
+import (
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestVictims(t *testing.T) {
+	const mib = 1 << 20
+	large, small := session{estimate: 500 * mib, growth: mib}, session{estimate: 10 * mib, growth: mib}
+	fast := session{estimate: 400 * mib, growth: mib, ahead: 100 * mib}
+	for _, c := range []struct {
+		name     string
+		free     int64
+		sessions []session // with IDs from 1
+		ending   uint32
+		want     []uint32
+	}{
+		{"enough is free", 65, []session{large}, 0, nil},
+		{"only the largest", 63, []session{small, large}, 0, []uint32{2}},
+		{"the largest is being ended", 20, []session{small, large}, 2, nil},
+		{"fast growth", 120, []session{fast}, 0, []uint32{1}},
+		{"fast growth beside a rollback", 60, []session{fast, large}, 2, []uint32{1}},
+		{"no growth", 10, []session{{tablespaces: 500 * mib}}, 0, nil},
+		{"little usage", 0, []session{{estimate: mib, growth: mib}}, 0, nil},
+		{"the shortage has another cause", 40, []session{small}, 0, nil},
+		{"the last bytes", 30, []session{small}, 0, []uint32{1}},
+		{"the commit would not fit", 260, []session{large, {cache: 200 * mib, growth: mib}}, 0, []uint32{2}},
+		{"the commit fits", 270, []session{{cache: 200 * mib, growth: mib}}, 0, nil},
+		{"the commit has begun", 70, []session{{cache: 200 * mib, growth: mib, state: "waiting for handler commit"}}, 0, nil},
+	} {
+		now := &sample{free: c.free * mib, sessions: map[uint32]*session{}}
+		for i, s := range c.sessions {
+			s.id = uint32(i + 1)
+			now.sessions[s.id] = &s
+		}
+		var got []uint32
+		for _, s := range (limits{reserve: 64 * mib, least: 4 * mib}).victims(now, map[uint32]bool{c.ending: true}) {
+			got = append(got, s.id)
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: ended %v, want %v", c.name, got, c.want)
+		}
+	}
+}
+
+func TestReportedStatementHasNoValues(t *testing.T) {
+	for _, text := range []string{
+		`SELECT a FROM t WHERE b = 'secret' AND c = 4111 /* secret */`, `SELECT a FROM t WHERE b = "secret"`, `SELECT a FROM t WHERE b = 'cut secret`,
+		`SELECT a FROM t WHERE b = 'x\' AND c = ' secret '`, `SELECT a FROM t WHERE b = 'x\' secret \''`, "SELECT a FROM t `\x1b`",
+		`CREATE TABLE u SELECT a FROM t WHERE c = 4111`,
+	} {
+		got := (&session{text: text}).withoutValues()
+		if !strings.Contains(got, "SELECT a FROM t") || strings.Contains(got, "secret") || strings.ContainsAny(got, "4\x1b") {
+			t.Errorf("%q is reported as %q", text, got)
+		}
+	}
+}
