@@ -47,6 +47,9 @@ SCALE_TABLES  ?= 4
 ALTER_FAULTS  ?= 500
 ALTER_FLAGS   ?=
 
+INCIDENT_FAULTS ?= 100
+INCIDENT_KILLS  ?= 50
+INCIDENT_SEED   ?= 1
 ENVIRONMENT_FAULTS   ?= 50
 ENVIRONMENT_SEEDS    ?= 1 2 3 4
 ENVIRONMENT_PARALLEL ?= 4
@@ -339,6 +342,10 @@ virtual-ip-drill: ## measure how fast the virtual IP moves after each kind of fa
 environment-drill: build ## ENVIRONMENT_FAULTS faults of DNS, ports, limits, certificates and clocks for each of ENVIRONMENT_SEEDS; needs root
 	printf '%s\n' $(ENVIRONMENT_SEEDS) | xargs -P $(ENVIRONMENT_PARALLEL) -I SEED \
 	  ./$(BIN) drill environment --random-seed SEED --faults $(ENVIRONMENT_FAULTS) --dir .environment/SEED $(ENVIRONMENT_FLAGS)
+
+incident-drill: ## INCIDENT_FAULTS harmful statements beside a stock server, and INCIDENT_KILLS ordinary kills; needs root and cgroup v1
+	$(GO) test ./test/e2e/incidents -count=1 -v -run 'TestIncidentDrill|TestOrdinaryKills' -timeout 4h \
+	  -incident-faults $(INCIDENT_FAULTS) -incident-kills $(INCIDENT_KILLS) -incident-seed $(INCIDENT_SEED)
 
 power-drill: ## cut the power of all nodes DISK_ROUNDS times; needs root and /dev/fuse
 	$(LONG) $(GO) test ./test/e2e/failover -count=1 -v -run TestPowerCuts -disk-rounds $(DISK_ROUNDS) -disk-seed $(DISK_SEED) -timeout 4h
