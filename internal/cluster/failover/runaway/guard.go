@@ -70,6 +70,18 @@ type Guard struct {
 	reported   map[string]time.Time // by user and statement
 	grownAt    time.Time            // when a session with considerable usage last grew
 	sufficedAt time.Time            // when the reserve was last free
+	culprit    uint32               // see sample.culprit; as of grownAt
+}
+
+// Culprit returns the connection whose statement was about to exhaust the resource a moment ago, or 0. After an
+// OOM kill, that is evidence against the statement.
+func (g *Guard) Culprit() uint32 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if time.Since(g.grownAt) > 2*reliefTime {
+		return 0
+	}
+	return g.culprit
 }
 
 // Relieving reports whether a current or very recent shortage is probably due to a statement, and so ends
@@ -129,7 +141,7 @@ func (g *Guard) examine(ctx context.Context, pid int, last *sample) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if now.growing(g.limits) {
-		g.grownAt = now.at
+		g.grownAt, g.culprit = now.at, now.culprit()
 	}
 	for _, s := range g.limits.victims(now, g.ending) {
 		g.ending[s.id] = true

@@ -62,6 +62,20 @@ func (now *sample) growing(l limits) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(now.sessions)), l.grows)
 }
 
+// culprit returns the connection that uses more than all others together, and more than is left, or 0.
+func (now *sample) culprit() uint32 {
+	var used int64
+	for _, s := range now.sessions {
+		used += s.usage()
+	}
+	for id, s := range now.sessions {
+		if s.usage() > max(used/2, now.free) {
+			return id
+		}
+	}
+	return 0
+}
+
 func (l limits) grows(s *session) bool { return s.growth > 0 && s.usage() >= l.least }
 
 // victims returns the sessions whose statements must be ended, the largest first. It spares the others if what

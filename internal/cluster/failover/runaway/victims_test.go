@@ -45,6 +45,15 @@ func TestVictims(t *testing.T) {
 	}
 }
 
+func TestCulprit(t *testing.T) {
+	for _, c := range []struct{ free, usage, want int64 }{{10, 101, 1}, {10, 100, 0}, {200, 150, 0}} {
+		now := sample{free: c.free, sessions: map[uint32]*session{1: {estimate: c.usage}, 2: {estimate: 50}, 3: {estimate: 50}}}
+		if got := now.culprit(); int64(got) != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
+
 func TestReportedStatementHasNoValues(t *testing.T) {
 	for _, text := range []string{
 		`SELECT a FROM t WHERE b = 'secret' AND c = 4111 /* secret */`, `SELECT a FROM t WHERE b = "secret"`, `SELECT a FROM t WHERE b = 'cut secret`,
