@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -23,8 +24,9 @@ func undoCommand(std stdio) *cobra.Command {
 		Long: `Revert the row changes of the selected transactions in one new transaction. Without --yes, the
 undo is executed on the master and rolled back, and the result is shown.
 
-If a value that the transactions wrote has changed since, the command names the rows, changes
-nothing and exits with status 1. Transactions that are already reverted are skipped.
+If a later transaction has changed one of the rows, whatever its values are now, the command names
+the rows, changes nothing and exits with status 1. MySQL does not log an UPDATE that leaves a row
+as it is, so that is no conflict. Transactions that are already reverted are skipped.
 
 DDL cannot be undone, nor can the changes of foreign key actions that MySQL has not logged. The
 command then prints the 'phxsql restore' command that brings the data back.
@@ -51,7 +53,8 @@ command then prints the 'phxsql restore' command that brings the data back.
 	cmd.PostRunE = func(*cobra.Command, []string) error { return undoConflicts(res, req.Partial) }
 	cmd.Flags().BoolVar(&req.Commit, "yes", false, "commit the undo")
 	cmd.Flags().BoolVar(&req.Overwrite, "overwrite", false, "restore the old values of conflicting rows, discarding later changes to them")
-	cmd.Flags().BoolVar(&req.Partial, "partial", false, "skip and list conflicting rows, and revert the others")
+	cmd.Flags().BoolVar(&req.Partial, "partial", false, "skip and list conflicting rows and those that depend on them, and revert the others")
+	cmd.Flags().BoolVar(&req.Merge, "merge", false, "also revert rows in which later transactions have changed only other columns, and keep those columns")
 	cmd.Flags().BoolVar(&req.WithoutCascades, "without-cascades", false,
 		"revert a DELETE although the child rows that its foreign keys deleted or changed are not in the log, and stay as they are")
 	return cmd
@@ -95,6 +98,9 @@ func renderUndo(w io.Writer, res api.UndoResult, partial bool) error {
 	if len(res.Omitted) > 0 {
 		fmt.Fprintf(w, "warning: rows of %s that foreign keys deleted or changed are not included; for these, %s\n",
 			singleLine(strings.Join(res.Omitted, ", ")), res.OmittedHint)
+	}
+	if !res.Committed && slices.ContainsFunc(res.Steps, func(s api.UndoStep) bool { return s.Done && s.Change.Kind == api.LogUpdate }) {
+		fmt.Fprintln(w, "note: the log cannot tell whether a later UPDATE has assigned a row the values that it already had")
 	}
 	if res.AlreadyReverted != "" {
 		fmt.Fprintln(w, "already reverted: "+singleLine(res.AlreadyReverted))

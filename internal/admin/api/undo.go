@@ -16,6 +16,8 @@ type UndoRequest struct {
 	Overwrite bool `json:"overwrite,omitempty"`
 	// Partial makes the undo skip conflicting rows, and revert the remaining rows.
 	Partial bool `json:"partial,omitempty"`
+	// Merge also reverts rows in which later transactions have changed only other columns.
+	Merge bool `json:"merge,omitempty"`
 	// WithoutCascades accepts that the undo does not revert the changes that ON DELETE actions of
 	// foreign keys have made, if the server has not logged them.
 	WithoutCascades bool `json:"without_cascades,omitempty"`
@@ -70,7 +72,8 @@ type UndoStep struct {
 }
 
 // UndoConflictHint lists the ways to resolve a conflict.
-const UndoConflictHint = "add the later transactions to the undo, discard their changes with --overwrite, or skip these rows with --partial"
+const UndoConflictHint = "add the later transactions to the undo, discard their changes with --overwrite, or skip these rows with --partial; " +
+	"--merge keeps later changes of other columns"
 
 func (r *UndoRequest) check() error {
 	if set, err := gtid.ParseSet(r.GTIDs); err != nil || set.Empty() {

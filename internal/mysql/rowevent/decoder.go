@@ -40,6 +40,10 @@ type Handler interface {
 // Decoder decodes consecutive transactions, which the caller passes to Write in chunks of any size.
 // It buffers only one event at a time, even within a compressed transaction.
 type Decoder struct {
+	// Filter, if set, selects the tables whose rows the handler needs. The decoder skips row events
+	// until a transaction names such a table, so the handler can still receive rows of others.
+	Filter func(*Table) bool
+
 	h        Handler
 	split    binlog.Splitter
 	checksum int           // size of each event's checksum; 0 within a transaction payload
@@ -47,6 +51,7 @@ type Decoder struct {
 	event    []byte
 	tables   map[uint64]*Table
 	skip     bool // the handler does not need the rest of the current transaction
+	selected bool // the current transaction has named a table that Filter selects
 	payload  payloadStream
 }
 
@@ -58,6 +63,7 @@ func NewDecoder(h Handler) *Decoder {
 // Begin resets the decoder for the next transaction.
 func (d *Decoder) Begin() {
 	d.split, d.skip = binlog.Splitter{}, false
+	d.selected = false
 	d.payload.abandon()
 	clear(d.tables)
 }
@@ -88,7 +94,7 @@ func (d *Decoder) head(h binlog.Header, head []byte) error {
 		d.startPayload(int64(h.Size) - binlog.HeaderSize - binlog.ChecksumSize)
 	case h.Type == binlog.TableMap && !d.h.WantsRows():
 		d.skip = true
-	case buffered(h) && h.Size > maxEvent:
+	case d.needs(h) && h.Size > maxEvent:
 		return fmt.Errorf("%w: %d bytes", ErrTooLarge, h.Size)
 	default:
 		d.event = d.event[:0]
@@ -99,7 +105,7 @@ func (d *Decoder) head(h binlog.Header, head []byte) error {
 
 func (d *Decoder) startPayload(size int64) {
 	inner := NewDecoder(d.h)
-	inner.checksum = 0
+	inner.checksum, inner.Filter = 0, d.Filter
 	d.payload.start(size, func(b []byte) error {
 		if err := inner.Write(b); err != nil || !inner.skip {
 			return err
@@ -113,12 +119,20 @@ func (d *Decoder) body(b []byte) error {
 	case d.skip:
 	case d.header.Type == binlog.TransactionPayload:
 		return d.payload.write(b)
-	case buffered(d.header):
+	case d.needs(d.header):
 		if d.event = append(d.event, b...); len(d.event) == int(d.header.Size) {
 			return d.decode(d.event[binlog.HeaderSize : len(d.event)-d.checksum])
 		}
 	}
 	return nil
+}
+
+// needs is like buffered, but applies the filter.
+func (d *Decoder) needs(h binlog.Header) bool {
+	if h.Type == binlog.WriteRows || h.Type == binlog.DeleteRows || isUpdate(h.Type) {
+		return d.Filter == nil || d.selected
+	}
+	return buffered(h)
 }
 
 // buffered reports whether an event with this header must be buffered completely and then decoded.
@@ -154,6 +168,7 @@ func (d *Decoder) decode(body []byte) error {
 			return err
 		}
 		d.tables[t.id] = t
+		d.selected = d.selected || d.Filter == nil || d.Filter(t)
 	default:
 		return parseRows(d.header.Type, body, d.tables, d.h.Row)
 	}

@@ -45,9 +45,10 @@ func (p *parentChange) updatesAny(columns []string) bool {
 	})
 }
 
+func acts(rule string) bool { return rule != "NO ACTION" && rule != "RESTRICT" }
+
 // through returns the changes that a foreign key makes to its child table because of p.
 func (p *parentChange) through(k catalog.ForeignKey) (child parentChange, byUpdate bool) {
-	acts := func(rule string) bool { return rule != "NO ACTION" && rule != "RESTRICT" }
 	child.table = k.Child
 	if k.Parent != p.table {
 		return child, false

@@ -4,10 +4,12 @@
 //
 //  1. The log is read from the first selected transaction to its end, to find earlier undos, the
 //     outcome of XA transactions and later DDL. The selected row changes are written to a spool file.
+//     The log is then searched for later changes of the same rows, and followed until the undo ends.
 //  2. Each table's changes are reverted in batches, from last to first. The table only passes through
 //     states that it has had before, so values that were swapped under a unique key do not collide.
 //     Each row is locked when it is first examined, and stays locked.
-//  3. Foreign keys are checked, and the transaction is committed or rolled back.
+//  3. Foreign keys are checked, and the transaction is committed or rolled back. A partial undo
+//     instead repeats phase 2 without the rows that violate them.
 //
 // Rows are written as row events with the BINLOG statement. This restores the stored bytes, and
 // runs no triggers, cascades or ON UPDATE clauses. The original effects of those mechanisms are in
@@ -19,6 +21,6 @@
 // stays in the log at least as long as those transactions. Any master can therefore tell that they
 // are already reverted.
 //
-// The decisions need no server: history selects the transactions, rowRules and rowCensus find the
-// conflicts, cascadeRules judges unlogged cascades, and outcome.verdict ends a pass.
+// The decisions need no server: history selects the transactions, laterChanges, rowRules and
+// rowCensus find the conflicts, cascadeRules judges unlogged cascades, and outcome.verdict ends a pass.
 package undo

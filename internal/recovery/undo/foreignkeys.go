@@ -14,12 +14,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-const relatedHint = "undo related transactions in one command, or change those rows first"
+const relatedHint = "undo related transactions in one command, or change those rows first; --partial skips them"
 
 // foreignKey is a constraint whose parent or child table has changes to revert. It is checked after
 // all rows have been written, so that the order of the writes does not matter.
 type foreignKey struct {
 	child, parent reference
+	cascades      bool // the key has an action that changes child rows
 }
 
 // reference is one side of a foreign key.
@@ -27,15 +28,19 @@ type reference struct {
 	constraint *foreignKey
 	table      table.Name
 	names      []string
-	columns    []int // positions of the key's columns; set only if the table has changes to revert
+	target     *target // nil if the table has no changes to revert
+	columns    []int   // positions of the key's columns in the target
 
 	// tuples holds the key values to check: values that the undo has written to the child table, or
 	// has removed from the parent table.
 	tuples stack
-	// displaced is true if a conflict has kept the undo from restoring a parent row's former key.
-	// An unrelated row may now have that key, so restored child rows could refer to the wrong
-	// parent.
-	displaced bool
+	// skipped holds the results of unmoved for the skipped actions.
+	skipped stack
+	// blocked maps the values that must not be written to the child table, or removed from the parent
+	// table, to the reason. It outlasts a pass.
+	blocked map[string]string
+	// cascaded holds the blocked values of child rows that an unlogged cascade may have changed.
+	cascaded map[string]bool
 }
 
 // linkForeignKeys returns the foreign keys that involve the target tables, and links each key to
@@ -45,9 +50,9 @@ func linkForeignKeys(all []catalog.ForeignKey, targets map[table.Name]*target) (
 		if targets[c.Child] == nil && targets[c.Parent] == nil {
 			continue
 		}
-		k := &foreignKey{}
-		k.child = reference{constraint: k, table: c.Child, names: c.ChildColumns}
-		k.parent = reference{constraint: k, table: c.Parent, names: c.ParentColumns}
+		k := &foreignKey{cascades: acts(c.OnDelete) || acts(c.OnUpdate)}
+		k.child = reference{constraint: k, table: c.Child, names: c.ChildColumns, blocked: map[string]string{}, cascaded: map[string]bool{}}
+		k.parent = reference{constraint: k, table: c.Parent, names: c.ParentColumns, blocked: map[string]string{}}
 		if err := errors.Join(k.child.attach(targets[c.Child]), k.parent.attach(targets[c.Parent])); err != nil {
 			return nil, fmt.Errorf("read foreign keys: %w", err)
 		}
@@ -67,6 +72,7 @@ func (r *reference) attach(t *target) error {
 		}
 		r.columns, t.searched[i] = append(r.columns, i), true
 	}
+	r.target = t
 	t.references = append(t.references, r)
 	return nil
 }
@@ -74,10 +80,18 @@ func (r *reference) attach(t *target) error {
 func (k *foreignKey) reset(s *spool) {
 	k.child.tuples = stack{spool: s}
 	k.parent.tuples = stack{spool: s}
-	k.parent.displaced = false
+	k.child.skipped = stack{spool: s}
+	k.parent.skipped = stack{spool: s}
 }
 
 func (r *reference) isParent() bool { return r == &r.constraint.parent }
+
+func (r *reference) other() *reference {
+	if r.isParent() {
+		return &r.constraint.child
+	}
+	return &r.constraint.parent
+}
 
 // tuple returns the row's values for the foreign key columns, as a comma-separated list of SQL
 // literals. It returns "" if any value is NULL or unknown.
@@ -92,33 +106,55 @@ func (r *reference) tuple(of row) string {
 	return strings.Join(values, ",")
 }
 
-// record saves a foreign key value that must be checked after all rows have been written. In a
-// child table, this is the value that the action writes. In a parent table, it is the value that
-// the action removes.
-func (r *reference) record(a *action) error {
-	if a.skipped {
-		r.displaced = r.displaced || (a.restored != nil && r.tuple(a.restored) != r.tuple(a.expected))
-		return nil
-	}
+// moved returns the value that an action writes to a child table, or removes from a parent table.
+// It returns "" if there is none.
+func (r *reference) moved(a *action) string {
 	tuple, other := r.tuple(a.after), r.tuple(a.before)
-	if r.isParent() {
-		tuple, other = other, tuple
+	switch {
+	case tuple == other:
+		return ""
+	case r.isParent():
+		return other
 	}
-	if tuple == "" || tuple == other {
-		return nil
-	}
-	return r.tuples.push([]byte(tuple))
+	return tuple
 }
 
-// checkForeignKeys refuses an undo that leaves a child row without its parent. It locks the parent
-// rows that it finds.
+// unmoved returns the value that a skipped action fails to restore in a parent table, or to remove
+// from a child table. It returns "" if there is none.
+func (r *reference) unmoved(a *action) string {
+	restored, expected := r.tuple(a.restored), r.tuple(a.expected)
+	switch {
+	case restored == expected:
+		return ""
+	case r.isParent():
+		return restored
+	case expected == r.tuple(a.before):
+		return expected
+	}
+	return ""
+}
+
+// record saves the action's value, which is checked after all rows have been written.
+func (r *reference) record(a *action) error {
+	tuple, list := r.moved(a), &r.tuples
+	if a.skipped {
+		tuple, list = r.unmoved(a), &r.skipped
+	}
+	if tuple == "" {
+		return nil
+	}
+	return list.push([]byte(tuple))
+}
+
+// checkForeignKeys refuses an undo that leaves a child row without its parent.
 func checkForeignKeys(ctx context.Context, s table.Session, keys []*foreignKey) error {
 	for _, k := range keys {
-		if k.parent.displaced && !k.child.tuples.empty() {
-			return refuse(relatedHint, "a row of %v cannot be restored, so restored rows of %v could refer to the wrong parent", k.parent.table, k.child.table)
-		}
 		for _, r := range []*reference{&k.child, &k.parent} {
-			if err := k.checkAll(ctx, s, &r.tuples); err != nil {
+			err := r.eachViolation(ctx, s, func(tuple string) error {
+				return refuse(relatedHint, "rows of %v would refer to a row of %v that does not exist: %s",
+					k.child.table, k.parent.table, matching(k.parent.names, []string{tuple}))
+			})
+			if err != nil {
 				return err
 			}
 		}
@@ -126,7 +162,14 @@ func checkForeignKeys(ctx context.Context, s table.Session, keys []*foreignKey) 
 	return nil
 }
 
-func (k *foreignKey) checkAll(ctx context.Context, s table.Session, tuples *stack) error {
+// eachViolation calls f for each recorded value that violates the foreign key. It locks the parent
+// rows that it finds.
+func (r *reference) eachViolation(ctx context.Context, s table.Session, f func(tuple string) error) error {
+	return eachBatch(&r.tuples, func(tuples []string) error { return r.constraint.check(ctx, s, tuples, f) })
+}
+
+// eachBatch passes the tuples to f, in batches without duplicates.
+func eachBatch(tuples *stack, f func([]string) error) error {
 	batch := map[string]bool{}
 	err := tuples.each(func(tuple []byte) error {
 		batch[string(tuple)] = true
@@ -134,19 +177,19 @@ func (k *foreignKey) checkAll(ctx context.Context, s table.Session, tuples *stac
 			return nil
 		}
 		defer clear(batch)
-		return k.check(ctx, s, slices.Sorted(maps.Keys(batch)))
+		return f(slices.Sorted(maps.Keys(batch)))
 	})
 	if err != nil || len(batch) == 0 {
 		return err
 	}
-	return k.check(ctx, s, slices.Sorted(maps.Keys(batch)))
+	return f(slices.Sorted(maps.Keys(batch)))
 }
 
-// check returns an error if one of the given foreign key values occurs in the child table, but not
+// check calls f for each of the given foreign key values that occurs in the child table, but not
 // in the parent table. It first queries all values together. There is no violation if the parent
 // table has all of the values, or if the child table has none of them. Otherwise check calls itself
 // for each half of the values.
-func (k *foreignKey) check(ctx context.Context, s table.Session, tuples []string) error {
+func (k *foreignKey) check(ctx context.Context, s table.Session, tuples []string, f func(string) error) error {
 	if parents, err := k.parent.count(ctx, s, tuples, len(tuples)); err != nil || parents == len(tuples) {
 		return err
 	}
@@ -154,13 +197,12 @@ func (k *foreignKey) check(ctx context.Context, s table.Session, tuples []string
 		return err
 	}
 	if len(tuples) == 1 {
-		return refuse(relatedHint, "rows of %v would refer to a row of %v that does not exist: %s",
-			k.child.table, k.parent.table, matching(k.parent.names, tuples))
+		return f(tuples[0])
 	}
-	if err := k.check(ctx, s, tuples[:len(tuples)/2]); err != nil {
+	if err := k.check(ctx, s, tuples[:len(tuples)/2], f); err != nil {
 		return err
 	}
-	return k.check(ctx, s, tuples[len(tuples)/2:])
+	return k.check(ctx, s, tuples[len(tuples)/2:], f)
 }
 
 // count returns how many of the tuples the table contains, up to a limit.

@@ -32,8 +32,9 @@ type earlierUndo struct {
 type history struct {
 	logCursor
 	selected   *gtid.Set
-	rolledBack gtid.Set             // GTIDs of the XA PREPARE and XA ROLLBACK of selected transactions that were rolled back
-	prepared   map[string]gtid.GTID // selected XA transactions without an outcome, by XID
+	rolledBack gtid.Set             // GTIDs of the XA PREPARE and XA ROLLBACK of transactions that were rolled back
+	prepared   map[string]gtid.GTID // XA transactions without an outcome, by XID
+	lastXA     gtid.GTID            // the latest XA transaction
 	undos      []earlierUndo
 	scope      *scope
 	table      *rowevent.Table // the table of the last row change
@@ -41,11 +42,20 @@ type history struct {
 	statement error
 }
 
-// inEffect splits the selected transactions into two sets: the transactions that still have to be
-// reverted, and the transactions that an earlier undo has reverted.
-//
-// It also records in s what the selected transactions have changed.
-func inEffect(ctx context.Context, r logReader, selected *gtid.Set, s *scope) (pending, reverted *gtid.Set, err error) {
+// selection says which transactions are in effect.
+type selection struct {
+	// pending holds the selected transactions that still have to be reverted, and reverted those that
+	// an earlier undo has reverted.
+	pending, reverted *gtid.Set
+	// void holds all transactions, selected or not, that were rolled back or completely reverted.
+	void *gtid.Set
+	// undos maps each complete undo that is in effect to the transactions that it has reverted.
+	undos map[gtid.GTID]*gtid.Set
+}
+
+// inEffect determines the outcome of the selected and the later transactions. It also records in s
+// what the selected transactions have changed.
+func inEffect(ctx context.Context, r logReader, selected *gtid.Set, s *scope) (_ selection, err error) {
 	h := newHistory(selected, s)
 	h.reader = r
 	if err = h.read(ctx, h); err == nil {
@@ -59,40 +69,49 @@ func inEffect(ctx context.Context, r logReader, selected *gtid.Set, s *scope) (p
 			}
 			break
 		}
-		return nil, nil, err
+		return selection{}, err
 	}
 	return h.decide()
 }
 
 func newHistory(selected *gtid.Set, s *scope) *history {
-	return &history{selected: selected, prepared: map[string]gtid.GTID{}, scope: s}
+	h := &history{selected: selected, prepared: map[string]gtid.GTID{}, scope: s}
+	h.filter = func(*rowevent.Table) bool { return selected.Contains(h.current) }
+	return h
 }
 
 // decide returns the result of inEffect, after the history has received the whole log.
-func (h *history) decide() (pending, reverted *gtid.Set, err error) {
+func (h *history) decide() (s selection, err error) {
 	if h.statement != nil {
-		return nil, nil, h.statement
+		return s, h.statement
 	}
 	for xid, g := range h.prepared {
-		return nil, nil, refuse("run XA ROLLBACK "+xid, "%s is an XA transaction that is prepared but not committed", g)
+		if h.selected.Contains(g) {
+			return s, refuse("run XA ROLLBACK "+xid, "%s is an XA transaction that is prepared but not committed", g)
+		}
 	}
-	if reverted, err = h.reverted(); err != nil {
-		return nil, nil, err
+	s.undos = map[gtid.GTID]*gtid.Set{}
+	if s.void, err = h.reverted(s.undos); err != nil {
+		return s, err
 	}
-	pending = h.selected.Minus(reverted)
-	return pending.Minus(&h.rolledBack), h.selected.Minus(pending), nil
+	s.reverted = h.selected.Minus(h.selected.Minus(s.void))
+	s.void.Union(&h.rolledBack)
+	s.pending = h.selected.Minus(s.void)
+	return s, nil
 }
 
 // reverted returns the transactions that earlier undos have reverted. An earlier undo does not
 // count if it has itself been reverted, or if the current request is about to revert it. The
-// request is refused if a selected transaction has been only partially reverted.
-func (h *history) reverted() (*gtid.Set, error) {
+// request is refused if a selected transaction has been only partially reverted. The map receives
+// the undos that count.
+func (h *history) reverted(undos map[gtid.GTID]*gtid.Set) (*gtid.Set, error) {
 	var complete, partial gtid.Set
 	for _, u := range slices.Backward(h.undos) {
 		switch {
 		case complete.Contains(u.gtid) || h.selected.Contains(u.gtid):
 		case !u.partial && !partial.Contains(u.gtid):
 			complete.Union(u.reverted)
+			undos[u.gtid] = u.reverted
 		case h.selected.Minus(u.reverted.Minus(&complete)).Equal(h.selected):
 			partial.Union(u.reverted)
 		default:
@@ -110,7 +129,7 @@ func (h *history) Begin(at time.Time) bool {
 	return true
 }
 
-// Statement implements rowevent.Handler. It tracks whether the selected XA transactions were
+// Statement implements rowevent.Handler. It tracks whether XA transactions were
 // committed or rolled back. The rows of an XA transaction are logged under the GTID of XA PREPARE,
 // but XA COMMIT and XA ROLLBACK have a separate GTID.
 func (h *history) Statement(schema, text string) error {
@@ -121,16 +140,16 @@ func (h *history) Statement(schema, text string) error {
 		h.rolledBack.Add(first)
 		h.rolledBack.Add(h.current)
 		delete(h.prepared, xid)
-	case open && verb == "COMMIT":
+	case open && verb == "COMMIT" && (h.selected.Contains(first) || !h.selected.Contains(h.current)):
 		delete(h.prepared, xid)
+	case verb == "START":
+		h.prepared[xid], h.lastXA = h.current, h.current
 	case !h.selected.Contains(h.current):
 	case !isXA:
 		h.scope.addStatement(schema, text)
 		if h.statement == nil {
 			h.statement = needsRestore("%s contains more than row changes, and cannot be undone: %.80q", h.current, text)
 		}
-	case verb == "START":
-		h.prepared[xid] = h.current
 	case verb == "COMMIT":
 		return refuse("add the GTID under which 'phxsql log find' shows its rows", "%s is only the XA COMMIT of a transaction", h.current)
 	}
@@ -160,12 +179,13 @@ func (h *history) addUndo(u earlierUndo) {
 }
 
 // WantsRows implements rowevent.Handler. The decoder skips the rest of a transaction whose rows are
-// not wanted, so the result is also true for an undo that can still turn out to be partial.
+// not wanted, so the result is also true for an undo that can still turn out to be partial, and for
+// an XA transaction, which can end with a one-phase commit.
 func (h *history) WantsRows() bool {
 	if last := len(h.undos) - 1; last >= 0 && h.undos[last].gtid == h.current && !h.undos[last].partial {
 		return true
 	}
-	return h.selected.Contains(h.current)
+	return h.selected.Contains(h.current) || h.current == h.lastXA
 }
 
 // Row implements rowevent.Handler.

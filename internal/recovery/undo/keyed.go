@@ -80,6 +80,9 @@ func (k keyed) revertBatch(ctx context.Context, batch []*step) error {
 func (k keyed) plan(ctx context.Context, batch []*step) ([]action, []edit, error) {
 	actions, columns := k.actions(batch)
 	rows, err := k.lockRows(ctx, actions, columns)
+	if err == nil {
+		err = k.later.catchUp(ctx)
+	}
 	if err != nil {
 		return actions, nil, err
 	}
@@ -89,16 +92,13 @@ func (k keyed) plan(ctx context.Context, batch []*step) ([]action, []edit, error
 }
 
 func (k keyed) rules() rowRules {
-	return rowRules{target: k.target, overwrite: k.overwrite, excluded: k.excluded}
+	return rowRules{target: k.target, overwrite: k.overwrite, excluded: k.excluded, comparesReferences: !k.overwrite && !k.merge && !k.withoutCascades}
 }
 
 // lockRows returns the stored rows that have one of the actions' keys.
 func (k keyed) lockRows(ctx context.Context, actions []action, columns []int) (map[string]row, error) {
 	rows := map[string]row{"": nil}
-	var names, keys []string
-	for _, i := range k.key {
-		names = append(names, k.columns[i].Name)
-	}
+	var keys []string
 	for i := range actions {
 		for _, key := range []string{actions[i].fromKey, actions[i].toKey} {
 			if _, seen := rows[key]; !seen {
@@ -106,7 +106,7 @@ func (k keyed) lockRows(ctx context.Context, actions []action, columns []int) (m
 			}
 		}
 	}
-	filter := table.Filter{Where: matching(names, keys) + " FOR UPDATE", Index: k.keyName}
+	filter := table.Filter{Where: matching(k.identityNames, keys) + " FOR UPDATE", Index: k.keyName}
 	if err := k.read(ctx, k.conn, columns, filter, func(r row) { rows[k.keyOf(r)] = r }); err != nil {
 		return nil, fmt.Errorf("lock rows of %v: %w", k.name, err)
 	}

@@ -13,6 +13,9 @@ type rowRules struct {
 	*target
 	overwrite bool
 	excluded  exclusions // receives the keys of each skipped row
+	// comparesReferences makes a difference in any foreign key column a conflict. Cascades can change
+	// these columns without a row event.
+	comparesReferences bool
 }
 
 // action is a step (the inverse of one row change), together with the decision to apply or skip it.
@@ -74,6 +77,7 @@ func (r rowRules) decide(a *action, rows map[string]row, edits *[]edit) error {
 		r.skip(a, reason)
 		return nil
 	}
+	var e edit
 	switch {
 	case a.before == nil && a.to == nil:
 	case a.before == nil:
@@ -81,11 +85,18 @@ func (r rowRules) decide(a *action, rows map[string]row, edits *[]edit) error {
 			return err
 		}
 		a.after = a.restored
-		*edits = append(*edits, edit{after: a.to, result: a.to})
+		e = edit{after: a.to, result: a.to}
 	case a.to == nil:
-		*edits = append(*edits, edit{before: r.keyImage(found)})
+		e = edit{before: r.keyImage(found)}
 	default:
-		*edits = append(*edits, r.update(a, found))
+		e = r.update(a, found)
+	}
+	if reason := r.dependency(a); reason != "" {
+		r.skip(a, reason)
+		return nil
+	}
+	if e.before != nil || e.after != nil {
+		*edits = append(*edits, e)
 	}
 	delete(rows, key)
 	rows[a.toKey] = a.after
@@ -107,8 +118,9 @@ func (r rowRules) conflict(a *action, rows map[string]row) string {
 	}
 	var names []string
 	for i, changed := range a.changed {
+		compared := changed || (r.comparesReferences && r.searched[i] && a.expected[i] != "")
 		switch {
-		case !changed || r.columns[i].Generated || a.before[i] == a.expected[i] || r.keepsTimestamp(a, i):
+		case !compared || r.columns[i].Generated || a.before[i] == a.expected[i] || r.keepsTimestamp(a, i):
 		case a.from[i].State == rowevent.Diff:
 			return "column " + r.columns[i].Name + " cannot be compared: the log has only a partial JSON update"
 		default:
@@ -118,7 +130,7 @@ func (r rowRules) conflict(a *action, rows map[string]row) string {
 	if names == nil {
 		return ""
 	}
-	return "the row was changed later, in column " + strings.Join(names, ", column ")
+	return changedLater(names)
 }
 
 // skipReason returns the reason to skip an action, or "" if the action can be applied. The last
@@ -141,6 +153,7 @@ func (r rowRules) skipReason(a *action, key string) string {
 func (r rowRules) skip(a *action, reason string) {
 	a.conflict, a.skipped = reason, true
 	r.excluded.add(reason, r.name, a.fromKey, a.toKey)
+	r.blockChildren(a)
 }
 
 // keepsTimestamp reports whether column i is an ON UPDATE CURRENT_TIMESTAMP column that the undo

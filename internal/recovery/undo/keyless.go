@@ -29,6 +29,7 @@ const (
 type keyless struct {
 	*pass
 	*target
+	reinserted map[uint64]int // see rowCensus.markConflicts
 }
 
 func (k keyless) revert(ctx context.Context) error {
@@ -41,6 +42,9 @@ func (k keyless) revert(ctx context.Context) error {
 			batch = nil
 			memory = 0
 			deleted = 0
+		}
+		if len(k.references) > 0 {
+			p.conflict = k.dependency(k.action(p))
 		}
 		batch = append(batch, p)
 		memory = memory + len(record) + pairOverhead
@@ -64,15 +68,8 @@ func (k keyless) revertBatch(ctx context.Context, batch []pair) error {
 	case err != nil:
 		return err
 	}
-	columns := k.stored(func(i int) bool { return k.searched[i] })
 	for _, p := range batch {
-		a := action{step: &step{from: unpack(p.from), to: unpack(p.to)}, skipped: p.missing}
-		if p.missing {
-			a.conflict = "the row has changed since or was deleted"
-		} else if len(columns) > 0 {
-			a.before, a.after = k.rowOf(a.from, columns), k.rowOf(a.to, columns)
-		}
-		if err := k.recordAction(k.target, &a); err != nil {
+		if err := k.recordAction(k.target, k.action(p)); err != nil {
 			return err
 		}
 	}
@@ -82,9 +79,10 @@ func (k keyless) revertBatch(ctx context.Context, batch []pair) error {
 // writeBatch applies those changes of a batch whose rows exist. Finding the missing rows takes a
 // scan of the table, so it first assumes that there are none.
 func (k keyless) writeBatch(ctx context.Context, batch []pair) error {
-	if !k.incomplete {
+	if !k.incomplete && len(k.laterCopies) == 0 && !slices.ContainsFunc(batch, pair.skipped) {
 		err := k.writeNet(ctx, batch)
 		if !wire.HasCode(err, errNoRow) {
+			k.unscanned = appendNew(k.unscanned, k.target)
 			return err
 		}
 		k.incomplete = true // the failed statement was the first of the batch, so nothing was written
@@ -92,7 +90,7 @@ func (k keyless) writeBatch(ctx context.Context, batch []pair) error {
 	if err := k.markMissing(ctx, batch); err != nil {
 		return err
 	}
-	k.conflicted = k.conflicted || slices.ContainsFunc(batch, func(p pair) bool { return p.missing })
+	k.conflicted = k.conflicted || slices.ContainsFunc(batch, pair.skipped)
 	return k.writeNet(ctx, batch)
 }
 
@@ -130,11 +128,13 @@ func (k keyless) insert(ctx context.Context, images []string) error {
 // the row that the change produced. It locks and reads all rows, and compares their hashes. A hash
 // collision does no harm, because the server compares all bytes when it deletes a row.
 func (k keyless) markMissing(ctx context.Context, batch []pair) error {
-	columns := k.stored(k.isLogged)
-	census := newRowCensus(k.target, columns, batch)
-	if err := k.read(ctx, k.conn, columns, table.Filter{Where: "TRUE FOR UPDATE"}, census.add); err != nil {
+	census := newRowCensus(k.target, k.identity, batch)
+	if err := k.read(ctx, k.conn, k.identity, table.Filter{Where: "TRUE FOR UPDATE"}, census.add); err != nil {
 		return err
 	}
-	census.markMissing(batch)
+	if err := k.later.catchUp(ctx); err != nil {
+		return err
+	}
+	census.markConflicts(batch, k.reinserted)
 	return nil
 }

@@ -14,8 +14,16 @@ import (
 // insert (to). Both images are encoded by appendImage; "" stands for no row.
 type pair struct {
 	from, to string
-	missing  bool // the table has no row that equals the image in the from field
+	conflict string // the reason to skip the change, or ""
 }
+
+// Conflicts in a table without a key.
+const (
+	rowMissing    = "the row has changed since or was deleted"
+	rowReinserted = "an equal row was written later, and without a key the log cannot tell whether it is the same row"
+)
+
+func (p pair) skipped() bool { return p.conflict != "" }
 
 func pack(image rowevent.Image) string {
 	if image == nil {
@@ -46,12 +54,12 @@ func (t *target) pair(record []byte) (pair, error) {
 }
 
 // netEffect reduces a batch to the rows that must be deleted and inserted. It ignores the changes
-// that are marked as missing. It calls remove for each row to delete, and returns the rows to
+// that are skipped. It calls remove for each row to delete, and returns the rows to
 // insert.
 func netEffect(batch []pair, remove func(image string)) (inserts []string) {
 	net := map[string]int32{}
 	for _, p := range batch {
-		if !p.missing {
+		if !p.skipped() {
 			net[p.from]--
 			net[p.to]++
 		}
@@ -97,15 +105,38 @@ func (c rowCensus) add(r row) {
 	}
 }
 
-// markMissing marks each change for which no copy of its row is left. It must be called once, after
-// all rows of the table have been added.
-func (c rowCensus) markMissing(batch []pair) {
+// markConflicts marks each change for which no copy of its row is left, apart from those that later
+// transactions have written. It also marks one deletion for each such copy; the map counts these
+// across batches. It must be called once, after all rows of the table have been added.
+func (c rowCensus) markConflicts(batch []pair, reinserted map[uint64]int) {
+	later := c.target.laterCopies
 	for i, p := range batch {
-		from := c.row(p.from).hash()
-		batch[i].missing = p.from != "" && c.copies[from] == 0
-		if !batch[i].missing {
+		restored := c.row(p.to)
+		from, to := c.row(p.from).hash(), restored.hash()
+		switch {
+		case p.from != "" && c.copies[from] <= later[from]:
+			batch[i].conflict = rowMissing
+		case p.skipped():
+		case p.from == "" && reinserted[to] < later[to]:
+			batch[i].conflict = rowReinserted
+			reinserted[to]++
+		default:
 			c.copies[from]--
-			c.add(c.row(p.to))
+			c.add(restored)
 		}
 	}
+}
+
+// action returns the action for a change. Its rows have only the columns of foreign keys.
+func (t *target) action(p pair) *action {
+	a := &action{step: &step{from: unpack(p.from), to: unpack(p.to)}, conflict: p.conflict, skipped: p.skipped()}
+	if len(t.references) == 0 {
+		return a
+	}
+	columns := t.stored(func(i int) bool { return t.searched[i] })
+	a.expected, a.restored = t.rowOf(a.from, columns), t.rowOf(a.to, columns)
+	if p.conflict != rowMissing {
+		a.before, a.after = a.expected, a.restored
+	}
+	return a
 }

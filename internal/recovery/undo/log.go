@@ -21,12 +21,14 @@ type logReader interface {
 type logCursor struct {
 	reader  logReader
 	decoder *rowevent.Decoder
+	filter  func(*rowevent.Table) bool // see rowevent.Decoder.Filter
 	current gtid.GTID
 	seen    gtid.Set
 }
 
 func (c *logCursor) read(ctx context.Context, h rowevent.Handler) error {
 	c.decoder = rowevent.NewDecoder(h)
+	c.decoder.Filter = c.filter
 	defer c.decoder.Close()
 	return c.reader.Read(ctx, c)
 }

@@ -7,8 +7,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 )
 
 // modelRow is a row (id, a, b). The zero value stands for no row.
@@ -51,8 +54,8 @@ func (m modelTable) rows() (rows []string) {
 	return rows
 }
 
-// writer makes random changes to a table with few keys. It never writes a value twice, so each
-// value identifies the change that wrote it.
+// writer makes random changes to a table with few keys. Each value identifies the change that
+// first wrote it. Some changes are followed by their opposite.
 type writer struct {
 	*rand.Rand
 	table modelTable
@@ -77,6 +80,11 @@ func (w *writer) change(n int) (changes []modelChange) {
 		}
 		w.table.apply(c)
 		changes = append(changes, c)
+		if w.IntN(4) == 0 {
+			back := modelChange{c.after, c.before}
+			w.table.apply(back)
+			changes = append(changes, back)
+		}
 	}
 	return changes
 }
@@ -100,9 +108,36 @@ func (m modelTable) inverse(c modelChange) (modelChange, bool) {
 	return modelChange{current, restored}, true
 }
 
+// conflicts reports whether a later change prevents reverting c.
+func (c modelChange) conflicts(later modelChange, merge bool) bool {
+	shares := func(id int) bool { return id != 0 && (id == c.before[0] || id == c.after[0]) }
+	if !shares(later.before[0]) && !shares(later.after[0]) {
+		return false
+	}
+	both := func(i int) bool { return c.before[i] != c.after[i] && later.before[i] != later.after[i] }
+	return !merge || later.before[0] != later.after[0] || both(1) || both(2)
+}
+
+// readLater passes the mistake and the later changes to a laterChanges, as two transactions.
+func readLater(t *testing.T, changed *target, mistake, later []modelChange, merge bool) exclusions {
+	l := must(newLaterChanges(selection{pending: testSet("1"), void: &gtid.Set{}}, []*target{changed}, exclusions{}, merge))
+	for n, changes := range [][]modelChange{mistake, later} {
+		l.current = testGTID(n + 1)
+		if !l.Begin(time.Time{}) {
+			continue
+		}
+		for _, c := range changes {
+			if err := l.Row(&rowevent.RawChange{Table: changed.encoding, Before: parseImage(c.before.String()), After: parseImage(c.after.String())}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	return l.excluded
+}
+
 // naiveUndo is the specification of a partial undo. Changes that share a key form a group, and each
 // group is reverted completely or not at all.
-func naiveUndo(m modelTable, changes []modelChange) (result modelTable, skipped int) {
+func naiveUndo(m modelTable, changes, later []modelChange, merge bool) (result modelTable, skipped int) {
 	for len(changes) > 0 {
 		keys := map[int]bool{max(changes[0].before[0], changes[0].after[0]): true}
 		related := func(c modelChange) bool { return keys[c.before[0]] || keys[c.after[0]] }
@@ -117,7 +152,7 @@ func naiveUndo(m modelTable, changes []modelChange) (result modelTable, skipped 
 		trial, complete := maps.Clone(m), true
 		for _, c := range slices.Backward(group) {
 			inverse, ok := trial.inverse(c)
-			complete = complete && ok
+			complete = complete && ok && !slices.ContainsFunc(later, func(l modelChange) bool { return c.conflicts(l, merge) })
 			trial.apply(inverse)
 		}
 		if complete {
@@ -130,11 +165,11 @@ func naiveUndo(m modelTable, changes []modelChange) (result modelTable, skipped 
 }
 
 // partialUndo runs the decisions of a partial undo, and applies the edits to a copy of the table.
-func partialUndo(t *testing.T, target *target, current modelTable, batchSize int) (result modelTable, skipped, passes int) {
-	rules := rowRules{target: target, excluded: exclusions{}}
+func partialUndo(t *testing.T, target *target, excluded exclusions, current modelTable, batchSize int) (result modelTable, skipped, passes int) {
+	rules := rowRules{target: target, excluded: excluded}
 	for n := range maxPasses {
 		result = maps.Clone(current)
-		p := &pass{undo: &undo{partial: true}, excluded: rules.excluded}
+		p := &pass{undo: &undo{partial: true, excluded: excluded, log: newCollector()}}
 		for batch := range slices.Chunk(must(target.steps()), batchSize) {
 			actions, edits, err := rules.decideBatch(batch, result.rows())
 			for i := 0; i < len(actions) && err == nil; i++ {
@@ -189,8 +224,9 @@ func TestUndoKeepsLaterChangesAndRevertsTheRest(t *testing.T) {
 		lastMistaken := w.value
 		later := w.change(r.IntN(5))
 
-		got, skipped, passes := partialUndo(t, logged{changes: formatChanges(mistake)}.target(t), w.table, 1+r.IntN(10))
-		want, wantSkipped := naiveUndo(w.table, mistake)
+		target, merge := logged{changes: formatChanges(mistake)}.target(t), r.IntN(2) == 0
+		got, skipped, passes := partialUndo(t, target, readLater(t, target, mistake, later, merge), w.table, 1+r.IntN(10))
+		want, wantSkipped := naiveUndo(w.table, mistake, later, merge)
 		story := fmt.Sprintf("table %v, mistake %v, later %v: got %v", original, mistake, later, got)
 		switch {
 		case !slices.Equal(got.values(lastMistaken), w.table.values(lastMistaken)):
@@ -254,17 +290,33 @@ func TestKeylessBatchEqualsRevertingEachChange(t *testing.T) {
 		for _, text := range current {
 			census.add(target.rowOf(parseImage(text), census.columns))
 		}
-		census.markMissing(batch)
+		readLater(t, target, mistake, later, false)
+		census.markConflicts(batch, map[uint64]int{})
 
 		story := fmt.Sprintf("table %v, mistake %v, later %v", original, mistake, later)
+		var written []string // the rows that later changes have written, which the undo must leave
+		for _, c := range slices.DeleteFunc(slices.Clone(later), func(c modelChange) bool { return c.before == c.after }) {
+			written, _ = replaceRow(written, c.before.String(), "")
+			written, _ = replaceRow(written, "", c.after.String())
+		}
 		got, want := current, current
+		for _, text := range written {
+			want, _ = replaceRow(want, text, "")
+		}
+		reinserted := written
 		var found bool
 		for i, c := range slices.Backward(mistake) {
-			want, found = replaceRow(want, c.after.String(), c.before.String())
-			if batch[len(batch)-1-i].missing == found {
+			if c.after[0] == 0 && slices.Contains(reinserted, c.before.String()) {
+				reinserted, _ = replaceRow(reinserted, c.before.String(), "")
+				found = false
+			} else {
+				want, found = replaceRow(want, c.after.String(), c.before.String())
+			}
+			if batch[len(batch)-1-i].skipped() == found {
 				t.Fatalf("%s: change %d can be reverted: %v, but is marked otherwise", story, i, found)
 			}
 		}
+		want = slices.Concat(want, written)
 		inserts := netEffect(batch, func(image string) {
 			got, found = replaceRow(got, formatImage(target, unpack(image)), "")
 			if !found {

@@ -64,13 +64,14 @@ func (e exclusions) reason(name table.Name, keys ...string) string {
 // pass is one attempt to revert all changes.
 type pass struct {
 	*undo
-	excluded exclusions // shared by the passes of a transaction
 	// conflicted is set once a conflict is known. From then on, the marker calls the undo partial.
 	conflicted     bool
 	markedComplete bool  // see outcome
-	reverted       stack // hashes of the keys whose changes were reverted; only in a partial undo
+	reverted       stack // hashes of the keys whose changes were reverted
 	report         report
 	violations     int
+	// unscanned lists the tables without a key that were written on the assumption of no later changes.
+	unscanned []*target
 }
 
 // marker returns the marker for the next statement.
@@ -84,11 +85,13 @@ func (p *pass) marker() string {
 // outcome summarizes the pass after it has ended.
 func (p *pass) outcome() (outcome, error) {
 	o := outcome{conflicts: p.report.conflicts > 0, markedComplete: p.markedComplete}
-	if len(p.excluded) == 0 {
-		return o, nil
+	blocked, err := p.movedBlocked()
+	o.outdated = blocked || slices.ContainsFunc(p.unscanned, func(t *target) bool { return len(t.laterCopies) > 0 })
+	if err != nil || len(p.excluded) == 0 {
+		return o, err
 	}
-	err := p.reverted.each(func(hash []byte) error {
-		o.halfReverted = o.halfReverted || p.excluded[binary.BigEndian.Uint64(hash)] != ""
+	err = p.reverted.each(func(hash []byte) error {
+		o.outdated = o.outdated || p.excluded[binary.BigEndian.Uint64(hash)] != ""
 		return nil
 	})
 	return o, err
@@ -115,13 +118,13 @@ func (p *pass) revertAll(ctx context.Context) error {
 	for _, t := range p.log.targets {
 		revert := keyed{p, t}.revert
 		if t.key == nil {
-			revert = keyless{p, t}.revert
+			revert = keyless{p, t, map[uint64]int{}}.revert
 		}
 		if err := revert(ctx); err != nil {
 			return err
 		}
 	}
-	return nil
+	return p.later.catchUp(ctx)
 }
 
 // recordAction adds an applied or skipped row change to the undo's result. It also saves the row's
@@ -137,7 +140,7 @@ func (p *pass) recordAction(t *target, action *action) error {
 			return err
 		}
 	}
-	if !p.partial || action.skipped {
+	if action.skipped {
 		return nil
 	}
 	return p.noteReverted(t.name, action.fromKey, action.toKey)

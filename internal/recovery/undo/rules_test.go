@@ -362,8 +362,9 @@ func TestForeignKeyValuesToCheck(t *testing.T) {
 		actions, _, err := rowRules{target: changed, excluded: exclusions{}}.decideBatch(must(changed.steps()), strings.Fields(c.rows))
 		err = errors.Join(err, (&pass{undo: &undo{}}).recordAction(changed, &actions[0]))
 		got := fmt.Sprint(records(&keys[0].child.tuples), records(&keys[1].parent.tuples))
-		if err != nil || got != c.want || keys[1].parent.displaced != c.displaced {
-			t.Errorf("%s: got %s, displaced %v, %v", c.name, got, keys[1].parent.displaced, err)
+		displaced := len(keys[1].child.blocked) > 0
+		if err != nil || got != c.want || displaced != c.displaced {
+			t.Errorf("%s: got %s, displaced %v, %v", c.name, got, displaced, err)
 		}
 	}
 }
@@ -469,15 +470,8 @@ func replay(log []string, selected *gtid.Set) (pending, reverted *gtid.Set, err 
 			}
 		}
 	}
-	return h.decide()
-}
-
-func TestRestoredChildOfDisplacedParentIsRefused(t *testing.T) {
-	k := &foreignKey{child: reference{table: testTable, tuples: stack{tail: []byte{1, '7'}}}, parent: reference{table: testTable, displaced: true}}
-	got := describeRefusal(checkForeignKeys(t.Context(), nil, []*foreignKey{k}))
-	if !strings.HasSuffix(got, "could refer to the wrong parent => "+relatedHint) {
-		t.Errorf("got %q", got)
-	}
+	s, err := h.decide()
+	return s.pending, s.reverted, err
 }
 
 func sorted(list []string) []string { return slices.Sorted(slices.Values(list)) }

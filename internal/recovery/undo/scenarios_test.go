@@ -9,12 +9,13 @@ import (
 )
 
 const (
-	withoutKey = "CREATE TABLE t (id INT, a INT, b INT); INSERT t VALUES (1, 10, 0), (2, 20, 0)"
-	withKey    = withoutKey + "; ALTER TABLE t ADD PRIMARY KEY (id)"
-	allRows    = "SELECT GROUP_CONCAT(CONCAT_WS(':', id, a, b) ORDER BY id SEPARATOR ' ') FROM t"
-	original   = "1:10:0 2:20:0"
-	increment  = "UPDATE t SET a = a + 1"
-	deleteAll  = "DELETE FROM t"
+	withoutKey   = "CREATE TABLE t (id INT, a INT, b INT); INSERT t VALUES (1, 10, 0), (2, 20, 0)"
+	withKey      = withoutKey + "; ALTER TABLE t ADD PRIMARY KEY (id)"
+	allRows      = "SELECT GROUP_CONCAT(CONCAT_WS(':', id, a, b) ORDER BY id SEPARATOR ' ') FROM t"
+	original     = "1:10:0 2:20:0"
+	increment    = "UPDATE t SET a = a + 1"
+	thereAndBack = "UPDATE t SET a = -a WHERE id = 2; UPDATE t SET a = -a WHERE id = 2"
+	deleteAll    = "DELETE FROM t"
 )
 
 // scenario is a test case for an undo. The test executes the SQL of three fields in order: "setup"
@@ -23,6 +24,7 @@ const (
 type scenario struct {
 	name, setup, mistake, later         string
 	overwrite, partial, withoutCascades bool
+	merge                               bool
 	// cascades is true if the scenario needs a server that logs foreign key cascades. On other
 	// servers, the undo must be refused.
 	cascades bool
@@ -43,7 +45,8 @@ func (s scenario) run(f *fixture) {
 		s.failure = "did not log cascades"
 	}
 	for _, commit := range []bool{false, true} {
-		res, _, err := f.undo(api.UndoRequest{GTIDs: gtids, Commit: commit, Overwrite: s.overwrite, Partial: s.partial, WithoutCascades: s.withoutCascades})
+		res, _, err := f.undo(api.UndoRequest{GTIDs: gtids, Commit: commit, Merge: s.merge,
+			Overwrite: s.overwrite, Partial: s.partial, WithoutCascades: s.withoutCascades})
 		failure := summarize(res.Steps)
 		if refused, ok := errors.AsType[*refusal](err); ok {
 			failure = refused.Error()
@@ -76,7 +79,14 @@ const (
 )
 
 var conflictScenarios = []scenario{
-	{name: "other column", mistake: increment, later: "UPDATE t SET b = id", want: "1:10:1 2:20:2"},
+	{name: "same value again", mistake: increment, later: thereAndBack, failure: "id=2 (the row was changed later, in column a)"},
+	{name: "same value again, merged", mistake: increment, later: thereAndBack, merge: true, partial: true, want: "1:10:0 2:21:0"},
+	{name: "same value again, keyless", setup: withoutKey, mistake: increment, later: thereAndBack, partial: true, want: "1:10:0 2:21:0"},
+	{name: "same value again, key widened", mistake: increment, later: "ALTER TABLE t MODIFY id BIGINT AFTER b; " + thereAndBack, failure: "id=2"},
+	{name: "deleted again", mistake: deleteAll, later: "INSERT t VALUES (2, 0, 0); " + deleteAll, partial: true, want: "1:10:0"},
+	{name: "keyless inserted again", setup: withoutKey, mistake: deleteAll, later: "INSERT t VALUES (2, 20, 0)", partial: true, want: original},
+	{name: "other column", mistake: increment, later: "UPDATE t SET b = id", failure: "later, in column b"},
+	{name: "other column merged", merge: true, mistake: increment, later: "UPDATE t SET b = id", want: "1:10:1 2:20:2"},
 	{name: "same column", mistake: increment, later: increment + " WHERE id = 2", failure: "test.t id=2 (the row was changed later, in column a)"},
 	{name: "old value by coincidence", mistake: increment, later: "UPDATE t SET a = 20 WHERE id = 2", failure: "id=2"},
 	{name: "deleted since", mistake: increment, later: deleteAll, failure: "was deleted"},
@@ -93,23 +103,23 @@ var conflictScenarios = []scenario{
 		overwrite: true, failure: "id=1 (Duplicate entry '10'"},
 	{name: "unique value taken partial", setup: withUnique, mistake: increment,
 		later: "INSERT t VALUES (3, 10, 0)", partial: true, want: "1:11:0 2:20:0 3:10:0"},
-	{name: "ON UPDATE", setup: withTimestamp, mistake: increment,
+	{name: "ON UPDATE", merge: true, setup: withTimestamp, mistake: increment,
 		later: "SET timestamp = 2000; UPDATE t SET b = 1 WHERE id = 2", query: timestamps, want: "10,20:2000"},
-	{name: "ON UPDATE assigned", setup: withTimestamp, mistake: "UPDATE t SET at = NOW()", later: "SET timestamp = 2000; " + increment,
+	{name: "ON UPDATE assigned", merge: true, setup: withTimestamp, mistake: "UPDATE t SET at = NOW()", later: "SET timestamp = 2000; " + increment,
 		failure: "later, in column at"},
-	{name: "stored column", setup: withKey + ", ADD s INT AS (a * b) STORED", mistake: increment,
+	{name: "stored column", merge: true, setup: withKey + ", ADD s INT AS (a * b) STORED", mistake: increment,
 		later: "UPDATE t SET b = 2", query: "SELECT SUM(s) FROM t", want: "60"},
-	{name: "virtual column", setup: withKey + ", ADD v INT AS (a * b), ADD KEY (v)", mistake: increment,
+	{name: "virtual column", merge: true, setup: withKey + ", ADD v INT AS (a * b), ADD KEY (v)", mistake: increment,
 		later: "UPDATE t SET b = 2", query: "SELECT SUM(v) FROM t FORCE INDEX (v) WHERE v > 0", want: "60"},
 	{
-		name: "default time zone", setup: withTimestamp + "; ALTER TABLE t ADD s INT AS (HOUR(at) + a) STORED",
+		name: "default time zone", merge: true, setup: withTimestamp + "; ALTER TABLE t ADD s INT AS (HOUR(at) + a) STORED",
 		mistake: increment, later: "SET timestamp = 2000; UPDATE t SET b = 1", query: "SELECT SUM(s) FROM t", want: "46",
 	},
 	{name: "division precision", setup: "SET div_precision_increment = 12; " + withKey + ", ADD s DOUBLE AS (a / 7) STORED",
 		mistake: deleteAll, failure: "div_precision_increment"},
 	{name: "division precision overwritten", setup: "SET div_precision_increment = 12; " + withKey + ", ADD s DOUBLE AS (a / 7) STORED",
 		mistake: deleteAll, overwrite: true, query: "SELECT COUNT(*) FROM t", want: "2", recomputed: "test.t"},
-	{name: "JSON type", setup: withJSON, mistake: "UPDATE t SET j = JSON_ARRAY(1.5)",
+	{name: "JSON type", merge: true, setup: withJSON, mistake: "UPDATE t SET j = JSON_ARRAY(1.5)",
 		later: "UPDATE t SET j = JSON_ARRAY(1.5e0), b = 1", failure: "later, in column j"},
 	{name: "generated primary key", setup: "SET sql_generate_invisible_primary_key = ON; " + withoutKey, mistake: increment + "; " + deleteAll, want: original},
 	{name: "keyless", setup: withoutKey, mistake: increment, later: increment + " WHERE id = 2", overwrite: true, failure: "test.t id=2 a=21 b=0"},
@@ -138,7 +148,12 @@ var logScenarios = []scenario{
 	{name: "XA prepare selected", mistake: xaEnded + "XA PREPARE 'z'", later: "XA COMMIT 'z'", want: original},
 	{name: "XA commit selected", setup: withKey + "; " + xaEnded + "XA PREPARE 'z'", mistake: "XA COMMIT 'z'", failure: "only the XA COMMIT"},
 	{name: "XA rolled back", mistake: xaEnded + "XA PREPARE 'z'", later: "XA ROLLBACK 'z'; " + increment, want: "1:11:0 2:21:0"},
-	{name: "compressed", mistake: "SET binlog_transaction_compression = ON; " + increment, later: "UPDATE t SET b = 1", want: "1:10:1 2:20:1"},
+	{name: "compressed", mistake: "SET binlog_transaction_compression = ON; " + increment, later: thereAndBack, partial: true, want: "1:10:0 2:21:0"},
+	{name: "later XA rolled back", mistake: increment, later: xaEnded + "XA PREPARE 'z'; XA ROLLBACK 'z'", want: original},
+	{name: "later minimal image", mistake: increment, later: "SET binlog_row_image = MINIMAL; " + thereAndBack, partial: true, want: "1:10:0 2:21:0"},
+	{name: "later statement", mistake: increment, later: "SET binlog_format = STATEMENT; " + thereAndBack, failure: "cannot tell", hint: "--overwrite"},
+	{name: "later rows without names", mistake: increment, failure: "cannot tell",
+		later: "SET GLOBAL binlog_row_metadata = MINIMAL; " + thereAndBack + "; SET GLOBAL binlog_row_metadata = FULL"},
 	{name: "minimal image", mistake: "SET binlog_row_image = MINIMAL; " + increment, failure: "binlog_row_image"},
 	{name: "statement format", mistake: "SET binlog_format = STATEMENT; " + increment, failure: "more than row changes"},
 	{name: "partial JSON", setup: withJSON, mistake: partialJSON, failure: "partial JSON"},
@@ -173,9 +188,25 @@ func testCycle(f *fixture) {
 
 var foreignKeyScenarios = []scenario{
 	{name: "parent and child", setup: withParent, mistake: deleteAll + "; DELETE FROM p", want: original},
-	{name: "parent deleted", setup: withParent, mistake: deleteAll, later: "DELETE FROM p WHERE id = 20", failure: "does not exist: `id`=20"},
+	{name: "parent deleted", setup: withParent, mistake: deleteAll, later: "DELETE FROM p WHERE id = 20", failure: "parent row in test.p was deleted"},
+	{name: "parent deleted, overwrite", setup: withParent, mistake: deleteAll, later: "DELETE FROM p WHERE id = 20", overwrite: true,
+		failure: "does not exist: `id`=20"},
+	{name: "parent deleted, partial", setup: withParent, mistake: deleteAll, later: "DELETE FROM p WHERE id = 20", partial: true, want: "1:10:0"},
+	{name: "parent of a keyless row deleted", setup: withParent + "; ALTER TABLE t DROP PRIMARY KEY", mistake: deleteAll,
+		later: "DELETE FROM p WHERE id = 20", overwrite: true, partial: true, want: "1:10:0"},
+	{name: "later cascades", setup: withParent + " ON UPDATE CASCADE", mistake: "UPDATE t SET b = 1",
+		later: "UPDATE p SET id = 5 WHERE id = 20; UPDATE p SET id = 20 WHERE id = 5", partial: true, want: "1:10:0 2:20:1"},
+	{name: "swapped parents of a skipped row", setup: withParent + " ON UPDATE CASCADE; ALTER TABLE p ADD n INT; UPDATE p SET n = id",
+		mistake: "UPDATE p SET id = -id; UPDATE p SET id = 30 + id", later: "UPDATE t SET b = 1 WHERE id = 1", cascades: true, partial: true,
+		query: "SELECT GROUP_CONCAT(n ORDER BY t.id) FROM t JOIN p ON p.id = a", want: "10,20"},
+	{
+		name: "parent replaced in another case",
+		setup: "CREATE TABLE p (id CHAR(1) PRIMARY KEY); INSERT p VALUES ('a'), ('b'); " +
+			"CREATE TABLE t (id INT PRIMARY KEY, a CHAR(1), b INT, FOREIGN KEY (a) REFERENCES p (id)); INSERT t VALUES (1, 'A', 0), (2, 'B', 0)",
+		mistake: deleteAll + "; DELETE FROM p", later: "INSERT p VALUES ('á')", partial: true, want: "2:B:0",
+	},
 	{name: "child added", setup: withParent, mistake: "INSERT p VALUES (30), (40)", later: "UPDATE t SET a = 30", failure: "does not exist: `id`=30"},
-	{name: "parent replaced", setup: withParent, mistake: deleteAll + "; DELETE FROM p", later: "INSERT p VALUES (10)", partial: true, failure: "wrong parent"},
+	{name: "parent replaced", setup: withParent, mistake: deleteAll + "; DELETE FROM p", later: "INSERT p VALUES (10)", partial: true, want: "2:20:0"},
 	{name: "delete cascade", setup: withParent + " ON DELETE CASCADE", mistake: "DELETE FROM p", cascades: true, want: original},
 	{name: "update cascade", setup: withParent + " ON UPDATE CASCADE", mistake: "UPDATE p SET id = id + 1", cascades: true, want: original},
 	{name: "self reference", setup: withKey + "; UPDATE t SET b = NULLIF(1, id); ALTER TABLE t ADD FOREIGN KEY (b) REFERENCES t (id) ON DELETE SET NULL",
@@ -183,7 +214,7 @@ var foreignKeyScenarios = []scenario{
 	{name: "row refers to itself", setup: withLoops, mistake: deleteAll, cascades: true, want: "1:10:1 2:20:1"},
 	{name: "row refers to itself, key reused", setup: withLoops, mistake: deleteAll, later: "INSERT t (id) VALUES (1)", cascades: true, failure: "another row"},
 	{
-		name: "composite key changed in part",
+		name: "composite key changed in part", merge: true,
 		setup: "CREATE TABLE p (a INT, b INT, PRIMARY KEY (a, b)); INSERT p VALUES (10, 0), (20, 0), (20, 1); " +
 			withKey + ", ADD FOREIGN KEY (a, b) REFERENCES p (a, b)",
 		mistake: "UPDATE t SET a = 20", later: "UPDATE t SET b = 1", failure: "`a`=10 AND `b`=1",

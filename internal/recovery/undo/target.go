@@ -35,6 +35,13 @@ type target struct {
 	keyName    string // the name of that key
 	searched   []bool // true for each column that belongs to target.key or to a foreign key
 	references []*reference
+	// identity lists the columns that identify a row: the key, or else all stored and logged columns.
+	identity      []int
+	identityNames []string
+
+	// laterCopies counts the rows that later transactions have written and that equal a selected row,
+	// by row.hash. The undo must leave them. It is used only if the table has no key.
+	laterCopies map[uint64]int
 
 	// incomplete is set if the table has no key, and lacks a row that the undo expects.
 	incomplete bool
@@ -72,6 +79,13 @@ func (t *target) resolve(keys []table.Key) {
 	}
 	t.searched = make([]bool, len(t.columns))
 	t.chooseKey(keys)
+	t.identity = t.key
+	if t.key == nil {
+		t.identity, t.laterCopies = t.stored(t.isLogged), map[uint64]int{}
+	}
+	for _, i := range t.identity {
+		t.identityNames = append(t.identityNames, t.columns[i].Name)
+	}
 }
 
 // members returns the permitted values of an ENUM or SET column. It normally takes them from the

@@ -10,7 +10,8 @@ import (
 
 const (
 	// maxPasses limits how often a partial undo repeats its writes because of further conflicts.
-	maxPasses = 8
+	// Each level of foreign keys can take two passes.
+	maxPasses = 64
 	// maxDeadlocks limits how often an undo starts over as the victim of a deadlock. InnoDB rolls
 	// back the smaller transaction, so an undo normally loses only while it has done little.
 	maxDeadlocks = 20
@@ -33,29 +34,34 @@ func (u *undo) revertInTransaction(ctx context.Context) (api.UndoResult, error) 
 	if err := u.begin(ctx); err != nil {
 		return api.UndoResult{}, err
 	}
-	excluded := exclusions{}
-	for n := range maxPasses {
-		p := &pass{undo: u, excluded: excluded, conflicted: n > 0, reverted: stack{spool: u.log.spool}}
+	conflicted := false
+	for range maxPasses {
+		p := &pass{undo: u, conflicted: conflicted, reverted: stack{spool: u.log.spool}}
 		p.report.listAll = u.partial
-		if err := p.revertAll(ctx); err != nil {
-			return api.UndoResult{}, err
+		if again, err := p.attempt(ctx); err != nil || !again {
+			return p.report.result(), err
 		}
-		o, err := p.outcome()
-		if err != nil {
+		conflicted = p.conflicted
+		if err := table.Exec(ctx, u.conn, "ROLLBACK TO pass"); err != nil {
 			return api.UndoResult{}, err
-		}
-		switch o.verdict(u.partial) {
-		case reject:
-			return p.report.result(), nil
-		case accept:
-			return p.report.result(), checkForeignKeys(ctx, u.conn, u.foreignKeys)
-		case repeat:
-			if err := table.Exec(ctx, u.conn, "ROLLBACK TO pass"); err != nil {
-				return api.UndoResult{}, err
-			}
 		}
 	}
 	return api.UndoResult{}, refuse("resolve the conflicts first", "a partial undo is not possible: skipping rows keeps causing further conflicts")
+}
+
+// attempt runs the pass, and reports whether it must be repeated.
+func (p *pass) attempt(ctx context.Context) (again bool, err error) {
+	if err := p.revertAll(ctx); err != nil {
+		return false, err
+	}
+	o, err := p.outcome()
+	if v := o.verdict(p.partial); err != nil || v != accept {
+		return v == repeat, err
+	}
+	if p.partial {
+		return p.blockViolations(ctx)
+	}
+	return false, checkForeignKeys(ctx, p.conn, p.foreignKeys)
 }
 
 // begin starts the transaction, and blocks DDL on the target tables.
@@ -77,9 +83,10 @@ func (u *undo) begin(ctx context.Context) error {
 // outcome summarizes a pass.
 type outcome struct {
 	conflicts bool
-	// halfReverted is set if the pass has reverted one change of a row, and skipped another. Changes
-	// are reverted from last to first, so an earlier change can conflict after a later one is written.
-	halfReverted bool
+	// outdated is set if the pass has reverted a change that has turned out to conflict. For example,
+	// changes are reverted from last to first, so an earlier change of a row can conflict after a later
+	// one is written.
+	outdated bool
 	// markedComplete is set if the last marker that the pass has written calls the undo complete.
 	markedComplete bool
 }
@@ -95,11 +102,9 @@ const (
 
 func (o outcome) verdict(partial bool) verdict {
 	switch {
-	case !o.conflicts:
-		return accept
-	case !partial:
+	case o.conflicts && !partial:
 		return reject
-	case o.halfReverted, o.markedComplete:
+	case o.outdated, o.conflicts && o.markedComplete:
 		return repeat
 	}
 	return accept

@@ -19,10 +19,11 @@ func TestVerdict(t *testing.T) {
 	}{
 		{outcome{markedComplete: true}, false, accept},
 		{outcome{markedComplete: true}, true, accept},
+		{outcome{outdated: true}, false, repeat},
 		{outcome{conflicts: true}, false, reject},
-		{outcome{conflicts: true, halfReverted: true}, false, reject},
+		{outcome{conflicts: true, outdated: true}, false, reject},
 		{outcome{conflicts: true}, true, accept},
-		{outcome{conflicts: true, halfReverted: true}, true, repeat},
+		{outcome{conflicts: true, outdated: true}, true, repeat},
 		{outcome{conflicts: true, markedComplete: true}, true, repeat},
 	} {
 		if got := c.verdict(c.partial); got != c.want {
@@ -115,7 +116,7 @@ func testLateConflict(f *fixture) {
 // testDeadlock makes the undo the victim of a deadlock with a larger transaction.
 func testDeadlock(f *fixture) {
 	f.fill("PRIMARY KEY", 100)
-	req := api.UndoRequest{GTIDs: f.exec(increment + " WHERE id <= 2"), Commit: true}
+	req := api.UndoRequest{GTIDs: f.exec(increment + " WHERE id <= 2"), Commit: true, Merge: true}
 	writer := connect(f.T, f.source)
 	tablegen.Exec(f, writer, "BEGIN", "UPDATE test.t SET b = 1 WHERE id >= 2")
 	undone := f.start(req)
@@ -125,6 +126,37 @@ func testDeadlock(f *fixture) {
 		f.Fatal(err)
 	}
 	f.expect("SELECT CONCAT(SUM(a), ' ', SUM(b)) FROM t", "0 100")
+}
+
+// testChangeDuringUndo commits a change and its opposite while the undo waits for the row.
+func testChangeDuringUndo(f *fixture) {
+	for _, key := range []string{"PRIMARY KEY", ""} {
+		f.fill(key, 2)
+		req := api.UndoRequest{GTIDs: f.exec(increment), Commit: true, Partial: true}
+		writer := connect(f.T, f.source)
+		tablegen.Exec(f, writer, "USE test", "BEGIN", thereAndBack)
+		undone := f.start(req)
+		f.awaitLockWaits(1)
+		tablegen.Exec(f, writer, "COMMIT")
+		if err := <-undone; err != nil {
+			f.Fatal(err)
+		}
+		f.expect(allRows, "1:0:0 2:1:0")
+		f.requirePartial(req)
+	}
+}
+
+// testUndoneLaterChange checks that a later transaction conflicts only while it is in effect.
+func testUndoneLaterChange(f *fixture) {
+	f.exec(withKey)
+	mistake := f.exec(increment)
+	redone := f.revert(f.revert(f.exec("UPDATE t SET b = 1")))
+	if res, _, err := f.undo(api.UndoRequest{GTIDs: mistake}); err != nil || res.Changed != 2 {
+		f.Errorf("%d conflicts, %v", res.Changed, err)
+	}
+	f.revert(redone)
+	f.revert(mistake)
+	f.expect(allRows, original)
 }
 
 // start runs an undo in the background.

@@ -50,9 +50,12 @@ type environment struct {
 type undo struct {
 	environment
 	overwrite, partial bool
+	merge              bool
 	withoutCascades    bool
 	maxEvents          int // maximum size in bytes of the events in one BINLOG statement
 	log                *collector
+	later              *laterChanges // nil if later changes are overwritten
+	excluded           exclusions
 	foreignKeys        []*foreignKey
 	scope              scope // what the selected transactions have changed
 	// omitted lists the tables whose unlogged changes the undo does not revert, and omittedAdvice
@@ -64,7 +67,7 @@ type undo struct {
 // run reverts transactions. If any rows conflict and the request does not allow a partial undo, run
 // commits nothing and lists the conflicts in the result.
 func run(ctx context.Context, env environment, req api.UndoRequest) (api.UndoResult, error) {
-	u := &undo{environment: env, overwrite: req.Overwrite, partial: req.Partial, withoutCascades: req.WithoutCascades}
+	u := &undo{environment: env, overwrite: req.Overwrite, partial: req.Partial, withoutCascades: req.WithoutCascades, merge: req.Merge, excluded: exclusions{}}
 	res, err := u.run(ctx, req)
 	if refused, ok := errors.AsType[*refusal](err); ok && refused.restore {
 		refused.remedy = u.restoreAdvice(ctx, u.scope)
@@ -81,9 +84,12 @@ func (u *undo) run(ctx context.Context, req api.UndoRequest) (res api.UndoResult
 		return res, err
 	}
 	defer spool.file.Close()
-	reverted, err := u.readLog(ctx, req.GTIDs, spool)
+	selected, err := u.readLog(ctx, req.GTIDs, spool)
 	if err == nil {
 		err = u.describeTables(ctx)
+	}
+	if err == nil {
+		err = u.watchLaterChanges(ctx, selected)
 	}
 	if err != nil {
 		return res, err
@@ -99,7 +105,7 @@ func (u *undo) run(ctx context.Context, req api.UndoRequest) (res api.UndoResult
 	if err != nil {
 		return res, err
 	}
-	res.AlreadyReverted = reverted.String()
+	res.AlreadyReverted = selected.reverted.String()
 	res.Omitted, res.OmittedHint = u.omitted, u.omittedAdvice
 	return res, nil
 }
@@ -144,31 +150,31 @@ func (u *undo) prepareSession(ctx context.Context) error {
 	return table.Exec(ctx, u.conn, settings, binlogStatement(format), "SET gtid_next = 'AUTOMATIC'")
 }
 
-// readLog spools the changes to revert, and returns the transactions that are already reverted.
-func (u *undo) readLog(ctx context.Context, gtids string, spool *spool) (*gtid.Set, error) {
+// readLog spools the changes to revert.
+func (u *undo) readLog(ctx context.Context, gtids string, spool *spool) (s selection, err error) {
 	selected, err := gtid.ParseSet(gtids)
 	if err != nil {
-		return nil, err
+		return s, err
 	}
 	r, err := u.openLog(selected)
 	if err != nil {
-		return nil, err
+		return s, err
 	}
-	pending, reverted, err := inEffect(ctx, r, selected, &u.scope)
+	s, err = inEffect(ctx, r, selected, &u.scope)
 	if err != nil {
-		return nil, err
+		return s, err
 	}
-	if len(partialMarker+pending.String()) > rowevent.MaxAnnotation {
-		return nil, refuse("undo fewer transactions at once", "the GTID set has too many intervals")
+	if len(partialMarker+s.pending.String()) > rowevent.MaxAnnotation {
+		return s, refuse("undo fewer transactions at once", "the GTID set has too many intervals")
 	}
 	if r, err = u.openLog(selected); err != nil {
-		return nil, err
+		return s, err
 	}
-	u.log = &collector{logCursor: logCursor{reader: r}, selected: pending, spool: spool, byName: map[table.Name]*target{}}
+	u.log = &collector{logCursor: logCursor{reader: r}, selected: s.pending, spool: spool, byName: map[table.Name]*target{}}
 	if err := u.log.read(ctx, u.log); err != nil {
-		return nil, err
+		return s, err
 	}
-	return reverted, u.log.require(pending) // check again that all transactions were found, because the log may have been trimmed since the first pass
+	return s, u.log.require(s.pending) // check again that all transactions were found, because the log may have been trimmed since the first pass
 }
 
 // lockTables waits for running DDL on the target tables to finish. If called within a transaction,

@@ -37,6 +37,8 @@ func TestUndo(t *testing.T) {
 	t.Run("one pass", func(t *testing.T) { testOnePass(s.fixture(t)) })
 	t.Run("late conflict", func(t *testing.T) { testLateConflict(s.fixture(t)) })
 	t.Run("deadlock", func(t *testing.T) { testDeadlock(s.fixture(t)) })
+	t.Run("change during the undo", func(t *testing.T) { testChangeDuringUndo(s.fixture(t)) })
+	t.Run("undone later change", func(t *testing.T) { testUndoneLaterChange(s.fixture(t)) })
 	t.Run("linear", func(t *testing.T) { testLinear(s.fixture(t)) })
 	t.Run("histories", func(t *testing.T) { testHistories(t, s) })
 	t.Run("generated", func(t *testing.T) {
@@ -58,6 +60,7 @@ func TestUndoWithNativeForeignKeys(t *testing.T) {
 	for _, sc := range unloggedCascadeScenarios {
 		t.Run(sc.name, func(t *testing.T) { sc.run(s.fixture(t)) })
 	}
+	t.Run("dependent rows", func(t *testing.T) { testDependentRows(s.fixture(t)) })
 	t.Run("refused before locking", func(t *testing.T) { testRefusedBeforeLocking(s.fixture(t)) })
 }
 
