@@ -57,7 +57,8 @@ cluster.
 
 With --table and --into, the command instead restores one table into a running cluster, under an
 unused name. With --database, it restores one database, which must be absent or empty there;
---into gives it another name. In both cases --dir temporarily needs space for all data.`,
+--into gives it another name, and omits the foreign keys, views and stored programs that would
+connect the copy with live data. In both cases --dir temporarily needs space for all data.`,
 		Example: `  phxsql restore --from /mnt/backup --latest --key-file backup.key --dir /srv/shop
   phxsql restore --from s3://vault/shop --at '2026-12-18 10:42:07' --key-file backup.key \
     --config /etc/phxsql/node.toml
@@ -74,7 +75,7 @@ unused name. With --database, it restores one database, which must be absent or 
 	f.StringVar(&o.before, "before", "", "restore to the point just before this GTID")
 	f.StringVar(&o.backup, "backup", "", "restore the daily, weekly or monthly full backup with this ID, from 'phxsql backup list'")
 	f.StringVar(&o.cluster, "cluster", "", "ID of the cluster to restore, if the target holds backups of several; ID.NUMBER selects a timeline")
-	f.StringVar(&o.series, "series", "", "MySQL series to find or download, such as 8.4; required to restore into a later series than the backup's")
+	f.StringVar(&o.series, "series", "", "MySQL series to find or download, such as 9.7 (default: the series of the full backup)")
 	f.StringVar(&o.basedir, "engine", "", "with --dir: use the MySQL in this directory (default: engine.basedir of this machine's node, or mysqld on PATH)")
 	f.StringVar(&o.key, "key-file", "", keyUsage)
 	f.StringVar(&o.dir, "dir", "", "create the node in this new directory")
@@ -122,8 +123,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	if err != nil {
 		return err
 	}
-	in, err := o.engine(ctx, &cfg, io)
-	if err != nil {
+	if err := o.becomeServiceUser(&cfg); err != nil {
 		return err
 	}
 	log, err := telemetry.NewLogger(io.err, telemetry.LogOptions{Level: "warn", Format: "text"})
@@ -133,8 +133,15 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	began := time.Now()
 	options := restore.Options{
 		Store: store, Cluster: o.cluster, Moment: m, AllowInexact: o.inexact, Keys: keys,
-		Config: cfg, Group: datadir.LogGroup, Install: in, Upgrade: o.series != "",
+		Config: cfg, Group: datadir.LogGroup, Upgrade: o.series != "",
 		Backup: o.backup, AtBackup: o.backup != "", OnProgress: showRestore(io.err), Logger: log,
+	}
+	if cmp.Or(o.series, o.basedir, cfg.Engine.Basedir, os.Getenv(install.EnvBasedir)) == "" {
+		options.FindInstall = func(ctx context.Context, series string) (install.Install, error) {
+			return o.engineOfBackup(ctx, &cfg, series, io)
+		}
+	} else if options.Install, err = o.engine(ctx, &cfg, cmp.Or(o.series, cfg.Series()), io); err != nil {
+		return err
 	}
 	if partial != nil {
 		return o.restorePartial(ctx, io, options, partial)
@@ -159,15 +166,29 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	return nil
 }
 
-// engine returns the MySQL installation to use for the restore. If the process runs as root and
-// --config names a node that runs as another system user, engine first switches to that user.
-func (o *restoreOptions) engine(ctx context.Context, cfg *config.Config, io stdio) (install.Install, error) {
+// becomeServiceUser switches from root to the system user of the node that --config names.
+func (o *restoreOptions) becomeServiceUser(cfg *config.Config) error {
 	if service := setup.ServiceOwner(o.config, cfg.Node.DataDir); o.config != "" && service.NeedsSwitch() {
-		if err := errors.Join(os.MkdirAll(cfg.Node.DataDir, 0o750), service.ChownNodeFiles(cfg), service.Become()); err != nil {
-			return install.Install{}, err
-		}
+		return errors.Join(os.MkdirAll(cfg.Node.DataDir, 0o750), service.ChownNodeFiles(cfg), service.Become())
 	}
-	options, err := seriesOptions(cfg, cmp.Or(o.series, cfg.Series()), io)
+	return nil
+}
+
+// engineOfBackup finds or downloads the MySQL series of a backup. If that fails, a table or database
+// is restored with the machine's default installation.
+func (o *restoreOptions) engineOfBackup(ctx context.Context, cfg *config.Config, series string, io stdio) (install.Install, error) {
+	o.basedir = "" // an earlier call may have chosen a directory for another backup
+	in, err := o.engine(ctx, cfg, series, io)
+	if err == nil || !o.table.given() {
+		return in, err
+	}
+	fmt.Fprintf(io.err, "warning: MySQL %s is not available: %s\n", series, singleLine(err.Error()))
+	return o.engine(ctx, cfg, "", io)
+}
+
+// engine finds or downloads a MySQL installation. The series may be empty.
+func (o *restoreOptions) engine(ctx context.Context, cfg *config.Config, series string, io stdio) (install.Install, error) {
+	options, err := seriesOptions(cfg, series, io)
 	if err != nil {
 		return install.Install{}, err
 	}

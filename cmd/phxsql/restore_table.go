@@ -27,6 +27,7 @@ import (
 type restoreTable struct {
 	table, database, into string
 	to, user              string
+	keepReferences        bool
 	password              passwordSource
 }
 
@@ -37,6 +38,8 @@ func (t *restoreTable) flags(cmd *cobra.Command) {
 	f.StringVar(&t.into, "into", "", "the name of the restored table (schema.table), or another name for the database")
 	f.StringVar(&t.to, "host", "", "with --table or --database: the read-write port of any node (host or host:port)")
 	f.StringVar(&t.user, "user", "", "with --table or --database: the account that creates the objects")
+	f.BoolVar(&t.keepReferences, "keep-references", false,
+		"with --database and --into: also restore the foreign keys, views and stored programs that use live databases")
 	t.password.flags(cmd)
 }
 
@@ -109,6 +112,8 @@ func (t *restoreTable) validate(dir string) error {
 	switch noAccount := t.to == "" || t.user == ""; {
 	case t.database != "" && t.table != "":
 		return hint.Usage("--table and --database cannot be combined", "use --table schema.table for one table")
+	case t.keepReferences && t.database == "":
+		return hint.Usage("--keep-references requires --database", "a single table is restored without foreign keys and triggers")
 	case t.database != "" && noAccount:
 		return hint.Usage("--database needs --host and --user", "--database shop --host db1 --user ann --password-file FILE")
 	case t.database == "" && (t.table == "" || t.into == "" || noAccount):
@@ -145,7 +150,7 @@ func (t *restoreTable) tableRestore(io stdio) (*partialRestore, error) {
 	l, err := restore.NewTableLoader(account, into)
 	return &partialRestore{l, func(ctx context.Context, s *mysqld.Server, tell func(restore.Progress)) (string, error) {
 		rows, err := l.Copy(ctx, s, from, tell)
-		return fmt.Sprintf("restored %s as %s, with %d rows; it has no foreign keys and no triggers", t.table, t.into, rows), err
+		return fmt.Sprintf("restored %s as %s, with %d rows; it has no foreign keys and no triggers", t.table, t.into, rows) + warningLines(l.Warnings), err
 	}}, err
 }
 
@@ -160,17 +165,19 @@ func (t *restoreTable) databaseRestore(io stdio) (*partialRestore, error) {
 	}
 	l, err := restore.NewDatabaseLoader(account, into)
 	return &partialRestore{l, func(ctx context.Context, s *mysqld.Server, tell func(restore.Progress)) (string, error) {
+		l.KeepReferences = t.keepReferences
 		r, err := l.Copy(ctx, s, from, tell)
 		summary := fmt.Sprintf("restored database %s (tables: %d, rows: %d, triggers: %d, routines: %d, views: %d)",
 			into, r.Tables, r.Rows, r.Triggers, r.Routines, r.Views)
 		for _, event := range r.Events {
 			summary += fmt.Sprintf("\nevent %q is disabled; start it with ALTER EVENT ... ENABLE", event)
 		}
-		for _, warning := range r.Warnings {
-			summary += "\nwarning: " + warning
-		}
-		return summary, err
+		return summary + warningLines(r.Warnings), err
 	}}, err
+}
+
+func warningLines(warnings []string) string {
+	return strings.Join(append([]string{""}, warnings...), "\nwarning: ")
 }
 
 // restorePartial restores the backup into a temporary server, and copies the table or database from
@@ -185,6 +192,9 @@ func (o *restoreOptions) restorePartial(ctx context.Context, io stdio, options r
 		err = errors.Join(err, fmt.Errorf("remove the temporary server: %w", removeErr))
 	}
 	if err != nil {
+		if _, warnings, found := strings.Cut(summary, "\n"); found { // the tables may have been restored
+			fmt.Fprintln(io.err, warnings)
+		}
 		return err
 	}
 	fmt.Fprintf(io.out, "%s\nthe rows match the backup; finished in %v\n", summary, time.Since(began).Round(time.Second))

@@ -122,7 +122,7 @@ func TestRestoreUsesAndRecordsBasedirOfLocalNode(t *testing.T) {
 	}
 	t.Setenv(config.FileVariable, path)
 	o := restoreOptions{dir: t.TempDir(), series: in.Version.Series()}
-	if _, err := o.engine(t.Context(), new(config.Default()), stdio{err: io.Discard}); err != nil || o.basedir != in.Basedir {
+	if _, err := o.engine(t.Context(), new(config.Default()), o.series, stdio{err: io.Discard}); err != nil || o.basedir != in.Basedir {
 		t.Errorf("got %q, %v; want %s", o.basedir, err, in.Basedir)
 	}
 	if dir := nodeBasedir(t.Context(), "99.9"); dir != "" {

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -24,6 +25,10 @@ import (
 // created last.
 type DatabaseLoader struct {
 	*staging
+	// KeepReferences keeps the foreign keys, views and stored programs that connect a database with live
+	// data, although it is restored under another name.
+	KeepReferences bool
+
 	into    string
 	created bool // this loader has created the database
 }
@@ -34,8 +39,7 @@ type DatabaseResult struct {
 	Tables, Triggers, Routines, Views int
 	// Events lists the scheduled events, which are restored in a disabled state.
 	Events []table.Name
-	// Warnings describes the rows that violate a foreign key, and the scheduled events that the
-	// server has dropped because their schedule has ended.
+	// Warnings describes what was omitted or adapted, and what connects the database with others.
 	Warnings []string
 }
 
@@ -150,7 +154,7 @@ func (l *DatabaseLoader) copyTables(ctx context.Context, source *tableSource, d 
 		return err
 	}
 	for _, trigger := range d.triggers {
-		if err := l.create(ctx, trigger, d.collation); err != nil {
+		if err := trigger.omitIfInvalid(l.create(ctx, trigger, d.collation)); err != nil {
 			return err
 		}
 	}
@@ -163,13 +167,41 @@ func (l *DatabaseLoader) setCollation(collation string) string {
 
 // createAll creates the objects, and continues with the others if the server rejects one. It stops
 // early only if it is interrupted or the cluster is unreachable.
-func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collation string) error {
-	rejected, err := catalog.CreateAll(objects, func(o object) error { return l.create(ctx, o, collation) },
-		func(err error) bool { return !errors.Is(err, catalog.ErrUnrepresentable) && reconnect.IsTransient(err) })
+func (l *DatabaseLoader) createAll(ctx context.Context, objects []*object, collation string) error {
+	failures := map[*object]error{}
+	rejected, err := catalog.CreateAll(objects, func(o *object) error {
+		failures[o] = l.create(ctx, o, collation)
+		return failures[o]
+	}, func(err error) bool { return !errors.Is(err, catalog.ErrUnrepresentable) && reconnect.IsTransient(err) })
 	if err != nil {
-		rejected = append(rejected, err, errors.New("later objects were not attempted"))
+		return errors.Join(append(rejected, err, errors.New("later objects were not attempted"))...)
 	}
-	return errors.Join(rejected...)
+	for _, o := range objects {
+		err = errors.Join(err, o.omitIfInvalid(failures[o]))
+	}
+	return err
+}
+
+// omitIfInvalid omits a view or trigger that cannot be created because something that it refers to
+// does not exist. MySQL keeps such objects, but has no statement that creates them. Other errors are
+// returned.
+func (o *object) omitIfInvalid(err error) error {
+	const (
+		noSchema      = 1049
+		noColumn      = 1054
+		noIndex       = 1176
+		noRoutine     = 1305
+		argumentCount = 1318
+		invalidView   = 1356
+		noDefiner     = 1449 // of a view that this one reads
+		noFunction    = 1630
+	)
+	invalid := wire.HasCode(err, noSchema, noColumn, wire.CodeNoSuchTable, noIndex, noRoutine, argumentCount, invalidView, noDefiner, noFunction)
+	if (o.Kind == catalog.View && invalid) || (o.Kind == catalog.Trigger && wire.HasCode(err, noColumn)) {
+		o.omitted = fmt.Sprintf("it is invalid (%q)", err)
+		return nil
+	}
+	return err
 }
 
 // create creates a view or stored program with its original session settings, such as sql_mode. The
@@ -178,8 +210,11 @@ func (l *DatabaseLoader) createAll(ctx context.Context, objects []object, collat
 // MySQL records in each stored program the collation that the database had when the program was
 // created. If the original program recorded a different collation, this method temporarily switches
 // the database to that collation with ALTER DATABASE.
-func (l *DatabaseLoader) create(ctx context.Context, o object, collation string) (err error) {
+func (l *DatabaseLoader) create(ctx context.Context, o *object, collation string) (err error) {
 	what := "create " + o.String()
+	if o.omitted != "" {
+		return nil
+	}
 	if o.unusable != nil {
 		return fmt.Errorf("%s: %w", what, o.unusable)
 	}

@@ -2,6 +2,7 @@ package restore
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,25 +18,37 @@ import (
 // object is a view or a stored program, ready to be created in the cluster.
 type object struct {
 	catalog.Object
-	unusable error // if set, explains why the object cannot be recreated
+	unusable error  // if set, explains why the object cannot be recreated
+	omitted  string // if set, explains why the restore succeeds without the object
+	original string // the definition in the backup
 }
 
 // database holds the definitions of a restored database.
 type database struct {
 	collation string
 	tables    []*tableCopy
-	triggers  []object        // defined on the staged tables
-	objects   []object        // routines, views and events
-	entries   []catalog.Entry // everything that the original database contains
+	triggers  []*object // defined on the staged tables
+	objects   []*object // routines, views and events
+	warnings  []string
 }
 
+// programs returns the views and all stored programs.
+func (d *database) programs() []*object { return slices.Concat(d.triggers, d.objects) }
+
 func (d *database) result() DatabaseResult {
-	r := DatabaseResult{Tables: len(d.tables), Triggers: len(d.triggers)}
+	r := DatabaseResult{Tables: len(d.tables), Warnings: slices.Clone(d.warnings)}
 	for _, t := range d.tables {
 		r.Rows += t.copied
+		r.Warnings = append(r.Warnings, t.warnings...)
 	}
-	for _, o := range d.objects {
+	for _, o := range d.programs() {
+		if o.omitted != "" {
+			r.Warnings = append(r.Warnings, fmt.Sprintf("%s %q is not restored, because %s; its definition was %q", o.Kind, o.Qualified(), o.omitted, o.original))
+			continue
+		}
 		switch o.Kind {
+		case catalog.Trigger:
+			r.Triggers++
 		case catalog.View:
 			r.Views++
 		case catalog.Event:
@@ -60,11 +73,11 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 	if err := table.Exec(ctx, source.conn, "USE "+sqltext.Name(schema)); err != nil {
 		return nil, fmt.Errorf("read database %s: %w", schema, err)
 	}
-	d.entries, err = catalog.List(ctx, source.conn, catalog.Scope{Schema: schema}, catalog.Contents...)
+	entries, err := catalog.List(ctx, source.conn, catalog.Scope{Schema: schema}, catalog.Contents...)
 	if err != nil {
 		return nil, fmt.Errorf("read database %s: %w", schema, err)
 	}
-	for _, e := range d.entries { // in this list, tables come before all other objects
+	for _, e := range entries { // in this list, tables come before all other objects
 		e.Schema = schema
 		if e.Kind == catalog.Table {
 			err = l.readTable(ctx, source, d, e.Qualified())
@@ -75,7 +88,21 @@ func (l *DatabaseLoader) read(ctx context.Context, source *tableSource, schema s
 			return nil, err
 		}
 	}
-	return d, nil
+	names := newNamespace()
+	if err := names.read(ctx, source.conn); err != nil {
+		return nil, err
+	}
+	if err := l.session.Retry(ctx, "list the cluster's objects", func(conn *sql.Conn) error { return names.read(ctx, conn) }); err != nil {
+		return nil, err
+	}
+	// Under its own name, the database is no copy, but returns to its place among the others.
+	var same bool
+	const compare = "SELECT ? OR (? AND @@lower_case_table_names > 0)"
+	if err := source.conn.QueryRowContext(ctx, compare, schema == l.into, strings.EqualFold(schema, l.into)).Scan(&same); err != nil {
+		return nil, fmt.Errorf("read lower_case_table_names: %w", err)
+	}
+	names.schemas[strings.ToLower(schema)] = !same
+	return d, d.isolate(ctx, source.conn, names, same || l.KeepReferences)
 }
 
 // readTable adds a table's definition to d. The definition creates the table under a temporary
@@ -97,7 +124,7 @@ func (l *DatabaseLoader) readTable(ctx context.Context, source *tableSource, d *
 
 // readObject adds a view or a stored program to d.
 func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d *database, e catalog.Entry) (err error) {
-	var o object
+	o := &object{}
 	if o.Object, err = catalog.Read(ctx, source.conn, e.ID); errors.Is(err, catalog.ErrUnrepresentable) {
 		o.unusable = err
 	} else if err != nil {
@@ -108,17 +135,9 @@ func (l *DatabaseLoader) readObject(ctx context.Context, source *tableSource, d 
 	} else if changes {
 		o.unusable = errors.New("it can change the mysql schema, which a cluster does not allow")
 	}
-	o.Schema = l.into
+	o.Schema, o.original = l.into, o.Text
 	if e.Kind == catalog.Trigger && o.unusable == nil && !o.moveToStagedTable(e.Table, d.tables) {
 		return fmt.Errorf("find the table of %v", e.ID)
-	}
-	schema, err := catalog.Convert(ctx, source.conn, e.Schema, o.Client)
-	if err != nil && !errors.Is(err, catalog.ErrUnrepresentable) {
-		return err
-	}
-	if e.Schema != l.into && qualifiesWith(o.Tokens(), schema, d.columnsOfTableNamedLikeSchema(e.Schema)) {
-		return hint.Add(fmt.Errorf("the %v refers to %s by name, so its copy would use the original database", e.ID, e.Schema),
-			"restore the database under its own name, or restore single tables with --table")
 	}
 	if e.Kind == catalog.Trigger {
 		d.triggers = append(d.triggers, o)
@@ -141,45 +160,4 @@ func (o *object) moveToStagedTable(name string, tables []*tableCopy) bool {
 	subject := tokens.At(on + 1)
 	o.Text = o.Text[:subject.From] + tables[i].staged.Name + o.Text[subject.To():]
 	return true
-}
-
-// columnsOfTableNamedLikeSchema returns the lowercase column names of the table that has the same
-// name as its database, if there is such a table. For example, if the database shop has a table
-// named shop, then shop.price can mean a column of that table, and not an object in the database.
-// If the database also has an object named price, the name is ambiguous, and the column is omitted.
-func (d *database) columnsOfTableNamedLikeSchema(schema string) map[string]bool {
-	columns := map[string]bool{}
-	for _, t := range d.tables {
-		if t.final.Name == schema {
-			for _, c := range t.source.Columns {
-				columns[strings.ToLower(c.Name)] = true
-			}
-		}
-	}
-	for _, e := range d.entries {
-		delete(columns, strings.ToLower(e.Name))
-	}
-	return columns
-}
-
-// qualifiesWith reports whether a statement may contain a name that is qualified with the given
-// schema, such as shop.orders. If the statement contains PREPARE, its string literals are searched
-// too.
-//
-// A table can have the same name as its schema, so shop.price can also mean a column of the table
-// shop. The last argument lists the columns of that table. References to those columns are ignored.
-func qualifiesWith(tokens sqltext.Tokens, schema string, columns map[string]bool) bool {
-	dynamic := slices.ContainsFunc(tokens, func(t sqltext.Token) bool { return t.Is("prepare") })
-	for i, t := range tokens {
-		if t.IsName() && strings.EqualFold(t.Value(), schema) && tokens.Is(i+1, ".") {
-			isColumn := columns[strings.ToLower(tokens.At(i+2).Value())] || (len(columns) > 0 && tokens.Is(i+2, "*") && tokens.Is(i-1, "select", ","))
-			if !isColumn || tokens.Is(i+3, ".", "(") {
-				return true
-			}
-		}
-		if dynamic && t.Kind == sqltext.String && qualifiesWith(sqltext.Tokenize(t.Value(), sqltext.Mode{}), schema, columns) {
-			return true
-		}
-	}
-	return false
 }

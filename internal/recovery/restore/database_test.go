@@ -117,13 +117,9 @@ func TestRestoreDatabaseReportsWhyItFails(t *testing.T) {
 	for _, c := range []struct{ setup, message, remaining string }{
 		{"DROP DATABASE a", "there was no database a", ""},
 		{"CREATE DATABASE b; CREATE TABLE b.mine (id INT)", "not empty", "b mine"},
-		{"CREATE PROCEDURE a.p() DELETE FROM a.t", "refers to a by name", ""},
-		{"CREATE TABLE a.a (t INT); CREATE PROCEDURE a.p() DELETE FROM a.t", "refers to a by name", ""},
-		{"CREATE PROCEDURE a.p() PREPARE s FROM 'DELETE FROM `a`.t'", "refers to a by name", ""},
 		{"SET NAMES latin1; CREATE PROCEDURE a.p() DO 1; SET NAMES utf8mb4; ALTER PROCEDURE a.p COMMENT '中'", "latin1 cannot represent", "b t"},
 		{"SET time_zone = '+00:07'; INSERT INTO a.t (at) VALUES ('2026-01-01')", "cannot be copied exactly", ""},
 		{"CREATE EVENT a.e ON SCHEDULE EVERY 1 DAY DISABLE DO TRUNCATE mysql.slow_log", "can change the mysql schema", "b t"},
-		{"CREATE VIEW a.v AS SELECT wall FROM a.t; ALTER TABLE a.t DROP wall", "create view b.v", "b t"},
 	} {
 		run(t, conn, "DROP DATABASE IF EXISTS a", "DROP DATABASE IF EXISTS b", "CREATE DATABASE a",
 			"CREATE TABLE a.t (at TIMESTAMP PRIMARY KEY, wall DATETIME AS (at) STORED)")
@@ -155,6 +151,7 @@ func checkWarnings(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 		t.Fatal(err)
 	}
 	defer l.Close()
+	l.KeepReferences = true
 	res, err := l.Copy(t.Context(), s, "a", ignoreProgress)
 	if err != nil || len(res.Events) != 1 || len(res.Warnings) != 3 {
 		t.Fatalf("%+v, %v", res, err)

@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -12,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// examine checks a restored database, and returns res with warnings added. It warns of rows that
-// violate a foreign key, and of scheduled events that the server has dropped because their schedule
+// examine checks a restored database, and returns res with warnings added. It warns of connections
+// with other databases, and of scheduled events that the server has dropped because their schedule
 // has ended. The dropped events are removed from res.Events.
 func (l *DatabaseLoader) examine(ctx context.Context, res DatabaseResult) (DatabaseResult, error) {
 	created, err := catalog.List(ctx, l.session.Conn, catalog.Scope{Schema: l.into}, catalog.Event)
@@ -27,37 +28,86 @@ func (l *DatabaseLoader) examine(ctx context.Context, res DatabaseResult) (Datab
 		}
 		return expired
 	})
-	keys, err := catalog.ForeignKeys(ctx, l.session.Conn)
+	warnings, err := l.connections(ctx, table.Name{Schema: l.into})
+	res.Warnings = append(res.Warnings, warnings...)
+	return res, err
+}
+
+// connections describes the foreign keys between a restored table or database and other tables,
+// and the other objects that name it. A database has an empty table name.
+func (s *staging) connections(ctx context.Context, restored table.Name) (warnings []string, err error) {
+	inside := func(n table.Name) bool {
+		return strings.EqualFold(n.Schema, restored.Schema) && (restored.Name == "" || strings.EqualFold(n.Name, restored.Name))
+	}
+	keys, err := catalog.ForeignKeys(ctx, s.session.Conn)
 	if err != nil {
-		return res, err
+		return nil, err
 	}
 	for _, k := range keys {
-		// Check only the foreign keys between the restored database and another database. If both
-		// tables are in the restored database, they are from the same point in time, so the restore
-		// cannot have caused a violation.
-		if strings.EqualFold(k.Child.Schema, l.into) == strings.EqualFold(k.Parent.Schema, l.into) {
+		if inside(k.Child) == inside(k.Parent) {
 			continue
 		}
-		switch n, err := l.countOrphans(ctx, k); {
+		switch n, err := s.countOrphans(ctx, k); {
 		case err != nil && reconnect.IsTransient(err):
-			return res, err
+			return nil, err
 		case err != nil:
-			res.Warnings = append(res.Warnings, fmt.Sprintf("the foreign key from %q to %q is not verified: %q", k.Child, k.Parent, err))
+			warnings = append(warnings, fmt.Sprintf("the foreign key from %q to %q is not verified: %q", k.Child, k.Parent, err))
 		case n > 0:
-			res.Warnings = append(res.Warnings, fmt.Sprintf("%d rows of %q refer to rows that %q lacks", n, k.Child, k.Parent))
+			warnings = append(warnings, fmt.Sprintf("%d rows of %q refer to rows that %q lacks", n, k.Child, k.Parent))
+		default:
+			warnings = append(warnings, fmt.Sprintf("the foreign key from %q to %q connects restored and live data", k.Child, k.Parent))
 		}
 	}
-	return res, nil
+	users, err := s.usersOf(ctx, restored)
+	return append(warnings, users...), err
+}
+
+// usersOf describes the views and stored programs that name a restored table, or that name a
+// restored database from outside.
+func (s *staging) usersOf(ctx context.Context, restored table.Name) (warnings []string, err error) {
+	for _, list := range []string{
+		"'view', table_schema, table_name, view_definition FROM information_schema.views",
+		"'routine', routine_schema, routine_name, IFNULL(routine_definition, '') FROM information_schema.routines",
+		"'trigger', trigger_schema, trigger_name, action_statement FROM information_schema.triggers",
+		"'event', event_schema, event_name, event_definition FROM information_schema.events",
+	} {
+		rows, err := table.Strings(ctx, s.session.Conn, "SELECT "+list)
+		if err != nil {
+			return nil, err
+		}
+		for _, row := range rows {
+			user := table.Name{Schema: row[1], Name: row[2]}
+			if !slices.Contains(catalog.SystemSchemas, user.Schema) && refersTo(row[3], user.Schema, restored) {
+				warnings = append(warnings, fmt.Sprintf("the existing %s %q may use the restored data", row[0], user))
+			}
+		}
+	}
+	return warnings, nil
+}
+
+func refersTo(body, defaultSchema string, restored table.Name) bool {
+	if restored.Name == "" && strings.EqualFold(defaultSchema, restored.Schema) {
+		return false
+	}
+	tokens := sqltext.Tokenize(body, sqltext.Mode{ANSIQuotes: true})
+	for i := 0; i < len(tokens); {
+		schema, name, next := tokens.QualifiedName(i)
+		if strings.EqualFold(cmp.Or(schema, defaultSchema), restored.Schema) && (restored.Name == "" || strings.EqualFold(name, restored.Name)) {
+			return true
+		}
+		i = max(next, i+1)
+	}
+	return false
 }
 
 // countOrphans returns the number of rows that violate a foreign key.
-func (l *DatabaseLoader) countOrphans(ctx context.Context, k catalog.ForeignKey) (n int64, err error) {
+func (s *staging) countOrphans(ctx context.Context, k catalog.ForeignKey) (n int64, err error) {
 	var present, equal []string
 	for i, name := range k.ChildColumns {
 		child := "c." + sqltext.Name(name)
 		present, equal = append(present, child+" IS NOT NULL"), append(equal, child+" = p."+sqltext.Name(k.ParentColumns[i]))
 	}
-	err = l.session.Conn.QueryRowContext(ctx, fmt.Sprintf("SELECT COUNT(*) FROM %s c WHERE %s AND NOT EXISTS (SELECT 1 FROM %s p WHERE %s)",
+	err = s.session.Conn.QueryRowContext(ctx, fmt.Sprintf("SELECT COUNT(*) FROM %s c WHERE %s AND NOT EXISTS (SELECT 1 FROM %s p WHERE %s)",
 		k.Child.Quoted(), strings.Join(present, " AND "), k.Parent.Quoted(), strings.Join(equal, " AND "))).Scan(&n)
 	return n, err
 }

@@ -42,6 +42,8 @@ type Options struct {
 	Config   config.Config // configuration of the new node; its data directory must be empty or absent
 	Group    paxos.Group
 	Install  install.Install
+	// FindInstall, if set, replaces Install. It receives the MySQL series of the full backup.
+	FindInstall func(ctx context.Context, series string) (install.Install, error)
 	// Upgrade allows the new cluster to use a later MySQL series than the backup.
 	Upgrade bool
 	// OnProgress is called with the progress about once per second.
@@ -133,7 +135,7 @@ const sourceTimeout = "86400"
 // prepare sets up the data directory. The directory must be empty, or contain only an interrupted
 // restore.
 func (r *restorer) prepare(ctx context.Context, from baseBackup) error {
-	if err := r.checkEngine(from.manifest.Engine); err != nil {
+	if err := r.chooseEngine(ctx, from.manifest.Engine); err != nil {
 		return err
 	}
 	dir := r.o.Config.Node.DataDir

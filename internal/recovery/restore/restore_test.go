@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"os"
@@ -184,6 +185,18 @@ func TestIncompatibleMySQLSeriesIsRefused(t *testing.T) {
 		r := &restorer{o: Options{Install: install.Install{Version: install.Version{Major: 9, Minor: 7}}, Upgrade: c.upgrade}, temporary: c.temporary}
 		if err := r.checkEngine(c.backup); (err == nil) != c.fit {
 			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestRestoreUsesSeriesOfBackup(t *testing.T) {
+	installed := map[string]install.Version{"8.4": {Major: 8, Minor: 4}, "9.7": {Major: 9, Minor: 7}}
+	r := &restorer{o: Options{FindInstall: func(_ context.Context, series string) (install.Install, error) {
+		return install.Install{Version: installed[series]}, nil
+	}}}
+	for series := range installed {
+		if err := r.chooseEngine(t.Context(), series+".3"); err != nil || r.o.Install.Version.Series() != series {
+			t.Errorf("%s: got %v, %v", series, r.o.Install.Version, err)
 		}
 	}
 }

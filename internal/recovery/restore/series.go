@@ -13,6 +13,16 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
+// chooseEngine selects and checks the installation for a backup of the given MySQL release.
+func (r *restorer) chooseEngine(ctx context.Context, release string) (err error) {
+	if r.o.FindInstall != nil {
+		if r.o.Install, err = r.o.FindInstall(ctx, install.Series(release)); err != nil {
+			return err
+		}
+	}
+	return r.checkEngine(release)
+}
+
 // checkEngine returns an error if the installed MySQL cannot open a backup that was made by the
 // given MySQL release. Unless Options.Upgrade is set, it also rejects a restore that would upgrade
 // the new cluster to a later MySQL series.
@@ -59,7 +69,7 @@ func (r *restorer) executeWithLaterSeries(ctx context.Context, from baseBackup, 
 		return res, hint.Add(fmt.Errorf("%v cannot open the backup of MySQL %s: %w", later.Version, from.manifest.Engine, err), restoreUnchanged(series))
 	}
 	r.o.Logger.Warn("the later series cannot open the backup; replaying the log with the backup's series", telemetry.KeyError, err)
-	r.o.Install = earlier
+	r.o.Install, r.o.FindInstall = earlier, nil
 	if err := r.fetch(ctx, from); err != nil {
 		return res, err
 	}

@@ -2,8 +2,10 @@ package restore
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/go-sql-driver/mysql"
 
@@ -20,6 +22,8 @@ import (
 type TableLoader struct {
 	*staging
 	into table.Name
+	// Warnings is set by Copy. It describes what was adapted, and which existing objects use the table.
+	Warnings []string
 }
 
 // NewTableLoader returns a loader that uses the given account. It does not connect yet.
@@ -28,7 +32,7 @@ func NewTableLoader(cluster *mysql.Config, into table.Name) (*TableLoader, error
 	if err != nil {
 		return nil, err
 	}
-	return &TableLoader{s, into}, nil
+	return &TableLoader{staging: s, into: into}, nil
 }
 
 // Check returns an error if a table with the target name exists, or if the account lacks
@@ -79,6 +83,13 @@ func (l *TableLoader) Copy(ctx context.Context, server *mysqld.Server, from tabl
 	}
 	if wire.HasCode(err, errTableExists) {
 		err = l.nameTaken()
+	}
+	if err == nil {
+		err = l.session.Retry(ctx, "examine the restored table", func(*sql.Conn) error {
+			connections, err := l.connections(ctx, l.into)
+			l.Warnings = slices.Concat(t.warnings, connections)
+			return err
+		})
 	}
 	return t.copied, errors.Join(err, l.cleanUp(ctx, l.remove))
 }

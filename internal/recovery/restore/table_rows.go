@@ -25,8 +25,9 @@ type tableCopy struct {
 	source        table.Definition
 	status        catalog.TableStatus
 	staged, final table.Name
-	create        string // the statement that creates the staged table in the current schema
-	copied        int64  // rows committed in the cluster
+	create        string   // the statement that creates the staged table in the current schema
+	copied        int64    // rows committed in the cluster
+	warnings      []string // how the definition differs from the original
 }
 
 // load creates, fills and verifies the staged tables.
@@ -35,10 +36,7 @@ func (s *staging) load(ctx context.Context, source *tableSource, tables []*table
 		return err
 	}
 	for _, t := range tables {
-		err := s.session.Retry(ctx, "create table "+t.final.String(), func(*sql.Conn) error {
-			return s.exec(ctx, "USE "+sqltext.Name(t.staged.Schema), "DROP TABLE IF EXISTS "+t.staged.Quoted(), t.create)
-		})
-		if err != nil {
+		if err := s.createTable(ctx, t); err != nil {
 			return err
 		}
 	}

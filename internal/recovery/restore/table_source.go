@@ -23,7 +23,8 @@ type tableSource struct {
 // sourceSession holds the session settings for reading from the restored server. The timeouts are
 // long, because a failover of the target cluster pauses the reading.
 const sourceSession = table.Settings + `, sql_log_bin = 0, net_write_timeout = 86400, wait_timeout = 31536000, information_schema_stats_expiry = 0,
-	sql_generate_invisible_primary_key = OFF, sql_require_primary_key = OFF, show_gipk_in_create_table_and_information_schema = ON`
+	sql_generate_invisible_primary_key = OFF, sql_require_primary_key = OFF, show_gipk_in_create_table_and_information_schema = ON,
+	innodb_strict_mode = OFF, explicit_defaults_for_timestamp = ON, sql_quote_show_create = ON`
 
 func openSource(ctx context.Context, server *mysqld.Server) (*tableSource, error) {
 	if err := server.Binlog.SetReadOnly(ctx, false); err != nil {

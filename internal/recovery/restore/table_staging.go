@@ -41,8 +41,9 @@ const (
 	markerComment  = "phxsql restore: not complete"
 	cleanUpTimeout = 2 * time.Minute
 	// clusterSession holds the session settings for writing to the cluster. It disables foreign key
-	// checks, because tables are loaded in no particular order.
-	clusterSession = table.Settings + ", autocommit = 1, completion_type = 'NO_CHAIN', foreign_key_checks = OFF, max_execution_time = 0"
+	// checks, because tables are loaded in no particular order, and accepts keys to nonunique columns.
+	clusterSession = table.Settings + ", autocommit = 1, completion_type = 'NO_CHAIN', foreign_key_checks = OFF, max_execution_time = 0, " +
+		"restrict_fk_on_non_standard_key = OFF, explicit_defaults_for_timestamp = ON, show_gipk_in_create_table_and_information_schema = ON"
 )
 
 // newStaging returns the staging area for a table, or for a database if into.Name is empty.

@@ -1,0 +1,108 @@
+package restore
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+)
+
+// Errors for a table definition that a cluster can have accepted earlier.
+const (
+	errUnsupportedOption = 1031
+	errRowSize           = 1118
+	errInvalidOption     = 1478
+	errNoTablespace      = 3510
+	errNoPrimaryKey      = 3750
+	errKeyColumnExists   = 4108
+	errKeyAutoIncrement  = 4109
+	errNotSupported      = 1235
+)
+
+// invisibleKey is the column that sql_generate_invisible_primary_key adds.
+const invisibleKey = "`my_row_id` BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE PRIMARY KEY"
+
+// createTable creates a staged table. The cluster may have become stricter since the original was
+// created, through variables that a client cannot change. The definition is then adapted.
+func (s *staging) createTable(ctx context.Context, t *tableCopy) error {
+	create := func() error {
+		return s.session.Retry(ctx, "create table "+t.final.String(), func(*sql.Conn) error {
+			return s.exec(ctx, "USE "+sqltext.Name(t.staged.Schema), "DROP TABLE IF EXISTS "+t.staged.Quoted(), t.create)
+		})
+	}
+	err := create()
+	needsKey := false
+	for err != nil && t.adapt(err) {
+		needsKey = needsKey || wire.HasCode(err, errNoPrimaryKey)
+		err = create()
+	}
+	switch {
+	case err == nil:
+		return s.reportAddedKey(ctx, t)
+	case wire.HasCode(err, errRowSize, errUnsupportedOption, errInvalidOption):
+		return turnOff(err, "innodb_strict_mode")
+	case needsKey:
+		return turnOff(err, "sql_require_primary_key")
+	case wire.HasCode(err, errKeyColumnExists, errKeyAutoIncrement, errNotSupported) && len(t.source.PrimaryKey()) == 0:
+		return turnOff(err, "sql_generate_invisible_primary_key")
+	}
+	return err
+}
+
+func turnOff(err error, variable string) error {
+	return hint.Add(err, "run 'phxsql config set mysqld."+variable+" OFF', repeat the restore, and change the setting back")
+}
+
+// adapt changes the definition to avoid an error, and reports whether it could.
+func (t *tableCopy) adapt(err error) bool {
+	switch {
+	case wire.HasCode(err, errNoPrimaryKey):
+		first := tableClauses(t.create).At(0).From
+		t.create = t.create[:first] + invisibleKey + ", " + t.create[first:]
+		return true
+	case wire.HasCode(err, errNoTablespace):
+		return t.omitOption("tablespace")
+	case wire.HasCode(err, errUnsupportedOption, errInvalidOption):
+		return t.omitOption("key_block_size") || t.omitOption("row_format")
+	}
+	return false
+}
+
+// omitOption removes a table option, and reports whether the definition had it.
+func (t *tableCopy) omitOption(name string) bool {
+	tokens := sqltext.Tokenize(t.create, sqltext.Mode{})
+	at := tokens.Find(0, name)
+	if at < 0 {
+		return false
+	}
+	from, to := tokens[at].From, tokens.At(tokens.Skip(at+1, "=")).To()
+	t.warn("is restored without the option %q, which the cluster rejects", t.create[from:to])
+	t.create = t.create[:from] + t.create[to:]
+	return true
+}
+
+// reportAddedKey warns if adapt or the server has added a primary key.
+func (s *staging) reportAddedKey(ctx context.Context, t *tableCopy) error {
+	return s.session.Retry(ctx, "examine table "+t.final.String(), func(conn *sql.Conn) error {
+		d, err := table.Describe(ctx, conn, t.staged)
+		if err == nil && len(d.Columns) > len(t.source.Columns) {
+			t.warn("has the additional invisible primary key my_row_id, as the cluster's settings require")
+		}
+		return err
+	})
+}
+
+func (t *tableCopy) warn(format string, args ...any) {
+	t.warnings = append(t.warnings, fmt.Sprintf("table %q ", t.final)+fmt.Sprintf(format, args...))
+}
+
+// tableClauses returns the list of columns, indexes and constraints in the output of SHOW CREATE TABLE.
+func tableClauses(create string) sqltext.Tokens {
+	tokens := sqltext.Tokenize(create, sqltext.Mode{})
+	_, _, open := tokens.QualifiedName(2)
+	return tokens[open+1 : tokens.SkipParentheses(open)-1]
+}
