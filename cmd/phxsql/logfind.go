@@ -47,7 +47,8 @@ of rows, and the statement if the log has it. With --key or --rows, in a pipe an
 every row.
 
 --key selects a row by its primary key or by any column: --key 42, --key email=ann@example.com.
-The value must match before or after the change. Values are compared as they are displayed:
+Commas separate the values of a composite primary key: --key 1,23. The value must match before or
+after the change. Case and accents matter as in the column's collation. Write values as displayed:
 TIMESTAMP columns in UTC, binary data as 0x followed by hexadecimal digits.
 
 Statements that remove rows, such as TRUNCATE TABLE, are also shown with --key. A note reports

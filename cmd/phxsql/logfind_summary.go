@@ -38,14 +38,20 @@ func (t foundTransaction) reaches(rows int) bool {
 	return rows <= 0
 }
 
+// matches reports whether the transaction has more than notes.
+func (t foundTransaction) matches() bool {
+	return slices.ContainsFunc(t, func(c api.LogChange) bool { return c.Kind != api.LogNote })
+}
+
 // transactionFilter passes on the summaries of those transactions that --min-rows and --limit select.
 type transactionFilter struct {
 	minRows, limit int // a limit of 0 selects all
 	emit           func(api.LogChange) error
 
-	current foundTransaction
-	latest  []foundTransaction // with a limit, the latest transactions, which close emits
-	omitted int                // transactions that the limit has displaced
+	current  foundTransaction
+	latest   []foundTransaction // with a limit, the latest transactions, which close emits
+	matching int                // the transactions in latest that count toward the limit
+	omitted  int                // transactions that the limit has displaced
 }
 
 func (f *transactionFilter) add(c api.LogChange) error {
@@ -71,9 +77,18 @@ func (f *transactionFilter) endTransaction() error {
 		return f.emitAll(t)
 	}
 	f.latest = append(f.latest, t)
-	if len(f.latest) > f.limit {
+	if t.matches() {
+		f.matching++
+	}
+	for f.matching > f.limit {
+		oldest := f.latest[0]
 		f.latest = f.latest[1:]
-		f.omitted++
+		if oldest.matches() {
+			f.matching--
+			f.omitted++
+		} else if err := f.emitAll(oldest); err != nil { // a note also applies to later transactions
+			return err
+		}
 	}
 	return nil
 }

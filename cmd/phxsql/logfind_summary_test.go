@@ -89,3 +89,14 @@ func TestParsePastTime(t *testing.T) {
 		}
 	}
 }
+
+func TestNotesDoNotCountTowardLimit(t *testing.T) {
+	got := ""
+	f := transactionFilter{limit: 1, emit: func(c api.LogChange) error { got += c.GTID; return nil }}
+	for i, kind := range []string{api.LogNote, api.LogStatement, api.LogStatement, api.LogNote} {
+		f.add(api.LogChange{GTID: "abcd"[i : i+1], Kind: kind})
+	}
+	if err := f.close(); err != nil || got != "acd" || f.omitted != 1 {
+		t.Errorf("got %s, %d omitted, %v", got, f.omitted, err)
+	}
+}

@@ -14,7 +14,7 @@ func newChanges(a *Agent) *undo.Changes {
 	return undo.NewChanges(undo.ChangesOptions{
 		Self: a.cfg.Node.ID, Journal: a.journal.Journal, Server: a.db,
 		ServerVersion: a.install.Version.Release(), Peers: a.peers, IsMaster: a.serves, Chosen: a.group.Chosen,
-		SpoolDir: a.cfg.Node.DataDir, Cascades: a.db.Tables.Cascades, Writable: a.whileWritable,
+		SpoolDir: a.cfg.Node.DataDir, Writable: a.whileWritable,
 		Backups: func(ctx context.Context) undo.Backups { return describeBackups(ctx, a) },
 	})
 }

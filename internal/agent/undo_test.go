@@ -96,6 +96,7 @@ func undoesTransactions(t *testing.T, ctx context.Context, n *node, db *sql.DB) 
 	u.withForeignKeys()
 	u.refusals()
 	u.findsStatements()
+	u.findsKeys()
 	u.summarizes()
 	u.warnsOfMissingBackups()
 }
@@ -184,6 +185,21 @@ func (u *undoTester) findsStatements() {
 	})
 	if got := strings.Join(found, "; "); err != nil || got != "insert; XA ROLLBACK X'7a',X'',1; TRUNCATE gone.t; DROP DATABASE gone" {
 		u.Errorf("found %s: %v", got, err)
+	}
+}
+
+// findsKeys checks that a search compares strings by their collations, and accepts composite keys.
+func (u *undoTester) findsKeys() {
+	u.Helper()
+	u.exec("CREATE TABLE named (a INT, b INT, ci VARCHAR(9) CHARSET latin1, cs VARCHAR(9) COLLATE utf8mb4_bin, PRIMARY KEY (b, a))",
+		"INSERT named VALUES (23, 1, 'JOSÉ', 'ANN')")
+	for key, want := range map[string]string{"1,23": api.LogInsert, "23,1": "", "ci=jose": api.LogInsert, "cs=ann": api.LogNote} {
+		got := ""
+		err := api.FindChanges.Call(u.Context(), u.node.client, api.LogQuery{Tables: []string{"shop.named"}, Keys: []string{key}},
+			func(c api.LogChange) error { got += c.Kind; return nil })
+		if err != nil || got != want {
+			u.Errorf("%s: found %q, want %q: %v", key, got, want, err)
+		}
 	}
 }
 

@@ -22,6 +22,9 @@ type Column struct {
 	length, characters int64 // maximum size of a string, in bytes and in characters
 }
 
+// Collation returns the ID of a string column's collation, or 0 if the column has none.
+func (col *Column) Collation() uint16 { return col.collation }
+
 // Table is the content of a table map event.
 type Table struct {
 	Schema, Name string

@@ -17,30 +17,30 @@ type parentChange struct {
 	table   table.Name
 	deleted bool
 	updated []string // column names
+	unnamed bool     // the log lacks the names of some updated columns
 }
 
-// add records a row change.
-func (p *parentChange) add(c *rowevent.RawChange) {
+// add records a row change, and reports whether that has changed the summary.
+func (p *parentChange) add(c *rowevent.RawChange) bool {
 	if c.Before == nil {
-		return
+		return false
 	}
-	if c.After == nil {
-		p.deleted = true
-		return
-	}
-	for i := range c.Before {
-		name := c.Table.Columns[i].Name
-		if !c.Before[i].Equal(c.After[i]) {
-			p.updated = appendNew(p.updated, name)
+	old := *p
+	p.deleted = p.deleted || c.After == nil
+	for i, cell := range c.After {
+		if cell.State != rowevent.Absent && !cell.Equal(c.Before[i]) {
+			p.updated = appendNew(p.updated, c.Table.Columns[i].Name)
+			p.unnamed = p.unnamed || !c.Table.Named
 		}
 	}
+	return p.deleted != old.deleted || len(p.updated) != len(old.updated)
 }
 
 // mayHaveCascaded reports whether rows were deleted or updated without logged cascades.
 func (t *target) mayHaveCascaded() bool { return t.unlogged.deleted || len(t.unlogged.updated) > 0 }
 
 func (p *parentChange) updatesAny(columns []string) bool {
-	return slices.ContainsFunc(p.updated, func(updated string) bool {
+	return p.unnamed || slices.ContainsFunc(p.updated, func(updated string) bool {
 		return slices.ContainsFunc(columns, func(c string) bool { return strings.EqualFold(c, updated) })
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -47,6 +48,19 @@ func TestFindCascades(t *testing.T) {
 		got := findCascades(parse(c.keys), []parentChange{c.change})
 		if listNames(got.children) != c.children || got.keyUpdated != c.keyUpdated || (got.parents == nil) != (c.children == "") {
 			t.Errorf("%s: got %+v", c.name, got)
+		}
+	}
+}
+
+func TestSearchNotesOnlyPossibleCascades(t *testing.T) {
+	key := catalog.ForeignKey{Child: table.Name{Schema: "s", Name: "c"}, ChildColumns: []string{"t"}, Parent: testTable, ParentColumns: []string{"id"},
+		OnDelete: "RESTRICT", OnUpdate: "CASCADE"}
+	find := newCascadeFinder(func() ([]catalog.ForeignKey, error) { return []catalog.ForeignKey{key}, nil })
+	_, encoding := parseColumns("id title")
+	for _, c := range []struct{ after, want string }{{"1:2", ""}, {"", ""}, {"2:1", "s.c"}} {
+		got := must(find(&rowevent.RawChange{Table: encoding, Before: parseImage("1:1"), After: parseImage(c.after)}))
+		if strings.Join(got, " ") != c.want {
+			t.Errorf("1:1>%s: got %q, want %q", c.after, got, c.want)
 		}
 	}
 }

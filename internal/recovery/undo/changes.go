@@ -23,9 +23,6 @@ type ChangesOptions struct {
 	Server        Server
 	ServerVersion string
 	Peers         *peers.Peers
-	// Cascades, if set, returns a map from each parent table to the child tables whose foreign keys
-	// cascade its changes.
-	Cascades func(ctx context.Context) (map[string][]string, error)
 	// Backups describes the backups, for the restore command that a refusal recommends.
 	Backups func(ctx context.Context) Backups
 	// Writable calls f while the sessions of Server may write, even if the cluster is in read-only

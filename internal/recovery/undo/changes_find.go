@@ -25,9 +25,7 @@ func (r *Changes) FindChanges(ctx context.Context, q api.LogQuery, f func(api.Lo
 		return err
 	}
 	query := rowsearch.Query{From: q.From, To: q.To, GTIDs: set, Tables: q.Tables, Summary: q.Summary}
-	if r.o.Cascades != nil {
-		query.Cascades = func() (map[string][]string, error) { return r.o.Cascades(ctx) }
-	}
+	query.Cascades, query.Equal = r.cascadeFinder(ctx), r.collationComparer(ctx)
 	for _, text := range q.Keys {
 		column, value, ok := strings.Cut(text, "=")
 		if !ok {

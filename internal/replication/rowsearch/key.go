@@ -14,19 +14,46 @@ import (
 
 // Match is a value that a column must have, in the format of rowevent.Value.Text.
 type Match struct {
-	Column string // empty means the primary key, which must then be a single column
+	Column string // empty means the primary key, whose values are separated by commas
 	Text   string
+}
+
+// comparison reports whether a column's value equals a text that is similar, but not identical.
+type comparison func(v rowevent.Value, text string) bool
+
+// comparison compares the values of a table by the collations of their columns.
+func (q *Query) comparison(t *rowevent.Table) comparison {
+	return func(v rowevent.Value, text string) bool {
+		i := slices.IndexFunc(t.Columns, func(c rowevent.Column) bool { return c.Name == v.Column })
+		return q.Equal != nil && q.Equal(t.Columns[i].Collation(), v.Text, text)
+	}
+}
+
+// splitComposite replaces the value of a composite primary key, such as 1,23, with a Match for each
+// column.
+func splitComposite(key []Match, primary []string) (split []Match) {
+	for _, m := range key {
+		if m.Column != "" || strings.Count(m.Text, ",")+1 != len(primary) {
+			split = append(split, m)
+			continue
+		}
+		for i, text := range strings.Split(m.Text, ",") {
+			split = append(split, Match{primary[i], text})
+		}
+	}
+	return split
 }
 
 // matchKey reports whether the before-image or the after-image of a row change has all the given
 // column values. A row that does not match might still be the one that the user is looking for, for
 // example if a value differs only in case. The second result then says why the row might match.
-func matchKey(c *rowevent.Change, key []Match) (match bool, caveat string) {
+func matchKey(c *rowevent.Change, key []Match, equal comparison) (match bool, caveat string) {
+	key = splitComposite(key, c.Key)
 	for _, row := range []rowevent.Row{c.Before, c.After} {
 		if row == nil {
 			continue
 		}
-		match, why := matchRow(c, row, key)
+		match, why := matchRow(c, row, key, equal)
 		if match {
 			return true, ""
 		}
@@ -37,7 +64,7 @@ func matchKey(c *rowevent.Change, key []Match) (match bool, caveat string) {
 	return false, caveat
 }
 
-func matchRow(c *rowevent.Change, row rowevent.Row, key []Match) (match bool, caveat string) {
+func matchRow(c *rowevent.Change, row rowevent.Row, key []Match, equal comparison) (match bool, caveat string) {
 	for _, m := range key {
 		v, why := m.value(c, row)
 		switch {
@@ -47,8 +74,8 @@ func matchRow(c *rowevent.Change, row rowevent.Row, key []Match) (match bool, ca
 			caveat = "a key does not match NULL values"
 		case v.Null || !similar(v.Text, m.Text):
 			return false, ""
-		case v.Text != m.Text:
-			caveat = fmt.Sprintf("values are compared exactly, and column %s has the similar value %q", v.Column, v.Text)
+		case v.Text != m.Text && !equal(v, m.Text):
+			caveat = fmt.Sprintf("column %s has the similar, but different value %q", v.Column, v.Text)
 		}
 	}
 	return caveat == "", caveat
@@ -77,9 +104,9 @@ func unaccented(text string) string {
 	}, norm.NFD.String(text))
 }
 
-// normalize removes trailing spaces, leading zeros and the trailing zeros of a fraction.
+// normalize removes surrounding spaces, leading zeros and the trailing zeros of a fraction.
 func normalize(text string) string {
-	text = strings.TrimRight(text, " ")
+	text = strings.Trim(text, " ")
 	if strings.Contains(text, ".") {
 		text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
 	}
@@ -104,7 +131,7 @@ func (m Match) value(c *rowevent.Change, row rowevent.Row) (v rowevent.Value, wh
 	case name == "" && len(c.Key) == 0:
 		return v, "the table has no primary key; use --key COLUMN=VALUE"
 	case name == "":
-		return v, "the primary key has the columns " + strings.Join(c.Key, ", ") + "; use --key COLUMN=VALUE"
+		return v, "the primary key has the columns " + strings.Join(c.Key, ", ") + "; separate their values with commas, or use --key COLUMN=VALUE"
 	case !c.Whole:
 		return v, "the logged row images do not include column " + name
 	}

@@ -35,11 +35,12 @@ type Query struct {
 	Key []Match
 	// Summary replaces the row changes of each transaction with their counts.
 	Summary bool
-	// Cascades, if set, returns a map from each parent table to the child tables that its foreign
-	// key cascades can change. MySQL does not always log the row changes of a cascade, so the
-	// search uses the map to warn that changes to a child table may be missing. Cascades is called
-	// at most once, when the map is first needed.
-	Cascades func() (children map[string][]string, err error)
+	// Equal, if set, reports whether a collation makes two similar strings equal. Without it, the
+	// values in Key are compared exactly.
+	Equal func(collation uint16, a, b string) bool
+	// Cascades, if set, receives each row change whose cascades MySQL has not logged, and returns the
+	// tables that they can reach. It may omit tables that it has returned before.
+	Cascades func(*rowevent.RawChange) (children []string, err error)
 }
 
 // Found is one search result: a row change, a count of row changes, a statement, or a note about
@@ -118,7 +119,6 @@ type search struct {
 	undecided     map[string]bool // XA transactions whose rows were reported, but whose commit or rollback has not been reported yet
 	failed        error           // the error that the caller's callback returned
 	reportedNotes map[string]bool
-	children      map[string][]string // the result of Query.Cascades; a parent table is removed once a note has reported its cascades
 }
 
 func newSearch(q Query, f func(Found) error, trimmed bool) *search {
@@ -279,24 +279,16 @@ func (s *search) selects(schema, text string) bool {
 
 // noteCascades warns that a change of the parent table may have cascaded to tables that the query
 // selects.
-func (s *search) noteCascades(parent string) error {
-	if list := s.q.Cascades; list != nil {
-		var err error
-		s.q.Cascades = nil
-		if s.children, err = list(); err != nil {
-			return s.noteOnce("child tables", unloggedCascades+"; "+err.Error())
-		}
+func (s *search) noteCascades(parent *rowevent.RawChange) error {
+	children, err := s.q.Cascades(parent)
+	if err != nil {
+		return s.noteOnce("child tables", unloggedCascades+"; "+err.Error())
 	}
-	children := s.children[parent]
-	delete(s.children, parent)
 	for _, child := range children {
 		if s.selectsTable(child) {
 			if err := s.noteOnce(child, unloggedCascades); err != nil {
 				return err
 			}
-		}
-		if err := s.noteCascades(child); err != nil {
-			return err
 		}
 	}
 	return nil
@@ -307,8 +299,8 @@ const unloggedCascades = "MySQL has not logged the changes that foreign keys mak
 // Row implements rowevent.Handler.
 func (s *search) Row(raw *rowevent.RawChange) error {
 	name := raw.Table.Schema + "." + raw.Table.Name
-	if raw.UnloggedCascades && raw.Before != nil {
-		if err := s.noteCascades(name); err != nil {
+	if raw.UnloggedCascades && raw.Before != nil && s.q.Cascades != nil {
+		if err := s.noteCascades(raw); err != nil {
 			return err
 		}
 	}
@@ -323,7 +315,7 @@ func (s *search) Row(raw *rowevent.RawChange) error {
 		c = raw.Format()
 	}
 	if len(s.q.Key) > 0 {
-		match, caveat := matchKey(&c, s.q.Key)
+		match, caveat := matchKey(&c, s.q.Key, s.q.comparison(raw.Table))
 		if caveat != "" {
 			return s.noteOnce(name, caveat)
 		}

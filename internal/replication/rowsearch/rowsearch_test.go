@@ -52,7 +52,7 @@ func TestSearchExplainsLikelyCauseOfKeyMismatch(t *testing.T) {
 		{"j", "{}"}: "partial JSON", {"n", "null"}: "NULL", {"a", "42"}: "",
 		{"s", "jose"}: "José", {"s", "josi"}: "", {"bin", "an"}: "0x616E", {"bin", "0x616e"}: "0x616E", {"bin", "61-6e-00-00"}: "0x616E", {"bin", "a"}: "",
 	} {
-		if match, caveat := matchKey(&c, []Match{m}); match || !strings.Contains(caveat, want) || (caveat == "") != (want == "") {
+		if match, caveat := matchKey(&c, []Match{m}, func(rowevent.Value, string) bool { return false }); match || !strings.Contains(caveat, want) || (caveat == "") != (want == "") {
 			t.Errorf("%v: match %v, caveat %q, want %q", m, match, caveat, want)
 		}
 	}
@@ -76,8 +76,8 @@ func TestSearchReportsTrimmedPartOfLog(t *testing.T) {
 
 func TestUnloggedCascadesAreReported(t *testing.T) {
 	var notes []string
-	s := newSearch(Query{Tables: []string{"d.leaf"}, Cascades: func() (map[string][]string, error) {
-		return map[string][]string{"d.parent": {"d.child"}, "d.child": {"d.child", "d.leaf"}}, nil
+	s := newSearch(Query{Tables: []string{"d.leaf"}, Cascades: func(*rowevent.RawChange) ([]string, error) {
+		return []string{"d.child", "d.leaf"}, nil
 	}}, func(f Found) error { notes = append(notes, f.Note); return nil }, false)
 	defer s.decoder.Close()
 	parent, row := &rowevent.Table{Schema: "d", Name: "parent"}, rowevent.Image{{}}
