@@ -43,7 +43,8 @@ func (d *database) result() DatabaseResult {
 	}
 	for _, o := range d.programs() {
 		if o.omitted != "" {
-			r.Warnings = append(r.Warnings, fmt.Sprintf("%s %q is not restored, because %s; its definition was %q", o.Kind, o.Qualified(), o.omitted, o.original))
+			r.Warnings = append(r.Warnings,
+				fmt.Sprintf("%s %q is not restored, because %s; its definition was %q", o.Kind, o.Qualified(), o.omitted, o.original))
 			continue
 		}
 		switch o.Kind {

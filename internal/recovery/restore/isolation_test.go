@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
@@ -56,7 +58,7 @@ var legacySchemas = []schemaCase{
 	{"CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET NEW.n = 1; ALTER TABLE t DROP n", "", `"b.g" is not restored`},
 	{"ALTER TABLE t DROP PRIMARY KEY; SET GLOBAL sql_require_primary_key = ON", "", "my_row_id"},
 	{"ALTER TABLE t DROP PRIMARY KEY; SET GLOBAL sql_generate_invisible_primary_key = ON", "", "my_row_id"},
-	{"ALTER TABLE t ROW_FORMAT = FIXED KEY_BLOCK_SIZE = 3; SET GLOBAL innodb_strict_mode = ON", "", "which the cluster rejects"},
+	{"DROP TABLE t; CREATE TABLE t (n INT) ROW_FORMAT = COMPACT KEY_BLOCK_SIZE = 8; CREATE TABLE f (n INT) ROW_FORMAT = FIXED", "", ""},
 	{"SET GLOBAL sql_quote_show_create = OFF", "", ""},
 }
 
@@ -99,5 +101,13 @@ func (c schemaCase) check(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 	}
 	if c.warning == "" {
 		tablegen.RequireEqual(t, tablegen.Images(t, conn, "a", "t"), tablegen.Images(t, conn, "b", "t"))
+	}
+}
+
+func TestDroppedTablespaceIsOmitted(t *testing.T) {
+	c := tableCopy{create: "CREATE TABLE `t` (`tablespace` int) /*!50100 TABLESPACE `a b` */ ENGINE=InnoDB"}
+	missing := &mysql.MySQLError{Number: errNoTablespace}
+	if !c.adapt(missing) || c.create != "CREATE TABLE `t` (`tablespace` int) /*!50100  */ ENGINE=InnoDB" || c.adapt(missing) {
+		t.Error(c.create)
 	}
 }

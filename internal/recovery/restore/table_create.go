@@ -65,22 +65,20 @@ func (t *tableCopy) adapt(err error) bool {
 		t.create = t.create[:first] + invisibleKey + ", " + t.create[first:]
 		return true
 	case wire.HasCode(err, errNoTablespace):
-		return t.omitOption("tablespace")
-	case wire.HasCode(err, errUnsupportedOption, errInvalidOption):
-		return t.omitOption("key_block_size") || t.omitOption("row_format")
+		return t.omitTablespace()
 	}
 	return false
 }
 
-// omitOption removes a table option, and reports whether the definition had it.
-func (t *tableCopy) omitOption(name string) bool {
+// omitTablespace removes the TABLESPACE option, and reports whether the definition had it.
+func (t *tableCopy) omitTablespace() bool {
 	tokens := sqltext.Tokenize(t.create, sqltext.Mode{})
-	at := tokens.Find(0, name)
+	at := tokens.Find(0, "tablespace")
 	if at < 0 {
 		return false
 	}
-	from, to := tokens[at].From, tokens.At(tokens.Skip(at+1, "=")).To()
-	t.warn("is restored without the option %q, which the cluster rejects", t.create[from:to])
+	from, to := tokens[at].From, tokens.At(at+1).To()
+	t.warn("is restored without the option %q, because that tablespace does not exist", t.create[from:to])
 	t.create = t.create[:from] + t.create[to:]
 	return true
 }

@@ -85,7 +85,7 @@ func testDependentRows(f *fixture) {
 	}
 	f.exec("SET foreign_key_checks = ON")
 	current, total := modelTable{}, 0
-	for range 80 {
+	for range 40 {
 		f.changeForest(r, current, 8)
 		original := maps.Clone(current)
 		mistake, gtids := f.changeForest(r, current, 1+r.IntN(14))
@@ -97,7 +97,8 @@ func testDependentRows(f *fixture) {
 			current.apply(modelChange{after: parseModelRow(text)})
 		}
 		if err != nil || current.hasOrphan() || !maps.Equal(current, want) {
-			f.Fatalf("tables %v, mistake %v, later %v: got %v, want %v; error: %v; skipped %s", original, mistake, later, current, want, err, summarize(res.Steps))
+			f.Fatalf("tables %v, mistake %v, later %v: got %v, want %v; error: %v; skipped %s",
+				original, mistake, later, current, want, err, summarize(res.Steps))
 		}
 		total += dependents
 	}

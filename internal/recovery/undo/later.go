@@ -54,7 +54,8 @@ func newLaterChanges(s selection, targets []*target, excluded exclusions, merge 
 	for _, t := range targets {
 		l.targets[t.name] = t
 		for _, r := range t.references {
-			if parent := r.constraint.parent.table; !r.isParent() {
+			if !r.isParent() {
+				parent := r.other().table
 				l.children[parent] = append(l.children[parent], r)
 			}
 		}

@@ -127,7 +127,8 @@ func readLater(t *testing.T, changed *target, mistake, later []modelChange, merg
 			continue
 		}
 		for _, c := range changes {
-			if err := l.Row(&rowevent.RawChange{Table: changed.encoding, Before: parseImage(c.before.String()), After: parseImage(c.after.String())}); err != nil {
+			raw := &rowevent.RawChange{Table: changed.encoding, Before: parseImage(c.before.String()), After: parseImage(c.after.String())}
+			if err := l.Row(raw); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -52,7 +52,8 @@ func TestSearchExplainsLikelyCauseOfKeyMismatch(t *testing.T) {
 		{"j", "{}"}: "partial JSON", {"n", "null"}: "NULL", {"a", "42"}: "",
 		{"s", "jose"}: "José", {"s", "josi"}: "", {"bin", "an"}: "0x616E", {"bin", "0x616e"}: "0x616E", {"bin", "61-6e-00-00"}: "0x616E", {"bin", "a"}: "",
 	} {
-		if match, caveat := matchKey(&c, []Match{m}, func(rowevent.Value, string) bool { return false }); match || !strings.Contains(caveat, want) || (caveat == "") != (want == "") {
+		match, caveat := matchKey(&c, []Match{m}, func(rowevent.Value, string) bool { return false })
+		if match || !strings.Contains(caveat, want) || (caveat == "") != (want == "") {
 			t.Errorf("%v: match %v, caveat %q, want %q", m, match, caveat, want)
 		}
 	}
