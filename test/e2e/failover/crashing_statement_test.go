@@ -91,6 +91,5 @@ func crashWithQuery(t *testing.T, ctx context.Context, c *drill.Cluster, db *sql
 	if err := <-done; !wire.HasCode(err, 1317) {
 		t.Fatalf("the query that has crashed node %d: %v", crashed.ID, err)
 	}
-	t.Logf("node %d has crashed; the master is node %d", crashed.ID, fixture.Master(t, c, ctx).ID)
 	return crashed
 }

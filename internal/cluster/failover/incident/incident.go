@@ -36,6 +36,8 @@ type Options struct {
 	Peers *peers.Peers
 	// LastCrash returns the local server's last crash, including one that is under way.
 	LastCrash func() mysqld.Crash
+	// MemoryHolder returns the connection whose statement was about to exhaust the memory, or 0.
+	MemoryHolder func() uint32
 	// Statements returns the statements that the local server has not answered.
 	Statements func() []proxy.Running
 	// History returns the newest n events, or all if n is 0. Record adds one.
@@ -123,5 +125,8 @@ func (x *Examiner) lastCrash() *finding {
 
 // proofOf returns what shows that one connection has caused a crash, if anything does.
 func (x *Examiner) proofOf(crash mysqld.Crash) proof {
+	if crash.OutOfMemory {
+		return proof{connection: x.o.MemoryHolder(), text: "it held more memory than all other statements together"}
+	}
 	return proof{connection: crash.Connection, query: crash.Query, text: "mysqld's crash report names it"}
 }
