@@ -22,6 +22,7 @@ type Validity uint8
 const (
 	Invalid  Validity = iota // the server has reported a syntax error
 	Unproven                 // the statement has failed otherwise, perhaps before it was parsed
+	Aborted                  // the statement has failed for a reason other than its text, such as a timeout
 	Valid                    // the statement has succeeded
 )
 
@@ -29,7 +30,7 @@ const (
 func WithoutValues(s *sqltext.Statement, v Validity) string { return hide(s, v, Other) }
 
 // WithNames is like WithoutValues, but keeps the names of accounts in account statements and in DDL, and the
-// decimal numbers in DDL.
+// decimal numbers in the definitions of tables.
 func WithNames(s *sqltext.Statement, v Validity) string { return hide(s, v, ClassOf(s)) }
 
 // hide keeps the literals that describe the object of a statement of the given class.
@@ -39,12 +40,20 @@ func hide(s *sqltext.Statement, v Validity, keep Class) string {
 	}
 	tokens := s.Head(MaxLength)
 	end := safeLength(s, tokens, v)
+	query := 0
+	if class := ClassOf(s); class == DDL || class == Account {
+		query = definitionLength(tokens)
+	}
+	namesInDoubt := v == Unproven || (v == Aborted && MentionsSecret(s.Text()))
+	names := operands{tokens: tokens, writes: ClassOf(s) != Other}
 	var b strings.Builder
 	for i, t := range tokens[:end] {
 		if i > 0 && t.From > tokens[i-1].To() {
 			b.WriteByte(' ')
 		}
-		if isLiteral(s, t) && !describesObject(tokens, i, keep) {
+		mayBeValue := namesInDoubt && i >= query && names.hides(i)
+		kept := describesObject(tokens, i, keep) && (i < query || t.Kind != sqltext.Number)
+		if mayBeValue || (isLiteral(s, t) && !kept) {
 			b.WriteByte('?')
 		} else {
 			b.WriteString(display.Prefix(t.Text, MaxLength))
@@ -57,6 +66,24 @@ func hide(s *sqltext.Statement, v Validity, keep Class) string {
 		b.WriteString(omitted)
 	}
 	return b.String()
+}
+
+// definitionLength returns the number of tokens before the query or the stored program in a statement. Those can
+// have the values of rows.
+func definitionLength(tokens sqltext.Tokens) int {
+	object := tokens.Object()
+	if object < 0 {
+		return len(tokens)
+	}
+	if tokens.DefinesProgram() || tokens.Is(object, "view") {
+		return object
+	}
+	for i := object + 1; i < len(tokens); i++ {
+		if tokens.Is(i, "select") || tokens.Match(i, "values", "row") || (tokens.Is(i, "table") && tokens.Is(0, "create")) {
+			return i
+		}
+	}
+	return len(tokens)
 }
 
 // verbOf returns the first token, unless it could be anything.

@@ -99,8 +99,20 @@ func validityOf(r *api.ClientRecord) logtext.Validity {
 		return logtext.Valid
 	case r.Code == wire.CodeSyntax:
 		return logtext.Invalid
+	case r.Code == 0, slices.Contains(aborts, r.Code):
+		return logtext.Aborted
 	}
 	return logtext.Unproven
+}
+
+// aborts are the errors that commonly end a correct statement.
+var aborts = []uint16{
+	wire.CodeLockWaitTimeout, wire.CodeQueryTimeout,
+	1062, // ER_DUP_ENTRY
+	1114, // ER_RECORD_FILE_FULL
+	1213, // ER_LOCK_DEADLOCK
+	1226, // ER_USER_LIMIT_REACHED, from a rule
+	1317, // ER_QUERY_INTERRUPTED
 }
 
 // slow returns one record for the whole command.

@@ -33,6 +33,10 @@ func TestEachStatementHasItsOwnOutcome(t *testing.T) {
 		{query("DO 1; SELECT password FROM u WHERE id = 5; DO 2", 1142, 1), "other denied SELECT password FROM u WHERE id = ?"},
 		{query("PREPARE s FROM @q; EXECUTE s; DROP PREPARE s", 0, 3), "unknown ok EXECUTE s"},
 		{query("INSERT INTO t VALUES (1)", 0, 1), ""},
+		{query("CREATE TABLE t (a CHAR(5)) SELECT a FROM u WHERE b = 7", 0, 1), "ddl ok CREATE TABLE t (a CHAR(5)) SELECT a FROM u WHERE b = ?"},
+		{query("SELECT a FROM u WHERE b = x AND c IN (SELECT d FROM v)", 1142, 0), "other denied SELECT a FROM u WHERE b = ? AND c IN (SELECT ? FROM v)"},
+		{query("INSERT INTO u (a, value) VALUES (x, NOW())", 1142, 0), "write denied INSERT INTO u (a, value) VALUES (?, NOW())"},
+		{query("ALTER TABLE u ENGINE = InnoDB", 1142, 0), "ddl denied ALTER TABLE u ENGINE = InnoDB"},
 		{query("", 1044, 0), "other denied "},
 	} {
 		var got []string
@@ -84,4 +88,37 @@ func TestPasswordsAreNeverLogged(t *testing.T) {
 		check(text, 0, 1142)
 	}
 	check("CRATE USER a IDENTIFED BY s3cret", wire.CodeSyntax)
+}
+
+// Neither the access log nor a viewer gets a row's value, even if it lacks its quotes.
+func TestRowValuesAreHidden(t *testing.T) {
+	check := func(text string, code uint16) {
+		e := query(text, code, 0)
+		e.Writes = true
+		shown := fmt.Sprint(new(describer).access(e), new(describer).slow(e)[0].Normalized)
+		if strings.Contains(shown, "s3cret") || strings.Contains(shown, "4111") {
+			t.Errorf("%s with error %d: %s", text, code, shown)
+		}
+	}
+	for _, statement := range []string{
+		"CREATE TEMPORARY TABLE t SELECT * FROM u WHERE card = %s", "CREATE TABLE t (a INT) AS (SELECT %s AS a)", "CREATE TABLE t VALUES ROW(1, %s)",
+		"CREATE TABLE t WITH c AS (SELECT %s) TABLE c", "CREATE TABLE t TABLE u ORDER BY a = %s", "ALTER VIEW v AS SELECT a FROM u WHERE a > %s",
+		"CREATE DEFINER = 'a'@'b' EVENT e ON SCHEDULE EVERY 1 DAY DO DELETE FROM u WHERE a = %s", "CREATE PROCEDURE p() INSERT u VALUES (%s)",
+		"UPDATE u SET password=%s", "UPDATE u SET a = 1, pw = SHA2(%s, 256)", "UPDATE u SET pw = LEFT(%s, 8)", "CALL p(a, %s)", "SET @a = %s",
+		"INSERT u (a, password) VALUE (1, 2), (3, %s)", "REPLACE u VALUES ((SELECT a FROM v), %s)", "INSERT u SELECT 1, %s",
+		"INSERT u VALUES (1) ON DUPLICATE KEY UPDATE a = %s", "DELETE FROM u WHERE a IN (1, %s)", "SELECT 1 FROM u WHERE a BETWEEN 1 AND %s",
+		"SELECT AES_ENCRYPT(a, %s)", "SELECT 1 FROM u WHERE (a = 1 OR password LIKE %s)",
+	} {
+		check(fmt.Sprintf(statement, "4111"), 0)
+		for _, value := range []string{"4111", "s3cret", "`s3cret`", "my.s3cret", "my-s3cret", "4111x"} {
+			check(fmt.Sprintf(statement, value), 1054)
+			check(fmt.Sprintf(statement, value), 1142)
+		}
+	}
+	check("UPDATE u SET password = s3cret", wire.CodeLockWaitTimeout)
+	check("SELECT 1 FROM u WHERE s3cret = password", 1054)
+	const join = "SELECT SUM(a) FROM t JOIN u ON t.a = u.a"
+	if got := new(describer).slow(query(join, wire.CodeQueryTimeout, 0))[0].Normalized; got != join {
+		t.Errorf("a query that has timed out is shown as %s", got)
+	}
 }
