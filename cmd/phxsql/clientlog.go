@@ -59,10 +59,10 @@ func accessLogCommand(io stdio) *cobra.Command {
 		Short: "Print the logins, DDL, account statements and denials of SQL clients",
 		Long: `Print the access log of all members, oldest first. It is the audit trail of SQL clients: logins,
 DDL, account statements, denials, and with access_log.writes also writes. It is off until
-access_log.enabled is set, and reading it requires the role admin.
+access_log.enabled is set, and reading or configuring it requires the role admin.
 
-If records may be missing, for example because a member is down, the command says so on standard
-error, and exits with 4.`,
+If records may be missing, for example because a member is down or the log was turned off, the
+command says so on standard error, and exits with 4.`,
 		Example: `  phxsql access-log --since 1d --user deploy
   phxsql access-log --since '2026-12-18 00:00' --until '2026-12-19 00:00' -o json`,
 	})
@@ -171,6 +171,9 @@ func logWord(name string) string {
 
 func printAccess(w io.Writer, r api.ClientRecord) error {
 	parts := []string{r.Time.Local().Format("2006-01-02 15:04:05.000"), fmt.Sprintf("%-7s", r.Event), clientName(r.User, r.Client, r.Session)}
+	if r.Event == api.RecordStarted || r.Event == api.RecordStopped {
+		parts[2] = fmt.Sprintf("the log of member %d", r.Node)
+	}
 	if r.Schema != "" {
 		parts = append(parts, "in "+singleLine(r.Schema))
 	}

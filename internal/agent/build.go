@@ -287,7 +287,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 		return nil, err
 	}
 	a.proxy, g.proxy = p, p
-	p.SetLogging(a.clientLogs.Configure(a.settings.Now())) // before the first client
+	p.SetLogging(a.clientLogs.Configure(a.settings.At(), a.settings.Now())) // before the first client
 	rehearsal.ServeSamples(a.peers, p)
 	a.forwarder = newReadForwarder(a)
 	a.sessions = sessions.New(a.cfg.Node.ID, p, a.db.Server, members)

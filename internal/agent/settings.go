@@ -134,7 +134,7 @@ func (a *Agent) applySettings(c *config.Config) {
 	}
 	a.proxy.SetMaxStaleness(c.ReadPort.MaxStaleness.D())
 	a.frontend.applySettings(a.proxy, c)
-	a.proxy.SetLogging(a.clientLogs.Configure(c))
+	a.proxy.SetLogging(a.clientLogs.Configure(a.settings.At(), a.settings.Now())) // c can be older than that position
 	a.virtualIP.Wake()
 	a.rebuild.SetRate(int64(c.Copy.Rate))
 	if err := a.group.SetLease(c.Consensus.Lease.D()); err != nil {

@@ -104,6 +104,9 @@ const (
 	RecordOther   = "other"   // any other command that was denied
 	RecordUnknown = "unknown" // a command that the proxy could not read completely
 
+	RecordStarted = "started" // the access log was enabled, or access_log.writes has changed
+	RecordStopped = "stopped"
+
 	RecordLeftOut = "left_out" // only in files
 	// RecordIncomplete occurs only in responses. It says why records of Node may be missing.
 	RecordIncomplete = "incomplete"

@@ -78,7 +78,8 @@ const MaxBy = 200
 var accountSettings = []string{"init_connect", "mandatory_roles", "activate_all_roles_on_login", "activate_mandatory_roles"}
 
 // role returns the access level that the request needs. Changing a mysqld option such as
-// init_connect or mandatory_roles requires AccessAdmin; see accountSettings.
+// init_connect or mandatory_roles requires AccessAdmin; see accountSettings. So does the access log,
+// which only that role may read.
 func (r *SettingsRequest) role() Access {
 	for _, key := range slices.Concat(slices.Collect(maps.Keys(r.Set)), r.Unset) {
 		name, isOption := strings.CutPrefix(strings.ToLower(key), "mysqld.")
@@ -86,7 +87,7 @@ func (r *SettingsRequest) role() Access {
 			name, isOption = strings.CutPrefix(name, "engine.options.")
 		}
 		abbreviates := func(setting string) bool { return strings.HasPrefix(setting, sqltext.CanonicalOption(name)) } // mysqld accepts abbreviated option names
-		if isOption && slices.ContainsFunc(accountSettings, abbreviates) {
+		if strings.HasPrefix(key, "access_log.") || (isOption && slices.ContainsFunc(accountSettings, abbreviates)) {
 			return AccessAdmin
 		}
 	}

@@ -82,6 +82,7 @@ func TestSettingsThatRunSQLRequireAdminRole(t *testing.T) {
 	for key, privileged := range map[string]bool{
 		"mysqld.init_connect": true, "mysqld.maximum_init_conn": true, "mysqld.mandatory_roles": true, "mysqld.sql_mode": false,
 		"engine.options.init_connect": true, "engine.options.mandatory_roles": true, "mysqld.Loose-Init-Connect": true,
+		"access_log.enabled": true, "access_log.writes": true, "access_log.max_size": true, "slow_log.enabled": false,
 	} {
 		for _, role := range []string{"operate", "members"} {
 			r := httptest.NewRequest(api.ChangeSettings.Method, "https://node"+api.ChangeSettings.Path, strings.NewReader(`{"set":{"`+key+`":"x"}}`))

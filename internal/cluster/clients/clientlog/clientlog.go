@@ -70,6 +70,7 @@ func New(o Options) *Logs {
 	for _, name := range []Name{Connections, Slow, Access} {
 		l.files[name] = newFile(filepath.Join(o.Dir, string(name)+".log"), o.Self, o.Logger)
 	}
+	l.files[Access].coverage = loadCoverage(filepath.Join(o.Dir, "access-periods.json"), o.Logger)
 	l.describe = describer{self: o.Self, gtids: journal.NewAttribution(o.Journal).GTIDs, memberAt: func(addr string) paxos.NodeID {
 		id, _ := o.Peers.MemberAt(addr)
 		return id
@@ -78,14 +79,18 @@ func New(o Options) *Logs {
 	return l
 }
 
-// Configure applies the settings, and returns the commands that the proxy must report.
-func (l *Logs) Configure(c *config.Config) proxy.Logging {
+// Configure applies the settings of a log position, and returns the commands that the proxy must report.
+func (l *Logs) Configure(at paxos.Instance, c *config.Config) proxy.Logging {
 	l.files[Connections].setBudget(connectionsBudget)
 	l.files[Slow].setBudget(int64(c.SlowLog.MaxSize))
 	l.files[Access].setBudget(int64(c.AccessLog.MaxSize))
 	l.logsConnections.Store(c.Proxy.LogClients)
-	l.logsAccess.Store(c.AccessLog.Enabled)
-	return proxy.Logging{Slow: c.SlowLog.Enabled, Threshold: threshold(c.Engine.Options), Access: c.AccessLog.Enabled, Writes: c.AccessLog.Writes}
+	access, began := l.files[Access].coverage.set(levelOf(c.AccessLog), at)
+	if began {
+		l.files[Access].enqueue(0, access.records)
+	}
+	l.logsAccess.Store(access.Level >= levelOn)
+	return proxy.Logging{Slow: c.SlowLog.Enabled, Threshold: threshold(c.Engine.Options), Access: access.Level >= levelOn, Writes: access.Level == levelWrites}
 }
 
 func threshold(options map[string]string) time.Duration {

@@ -32,6 +32,8 @@ type file struct {
 	path string
 	node paxos.NodeID
 	log  *slog.Logger
+	// coverage has no periods, except for the access log.
+	coverage *coverage
 
 	queue       chan event
 	queuedBytes atomic.Int64
@@ -58,7 +60,7 @@ type event struct {
 }
 
 func newFile(path string, node paxos.NodeID, log *slog.Logger) *file {
-	f := &file{path: path, node: node, log: log, queue: make(chan event, maxQueued), configured: make(chan struct{}, 1)}
+	f := &file{path: path, node: node, log: log, coverage: new(coverage), queue: make(chan event, maxQueued), configured: make(chan struct{}, 1)}
 	f.budget.Store(connectionsBudget)
 	return f
 }

@@ -142,7 +142,7 @@ func (f *file) readPage(ctx context.Context, req request) (page, error) {
 		return page{}, err
 	}
 	defer all.close()
-	r := pageReader{filter: filter, segments: all, began: began}
+	r := pageReader{filter: filter, segments: all, began: began, coverage: f.coverage}
 	if n := f.unreported.Load(); n > 0 && req.At == nil {
 		r.gap("recently dropped records: %d", n)
 	}
@@ -159,6 +159,7 @@ type pageReader struct {
 	segments segments // from the current one on
 	offset   int64    // in the current segment
 	began    time.Time
+	coverage *coverage
 	page     page
 }
 
@@ -177,20 +178,37 @@ func (r *pageReader) seek(ctx context.Context, at *position) error {
 		r.segments, r.offset = r.segments[i:], at.Offset
 		return nil
 	}
-	if r.filter.Limit > 0 {
-		if found, err := r.seekNewest(ctx); found || err != nil {
-			return err
-		}
+	from, err := r.seekFirst(ctx)
+	if r.filter.gtids.Empty() { // a search for authors extends far beyond its transactions
+		r.page.Gaps = append(r.page.Gaps, r.coverage.gaps(from, r.filter.To)...)
 	}
-	full := len(r.segments) > 0 && r.segments[0].rotations == len(telemetry.Paths(""))-1
-	if full && !r.filter.From.IsZero() && r.segments[0].first.After(r.filter.From) {
-		r.gap("records before %s are no longer kept", r.segments[0].first.Format(time.RFC3339))
-	}
-	return nil
+	return err
 }
 
-// seekNewest moves to the first of the newest records that the query's limit allows, if there are that many.
-func (r *pageReader) seekNewest(ctx context.Context) (found bool, err error) {
+// seekFirst moves to the beginning of the first page, and returns the time from which the result should be complete.
+func (r *pageReader) seekFirst(ctx context.Context) (time.Time, error) {
+	if r.filter.Limit > 0 {
+		if from, err := r.seekNewest(ctx); !from.IsZero() || err != nil {
+			return from, err
+		}
+	}
+	const maxQueueTime = 10 * time.Second
+	kept, full := r.began.Add(-maxQueueTime), false
+	if len(r.segments) > 0 {
+		kept, full = r.segments[0].first, r.segments[0].rotations == len(telemetry.Paths(""))-1
+	}
+	if r.filter.From.IsZero() {
+		return kept, nil
+	}
+	if (full || r.coverage.beganBefore(kept)) && kept.After(r.filter.From) {
+		r.gap("records before %s are no longer kept", kept.Format(time.RFC3339))
+	}
+	return r.filter.From, nil
+}
+
+// seekNewest moves to the first of the newest records that the query's limit allows, and returns its time. It
+// returns the zero time if there are fewer.
+func (r *pageReader) seekNewest(ctx context.Context) (first time.Time, err error) {
 	missing := r.filter.Limit
 	block := make([]byte, maxLine)
 	for i, s := range slices.Backward(r.segments) {
@@ -198,7 +216,7 @@ func (r *pageReader) seekNewest(ctx context.Context) (found bool, err error) {
 			start := max(0, end-maxLine)
 			lines := block[:end-start]
 			if _, err := s.ReadAt(lines, start); err != nil || ctx.Err() != nil {
-				return false, errors.Join(err, ctx.Err())
+				return time.Time{}, errors.Join(err, ctx.Err())
 			}
 			for whole := len(lines); len(lines) > 0; {
 				from := bytes.LastIndexByte(lines[:len(lines)-1], '\n') + 1
@@ -207,16 +225,17 @@ func (r *pageReader) seekNewest(ctx context.Context) (found bool, err error) {
 				}
 				if record, _ := r.filter.read(lines[from:]); record != nil && record.Event != api.RecordLeftOut {
 					missing--
+					first = record.Time
 				}
 				lines, end = lines[:from], start+int64(from)
 				if missing == 0 {
 					r.segments, r.offset = r.segments[i:], end
-					return true, nil
+					return first, nil
 				}
 			}
 		}
 	}
-	return false, nil
+	return time.Time{}, nil
 }
 
 // fill reads records until the page is full.
