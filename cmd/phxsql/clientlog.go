@@ -45,9 +45,14 @@ If entries may be missing, for example because a member is down, the command say
 error, and exits with 4.`,
 		Example: `  phxsql slow-log
   phxsql slow-log --since 2h --user shop --min-time 5s
+  phxsql slow-log --since 1d --group
+  phxsql slow-log --database shop --search orders --slowest --limit 5
   phxsql slow-log --since '2026-12-18 10:40' --until '2026-12-18 10:45' | pt-query-digest`,
 	})
 	cmd.Flags().DurationVar(&o.query.MinTime, "min-time", 0, "show only statements that took at least this long, such as 5s")
+	cmd.Flags().StringVar(&o.query.Digest, "digest", "", "show only the statements of the group whose digest begins with this text")
+	cmd.Flags().BoolVar(&o.query.Slowest, "slowest", false, "show the slowest entries first, at most 1000")
+	cmd.Flags().BoolVar(&o.query.Group, "group", false, "show one line for each digest and database, by total time, at most 1000")
 	return cmd
 }
 
@@ -87,6 +92,8 @@ func (o *clientLogOptions) command(io stdio, cmd *cobra.Command) *cobra.Command 
 		"which is local time unless followed by UTC or an offset such as +01:00")
 	f.StringVar(&o.to, "until", "", "latest time")
 	f.StringVar(&o.query.User, "user", "", "show only this user name")
+	f.StringVar(&o.query.Schema, "database", "", "show only this default database")
+	f.StringVar(&o.query.Search, "search", "", "show only statements that contain this text, in any case")
 	f.IntVar(&o.query.Limit, "limit", 0, "show only this many of the latest entries, at most 1000; 0 shows all (default: 20 on a terminal)")
 	return cmd
 }
@@ -109,6 +116,7 @@ func (o *clientLogOptions) parseRange() (err error) {
 
 func (o *clientLogOptions) run(ctx context.Context, c *api.Client, io stdio, limited bool) error {
 	var incomplete []string
+	var groups []api.ClientRecord
 	printed := 0
 	err := printStream(io.out, o.output, o.print, func(emit func(api.ClientRecord) error) error {
 		return o.read(ctx, c, o.query, func(r api.ClientRecord) error {
@@ -117,14 +125,20 @@ func (o *clientLogOptions) run(ctx context.Context, c *api.Client, io stdio, lim
 				return nil
 			}
 			printed++
+			if r.Event == api.RecordGroup && o.output == formatText {
+				groups = append(groups, r)
+				return nil
+			}
 			return emit(r)
 		})
 	})
-	switch {
+	switch err = cmp.Or(err, printSlowGroups(io.out, groups)); {
 	case err != nil:
 		return err
 	case printed == 0 && o.output == formatText:
 		fmt.Fprintln(io.err, o.empty)
+	case printed == terminalRecords && limited && (o.query.Slowest || o.query.Group):
+		fmt.Fprintf(io.err, "these are the first %d entries; --limit shows more\n", printed)
 	case printed == terminalRecords && limited:
 		fmt.Fprintf(io.err, "these are the latest %d entries; --limit 0 shows all\n", printed)
 	}
@@ -157,6 +171,19 @@ func printSlowQuery(w io.Writer, r api.ClientRecord) error {
 	text = strings.NewReplacer("\r\n#", "\n #", "\r\n", "\n", "\n#", "\n #").Replace("\n" + text)
 	_, err := fmt.Fprintf(w, "%s;\n", text[1:])
 	return err
+}
+
+func printSlowGroups(w io.Writer, groups []api.ClientRecord) error {
+	if len(groups) == 0 {
+		return nil
+	}
+	table := newTable(w)
+	fmt.Fprintln(table, "DIGEST\tCOUNT\tTOTAL\tMEAN\tLONGEST\tDATABASE\tSTATEMENT")
+	for _, g := range groups {
+		fmt.Fprintf(table, "%.12s\t%d\t%.3fs\t%.3fs\t%.3fs\t%s\t%s\n", orDash(g.Digest), g.Count, g.TotalSeconds, g.TotalSeconds/float64(g.Count),
+			g.Seconds, orDash(tableCell(g.Schema)), statementCell(g.NormalizedSummary, g.Normalized))
+	}
+	return table.Flush()
 }
 
 // logWord replaces the characters that would end a name in a header of the slow query log.

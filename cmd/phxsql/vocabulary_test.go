@@ -19,6 +19,7 @@ var flagMeanings = map[string]string{
 	"config":      `configuration file`,
 	"data-dir":    `data directory`,
 	"database":    `database`,
+	"digest":      `whose digest begins`,
 	"dir":         `directory`,
 	"engine":      `MySQL.* directory|directory of a MySQL`,
 	"faults":      `number of faults`,

@@ -105,7 +105,7 @@ export async function* findChanges(query: Query, signal: AbortSignal): AsyncGene
   for await (const { change } of lines<Schema["FindLine"]>("/v1/log/find", query, signal)) if (change) yield change;
 }
 
-/** Returns the slow queries that match, oldest first, and the reasons why some may be missing. */
+/** Returns the slow queries that match, and the reasons why some may be missing. */
 export async function slowQueries(query: Query, signal: AbortSignal) {
   const entries: Schema["ClientRecord"][] = [];
   const incomplete: string[] = [];

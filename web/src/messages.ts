@@ -51,9 +51,14 @@ export const messages = {
     "The log has the statements that were killed, timed out, or took at least long_query_time (1 s if it is not set).",
     "日志记录被终止、超时或耗时达到 long_query_time（未设置时为 1 秒）的语句。",
   ],
-  slowNewest: [
-    "Only the latest {0} entries are shown. This command prints all:",
-    "仅显示最近 {0} 条。以下命令可输出全部：",
+  slowContains: ["Statement contains", "语句包含"],
+  slowLatest: ["Latest", "最新"],
+  slowLongest: ["Longest", "最长耗时"],
+  slowGrouped: ["Total time, grouped by digest", "总耗时（按 SQL 指纹分组）"],
+  slowAllGroups: ["Back to all groups", "返回全部分组"],
+  slowLimited: [
+    "Only {0} entries are shown. This command prints all:",
+    "仅显示 {0} 条。以下命令可输出全部：",
   ],
   slowError: ["Error {0}", "错误 {0}"],
   slowInterrupted: ["Interrupted", "已中断"],

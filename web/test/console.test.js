@@ -249,6 +249,11 @@ describe("console", { timeout: 600_000 }, () => {
     await region("Slow query log").getByRole("button", { name: "DO SLEEP(1), '<b>confidential'" }).click();
     await page.getByRole("dialog").getByText("DO SLEEP(1), '<b>confidential'").waitFor();
     await page.keyboard.press("Escape");
+    await page.getByLabel("Statement contains").fill("CONFIDENTIAL");
+    await page.keyboard.press("Enter");
+    await page.getByLabel("Sort by").selectOption("slowGrouped");
+    await region("Slow query log").getByRole("button", { name: "DO SLEEP(?), ?" }).click();
+    await region("Slow query log").getByRole("button", { name: "DO SLEEP(1), '<b>confidential'" }).waitFor();
     await inspect("slow");
     await visit("Queries");
 
@@ -268,6 +273,9 @@ describe("console", { timeout: 600_000 }, () => {
     await visit("Slow queries", look);
     await region("Slow query log", look).getByText("DO SLEEP(?), ?").waitFor();
     assert.doesNotMatch(await look.content(), /confidential/);
+    await look.getByLabel("Statement contains").fill("confidential");
+    await look.keyboard.press("Enter");
+    await look.getByText("No slow queries").waitFor();
     await visit("Recovery", look);
     await look.getByText("Row data requires the role admin").waitFor();
     const answers = await look.evaluate(async (token) => {

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
@@ -20,12 +21,29 @@ type ClientLogQuery struct {
 	User string        `json:"user,omitempty"`
 	// MinTime selects the slow queries that took at least this long.
 	MinTime time.Duration `json:"min_time_ns,omitempty"`
-	// Limit selects only this many of the newest matching records.
+	// Schema selects a default database, and Digest the slow queries whose digest begins with it.
+	Schema string `json:"schema,omitempty"`
+	Digest string `json:"digest,omitempty"`
+	// Search selects the statements that contain this text, in any case.
+	Search string `json:"search,omitempty"`
+	// WithoutValues restricts Search to the text that the role viewer may see; see HideValues.
+	WithoutValues bool `json:"without_values,omitempty"`
+	// Slowest orders slow queries by their duration, longest first.
+	Slowest bool `json:"-"`
+	// Group returns a RecordGroup for each digest and database. The greatest total time comes first, unless Slowest is set.
+	Group bool `json:"-"`
+	// Limit selects only this many records: the newest, or with Slowest or Group the first. With these, 0 means MaxClientRecords.
 	Limit int `json:"limit,omitempty"`
 }
 
+// HideValues is called for the role viewer, which must not learn values by searching for them.
+func (q *ClientLogQuery) HideValues() { q.WithoutValues = true }
+
 func (q *ClientLogQuery) params() []param {
-	return []param{{"from", &q.From}, {"to", &q.To}, {"last", &q.Last}, {"user", &q.User}, {"min_time", &q.MinTime}, {"limit", &q.Limit}}
+	return []param{
+		{"from", &q.From}, {"to", &q.To}, {"last", &q.Last}, {"user", &q.User}, {"min_time", &q.MinTime}, {"limit", &q.Limit},
+		{"schema", &q.Schema}, {"digest", &q.Digest}, {"search", &q.Search}, {"slowest", &q.Slowest}, {"group", &q.Group},
+	}
 }
 
 func (q *ClientLogQuery) check() error {
@@ -45,6 +63,8 @@ func (q *ClientLogQuery) Check() error {
 		return BadRequest("bad_range", fmt.Sprintf("from %s is after to %s", q.From.Format(time.RFC3339), q.To.Format(time.RFC3339)), "")
 	case q.Limit < 0 || q.Limit > MaxClientRecords:
 		return BadRequest("bad_request", fmt.Sprintf("limit is %d, must be between 1 and %d, or 0 for all records", q.Limit, MaxClientRecords), "")
+	case strings.Trim(strings.ToLower(q.Digest), "0123456789abcdef") != "":
+		return BadRequest("bad_request", "a digest has only hexadecimal digits", "'phxsql slow-log --group' lists the digests")
 	case q.MinTime < 0:
 		return BadRequest("bad_request", "the minimum time must not be negative", "")
 	}
@@ -57,7 +77,7 @@ type ClientRecord struct {
 	Time time.Time `json:"time"`
 	// Event is login, refused or end for a connection, and otherwise one of the Record constants.
 	Event string `json:"event"`
-	// Count is the number of dropped records, for the event left_out.
+	// Count is the number of dropped records, for the event left_out, or of statements, for the event group.
 	Count uint64 `json:"count,omitempty"`
 	// Node is the member that has written the record.
 	Node   paxos.NodeID `json:"node"`
@@ -90,12 +110,17 @@ type ClientRecord struct {
 	Normalized string `json:"normalized,omitempty"`
 	// NormalizedSummary is the beginning of Normalized without its long lists of columns, if it has any.
 	NormalizedSummary string `json:"normalized_summary,omitempty"`
+	// Digest is equal for slow queries that differ only in their values and spelling. It occurs only in responses.
+	Digest string `json:"digest,omitempty"`
+	// TotalSeconds is the duration of all statements of a group.
+	TotalSeconds float64 `json:"total_seconds,omitempty"`
 }
 
 // The events of a ClientRecord.
 const (
 	RecordQuery   = "query"   // a slow statement
 	RecordPrepare = "prepare" // the slow preparation of a statement
+	RecordGroup   = "group"   // the slowest statement of a group, with Count and TotalSeconds; only in responses
 
 	RecordDDL     = "ddl"
 	RecordAccount = "account"

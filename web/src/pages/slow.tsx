@@ -15,21 +15,37 @@ const limit = 200;
 /** The errors of a statement that was killed or has timed out. */
 const interruptions = [1317, 3024];
 
+/** The orders of the list, with their request parameters. */
+const views = { slowLatest: {}, slowLongest: { slowest: "true" }, slowGrouped: { group: "true" } };
+type View = keyof typeof views;
+
 const textOf = (e: Entry) => e.statement || e.normalized || "?";
 const serverOf = (status: Status, e: Entry) => (e.server ? nameOf(status, e.server) : "");
 
 export function SlowQueries({ status }: PageProps) {
   const [range, setRange] = useState<Range>({ last: "1h" });
-  const [filter, setFilter] = useState({ user: "", min_time: "" });
+  const [filter, setFilter] = useState({ search: "", schema: "", user: "", min_time: "" });
+  const [view, setView] = useState<View>("slowLatest");
+  const [group, setGroup] = useState<Entry>();
   const [opened, setOpened] = useState<Entry>();
-  const query = useMemo(() => ({ ...range, ...filter, limit: String(limit) }), [range, filter]);
-  const log = usePoll((signal) => slowQueries(query, signal), intervalOf(range, 5000), query);
+  const query = useMemo(() => {
+    const selected: Record<string, string> = group ? { digest: group.digest ?? "", schema: group.schema ?? "", slowest: "true" } : views[view];
+    return { ...range, ...filter, ...selected, limit: String(limit) };
+  }, [range, filter, view, group]);
+  const readsAll = view !== "slowLatest" || filter.search || filter.schema;
+  const log = usePoll((signal) => slowQueries(query, signal), intervalOf(range, readsAll ? 30_000 : 5000), query);
   const apply = onFields((field) =>
-    setFilter({ user: field("user"), min_time: field("seconds") && `${Number(field("seconds"))}s` }),
+    setFilter({ search: field("search"), schema: field("schema"), user: field("user"), min_time: field("seconds") && `${Number(field("seconds"))}s` }),
   );
   return (
     <Panel title={t("slowLog")} tools={<RangePicker range={range} onChange={setRange} />}>
       <form class="fields" onSubmit={apply}>
+<Field label={t("slowContains")}>
+<input name="search" type="search" />
+</Field>
+<Field label={t("schema")}>
+<input name="schema" />
+</Field>
         <Field label={t("user")}>
           <input name="user" />
         </Field>
@@ -38,11 +54,27 @@ export function SlowQueries({ status }: PageProps) {
         </Field>
         <button type="submit">{t("apply")}</button>
       </form>
+<div class="toolbar">
+{group ? (<button type="button" onClick={() => setGroup(undefined)}>{t("slowAllGroups")}</button>) : (
+<label>
+{t("sortBy")}{" "}
+<select value={view} onChange={(e) => setView(e.currentTarget.value as View)}>
+{(Object.keys(views) as View[]).map((key) => (<option key={key} value={key}>{t(key)}</option>))}
+</select>
+</label>)}
+</div>
       <Live of={log}>
         {({ entries, incomplete }) => (
           <>
             <Incomplete reasons={incomplete} serious />
-            <Entries status={status} entries={entries} onOpen={setOpened} />
+            {entries[0]?.event === "group" ? <Groups groups={entries} onOpen={setGroup} /> :
+<Entries status={status} entries={view === "slowLatest" ? entries.toReversed() : entries} onOpen={setOpened} />}
+{entries.length === limit && (
+<>
+<p class="footnote">{t("slowLimited", limit)}</p>
+<Command text="phxsql slow-log --limit 0" />
+</>
+)}
           </>
         )}
       </Live>
@@ -55,10 +87,9 @@ export function SlowQueries({ status }: PageProps) {
 function Entries({ status, entries, onOpen }: { status: Status; entries: Entry[]; onOpen: (e: Entry) => void }) {
   if (entries.length === 0) return <Empty text={t("slowNone")} />;
   return (
-    <>
-      <Table
+<Table
         cards
-        rows={entries.toReversed()}
+        rows={entries}
         keyOf={(e) => `${e.time} ${e.node} ${e.session}`}
         columns={[
           { title: t("time"), kind: "tight", cell: (e) => dateTime(e.time) },
@@ -87,13 +118,24 @@ function Entries({ status, entries, onOpen }: { status: Status; entries: Entry[]
           { title: t("member"), kind: "tight", cell: (e) => serverOf(status, e) },
         ]}
       />
-      {entries.length === limit && (
-        <>
-          <p class="footnote">{t("slowNewest", limit)}</p>
-          <Command text="phxsql slow-log --limit 0" />
-        </>
-      )}
-    </>
+  );
+}
+
+function Groups({ groups, onOpen }: { groups: Entry[]; onOpen: (g: Entry) => void }) {
+  return (
+    <Table cards rows={groups} keyOf={(g) => `${g.digest} ${g.schema}`}
+      columns={[
+        {
+          title: t("statement"), kind: "grow", heads: true,
+          cell: (g) => (<button type="button" class="sql" onClick={() => onOpen(g)}>{g.normalized_summary || g.normalized?.slice(0, 300) || "?"}</button>),
+        },
+        { title: t("schema"), kind: "tight", cell: (g) => g.schema },
+        { title: t("executions"), kind: "number", cell: (g) => count(g.count ?? 0) },
+        { title: t("totalTime"), kind: "number", cell: (g) => duration(g.total_seconds ?? 0) },
+        { title: t("meanTime"), kind: "number", cell: (g) => duration((g.total_seconds ?? 0) / (g.count ?? 1)) },
+        { title: t("slowLongest"), kind: "number", cell: (g) => duration(g.seconds ?? 0) },
+      ]}
+    />
   );
 }
 

@@ -3,6 +3,7 @@ package clientlog
 import (
 	"bytes"
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -33,10 +34,19 @@ func (f *filter) read(line []byte) (r *api.ClientRecord, ok bool) {
 	if json.Unmarshal(line, r) != nil {
 		return nil, false
 	}
-	if r.Event != api.RecordLeftOut && ((f.User != "" && r.User != f.User) || r.Seconds < f.MinTime.Seconds()) {
+	if r.Event != api.RecordLeftOut && !matches(&f.ClientLogQuery, r) {
 		return nil, true
 	}
 	return r, true
+}
+
+// matches applies the conditions other than the time range and the digest.
+func matches(q *api.ClientLogQuery, r *api.ClientRecord) bool {
+	if (q.User != "" && r.User != q.User) || (q.Schema != "" && r.Schema != q.Schema) || r.Seconds < q.MinTime.Seconds() {
+		return false
+	}
+	has := func(text string) bool { return strings.Contains(strings.ToLower(text), strings.ToLower(q.Search)) }
+	return q.Search == "" || has(r.Normalized) || (!q.WithoutValues && has(string(r.Statement)))
 }
 
 func (f *filter) hasGTID(text []byte) bool {

@@ -15,6 +15,9 @@ import (
 // Reader returns the handler of the route that reads a log of the whole cluster.
 func (l *Logs) Reader(name Name) func(context.Context, api.ClientLogQuery, func(api.ClientRecord) error) error {
 	return func(ctx context.Context, q api.ClientLogQuery, send func(api.ClientRecord) error) error {
+		if name != Slow && (q.Slowest || q.Group || q.Digest != "") {
+			return api.BadRequest("bad_request", "slowest, group and digest apply only to the slow query log", "")
+		}
 		m := merger{nodes: l.peers.Nodes(), ask: l.ask}
 		return m.read(ctx, request{Log: name, Query: q}, send)
 	}
@@ -39,25 +42,21 @@ type source struct {
 	page page
 }
 
-// read sends the matching records in the order of their times. They are followed by a record of the kind
+// read sends the matching records in the requested order. They are followed by a record of the kind
 // api.RecordIncomplete for each reason why records may be missing.
 func (m *merger) read(ctx context.Context, req request, send func(api.ClientRecord) error) error {
-	var newest []api.ClientRecord
-	emit := send
-	if limit := req.Query.Limit; limit > 0 {
-		emit = func(r api.ClientRecord) error {
-			newest = append(newest[max(0, len(newest)+1-limit):], r)
-			return nil
-		}
+	selected := newSelection(req.Query, send)
+	if selected.needsAll() {
+		req.Query.Limit = 0
 	}
 	m.gaps, m.dropped = nil, map[paxos.NodeID]uint64{}
-	if err := m.merge(ctx, req, emit); err != nil {
+	if err := m.merge(ctx, req, selected.add); err != nil {
 		return err
 	}
 	for _, node := range slices.Sorted(maps.Keys(m.dropped)) {
 		m.gap(node, fmt.Sprintf("dropped records: %d", m.dropped[node]))
 	}
-	for _, r := range append(newest, m.gaps...) {
+	for _, r := range append(selected.rest(), m.gaps...) {
 		if err := send(r); err != nil {
 			return err
 		}
