@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/clients/clientlog"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
@@ -75,6 +76,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_split_reads_total", "Reads on this node's splitting port, by the member that has served them.", []string{"member"}},
 		{"phxsql_split_master_reads_total", "Reads on this node's splitting port that the master has run, by reason.", []string{"reason"}},
 		{"phxsql_rule_statements_total", "Statements that a rule has matched on this node since its last change, by outcome.", []string{"rule", "outcome"}},
+		{"phxsql_recovered_panics_total", "Internal errors that have ended a session or a task instead of the node.", nil},
 		{"phxsql_client_log_dropped_total", "Records that the connection log, the slow query log or the access log has dropped.", []string{"log"}},
 		{"phxsql_reader_behind_bytes", "Size of the binary log after the position of a registered reader.", []string{"reader"}},
 		{"phxsql_reader_reads", "1 while the registered reader is connected to any member.", []string{"reader"}},
@@ -140,6 +142,7 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 			send("phxsql_rule_statements_total", prometheus.CounterValue, float64(n), name, outcome)
 		}
 	}
+	send("phxsql_recovered_panics_total", prometheus.CounterValue, float64(panics.Count()))
 	for name, n := range m.dropped() {
 		send("phxsql_client_log_dropped_total", prometheus.CounterValue, float64(n), string(name))
 	}

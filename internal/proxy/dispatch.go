@@ -115,7 +115,7 @@ func (d *dispatcher) submit(packet []byte) bool {
 		} else {
 			d.packet = append(d.packet[:0], packet...)
 		}
-		err := d.dispatch()
+		err := s.confine(d.dispatch)
 		d.release(err)
 		if err == nil {
 			return true

@@ -112,7 +112,7 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 func (d *drainer) handOff() {
 	s := d.s
 	s.dispatcher.acquire()
-	go func() { s.dispatcher.release(s.migration.handOff()) }()
+	go func() { s.dispatcher.release(s.confine(s.migration.handOff)) }()
 }
 
 // responded is called before the last part of a response is written to the client. If a drain must

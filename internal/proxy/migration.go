@@ -122,7 +122,7 @@ func (m *migration) handOff() error {
 	}
 	m.enter(capturing)
 	s.mu.Unlock()
-	err = d.state.Capture(d, inventory)
+	err = s.confine(func() error { return d.state.Capture(d, inventory) })
 	s.mu.Lock()
 	if err == nil && d.connected() {
 		m.detach()

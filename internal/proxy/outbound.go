@@ -139,8 +139,8 @@ func (s *session) deliver(b []byte) bool {
 func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step) {
 	h, c := &s.handshake, &s.conversation
 	s.activity++
-	if s.tap != nil {
-		s.tap.fromServer(b)
+	if s.tap != nil && !s.confineLocked(func() { s.tap.fromServer(b) }) {
+		return protocol.Step{}
 	}
 	if h.Phase < protocol.PhaseCommand {
 		greets := h.Phase == protocol.PhaseGreeting
@@ -156,7 +156,11 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	forClient, done := step.LoggedIn || c.ClientBusy(), false
 	if h.Phase == protocol.PhaseCommand {
 		var err error
-		if b, done, err = c.FromServer(b); err != nil {
+		if !s.confineLocked(func() { b, done, err = c.FromServer(b) }) { // its observers apply the statement to the tracked state
+			s.ending.reported = true // the client may have a part of a packet
+			return protocol.Step{}
+		}
+		if err != nil {
 			s.reportProtocolError(err)
 			s.conclude(ending{kind: endCut, failure: outcomeUnknown(err.Error()), reported: true})
 			return protocol.Step{}

@@ -45,7 +45,7 @@ func (m *migration) review() bool {
 		s.finish(ending{kind: endClosed})
 		return false
 	}
-	m.abandon(cmp.Or(m.resolve(), err))
+	m.abandon(cmp.Or(s.confine(m.resolve), err))
 	return false
 }
 
@@ -82,10 +82,10 @@ func (m *migration) resume(greeting []byte) sequel {
 	s, d := m.s, &m.s.dispatcher
 	greeting = bytes.Clone(greeting)
 	s.serverReader.release()
-	err := cmp.Or(m.resolve(), d.state.Check())
+	err := cmp.Or(s.confine(m.resolve), d.state.Check())
 	if err == nil {
 		ctx, cancel := s.context(m.timeLeft())
-		err = d.state.CheckPrograms(ctx, s.port.proxy.opt.Programs)
+		err = s.confine(func() error { return d.state.CheckPrograms(ctx, s.port.proxy.opt.Programs) })
 		cancel()
 	}
 	if err == nil {
@@ -148,7 +148,7 @@ func (m *migration) logIn(greeting []byte) error {
 	s.authenticated(step)
 	m.enter(restoring)
 	s.dispatcher.acquire()
-	go func() { s.dispatcher.release(m.restore(step)) }()
+	go func() { s.dispatcher.release(s.confine(func() error { return m.restore(step) })) }()
 	return nil
 }
 

@@ -60,7 +60,9 @@ func (p *Proxy) EnforceRules() {
 	p.swept = sweepState{set: set}
 	for _, s := range sessions {
 		s.mu.Lock()
-		if !w.check(s) {
+		settled := true
+		s.confineLocked(func() { settled = w.check(s) })
+		if !settled {
 			p.swept.unsettled = append(p.swept.unsettled, s)
 		}
 		s.mu.Unlock()

@@ -168,15 +168,18 @@ func (s *sampler) skip(reason string) {
 
 // add counts an execution, and keeps it as a sample if its statement has too few.
 func (s *sampler) add(o *offer, programs state.Programs) {
-	text := o.statement.Text()
-	for f := range fingerprint.Each(text, o.statement.Mode()) {
-		key, values := statementKey(hashOf(o.execution.Schema, f.General)), hashOf(text, o.execution.Arguments)
-		s.mu.Lock()
-		if e := s.entry(key, o.execution.Schema, f); e != nil {
-			s.count(e, key, values, o, programs)
-		}
-		s.mu.Unlock()
+	for f := range fingerprint.Each(o.statement.Text(), o.statement.Mode()) {
+		s.addAs(f, o, programs)
 		return
+	}
+}
+
+func (s *sampler) addAs(f fingerprint.Statement, o *offer, programs state.Programs) {
+	key, values := statementKey(hashOf(o.execution.Schema, f.General)), hashOf(o.statement.Text(), o.execution.Arguments)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if e := s.entry(key, o.execution.Schema, f); e != nil {
+		s.count(e, key, values, o, programs)
 	}
 }
 

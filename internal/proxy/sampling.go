@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -55,7 +56,7 @@ func executionOf(c *state.Command) *state.Execution {
 // sampleServerResponse samples the command that the server has answered. The caller holds mu.
 func (s *session) sampleServerResponse() {
 	if e := s.stages.sample; e != nil {
-		s.port.proxy.sample(e, s.handshake.Login.User, s.conversation.Failed())
+		s.sample(e, s.conversation.Failed())
 	}
 }
 
@@ -64,7 +65,19 @@ func (s *session) sampleServerResponse() {
 func (s *session) sampleOwnResponse(packets []byte) {
 	if e := s.stages.sample; e != nil {
 		failed := protocol.Summarize(s.dispatcher.packet[wire.HeaderSize], s.handshake.Caps, packets).Code != 0
-		s.port.proxy.sample(e, s.handshake.Login.User, failed)
+		s.sample(e, failed)
+	}
+}
+
+// sample changes nothing in the session, which therefore goes on after a panic.
+func (s *session) sample(e *state.Execution, failed bool) {
+	p := s.port.proxy
+	err := panics.Confine(p.log, func() error {
+		p.sample(e, s.handshake.Login.User, failed)
+		return nil
+	})
+	if err != nil {
+		p.sampler.skip(err.Error())
 	}
 }
 
@@ -72,7 +85,7 @@ func (s *session) sampleOwnResponse(packets []byte) {
 func (s *session) sampleOpaque(b []byte) {
 	switch {
 	case s.tap != nil:
-		s.tap.fromClient(b)
+		s.confineLocked(func() { s.tap.fromClient(b) })
 	case !s.isForwarded():
 		s.port.proxy.sampler.skip(skipOpaque)
 	}

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/panics"
 )
 
 // formerAlarms lists the log messages with which earlier releases reported a violated guarantee.
@@ -26,6 +28,7 @@ var alarms = []string{
 	"histories conflict",
 	alarmRestored,
 	alarmLostState,
+	panics.Message,
 }
 
 // These log messages normally indicate a violated guarantee, but are expected after certain faults;
@@ -100,6 +103,15 @@ func findAlarms(path string, explained func(alarm, line string) bool) ([]string,
 		return nil, fmt.Errorf("search for alarms in %s: %w", path, err)
 	}
 	return found, nil
+}
+
+// RecoveredPanics returns the first line about a recovered panic from each node's log that has one.
+func (c *Cluster) RecoveredPanics() (lines []string) {
+	for _, n := range c.Nodes {
+		found, _ := findAlarms(n.LogFile, func(string, string) bool { return false }) // a node that has never started has no log
+		lines = append(lines, slices.DeleteFunc(found, func(line string) bool { return !strings.Contains(line, panics.Message) })...)
+	}
+	return lines
 }
 
 // checkAlarms records the violations that the agents have logged.

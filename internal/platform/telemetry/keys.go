@@ -35,6 +35,7 @@ const (
 	KeyProblem    = "problem"     // a problem's name
 	KeyReason     = "reason"      // the reason for an event
 	KeySegment    = "segment"     // a log segment
+	KeyStack      = "stack"       // a stack trace
 	KeyState      = "state"       // a state's name
 	KeyTo         = "to"          // the state, node or position after a change
 	KeyUser       = "user"        // an account
@@ -51,6 +52,6 @@ func Keys() []string {
 		KeyAction, KeyAddr, KeyAttempt, KeyBallot, KeyBytes, KeyClient, KeyCluster, KeyComponent, KeyConn, KeyCount,
 		KeyDir, KeyDuration, KeyEngine, KeyEpoch, KeyError, KeyExit, KeyFile, KeyFrom, KeyGTIDs, KeyHint, KeyInstance,
 		KeyLeader, KeySuppressed, KeyMember, KeyMembers, KeyName, KeyQuietUntil, KeyNode, KeyOffset, KeyPID, KeyProblem, KeyReason, KeySegment,
-		KeyServerUUID, KeyState, KeyStatement, KeyTo, KeyUser, KeyVersion, KeyWait,
+		KeyServerUUID, KeyStack, KeyState, KeyStatement, KeyTo, KeyUser, KeyVersion, KeyWait,
 	}
 }

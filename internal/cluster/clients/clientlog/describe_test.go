@@ -122,3 +122,18 @@ func TestRowValuesAreHidden(t *testing.T) {
 		t.Errorf("a query that has timed out is shown as %s", got)
 	}
 }
+
+func FuzzRecords(f *testing.F) {
+	f.Add("CREATE DEFINER = 'a'@'b' VIEW v AS SELECT f(a), 1 FROM t WHERE a IN (SELECT b FROM u); CALL p(x)", uint16(1054), uint8(1))
+	f.Add("ALTER USER a IDENTIFIED BY 'x'; WITH c AS (TABLE t) UPDATE t SET a = 1, b = 2 WHERE c", uint16(0), uint8(2))
+	f.Fuzz(func(t *testing.T, text string, code uint16, results uint8) {
+		e := query(text, code, int(results))
+		e.Writes = true
+		for _, r := range append(new(describer).access(e), new(describer).slow(e)...) {
+			r.Digest = digestOf(r.Normalized)
+			if line, err := json.Marshal(r); err != nil || len(line) >= maxLine {
+				t.Errorf("a line of %d bytes: %v", len(line), err)
+			}
+		}
+	})
+}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -128,7 +129,15 @@ func (f *file) run(closed <-chan struct{}) {
 }
 
 func (f *file) add(e event) {
-	for _, r := range e.records() {
+	var records []api.ClientRecord
+	err := panics.Confine(f.log, func() error {
+		records = e.records()
+		return nil
+	})
+	if err != nil {
+		f.drop(1)
+	}
+	for _, r := range records {
 		f.encode(r)
 		f.batched++
 		if f.batch.Len() >= batchBytes {

@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -179,6 +180,15 @@ func TestLossesAreReported(t *testing.T) {
 	put(f, record)
 	records, gaps := readAll(t, api.ClientLogQuery{}, f)
 	if len(records) != 1 || !slices.Equal(gaps, []string{"member 1: damaged lines: 1", "member 1: dropped records: 2"}) {
+		t.Errorf("%v, %q", records, gaps)
+	}
+}
+
+func TestPanicCostsOnlyItsRecord(t *testing.T) {
+	f := testFile(t, 1)
+	f.enqueue(0, func() []api.ClientRecord { panic(panics.Planted{}) })
+	put(f, api.ClientRecord{Time: time.Now(), Event: api.RecordDDL})
+	if records, gaps := readAll(t, api.ClientLogQuery{}, f); len(records) != 1 || !slices.Equal(gaps, []string{"member 1: dropped records: 1"}) {
 		t.Errorf("%v, %q", records, gaps)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -194,7 +195,9 @@ func (s *sideSession) prepareOnly(text string) (*response, error) {
 func (s *sideSession) guarded(exchange func(r *response, stop func(reason string)) error) (*response, error) {
 	r := &response{}
 	stops, ended := make(chan string, 1), make(chan struct{})
-	watched := make(chan error)
+	watched := make(chan error, 1)
+	endWatch := sync.OnceFunc(func() { close(ended) })
+	defer endWatch() // the exchange can panic
 	go func() {
 		reason, err := s.watch(stops, ended)
 		if err != nil {
@@ -211,7 +214,7 @@ func (s *sideSession) guarded(exchange func(r *response, stop func(reason string
 			}
 		})
 	})
-	close(ended)
+	endWatch()
 	watchErr := <-watched
 	if err != nil && s.ctx.Err() != nil { // the server would not notice that its client is gone
 		_ = s.interrupt()

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/members/noderestart"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -161,11 +162,12 @@ func (r *run) perform(node context.Context) {
 			r.save(r.get())
 		}
 	})
-	err := r.subject.prepare(ctx, r.update)
-	if err == nil {
-		err = r.compare(ctx)
-	}
-	end(err)
+	end(panics.Confine(r.o.Logger, func() error {
+		if err := r.subject.prepare(ctx, r.update); err != nil {
+			return err
+		}
+		return r.compare(ctx)
+	}))
 	background.Wait()
 	reason := r.subject.close(context.Cause(ctx))
 	// Save first, because the next rehearsal can begin as soon as the end is visible.
@@ -210,8 +212,16 @@ func (r *run) compare(ctx context.Context) error {
 	ctx, end := context.WithCancelCause(ctx)
 	sampled := make(chan struct{})
 	var sampling sync.WaitGroup
+	defer sampling.Wait()
+	defer end(panics.ErrRecovered) // in any other case, ctx has already ended
 	sampling.Go(func() {
-		r.sample(ctx, c)
+		err := panics.Confine(r.o.Logger, func() error {
+			r.sample(ctx, c)
+			return nil
+		})
+		if err != nil {
+			end(err)
+		}
 		close(sampled)
 		_ = retry.Sleep(ctx, finishLimit)
 		end(errFinished)

@@ -1,13 +1,17 @@
 package rehearsal
 
 import (
+	"context"
 	"fmt"
+	"log/slog"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -94,5 +98,32 @@ func TestCandidateAdviceNamesRestriction(t *testing.T) {
 	t.Setenv(install.EnvBasedir, "/opt/mysql-8.4")
 	if got := candidateAdvice(config.Config{}, api.RehearsalRequest{Series: "9.7"}); !strings.Contains(got, install.EnvBasedir) {
 		t.Error(got)
+	}
+}
+
+type panickingSubject struct {
+	subject
+	closed bool
+}
+
+func (*panickingSubject) prepare(context.Context, func(func(*api.Rehearsal))) error {
+	panic(panics.Planted{})
+}
+
+func (*panickingSubject) check() error { return nil }
+
+func (s *panickingSubject) close(reason error) error {
+	s.closed = true
+	return reason
+}
+
+func TestPanicEndsOnlyTheRehearsal(t *testing.T) {
+	r := newRun(&Options{File: filepath.Join(t.TempDir(), "report"), Logger: slog.New(slog.DiscardHandler)}, 0)
+	s := new(panickingSubject)
+	r.subject = s
+	r.renew(r.ticket)
+	r.perform(t.Context())
+	if got := r.get(); !s.closed || got.Verdict != api.RehearsalInconclusive || string(got.Interrupted) != panics.ErrRecovered.Error() {
+		t.Errorf("closed %v: %+v", s.closed, got)
 	}
 }
