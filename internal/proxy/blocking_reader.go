@@ -10,16 +10,21 @@ const codeAborted = 1152
 
 // DisconnectReader ends the session of the read-only port that has the given connection ID on the local
 // server, because its locks have delayed replication for the given time. Even an idle client gets the
-// reason. A link is only closed, so that the splitting port repeats its query on the master.
+// reason. A link is only closed, so that the splitting port repeats its query on the master. The flag flush is set if
+// the session is in the way only because of FLUSH TABLES.
 //
 // For the time pause, new sessions of the port wait before they connect. Otherwise a client that
 // reconnects at once could block the next transaction again.
-func (p *Proxy) DisconnectReader(connection uint32, limit, pause time.Duration) {
+func (p *Proxy) DisconnectReader(connection uint32, limit, pause time.Duration, flush bool) {
 	p.readRoute.mu.Lock()
 	p.readRoute.pausedUntil = time.Now().Add(pause)
 	p.readRoute.mu.Unlock()
 	reason := failure(codeAborted, stateLost, fmt.Sprintf("this session was ended because its locks have delayed replication for %v"+
 		" (hint: repeat the transaction; read without locks, as in READ COMMITTED; or raise replication.max_reader_delay)", limit))
+	if flush {
+		reason = failure(codeAborted, stateLost, fmt.Sprintf("this session was ended because FLUSH TABLES, as at the start of a dump, has made replication"+
+			" wait for it for %v (hint: repeat the statement; run dumps on another member or at another time; or raise replication.max_reader_delay)", limit))
+	}
 	for _, s := range p.ro.all() {
 		s.mu.Lock()
 		switch {

@@ -3,6 +3,7 @@ package applier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -11,7 +12,10 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -33,8 +37,8 @@ type ReaderPolicy struct {
 	// the applier are ended. Zero means never.
 	MaxDelay func() time.Duration
 	// Disconnect tells the client of a session why it is about to be ended. It must also keep new
-	// clients waiting for the time pause.
-	Disconnect func(connection uint32, limit, pause time.Duration)
+	// clients waiting for the time pause. The flag flush is set if the applier waits because of FLUSH TABLES.
+	Disconnect func(connection uint32, limit, pause time.Duration, flush bool)
 }
 
 // EndBlockingReaders ends the client sessions whose locks delay replication, until ctx ends.
@@ -93,13 +97,47 @@ func (w *readerWatch) check(ctx context.Context) error {
 }
 
 func (w *readerWatch) end(ctx context.Context, id uint32, limit time.Duration) error {
-	w.replica.Logger().Warn("session terminated: its lock has delayed replication", "connection", id, "limit", limit)
-	w.policy.Disconnect(id, limit, readerPause)
+	all, _ := w.replica.sessions.Processes(ctx) // the session must end even if it cannot be described
+	reason, flush := conflictIn(all)
+	w.replica.Logger().Warn("session terminated: its lock has delayed replication", "connection", id, "limit", limit,
+		telemetry.KeyUser, all[id].User, telemetry.KeyStatement, withoutValues(all[id].Statement), telemetry.KeyReason, reason)
+	w.policy.Disconnect(id, limit, readerPause, flush)
 	if err := w.replica.sessions.End(ctx, uint64(id)); err != nil {
 		return err
 	}
 	w.ended = append(w.ended, id)
 	return nil
+}
+
+// stateFlush is the state of FLUSH TABLES while a table is in use, and of all sessions that then need that table.
+const stateFlush = "Waiting for table flush"
+
+// conflictIn says what the applier waits for, and whether that is FLUSH TABLES.
+func conflictIn(all map[uint32]sqladmin.Process) (reason string, flush bool) {
+	flusher := "an earlier FLUSH TABLES"
+	for id, p := range all {
+		switch {
+		case p.State != stateFlush:
+		case p.User == "system user":
+			flush = true
+		case sqltext.Head(p.Statement, sqltext.Mode{}, 1).Is(0, "flush"):
+			flusher = fmt.Sprintf("FLUSH TABLES of the user %s (connection %d)", p.User, id)
+		}
+	}
+	if !flush {
+		return "replication waits for a lock", false
+	}
+	return flusher + " makes replication wait until running statements have closed their tables", true
+}
+
+// withoutValues prepares a statement of the process list for the node's log. Its session's sql_mode is not known.
+func withoutValues(text string) string {
+	var script sqltext.Script
+	rewrite.Recognize(&script, text, rewrite.Syntax{Doubts: sqltext.DoubtQuotes | sqltext.DoubtEscapes})
+	if len(script.Statements) == 0 {
+		return ""
+	}
+	return logtext.WithoutValues(&script.Statements[0], logtext.Aborted)
 }
 
 // blockingReaders returns the client sessions that block a replication worker, and whether any other
@@ -130,7 +168,7 @@ func (s clientSessions) applierBlockers(ctx context.Context, long time.Duration)
 	metadata := slices.ContainsFunc(workers, func(w worker) bool {
 		return strings.HasPrefix(w.state, "Waiting for ") && strings.HasSuffix(w.state, "lock")
 	})
-	flush := slices.ContainsFunc(workers, func(w worker) bool { return w.state == "Waiting for table flush" })
+	flush := slices.ContainsFunc(workers, func(w worker) bool { return w.state == stateFlush })
 	if !s.Config().PerformanceSchema {
 		return s.possibleBlockers(ctx, metadata || flush)
 	}

@@ -272,7 +272,7 @@ func (b *batchRig) endReaders() (ended *atomic.Int64, stop func()) {
 	running.Go(func() {
 		b.follower.Replica.EndBlockingReaders(ctx, applier.ReaderPolicy{
 			MaxDelay: func() time.Duration { return readerDelay },
-			Disconnect: func(_ uint32, _, pause time.Duration) {
+			Disconnect: func(_ uint32, _, pause time.Duration, _ bool) {
 				ended.Add(1)
 				b.readersPaused.Store(time.Now().Add(pause).UnixNano())
 			},
