@@ -23,6 +23,7 @@ import (
 //
 //	CACHE/engine-9.7.4-2/
 //	  phxsql-tree.json                      manifest, written last
+//	  loader/mysqld                         see serverLoader
 //	  usr/sbin/mysqld
 //	  usr/bin/mysql ...
 //	  usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2
@@ -77,7 +78,29 @@ func loaderArgs(root, path string) []string {
 	if loader == "" {
 		return nil
 	}
-	return []string{loader, "--library-path", filepath.Dir(loader), "--argv0", path}
+	program := loader
+	if filepath.Base(path) == filepath.Base(serverLoader) {
+		program = linkServerLoader(root, loader)
+	}
+	return []string{program, "--library-path", filepath.Dir(loader), "--argv0", path}
+}
+
+// serverLoader is a link to a tree's loader. Linux names a process after the file that was executed, so this
+// link lets ps and pgrep find the server.
+const serverLoader = "loader/mysqld"
+
+// linkServerLoader returns the path of serverLoader, which it creates if necessary. If the tree is not
+// writable, it returns the loader itself.
+func linkServerLoader(root, loader string) string {
+	link := filepath.Join(root, serverLoader)
+	if target, err := filepath.Rel(filepath.Dir(link), loader); err == nil {
+		_ = os.Mkdir(filepath.Dir(link), 0o755) // both usually exist
+		_ = os.Symlink(target, link)
+	}
+	if _, err := os.Stat(link); err != nil {
+		return loader
+	}
+	return link
 }
 
 func TreeCommand(ctx context.Context, root, path string, args []string) *exec.Cmd {
