@@ -3,9 +3,11 @@ package proxy
 import (
 	"errors"
 	"net/netip"
+	"syscall"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -45,7 +47,11 @@ const (
 
 // loginState tracks whether a session has had a successful login, and whether it has had a refused
 // login. It is guarded by session.mu.
-type loginState struct{ loggedIn, refused bool }
+type loginState struct {
+	loggedIn, refused bool
+	// early is the refusal of a peer that had sent nothing yet; see session.reportEarlyRefusal.
+	early *ConnectionEvent
+}
 
 // reportEvent counts a connection event and passes it to Options.OnConnection. The caller holds mu.
 func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
@@ -64,11 +70,39 @@ func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
 		return
 	}
 	login, now := &s.handshake.Login, time.Now()
-	listen(ConnectionEvent{
+	e := ConnectionEvent{
 		Kind: k, At: now, Client: s.address(s.socket), Port: s.port.name, Split: s.split.enabled, TLS: s.handshake.Secure,
 		User: login.User, Schema: login.Database, Plugin: login.Plugin,
 		Server: s.target.Addr, Connection: s.handshake.Greeting.Connection, Lasted: now.Sub(s.accepted), Code: f.Code, Reason: f.Message,
-	})
+	}
+	select {
+	case <-s.inbound.identified:
+	default:
+		if k == LoginRefused && s.port.proxy.opt.Member != nil {
+			s.loginState.early = new(e)
+			return
+		}
+	}
+	listen(e)
+}
+
+// reportEarlyRefusal is called when an ended session has sent its last packet. On a busy machine, a member's probe or
+// hop header can arrive after the connection has been refused. That is no client's refusal. A client closes the
+// connection when it has read the error, whereas a member sends its header, or resets the connection.
+func (s *session) reportEarlyRefusal() {
+	e, opt := s.loginState.early, &s.port.proxy.opt
+	if e == nil || s.forwarded() {
+		return
+	}
+	if opt.Member(header.Unmapped(e.Client).Addr()) {
+		_ = s.client.SetReadDeadline(time.Now().Add(opt.DialLimit))
+		first := make([]byte, header.ProbeSize)
+		n, err := s.client.Read(first)
+		if (n > 0 && header.StartsV2(first[:n])) || errors.Is(err, syscall.ECONNRESET) || errors.Is(s.writeErr, syscall.ECONNRESET) {
+			return
+		}
+	}
+	opt.OnConnection(*e)
 }
 
 // reportEnd reports the end of a session as a connection event. A session that never tried to log

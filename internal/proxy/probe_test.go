@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/header"
 )
 
 // probeNodes starts a master and a member that forwards to it. Both require TLS, and a PROXY protocol
@@ -186,4 +187,29 @@ func TestClientsLeaveFileDescriptorsForTheNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.logIn(t, n.ro)
+}
+
+// A prober that is not scheduled in time is refused like a client, but only a client's refusal is logged.
+func TestLateProbesAreNotLogged(t *testing.T) {
+	events := make(chan ConnectionEvent, 3)
+	opt := testOptions(newFakeServer(t).socket)
+	opt.DialLimit = testLimit
+	opt.ServerSessions = func() int { return 0 }
+	opt.Member = func(netip.Addr) bool { return true }
+	opt.OnConnection = func(e ConnectionEvent) { events <- e }
+	n := startNode(t, opt)
+	n.SetRoute(Local())
+	refused := func() net.Conn {
+		c := dial(t, n.rw)
+		readPacket(t, c)
+		return c
+	}
+	write(t, refused(), header.AppendProbe(nil, hopSecret, 1, time.Now()))
+	socket.Reset(refused())
+	client := refused()
+	client.Close()
+	n.Close()
+	if len(events) != 1 || (<-events).Client.String() != client.LocalAddr().String() {
+		t.Errorf("the client's refusal is not the only event: %d", len(events))
+	}
 }

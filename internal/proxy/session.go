@@ -355,6 +355,7 @@ func (s *session) end() {
 	s.port.proxy.log.Debug("session ended", "port", s.port.name, "client", s.addr(), "reason", why.failure.Message)
 	s.port.remove(s)
 	close(s.gone)
+	s.reportEarlyRefusal()
 	s.inbound.linger(returns)
 	_ = s.client.Close()
 }
