@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/failover/health"
 	"github.com/phxsql/phxsql/internal/cluster/failover/runaway"
@@ -28,8 +27,8 @@ func (h healthChecks) Problems(passed time.Duration) []decide.Problem {
 	if tables := h.server.FullText.Damaged(); len(tables) > 0 {
 		problems = append(problems, fullTextProblem(tables))
 	}
-	if name := h.server.Keyring.Unreadable(); name != nil {
-		problems = append(problems, keyringProblem(*name))
+	if name, blocks := h.server.Keyring.Unreadable(), h.server.Keyring.Blocks(); name != nil || blocks {
+		problems = append(problems, keyringProblem(name, blocks))
 	}
 	return problems
 }
@@ -44,10 +43,17 @@ func fullTextProblem(tables []error) decide.Problem {
 	}
 }
 
-func keyringProblem(unreadable table.Name) decide.Problem {
+func keyringProblem(unreadable *table.Name, blocks bool) decide.Problem {
+	reason := "another member has encrypted tables, but this member's mysqld has no working keyring"
+	if unreadable != nil {
+		reason = fmt.Sprintf("mysqld has no key for encrypted tables such as %v, and cannot read or change them", *unreadable)
+	}
+	if blocks {
+		reason += "; this member cannot catch up or take over"
+	}
 	return decide.Problem{
-		Name: api.ProblemKeyringMissing, Deprioritized: true, Yield: true,
-		Reason: fmt.Sprintf("mysqld has no key for encrypted tables such as %v, and cannot read or change them", unreadable),
-		Hint:   "add the keyring's two files to this member's MySQL installation, check its key file, and restart the member",
+		Name: problem.KeyringMissing, Deprioritized: true, Yield: true, Blocks: blocks, Reason: reason,
+		Hint: "add the keyring's two files to this member's MySQL installation (docs/operate/encryption.md), check its key file, " +
+			"and restart its service; it then continues where it has stopped. If its key file is lost, replace the member",
 	}
 }

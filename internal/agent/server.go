@@ -434,6 +434,7 @@ func (d *localServer) Observe(ctx context.Context) (control.Observation, error) 
 		return o, err
 	}
 	o.Lag, o.ReplicaErrno = max(0, st.Lag), st.SQLErrno
+	o.LacksKey = d.Keyring.NoteApplier(st.SQLErrno, o.Executed.Count())
 	o.Retrying = d.retries != nil && d.retries(o.Executed, st.SQLErrno, st.SQLError)
 	switch broken := st.Err(); {
 	case !st.Configured:

@@ -68,8 +68,8 @@ func TestPanicEndsOnlyItsSession(t *testing.T) {
 		forwarded         bool
 		meanwhile         func(*node)
 	}{
-		"stage":           {caller: "consultGuard", statement: "DO 1"},
-		"forwarded stage": {caller: "consultGuard", statement: "DO 1", forwarded: true},
+		"stage":           {caller: "consultGuard", statement: "DO @a"},
+		"forwarded stage": {caller: "consultGuard", statement: "DO @a", forwarded: true},
 		"new rule": {caller: "(*sweep).adopt", statement: "SELECT SLEEP(0.2) FROM k", meanwhile: func(n *node) {
 			n.SetRules(nil)
 			n.SetRules([]limit.Rule{{Name: "r", User: "sha2", Refuse: true, CountOnly: true}})
@@ -89,6 +89,9 @@ func TestPanicEndsOnlyItsSession(t *testing.T) {
 			}
 			defer bystander.Rollback()
 			victim, err := db.Conn(t.Context())
+			if err == nil {
+				_, err = victim.ExecContext(t.Context(), "DO 1") // the proxy's own statements precede the first command
+			}
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -126,7 +129,7 @@ func trackingMember(tb testing.TB, s *realServer, master *node) *node {
 	opt := testOptions(s.socket)
 	s.withTracking(tb, &opt)
 	opt.Node = 2
-	opt.Peer = func(string) (header.Version, bool) { return header.Positions, false }
+	opt.Peer = func(string) (header.Version, bool) { return header.Notices, false }
 	member := startNode(tb, opt)
 	member.SetRoute(Remote(master.rw))
 	return member

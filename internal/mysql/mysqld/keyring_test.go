@@ -76,6 +76,9 @@ func TestStartNoticesMissingKey(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
 	s := startWithKeyring(t, 7)
+	if name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", s.PID())); string(name) != "mysqld\n" {
+		t.Errorf("the process of a downloaded server has the name %q: %v", name, err)
+	}
 	sqltest.SetWritable(t, s, true)
 	sqltest.Exec(t, s, "CREATE DATABASE d DEFAULT ENCRYPTION = 'Y'")
 	sqltest.Exec(t, s, "CREATE TABLE d.plain (id INT PRIMARY KEY) ENCRYPTION = 'N'")
@@ -136,6 +139,13 @@ func TestEncryptedTablesAreCopied(t *testing.T) {
 		t.Errorf("a local clone has throttled %d bytes: %v", throttled.Load(), err)
 	}
 	at := Donor{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, donor), Password: donor.Clones.Password(), Bytes: 64 << 20}
+	keyless := openServer(t, testConfig(t))
+	sqltest.Start(t, keyless)
+	err := keyless.Clones.Fetch(sqltest.Context(t), at)
+	keyless.Keyring.NoteClone(err)
+	if !keyless.Keyring.Blocks() {
+		t.Errorf("a clone without a keyring would be repeated after: %v", err)
+	}
 	if err := other.Clones.Fetch(sqltest.Context(t), at); err != nil {
 		t.Fatal(err)
 	}

@@ -3,6 +3,7 @@ package sqladmin
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -22,10 +23,15 @@ const listEncrypted = `SELECT table_schema, table_name FROM information_schema.t
 type Keyring struct {
 	*Client
 	unreadable atomic.Pointer[table.Name]
+	// stoppedAt is the number of executed transactions when the applier has last failed for lack of a key, or nil.
+	stoppedAt   atomic.Pointer[uint64]
+	cloneFailed atomic.Bool
 }
 
 // CheckAtStart tries to open encrypted tables. The caller holds Supervisor.Work.
 func (k *Keyring) CheckAtStart(ctx context.Context) error {
+	k.stoppedAt.Store(nil)
+	k.cloneFailed.Store(false)
 	names, err := table.Collect(ctx, k.db, listEncrypted, nil, func(n *table.Name) []any { return []any{&n.Schema, &n.Name} })
 	if err != nil {
 		return fmt.Errorf("list encrypted tables: %w", err)
@@ -46,3 +52,24 @@ func (k *Keyring) CheckAtStart(ctx context.Context) error {
 
 // Unreadable returns a table whose key was missing at the last start, or nil. It never blocks.
 func (k *Keyring) Unreadable() *table.Name { return k.unreadable.Load() }
+
+// NoteApplier takes the applier's current error, or 0, and the number of executed transactions. It reports whether
+// the error is due to the keyring. Such an error says nothing about the data.
+func (k *Keyring) NoteApplier(errno int, executed uint64) bool {
+	if errno == errKeyNotFound {
+		k.stoppedAt.Store(&executed)
+		return true
+	}
+	if at := k.stoppedAt.Load(); at != nil && executed > *at {
+		k.stoppedAt.Store(nil)
+	}
+	return false
+}
+
+// NoteClone takes the result of a clone. MySQL reports a recipient without a keyring as an internal error.
+func (k *Keyring) NoteClone(err error) {
+	k.cloneFailed.Store(wire.IsServerError(err) && strings.Contains(err.Error(), "Failed to Encrypt Key"))
+}
+
+// Blocks reports whether replication or a clone has failed for lack of a key. It does not query the server.
+func (k *Keyring) Blocks() bool { return k.stoppedAt.Load() != nil || k.cloneFailed.Load() }

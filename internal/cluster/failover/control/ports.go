@@ -91,6 +91,8 @@ type Observation struct {
 	ReplicaError string
 	// ReplicaErrno is the MySQL error number that has stopped the applier.
 	ReplicaErrno int
+	// LacksKey is set if that error is due to the keyring, and not to the data.
+	LacksKey bool
 	// Retrying means that the applier has failed on a transaction imported from an external server.
 	// The same transaction may fail on every member, so this member is not treated as faulty; see
 	// decide.Engine.Retrying.

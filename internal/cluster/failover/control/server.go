@@ -326,7 +326,7 @@ func (s *server) reconcile(o Observation, now time.Time, log *slog.Logger) (diff
 		return false
 	}
 	s.applyFails = o.ReplicaErrno != 0
-	differs = s.applyFails && !wire.IsTransientApplierError(o.ReplicaErrno) && s.replicaFail >= maxApplyFailures
+	differs = s.applyFails && !o.LacksKey && !wire.IsTransientApplierError(o.ReplicaErrno) && s.replicaFail >= maxApplyFailures
 	if e.Replica == decide.ReplicaRunning {
 		s.replicaFail++
 		s.replicaAt = now.Add(backoff(s.replicaFail))

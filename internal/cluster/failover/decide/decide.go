@@ -233,7 +233,9 @@ func (p *plan) rebuild() bool {
 		p.doSlow(StopReplica{})
 	case r.Need == NeedCopy:
 		p.closeGate("the server's data is being replaced")
-		p.doSlow(FetchCopy{Reason: r.Reason})
+		if v.blocker() == "" {
+			p.doSlow(FetchCopy{Reason: r.Reason})
+		}
 	case !v.Lead.Self:
 		p.doSlow(RepositionLog{})
 	}

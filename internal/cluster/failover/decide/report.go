@@ -2,6 +2,7 @@ package decide
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/problem"
@@ -17,6 +18,11 @@ var Rebuilding = problem.Rebuilding
 // RowsDiffer is the problem name for a member whose data is known to differ from the master's.
 var RowsDiffer = problem.RowsDiffer
 
+// solvedByCatchingUp lists the problems whose automatic remedy is replication or a clone.
+var solvedByCatchingUp = []string{
+	problem.Diverged, problem.RowsDiffer, problem.Rebuilding, problem.Unproved, problem.ReplicationStopped, problem.StepFailing,
+}
+
 // report emits all current problems. Each decision's problems replace the problems of the previous
 // decision.
 func (p *plan) report() {
@@ -24,6 +30,9 @@ func (p *plan) report() {
 		p.do(Report{Problem: h})
 	}
 	for _, pr := range p.v.problems() {
+		if blocker := p.v.blocker(); blocker != "" && slices.Contains(solvedByCatchingUp, pr.Name) {
+			pr.Hint = "first solve this member's problem " + blocker
+		}
 		p.do(Report{Problem: pr})
 	}
 }

@@ -364,6 +364,18 @@ type Problem struct {
 	// if no other member can. If Yield is also set, a leader with this problem transfers leadership
 	// to a member with normal priority.
 	Deprioritized, Yield bool
+	// Blocks is set if neither replication nor a clone can succeed until an operator has solved the problem.
+	Blocks bool
+}
+
+// blocker returns the name of a problem that blocks replication and clones, or "".
+func (v *View) blocker() string {
+	for _, p := range v.Health {
+		if p.Blocks {
+			return p.Name
+		}
+	}
+	return ""
 }
 
 // current reports whether this node is the leader, and the epoch that it proposed is the newest

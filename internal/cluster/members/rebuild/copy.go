@@ -115,6 +115,7 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	if s.clone.bytes.Load() > 0 && !errors.Is(err, mysqld.ErrDonorBusy) {
 		s.budget.attempt(time.Now())
 	}
+	s.o.Server.Keyring.NoteClone(err)
 	var at location
 	if err == nil {
 		err = s.o.Peers.Call(ctx, o.Node, callLocate, locateRequest{Any: true, Cloned: true}, &at)
