@@ -56,10 +56,7 @@ export const messages = {
   slowLongest: ["Longest", "最长耗时"],
   slowGrouped: ["Total time, grouped by digest", "总耗时（按 SQL 指纹分组）"],
   slowAllGroups: ["Back to all groups", "返回全部分组"],
-  slowLimited: [
-    "Only {0} entries are shown. This command prints all:",
-    "仅显示 {0} 条。以下命令可输出全部：",
-  ],
+  slowLimited: ["Only {0} entries are shown. This command prints all:", "仅显示 {0} 条。以下命令可输出全部："],
   slowError: ["Error {0}", "错误 {0}"],
   slowInterrupted: ["Interrupted", "已中断"],
   slowSessionEnded: ["Session ended", "会话已结束"],

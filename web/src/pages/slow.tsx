@@ -29,23 +29,30 @@ export function SlowQueries({ status }: PageProps) {
   const [group, setGroup] = useState<Entry>();
   const [opened, setOpened] = useState<Entry>();
   const query = useMemo(() => {
-    const selected: Record<string, string> = group ? { digest: group.digest ?? "", schema: group.schema ?? "", slowest: "true" } : views[view];
+    const selected: Record<string, string> = group
+      ? { digest: group.digest ?? "", schema: group.schema ?? "", slowest: "true" }
+      : views[view];
     return { ...range, ...filter, ...selected, limit: String(limit) };
   }, [range, filter, view, group]);
   const readsAll = view !== "slowLatest" || filter.search || filter.schema;
   const log = usePoll((signal) => slowQueries(query, signal), intervalOf(range, readsAll ? 30_000 : 5000), query);
   const apply = onFields((field) =>
-    setFilter({ search: field("search"), schema: field("schema"), user: field("user"), min_time: field("seconds") && `${Number(field("seconds"))}s` }),
+    setFilter({
+      search: field("search"),
+      schema: field("schema"),
+      user: field("user"),
+      min_time: field("seconds") && `${Number(field("seconds"))}s`,
+    }),
   );
   return (
     <Panel title={t("slowLog")} tools={<RangePicker range={range} onChange={setRange} />}>
       <form class="fields" onSubmit={apply}>
-<Field label={t("slowContains")}>
-<input name="search" type="search" />
-</Field>
-<Field label={t("schema")}>
-<input name="schema" />
-</Field>
+        <Field label={t("slowContains")}>
+          <input name="search" type="search" />
+        </Field>
+        <Field label={t("schema")}>
+          <input name="schema" />
+        </Field>
         <Field label={t("user")}>
           <input name="user" />
         </Field>
@@ -54,27 +61,43 @@ export function SlowQueries({ status }: PageProps) {
         </Field>
         <button type="submit">{t("apply")}</button>
       </form>
-<div class="toolbar">
-{group ? (<button type="button" onClick={() => setGroup(undefined)}>{t("slowAllGroups")}</button>) : (
-<label>
-{t("sortBy")}{" "}
-<select value={view} onChange={(e) => setView(e.currentTarget.value as View)}>
-{(Object.keys(views) as View[]).map((key) => (<option key={key} value={key}>{t(key)}</option>))}
-</select>
-</label>)}
-</div>
+      <div class="toolbar">
+        {group ? (
+          <button type="button" onClick={() => setGroup(undefined)}>
+            {t("slowAllGroups")}
+          </button>
+        ) : (
+          <label>
+            {t("sortBy")}{" "}
+            <select value={view} onChange={(e) => setView(e.currentTarget.value as View)}>
+              {(Object.keys(views) as View[]).map((key) => (
+                <option key={key} value={key}>
+                  {t(key)}
+                </option>
+              ))}
+            </select>
+          </label>
+        )}
+      </div>
       <Live of={log}>
         {({ entries, incomplete }) => (
           <>
             <Incomplete reasons={incomplete} serious />
-            {entries[0]?.event === "group" ? <Groups groups={entries} onOpen={setGroup} /> :
-<Entries status={status} entries={view === "slowLatest" ? entries.toReversed() : entries} onOpen={setOpened} />}
-{entries.length === limit && (
-<>
-<p class="footnote">{t("slowLimited", limit)}</p>
-<Command text="phxsql slow-log --limit 0" />
-</>
-)}
+            {entries[0]?.event === "group" ? (
+              <Groups groups={entries} onOpen={setGroup} />
+            ) : (
+              <Entries
+                status={status}
+                entries={view === "slowLatest" ? entries.toReversed() : entries}
+                onOpen={setOpened}
+              />
+            )}
+            {entries.length === limit && (
+              <>
+                <p class="footnote">{t("slowLimited", limit)}</p>
+                <Command text="phxsql slow-log --limit 0" />
+              </>
+            )}
           </>
         )}
       </Live>
@@ -87,47 +110,56 @@ export function SlowQueries({ status }: PageProps) {
 function Entries({ status, entries, onOpen }: { status: Status; entries: Entry[]; onOpen: (e: Entry) => void }) {
   if (entries.length === 0) return <Empty text={t("slowNone")} />;
   return (
-<Table
-        cards
-        rows={entries}
-        keyOf={(e) => `${e.time} ${e.node} ${e.session}`}
-        columns={[
-          { title: t("time"), kind: "tight", cell: (e) => dateTime(e.time) },
-          {
-            title: t("statement"),
-            kind: "grow",
-            heads: true,
-            cell: (e) => (
-              <button type="button" class="sql" onClick={() => onOpen(e)}>
-                {e.normalized_summary || textOf(e).slice(0, 300)}
-              </button>
-            ),
-          },
-          {
-            title: t("slowTook"),
-            kind: "number",
-            cell: (e) => (
-              <>
-                <Outcome entry={e} /> {duration(e.seconds ?? 0)}
-              </>
-            ),
-          },
-          { title: t("rowsSent"), kind: "number", cell: (e) => count(e.rows_sent ?? 0) },
-          { title: t("user"), kind: "tight", cell: (e) => e.user },
-          { title: t("client"), kind: "tight", cell: (e) => e.client },
-          { title: t("member"), kind: "tight", cell: (e) => serverOf(status, e) },
-        ]}
-      />
+    <Table
+      cards
+      rows={entries}
+      keyOf={(e) => `${e.time} ${e.node} ${e.session}`}
+      columns={[
+        { title: t("time"), kind: "tight", cell: (e) => dateTime(e.time) },
+        {
+          title: t("statement"),
+          kind: "grow",
+          heads: true,
+          cell: (e) => (
+            <button type="button" class="sql" onClick={() => onOpen(e)}>
+              {e.normalized_summary || textOf(e).slice(0, 300)}
+            </button>
+          ),
+        },
+        {
+          title: t("slowTook"),
+          kind: "number",
+          cell: (e) => (
+            <>
+              <Outcome entry={e} /> {duration(e.seconds ?? 0)}
+            </>
+          ),
+        },
+        { title: t("rowsSent"), kind: "number", cell: (e) => count(e.rows_sent ?? 0) },
+        { title: t("user"), kind: "tight", cell: (e) => e.user },
+        { title: t("client"), kind: "tight", cell: (e) => e.client },
+        { title: t("member"), kind: "tight", cell: (e) => serverOf(status, e) },
+      ]}
+    />
   );
 }
 
 function Groups({ groups, onOpen }: { groups: Entry[]; onOpen: (g: Entry) => void }) {
   return (
-    <Table cards rows={groups} keyOf={(g) => `${g.digest} ${g.schema}`}
+    <Table
+      cards
+      rows={groups}
+      keyOf={(g) => `${g.digest} ${g.schema}`}
       columns={[
         {
-          title: t("statement"), kind: "grow", heads: true,
-          cell: (g) => (<button type="button" class="sql" onClick={() => onOpen(g)}>{g.normalized_summary || g.normalized?.slice(0, 300) || "?"}</button>),
+          title: t("statement"),
+          kind: "grow",
+          heads: true,
+          cell: (g) => (
+            <button type="button" class="sql" onClick={() => onOpen(g)}>
+              {g.normalized_summary || g.normalized?.slice(0, 300) || "?"}
+            </button>
+          ),
         },
         { title: t("schema"), kind: "tight", cell: (g) => g.schema },
         { title: t("executions"), kind: "number", cell: (g) => count(g.count ?? 0) },
