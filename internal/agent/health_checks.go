@@ -44,7 +44,7 @@ func fullTextProblem(tables []error) decide.Problem {
 }
 
 func keyringProblem(unreadable *table.Name, blocks bool) decide.Problem {
-	reason := "another member has encrypted tables, but this member's mysqld has no working keyring"
+	reason := "the cluster has encrypted data, but this member's mysqld has no key for it"
 	if unreadable != nil {
 		reason = fmt.Sprintf("mysqld has no key for encrypted tables such as %v, and cannot read or change them", *unreadable)
 	}
@@ -54,6 +54,6 @@ func keyringProblem(unreadable *table.Name, blocks bool) decide.Problem {
 	return decide.Problem{
 		Name: problem.KeyringMissing, Deprioritized: true, Yield: true, Blocks: blocks, Reason: reason,
 		Hint: "add the keyring's two files to this member's MySQL installation (docs/operate/encryption.md), check its key file, " +
-			"and restart its service; it then continues where it has stopped. If its key file is lost, replace the member",
+			"and run 'phxsql member restart' for it; it then continues where it has stopped. If its key file is lost, replace the member",
 	}
 }

@@ -95,7 +95,7 @@ func (d *localServer) Start(ctx context.Context, exited func(cause error)) error
 	if d.configure != nil {
 		d.configure(ctx)
 	}
-	if err := d.startProcess(ctx); errors.Is(err, mysqld.ErrNoProgress) || errors.Is(err, install.ErrSeriesChanged) {
+	if err := d.startProcess(ctx); d.Keyring.NoteStart(err) || errors.Is(err, mysqld.ErrNoProgress) || errors.Is(err, install.ErrSeriesChanged) {
 		return control.HarmlessError{Err: err}
 	} else if err != nil {
 		return err

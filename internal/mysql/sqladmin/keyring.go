@@ -3,6 +3,7 @@ package sqladmin
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync/atomic"
 
@@ -19,13 +20,13 @@ const listEncrypted = `SELECT table_schema, table_name FROM information_schema.t
 	WHERE create_options LIKE '%ENCRYPTION=''Y''%' ORDER BY create_time LIMIT 10`
 
 // Keyring knows whether the server has the master key of its encrypted tables. mysqld loads its keyring
-// only when it starts, and it also starts without one.
+// only when it starts, and after a normal shutdown it also starts without one.
 type Keyring struct {
 	*Client
 	unreadable atomic.Pointer[table.Name]
 	// stoppedAt is the number of executed transactions when the applier has last failed for lack of a key, or nil.
-	stoppedAt   atomic.Pointer[uint64]
-	cloneFailed atomic.Bool
+	stoppedAt                atomic.Pointer[uint64]
+	cloneFailed, startFailed atomic.Bool
 }
 
 // CheckAtStart tries to open encrypted tables. The caller holds Supervisor.Work.
@@ -71,5 +72,18 @@ func (k *Keyring) NoteClone(err error) {
 	k.cloneFailed.Store(wire.IsServerError(err) && strings.Contains(err.Error(), "Failed to Encrypt Key"))
 }
 
-// Blocks reports whether replication or a clone has failed for lack of a key. It does not query the server.
-func (k *Keyring) Blocks() bool { return k.stoppedAt.Load() != nil || k.cloneFailed.Load() }
+// keyMessage matches InnoDB's messages about a file or a redo log that it cannot decrypt.
+var keyMessage = regexp.MustCompile(`keyring is (not )?loaded|find master key`)
+
+// NoteStart takes the result of starting the server, and reports whether it has failed for lack of a key. Crash
+// recovery needs the keys of the tables that it changes.
+func (k *Keyring) NoteStart(err error) bool {
+	failed := err != nil && keyMessage.MatchString(err.Error())
+	k.startFailed.Store(failed)
+	return failed
+}
+
+// Blocks reports whether the start, replication or a clone has failed for lack of a key. It does not query the server.
+func (k *Keyring) Blocks() bool {
+	return k.stoppedAt.Load() != nil || k.cloneFailed.Load() || k.startFailed.Load()
+}
