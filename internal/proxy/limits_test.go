@@ -65,6 +65,7 @@ func TestRulesWithoutTimeLimitsDoNotRecheckSessions(t *testing.T) {
 	p := &Proxy{ro: &port{}}
 	s := &session{}
 	p.rw = &port{proxy: p, sessions: map[*session]struct{}{s: {}}}
+	s.port = p.rw
 	p.SetRules([]limit.Rule{{Name: "r", Concurrency: 1}})
 	p.EnforceRules()
 

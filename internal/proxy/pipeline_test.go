@@ -9,7 +9,6 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
-	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/limit"
@@ -33,7 +32,6 @@ var fuzzedSessions = []string{
 // FuzzStages passes commands through the stages of a client's session and of a forwarded one, to a real server.
 // Any panic stops a test program; see package panics. The account cannot change shared data.
 func FuzzStages(f *testing.F) {
-	testenv.OnlyFull(f)
 	master, s := masterNode(f, func(o *Options) {
 		realMysqld(f).withTracking(f, o)
 		o.Interceptor = Interceptors{Killer{}, Reloader{Execute: func(context.Context, string) error { return nil }}}
