@@ -344,7 +344,7 @@ environment-drill: build ## ENVIRONMENT_FAULTS faults of DNS, ports, limits, cer
 	  ./$(BIN) drill environment --random-seed SEED --faults $(ENVIRONMENT_FAULTS) --dir .environment/SEED $(ENVIRONMENT_FLAGS)
 
 incident-drill: ## INCIDENT_FAULTS harmful statements beside a stock server, and INCIDENT_KILLS ordinary kills; needs root and cgroup v1
-	$(GO) test ./test/e2e/incidents -count=1 -v -run 'TestIncidentDrill|TestOrdinaryKills' -timeout 4h \
+	$(GO) test ./test/e2e/incidents -count=1 -v -run 'TestIncidentDrill|TestOrdinaryKillsRefuseNothing' -timeout 4h \
 	  -incident-faults $(INCIDENT_FAULTS) -incident-kills $(INCIDENT_KILLS) -incident-seed $(INCIDENT_SEED)
 
 power-drill: ## cut the power of all nodes DISK_ROUNDS times; needs root and /dev/fuse

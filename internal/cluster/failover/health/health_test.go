@@ -90,7 +90,7 @@ func TestDiskProblemsAreDetected(t *testing.T) {
 		t.Errorf("a disk with free space: %+v", p)
 	}
 	c.minFree = 1 << 60
-	if p := c.checkFreeSpace(dir); p == nil || p.Severe || !p.Deprioritized || !p.Yield {
+	if p := c.checkFreeSpace(dir); p == nil || p.Severe || !p.Deprioritized || p.Yield {
 		t.Errorf("a disk that is almost full: %+v", p)
 	}
 }

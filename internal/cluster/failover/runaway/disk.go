@@ -115,7 +115,12 @@ func measureCaches(now *sample) {
 //
 //	| time: 4 | type: 1 | server: 4 | length: 4 | position: 4 | flags: 2 | connection: 4 | ... | 0 | statement |
 func cacheOwner(head []byte) uint32 {
-	const queryEvent, typeAt, lengthAt, connectionAt = 2, 4, 9, 19
+	const (
+		queryEvent   = 2
+		typeAt       = 4
+		lengthAt     = 9
+		connectionAt = 19
+	)
 	if len(head) < connectionAt+4 || head[typeAt] != queryEvent {
 		return 0
 	}
