@@ -141,7 +141,7 @@ func TestEncryptedTablesAreCopied(t *testing.T) {
 	at := Donor{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, donor), Password: donor.Clones.Password(), Bytes: 64 << 20}
 	keyless := openServer(t, testConfig(t))
 	sqltest.Start(t, keyless)
-	err := keyless.Clones.Fetch(sqltest.Context(t), at)
+	err = keyless.Clones.Fetch(sqltest.Context(t), at)
 	keyless.Keyring.NoteClone(err)
 	if !keyless.Keyring.Blocks() {
 		t.Errorf("a clone without a keyring would be repeated after: %v", err)
