@@ -1,12 +1,12 @@
 package agent
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/failover/clientpath"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/paxos"
@@ -14,12 +14,17 @@ import (
 
 // readyView is what a node knows about its own readiness.
 type readyView struct {
+	port                       string // see api.ReadinessQuery
 	state                      api.State
 	stopping, joining, forming bool
 	lagging, barred            bool
 	// hasMaster is true if this node holds the lease, or is connected to a leader that serves
 	// clients.
 	hasMaster bool
+	// hasLeader is true if this node is connected to a leader, which may still be applying its backlog.
+	hasLeader bool
+	// forwardsReads is true if another member serves the clients of the read-only port.
+	forwardsReads bool
 	// unconnected lists the members that are connected to the leader, but not to this node.
 	unconnected []paxos.NodeID
 	// refuses is why new clients do not get in, or "".
@@ -30,6 +35,7 @@ type readyView struct {
 // does not affect this node's readiness. Otherwise one failure would take all remaining members out
 // of service, although they have a quorum.
 func (v readyView) reason() string {
+	reads := v.port == clientpath.PortRO
 	switch {
 	case v.stopping:
 		return "the node is stopping"
@@ -37,7 +43,7 @@ func (v readyView) reason() string {
 		return "the node's state is " + string(v.state)
 	case v.joining:
 		return "the node is joining"
-	case !v.hasMaster:
+	case !v.hasMaster && !(reads && v.hasLeader):
 		return "the node is not connected to a master"
 	case v.forming:
 		return "the cluster is being created"
@@ -45,6 +51,8 @@ func (v readyView) reason() string {
 		return v.refuses
 	case v.state == api.StateMaster:
 		return ""
+	case v.port == clientpath.PortRW, v.port == clientpath.PortSplit, reads && (v.forwardsReads || !v.lagging):
+		return "" // the remaining conditions do not affect these clients
 	case v.lagging:
 		return "the replication lag is above " + peers.NearLag.String()
 	case v.barred:
@@ -61,7 +69,7 @@ func (v readyView) reason() string {
 type readyProbe struct{ a *Agent }
 
 // NotReady serves api.GetReadiness.
-func (p readyProbe) NotReady(context.Context) string {
+func (p readyProbe) NotReady(q api.ReadinessQuery) string {
 	a := p.a
 	s, lead := a.loop.Last(), a.group.Leader()
 	if s == nil {
@@ -71,10 +79,11 @@ func (p readyProbe) NotReady(context.Context) string {
 	v := readyView{
 		state: s.State(), stopping: a.stopping.Load(), joining: joining, forming: a.bootstrap.Forming(),
 		lagging: !a.witness() && s.Lag > peers.NearLag, barred: a.group.ElectableIn() > 0, hasMaster: a.group.LeaseValid(),
-		refuses: a.clientPath.Verdict().NotReady,
+		refuses: a.clientPath.NotReady(q), port: q.Port, forwardsReads: a.proxy.ReadsForwardedTo() != "",
 	}
 	if leader, alive := a.peers.Alive(lead.Leader); alive && a.peers.Reaches(lead.Leader) {
 		v.hasMaster = leader.Member.Master || s.View.ImportState != decide.ImportNone
+		v.hasLeader = true
 		for _, id := range slices.Sorted(maps.Keys(leader.Connected)) {
 			if m, _ := lead.Members.Find(id); m.Votes() && !a.peers.Reaches(id) {
 				v.unconnected = append(v.unconnected, id)

@@ -4,10 +4,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,9 +17,11 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
+	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -100,7 +104,7 @@ func TestConnectingThroughHAProxy(t *testing.T) {
 	}{{"kill", kill, true}, {"power", cutPower, true}, {"freeze", freeze, false}, {"partition", partition, false}} {
 		t.Run(x.name, func(t *testing.T) {
 			ctx := fixture.Timeout(t, 3*time.Minute)
-			sessions := spreadSessions(t, pools)
+			sessions := spreadSessions(t, c, pools["3306"])
 			master := fixture.Master(t, c, ctx)
 			heal := x.fault(t, master)
 			if x.ends {
@@ -122,24 +126,25 @@ func TestConnectingThroughHAProxy(t *testing.T) {
 	}
 }
 
-// spreadSessions opens one read-write session on each node, through HAProxy. It first waits until
-// HAProxy considers all nodes healthy, which is the case once sessions on the read-only port have
-// reached three different servers. The read-write port has the same health checks, but cannot show
-// this, because all of its sessions reach the master.
-func spreadSessions(t *testing.T, pools map[string]*sql.DB) (sessions []*sql.Conn) {
-	servers := map[string]bool{}
+// spreadSessions opens one read-write session on each node, through HAProxy.
+func spreadSessions(t *testing.T, c *drill.Cluster, pool *sql.DB) []*sql.Conn {
+	byNode := map[paxos.NodeID]*sql.Conn{}
+	master := paxos.NodeID(fixture.Master(t, c, t.Context()).ID)
 	testenv.Eventually(t, "HAProxy uses all nodes", func() bool {
-		var dir string
-		if pools["3307"].QueryRowContext(t.Context(), "SELECT @@datadir").Scan(&dir) == nil {
-			servers[dir] = true
-		}
-		return len(servers) == 3
-	})
-	for range servers {
-		conn, err := pools["3306"].Conn(t.Context())
+		conn, err := pool.Conn(t.Context())
 		fixture.NoError(t, err)
+		var id uint32
+		fixture.NoError(t, conn.QueryRowContext(t.Context(), "SELECT CONNECTION_ID()").Scan(&id))
+		list, err := api.ListSessions.Call(t.Context(), c.API())
+		fixture.NoError(t, err)
+		i := slices.IndexFunc(list.Sessions, func(s api.Session) bool { return s.Server == master && s.ID == id })
+		if i < 0 || byNode[list.Sessions[i].Via] != nil {
+			conn.Close()
+			return false
+		}
 		t.Cleanup(func() { conn.Close() })
-		sessions = append(sessions, conn)
-	}
-	return sessions
+		byNode[list.Sessions[i].Via] = conn
+		return len(byNode) == len(c.Nodes)
+	})
+	return slices.Collect(maps.Values(byNode))
 }

@@ -14,6 +14,26 @@ type Health struct {
 	State State `json:"state"`
 }
 
+// ReadinessQuery holds the query parameter of /readyz. Earlier releases ignore it.
+type ReadinessQuery struct {
+	// Port is "rw", "ro", "split" or CombinedPorts. If it is empty, the check covers the whole node.
+	Port string
+}
+
+// CombinedPorts is the ReadinessQuery.Port for a scheduler that has only one check for all ports. It covers the
+// whole node, but tolerates a master that refuses clients while the node's read-only port works.
+const CombinedPorts = "combined"
+
+func (q *ReadinessQuery) params() []param { return []param{{"port", &q.Port}} }
+
+func (q *ReadinessQuery) check() error {
+	switch q.Port {
+	case "", "rw", "ro", "split", CombinedPorts:
+		return nil
+	}
+	return BadRequest("bad_request", "the port is unknown", "use port=rw, port=ro, port=split or port=combined")
+}
+
 // ReplicaQuery holds the query parameter of the /replica health check.
 type ReplicaQuery struct {
 	// MaxLag is the highest replication lag that the caller accepts; nil is no limit.

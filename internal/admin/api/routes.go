@@ -23,9 +23,9 @@ var (
 	// other members, because restarting the node would not repair them.
 	GetLiveness = resource[Probe]("/livez", AccessOpen, noTimeout,
 		Route{Summary: "200 while the process responds"})
-	// GetReadiness is the readiness probe for schedulers, such as Kubernetes.
-	GetReadiness = resource[Probe]("/readyz", AccessOpen, noTimeout,
-		Route{Summary: "200 if the node serves clients and the next member may be restarted"})
+	// GetReadiness is the readiness probe for load balancers, and for schedulers such as Kubernetes.
+	GetReadiness = get[ReadinessQuery, Probe]("/readyz", AccessOpen, noTimeout,
+		Route{Summary: "200 if the node serves clients and the next member may be restarted, or if the given port serves clients"})
 	// GetPrimary is the health check for a load balancer of the read-write port.
 	GetPrimary = resource[Health]("/primary", AccessOpen, statusTimeout,
 		Route{Summary: "200 if the node accepts writes"})

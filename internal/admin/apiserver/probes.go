@@ -1,7 +1,7 @@
 package apiserver
 
 import (
-	"context"
+	"maps"
 	"net/http"
 	"time"
 
@@ -68,8 +68,17 @@ func (*Server) live(w http.ResponseWriter, r *http.Request) { writeProbe(w, r, "
 // such as Kubernetes may also safely restart another member. The function notReady must return the
 // reason why the node is not ready, or "" if it is ready. Even unauthenticated callers can see the
 // reason.
-func HandleReadiness(notReady func(context.Context) string) Handler {
-	return Handler{api.GetReadiness.Route, func(_ *Server, w http.ResponseWriter, r *http.Request) { writeProbe(w, r, notReady(r.Context())) }}
+func HandleReadiness(notReady func(api.ReadinessQuery) string) Handler {
+	return Handler{api.GetReadiness.Route, func(s *Server, w http.ResponseWriter, r *http.Request) {
+		var q api.ReadinessQuery
+		values := r.URL.Query()
+		maps.DeleteFunc(values, func(name string, _ []string) bool { return name != "port" }) // health checkers may add their own
+		if err := api.GetReadiness.Parse(&q, values); err != nil {
+			s.fail(w, r, err)
+			return
+		}
+		writeProbe(w, r, notReady(q))
+	}}
 }
 
 func writeProbe(w http.ResponseWriter, r *http.Request, reason string) {

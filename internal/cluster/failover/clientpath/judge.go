@@ -77,8 +77,6 @@ type Verdict struct {
 	Status            api.ClientPath
 	Certificates      []api.Certificate
 	Problems, Notices []api.Problem
-	// NotReady is why the node should get no new clients, or "". It contains no addresses.
-	NotReady string
 	// Confirmed and Suspected are the impairments of virtualip.Health.
 	Confirmed, Suspected int
 
@@ -96,18 +94,12 @@ func (v Verdict) Crowded(sessions func() int) bool {
 // judge draws the conclusions from the evidence.
 func judge(e *evidence) Verdict {
 	v := Verdict{Status: e.status(), Certificates: e.certificates}
-	found := slices.Concat(e.probeFindings(), e.blockedFindings(), certificateFindings(e.certificates, e.now))
-	found = e.addLoginFindings(found)
-	found = e.addWarnings(found)
-	othersServe := slices.ContainsFunc(e.others, func(m api.MemberStatus) bool { return m.Clients.Serves && m.State != api.StateWitness })
+	found := e.addWarnings(e.faults())
 	for _, f := range found {
 		if f.notice {
 			v.Notices = append(v.Notices, f.problem())
 		} else {
 			v.Problems = append(v.Problems, f.problem())
-		}
-		if v.NotReady == "" && (f.level == failed || (f.level > unimpaired && !f.shared && othersServe)) {
-			v.NotReady = "new clients do not get in: " + f.name
 		}
 		v.Suspected = max(v.Suspected, int(f.level))
 		if !f.shared {
@@ -122,6 +114,11 @@ func judge(e *evidence) Verdict {
 	}
 	v.Status.Serves = len(e.ports) > 0 && v.Suspected == 0
 	return v
+}
+
+// faults returns what keeps clients out.
+func (e *evidence) faults() []finding {
+	return e.addLoginFindings(slices.Concat(e.probeFindings(), e.blockedFindings(), certificateFindings(e.certificates, e.now)))
 }
 
 func (f finding) problem() api.Problem {

@@ -63,7 +63,8 @@ func traffic(seconds int, succeeded, failures uint64, c proxy.Cause) func(*evide
 }
 
 // summary lists the problems, the notices in parentheses, and the consequences.
-func summary(v Verdict) string {
+func summary(e *evidence) string {
+	v := judge(e)
 	var words []string
 	for _, p := range v.Problems {
 		words = append(words, p.Name)
@@ -71,7 +72,7 @@ func summary(v Verdict) string {
 	for _, p := range v.Notices {
 		words = append(words, "("+p.Name+")")
 	}
-	if v.NotReady != "" {
+	if e.notReady("") != "" {
 		words = append(words, "unready")
 	}
 	if v.Confirmed > 0 {
@@ -125,7 +126,7 @@ func TestJudge(t *testing.T) {
 			change(e)
 		}
 		v := judge(e)
-		if got := summary(v); got != c.want {
+		if got := summary(e); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 		if slices.ContainsFunc(slices.Concat(v.Problems, v.Notices), func(p api.Problem) bool { return p.Hint == "" }) {
@@ -143,7 +144,7 @@ func TestClientsCannotImpairTheNode(t *testing.T) {
 		traffic(100, 0, 1000, c)(e)
 		v := judge(e)
 		want := []api.FailedLogins{{Cause: string(c), Count: 1000 * historySeconds, ByClient: true}}
-		if summary(v) != "(logins_denied)" || v.Suspected != 0 || !v.Status.Serves || !slices.Equal(v.Status.FailedLogins, want) {
+		if summary(e) != "(logins_denied)" || v.Suspected != 0 || !v.Status.Serves || !slices.Equal(v.Status.FailedLogins, want) {
 			t.Errorf("%s: %+v", c, v)
 		}
 	}
@@ -196,5 +197,35 @@ func TestLargeBundleShowsTheNextAndTheLastExpiry(t *testing.T) {
 	}
 	if want := []time.Duration{-1, 10, 200, 500, 0}; !slices.Equal(got, want) {
 		t.Errorf("got %d, want %d", got, want)
+	}
+}
+
+func TestEachPortHasItsOwnReadiness(t *testing.T) {
+	type changes = []func(*evidence)
+	full, masterFull := proxy.PathFault{Cause: proxy.CauseConnections}, proxy.PathFault{Cause: proxy.CauseConnections, Shared: true}
+	for name, c := range map[string]struct {
+		changes changes
+		ready   string
+	}{
+		"no fault":                  {nil, "rw ro split combined"},
+		"follower of a full master": {changes{failing(0, masterFull), failing(2, masterFull), nobodyElseServes}, "ro combined"},
+		"full master":               {changes{failing(0, masterFull), failing(1, full), failing(2, masterFull), nobodyElseServes}, ""},
+		"own port is full":          {changes{failing(0, full), failing(2, full)}, "ro"},
+		"readers fill it":           {changes{failing(1, full)}, "rw split combined"},
+		"no server for reads":       {changes{func(e *evidence) { e.ports[1].fault = &proxy.PathFault{Cause: proxy.CauseNoRoute} }}, "rw split combined"},
+		"one port is blocked":       {changes{unreachableFrom("b", 0, 1)}, "ro split"},
+		"writers fail here":         {changes{traffic(3, 2, 2, proxy.CauseFiles)}, "ro"},
+		"certificate expired":       {changes{certificate(UseClients, -day)}, ""},
+		"all have expired":          {changes{certificate(UseClients, -day), nobodyElseServes}, "rw ro split combined"},
+		"no splitting port":         {changes{func(e *evidence) { e.ports = e.ports[:2] }}, "rw ro combined"},
+	} {
+		e := healthy()
+		for _, change := range c.changes {
+			change(e)
+		}
+		ready := slices.DeleteFunc([]string{PortRW, PortRO, PortSplit, api.CombinedPorts}, func(port string) bool { return e.notReady(port) != "" })
+		if got := strings.Join(ready, " "); got != c.ready {
+			t.Errorf("%s: got %q, want %q", name, got, c.ready)
+		}
 	}
 }

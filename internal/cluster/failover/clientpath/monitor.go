@@ -126,7 +126,12 @@ func (m *Monitor) WatchCertificates(ctx context.Context) {
 }
 
 // Verdict judges the current evidence.
-func (m *Monitor) Verdict() Verdict {
+func (m *Monitor) Verdict() Verdict { return judge(m.evidence()) }
+
+// NotReady returns why the node or one of its ports should get no new clients, or "". It names no addresses.
+func (m *Monitor) NotReady(q api.ReadinessQuery) string { return m.evidence().notReady(q.Port) }
+
+func (m *Monitor) evidence() *evidence {
 	e := evidence{now: time.Now(), self: m.o.Self, boot: m.o.Boot, others: m.others(), connections: m.connections()}
 	active := m.o.Active()
 	m.mu.Lock()
@@ -136,7 +141,7 @@ func (m *Monitor) Verdict() Verdict {
 		e.ports, e.unreachable = slices.Clone(m.ports), m.unreachable(e.others)
 	}
 	m.mu.Unlock()
-	return judge(&e)
+	return &e
 }
 
 // others returns the members that test their ports. Those of earlier releases do not.

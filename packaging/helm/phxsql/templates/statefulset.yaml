@@ -111,7 +111,7 @@ spec:
             failureThreshold: 6
           # The threshold outlasts a failover, during which no member is ready.
           readinessProbe:
-            httpGet: {path: /readyz, port: admin, scheme: HTTPS}
+            httpGet: {path: "/readyz?port=combined", port: admin, scheme: HTTPS}
             periodSeconds: 1
             timeoutSeconds: 3
             failureThreshold: 5
