@@ -23,7 +23,8 @@ func sessionsCommand(io stdio) *cobra.Command {
 member whose mysqld runs the session and its CONNECTION_ID() there. VIA is the member to which
 the client is connected. A client of the splitting port has one session, on the master; STATE names
 the follower that is running its query. A session that has not migrated yet after a change of
-master has a substitute ID of at least 4000000000.`,
+master has a substitute ID of at least 4000000000. STATE also shows an open transaction, and how
+many sessions wait behind the session's locks, directly or indirectly.`,
 		Example: `  phxsql session list
   phxsql session end 1:4711`,
 		Args: noArgs,
@@ -55,6 +56,17 @@ func onFollower(s api.Session) string {
 		return ""
 	}
 	return fmt.Sprintf(" (on member %d)", s.RunsOn)
+}
+
+// heldLocks returns the words that follow the state of a session that has a transaction or blocks others.
+func heldLocks(s api.Session) (text string) {
+	if s.Transaction != nil {
+		text = ", in a transaction for " + shortTime(time.Duration(*s.Transaction)*time.Second)
+	}
+	if s.Blocks > 0 {
+		text += fmt.Sprintf(", blocks %d", s.Blocks)
+	}
+	return text
 }
 
 // portName returns the name of a client's port. For the API, the splitting port is a kind of read-write port.
@@ -89,7 +101,8 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 		}
 		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Client, s.Via, portName(s.Port, s.Split), tls,
 			orDash(tableCell(s.User)), orDash(tableCell(s.Schema)),
-			shortTime(time.Duration(s.Seconds)*time.Second), tableCell(state)+onFollower(s), statementCell(string(s.Summary), string(s.Statement)))
+			shortTime(time.Duration(s.Seconds)*time.Second), tableCell(state)+onFollower(s)+heldLocks(s),
+			statementCell(string(s.Summary), string(s.Statement)))
 	}
 	if err := t.Flush(); err != nil {
 		return err

@@ -39,7 +39,8 @@ func topCommand(std stdio) *cobra.Command {
 wait for a lock, run a statement or have an open transaction. Statements count when they end;
 those that have been running for two seconds or more are listed first.
 'phxsql session end' ends a session. The first lines show each member's use of CPU, memory, disk
-and buffer pool in the last seconds; "-" means unknown.
+and buffer pool in the last seconds, the load of its whole machine, and the latency and errors of
+its clients' statements; "-" means unknown. The last lines show the period's latest deadlock.
 
 With a digest, or at least its first four digits, show that statement's trend, latency percentiles,
 a sample and its plan. The sample is explained, but never executed.`,
@@ -97,12 +98,14 @@ func showTop(ctx context.Context, c *api.Client, o topOptions, w io.Writer) (err
 	}
 	t := newTable(w)
 	renderResources(t, res.Members)
+	renderWorkload(t, res.Members)
 	renderRunning(t, running[:min(len(running), o.limit)])
 	fmt.Fprintf(t, "Top SQL since %s\n", res.Top.From.Local().Format(time.DateTime))
 	renderTopSQL(t, res.Top.Statements, total)
 	renderMasterReads(t, res.Top.MasterReads, st.MasterReads)
 	fmt.Fprintf(t, "\nSessions: %d connected, %d running, %d waiting for a lock\n", res.Sessions.Total, res.Sessions.Running, res.Sessions.Waiting)
 	renderActiveSessions(t, res.Sessions.Sessions)
+	renderDeadlock(t, res.Sessions.Deadlock, res.Top.From)
 	renderIncomplete(t, slices.Compact(slices.Sorted(slices.Values(slices.Concat(res.Top.Incomplete, res.Sessions.Incomplete)))))
 	return t.Flush()
 }

@@ -14,6 +14,9 @@ type memberResources struct {
 	ID   paxos.NodeID `json:"id"`
 	Name string       `json:"name"`
 	api.Resources
+	Statements *api.StatementLoad `json:"statements,omitempty"`
+	Sessions   *api.SessionLoad   `json:"sessions,omitempty"`
+	Errors     []api.ErrorCount   `json:"statement_errors,omitempty"`
 }
 
 // resourcesOf returns the resource usage of the members. It omits the figures of unreachable
@@ -22,7 +25,12 @@ func resourcesOf(st api.Status) []memberResources {
 	list := make([]memberResources, len(st.Members))
 	for i, m := range st.Members {
 		list[i].ID, list[i].Name = m.ID, m.Name
-		if m.Alive && m.Load != nil && m.Load.Resources != nil {
+		if !m.Alive || m.Load == nil {
+			continue
+		}
+		list[i].Statements, list[i].Sessions = m.Load.Statements, m.Load.Sessions
+		list[i].Errors = m.StatementErrors
+		if m.Load.Resources != nil {
 			list[i].Resources = *m.Load.Resources
 		}
 	}

@@ -9,7 +9,7 @@ import (
 func newActivity(a *Agent) *activity.Recorder {
 	o := activity.Options{
 		Self: a.cfg.Node.ID, Peers: a.peers, Proxy: a.proxy, Sessions: a.sessions.Local,
-		Status: a.Status, CommitTime: a.intake.CommitTime, Record: a.events.Record,
+		Status: a.Status, IsMaster: a.gateOpen, CommitTime: a.intake.CommitTime, Record: a.events.Record,
 	}
 	o.Dir, o.Logger = filepath.Join(a.cfg.Node.DataDir, "activity"), a.component("activity")
 	if !a.witness() {

@@ -130,7 +130,8 @@ func (a *Agent) newAdminServer() *apiserver.Server {
 	if a.opt.Registry != nil {
 		own := &nodeMetrics{clients: a.proxy.Stats, split: a.proxy.SplitReads, readers: a.readers.kept.List, rules: a.rules.Counts,
 			dropped: a.clientLogs.Dropped,
-			source:  a.source.Stats, inspections: a.inputs.Inspections, counters: a.db.Sessions.Counters, disks: map[string]string{
+			source:  a.source.Stats, workload: a.collectWorkload,
+			inspections: a.inputs.Inspections, counters: a.db.Sessions.Counters, disks: map[string]string{
 				"log": datadir.LogDir(a.cfg.Node.DataDir), "data": filepath.Dir(a.cfg.SocketPath()),
 			}}
 		so.Metrics = prometheus.Gatherers{a.opt.Registry, own.gatherer()}

@@ -140,6 +140,7 @@ type Agent struct {
 	progress    *progress
 	backlog     *backlog.Monitor
 	keyless     backlog.Keyless
+	counters    tables.Counters
 	warmer      *warmup.Warmer
 
 	admin *apiserver.Server // the admin API and the action log

@@ -135,6 +135,7 @@ func (a *Agent) start() {
 			a.endBlockingReaders,
 			func(ctx context.Context) { a.fullText.run(ctx, a) },
 			a.resources.Run,
+			func(ctx context.Context) { a.counters.Run(ctx, a.db.Client, a.gateOpen, a.log) },
 			logRotator{a.db, int64(a.cfg.Engine.MaxLogSize)}.Run,
 		)
 		t.start(

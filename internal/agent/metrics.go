@@ -33,9 +33,13 @@ type nodeMetrics struct {
 	rules       func() map[string]api.RuleCounts
 	source      func() source.Stats
 	inspections func() uint64
+	workload    func(sendMetric)
 	counters    func(ctx context.Context, names ...string) (map[string]float64, error)
 	telemetry.Descriptions
 }
+
+// sendMetric adds one value to a scrape.
+type sendMetric = func(name string, kind prometheus.ValueType, v float64, labels ...string)
 
 // serverCounters maps metrics to mysqld's status variables.
 var serverCounters = []struct {
@@ -90,6 +94,16 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_mysql_row_lock_waits_total", "Number of times that a statement has waited for a row lock.", nil},
 		{"phxsql_mysql_aborted_clients_total", "Sessions that ended without closing the connection properly.", nil},
 		{"phxsql_mysql_failed_logins_total", "Failed connection attempts to mysqld, including wrong passwords.", nil},
+		{"phxsql_statement_seconds", "Duration of the statements of this node's clients, on whichever server.", nil},
+		{"phxsql_statement_errors_total", "Failed statements of this node's clients, by MySQL error code.", []string{"code"}},
+		{"phxsql_lock_blockers", "Sessions that the problem writes_blocked names.", nil},
+		{"phxsql_mysql_lock_waiting_sessions", "Sessions that are waiting for a lock.", nil},
+		{"phxsql_mysql_oldest_transaction_seconds", "Age of the oldest open transaction of a client.", nil},
+		{"phxsql_mysql_history_list_length", "Length of InnoDB's history list.", nil},
+		{"phxsql_mysql_deadlocks_total", "InnoDB deadlocks since the start of mysqld.", nil},
+		{"phxsql_auto_increment_used_ratio", "Largest share of its range that an AUTO_INCREMENT column of the master has used.", nil},
+		{"phxsql_machine_load_per_cpu", "Load average of the whole machine, divided by its CPUs.", nil},
+		{"phxsql_machine_cpu_pressure_ratio", "Share of the last 10 s in which a thread on the machine waited for a CPU.", nil},
 	} {
 		m.Descriptions[d.name] = prometheus.NewDesc(d.name, d.help, d.labels, nil)
 	}
@@ -126,6 +140,8 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	collectReadPort(stats.Reads, send)
+	m.collectStatements(stats.Statements, ch)
+	m.workload(send)
 	for member, reads := range m.split() {
 		send("phxsql_split_reads_total", prometheus.CounterValue, float64(reads), strconv.FormatUint(member, 10))
 	}
@@ -180,7 +196,7 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 
 // collectReadPort sends the metrics of the read-only port: how stale the local data is, whether
 // sessions are forwarded to another member, and how often forwarding has failed.
-func collectReadPort(s proxy.ReadStats, send func(name string, kind prometheus.ValueType, v float64, labels ...string)) {
+func collectReadPort(s proxy.ReadStats, send sendMetric) {
 	if s.Staleness != freshness.Unknown {
 		send("phxsql_read_port_staleness_seconds", prometheus.GaugeValue, s.Staleness.Seconds())
 	}

@@ -23,6 +23,7 @@ func TestNodeMetricsAreExportedAndDocumented(t *testing.T) {
 		dropped:     func() map[clientlog.Name]uint64 { return map[clientlog.Name]uint64{clientlog.Access: 1} },
 		disks:       map[string]string{"log": t.TempDir()},
 		clients:     func() proxy.Stats { return proxy.Stats{RW: proxy.PortStats{Open: 3, Cut: 2}} },
+		workload:    func(sendMetric) {},
 		split:       func() map[uint64]uint64 { return map[uint64]uint64{2: 5} },
 		source:      func() source.Stats { return source.Stats{Transactions: 9, Batched: 8, Batches: 2} },
 		readers:     func() []api.KeptReader { return []api.KeptReader{{Name: "cdc", File: "binlog.000001", Behind: 7}} },

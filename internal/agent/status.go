@@ -95,6 +95,8 @@ func (a *Agent) member() api.MemberStatus {
 	if m.Master {
 		m.Problems = slices.Concat(m.Problems, a.db.events.Problems(), a.accounts.Problems())
 		m.Commit, m.Flow = api.Seconds(a.intake.CommitTime()), a.intake.Flow()
+		m.Report(a.activity.Problems()...)
+		m.Report(a.counters.Notices()...)
 	}
 	if s.View.Lead.Self {
 		m.Lease.Remaining = api.Seconds(a.group.LeaseRemaining())
@@ -146,6 +148,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.Rebuild = a.rebuild.Progress()
 	m.Load = a.resources.AddTo(a.activity.Load())
 	m.Split = a.activity.SplitReads()
+	m.StatementErrors = a.activity.StatementErrors()
 	m.Repaired, m.Audit = a.checker.Repaired(), a.checker.Progress()
 	if m.Follow = a.replicator.Status(); m.Follow != nil && m.Follow.Problem != nil {
 		m.Report(*m.Follow.Problem)

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
@@ -101,6 +102,9 @@ type commandRecord struct {
 	uses []statement.Name
 }
 
+// countOnly selects no command for a log. Commands are still recorded, for StatementStats.
+var countOnly Logging
+
 // started is the origin of commandRecord.began. Reading only the monotonic clock is cheaper than time.Now.
 var started = time.Now()
 
@@ -108,13 +112,14 @@ var started = time.Now()
 // the next master, keeps its record.
 func (d *dispatcher) beginRecord() result {
 	r, code := &d.s.stages.record, d.payload[0]
-	logging := d.s.port.proxy.logging.Load()
-	if logging == nil || r.logging != nil || !protocol.HasResponse(code) || code == wire.ComChangeUser || code == wire.ComClone {
+	logging := cmp.Or(d.s.port.proxy.logging.Load(), &countOnly)
+	if r.logging != nil || !protocol.HasResponse(code) || code == wire.ComChangeUser || code == wire.ComClone {
 		return next()
 	}
 	r.logging, r.began = logging, time.Since(started)
 	r.event.Code, r.event.Schema = code, d.command.Schema
 	switch {
+	case logging == &countOnly:
 	case d.selects && !logging.Writes:
 		r.event.Text, r.event.Syntax.Mode = d.command.Text, d.command.Mode
 	case hasText(code), code == wire.ComStmtExecute:
@@ -214,7 +219,7 @@ func (s *session) recordOwnResponse(packets []byte) {
 		return
 	}
 	failed := len(packets) > wire.HeaderSize && packets[wire.HeaderSize] == wire.MarkERR
-	if len(packets) > 0 && (failed || r.event.Access || time.Since(started)-r.began >= r.logging.Threshold) {
+	if len(packets) > 0 && (failed || r.event.Access || (r.logging.Slow && time.Since(started)-r.began >= r.logging.Threshold)) {
 		r.event.Response = protocol.Summarize(r.event.Code, s.handshake.Caps, packets)
 	}
 	s.endRecord(true)
@@ -227,6 +232,7 @@ func (s *session) endRecord(answered bool) {
 		return
 	}
 	e.Took = time.Since(started) - r.began
+	s.port.proxy.statements.count(e, answered)
 	e.Slow = r.logging.Slow && s.isSlow(e, r.logging.Threshold)
 	e.Access = e.Access || (r.logging.Access && e.Denied()) || s.usesWritingProgram()
 	if e.Slow || e.Access {

@@ -41,6 +41,7 @@ type Proxy struct {
 	maxStaleness    atomic.Int64 // a time.Duration; see SetMaxStaleness
 	readRoute       readRoute
 	forwardFailures atomic.Uint64
+	statements      statementCounters
 	sizeChecks      atomic.Uint64 // number of calls of RefuseOversized
 	requireTLS      atomic.Bool
 	logging         atomic.Pointer[Logging] // nil if no command is logged

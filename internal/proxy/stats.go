@@ -15,6 +15,7 @@ type Stats struct {
 	Reads  ReadStats
 	// MasterReads counts the reads of the splitting port that the master has run, by reason.
 	MasterReads map[placement.Reason]uint64
+	Statements  StatementStats
 }
 
 // ReadStats describes the data and the route of the read-only port.
@@ -96,5 +97,8 @@ func (c *portCounters) snapshot() PortStats {
 // Stats returns a snapshot of the counters.
 func (p *Proxy) Stats() Stats {
 	reads := ReadStats{Staleness: p.opt.Staleness(), Forwarding: p.ReadsForwardedTo() != "", ForwardFailures: p.forwardFailures.Load()}
-	return Stats{RW: p.rw.stats.snapshot(), RO: p.ro.stats.snapshot(), Reads: reads, MasterReads: p.placements.tally.Totals()}
+	return Stats{
+		RW: p.rw.stats.snapshot(), RO: p.ro.stats.snapshot(), Reads: reads, MasterReads: p.placements.tally.Totals(),
+		Statements: p.statements.snapshot(),
+	}
 }

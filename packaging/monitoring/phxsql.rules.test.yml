@@ -296,3 +296,72 @@ tests:
             exp_annotations:
               summary: The certificate for clients of db1 expires within 20 days
               description: Replace the file that 'phxsql status' names.
+  # Statements do not finish on db1, while db2 has an ordinary workload.
+  - interval: 1m
+    input_series:
+      - {series: 'phxsql_lock_blockers{job="phxsql",instance="db1"}', values: 1x30}
+      - {series: 'phxsql_lock_blockers{job="phxsql",instance="db2"}', values: 0x30}
+      - {series: 'phxsql_statement_errors_total{job="phxsql",instance="db1",code="1062"}', values: 0+20x30}
+      - {series: 'phxsql_statement_errors_total{job="phxsql",instance="db2",code="1062"}', values: 0+5x30}
+      - {series: 'phxsql_statement_seconds_count{job="phxsql",instance="db1"}', values: 0+100x30}
+      - {series: 'phxsql_statement_seconds_count{job="phxsql",instance="db2"}', values: 0+100x30}
+      - {series: 'phxsql_mysql_deadlocks_total{job="phxsql",instance="db1"}', values: 0+10x30}
+      - {series: 'phxsql_mysql_deadlocks_total{job="phxsql",instance="db2"}', values: 0+1x30}
+      - {series: 'phxsql_mysql_oldest_transaction_seconds{job="phxsql",instance="db1"}', values: 3000+60x30}
+      - {series: 'phxsql_mysql_oldest_transaction_seconds{job="phxsql",instance="db2"}', values: 0+60x30}
+      - {series: 'phxsql_mysql_history_list_length{job="phxsql",instance="db1"}', values: 2000000x30}
+      - {series: 'phxsql_mysql_history_list_length{job="phxsql",instance="db2"}', values: 900x30}
+      - {series: 'phxsql_auto_increment_used_ratio{job="phxsql",instance="db1"}', values: 0.8x30}
+      - {series: 'phxsql_auto_increment_used_ratio{job="phxsql",instance="db2"}', values: 0.7x30}
+      - {series: 'phxsql_machine_load_per_cpu{job="phxsql",instance="db1"}', values: 30x30}
+      - {series: 'phxsql_machine_load_per_cpu{job="phxsql",instance="db2"}', values: 1x30}
+    alert_rule_test:
+      - eval_time: 25m
+        alertname: PhxSQLWritesBlocked
+        exp_alerts:
+          - exp_labels: {severity: critical, job: phxsql, instance: db1}
+            exp_annotations:
+              summary: Sessions on db1 wait behind a lock
+              description: "'phxsql status' names the blocker and the command that ends it."
+      - eval_time: 25m
+        alertname: PhxSQLStatementsFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql, instance: db1}
+            exp_annotations:
+              summary: More than a tenth of the statements at db1 fail
+              description: "'phxsql top' shows the error codes and the statements."
+      - eval_time: 25m
+        alertname: PhxSQLDeadlocks
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql, instance: db1}
+            exp_annotations:
+              summary: Deadlocks are frequent on db1
+              description: "'phxsql top' shows the last one."
+      - eval_time: 25m
+        alertname: PhxSQLOldTransaction
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql, instance: db1}
+            exp_annotations:
+              summary: A transaction on db1 has been open for more than an hour
+              description: "'phxsql session list' shows the open transactions."
+      - eval_time: 25m
+        alertname: PhxSQLPurgeBehind
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql, instance: db1}
+            exp_annotations:
+              summary: The InnoDB history list of db1 is long
+              description: "Look for an old transaction with 'phxsql session list'."
+      - eval_time: 25m
+        alertname: PhxSQLAutoIncrementNearLimit
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql, instance: db1}
+            exp_annotations:
+              summary: An AUTO_INCREMENT column on db1 is running out of values
+              description: "'phxsql tables' names it. Change it to a larger type."
+      - eval_time: 25m
+        alertname: PhxSQLMachineOverloaded
+        exp_alerts:
+          - exp_labels: {severity: warning, job: phxsql, instance: db1}
+            exp_annotations:
+              summary: The machine of db1 is overloaded
+              description: "'phxsql top' shows whether the node or another program uses the CPUs."

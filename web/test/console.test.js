@@ -292,9 +292,23 @@ describe("console", { timeout: 600_000 }, () => {
     assert.deepEqual(answers, [403, 403, 401, false]);
     await look.close();
 
+    // With three waiters, the holder becomes a problem, and the overview names it.
+    const more = [1, 2].map(() =>
+      cluster.sql(`SET innodb_lock_wait_timeout = 600; SELECT id FROM ${table} WHERE id = 2 FOR UPDATE`),
+    );
+    await assert.rejects(cluster.sql("SELECT * FROM app.missing"));
+    await region("Still running").getByText("FOR UPDATE").waitFor();
+    await visit("Overview");
+    await page.getByText("Error 1146: 1").waitFor();
+    await region("Problems").getByText(`phxsql session end ${session}`).waitFor();
+    await region("Blocking sessions").getByText("Blocks 3").waitFor();
+    await inspect("blocked");
+    assert.match(await cluster.phxsql("session", "list"), new RegExp(`^${session} .*in a transaction .*blocks 3`, "m"));
+    await visit("Queries");
+
     await press(first, "End…");
     await press(page, "End session");
-    await waiter;
+    await Promise.all([waiter, ...more]);
     await press(page, "Close");
     assert.match(readFileSync(join(cluster.dir, "node1", "actions.log"), "utf8"), /"\/v1\/sessions\/end"/);
   });

@@ -24,6 +24,9 @@ type Load struct {
 	CommitMS float64 `json:"commit_ms"`
 	// Resources is absent on a witness, while mysqld is not running, and in older releases.
 	Resources *Resources `json:"resources,omitempty"`
+	// Statements and Sessions are absent in older releases. Sessions is also absent while mysqld does not respond.
+	Statements *StatementLoad `json:"statements,omitempty"`
+	Sessions   *SessionLoad   `json:"sessions,omitempty"`
 }
 
 // History is a time series of the members' load.
@@ -123,6 +126,8 @@ type ActiveSessions struct {
 	Total   int `json:"total"`
 	Running int `json:"running"`
 	Waiting int `json:"waiting"`
+	// Deadlock is the latest deadlock that a running member has noticed.
+	Deadlock *Deadlock `json:"last_deadlock,omitempty"`
 	// Incomplete describes the members whose sessions or locks are not known.
 	Incomplete []string `json:"incomplete,omitempty"`
 }
@@ -141,9 +146,7 @@ type ActiveSession struct {
 	// Digest identifies the running statement for a rule. It is MySQL's digest, unless MySQL has none or has
 	// computed it from only a part of the statement.
 	Digest string `json:"digest,omitempty"`
-	// Transaction is the age of the open InnoDB transaction in seconds, if there is one.
-	Transaction *int64 `json:"transaction_seconds,omitempty"`
-	// Lock is the type of lock that the session waits for: row, metadata, global or user. For a
+	// Lock is the type of lock that the session waits for: row, metadata, global, flush or user. For a
 	// metadata lock, Object names the locked object.
 	Lock   string `json:"lock,omitempty"`
 	Object string `json:"object,omitempty"`
@@ -152,8 +155,6 @@ type ActiveSession struct {
 	BlockedBy []uint32 `json:"blocked_by,omitempty"`
 	// Blockers holds the MEMBER:ID of each entry of BlockedBy. Members of earlier releases omit it.
 	Blockers []string `json:"blockers,omitempty"`
-	// Blocks is the number of sessions that this session is blocking.
-	Blocks int `json:"blocks,omitempty"`
 	// Suspect is true if this session's transaction might be blocking other sessions. It is set
 	// only when too many sessions are waiting for locks for the node to identify the exact blockers
 	// in BlockedBy.

@@ -19,4 +19,9 @@ type Resources struct {
 	BufferPoolSize *float64 `json:"buffer_pool_bytes,omitempty"`
 	// BufferPoolMisses is the rate of page requests that had to wait for a read from a file.
 	BufferPoolMisses *float64 `json:"buffer_pool_misses_per_second,omitempty"`
+	// MachineLoad is the load average of the whole machine, which has MachineCPUs. CPUPressure is the fraction
+	// of the time in which a thread of any program waited for a CPU.
+	MachineLoad *float64 `json:"machine_load,omitempty"`
+	MachineCPUs *float64 `json:"machine_cpus,omitempty"`
+	CPUPressure *float64 `json:"cpu_pressure,omitempty"`
 }

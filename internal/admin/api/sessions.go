@@ -32,6 +32,10 @@ type Session struct {
 	Statement rowdata.Value `json:"statement,omitempty"`
 	// Summary is the beginning of Statement without its long lists of columns, if it has any.
 	Summary rowdata.Value `json:"summary,omitempty"`
+	// Transaction is the age of the open InnoDB transaction in seconds, if there is one.
+	Transaction *int64 `json:"transaction_seconds,omitempty"`
+	// Blocks is the number of sessions that wait for this session's locks, directly or behind other waiters.
+	Blocks int `json:"blocks,omitempty"`
 }
 
 // SessionList lists the sessions on all running members.

@@ -152,6 +152,8 @@ type MemberStatus struct {
 	Commit Seconds `json:"commit_seconds,omitempty"`
 	// Load is the member's current load. Older releases omit it.
 	Load *Load `json:"load,omitempty"`
+	// StatementErrors counts the failed statements of this member's clients in the last minute, most frequent first.
+	StatementErrors []ErrorCount `json:"statement_errors,omitempty"`
 	// Split is present once the member's splitting port has had a read.
 	Split *SplitReads `json:"split,omitempty"`
 	// Flow describes flow control. It is present only on the master, once the master has throttled

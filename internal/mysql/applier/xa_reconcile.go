@@ -114,8 +114,8 @@ func (s *Controls) WaitsForPrepared(ctx context.Context) (bool, error) {
 		// The applier waits for a metadata lock that no client holds. If the blocker seems to be
 		// another worker, it is really a prepared transaction, whose locks the server shows under
 		// the worker that applied it. A worker itself never blocks DDL, because DDL is not applied
-		// in parallel with other transactions.
-		case w.Lock == diagnostics.MetadataLock && !slices.ContainsFunc(w.Blockers, isSession):
+		// in parallel with other transactions. A wait without an object has unknown blockers.
+		case w.Lock == diagnostics.MetadataLock && w.Object != "" && !slices.ContainsFunc(w.Blockers, isSession):
 			return true, nil
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -16,6 +17,7 @@ const (
 	MetadataLock = "metadata"
 	GlobalLock   = "global" // the global read lock and the backup lock
 	UserLock     = "user"   // GET_LOCK
+	FlushLock    = "flush"  // a table that is still open after FLUSH TABLES
 )
 
 const (
@@ -32,7 +34,8 @@ const (
 // LockWait describes what a session waits for.
 type LockWait struct {
 	Lock string
-	// Object names the table, routine or schema, if the session waits for a metadata lock.
+	// Object names the table, routine or schema, if the session waits for a metadata lock that the
+	// Performance Schema lists.
 	Object string
 	// Blockers are the connection IDs of the sessions that hold a conflicting lock. If there is no
 	// such session, Blockers holds the sessions that are ahead in the lock queue. ID 0 stands for a
@@ -45,6 +48,8 @@ type Contention struct {
 	// Transactions holds the age of each open InnoDB transaction, in seconds.
 	Transactions map[uint32]int64
 	Waits        map[uint32]LockWait
+	// Holders lists the transactions that hold InnoDB locks, and wait for none.
+	Holders []uint32
 	// Unattributed means that Blockers were not looked up, because more than MaxRowWaits
 	// transactions are waiting.
 	Unattributed bool
@@ -53,49 +58,66 @@ type Contention struct {
 	Approximate bool
 }
 
-// Contention returns the lock waits and their blockers. Without the Performance Schema, it finds no
-// metadata locks.
+// Contention returns the lock waits and their blockers. Without the Performance Schema, it finds no blockers.
 func (s Queries) Contention(ctx context.Context, processes map[uint32]sqladmin.Process) (Contention, error) {
+	return s.LastingContention(ctx, processes, 0)
+}
+
+// LastingContention is like Contention, but cheaper while transactions are short. It looks up the blockers of
+// row lock waits only if one of the Holders has the given age.
+func (s Queries) LastingContention(ctx context.Context, processes map[uint32]sqladmin.Process, minAge time.Duration) (Contention, error) {
 	c := Contention{Transactions: map[uint32]int64{}, Waits: map[uint32]LockWait{}}
-	err := s.rowWaits(ctx, &c)
+	err := s.rowWaits(ctx, &c, int64(minAge.Seconds()))
 	if c.Approximate = wire.HasCode(err, wire.CodeCannotConvert); c.Approximate {
 		err = s.RowWaitsByThread(ctx, processes, c.Waits)
 	}
 	if err != nil {
 		return c, err
 	}
-	for _, p := range processes {
-		if p.State == "User lock" || (strings.HasPrefix(p.State, "Waiting for ") && strings.HasSuffix(p.State, "lock")) {
-			return c, s.MetadataWaits(ctx, c.Waits)
+	onlyRows := true
+	for id, p := range processes {
+		if lock := lockOfState(p.State); lock != "" {
+			c.Waits[id], onlyRows = LockWait{Lock: lock}, false
 		}
 	}
-	return c, nil
+	if onlyRows {
+		return c, nil
+	}
+	queues, err := s.metadataLocks(ctx)
+	addMetadataWaits(c.Waits, queues)
+	addFlushBlockers(c.Waits, processes, queues)
+	return c, err
 }
 
 // rowWaits adds the open transactions and their row lock waits to c. It finds the owner of a lock
 // by transaction ID, because the lock's thread ID can be wrong. When a waiting session converts the
 // owner's implicit lock to an explicit one, InnoDB labels the lock with the waiting session's
 // thread ID.
-func (s Queries) rowWaits(ctx context.Context, c *Contention) error {
+func (s Queries) rowWaits(ctx context.Context, c *Contention, minAge int64) error {
 	sessionOf := map[uint64]uint32{}
-	err := s.QueryRows(ctx, "list transactions", `SELECT trx_id, trx_mysql_thread_id, trx_state = 'LOCK WAIT',
+	err := s.QueryRows(ctx, "list transactions", `SELECT trx_id, trx_mysql_thread_id, trx_state = 'LOCK WAIT', trx_lock_structs > 0,
 		GREATEST(0, TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM'))) FROM information_schema.innodb_trx`,
 		nil, func(row *sql.Rows) error {
 			var (
-				trx   uint64
-				id    uint32
-				waits bool
-				age   int64
+				trx          uint64
+				id           uint32
+				waits, holds bool
+				age          int64
 			)
-			err := row.Scan(&trx, &id, &waits, &age)
-			sessionOf[trx], c.Transactions[id] = id, age
+			err := row.Scan(&trx, &id, &waits, &holds, &age)
+			sessionOf[trx], c.Transactions[id] = id, max(age, c.Transactions[id])
 			if waits {
 				c.Waits[id] = LockWait{Lock: RowLock}
+			} else if holds {
+				c.Holders = append(c.Holders, id)
 			}
 			return err
 		})
 	if c.Unattributed = len(c.Waits) > MaxRowWaits; err != nil || len(c.Waits) == 0 || c.Unattributed {
 		return err
+	}
+	if minAge > 0 && !slices.ContainsFunc(c.Holders, func(id uint32) bool { return c.Transactions[id] >= minAge }) {
+		return nil
 	}
 	return s.rowBlockers(ctx, "requesting_engine_transaction_id, blocking_engine_transaction_id", sessionOf, c.Waits)
 }
@@ -168,7 +190,7 @@ type lockedObject struct{ kind, schema, name string }
 
 func (o lockedObject) wait() LockWait {
 	switch {
-	case o.kind == "USER LEVEL LOCK": // omit the lock's name, which can contain user data
+	case o.kind == "USER LEVEL LOCK", o.kind == "LOCKING SERVICE": // omit the lock's name, which can contain user data
 		return LockWait{Lock: UserLock}
 	case o.schema == "" && o.name == "":
 		return LockWait{Lock: GlobalLock}
@@ -180,10 +202,17 @@ func (o lockedObject) wait() LockWait {
 // The maps are keyed by lock type.
 type lockQueue struct{ granted, pending map[string][]uint32 }
 
+// MetadataWaits adds the waits for metadata locks to the given map.
 func (s Queries) MetadataWaits(ctx context.Context, waits map[uint32]LockWait) error {
+	queues, err := s.metadataLocks(ctx)
+	addMetadataWaits(waits, queues)
+	return err
+}
+
+func (s Queries) metadataLocks(ctx context.Context) (map[lockedObject]lockQueue, error) {
 	sessionOf, err := s.threads(ctx)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	queues := map[lockedObject]lockQueue{}
 	err = s.QueryRows(ctx, "list metadata locks",
@@ -206,6 +235,10 @@ func (s Queries) MetadataWaits(ctx context.Context, waits map[uint32]LockWait) e
 			byType[lockType] = append(byType[lockType], sessionOf[thread])
 			return err
 		})
+	return queues, err
+}
+
+func addMetadataWaits(waits map[uint32]LockWait, queues map[lockedObject]lockQueue) {
 	for o, q := range queues {
 		for lockType, waiters := range q.pending {
 			for _, id := range waiters {
@@ -217,7 +250,6 @@ func (s Queries) MetadataWaits(ctx context.Context, waits map[uint32]LockWait) e
 			}
 		}
 	}
-	return err
 }
 
 // conflicting returns the sessions whose lock type is incompatible with the type that the waiter

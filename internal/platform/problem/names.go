@@ -35,6 +35,12 @@ var (
 	AccessLogIncomplete  = declare("access_log_incomplete", Notice, public)
 )
 
+// Locks and slow statements.
+var (
+	WritesBlocked          = declare("writes_blocked", Fault, public)
+	AutoIncrementNearLimit = declare("auto_increment_near_limit", Notice, public)
+)
+
 // Connections between members.
 var (
 	Unreachable        = declare("unreachable", Fault, public)

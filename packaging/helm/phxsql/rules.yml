@@ -155,3 +155,54 @@ groups:
         annotations:
           summary: The certificate for {{ $labels.use }} of {{ $labels.instance }} expires within 20 days
           description: Replace the file that 'phxsql status' names.
+      - alert: PhxSQLWritesBlocked
+        expr: phxsql_lock_blockers{job="phxsql"} > 0
+        for: 30s
+        labels: {severity: critical}
+        annotations:
+          summary: Sessions on {{ $labels.instance }} wait behind a lock
+          description: "'phxsql status' names the blocker and the command that ends it."
+      - alert: PhxSQLStatementsFailing
+        expr: >-
+          sum without (code) (rate(phxsql_statement_errors_total{job="phxsql"}[2m]))
+          / rate(phxsql_statement_seconds_count{job="phxsql"}[2m]) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: More than a tenth of the statements at {{ $labels.instance }} fail
+          description: "'phxsql top' shows the error codes and the statements."
+      - alert: PhxSQLDeadlocks
+        expr: rate(phxsql_mysql_deadlocks_total{job="phxsql"}[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Deadlocks are frequent on {{ $labels.instance }}
+          description: "'phxsql top' shows the last one."
+      - alert: PhxSQLOldTransaction
+        expr: phxsql_mysql_oldest_transaction_seconds{job="phxsql"} > 3600
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A transaction on {{ $labels.instance }} has been open for more than an hour
+          description: "'phxsql session list' shows the open transactions."
+      - alert: PhxSQLPurgeBehind
+        expr: phxsql_mysql_history_list_length{job="phxsql"} > 1e6
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The InnoDB history list of {{ $labels.instance }} is long
+          description: "Look for an old transaction with 'phxsql session list'."
+      - alert: PhxSQLAutoIncrementNearLimit
+        expr: phxsql_auto_increment_used_ratio{job="phxsql"} >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: An AUTO_INCREMENT column on {{ $labels.instance }} is running out of values
+          description: "'phxsql tables' names it. Change it to a larger type."
+      - alert: PhxSQLMachineOverloaded
+        expr: phxsql_machine_load_per_cpu{job="phxsql"} >= 4
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The machine of {{ $labels.instance }} is overloaded
+          description: "'phxsql top' shows whether the node or another program uses the CPUs."

@@ -59,6 +59,16 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   ],
   logins_denied: ["大量登录因客户端自身的原因失败，例如密码错误。", "检查应用的账号、密码和 TLS 配置。"],
 
+  // Locks and slow statements
+  writes_blocked: [
+    "主库上有会话长时间等待同一个会话持有的锁。",
+    "除非阻塞源必须执行完毕，否则请结束它；其事务会回滚。原文给出了该会话和相应的命令。",
+  ],
+  auto_increment_near_limit: [
+    "有自增列已用掉取值范围的 80% 以上，耗尽后插入会失败。",
+    "把该列及引用它的列改为更大的类型，例如 BIGINT。",
+  ],
+
   // Connections between members
   unreachable: ["最近没有收到该成员的消息。", "启动它的 phxsql 服务，或检查成员之间的网络。"],
   wrong_secret: ["两个节点的集群密钥不一致。", "比对两台机器的 cluster.secret_file 和时钟，并停止不属于本集群的节点。"],

@@ -19,8 +19,10 @@ import { usePoll } from "../poll";
 import { Clients } from "./clients";
 import { LoadCharts } from "./load";
 import { Findings } from "./problems";
+import { Blockers } from "./sessions";
+import { Workload } from "./workload";
 
-export function Overview({ status }: PageProps) {
+export function Overview({ status, may }: PageProps) {
   const why = usePoll((signal) => get("/v1/why", {}, signal), 15_000, epochOf(status), true);
   const changes = why.data?.accounts?.filter((change) => change.old);
   return (
@@ -30,8 +32,10 @@ export function Overview({ status }: PageProps) {
         <FailoverTime status={status} />
         <BackupAge status={status} />
         <LastChange status={status} changes={changes} />
+        <Workload status={status} />
       </div>
       <Findings status={status} title={t("problems")} tone="warn" findings={problemsOf(status)} />
+      <Blockers status={status} may={may} />
       <Findings status={status} title={t("notices")} tone="plain" findings={noticesOf(status)} />
       <Panel title={t("topology")} tools={status.read_only && <Badge tone="warn">{t("readOnlyMode")}</Badge>}>
         <Topology status={status} />
@@ -178,6 +182,7 @@ function Node({ status, member: m }: { status: Status; member: Member }) {
           [t("queriesPerSecond"), hasServer && m.load ? count(Math.round(m.load.queries_per_second)) : undefined],
           [t("connections"), hasServer ? connectionsOf(m) : undefined],
           [t("cpu"), hasServer ? shareOf(used?.cpus, used?.cpu_limit, cores) : undefined],
+          [t("machineLoad"), hasServer ? machineLoadOf(used) : undefined],
           [t("memory"), hasServer ? shareOf(used?.memory_bytes, used?.memory_limit_bytes, bytes) : undefined],
           [t("readShare"), hasServer && reads ? percent(reads.share) : undefined],
           [t("lastSeen"), m.alive || m.heard_seconds < 0 ? undefined : t("ago", age(m.heard_seconds))],
@@ -194,6 +199,13 @@ function connectionsOf(m: Member): string | undefined {
 }
 
 const cores = (n: number) => t(n === 1 ? "oneCore" : "cores", count(n));
+
+/** Formats the load average of a member's machine, which includes other programs. */
+function machineLoadOf(r?: Schema["Resources"]) {
+  if (r?.machine_load === undefined || !r.machine_cpus) return undefined;
+  const text = t("loadOn", r.machine_load.toFixed(1), cores(r.machine_cpus));
+  return r.machine_load >= 4 * r.machine_cpus ? <Badge tone="warn">{text}</Badge> : text;
+}
 
 /** Formats the use of a resource as a percentage of its limit. */
 const shareOf = (used: number | undefined, limit: number | undefined, format: (n: number) => string) =>

@@ -5,13 +5,15 @@ import { Badge, Panel } from "../components/basics";
 import { inChinese, Original } from "../components/servertext";
 import { t, term } from "../i18n";
 
-type Page = "failovers" | "queries" | "recovery" | "cluster";
+type Page = "failovers" | "queries" | "tables" | "recovery" | "cluster";
 
 /** The page that has more information about a problem, or on which it can be resolved. */
 const pages = new Map<string, Page>([
   ["rows_differ", "failovers"],
   ["master_outvoted", "failovers"],
   ["too_many_connections", "queries"],
+  ["writes_blocked", "queries"],
+  ["auto_increment_near_limit", "tables"],
   ["connections_near_limit", "queries"],
   ["replication_lags", "queries"],
   ["replication_stands", "queries"],

@@ -9,7 +9,8 @@ import { t } from "../i18n";
 import { usePoll } from "../poll";
 import { linkTo, selectedStatement, shortDigest, summarized } from "../statements";
 import { LimitButton, LimitDialog, Rules } from "./rules";
-import { Sessions } from "./sessions";
+import { LastDeadlock, StillRunning } from "./running";
+import { Blockers, Sessions, useSessions } from "./sessions";
 import { MasterReads } from "./splitting";
 import { StatementPage } from "./statement";
 
@@ -40,14 +41,19 @@ export function Queries(props: PageProps) {
 function Lists({ range, setRange, ...props }: PageProps & { range: Range; setRange: (range: Range) => void }) {
   const top = usePoll((signal) => get("/v1/top", range, signal), intervalOf(range, 10_000), range);
   const [limited, setLimited] = useState<Stats>();
+  const [filter, setFilter] = useState("");
+  const sessions = useSessions(filter);
   return (
     <>
+      <Blockers {...props} />
+      <StillRunning sessions={sessions.data?.sessions ?? []} />
       <Panel title={t("topSql")} tools={<RangePicker range={range} onChange={setRange} />}>
         <Live of={top}>{(data) => <TopSql may={props.may} top={data} onSelect={setRange} onLimit={setLimited} />}</Live>
       </Panel>
       <MasterReads status={props.status} reads={top.data?.master_reads ?? []} />
       <Rules may={props.may} revision={limited} />
-      <Sessions {...props} />
+      <Sessions {...props} {...{ sessions, filter, setFilter }} />
+      {sessions.data?.last_deadlock && <LastDeadlock deadlock={sessions.data.last_deadlock} />}
       {limited && <LimitDialog statement={limited} onClose={() => setLimited(undefined)} />}
     </>
   );
@@ -113,6 +119,7 @@ function TopSql({ may, top, onSelect, onLimit }: TopProps) {
             { title: t("totalTime"), kind: "number", cell: (s) => duration(s.seconds) },
             { title: t("executions"), kind: "number", cell: (s) => count(s.executions) },
             { title: t("meanTime"), kind: "number", cell: (s) => duration(mean(s)) },
+            { title: t("errors"), kind: "number", cell: (s) => count(s.errors) },
             {
               title: t("rowsExamined"),
               kind: "number",

@@ -1,11 +1,11 @@
 import { useState } from "preact/hooks";
 import { get, post, type Schema } from "../api";
-import { nameOf, type PageProps } from "../cluster";
+import { nameOf, type PageProps, problemsOf } from "../cluster";
 import { Badge, Empty, Facts, Incomplete, Live, Panel, Progress, Table } from "../components/basics";
 import { Dialog, Guarded } from "../components/dialog";
 import { count, duration } from "../format";
 import { t, term } from "../i18n";
-import { usePoll } from "../poll";
+import { type Polled, usePoll } from "../poll";
 import { LimitButton, LimitDialog } from "./rules";
 
 type Session = Schema["ActiveSession"];
@@ -22,12 +22,19 @@ const isIdle = (s: Session) => s.command === "Sleep" && s.transaction_seconds ==
 /** The polling interval grows with the number of sessions, because members then refresh the list less often. */
 const interval = (list?: Schema["ActiveSessions"]) => 3000 + 2 * (list?.total ?? 0);
 
-export function Sessions({ status, may }: PageProps) {
-  const [filter, setFilter] = useState("");
+export const useSessions = (filter: string) =>
+  usePoll((signal) => get("/v1/sessions/active", { filter }, signal), interval, filter, true);
+
+interface SessionsProps extends PageProps {
+  sessions: Polled<Schema["ActiveSessions"]>;
+  filter: string;
+  setFilter: (filter: string) => void;
+}
+
+export function Sessions({ status, may, sessions, filter, setFilter }: SessionsProps) {
   const [idle, setIdle] = useState(false);
   const [opened, setOpened] = useState<Session>();
   const [limited, setLimited] = useState<Session>();
-  const sessions = usePoll((signal) => get("/v1/sessions/active", { filter }, signal), interval, filter, true);
   const search = (
     <input
       type="search"
@@ -55,38 +62,7 @@ export function Sessions({ status, may }: PageProps) {
               {rows.length === 0 ? (
                 <Empty text={t(filter ? "noMatch" : "noActiveSessions")} />
               ) : (
-                <Table
-                  cards
-                  rows={rows}
-                  keyOf={idOf}
-                  columns={[
-                    { title: t("session"), kind: "tight", heads: true, cell: idOf },
-                    { title: t("user"), kind: "tight", cell: (s) => s.user },
-                    { title: t("client"), kind: "tight", cell: (s) => s.client },
-                    { title: t("elapsed"), kind: "number", cell: (s) => duration(s.seconds) },
-                    { title: t("state"), kind: "tight", cell: (s) => <State session={s} /> },
-                    {
-                      title: t("statement"),
-                      kind: "grow",
-                      cell: (s) => (
-                        <span class="sql" title={statementOf(s)}>
-                          {s.summary || s.normalized_summary || statementOf(s)}
-                        </span>
-                      ),
-                    },
-                    {
-                      title: t("action"),
-                      kind: "number",
-                      cell: (s) =>
-                        !s.internal && (
-                          <>
-                            <LimitButton may={may} of={limitable(s)} onClick={() => setLimited(s)} />{" "}
-                            <Guarded may={may} needs="operator" label={t("end")} onClick={() => setOpened(s)} />
-                          </>
-                        ),
-                    },
-                  ]}
-                />
+                <SessionTable rows={rows} may={may} onLimit={setLimited} onEnd={setOpened} />
               )}
             </>
           );
@@ -97,6 +73,72 @@ export function Sessions({ status, may }: PageProps) {
         <EndSession session={opened} member={nameOf(status, opened.server)} onClose={() => setOpened(undefined)} />
       )}
     </Panel>
+  );
+}
+
+/** Lists the sessions at the head of a pile-up. The dialog outlasts the pile-up, so that its result can be read. */
+export function Blockers({ status, may }: Pick<PageProps, "status" | "may">) {
+  const [opened, setOpened] = useState<Session>();
+  return (
+    <>
+      {problemsOf(status).some((p) => p.name === "writes_blocked") && <BlockerList may={may} onEnd={setOpened} />}
+      {opened && (
+        <EndSession session={opened} member={nameOf(status, opened.server)} onClose={() => setOpened(undefined)} />
+      )}
+    </>
+  );
+}
+
+function BlockerList(props: Omit<TableProps, "rows">) {
+  const rows = useSessions("").data?.sessions?.filter((s) => s.blocks || s.suspect);
+  if (!rows?.length) return null;
+  return (
+    <Panel title={t("blockingSessions")}>
+      <SessionTable {...props} rows={rows.slice(0, 4)} />
+    </Panel>
+  );
+}
+
+interface TableProps extends Pick<PageProps, "may"> {
+  rows: Session[];
+  onLimit?: (s: Session) => void;
+  onEnd: (s: Session) => void;
+}
+
+function SessionTable({ rows, may, onLimit, onEnd }: TableProps) {
+  return (
+    <Table
+      cards
+      rows={rows}
+      keyOf={idOf}
+      columns={[
+        { title: t("session"), kind: "tight", heads: true, cell: idOf },
+        { title: t("user"), kind: "tight", cell: (s) => s.user },
+        { title: t("client"), kind: "tight", cell: (s) => s.client },
+        { title: t("elapsed"), kind: "number", cell: (s) => duration(s.seconds) },
+        { title: t("state"), kind: "tight", cell: (s) => <State session={s} /> },
+        {
+          title: t("statement"),
+          kind: "grow",
+          cell: (s) => (
+            <span class="sql" title={statementOf(s)}>
+              {s.summary || s.normalized_summary || statementOf(s)}
+            </span>
+          ),
+        },
+        {
+          title: t("action"),
+          kind: "number",
+          cell: (s) =>
+            !s.internal && (
+              <>
+                {onLimit && <LimitButton may={may} of={limitable(s)} onClick={() => onLimit(s)} />}{" "}
+                <Guarded may={may} needs="operator" label={t("end")} onClick={() => onEnd(s)} />
+              </>
+            ),
+        },
+      ]}
+    />
   );
 }
 

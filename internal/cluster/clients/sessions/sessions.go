@@ -57,9 +57,16 @@ func (c *Clients) localSessions(ctx context.Context) ([]api.Session, error) {
 	if err != nil {
 		return nil, err
 	}
+	locks, _ := c.db.Diagnostics.Contention(ctx, processes) // an overloaded server's sessions must be listed even without their locks
+	behind := locks.Behind()
 	for id, x := range local.Clients {
 		if p, ok := processes[id]; ok && x.Listed(p) { // a session can have ended since the proxy listed it
-			all = append(all, x.Describe(p))
+			s := x.Describe(p)
+			s.Blocks = len(behind[id])
+			if age, open := locks.Transactions[id]; open {
+				s.Transaction = &age
+			}
+			all = append(all, s)
 		}
 	}
 	return all, nil

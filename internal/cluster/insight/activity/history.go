@@ -97,8 +97,46 @@ func (h *history) add(now time.Time, members []api.MemberLoad) {
 			x.Queries += (m.Queries - x.Queries) / float64(x.Samples)
 			x.Connections, x.CommitMS = max(x.Connections, m.Connections), max(x.CommitMS, m.CommitMS)
 			x.Lag, x.DiskFree = max(x.Lag, m.Lag), min(x.DiskFree, m.DiskFree)
+			x.Statements, x.Sessions = peakStatements(x.Statements, m.Statements), peakSessions(x.Sessions, m.Sessions)
 		}
 	}
+}
+
+func peakStatements(a, b *api.StatementLoad) *api.StatementLoad {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	return &api.StatementLoad{LatencyMS: max(a.LatencyMS, b.LatencyMS), Errors: max(a.Errors, b.Errors)}
+}
+
+func peakSessions(a, b *api.SessionLoad) *api.SessionLoad {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	oldest := cmp.Or(a.OldestTransaction, b.OldestTransaction)
+	if b.OldestTransaction != nil && *b.OldestTransaction > *oldest {
+		oldest = b.OldestTransaction
+	}
+	return &api.SessionLoad{
+		Running: max(a.Running, b.Running), Waiting: max(a.Waiting, b.Waiting), OldestTransaction: oldest,
+		HistoryLength: max(a.HistoryLength, b.HistoryLength), Deadlocks: max(a.Deadlocks, b.Deadlocks),
+	}
+}
+
+// historyQuery selects the series with one step, because the whole history of many members exceeds the size of
+// a message. Earlier releases request and return all series.
+type historyQuery struct {
+	Step time.Duration `json:"step"`
+}
+
+func (h *history) part(q historyQuery) *history {
+	var part history
+	for i, r := range loadResolutions {
+		if q.Step == 0 || q.Step == r.step {
+			part[i] = h[i]
+		}
+	}
+	return &part
 }
 
 // extend fills the gaps in this member's load history from another member's history. If both

@@ -45,7 +45,7 @@ const (
 	// digests are read. The limit matters on an overloaded server.
 	histogramsWithin = time.Second
 
-	callHistory  = "load_history"    // nothing -> history
+	callHistory  = "load_history"    // historyQuery -> history
 	callTop      = "top_sql"         // topQuery -> topAnswer
 	callPlan     = "statement_plan"  // api.PlanQuery -> api.StatementPlan
 	callPatterns = "digest_patterns" // a prefix of a digest -> []digestPattern
@@ -61,6 +61,8 @@ type Options struct {
 	Sessions func(context.Context) sessions.Local
 	// Server queries this node's mysqld. It is nil on a witness.
 	Server *diagnostics.Queries
+	// IsMaster reports whether this node accepts writes.
+	IsMaster func() bool
 	// Status returns this node's view of the cluster.
 	Status func(context.Context) (api.Status, error)
 	// CommitTime returns the 95th percentile of the recent waits for a quorum.
@@ -78,6 +80,8 @@ type Recorder struct {
 	load     atomic.Pointer[api.Load]
 	split    atomic.Pointer[api.SplitReads]
 	sessions sessionCache
+	locks    lockWatcher
+	failures atomic.Value // []api.ErrorCount
 
 	// explaining is held while a statement is explained.
 	explaining chan struct{}
@@ -99,24 +103,35 @@ type Recorder struct {
 func New(o Options) *Recorder {
 	r := &Recorder{o: o, started: time.Now(), sessions: sessionCache{self: o.Self, server: o.Server, local: o.Sessions}}
 	r.since = r.started
+	r.locks = lockWatcher{self: o.Self, server: o.Server, local: o.Sessions, isMaster: o.IsMaster, log: o.Logger}
 	r.loadSaved = r.started
 	r.statements.started = r.started
 	r.explaining, r.restored = make(chan struct{}, 1), make(chan struct{})
 	peers.Handle(o.Peers, callPlan, r.ownPlan)
-	peers.Handle(o.Peers, callHistory, func(context.Context, paxos.NodeID, peers.Nothing) (json.RawMessage, error) {
+	peers.Handle(o.Peers, callHistory, func(_ context.Context, _ paxos.NodeID, q historyQuery) (json.RawMessage, error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return json.Marshal(&r.history)
+		return json.Marshal(r.history.part(q))
 	})
 	peers.Handle(o.Peers, callTop, r.ownTop)
 	peers.Handle(o.Peers, callMasterReads, r.ownMasterReads)
 	peers.Handle(o.Peers, callPatterns, r.sessions.patterns)
-	peers.Handle(o.Peers, callSessions, r.sessions.list)
+	peers.Handle(o.Peers, callSessions, func(ctx context.Context, from paxos.NodeID, q api.SessionQuery) (api.ActiveSessions, error) {
+		list, err := r.sessions.list(ctx, from, q)
+		list.Deadlock = r.locks.deadlock.Load()
+		return list, err
+	})
 	return r
 }
 
 // Load returns this member's latest load, or nil before the first measurement.
 func (r *Recorder) Load() *api.Load { return r.load.Load() }
+
+// StatementErrors returns the errors that this member's clients have received in the last minute.
+func (r *Recorder) StatementErrors() []api.ErrorCount {
+	list, _ := r.failures.Load().([]api.ErrorCount)
+	return list
+}
 
 // SplitReads returns the latest read counts of this member's read/write splitting port, or nil if
 // the port has not served any read.
@@ -131,6 +146,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	wg.Go(func() { r.fetchHistory(ctx) })
 	wg.Go(func() { r.copyMaster(ctx) })
 	if r.o.Server != nil {
+		wg.Go(func() { r.locks.run(ctx) })
 		wg.Go(func() {
 			for range retry.Every(ctx, digestsEvery) {
 				r.digestsMu.Lock()
@@ -142,12 +158,16 @@ func (r *Recorder) Run(ctx context.Context) {
 	var queries uint64
 	var outcomes sessionOutcomes
 	var reads readWindow
+	finished := statementWindow{{Start: r.started}}
 	last := r.started
 	for range retry.Every(ctx, sampleEvery) {
 		now, stats := time.Now(), r.o.Proxy.Stats()
 		total := stats.RW.Queries + stats.RO.Queries
 		clients := slices.DeleteFunc(r.o.Proxy.Clients(), func(c proxy.Client) bool { return c.Link })
+		statements, failures := finished.observe(now, stats.Statements)
+		r.failures.Store(failures)
 		r.load.Store(&api.Load{
+			Statements: statements, Sessions: r.locks.current().load,
 			Queries: float64(total-queries) / now.Sub(last).Seconds(), Connections: len(clients),
 			CommitMS: float64(r.o.CommitTime()) / float64(time.Millisecond),
 		})
@@ -187,7 +207,11 @@ func (r *Recorder) fetchHistory(ctx context.Context) {
 		if err != nil || !slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.ID != r.o.Self && m.Alive && m.Load != nil }) {
 			continue
 		}
-		got, _ := peers.AskOthers[history](ctx, r.o.Peers, callHistory, peers.Nothing{})
+		var got []history
+		for _, x := range loadResolutions {
+			parts, _ := peers.AskOthers[history](ctx, r.o.Peers, callHistory, historyQuery{x.step})
+			got = append(got, parts...)
+		}
 		r.mu.Lock()
 		for i := range got {
 			r.history.extend(&got[i], time.Now())
@@ -323,6 +347,9 @@ func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.A
 		res.Total = res.Total + a.Total
 		res.Running = res.Running + a.Running
 		res.Waiting = res.Waiting + a.Waiting
+		if a.Deadlock != nil && (res.Deadlock == nil || a.Deadlock.Time.After(res.Deadlock.Time)) {
+			res.Deadlock = a.Deadlock
+		}
 	}
 	res.Sessions = mergeSessions(res.Sessions)
 	slices.SortFunc(res.Sessions, byImportance)

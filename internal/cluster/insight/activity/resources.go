@@ -41,10 +41,11 @@ type measurement struct {
 
 // resourceSample holds cumulative counters, which are comparable only within one run of mysqld.
 type resourceSample struct {
-	at    time.Time
-	pid   int
-	usage proc.Usage
-	pool  *sqladmin.BufferPoolUsage // nil if mysqld did not respond
+	at      time.Time
+	pid     int
+	usage   proc.Usage
+	machine proc.Load
+	pool    *sqladmin.BufferPoolUsage // nil if mysqld did not respond
 }
 
 // NewResourceMeter returns a meter for a server. The function pid returns the server's process ID,
@@ -87,7 +88,7 @@ func (m *ResourceMeter) measure(ctx context.Context) {
 
 // sample reads the current resource counters. It returns the zero value if mysqld is not running.
 func (m *ResourceMeter) sample(ctx context.Context) resourceSample {
-	s := resourceSample{at: time.Now(), pid: m.pid()}
+	s := resourceSample{at: time.Now(), pid: m.pid(), machine: proc.MachineLoad()}
 	if s.pid == 0 {
 		return resourceSample{}
 	}
@@ -107,6 +108,12 @@ func resourcesBetween(before, now resourceSample, limits proc.Limits) *api.Resou
 	r := &api.Resources{CPULimit: &limits.CPUs, Memory: new(float64(now.usage.Resident))}
 	if limits.Memory > 0 {
 		r.MemoryLimit = new(float64(limits.Memory))
+	}
+	if now.machine.CPUs > 0 {
+		r.MachineLoad, r.MachineCPUs = new(now.machine.Average), new(float64(now.machine.CPUs))
+	}
+	if now.machine.HasPressure {
+		r.CPUPressure = new(thousandths(now.machine.Pressure))
 	}
 	if now.pool != nil {
 		r.BufferPoolUsed, r.BufferPoolSize = new(float64(now.pool.Used)), new(float64(now.pool.Size))
@@ -130,13 +137,14 @@ func resourcesBetween(before, now resourceSample, limits proc.Limits) *api.Resou
 
 func thousandths(x float64) float64 { return math.Round(x*1000) / 1000 }
 
-const resourceMetrics = 9
+const resourceMetrics = 12
 
 // metrics returns pointers to the fields of r. Members exchange their load history with the metrics
 // in this order, so add new metrics at the end.
 func metrics(r *api.Resources) [resourceMetrics]**float64 {
 	return [...]**float64{
 		&r.CPUs, &r.CPULimit, &r.Memory, &r.MemoryLimit, &r.DiskRead, &r.DiskWritten, &r.BufferPoolUsed, &r.BufferPoolSize, &r.BufferPoolMisses,
+		&r.MachineLoad, &r.MachineCPUs, &r.CPUPressure,
 	}
 }
 

@@ -160,7 +160,7 @@ func TestResourceAveragesIgnoreMissingSamples(t *testing.T) {
 	}
 }
 
-func TestLoadHistoryOfNineMembersFitsInOneMessage(t *testing.T) {
+func TestEachLoadSeriesOfNineMembersFitsInOneMessage(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	members := make([]api.MemberLoad, 9)
 	for i := range members {
@@ -170,14 +170,18 @@ func TestLoadHistoryOfNineMembersFitsInOneMessage(t *testing.T) {
 		}
 		members[i] = api.MemberLoad{ID: paxos.NodeID(1000 + i), Lag: api.Seconds(time.Hour), DiskFree: 1 << 44,
 			Load: api.Load{Queries: 1e5 / 3, Connections: 4000, CommitMS: 100.0 / 3, Resources: r}}
+		members[i].Statements = &api.StatementLoad{LatencyMS: 12345.678, Errors: 12345.678}
+		members[i].Sessions = &api.SessionLoad{Running: 4000, Waiting: 4000, OldestTransaction: new(int64(1e7)), HistoryLength: 1e10, Deadlocks: 123.456}
 	}
 	var h history
 	for now := time.Unix(0, 0); now.Unix() < 25*3600; now = now.Add(sampleEvery) {
 		h.add(now, members)
 	}
-	b, err := json.Marshal(&h)
-	t.Log(len(b), "bytes")
-	if err != nil || len(b) > transport.MaxCall {
-		t.Errorf("the limit is %d bytes: %v", transport.MaxCall, err)
+	for _, r := range loadResolutions {
+		b, err := json.Marshal(h.part(historyQuery{r.step}))
+		t.Log(len(b), "bytes")
+		if err != nil || len(b) > transport.MaxCall {
+			t.Errorf("the limit is %d bytes: %v", transport.MaxCall, err)
+		}
 	}
 }

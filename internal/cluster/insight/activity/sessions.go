@@ -77,12 +77,7 @@ func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err er
 			"member %d: MySQL cannot list transactions while one runs a statement with a 4-byte character, "+
 				"so idle transactions and some row lock waits are missing", c.self)}
 	}
-	blocks := map[uint32]int{}
-	for _, w := range locks.Waits {
-		for _, id := range w.Blockers {
-			blocks[id]++
-		}
-	}
+	behind := locks.Behind()
 	connection := func(id uint32) sessions.Connection {
 		return cmp.Or(local.Clients[id], sessions.Connection{Server: c.self, ID: id})
 	}
@@ -94,7 +89,8 @@ func (c *sessionCache) read(ctx context.Context) (res api.ActiveSessions, err er
 		if !conn.Listed(p) {
 			continue
 		}
-		s := api.ActiveSession{Session: conn.Describe(p), Internal: !isClient, Lock: w.Lock, Object: w.Object, BlockedBy: w.Blockers, Blocks: blocks[id]}
+		s := api.ActiveSession{Session: conn.Describe(p), Internal: !isClient, Lock: w.Lock, Object: w.Object, BlockedBy: w.Blockers}
+		s.Blocks = len(behind[id])
 		ids[s.Name()] = id
 		for _, blocker := range w.Blockers {
 			s.Blockers = append(s.Blockers, connection(blocker).Describe(sqladmin.Process{}).Name())

@@ -123,6 +123,9 @@ func TestBlockingSessionsAreIdentifiedOnRealServer(t *testing.T) {
 		c.end()
 	}
 
+	checkRootBlockers(c)
+	checkDeadlock(c)
+
 	// An ALTER TABLE waits for a first reader, and a second reader queues behind the ALTER. The
 	// ALTER blocks the second reader, but the root cause is the first reader.
 	reader := c.start("BEGIN", "SELECT * FROM d.t", "DO 'last'")
@@ -143,6 +146,9 @@ func TestBlockingSessionsAreIdentifiedOnRealServer(t *testing.T) {
 			c.start(update)
 		}
 		list := c.await(waiting)
+		if p := c.blame(waiting); !strings.Contains(p.Reason, fmt.Sprintf("session 1:%d ", holder)) {
+			t.Errorf("%d waiting: %+v", waiting, p)
+		}
 		if first, many := list.Sessions[0], waiting > diagnostics.MaxRowWaits; first.ID != holder ||
 			first.Suspect != many || (!many && first.Blocks != waiting) || many == (list.Incomplete == nil) {
 			t.Errorf("%d waiting: %+v, %q", waiting, first, list.Incomplete)

@@ -79,11 +79,13 @@ func byName(a, b api.TableName) int {
 	return cmp.Or(cmp.Compare(a.Schema, b.Schema), cmp.Compare(a.Table, b.Table))
 }
 
+func byUse(a, b api.AutoIncrement) int {
+	return cmp.Or(cmp.Compare(b.Used, a.Used), byName(a.TableName, b.TableName))
+}
+
 func (f *findings) report(limit int) api.TableReport {
 	slices.SortFunc(f.tables, func(a, b finding) int { return cmp.Or(cmp.Compare(b.bytes, a.bytes), byName(a.TableName, b.TableName)) })
-	slices.SortFunc(f.counters, func(a, b api.AutoIncrement) int {
-		return cmp.Or(cmp.Compare(b.Used, a.Used), byName(a.TableName, b.TableName))
-	})
+	slices.SortFunc(f.counters, byUse)
 	r := api.TableReport{Tables: len(f.tables)}
 	for _, t := range f.tables {
 		r.Bytes += t.bytes

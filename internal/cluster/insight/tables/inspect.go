@@ -54,7 +54,7 @@ func inspect(ctx context.Context, server *sqladmin.Client, q api.TableQuery) (ap
 	for part := range slices.Chunk(names, batchSize) {
 		start := time.Now()
 		var read []*inspected
-		if read, err = readBatch(ctx, conn, part); err != nil {
+		if read, err = readBatch(ctx, conn, part, reportSteps...); err != nil {
 			break
 		}
 		all.add(read)
@@ -95,24 +95,24 @@ func list(ctx context.Context, conn *sql.Conn, schema string) ([]catalog.Entry, 
 
 // batch is a set of tables that are inspected together.
 type batch struct {
-	conn            *sql.Conn
-	schemas, tables string // SQL lists of the names
-	byName          map[api.TableName]*inspected
+	conn   *sql.Conn
+	byName map[api.TableName]*inspected
 }
 
+// step adds one kind of facts to the tables of a batch.
+type step func(batch, context.Context) error
+
+var reportSteps = []step{batch.readColumns, batch.readIndexes, batch.readForeignKeys, batch.readPartitions, batch.readStatistics}
+
 // readBatch inspects tables. It omits those that were dropped or renamed after they were listed.
-func readBatch(ctx context.Context, conn *sql.Conn, entries []catalog.Entry) (read []*inspected, err error) {
+func readBatch(ctx context.Context, conn *sql.Conn, entries []catalog.Entry, steps ...step) (read []*inspected, err error) {
 	b := batch{conn: conn, byName: map[api.TableName]*inspected{}}
-	var schemas, names []string
 	for _, e := range entries {
 		name := api.TableName{Schema: e.Schema, Table: e.Name}
 		b.byName[name] = &inspected{TableSize: api.TableSize{TableName: name}}
-		schemas = append(schemas, e.Schema)
-		names = append(names, e.Name)
 	}
-	b.schemas, b.tables = sqltext.TextList(slices.Compact(schemas)), sqltext.TextList(names)
-	for _, step := range []func(context.Context) error{b.readColumns, b.readIndexes, b.readForeignKeys, b.readPartitions, b.readStatistics} {
-		if err := step(ctx); err != nil {
+	for _, step := range steps {
+		if err := step(b, ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -124,9 +124,18 @@ func readBatch(ctx context.Context, conn *sql.Conn, entries []catalog.Entry) (re
 // columns must be the schema and the table. The other columns are scanned into the given
 // destinations.
 func (b batch) each(ctx context.Context, query string, into []any, f func(*inspected)) error {
+	if len(b.byName) == 0 {
+		return nil
+	}
+	var schemas, tables []string
+	for _, name := range slices.SortedFunc(maps.Keys(b.byName), byName) {
+		schemas = append(schemas, name.Schema)
+		tables = append(tables, name.Table)
+	}
+	query = fmt.Sprintf(query, sqltext.TextList(slices.Compact(schemas)), sqltext.TextList(tables))
 	var name api.TableName
 	into = append([]any{&name.Schema, &name.Table}, into...)
-	return table.Each(ctx, b.conn, fmt.Sprintf(query, b.schemas, b.tables), nil, func(rows *sql.Rows) error {
+	return table.Each(ctx, b.conn, query, nil, func(rows *sql.Rows) error {
 		err := rows.Scan(into...)
 		if t := b.byName[name]; err == nil && t != nil {
 			f(t)

@@ -1,6 +1,7 @@
 // Package tables reports the largest tables, tables without a key, redundant indexes and
 // AUTO_INCREMENT columns that are running out of values. It reads the data dictionary and InnoDB's
-// statistics on request. It reads no rows, changes nothing and does not suggest new indexes.
+// statistics on request, and the counters also periodically.
+// It reads no rows, changes nothing and does not suggest new indexes.
 package tables
 
 import (

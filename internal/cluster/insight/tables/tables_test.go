@@ -87,10 +87,31 @@ func TestTableReportMatchesRealServer(t *testing.T) {
 		name string
 		run  func(*testing.T, server)
 	}{
+		{"notice", noticeFollowsCounter},
 		{"sizes", sizesAreCurrent}, {"counters", countersAreCurrent}, {"special indexes", specialIndexes},
 		{"generated schemas", generatedSchemas}, {"locked table", lockedTable}, {"after a restart", afterRestart},
 	} {
 		t.Run(part.name, func(t *testing.T) { part.run(t, s) })
+	}
+}
+
+func noticeFollowsCounter(t *testing.T, s server) {
+	s.use(t, "notice")
+	defer s.exec(t, "DROP DATABASE notice")
+	var c Counters
+	for _, x := range [][2]string{
+		{"CREATE TABLE plain (id INT PRIMARY KEY)", ""},
+		{"CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY)", ""},
+		{"INSERT INTO t VALUES (1700000000)", ""},
+		{"INSERT INTO t VALUES (1720000000)", `"notice.t.id" (int, 80% used)`},
+		{"INSERT INTO t VALUES (2147483647)", "100% used"},
+		{"ALTER TABLE t MODIFY id BIGINT AUTO_INCREMENT", ""},
+	} {
+		s.exec(t, x[0])
+		err := c.read(t.Context(), s.client)
+		if got := c.Notices(); err != nil || (got == nil) != (x[1] == "") || !strings.Contains(fmt.Sprint(got), x[1]) {
+			t.Errorf("%s: %v, %v", x[0], got, err)
+		}
 	}
 }
 
