@@ -83,6 +83,7 @@ FOLLOWER_PROGRAM ?=
 FOLLOWER_FLAGS   ?=
 
 RECOVERY_RUNS      ?= 100
+HISTORIES          ?= 50
 MIGRATION_RUNS     ?= 100
 MIGRATION_SEED     ?= 1
 MIGRATION_PARALLEL ?= 3
@@ -272,6 +273,9 @@ restore-drill: build ## back up under faults, then restore and verify 200 points
 
 recovery-drill: ## RECOVERY_RUNS generated undos and restores on a cluster that is in use
 	$(GO_ENV) $(GO) test ./test/e2e/recovery -count=1 -v -timeout 6h -run TestRecoveryOfClusterInUse -recovery-runs $(RECOVERY_RUNS)
+
+history-drill: ## HISTORIES generated histories of operations, after which the backups must restore exactly
+	$(GO_ENV) $(GO) test ./test/e2e/recovery -count=1 -v -timeout 6h -run TestOperatorHistories -histories $(HISTORIES)
 
 alter-drill: ## inject ALTER_FAULTS faults into generated ALTER TABLE statements
 	$(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 6h -run TestAlterFaults -alter-faults $(ALTER_FAULTS) $(ALTER_FLAGS)

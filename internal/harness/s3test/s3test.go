@@ -1,4 +1,4 @@
-// Package s3test runs a real object store for tests, on loopback.
+// Package s3test runs a real object store or a mock for tests, on loopback.
 package s3test
 
 import (

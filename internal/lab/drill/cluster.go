@@ -66,6 +66,8 @@ type Options struct {
 	PooledSessions int
 	// Extra is TOML that is appended to every node's configuration.
 	Extra string
+	// NodeEnv, if set, returns the initial Node.Env of a node.
+	NodeEnv func(id int) []string
 	// Logf prints a progress message.
 	Logf func(format string, args ...any)
 }
@@ -162,6 +164,9 @@ func (c *Cluster) newNode(i int, secret string) (*Node, error) {
 	}
 	n := &Node{Node: launch.NewNode(c.opt.Dir, i, listen), cluster: c, clock: clock{path: c.path(fmt.Sprintf("node%d.clock", i))}}
 	n.SecretFile = c.path(secret)
+	if c.opt.NodeEnv != nil {
+		n.Env = c.opt.NodeEnv(i)
+	}
 	if c.opt.Clocks {
 		if err := n.clock.set(host.Skew{}); err != nil {
 			return nil, err
