@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -26,20 +27,18 @@ type KeyPeriod struct {
 // the keys of either are sufficient.
 func (v *Inventory) KeyPeriods(ctx context.Context) ([]KeyPeriod, error) {
 	var periods []KeyPeriod
-	usable := slices.DeleteFunc(v.Coverage(), func(c Coverage) bool { return c.To.IsZero() })
-	for n, c := range usable {
+	for _, c := range v.Coverage() {
+		if c.To.IsZero() {
+			continue
+		}
 		if v.longTerm[c.ID] {
 			c.To = c.Newest
 		}
-		for i, p := range v.periodsOf(c) {
-			if i > 0 && n+1 < len(usable) && usable[n+1].Newest.Before(p.To) && !usable[n+1].To.Before(c.To) {
-				p.To = usable[n+1].Newest // the next backup needs fewer keys
-			}
-			if i == 0 || p.To.After(p.From) {
-				periods = addPeriod(periods, p)
-			}
+		for _, p := range v.periodsOf(c) {
+			periods = addPeriod(periods, p)
 		}
 	}
+	periods = withFewestKeys(periods)
 	for _, p := range periods {
 		for n, fingerprint := range p.Keys {
 			var err error
@@ -54,13 +53,39 @@ func (v *Inventory) KeyPeriods(ctx context.Context) ([]KeyPeriod, error) {
 // addPeriod appends a period, or extends an overlapping one that has the same keys.
 func addPeriod(periods []KeyPeriod, p KeyPeriod) []KeyPeriod {
 	for n, q := range periods {
-		if slices.Equal(p.Keys, q.Keys) && !p.From.Before(q.From) && !p.From.After(q.To) {
+		if slices.Equal(p.Keys, q.Keys) && q.contains(p.From) {
 			periods[n].To = later(q.To, p.To)
 			return periods
 		}
 	}
 	return append(periods, p)
 }
+
+// withFewestKeys shortens or removes each period where another one needs only some of its keys.
+func withFewestKeys(all []KeyPeriod) (periods []KeyPeriod) {
+	for _, p := range all {
+		needed := true
+		for _, q := range all {
+			fewer := len(q.Keys) < len(p.Keys) && !slices.ContainsFunc(q.Keys, func(key string) bool { return !slices.Contains(p.Keys, key) })
+			switch {
+			case !fewer:
+			case q.contains(p.From) && q.contains(p.To):
+				needed = false
+			case q.contains(p.From):
+				p.From = q.To
+			case q.contains(p.To):
+				p.To = q.From
+			}
+		}
+		if needed {
+			periods = append(periods, p)
+		}
+	}
+	slices.SortStableFunc(periods, func(p, q KeyPeriod) int { return p.From.Compare(q.From) })
+	return periods
+}
+
+func (r Range) contains(at time.Time) bool { return !at.Before(r.From) && !at.After(r.To) }
 
 // periodsOf divides the coverage of a backup wherever the log needs another key. The periods have
 // fingerprints in place of keys.
@@ -95,18 +120,14 @@ func (v *Inventory) readableWith(keys []string, next paxos.Instance) contiguousL
 	return v.contiguousFrom(spans, next)
 }
 
-// keyAt returns the fingerprint of keys that decrypt an instance. It prefers the keys that have been
-// in use for longest.
+// keyAt returns the fingerprint of keys that decrypt an instance, preferably those of its time.
 func (v *Inventory) keyAt(i paxos.Instance) (fingerprint string, found bool) {
-	first := i + 1
-	for _, key := range slices.Sorted(maps.Keys(v.runs)) {
-		for _, run := range v.runs[key] {
-			if run.First < first && run.Last >= i {
-				fingerprint, first = key, run.First
-			}
+	for _, key := range slices.Insert(slices.Sorted(maps.Keys(v.runs)), 0, v.keys.keyOf(Span{First: i})) {
+		if slices.ContainsFunc(v.runs[key], func(run Span) bool { return run.First <= i && i <= run.Last }) {
+			return key, true
 		}
 	}
-	return fingerprint, first <= i
+	return "", false
 }
 
 func (v *Inventory) keyOfBackup(c FullBackup) string {
