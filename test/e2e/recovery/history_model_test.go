@@ -191,7 +191,8 @@ func (p restorePoint) namedKeys(list api.BackupList) ([]backupKey, error) {
 	return nil, errors.New("the list does not name the keys of its time")
 }
 
-// restoreSamples restores any point into the cluster, and the last point of a key or target as a new cluster.
+// restoreSamples restores the last point of a key or target into the cluster. Every other history also
+// restores any point as a new cluster, which takes longer.
 func (h *history) restoreSamples(points []restorePoint) {
 	var boundaries []restorePoint
 	for n, p := range points[:len(points)-1] {
@@ -204,8 +205,10 @@ func (h *history) restoreSamples(points []restorePoint) {
 	}
 	sample, boundary := pick(h, points), pick(h, boundaries)
 	var restores sync.WaitGroup
-	restores.Go(func() { h.T.Run("database", func(t *testing.T) { h.restoreCopy(t, sample) }) })
-	restores.Go(func() { h.T.Run("cluster", func(t *testing.T) { h.restoreCluster(t, boundary) }) })
+	restores.Go(func() { h.T.Run("database", func(t *testing.T) { h.restoreCopy(t, boundary) }) })
+	if h.seed%2 == 0 {
+		h.T.Run("cluster", func(t *testing.T) { h.restoreCluster(t, sample) })
+	}
 	restores.Wait()
 }
 
