@@ -134,6 +134,7 @@ type Agent struct {
 	incidents   *incident.Examiner
 	canaries    *health.Checks
 	diskGuard   *runaway.Guard
+	crowd       runaway.Crowd
 	memoryGuard *runaway.Guard
 	switchovers *switchovers
 	preference  *placement.Preference

@@ -144,6 +144,7 @@ func (a *Agent) start() {
 			func(ctx context.Context) { a.sessions.SkipHeldIDs(ctx, a.isFollower) },
 			a.refuseOversizedTransactions,
 			a.leaveLowDisk,
+			a.watchCrowd,
 			a.db.protectGTIDs,
 			newAlterAnnouncer(a).Run,
 			func(ctx context.Context) { a.canaries.WatchCommits(ctx, localCommits{a.db, a.tail, a.gateOpen}, a.log) },

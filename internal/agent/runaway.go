@@ -3,9 +3,12 @@ package agent
 import (
 	"context"
 	"path/filepath"
+	"slices"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/failover/runaway"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // newGuards builds the components that end statements which exhaust disk space or memory.
@@ -20,4 +23,18 @@ func (a *Agent) logDiskFull() bool { return a.host.DiskFull() && !a.diskGuard.Re
 // leaveLowDisk moves the master role away from a disk that is almost full, until ctx is canceled.
 func (a *Agent) leaveLowDisk(ctx context.Context) {
 	a.preference.LeaveLowDisk(ctx, func() []events.Event { return a.events.Newest(events.MaxRetained) })
+}
+
+func isTooManyConnections(p api.Problem) bool { return p.Name == problem.TooManyConnections }
+
+// watchCrowd looks for the statement that has used up the connections, until ctx is canceled.
+func (a *Agent) watchCrowd(ctx context.Context) {
+	a.crowd.Run(ctx, a.db.Sessions, func() bool { return slices.ContainsFunc(a.clientPath.Verdict().Problems, isTooManyConnections) })
+}
+
+// nameCrowd adds that statement to the problem too_many_connections.
+func (a *Agent) nameCrowd(problems []api.Problem) {
+	if i, text := slices.IndexFunc(problems, isTooManyConnections), a.crowd.Description(); i >= 0 && text != "" {
+		problems[i].Reason += "; " + text
+	}
 }

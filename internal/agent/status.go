@@ -166,6 +166,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.ClockOffset = a.peers.ClockOffset()
 	m.Report(a.peers.ClockProblems()...)
 	a.addClientPath(&m)
+	a.nameCrowd(m.Problems)
 	if a.skewedClock {
 		m.Report(skewedClockProblem)
 	}

@@ -27,7 +27,7 @@ var (
 
 // stopBeforeTimeout ends the test while it can still remove its volumes and cgroups.
 func stopBeforeTimeout(t *testing.T, next uint64) {
-	if deadline, ok := t.Deadline(); ok && time.Until(deadline) < 90*time.Second {
+	if deadline, ok := t.Deadline(); ok && time.Until(deadline) < 60*time.Second {
 		t.Fatalf("out of time; continue with seed %d", next)
 	}
 }

@@ -70,10 +70,10 @@ func newFault(seed uint64, from []kind) fault {
 	r := rand.New(rand.NewPCG(seed, 1))
 	f := fault{kind: from[r.IntN(len(from))], mark: fmt.Sprintf("fault_%d_", seed), retries: r.IntN(2) == 0, port: r.IntN(3), room: (160 + r.Int64N(120)) << 20}
 	f.onFollower = strings.HasPrefix(f.statement, "SELECT") && f.family != storm && r.IntN(4) == 0
-	if !strings.Contains(f.statement, "MARK") {
-		f.mark = f.statement
-	}
 	f.statement = strings.ReplaceAll(f.statement, "MARK", f.mark)
+	if f.family == locks { // the statement has finished, so the report names the idle session
+		f.mark = "held by session"
+	}
 	return f
 }
 

@@ -47,7 +47,7 @@ func (s *session) committing() bool {
 }
 
 // withoutValues returns the session's statement in a form that the role viewer may see.
-func (s *session) withoutValues() string {
+func (s *session) withoutValues(v logtext.Validity) string {
 	// The session's sql_mode is unknown, so it is also unknown where a string with a backslash ends.
 	text, _, _ := strings.Cut(s.text, `\`)
 	var script sqltext.Script
@@ -55,7 +55,7 @@ func (s *session) withoutValues() string {
 	if text == "" || len(script.Statements) == 0 {
 		return "its statement had already finished"
 	}
-	text = logtext.WithoutValues(&script.Statements[0], logtext.Unproven)
+	text = logtext.WithoutValues(&script.Statements[0], v)
 	printable := strings.FieldsFunc(cmp.Or(logtext.Summary(text), text), unicode.IsControl)
 	return display.Clip(strings.Join(printable, " "), maxReported)
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
 )
 
 func TestVictims(t *testing.T) {
@@ -54,13 +56,27 @@ func TestCulprit(t *testing.T) {
 	}
 }
 
+func TestCrowdIsNamed(t *testing.T) {
+	sessions := map[uint32]*session{}
+	for id := range uint32(30) {
+		sessions[id] = &session{user: "shop", running: id < 10, text: "SELECT 1" + strings.Repeat("0", int(id))}
+	}
+	if got := describeCrowd(sessions); got != `10 sessions of user "shop" are running: SELECT ?` {
+		t.Errorf("a third of the sessions: %q", got)
+	}
+	sessions[0].user = "other"
+	if got := describeCrowd(sessions); got != "" {
+		t.Errorf("less than a third: %q", got)
+	}
+}
+
 func TestReportedStatementHasNoValues(t *testing.T) {
 	for _, text := range []string{
 		`SELECT a FROM t WHERE b = 'secret' AND c = 4111 /* secret */`, `SELECT a FROM t WHERE b = "secret"`, `SELECT a FROM t WHERE b = 'cut secret`,
 		`SELECT a FROM t WHERE b = 'x\' AND c = ' secret '`, `SELECT a FROM t WHERE b = 'x\' secret \''`, "SELECT a FROM t `\x1b`",
 		`CREATE TABLE u SELECT a FROM t WHERE c = 4111`,
 	} {
-		got := (&session{text: text}).withoutValues()
+		got := (&session{text: text}).withoutValues(logtext.Valid)
 		if !strings.Contains(got, "SELECT a FROM t") || strings.Contains(got, "secret") || strings.ContainsAny(got, "4\x1b") {
 			t.Errorf("%q is reported as %q", text, got)
 		}
