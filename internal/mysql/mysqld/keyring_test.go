@@ -139,13 +139,6 @@ func TestEncryptedTablesAreCopied(t *testing.T) {
 		t.Errorf("a local clone has throttled %d bytes: %v", throttled.Load(), err)
 	}
 	at := Donor{Host: "127.0.0.1", Port: sqltest.ListenTCP(t, donor), Password: donor.Clones.Password(), Bytes: 64 << 20}
-	keyless := openServer(t, testConfig(t))
-	sqltest.Start(t, keyless)
-	err = keyless.Clones.Fetch(sqltest.Context(t), at)
-	keyless.Keyring.NoteClone(err)
-	if !keyless.Keyring.Blocks() {
-		t.Errorf("a clone without a keyring would be repeated after: %v", err)
-	}
 	if err := other.Clones.Fetch(sqltest.Context(t), at); err != nil {
 		t.Fatal(err)
 	}
@@ -158,5 +151,12 @@ func TestEncryptedTablesAreCopied(t *testing.T) {
 	sqltest.Start(t, other)
 	if n := sqltest.Scan[int](t, other, "SELECT COUNT(*) FROM d.t"); n != 3 {
 		t.Errorf("the copy has %d rows", n)
+	}
+	keyless := openServer(t, testConfig(t))
+	sqltest.Start(t, keyless)
+	err = keyless.Clones.Fetch(sqltest.Context(t), at)
+	keyless.Keyring.NoteClone(err)
+	if !keyless.Keyring.Blocks() {
+		t.Errorf("a clone without a keyring would be repeated after: %v", err)
 	}
 }
