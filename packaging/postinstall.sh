@@ -4,5 +4,5 @@ set -e
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
 if systemctl --quiet is-active phxsql; then
-	echo "phxsql: this node still runs the old program; when all members have the new one: phxsql rolling-restart"
+	echo "phxsql: this node still runs the old program; when all members have the new one: phxsql rolling-restart --outdated"
 fi

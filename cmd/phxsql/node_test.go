@@ -95,7 +95,7 @@ func (f *fakeNode) ChangeSettings(_ context.Context, req api.SettingsRequest) (a
 
 func (f *fakeNode) RestartMember(_ context.Context, r api.RestartRequest) (api.RestartResult, error) {
 	f.to = r.Member
-	return api.RestartResult(r), f.err
+	return api.RestartResult{Member: r.Member}, f.err
 }
 
 func (f *fakeNode) Accounts(context.Context) (api.AccountList, error) {

@@ -24,3 +24,13 @@ func TestMemberRestartSelectsOneMember(t *testing.T) {
 		}
 	}
 }
+
+func TestRepeatedUpgradeSkipsFinishedMembers(t *testing.T) {
+	n := &fakeNode{status: healthy(), err: api.Refused("no_majority", "refused by the leader", "")}
+	n.status.Members[0].Version = buildVersion()
+	n.status.Members[1].Version = buildVersion()
+	_, _, errOut := phxsql(t, "", "rolling-restart", "--outdated", "--config", node(t, n))
+	if n.to != "3" {
+		t.Errorf("requested %q\n%s", n.to, errOut)
+	}
+}

@@ -91,6 +91,9 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	err = agent.Run(ctx, cfg, agent.Options{
 		Logger: log, Events: events, Registry: telemetry.NewRegistry(buildVersion()), Restart: self.check, Reload: self.reload, Version: buildVersion(),
 		Password: origin{cfg, log}.password,
+		Stopping: func(stopping context.Context) {
+			systemd.ExtendStop(stopping, func(state string) { sd.Notify(log, state) })
+		},
 		Ready: func() {
 			ready()
 			log.Info("node started", telemetry.KeyNode, uint64(cfg.Node.ID), telemetry.KeyVersion, buildVersion(), telemetry.KeyDir, cfg.Node.DataDir)

@@ -22,6 +22,7 @@ func upgradeCommand(io stdio) *cobra.Command {
 		Short: "Upgrade all nodes in turn to the MySQL release installed on their machines",
 		Long: `Upgrade all nodes to the MySQL release that is installed on their machines. Nodes that run a
 different release restart in turn, the master last, as with 'phxsql rolling-restart'.
+For a patch release, only mysqld restarts, and read-write and splitting connections stay open.
 
 First install the new release on all machines, with the system's package manager or with
 'phxsql engine fetch'. Nothing is restarted if a machine lacks the release, or has an
@@ -50,6 +51,7 @@ series, run this command with --new-series --local on its machine, then restart 
 		},
 	}
 	t.flags(cmd)
+	drainWaitFlag(cmd, &u.Options)
 	cmd.Flags().StringVar(&u.First, "first", "", "upgrade only this member, as a canary")
 	cmd.Flags().BoolVar(&u.NewSeries, "new-series", false, "allow an upgrade to a later MySQL series")
 	cmd.Flags().BoolVar(&local, "local", false, "with --new-series: let this machine's node upgrade at its next start, even if it is down")

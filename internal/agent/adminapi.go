@@ -76,9 +76,8 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 			return a.members.ChangeRole(ctx, r.Member, r.Role)
 		}),
 		apiserver.Handle(api.SetHosts, a.bootstrap.SetHosts),
-		apiserver.Handle(api.RestartMember, func(ctx context.Context, r api.RestartRequest) (api.RestartResult, error) {
-			return api.RestartResult(r), a.restart.RestartMember(ctx, r.Member)
-		}),
+		apiserver.Handle(api.RestartMember, a.restart.RestartMember),
+		apiserver.Handle(api.SetMaintenance, a.restart.SetMaintenance),
 		apiserver.HandleResource(api.ListEngines, a.restart.Engines),
 		apiserver.Handle(api.AllowSeries, a.restart.AllowSeries),
 		apiserver.Handle(api.CheckEngine, a.restart.CheckEngine),

@@ -28,6 +28,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/insight/eventlog"
 	"github.com/phxsql/phxsql/internal/cluster/insight/tables"
 	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
+	"github.com/phxsql/phxsql/internal/cluster/members/departure"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/members/noderestart"
 	"github.com/phxsql/phxsql/internal/cluster/members/rebuild"
@@ -64,6 +65,9 @@ type Options struct {
 	Registry *prometheus.Registry // may be nil
 	// Ready, if not nil, is called once, when the admin API is available.
 	Ready func()
+	// Stopping, if not nil, runs in its own goroutine during a graceful shutdown. Its context lasts while the node
+	// takes steps that end by themselves if they make no progress.
+	Stopping func(context.Context)
 	// Restart, if not nil, checks that the node could restart with the executable and the
 	// configuration that are now on disk. Run returns ErrRestart to request that restart. If
 	// Restart is nil, the node refuses to restart.
@@ -83,13 +87,14 @@ type Options struct {
 // Agent is one running node. It holds the components that are needed by other components or by the
 // admin API. The code in lifecycle.go starts and stops the components.
 type Agent struct {
-	cfg           config.Config
-	opt           Options
-	log           *slog.Logger
-	boot          string               // identifies this run of the node
-	commonOptions func() config.Common // returns this node's values of the mysqld options that affect query results
-	tasks         *tasks
-	stopping      atomic.Bool // a graceful shutdown has begun
+	cfg        config.Config
+	opt        Options
+	log        *slog.Logger
+	boot       string                        // identifies this run of the node
+	ownCommon  atomic.Pointer[config.Common] // see commonOptions
+	nextEngine atomic.Pointer[engineChange]  // set while a restart of only mysqld is pending
+	tasks      *tasks
+	departure  *departure.Node
 
 	// The machine and the node's identity.
 	install     install.Install

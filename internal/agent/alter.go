@@ -25,7 +25,7 @@ func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 // ALTER TABLE that it is executing, so that they can start the statement early.
 func newAlterAnnouncer(a *Agent) *alter.Announcer {
 	return &alter.Announcer{
-		Server: a.db.Alters, Refuses: a.inputs.Refuses, Engine: a.install.Version.Release(),
+		Server: a.db.Alters, Refuses: a.inputs.Refuses, Engine: a.release,
 		Active: func() bool {
 			s := a.loop.Last()
 			return s != nil && s.View.Lead.Self && s.View.Engine.Writable && s.View.Engine.State == decide.EngineRunning &&

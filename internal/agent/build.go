@@ -48,7 +48,10 @@ import (
 
 // build creates all components in dependency order. No component runs until Agent.start is called,
 // so a callback may refer to a component that is built later.
-func (a *Agent) build(ctx context.Context) error {
+func (a *Agent) build(ctx context.Context) (err error) {
+	if a.departure, err = openDeparture(a); err != nil {
+		return err
+	}
 	a.resolver = resolver.New(resolver.Options{Dir: a.cfg.Node.DataDir, Logger: a.component("resolver")})
 	if err := a.listeners.open(ctx, &a.cfg, a.resolver); err != nil {
 		return err
@@ -356,8 +359,9 @@ func (a *Agent) buildMembers() {
 	})
 	a.restart = noderestart.New(noderestart.Options{
 		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Find: a.switchovers.find, Serves: a.gateOpen,
-		Check: a.opt.Restart, Runs: a.engineRelease(), Config: nextConfig(a), Logger: a.log,
-		Install: a.install, Server: a.db.Server, Settings: a.journal, TrialDir: config.UpgradeTrialDirOf(&a.cfg),
+		Check: a.opt.Restart, Runs: a.engineRelease, Config: nextConfig(a), Logger: a.log,
+		Leaving: a.leaving, SetMaintenance: a.departure.SetMaintenance, RestartEngine: a.restartEngine, StartOptions: a.cfg.Engine.Options,
+		Server: a.db.Server, Settings: a.journal, TrialDir: config.UpgradeTrialDirOf(&a.cfg),
 		Settle: func(ctx context.Context) (func(), error) { return a.db.alters.Settle(ctx) },
 		Clone:  a.rebuild.CopyLocal, Space: a.backups.space,
 	})

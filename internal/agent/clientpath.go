@@ -21,7 +21,7 @@ func newClientPath(a *Agent) *clientpath.Monitor {
 		},
 		Active: func() bool {
 			_, member := a.group.Leader().Members.Find(a.cfg.Node.ID)
-			return member && !a.stopping.Load()
+			return member && !a.withdrawn()
 		},
 		HasMaster: func() bool { return a.peers.Master() != 0 },
 		Others:    a.membersInContact, Changed: a.peers.AnnounceNow,
@@ -52,7 +52,7 @@ func localAddress(l net.Listener) string {
 // membersInContact returns the status of the other members that are connected to this node.
 func (a *Agent) membersInContact() (list []api.MemberStatus) {
 	for _, m := range a.group.Leader().Members.List {
-		if an, alive := a.peers.Alive(m.ID); alive && m.ID != a.cfg.Node.ID && a.peers.Reaches(m.ID) {
+		if an, alive := a.peers.Alive(m.ID); alive && m.ID != a.cfg.Node.ID && a.peers.Reaches(m.ID) && !an.Member.Service.Withdrawn() {
 			list = append(list, an.Member)
 		}
 	}

@@ -14,9 +14,13 @@ import (
 // rank returns a member's priority for leadership; 0 is the highest. During an upgrade to a later
 // MySQL series, upgraded members have the lowest priority. If one of them became the master, the
 // other members would have to replicate from a later series, which is not guaranteed to work.
+// Only a member that is leaving comes after them.
 func (a *Agent) rank(id paxos.NodeID) int {
 	members := a.group.Leader().Members.List
 	rank, own := a.preference.Rank(id), a.engineOf(id)
+	if a.leaving(id) {
+		rank += 2 * (len(members) + 1)
+	}
 	for _, m := range members {
 		if m.Role == paxos.Voter && install.NewerSeries(own, a.engineOf(m.ID)) {
 			return rank + len(members) + 1 // the preferred zone adds one rank
@@ -28,7 +32,7 @@ func (a *Agent) rank(id paxos.NodeID) int {
 // engineOf returns the MySQL release that a member runs, or "" if the member is down.
 func (a *Agent) engineOf(id paxos.NodeID) string {
 	if id == a.cfg.Node.ID {
-		return a.install.Version.Release()
+		return a.release()
 	}
 	an, _ := a.peers.Alive(id)
 	return an.Member.Engine.Version
@@ -39,7 +43,7 @@ func (a *Agent) engineRelease() string {
 	if a.noEngine != nil || a.witness() {
 		return ""
 	}
-	return a.install.Version.Release()
+	return a.release()
 }
 
 // checkAndRecordSeries checks the installed MySQL series at startup. It returns an error if the

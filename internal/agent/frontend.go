@@ -154,14 +154,22 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	if err := ports.ServerFiles(files); err != nil {
 		return err
 	}
-	if d.options == nil {
-		d.options = map[string]string{}
+	d.ports = ports
+	d.options = d.serverOptions(d.cfg)
+	return nil
+}
+
+// serverOptions returns the options of a configuration that remain for mysqld, with the certificate that it
+// presents to the proxy.
+func (d *frontend) serverOptions(c *config.Config) map[string]string {
+	options := config.ClientTLSOf(c).Options
+	if d.ports == nil {
+		return options
 	}
 	for option, name := range map[string]string{"ssl_ca": "ca.pem", "ssl_cert": "cert.pem", "ssl_key": "key.pem"} {
-		d.options[option] = filepath.Join(files, name)
+		options[option] = filepath.Join(filepath.Dir(c.SocketPath()), tlsDir, name)
 	}
-	d.ports = ports
-	return nil
+	return options
 }
 
 // secondSecret returns a certificate issuer for the client ports, based on the second cluster

@@ -5,12 +5,11 @@ import (
 	"crypto/rand"
 	"errors"
 	"path/filepath"
-	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
-	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/failover/health"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
@@ -18,7 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// stopTimeout is how long a stopping node may take to transfer leadership and shut down.
+// stopTimeout is how long a node that has left may take to begin the shutdown of mysqld.
 const stopTimeout = 20 * time.Second
 
 // Run runs a node until ctx is canceled. It then transfers leadership if the node is the leader,
@@ -44,11 +43,13 @@ func Run(ctx context.Context, cfg config.Config, opt Options) error {
 	select {
 	case <-ctx.Done():
 		a.log.Info("node stopping")
-		a.shutdown()
+		a.shutdown(nil, nil)
 	case <-a.restart.Asked():
 		a.log.Info("node restarting")
-		a.shutdown()
-		return ErrRestart
+		a.shutdown(a.restart.DrainWait(), ctx.Done())
+		if ctx.Err() == nil {
+			return ErrRestart
+		}
 	case <-a.tasks.ctx.Done():
 	case <-a.loop.Done():
 	}
@@ -62,7 +63,7 @@ func Run(ctx context.Context, cfg config.Config, opt Options) error {
 func newAgent(ctx context.Context, cfg config.Config, opt Options) *Agent {
 	return &Agent{
 		cfg: cfg, opt: opt, log: opt.Logger.With(telemetry.KeyNode, uint64(cfg.Node.ID)), boot: rand.Text(),
-		commonOptions: sync.OnceValue(cfg.Common), tasks: newTasks(ctx),
+		tasks:    newTasks(ctx),
 		canaries: health.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree)),
 	}
 }
@@ -167,34 +168,20 @@ func (a *Agent) start() {
 	}
 	t.start(a.clientPath.Run)
 	t.startDetached(a.clientPath.WatchCertificates)
+	t.startDetached(a.departure.Run)
 	t.start(a.virtualIP.Run, a.preference.Run, a.endAbandonedTransactions, a.forwarder.Run, a.rules.Run)
 	t.startCritical(func(ctx context.Context) error { return a.admin.Serve(ctx, a.listeners.admin) })
 }
 
 // shutdown is the graceful part of stopping a node, and runs while all components are still
-// running. It asks the control loop to transfer leadership and to shut mysqld down.
-//
-// On the master, the resulting switchover migrates or closes the client sessions. On any other
-// node, shutdown first closes each session itself, at a point where the client loses no work.
-func (a *Agent) shutdown() {
-	a.stopping.Store(true)
-	if s := a.loop.Last(); s != nil && s.View.Gate != decide.GateOpen {
-		a.drainClients()
-		a.leaveVirtualIP()
+// running. For the arguments, see departure.Node.Stop.
+func (a *Agent) shutdown(wait *api.Seconds, hurry <-chan struct{}) {
+	if a.opt.Stopping != nil {
+		a.tasks.startDetached(a.opt.Stopping)
 	}
+	a.departure.Stop(a.tasks.ctx, wait, hurry)
 	a.loop.Stop(stopTimeout)
-	if a.holdsVirtualIP() {
-		a.drainClients()
-	}
-	a.leaveVirtualIP()
 	a.tasks.cancel(control.ErrStopped)
-}
-
-// drainClients closes each client session at a point where the client loses no work.
-func (a *Agent) drainClients() {
-	ctx, cancel := context.WithTimeout(context.Background(), a.settings.Now().Switchover.Drain.D())
-	defer cancel()
-	a.proxy.DrainAll(ctx, busySessions(a.db.Server))
 }
 
 // close stops all components, in reverse order of their dependencies. It is always called: after a

@@ -22,9 +22,10 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		return peers.Announcement{}, false
 	}
 	return peers.Announcement{
-		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized(), Unverified: s.Unverified, Repairing: s.Repairing(),
-		Near: s.Lag <= peers.NearLag, CatchingUp: a.arriving(s), Counted: s.Counted, ReadsClosed: !s.View.Reads,
-		Notices: true, Leases: true, AnyOption: true, FileOptions: true, Pauses: true, RestrictsAccess: true,
+		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized() || a.withdrawn(), Unverified: s.Unverified, Repairing: s.Repairing(),
+		Near: s.Lag <= peers.NearLag, CatchingUp: a.arriving(s), Counted: s.Counted,
+		ReadsClosed: !s.View.Reads || a.withdrawn() || a.proxy.AvoidsLocalReads(),
+		Notices:     true, Leases: true, AnyOption: true, FileOptions: true, Pauses: true, RestrictsAccess: true,
 		ExternalReplication: true, Filters: true, KeepsReaders: true, RowLimit: true, AccessLog: true,
 		Readers: a.readers.kept.Known(), TerminatesTLS: a.frontend.ports != nil, ReportsPosition: true,
 		DrainNotices: true, Links: true, SingleReads: true, ReadHops: true, SplitPort: a.listeners.splitPort(),

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/clients/readforward"
 	"github.com/phxsql/phxsql/paxos"
@@ -12,7 +13,7 @@ func newReadForwarder(a *Agent) *readforward.Forwarder {
 		Members:  func() paxos.Members { return a.group.Leader().Members },
 		IsMaster: func() bool { return a.loop.Last().Serves() },
 		Mode: func() string {
-			if a.loop.Last() == nil || a.stopping.Load() {
+			if a.loop.Last() == nil || a.departure.State() == api.ServiceDrained {
 				return config.ForwardNever
 			}
 			return a.settings.Now().ReadPort.Forward

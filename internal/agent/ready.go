@@ -38,7 +38,7 @@ func (v readyView) reason() string {
 	reads := v.port == clientpath.PortRO
 	switch {
 	case v.stopping:
-		return "the node is stopping"
+		return "the node is stopping or in maintenance"
 	case v.state != api.StateMaster && v.state != api.StateFollower && v.state != api.StateWitness:
 		return "the node's state is " + string(v.state)
 	case v.joining:
@@ -77,7 +77,7 @@ func (p readyProbe) NotReady(q api.ReadinessQuery) string {
 	}
 	_, joining := a.pendingJoin.Get()
 	v := readyView{
-		state: s.State(), stopping: a.stopping.Load(), joining: joining, forming: a.bootstrap.Forming(),
+		state: s.State(), stopping: a.withdrawn(), joining: joining, forming: a.bootstrap.Forming(),
 		lagging: !a.witness() && s.Lag > peers.NearLag, barred: a.group.ElectableIn() > 0, hasMaster: a.group.LeaseValid(),
 		refuses: a.clientPath.NotReady(q), port: q.Port, forwardsReads: a.proxy.ReadsForwardedTo() != "",
 	}
@@ -90,5 +90,9 @@ func (p readyProbe) NotReady(q api.ReadinessQuery) string {
 			}
 		}
 	}
-	return v.reason()
+	reason := v.reason()
+	if reason == "" {
+		a.departure.ReportedReady()
+	}
+	return reason
 }

@@ -13,7 +13,7 @@ func newRehearsals(a *Agent) *rehearsal.Host {
 		Self: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Peers: a.peers, Status: a.Status,
 		File: filepath.Join(a.cfg.Node.DataDir, "rehearsal.json"), Import: a.replicator, Logger: a.component("rehearsal"),
 		Follower: rehearsal.Follower{
-			Server: a.db.Server, Install: a.install, Source: a.source, Log: a.group, Journal: a.journal.Journal,
+			Server: a.db.Server, Source: a.source, Log: a.group, Journal: a.journal.Journal,
 			Trials: a.restart, Config: nextConfig(a), Executed: a.db.executed, Unfit: a.unfitForRehearsal,
 			Busy: a.busyForRehearsal,
 		},
@@ -25,7 +25,7 @@ func (a *Agent) unfitForRehearsal() string {
 	switch s := a.loop.Last(); {
 	case s == nil:
 		return "the host is starting"
-	case a.stopping.Load():
+	case a.departure.Stopping():
 		return "the host has stopped or restarted"
 	case a.witness():
 		return "the host is a witness"

@@ -28,7 +28,7 @@ import (
 func (a *Agent) buildSettings() (err error) {
 	a.settings = settings.New(settings.Options{
 		Self: a.cfg.Node.ID, File: &a.cfg, Own: a.commonOptions, Journal: a.journal.Journal, Group: a.group, Peers: a.peers, Server: a.db.Server,
-		Install: a.install, Witness: a.witness(),
+		WithoutReaders: a.withoutReaders, Witness: a.witness(),
 		Describe: replicator.Descriptions(),
 		Check: func(ctx context.Context, set map[string]string) error {
 			return errors.Join(a.frontend.checkAccounts(ctx, set), a.backups.checkNewTarget(ctx, set["backup.target"]), a.checkVirtualIP(ctx, set))
@@ -37,7 +37,7 @@ func (a *Agent) buildSettings() (err error) {
 		Dependent: a.dependentTable, PinnedChanged: a.distrustSessions,
 		Logger: a.log,
 	})
-	a.db.configure, a.db.recordOptions = a.settings.CatchUp, a.settings.RecordRunning
+	a.db.configure, a.db.recordOptions = a.configureEngine, a.settings.RecordRunning
 	a.db.chooseForeignKeys = a.settings.ChooseForeignKeys
 	a.keys, err = membership.NewKeys(membership.KeysOptions{
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, Log: a.wal.Identity(), Key: a.key, Secret: a.secret, SecretFile: a.cfg.Cluster.SecretFile,

@@ -74,7 +74,7 @@ func (a *Agent) member() api.MemberStatus {
 		Zone:            a.cfg.Node.Zone,
 		LagTransactions: s.View.Engine.Behind,
 		Engine: api.Engine{
-			State: engineStateNames[s.View.Engine.State], Version: a.install.Version.Release(), Vendor: a.install.Version.Flavor,
+			State: engineStateNames[s.View.Engine.State], Version: a.release(), Vendor: a.install.Version.Flavor,
 			Reason: rowdata.Message(s.View.Engine.Reason), PID: a.db.PID(),
 		},
 		RWAddr: a.advertised.RW, ROAddr: a.advertised.RO, PeerAddr: a.advertised.Peer, AdminAddr: a.advertised.Admin,
@@ -167,6 +167,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.Report(a.peers.ClockProblems()...)
 	a.addClientPath(&m)
 	a.nameCrowd(m.Problems)
+	a.departure.Describe(&m)
 	if a.skewedClock {
 		m.Report(skewedClockProblem)
 	}

@@ -93,6 +93,9 @@ func (s *switchovers) Switchover(ctx context.Context, to string) error {
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(s.members(), func(m api.MemberStatus) bool { return m.ID == target && m.Alive && m.Leaving() }) {
+		return api.Refused("target_leaving", to+" is stopping or in maintenance", "choose another member, or run 'phxsql maintenance end'")
+	}
 	former := s.peers.Master()
 	if err := s.peers.CallMaster(ctx, target, callSwitchover, switchoverRequest{target}, nil); err != nil {
 		return err

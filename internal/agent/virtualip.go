@@ -37,7 +37,7 @@ func newVirtualIP(a *Agent) *virtualip.Keeper {
 			lead, s := a.group.Leader(), a.loop.Last()
 			return virtualip.View{
 				Members: lead.Members, Leader: lead.Leader, Rank: a.rank, Reaches: a.peers.Reaches, Lease: a.settings.Now().Consensus.Lease.D(),
-				Routed: s != nil && s.View.Route != decide.Route{}, Health: a.virtualIPHealth(), Stopping: a.stopping.Load(),
+				Routed: s != nil && s.View.Route != decide.Route{}, Health: a.virtualIPHealth(), Stopping: a.withdrawn(),
 			}
 		},
 		Call: func(ctx context.Context, to paxos.NodeID, r virtualip.Request) (res virtualip.Response, err error) {
@@ -67,22 +67,6 @@ func (a *Agent) checkVirtualIP(ctx context.Context, set map[string]string) error
 	}
 	st, _ := a.Status(ctx) // never fails
 	return virtualip.CheckUnused(ip, st.Members, a.resolver)
-}
-
-// holdsVirtualIP reports whether this node has the virtual IP address.
-func (a *Agent) holdsVirtualIP() bool {
-	st := a.virtualIP.Status()
-	return st != nil && st.Holder == a.cfg.Node.ID
-}
-
-// leaveVirtualIP hands the virtual IP over to another member. If this node holds the address, it
-// first closes its client connections. That order matters: once the address has moved, this node
-// can no longer tell the clients that their connections are closed.
-func (a *Agent) leaveVirtualIP() {
-	if a.holdsVirtualIP() {
-		_ = a.proxy.Close()
-	}
-	a.virtualIP.Leave()
 }
 
 // clientPort is a port for MySQL clients, and the function that serves it.
@@ -121,6 +105,9 @@ func (a *Agent) listenOn(ctx context.Context, address netip.Addr) (stop func(), 
 			continue
 		}
 		l, err := hostaddr.Listen(ctx, netip.AddrPortFrom(address, own.Port()))
+		if err == nil {
+			l, err = a.listeners.clients.Add(l)
+		}
 		if err != nil {
 			stop()
 			return nil, fmt.Errorf("open client port: %w", err)

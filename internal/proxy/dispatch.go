@@ -99,6 +99,9 @@ func (d *dispatcher) submit(packet []byte) bool {
 			socket.HandOff(s.socket)
 			s.changed.Wait()
 		}
+		if s.ending == nil {
+			s.leaveBeforeCommand(packet[wire.HeaderSize:])
+		}
 		if s.ending != nil {
 			s.mu.Unlock()
 			return false

@@ -3,8 +3,6 @@ package proxy
 import (
 	"context"
 	"fmt"
-	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -45,40 +43,6 @@ func (p *Proxy) Drain(ctx context.Context, busy Busy) (left int, err error) {
 	return left, err
 }
 
-// DrainAll drains the sessions of both ports, regardless of their route, before the node shuts
-// down. New connections to the read-write port wait, and new connections to the read-only port are
-// refused. If an opaque session (TLS passthrough) is forwarded to another member, it stays open
-// until its client or that member closes it. DrainAll returns the number of remaining sessions.
-func (p *Proxy) DrainAll(ctx context.Context, busy Busy) (left int) {
-	start := time.Now()
-	before := 0
-	var wait sync.WaitGroup
-	var remaining atomic.Int64
-	for _, pt := range []*port{p.rw, p.ro} {
-		ctx, stop := context.WithCancel(ctx)
-		defer stop()
-		if !pt.startDrain(&drain{stop: stop, all: true}) {
-			continue
-		}
-		before += pt.countLocal()
-		ask := busy
-		if pt.rw {
-			ask = nil // do not call Busy: the local server knows nothing about sessions that are forwarded to another member
-		}
-		wait.Go(func() {
-			n, err := pt.sweepUntil(ctx, ask)
-			if err != nil {
-				p.log.Debug("cannot determine busy connections", "port", pt.name, "err", err)
-			}
-			remaining.Add(int64(n))
-		})
-	}
-	wait.Wait()
-	left = int(remaining.Load())
-	p.log.Info("all sessions drained", "sessions", before, "left", left, "took", time.Since(start).String())
-	return left
-}
-
 // Resume ends a drain. Waiting connections are routed again, and the remaining sessions stay open.
 func (p *Proxy) Resume() {
 	pt := p.rw
@@ -117,14 +81,6 @@ func (pt *port) startDrain(d *drain) bool {
 		s.mu.Unlock()
 	}
 	return true
-}
-
-// draining returns the drain in progress, or the zero value if there is none.
-func (pt *port) draining() drain {
-	if d := pt.drain.Load(); d != nil {
-		return *d
-	}
-	return drain{}
 }
 
 func (pt *port) endDrain() bool {

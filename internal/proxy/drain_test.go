@@ -295,9 +295,7 @@ func TestShutdownWaitsForForwardedAndReadOnlyTransactions(t *testing.T) {
 	if err := read.QueryRow("SELECT COUNT(*) FROM k").Scan(&n); err != nil {
 		t.Fatal(err)
 	}
-	result := make(chan int, 1)
-	go func() { result <- other.DrainAll(t.Context(), nil) }()
-	testenv.Eventually(t, "the drain has begun", func() bool { return other.Proxy.rw.draining().all && other.Proxy.ro.draining().all })
+	result := dismiss(t, t.Context(), other.Proxy, Dismissal{Finish: time.Hour})
 	if err := write.Commit(); err != nil {
 		t.Fatal(err)
 	}
@@ -336,9 +334,7 @@ func TestShutdownWaitsForCommandAfterLoginOrPrepare(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	result := make(chan int, 1)
-	go func() { result <- other.DrainAll(t.Context(), nil) }()
-	testenv.Eventually(t, "the drain has begun", func() bool { return other.Proxy.rw.draining().all })
+	result := dismiss(t, t.Context(), other.Proxy, Dismissal{Finish: time.Hour})
 	time.Sleep(4 * DefaultDrainGrace)
 	if _, err := statement.Exec("prepared"); err != nil {
 		t.Errorf("the prepared statement: %v", err)

@@ -29,14 +29,14 @@ type drainer struct {
 func (d *drainer) active() bool {
 	s := d.s
 	drain := d.s.port.drain.Load()
-	return d.early || s.conversation.Upstream.Draining || (drain != nil && (drain.all || s.target.Kind == RouteLocal))
+	return d.early || s.conversation.Upstream.Draining || (drain != nil && s.target.Kind == RouteLocal)
 }
 
 // migrates reports whether the session should now try to move to the next master because of a
 // drain.
 func (d *drainer) migrates() bool {
 	m := &d.s.migration
-	if !d.active() || d.s.port.draining().all || !m.applies() {
+	if !d.active() || !m.applies() {
 		d.closing = nil
 		return false
 	}
@@ -64,7 +64,7 @@ func (d *drainer) postpone(o *state.Obstacle) {
 // still have to rebuild the response to an interrupted command from the replicated log.
 func (d *drainer) counts() bool {
 	s := d.s
-	if (s.server == nil && s.migration.interrupted == nil) || (s.target.Kind != RouteLocal && !s.port.draining().all) {
+	if (s.server == nil && s.migration.interrupted == nil) || s.target.Kind != RouteLocal {
 		return false
 	}
 	select {

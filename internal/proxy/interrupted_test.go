@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -222,7 +223,7 @@ func TestCommandOutcomeIsReportedDuringShutdownDrain(t *testing.T) {
 	for _, c := range []struct {
 		found int64
 		want  string
-	}{{0, "1213"}, {1, "1105"}} {
+	}{{0, "<nil>"}, {1, "1105"}} {
 		l := startFailoverFixture(t)
 		l.outcomes.has.Store(c.found)
 		const query = "INSERT INTO k (v) SELECT SLEEP(5)"
@@ -232,14 +233,9 @@ func TestCommandOutcomeIsReportedDuringShutdownDrain(t *testing.T) {
 			done <- err
 		}()
 		l.awaitRunning(t, query)
-		drained := make(chan int)
-		go func() { drained <- l.other.DrainAll(t.Context(), nil) }()
-		testenv.Eventually(t, "the drain has begun", func() bool { return l.other.Proxy.rw.draining().all })
+		drained := dismiss(t, t.Context(), l.other.Proxy, Dismissal{Finish: time.Hour})
 		l.loseMaster()
-		if !l.other.Proxy.rw.draining().all {
-			t.Error("the new route has ended the drain")
-		}
-		if err := <-done; err == nil || !strings.Contains(err.Error(), c.want) {
+		if err := <-done; !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("a write of which the log has %d: %v, want %q", c.found, err, c.want)
 		}
 		if left := <-drained; left != 0 {

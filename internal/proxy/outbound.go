@@ -190,6 +190,7 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 		s.dispatcher.commandEnded()
 		step.ToClient = s.appendMessages(step.ToClient)
 		s.drainer.responded()
+		s.leaveWithResponse()
 	case h.Phase == protocol.PhaseOpaque && s.target.Kind == RouteRemote && s.serverReader.ended():
 		s.conclude(ending{kind: endClosed})
 	}

@@ -45,11 +45,9 @@ type port struct {
 	closed   bool
 }
 
-// drain describes a drain that Drain or DrainAll has started. The drain stays in effect after those
-// methods return.
+// drain describes a drain that Drain has started. It stays in effect after Drain returns.
 type drain struct {
 	stop context.CancelFunc
-	all  bool // also drains sessions that are forwarded to other members
 }
 
 func newPort(p *Proxy, name string, rw bool) *port {
@@ -84,8 +82,6 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 	w := resolvedRoute{route: pt.route, version: pt.version, changed: pt.changed.Wait()}
 	pt.mu.Unlock()
 	switch {
-	case pt.draining().all:
-		w.route = None("this node is shutting down")
 	case pt.drain.Load() != nil:
 		w.route = None("a switchover is in progress")
 	case forwarded && w.route.isRemote() && !pt.rw:
@@ -132,7 +128,7 @@ func (pt *port) setRoute(r Route) {
 	}
 	old := pt.route
 	pt.route = r
-	if r.Kind != RouteNone && pt.rw && !pt.draining().all {
+	if r.Kind != RouteNone && pt.rw {
 		pt.endDrain() // end the drain first, or a woken session could still see the drain and miss the new route
 	}
 	all := pt.signal()

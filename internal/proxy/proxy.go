@@ -50,6 +50,9 @@ type Proxy struct {
 	otherFiles      atomic.Int64              // see CountFiles
 	lastServerTest  atomic.Pointer[PathFault] // see SetServerFault
 
+	lastClient       atomic.Int64 // the Unix time at which the last session of a client ended
+	avoidsLocalReads atomic.Bool
+
 	mu        sync.Mutex
 	listeners map[net.Listener]struct{}
 	closed    bool
@@ -123,7 +126,7 @@ func (p *Proxy) serve(pt *port, ln net.Listener) error {
 // immediately.
 //
 // If r names a master (Local or Remote), open sessions that have a different target migrate or end.
-// A running Drain ends too, but DrainAll continues. If r is None, open sessions stay on their
+// A running Drain ends too. If r is None, open sessions stay on their
 // current servers.
 func (p *Proxy) SetRoute(r Route) {
 	if r.Kind == RouteLocal {

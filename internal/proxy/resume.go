@@ -33,8 +33,6 @@ func (m *migration) review() bool {
 	s.mu.Unlock()
 	switch err = cmp.Or(s.dispatcher.state.Check(), err); {
 	case err != nil:
-	case s.port.draining().all:
-		err = errors.New("this node is shutting down")
 	case m.timeLeft() <= 0:
 		err = errors.New("no master has accepted it in time")
 	default:

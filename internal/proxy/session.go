@@ -69,6 +69,7 @@ type session struct {
 	stages       stageStates
 	migration    migration
 	drainer      drainer
+	leaving      leaving
 	split        splitState
 }
 
@@ -301,11 +302,16 @@ func (s *session) routeChanged(r Route) {
 func (s *session) shutdown() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	f := outcomeUnknown("this node is shutting down")
+	s.abort("this node is shutting down")
+}
+
+// abort ends the session at once, and returns false if it was already ending. The caller holds mu.
+func (s *session) abort(reason string) bool {
+	f := outcomeUnknown(reason)
 	if s.server == nil && s.migration.interrupted == nil {
-		f = failure(codeShutdown, stateLost, "this node is shutting down, and no server was reached yet: connect again, or to another node")
+		f = failure(codeShutdown, stateLost, reason+", and no server was reached yet: connect again, or to another node")
 	}
-	s.stop(ending{kind: endCut, failure: f})
+	return s.stop(ending{kind: endCut, failure: f})
 }
 
 // loginTimedOut ends the session if its client has not logged in yet.
@@ -337,6 +343,9 @@ func (s *session) end() {
 	s.mu.Lock()
 	s.endRecord(false)
 	reportEnd(s, why)
+	if s.hasOwnClient() {
+		s.port.proxy.lastClient.Store(time.Now().Unix())
+	}
 	s.ending.closing = true
 	_ = s.client.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
 	last, returns := s.lastPacket(nil), s.drainer.returnsCommands()

@@ -55,6 +55,8 @@ func (p *Proxy) WhyUnfitForReads() string {
 	switch {
 	case local.Kind != RouteLocal:
 		return local.Reason
+	case p.AvoidsLocalReads():
+		return "its mysqld is about to restart"
 	case available >= measureGrace && p.opt.Staleness() >= threshold:
 		return "its data is stale"
 	}

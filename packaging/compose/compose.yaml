@@ -17,7 +17,7 @@ x-node: &node
     retries: 5
     start_period: 5m
   restart: unless-stopped
-  stop_grace_period: 90s
+  stop_grace_period: 1h
   cap_drop: [ALL]
 
 services:

@@ -196,6 +196,10 @@ var (
 	// members form a quorum. It returns as soon as the member has accepted the request.
 	RestartMember = post[RestartRequest, RestartResult]("/v1/members/restart", AccessOperator, changeTimeout,
 		Route{Summary: "Restart a member", LogMessage: "member restart requested"})
+	// SetMaintenance takes a member out of service, provided that the remaining members form a quorum, or
+	// brings it back. It returns as soon as the member has recorded the request.
+	SetMaintenance = post[MaintenanceRequest, MaintenanceResult]("/v1/members/maintenance", AccessOperator, changeTimeout,
+		Route{Summary: "Begin or end the maintenance of a member", LogMessage: "member maintenance requested"})
 	// ListEngines returns the MySQL release that each member runs now, and the release that it
 	// would run after a restart.
 	ListEngines = resource[[]MemberEngine]("/v1/members/engines", AccessViewer, statusTimeout,

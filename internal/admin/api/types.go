@@ -130,6 +130,10 @@ type MemberStatus struct {
 	// and negative if no message has ever arrived.
 	Heard Seconds `json:"heard_seconds"`
 	State State   `json:"state"`
+	// Service is serving, handing_over, withdrawn, draining or drained. Older releases omit it.
+	Service Service `json:"service,omitempty"`
+	// Maintenance is present while an operator has taken the member out of service.
+	Maintenance *Maintenance `json:"maintenance,omitempty"`
 	// Master is true if the member is the master and currently accepts writes.
 	Master bool `json:"master"`
 	// Epoch is the latest epoch that the member knows. It increases by one with every new master.

@@ -32,7 +32,7 @@ func (s *Server) replica(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	m := s.self(r)
-	writeHealth(w, r, m, m.State == api.StateFollower && !m.EngineStalled() && (q.MaxLag == nil || withinLag(m, *q.MaxLag)))
+	writeHealth(w, r, m, m.State == api.StateFollower && !m.Service.Withdrawn() && !m.EngineStalled() && (q.MaxLag == nil || withinLag(m, *q.MaxLag)))
 }
 
 // self returns this node's own entry in the status. Its state is StateUnknown if the status is not

@@ -233,6 +233,10 @@ type Proxy struct {
 	ConnectTimeout Duration `toml:"connect_timeout" scope:"cluster"`
 	// RefuseCrashingFor is how long a rule refuses a statement that has crashed two servers. With 0, no rule is added.
 	RefuseCrashingFor Duration `toml:"refuse_crashing_for" scope:"cluster"`
+	// UnreadyWait is how long a leaving node accepts connections after it has begun to report that it is not ready.
+	UnreadyWait Duration `toml:"unready_wait" scope:"cluster"`
+	// DrainWait is how long a leaving node then waits for its clients to close their connections.
+	DrainWait Duration `toml:"drain_wait" scope:"cluster"`
 	// ClientAddresses passes the real address of each client to mysqld. Otherwise all clients
 	// appear to come from localhost.
 	ClientAddresses bool `toml:"client_addresses" scope:"cluster"`
@@ -340,7 +344,7 @@ func Default() Config {
 		Flow:        Flow{MaxLag: Duration(5 * time.Second)},
 		Replication: Replication{BatchedApply: true, ConcurrentAlter: true, GroupCommit: true, MaxReaderDelay: Duration(5 * time.Second)},
 		Proxy: Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true,
-			RefuseCrashingFor: Duration(10 * time.Minute)},
+			RefuseCrashingFor: Duration(10 * time.Minute), UnreadyWait: Duration(6 * time.Second)},
 		ReadPort:   ReadPort{Forward: ForwardStale, MaxStaleness: Duration(proxy.DefaultMaxStaleness)},
 		SlowLog:    SlowLog{Enabled: true, MaxSize: 64 << 20},
 		AccessLog:  AccessLog{MaxSize: 256 << 20},

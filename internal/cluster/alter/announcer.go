@@ -26,7 +26,7 @@ const (
 // Announcer announces the long ALTER TABLE statements of a master, one at a time.
 type Announcer struct {
 	Server *applier.Alters
-	Engine string // the server's version
+	Engine func() string // returns the server's version
 	// Active reports whether this node is the master and may write notices to the log.
 	Active func() bool
 	// Place appends a notice of kind entry.Alter to the log, and returns when it is chosen.
@@ -127,7 +127,7 @@ func (a *Announcer) choose(ctx context.Context, owned []applier.TableLock) error
 	var refusal error
 	for _, l := range owned {
 		n = notice{ID: rand.Text(), Schema: l.Schema, Table: l.Table, InPlace: l.InPlace(),
-			BlocksWrites: l.Type == sqladmin.LockNoWrite, Engine: a.Engine, Statement: statement}
+			BlocksWrites: l.Type == sqladmin.LockNoWrite, Engine: a.Engine(), Statement: statement}
 		if refusal = undescribed; refusal == nil {
 			_, refusal = planOf(n)
 		}

@@ -83,7 +83,7 @@ func (f *Follower) Notice(at paxos.Instance, text []byte, given *gtid.Set) {
 		return
 	}
 	p, err := planOf(n)
-	if err == nil && p.passPreparation && n.Engine != f.o.Source.ServerVersion {
+	if err == nil && p.passPreparation && n.Engine != f.o.Server.Install().Version.Release() {
 		err = errors.New("the master has another MySQL version, and may have chosen another algorithm")
 	}
 	if err != nil {

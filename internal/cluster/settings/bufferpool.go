@@ -71,7 +71,7 @@ func (sh *Shared) checkBufferPool(value string) error {
 	for _, m := range sh.o.Group.Leader().Members.List {
 		an, _, _ := sh.o.Peers.Get(m.ID, time.Now())
 		if m.ID == sh.o.Self {
-			an.Memory = new(currentMemory(sh.o.File))
+			an.Memory = new(currentMemory(sh.file()))
 		}
 		if m.Role != paxos.Witness && an.Memory != nil {
 			members = append(members, memberMemory{m.ID, *an.Memory})

@@ -56,7 +56,7 @@ func (sh *Shared) keepsLoggedCascades(s *journal.Settings) bool {
 // logsCascades reports whether a server with the given configuration executes foreign key actions
 // in the SQL layer.
 func (sh *Shared) logsCascades(c *config.Config, s *journal.Settings) bool {
-	return mysqld.LogsCascades(sh.o.Install.Version, c.Engine.Options, sh.keepsLoggedCascades(s))
+	return mysqld.LogsCascades(sh.o.Server.Install().Version, c.Engine.Options, sh.keepsLoggedCascades(s))
 }
 
 // ChooseForeignKeys derives the default for innodb_native_foreign_keys from the running server's
@@ -64,7 +64,7 @@ func (sh *Shared) logsCascades(c *config.Config, s *journal.Settings) bool {
 // promotion. The server must then restart if mysqld.Options.ForeignKeysOutdated says so.
 func (sh *Shared) ChooseForeignKeys(ctx context.Context) error {
 	s, _ := sh.o.Journal.Settings()
-	if !NativeForeignKeysKey.IsSet(s) && mysqld.CanLogCascades(sh.o.Install.Version) {
+	if !NativeForeignKeysKey.IsSet(s) && mysqld.CanLogCascades(sh.o.Server.Install().Version) {
 		cascades, err := sh.o.Server.Tables.Cascades(ctx)
 		if err != nil {
 			return fmt.Errorf("choose the implementation of foreign keys: %w", err)
@@ -91,8 +91,8 @@ func (sh *Shared) recordForeignKeys(ctx context.Context) error {
 // checkForeignKeys returns an error if the proposed configuration has native foreign keys, but needs
 // the SQL layer. The parameters are those of checkPinned.
 func (sh *Shared) checkForeignKeys(ctx context.Context, now *journal.Settings, common config.Common, values map[string]string) error {
-	current, _ := Resolve(*sh.o.File, now) // conflicts with this node's file do not affect the options
-	next, _ := sh.o.File.WithCommon(common).Overlay(values)
+	current, _ := Resolve(*sh.file(), now) // conflicts with this node's file do not affect the options
+	next, _ := sh.file().WithCommon(common).Overlay(values)
 	if sh.o.Witness || sh.logsCascades(&next, now) {
 		return nil
 	}
@@ -149,13 +149,13 @@ func (k optionKeeper) watchCascades(ctx context.Context) {
 // a problem, or only a notice if an operator has chosen the SQL layer.
 func (sh *Shared) ForeignKeyRisks() (problems, notices []api.Problem) {
 	parents := sh.foreignKeys.parents.Load()
-	if parents == nil || len(*parents) == 0 || !mysqld.NeedsNativeForeignKeys(sh.o.Install.Version) {
+	if parents == nil || len(*parents) == 0 || !mysqld.NeedsNativeForeignKeys(sh.o.Server.Install().Version) {
 		return nil, nil
 	}
 	risk := api.Problem{
 		Name: problem.UnsafeCascades,
 		Reason: fmt.Sprintf("MySQL %s executes the foreign key actions of %s in its SQL layer, which can leave orphans "+
-			"and commit a part of a statement", sh.o.Install.Version.Release(), display.List(*parents, 3)),
+			"and commit a part of a statement", sh.o.Server.Install().Version.Release(), display.List(*parents, 3)),
 		Hint: "run 'phxsql config set mysqld.innodb_native_foreign_keys ON', wait until the followers have restarted, and run " +
 			"'phxsql switchover', or restart a single node. Then run 'phxsql orphans'. Cascaded changes are no longer in the binary log afterward",
 	}

@@ -134,7 +134,7 @@ func (sh *Shared) globalsRequest(now *journal.Settings, c proxy.GlobalChange) (a
 		return req, &api.Error{Status: http.StatusForbidden, Problem: api.Problem{Name: "not_allowed",
 			Reason: "this option runs SQL in other sessions or changes their privileges", Hint: "use 'phxsql config set' with the role " + need.String()}}
 	}
-	_, err := settingsChange(sh.o.File, now, req)
+	_, err := settingsChange(sh.file(), now, req)
 	return req, err
 }
 

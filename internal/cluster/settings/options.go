@@ -68,7 +68,7 @@ func (k optionKeeper) run(ctx context.Context) {
 			since = time.Now()
 		case time.Since(since) > k.restartDelay() && k.follows():
 			k.o.Logger.Info("restarting mysqld to apply the cluster's options", telemetry.KeyReason, strings.Join(left, ", "))
-			k.loop.RestartServer(RestartReason)
+			k.o.WithoutReaders(ctx, func() { k.loop.RestartServer(RestartReason) })
 			since = time.Time{}
 		}
 	}
@@ -176,11 +176,11 @@ func clusterOptions(file *config.Config, values map[string]string) map[string]st
 
 // validate runs mysqld to check the options with which a member would be started.
 func (sh *Shared) validate(ctx context.Context, common config.Common, values map[string]string) error {
-	c, err := sh.o.File.WithCommon(common).Overlay(values)
+	c, err := sh.file().WithCommon(common).Overlay(values)
 	if err != nil {
 		return err
 	}
-	if err := c.Server(sh.o.Install).Validate(ctx); err != nil {
+	if err := c.Server(sh.o.Server.Install()).Validate(ctx); err != nil {
 		return fmt.Errorf("mysqld would not start: %w", err)
 	}
 	return nil
@@ -238,7 +238,7 @@ func (sh *Shared) Problems(master bool) []api.Problem {
 		ps = append(ps, api.Problem{Name: problem.OptionsDiffer,
 			Reason: "mysqld is not running with the cluster's options yet: " + strings.Join(*left, ", "), Hint: hint})
 	}
-	if sh.o.File.Engine.IgnoreClusterOptions {
+	if sh.file().Engine.IgnoreClusterOptions {
 		ps = append(ps, api.Problem{Name: problem.OptionsDiffer, Reason: "this node ignores the cluster's options",
 			Hint: "unset the option with which mysqld does not start, remove engine.ignore_cluster_options from the file, and restart the node"})
 	}

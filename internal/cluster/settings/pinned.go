@@ -38,8 +38,8 @@ func pinnedValues(c *config.Config) map[string]string {
 func (sh *Shared) checkPinned(ctx context.Context, now *journal.Settings, common config.Common, values map[string]string) error {
 	// Ignore the errors. They report settings that conflict with this node's configuration file,
 	// and such conflicts do not affect the mysqld options.
-	current, _ := Resolve(*sh.o.File, now)
-	next, _ := sh.o.File.WithCommon(common).Overlay(values)
+	current, _ := Resolve(*sh.file(), now)
+	next, _ := sh.file().WithCommon(common).Overlay(values)
 	before, after := pinnedValues(&current), pinnedValues(&next)
 	for _, name := range slices.Sorted(maps.Keys(after)) {
 		if before[name] == after[name] {
@@ -72,7 +72,7 @@ func (sh *Shared) notePinned(applied *effective) {
 // create a table that depends on a new value. The replication applier adopts the new global value
 // when it receives that DDL; see source.Variables.
 func (sh *Shared) applyPinned(ctx context.Context, at journal.Point) error {
-	if c, _ := Resolve(*sh.o.File, at.Settings); maps.Equal(pinnedValues(&c), *sh.pinned.Load()) {
+	if c, _ := Resolve(*sh.file(), at.Settings); maps.Equal(pinnedValues(&c), *sh.pinned.Load()) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)

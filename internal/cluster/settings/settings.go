@@ -4,6 +4,7 @@
 package settings
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -21,9 +22,9 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
-	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -61,8 +62,7 @@ type Options struct {
 	Group   Group
 	Peers   *peers.Peers
 	Server  *mysqld.Server
-	Install install.Install // the MySQL installation that validates options
-	Witness bool            // this node has no server
+	Witness bool // this node has no server
 	// Check rejects values that this node's server cannot work with.
 	Check func(ctx context.Context, set map[string]string) error
 	// Applied, if set, is called after changed settings have been applied to the running server. If
@@ -72,6 +72,8 @@ type Options struct {
 	Dependent func(ctx context.Context, variable string) (table string, err error)
 	// PinnedChanged is called after one of table.PinnedVariables has been changed on the server.
 	PinnedChanged func()
+	// WithoutReaders moves the clients away from the server, and then calls a function that stops it.
+	WithoutReaders func(ctx context.Context, stop func())
 	// Describe maps the key of a setting to a function that formats its value. The history of
 	// settings shows the formatted text instead of the stored value.
 	Describe map[string]func(value string) string
@@ -93,6 +95,8 @@ type Shared struct {
 	followed  atomic.Uint64 // the log position of the last change that Run has passed to its callback
 
 	foreignKeys foreignKeys
+	replaced    atomic.Pointer[config.Config] // see ReplaceFile
+	fileChanged notify.Wakeup
 }
 
 // effective holds a node's effective configuration, and the cluster settings from which it was
@@ -107,7 +111,7 @@ type effective struct {
 
 // New returns the settings of a node, and registers the peer calls.
 func New(o Options) *Shared {
-	s := &Shared{o: o}
+	s := &Shared{o: o, fileChanged: notify.NewWakeup()}
 	s.reload()
 	s.pinned.Store(new(pinnedValues(s.Now())))
 	peers.Handle(o.Peers, callSettings, s.onSettings)
@@ -116,6 +120,14 @@ func New(o Options) *Shared {
 	peers.Handle(o.Peers, callResume, s.onResume)
 	return s
 }
+
+// ReplaceFile replaces Options.File after a change of its mysqld options. CatchUp applies it.
+func (sh *Shared) ReplaceFile(file *config.Config) {
+	sh.replaced.Store(file)
+	sh.fileChanged.Send()
+}
+
+func (sh *Shared) file() *config.Config { return cmp.Or(sh.replaced.Load(), sh.o.File) }
 
 // At returns the log position of the last change that is in effect on this node.
 func (sh *Shared) At() paxos.Instance { return sh.now.Load().log.At }
@@ -141,6 +153,7 @@ func (sh *Shared) Run(ctx context.Context, loop *control.Control, follow func(*c
 		sh.followed.Store(uint64(now.log.At))
 		sh.o.Peers.AnnounceNow() // see awaitMembers
 		select {
+		case <-sh.fileChanged:
 		case <-changed:
 		case <-ctx.Done():
 			return
@@ -170,11 +183,11 @@ func (sh *Shared) reload() <-chan struct{} {
 	sh.loading.Lock()
 	defer sh.loading.Unlock()
 	s, changed := sh.o.Journal.Settings()
-	c, err := Resolve(*sh.o.File, s)
+	c, err := Resolve(*sh.file(), s)
 	if err != nil {
 		sh.o.Logger.Warn("settings conflict with this node's configuration file", telemetry.KeyError, err)
 	}
-	now := &effective{Config: c, log: s, memory: currentMemory(sh.o.File)}
+	now := &effective{Config: c, log: s, memory: currentMemory(sh.file())}
 	now.Engine.BufferPoolSize, now.tooLargePool = chooseBufferPool(s, now.memory)
 	sh.now.Store(now)
 	zone := c.Engine.TimeZone
@@ -182,7 +195,7 @@ func (sh *Shared) reload() <-chan struct{} {
 		zone = sh.o.Own()[config.ZoneOption]
 	}
 	sh.o.Server.Options.Configure(c.Engine.Options, zone)
-	sh.o.Server.Options.SetClusterWide(clusterOptions(sh.o.File, sharedValues(s)))
+	sh.o.Server.Options.SetClusterWide(clusterOptions(sh.file(), sharedValues(s)))
 	sh.o.Server.Options.KeepLoggedCascades(sh.keepsLoggedCascades(s))
 	sh.o.Server.Options.SetMaxConnections(c.Engine.MaxConnections)
 	sh.o.Server.Options.SetBufferPool(int64(now.Engine.BufferPoolSize))
@@ -229,7 +242,7 @@ func (sh *Shared) Settings(context.Context) (api.SettingsResult, error) {
 	slices.Sort(keys)
 	for _, key := range keys {
 		s := api.Setting{Key: key, Description: config.Description(key), Value: now.SharedValue(key), Default: std.SharedValue(key), From: "default"}
-		own := sh.o.File.SharedValue(key)
+		own := sh.file().SharedValue(key)
 		if v, ok := now.log.Values[key]; ok {
 			s.From = "cluster"
 			s.Instance = v.Instance
@@ -358,7 +371,7 @@ func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.Settin
 		if err := sh.o.Check(ctx, req.Set); err != nil {
 			return entry.Change{}, err
 		}
-		c, err := settingsChange(sh.o.File, now, req)
+		c, err := settingsChange(sh.file(), now, req)
 		if err != nil || !changesServer(c) {
 			return c, err
 		}

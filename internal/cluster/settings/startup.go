@@ -47,7 +47,7 @@ func (sh *Shared) effectiveStartup(at journal.Point) mysqld.Startup {
 }
 
 func (sh *Shared) configured(s *journal.Settings) mysqld.Startup {
-	c, _ := Resolve(*sh.o.File, s) // settings that conflict with the file do not affect the options
+	c, _ := Resolve(*sh.file(), s) // settings that conflict with the file do not affect the options
 	if c.Engine.TimeZone == "" {
 		c.Engine.TimeZone = sh.o.Own()[mysqld.ZoneOption]
 	}

@@ -120,6 +120,7 @@ type Options struct {
 
 	applying     sync.Mutex                // serializes calls of Apply
 	loginChanged atomic.Pointer[time.Time] // see LoginOptionsChanged
+	replaced     atomic.Pointer[Config]    // see base
 
 	mu      sync.Mutex        // guards the fields below
 	options map[string]string // desired options, set by Configure; if nil, Config.Options applies
@@ -182,7 +183,7 @@ func (o *Options) outdated() bool {
 
 // wanted returns the desired options. The caller holds o.mu.
 func (o *Options) wanted() map[string]string {
-	all := o.cfg.Options
+	all := o.base().Options
 	if o.options != nil {
 		all = withCommon(all, o.options)
 	}
@@ -204,7 +205,7 @@ func (o *Options) wanted() map[string]string {
 func (o *Options) configured() Config {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	c := o.cfg
+	c := *o.base()
 	c.Options, c.MaxConnections = o.wanted(), o.wantedConnections()
 	c.BufferPool = o.wantedBufferPool()
 	zone := o.zone
@@ -420,7 +421,7 @@ func (o *Options) assignment(name, value string, set bool) (text string, args []
 		name = "character_set_server"
 	}
 	if !set {
-		value, set = o.cfg.preference(name)
+		value, set = o.base().preference(name)
 	}
 	if !set {
 		value, set = compiledDefaults[name]

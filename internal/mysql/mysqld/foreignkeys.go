@@ -93,10 +93,10 @@ func (l runtimeOptions) logsCascades() bool {
 // withForeignKeys returns a copy of the options that sets NativeForeignKeysOption in one spelling,
 // so that an explicit value that equals the default needs no restart. The caller holds o.mu.
 func (o *Options) withForeignKeys(options map[string]string) map[string]string {
-	if !CanLogCascades(o.cfg.Install.Version) {
+	if !CanLogCascades(o.base().Install.Version) {
 		return options
 	}
-	native := !LogsCascades(o.cfg.Install.Version, options, o.keepsLoggedCascades)
+	native := !LogsCascades(o.base().Install.Version, options, o.keepsLoggedCascades)
 	all := map[string]string{}
 	maps.Copy(all, options)
 	maps.DeleteFunc(all, func(name, _ string) bool { return canonical(name) == NativeForeignKeysOption })

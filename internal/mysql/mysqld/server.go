@@ -200,7 +200,7 @@ func (s *Server) runInit(ctx context.Context) error {
 // launch starts a server process and makes it the current process. It also returns the offset in
 // the error log at which the output of this process begins.
 func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset int64, err error) {
-	if err := s.cfg.Install.CheckUnchanged(ctx); err != nil {
+	if err := s.Install().CheckUnchanged(ctx); err != nil {
 		return nil, 0, err
 	}
 	plugins, err := s.plugins.open(ctx)
@@ -212,7 +212,7 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 		return nil, 0, err
 	}
 	defer log.Close() //nolint:errcheck // the child has its own descriptor
-	cmd := s.cfg.Install.Command(context.Background(), "mysqld", args...)
+	cmd := s.Install().Command(context.Background(), "mysqld", args...)
 	// Append --plugin-dir last, to override the value that Install.Command adds for a downloaded
 	// Debian package.
 	cmd.Args = append(cmd.Args, plugins)
@@ -249,7 +249,7 @@ func (s *Server) Start(ctx context.Context) error {
 	if err := s.beforeStart(ctx); err != nil {
 		return fmt.Errorf("start mysqld: %w", err)
 	}
-	data, version := s.cfg.path(dataName), s.cfg.Install.Version.Release()
+	data, version := s.cfg.path(dataName), s.Install().Version.Release()
 	s.keepBinlog()
 	if err := errors.Join(s.cfg.renewUUID(), resetBinlog(data, version, s.cfg.ServerID, time.Now())); err != nil {
 		return fmt.Errorf("start mysqld: %w", err)

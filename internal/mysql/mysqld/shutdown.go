@@ -14,6 +14,8 @@ const (
 	// shutdownStallTimeout applies to the shutdown of a read-only server. If the shutdown makes no
 	// progress for this long, the server is killed.
 	shutdownStallTimeout = 15 * time.Second
+	// preparationTimeout limits the steps before the shutdown itself. After this time, the server is killed.
+	preparationTimeout = time.Minute
 )
 
 // Shutdown stops the server normally. During a normal shutdown, mysqld reports success for commits
@@ -24,6 +26,8 @@ const (
 // writable server is killed after unfencedGrace. A read-only server gets more time, for as long as
 // its shutdown makes progress.
 func (s *Server) Shutdown(ctx context.Context) error {
+	stuck := time.AfterFunc(preparationTimeout, func() { _ = s.Kill() }) // a failure shows in the steps below
+	defer stuck.Stop()
 	s.work.Lock()
 	defer s.work.Unlock()
 	p := s.current()
@@ -36,6 +40,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	ctx, cancel := s.prepareShutdown(ctx, p)
 	defer cancel()
 	complete := s.survivesRestart(ctx)
+	stuck.Stop()
 	p.exitRequested.Store(true)
 	if err := p.signal(syscall.SIGTERM); err != nil {
 		return err

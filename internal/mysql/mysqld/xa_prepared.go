@@ -43,7 +43,7 @@ func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) 
 	if err != nil {
 		return false, fmt.Errorf("adopt prepared transactions: %w", err)
 	}
-	file, err := binlog.PreparedFile(s.cfg.Install.Version.Release(), s.cfg.ServerID, time.Now(), executed, list)
+	file, err := binlog.PreparedFile(s.Install().Version.Release(), s.cfg.ServerID, time.Now(), executed, list)
 	if err != nil {
 		return false, fmt.Errorf("adopt prepared transactions: %w", err)
 	}

@@ -70,6 +70,7 @@ var (
 	ZoneUnknown            = declare("zone_unknown", Fault, public)
 	PreferredMemberUnknown = declare("preferred_member_unknown", Fault, public)
 	MasterPinned           = declare("master_pinned", Notice, public)
+	InMaintenance          = declare("in_maintenance", Notice, public)
 )
 
 // Membership.

@@ -62,6 +62,14 @@ func ExtendStart(ctx context.Context, read func() uint64, notify func(state stri
 	}
 }
 
+// ExtendStop keeps extending systemd's stop timeout until ctx ends. The caller must end ctx when the node stops
+// making progress.
+func ExtendStop(ctx context.Context, notify func(state string)) {
+	for retry.Sleep(ctx, startPoll) == nil {
+		notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", startExtension.Microseconds()))
+	}
+}
+
 // Environ returns the environment for re-executing this program. It includes the variable that
 // names systemd's notification socket.
 func (s Socket) Environ() []string {

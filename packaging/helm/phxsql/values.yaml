@@ -144,6 +144,9 @@ securityContext:
   allowPrivilegeEscalation: false
   capabilities: {drop: [ALL]}
 
+# An upper limit: a pod ends as soon as its clients have left and mysqld has shut down, or makes no progress.
+terminationGracePeriodSeconds: 3600
+
 serviceAccountName: ""
 priorityClassName: ""
 podAnnotations: {}

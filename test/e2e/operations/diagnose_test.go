@@ -34,6 +34,7 @@ func TestDiagnoseAndBufferPool(t *testing.T) {
 	ctx := fixture.Timeout(t, 5*time.Minute)
 	resizeBufferPool(t, ctx, c)
 	restartMaster(t, c)
+	maintainMaster(t, c)
 
 	secrets := plantSecrets(t, ctx, c)
 	follower := plantRows(t, ctx, c)

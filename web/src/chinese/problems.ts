@@ -118,6 +118,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   zone_unknown: ["首选可用区中没有保存数据的投票成员。", "修正 switchover.prefer_zone，或各成员的 node.zone。"],
   preferred_member_unknown: ["首选成员中没有保存数据的投票成员。", "在“集群管理”中修正 switchover.prefer。"],
   master_pinned: ["当前主库由运维人员指定，不会自动切回首选成员。", "如需切回，在“集群管理”中把首选成员设为主库。"],
+  in_maintenance: ["运维人员已让该成员进入维护状态。", "执行 'phxsql maintenance end' 使其恢复服务。"],
 
   // Membership
   blank: [

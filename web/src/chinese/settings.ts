@@ -44,6 +44,8 @@ export const settings: Record<string, string> = {
     "把客户端地址传给 mysqld。为 false 时，所有客户端都被视为 'user'@'localhost'。新集群会将其设为 true。",
   "proxy.refuse_crashing_for": '某条语句使两个成员的 mysqld 崩溃后，自动规则拒绝该语句的时长。"0s" 表示不添加规则。',
   "proxy.connect_timeout": "新连接等待主库的最长时间，超时后返回错误。",
+  "proxy.unready_wait": "节点停止、重启或进入维护时，在 /readyz 开始失败后继续接受连接的时间。",
+  "proxy.drain_wait": "节点退出服务时，等待客户端自行关闭连接的时间；之后节点在事务之间关闭连接。",
   "proxy.log_clients": "把每次登录、登录失败和断开记录到数据目录的 clients.log。",
   "proxy.max_connections": "每个客户端端口的连接数上限。",
   "proxy.reads":

@@ -22,7 +22,7 @@ const attachTimeout = 10 * time.Second
 var actionTimeouts = map[decide.Kind]time.Duration{
 	decide.KindInitEngine:    5 * time.Minute,
 	decide.KindStartEngine:   7 * 24 * time.Hour, // long, because a separate check aborts a start that makes no progress
-	decide.KindStopEngine:    time.Minute,
+	decide.KindStopEngine:    7 * 24 * time.Hour, // long, because a separate check ends a shutdown that makes no progress
 	decide.KindStartReplica:  30 * time.Second,
 	decide.KindStopReplica:   time.Minute,
 	decide.KindAttachTail:    7 * 24 * time.Hour, // attaching may first restart the server; attachTimeout limits the connection itself

@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -55,6 +56,20 @@ func (c *Control) RestartServer(reason string) {
 			c.l.kill(reason)
 		}
 	})
+}
+
+// RestartServerCleanly begins a normal shutdown of a follower's server, after which the loop starts it again. It
+// returns false if the server is not replicating, or another action is in progress.
+func (c *Control) RestartServerCleanly(ctx context.Context) bool {
+	l, begun := c.l, false
+	err := l.ask(ctx, func() {
+		stop := decide.StopEngine{}
+		begun = l.server.replicates() && !l.lead.view.Self && l.work.busy == "" && decide.Check(l.view(), []decide.Action{stop}) == nil
+		if begun {
+			l.execute(stop)
+		}
+	})
+	return err == nil && begun
 }
 
 // PreferCopy tells the control loop that cloning another member is faster than replaying the log.

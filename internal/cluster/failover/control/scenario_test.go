@@ -152,6 +152,9 @@ func (s *scenario) command(what string, args []string) (said string, err error) 
 		return "done\n", err
 	case "stop":
 		began := time.Now()
+		if l.last.Load().Serves() {
+			_ = (&Control{l}).HandOver(context.Background(), 5*time.Second, 2*time.Second)
+		}
 		(&Control{l}).Stop(10 * time.Second)
 		if took := time.Since(began); took > time.Second {
 			return "", fmt.Errorf("the stop took %v", took)

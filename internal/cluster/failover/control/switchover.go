@@ -12,11 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Timeouts of the switchover at shutdown.
-const (
-	stopDrainLimit = 2 * time.Second // how long open transactions may continue before they are aborted
-	stopGrace      = 2 * time.Second // how long Stop waits beyond the shutdown deadline, so that the loop can act on the deadline first
-)
+// stopGrace is how long Stop waits beyond the shutdown deadline, so that the loop can act on the deadline first.
+const stopGrace = 2 * time.Second
 
 // ErrStopped is returned for requests to a node that is shutting down.
 var ErrStopped = errors.New("this node is shutting down")
@@ -226,32 +223,32 @@ func (l *loop) writesDrained() {
 	}()
 }
 
-// Stop shuts the node down: it transfers leadership if another member is able to lead, then stops
-// the server. Stop returns when Run is about to return, or when the time limit expires. If the
-// server is in the middle of its shutdown at the time limit, Stop waits for the shutdown to finish.
+// HandOver is like Switchover to the best follower, but is recorded as a part of the node's shutdown.
+func (c *Control) HandOver(ctx context.Context, limit, drain time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit+stopGrace)
+	defer cancel()
+	if err := c.l.ask(ctx, func() { c.l.report.leave(true) }); err != nil {
+		return err
+	}
+	return c.Switchover(ctx, 0, limit, drain)
+}
+
+// Stop stops the server and the loop; a master should call HandOver first. Stop returns when Run is about to
+// return, or when the time limit expires. A shutdown of the server may last longer, while it makes progress.
 func (c *Control) Stop(limit time.Duration) {
 	l := c.l
 	at := time.Now().Add(limit)
 	ctx, cancel := context.WithDeadline(context.Background(), at)
 	defer cancel()
-	leads := false
-	if l.ask(ctx, func() {
-		leads = l.lead.view.Self && l.clients.gate == decide.GateOpen
-		l.report.leave(leads)
-	}) != nil {
-		return
-	}
-	if leads {
-		if err := c.Switchover(ctx, 0, limit/2, min(stopDrainLimit, limit/4)); err != nil {
-			l.log.Info("leadership not transferred before shutdown", telemetry.KeyReason, err.Error())
-		}
-	}
-	l.post(func() {
+	err := l.ask(ctx, func() {
 		l.requests.stop(at)
 		if l.work.busy == decide.KindFetchCopy {
 			l.work.abort() // abort the clone: it would delay the shutdown, and would have to start over after a restart anyway
 		}
 	})
+	if err != nil {
+		return
+	}
 	ended := func(within time.Duration) bool {
 		select {
 		case <-l.done:
@@ -263,8 +260,10 @@ func (c *Control) Stop(limit time.Duration) {
 	if ended(time.Until(at) + stopGrace) {
 		return
 	}
-	if s := c.Last(); s != nil && s.View.Busy == decide.KindStopEngine && ended(actionTimeouts[decide.KindStopEngine]) {
-		return // the server shut down after the deadline, for example because it had to flush a large buffer pool
+	for s := c.Last(); s != nil && s.View.Busy == decide.KindStopEngine && s.View.Engine.State == decide.EngineStopping; s = c.Last() {
+		if ended(stopGrace) {
+			return // the server shut down after the deadline, for example because it had to flush a large buffer pool
+		}
 	}
 	l.log.Error("shutdown timed out: killing mysqld", telemetry.KeyHint, "no data is lost; mysqld's error log shows what it was waiting for")
 }

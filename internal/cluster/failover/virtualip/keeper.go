@@ -75,8 +75,8 @@ type Options struct {
 type Keeper struct {
 	o       Options
 	wake    notify.Wakeup
-	leaving chan struct{} // closed by Leave
-	left    chan struct{} // closed when Run has given the address up
+	leaving chan chan struct{} // Leave sends a channel, which Run closes when the address is given up
+	left    chan struct{}      // closed when Run has given the address up
 	calls   sync.WaitGroup
 
 	// Only Run uses these fields.
@@ -115,7 +115,7 @@ type term struct {
 // New returns the Keeper of a node. Register Vote as the handler of Method, then call Run.
 func New(o Options) *Keeper {
 	return &Keeper{
-		o: o, wake: notify.NewWakeup(), leaving: make(chan struct{}), left: make(chan struct{}), responses: map[paxos.NodeID]response{},
+		o: o, wake: notify.NewWakeup(), leaving: make(chan chan struct{}), left: make(chan struct{}), responses: map[paxos.NodeID]response{},
 		voter: voter{until: time.Now().Add(o.View().grant()), latest: map[paxos.NodeID]Request{}},
 	}
 }
@@ -123,7 +123,7 @@ func New(o Options) *Keeper {
 // Wake makes the Keeper read the configured address again. It does not block.
 func (k *Keeper) Wake() { k.wake.Send() }
 
-// Run manages the address until ctx is canceled or Leave is called. It then gives the address up.
+// Run manages the address until ctx is canceled. It then gives the address up.
 func (k *Keeper) Run(ctx context.Context) {
 	defer k.calls.Wait()
 	defer close(k.left)
@@ -132,23 +132,35 @@ func (k *Keeper) Run(ctx context.Context) {
 		select {
 		case <-time.After(time.Until(k.step(ctx))):
 		case <-k.wake:
-		case <-k.leaving:
-			return
+		case done := <-k.leaving:
+			if k.term != nil {
+				k.resign(ctx, k.o.View(), "the node is leaving")
+			}
+			close(done)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// Leave ends Run, and returns when this node has given up the address. The node continues to vote.
-// Leave must not be called concurrently with itself.
+// Leave returns when this node has given up the address. The node continues to vote, and does not ask for the
+// address while View.Stopping is set.
 func (k *Keeper) Leave() {
+	done := make(chan struct{})
 	select {
 	case <-k.left:
-	default:
-		close(k.leaving)
-		<-k.left
+	case k.leaving <- done:
+		<-done
 	}
+}
+
+// Held returns the address if this node holds it, and whether another member could take it over.
+func (k *Keeper) Held() (address netip.Addr, movable bool) {
+	if st := k.Status(); st == nil || st.Holder != k.o.Self {
+		return netip.Addr{}, false
+	}
+	next, _ := k.successor(k.o.View())
+	return k.o.Address(), next != 0
 }
 
 // step acquires, renews or gives up the lease as needed, and returns the time of the next step.

@@ -22,7 +22,7 @@ type View struct {
 	Routed bool
 	// Health describes how well this node serves the clients that it can route.
 	Health Health
-	// Stopping is set once this node has begun to shut down.
+	// Stopping is set while this node wants no new clients, for a shutdown or for maintenance.
 	Stopping bool
 }
 

@@ -193,7 +193,7 @@ func (r *run) restart(ctx context.Context) error {
 		return err == nil && !slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return !m.Alive || !m.State.Steady() }), nil
 	})
 	if err == nil {
-		_, err = host.Restart.Call(ctx, r.contact().conn, host.None{}, link.Streams{Progress: &linePrinter{run: r}})
+		_, err = host.Restart.Call(ctx, r.contact().conn, r.Version, link.Streams{Progress: &linePrinter{run: r}})
 	}
 	if err != nil {
 		return err

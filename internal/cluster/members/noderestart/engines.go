@@ -14,7 +14,7 @@ import (
 // ownEngine returns the MySQL release that this node runs now, and the release that it would run
 // after a restart.
 func (r *Restarter) ownEngine(ctx context.Context) api.MemberEngine {
-	e := api.MemberEngine{Member: r.o.Self, Running: r.o.Runs}
+	e := api.MemberEngine{Member: r.o.Self, Running: r.o.Runs()}
 	if e.Running == "" {
 		return e
 	}
@@ -52,7 +52,7 @@ func (r *Restarter) onAllowSeries(_ context.Context, _ paxos.NodeID, req api.Ser
 	if err != nil {
 		return peers.Nothing{}, api.Refused("unsupported_upgrade", err.Error(), "nothing was changed").Because(err)
 	}
-	return peers.Nothing{}, c.RememberEngine(r.o.Install)
+	return peers.Nothing{}, c.RememberEngine(*r.install.Load())
 }
 
 // PutBack makes a member return to its earlier MySQL series at its next restart. It can be called
@@ -62,7 +62,7 @@ func (r *Restarter) PutBack(ctx context.Context, req api.SeriesRequest) (api.Ser
 }
 
 func (r *Restarter) onPutBack(ctx context.Context, _ paxos.NodeID, req api.SeriesRequest) (peers.Nothing, error) {
-	if r.o.Runs != "" && install.NewerSeries(r.o.Runs, req.Series) && !r.masterRuns(req.Series) {
+	if r.o.Runs() != "" && install.NewerSeries(r.o.Runs(), req.Series) && !r.masterRuns(req.Series) {
 		return peers.Nothing{}, api.Refused("cannot_put_back", "the master does not run MySQL "+req.Series+", so the member could not rebuild its data", "")
 	}
 	c, err := r.o.Config()

@@ -53,7 +53,7 @@ func explainOldRelease(err error) error {
 }
 
 func (r *Restarter) onFindings(ctx context.Context, _ paxos.NodeID, q api.EngineQuery) (api.EngineReport, error) {
-	report := api.EngineReport{Running: r.o.Runs, Release: cmp.Or(q.Release, r.o.Runs), Findings: []api.EngineFinding{}}
+	report := api.EngineReport{Running: r.o.Runs(), Release: cmp.Or(q.Release, r.o.Runs()), Findings: []api.EngineFinding{}}
 	session, end, err := r.o.Server.Session(ctx)
 	if err != nil {
 		return report, err
@@ -73,7 +73,7 @@ func (r *Restarter) onFindings(ctx context.Context, _ paxos.NodeID, q api.Engine
 	}
 	for _, f := range inventory.Find(target) {
 		report.Findings = append(report.Findings,
-			api.EngineFinding{Name: f.Name, Summary: f.Summary, Remedy: f.Remedy, New: !f.Affects(r.o.Runs), Affected: f.Affected})
+			api.EngineFinding{Name: f.Name, Summary: f.Summary, Remedy: f.Remedy, New: !f.Affects(r.o.Runs()), Affected: f.Affected})
 	}
 	return report, nil
 }
@@ -81,7 +81,7 @@ func (r *Restarter) onFindings(ctx context.Context, _ paxos.NodeID, q api.Engine
 // onTryOptions returns why the series of a release would not start with this member's options. It
 // returns "" if the member has nothing to upgrade to that series.
 func (r *Restarter) onTryOptions(ctx context.Context, _ paxos.NodeID, q api.EngineQuery) (string, error) {
-	if !install.NewerSeries(q.Release, r.o.Runs) {
+	if !install.NewerSeries(q.Release, r.o.Runs()) {
 		return "", nil
 	}
 	later, err := r.laterServer(ctx)

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -26,7 +27,7 @@ import (
 // The peer calls of a rolling restart.
 const (
 	callRestart     = "member_restart"  // takes a restartRequest; sent to the leader, which restarts one member at a time
-	callRestartSelf = "restart_self"    // tells a member to restart itself; no argument or result
+	callRestartSelf = "restart_self"    // takes a restartRequest; tells a member to restart itself
 	callNextEngine  = "next_engine"     // returns the called member's api.MemberEngine; no argument
 	callAllowSeries = "allow_series"    // takes an api.SeriesRequest; permits the called member to upgrade MySQL
 	callPutBack     = "put_back_series" // takes an api.SeriesRequest; withdraws that permission
@@ -36,7 +37,8 @@ const (
 )
 
 type restartRequest struct {
-	ID paxos.NodeID `json:"id"`
+	ID        paxos.NodeID `json:"id"`
+	DrainWait *api.Seconds `json:"drain_wait,omitempty"` // earlier releases ignore it
 }
 
 const (
@@ -71,15 +73,21 @@ type Options struct {
 	// Check verifies that the node could restart with the executable and the configuration that are
 	// now on disk. If Check is nil, the node cannot restart itself.
 	Check func(ctx context.Context) error
-	// Runs is the MySQL release that this node runs, or empty if the node does not use MySQL.
-	Runs string
+	// Runs returns the MySQL release that this node runs, or empty if the node does not use MySQL.
+	Runs func() string
+	// Leaving reports whether a member is stopping, restarting or in maintenance.
+	Leaving func(paxos.NodeID) bool
+	// SetMaintenance begins or ends the maintenance of this node.
+	SetMaintenance func(on bool, wait *api.Seconds) error
+	// RestartEngine begins a restart of mysqld with an installation and the options of the node's file.
+	RestartEngine func(in install.Install, options map[string]string) error
+	// StartOptions holds engine.options as of the node's start.
+	StartOptions map[string]string
 	// Config returns the configuration that the node would restart with.
 	Config func() (config.Config, error)
 	// Settings provides the cluster's settings, which complete that configuration.
 	Settings Settings
-	// Install is the MySQL installation that runs Server.
-	Install install.Install
-	Server  *mysqld.Server
+	Server   *mysqld.Server
 	// TrialDir is the directory for the trial of a later series.
 	TrialDir string
 	// Settle waits until the server's data can be cloned, and keeps it so until end is called.
@@ -98,6 +106,8 @@ type Restarter struct {
 	requested chan struct{} // closed when this node must restart
 	once      sync.Once
 	trial     sync.Mutex // held during a Trial
+	drainWait atomic.Pointer[api.Seconds]
+	install   atomic.Pointer[install.Install] // see rememberInstall
 
 	mu         sync.Mutex // held while the leader decides whether a member may restart
 	restarting paxos.NodeID
@@ -107,12 +117,12 @@ type Restarter struct {
 
 // New returns the Restarter of a node, and registers the peer calls.
 func New(o Options) *Restarter {
-	// Resolve links now, because an upgrade may point them to the later series.
-	if server, err := filepath.EvalSymlinks(o.Install.Server); err == nil {
-		o.Install.Server = server
-	}
 	r := &Restarter{o: o, requested: make(chan struct{})}
 	r.removeTrial()
+	r.rememberInstall(o.Server.Install())
+	peers.Handle(o.Peers, callMaintenance, r.onMaintenance)
+	peers.Handle(o.Peers, callMaintenanceSelf, r.onMaintenanceSelf)
+	peers.Handle(o.Peers, callRestartEngine, r.onRestartEngine)
 	peers.Handle(o.Peers, callRestart, r.onRestart)
 	peers.Handle(o.Peers, callRestartSelf, r.onRestartSelf)
 	peers.Handle(o.Peers, callAllowSeries, r.onAllowSeries)
@@ -126,18 +136,34 @@ func New(o Options) *Restarter {
 	return r
 }
 
+// rememberInstall records the installation to which a failed upgrade returns. It resolves links now, because an
+// upgrade may point them to the later series.
+func (r *Restarter) rememberInstall(in install.Install) {
+	if server, err := filepath.EvalSymlinks(in.Server); err == nil {
+		in.Server = server
+	}
+	r.install.Store(&in)
+}
+
+// DrainWait returns the wait that the requested restart uses in place of proxy.drain_wait, or nil.
+func (r *Restarter) DrainWait() *api.Seconds { return r.drainWait.Load() }
+
 // Asked returns a channel that is closed when this node must restart.
 func (r *Restarter) Asked() <-chan struct{} { return r.requested }
 
 func (r *Restarter) ask() { r.once.Do(func() { close(r.requested) }) }
 
 // RestartMember restarts a member. It can be called on any member.
-func (r *Restarter) RestartMember(ctx context.Context, who string) error {
-	id, err := r.o.Find(who)
-	if err != nil {
-		return err
+func (r *Restarter) RestartMember(ctx context.Context, req api.RestartRequest) (api.RestartResult, error) {
+	res := api.RestartResult{Member: req.Member}
+	id, err := r.o.Find(req.Member)
+	switch {
+	case err != nil:
+		return res, err
+	case req.EngineOnly:
+		return res, r.o.Peers.Call(ctx, id, callRestartEngine, peers.Nothing{}, nil)
 	}
-	return r.o.Peers.CallLeader(ctx, callRestart, restartRequest{id}, nil)
+	return res, r.o.Peers.CallLeader(ctx, callRestart, restartRequest{id, req.DrainWait}, nil)
 }
 
 // onRestart restarts a member, provided that the other members form a quorum and no other member is
@@ -145,21 +171,14 @@ func (r *Restarter) RestartMember(ctx context.Context, who string) error {
 func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRequest) (peers.Nothing, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	ms := r.o.Group.Leader().Members
-	m, ok := ms.Find(req.ID)
-	switch {
-	case !ok:
-		return peers.Nothing{}, api.NotFound("unknown_member", fmt.Sprintf("%d is not a member", req.ID), "'phxsql member list' shows the members")
-	case req.ID == r.o.Self:
+	if req.ID == r.o.Self {
 		return peers.Nothing{}, api.Refused("leads", fmt.Sprintf("member %d is the leader", req.ID), "run 'phxsql switchover' first")
-	case r.restarting != 0 && r.restarting != req.ID && !r.isBack(r.restarting, r.boot) && time.Now().Before(r.until):
-		return peers.Nothing{}, api.Refused("other_restart", fmt.Sprintf("member %d is restarting", r.restarting), "wait until it has restarted")
 	}
-	if err := r.checkQuorumWithout(ctx, ms, m); err != nil {
+	if err := r.checkAbsence(ctx, req.ID); err != nil {
 		return peers.Nothing{}, err
 	}
 	an, _, _ := r.o.Peers.Get(req.ID, time.Now())
-	if err := r.o.Peers.Call(ctx, req.ID, callRestartSelf, peers.Nothing{}, nil); err != nil {
+	if err := r.o.Peers.Call(ctx, req.ID, callRestartSelf, req, nil); err != nil {
 		return peers.Nothing{}, err
 	}
 	r.restarting = req.ID
@@ -169,6 +188,19 @@ func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRe
 	return peers.Nothing{}, nil
 }
 
+// checkAbsence returns an error if the cluster cannot do without a member now. The caller holds mu.
+func (r *Restarter) checkAbsence(ctx context.Context, id paxos.NodeID) error {
+	ms := r.o.Group.Leader().Members
+	m, ok := ms.Find(id)
+	switch {
+	case !ok:
+		return api.NotFound("unknown_member", fmt.Sprintf("%d is not a member", id), "'phxsql member list' shows the members")
+	case r.restarting != 0 && r.restarting != id && !r.isBack(r.restarting, r.boot) && time.Now().Before(r.until):
+		return api.Refused("other_restart", fmt.Sprintf("member %d is restarting", r.restarting), "wait until it has restarted")
+	}
+	return r.checkQuorumWithout(ctx, ms, m)
+}
+
 // isBack reports whether a member is up again after a restart. The parameter boot identifies the
 // member's process from before the restart; the member must now run a different process.
 func (r *Restarter) isBack(id paxos.NodeID, boot string) bool {
@@ -176,7 +208,8 @@ func (r *Restarter) isBack(id paxos.NodeID, boot string) bool {
 	return alive && said.Boot != boot
 }
 
-// checkQuorumWithout rejects the restart of a voter if the other live voters are not a majority.
+// checkQuorumWithout rejects the absence of a voter if the other live voters are not a majority. Those that are
+// leaving do not count, because they can stop at any time.
 func (r *Restarter) checkQuorumWithout(ctx context.Context, ms paxos.Members, away paxos.Member) error {
 	if !away.Votes() {
 		return nil
@@ -188,31 +221,44 @@ func (r *Restarter) checkQuorumWithout(ctx context.Context, ms paxos.Members, aw
 			continue
 		}
 		votes++
-		if m.ID != away.ID {
+		if m.ID != away.ID && !r.o.Leaving(m.ID) {
 			rest = append(rest, m)
 		}
 	}
 	up = len(r.o.Peers.Answering(ctx, rest))
 	if up <= votes/2 {
 		return api.Refused("would_lose_majority",
-			fmt.Sprintf("without member %d only %d of the %d voters are up: the cluster would lose its quorum", away.ID, up, votes),
-			"start the others first; a cluster of one or two voters cannot be restarted without downtime: stop and start its nodes manually")
+			fmt.Sprintf("without member %d only %d of the %d voters are up and in service: the cluster would lose its quorum", away.ID, up, votes),
+			"start the others or end their maintenance first; "+
+				"a cluster of one or two voters cannot be restarted without downtime: stop and start its nodes manually")
 	}
 	return nil
 }
 
 // onRestartSelf checks that this node can restart, and schedules the restart.
-func (r *Restarter) onRestartSelf(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (peers.Nothing, error) {
-	if r.o.Check == nil {
-		return peers.Nothing{}, api.Refused("cannot_restart", "this node cannot restart itself", "restart its service manually")
+func (r *Restarter) onRestartSelf(ctx context.Context, _ paxos.NodeID, req restartRequest) (peers.Nothing, error) {
+	if err := r.checkSelf(ctx); err != nil {
+		return peers.Nothing{}, err
 	}
-	if r.o.Serves() {
-		return peers.Nothing{}, api.Refused("is_master", "this node is the master", "run 'phxsql switchover' first")
-	}
-	if err := r.o.Check(ctx); err != nil {
-		return peers.Nothing{}, api.Refused("restart_would_fail", "this node would fail to restart: "+err.Error(),
-			"correct its configuration or its executable; it keeps running unchanged").Because(err)
-	}
+	r.drainWait.Store(req.DrainWait)
 	time.AfterFunc(restartDelay, r.ask)
 	return peers.Nothing{}, nil
+}
+
+func (r *Restarter) checkSelf(ctx context.Context) error {
+	if r.o.Check == nil {
+		return api.Refused("cannot_restart", "this node cannot restart itself", "restart its service manually")
+	}
+	if r.o.Serves() {
+		return api.Refused("is_master", "this node is the master", "run 'phxsql switchover' first")
+	}
+	if err := r.o.Check(ctx); err != nil {
+		return wouldFail(err)
+	}
+	return nil
+}
+
+func wouldFail(err error) error {
+	return api.Refused("restart_would_fail", "this node would fail to restart: "+err.Error(),
+		"correct its configuration or its executable; it keeps running unchanged").Because(err)
 }

@@ -34,7 +34,7 @@ func (r *Restarter) TryEngine(ctx context.Context, req api.TrialRequest) (api.Tr
 
 func (r *Restarter) onTrial(ctx context.Context, _ paxos.NodeID, req api.TrialRequest) (api.TrialResult, error) {
 	switch {
-	case r.o.Runs == "":
+	case r.o.Runs() == "":
 		return api.TrialResult{}, api.Refused("no_server", "the member runs no MySQL", "")
 	case !req.Later:
 		return ResolveAll(ctx, r.o.Server)
@@ -69,7 +69,7 @@ func (r *Restarter) copyForTrial(ctx context.Context, t *Trial) (mysqld.Config, 
 	if err != nil {
 		return later, err
 	}
-	if !install.NewerSeries(later.Install.Version.Release(), r.o.Runs) {
+	if !install.NewerSeries(later.Install.Version.Release(), r.o.Runs()) {
 		return later, errors.New("no later series of MySQL is installed")
 	}
 	if err := t.Reserve("an upgrade trial"); err != nil {

@@ -50,6 +50,12 @@ type Result struct {
 type Options struct {
 	Timeout time.Duration // maximum time for each restarted node to return to service
 	Out     io.Writer     // receives a line for each completed step
+	// DrainWait, if not nil, replaces the setting proxy.drain_wait.
+	DrainWait *api.Seconds
+	// EngineOnly restarts only mysqld.
+	EngineOnly bool
+	// SkipVersion, if set, omits the members that run this release of PhxSQL.
+	SkipVersion string
 }
 
 // Restart restarts all members in turn, the master last. It refuses to begin if a restart would
@@ -66,18 +72,12 @@ func Restart(ctx context.Context, c *api.Client, o Options) (Result, error) {
 // an unhealthy cluster, because a restart can be the remedy. The leader refuses a restart that would
 // cost the quorum.
 func RestartMember(ctx context.Context, c *api.Client, who string, o Options) (Result, error) {
-	st, err := c.Status(ctx)
+	r := restarter{Options: o, client: c}
+	st, m, err := r.findRunning(ctx, who)
 	if err != nil {
 		return Result{}, err
 	}
-	m, err := api.FindMember(st.Members, who)
-	if err != nil {
-		return Result{}, err
-	}
-	if !m.Alive {
-		return Result{}, api.Refused("not_up", m.DisplayName()+" is unreachable", "start its service on its machine")
-	}
-	r := restarter{Options: o, client: c, only: map[paxos.NodeID]bool{m.ID: true}}
+	r.only = map[paxos.NodeID]bool{m.ID: true}
 	if err := r.checkSeries(ctx); err != nil {
 		return Result{}, err
 	}
@@ -92,6 +92,27 @@ type restarter struct {
 	series map[paxos.NodeID]*seriesChange // the members that upgrade to a later MySQL series
 	// hadMaster is false if the restart began without a master, as during an import.
 	hadMaster bool
+	// patches restarts only mysqld where that is possible, and otherwise the node.
+	patches bool
+	// hasEarlierRelease is set if a member knows neither Options.DrainWait nor Options.EngineOnly.
+	hasEarlierRelease bool
+}
+
+// find returns the status of the cluster and of one member.
+func (r *restarter) find(ctx context.Context, who string) (st api.Status, m api.MemberStatus, err error) {
+	if st, err = r.client.Status(ctx); err == nil {
+		m, err = api.FindMember(st.Members, who)
+	}
+	return st, m, err
+}
+
+// findRunning is like find, but refuses a member that is down.
+func (r *restarter) findRunning(ctx context.Context, who string) (api.Status, api.MemberStatus, error) {
+	st, m, err := r.find(ctx, who)
+	if err == nil && !m.Alive {
+		err = api.Refused("not_up", m.DisplayName()+" is unreachable", "start its service on its machine")
+	}
+	return st, m, err
 }
 
 func (r *restarter) skips(id paxos.NodeID) bool { return r.only != nil && !r.only[id] }
@@ -111,7 +132,9 @@ func (r *restarter) run(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	return r.restartAll(ctx, st, slices.DeleteFunc(todo, func(m api.MemberStatus) bool { return r.skips(m.ID) }))
+	return r.restartAll(ctx, st, slices.DeleteFunc(todo, func(m api.MemberStatus) bool {
+		return r.skips(m.ID) || (r.SkipVersion != "" && m.Version == r.SkipVersion) || (r.EngineOnly && m.State == api.StateWitness)
+	}))
 }
 
 // restartAll restarts the members in todo, in that order.
@@ -119,6 +142,10 @@ func (r *restarter) restartAll(ctx context.Context, st api.Status, todo []api.Me
 	began := time.Now()
 	defer func() { res.Took = api.Seconds(time.Since(began)) }()
 	_, r.hadMaster = st.CurrentMaster()
+	r.hasEarlierRelease = slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.Alive && m.Service == "" })
+	if r.hasEarlierRelease && (r.EngineOnly || r.DrainWait != nil) {
+		return res, api.Refused("old_release", "a member runs a release of PhxSQL that knows neither --drain-wait nor --engine-only", "omit the flag")
+	}
 	for _, m := range st.Members {
 		r.client.AddFallbacks(m.AdminAddr)
 	}
@@ -138,7 +165,7 @@ func (r *restarter) restartAll(ctx context.Context, st api.Status, todo []api.Me
 		res.Master, masterName = m.ID, m.DisplayName()
 	}
 	what := fmt.Sprintf("all %d nodes are", len(todo))
-	if r.only != nil {
+	if r.only != nil || len(todo) < len(st.Members) {
 		what = fmt.Sprintf("%d of %d nodes", len(todo), len(st.Members))
 	}
 	fmt.Fprintf(r.Out, "%s restarted (%v); the master is %s\n", what, time.Since(began).Round(100*time.Millisecond), masterName)
@@ -147,6 +174,9 @@ func (r *restarter) restartAll(ctx context.Context, st api.Status, todo []api.Me
 
 // restartOrder returns the members in the order in which to restart them, the master last. It fails
 // if the cluster is unhealthy, because a restart could then cause a loss of quorum.
+//
+// The holder of the virtual IP is the last follower, so that the address moves only once, to a member that is
+// done. A member that an interrupted run has left draining is the first.
 func restartOrder(st api.Status) ([]api.MemberStatus, error) {
 	var bad []string
 	var todo []api.MemberStatus
@@ -172,6 +202,16 @@ func restartOrder(st api.Status) ([]api.MemberStatus, error) {
 	if master == nil {
 		return nil, api.Refused(problem.NoMaster, "the cluster has no master", "see the problems in 'phxsql status'")
 	}
+	turn := func(m api.MemberStatus) int {
+		switch {
+		case m.Leaving():
+			return -1
+		case st.VirtualIP != nil && st.VirtualIP.Holder == m.ID:
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(todo, func(a, b api.MemberStatus) int { return turn(a) - turn(b) })
 	return append(todo, *master), nil
 }
 
@@ -193,17 +233,48 @@ func (r *restarter) restartOne(ctx context.Context, before api.MemberStatus) (ti
 		return 0, err
 	}
 	began := time.Now()
-	if change := r.series[before.ID]; change != nil {
+	what := before.DisplayName()
+	switch change := r.series[before.ID]; {
+	case change != nil:
 		err = r.changeSeries(ctx, before, change)
-	} else if err = r.requestRestart(ctx, before); err == nil {
-		err = r.awaitReady(ctx, before, missingKeyring)
+	case r.EngineOnly || (r.patches && !r.hasEarlierRelease):
+		err = r.restartEngine(ctx, before)
+		if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Name == api.NeedsNodeRestart && r.patches {
+			fmt.Fprintf(r.Out, "%s restarts as a whole: %s\n", what, refusal.Reason)
+			err = r.restartNode(ctx, before)
+		} else {
+			what = "mysqld of " + what
+		}
+	default:
+		err = r.restartNode(ctx, before)
 	}
 	if err != nil {
 		return 0, err
 	}
 	took := time.Since(began)
-	fmt.Fprintf(r.Out, "%s was restarted (%v)\n", before.DisplayName(), took.Round(100*time.Millisecond))
+	fmt.Fprintf(r.Out, "%s was restarted (%v)\n", what, took.Round(100*time.Millisecond))
 	return took, nil
+}
+
+func (r *restarter) restartNode(ctx context.Context, m api.MemberStatus) error {
+	if err := r.requestRestart(ctx, m); err != nil {
+		return err
+	}
+	return r.awaitReady(ctx, m, missingKeyring)
+}
+
+// restartEngine restarts only a member's mysqld. A former master must first have become a follower.
+func (r *restarter) restartEngine(ctx context.Context, m api.MemberStatus) error {
+	before, ok := r.awaitMember(ctx, m, func(_ api.Status, m api.MemberStatus) bool {
+		return !slices.Contains([]api.State{api.StateMaster, api.StateDemoting, api.StateStarting}, m.State)
+	})
+	if !ok {
+		return notBack(before)
+	}
+	if _, err := api.RestartMember.Call(ctx, r.client, api.RestartRequest{Member: fmt.Sprint(m.ID), EngineOnly: true}); err != nil {
+		return err
+	}
+	return r.awaitReturn(ctx, before, missingKeyring, func(m api.MemberStatus) bool { return m.Engine.PID != 0 && m.Engine.PID != before.Engine.PID })
 }
 
 // missingKeyring returns an error for a member that cannot read its encrypted tables. The other members
@@ -220,7 +291,7 @@ func missingKeyring(m api.MemberStatus) error {
 func (r *restarter) requestRestart(ctx context.Context, m api.MemberStatus) error {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
-	_, err := api.RestartMember.Call(ctx, r.client, api.RestartRequest{Member: fmt.Sprint(m.ID)})
+	_, err := api.RestartMember.Call(ctx, r.client, api.RestartRequest{Member: fmt.Sprint(m.ID), DrainWait: r.DrainWait})
 	return err
 }
 
@@ -257,30 +328,25 @@ func (r *restarter) makeFollower(ctx context.Context, m api.MemberStatus) error 
 // awaitReady waits until the cluster status shows that the member has restarted and is serving. It
 // stops early if failure, which may be nil, returns an error for the restarted member.
 func (r *restarter) awaitReady(ctx context.Context, before api.MemberStatus, failure func(api.MemberStatus) error) error {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
-	defer cancel()
-	last := "it is unreachable"
-	for {
-		st, err := r.client.Status(ctx)
-		for _, m := range st.Members {
-			if err != nil || m.ID != before.ID || m.Boot == before.Boot {
-				continue
-			}
-			if failure != nil {
-				if err := failure(m); err != nil {
-					return err
-				}
-			}
-			if r.hasReturned(st, m) {
-				return nil
-			}
-			last = fmt.Sprintf("it is %s, %d transactions behind", m.State, m.LagTransactions)
+	return r.awaitReturn(ctx, before, failure, func(m api.MemberStatus) bool { return m.Boot != before.Boot })
+}
+
+// awaitReturn is like awaitReady, with a function that recognizes the restart.
+func (r *restarter) awaitReturn(ctx context.Context, m api.MemberStatus, failure func(api.MemberStatus) error,
+	restarted func(api.MemberStatus) bool) (err error) {
+	m, ok := r.awaitMember(ctx, m, func(st api.Status, m api.MemberStatus) bool {
+		if !restarted(m) {
+			return false
 		}
-		if retry.Sleep(ctx, pollInterval) != nil {
-			return api.Unavailable("not_back", "it has not returned to service: "+last,
-				"see its log and its problems in 'phxsql status', then repeat the command")
+		if failure != nil {
+			err = failure(m)
 		}
+		return err != nil || r.hasReturned(st, m)
+	})
+	if !ok {
+		return notBack(m)
 	}
+	return err
 }
 
 // hasReturned reports whether a restarted member serves again. The status can come from that member

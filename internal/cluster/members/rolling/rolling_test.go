@@ -147,3 +147,13 @@ func TestRestartStopsAtMemberWithoutKeyring(t *testing.T) {
 		}
 	}
 }
+
+func TestHolderOfVirtualIPIsLastFollower(t *testing.T) {
+	for _, holder := range []paxos.NodeID{2, 3} {
+		st := healthy()
+		st.VirtualIP = &api.VirtualIP{Holder: holder}
+		if todo, err := restartOrder(st); err != nil || todo[1].ID != holder {
+			t.Errorf("holder %d: %+v, %v", holder, todo, err)
+		}
+	}
+}

@@ -44,7 +44,7 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 		fmt.Fprintln(u.Out, u.upToDate(st, engines))
 		return nil
 	}
-	r := restarter{Options: u.Options, client: c, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]*seriesChange{}}
+	r := restarter{Options: u.Options, client: c, patches: true, only: map[paxos.NodeID]bool{}, series: map[paxos.NodeID]*seriesChange{}}
 	for _, e := range todo {
 		r.only[e.Member] = true
 		if install.NewerSeries(e.Next, e.Running) {

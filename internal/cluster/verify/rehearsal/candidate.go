@@ -27,8 +27,7 @@ const candidateConnections = 20
 
 // Follower is the member's own server, which is the baseline and provides the candidate's data.
 type Follower struct {
-	Server  *mysqld.Server
-	Install install.Install
+	Server *mysqld.Server
 	// Source sends the log to Server.
 	Source  *source.Source
 	Log     journal.Log
@@ -67,7 +66,7 @@ func newCandidate(ctx context.Context, host *Follower, req api.RehearsalRequest)
 	if err != nil {
 		return nil, err
 	}
-	in, err := findCandidate(ctx, file, req, host.Install.Version.Release())
+	in, err := findCandidate(ctx, file, req, host.Server.Install().Version.Release())
 	if err != nil {
 		return nil, api.Refused("no_candidate", api.OneLine(err.Error()), candidateAdvice(file, req)).Because(err)
 	}
@@ -170,7 +169,9 @@ func (c *candidate) applyBacklog(ctx context.Context) error {
 }
 
 // isControl reports whether the candidate is the build that the host runs.
-func (c *candidate) isControl() bool { return c.config.Install.Server == c.host.Install.Server }
+func (c *candidate) isControl() bool {
+	return c.config.Install.Server == c.host.Server.Install().Server
+}
 
 func (c *candidate) checkEngine(ctx context.Context) (api.EngineCheck, error) {
 	check := noderestart.Describe(c.config.Install)
@@ -192,7 +193,7 @@ func (c *candidate) withUnresolved(ctx context.Context, check api.EngineCheck) (
 		return check, err
 	}
 	before, err := noderestart.ResolveAll(ctx, c.host.Server)
-	if f := noderestart.NewlyUnresolved(before, after, c.host.Install.Version.Release(), check.Release); len(f.Affected) > 0 {
+	if f := noderestart.NewlyUnresolved(before, after, c.host.Server.Install().Version.Release(), check.Release); len(f.Affected) > 0 {
 		report := *check.Cluster
 		report.Findings = append([]api.EngineFinding{f}, report.Findings...)
 		check.Cluster = &report

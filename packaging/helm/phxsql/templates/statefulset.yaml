@@ -30,7 +30,7 @@ spec:
       {{- end }}
     spec:
       {{- include "phxsql.pod" . | nindent 6 }}
-      terminationGracePeriodSeconds: 90
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 3600 | int }}
       topologySpreadConstraints:
         {{- range $key, $policy := dict "kubernetes.io/hostname" .Values.spread.nodes "topology.kubernetes.io/zone" .Values.spread.zones }}
         - topologyKey: {{ $key }}

@@ -38,8 +38,8 @@ func (s *server) handleCluster(h link.Handlers) {
 		_, err := api.ChangeSettings.Call(ctx, c, api.SettingsRequest{Set: set, By: c.By})
 		return None{}, err
 	})
-	handle(s, h, Restart, func(ctx context.Context, c *api.Client, _ None, streams link.Streams) (None, error) {
-		_, err := rolling.Restart(ctx, c, rolling.Options{Timeout: restartTimeout, Out: streams.Progress})
+	handle(s, h, Restart, func(ctx context.Context, c *api.Client, version string, streams link.Streams) (None, error) {
+		_, err := rolling.Restart(ctx, c, rolling.Options{Timeout: restartTimeout, Out: streams.Progress, SkipVersion: version})
 		return None{}, err
 	})
 }

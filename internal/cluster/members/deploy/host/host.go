@@ -64,8 +64,8 @@ const (
 	ListTokens link.Operation[None, api.TokenList] = "list-tokens"
 	// ChangeSettings changes cluster-wide settings.
 	ChangeSettings link.Operation[map[string]string, None] = "change-settings"
-	// Restart restarts all members in turn.
-	Restart link.Operation[None, None] = "restart"
+	// Restart restarts in turn the members that do not run the given release.
+	Restart link.Operation[string, None] = "restart"
 )
 
 // Commands holds the parts of other commands that the operations use.

@@ -1,0 +1,70 @@
+package agent
+
+import (
+	"context"
+	"net/netip"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/members/departure"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// openDeparture builds the component that takes this node out of service. It precedes all other components.
+func openDeparture(a *Agent) (*departure.Node, error) {
+	return departure.Open(departure.Options{
+		Dir: a.cfg.Node.DataDir, Ports: &a.listeners.clients, HandOver: a.handOver, Dismiss: a.dismiss, Logger: a.log,
+		Settings: func() *config.Config { return a.settings.Now() },
+		IsMaster: func() bool {
+			s := a.loop.Last()
+			return s != nil && s.View.Gate == decide.GateOpen
+		},
+		VirtualIP:        func() (netip.Addr, bool) { return a.virtualIP.Held() },
+		ReleaseVirtualIP: func() { a.virtualIP.Leave() },
+		HasClients:       func() bool { return a.proxy.HasClients() },
+		Changed: func() {
+			a.peers.AnnounceNow()
+			a.virtualIP.Wake()
+		},
+	})
+}
+
+// handOver makes another member the master, and waits until this node routes its clients there.
+func (a *Agent) handOver(ctx context.Context, stopping bool) (err error) {
+	limits := a.settings.Now().Switchover
+	if stopping {
+		err = a.loop.HandOver(ctx, limits.Limit.D(), limits.Drain.D())
+	} else {
+		_, err = a.switchovers.onSwitchover(ctx, a.cfg.Node.ID, switchoverRequest{})
+	}
+	if err != nil {
+		return err
+	}
+	_, err = retry.Within(ctx, time.Second, 5*time.Millisecond, func() (bool, error) {
+		return a.loop.Last().View.Route.Kind == decide.RouteRemote, nil
+	})
+	return err
+}
+
+func (a *Agent) dismiss(ctx context.Context, d proxy.Dismissal) int {
+	d.Busy = busySessions(a.db.Server)
+	return a.proxy.Dismiss(ctx, d)
+}
+
+// withdrawn reports whether this node wants no new clients.
+func (a *Agent) withdrawn() bool { return a.departure.State().Withdrawn() }
+
+// leaving reports whether a member is stopping, restarting or in maintenance.
+func (a *Agent) leaving(id paxos.NodeID) bool {
+	if id == a.cfg.Node.ID {
+		var own api.MemberStatus
+		a.departure.Describe(&own)
+		return own.Leaving()
+	}
+	an, alive := a.peers.Alive(id)
+	return alive && an.Member.Leaving()
+}

@@ -1,0 +1,207 @@
+// Package departure takes a node out of the service of clients, and brings it back. A shutdown, a restart and
+// maintenance all use the one sequence in sequence.go. The node votes and replicates throughout.
+//
+// A master always accepts connections, unless it is stopping and no other member can take over. If a node is
+// elected during or after the sequence, it therefore serves again, and starts over.
+package departure
+
+import (
+	"context"
+	"log/slog"
+	"net/netip"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/listener"
+	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/internal/platform/problem"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/proxy"
+)
+
+// fileName is the file in the data directory that exists while the node is in maintenance.
+const fileName = "maintenance.json"
+
+// Ports are the node's client ports; see listener.Group.
+type Ports interface {
+	Set(listener.Mode) error
+	Settle(context.Context)
+}
+
+// Options connects a Node to the other components.
+type Options struct {
+	Dir      string
+	Ports    Ports
+	Settings func() *config.Config
+	IsMaster func() bool
+	// HandOver makes another member the master.
+	HandOver func(ctx context.Context, stopping bool) error
+	// VirtualIP returns the virtual IP if this node holds it, and whether another member could.
+	VirtualIP        func() (held netip.Addr, movable bool)
+	ReleaseVirtualIP func()
+	HasClients       func() bool
+	// Dismiss closes sessions; see proxy.Proxy.Dismiss.
+	Dismiss func(context.Context, proxy.Dismissal) (interrupted int)
+	// Changed is called after a change of the state.
+	Changed func()
+	Logger  *slog.Logger
+}
+
+// Node is a node's state of service. It is safe for concurrent use.
+type Node struct {
+	o           Options
+	state       atomic.Value // an api.Service
+	maintenance atomic.Pointer[maintenance]
+	stopping    atomic.Bool
+	interrupted atomic.Int64           // the number of sessions that the sequence has interrupted
+	obstacle    atomic.Pointer[string] // why the master role was not handed over
+	polls       polls
+	wake        notify.Wakeup
+	saving      sync.Mutex    // orders the changes of the file
+	running     chan struct{} // full while the state changes
+}
+
+// maintenance is an operator's request.
+type maintenance struct {
+	Since time.Time `json:"since"`
+	wait  *api.Seconds
+}
+
+// Open returns the state of a starting node. If it is in maintenance, its ports refuse connections from the
+// start. Open uses only the options Dir, Ports and Logger.
+func Open(o Options) (*Node, error) {
+	n := &Node{o: o, wake: notify.NewWakeup(), running: make(chan struct{}, 1)}
+	n.state.Store(api.ServiceServing)
+	m, found, err := datadir.Load[maintenance](n.path())
+	if err != nil {
+		o.Logger.Warn("maintenance file not read; the node stays in maintenance", telemetry.KeyError, err)
+	} else if !found {
+		return n, nil
+	}
+	n.maintenance.Store(&m)
+	n.state.Store(api.ServiceDrained)
+	return n, o.Ports.Set(listener.Refuse)
+}
+
+func (n *Node) path() string { return filepath.Join(n.o.Dir, fileName) }
+
+// State returns how far the node has left.
+func (n *Node) State() api.Service { return n.state.Load().(api.Service) }
+
+// Stopping reports whether Stop has been called.
+func (n *Node) Stopping() bool { return n.stopping.Load() }
+
+// Describe adds the state to the node's status.
+func (n *Node) Describe(status *api.MemberStatus) {
+	status.Service = n.State()
+	m := n.maintenance.Load()
+	if m == nil {
+		return
+	}
+	status.Maintenance = &api.Maintenance{Since: m.Since, Interrupted: int(n.interrupted.Load())}
+	if why := n.obstacle.Load(); why != nil {
+		status.Maintenance.Obstacle = *why
+	}
+	status.Notices = append(status.Notices, api.Problem{
+		Name: problem.InMaintenance, Reason: "an operator has taken it out for maintenance, and it " + status.Service.Describe(),
+		Hint: "'phxsql maintenance end' brings it back",
+	})
+}
+
+// SetMaintenance durably begins or ends maintenance. Run then acts on it. A nil wait means proxy.drain_wait.
+func (n *Node) SetMaintenance(on bool, wait *api.Seconds) error {
+	n.saving.Lock()
+	defer n.saving.Unlock()
+	defer n.o.Changed()
+	defer n.wake.Send()
+	if !on {
+		err := datadir.Remove(n.path())
+		if err == nil {
+			n.maintenance.Store(nil)
+		}
+		return err
+	}
+	m := &maintenance{Since: time.Now().UTC(), wait: wait}
+	if earlier := n.maintenance.Load(); earlier != nil {
+		if wait == nil {
+			return nil
+		}
+		m.Since = earlier.Since
+	}
+	if held, movable := n.o.VirtualIP(); held.IsValid() && !movable {
+		return api.Refused("would_lose_virtual_ip", "no other member can take over the virtual IP", "see the problems in 'phxsql status'")
+	}
+	err := datadir.Save(n.path(), m)
+	if err == nil {
+		n.maintenance.Store(m)
+	}
+	return err
+}
+
+// Run keeps the node out of service while it is in maintenance, until ctx is canceled.
+func (n *Node) Run(ctx context.Context) {
+	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
+	for failures := 0; ; {
+		var again <-chan time.Time
+		if err := n.reconcile(ctx); err != nil {
+			n.o.Logger.Warn("maintenance is delayed", telemetry.KeyError, err)
+			again = time.After(backoff.Delay(failures))
+			failures++
+		} else if n.State() != api.ServiceServing {
+			again, failures = time.After(watchInterval), 0
+		}
+		select {
+		case <-again:
+		case <-n.wake:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (n *Node) reconcile(ctx context.Context) error {
+	n.running <- struct{}{}
+	defer func() { <-n.running }()
+	m := n.maintenance.Load()
+	switch {
+	case n.Stopping():
+		return nil
+	case m == nil:
+		n.obstacle.Store(nil)
+		return n.serve(api.ServiceServing)
+	}
+	if err := n.handOver(ctx); err != nil {
+		n.obstacle.Store(new(err.Error()))
+		return err
+	}
+	n.obstacle.Store(nil)
+	n.withdraw(ctx, n.patience(m.wait), func() bool { return n.maintenance.Load() != m || n.Stopping() || n.o.IsMaster() })
+	return nil
+}
+
+// Stop takes the node out of service for good, and returns when it has no clients or ctx ends. A nil wait means
+// proxy.drain_wait. Closing hurry ends that wait.
+func (n *Node) Stop(ctx context.Context, wait *api.Seconds, hurry <-chan struct{}) {
+	n.stopping.Store(true)
+	n.running <- struct{}{}
+	defer func() { <-n.running }()
+	p := n.patience(wait)
+	p.hurry = hurry
+	for range maxHandOvers {
+		if err := n.handOver(ctx); err != nil {
+			n.o.Logger.Info("leadership not transferred before shutdown", telemetry.KeyReason, err.Error())
+			break
+		}
+		n.withdraw(ctx, p, n.o.IsMaster)
+		if n.State() == api.ServiceDrained && !n.o.IsMaster() {
+			return
+		}
+	}
+	n.withdraw(ctx, patience{}, func() bool { return false }) // waiting would only prolong the outage
+}

@@ -1,0 +1,132 @@
+package departure
+
+import (
+	"context"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/listener"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/proxy"
+)
+
+const (
+	// IdleTime is how long requests can begin and end undisturbed after new connections have gone elsewhere.
+	IdleTime = 3 * time.Second
+	// virtualIPIdleTime replaces IdleTime for the clients of the virtual IP, whose new connections must wait.
+	virtualIPIdleTime = 500 * time.Millisecond
+	// watchInterval is how soon the sequence notices that it must be canceled.
+	watchInterval = 50 * time.Millisecond
+	// maxHandOvers limits how often a stopping node starts over because it has been elected.
+	maxHandOvers = 3
+)
+
+// patience holds the waits of the sequence.
+type patience struct {
+	unready, drain, idle time.Duration
+	hurry                <-chan struct{}
+}
+
+func (n *Node) patience(wait *api.Seconds) patience {
+	c := n.o.Settings().Proxy
+	p := patience{unready: c.UnreadyWait.D(), drain: c.DrainWait.D(), idle: IdleTime}
+	if wait != nil {
+		p.drain = time.Duration(*wait)
+	}
+	return p
+}
+
+// handOver is the first step: a master passes on its role, while it serves as usual.
+func (n *Node) handOver(ctx context.Context) error {
+	if !n.o.IsMaster() {
+		return nil
+	}
+	if err := n.serve(api.ServiceHandingOver); err != nil {
+		return err
+	}
+	return n.o.HandOver(ctx, n.Stopping())
+}
+
+// withdraw runs the other steps, except those that an earlier call has completed. It returns early when
+// canceled becomes true.
+func (n *Node) withdraw(ctx context.Context, p patience, canceled func() bool) {
+	if n.State() == api.ServiceDrained {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		defer cancel()
+		_ = retry.Until(ctx, watchInterval, canceled)
+	}()
+	if n.State() != api.ServiceDraining {
+		n.enter(api.ServiceWithdrawn)
+		if n.polls.regular() && n.o.HasClients() {
+			_ = retry.Sleep(ctx, p.unready)
+		}
+		if !n.closePorts(ctx) {
+			return
+		}
+		n.enter(api.ServiceDraining)
+	}
+	reason := "this node is in maintenance"
+	if n.Stopping() {
+		reason = "this node is shutting down"
+	}
+	n.dismiss(ctx, proxy.Dismissal{Wait: p.drain, Hurry: p.hurry, Idle: p.idle, Finish: n.o.Settings().Switchover.Drain.D(), Reason: reason})
+	if ctx.Err() == nil {
+		n.enter(api.ServiceDrained)
+	}
+}
+
+// closePorts gives up the virtual IP, and makes the ports refuse connections, so that load balancers and drivers
+// try another node. It returns false if it was canceled.
+//
+// The sessions on the virtual IP must end before it moves. Its clients have no other address, so their new
+// connections are delayed meanwhile, and then reach the next holder.
+func (n *Node) closePorts(ctx context.Context) bool {
+	n.setPorts(listener.Delay)
+	if n.o.HasClients() {
+		n.o.Ports.Settle(ctx)
+	}
+	if held, _ := n.o.VirtualIP(); held.IsValid() {
+		limit := n.o.Settings().Switchover.Drain.D()
+		idle := min(virtualIPIdleTime, limit/2)
+		n.dismiss(ctx, proxy.Dismissal{Address: held, Idle: idle, Finish: limit - idle, Reason: "this node has given up the virtual IP"})
+	}
+	if ctx.Err() != nil {
+		n.setPorts(listener.Accept)
+		return false
+	}
+	n.o.ReleaseVirtualIP()
+	n.setPorts(listener.Refuse)
+	return true
+}
+
+func (n *Node) dismiss(ctx context.Context, d proxy.Dismissal) {
+	n.interrupted.Add(int64(n.o.Dismiss(ctx, d)))
+}
+
+func (n *Node) setPorts(mode listener.Mode) {
+	if err := n.o.Ports.Set(mode); err != nil {
+		n.o.Logger.Warn("new connections may fail while the node leaves", telemetry.KeyError, err)
+	}
+}
+
+// serve opens the ports, and enters a state in which the node is ready.
+func (n *Node) serve(state api.Service) error {
+	if err := n.o.Ports.Set(listener.Accept); err != nil {
+		return err
+	}
+	n.interrupted.Store(0)
+	n.enter(state)
+	return nil
+}
+
+func (n *Node) enter(state api.Service) {
+	if n.state.Swap(state) != state {
+		n.o.Logger.Info("state of service changed", telemetry.KeyTo, string(state))
+		n.o.Changed()
+	}
+}
