@@ -8,11 +8,12 @@ import (
 	"net"
 	"os"
 	"sync"
-	"sync/atomic"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // CopyTo clones the running server's data for a second server on this machine, which has the given
@@ -53,9 +54,6 @@ type Throttle struct {
 	Rate int64
 }
 
-// cloneHandshake is more than a donor sends before the first data.
-const cloneHandshake = 256 << 10
-
 // CloneLocal makes the server clone its data into a directory, which it replaces. The server stays online.
 //
 // The server is its own donor, through a connection that the agent throttles. MySQL's own throttle lets
@@ -65,13 +63,12 @@ func (c *Clones) CloneLocal(ctx context.Context, dir string, t Throttle) error {
 	if err := os.RemoveAll(dir); err != nil {
 		return fmt.Errorf("clone the data: %w", err)
 	}
-	var copied atomic.Int64
-	err := c.cloneSelf(ctx, dir, func(bytes int) {
-		copied.Add(int64(bytes))
-		t.Wait(bytes)
-	})
+	err := c.cloneSelf(ctx, dir, t.Wait)
+	if err != nil && ctx.Err() != nil {
+		return fmt.Errorf("clone the data: %w", context.Cause(ctx))
+	}
 	_, refused := errors.AsType[*mysql.MySQLError](err)
-	if !refused || copied.Load() > cloneHandshake || os.RemoveAll(dir) != nil {
+	if !refused || os.RemoveAll(dir) != nil {
 		return err
 	}
 	c.cfg.Logger.Warn("the rate of the copy is limited less exactly", "error", err)
@@ -92,13 +89,24 @@ func (c *Clones) cloneSelf(ctx context.Context, dir string, wait func(bytes int)
 	if err := c.TestLogin(ctx, user, password); err != nil { // see PrepareDonor
 		return err
 	}
+	if err := c.Exec(ctx, "keep the clone from resuming", "SET GLOBAL clone_donor_timeout_after_network_failure = 0"); err != nil {
+		return err
+	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return fmt.Errorf("listen for the clone: %w", err)
 	}
-	// The connections outlast ctx, because the server would try to resume the clone if they broke.
-	open, end := context.WithCancel(context.WithoutCancel(ctx))
+	// A KILL of the recipient can deadlock the server while the clone's connections are open. The end of ctx
+	// therefore closes them instead, and the statement is killed only if it goes on.
+	open, end := context.WithCancel(ctx)
+	running, kill := context.WithCancel(context.WithoutCancel(ctx))
+	defer kill()
+	context.AfterFunc(open, func() {
+		_ = retry.Sleep(running, sqladmin.CleanupTimeout)
+		kill()
+	})
 	var wg sync.WaitGroup
+	defer c.awaitOwnDonor(ctx)
 	defer wg.Wait()
 	defer end()
 	defer ln.Close()
@@ -111,7 +119,18 @@ func (c *Clones) cloneSelf(ctx context.Context, dir string, wait func(bytes int)
 			wg.Go(func() { c.forwardToSelf(open, recipient, wait) })
 		}
 	})
-	return c.cloneInstance(ctx, Donor{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, Password: password}, user, dir)
+	return c.cloneInstance(running, Donor{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, Password: password}, user, dir)
+}
+
+// awaitOwnDonor waits for the end of the donor's sessions of an interrupted local clone, which would block the next clone.
+func (c *Clones) awaitOwnDonor(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sqladmin.CleanupTimeout)
+	defer cancel()
+	const find = "SELECT IFNULL(MAX(id), 0) FROM information_schema.processlist WHERE command = 'clone' AND user = '" + sqladmin.AgentUser + "'"
+	_ = retry.Until(ctx, 50*time.Millisecond, func() bool { // after a timeout, the next clone fails and is repeated
+		var id uint64
+		return c.QueryRow(ctx, "find the donor's sessions", find, &id) != nil || id == 0
+	})
 }
 
 // forwardToSelf connects a recipient to the server's socket. The CLONE statement reports any failure.

@@ -6,9 +6,11 @@ import (
 	"path/filepath"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 func TestLocalCloneIsThrottled(t *testing.T) {
@@ -22,15 +24,18 @@ func TestLocalCloneIsThrottled(t *testing.T) {
 	sqltest.SetWritable(t, s, false)
 	dir := filepath.Join(t.TempDir(), "clone")
 	var admitted atomic.Int64
-	ctx, cancel := context.WithCancel(sqltest.Context(t))
-	defer cancel()
-	err := s.Clones.CloneLocal(ctx, dir, Throttle{Wait: func(n int) {
-		if admitted.Add(int64(n)) > 1<<20 {
-			cancel()
+	for step := range int64(20) { // a canceled clone must not block the next one
+		admitted.Store(0)
+		ctx, cancel := context.WithCancel(sqltest.Context(t))
+		err := s.Clones.CloneLocal(ctx, dir, Throttle{Wait: func(n int) {
+			if admitted.Add(int64(n)) > step*step*step<<10 {
+				cancel()
+			}
+		}})
+		if ctx.Err() == nil || !errors.Is(err, context.Canceled) {
+			t.Errorf("a canceled clone: %v", err)
 		}
-	}})
-	if err != nil && !errors.Is(err, context.Canceled) { // the clone may be faster than KILL
-		t.Errorf("a canceled clone: %v", err)
+		cancel()
 	}
 
 	admitted.Store(0)
@@ -58,5 +63,18 @@ func TestLocalCloneIsThrottled(t *testing.T) {
 	}
 	if n := sqltest.Scan[int](t, s, "SELECT @@clone_max_data_bandwidth"); n != 0 {
 		t.Errorf("the limit %d is left", n)
+	}
+
+	admitted.Store(0)
+	ended := make(chan error, 1)
+	go func() {
+		ended <- other.Clones.CloneLocal(t.Context(), dir, Throttle{Wait: func(n int) {
+			admitted.Add(int64(n))
+			_ = retry.Sleep(t.Context(), time.Duration(n)*time.Microsecond)
+		}})
+	}()
+	testenv.Eventually(t, "a slow clone", func() bool { return admitted.Load() > 256<<10 })
+	if err := other.Shutdown(sqltest.Context(t)); err != nil || <-ended == nil {
+		t.Errorf("a shutdown does not end the clone: %v", err)
 	}
 }

@@ -274,7 +274,8 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.FullBackup,
 			}
 		},
 	}, restore.TestRestore{Want: want, Serve: o.TestRestores.Serve})
-	if r := (testRestoreResult{err: cmp.Or(context.Cause(ctx), err)}); err != nil && (ctx.Err() != nil || store.failed.Load() || r.interrupted() || overloaded(err)) {
+	r := testRestoreResult{err: cmp.Or(context.Cause(ctx), err)}
+	if err != nil && (ctx.Err() != nil || store.failed.Load() || r.interrupted() || overloaded(err)) {
 		return r
 	}
 	return testRestoreResult{rows: rows, partial: want.Partial(), defect: err}

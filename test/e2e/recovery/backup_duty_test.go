@@ -64,3 +64,44 @@ func TestSlowBackupPassesToAnotherMember(t *testing.T) {
 	awaitSender("its end", func(b *api.Backup) bool { return b.FullBackups > first.Backup.FullBackups })
 	fixture.MustRun(t, ctx, c, "backup", "test-restore", "--wait")
 }
+
+// MySQL serves one clone at a time. A slow local copy must delay neither a restart of its server nor a new member.
+func TestSlowBackupGivesWay(t *testing.T) {
+	testenv.OnlyLong(t)
+	fixture.Parallel(t)
+	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease + "[copy]\nrate = \"1MiB\"\nreplay_rate = \"1KiB\"\n[backup]\nverify = \"0s\"\n"})
+	ctx := fixture.Timeout(t, 10*time.Minute)
+	sender := c.Nodes[0]
+	await := func(n *drill.Node, what string, reached func(api.MemberStatus) bool) {
+		t.Helper()
+		err := retry.Until(ctx, 200*time.Millisecond, func() bool {
+			m, err := n.Self(ctx)
+			return err == nil && reached(m)
+		})
+		if err != nil {
+			t.Fatalf("wait for %s: %v\n%s", what, err, n.LogTail())
+		}
+		t.Log(what)
+	}
+	staging := func(m api.MemberStatus) bool {
+		return m.Backup != nil && m.Backup.FullBackupProgress != nil && m.Backup.FullBackupProgress.Staged > 1<<20 && m.Backup.FullBackupProgress.Bytes == 0
+	}
+	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY, b LONGBLOB)",
+		"INSERT INTO shop.t VALUES (1, REPEAT('x', 8 << 20))"))
+	s := fixture.EnableBackups(t, c, t.TempDir())
+	await(sender, "the local copy", staging)
+	fixture.NoError(t, sender.Stop(ctx))
+	fixture.NoError(t, sender.Start())
+	await(sender, "the local copy after a restart", staging)
+	token, err := c.Run(ctx, "token", "create")
+	fixture.NoError(t, err)
+	n, err := c.Add(2)
+	fixture.NoError(t, err)
+	fixture.NoError(t, n.Join(token))
+	await(n, "the new member's clone", func(m api.MemberStatus) bool { return m.Rebuild != nil && m.Rebuild.Phase == "copying" && m.Rebuild.Bytes > 1<<20 })
+	if m, err := sender.Self(ctx); err != nil || !staging(m) {
+		t.Errorf("the new member has waited for the local copy: %+v, %v", m.Backup, err)
+	}
+	fixture.MustRun(t, ctx, c, "config", "set", "copy.rate", "100MiB")
+	s.Await(t)
+}
