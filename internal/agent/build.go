@@ -290,6 +290,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 		return nil, err
 	}
 	a.proxy, g.proxy = p, p
+	a.db.harmlessReaders = p.HarmlessReaders
 	p.SetLogging(a.clientLogs.Configure(a.settings.At(), a.settings.Now())) // before the first client
 	rehearsal.ServeSamples(a.peers, p)
 	a.forwarder = newReadForwarder(a)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,6 +29,8 @@ type localServer struct {
 	*mysqld.Server
 	log    *slog.Logger
 	events eventscheduler.Scheduler
+	// harmlessReaders, if not nil, returns the connections that a demotion spares.
+	harmlessReaders func() map[uint64]bool
 	// configure, if not nil, gives the server the cluster's current options before each start.
 	configure func(context.Context)
 	// chooseForeignKeys, if not nil, derives the default implementation of foreign keys from the
@@ -349,17 +352,36 @@ func (d *localServer) Fence(ctx context.Context) error {
 	return d.endWrites(ctx)
 }
 
+// readerGrace is how long sessions of the read-only port may delay MakeReadOnly.
+const readerGrace = 500 * time.Millisecond
+
 // MakeReadOnly makes the server read-only. It first kills the remaining client sessions, because
 // setting super_read_only would otherwise wait for them. The proxy has already disconnected the
 // clients of those sessions. A session that is waiting for its commit to finish is not interrupted.
+// Sessions of the read-only port continue, unless the change is delayed.
 func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	d.events.Stop()
 	d.role.Lock()
 	defer d.role.Unlock()
-	if _, err := d.Sessions.KillClients(ctx); err != nil {
+	if err := d.killWriters(ctx); err != nil {
 		return err
 	}
+	kill := time.AfterFunc(readerGrace, func() { _, _ = d.Sessions.KillClients(ctx) }) // after a failure, endWrites times out
+	defer kill.Stop()
 	return d.endWrites(ctx)
+}
+
+// killWriters kills all client sessions except the harmless readers.
+func (d *localServer) killWriters(ctx context.Context) error {
+	ids, err := d.Sessions.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+sqladmin.IsClientSession)
+	if err != nil {
+		return fmt.Errorf("list sessions: %w", err)
+	}
+	if d.harmlessReaders != nil {
+		spared := d.harmlessReaders()
+		ids = slices.DeleteFunc(ids, func(id uint64) bool { return spared[id] })
+	}
+	return d.Sessions.EndAll(ctx, ids)
 }
 
 // renewSource changes the password with which the server replicates. The caller holds d.role.

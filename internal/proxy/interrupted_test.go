@@ -218,7 +218,7 @@ func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
 }
 
 // The master is lost while another node is draining its own sessions. The clients of that node must
-// get the outcome of their commands, not a lost connection.
+// get the outcome of their commands, not a lost connection. A command that was not executed runs on the new master.
 func TestCommandOutcomeIsReportedDuringShutdownDrain(t *testing.T) {
 	for _, c := range []struct {
 		found int64

@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
 // A node that leaves cannot take its clients' connections along. It closes each at the least harmful point
@@ -200,3 +202,18 @@ func (p *Proxy) AvoidLocalReads(on bool) { p.avoidsLocalReads.Store(on) }
 
 // AvoidsLocalReads returns the value that AvoidLocalReads has set.
 func (p *Proxy) AvoidsLocalReads() bool { return p.avoidsLocalReads.Load() }
+
+// HarmlessReaders returns the local server's connections that can outlast its demotion: those of the read-only
+// port's clients that cannot write and are not known to hold a lock.
+func (p *Proxy) HarmlessReaders() map[uint64]bool {
+	ids := map[uint64]bool{}
+	for _, s := range p.ro.all() {
+		s.mu.Lock()
+		checked := s.ending == nil && s.target.Kind == RouteLocal && s.role.tracksState() && s.handshake.Phase != protocol.PhaseOpaque
+		if checked && (s.dispatcher.busy || s.handshake.Phase != protocol.PhaseCommand || s.dispatcher.state.Holds() == nil) {
+			ids[uint64(s.handshake.Greeting.Connection)] = true
+		}
+		s.mu.Unlock()
+	}
+	return ids
+}

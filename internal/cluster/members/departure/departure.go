@@ -108,7 +108,7 @@ func (n *Node) Describe(status *api.MemberStatus) {
 	if why := n.obstacle.Load(); why != nil {
 		status.Maintenance.Obstacle = *why
 	}
-	status.Notices = append(status.Notices, api.Problem{
+	status.Report(api.Problem{
 		Name: problem.InMaintenance, Reason: "an operator has taken it out for maintenance, and it " + status.Service.Describe(),
 		Hint: "'phxsql maintenance end' brings it back",
 	})
