@@ -17,7 +17,7 @@ func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 		Source: source.Options{
 			User: sourceUser, ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "alter"), ServerVersion: a.install.Version.Release(),
 		},
-		Logger: a.component("alter"),
+		Engine: a.release, Logger: a.component("alter"),
 	})
 }
 

@@ -27,6 +27,7 @@ const recentStatements = 256
 type Options struct {
 	Dir    string // the node's data directory
 	Server *mysqld.Server
+	Engine func() string // returns the server's release
 	// Executed returns the server's gtid_executed. Logged returns the GTID set of the transactions
 	// in the log.
 	Executed func(ctx context.Context) (*gtid.Set, error)
@@ -83,7 +84,7 @@ func (f *Follower) Notice(at paxos.Instance, text []byte, given *gtid.Set) {
 		return
 	}
 	p, err := planOf(n)
-	if err == nil && p.passPreparation && n.Engine != f.o.Server.Install().Version.Release() {
+	if err == nil && p.passPreparation && n.Engine != f.o.Engine() {
 		err = errors.New("the master has another MySQL version, and may have chosen another algorithm")
 	}
 	if err != nil {

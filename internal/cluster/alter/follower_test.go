@@ -34,7 +34,8 @@ func TestAlterIsNotRepeatedAfterFollowerCrash(t *testing.T) {
 		executed.Add(marker)
 
 		f, err := NewFollower(t.Context(), Options{
-			Dir: dir, Executed: func(context.Context) (*gtid.Set, error) { return executed.Clone(), nil }, Logger: slog.New(slog.DiscardHandler),
+			Engine: func() string { return "" },
+			Dir:    dir, Executed: func(context.Context) (*gtid.Set, error) { return executed.Clone(), nil }, Logger: slog.New(slog.DiscardHandler),
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -62,7 +63,8 @@ func TestAlterIsNotRepeatedAfterFollowerCrash(t *testing.T) {
 func TestFollowerCanBeClonedOnceItHasMastersGTIDOfAlter(t *testing.T) {
 	statement, executed := gtidOf(1), &gtid.Set{}
 	f, err := NewFollower(t.Context(), Options{
-		Dir: t.TempDir(), Server: managed.Open(t, mysqld.Config{}),
+		Engine: func() string { return "" },
+		Dir:    t.TempDir(), Server: managed.Open(t, mysqld.Config{}),
 		Executed: func(context.Context) (*gtid.Set, error) { return executed.Clone(), nil }, Logged: func() *gtid.Set { return &gtid.Set{} },
 	})
 	if err != nil {
