@@ -161,13 +161,13 @@ func (l *lab) checkNamed(t *testing.T, f fault) {
 
 // checkSpaceReturns waits until the temporary files are gone, although the client's pool is still open.
 func (l *lab) checkSpaceReturns(t *testing.T, f fault) {
-	want := f.room - 70<<20 // the log may have added a segment
+	want := f.room - 32<<20
 	if f.name == "insert" {
-		want = 64 << 20
+		want = f.room / 2
 	}
 	for _, m := range l.cluster.machines {
 		err := drill.Eventually(fixture.Timeout(t, 20*time.Second), func() error {
-			if m.free() < want {
+			if m.free()+m.logSize()-m.logBefore < want {
 				return fmt.Errorf("space: %s has %d MiB free, but had %d MiB", m.volume, m.free()>>20, f.room>>20)
 			}
 			return nil

@@ -46,7 +46,7 @@ var kinds = []kind{
 	{disk, "transaction", "UPDATE shop.orders MARK SET n = n + 1"},
 	{memory, "aggregate", "SELECT JSON_LENGTH(JSON_ARRAYAGG(b.note)) MARK" + crossJoin},
 	// MySQL cannot interrupt the evaluation of one expression.
-	{memory, "expression", "SELECT id MARK, 0" + strings.Repeat(" + CRC32(REPEAT(note, 15000))", 16) + " FROM shop.orders WHERE id = 1"},
+	{memory, "expression", "SELECT 0" + strings.Repeat(" + CRC32(REPEAT(note, 15000))", 16) + " FROM shop.orders MARK WHERE id = 1"},
 	{crash, "crashing-read", "SELECT SLEEP(20) MARK FROM shop.stock WHERE n <> " + secret},
 	{crash, "crashing-write", "UPDATE shop.stock MARK SET n = n + 1 + SLEEP(20)"},
 	{locks, "row-lock", "UPDATE shop.stock MARK SET n = n + 1"},
@@ -68,7 +68,7 @@ type fault struct {
 // newFault derives a fault of one of the given kinds from a seed.
 func newFault(seed uint64, from []kind) fault {
 	r := rand.New(rand.NewPCG(seed, 1))
-	f := fault{kind: from[r.IntN(len(from))], mark: fmt.Sprintf("fault_%d_", seed), retries: r.IntN(2) == 0, port: r.IntN(3), room: (160 + r.Int64N(120)) << 20}
+	f := fault{kind: from[r.IntN(len(from))], mark: fmt.Sprintf("fault_%d_", seed), retries: r.IntN(2) == 0, port: r.IntN(3), room: (130 + r.Int64N(60)) << 20}
 	f.onFollower = strings.HasPrefix(f.statement, "SELECT") && f.family != storm && r.IntN(4) == 0
 	f.statement = strings.ReplaceAll(f.statement, "MARK", f.mark)
 	if f.family == locks { // the statement has finished, so the report names the idle session

@@ -25,6 +25,8 @@ type machine struct {
 	cgroup  string // empty if the memory cannot be limited
 	pidFile string
 	admin   *sql.DB // bypasses the proxy
+
+	logBefore int64 // logSize at the last call of leaveSpace
 }
 
 func must(t *testing.T, err error) {
@@ -69,12 +71,24 @@ func newCgroup(t *testing.T) string {
 
 func (m *machine) free() int64 { return datadir.FreeSpace(m.volume) }
 
+// logSize returns the size of the replicated log, which grows by whole segments.
+func (m *machine) logSize() (size int64) {
+	entries, _ := os.ReadDir(datadir.LogDir(m.volume))
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil {
+			size += info.Size()
+		}
+	}
+	return size
+}
+
 func (m *machine) resize(size int64) error {
 	return unix.Mount("", m.volume, "", unix.MS_REMOUNT, fmt.Sprint("size=", size))
 }
 
 // leaveSpace shrinks the volume until the given number of bytes is free.
 func (m *machine) leaveSpace(bytes int64) error {
+	m.logBefore = m.logSize()
 	size, free := datadir.Volume(m.volume)
 	return m.resize(size - free + bytes)
 }

@@ -221,11 +221,7 @@ func (g *Guard) awaitEnd(ctx context.Context, pid int, victim *session) (*sessio
 
 // report records that a session's statement is ended. The caller holds mu.
 func (g *Guard) report(s *session, free int64) {
-	validity := logtext.Unproven
-	if s.running && s.estimate >= g.limits.least { // the server has resolved its names, so none is a value without quotes
-		validity = logtext.Valid
-	}
-	statement := s.withoutValues(validity)
+	statement := s.withoutValues(logtext.Aborted)
 	reason := fmt.Sprintf("connection %d of user %q used about %s of %s, and %s were left: %s",
 		s.id, s.user, display.Size(s.usage()), g.name, display.Size(max(free, 0)), statement)
 	g.o.Logger.Warn("runaway statement ended", telemetry.KeyConn, s.id, telemetry.KeyUser, s.user, telemetry.KeyReason, reason)

@@ -56,7 +56,10 @@ func (s *session) withoutValues(v logtext.Validity) string {
 		return "its statement had already finished"
 	}
 	text = logtext.WithoutValues(&script.Statements[0], v)
-	printable := strings.FieldsFunc(cmp.Or(logtext.Summary(text), text), unicode.IsControl)
+	if len(text) > maxReported { // otherwise keep the select list, which may be the cause
+		text = cmp.Or(logtext.Summary(text), text)
+	}
+	printable := strings.FieldsFunc(text, unicode.IsControl)
 	return display.Clip(strings.Join(printable, " "), maxReported)
 }
 

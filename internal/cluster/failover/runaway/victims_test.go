@@ -74,9 +74,10 @@ func TestReportedStatementHasNoValues(t *testing.T) {
 	for _, text := range []string{
 		`SELECT a FROM t WHERE b = 'secret' AND c = 4111 /* secret */`, `SELECT a FROM t WHERE b = "secret"`, `SELECT a FROM t WHERE b = 'cut secret`,
 		`SELECT a FROM t WHERE b = 'x\' AND c = ' secret '`, `SELECT a FROM t WHERE b = 'x\' secret \''`, "SELECT a FROM t `\x1b`",
+		"SELECT 0" + strings.Repeat(" + LENGTH(note)", 20) + ", (SELECT a FROM t) FROM u",
 		`CREATE TABLE u SELECT a FROM t WHERE c = 4111`,
 	} {
-		got := (&session{text: text}).withoutValues(logtext.Valid)
+		got := (&session{text: text}).withoutValues(logtext.Aborted)
 		if !strings.Contains(got, "SELECT a FROM t") || strings.Contains(got, "secret") || strings.ContainsAny(got, "4\x1b") {
 			t.Errorf("%q is reported as %q", text, got)
 		}
