@@ -87,7 +87,8 @@ func TestSlowBackupGivesWay(t *testing.T) {
 		return m.Backup != nil && m.Backup.FullBackupProgress != nil && m.Backup.FullBackupProgress.Staged > 1<<20 && m.Backup.FullBackupProgress.Bytes == 0
 	}
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY, b LONGBLOB)",
-		"INSERT INTO shop.t VALUES (1, REPEAT('x', 8 << 20))"))
+		"INSERT INTO shop.t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000) "+
+			"SELECT i, CONCAT(RANDOM_BYTES(1024), RANDOM_BYTES(1024), RANDOM_BYTES(1024)) FROM n")) // enough log that a new member prefers a clone
 	s := fixture.EnableBackups(t, c, t.TempDir())
 	await(sender, "the local copy", staging)
 	fixture.NoError(t, sender.Stop(ctx))
