@@ -35,6 +35,7 @@ func switchoverCommand(io stdio) *cobra.Command {
 						outcome = "the switchover is complete, but this node does not know the new master yet"
 					}
 					fmt.Fprintf(io.out, "%s (took %v)\n", outcome, time.Duration(res.Took).Round(time.Millisecond))
+					fmt.Fprint(io.out, res.DescribeHarm())
 				})
 			})
 		},

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"path/filepath"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -57,11 +56,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.Handle(api.SetRuleMode, a.rules.SetMode),
 		apiserver.Handle(api.RemoveRule, a.rules.Remove),
 
-		apiserver.Handle(api.Switchover, func(ctx context.Context, r api.SwitchoverRequest) (api.SwitchoverResult, error) {
-			start := time.Now()
-			err := a.switchovers.Switchover(ctx, r.To)
-			return api.SwitchoverResult{Took: api.Seconds(time.Since(start))}, err
-		}),
+		apiserver.Handle(api.Switchover, a.switchOver),
 		apiserver.Handle(api.Promote, a.promote),
 		apiserver.Handle(api.Pause, a.settings.Pause),
 		apiserver.Handle(api.SetReadOnly, a.readOnly.SetReadOnly),

@@ -250,7 +250,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 		SigningKeyFor: a.frontend.proofFor, VerificationKeysOf: a.frontend.proofsOf,
 		Node: uint64(a.cfg.Node.ID), HoldLimit: time.Duration(a.cfg.Proxy.ConnectTimeout),
 		MaxSessions: a.cfg.Proxy.MaxConnections, ServerSessions: a.db.Options.ClientLimit, Logger: a.component("proxy"),
-		SpareSessions: mysqld.SpareConnections, MayUseSpare: a.mayUseSpare, SetGlobals: a.setGlobals,
+		SpareSessions: mysqld.SpareConnections, MayUseSpare: a.mayUseSpare, UserSessions: a.userSessions, SetGlobals: a.setGlobals,
 	}
 	a.failback = replicator.NewFailback(a.journal.Journal, a.peers, a.settings.Change)
 	po.NativeHash = a.failback.NativeHash
@@ -317,7 +317,7 @@ func (a *Agent) buildControlLoop(g *gates) {
 		AwaitCatchUp: func(ctx context.Context, next paxos.NodeID) bool {
 			return a.intake.AwaitCatchUp(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })
 		},
-		DetachIdle:   func(ctx context.Context) bool { return a.proxy.DetachIdle(ctx) > 0 },
+		PrepareDrain: func(ctx context.Context, wait time.Duration) bool { return a.proxy.PrepareSwitchover(ctx, wait) },
 		Veto:         func(to paxos.NodeID) decide.Problem { return a.switchovers.objection(to) },
 		AwaitApplied: a.progress.await, StartupPosition: a.caughtUp, DiskFull: a.logDiskFull, Removed: a.peers.Removed, Wanted: a.pendingJoin.Role,
 		Rank:            a.rank,

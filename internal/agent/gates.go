@@ -79,14 +79,14 @@ func (g *gates) Pause(reason string) {
 }
 
 // Drain migrates or closes the read-write sessions in the background, each at a point where it has
-// no open transaction. It calls done when no session is left.
+// no open transaction. It calls done when no session is left to wait for.
 func (g *gates) Drain(done func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	g.undrain = cancel
 	g.setDraining(true)
 	g.drained.Store(false)
 	go func() {
-		if left, _ := g.proxy.Drain(ctx, g.busy); left == 0 && ctx.Err() == nil {
+		if left, _ := g.proxy.DrainForSwitchover(ctx, g.busy); left == 0 && ctx.Err() == nil {
 			g.drained.Store(true)
 			done()
 		}

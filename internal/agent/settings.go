@@ -117,6 +117,15 @@ func (a *Agent) mayUseSpare(ctx context.Context, user string) bool {
 	return is
 }
 
+// userSessions implements proxy.Options.UserSessions.
+func (a *Agent) userSessions(ctx context.Context, user string) int {
+	limit, err := a.db.Accounts.MaxSessions(ctx, user)
+	if err != nil {
+		a.log.Debug("cannot determine the connection limit of an account", telemetry.KeyError, err)
+	}
+	return limit
+}
+
 // followSettings applies changed settings until ctx is canceled.
 func (a *Agent) followSettings(ctx context.Context) {
 	loop := a.loop

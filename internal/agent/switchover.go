@@ -107,6 +107,17 @@ func (s *switchovers) Switchover(ctx context.Context, to string) error {
 	return s.preference.Pin(ctx, target)
 }
 
+// switchOver serves api.Switchover.
+func (a *Agent) switchOver(ctx context.Context, r api.SwitchoverRequest) (res api.SwitchoverResult, err error) {
+	start := time.Now()
+	if err := a.switchovers.Switchover(ctx, r.To); err != nil {
+		return res, err
+	}
+	res.Took = api.Seconds(time.Since(start))
+	res.Harmed, res.Incomplete = a.sessions.Harmed(ctx, start)
+	return res, nil
+}
+
 // awaitNewMaster waits until this node's status shows the new master after a switchover. The wait
 // is needed because the former master's response can arrive before the new master's announcement. A
 // target of zero means any member other than the former master. The switchover has succeeded even

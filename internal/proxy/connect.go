@@ -34,6 +34,9 @@ func (s *session) connect() ([]byte, bool) {
 	backoff := retry.Backoff{Min: minRetryDelay, Max: maxRetryDelay}
 	for {
 		w := s.port.routeFor(s.forwarded())
+		if w.route.Kind == RouteNone && s.admittedDuringDrain(turn.began) {
+			w.route, w.admitted = Local(), true
+		}
 		err := errors.New(w.route.Reason)
 		if w.route.Kind != RouteNone {
 			var first []byte
@@ -129,7 +132,7 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	if over || s.port.currentVersion() != w.version {
 		return nil, errInterrupted
 	}
-	conn, err := s.port.dial(ctx, w.route, shown)
+	conn, err := s.dial(ctx, w, shown)
 	if err != nil {
 		return nil, err
 	}
@@ -199,6 +202,7 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 	s.attempt = nil
 	s.viaMember = w.hop >= header.Markers
 	s.connected = time.Now()
+	s.drainer.admitted = w.admitted
 	m.version, m.closedByServer = w.version, false
 	if m.stage == attached {
 		close(s.opened)

@@ -16,14 +16,22 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// dial connects to the target of route r on behalf of a client. The parameter from is the client's
-// address.
-func (pt *port) dial(ctx context.Context, r Route, from netip.AddrPort) (net.Conn, error) {
-	d := net.Dialer{Timeout: pt.proxy.opt.DialLimit, KeepAliveConfig: keepAlive}
-	if r.Kind == RouteLocal {
-		pt.distant.Store(false)
-		return pt.proxy.dialServer(ctx, d, from)
+// dial connects to the target of route w. The parameter from is the client's address.
+func (s *session) dial(ctx context.Context, w resolvedRoute, from netip.AddrPort) (net.Conn, error) {
+	pt := s.port
+	if w.route.Kind != RouteLocal {
+		return pt.dialRemote(ctx, w.route)
 	}
+	pt.distant.Store(false)
+	if pt.rw {
+		pt.proxy.awaitReservations(w.version)
+	}
+	return s.dialServer(ctx, from)
+}
+
+// dialRemote connects to another member or an external server.
+func (pt *port) dialRemote(ctx context.Context, r Route) (net.Conn, error) {
+	d := net.Dialer{Timeout: pt.proxy.opt.DialLimit, KeepAliveConfig: keepAlive}
 	var c net.Conn
 	var err error
 	if r.Kind == RouteExternal {
@@ -58,13 +66,15 @@ func (p *Proxy) dialMember(ctx context.Context, d *net.Dialer, addr string) (net
 // Options.ServerSessions has been reached, and the extra sessions for administrators
 // (Options.SpareSessions) are in use too. If the given client address is valid, the server sees the
 // connection as coming from that address.
-func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPort) (net.Conn, error) {
-	n, limit := int(p.served.Add(1)), math.MaxInt
+func (s *session) dialServer(ctx context.Context, from netip.AddrPort) (net.Conn, error) {
+	p := s.port.proxy
+	limit := math.MaxInt32
 	if p.opt.ServerSessions != nil {
 		limit = p.opt.ServerSessions()
 	}
-	if n-limit > p.spareSessions() {
-		p.served.Add(-1)
+	reserved, entitled := s.reservedSessions(limit)
+	spare, ok := p.served.take(limit-reserved, p.spareSessions(), entitled)
+	if !ok {
 		return nil, fmt.Errorf("%w: limit %d", errServerFull, limit)
 	}
 	var c net.Conn
@@ -72,13 +82,52 @@ func (p *Proxy) dialServer(ctx context.Context, d net.Dialer, from netip.AddrPor
 	if from.IsValid() {
 		c, err = p.opt.DialServer(ctx, from, p.loops)
 	} else {
+		d := net.Dialer{Timeout: p.opt.DialLimit}
 		c, err = d.DialContext(ctx, "unix", p.opt.Socket)
 	}
 	if err != nil {
-		p.served.Add(-1)
+		p.served.release(spare)
 		return nil, fmt.Errorf("connect to the local server: %w", err)
 	}
-	return &serverConn{Stream: p.loops.Watch(c).(socket.Stream), spare: n > limit, closed: sync.OnceFunc(func() { p.served.Add(-1) })}, nil
+	return &serverConn{Stream: p.loops.Watch(c).(socket.Stream), spare: spare, closed: sync.OnceFunc(func() { p.served.release(spare) })}, nil
+}
+
+// servedCount counts the open connections to the local server.
+type servedCount struct {
+	mu         sync.Mutex
+	all, spare int
+}
+
+// take counts a new connection, unless it exceeds the limit by more than the given number of spare ones. For a
+// session that is entitled to a place, other spare connections do not count: most are about to be refused.
+func (c *servedCount) take(limit, spares int, entitled bool) (spare, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.all >= limit+spares {
+		return false, false
+	}
+	spare = c.all >= limit && (!entitled || c.all-c.spare >= limit)
+	c.all++
+	if spare {
+		c.spare++
+	}
+	return spare, true
+}
+
+func (c *servedCount) release(spare bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.all--
+	if spare {
+		c.spare--
+	}
+}
+
+// Load returns the number of connections.
+func (c *servedCount) Load() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return int64(c.all)
 }
 
 // serverConn is a connection to the local server. It counts toward Options.ServerSessions until it

@@ -30,6 +30,14 @@ type Busy func(ctx context.Context) (map[uint32]bool, error)
 //
 // An error from the busy function does not stop the drain: the affected sessions stay open.
 func (p *Proxy) Drain(ctx context.Context, busy Busy) (left int, err error) {
+	return p.drain(ctx, busy, anyLeft)
+}
+
+func anyLeft(left int) bool { return left > 0 }
+
+// drain drains the read-write port for as long as the function awaited, which gets the number of remaining
+// sessions, returns true.
+func (p *Proxy) drain(ctx context.Context, busy Busy, awaited func(left int) bool) (left int, err error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	pt := p.rw
@@ -38,8 +46,9 @@ func (p *Proxy) Drain(ctx context.Context, busy Busy) (left int, err error) {
 	}
 	start := time.Now()
 	before := pt.countLocal()
-	left, err = pt.sweepUntil(ctx, busy)
-	p.log.Info("sessions drained", "sessions", before, "left", left, "took", time.Since(start).String())
+	p.log.Info("drain started", "sessions", before)
+	left, err = pt.sweepUntil(ctx, busy, awaited)
+	p.log.Info("sessions drained", "sessions", before, "left", pt.countLocal(), "took", time.Since(start).String())
 	return left, err
 }
 
@@ -104,14 +113,14 @@ func (pt *port) countLocal() int {
 }
 
 // sweepUntil repeatedly checks the port's sessions, and migrates or closes the idle ones. It
-// returns when no session is left or ctx ends.
-func (pt *port) sweepUntil(ctx context.Context, busy Busy) (left int, err error) {
+// returns when no session is awaited or ctx ends.
+func (pt *port) sweepUntil(ctx context.Context, busy Busy, awaited func(left int) bool) (left int, err error) {
 	tick := time.NewTicker(sweepInterval)
 	defer tick.Stop()
 	var asked time.Time
 	for before := 0; ; before = left {
 		left, err = pt.sweep(ctx, busy, &asked)
-		if left == 0 {
+		if !awaited(left) {
 			return 0, nil
 		}
 		if left < before {

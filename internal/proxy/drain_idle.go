@@ -81,10 +81,7 @@ func detachInBatches(ctx context.Context, idle []*session) (detached int) {
 	staying = awaitDeparture(ctx, staying, 0)
 	staying = slices.DeleteFunc(staying, func(s *session) bool { return s.drainer.hasLeft() })
 	for _, s := range staying {
-		s.mu.Lock()
-		s.drainer.early = false
-		s.drainer.notify()
-		s.mu.Unlock()
+		s.drainer.stay()
 	}
 	return detached - len(staying)
 }
@@ -129,16 +126,25 @@ func (d *drainer) leaveEarly() bool {
 	s := d.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch {
-	case !d.mayLeaveEarly():
+	if !d.mayLeaveEarly() {
 		return false
-	case s.role == roleForwarded:
+	}
+	s.port.proxy.reserve(s.describeClient())
+	if s.role == roleForwarded {
 		d.early = true
 		d.notify()
-	default:
+	} else {
 		d.handOff()
 	}
 	return true
+}
+
+// stay withdraws the request to leave before the drain.
+func (d *drainer) stay() {
+	d.s.mu.Lock()
+	defer d.s.mu.Unlock()
+	d.early = false
+	d.notify()
 }
 
 func (d *drainer) hasLeft() bool {

@@ -18,18 +18,33 @@ type drainer struct {
 	quietSince time.Time
 	retryAt    time.Time // when to retry migrating the idle session
 	closing    error     // if set, the reason why the session cannot migrate and must be closed
-	early      bool      // the forwarding member must migrate the session before a drain; see Proxy.DetachIdle
+	early      bool      // the session must migrate before a drain; see Proxy.PrepareSwitchover
 	notified   bool      // the member that forwards the session has been told of the drain
 	polling    bool      // the master is being drained, and the goroutine of watchUpstream is running
 
+	// These fields say why a switchover waits for the session before its drain, and not during it.
+	unfinished bool // the transaction or command is still the one that PrepareSwitchover has found
+	holding    bool // PrepareSwitchover has found a lock or a temporary table
+	// admitted exempts the session from the drain until it begins a transaction; see stragglers.
+	admitted bool
+
 	inspected atomic.Bool // the session has been inspected during the current drain
+}
+
+// detached is called when the session has left its server.
+func (d *drainer) detached() {
+	d.closing = nil
+	d.early = false
+	d.unfinished = false
+	d.holding = false
+	d.admitted = false
 }
 
 // active reports whether a drain currently requires the session to leave its server.
 func (d *drainer) active() bool {
 	s := d.s
 	drain := d.s.port.drain.Load()
-	return d.early || s.conversation.Upstream.Draining || (drain != nil && s.target.Kind == RouteLocal)
+	return d.early || s.conversation.Upstream.Draining || (drain != nil && !d.admitted && s.target.Kind == RouteLocal)
 }
 
 // migrates reports whether the session should now try to move to the next master because of a
@@ -86,7 +101,7 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 		d.retryAt = time.Time{}
 	}
 	switch quiet, phase := time.Since(d.quietSince), s.handshake.Phase; {
-	case s.ending != nil || s.migration.stage != attached:
+	case s.ending != nil || s.migration.stage != attached || d.admitted:
 	case s.stages.interception.streaming ||
 		s.conversation.Streaming(): // do not wait for a stream to end, because its client can resume the stream on another server
 		s.stop(ending{kind: endDrained})

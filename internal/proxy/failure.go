@@ -30,6 +30,15 @@ func failure(code uint16, state, text string) wire.Error {
 	return wire.Error{Code: code, State: state, Message: "phxsql: " + text}
 }
 
+// inPlaceOfGreeting adapts an error to a packet without an SQLSTATE. Some versions of PyMySQL skip its six
+// bytes anyway, which would remove the word "phxsql".
+func inPlaceOfGreeting(e wire.Error) wire.Error {
+	if strings.HasPrefix(e.Message, "phxsql: ") {
+		e.Message = "Error from " + e.Message
+	}
+	return e
+}
+
 // errCommitted is the error for a committed statement whose response cannot be rebuilt.
 var errCommitted = failure(codeUnknown, stateGeneral, "the statement was carried out, but the master was lost before it responded: do not repeat it")
 

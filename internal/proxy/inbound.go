@@ -33,6 +33,8 @@ type inbound struct {
 	packets protocol.Assembler
 	backlog bool // more bytes follow the packet that is being handled
 	eof     bool // the client has closed its side
+
+	poolCheck poolCheck
 }
 
 func (in *inbound) run() {
@@ -221,6 +223,7 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 	}
 	s.dispatcher.waiting = true
 	s.kill.observe(packet)
+	in.poolCheck.observe(packet)
 	s.mu.Unlock()
 	if local && len(packet) > wire.HeaderSize && (packet[wire.HeaderSize] == wire.ComQuery || packet[wire.HeaderSize] == wire.ComStmtExecute) {
 		s.port.stats.queries.Add(1)

@@ -75,7 +75,15 @@ func (in *inspections) local(s *session) *state.Inventory {
 	socket.HandOff(s.socket)
 	defer s.port.progress.inspection(s)()
 	id := s.handshake.Greeting.Connection
-	return in.queries.Get(struct{}{}, in.query)[id]
+	return in.all()[id]
+}
+
+// all returns the inventories of the local server's sessions by connection ID, or nil if they are not available.
+func (in *inspections) all() map[uint32]*state.Inventory {
+	if in.inspector == nil {
+		return nil
+	}
+	return in.queries.Get(struct{}{}, in.query)
 }
 
 func (in *inspections) query() map[uint32]*state.Inventory {

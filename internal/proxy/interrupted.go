@@ -89,7 +89,13 @@ func (i *interruption) retry(d *dispatcher) error {
 	if i.causedLoss(d.s.port.proxy) && !d.state.InTransaction() {
 		return d.refuse(&errCausedCrash, i.seq)
 	}
-	if !i.returned && !repeatable(d) {
+	refused := !i.returned && !repeatable(d)
+	if refused || d.state.InTransaction() {
+		d.s.mu.Lock()
+		d.s.recordRollback()
+		d.s.mu.Unlock()
+	}
+	if refused {
 		return d.refuse(&state.RolledBack, i.seq)
 	}
 	return d.dispatch()

@@ -25,6 +25,8 @@ type Members interface {
 	// HeldIDs asks the other members which connection IDs their clients know; see Proxy.HeldIDs. It
 	// passes each response to add, possibly concurrently.
 	HeldIDs(ctx context.Context, add func(member uint64, ids []uint32))
+	// Detached passes each other member's Proxy.Detached to add, possibly concurrently.
+	Detached(ctx context.Context, add func(Detached))
 	// Kill executes a KILL on the server of the given member, without checking privileges.
 	Kill(ctx context.Context, member uint64, k Kill) error
 	// At returns the ID of the member at a Route's address.

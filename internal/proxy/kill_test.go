@@ -125,6 +125,12 @@ func (m testMembers) HeldIDs(_ context.Context, add func(uint64, []uint32)) {
 	}
 }
 
+func (m testMembers) Detached(_ context.Context, add func(Detached)) {
+	for _, n := range m.others() {
+		add(n.Detached())
+	}
+}
+
 func (m testMembers) Kill(ctx context.Context, _ uint64, k Kill) error {
 	text := "KILL "
 	if k.Query {

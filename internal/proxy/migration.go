@@ -94,7 +94,7 @@ func (m *migration) detach() {
 	s.server = nil
 	s.conversation = protocol.Conversation{}
 	s.position = 0
-	s.drainer.closing = nil
+	s.drainer.detached()
 	s.kill.listed = false
 	s.split.dropLink()
 	s.port.proxy.tableLocks.release(s)
@@ -189,6 +189,9 @@ func (m *migration) evict(reason string) bool {
 	case m.applies():
 		m.fail(&state.Obstacle{Reason: state.UnknownOutcome, Detail: reason})
 	default:
+		if m.s.port.rw && m.s.handshake.Phase == protocol.PhaseOpaque {
+			m.s.recordHarm(true, "the proxy cannot read its commands")
+		}
 		m.s.stop(ending{kind: endCut, failure: outcomeUnknown(reason)})
 	}
 	return false
@@ -254,10 +257,11 @@ func (m *migration) failure(kind endKind, err error) ending {
 		o = &state.Obstacle{Reason: state.Unavailable, Detail: err.Error()}
 	}
 	m.s.port.stats.notMigrated[slices.Index(state.Reasons[:], o.Reason)].Add(1)
+	m.s.recordHarm(true, o.Error())
 	if (m.interrupted != nil && !m.interrupted.resolved) || m.s.conversation.ClientBusy() {
 		return ending{kind: kind, failure: outcomeUnknown(o.Error())}
 	}
-	return ending{kind: kind, failure: notExecuted(o.Error()), always: true}
+	return ending{kind: kind, failure: notExecuted(o.Error()), always: true, reported: m.s.errorDefeatsPoolCheck()}
 }
 
 // password returns the password with which the proxy logs in to the next server on behalf of the

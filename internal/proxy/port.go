@@ -29,7 +29,8 @@ type port struct {
 
 	// drain is set while the port's sessions are being migrated or closed, and new connections are
 	// not admitted.
-	drain atomic.Pointer[drain]
+	drain     atomic.Pointer[drain]
+	admission atomic.Pointer[drainAdmission] // the exceptions, if any
 
 	// outage is the time since which sessions have found no server. It is nil after a session has found one.
 	outage                          atomic.Pointer[time.Time]
@@ -73,6 +74,8 @@ type resolvedRoute struct {
 	// poll is set if the route can become available without a signal on the changed channel, so the
 	// caller must poll.
 	poll bool
+	// admitted is set if the route is an exception from a drain.
+	admitted bool
 }
 
 // routeFor returns the current route for a new session. A session that another member has forwarded

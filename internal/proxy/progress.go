@@ -10,6 +10,8 @@ import (
 type drainProgress struct {
 	last       atomic.Pointer[time.Time]
 	inspecting atomic.Int32 // number of sessions that are waiting for their first inspection in this drain
+	// expectedUntil gives the transactions that the drain has admitted time to finish.
+	expectedUntil atomic.Pointer[time.Time]
 }
 
 func (p *drainProgress) advance() { p.last.Store(new(time.Now())) }
@@ -32,7 +34,8 @@ func (p *drainProgress) inspection(s *session) (done func()) {
 // DrainProgress returns the time at which Drain last made progress, or the zero time if it has made
 // no progress.
 func (p *Proxy) DrainProgress() time.Time {
-	if p.rw.progress.inspecting.Load() > 0 {
+	expected := p.rw.progress.expectedUntil.Load()
+	if p.rw.progress.inspecting.Load() > 0 || (expected != nil && time.Now().Before(*expected)) {
 		return time.Now()
 	}
 	if last := p.rw.progress.last.Load(); last != nil {

@@ -21,8 +21,8 @@ type Proxy struct {
 	log         *slog.Logger
 	rw, ro      *port
 	running     sync.WaitGroup // counts the running sessions
-	served      atomic.Int64   // number of open connections to the local server
-	done        chan struct{}  // closed by Close
+	served      servedCount
+	done        chan struct{} // closed by Close
 	limits      atomic.Pointer[limits]
 	rules       limit.Current
 	swept       sweepState // used only by EnforceRules
@@ -36,6 +36,10 @@ type Proxy struct {
 	tlsAccounts coalesce.Queries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name
 	spareUsers  coalesce.Queries[string, bool] // does the same for Options.MayUseSpare
 	loops       *socket.Loops
+
+	plan         atomic.Pointer[switchoverPlan]
+	reservations reservations
+	harms        harms
 
 	reads           atomic.Pointer[Reads]
 	maxStaleness    atomic.Int64 // a time.Duration; see SetMaxStaleness

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/netip"
 	"sync"
 	"time"
 
@@ -159,7 +158,7 @@ func (p *Proxy) ProbeReads(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, p.opt.DialLimit)
 	defer cancel()
 	w := resolvedRoute{route: Remote(addr), hop: header.Markers}
-	conn, err := p.ro.dial(ctx, w.route, netip.AddrPort{})
+	conn, err := p.ro.dialRemote(ctx, w.route)
 	if err != nil {
 		return err
 	}

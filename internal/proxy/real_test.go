@@ -110,7 +110,7 @@ func TestMySQLClientShowsWhyConnectionWasRefused(t *testing.T) {
 	n := startNode(t, testOptions(s.socket))
 	n.SetLocal(false, "it is being rebuilt")
 	out, err := mysqlClient(t, s, n.ro, "sha2", "-e", "SELECT 1")
-	if err == nil || !strings.Contains(out, "ERROR 1040 (HY000): phxsql: ") || !strings.Contains(out, "it is being rebuilt") {
+	if err == nil || !strings.Contains(out, "ERROR 1040 (HY000): Error from phxsql: ") || !strings.Contains(out, "it is being rebuilt") {
 		t.Errorf("got %q, %v", out, err)
 	}
 }

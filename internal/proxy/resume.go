@@ -28,6 +28,9 @@ func (m *migration) review() bool {
 	for s.dispatcher.busy {
 		s.changed.Wait()
 	}
+	if m.interrupted == nil && !m.handedOff && s.dispatcher.state.InTransaction() {
+		s.recordRollback()
+	}
 	_, err := m.password()
 	closedByServer, version := m.closedByServer && m.interrupted != nil, m.version
 	s.mu.Unlock()

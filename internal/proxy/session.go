@@ -395,6 +395,9 @@ func (s *session) lastPacket(b []byte) []byte {
 	if !ok {
 		return b
 	}
+	if seq == 0 {
+		return wire.AppendError(b, seq, inPlaceOfGreeting(s.ending.failure))
+	}
 	return wire.AppendError(b, seq, s.ending.failure)
 }
 

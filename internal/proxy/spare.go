@@ -50,15 +50,17 @@ func (s *session) takeSpare() error {
 }
 
 // admitLogin is called when the client's login packet has been parsed, and before it is sent to the
-// server. If the session exceeds a limit that applies to its user, admitLogin sends error 1040 with
+// server. If the session exceeds a limit that applies to its user, admitLogin sends an error with
 // the given sequence number, and returns that error.
 func (s *session) admitLogin(user string, seq byte) error {
 	excess := s.excess.Swap(nil)
-	if excess == nil {
-		return nil
+	if excess != nil {
+		socket.HandOff(s.socket)
 	}
-	socket.HandOff(s.socket)
-	if s.port.proxy.mayUseSpare(user) {
+	if excess == nil || s.port.proxy.mayUseSpare(user) {
+		excess = s.checkUserLimit(user)
+	}
+	if excess == nil {
 		return nil
 	}
 	_ = s.write(wire.AppendError(nil, seq, *excess)) // the session ends in any case

@@ -17,3 +17,15 @@ func (a *Clients) IsConnectionAdmin(ctx context.Context, user string) (bool, err
 	}
 	return is, nil
 }
+
+// MaxSessions returns how many sessions the accounts with this user name may have together, or 0 if
+// there is no limit.
+func (a *Clients) MaxSessions(ctx context.Context, user string) (int, error) {
+	const query = `SELECT IF(MIN(n) > 0, SUM(n), 0) FROM
+		(SELECT IF(max_user_connections > 0, max_user_connections, @@GLOBAL.max_user_connections) n FROM mysql.user WHERE user = ?) limits`
+	var limit int
+	if err := a.server.DB().QueryRowContext(ctx, query, user).Scan(&limit); err != nil {
+		return 0, fmt.Errorf("read the connection limit of user %q: %w", user, err)
+	}
+	return limit, nil
+}

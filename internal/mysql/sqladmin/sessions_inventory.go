@@ -23,6 +23,12 @@ type Inventory struct {
 	Prepared map[string]string `json:"prepared,omitempty"`
 }
 
+// HoldsResources reports whether the session holds something that cannot move to another server. It
+// returns false if i is nil.
+func (i *Inventory) HoldsResources() bool {
+	return i != nil && (i.UserLock != "" || i.OtherLock || i.Handler || i.TemporaryTable)
+}
+
 // ErrNotInstrumented is returned if the Performance Schema shows only part of a session's state, or
 // nothing.
 var ErrNotInstrumented = errors.New("the Performance Schema is disabled or incomplete")

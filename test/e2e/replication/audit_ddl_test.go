@@ -57,14 +57,12 @@ func TestAuditWithDDL(t *testing.T) {
 	testenv.Eventually(t, "the ALTER TABLE waits", func() bool {
 		return queryIsTrue(ctx, blocker, "SELECT COUNT(*) FROM performance_schema.metadata_locks WHERE lock_status = 'PENDING' AND lock_type = 'EXCLUSIVE'")
 	})
+	waiting := fixture.WatchLog(m, "waiting for sessions before the drain")
 	go func() {
 		_, err := c.Run(ctx, "switchover")
 		done <- err
 	}()
-	testenv.Eventually(t, "sessions are drained", func() bool {
-		self, err := m.Self(ctx)
-		return err == nil && self.State == "demoting"
-	})
+	testenv.EventuallyNil(t, "the switchover waits for the sessions", waiting)
 	execAll(t, ctx, blocker, "COMMIT")
 	for range 2 {
 		if err := <-done; err != nil {

@@ -13,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/sessiondiff"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
@@ -72,7 +71,7 @@ var (
 	sessionShow   = flag.Int("sessions-show", 10, "maximum number of failures to print")
 	sessionShrink = flag.Bool("sessions-shrink", true, "shrink the failures that are printed")
 	sessionOracle = flag.String("sessions-oracle", "", "series of the stock server, such as 8.4; its intended changes then appear as differences")
-	sessionDrain  = flag.Duration("sessions-drain", 5*time.Second, "switchover.drain of the cluster")
+	sessionDrain  = flag.Duration("sessions-drain", 4*time.Second, "switchover.drain of the cluster")
 )
 
 // TestSessionsMatchStockServer compares a cluster with a stock MySQL server. It covers application
@@ -295,9 +294,7 @@ func sessionFault(c *drill.Cluster, name string) sessiondiff.Fault {
 			return err
 		}
 		if planned {
-			release(300 * time.Millisecond)
-			_, err = api.Switchover.Call(ctx, c.API(), api.SwitchoverRequest{To: fmt.Sprint(nodes[1].ID)})
-			return err
+			return switchOverDuringCommands(ctx, c, nodes, release)
 		}
 		if err := errors.Join(killDuringCommands(nodes, name, release), c.Heal()); err != nil {
 			return err

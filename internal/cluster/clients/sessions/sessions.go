@@ -43,6 +43,7 @@ func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, members *Members)
 	})
 	peers.Handle(others, callOwners, c.onOwners)
 	c.handleKills()
+	c.handleMigrations()
 	return c
 }
 

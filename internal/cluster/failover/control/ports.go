@@ -185,9 +185,9 @@ type Options struct {
 	// clients continue to write. It returns false if the target is too far behind. If AwaitCatchUp
 	// is nil, this step of a switchover is skipped.
 	AwaitCatchUp func(ctx context.Context, to paxos.NodeID) (near bool)
-	// DetachIdle, if set, lets idle sessions leave the server before a switchover stops the writes. It
-	// reports whether any have left.
-	DetachIdle func(ctx context.Context) bool
+	// PrepareDrain, if set, runs before a switchover stops the writes. It waits up to the given time for
+	// open transactions, and lets idle sessions leave. It reports whether there was anything to do.
+	PrepareDrain func(ctx context.Context, wait time.Duration) bool
 	// Veto is called during a planned switchover, once the server is read-only. It returns a
 	// reason to abandon the switchover, or the zero Problem. It must not block. May be nil.
 	Veto func(to paxos.NodeID) decide.Problem

@@ -53,8 +53,8 @@ func (p *requests) accept(target paxos.NodeID) {
 	p.quietAt = 0
 }
 
-// begin starts the first phase of a switchover, in which the target applies most of its backlog and
-// idle sessions leave, while clients continue to write. That shortens the later pause in writes. A
+// begin starts the first phase of a switchover, in which the target applies most of its backlog, long
+// transactions end and idle sessions leave, while clients continue to write. That shortens the later pause in writes. A
 // target that has not caught up after half of the timeout counts as too far behind.
 func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time.Time) {
 	if o.AwaitCatchUp == nil {
@@ -64,13 +64,20 @@ func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time
 	ctx, cancel := context.WithCancel(ctx)
 	s.approach = cancel
 	catchUp := func(ctx context.Context) bool { return o.AwaitCatchUp(ctx, s.target) }
+	prepare := func(ctx context.Context) bool { return o.PrepareDrain(ctx, s.drain) }
 	go func() {
 		defer cancel()
 		near := s.inHalfTheTime(ctx, catchUp)
-		if near && o.DetachIdle != nil && s.inHalfTheTime(ctx, o.DetachIdle) {
+		prepared := near && o.PrepareDrain != nil && s.inHalfTheTime(ctx, prepare)
+		if prepared {
 			near = s.inHalfTheTime(ctx, catchUp)
 		}
-		loop.post(func() { s.approached(!near, time.Now()) })
+		loop.post(func() {
+			if prepared {
+				s.drain = min(s.drain, time.Until(s.deadline)/2)
+			}
+			s.approached(!near, time.Now())
+		})
 	}()
 }
 

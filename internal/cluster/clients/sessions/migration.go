@@ -1,0 +1,75 @@
+package sessions
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// The peer calls about sessions that migrate.
+const (
+	callDetached = "client_detached" // returns proxy.Detached
+	callHarmed   = "client_harmed"   // takes the time.Duration to look back, and returns a harmReport
+)
+
+// migrationWait is how long a member waits for its sessions to migrate before it reports the harmed ones.
+const migrationWait = 2 * time.Second
+
+type harmReport struct {
+	Sessions   []api.HarmedSession `json:"sessions"`
+	Incomplete []string            `json:"incomplete"`
+}
+
+func (c *Clients) handleMigrations() {
+	peers.Handle(c.peers, callDetached, func(context.Context, paxos.NodeID, peers.Nothing) (proxy.Detached, error) {
+		return c.proxy.Detached(), nil
+	})
+	peers.Handle(c.peers, callHarmed, c.onHarmed)
+}
+
+// Detached implements proxy.Members. A member of an earlier release reports nothing.
+func (m *Members) Detached(ctx context.Context, add func(proxy.Detached)) {
+	m.Peers.EachAlive(func(id paxos.NodeID) {
+		var d proxy.Detached
+		if m.Peers.Call(ctx, id, callDetached, peers.Nothing{}, &d) == nil {
+			add(d)
+		}
+	})
+}
+
+// Harmed returns the sessions of all members that a change of master has harmed since the given time, and the
+// reasons why there may be more.
+func (c *Clients) Harmed(ctx context.Context, since time.Time) (all []api.HarmedSession, incomplete []string) {
+	reports, incomplete := peers.AskAll[harmReport](ctx, c.peers, callHarmed, time.Since(since))
+	for _, r := range reports {
+		all = append(all, r.Sessions...)
+		incomplete = append(incomplete, r.Incomplete...)
+	}
+	return all, incomplete
+}
+
+func (c *Clients) onHarmed(ctx context.Context, _ paxos.NodeID, period time.Duration) (r harmReport, err error) {
+	since := time.Now().Add(-period)
+	var migrating int
+	_, _ = retry.Within(ctx, migrationWait, 20*time.Millisecond, func() (bool, error) {
+		migrating = c.proxy.Migrating()
+		return migrating == 0, nil
+	})
+	if migrating > 0 {
+		r.Incomplete = append(r.Incomplete, fmt.Sprintf("member %d: %d sessions have not migrated yet", c.self, migrating))
+	}
+	list, complete := c.proxy.Harmed(since)
+	if !complete {
+		r.Incomplete = append(r.Incomplete, fmt.Sprintf("member %d: only the last %d sessions are listed", c.self, len(list)))
+	}
+	for _, h := range list {
+		r.Sessions = append(r.Sessions, api.HarmedSession{Via: paxos.NodeID(h.Via), Client: h.Addr.String(), User: h.User, Closed: h.Closed, Reason: h.Reason})
+	}
+	return r, nil
+}

@@ -1,0 +1,65 @@
+package proxy
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+// maxHarms is the number of harmed sessions that a node remembers. At the limit, the oldest is forgotten.
+const maxHarms = 1000
+
+// Harm describes a session of this node's client that has not survived a change of master intact.
+type Harm struct {
+	Client
+	// Closed is false if the session continues without its transaction or statement.
+	Closed bool
+	Reason string
+	at     time.Time
+}
+
+// harms lists the latest harm of each session, oldest first.
+type harms struct {
+	mu      sync.Mutex
+	list    []Harm
+	dropped time.Time // when the last forgotten harm had happened
+}
+
+// recordHarm adds the session to the result of Harmed. The caller holds mu.
+func (s *session) recordHarm(closed bool, reason string) {
+	c := s.describeClient()
+	h := &s.port.proxy.harms
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.list = slices.DeleteFunc(h.list, func(x Harm) bool { return x.Key() == c.Key() })
+	if len(h.list) == maxHarms {
+		h.dropped = h.list[0].at
+		h.list = h.list[1:]
+	}
+	h.list = append(h.list, Harm{Client: c, Closed: closed, Reason: reason, at: time.Now()})
+}
+
+// recordRollback records that the session's transaction or statement was lost. The caller holds mu.
+func (s *session) recordRollback() {
+	s.recordHarm(false, "[transaction] its transaction or statement did not end in time")
+}
+
+// Harmed returns the sessions that were harmed since the given time, and whether it still knows all of them.
+func (p *Proxy) Harmed(since time.Time) (list []Harm, complete bool) {
+	h := &p.harms
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(h.list), func(x Harm) bool { return x.at.Before(since) }), h.dropped.Before(since)
+}
+
+// Migrating returns the number of sessions whose migration has begun, and can still fail.
+func (p *Proxy) Migrating() (n int) {
+	for _, s := range p.rw.all() {
+		s.mu.Lock()
+		if m := &s.migration; s.ending == nil && (m.stage != attached || m.interrupted != nil) {
+			n++
+		}
+		s.mu.Unlock()
+	}
+	return n
+}

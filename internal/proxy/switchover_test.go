@@ -1,0 +1,187 @@
+package proxy
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
+
+func execEach(t *testing.T, conn *sql.Conn, statements ...string) {
+	t.Helper()
+	for _, text := range statements {
+		if _, err := conn.ExecContext(t.Context(), text); err != nil {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}
+
+// prepareSwitchover runs the first phase of a switchover, and returns the function that runs the rest.
+func (n *nodes) prepareSwitchover(t *testing.T, wait time.Duration) (finish func()) {
+	ctx, cancel := context.WithTimeout(t.Context(), testLimit)
+	old := n.all[n.master]
+	old.PrepareSwitchover(ctx, wait)
+	return func() {
+		defer cancel()
+		if left, err := old.DrainForSwitchover(ctx, nil); left != 0 || err != nil {
+			t.Errorf("the drain still waits for %d sessions: %v", left, err)
+		}
+		n.loseMaster()
+		n.route()
+	}
+}
+
+// Clients repeat a transaction that needs a second connection. The drain must end, and fail no statement.
+func TestSwitchoverAdmitsSecondConnection(t *testing.T) {
+	testenv.OnlyFull(t)
+	const insert = "INSERT INTO k (v) VALUES ('nested')"
+	for name, inner := range map[string][]string{
+		"lookups":     {"SELECT 1", "SELECT 2", "SELECT 3"},
+		"transaction": {"SET autocommit = 0", insert, "COMMIT", "SET autocommit = 1"},
+		"login":       nil,
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := startNodes(t)
+			finish := n.prepareSwitchover(t, testLimit/2)
+			var clients sync.WaitGroup
+			var over atomic.Bool
+			draining := make(chan struct{})
+			for _, node := range slices.Repeat(n.all, 2) {
+				pool := openPool(t, node, 2)
+				fresh := openDB(t, node.rw, "sha2", nil)
+				fresh.SetMaxIdleConns(0)
+				execEach(t, pool[0], "BEGIN", insert)
+				clients.Go(func() {
+					for <-draining; !over.Load() && !t.Failed(); {
+						execEach(t, pool[1], inner...)
+						if inner == nil && fresh.Ping() != nil {
+							t.Error("a new connection has failed")
+						}
+						execEach(t, pool[0], "COMMIT", "BEGIN", insert)
+					}
+					execEach(t, pool[0], "COMMIT")
+				})
+			}
+			clients.Go(func() {
+				finish()
+				over.Store(true)
+			})
+			testenv.Eventually(t, "the drain has begun", func() bool { return n.all[0].Proxy.rw.drain.Load() != nil })
+			close(draining)
+			clients.Wait()
+		})
+	}
+}
+
+func TestSwitchoverWaitsWhileOthersWork(t *testing.T) {
+	testenv.OnlyFull(t)
+	n := startNodes(t)
+	pool := openPool(t, n.all[1], 2)
+	execEach(t, pool[0], "BEGIN", "INSERT INTO k (v) VALUES ('long')")
+	var switchover sync.WaitGroup
+	switchover.Go(func() { n.prepareSwitchover(t, testLimit/2)() })
+	testenv.Eventually(t, "the switchover waits", func() bool {
+		return slices.ContainsFunc(n.all[0].Proxy.rw.all(), func(s *session) bool {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			return s.drainer.unfinished
+		})
+	})
+	execEach(t, pool[1], "BEGIN", "INSERT INTO k (v) VALUES ('short')", "COMMIT")
+	if n.all[0].Proxy.rw.drain.Load() != nil {
+		t.Error("the drain has begun")
+	}
+	execEach(t, pool[0], "COMMIT")
+	switchover.Wait()
+	if list, _ := n.all[1].Harmed(time.Time{}); len(list) > 0 {
+		t.Errorf("harmed: %+v", list)
+	}
+}
+
+func TestSwitchoverNamesHarmedSessions(t *testing.T) {
+	testenv.OnlyFull(t)
+	n := startNodes(t)
+	began := time.Now()
+	var pools [][]*sql.Conn
+	for _, node := range n.all {
+		pool := openPool(t, node, 3)
+		execEach(t, pool[0], "BEGIN", "SELECT v FROM k LIMIT 1")
+		execEach(t, pool[1], "BEGIN", "CREATE TEMPORARY TABLE scratch (id INT)")
+		pools = append(pools, pool)
+	}
+	n.prepareSwitchover(t, 200*time.Millisecond)()
+	for i, node := range n.all {
+		testenv.Eventually(t, "the sessions have migrated", func() bool { return node.Migrating() == 0 })
+		list, complete := node.Harmed(began)
+		closed := slices.IndexFunc(list, func(h Harm) bool { return h.Closed && strings.Contains(h.Reason, "temporary table") })
+		if !complete || len(list) != 2 || closed < 0 || list[1-closed].Closed {
+			t.Errorf("node %d reports %+v", i+1, list)
+		}
+		if _, err := pools[i][0].ExecContext(t.Context(), "COMMIT"); !wire.HasCode(err, 1213) {
+			t.Errorf("COMMIT: %v", err)
+		}
+		checkNumber(t, pools[i], 2)
+	}
+}
+
+func TestDetachedSessionsKeepTheirPlaces(t *testing.T) {
+	testenv.OnlyFull(t)
+	const size = 3
+	for code, limit := range map[uint16]func(*Options){
+		codeTooMany: func(o *Options) { o.ServerSessions = func() int { return 2*size + 1 } },
+		codeLimit:   func(o *Options) { o.UserSessions = func(context.Context, string) int { return 2*size + 1 } },
+	} {
+		n := startNodes(t, limit)
+		var pools [][]*sql.Conn
+		for _, node := range n.all[1:] {
+			pools = append(pools, openPool(t, node, size))
+			defer stopBackgroundMigrations(node)()
+		}
+		n.switchOver(t)
+		openPool(t, n.all[0], 1) // one place is free
+		for _, node := range n.all {
+			if err := openDB(t, node.rw, "sha2", nil).Ping(); !wire.HasCode(err, code) {
+				t.Errorf("a new client got %v, want error %d", err, code)
+			}
+		}
+		for _, pool := range pools {
+			for i := range pool {
+				checkNumber(t, pool, i)
+			}
+		}
+	}
+}
+
+func TestPoolCheckOfPythonDriverGetsNoError(t *testing.T) {
+	testenv.OnlyFull(t)
+	n := startNodes(t)
+	for _, c := range []struct {
+		driver, last string
+		silent       bool
+	}{{"pymysql", "ROLLBACK", true}, {"pymysql", "DO 1", false}, {"other", "ROLLBACK", false}} {
+		db := openDB(t, n.all[0].rw, "sha2", func(cfg *mysql.Config) { cfg.ConnectionAttributes = "_client_name:" + c.driver })
+		conn, err := db.Conn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		execEach(t, conn, "CREATE TEMPORARY TABLE scratch (id INT)", c.last)
+		n.loseMaster()
+		n.route()
+		testenv.Eventually(t, "the session has ended", func() bool { return len(n.all[0].Proxy.rw.all()) == 0 })
+		err = conn.PingContext(t.Context())
+		if _, reported := errors.AsType[*mysql.MySQLError](err); err == nil || reported == c.silent {
+			t.Errorf("%+v: %v", c, err)
+		}
+		conn.Close()
+	}
+}
