@@ -27,6 +27,9 @@ var (
 const (
 	// usualLifetime is the maximum lifetime of pooled connections that the manual recommends.
 	usualLifetime = 10 * time.Minute
+	// shortLifetime and longerWait stand for that lifetime and a wait that exceeds it, and save time.
+	shortLifetime = 4 * time.Second
+	longerWait    = 6 * time.Second
 	// openTransactions is the least number of transactions that are open when an event begins.
 	openTransactions = 10
 )
@@ -54,6 +57,10 @@ var eventGroups = []struct {
 		{"reboot-master", func(s *shop, _ int) { s.reboot(s.master()) }},
 		{"reboot-holder", func(s *shop, _ int) { s.reboot(s.holder()) }},
 		{"kill-mysqld", func(s *shop, _ int) { fixture.NoError(s.t, s.master().KillServer()) }},
+	}},
+	{"short lifetime", func(t *testing.T) *shop { return openShop(t, startShopCluster(t, fixture.Engine), shortLifetime) }, []event{
+		{"rolling-restart-wait", func(s *shop, _ int) { s.run("rolling-restart", "--drain-wait", longerWait.String()) }},
+		{"maintenance-wait", (*shop).maintain},
 	}},
 	{"patch releases", openShopOnPatchRelease, []event{
 		{"mysql-patch", (*shop).changePatchRelease},
@@ -143,6 +150,14 @@ func (s *shop) master() *drill.Node {
 func (s *shop) reboot(n *drill.Node) {
 	fixture.NoError(s.t, n.Stop(s.t.Context()))
 	fixture.NoError(s.t, n.Start())
+}
+
+// maintain takes a node out of service for a reboot. Each run takes the next node.
+func (s *shop) maintain(run int) {
+	n := s.Nodes[run%len(s.Nodes)]
+	s.run("maintenance", "begin", fmt.Sprint(n.ID), "--drain-wait", longerWait.String())
+	s.reboot(n)
+	s.run("maintenance", "end", fmt.Sprint(n.ID))
 }
 
 // changeStartupOption sets an option for which each mysqld must restart.
