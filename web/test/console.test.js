@@ -296,10 +296,10 @@ describe("console", { timeout: 600_000 }, () => {
     const more = [1, 2].map(() =>
       cluster.sql(`SET innodb_lock_wait_timeout = 600; SELECT id FROM ${table} WHERE id = 2 FOR UPDATE`),
     );
-    await assert.rejects(cluster.sql("SELECT * FROM app.missing"));
+    for (let i = 0; i < 5; i++) await assert.rejects(cluster.sql("SELECT * FROM app.missing"));
     await region("Still running").getByText("FOR UPDATE").waitFor();
     await visit("Overview");
-    await page.getByText("Error 1146: 1").waitFor();
+    await page.getByText("Error 1146: 5").waitFor();
     await region("Problems").getByText(`phxsql session end ${session}`).waitFor();
     await region("Blocking sessions").getByText("Blocks 3").waitFor();
     await inspect("blocked");

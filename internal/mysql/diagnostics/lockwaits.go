@@ -50,6 +50,8 @@ type Contention struct {
 	Waits        map[uint32]LockWait
 	// Holders lists the transactions that hold InnoDB locks, and wait for none.
 	Holders []uint32
+	// TransactionIDs holds InnoDB's ID of each entry of Transactions.
+	TransactionIDs map[uint32]uint64
 	// Unattributed means that Blockers were not looked up, because more than MaxRowWaits
 	// transactions are waiting.
 	Unattributed bool
@@ -66,7 +68,7 @@ func (s Queries) Contention(ctx context.Context, processes map[uint32]sqladmin.P
 // LastingContention is like Contention, but cheaper while transactions are short. It looks up the blockers of
 // row lock waits only if one of the Holders has the given age.
 func (s Queries) LastingContention(ctx context.Context, processes map[uint32]sqladmin.Process, minAge time.Duration) (Contention, error) {
-	c := Contention{Transactions: map[uint32]int64{}, Waits: map[uint32]LockWait{}}
+	c := Contention{Transactions: map[uint32]int64{}, TransactionIDs: map[uint32]uint64{}, Waits: map[uint32]LockWait{}}
 	err := s.rowWaits(ctx, &c, int64(minAge.Seconds()))
 	if c.Approximate = wire.HasCode(err, wire.CodeCannotConvert); c.Approximate {
 		err = s.RowWaitsByThread(ctx, processes, c.Waits)
@@ -85,6 +87,7 @@ func (s Queries) LastingContention(ctx context.Context, processes map[uint32]sql
 	}
 	queues, err := s.metadataLocks(ctx)
 	addMetadataWaits(c.Waits, queues)
+	delete(c.Waits, 0) // a background thread of InnoDB, which is no session
 	addFlushBlockers(c.Waits, processes, queues)
 	return c, err
 }
@@ -105,7 +108,10 @@ func (s Queries) rowWaits(ctx context.Context, c *Contention, minAge int64) erro
 				age          int64
 			)
 			err := row.Scan(&trx, &id, &waits, &holds, &age)
-			sessionOf[trx], c.Transactions[id] = id, max(age, c.Transactions[id])
+			sessionOf[trx] = id
+			if age >= c.Transactions[id] { // all prepared XA transactions have the ID 0
+				c.Transactions[id], c.TransactionIDs[id] = age, trx
+			}
 			if waits {
 				c.Waits[id] = LockWait{Lock: RowLock}
 			} else if holds {

@@ -47,6 +47,17 @@ func TestOnlyLastingBlockersAreReported(t *testing.T) {
 		"very hot row":          {func(s int64) lockSample { return unattributed(queue(row, uint32(1+s), 60, 400)) }, never},
 		"batch job":             {func(s int64) lockSample { return queue(row, 1, s%8, 20) }, never},
 		"leader election":       {func(s int64) lockSample { return queue(diagnostics.UserLock, 1, s, 20) }, never},
+		"same session at each sample": {func(s int64) lockSample {
+			x := queue(row, 1, 60, 20)
+			x.TransactionIDs = map[uint32]uint64{1: uint64(1 + s)}
+			return x
+		}, never},
+		"sessions take turns": {func(s int64) lockSample {
+			root := uint32(1000 + s%6)
+			x := queue(diagnostics.MetadataLock, root, 0, 20)
+			delete(x.Waits, root)
+			return x
+		}, never},
 	} {
 		b, got := blockers{}, int64(never)
 		for second := int64(0); second < 120 && got == never; second += 2 {

@@ -53,22 +53,33 @@ type blockers map[uint32]streak
 type streak struct {
 	since  time.Time
 	misses int
+	// transaction is the InnoDB transaction that holds the row lock, or 0 for other locks.
+	transaction uint64
 }
 
 // observe adds a sample, and returns the pile-ups that have lasted too long, the largest first.
 func (b blockers) observe(s lockSample) (lasting []pileUp) {
 	for id, x := range b {
-		b[id] = streak{x.since, x.misses + 1}
+		x.misses++
+		b[id] = x
 	}
 	for _, p := range s.pileUps(b) {
-		since := cmp.Or(b[p.root].since, s.at)
-		b[p.root] = streak{since: since}
-		lasted := min(s.at.Sub(since), s.heldFor(p))
+		x := streak{since: s.at}
+		if s.directWait(p).Lock == diagnostics.RowLock {
+			x.transaction = s.TransactionIDs[p.root]
+		}
+		if old, ok := b[p.root]; ok && (old.transaction == x.transaction || old.transaction == 0 || x.transaction == 0) {
+			x.since = old.since
+		}
+		b[p.root] = x
+		lasted := min(s.at.Sub(x.since), s.heldFor(p))
 		if lasted >= blockedAfter || (lasted >= pileUpAfter && len(p.waiters) >= minPileUp) {
 			lasting = append(lasting, p)
 		}
 	}
-	maps.DeleteFunc(b, func(_ uint32, x streak) bool { return x.misses > maxMisses })
+	maps.DeleteFunc(b, func(id uint32, x streak) bool {
+		return x.misses > maxMisses || (x.misses > 0 && s.Waits[id].Lock != "") // a former blocker has queued up again
+	})
 	slices.SortFunc(lasting, func(x, y pileUp) int {
 		return cmp.Or(cmp.Compare(len(y.waiters), len(x.waiters)), cmp.Compare(x.root, y.root))
 	})
