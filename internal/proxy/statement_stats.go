@@ -11,7 +11,10 @@ import (
 )
 
 // LatencyBounds holds the inclusive upper bounds of the buckets of StatementStats.Latency, in seconds.
-var LatencyBounds = [...]float64{0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 25, 50, 100}
+var LatencyBounds = [...]float64{
+	0.0001, 0.00015, 0.0002, 0.0003, 0.0005, 0.0007, 0.001, 0.0015, 0.002, 0.003, 0.005, 0.007, 0.01, 0.015, 0.02, 0.03, 0.05, 0.07,
+	0.1, 0.15, 0.2, 0.3, 0.5, 0.7, 1, 1.5, 2, 3, 5, 7, 10, 15, 20, 30, 50, 70, 100,
+}
 
 const (
 	// maxErrorCodes limits the codes that are counted separately, because SIGNAL can raise any code.
