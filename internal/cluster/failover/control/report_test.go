@@ -40,6 +40,17 @@ func TestReasonForDemotionIsReported(t *testing.T) {
 	}
 }
 
+func TestSwitchoverForLowDiskSpaceIsReported(t *testing.T) {
+	v := decide.View{Gate: decide.GateOpen, Lead: decide.Lead{Self: true}, Switch: &decide.Switchover{Accepted: true}}
+	v.Engine.State = decide.EngineRunning
+	v.Health = []decide.Problem{{Name: "disk_low", Reason: "5MiB free", Deprioritized: true}}
+	var r reports
+	r.gateClosed(&v, "closed", 0)
+	if r.ended.Cause != events.CauseSwitchover || r.ended.Reason != "disk_low: 5MiB free" {
+		t.Errorf("reported: %s", r.ended.Line())
+	}
+}
+
 // If the old master stopped responding, the reported outage includes one lease period. If the old
 // master transferred leadership, the lease period is not included.
 func TestOnlyUnplannedOutageIncludesLeaseDuration(t *testing.T) {
