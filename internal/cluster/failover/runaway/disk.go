@@ -38,11 +38,13 @@ func (d disk) measure(ctx context.Context, before, now *sample) error {
 	}
 	estimateFiles(before, now)
 	measureCaches(now)
+	now.tablespaces = map[uint32]int64{}
 	const query = "SELECT id, size FROM information_schema.innodb_session_temp_tablespaces WHERE state = 'ACTIVE'"
 	return d.server.QueryRows(ctx, "list temporary tablespaces", query, nil, func(row *sql.Rows) error {
 		var id uint32
 		var size int64
 		err := row.Scan(&id, &size)
+		now.tablespaces[id] += size
 		if s := now.sessions[id]; s != nil {
 			s.tablespaces += size
 		}

@@ -138,12 +138,10 @@ func (g *Guard) examine(ctx context.Context, pid int, last *sample) error {
 	if err != nil {
 		return err
 	}
-	*last = *now
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if now.growing(g.limits) {
-		g.grownAt, g.culprit = now.at, now.culprit()
-	}
+	g.noteGrowth(last, now)
+	*last = *now
 	for _, s := range g.limits.victims(now, g.ending) {
 		g.ending[s.id] = true
 		g.report(s, now.free)
@@ -157,6 +155,15 @@ func (g *Guard) examine(ctx context.Context, pid int, last *sample) error {
 		}()
 	}
 	return nil
+}
+
+// noteGrowth updates the culprit. A connection's later statements do not inherit the blame. The caller holds mu.
+func (g *Guard) noteGrowth(before, now *sample) {
+	if now.growing(g.limits) {
+		g.grownAt, g.culprit = now.at, now.culprit()
+	} else if s := now.sessions[g.culprit]; s == nil || !s.continues(before.sessions[g.culprit]) {
+		g.culprit = 0
+	}
 }
 
 // sample measures the usage of all sessions that are active or have just been.

@@ -43,6 +43,8 @@ type sample struct {
 	counter  int64 // like session.counter, for the whole process
 	resident int64
 	sessions map[uint32]*session
+	// tablespaces has session.tablespaces for all connections, including the idle ones that sessions omits.
+	tablespaces map[uint32]int64
 }
 
 // compare derives each session's growth from the previous sample.
@@ -53,6 +55,8 @@ func (now *sample) compare(before *sample) {
 			s.growth -= old.usage()
 			s.text = cmp.Or(s.text, old.text)
 			s.ahead = min(s.usage(), int64(float64(s.growth)*reactionTime.Seconds()/max(now.at.Sub(before.at), minPause).Seconds()))
+		} else {
+			s.growth -= before.tablespaces[id]
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/logtext"
 )
@@ -81,5 +82,33 @@ func TestReportedStatementHasNoValues(t *testing.T) {
 		if !strings.Contains(got, "SELECT a FROM t") || strings.Contains(got, "secret") || strings.ContainsAny(got, "4\x1b") {
 			t.Errorf("%q is reported as %q", text, got)
 		}
+	}
+}
+
+// A pooled connection keeps the temporary tablespace of a report that has long finished.
+func TestOldTablespaceIsNoGrowth(t *testing.T) {
+	before := &sample{sessions: map[uint32]*session{2: {tablespaces: 90}}, tablespaces: map[uint32]int64{1: 500, 2: 90}}
+	now := &sample{at: time.Now(), free: 60, sessions: map[uint32]*session{1: {id: 1, tablespaces: 500}, 2: {id: 2, tablespaces: 100}}}
+	now.compare(before)
+	if got := (limits{reserve: 64, least: 4}).victims(now, nil); len(got) != 1 || got[0].id != 2 {
+		t.Error("the growing statement is not the only one that is ended")
+	}
+}
+
+func TestBlameEndsWithStatement(t *testing.T) {
+	var g Guard
+	before := &sample{}
+	for i, c := range []struct {
+		event uint64
+		usage int64
+		want  uint32
+	}{{1, 500, 7}, {1, 500, 7}, {2, 0, 0}} {
+		now := &sample{at: time.Now(), sessions: map[uint32]*session{7: {running: true, event: c.event, estimate: c.usage}}}
+		now.compare(before)
+		g.noteGrowth(before, now)
+		if got := g.Culprit(); got != c.want {
+			t.Errorf("sample %d: the culprit is %d, want %d", i, got, c.want)
+		}
+		before = now
 	}
 }
