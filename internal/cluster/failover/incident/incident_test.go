@@ -44,6 +44,7 @@ func TestRuleNeedsCertainStatement(t *testing.T) {
 		{"EXECUTE s USING @a", "SELECT f(1)", "select f ( ? )"},
 		{"DO 1; CALL p()", "SELECT a FROM t", ""},
 		{"DO 1; SELECT f(1)", "", ""},
+		{"EXECUTE s", "EXECUTE s", ""},
 		{"COMMIT", "COMMIT", ""},
 		{"SET autocommit = 1", "", ""},
 		{"", "", ""},

@@ -95,6 +95,9 @@ func patternOf(r proxy.Running, reported string) fingerprint.Pattern {
 	if limit.IsControl(string(sent[0])) { // sessions cannot work without these
 		return ""
 	}
+	if strings.HasPrefix(string(sent[0]), "execute ") { // the name can stand for any statement
+		return ""
+	}
 	return sent[0]
 }
 
