@@ -51,6 +51,10 @@ type Digest struct {
 	RowsExamined, RowsSent, RowsAffected, Errors, FullScans uint64
 }
 
+// NamesInDoubt reports whether each execution has failed before it read a row. A name in the statement may then be a
+// value without its quotes, so Text omits such names.
+func (d Digest) NamesInDoubt() bool { return d.Errors >= d.Count && d.RowsExamined == 0 }
+
 // Digests returns the statement statistics. Texts are included only for statements that ran within
 // the given duration. MySQL 8 has no digests for prepared statements of the binary protocol, so
 // their totals are added as one extra row.
@@ -66,6 +70,9 @@ func (s Queries) Digests(ctx context.Context, recent time.Duration) (all []Diges
 		var d Digest
 		err := row.Scan(&d.Schema, &d.Digest, &d.Text, &d.FirstSeen, &d.ReadOnly,
 			&d.Count, &d.Picoseconds, &d.LockPicoseconds, &d.RowsExamined, &d.RowsSent, &d.RowsAffected, &d.Errors, &d.FullScans)
+		if d.NamesInDoubt() {
+			d.Text = logtext.FailedDigest(d.Text)
+		}
 		all = append(all, d)
 		return err
 	})
@@ -170,14 +177,18 @@ func (s Queries) CurrentStatements(ctx context.Context, ids []uint32) (map[uint3
 		args = append(args, id)
 	}
 	err := s.QueryRows(ctx, "list current statements", `SELECT t.processlist_id, COALESCE(LEFT(e.sql_text, ?), ''), COALESCE(e.digest_text, ''),
-			COALESCE(e.digest, ''), COALESCE(s.work_completed, 0), COALESCE(s.work_estimated, 0)
+			COALESCE(e.digest, ''), COALESCE(s.work_completed, 0), COALESCE(s.work_estimated, 0), e.errors > 0 AND e.rows_examined = 0
 		FROM performance_schema.threads t
 		STRAIGHT_JOIN performance_schema.events_statements_current e ON e.thread_id = t.thread_id AND e.nesting_event_level = 0
 		LEFT JOIN performance_schema.events_stages_current s ON s.thread_id = t.thread_id AND s.end_event_id IS NULL
 		WHERE t.processlist_id IN (?`+strings.Repeat(", ?", len(ids)-1)+")", args, func(row *sql.Rows) error {
 		var id uint32
 		var c CurrentStatement
-		err := row.Scan(&id, &c.Text, &c.Normalized, &c.Digest, &c.Completed, &c.Estimated)
+		var namesInDoubt bool
+		err := row.Scan(&id, &c.Text, &c.Normalized, &c.Digest, &c.Completed, &c.Estimated, &namesInDoubt)
+		if namesInDoubt {
+			c.Normalized = logtext.FailedDigest(c.Normalized)
+		}
 		all[id] = c
 		return err
 	})

@@ -1,8 +1,30 @@
 package logtext
 
-import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+import (
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
 
 // A value without its quotes, as in SET password = secret, is a valid column name until the server looks it up.
+
+// HiddenName stands for a name that FailedDigest has removed.
+const HiddenName = "`?`"
+
+// FailedDigest returns the digest text of a failed statement without the names that may be values.
+func FailedDigest(text string) string {
+	tokens := sqltext.Tokenize(text, sqltext.Mode{})
+	names := operands{tokens: tokens, writes: tokens.Is(0, "insert", "replace", "update", "create")}
+	var b strings.Builder
+	copied := 0
+	for i, t := range tokens {
+		if names.hides(i) && t.Kind == sqltext.Quoted { // a digest text quotes all names, but no keywords
+			b.WriteString(text[copied:t.From] + HiddenName)
+			copied = t.To()
+		}
+	}
+	return b.String() + text[copied:]
+}
 
 // operands finds the names that stand where a statement usually has values. It leaves the names of tables and
 // functions, and those of the columns that are selected, assigned or compared.

@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
+	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/paxos"
@@ -27,6 +28,9 @@ type digestPattern struct {
 func (d digestPattern) usable() bool { return d.Pattern != "" }
 
 func parseDigest(digest, text string, size int) digestPattern {
+	if strings.Contains(text, logtext.HiddenName) {
+		return digestPattern{Digest: digest, Fault: "the statement has always failed, so some of its names are not recorded"}
+	}
 	p, err := fingerprint.ParseDigestText(text, size)
 	if err != nil {
 		return digestPattern{Digest: digest, Fault: err.Error()}

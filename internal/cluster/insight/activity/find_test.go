@@ -37,3 +37,9 @@ func TestDigestPrefixMustSelectOneDigest(t *testing.T) {
 		}
 	}
 }
+
+func TestTextWithHiddenNamesIsNoPattern(t *testing.T) {
+	if d := parseDigest("ab", "UPDATE `t` SET `a` = `?`", 1024); d.usable() {
+		t.Errorf("a rule would get the pattern %q, which matches nothing", d.Pattern)
+	}
+}

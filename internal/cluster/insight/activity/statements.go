@@ -184,6 +184,9 @@ func (s *statements) add(now time.Time, digests []diagnostics.Digest) (full bool
 		readOnly, d.ReadOnly = readOnly || d.ReadOnly, d.ReadOnly || s.readOnly
 		latency := before.latency
 		if d.Count != before.Count {
+			if before.NamesInDoubt() { // the text changes with the first success
+				before.derived = derivedTexts{}
+			}
 			id := unique.Make(before.derived.complete(identify(d), d.Text))
 			m := measures{StatementTotals: difference(d, before.Digest)}
 			if latency = pack(d.Latency); before.Count == 0 || before.latency != nil {
