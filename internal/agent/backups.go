@@ -36,7 +36,7 @@ type backups struct {
 func buildBackups(a *Agent) {
 	a.backups = &backups{a: a, space: &staging.Space{MinFree: int64(a.cfg.Health.MinFree)}}
 	a.backups.Backup = backup.New(backup.Options{
-		Log: a.group, Journal: a.journal.Journal, Server: a.db.Server, Size: a.db.Data.Size, Engine: a.install.Version.Release(), Cluster: a.roster.Cluster,
+		Log: a.group, Journal: a.journal.Journal, Server: a.db.Server, Size: a.db.Data.Size, Engine: a.release, Cluster: a.roster.Cluster,
 		Config: a.backups.config, Elected: a.backups.sends, Chosen: a.backups.chosen, CaughtUp: a.caughtUp,
 		ConfigThrough: a.backups.configThrough, Now: a.peers.Now,
 		Self: a.cfg.Node.ID, CredentialsFile: a.cfg.Backup.CredentialsFile, StagingDir: config.StagingDirOf(&a.cfg),
@@ -44,7 +44,7 @@ func buildBackups(a *Agent) {
 		Settle: a.db.alters.Settle, Pace: a.rebuild.BeginBackup, Logger: a.component("backup"),
 		Clone: a.rebuild.CopyLocal, Space: a.backups.space, PassRequest: a.backups.passRequest,
 		TestRestores: backup.TestRestores{
-			Config: a.settings.Now, Install: a.install, Record: a.checker.Record, Publish: a.events.Record, Group: datadir.LogGroup, Serve: serveTrial,
+			Config: a.settings.Now, Install: a.db.Install, Record: a.checker.Record, Publish: a.events.Record, Group: datadir.LogGroup, Serve: serveTrial,
 			BufferPool: func() int64 { return staging.BufferPool(a.db.Options.BufferPool().Size, proc.CurrentLimits().Memory) },
 			IsFollower: func() bool { return a.backups.state() == api.StateFollower },
 		},

@@ -62,7 +62,7 @@ type Options struct {
 	Journal Journal
 	Server  Server
 	Size    func() (int64, error) // size of the server's data in bytes
-	Engine  string                // server version
+	Engine  func() string         // returns the server version
 	// Cluster returns the cluster ID, or "" if there is none yet.
 	Cluster func() string
 	Config  func() config.Backup

@@ -72,7 +72,7 @@ func (s *session) makeCopy(ctx context.Context, v *archive.Inventory) error {
 
 func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir string, total int64, cloned func()) (err error) {
 	o := &s.b.o
-	m := archive.Manifest{Engine: o.Engine, Repaired: o.Repaired()}
+	m := archive.Manifest{Engine: o.Engine(), Repaired: o.Repaired()}
 	if m.Base, err = rebuild.EncodeBase(base); err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ const (
 // TestRestores holds the dependencies of test restores.
 type TestRestores struct {
 	Config  func() *config.Config
-	Install install.Install
+	Install func() install.Install
 	Group   paxos.Group
 	// BufferPool returns the largest buffer pool that the machine can spare.
 	BufferPool func() int64
@@ -266,7 +266,7 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.FullBackup,
 	rows, err := restore.RunTestRestore(ctx, restore.Options{
 		Store: store, Cluster: s.timeline.ID(), Backup: backup.ID, Keys: s.b.keyCache.Keys(),
 		Config: restore.TestRestoreConfig(*o.TestRestores.Config(), s.b.testRestoreDir(), pool),
-		Group:  o.TestRestores.Group, Install: o.TestRestores.Install, Logger: o.Logger,
+		Group:  o.TestRestores.Group, Install: o.TestRestores.Install(), Logger: o.Logger,
 		OnProgress: func(p restore.Progress) {
 			s.b.updateStatus(func(st *api.Backup) { st.TrialProgress = new(api.RestoreProgress(p)) })
 			if p.Phase == "copy" {
