@@ -19,10 +19,12 @@ type readyView struct {
 	stopping, joining, forming bool
 	lagging, barred            bool
 	// hasMaster is true if this node holds the lease, or is connected to a leader that serves
-	// clients.
+	// clients or is switching over.
 	hasMaster bool
 	// hasLeader is true if this node is connected to a leader, which may still be applying its backlog.
 	hasLeader bool
+	// switchingOver is true if this node is the master of a planned switchover.
+	switchingOver bool
 	// forwardsReads is true if another member serves the clients of the read-only port.
 	forwardsReads bool
 	// unconnected lists the members that are connected to the leader, but not to this node.
@@ -36,6 +38,9 @@ type readyView struct {
 // of service, although they have a quorum.
 func (v readyView) reason() string {
 	reads := v.port == clientpath.PortRO
+	if v.switchingOver {
+		v.state = api.StateMaster
+	}
 	switch {
 	case v.stopping:
 		return "the node is stopping or in maintenance"
@@ -63,6 +68,10 @@ func (v readyView) reason() string {
 	return ""
 }
 
+// switchesOver reports whether this node leads and carries out a planned switchover. New connections only wait
+// meanwhile, so all nodes stay ready. A load balancer without a ready node would close those connections.
+func switchesOver(v *decide.View) bool { return v.Lead.Self && v.Switch != nil && v.Switch.Accepted }
+
 // readyProbe serves api.GetReadiness. If the master's process dies, the probe fails immediately,
 // because the connection to the master closes. After a network partition, the probe fails when the
 // leader's lease expires.
@@ -79,10 +88,10 @@ func (p readyProbe) NotReady(q api.ReadinessQuery) string {
 	v := readyView{
 		state: s.State(), stopping: a.withdrawn(), joining: joining, forming: a.bootstrap.Forming(),
 		lagging: !a.witness() && s.Lag > peers.NearLag, barred: a.group.ElectableIn() > 0, hasMaster: a.group.LeaseValid(),
-		refuses: a.clientPath.NotReady(q), port: q.Port, forwardsReads: a.proxy.ReadsForwardedTo() != "",
+		refuses: a.clientPath.NotReady(q), port: q.Port, forwardsReads: a.proxy.ReadsForwardedTo() != "", switchingOver: switchesOver(&s.View),
 	}
 	if leader, alive := a.peers.Alive(lead.Leader); alive && a.peers.Reaches(lead.Leader) {
-		v.hasMaster = leader.Member.Master || s.View.ImportState != decide.ImportNone
+		v.hasMaster = leader.Member.Master || leader.SwitchingOver || s.View.ImportState != decide.ImportNone
 		v.hasLeader = true
 		for _, id := range slices.Sorted(maps.Keys(leader.Connected)) {
 			if m, _ := lead.Members.Find(id); m.Votes() && !a.peers.Reaches(id) {

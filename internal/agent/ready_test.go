@@ -10,7 +10,7 @@ import (
 func TestNodeIsReadyOnlyWhenInService(t *testing.T) {
 	const follower, master = api.StateFollower, api.StateMaster
 	for _, v := range []readyView{{state: follower, hasMaster: true}, {state: api.StateWitness, hasMaster: true},
-		{state: master, hasMaster: true, lagging: true},
+		{state: master, hasMaster: true, lagging: true}, {state: api.StateDemoting, hasMaster: true, switchingOver: true},
 		{port: "rw", state: follower, hasMaster: true, lagging: true}, {port: "ro", state: follower, hasLeader: true, barred: true},
 		{port: "ro", state: follower, hasMaster: true, lagging: true, forwardsReads: true}} {
 		if reason := v.reason(); reason != "" {
@@ -22,6 +22,7 @@ func TestNodeIsReadyOnlyWhenInService(t *testing.T) {
 		{state: follower}, {state: master}, {state: master, hasMaster: true, stopping: true}, {state: master, hasMaster: true, forming: true},
 		{state: follower, hasMaster: true, joining: true}, {state: follower, hasMaster: true, lagging: true}, {state: follower, hasMaster: true, barred: true},
 		{state: follower, hasMaster: true, unconnected: []paxos.NodeID{3}},
+		{state: api.StateDemoting, hasMaster: true}, {state: api.StateDemoting, switchingOver: true},
 		{port: "rw", state: follower, hasLeader: true}, {port: "ro", state: follower}, {port: "ro", state: follower, hasMaster: true, lagging: true},
 		{port: "ro", state: follower, hasMaster: true, stopping: true}, {port: api.CombinedPorts, state: follower, hasMaster: true, barred: true},
 	} {

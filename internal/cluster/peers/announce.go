@@ -49,6 +49,8 @@ type Announcement struct {
 	// ReadsClosed is set if the sender's mysqld accepts no reads from clients, for example because
 	// the sender is stopping. Older releases omit the field.
 	ReadsClosed bool `json:"reads_closed,omitempty"`
+	// SwitchingOver is set while the sender leads and carries out a planned switchover. Older releases omit it.
+	SwitchingOver bool `json:"switching_over,omitempty"`
 	// ElectableIn is the time until the sender takes part in elections again after a restart. Older
 	// releases omit it.
 	ElectableIn *time.Duration `json:"barred_ns,omitempty"`
