@@ -2,7 +2,9 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -36,9 +38,12 @@ func openDeparture(a *Agent) (*departure.Node, error) {
 // handOver makes another member the master, and waits until this node routes its clients there.
 func (a *Agent) handOver(ctx context.Context, stopping bool) (err error) {
 	limits := a.settings.Now().Switchover
-	if stopping {
+	switch {
+	case stopping:
 		err = a.loop.HandOver(ctx, limits.Limit.D(), limits.Drain.D())
-	} else {
+	case !slices.ContainsFunc(a.group.Leader().Members.List, a.canRemainMaster):
+		err = errors.New("no member in service is able to lead")
+	default:
 		_, err = a.switchovers.onSwitchover(ctx, a.cfg.Node.ID, switchoverRequest{})
 	}
 	if err != nil {
@@ -48,6 +53,22 @@ func (a *Agent) handOver(ctx context.Context, stopping bool) (err error) {
 		return a.loop.Last().View.Route.Kind == decide.RouteRemote, nil
 	})
 	return err
+}
+
+// canRemainMaster reports whether another member can lead and is not leaving. Two members in maintenance would
+// pass the role back and forth.
+func (a *Agent) canRemainMaster(m paxos.Member) bool {
+	an, alive := a.peers.Alive(m.ID)
+	return alive && m.ID != a.cfg.Node.ID && m.Role == paxos.Voter && an.Electable && !an.Member.Leaving()
+}
+
+// awaitSwitchover waits for the end of a switchover that this node has begun. A shutdown could not begin its own,
+// and would stop the server in the middle of that one.
+func (a *Agent) awaitSwitchover(ctx context.Context) {
+	_, _ = retry.Within(ctx, a.settings.Now().Switchover.Limit.D(), 10*time.Millisecond, func() (bool, error) {
+		s := a.loop.Last()
+		return s == nil || s.View.Switch == nil, nil
+	})
 }
 
 func (a *Agent) dismiss(ctx context.Context, d proxy.Dismissal) int {
