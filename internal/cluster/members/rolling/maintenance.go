@@ -67,10 +67,10 @@ func EndMaintenance(ctx context.Context, c *api.Client, who string, o Options) (
 		return m, err
 	}
 	_, r.hadMaster = st.CurrentMaster()
-	if !r.hasReturned(st, m) {
+	if !r.mayEndMaintenance(st, m) {
 		fmt.Fprintf(o.Out, "waiting until %s is up and has caught up\n", m.DisplayName())
 	}
-	m, ok := r.awaitMember(ctx, m, r.hasReturned)
+	m, ok := r.awaitMember(ctx, m, r.mayEndMaintenance)
 	if !ok {
 		return m, notBack(m)
 	}
@@ -84,6 +84,12 @@ func EndMaintenance(ctx context.Context, c *api.Client, who string, o Options) (
 	}
 	fmt.Fprintf(o.Out, "%s serves clients\n", m.DisplayName())
 	return m, nil
+}
+
+// mayEndMaintenance reports whether a member has caught up, or still has clients. Waiting for its lag would then
+// let it close their connections.
+func (r *restarter) mayEndMaintenance(st api.Status, m api.MemberStatus) bool {
+	return r.hasReturned(st, m) || (m.Alive && m.Maintenance != nil && m.Service != api.ServiceDrained)
 }
 
 // awaitMember polls the status until done returns true for a member, and returns the member's last status. The

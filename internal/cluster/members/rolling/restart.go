@@ -310,6 +310,7 @@ func (r *restarter) makeFollower(ctx context.Context, m api.MemberStatus) error 
 		res, err := api.Switchover.Call(ctx, r.client, api.SwitchoverRequest{})
 		if err == nil {
 			fmt.Fprintf(r.Out, "switched over from %s to another member (%v)\n", m.DisplayName(), time.Duration(res.Took).Round(time.Millisecond))
+			fmt.Fprint(r.Out, res.DescribeHarm())
 			return nil
 		}
 		tries := switchTries

@@ -157,3 +157,12 @@ func TestHolderOfVirtualIPIsLastFollower(t *testing.T) {
 		}
 	}
 }
+
+func TestLagDelaysEndOfMaintenanceOnlyAfterDrain(t *testing.T) {
+	for service, want := range map[api.Service]bool{api.ServiceWithdrawn: true, api.ServiceDraining: true, api.ServiceDrained: false} {
+		m := api.MemberStatus{Alive: true, State: api.StateFollower, LagTransactions: maxLag + 1, Service: service, Maintenance: &api.Maintenance{}}
+		if got := new(restarter).mayEndMaintenance(healthy(), m); got != want {
+			t.Errorf("%s: got %v", service, got)
+		}
+	}
+}
