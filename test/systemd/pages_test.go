@@ -182,6 +182,7 @@ func (c *cluster) keepSeries(t *testing.T) {
 	c.db2.await(t, "[ "+mysqldPID+" != "+killed+" ] && [ $("+mainPID+") = "+pid+" ]")
 	c.healthy(t, 3, "8.4")
 	c.db1.run(t, blocks(t, "operate/upgrading.md#Upgrading PhxSQL")[0])
+	c.db1.run(t, "phxsql rolling-restart") // the page's command skips all members, because none is outdated
 	c.healthy(t, 3, "8.4")
 	c.db1.refuse(t, "phxsql engine upgrade", "--new-series")
 }
