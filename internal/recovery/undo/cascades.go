@@ -20,6 +20,11 @@ type parentChange struct {
 	unnamed bool     // the log lacks the names of some updated columns
 }
 
+// anyChange stands for a change of which only the table is known.
+func anyChange(name table.Name) parentChange {
+	return parentChange{table: name, deleted: true, unnamed: true}
+}
+
 // add records a row change, and reports whether that has changed the summary.
 func (p *parentChange) add(c *rowevent.RawChange) bool {
 	if c.Before == nil {
@@ -68,6 +73,7 @@ type unloggedCascades struct {
 	parents, children []table.Name
 	// keyUpdated is set if a logged UPDATE may have cascaded, and not only a DELETE.
 	keyUpdated bool
+	effects    []parentChange // the possible changes of the children
 }
 
 // findCascades follows the foreign keys from the given changes, whose cascades were not logged.
@@ -96,6 +102,7 @@ func findCascades(keys []catalog.ForeignKey, changes []parentChange) unloggedCas
 			}
 		}
 	}
+	found.effects = queue[len(changes):]
 	return found
 }
 

@@ -68,10 +68,27 @@ func TestSearchNotesOnlyPossibleCascades(t *testing.T) {
 const (
 	withChain = withParent + " ON DELETE CASCADE; CREATE TABLE g (t INT, FOREIGN KEY (t) REFERENCES t (id) ON DELETE CASCADE); INSERT g VALUES (1)"
 	counts    = "SELECT CONCAT_WS(' ', (SELECT COUNT(*) FROM p), (SELECT COUNT(*) FROM t))"
+
+	withGrandparent = withParent + ` ON UPDATE CASCADE ON DELETE CASCADE; CREATE TABLE top (id INT PRIMARY KEY, n INT);
+		INSERT top (id) VALUES (10), (20), (30); ALTER TABLE p ADD FOREIGN KEY (id) REFERENCES top (id) ON UPDATE CASCADE ON DELETE CASCADE`
+	topThereAndBack = "UPDATE top SET id = 5 WHERE id = 10; UPDATE top SET id = 10 WHERE id = 5"
+	setB            = "UPDATE t SET b = 1"
 )
 
 // unloggedCascadeScenarios need a server that does not log cascades.
 var unloggedCascadeScenarios = []scenario{
+	{name: "distant key restored", setup: withGrandparent, mistake: setB, later: topThereAndBack, failure: "cannot tell"},
+	{name: "distant key restored, keyless", setup: withGrandparent + "; ALTER TABLE t DROP PRIMARY KEY", mistake: setB, later: topThereAndBack,
+		failure: "cannot tell"},
+	{name: "distant key restored, merged", setup: withGrandparent, mistake: setB, later: topThereAndBack, merge: true, want: original},
+	{name: "distant key restored, overwritten", setup: withGrandparent, mistake: deleteAll, later: topThereAndBack, overwrite: true, want: original},
+	{name: "distant statement", setup: withGrandparent, mistake: setB, later: "SET binlog_format = STATEMENT; " + topThereAndBack, failure: "cannot tell"},
+	{name: "distant keys swapped", setup: withGrandparent, mistake: deleteAll, later: "UPDATE top SET id = -id; UPDATE top SET id = 30 + id",
+		merge: true, failure: "cannot tell"},
+	{name: "distant unrelated changes", setup: withGrandparent, mistake: deleteAll, want: original,
+		later: "UPDATE top SET n = 1; DELETE FROM top WHERE id = 30; INSERT top VALUES (40, 0); INSERT p VALUES (40)"},
+	{name: "parent replaced after a cascade", setup: withGrandparent, mistake: deleteAll, partial: true, want: "2:20:0",
+		later: "DELETE FROM top WHERE id = 10; INSERT top VALUES (10, 0); INSERT p VALUES (10)"},
 	{name: "chain", setup: withChain, mistake: "DELETE FROM p", overwrite: true,
 		failure: "test.p may have cascaded to test.t, test.g", hint: "--table test.g --into test.g_before_"},
 	{name: "chain accepted", setup: withChain, mistake: "DELETE FROM p WHERE id = 10", withoutCascades: true,

@@ -28,6 +28,9 @@ func (r *reference) blockDependents(tuple string) {
 // dependency returns the reason why a foreign key prevents an action, or "".
 func (t *target) dependency(a *action) string {
 	for _, r := range t.references {
+		if r.doubt != "" && (r.moved(a) != "" || (r.doubtsAll && r.tuple(a.expected) != "")) {
+			return r.doubt
+		}
 		if len(r.blocked) == 0 {
 			continue
 		}

@@ -41,6 +41,12 @@ type reference struct {
 	blocked map[string]string
 	// cascaded holds the blocked values of child rows that an unlogged cascade may have changed.
 	cascaded map[string]bool
+	// parentsDeleted is set if unknown parent rows may have been deleted later.
+	parentsDeleted bool
+	// doubt is set if unknown parent rows may have got other keys later. It is the reason to skip the
+	// rows that would return to a parent, and with doubtsAll also those that have one.
+	doubt     string
+	doubtsAll bool
 }
 
 // linkForeignKeys returns the foreign keys that involve the target tables, and links each key to

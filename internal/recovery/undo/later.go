@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -22,6 +23,10 @@ type laterChanges struct {
 	watched  watchList
 	excluded exclusions // receives the changed rows of tables with a key
 
+	keys      []catalog.ForeignKey
+	ancestors map[table.Name]*parentChange // the later changes with unlogged cascades; see watchAncestors
+	newDoubts bool                         // the latest catchUp has found that more rows may have changed
+
 	last          gtid.GTID // the latest selected transaction
 	transaction   uint32    // its number; see step.transaction
 	sinceSelected gtid.Set  // the transactions after it
@@ -36,6 +41,7 @@ func (u *undo) watchLaterChanges(ctx context.Context, s selection) (err error) {
 	if u.later, err = newLaterChanges(s, u.log.targets, u.excluded, u.merge); err != nil {
 		return err
 	}
+	u.later.watchAncestors(u.allKeys)
 	if u.later.reader, err = u.openLog(s.pending); err != nil {
 		return err
 	}
@@ -47,9 +53,10 @@ func (u *undo) watchLaterChanges(ctx context.Context, s selection) (err error) {
 
 func newLaterChanges(s selection, targets []*target, excluded exclusions, merge bool) (*laterChanges, error) {
 	l := &laterChanges{selection: s, merge: merge, excluded: excluded, targets: map[table.Name]*target{}, children: map[table.Name][]*reference{}}
+	l.ancestors = map[table.Name]*parentChange{}
 	l.filter = func(t *rowevent.Table) bool {
 		name := table.Name{Schema: t.Schema, Name: t.Name}
-		return l.targets[name] != nil || l.children[name] != nil
+		return l.targets[name] != nil || l.children[name] != nil || l.ancestors[name] != nil
 	}
 	for _, t := range targets {
 		l.targets[t.name] = t
@@ -73,6 +80,7 @@ func (l *laterChanges) catchUp(ctx context.Context) error {
 	if l == nil {
 		return nil
 	}
+	l.newDoubts = false
 	err := l.read(ctx, l)
 	if errors.Is(err, rowevent.ErrTooLarge) {
 		return l.cannotTell(rowevent.ErrTooLarge.Error())
@@ -112,6 +120,18 @@ func (l *laterChanges) Statement(schema, text string) error {
 			return l.cannotTell("its change of " + name.String() + " was logged as a statement")
 		}
 	}
+	for name, children := range l.children {
+		if statement.EffectOn(name.Schema, name.Name).Written {
+			for _, child := range children {
+				l.unknownParentRows(child, anyChange(name))
+			}
+		}
+	}
+	for name := range l.ancestors {
+		if statement.EffectOn(name.Schema, name.Name).Written {
+			l.followCascades(anyChange(name))
+		}
+	}
 	return nil
 }
 
@@ -131,6 +151,9 @@ func (l *laterChanges) Row(c *rowevent.RawChange) error {
 	name := table.Name{Schema: c.Table.Schema, Name: c.Table.Name}
 	for _, child := range l.children[name] {
 		l.parentRow(child, c)
+	}
+	if change := l.ancestors[name]; change != nil && c.UnloggedCascades && change.add(c) {
+		l.followCascades(*change)
 	}
 	t := l.targets[name]
 	if t == nil {

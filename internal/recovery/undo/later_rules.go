@@ -63,19 +63,37 @@ func (l *laterChanges) keylessRow(t *target, before, after row) {
 // parentRow records that a later change has removed a parent key to which selected rows refer. If
 // the key exists again, it may belong to an unrelated row.
 func (l *laterChanges) parentRow(child *reference, c *rowevent.RawChange) {
-	if c.Before == nil {
+	if c.Before == nil && !child.parentsDeleted {
 		return
 	}
 	k := child.constraint
 	before, after, known := child.target.project(c, child.columns, k.parent.names)
-	tuple := child.tuple(before)
-	if !known || tuple == "" || tuple == child.tuple(after) || !l.watched.has(child.hash(tuple), l.transaction) {
+	if !known {
+		change := parentChange{table: k.parent.table}
+		change.add(c)
+		l.unknownParentRows(child, change)
 		return
 	}
-	child.block(tuple, "its parent row in "+k.parent.table.String()+" was deleted or got another key later")
-	if c.UnloggedCascades && k.cascades && !l.merge {
-		child.cascaded[tuple] = true
+	removed, added := child.tuple(before), child.tuple(after)
+	if removed == added {
+		return
 	}
+	if child.parentsDeleted { // a key can be added only if it was missing
+		l.blockParentKey(child, added)
+	}
+	if l.blockParentKey(child, removed) && c.UnloggedCascades && k.cascades && !l.merge && !child.cascaded[removed] {
+		child.cascaded[removed] = true
+		l.newDoubts = true
+	}
+}
+
+// blockParentKey reports whether selected rows refer to a key, and keeps them from returning to it.
+func (l *laterChanges) blockParentKey(child *reference, tuple string) bool {
+	if tuple == "" || !l.watched.has(child.hash(tuple), l.transaction) {
+		return false
+	}
+	child.block(tuple, "its parent row in "+child.other().table.String()+" was deleted or got another key later")
+	return true
 }
 
 // project returns the values that the named columns have before and after a logged change, as

@@ -86,7 +86,8 @@ func (p *pass) marker() string {
 func (p *pass) outcome() (outcome, error) {
 	o := outcome{conflicts: p.report.conflicts > 0, markedComplete: p.markedComplete}
 	blocked, err := p.movedBlocked()
-	o.outdated = blocked || slices.ContainsFunc(p.unscanned, func(t *target) bool { return len(t.laterCopies) > 0 })
+	o.outdated = blocked || (p.later != nil && p.later.newDoubts) ||
+		slices.ContainsFunc(p.unscanned, func(t *target) bool { return len(t.laterCopies) > 0 })
 	if err != nil || len(p.excluded) == 0 {
 		return o, err
 	}

@@ -56,6 +56,7 @@ type undo struct {
 	log                *collector
 	later              *laterChanges // nil if later changes are overwritten
 	excluded           exclusions
+	allKeys            []catalog.ForeignKey // of all tables
 	foreignKeys        []*foreignKey
 	scope              scope // what the selected transactions have changed
 	// omitted lists the tables whose unlogged changes the undo does not revert, and omittedAdvice
@@ -215,14 +216,13 @@ func (u *undo) describeTables(ctx context.Context) error {
 		}
 	}
 	u.log.described = true
-	keys, err := catalog.ForeignKeys(ctx, u.conn)
-	if err != nil {
+	if u.allKeys, err = catalog.ForeignKeys(ctx, u.conn); err != nil {
 		return err
 	}
-	if u.foreignKeys, err = linkForeignKeys(keys, u.log.byName); err != nil {
+	if u.foreignKeys, err = linkForeignKeys(u.allKeys, u.log.byName); err != nil {
 		return err
 	}
-	return u.checkCascades(ctx, keys)
+	return u.checkCascades(ctx, u.allKeys)
 }
 
 func readCharsets(ctx context.Context, s table.Session) (rowevent.Charsets, error) {
