@@ -37,6 +37,14 @@ func TestCommitTimeIsShortlyAfterHeaderTimestamp(t *testing.T) {
 	}
 }
 
+func TestServerVersionOfRecordedEvents(t *testing.T) {
+	for _, e := range mixed(t) {
+		if got, want := ServerVersion(e), map[Type]uint32{GTID: 90704}[Event(e).Type()]; got != want {
+			t.Fatalf("got %d, want %d", got, want)
+		}
+	}
+}
+
 func FuzzCommitTime(f *testing.F) {
 	f.Add(AppendGTID(nil, Transaction{}, 1, time.Unix(9, 0), 0))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -97,6 +97,21 @@ func parseClassic(b []byte) (Transaction, error) {
 	return t, nil
 }
 
+// ServerVersion returns the version of the server that wrote a classic GTID event, such as 90704 for
+// 9.7.4. It returns 0 for other events, and if the event has no version.
+func ServerVersion(event Event) uint32 {
+	b, err := body(event, GTID)
+	if err != nil || len(b) < classicMinSize {
+		return 0
+	}
+	c := wire.Cursor{Rest: b[lengthAt(b):]}
+	c.Lenenc()
+	if c.Bad || len(c.Rest) < 4 {
+		return 0
+	}
+	return binary.LittleEndian.Uint32(c.Rest) &^ (1 << 31)
+}
+
 // parseFixed reads the GTID and the logical clock from the body of a classic GTID event.
 func parseFixed(b []byte) Transaction {
 	le := binary.LittleEndian

@@ -34,6 +34,7 @@ type Log struct {
 
 	clockSteps []clockStep
 	keyHistory KeyHistory
+	onRelease  func(string) error
 
 	reading    sync.Mutex     // held while an object is read; guards the fields below
 	spans      []Span         // the log objects, ordered by their last instance; nil until the first read
@@ -68,6 +69,10 @@ func (v *Inventory) Log(ctx context.Context, base journal.Base, m RecoveryTarget
 // that is being restored. The argument is that backup's Manifest.Anchor. SetBackupAnchor must be
 // called before Advance.
 func (l *Log) SetBackupAnchor(backup Anchor) { l.history.backup = backup }
+
+// OnRelease makes Advance call f before it passes the first transaction of each later MySQL release.
+// An error ends Advance. OnRelease must be called before Advance.
+func (l *Log) OnRelease(f func(release string) error) { l.onRelease = f }
 
 // First implements journal.Log.
 func (l *Log) First() paxos.Instance { return l.base.Next }
@@ -212,7 +217,7 @@ func (l *Log) Advance(ctx context.Context) (end paxos.Instance, err error) {
 	l.mu.Lock()
 	l.ctx = ctx
 	l.mu.Unlock()
-	c := cutter{moment: l.moment, txns: journal.NewTransactions(l.lookahead(), l.base)}
+	c := cutter{moment: l.moment, txns: journal.NewTransactions(l.lookahead(), l.base), onRelease: l.onRelease}
 	for i := l.base.Next; i <= l.end; i++ {
 		if err := ctx.Err(); err != nil {
 			return 0, err

@@ -50,13 +50,18 @@ type cutter struct {
 	moment RecoveryTarget
 	txns   *journal.Transactions
 	newest time.Time // the latest commit time that was seen
+
+	version   uint32             // the latest MySQL version that was seen
+	onRelease func(string) error // see Log.OnRelease; may be nil
+	head      bytes.Buffer       // the first event of the current transaction
 }
 
 // at reports whether log instance i contains a transaction that is past the point in time to
 // restore. The first result counts the instance's transactions that precede that point.
 func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 	err = c.txns.At(i, func(g gtid.GTID, events io.Reader) error {
-		committed, err := CommitTime(events)
+		c.head.Reset()
+		committed, err := CommitTime(io.TeeReader(events, &c.head))
 		if err != nil {
 			return fmt.Errorf("read %v at instance %d: %w", g, i, err)
 		}
@@ -67,12 +72,27 @@ func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 		if committed.After(c.newest) {
 			c.newest = committed
 		}
-		return nil
+		return c.noteRelease()
 	})
 	if errors.Is(err, errPastMoment) {
 		return keep, true, nil
 	}
 	return keep, false, err
+}
+
+// noteRelease reports the MySQL release that wrote the current transaction, if it is the latest so far.
+// An imported transaction has a tagged GTID or the earliest supported version, so its source does not count.
+func (c *cutter) noteRelease() error {
+	event, _, err := binlog.Cut(c.head.Bytes())
+	if err != nil {
+		return damaged(err)
+	}
+	version := binlog.ServerVersion(event)
+	if version <= c.version || c.onRelease == nil {
+		return nil
+	}
+	c.version = version
+	return c.onRelease(fmt.Sprintf("%d.%d.%d", version/10000, version/100%100, version%100))
 }
 
 // CommitTime reads the commit time from the first event of a transaction.

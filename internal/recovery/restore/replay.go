@@ -32,6 +32,7 @@ func (r *restorer) execute(ctx context.Context, from baseBackup, finish finisher
 	defer fail(nil)
 	p := &replay{from: from, log: r.inventory.Log(ctx, from.base, r.o.Moment, r.o.Keys)}
 	p.log.SetBackupAnchor(from.manifest.Anchor)
+	p.log.OnRelease(r.releaseCheck())
 	p.journal = newJournal(p.log, from.base)
 	common, _ := settings.CommonKey.Decode(r.firstCommon(ctx, from.base)) // nil if the log has no value
 	p.options, p.restart = newOptionHistory(r.o.Config, common, from.base), make(chan paxos.Instance)

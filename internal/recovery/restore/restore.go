@@ -42,7 +42,8 @@ type Options struct {
 	Config   config.Config // configuration of the new node; its data directory must be empty or absent
 	Group    paxos.Group
 	Install  install.Install
-	// FindInstall, if set, replaces Install. It receives the MySQL series of the full backup.
+	// FindInstall, if set, replaces Install. It receives the MySQL series of the full backup, and then
+	// any later series that has written the log up to the point in time.
 	FindInstall func(ctx context.Context, series string) (install.Install, error)
 	// Upgrade allows the new cluster to use a later MySQL series than the backup.
 	Upgrade bool
@@ -113,10 +114,11 @@ func (r *restorer) run(ctx context.Context, finish finisher) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if install.NewerSeries(r.o.Install.Version.Release(), from.manifest.Engine) {
-		return r.executeWithLaterSeries(ctx, from, finish)
+	res, err := r.executeInSeries(ctx, from, finish)
+	if upgraded, ok := errors.AsType[upgradedError](err); ok {
+		return r.followUpgrade(ctx, from, upgraded, finish)
 	}
-	return r.execute(ctx, from, finish)
+	return res, err
 }
 
 // fetch fills the data directory with a full backup.

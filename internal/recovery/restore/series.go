@@ -45,6 +45,54 @@ func (r *restorer) checkEngine(release string) error {
 	return hint.Add(differs, same+"; use --series "+has.Series()+" to upgrade, or if the cluster was upgraded after that full backup")
 }
 
+// upgradedError means that a later series than that of the restore has written a part of the log.
+type upgradedError struct{ series string }
+
+func (e upgradedError) Error() string {
+	return "the cluster was upgraded to MySQL " + e.series + " between the full backup and the point in time"
+}
+
+// releaseCheck returns a function for archive.Log.OnRelease. At a transaction of a later series, it
+// ends the replay if the restore can choose its installation, and otherwise warns.
+func (r *restorer) releaseCheck() func(string) error {
+	has := r.o.Install.Version.Release()
+	canChoose := r.o.FindInstall != nil
+	return func(release string) error {
+		if !install.NewerSeries(release, has) {
+			return nil
+		}
+		upgraded := upgradedError{install.Series(release)}
+		if canChoose {
+			return upgraded
+		}
+		r.o.Logger.Warn("replaying the log of a later MySQL series, which MySQL does not support", telemetry.KeyVersion, has,
+			telemetry.KeyReason, upgraded.Error(), telemetry.KeyHint, "use --series "+upgraded.series+", or an earlier point in time")
+		return nil
+	}
+}
+
+// followUpgrade starts the restore again with the series that the cluster was upgraded to.
+func (r *restorer) followUpgrade(ctx context.Context, from baseBackup, upgraded upgradedError, finish finisher) (res Result, err error) {
+	r.o.Logger.Warn("starting again with a later MySQL series", telemetry.KeyReason, upgraded.Error())
+	if r.o.Install, err = r.o.FindInstall(ctx, upgraded.series); err != nil {
+		return res, fmt.Errorf("%w: %w", upgraded, err)
+	}
+	r.o.FindInstall = nil
+	r.o.Upgrade = true
+	if err := r.fetch(ctx, from); err != nil {
+		return res, err
+	}
+	return r.executeInSeries(ctx, from, finish)
+}
+
+// executeInSeries restores the unpacked backup with the chosen installation.
+func (r *restorer) executeInSeries(ctx context.Context, from baseBackup, finish finisher) (Result, error) {
+	if install.NewerSeries(r.o.Install.Version.Release(), from.manifest.Engine) {
+		return r.executeWithLaterSeries(ctx, from, finish)
+	}
+	return r.execute(ctx, from, finish)
+}
+
 // startError means that the server did not start on the full backup.
 type startError struct{ error }
 
