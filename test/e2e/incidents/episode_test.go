@@ -14,6 +14,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -74,6 +75,12 @@ func (l *lab) run(t *testing.T, f fault) {
 	addr := l.cluster.ports[f.port]
 	if f.onFollower {
 		addr = fixture.SomeFollower(t, l.Cluster).RO
+	}
+	if f.family == locks { // their mark is not unique
+		testenv.Eventually(t, "the end of the previous pile-up", func() bool {
+			status, _ := l.Run(t.Context(), "status")
+			return !strings.Contains(status, f.mark)
+		})
 	}
 	defer l.release(t)
 	l.restrict(t, f)
