@@ -99,7 +99,9 @@ func TestSlowBackupGivesWay(t *testing.T) {
 	n, err := c.Add(2)
 	fixture.NoError(t, err)
 	fixture.NoError(t, n.Join(token))
-	await(n, "the new member's clone", func(m api.MemberStatus) bool { return m.Rebuild != nil && m.Rebuild.Phase == "copying" && m.Rebuild.Bytes > 1<<20 })
+	await(n, "the new member's clone", func(m api.MemberStatus) bool {
+		return m.Rebuild != nil && m.Rebuild.Phase == "copying" && m.Rebuild.Bytes > 1<<20
+	})
 	if m, err := sender.Self(ctx); err != nil || !staging(m) {
 		t.Errorf("the new member has waited for the local copy: %+v, %v", m.Backup, err)
 	}

@@ -12,14 +12,14 @@ func TestSlowQueriesAreSearchedRankedAndGrouped(t *testing.T) {
 	files := []*file{testFile(t, 1), testFile(t, 2)}
 	for i, s := range []struct {
 		schema, text string
-		seconds      time.Duration
+		seconds      int
 	}{
 		{"shop", "UPDATE carts SET note = 'Gift'", 8}, {"shop", "SELECT a FROM t WHERE b IN (1, 2)", 4}, {"shop", "select `a` from t where b in (3)", 5},
 		{"hr", "SELECT a FROM t WHERE b IN (4)", 2}, {"shop", "SELECT a FROM t WHERE b IN (5)", 3}, {"shop", "SELECT a FROM t WHERE b IN (5); DO 1", 1},
 	} {
 		e := query(s.text, 0, 1)
 		e.At = time.Now()
-		e.Schema, e.Took = s.schema, s.seconds*time.Second
+		e.Schema, e.Took = s.schema, time.Duration(s.seconds)*time.Second
 		put(files[i%2], new(describer).slow(e)...)
 	}
 	groups, _ := readAll(t, api.ClientLogQuery{Group: true}, files...)

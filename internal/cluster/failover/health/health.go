@@ -198,7 +198,8 @@ func (c *Checks) checkFreeSpace(dirs ...string) *decide.Problem {
 			return &decide.Problem{
 				Name: problem.DiskLow, Deprioritized: true,
 				Reason: fmt.Sprintf("the disk of %s has only %v free", dir, config.Size(max(0, free>>20<<20))),
-				Hint:   fmt.Sprintf("free at least %v on that disk; a master switches over to a member with enough, at most once in 10 minutes", config.Size(need)),
+				Hint: fmt.Sprintf("free at least %v on that disk; a master switches over to a member with enough, at most once in 10 minutes",
+					config.Size(need)),
 			}
 		}
 	}
