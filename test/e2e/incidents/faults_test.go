@@ -133,7 +133,8 @@ func (f fault) submit(ctx context.Context, db *sql.DB) error {
 			return err
 		}
 	}
-	return tx.Commit()
+	_, err = tx.ExecContext(ctx, "COMMIT") // unlike Commit, this can be canceled if the server hangs
+	return err
 }
 
 // crashServer causes a segmentation fault in the thread that executes the statement, as a defect would.
