@@ -24,6 +24,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 	return peers.Announcement{
 		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized() || a.withdrawn(), Unverified: s.Unverified, Repairing: s.Repairing(),
 		Near: s.Lag <= peers.NearLag, CatchingUp: a.arriving(s), Counted: s.Counted, SwitchingOver: switchesOver(&s.View),
+		Draining:    s.View.Gate == decide.GateDraining,
 		ReadsClosed: !s.View.Reads || a.withdrawn() || a.proxy.AvoidsLocalReads(),
 		Notices:     true, Leases: true, AnyOption: true, FileOptions: true, Pauses: true, RestrictsAccess: true,
 		ExternalReplication: true, Filters: true, KeepsReaders: true, RowLimit: true, AccessLog: true,

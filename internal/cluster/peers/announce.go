@@ -43,6 +43,9 @@ type Announcement struct {
 	// sender is out of service until its rows have been repaired. Older releases omit both.
 	Unverified bool `json:"unverified,omitempty"`
 	Repairing  bool `json:"repairing,omitempty"`
+	// Draining is set while the sender drains its sessions for a switchover. Members keep routing to it, because
+	// it may admit their connections. Older releases omit the field.
+	Draining bool `json:"draining,omitempty"`
 	// RebuildsIndexes is set while the sender rebuilds FULLTEXT indexes in the background. Older releases
 	// omit the field.
 	RebuildsIndexes bool `json:"rebuilds_indexes,omitempty"`

@@ -101,6 +101,7 @@ func TestSessionsMatchStockServer(t *testing.T) {
 		generate := func(seed uint64) sessiondiff.Session { return sessiondiff.GenerateReadOnly(seed, skip) }
 		compareSessions(t, tester, sessionPlans(t, c, "none"), *readOnlyCount, nil, generate)
 	})
+	t.Run("second_connection", func(t *testing.T) { checkSecondConnection(t, c) })
 	t.Run("accounts_at_localhost", func(t *testing.T) { checkLocalhostAccount(t, c) })
 	t.Run("accounts", func(t *testing.T) { compareAccounts(t, c, stock) })
 }

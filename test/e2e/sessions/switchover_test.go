@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -50,4 +53,37 @@ func switchOverDuringCommands(ctx context.Context, c *drill.Cluster, nodes drill
 		_, err = awaited.ExecContext(ctx, "DO SLEEP(0.02)")
 	}
 	return <-result
+}
+
+// checkSecondConnection checks that a transaction can use a new connection through another follower, after
+// that follower has learned of the drain.
+func checkSecondConnection(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	fixture.AwaitServing(t, c)
+	nodes, err := masterFirst(ctx, c)
+	fixture.NoError(t, err)
+	first, err := c.Open(nodes[1].RW, "")
+	fixture.NoError(t, err)
+	defer first.Close()
+	second, err := c.Open(nodes[2].RW, "")
+	fixture.NoError(t, err)
+	defer second.Close()
+	earlier, err := first.BeginTx(ctx, nil) // delays the drain until the next transaction has begun
+	fixture.NoError(t, err)
+	waiting := fixture.WatchLog(nodes[0], "waiting for sessions before the drain")
+	result := make(chan error, 1)
+	go func() {
+		_, err := api.Switchover.Call(ctx, c.API(), api.SwitchoverRequest{})
+		result <- err
+	}()
+	testenv.EventuallyNil(t, "the switchover waits", waiting)
+	tx, err := first.BeginTx(ctx, nil)
+	fixture.NoError(t, errors.Join(err, earlier.Commit()))
+	for draining := false; !draining; {
+		_, err := tx.ExecContext(ctx, "DO SLEEP(0.02)")
+		fixture.NoError(t, err)
+		out, _ := c.Run(ctx, "status", "--addr", nodes[2].Admin)
+		draining = strings.Contains(out, string(api.StateDemoting))
+	}
+	fixture.NoError(t, errors.Join(second.PingContext(ctx), tx.Commit(), <-result))
 }

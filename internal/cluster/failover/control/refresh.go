@@ -184,7 +184,7 @@ func (l *loop) others() []decide.Peer {
 		if p.Alive {
 			p.Electable = a.Electable
 			p.Deprioritized = a.Deprioritized
-			p.Gate = a.Member.Master
+			p.Gate = a.Member.Master || a.Draining
 			p.Behind = a.Member.LagTransactions
 			p.Near = a.Near
 			p.Unverified = a.Unverified
