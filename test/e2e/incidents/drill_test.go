@@ -76,8 +76,8 @@ func TestOrdinaryKillsRefuseNothing(t *testing.T) {
 		fixture.AwaitServing(t, l.Cluster)
 		l.checkNothingRefused(t, began)
 		got := l.onCluster.take()
-		t.Logf("seed %d: %s: outage=%v requests=%d failed=%d", *firstSeed+i, []string{"mysqld killed", "node killed", "mysqld aborted"}[how],
-			got.outage, got.requests, len(got.failures))
+		t.Logf("seed %d: %s: outage=%v requests=%d failed=%d %.200q", *firstSeed+i, []string{"mysqld killed", "node killed", "mysqld aborted"}[how],
+			got.outage, got.requests, len(got.failures), slices.Compact(got.failures))
 	}
 }
 
