@@ -29,7 +29,7 @@ func isTooManyConnections(p api.Problem) bool { return p.Name == problem.TooMany
 
 // watchCrowd looks for the statement that has used up the connections, until ctx is canceled.
 func (a *Agent) watchCrowd(ctx context.Context) {
-	a.crowd.Run(ctx, a.db.Sessions, func() bool { return slices.ContainsFunc(a.clientPath.Verdict().Problems, isTooManyConnections) })
+	a.crowd.Run(ctx, a.log, a.db.Sessions, func() bool { return slices.ContainsFunc(a.clientPath.Verdict().Problems, isTooManyConnections) })
 }
 
 // nameCrowd adds that statement to the problem too_many_connections.

@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/coalesce"
+	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
@@ -96,7 +97,7 @@ func (x *Examiner) recordEvidence(failure events.Event) {
 	case f != nil && time.Since(f.At) < crashAge && !f.recorded.Swap(true):
 		evidence = events.Evidence{Signal: f.SignalName(), OutOfMemory: f.OutOfMemory, Suspects: f.list}
 	case failure.Kind == events.MasterEnded:
-		evidence.Suspects = findSuspects(x.o.Statements(), proof{}, longStatement).list
+		evidence.Suspects = x.suspects(proof{}, longStatement).list
 		if load := proc.MachineLoad(); load.Overloaded() {
 			evidence.Overload = load.String()
 		}
@@ -114,13 +115,23 @@ func (x *Examiner) lastCrash() *finding {
 	if time.Since(crash.At) >= crashAge || (x.last != nil && !crash.At.After(x.last.At)) {
 		return x.last
 	}
-	f := &finding{Crash: crash, suspects: findSuspects(x.o.Statements(), x.proofOf(crash), 0), decided: make(chan struct{})}
+	f := &finding{Crash: crash, suspects: x.suspects(x.proofOf(crash), 0), decided: make(chan struct{})}
 	x.last = f
 	go func() {
 		defer close(f.decided)
 		x.refuseIfRepeated(f.cause)
 	}()
 	return f
+}
+
+// suspects examines the unanswered statements. It finds none if their analysis panics.
+func (x *Examiner) suspects(p proof, minimum time.Duration) (s suspects) {
+	running := x.o.Statements()
+	_ = panics.Confine(x.o.Logger, func() error {
+		s = findSuspects(running, p, minimum)
+		return nil
+	})
+	return s
 }
 
 // proofOf returns what shows that one connection has caused a crash, if anything does.

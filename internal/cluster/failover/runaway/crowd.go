@@ -3,12 +3,14 @@ package runaway
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -23,13 +25,16 @@ func (c *Crowd) Description() string {
 }
 
 // Run examines the sessions each second while full reports true, until ctx is canceled.
-func (c *Crowd) Run(ctx context.Context, server *sqladmin.Sessions, full func() bool) {
+func (c *Crowd) Run(ctx context.Context, log *slog.Logger, server *sqladmin.Sessions, full func() bool) {
 	for range retry.Every(ctx, time.Second) {
 		var sessions map[uint32]*session
 		if full() {
 			sessions, _ = listSessions(ctx, server, "TRUE") // after an error, nothing is named
 		}
-		c.description.Store(describeCrowd(sessions))
+		_ = panics.Confine(log, func() error { // after a panic, the last description stays
+			c.description.Store(describeCrowd(sessions))
+			return nil
+		})
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -228,7 +229,11 @@ func (g *Guard) awaitEnd(ctx context.Context, pid int, victim *session) (*sessio
 
 // report records that a session's statement is ended. The caller holds mu.
 func (g *Guard) report(s *session, free int64) {
-	statement := s.withoutValues(logtext.Aborted)
+	statement := "(unknown text)"
+	_ = panics.Confine(g.o.Logger, func() error { // the statement is ended in any case
+		statement = s.withoutValues(logtext.Aborted)
+		return nil
+	})
 	reason := fmt.Sprintf("connection %d of user %q used about %s of %s, and %s were left: %s",
 		s.id, s.user, display.Size(s.usage()), g.name, display.Size(max(free, 0)), statement)
 	g.o.Logger.Warn("runaway statement ended", telemetry.KeyConn, s.id, telemetry.KeyUser, s.user, telemetry.KeyReason, reason)
