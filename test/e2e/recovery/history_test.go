@@ -20,7 +20,7 @@ var historyCount = flag.Int("histories", 0, "the `number` of histories in TestOp
 
 const (
 	// sampleHistory is the seed of the history that runs by default.
-	sampleHistory = 20
+	sampleHistory = 38
 	// historyLength is the number of operations in a history.
 	historyLength = 4
 )
