@@ -114,7 +114,7 @@ func withoutValues(r proxy.Running) string {
 	rewrite.Recognize(&script, r.Text, r.Syntax)
 	var texts []string
 	for i := range min(len(script.Statements), maxStatements) {
-		text := logtext.WithoutValues(&script.Statements[i], logtext.Unproven)
+		text := logtext.WithoutValues(&script.Statements[i], logtext.Aborted)
 		texts = append(texts, cmp.Or(logtext.Summary(text), text))
 	}
 	return printable(display.Clip(cmp.Or(strings.Join(texts, "; "), "(unknown text)"), events.MaxSuspectStatement))
