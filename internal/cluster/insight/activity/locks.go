@@ -19,7 +19,7 @@ import (
 const (
 	// After a sample of the locks, the next one waits locksDuty times as long as it took, up to maxLocksPause.
 	locksDuty     = 50
-	maxLocksPause = 6 * time.Second
+	maxLocksPause = 3 * time.Second
 	// locksValidFor is how long the last sample is reported if no other succeeds.
 	locksValidFor = 15 * time.Second
 	// deadlockEvery is the minimum interval between two readings of the latest deadlock.
@@ -62,7 +62,8 @@ func (w *lockWatcher) run(ctx context.Context) {
 	var due time.Time
 	for range retry.Every(ctx, sampleEvery) {
 		now := time.Now()
-		if now.Before(due) {
+		undecided := len(w.blockers) > 0 && len(w.current().problems) == 0 // a pause would delay the report
+		if now.Before(due) && !undecided {
 			continue
 		}
 		if err := w.measure(ctx, now); err != nil {
