@@ -36,7 +36,7 @@ func TestUnknownToolIsRefused(t *testing.T) {
 }
 
 func TestRegressionSuiteIsDownloaded(t *testing.T) {
-	testenv.NotShort(t) // downloads packages
+	testenv.OnlyLong(t) // downloads packages
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	r, err := FetchRegression(ctx, install.Options{Progress: func(l string) { t.Log(l) }})

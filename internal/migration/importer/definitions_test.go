@@ -40,7 +40,7 @@ var lossy = []string{
 }
 
 func TestDefinitionsAreCopiedFromOlderMySQLVersions(t *testing.T) {
-	testenv.OnlyFull(t)
+	testenv.OnlyLong(t)
 	t.Parallel()
 	config, _ := newCluster(t)
 	for _, series := range []string{"5.7", "8.0"} {

@@ -80,7 +80,7 @@ func upgradedArchive(t *testing.T, earlier, later install.Install) archive.Store
 }
 
 func TestRestoreFollowsUpgrade(t *testing.T) {
-	testenv.OnlyFull(t)
+	testenv.OnlyLong(t)
 	earlier, later := mysqltest.Series(t, "8.4"), mysqltest.Engine(t)
 	if later.Version.Series() == "8.4" {
 		t.Skip(testenv.OtherSuite + "the default engine is of the earliest series")

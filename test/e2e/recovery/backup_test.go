@@ -248,7 +248,16 @@ func pointInTimeRecovery(t *testing.T, c *drill.Cluster, target string, kills in
 
 func TestPointInTimeRecovery(t *testing.T) {
 	fixture.Parallel(t)
-	s := pointInTimeRecovery(t, fixture.Start(t, drill.Options{}), t.TempDir(), 1, attachAsStandby)
+	pointInTimeRecovery(t, fixture.Start(t, drill.Options{}), t.TempDir(), 1, attachAsStandby)
+}
+
+// TestBackupsAfterRepairAndDamage restores a cluster after a repair, and lets a test restore find a damaged backup.
+func TestBackupsAfterRepairAndDamage(t *testing.T) {
+	testenv.OnlyFull(t)
+	fixture.Parallel(t)
+	s := fixture.EnableBackups(t, fixture.Start(t, drill.Options{}), t.TempDir())
+	s.Await(t)
+	s.RecordPoint(t)
 	restoreRepaired(t, s)
 	verifyCorruptBackup(t, s)
 }

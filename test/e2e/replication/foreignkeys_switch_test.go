@@ -25,7 +25,7 @@ const nativeKeysSetting = "mysqld." + mysqld.NativeForeignKeysOption
 // applies transactions that the master has logged with the other value. All members must have the
 // same rows, and in the long suite so must a restore of the log.
 func TestForeignKeySettingChangesUnderLoad(t *testing.T) {
-	testenv.OnlyFull(t)
+	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	if !mysqld.CanLogCascades(fixture.Engine.Version) {
 		t.Skip(testenv.OtherSuite + "this series of MySQL has only native foreign keys")
