@@ -111,6 +111,7 @@ func startTeam(t *testing.T) team {
 			SenderFails: func() bool { s := all.senders(); return len(s) > 0 && all[s[0]-1].Ability().Obstacle == CannotArchive },
 		}.Run(t.Context())
 	}
+	t.Cleanup(synctest.Wait) // the canceled members must finish their writes before their directories are removed
 	all.expect(t, time.Minute, "[2]")
 	return all
 }
