@@ -114,6 +114,10 @@ func (l *lab) run(t *testing.T, f fault) {
 	lost := checkSubmissions(t, f, submissions, history)
 	t.Logf("retries=%v follower=%v masters=%v outage=%v failed=%d stock_outage=%v stock_failed=%d last error: %.110v",
 		f.retries, f.onFollower, lost, got.outage, len(got.failures), oracle.outage, len(oracle.failures), submissions[len(submissions)-1].err)
+	if f.family == storm { // abandoned statements keep their connections, which the next fault needs
+		l.cluster.awaitEndOfStorm(t)
+		l.stock.awaitEndOfStorm(t)
+	}
 	if f.name == "insert" { // a rollback does not shrink a table
 		l.cluster.exec(t, "TRUNCATE shop.copies")
 	}
@@ -249,4 +253,12 @@ func (l *lab) checkNothingRefused(t *testing.T, since time.Time) {
 			t.Errorf("refused: %s", e.Line())
 		}
 	}
+}
+
+func (s *system) awaitEndOfStorm(t *testing.T) {
+	testenv.Eventually(t, "the storm's statements have ended", func() bool {
+		left := 0
+		err := s.owner.QueryRow("SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User sleep'").Scan(&left)
+		return err == nil && left == 0
+	})
 }
