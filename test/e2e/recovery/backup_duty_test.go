@@ -89,6 +89,8 @@ func TestSlowBackupGivesWay(t *testing.T) {
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY, b LONGBLOB)",
 		"INSERT INTO shop.t WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000) "+
 			"SELECT i, CONCAT(RANDOM_BYTES(1024), RANDOM_BYTES(1024), RANDOM_BYTES(1024)) FROM n")) // enough log that a new member prefers a clone
+	// The replay must not finish before the new member has made that choice.
+	fixture.NoError(t, c.Exec(ctx, "CREATE TABLE shop.pairs (PRIMARY KEY (a, b)) SELECT x.id a, y.id b FROM shop.t x, shop.t y WHERE x.id <= 500"))
 	s := fixture.EnableBackups(t, c, t.TempDir())
 	await(sender, "the local copy", staging)
 	fixture.NoError(t, sender.Stop(ctx))

@@ -229,15 +229,17 @@ func (s *Rebuilder) CopyStream(ctx context.Context) (net.Conn, error) {
 		if s.o.Node.Altering(ctx) { // checking once is enough, because no concurrent ALTER TABLE starts while the clone account is unlocked
 			return nil, fmt.Errorf("clone data: %w", sqladmin.ErrBusy)
 		}
-		if err := s.o.Server.Clones.PrepareDonor(ctx); err != nil {
-			return nil, err
-		}
 		var d net.Dialer
 		c, err := d.DialContext(ctx, "unix", s.o.Server.Socket())
 		if err != nil {
 			return nil, err
 		}
-		return s.pacer.pace(ctx, c), nil
+		// This stops a local copy. After PrepareDonor, the server would wait minutes for that copy to resume.
+		paced := s.pacer.pace(ctx, c)
+		if err := s.o.Server.Clones.PrepareDonor(ctx); err != nil {
+			return nil, errors.Join(err, paced.Close())
+		}
+		return paced, nil
 	})
 }
 
