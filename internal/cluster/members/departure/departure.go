@@ -181,7 +181,7 @@ func (n *Node) reconcile(ctx context.Context) error {
 		return err
 	}
 	n.obstacle.Store(nil)
-	n.withdraw(ctx, n.patience(m.wait), func() bool { return n.maintenance.Load() != m || n.Stopping() || n.o.IsMaster() })
+	n.withdraw(ctx, n.waitTimes(m.wait), func() bool { return n.maintenance.Load() != m || n.Stopping() || n.o.IsMaster() })
 	return nil
 }
 
@@ -191,7 +191,7 @@ func (n *Node) Stop(ctx context.Context, wait *api.Seconds, hurry <-chan struct{
 	n.stopping.Store(true)
 	n.running <- struct{}{}
 	defer func() { <-n.running }()
-	p := n.patience(wait)
+	p := n.waitTimes(wait)
 	p.hurry = hurry
 	for range maxHandOvers {
 		if err := n.handOver(ctx); err != nil {
@@ -203,5 +203,5 @@ func (n *Node) Stop(ctx context.Context, wait *api.Seconds, hurry <-chan struct{
 			return
 		}
 	}
-	n.withdraw(ctx, patience{}, func() bool { return false }) // waiting would only prolong the outage
+	n.withdraw(ctx, waitTimes{}, func() bool { return false }) // waiting would only prolong the outage
 }

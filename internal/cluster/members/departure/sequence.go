@@ -22,15 +22,15 @@ const (
 	maxHandOvers = 3
 )
 
-// patience holds the waits of the sequence.
-type patience struct {
+// waitTimes holds the waits of the sequence.
+type waitTimes struct {
 	unready, drain, idle time.Duration
 	hurry                <-chan struct{}
 }
 
-func (n *Node) patience(wait *api.Seconds) patience {
+func (n *Node) waitTimes(wait *api.Seconds) waitTimes {
 	c := n.o.Settings().Proxy
-	p := patience{unready: c.UnreadyWait.D(), drain: c.DrainWait.D(), idle: IdleTime}
+	p := waitTimes{unready: c.UnreadyWait.D(), drain: c.DrainWait.D(), idle: IdleTime}
 	if wait != nil {
 		p.drain = time.Duration(*wait)
 	}
@@ -50,7 +50,7 @@ func (n *Node) handOver(ctx context.Context) error {
 
 // withdraw runs the other steps, except those that an earlier call has completed. It returns early when
 // canceled becomes true.
-func (n *Node) withdraw(ctx context.Context, p patience, canceled func() bool) {
+func (n *Node) withdraw(ctx context.Context, p waitTimes, canceled func() bool) {
 	if n.State() == api.ServiceDrained {
 		return
 	}
