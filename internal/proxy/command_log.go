@@ -108,10 +108,10 @@ var countOnly Logging
 // started is the origin of commandRecord.began. Reading only the monotonic clock is cheaper than time.Now.
 var started = time.Now()
 
-// beginRecord is the stage that notes the start of a command. A command that is restarted, or repeated on
+// begin is the stage that notes the start of a command. A command that is restarted, or repeated on
 // the next master, keeps its record.
-func (d *dispatcher) beginRecord() result {
-	r, code := &d.s.stages.record, d.payload[0]
+func (r *commandRecord) begin(d *dispatcher) result {
+	code := d.payload[0]
 	logging := cmp.Or(d.s.port.proxy.logging.Load(), &countOnly)
 	if r.logging != nil || !protocol.HasResponse(code) || code == wire.ComChangeUser || code == wire.ComClone {
 		return next()
@@ -123,11 +123,11 @@ func (d *dispatcher) beginRecord() result {
 	case d.selects && !logging.Writes:
 		r.event.Text, r.event.Syntax.Mode = d.command.Text, d.command.Mode
 	case hasText(code), code == wire.ComStmtExecute:
-		d.recordText(&r.event)
-		r.event.Access = logging.Access && code != wire.ComStmtPrepare && (r.event.Partial || d.mayChange(logging.Writes))
+		r.event.copyText(d)
+		r.event.Access = logging.Access && code != wire.ComStmtPrepare && (r.event.Partial || mayChange(d.script(), logging.Writes))
 		if logging.Writes && code != wire.ComStmtPrepare && !r.event.Access {
 			r.uses = statement.WritesOf(r.event.Text, r.event.Syntax.Mode).Names
-			r.event.Access = d.s.usesWritingProgram()
+			r.event.Access = r.usesWritingProgram(d.s)
 		}
 	case code == wire.ComInitDB:
 		r.event.Text = "USE " + sqltext.Name(string(d.payload[1:min(len(d.payload), logtext.MaxLength)]))
@@ -135,7 +135,7 @@ func (d *dispatcher) beginRecord() result {
 	return next()
 }
 
-func (d *dispatcher) recordText(e *CommandEvent) {
+func (e *CommandEvent) copyText(d *dispatcher) {
 	script := d.script()
 	e.Text, e.Syntax = script.Text, d.s.stages.recognizer.syntax
 	switch only := script.Only(); {
@@ -150,10 +150,10 @@ func (d *dispatcher) recordText(e *CommandEvent) {
 	}
 }
 
-// mayChange reports whether the current command may change a definition or an account. With writes, it also
+// mayChange reports whether a command may change a definition or an account. With writes, it also
 // reports whether the command is anything but queries, and may therefore change rows or commit.
-func (d *dispatcher) mayChange(writes bool) bool {
-	statements := d.script().Statements
+func mayChange(script *sqltext.Script, writes bool) bool {
+	statements := script.Statements
 	for i := range statements {
 		s := &statements[i]
 		if logtext.ClassOf(s) > logtext.Write || (writes && (!s.Verb.Is("select", "show") || !s.Certain())) {
@@ -165,18 +165,16 @@ func (d *dispatcher) mayChange(writes bool) bool {
 
 // usesWritingProgram reports whether the recorded query may change rows through a stored function. It is called
 // before and after the query, because this node may learn of a new function only while the query runs.
-func (s *session) usesWritingProgram() bool {
-	names := s.stages.record.uses
-	if len(names) == 0 {
+func (r *commandRecord) usesWritingProgram(s *session) bool {
+	if len(r.uses) == 0 {
 		return false
 	}
-	effects, complete := s.port.proxy.opt.Programs.Effects(names)
+	effects, complete := s.port.proxy.opt.Programs.Effects(r.uses)
 	return !complete || effects&statement.MayWrite != 0
 }
 
-// recordSent is called when the server gets the current command. The caller holds mu.
-func (s *session) recordSent() {
-	r := &s.stages.record
+// sent is called when the server gets the current command. The caller holds mu.
+func (r *commandRecord) sent(s *session) {
 	if r.logging == nil {
 		return
 	}
@@ -189,52 +187,26 @@ func (s *session) recordSent() {
 	r.event.Commits = LogSpan{Epoch: position, After: max(position, s.dispatcher.sentAt)}
 }
 
-// recordFollower is called when a follower gets the current command. The caller holds mu.
-func (s *session) recordFollower(member uint64) {
-	if r := &s.stages.record; r.logging != nil {
+// sentToFollower is called when a follower gets the current command. The caller holds mu.
+func (r *commandRecord) sentToFollower(member uint64) {
+	if r.logging != nil {
 		r.event.Sent, r.event.Follower = false, member
 		r.event.Commits = LogSpan{}
 	}
 }
 
-// recordServerResponse ends the record when the server's response is complete. The caller holds mu.
-func (s *session) recordServerResponse() {
-	if r := &s.stages.record; r.logging != nil {
-		r.event.Response = s.conversation.Summary()
-		s.endRecord(true)
-	}
-}
-
-// recordIntercepted takes the outcome from the first packets that the Interceptor writes.
-func (s *session) recordIntercepted(packets []byte) {
-	if r := &s.stages.record; r.logging != nil {
-		r.event.Response = protocol.Summarize(r.event.Code, s.handshake.Caps, packets)
-	}
-}
-
-// recordOwnResponse ends the record when the proxy responds with the given packets. The caller holds mu.
-func (s *session) recordOwnResponse(packets []byte) {
-	r := &s.stages.record
+// end is the observer that counts the command, and reports it if it is selected.
+func (r *commandRecord) end(s *session, outcome commandEnd) {
 	if r.logging == nil {
 		return
 	}
-	failed := len(packets) > wire.HeaderSize && packets[wire.HeaderSize] == wire.MarkERR
-	if len(packets) > 0 && (failed || r.event.Access || (r.logging.Slow && time.Since(started)-r.began >= r.logging.Threshold)) {
-		r.event.Response = protocol.Summarize(r.event.Code, s.handshake.Caps, packets)
-	}
-	s.endRecord(true)
-}
-
-// endRecord reports the current command, if it is selected. The caller holds mu.
-func (s *session) endRecord(answered bool) {
-	r, e := &s.stages.record, &s.stages.record.event
-	if r.logging == nil {
-		return
-	}
+	e := &r.event
+	answered := outcome.cause&responded != 0
+	e.Response = outcome.response
 	e.Took = time.Since(started) - r.began
 	s.port.proxy.statements.count(e, answered)
 	e.Slow = r.logging.Slow && s.isSlow(e, r.logging.Threshold)
-	e.Access = e.Access || (r.logging.Access && e.Denied()) || s.usesWritingProgram()
+	e.Access = e.Access || (r.logging.Access && e.Denied()) || r.usesWritingProgram(s)
 	if e.Slow || e.Access {
 		e.Writes, e.Answered = r.logging.Writes, answered
 		s.reportCommand(*e)

@@ -108,6 +108,9 @@ func (s *session) reportEarlyRefusal() {
 // reportEnd reports the end of a session as a connection event. A session that never tried to log
 // in, such as a health check, causes no event, unless the proxy refused the connection.
 func reportEnd(s *session, why ending) {
+	if s.hasOwnClient() {
+		s.port.proxy.lastClient.Store(time.Now().Unix())
+	}
 	v := &s.loginState
 	switch {
 	case v.loggedIn || (s.handshake.Phase == protocol.PhaseOpaque && !v.refused):

@@ -33,13 +33,16 @@ type dispatcher struct {
 	last         byte   // the code of the last command; 0 after the login
 	sentAt       uint64 // the newest chosen log position when the last command was sent
 	// sentTime is when the last command was sent, relative to the variable started.
-	sentTime time.Duration
+	sentTime        time.Duration
+	current         openCommand
+	packetObservers []packetObserver
 
 	// These fields hold the session's values from when the dispatcher was acquired.
 	server   net.Conn
 	role     role
 	draining bool // a drain wants the session to migrate before its next command
 
+	origin   commandOrigins
 	packet   []byte            // the current command, as the client has sent it
 	payload  []byte            // the command for the current stage
 	observer protocol.Observer // will receive the response to payload; can be nil
@@ -82,7 +85,7 @@ func (d *dispatcher) release(err error) {
 		d.s.migration.fail(err)
 	}
 	if err != nil {
-		d.commandEnded()
+		d.s.endCommand(attemptFailed)
 	}
 	d.busy = false
 	d.s.changed.Broadcast()
@@ -92,7 +95,7 @@ func (d *dispatcher) release(err error) {
 // migration has finished. It returns false if the session ends before the command is dispatched.
 func (d *dispatcher) submit(packet []byte) bool {
 	s := d.s
-	for first := true; ; first = false {
+	for origin := fromClient; ; origin = fromRetry {
 		s.mu.Lock()
 		for s.ending == nil && !d.ready() {
 			s.migration.expedite()
@@ -107,8 +110,8 @@ func (d *dispatcher) submit(packet []byte) bool {
 			return false
 		}
 		d.acquire()
-		if first {
-			d.lostServers.Store(0)
+		if origin == fromClient {
+			d.begin(packet)
 		}
 		d.draining = s.drainer.migrates()
 		s.mu.Unlock()
@@ -118,11 +121,20 @@ func (d *dispatcher) submit(packet []byte) bool {
 		} else {
 			d.packet = append(d.packet[:0], packet...)
 		}
-		err := s.confine(d.dispatch)
+		err := s.confine(func() error { return d.dispatch(origin) })
 		d.release(err)
 		if err == nil {
 			return true
 		}
+	}
+}
+
+// begin opens a command of the client. The caller holds mu.
+func (d *dispatcher) begin(packet []byte) {
+	d.lostServers.Store(0)
+	d.current = openCommand{open: true}
+	if len(packet) > wire.HeaderSize {
+		d.current.code = packet[wire.HeaderSize]
 	}
 }
 
@@ -158,8 +170,11 @@ func (d *dispatcher) send() result {
 	}
 	d.last, d.sentAt = code, s.port.chosen(s.handshake.Track)
 	d.sentTime = time.Since(started)
-	s.recordSent()
+	s.stages.record.sent(s)
 	d.dispatched()
+	if !protocol.HasResponse(code) {
+		s.endCommand(needsNoResponse)
+	}
 	s.mu.Unlock()
 	_, _ = d.server.Write(packet) // a failure is detected by the next read from the server
 	return end(nil)
@@ -189,10 +204,9 @@ func (d *dispatcher) respond(b []byte) error {
 		s.mu.Unlock()
 		return errDetached
 	}
-	s.recordOwnResponse(b)
-	s.sampleOwnResponse(b)
 	d.dispatched()
-	d.commandEnded()
+	s.showOwnPackets(b)
+	s.endCommand(proxyResponded)
 	b = s.appendMessages(b)
 	s.mu.Unlock()
 	if len(b) > 0 && s.send(s.client, b) != nil {

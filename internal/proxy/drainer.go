@@ -136,6 +136,7 @@ func (d *drainer) handOff() {
 // further command on it.
 func (d *drainer) responded() {
 	s := d.s
+	d.noteResponse()
 	if cap(s.dispatcher.packet) > maxIdleBuffer {
 		s.dispatcher.packet = nil
 	}

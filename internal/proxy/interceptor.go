@@ -55,7 +55,6 @@ type Exchange struct {
 	s        *session
 	head     []byte // the payload before Argument
 	forward  []byte // the payload for the server; see Forward
-	wrote    bool
 }
 
 // interception is a session's state for the Interceptor. The session's mu guards it.
@@ -65,6 +64,14 @@ type interception struct {
 	// peerOpaque is set if the session is forwarded by a member with an earlier release, and that member has
 	// stopped parsing the session.
 	peerOpaque bool
+}
+
+// withholdIntercepted is the filter that keeps the server's bytes out of the Interceptor's response.
+func (s *session) withholdIntercepted(part []byte, _ bool) []byte {
+	if s.stages.interception.responding {
+		return nil
+	}
+	return part
 }
 
 // executeAsText is the stage that converts the execution of a prepared KILL or FLUSH PRIVILEGES to a
@@ -175,10 +182,9 @@ func (x *Exchange) Port() uint16 {
 
 // Write sends packets to the client.
 func (x *Exchange) Write(b []byte) (int, error) {
-	if !x.wrote {
-		x.wrote = true
-		x.s.recordIntercepted(b)
-	}
+	x.s.mu.Lock()
+	x.s.showOwnPackets(b)
+	x.s.mu.Unlock()
 	if err := x.s.write(b); err != nil {
 		return 0, err
 	}

@@ -98,7 +98,7 @@ func (i *interruption) retry(d *dispatcher) error {
 	if refused {
 		return d.refuse(&state.RolledBack, i.seq)
 	}
-	return d.dispatch()
+	return d.dispatch(fromRetry)
 }
 
 // repeatable reports whether the current command, which was not committed, may be sent to another

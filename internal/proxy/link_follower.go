@@ -112,13 +112,17 @@ func (d *dispatcher) beginRead(position []byte) result {
 	defer s.mu.Unlock()
 	link.read = &linkRead{first: appendLinkResponse(nil, link.applied)}
 	d.dispatched()
+	s.endCommand(needsNoResponse)
 	return end(nil)
 }
 
-// frameRead adds the responses to protocol.ComRead to a part of the query's result. If the master must be
+// frameRead is the filter that adds the responses to protocol.ComRead to a part of the query's result. If the master must be
 // asked for the second response, linkState.read remains set after the last part. The caller holds mu.
 func (s *session) frameRead(part []byte, last bool) []byte {
 	link := &s.stages.link
+	if link.read == nil {
+		return part
+	}
 	if link.read.first != nil {
 		part = append(link.read.first, part...)
 		link.read.first = nil

@@ -29,6 +29,7 @@ import (
 const testLimit = 90 * time.Second
 
 func TestMain(m *testing.M) {
+	addWitnessToPipeline()
 	code := m.Run()
 	if mysqldErr == nil && mysqldReal != nil {
 		mysqldReal.Close()

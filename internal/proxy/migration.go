@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -94,11 +95,7 @@ func (m *migration) detach() {
 	s.server = nil
 	s.conversation = protocol.Conversation{}
 	s.position = 0
-	s.drainer.detached()
-	s.kill.listed = false
-	s.split.dropLink()
-	s.port.proxy.tableLocks.release(s)
-	s.dispatcher.commandEnded()
+	s.leaveServer()
 	m.enter(detached)
 }
 
@@ -139,7 +136,7 @@ func (m *migration) examine() (*state.Inventory, error) {
 		return nil, err
 	}
 	socket.HandOff(s.socket)
-	ctx, cancel := s.context(inspectTimeout)
+	ctx, cancel := s.context(math.MaxInt64) // each of the following steps has its own timeout
 	defer cancel()
 	if d.state.KnowsResources(ctx, programs) {
 		return nil, nil

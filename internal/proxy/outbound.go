@@ -109,7 +109,7 @@ func (s *session) deliver(b []byte) bool {
 	ends := s.ending != nil
 	stays := s.server != nil
 	if ends {
-		out = s.lastPacket(out)
+		out = append(out, s.showPackets(s.lastPacket(), true)...)
 	}
 	closes := ends && !s.drainer.returnsCommands()
 	ordered := len(out) == 0 || s.writing.TryLock() // lock s.writing while mu is still held, so that a later response cannot overtake this response
@@ -139,19 +139,8 @@ func (s *session) deliver(b []byte) bool {
 func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step) {
 	h, c := &s.handshake, &s.conversation
 	s.activity++
-	if s.tap != nil && !s.confineLocked(func() { s.tap.fromServer(b) }) {
-		return protocol.Step{}
-	}
 	if h.Phase < protocol.PhaseCommand {
-		greets := h.Phase == protocol.PhaseGreeting
-		step, b = h.FromServer(c.SkipMessages(b))
-		// Give a client of the read-only port a cluster-wide connection ID, but only if the proxy
-		// terminates TLS. With TLS passthrough, the proxy could not translate that ID in a KILL,
-		// and the server would receive an ID that it does not know.
-		if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && s.role != roleReadRelay && h.TerminatesTLS && s.port.proxy.opt.Members != nil {
-			s.port.ids.replaceHandshakeID(s, step.ToClient)
-		}
-		s.authenticated(step)
+		step, b = s.parseHandshake(b)
 	}
 	forClient, done := step.LoggedIn || c.ClientBusy(), false
 	if h.Phase == protocol.PhaseCommand {
@@ -167,36 +156,55 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 		}
 		done = done || step.LoggedIn
 	}
-	switch {
-	case len(step.ToClient) > 0:
-		step.ToClient = append(step.ToClient, b...)
-	case !s.stages.interception.responding:
-		step.ToClient = b
+	if len(step.ToClient) > 0 {
+		b = append(step.ToClient, b...)
 	}
-	if s.stages.link.read != nil {
-		step.ToClient = s.frameRead(step.ToClient, done)
+	for _, pass := range filters {
+		b = pass(s, b, done)
 	}
+	step.ToClient = b
 	if done {
 		s.position = chosen
 		s.changed.Broadcast()
 	}
-	switch {
-	case c.Upstream.Closed:
-		s.migration.handleDrainMarker()
-	case done && forClient:
-		s.recordServerResponse()
-		s.sampleServerResponse()
-		s.dispatcher.settleTableLocks()
-		s.dispatcher.commandEnded()
-		s.drainer.noteResponse()
-		step.ToClient = s.appendMessages(step.ToClient)
-		s.drainer.responded()
-		s.leaveWithResponse()
-	case h.Phase == protocol.PhaseOpaque && s.target.Kind == RouteRemote && s.serverReader.ended():
-		s.conclude(ending{kind: endClosed})
+	if done && forClient {
+		cause := serverResponded
+		if !s.dispatcher.current.open {
+			cause = loginSucceeded
+		}
+		s.endCommand(cause)
+		step.ToClient = s.appendMessages(b)
 	}
-	s.drainer.watchUpstream()
+	s.followUpstream()
 	return step
+}
+
+// parseHandshake consumes the server's bytes that belong to a login, and returns the rest. The caller holds mu.
+func (s *session) parseHandshake(b []byte) (step protocol.Step, rest []byte) {
+	h := &s.handshake
+	greets := h.Phase == protocol.PhaseGreeting
+	step, rest = h.FromServer(s.conversation.SkipMessages(b))
+	// Give a client of the read-only port a cluster-wide connection ID, but only if the proxy
+	// terminates TLS. With TLS passthrough, the proxy could not translate that ID in a KILL,
+	// and the server would receive an ID that it does not know.
+	if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && s.role != roleReadRelay && h.TerminatesTLS && s.port.proxy.opt.Members != nil {
+		s.port.ids.replaceHandshakeID(s, step.ToClient)
+	}
+	s.authenticated(step)
+	return step, rest
+}
+
+// followUpstream acts on what the member to which the session is forwarded has reported. The caller holds mu.
+func (s *session) followUpstream() {
+	switch {
+	case s.ending != nil:
+	case s.conversation.Upstream.Closed:
+		s.migration.handleDrainMarker()
+	case s.handshake.Phase == protocol.PhaseOpaque && s.target.Kind == RouteRemote && s.serverReader.ended():
+		s.conclude(ending{kind: endClosed})
+	default:
+		s.drainer.watchUpstream()
+	}
 }
 
 // authenticated handles a successful or refused login, if the handshake step reports either result.

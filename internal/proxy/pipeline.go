@@ -5,70 +5,84 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
-	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// This file is the way of a command. The session's role selects a list of stages. Each stage examines
-// dispatcher.payload, and returns a result that says how the command goes on.
+// This file lists the way of a command, in both directions. The session's role selects a list of stages. Each
+// stage examines dispatcher.payload, and returns a result that says how the command goes on. The response
+// passes the filters, and the observers learn of its end; see response.go.
 
 // stage is one step of a command. It runs in the goroutine that has acquired the dispatcher.
-type stage func(*dispatcher) result
+type stage struct {
+	on commandOrigins
+	// exceptSelect marks a stage that never acts on a command that executes a single SELECT. Not calling it saves
+	// CPU time, because its code has usually left the processor's cache since the last command.
+	exceptSelect bool
+	run          func(*dispatcher) result
+}
+
+// commandOrigins is a set of the reasons for which a command is dispatched.
+type commandOrigins uint8
+
+const (
+	fromClient commandOrigins = 1 << iota
+	fromRetry                 // the client's command has not been answered, and the session has a new server
+	fromProxy                 // the client is not waiting for the response
+
+	ofClient  = fromClient | fromRetry
+	anyOrigin = ofClient | fromProxy
+)
 
 // trackedStages are for a session whose state this node tracks. Those that also appear in
 // forwardedStages act only if the session's server is this node's; otherwise the master runs them.
 var trackedStages = []stage{
-	(*dispatcher).describe,
-	(*dispatcher).beginRecord,
-	(*dispatcher).beginSample,
-	(*dispatcher).limitAttempts,
-	exceptSelect((*dispatcher).executeAsText),
-	(*dispatcher).migrateIfDraining,
-	(*dispatcher).applyRules,
-	(*dispatcher).runOnFollower,
-	(*dispatcher).checkSession,
-	exceptSelect((*dispatcher).awaitDefinitions),
-	exceptSelect((*dispatcher).refuseUnreplicable),
-	(*dispatcher).restoreMigratedValues,
-	(*dispatcher).awaitFreshData,
-	(*dispatcher).settleGTIDs,
-	(*dispatcher).refuseWrites,
-	(*dispatcher).announceIndirectKill,
-	exceptSelect((*dispatcher).keepDeniedSetting),
-	(*dispatcher).intercept,
-	exceptSelect((*dispatcher).substitutePrepare),
-	(*dispatcher).consultGuard,
-	(*dispatcher).translate,
-	exceptSelect((*dispatcher).addWarnings),
-	exceptSelect((*dispatcher).editRows),
-	exceptSelect((*dispatcher).setGlobals),
-	(*dispatcher).bindVariables,
-	(*dispatcher).limitTransaction,
-	exceptSelect((*dispatcher).watchTableLocks),
-	(*dispatcher).send,
+	{on: anyOrigin, run: (*dispatcher).describe},
+	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.record.begin(d) }},
+	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.sample.begin(d) }},
+	{on: fromRetry, run: (*dispatcher).limitAttempts},
+	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).executeAsText},
+	{on: ofClient, run: (*dispatcher).migrateIfDraining},
+	{on: ofClient, run: func(d *dispatcher) result { return nextOrRefuse(d.s.stages.rules.admit(d)) }},
+	{on: ofClient, run: (*dispatcher).runOnFollower},
+	{on: anyOrigin, run: (*dispatcher).checkSession},
+	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).awaitDefinitions},
+	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).refuseUnreplicable},
+	{on: anyOrigin, run: (*dispatcher).restoreMigratedValues},
+	{on: anyOrigin, run: (*dispatcher).awaitFreshData},
+	{on: anyOrigin, run: (*dispatcher).settleGTIDs},
+	{on: anyOrigin, run: (*dispatcher).refuseWrites},
+	{on: anyOrigin, run: (*dispatcher).announceIndirectKill},
+	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).keepDeniedSetting},
+	{on: anyOrigin, run: (*dispatcher).intercept},
+	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).substitutePrepare},
+	{on: anyOrigin, run: (*dispatcher).consultGuard},
+	{on: anyOrigin, run: (*dispatcher).translate},
+	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).addWarnings},
+	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).editRows},
+	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).setGlobals},
+	{on: anyOrigin, run: (*dispatcher).bindVariables},
+	{on: anyOrigin, run: (*dispatcher).limitTransaction},
+	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).watchTableLocks},
+	{on: anyOrigin, run: (*dispatcher).send},
 }
 
 // forwardedStages are for a session whose state another member tracks.
 var forwardedStages = []stage{
-	(*dispatcher).answerMember,
-	(*dispatcher).rememberPrepared,
-	(*dispatcher).intercept,
-	(*dispatcher).consultGuard,
-	(*dispatcher).setGlobals,
-	(*dispatcher).bindVariables,
-	(*dispatcher).limitTransaction,
-	(*dispatcher).watchTableLocks,
-	(*dispatcher).send,
+	{on: anyOrigin, run: (*dispatcher).answerMember},
+	{on: anyOrigin, run: (*dispatcher).rememberPrepared},
+	{on: anyOrigin, run: (*dispatcher).intercept},
+	{on: anyOrigin, run: (*dispatcher).consultGuard},
+	{on: anyOrigin, run: (*dispatcher).setGlobals},
+	{on: anyOrigin, run: (*dispatcher).bindVariables},
+	{on: anyOrigin, run: (*dispatcher).limitTransaction},
+	{on: anyOrigin, run: (*dispatcher).watchTableLocks},
+	{on: anyOrigin, run: (*dispatcher).send},
 }
 
-// exceptSelect marks a stage that never acts on a command that executes a single SELECT. Not calling it saves
-// CPU time, because its code has usually left the processor's cache since the last command.
-func exceptSelect(run stage) stage {
-	return func(d *dispatcher) result {
-		if d.selects {
-			return next()
-		}
-		return run(d)
-	}
+// linkStages are for the queries of another member's splitting port.
+var linkStages = []stage{
+	{on: anyOrigin, run: (*dispatcher).advanceLink},
+	{on: anyOrigin, run: (*dispatcher).rememberPrepared},
+	{on: anyOrigin, run: (*dispatcher).sendForLink},
 }
 
 // stagesOf has the stages of each role.
@@ -77,15 +91,51 @@ var stagesOf = [...][]stage{
 	roleForwardedRead: trackedStages,
 	roleForwardedOld:  trackedStages,
 	roleForwarded:     forwardedStages,
-	roleReadRelay:     {(*dispatcher).send},
-	roleLink:          {(*dispatcher).advanceLink, (*dispatcher).rememberPrepared, (*dispatcher).sendForLink},
+	roleReadRelay:     {{on: anyOrigin, run: (*dispatcher).send}},
+	roleLink:          linkStages,
+}
+
+// filters see the server's bytes after the protocol's state machines.
+var filters = []filter{
+	(*session).tapResponse,
+	(*session).withholdIntercepted,
+	(*session).showPackets,
+	(*session).frameRead,
+}
+
+// observers learn of the end of each command. serverObservers discard what was valid only for the server that a
+// session has left. Both are assigned in init, because their functions can lead to another command.
+var (
+	observers       []observer
+	serverObservers []func(*session)
+)
+
+func init() {
+	observers = []observer{
+		{on: finalCauses, ended: func(s *session, e commandEnd) { s.stages.record.end(s, e) }},
+		{on: attemptCauses, ended: func(s *session, e commandEnd) { s.stages.sample.end(s, e) }},
+		{on: serverResponded, ended: (*session).settleTableLocks},
+		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.stages.guard.commandEnded() }},
+		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.settleRollback() }},
+		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.endMasterRead() }},
+		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.stages.rules.end(s) }},
+		{on: serverResponded | loginSucceeded, ended: func(s *session, _ commandEnd) { s.drainer.responded() }},
+		{on: serverResponded | loginSucceeded, ended: func(s *session, _ commandEnd) { s.leaveWithResponse() }},
+	}
+	serverObservers = []func(*session){
+		func(s *session) { s.drainer.detached() },
+		func(s *session) { s.kill.listed = false },
+		func(s *session) { s.split.dropLink() },
+		func(s *session) { s.port.proxy.tableLocks.release(s) },
+		func(s *session) { release(&s.stages.rules.permits.lent) },
+	}
 }
 
 // stageStates holds what the stages remember about a session. Each part belongs to the file of its stage.
 type stageStates struct {
 	recognizer   recognizer
 	record       commandRecord
-	sample       *state.Execution // nil unless the current command is sampled; the session's mu guards it
+	sample       commandSample
 	rules        ruleState
 	reads        readPolicy
 	gtids        gtidState
@@ -102,16 +152,6 @@ func (d *dispatcher) resetStages() {
 	d.s.stages.reads = readPolicy{}
 	d.s.split.dropLink()
 	d.resetVariables()
-}
-
-// commandEnded is called when the current command has been answered, or will not be answered by the
-// current server. The caller holds mu.
-func (d *dispatcher) commandEnded() {
-	d.s.stages.guard.commandEnded()
-	d.s.stages.sample = nil
-	d.settleRollback()
-	d.endMasterRead()
-	d.endRules()
 }
 
 // result is what a stage has decided. The zero value passes the command to the next stage.
@@ -167,7 +207,8 @@ func nextOrRefuse(err error) result {
 
 // dispatch passes dispatcher.packet through the stages, which forward it to the server or answer it. If
 // dispatch returns errDetached, the command was neither forwarded nor answered.
-func (d *dispatcher) dispatch() error {
+func (d *dispatcher) dispatch(origin commandOrigins) error {
+	d.origin = origin
 	for {
 		r := d.runStages()
 		d.s.stages.recognizer.forgetCommand()
@@ -192,8 +233,11 @@ func (d *dispatcher) runStages() result {
 	if len(d.payload) == 0 || d.s.handshake.Phase == protocol.PhaseOpaque { // only the server can make sense of it
 		return d.send()
 	}
-	for _, run := range stages {
-		switch r := run(d); r.action {
+	for _, stage := range stages {
+		if stage.on&d.origin == 0 || (stage.exceptSelect && d.selects) {
+			continue
+		}
+		switch r := stage.run(d); r.action {
 		case actionContinue:
 		case actionReplace:
 			if d.s.stages.recognizer.replaced(d.payload, r.payload) {

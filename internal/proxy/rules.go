@@ -97,18 +97,17 @@ func (s *session) match(set *limit.Set, c *state.Command) []*limit.Active {
 	})
 }
 
-// applyRules is the stage that waits until the rules allow the command to begin, or refuses it.
-func (d *dispatcher) applyRules() result { return nextOrRefuse(d.admitByRules(&d.command)) }
-
-// admitByRules returns a *wire.Error if a rule refuses the command. Without rules, it does not lock anything.
-func (d *dispatcher) admitByRules(c *state.Command) error {
+// admit is the stage that waits until the rules allow the command to begin. It returns a *wire.Error if a rule
+// refuses the command. Without rules, it does not lock anything.
+func (r *ruleState) admit(d *dispatcher) error {
+	c := &d.command
 	s, set := d.s, d.s.port.proxy.rules.Load()
-	if (set == nil && !d.s.stages.rules.permits.upstream.Load()) || c.Code() == wire.ComPing {
+	if (set == nil && !r.permits.upstream.Load()) || c.Code() == wire.ComPing {
 		return nil
 	}
 	s.mu.Lock()
-	admitted := d.s.stages.rules.comparedWith() != nil // true if an already admitted command is dispatched again in a rewritten form
-	d.s.stages.rules.commands++
+	admitted := r.comparedWith() != nil // true if an already admitted command is dispatched again in a rewritten form
+	r.commands++
 	s.mu.Unlock()
 	if admitted || (c.Code() != wire.ComQuery && c.Code() != wire.ComStmtExecute) {
 		return nil
@@ -124,6 +123,23 @@ func (d *dispatcher) admitByRules(c *state.Command) error {
 	if errors.Is(err, errDetached) { // the command is dispatched again, and counted then
 		return err
 	}
+	countMatches(matched, refuser)
+	if err != nil {
+		r.delayRefusal(s)
+		// The session's previous query may have run on a follower. Restore that query's
+		// FOUND_ROWS() and ROW_COUNT() on the master before the error is raised there. Restoring
+		// them afterward would clear the error from the diagnostics area.
+		return cmp.Or(d.state.CatchUp(d), err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.command = &limitedCommand{set: set, matched: matched, began: time.Now()}
+	r.backoff = 0
+	return nil
+}
+
+// countMatches counts a statement for its rules, except for the one that has refused it.
+func countMatches(matched []*limit.Active, refuser *limit.Active) {
 	for _, r := range matched {
 		if r != refuser {
 			r.Matched.Add(1)
@@ -132,18 +148,6 @@ func (d *dispatcher) admitByRules(c *state.Command) error {
 			r.Refused.Add(1)
 		}
 	}
-	if err != nil {
-		d.delayRefusal()
-		// The session's previous query may have run on a follower. Restore that query's
-		// FOUND_ROWS() and ROW_COUNT() on the master before the error is raised there. Restoring
-		// them afterward would clear the error from the diagnostics area.
-		return cmp.Or(d.state.CatchUp(d), err)
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	d.s.stages.rules.command = &limitedCommand{set: set, matched: matched, began: time.Now()}
-	d.s.stages.rules.backoff = 0
-	return nil
 }
 
 // refuseByRule returns the first rule that refuses statements, if any, and its error. It counts the statement as
@@ -159,19 +163,19 @@ func refuseByRule(rules []*limit.Active) (*limit.Active, error) {
 	return nil, nil
 }
 
-func (d *dispatcher) delayRefusal() {
-	if delay := d.s.stages.rules.backoff - time.Since(d.s.stages.rules.refusedAt); delay > 0 {
-		socket.HandOff(d.s.socket)
-		await(nil, d.s.done, delay)
-		d.s.stages.rules.backoff = min(2*d.s.stages.rules.backoff, maxRefusalInterval)
+func (r *ruleState) delayRefusal(s *session) {
+	if delay := r.backoff - time.Since(r.refusedAt); delay > 0 {
+		socket.HandOff(s.socket)
+		await(nil, s.done, delay)
+		r.backoff = min(2*r.backoff, maxRefusalInterval)
 	}
-	d.s.stages.rules.refusedAt, d.s.stages.rules.backoff = time.Now(), max(d.s.stages.rules.backoff, minRefusalInterval)
+	r.refusedAt, r.backoff = time.Now(), max(r.backoff, minRefusalInterval)
 }
 
 // killUnwatchedCommand is called when a session ends. The server could go on with the session's command, beyond
 // the reach of the rules, so the command is killed if a rule limits it. The caller holds mu.
-func (s *session) killUnwatchedCommand() {
-	c := s.stages.rules.command
+func (r *ruleState) killUnwatchedCommand(s *session) {
+	c := r.command
 	if c == nil || s.ending.kind != endClosed || !s.conversation.ClientBusy() {
 		return
 	}
@@ -180,11 +184,13 @@ func (s *session) killUnwatchedCommand() {
 	}
 }
 
-// endRules releases what the rules have granted to the command that has ended. The caller holds the
-// session's mu.
-func (d *dispatcher) endRules() {
-	if r := &d.s.stages.rules; r.command != nil || r.permits.held != nil || r.permits.upstream.Load() {
+// end is the observer that releases what the rules have granted to the command.
+func (r *ruleState) end(s *session) {
+	if s.ending != nil {
+		r.killUnwatchedCommand(s)
+	}
+	if r.command != nil || r.permits.held != nil || r.permits.upstream.Load() {
 		r.command = nil
-		d.releasePermits()
+		s.dispatcher.releasePermits()
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/panics"
-	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -33,15 +32,20 @@ const (
 	skipUnparsed  = "the proxy could not follow its session on the source server"
 )
 
-// beginSample is the stage that notes a command while samples are being taken.
-func (d *dispatcher) beginSample() result {
+// commandSample samples the commands of a session. The session's mu guards it.
+type commandSample struct {
+	execution *state.Execution // nil unless the current command is sampled
+}
+
+// begin is the stage that notes a command while samples are being taken.
+func (c *commandSample) begin(d *dispatcher) result {
 	if !d.s.port.proxy.sampler.on.Load() {
 		return next()
 	}
 	e := executionOf(&d.command)
 	d.s.mu.Lock()
 	defer d.s.mu.Unlock()
-	d.s.stages.sample = e
+	c.execution = e
 	return next()
 }
 
@@ -53,27 +57,17 @@ func executionOf(c *state.Command) *state.Execution {
 	return c.Execution(maxSampledCommand)
 }
 
-// sampleServerResponse samples the command that the server has answered. The caller holds mu.
-func (s *session) sampleServerResponse() {
-	if e := s.stages.sample; e != nil {
-		s.sample(e, s.conversation.Failed())
+// end is the observer that samples an answered command. That changes nothing in the session, which therefore goes
+// on after a panic.
+func (c *commandSample) end(s *session, outcome commandEnd) {
+	e := c.execution
+	c.execution = nil
+	if e == nil || outcome.cause&responded == 0 {
+		return
 	}
-}
-
-// sampleOwnResponse samples the command to which the proxy responds with the given packets, which can come from
-// a follower. The caller holds mu.
-func (s *session) sampleOwnResponse(packets []byte) {
-	if e := s.stages.sample; e != nil {
-		failed := protocol.Summarize(s.dispatcher.packet[wire.HeaderSize], s.handshake.Caps, packets).Code != 0
-		s.sample(e, failed)
-	}
-}
-
-// sample changes nothing in the session, which therefore goes on after a panic.
-func (s *session) sample(e *state.Execution, failed bool) {
 	p := s.port.proxy
 	err := panics.Confine(p.log, func() error {
-		p.sample(e, s.handshake.Login.User, failed)
+		p.sample(e, s.handshake.Login.User, outcome.response.Code != 0)
 		return nil
 	})
 	if err != nil {

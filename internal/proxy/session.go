@@ -329,30 +329,27 @@ func (s *session) end() {
 	s.finish(ending{kind: endClosed})
 	s.mu.Lock()
 	why, server := *s.ending, s.server
-	s.split.dropLink()
-	s.killUnwatchedCommand()
-	s.dispatcher.commandEnded()
-	release(&s.stages.rules.permits.lent)
 	s.mu.Unlock()
 	if server != nil {
 		_ = server.Close()
 	}
+	s.mu.Lock()
+	s.leaveServer()
+	s.mu.Unlock()
 	<-s.inbound.stopped
-	s.port.proxy.tableLocks.release(s)
 	skipped := s.inbound.skipLongCommand()
 	s.mu.Lock()
-	s.endRecord(false)
-	reportEnd(s, why)
-	if s.hasOwnClient() {
-		s.port.proxy.lastClient.Store(time.Now().Unix())
-	}
+	s.leaveServer() // a stage may have been running until now
 	s.ending.closing = true
 	_ = s.client.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
-	last, returns := s.lastPacket(nil), s.drainer.returnsCommands()
+	last, returns := s.lastPacket(), s.drainer.returnsCommands()
 	if len(last) > 0 && s.migration.interrupted == nil && !s.conversation.ClientBusy() {
 		last[3] += skipped
 		s.numberCompressedError()
 	}
+	s.showPackets(last, true)
+	s.endCommand(sessionEnded)
+	reportEnd(s, why)
 	s.mu.Unlock()
 	s.port.stats.ended(why.kind)
 	if len(last) > 0 {
@@ -369,22 +366,22 @@ func (s *session) end() {
 	_ = s.client.Close()
 }
 
-// lastPacket appends to b the packet that tells the client why the session has ended. The packet is
+// lastPacket returns the packet that tells the client why the session has ended. The packet is
 // sent at most once, and only if the protocol allows a packet at this point. The caller holds mu.
-func (s *session) lastPacket(b []byte) []byte {
+func (s *session) lastPacket() []byte {
 	if s.ending.reported {
-		return b
+		return nil
 	}
 	s.ending.reported = true
 	seq, ok := s.conversation.ErrorSeq()
 	switch i := s.migration.interrupted; {
 	case s.drainer.returnsCommands():
-		return protocol.Marker.Append(b)
+		return protocol.Marker.Append(nil)
 	case s.ending.failure.Code == 0, s.stages.interception.responding:
-		return b
+		return nil
 	case s.ending.kind == endCut && (s.hop.Version.WantsPositions() || s.role == roleLink):
 		// Send no error, because the forwarding member looks up the command's outcome in the log.
-		return b
+		return nil
 	case s.handshake.Phase != protocol.PhaseCommand:
 		seq, ok = s.handshake.ErrorSeq()
 	case i != nil:
@@ -393,12 +390,12 @@ func (s *session) lastPacket(b []byte) []byte {
 		ok = s.ending.always || s.dispatcher.waiting
 	}
 	if !ok {
-		return b
+		return nil
 	}
 	if seq == 0 {
-		return wire.AppendError(b, seq, inPlaceOfGreeting(s.ending.failure))
+		return wire.AppendError(nil, seq, inPlaceOfGreeting(s.ending.failure))
 	}
-	return wire.AppendError(b, seq, s.ending.failure)
+	return wire.AppendError(nil, seq, s.ending.failure)
 }
 
 // write sends the proxy's own packets to the client, after any server data that is currently being

@@ -280,7 +280,7 @@ func (d *dispatcher) chooseFollower() (Follower, placement.Reason) {
 	follower, why := s.port.proxy.balancer.choose(s.split.link)
 	s.split.running = why == ""
 	if s.split.running {
-		s.recordFollower(follower.ID)
+		s.stages.record.sentToFollower(follower.ID)
 	}
 	return follower, why
 }

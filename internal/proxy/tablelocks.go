@@ -71,12 +71,13 @@ func (d *dispatcher) watchTableLocks() result {
 // settleTableLocks records that the session has released its table locks, if the command that has
 // just ended releases them. A failed command does not count, because it may have stopped before its
 // UNLOCK TABLES or START TRANSACTION. The caller holds the session's mu.
-func (d *dispatcher) settleTableLocks() {
-	if d.s.stages.tableLocks.releases && !d.s.conversation.Failed() {
-		d.s.stages.tableLocks.holds = false
-		d.s.port.proxy.tableLocks.release(d.s)
+func (s *session) settleTableLocks(e commandEnd) {
+	t := &s.stages.tableLocks
+	if t.releases && e.response.Code == 0 {
+		t.holds = false
+		s.port.proxy.tableLocks.release(s)
 	}
-	d.s.stages.tableLocks.releases = false
+	t.releases = false
 }
 
 // release removes a session from the holders.

@@ -32,6 +32,14 @@ func newTap(p *Proxy) *tap {
 	return &tap{proxy: p, handshake: protocol.Handshake{Config: protocol.Config{PassCompression: true}}}
 }
 
+// tapResponse is the filter that shows an external server's bytes to the tap.
+func (s *session) tapResponse(part []byte, _ bool) []byte {
+	if s.tap != nil && !s.confineLocked(func() { s.tap.fromServer(part) }) {
+		return nil
+	}
+	return part
+}
+
 // giveUp stops parsing the session, and frees its state.
 func (t *tap) giveUp(reason string) { *t = tap{proxy: t.proxy, blind: reason} }
 
