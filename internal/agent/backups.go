@@ -15,13 +15,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callBackupNow is the peer call that starts a full backup on the member that writes backups. It
-// takes an api.BackupRequest, and returns an api.BackupResult.
-const callBackupNow = "backup_now"
+// callBackupNow is the peer call that starts a full backup on the member that writes backups.
+var callBackupNow = peers.Declare[api.BackupRequest, api.BackupResult]("backup_now")
 
-// callVerifyBackup asks the member that writes backups to start a test restore. It uses the same
-// types as callBackupNow.
-const callVerifyBackup = "verify_backup"
+// callVerifyBackup asks the member that writes backups to start a test restore.
+var callVerifyBackup = peers.Declare[api.BackupRequest, api.BackupResult]("verify_backup")
 
 // backups connects package backup to this node. It also elects the backup sender, which is the
 // member that writes backups to the target.
@@ -49,8 +47,8 @@ func buildBackups(a *Agent) {
 			IsFollower: func() bool { return a.backups.state() == api.StateFollower },
 		},
 	})
-	peers.Handle(a.peers, callBackupNow, a.backups.onNow)
-	peers.Handle(a.peers, callVerifyBackup, a.backups.onVerify)
+	callBackupNow.Handle(a.peers, a.backups.onNow)
+	callVerifyBackup.Handle(a.peers, a.backups.onVerify)
 	a.backups.handleAccessCalls()
 }
 
@@ -211,7 +209,7 @@ func (b *backups) passRequest(ctx context.Context, fullBackup bool) error {
 }
 
 // askSender forwards a request to the member that writes the backups.
-func (b *backups) askSender(ctx context.Context, call string, req api.BackupRequest) (api.BackupResult, error) {
+func (b *backups) askSender(ctx context.Context, call peers.Method[api.BackupRequest, api.BackupResult], req api.BackupRequest) (api.BackupResult, error) {
 	var res api.BackupResult
 	if b.a.settings.Now().Backup.Target == "" {
 		return res, backup.NoTarget()
@@ -220,7 +218,7 @@ func (b *backups) askSender(ctx context.Context, call string, req api.BackupRequ
 	if err != nil {
 		return res, err
 	}
-	err = b.a.peers.Call(ctx, sender, call, req, &res)
+	err = call.Call(ctx, b.a.peers, sender, req, &res)
 	return res, err
 }
 

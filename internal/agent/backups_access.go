@@ -14,17 +14,20 @@ import (
 )
 
 const (
-	// callSeesProbe takes a backup.Probe, and returns whether the node's backup target has it.
-	callSeesProbe = "backup_sees_probe"
-	// callDirectoryWritable takes a backup target, and returns false if the node cannot write to it.
-	callDirectoryWritable = "backup_directory_writable"
 	// directoryTimeout limits the test of a directory before backup.target is changed.
 	directoryTimeout = time.Second
 )
 
+var (
+	// callSeesProbe takes a backup.Probe, and returns whether the node's backup target has it.
+	callSeesProbe = peers.Declare[backup.Probe, bool]("backup_sees_probe")
+	// callDirectoryWritable takes a backup target, and returns false if the node cannot write to it.
+	callDirectoryWritable = peers.Declare[string, bool]("backup_directory_writable")
+)
+
 func (b *backups) handleAccessCalls() {
-	peers.Handle(b.a.peers, callSeesProbe, func(ctx context.Context, _ paxos.NodeID, p backup.Probe) (bool, error) { return b.Sees(ctx, p) })
-	peers.Handle(b.a.peers, callDirectoryWritable, func(ctx context.Context, _ paxos.NodeID, target string) (bool, error) {
+	callSeesProbe.Handle(b.a.peers, func(ctx context.Context, _ paxos.NodeID, p backup.Probe) (bool, error) { return b.Sees(ctx, p) })
+	callDirectoryWritable.Handle(b.a.peers, func(ctx context.Context, _ paxos.NodeID, target string) (bool, error) {
 		return !b.a.witness() && checkDirectory(ctx, target) == nil, nil
 	})
 }
@@ -47,7 +50,7 @@ func (b *backups) checkAccess(ctx context.Context) {
 			defer cancel()
 			sender, err := b.sender()
 			if err == nil {
-				err = b.a.peers.Call(ctx, sender, callSeesProbe, p, &seen)
+				err = callSeesProbe.Call(ctx, b.a.peers, sender, p, &seen)
 			}
 			return seen, err
 		},
@@ -64,7 +67,7 @@ func checkDirectory(ctx context.Context, target string) error {
 // all members have answered, and none of them can write to it.
 func (b *backups) checkNewTarget(ctx context.Context, target string) error {
 	if err := checkDirectory(ctx, target); err != nil {
-		writable, unanswered := peers.AskOthers[bool](ctx, b.a.peers, callDirectoryWritable, target)
+		writable, unanswered := callDirectoryWritable.AskOthers(ctx, b.a.peers, target)
 		if len(unanswered) == 0 && !slices.Contains(writable, true) {
 			return api.Refused("backup_target", "no node can write to the backup target: "+err.Error(), hint.Of(err))
 		}

@@ -19,9 +19,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callReaders is the peer call that asks a member for the binary log readers connected to it. It
-// has no request body, and returns []api.Reader.
-const callReaders = "binlog_readers"
+// callReaders is the peer call that asks a member for the binary log readers connected to it.
+var callReaders = peers.Declare[peers.Nothing, []api.Reader]("binlog_readers")
 
 // binlogReaders serves the clients that read the binary log, and the admin API calls about them.
 type binlogReaders struct {
@@ -49,8 +48,8 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 		Members: func() []paxos.Member { return a.group.Leader().Members.List },
 		Live:    b.Server.Readers, Peers: a.peers, Change: a.settings.Change, Master: a.gateOpen, Record: a.events.Record, Logger: b.log,
 	})
-	peers.Handle(a.peers, callBeginFile, changeSettings(a.settings.Change).beginFile)
-	peers.Handle(a.peers, callReaders, func(context.Context, paxos.NodeID, peers.Nothing) ([]api.Reader, error) { return b.localReaders(), nil })
+	callBeginFile.Handle(a.peers, changeSettings(a.settings.Change).beginFile)
+	callReaders.Handle(a.peers, func(context.Context, paxos.NodeID, peers.Nothing) ([]api.Reader, error) { return b.localReaders(), nil })
 	return b
 }
 
@@ -80,7 +79,7 @@ func (b *binlogReaders) localReaders() []api.Reader {
 
 // Readers lists the readers on all reachable members.
 func (b *binlogReaders) Readers(ctx context.Context) (api.ReaderList, error) {
-	lists, incomplete := peers.AskAll[[]api.Reader](ctx, b.peers, callReaders, peers.Nothing{})
+	lists, incomplete := callReaders.AskAll(ctx, b.peers, peers.Nothing{})
 	list := api.ReaderList{Readers: slices.Concat(lists...), Kept: b.kept.List(), Incomplete: incomplete}
 	slices.SortFunc(list.Readers, func(a, b api.Reader) int {
 		return cmp.Or(cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))

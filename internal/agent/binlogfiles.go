@@ -14,9 +14,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callBeginFile is the peer call that asks the leader to start a new binary log file. It takes a
-// beginFileRequest, and has no response body.
-const callBeginFile = "binlog_begin_file"
+// callBeginFile is the peer call that asks the leader to start a new binary log file.
+var callBeginFile = peers.Declare[beginFileRequest, peers.Nothing]("binlog_begin_file")
 
 // beginFileRequest asks the leader to start a new binary log file. A member sends this request if
 // its log does not reach back to the start of any file, so that it has no complete file to offer to
@@ -53,7 +52,7 @@ func (b *binlogReaders) ensureFilesKnown(ctx context.Context) {
 		if len(served.Files) > 0 {
 			req.Number = served.Files[0].Number + 1
 		}
-		if err := b.peers.CallLeader(ctx, callBeginFile, req, nil); err != nil {
+		if err := callBeginFile.CallLeader(ctx, b.peers, req, nil); err != nil {
 			b.log.Debug("binary log files not initialized", telemetry.KeyError, err)
 		}
 	}

@@ -12,19 +12,18 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callCredentials is the peer call that asks the leader for the MySQL accounts that match a user
-// name. It takes a string and returns []credential.Account.
-const callCredentials = "client_credentials"
+// callCredentials is the peer call that asks the leader for the MySQL accounts that match a user name.
+var callCredentials = peers.Declare[string, []credential.Account]("client_credentials")
 
 // serveCredentials lets the proxy look up the accounts of a user name. It registers the handler of
 // callCredentials, and returns the function for proxy.Options.Credentials. The accounts are read on
 // the leader, because the local server may not have applied the latest password change.
 func (d *frontend) serveCredentials() func(context.Context, string) ([]credential.Account, error) {
-	peers.Handle(d.peers, callCredentials, func(ctx context.Context, _ paxos.NodeID, user string) ([]credential.Account, error) {
+	callCredentials.Handle(d.peers, func(ctx context.Context, _ paxos.NodeID, user string) ([]credential.Account, error) {
 		return d.credentials.Get(ctx, user)
 	})
 	return func(ctx context.Context, user string) (accounts []credential.Account, err error) {
-		err = d.peers.CallLeader(ctx, callCredentials, user, &accounts)
+		err = callCredentials.CallLeader(ctx, d.peers, user, &accounts)
 		if transport.IsUnknownMethod(err) { // the leader runs an earlier release
 			return nil, errors.ErrUnsupported
 		}

@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callApplied is the peer call that asks a member to respond once its server has applied the log
-// through a position. It takes an appliedRequest, and has no response body.
-const callApplied = "applied"
+// callApplied is the peer call that asks a member to respond once its server has applied the log through a
+// position.
+var callApplied = peers.Declare[appliedRequest, peers.Nothing]("applied")
 
 type appliedRequest struct {
 	Through paxos.Instance `json:"through"`
@@ -24,7 +24,7 @@ type progress struct {
 
 func newProgress(j journalAdapter, db *localServer, others *peers.Peers) *progress {
 	p := &progress{j, db, others}
-	peers.Handle(others, callApplied, p.onApplied)
+	callApplied.Handle(others, p.onApplied)
 	return p
 }
 
@@ -38,5 +38,5 @@ func (p *progress) onApplied(ctx context.Context, _ paxos.NodeID, req appliedReq
 
 // await waits until the given member's server has applied the log through the given position.
 func (p *progress) await(ctx context.Context, who paxos.NodeID, through paxos.Instance) error {
-	return p.peers.Call(ctx, who, callApplied, appliedRequest{through}, nil)
+	return callApplied.Call(ctx, p.peers, who, appliedRequest{through}, nil)
 }

@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callPromote is the peer call that asks a member to become the master although its data differs or
-// is unverified. It takes an api.PromoteRequest, and returns an api.PromoteResult.
-const callPromote = "promote"
+// callPromote is the peer call that asks a member to become the master although its data differs or is
+// unverified.
+var callPromote = peers.Declare[api.PromoteRequest, api.PromoteResult]("promote")
 
 // promote serves api.Promote.
 func (a *Agent) promote(ctx context.Context, req api.PromoteRequest) (api.PromoteResult, error) {
@@ -46,7 +47,7 @@ func (s *switchovers) Promote(ctx context.Context, req api.PromoteRequest) (res 
 	if !s.peers.Reaches(target) {
 		return res, api.Unavailable("target_down", "the member is not reachable", "start it, or check the network between the members")
 	}
-	err = s.peers.Call(ctx, target, callPromote, req, &res)
+	err = callPromote.Call(ctx, s.peers, target, req, &res)
 	res.Master = target
 	return res, err
 }

@@ -18,13 +18,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callReadOnly is the peer call that asks the leader to turn read-only mode on or off. It takes an
-// api.ReadOnlyRequest, and returns an api.ReadOnlyResult.
-const callReadOnly = "read_only"
+// callReadOnly is the peer call that asks the leader to turn read-only mode on or off.
+var callReadOnly = peers.Declare[api.ReadOnlyRequest, api.ReadOnlyResult]("read_only")
 
 // callSupersede is the peer call that asks the leader to record that an external server has
 // replaced this cluster as the primary. Its argument names who requested the change.
-const callSupersede = "read_only_supersede"
+var callSupersede = peers.Declare[string, peers.Nothing]("read_only_supersede")
 
 const (
 	// modeLimit is how long the master may take to enter or leave read-only mode. modePoll is how
@@ -45,8 +44,8 @@ type readOnlyMode struct {
 
 func newReadOnlyMode(a *Agent) *readOnlyMode {
 	m := &readOnlyMode{peers: a.peers, settings: a.settings, loop: a.loop, journal: a.journal.Journal, chosen: a.group.Chosen}
-	peers.Handle(a.peers, callReadOnly, m.onRequest)
-	peers.Handle(a.peers, callSupersede, func(ctx context.Context, _ paxos.NodeID, by string) (peers.Nothing, error) {
+	callReadOnly.Handle(a.peers, m.onRequest)
+	callSupersede.Handle(a.peers, func(ctx context.Context, _ paxos.NodeID, by string) (peers.Nothing, error) {
 		return peers.Nothing{}, m.settings.Supersede(ctx, by)
 	})
 	return m
@@ -54,13 +53,13 @@ func newReadOnlyMode(a *Agent) *readOnlyMode {
 
 // supersede records that an external server has replaced this cluster as the primary.
 func (m *readOnlyMode) supersede(ctx context.Context, by string) error {
-	return m.peers.CallLeader(ctx, callSupersede, by, &peers.Nothing{})
+	return callSupersede.CallLeader(ctx, m.peers, by, &peers.Nothing{})
 }
 
 // SetReadOnly serves api.SetReadOnly.
 func (m *readOnlyMode) SetReadOnly(ctx context.Context, req api.ReadOnlyRequest) (api.ReadOnlyResult, error) {
 	var res api.ReadOnlyResult
-	err := m.peers.CallLeader(ctx, callReadOnly, req, &res)
+	err := callReadOnly.CallLeader(ctx, m.peers, req, &res)
 	if err == nil && req.Superseded {
 		err = m.supersede(ctx, req.By)
 	}

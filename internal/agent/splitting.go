@@ -15,7 +15,7 @@ import (
 
 // callConfirm asks the master to respond once its server has committed the log through a given
 // position. It implements the request of freshness.Confirmer.
-const callConfirm = "confirm_committed"
+var callConfirm = peers.Declare[uint64, freshness.Confirmation]("confirm_committed")
 
 // splitCluster implements proxy.Cluster.
 type splitCluster struct {
@@ -40,11 +40,11 @@ func splitOptions(a *Agent, reads *freshness.Reads) proxy.SplitOptions {
 	c := &splitCluster{agent: a, reads: reads, Confirmer: &freshness.Confirmer{
 		Chosen: func() uint64 { return uint64(a.group.Chosen()) },
 		Ask: func(ctx context.Context, through uint64) (confirmation freshness.Confirmation, err error) {
-			err = a.peers.AskMaster(ctx, callConfirm, through, &confirmation)
+			err = callConfirm.AskMaster(ctx, a.peers, through, &confirmation)
 			return confirmation, err
 		},
 	}}
-	peers.Handle(a.peers, callConfirm, c.confirmCommitted)
+	callConfirm.Handle(a.peers, c.confirmCommitted)
 	if a.cfg.Listen.Split == "" {
 		return proxy.SplitOptions{Cluster: c}
 	}

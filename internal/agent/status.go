@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/insight/activity"
 	"github.com/phxsql/phxsql/internal/migration/replicator"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -80,7 +81,7 @@ func (a *Agent) member() api.MemberStatus {
 		RWAddr: a.advertised.RW, ROAddr: a.advertised.RO, PeerAddr: a.advertised.Peer, AdminAddr: a.advertised.Admin,
 		Problems: apiProblems(s.Problems), Ineligible: rowdata.Message(s.View.Ineligible()),
 	}
-	if i, why := slices.IndexFunc(m.Problems, func(p api.Problem) bool { return p.Name == decide.RowsDiffer }),
+	if i, why := slices.IndexFunc(m.Problems, func(p api.Problem) bool { return p.Name == problem.RowsDiffer }),
 		a.checker.Eligibility.RecheckWaits(); i >= 0 && why != "" {
 		m.Problems[i].Reason += "; the repair is waiting: " + why
 	}

@@ -17,9 +17,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callSwitchover is the peer call that asks the master to transfer leadership. It takes a
-// switchoverRequest, and has no response body.
-const callSwitchover = "switchover"
+// callSwitchover is the peer call that asks the master to transfer leadership.
+var callSwitchover = peers.Declare[switchoverRequest, peers.Nothing]("switchover")
 
 type switchoverRequest struct {
 	To paxos.NodeID `json:"to"` // 0 means any member
@@ -37,8 +36,8 @@ type switchovers struct {
 
 // register installs the handlers of the peer calls.
 func (s *switchovers) register() *switchovers {
-	peers.Handle(s.peers, callSwitchover, s.onSwitchover)
-	peers.Handle(s.peers, callPromote, s.onPromote)
+	callSwitchover.Handle(s.peers, s.onSwitchover)
+	callPromote.Handle(s.peers, s.onPromote)
 	return s
 }
 
@@ -97,7 +96,7 @@ func (s *switchovers) Switchover(ctx context.Context, to string) error {
 		return api.Refused("target_leaving", to+" is stopping or in maintenance", "choose another member, or run 'phxsql maintenance end'")
 	}
 	former := s.peers.Master()
-	if err := s.peers.CallMaster(ctx, target, callSwitchover, switchoverRequest{target}, nil); err != nil {
+	if err := callSwitchover.CallMaster(ctx, s.peers, target, switchoverRequest{target}, nil); err != nil {
 		return err
 	}
 	s.awaitNewMaster(ctx, former, target)
@@ -132,7 +131,7 @@ func (s *switchovers) awaitNewMaster(ctx context.Context, former, target paxos.N
 
 // stepDown asks the master to transfer leadership to any other member.
 func (s *switchovers) stepDown(ctx context.Context, master paxos.NodeID) error {
-	return s.peers.Call(ctx, master, callSwitchover, switchoverRequest{}, nil)
+	return callSwitchover.Call(ctx, s.peers, master, switchoverRequest{}, nil)
 }
 
 // find returns the member that has the given ID, name or host name. For the empty string it returns

@@ -18,6 +18,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
+// callVirtualIP asks a member for its vote on who holds the virtual IP.
+var callVirtualIP = peers.Declare[virtualip.Request, virtualip.Response]("virtual_ip")
+
 // disconnectTimeout limits the time for disconnecting the clients of the virtual IP, so that they
 // cannot delay a move of the address for long.
 const disconnectTimeout = 250 * time.Millisecond
@@ -41,7 +44,7 @@ func newVirtualIP(a *Agent) *virtualip.Keeper {
 			}
 		},
 		Call: func(ctx context.Context, to paxos.NodeID, r virtualip.Request) (res virtualip.Response, err error) {
-			err = a.peers.Call(ctx, to, virtualip.Method, r, &res)
+			err = callVirtualIP.Call(ctx, a.peers, to, r, &res)
 			return res, err
 		},
 		Find: func(address netip.Addr) (virtualip.Interface, error) { return hostaddr.Find(address) },
@@ -54,7 +57,7 @@ func newVirtualIP(a *Agent) *virtualip.Keeper {
 			a.events.Record(events.Event{Kind: events.VirtualIPAcquired, Peer: previous, Reason: address.String()})
 		},
 	})
-	peers.Handle(a.peers, virtualip.Method, k.Vote)
+	callVirtualIP.Handle(a.peers, k.Vote)
 	return k
 }
 

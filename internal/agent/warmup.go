@@ -8,9 +8,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callCachedPages is the peer call that asks the master which pages are in its buffer pool. It
-// takes a warmup.Request, and returns a warmup.Chunk.
-const callCachedPages = "cached-pages"
+// callCachedPages is the peer call that asks the master which pages are in its buffer pool.
+var callCachedPages = peers.Declare[warmup.Request, warmup.Chunk]("cached-pages")
 
 func newWarmer(a *Agent) *warmup.Warmer {
 	w := warmup.New(warmup.Options{
@@ -21,11 +20,11 @@ func newWarmer(a *Agent) *warmup.Warmer {
 			return self.Role == paxos.Voter && master != 0 && master != self.ID
 		},
 		AskMaster: func(ctx context.Context, req warmup.Request) (chunk warmup.Chunk, err error) {
-			err = a.peers.AskMaster(ctx, callCachedPages, req, &chunk)
+			err = callCachedPages.AskMaster(ctx, a.peers, req, &chunk)
 			return chunk, err
 		},
 	})
-	peers.Handle(a.peers, callCachedPages, func(_ context.Context, _ paxos.NodeID, req warmup.Request) (warmup.Chunk, error) {
+	callCachedPages.Handle(a.peers, func(_ context.Context, _ paxos.NodeID, req warmup.Request) (warmup.Chunk, error) {
 		return w.Answer(req), nil
 	})
 	return w

@@ -54,9 +54,6 @@ type BackupTimeline struct {
 	Reason string    `json:"reason,omitempty"`
 }
 
-// ProblemBackupStopped is the name of the problem that a member reports if it cannot write backups.
-var ProblemBackupStopped = problem.BackupStopped
-
 // BackupVerification describes a test restore that was run on request. The restore succeeded if it
 // has ended and the fields Defect and Error are both empty.
 type BackupVerification struct {
@@ -78,7 +75,7 @@ func (s *Status) BackupRestorable() (restorable, known bool) {
 		if b == nil || !m.Alive {
 			continue
 		}
-		stopped := slices.ContainsFunc(m.Problems, func(p Problem) bool { return p.Name == ProblemBackupStopped })
+		stopped := slices.ContainsFunc(m.Problems, func(p Problem) bool { return p.Name == problem.BackupStopped })
 		if stopped || b.Unrestorable != "" || (b.Trial != nil && b.Trial.Defect != "") {
 			return false, true
 		}

@@ -48,9 +48,6 @@ func (m *MemberStatus) Report(found ...Problem) {
 	}
 }
 
-// ProblemKeyringMissing is the name of the problem of a member that cannot read its encrypted tables.
-var ProblemKeyringMissing = problem.KeyringMissing
-
 // State is what a member is doing, in one word.
 type State string
 

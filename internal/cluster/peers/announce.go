@@ -72,6 +72,8 @@ type Announcement struct {
 	Clock time.Time `json:"clock,omitzero"`
 	// Cluster is the ID of the sender's cluster.
 	Cluster string `json:"cluster"`
+	// Features lists what the sender supports. Add no more flags for that purpose; see DeclareFeature.
+	Features []Feature `json:"features,omitempty"`
 	// Notices is set if the sender supports notice entries in the log.
 	Notices bool `json:"notices,omitempty"`
 	// Leases is set if the sender can change the lease duration at run time.
@@ -251,6 +253,7 @@ func (p *Peers) announceOnce(seq uint64) {
 	a.Boot = p.o.Boot
 	a.Seq = seq
 	a.Cluster = cluster
+	a.Features = Features()
 	a.Clock = time.Now().UTC()
 	a.Connected = p.connected()
 	p.own.Store(&a)

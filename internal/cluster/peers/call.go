@@ -22,19 +22,19 @@ type refusal struct {
 // Nothing is an empty request or response.
 type Nothing struct{}
 
-// Call invokes a method on the given node, which may be this node. Payloads are JSON because they
+// Call invokes the method on the given node, which may be this node. Payloads are JSON because they
 // are small and infrequent. If the node refuses the request, Call returns the *api.Error that the
-// node responded with.
-func (p *Peers) Call(ctx context.Context, to paxos.NodeID, method string, req, res any) error {
+// node responded with. The response is discarded if res is nil.
+func (m Method[Req, Res]) Call(ctx context.Context, p *Peers, to paxos.NodeID, req Req, res *Res) error {
 	payload, err := json.Marshal(req)
 	if err != nil {
-		return fmt.Errorf("encode call %s: %w", method, err)
+		return fmt.Errorf("encode call %s: %w", m.name, err)
 	}
 	var b []byte
 	if to == p.o.Self {
-		b, err = p.calls[method](ctx, to, payload)
+		b, err = p.calls[m.name](ctx, to, payload)
 	} else {
-		b, err = p.o.Transport.Call(ctx, to, method, payload)
+		b, err = p.o.Transport.Call(ctx, to, m.name, payload)
 	}
 	if err != nil {
 		return err
@@ -48,17 +48,17 @@ func (p *Peers) Call(ctx context.Context, to paxos.NodeID, method string, req, r
 		return nil
 	}
 	if err := json.Unmarshal(b, res); err != nil {
-		return fmt.Errorf("decode response of %s: %w", method, err)
+		return fmt.Errorf("decode response of %s: %w", m.name, err)
 	}
 	return nil
 }
 
-// Handle registers the handler of a method. It must be called before the transport starts.
-func Handle[Req, Res any](p *Peers, method string, f func(ctx context.Context, from paxos.NodeID, req Req) (Res, error)) {
+// Handle registers the handler of the method. It must be called before the transport starts.
+func (m Method[Req, Res]) Handle(p *Peers, f func(ctx context.Context, from paxos.NodeID, req Req) (Res, error)) {
 	h := func(ctx context.Context, from paxos.NodeID, payload []byte) ([]byte, error) {
 		var req Req
 		if err := json.Unmarshal(payload, &req); err != nil {
-			return nil, fmt.Errorf("decode %s: %w", method, err)
+			return nil, fmt.Errorf("decode %s: %w", m.name, err)
 		}
 		res, err := f(ctx, from, req)
 		if named, ok := errors.AsType[*api.Error](err); ok {
@@ -69,8 +69,8 @@ func Handle[Req, Res any](p *Peers, method string, f func(ctx context.Context, f
 		}
 		return json.Marshal(res)
 	}
-	p.calls[method] = h
-	p.o.Transport.Handle(method, h)
+	p.calls[m.name] = h
+	p.o.Transport.Handle(m.name, h)
 }
 
 // Reply is one node's response to a call, or the reason why there is none.
@@ -80,9 +80,9 @@ type Reply[Res any] struct {
 	Err   error
 }
 
-// CallEach calls a method on the given nodes concurrently, and returns their replies in the same order.
-func CallEach[Res any](ctx context.Context, p *Peers, nodes []paxos.NodeID, method string, req any) []Reply[Res] {
-	return gather(nodes, func(id paxos.NodeID, res *Res) error { return p.Call(ctx, id, method, req, res) })
+// CallEach calls the method on the given nodes concurrently, and returns their replies in the same order.
+func (m Method[Req, Res]) CallEach(ctx context.Context, p *Peers, nodes []paxos.NodeID, req Req) []Reply[Res] {
+	return gather(nodes, func(id paxos.NodeID, res *Res) error { return m.Call(ctx, p, id, req, res) })
 }
 
 func gather[Res any](nodes []paxos.NodeID, call func(paxos.NodeID, *Res) error) []Reply[Res] {
@@ -115,16 +115,16 @@ const AskLimit = 5 * time.Second
 // dead node would otherwise delay operator commands for the whole AskLimit.
 const disconnectedTimeout = time.Second
 
-// AskAll calls a method on all nodes concurrently, including this node. It returns the responses that
+// AskAll calls the method on all nodes concurrently, including this node. It returns the responses that
 // arrived in time, and describes the missing ones.
-func AskAll[Res any](ctx context.Context, p *Peers, method string, req any) (got []Res, incomplete []string) {
-	return Split(ask[Res](ctx, p, p.Nodes(), method, req))
+func (m Method[Req, Res]) AskAll(ctx context.Context, p *Peers, req Req) (got []Res, incomplete []string) {
+	return Split(m.AskEach(ctx, p, p.Nodes(), req))
 }
 
-// AskOthers calls a method on all other nodes concurrently. It returns the responses that arrived
+// AskOthers calls the method on all other nodes concurrently. It returns the responses that arrived
 // in time, and the errors of the other calls.
-func AskOthers[Res any](ctx context.Context, p *Peers, method string, req any) (got []Res, failed []error) {
-	for _, r := range ask[Res](ctx, p, p.others(), method, req) {
+func (m Method[Req, Res]) AskOthers(ctx context.Context, p *Peers, req Req) (got []Res, failed []error) {
+	for _, r := range m.AskEach(ctx, p, p.others(), req) {
 		if r.Err != nil {
 			failed = append(failed, r.Err)
 		} else {
@@ -134,16 +134,11 @@ func AskOthers[Res any](ctx context.Context, p *Peers, method string, req any) (
 	return got, failed
 }
 
-// AskEach is like AskAll, for the given nodes. It returns their replies in the same order.
-func AskEach[Res any](ctx context.Context, p *Peers, nodes []paxos.NodeID, method string, req any) []Reply[Res] {
-	return ask[Res](ctx, p, nodes, method, req)
-}
-
 // Nodes returns the nodes that AskAll calls.
 func (p *Peers) Nodes() []paxos.NodeID { return append(p.others(), p.o.Self) }
 
-// ask is like CallEach, but limits the duration of each call.
-func ask[Res any](ctx context.Context, p *Peers, nodes []paxos.NodeID, method string, req any) []Reply[Res] {
+// AskEach is like CallEach, but limits the duration of each call as AskAll does.
+func (m Method[Req, Res]) AskEach(ctx context.Context, p *Peers, nodes []paxos.NodeID, req Req) []Reply[Res] {
 	return gather(nodes, func(id paxos.NodeID, res *Res) error {
 		limit := AskLimit
 		if !p.Reaches(id) {
@@ -151,7 +146,7 @@ func ask[Res any](ctx context.Context, p *Peers, nodes []paxos.NodeID, method st
 		}
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
-		return p.Call(ctx, id, method, req, res)
+		return m.Call(ctx, p, id, req, res)
 	})
 }
 

@@ -38,16 +38,16 @@ func NotMaster() *api.Error {
 	return api.Unavailable("not_master", "this node is not the master", "retry when 'phxsql status' shows a master")
 }
 
-// CallLeader calls a method on the leader. If no leader is ready, for example during an election,
+// CallLeader calls the method on the leader. If no leader is ready, for example during an election,
 // CallLeader retries for up to leaderWait.
-func (p *Peers) CallLeader(ctx context.Context, method string, req, res any) error {
-	return retryUntilLeader(ctx, func() error { return p.callLeaderNow(ctx, method, req, res) })
+func (m Method[Req, Res]) CallLeader(ctx context.Context, p *Peers, req Req, res *Res) error {
+	return retryUntilLeader(ctx, func() error { return m.callLeaderNow(ctx, p, req, res) })
 }
 
-// CallMaster calls a method on the master. If there is no master, CallMaster retries for up to
+// CallMaster calls the method on the master. If there is no master, CallMaster retries for up to
 // leaderWait. The parameter "unless" names a node that must not be called: if that node is the
 // master, CallMaster just returns nil.
-func (p *Peers) CallMaster(ctx context.Context, unless paxos.NodeID, method string, req, res any) error {
+func (m Method[Req, Res]) CallMaster(ctx context.Context, p *Peers, unless paxos.NodeID, req Req, res *Res) error {
 	return retryUntilLeader(ctx, func() error {
 		master := p.Master() // based on announcements, so the master may have failed since
 		switch {
@@ -56,18 +56,18 @@ func (p *Peers) CallMaster(ctx context.Context, unless paxos.NodeID, method stri
 		case unless == master:
 			return nil
 		}
-		return wrapUnknownOutcome(master, p.Call(ctx, master, method, req, res))
+		return wrapUnknownOutcome(master, m.Call(ctx, p, master, req, res))
 	})
 }
 
-// AskMaster calls a method on the current master. Unlike CallMaster, it fails immediately if there
+// AskMaster calls the method on the current master. Unlike CallMaster, it fails immediately if there
 // is no master, because a user is waiting.
-func (p *Peers) AskMaster(ctx context.Context, method string, req, res any) error {
+func (m Method[Req, Res]) AskMaster(ctx context.Context, p *Peers, req Req, res *Res) error {
 	master := p.Master()
 	if master == 0 {
 		return api.Unavailable(noMaster, "no member serves as the master", "see the problems in 'phxsql status', then try again")
 	}
-	return p.Call(ctx, master, method, req, res)
+	return m.Call(ctx, p, master, req, res)
 }
 
 // retryUntilLeader runs a request to the leader or the master. Shortly after a failure or an
@@ -85,7 +85,7 @@ func retryUntilLeader(ctx context.Context, ask func() error) error {
 	}
 }
 
-func (p *Peers) callLeaderNow(ctx context.Context, method string, req, res any) error {
+func (m Method[Req, Res]) callLeaderNow(ctx context.Context, p *Peers, req Req, res *Res) error {
 	v := p.o.Group.Leader()
 	switch {
 	case v.Members.Blank():
@@ -96,7 +96,7 @@ func (p *Peers) callLeaderNow(ctx context.Context, method string, req, res any) 
 		return api.Unavailable(noLeader, fmt.Sprintf("the last known leader, member %d, is unreachable", v.Leader),
 			"a majority of the members must be up and able to reach each other")
 	}
-	return wrapUnknownOutcome(v.Leader, p.Call(ctx, v.Leader, method, req, res))
+	return wrapUnknownOutcome(v.Leader, m.Call(ctx, p, v.Leader, req, res))
 }
 
 // wrapUnknownOutcome converts the error of a call that got no response into an unknown_outcome

@@ -65,7 +65,7 @@ type Peers struct {
 // New returns the peers of a node. Register handlers with Handle, then call Announce.
 func New(o Options) *Peers {
 	p := &Peers{Table: NewTable(), o: o, calls: map[string]transport.CallHandler{}, announce: notify.NewWakeup()}
-	Handle(p, callPing, func(context.Context, paxos.NodeID, Nothing) (Nothing, error) { return Nothing{}, nil })
+	callPing.Handle(p, func(context.Context, paxos.NodeID, Nothing) (Nothing, error) { return Nothing{}, nil })
 	return p
 }
 
@@ -134,12 +134,12 @@ func (p *Peers) link(id paxos.NodeID) transport.PeerStatus {
 // pingTimeout is how long a member may take to respond to a ping.
 const pingTimeout = 2 * time.Second
 
-// callPing is the liveness check: Nothing -> Nothing.
-const callPing = "ping"
+// callPing is the liveness check.
+var callPing = Declare[Nothing, Nothing]("ping")
 
 // Ping checks that a node responds.
 func (p *Peers) Ping(ctx context.Context, id paxos.NodeID) error {
-	return p.Call(ctx, id, callPing, Nothing{}, nil)
+	return callPing.Call(ctx, p, id, Nothing{}, nil)
 }
 
 // Answering returns the members that respond to a ping now. A recent announcement is not enough,
@@ -148,7 +148,7 @@ func (p *Peers) Answering(ctx context.Context, list []paxos.Member) []paxos.Memb
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	var up []paxos.Member
-	for i, r := range CallEach[Nothing](ctx, p, IDs(list), callPing, Nothing{}) {
+	for i, r := range callPing.CallEach(ctx, p, IDs(list), Nothing{}) {
 		if r.Err == nil {
 			up = append(up, list[i])
 		}

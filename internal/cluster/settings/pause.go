@@ -31,10 +31,10 @@ const pauseKey journal.Key[pause] = "switchover.pause"
 // accepts no writes until the pause ends.
 const maxPause = 4 * time.Hour
 
-const (
-	callPause     = "pause"  // sent to the leader; takes an api.PauseRequest and returns an api.PauseResult
-	callAwaitRead = "heard"  // waits until a member has read the log through the given paxos.Instance; returns a bool
-	callResume    = "resume" // tells a member to disregard the pause stored at the given paxos.Instance; returns a bool
+var (
+	callPause     = peers.Declare[api.PauseRequest, api.PauseResult]("pause") // sent to the leader
+	callAwaitRead = peers.Declare[paxos.Instance, bool]("heard")              // waits until a member has read the log through the given paxos.Instance
+	callResume    = peers.Declare[paxos.Instance, bool]("resume")             // tells a member to disregard the pause stored at the given paxos.Instance
 )
 
 // pause describes a failover pause, as it is stored in the log.
@@ -94,12 +94,12 @@ func (sh *Shared) Pause(ctx context.Context, req api.PauseRequest) (api.PauseRes
 		s, _ := sh.o.Journal.Settings()
 		if _, at, ok := pauseOf(s, sh.clusterTime()); ok {
 			_, _ = sh.onResume(ctx, sh.o.Self, at)
-			peers.AskOthers[bool](ctx, sh.o.Peers, callResume, at) // unreachable members learn from the log that the pause has ended
+			callResume.AskOthers(ctx, sh.o.Peers, at) // unreachable members learn from the log that the pause has ended
 		}
 	}
 	var res api.PauseResult
 	for until := time.Now().Add(changeTimeout); ; {
-		err := sh.o.Peers.CallLeader(ctx, callPause, req, &res)
+		err := callPause.CallLeader(ctx, sh.o.Peers, req, &res)
 		// A request that ends a pause is retried while the leader is unavailable, because the
 		// members may first have to elect a leader.
 		var named *api.Error
@@ -148,7 +148,7 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 	if err == nil && length != 0 {
 		// Wait until the other members have read the pause from the log. They learn of a committed
 		// log entry with a delay, and would still take over if the master failed during that delay.
-		peers.AskOthers[bool](ctx, sh.o.Peers, callAwaitRead, pauseKey.ChangedAt(s))
+		callAwaitRead.AskOthers(ctx, sh.o.Peers, pauseKey.ChangedAt(s))
 	}
 	return res, err
 }

@@ -32,9 +32,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callSettings is the peer call that asks the leader to change settings. It takes a settingsRequest
-// and returns an api.SettingsResult.
-const callSettings = "settings"
+// callSettings is the peer call that asks the leader to change settings.
+var callSettings = peers.Declare[api.SettingsRequest, api.SettingsResult]("settings")
 
 // leaseKey is the setting for the lease duration. Changing it requires support from all members.
 const leaseKey = "consensus.lease"
@@ -114,10 +113,10 @@ func New(o Options) *Shared {
 	s := &Shared{o: o, fileChanged: notify.NewWakeup()}
 	s.reload()
 	s.pinned.Store(new(pinnedValues(s.Now())))
-	peers.Handle(o.Peers, callSettings, s.onSettings)
-	peers.Handle(o.Peers, callPause, s.onPause)
-	peers.Handle(o.Peers, callAwaitRead, s.onAwaitRead)
-	peers.Handle(o.Peers, callResume, s.onResume)
+	callSettings.Handle(o.Peers, s.onSettings)
+	callPause.Handle(o.Peers, s.onPause)
+	callAwaitRead.Handle(o.Peers, s.onAwaitRead)
+	callResume.Handle(o.Peers, s.onResume)
 	return s
 }
 
@@ -351,7 +350,7 @@ func (sh *Shared) requestChange(ctx context.Context, req api.SettingsRequest) (a
 	}
 	req.Set, req.Unset = set, unset
 	var res api.SettingsResult
-	return res, sh.o.Peers.CallLeader(ctx, callSettings, req, &res)
+	return res, callSettings.CallLeader(ctx, sh.o.Peers, req, &res)
 }
 
 // onSettings runs on the leader. It validates and proposes a change of settings, and returns when

@@ -24,7 +24,7 @@ func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.
 			return api.FollowStatus{}, err
 		}
 	}
-	if err := f.callLeader(ctx, callAbort, req); err != nil {
+	if err := callLeader(ctx, f.node, callAbort, req); err != nil {
 		return api.FollowStatus{}, err
 	}
 	last, _, err := f.awaitState(ctx, func(State) bool { return false })

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// callClients is the RPC that asks a member whether clients use its read-write port. It takes
-	// peers.Nothing and returns a bool.
-	callClients = "follow_clients"
 	// observeFor is how long a member observes its read-write port.
 	observeFor = time.Second
 )
+
+// callClients is the RPC that asks a member whether clients use its read-write port.
+var callClients = peers.Declare[peers.Nothing, bool]("follow_clients")
 
 // Clients describes how much clients are using a node's read-write port.
 type Clients struct {
@@ -49,7 +49,7 @@ func (f *Replicator) checkNoClients(ctx context.Context) error {
 	}
 	others := make(chan []bool, 1)
 	go func() {
-		used, _ := peers.AskOthers[bool](ctx, f.o.Peers, callClients, peers.Nothing{})
+		used, _ := callClients.AskOthers(ctx, f.o.Peers, peers.Nothing{})
 		others <- used
 	}()
 	own, err := f.onClients(ctx, f.o.Self, peers.Nothing{})

@@ -7,7 +7,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/clients/accountadmin"
-	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -16,7 +15,7 @@ import (
 
 func (m *mirror) registerAccounts() {
 	m.sem, m.refused = make(chan struct{}, 1), map[string]error{}
-	peers.Handle(m.o.Peers, accountadmin.CallResetOfSource, m.onReset)
+	accountadmin.CallResetOfSource.Handle(m.o.Peers, m.onReset)
 }
 
 // denied reports whether err means that the import's account lacks the privilege to read a table of

@@ -22,13 +22,12 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// These are the names of the RPCs to the leader, with their request types. Each RPC returns the log
-// position (paxos.Instance) of the settings change that it made.
-const (
-	callStart  = "follow_start"  // api.FollowStart
-	callFinish = "follow_finish" // api.FollowFinish
-	callAbort  = "follow_abort"  // api.FollowAbort
-	callResume = "follow_resume" // api.FollowResume
+// The RPCs to the leader. Each returns the log position of the settings change that it made.
+var (
+	callStart  = peers.Declare[api.FollowStart, paxos.Instance]("follow_start")
+	callFinish = peers.Declare[api.FollowFinish, paxos.Instance]("follow_finish")
+	callAbort  = peers.Declare[api.FollowAbort, paxos.Instance]("follow_abort")
+	callResume = peers.Declare[api.FollowResume, paxos.Instance]("follow_resume")
 )
 
 const (
@@ -38,20 +37,20 @@ const (
 )
 
 func (f *Replicator) register() {
-	peers.Handle(f.o.Peers, callStart, f.onStart)
-	peers.Handle(f.o.Peers, callFinish, f.cutover.onFinish)
-	peers.Handle(f.o.Peers, callAbort, f.onAbort)
-	peers.Handle(f.o.Peers, callResume, f.onResume)
-	peers.Handle(f.o.Peers, callFailure, f.applier.onFailure)
-	peers.Handle(f.o.Peers, callReach, f.onReach)
-	peers.Handle(f.o.Peers, callClients, f.onClients)
-	peers.Handle(f.o.Peers, callCheck, f.onCheck)
+	callStart.Handle(f.o.Peers, f.onStart)
+	callFinish.Handle(f.o.Peers, f.cutover.onFinish)
+	callAbort.Handle(f.o.Peers, f.onAbort)
+	callResume.Handle(f.o.Peers, f.onResume)
+	callFailure.Handle(f.o.Peers, f.applier.onFailure)
+	callReach.Handle(f.o.Peers, f.onReach)
+	callClients.Handle(f.o.Peers, f.onClients)
+	callCheck.Handle(f.o.Peers, f.onCheck)
 	f.mirror.registerAccounts()
 }
 
 // StartFollow starts replication from a source server into the cluster.
 func (f *Replicator) StartFollow(ctx context.Context, req api.FollowStart) (api.FollowStatus, error) {
-	if err := f.callLeader(ctx, callStart, req); err != nil {
+	if err := callLeader(ctx, f.node, callStart, req); err != nil {
 		return api.FollowStatus{}, err
 	}
 	until := time.Now().Add(startTimeout)

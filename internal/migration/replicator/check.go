@@ -4,18 +4,18 @@ import (
 	"context"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callCheck is the RPC that asks the leader to test its connections to a source. It takes an
-// api.FollowCheck and returns an api.FollowStatus.
-const callCheck = "follow_check"
+// callCheck is the RPC that asks the leader to test its connections to a source.
+var callCheck = peers.Declare[api.FollowCheck, api.FollowStatus]("follow_check")
 
 // CheckFollow tests whether the leader can replicate from a source server; see api.CheckFollow.
 func (f *Replicator) CheckFollow(ctx context.Context, req api.FollowCheck) (st api.FollowStatus, err error) {
-	err = f.o.Peers.CallLeader(ctx, callCheck, req, &st)
+	err = callCheck.CallLeader(ctx, f.o.Peers, req, &st)
 	return st, err
 }
 

@@ -21,7 +21,7 @@ const formerKey journal.Key[formerSource] = "follow.former"
 
 // callFormer is the RPC that asks the leader to update the setting that describes the former source
 // server (formerKey). It takes an api.FormerSource and returns the log position of the update.
-const callFormer = "follow_former"
+var callFormer = peers.Declare[api.FormerSource, paxos.Instance]("follow_former")
 
 type formerSource struct {
 	api.FormerSource
@@ -66,7 +66,7 @@ type Failback struct {
 func NewFailback(j *journal.Journal, p *peers.Peers,
 	change journal.ChangeFunc) *Failback {
 	b := &Failback{j, p, change}
-	peers.Handle(p, callFormer, b.onFormer)
+	callFormer.Handle(p, b.onFormer)
 	return b
 }
 
@@ -116,7 +116,7 @@ var errNoCutover = api.Refused("no_cutover", "the cluster has not taken over fro
 // SetFormerSource serves api.SetFormerSource.
 func (b *Failback) SetFormerSource(ctx context.Context, req api.FormerSource) (api.FollowResult, error) {
 	var at paxos.Instance
-	if err := b.peers.CallLeader(ctx, callFormer, req, &at); err != nil {
+	if err := callFormer.CallLeader(ctx, b.peers, req, &at); err != nil {
 		return api.FollowResult{}, err
 	}
 	err := b.journal.WaitThrough(ctx, at)

@@ -28,9 +28,6 @@ import (
 // transaction, the leader waits for at most unknownTimeout.
 
 const (
-	// callFailure is the RPC that asks a member whether it has applied a transaction. It takes a
-	// GTID and returns a verdict.
-	callFailure = "follow_failure"
 	// persistsAfter is how long a server's retries must keep failing before the failure is
 	// considered permanent.
 	persistsAfter = time.Second
@@ -41,6 +38,10 @@ const (
 	// transactions, because the set must fit into one replicated setting.
 	maxVoidedText = 48 << 10
 )
+
+// callFailure is the RPC that asks a member whether it has applied a transaction. It takes a
+// GTID and returns a verdict.
+var callFailure = peers.Declare[string, verdict]("follow_failure")
 
 var errTooManyFailures = api.Refused("too_many_failures", "too many transactions of imports have failed in this cluster", "import into a new cluster")
 
@@ -202,7 +203,7 @@ func (a *applier) askMembers(ctx context.Context, g gtid.GTID, failingFor time.D
 	}
 	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
 	defer cancel()
-	for _, r := range peers.CallEach[verdict](ctx, a.o.Peers, up, callFailure, g.String()) {
+	for _, r := range callFailure.CallEach(ctx, a.o.Peers, up, g.String()) {
 		unknown := r.Err != nil || r.Value.Unknown
 		all.Applied = all.Applied || r.Value.Applied
 		all.Pending = all.Pending || r.Value.Pending || (unknown && failingFor < unknownTimeout)

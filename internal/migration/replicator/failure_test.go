@@ -54,7 +54,7 @@ func TestLeaderWaitsForMemberThatMayHaveAppliedFailedTransaction(t *testing.T) {
 	} {
 		p := peers.New(peers.Options{Self: 1, Transport: &loopback{broken: c.broken}})
 		other := &applier{node: &node{Options{Replicates: func() bool { return false }, KeepsData: func() bool { return !c.rebuilds }}}}
-		peers.Handle(p, callFailure, other.onFailure)
+		callFailure.Handle(p, other.onFailure)
 		members := []paxos.Member{{ID: 1}, {ID: 2}}
 		if c.witness {
 			members[1].Role = paxos.Witness

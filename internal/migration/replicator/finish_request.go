@@ -41,7 +41,7 @@ const (
 
 // FinishFollow performs the cut-over.
 func (f *Replicator) FinishFollow(ctx context.Context, req api.FollowFinish) (api.FollowResult, error) {
-	if err := f.callLeader(ctx, callFinish, req); err != nil {
+	if err := callLeader(ctx, f.node, callFinish, req); err != nil {
 		return api.FollowResult{}, err
 	}
 	st, active, err := f.awaitState(ctx, func(st State) bool { return !st.Finishing })

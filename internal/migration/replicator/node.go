@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -27,9 +28,9 @@ func (n *node) state() (State, bool) {
 
 // callLeader asks the leader to change the settings, and returns when the change has reached this
 // node's journal.
-func (n *node) callLeader(ctx context.Context, call string, req any) error {
+func callLeader[Req any](ctx context.Context, n *node, call peers.Method[Req, paxos.Instance], req Req) error {
 	var at paxos.Instance
-	if err := n.o.Peers.CallLeader(ctx, call, req, &at); err != nil {
+	if err := call.CallLeader(ctx, n.o.Peers, req, &at); err != nil {
 		return err
 	}
 	return n.o.Journal.WaitThrough(ctx, at)

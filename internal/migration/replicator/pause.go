@@ -128,7 +128,7 @@ func (n *node) pause(ctx context.Context, p api.FollowPause, with func(*entry.Ch
 // been applied, when the import has paused again, or after startTimeout.
 func (f *Replicator) ResumeFollow(ctx context.Context, req api.FollowResume) (api.FollowStatus, error) {
 	before := f.paused()
-	if err := f.callLeader(ctx, callResume, req); err != nil {
+	if err := callLeader(ctx, f.node, callResume, req); err != nil {
 		return api.FollowStatus{}, err
 	}
 	if before != nil {

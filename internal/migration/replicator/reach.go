@@ -11,13 +11,13 @@ import (
 )
 
 const (
-	// callReach is the RPC that asks a member whether it can reach the source server. It takes
-	// peers.Nothing and returns a reachResponse.
-	callReach = "follow_reach"
 	// transferAfter is how long the source must be unreachable before the leader looks for a member
 	// that can reach it.
 	transferAfter = 3 * time.Second
 )
+
+// callReach is the RPC that asks a member whether it can reach the source server.
+var callReach = peers.Declare[peers.Nothing, reachResponse]("follow_reach")
 
 type reachResponse struct {
 	Node paxos.NodeID `json:"node,omitempty"` // 0 if the member cannot reach the source
@@ -41,7 +41,7 @@ func (f *Replicator) transferIfUnreachable(ctx context.Context) {
 	if f.unreachableFor() < transferAfter {
 		return
 	}
-	answers, _ := peers.AskOthers[reachResponse](ctx, f.o.Peers, callReach, peers.Nothing{})
+	answers, _ := callReach.AskOthers(ctx, f.o.Peers, peers.Nothing{})
 	var candidates []paxos.NodeID
 	for _, a := range answers {
 		if a.Node != 0 {

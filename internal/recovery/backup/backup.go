@@ -354,12 +354,12 @@ const stoppedHint = "retried automatically; the cluster keeps running, but new c
 // problems lists the reportable failures in order of precedence. If several failures have the same
 // problem name, only the first is reported.
 var problems = []problemKind{
-	{"target", api.ProblemBackupStopped, 0, stoppedHint},
-	{"log", api.ProblemBackupStopped, problemDelay, stoppedHint},
-	{"store", api.ProblemBackupStopped, problemDelay, stoppedHint},
-	{"access", api.ProblemBackupStopped, problemDelay, stoppedHint},
-	{"survey", api.ProblemBackupStopped, problemDelay, stoppedHint},
-	{"copy", api.ProblemBackupStopped, problemDelay, "retried automatically; older full backups remain usable until they expire"},
+	{"target", problem.BackupStopped, 0, stoppedHint},
+	{"log", problem.BackupStopped, problemDelay, stoppedHint},
+	{"store", problem.BackupStopped, problemDelay, stoppedHint},
+	{"access", problem.BackupStopped, problemDelay, stoppedHint},
+	{"survey", problem.BackupStopped, problemDelay, stoppedHint},
+	{"copy", problem.BackupStopped, problemDelay, "retried automatically; older full backups remain usable until they expire"},
 	{"restore", problem.BackupNotRestorable, 0, testRestoreHint},
 	{"archive", problem.BackupNotRestorable, 0, "a new full backup starts automatically"},
 	{"timelines", problem.BackupAmbiguous, 0, "see \"Timelines\" in docs/recover/backup.md"},

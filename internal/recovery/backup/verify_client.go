@@ -7,6 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/recovery/restore"
 )
@@ -79,7 +80,7 @@ func verificationOf(st api.Status, request api.BackupResult) (*api.BackupVerific
 			break
 		}
 		for _, p := range m.Problems {
-			if p.Name == api.ProblemBackupStopped && v.Ended.IsZero() {
+			if p.Name == problem.BackupStopped && v.Ended.IsZero() {
 				return nil, hint.Add(errors.New("backups have stopped "+p.Reason), p.Hint)
 			}
 		}

@@ -43,6 +43,6 @@ type Changes struct{ o ChangesOptions }
 // NewChanges returns a Changes, and registers its handlers for calls from other nodes.
 func NewChanges(o ChangesOptions) *Changes {
 	r := &Changes{o}
-	peers.Handle(o.Peers, callUndo, r.onUndo)
+	callUndo.Handle(o.Peers, r.onUndo)
 	return r
 }

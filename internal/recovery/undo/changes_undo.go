@@ -22,19 +22,20 @@ import (
 )
 
 const (
-	// callUndo asks the master to revert transactions: api.UndoRequest -> api.UndoResult.
-	callUndo = "undo"
 	// rolePoll is how often a running undo checks that its node is still the master.
 	rolePoll   = 50 * time.Millisecond
 	repeatHint = "repeat the command; transactions that are already reverted are skipped"
 )
+
+// callUndo asks the master to revert transactions.
+var callUndo = peers.Declare[api.UndoRequest, api.UndoResult]("undo")
 
 var errDemoted = errors.New("the master changed during the undo")
 
 // Undo implements the admin API call api.Undo.
 func (r *Changes) Undo(ctx context.Context, req api.UndoRequest) (api.UndoResult, error) {
 	var res api.UndoResult
-	err := r.o.Peers.AskMaster(ctx, callUndo, req, &res)
+	err := callUndo.AskMaster(ctx, r.o.Peers, req, &res)
 	if req.Commit && errors.Is(err, transport.ErrConnectionLost) {
 		err = describeUndo(fmt.Errorf("%w: %w", errOutcome, err))
 	}

@@ -73,7 +73,7 @@ type Keeper struct {
 // New returns the Keeper of a node, and registers the peer calls.
 func New(o Options) *Keeper {
 	a := &Keeper{o: o}
-	peers.Handle(o.Peers, callRotate, a.onRotate)
-	peers.Handle(o.Peers, callReset, a.onReset)
+	callRotate.Handle(o.Peers, a.onRotate)
+	callReset.Handle(o.Peers, a.onReset)
 	return a
 }

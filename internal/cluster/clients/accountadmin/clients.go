@@ -15,14 +15,13 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callReset is the peer call that asks the master to reset the password of a client account. It
-// takes an api.ResetRequest, and returns an api.ResetResult.
-const callReset = "accounts_reset"
+// callReset is the peer call that asks the master to reset the password of a client account.
+var callReset = peers.Declare[api.ResetRequest, api.ResetResult]("accounts_reset")
 
 // CallResetOfSource is the peer call that resets a client's password while the cluster is a replica
 // of an external MySQL server. In that case, the node sends this call to the leader instead of
 // sending callReset to the master. Package replicator handles the call.
-const CallResetOfSource = "accounts_reset_of_source"
+var CallResetOfSource = peers.Declare[api.ResetRequest, api.ResetResult]("accounts_reset_of_source")
 
 // Accounts lists the accounts of clients in this node's server.
 func (a *Keeper) Accounts(ctx context.Context) (api.AccountList, error) {
@@ -42,14 +41,14 @@ func (a *Keeper) Accounts(ctx context.Context) (api.AccountList, error) {
 func (a *Keeper) ResetAccount(ctx context.Context, req api.ResetRequest) (api.ResetResult, error) {
 	var res api.ResetResult
 	if req.FromSource {
-		err := a.o.Peers.CallLeader(ctx, CallResetOfSource, req, &res)
+		err := CallResetOfSource.CallLeader(ctx, a.o.Peers, req, &res)
 		return res, err
 	}
 	generated := req.Password == ""
 	if generated {
 		req.Password = rand.Text()
 	}
-	if err := a.o.Peers.AskMaster(ctx, callReset, req, &res); err != nil {
+	if err := callReset.AskMaster(ctx, a.o.Peers, req, &res); err != nil {
 		return api.ResetResult{}, err
 	}
 	if generated {

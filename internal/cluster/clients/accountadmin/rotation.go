@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/account"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -28,9 +29,8 @@ import (
 // of its agent's MySQL accounts from that nonce.
 const RotationKey journal.Key[string] = "accounts.rotation"
 
-// callRotate is the peer call that asks the leader to rotate the passwords of the agents' MySQL
-// accounts. It takes an api.RotateRequest, and returns an api.RotateResult.
-const callRotate = "accounts_rotate"
+// callRotate is the peer call that asks the leader to rotate the passwords of the agents' MySQL accounts.
+var callRotate = peers.Declare[api.RotateRequest, api.RotateResult]("accounts_rotate")
 
 const (
 	accountsEvery = 500 * time.Millisecond // how often the node checks for a pending rotation
@@ -115,7 +115,7 @@ func (a *Keeper) changeAccounts(ctx context.Context, f func(context.Context) err
 // RotateAccounts rotates the passwords of all members. It can be called on any member.
 func (a *Keeper) RotateAccounts(ctx context.Context, req api.RotateRequest) (api.RotateResult, error) {
 	var res api.RotateResult
-	return res, a.o.Peers.CallLeader(ctx, callRotate, req, &res)
+	return res, callRotate.CallLeader(ctx, a.o.Peers, req, &res)
 }
 
 // onRotate starts a rotation, and returns when all live members have completed it, or after

@@ -75,7 +75,7 @@ func New(o Options) *Logs {
 		id, _ := o.Peers.MemberAt(addr)
 		return id
 	}}
-	peers.Handle(o.Peers, callRead, l.readPage)
+	callRead.Handle(o.Peers, l.readPage)
 	return l
 }
 

@@ -24,7 +24,7 @@ func (l *Logs) Reader(name Name) func(context.Context, api.ClientLogQuery, func(
 }
 
 func (l *Logs) ask(ctx context.Context, nodes []paxos.NodeID, req request) []peers.Reply[page] {
-	return peers.AskEach[page](ctx, l.peers, nodes, callRead, req)
+	return callRead.AskEach(ctx, l.peers, nodes, req)
 }
 
 // merger reads the logs of several members. It holds one page of each.

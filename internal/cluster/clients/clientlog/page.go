@@ -14,12 +14,13 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // callRead asks a member for a page of one of its logs.
-const callRead = "client-log"
+var callRead = peers.Declare[request, page]("client-log")
 
 const (
 	// A page ends when its lines have pageBytes, or when the search for them has taken pageTime.

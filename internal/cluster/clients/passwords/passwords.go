@@ -29,9 +29,8 @@ import (
 // file encrypted with the cluster's secret, so that clients can still log in after all members have
 // restarted.
 
-// callPasswords is the peer call with which members exchange cached passwords. Both its request and
-// its response are a passwordsMessage.
-const callPasswords = "client_passwords"
+// callPasswords is the peer call with which members exchange cached passwords.
+var callPasswords = peers.Declare[passwordsMessage, passwordsMessage]("client_passwords")
 
 const (
 	passwordsFile       = "passwords"
@@ -70,7 +69,7 @@ func Open(cfg *config.Config, secret *identity.Secret, others *peers.Peers, log 
 		log.Warn("password cache not read", telemetry.KeyError, err, telemetry.KeyHint, "clients without TLS may have to log in with TLS once")
 	}
 	p.cache.Merge(records)
-	peers.Handle(others, callPasswords, p.onPasswords)
+	callPasswords.Handle(others, p.onPasswords)
 	return p
 }
 
@@ -131,7 +130,7 @@ func (p *Shared) Run(ctx context.Context) {
 func (p *Shared) exchange(ctx context.Context, m passwordsMessage) bool {
 	ctx, cancel := context.WithTimeout(ctx, passwordsTimeout)
 	defer cancel()
-	answers, failed := peers.AskOthers[passwordsMessage](ctx, p.peers, callPasswords, m)
+	answers, failed := callPasswords.AskOthers(ctx, p.peers, m)
 	for _, x := range answers {
 		p.cache.Merge(x.Records)
 	}

@@ -27,7 +27,7 @@ type automaticRequest struct {
 
 // AddAutomatic adds an automatic rule. An existing rule of that name stays, because an operator may have changed it.
 func (r *Rules) AddAutomatic(ctx context.Context, rule api.Rule, lifetime time.Duration) error {
-	_, err := r.request(ctx, callAddAutomatic, automaticRequest{Rule: rule, Lifetime: lifetime})
+	_, err := request(ctx, r, callAddAutomatic, automaticRequest{Rule: rule, Lifetime: lifetime})
 	return err
 }
 

@@ -28,33 +28,33 @@ func (r *Rules) Add(ctx context.Context, req api.RuleRequest) (api.RuleResult, e
 		return api.RuleResult{}, err
 	}
 	if !isExtended(&req.Rule) {
-		return r.request(ctx, callAdd, req)
+		return request(ctx, r, callAdd, req)
 	}
 	if err := r.requireExtended(peers.UseLastKnown); err != nil {
 		return api.RuleResult{}, err
 	}
-	return r.request(ctx, callAddExtended, req)
+	return request(ctx, r, callAddExtended, req)
 }
 
 // SetMode sets whether a rule is enforced or only counts its matches. It serves api.SetRuleMode.
 func (r *Rules) SetMode(ctx context.Context, req api.RuleModeRequest) (api.RuleResult, error) {
-	return r.request(ctx, callMode, req)
+	return request(ctx, r, callMode, req)
 }
 
 // Remove deletes a rule. It serves api.RemoveRule.
 func (r *Rules) Remove(ctx context.Context, req api.RuleTarget) (api.RuleResult, error) {
-	return r.request(ctx, callRemove, req)
+	return request(ctx, r, callRemove, req)
 }
 
 // request asks the leader to change a rule, and waits briefly until the change is in effect on all
 // members.
-func (r *Rules) request(ctx context.Context, method string, req any) (api.RuleResult, error) {
+func request[Req any](ctx context.Context, r *Rules, method peers.Method[Req, changed], req Req) (api.RuleResult, error) {
 	var c changed
-	if err := r.o.Peers.CallLeader(ctx, method, req, &c); err != nil {
+	if err := method.CallLeader(ctx, r.o.Peers, req, &c); err != nil {
 		return api.RuleResult{}, err
 	}
 	_, incomplete := r.collect(ctx, c.At)
-	if method != callRemove {
+	if method.Name() != callRemove.Name() {
 		incomplete = append(incomplete, r.olderMembers(&c.Rule)...)
 	}
 	return api.RuleResult{Rule: c.Rule, Incomplete: incomplete}, nil

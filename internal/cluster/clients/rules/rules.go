@@ -84,16 +84,16 @@ func (s *stored) keys() journal.Prefix[stored] {
 	return basicKeys
 }
 
-// The names of the peer calls for rules. The leader answers the calls that change a rule. Every
+// The peer calls for rules. The leader answers the calls that change a rule. Every
 // member answers callCounts.
-const (
-	callAdd = "rule_add" // api.RuleRequest -> changed
+var (
+	callAdd = peers.Declare[api.RuleRequest, changed]("rule_add")
 	// callAddExtended is like callAdd. A leader of an earlier release rejects it instead of dropping conditions.
-	callAddExtended  = "rule_add_extended"
-	callAddAutomatic = "rule_add_automatic" // automaticRequest -> changed
-	callMode         = "rule_mode"          // api.RuleModeRequest -> changed
-	callRemove       = "rule_remove"        // api.RuleTarget -> changed
-	callCounts       = "rule_counts"        // paxos.Instance -> report: answered once the settings through that position are in effect
+	callAddExtended  = peers.Declare[api.RuleRequest, changed]("rule_add_extended")
+	callAddAutomatic = peers.Declare[automaticRequest, changed]("rule_add_automatic")
+	callMode         = peers.Declare[api.RuleModeRequest, changed]("rule_mode")
+	callRemove       = peers.Declare[api.RuleTarget, changed]("rule_remove")
+	callCounts       = peers.Declare[paxos.Instance, report]("rule_counts") // waits for the settings through that position
 )
 
 // Options configures Rules.
@@ -118,12 +118,12 @@ type Rules struct {
 // New returns the Rules of this node, and registers the peer calls.
 func New(o Options) *Rules {
 	r := &Rules{o: o}
-	peers.Handle(o.Peers, callAdd, r.onAdd)
-	peers.Handle(o.Peers, callAddExtended, r.onAdd)
-	peers.Handle(o.Peers, callAddAutomatic, r.onAddAutomatic)
-	peers.Handle(o.Peers, callMode, r.onMode)
-	peers.Handle(o.Peers, callRemove, r.onRemove)
-	peers.Handle(o.Peers, callCounts, r.onCounts)
+	callAdd.Handle(o.Peers, r.onAdd)
+	callAddExtended.Handle(o.Peers, r.onAdd)
+	callAddAutomatic.Handle(o.Peers, r.onAddAutomatic)
+	callMode.Handle(o.Peers, r.onMode)
+	callRemove.Handle(o.Peers, r.onRemove)
+	callCounts.Handle(o.Peers, r.onCounts)
 	r.apply()
 	return r
 }
@@ -210,7 +210,7 @@ func (r *Rules) onCounts(ctx context.Context, _ paxos.NodeID, through paxos.Inst
 // collect gathers every member's counters for the rules. Each member first waits until it has
 // applied the settings through the given log position.
 func (r *Rules) collect(ctx context.Context, through paxos.Instance) (reports []report, incomplete []string) {
-	reports, incomplete = peers.AskAll[report](ctx, r.o.Peers, callCounts, through)
+	reports, incomplete = callCounts.AskAll(ctx, r.o.Peers, through)
 	for _, one := range reports {
 		incomplete = append(incomplete, one.Incomplete...)
 	}

@@ -128,7 +128,7 @@ func (c *Clients) owners(ctx context.Context, links []proxy.ClientKey) map[proxy
 	all := map[proxy.ClientKey]owner{}
 	c.peers.EachAlive(func(id paxos.NodeID) {
 		var found []owner
-		if c.peers.Call(ctx, id, callOwners, links, &found) != nil {
+		if callOwners.Call(ctx, c.peers, id, links, &found) != nil {
 			return
 		}
 		mu.Lock()

@@ -13,24 +13,24 @@ import (
 
 // These peer calls carry out KILL statements across members, on behalf of the proxy; see
 // proxy.Members.
-const (
-	callExpectKill = "client_expect_kill" // takes a proxy.Kill and returns []proxy.Client
-	callKnown      = "client_known"       // the form of callExpectKill in earlier releases; takes only the ID
-	callHeldIDs    = "client_held_ids"    // returns []uint32
-	callKill       = "client_kill"        // takes a proxy.Kill
+var (
+	callExpectKill = peers.Declare[proxy.Kill, []proxy.Client]("client_expect_kill")
+	callKnown      = peers.Declare[uint32, []proxy.Client]("client_known") // the form of callExpectKill in earlier releases; takes only the ID
+	callHeldIDs    = peers.Declare[peers.Nothing, []uint32]("client_held_ids")
+	callKill       = peers.Declare[proxy.Kill, peers.Nothing]("client_kill")
 )
 
 func (c *Clients) handleKills() {
-	peers.Handle(c.peers, callExpectKill, func(_ context.Context, _ paxos.NodeID, k proxy.Kill) ([]proxy.Client, error) {
+	callExpectKill.Handle(c.peers, func(_ context.Context, _ paxos.NodeID, k proxy.Kill) ([]proxy.Client, error) {
 		return c.proxy.ExpectKill(k), nil
 	})
-	peers.Handle(c.peers, callKnown, func(_ context.Context, _ paxos.NodeID, id uint32) ([]proxy.Client, error) {
+	callKnown.Handle(c.peers, func(_ context.Context, _ paxos.NodeID, id uint32) ([]proxy.Client, error) {
 		return c.proxy.ExpectKill(proxy.Kill{ID: id, Query: true}), nil
 	})
-	peers.Handle(c.peers, callHeldIDs, func(context.Context, paxos.NodeID, peers.Nothing) ([]uint32, error) {
+	callHeldIDs.Handle(c.peers, func(context.Context, paxos.NodeID, peers.Nothing) ([]uint32, error) {
 		return c.proxy.HeldIDs(), nil
 	})
-	peers.Handle(c.peers, callKill, func(ctx context.Context, _ paxos.NodeID, k proxy.Kill) (peers.Nothing, error) {
+	callKill.Handle(c.peers, func(ctx context.Context, _ paxos.NodeID, k proxy.Kill) (peers.Nothing, error) {
 		if k.Query {
 			return peers.Nothing{}, c.db.Sessions.Interrupt(ctx, k.ID)
 		}
@@ -60,7 +60,7 @@ func (m *Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Cli
 	var mu sync.Mutex
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var known []proxy.Client
-		if m.Peers.Call(ctx, id, callExpectKill, k, &known) != nil && m.Peers.Call(ctx, id, callKnown, k.ID, &known) != nil {
+		if callExpectKill.Call(ctx, m.Peers, id, k, &known) != nil && callKnown.Call(ctx, m.Peers, id, k.ID, &known) != nil {
 			return
 		}
 		mu.Lock()
@@ -83,7 +83,7 @@ func (m *Members) HeldIDs(ctx context.Context, add func(member uint64, ids []uin
 	}
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var ids []uint32
-		if m.Peers.Call(ctx, id, callHeldIDs, peers.Nothing{}, &ids) == nil {
+		if callHeldIDs.Call(ctx, m.Peers, id, peers.Nothing{}, &ids) == nil {
 			m.remember(id, ids)
 			add(uint64(id), ids)
 		}
@@ -108,7 +108,7 @@ func (m *Members) remember(id paxos.NodeID, ids []uint32) {
 
 // Kill runs a KILL on the server of the given member. It implements proxy.Members.
 func (m *Members) Kill(ctx context.Context, member uint64, k proxy.Kill) error {
-	return m.Peers.Call(ctx, paxos.NodeID(member), callKill, k, nil)
+	return callKill.Call(ctx, m.Peers, paxos.NodeID(member), k, nil)
 }
 
 // At returns the ID of the member with the given address, or 0. It implements proxy.Members.

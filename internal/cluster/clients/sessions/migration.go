@@ -13,9 +13,9 @@ import (
 )
 
 // The peer calls about sessions that migrate.
-const (
-	callDetached = "client_detached" // returns proxy.Detached
-	callHarmed   = "client_harmed"   // takes the time.Duration to look back, and returns a harmReport
+var (
+	callDetached = peers.Declare[peers.Nothing, proxy.Detached]("client_detached")
+	callHarmed   = peers.Declare[time.Duration, harmReport]("client_harmed") // takes the time to look back
 )
 
 // migrationWait is how long a member waits for its sessions to migrate before it reports the harmed ones.
@@ -27,17 +27,17 @@ type harmReport struct {
 }
 
 func (c *Clients) handleMigrations() {
-	peers.Handle(c.peers, callDetached, func(context.Context, paxos.NodeID, peers.Nothing) (proxy.Detached, error) {
+	callDetached.Handle(c.peers, func(context.Context, paxos.NodeID, peers.Nothing) (proxy.Detached, error) {
 		return c.proxy.Detached(), nil
 	})
-	peers.Handle(c.peers, callHarmed, c.onHarmed)
+	callHarmed.Handle(c.peers, c.onHarmed)
 }
 
 // Detached implements proxy.Members. A member of an earlier release reports nothing.
 func (m *Members) Detached(ctx context.Context, add func(proxy.Detached)) {
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var d proxy.Detached
-		if m.Peers.Call(ctx, id, callDetached, peers.Nothing{}, &d) == nil {
+		if callDetached.Call(ctx, m.Peers, id, peers.Nothing{}, &d) == nil {
 			add(d)
 		}
 	})
@@ -46,7 +46,7 @@ func (m *Members) Detached(ctx context.Context, add func(proxy.Detached)) {
 // Harmed returns the sessions of all members that a change of master has harmed since the given time, and the
 // reasons why there may be more.
 func (c *Clients) Harmed(ctx context.Context, since time.Time) (all []api.HarmedSession, incomplete []string) {
-	reports, incomplete := peers.AskAll[harmReport](ctx, c.peers, callHarmed, time.Since(since))
+	reports, incomplete := callHarmed.AskAll(ctx, c.peers, time.Since(since))
 	for _, r := range reports {
 		all = append(all, r.Sessions...)
 		incomplete = append(incomplete, r.Incomplete...)

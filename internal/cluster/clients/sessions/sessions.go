@@ -15,10 +15,10 @@ import (
 )
 
 // The peer calls about client sessions.
-const (
-	callSessions   = "client_sessions"    // returns the sessions on the called node's server as []api.Session
-	callEndSession = "client_session_end" // takes an api.EndSessionRequest and returns an api.EndSessionResult
-	callOwners     = "client_owners"      // takes []proxy.ClientKey and returns []owner
+var (
+	callSessions   = peers.Declare[peers.Nothing, []api.Session]("client_sessions") // returns the sessions on the called node's server
+	callEndSession = peers.Declare[api.EndSessionRequest, api.EndSessionResult]("client_session_end")
+	callOwners     = peers.Declare[[]proxy.ClientKey, []owner]("client_owners")
 )
 
 // Clients serves the admin API calls about the cluster's client sessions. It is safe for concurrent
@@ -35,13 +35,13 @@ type Clients struct {
 func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, members *Members) *Clients {
 	others := members.Peers
 	c := &Clients{self: self, proxy: p, db: db, peers: others, members: members}
-	peers.Handle(others, callSessions, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) ([]api.Session, error) {
+	callSessions.Handle(others, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) ([]api.Session, error) {
 		return c.localSessions(ctx)
 	})
-	peers.Handle(others, callEndSession, func(ctx context.Context, _ paxos.NodeID, req api.EndSessionRequest) (api.EndSessionResult, error) {
+	callEndSession.Handle(others, func(ctx context.Context, _ paxos.NodeID, req api.EndSessionRequest) (api.EndSessionResult, error) {
 		return c.end(ctx, req)
 	})
-	peers.Handle(others, callOwners, c.onOwners)
+	callOwners.Handle(others, c.onOwners)
 	c.handleKills()
 	c.handleMigrations()
 	return c
@@ -75,7 +75,7 @@ func (c *Clients) localSessions(ctx context.Context) ([]api.Session, error) {
 
 // Sessions lists the clients of all members that are up.
 func (c *Clients) Sessions(ctx context.Context) (api.SessionList, error) {
-	lists, incomplete := peers.AskAll[[]api.Session](ctx, c.peers, callSessions, peers.Nothing{})
+	lists, incomplete := callSessions.AskAll(ctx, c.peers, peers.Nothing{})
 	list := api.SessionList{Sessions: slices.Concat(lists...), Incomplete: incomplete}
 	slices.SortFunc(list.Sessions, Compare)
 	list.Sessions = slices.CompactFunc(list.Sessions, Same)
@@ -85,7 +85,7 @@ func (c *Clients) Sessions(ctx context.Context) (api.SessionList, error) {
 // EndSession terminates a session on the member that serves it.
 func (c *Clients) EndSession(ctx context.Context, req api.EndSessionRequest) (api.EndSessionResult, error) {
 	var res api.EndSessionResult
-	return res, c.peers.Call(ctx, req.Server, callEndSession, req, &res)
+	return res, callEndSession.Call(ctx, c.peers, req.Server, req, &res)
 }
 
 func (c *Clients) end(ctx context.Context, req api.EndSessionRequest) (api.EndSessionResult, error) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
-	"github.com/phxsql/phxsql/internal/cluster/failover/health"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -24,7 +24,7 @@ func TestServerStalledByFullDiskIsRestarted(t *testing.T) {
 		full := func(full bool) {
 			c.found.Store(nil)
 			if full {
-				c.found.Store(&decide.Problem{Name: health.DiskFull, Severe: true})
+				c.found.Store(&decide.Problem{Name: problem.DataDiskFull, Severe: true})
 			}
 		}
 		lack := func(set string) {

@@ -6,8 +6,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
-	"github.com/phxsql/phxsql/internal/cluster/failover/health"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -67,7 +67,7 @@ func (l *loop) refresh(now time.Time) {
 	l.health.refresh(&l.o, l.server.view.State == decide.EngineRunning, passed, now)
 	l.report.unable(&l.health, l.lead.epoch.Newest)
 	l.refreshRebuild()
-	l.server.refresh(l.health.has(health.DiskFull), l.health.silent > resumeTimeout, now)
+	l.server.refresh(l.health.has(problem.DataDiskFull), l.health.silent > resumeTimeout, now)
 	l.clients.refresh(l.o.Gate)
 	l.requests.extendDrain(l.o.Gate.DrainProgress())
 }
@@ -190,7 +190,7 @@ func (l *loop) others() []decide.Peer {
 			p.Unverified = a.Unverified
 			p.RebuildsIndexes = a.RebuildsIndexes
 			p.Rank, p.ElectableIn = l.o.rank(m.ID), l.o.Peers.ElectableIn(m.ID, l.o.lease(), l.now)
-			p.Rebuilding = slices.ContainsFunc(a.Member.Problems, func(p api.Problem) bool { return p.Name == decide.Rebuilding })
+			p.Rebuilding = slices.ContainsFunc(a.Member.Problems, func(p api.Problem) bool { return p.Name == problem.Rebuilding })
 			p.Current = l.lead.epochAt != 0 && a.Counted >= l.lead.epochAt
 		}
 		p.Applied = l.requests.hasApplied(m.ID, a.Member.Log.Applied, p.Alive)

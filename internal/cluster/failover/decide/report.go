@@ -12,12 +12,6 @@ import (
 // stallThreshold is how long a lagging replica may apply nothing before it is reported as stalled.
 const stallThreshold = 10 * time.Second
 
-// Rebuilding is the problem name for a member that needs a clone of another member.
-var Rebuilding = problem.Rebuilding
-
-// RowsDiffer is the problem name for a member whose data is known to differ from the master's.
-var RowsDiffer = problem.RowsDiffer
-
 // solvedByCatchingUp lists the problems whose automatic remedy is replication or a clone.
 var solvedByCatchingUp = []string{
 	problem.Diverged, problem.RowsDiffer, problem.Rebuilding, problem.Unproved, problem.ReplicationStopped, problem.StepFailing,
@@ -65,7 +59,7 @@ func (v *View) problems() []Problem {
 			"it clones another member automatically; its own data is moved to data.old")
 	}
 	if v.Rebuild.Differs != "" {
-		add(RowsDiffer, v.Rebuild.Differs,
+		add(problem.RowsDiffer, v.Rebuild.Differs,
 			"this member serves no reads and is not promoted until it has been repaired or rebuilt, which is automatic; 'phxsql why' has the details")
 	}
 	if v.Rebuild.active() && e.Errant == "" {
@@ -73,7 +67,7 @@ func (v *View) problems() []Problem {
 		if v.lastFollower() {
 			text = "this starts automatically when another follower is able to take over"
 		}
-		add(Rebuilding, v.Rebuild.Reason, text)
+		add(problem.Rebuilding, v.Rebuild.Reason, text)
 	}
 	if v.Rebuild.Unverified && !v.Rebuild.active() {
 		reason, hint := "the server's data is new: it is verified against the master before it serves reads",

@@ -158,9 +158,6 @@ func (c *Checks) Probe(ctx context.Context, dir, log string) {
 	}
 }
 
-// DiskFull is the problem name for a data disk without any free space.
-var DiskFull = problem.DataDiskFull
-
 // probeFile checks whether a file can be written and synced.
 func probeFile(path string) *decide.Problem {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
@@ -176,7 +173,7 @@ func probeFile(path string) *decide.Problem {
 		return nil
 	case errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT):
 		return &decide.Problem{
-			Name: DiskFull, Severe: true, Reason: "the data disk is full",
+			Name: problem.DataDiskFull, Severe: true, Reason: "the data disk is full",
 			Hint: "free space on that disk; the server resumes or is restarted automatically",
 		}
 	}
@@ -212,7 +209,7 @@ func IsDiskLow(p decide.Problem) bool { return p.Name == problem.DiskLow }
 // TolerateShortage changes a list of problems so that a lack of disk space causes no change of master.
 func TolerateShortage(problems []decide.Problem) []decide.Problem {
 	for i := range problems {
-		if problems[i].Name == DiskFull {
+		if problems[i].Name == problem.DataDiskFull {
 			problems[i].Severe = false
 		}
 	}

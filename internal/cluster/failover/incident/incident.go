@@ -74,8 +74,8 @@ type finding struct {
 func New(o Options) *Examiner {
 	x := &Examiner{o: o}
 	x.changes.Store(&changes{})
-	peers.Handle(o.Peers, callLastCrash, x.onLastCrash)
-	peers.Handle(o.Peers, callCrashedBy, x.onCrashedBy)
+	callLastCrash.Handle(o.Peers, x.onLastCrash)
+	callCrashedBy.Handle(o.Peers, x.onCrashedBy)
 	return x
 }
 

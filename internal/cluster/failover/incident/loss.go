@@ -5,12 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callLastCrash asks a member about its server's last crash. It takes a crashRequest, and returns a crashAnswer.
-const callLastCrash = "last_crash"
+// callLastCrash asks a member about its server's last crash.
+var callLastCrash = peers.Declare[crashRequest, crashAnswer]("last_crash")
 
 // askTimeout limits how long an interrupted statement waits for a member's answer.
 const askTimeout = 300 * time.Millisecond
@@ -68,7 +69,7 @@ func (x *Examiner) ExplainLoss(c proxy.ServerConnection) proxy.Loss {
 func (x *Examiner) askLastCrash(member paxos.NodeID, req crashRequest, limit time.Duration) (answer crashAnswer) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	if x.o.Peers.Call(ctx, member, callLastCrash, req, &answer) != nil {
+	if callLastCrash.Call(ctx, x.o.Peers, member, req, &answer) != nil {
 		return crashAnswer{}
 	}
 	return answer

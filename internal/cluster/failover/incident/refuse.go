@@ -17,7 +17,7 @@ import (
 
 // callCrashedBy asks a member whether a statement has recently crashed its server. It takes the statement's digest,
 // and returns a bool.
-const callCrashedBy = "crashed_by"
+var callCrashedBy = peers.Declare[string, bool]("crashed_by")
 
 const (
 	// causeAge is how long a crash counts against a statement. A node remembers its latest maxCauses.
@@ -65,7 +65,7 @@ func (x *Examiner) refuseIfRepeated(c cause) {
 func (x *Examiner) crashedOthers(c cause) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), ruleWait/2)
 	defer cancel()
-	answers, _ := peers.AskOthers[bool](ctx, x.o.Peers, callCrashedBy, c.pattern.Digest())
+	answers, _ := callCrashedBy.AskOthers(ctx, x.o.Peers, c.pattern.Digest())
 	return slices.Contains(answers, true)
 }
 

@@ -28,8 +28,8 @@ const pinKey journal.Key[paxos.NodeID] = "switchover.pinned"
 
 var preferenceKeys = []string{"switchover.prefer", config.PreferZoneKey, config.ReturnAfterKey}
 
-// callPin asks the leader to store a member's ID under pinKey: paxos.NodeID -> peers.Nothing.
-const callPin = "pin_master"
+// callPin asks the leader to store a member's ID under pinKey.
+var callPin = peers.Declare[paxos.NodeID, peers.Nothing]("pin_master")
 
 const checkEvery = time.Second
 
@@ -55,7 +55,7 @@ type Preference struct{ o Options }
 // New returns the Preference of a node, and registers its peer call.
 func New(o Options) *Preference {
 	p := &Preference{o}
-	peers.Handle(o.Peers, callPin, p.onPin)
+	callPin.Handle(o.Peers, p.onPin)
 	return p
 }
 
@@ -77,7 +77,7 @@ func (p *Preference) Pin(ctx context.Context, master paxos.NodeID) error {
 	if p.o.Settings.Now().Switchover.ReturnAfter == 0 {
 		return nil
 	}
-	if err := p.o.Peers.CallLeader(ctx, callPin, master, nil); err != nil {
+	if err := callPin.CallLeader(ctx, p.o.Peers, master, nil); err != nil {
 		return api.Unavailable("not_pinned", "the switchover has succeeded, but the master role may return to a preferred member: "+err.Error(),
 			"repeat the command").Because(err)
 	}

@@ -7,9 +7,6 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Method is the peer call that carries a Request and returns a Response.
-const Method = "virtual_ip"
-
 // Request asks a member to grant the lease on the address, or releases that lease.
 type Request struct {
 	// Boot identifies the sender's process. Seq increases with every request of that process.

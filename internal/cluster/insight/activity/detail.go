@@ -88,7 +88,7 @@ func (r *Recorder) Plan(ctx context.Context, q api.PlanQuery) (api.StatementPlan
 		err = errUnreachable
 		if m.Alive {
 			call, cancel := context.WithTimeout(ctx, planTimeout)
-			err = r.o.Peers.Call(call, m.ID, callPlan, q, &plan)
+			err = callPlan.Call(call, r.o.Peers, m.ID, q, &plan)
 			cancel()
 		}
 		if err != nil {

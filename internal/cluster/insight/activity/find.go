@@ -32,7 +32,7 @@ func (r *Recorder) FindPattern(ctx context.Context, prefix string) (string, fing
 		found = append(found, parseDigest(s.Digest, s.Text, size))
 	}
 	if !slices.ContainsFunc(found, digestPattern.usable) {
-		replies, _ := askServers[[]digestPattern](ctx, r.o, callPatterns, prefix) // search has reported such an error
+		replies, _ := askServers(ctx, r.o, callPatterns, prefix) // search has reported such an error
 		answers, failed := peers.Split(replies)
 		found, incomplete = append(slices.Concat(answers...), found...), append(incomplete, failed...)
 	}

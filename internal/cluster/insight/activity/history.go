@@ -129,11 +129,15 @@ type historyQuery struct {
 	Step time.Duration `json:"step"`
 }
 
+// part returns a copy of the requested series, which later samples do not change.
 func (h *history) part(q historyQuery) *history {
 	var part history
 	for i, r := range loadResolutions {
 		if q.Step == 0 || q.Step == r.step {
-			part[i] = h[i]
+			part[i] = slices.Clone(h[i])
+			for j, step := range part[i] {
+				part[i][j].Value = slices.Clone(step.Value)
+			}
 		}
 	}
 	return &part

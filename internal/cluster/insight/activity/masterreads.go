@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	callMasterReads = "master_reads" // nothing -> []api.MasterRead
 	// maxMasterReads limits the statements in api.TopSQL.MasterReads, and those that each member contributes.
 	maxMasterReads = 100
 )
+
+var callMasterReads = peers.Declare[peers.Nothing, []api.MasterRead]("master_reads")
 
 // readsByReason returns the value of api.SplitReads.OnMaster.
 func readsByReason(counts []placement.Count) map[string]uint64 {
@@ -60,7 +61,7 @@ func (r *Recorder) masterReads(ctx context.Context) (reads []api.MasterRead) {
 	if st, err := r.o.Status(ctx); err != nil || len(st.MasterReads) == 0 {
 		return nil
 	}
-	replies, _ := askServers[[]api.MasterRead](ctx, r.o, callMasterReads, peers.Nothing{}) // TopSQL reports the same error
+	replies, _ := askServers(ctx, r.o, callMasterReads, peers.Nothing{}) // TopSQL reports the same error
 	for _, reply := range replies {
 		reads = append(reads, reply.Value...)
 	}

@@ -68,7 +68,7 @@ func (r *Recorder) copyMaster(ctx context.Context) {
 		q := topQuery{TimeRange: api.TimeRange{From: end.Add(-digestsEvery), To: end}, Step: digestsEvery}
 		var a topAnswer
 		call, cancel := context.WithTimeout(ctx, digestsEvery/2)
-		err := r.o.Peers.Call(call, members[i].ID, callTop, q, &a)
+		err := callTop.Call(call, r.o.Peers, members[i].ID, q, &a)
 		cancel()
 		if err == nil {
 			r.mu.Lock()

@@ -11,7 +11,6 @@ package activity
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -44,12 +43,14 @@ const (
 	// histogramsWithin limits the time spent reading latency histograms each time the statement
 	// digests are read. The limit matters on an overloaded server.
 	histogramsWithin = time.Second
+)
 
-	callHistory  = "load_history"    // historyQuery -> history
-	callTop      = "top_sql"         // topQuery -> topAnswer
-	callPlan     = "statement_plan"  // api.PlanQuery -> api.StatementPlan
-	callPatterns = "digest_patterns" // a prefix of a digest -> []digestPattern
-	callSessions = "active_sessions" // api.SessionQuery -> api.ActiveSessions
+var (
+	callHistory  = peers.Declare[historyQuery, history]("load_history")
+	callTop      = peers.Declare[topQuery, topAnswer]("top_sql")
+	callPlan     = peers.Declare[api.PlanQuery, api.StatementPlan]("statement_plan")
+	callPatterns = peers.Declare[string, []digestPattern]("digest_patterns") // takes a prefix of a digest
+	callSessions = peers.Declare[api.SessionQuery, api.ActiveSessions]("active_sessions")
 )
 
 // Options configures a Recorder.
@@ -107,16 +108,16 @@ func New(o Options) *Recorder {
 	r.loadSaved = r.started
 	r.statements.started = r.started
 	r.explaining, r.restored = make(chan struct{}, 1), make(chan struct{})
-	peers.Handle(o.Peers, callPlan, r.ownPlan)
-	peers.Handle(o.Peers, callHistory, func(_ context.Context, _ paxos.NodeID, q historyQuery) (json.RawMessage, error) {
+	callPlan.Handle(o.Peers, r.ownPlan)
+	callHistory.Handle(o.Peers, func(_ context.Context, _ paxos.NodeID, q historyQuery) (history, error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return json.Marshal(r.history.part(q))
+		return *r.history.part(q), nil
 	})
-	peers.Handle(o.Peers, callTop, r.ownTop)
-	peers.Handle(o.Peers, callMasterReads, r.ownMasterReads)
-	peers.Handle(o.Peers, callPatterns, r.sessions.patterns)
-	peers.Handle(o.Peers, callSessions, func(ctx context.Context, from paxos.NodeID, q api.SessionQuery) (api.ActiveSessions, error) {
+	callTop.Handle(o.Peers, r.ownTop)
+	callMasterReads.Handle(o.Peers, r.ownMasterReads)
+	callPatterns.Handle(o.Peers, r.sessions.patterns)
+	callSessions.Handle(o.Peers, func(ctx context.Context, from paxos.NodeID, q api.SessionQuery) (api.ActiveSessions, error) {
 		list, err := r.sessions.list(ctx, from, q)
 		list.Deadlock = r.locks.deadlock.Load()
 		return list, err
@@ -209,7 +210,7 @@ func (r *Recorder) fetchHistory(ctx context.Context) {
 		}
 		var got []history
 		for _, x := range loadResolutions {
-			parts, _ := peers.AskOthers[history](ctx, r.o.Peers, callHistory, historyQuery{x.step})
+			parts, _ := callHistory.AskOthers(ctx, r.o.Peers, historyQuery{x.step})
 			got = append(got, parts...)
 		}
 		r.mu.Lock()
@@ -308,7 +309,7 @@ func (r *Recorder) TopSQL(ctx context.Context, span api.TimeRange) api.TopSQL {
 // second result explains any gaps in the statistics, such as a member that did not respond.
 func (r *Recorder) rank(ctx context.Context, q topQuery) (all ranking, incomplete []string) {
 	all = ranking{}
-	replies, err := askServers[topAnswer](ctx, r.o, callTop, q)
+	replies, err := askServers(ctx, r.o, callTop, q)
 	if err != nil {
 		return all, []string{err.Error()}
 	}
@@ -336,7 +337,7 @@ func (r *Recorder) rank(ctx context.Context, q topQuery) (all ranking, incomplet
 // ActiveSessions lists the sessions of all members, those that block others first. It serves
 // api.ListActiveSessions.
 func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.ActiveSessions {
-	replies, err := askServers[api.ActiveSessions](ctx, r.o, callSessions, q)
+	replies, err := askServers(ctx, r.o, callSessions, q)
 	answers, failed := peers.Split(replies)
 	if err != nil {
 		failed = []string{err.Error()}
@@ -359,7 +360,7 @@ func (r *Recorder) ActiveSessions(ctx context.Context, q api.SessionQuery) api.A
 
 // askServers sends a request to every member that runs a mysqld, including this member. It does not
 // wait for members that are known to be unreachable.
-func askServers[Res any](ctx context.Context, o Options, method string, req any) ([]peers.Reply[Res], error) {
+func askServers[Req, Res any](ctx context.Context, o Options, method peers.Method[Req, Res], req Req) ([]peers.Reply[Res], error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	members, err := servers(ctx, o)
@@ -372,7 +373,7 @@ func askServers[Res any](ctx context.Context, o Options, method string, req any)
 			unreachable = append(unreachable, peers.Reply[Res]{Node: m.ID, Err: errUnreachable})
 		}
 	}
-	return append(peers.CallEach[Res](ctx, o.Peers, alive, method, req), unreachable...), err
+	return append(method.CallEach(ctx, o.Peers, alive, req), unreachable...), err
 }
 
 var errUnreachable = errors.New("it is unreachable")

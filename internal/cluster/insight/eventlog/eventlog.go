@@ -113,8 +113,8 @@ func Open(o Options) (*Log, error) {
 	if l.past, err = readMasterState(o.Dir); err != nil {
 		return nil, err
 	}
-	peers.Handle(o.Peers, callNotice, l.onNotice)
-	peers.Handle(o.Peers, callHistory, l.onHistory)
+	callNotice.Handle(o.Peers, l.onNotice)
+	callHistory.Handle(o.Peers, l.onHistory)
 	return l, nil
 }
 
@@ -287,7 +287,7 @@ func (l *Log) publish(ctx context.Context) {
 			return
 		}
 		ctx, cancel := context.WithTimeout(ctx, publishTimeout)
-		err := l.o.Peers.Call(ctx, leader, callNotice, noticeRequest{Kind: entry.Event, Text: string(e.Encode())}, nil)
+		err := callNotice.Call(ctx, l.o.Peers, leader, noticeRequest{Kind: entry.Event, Text: string(e.Encode())}, nil)
 		cancel()
 		if err != nil {
 			l.o.Logger.Debug("event not published", telemetry.KeyTo, uint64(leader), telemetry.KeyError, err)
@@ -312,7 +312,7 @@ func (l *Log) fetch(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
 	defer cancel()
 	var res historyAnswer
-	if err := l.o.Peers.Call(ctx, leader, callHistory, peers.Nothing{}, &res); err != nil {
+	if err := callHistory.Call(ctx, l.o.Peers, leader, peers.Nothing{}, &res); err != nil {
 		l.o.Logger.Debug("older events not fetched", telemetry.KeyFrom, uint64(leader), telemetry.KeyError, err)
 		return
 	}

@@ -13,9 +13,9 @@ import (
 )
 
 // The peer calls that carry events.
-const (
-	callNotice  = "notice"  // noticeRequest -> noticeAnswer: asks the leader to append a notice to the log
-	callHistory = "history" // nothing -> historyAnswer: the newest events that the node knows
+var (
+	callNotice  = peers.Declare[noticeRequest, noticeAnswer]("notice")   // asks the leader to append a notice to the log
+	callHistory = peers.Declare[peers.Nothing, historyAnswer]("history") // the newest events that the node knows
 )
 
 type noticeRequest struct {

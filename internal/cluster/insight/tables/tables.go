@@ -20,11 +20,12 @@ import (
 )
 
 const (
-	callReport = "table_report" // api.TableQuery -> api.TableReport
 	// timeLimit is the time limit of an inspection. When it expires, the member returns an
 	// incomplete report on the tables inspected so far.
 	timeLimit = 20 * time.Second
 )
+
+var callReport = peers.Declare[api.TableQuery, api.TableReport]("table_report")
 
 // Options configures a Reporter.
 type Options struct {
@@ -48,7 +49,7 @@ type outcome struct {
 // New returns a Reporter, and registers the call that it answers for other members.
 func New(o Options) *Reporter {
 	r := &Reporter{o: o}
-	peers.Handle(o.Peers, callReport, r.own)
+	callReport.Handle(o.Peers, r.own)
 	return r
 }
 
@@ -59,7 +60,7 @@ func New(o Options) *Reporter {
 func (r *Reporter) Report(ctx context.Context, q api.TableQuery) (res api.TableReport, err error) {
 	why := "there is no master"
 	if master := r.o.Peers.Master(); master != 0 && r.o.Peers.Reaches(master) {
-		if err = r.o.Peers.Call(ctx, master, callReport, q, &res); !transport.IsUnknownMethod(err) {
+		if err = callReport.Call(ctx, r.o.Peers, master, q, &res); !transport.IsUnknownMethod(err) {
 			return res, err
 		}
 		why = "the master runs an earlier release"

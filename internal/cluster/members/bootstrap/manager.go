@@ -36,11 +36,12 @@ const (
 )
 
 const (
-	callSetHosts = "member_set" // api.HostsRequest -> api.HostsRequest, to the leader
-	manageEvery  = 500 * time.Millisecond
-	assessEvery  = 2 * time.Second
-	stepTimeout  = 30 * time.Second
+	manageEvery = 500 * time.Millisecond
+	assessEvery = 2 * time.Second
+	stepTimeout = 30 * time.Second
 )
+
+var callSetHosts = peers.Declare[api.HostsRequest, api.HostsRequest]("member_set") // to the leader
 
 // ErrSuperseded is the error with which a node stops if its ID can no longer be used. At its next
 // start, the node moves its old data aside and joins as a new member.
@@ -87,7 +88,7 @@ type Manager struct {
 // NewManager returns the Manager of a node, and registers the peer calls.
 func NewManager(o Options) *Manager {
 	m := &Manager{o: o}
-	peers.Handle(o.Peers, callSetHosts, m.onSetHosts)
+	callSetHosts.Handle(o.Peers, m.onSetHosts)
 	return m
 }
 
@@ -135,7 +136,7 @@ func (m *Manager) report() api.Discovery {
 
 // SetHosts commits the list of intended members. It can be called on any member.
 func (m *Manager) SetHosts(ctx context.Context, req api.HostsRequest) (api.HostsRequest, error) {
-	return req, m.o.Peers.CallLeader(ctx, callSetHosts, req, nil)
+	return req, callSetHosts.CallLeader(ctx, m.o.Peers, req, nil)
 }
 
 func (m *Manager) onSetHosts(ctx context.Context, _ paxos.NodeID, req api.HostsRequest) (api.HostsRequest, error) {

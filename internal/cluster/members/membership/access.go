@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/problem"
@@ -26,9 +27,9 @@ import (
 const AccessKey journal.Prefix[tokenRecord] = "access."
 
 // RPCs to the leader for admin API tokens. Older releases do not support them.
-const (
-	callAddAccess    = "access_add"    // addTokenRequest -> tokenRecord
-	callRevokeAccess = "access_revoke" // api.RevokeRequest -> api.TokenInfo
+var (
+	callAddAccess    = peers.Declare[addTokenRequest, tokenRecord]("access_add")
+	callRevokeAccess = peers.Declare[api.RevokeRequest, api.TokenInfo]("access_revoke")
 )
 
 // createAccess creates an admin API token.
@@ -40,7 +41,7 @@ func (t *TokenService) createAccess(ctx context.Context, req api.TokenRequest) (
 	}
 	secret := rand.Text()
 	var r tokenRecord
-	err := t.o.Peers.CallLeader(ctx, callAddAccess,
+	err := callAddAccess.CallLeader(ctx, t.o.Peers,
 		addTokenRequest{Hash: hashToken(secret), Role: req.Role, Name: req.Name, Lifetime: req.Lifetime, By: req.By}, &r)
 	if err != nil {
 		return api.TokenResult{}, explainOldLeader(err)

@@ -20,11 +20,11 @@ import (
 const changeTimeout = 30 * time.Second
 
 // Membership RPCs to the leader. All are idempotent.
-const (
-	callAdd     = "member_add"     // api.AddRequest: add a new, running node as a learner
-	callPromote = "member_promote" // promoteRequest: assign a caught-up member its final role
-	callRemove  = "member_remove"  // removeRequest
-	callRole    = "member_role"    // roleRequest: change a learner to a voter, or vice versa
+var (
+	callAdd     = peers.Declare[api.AddRequest, api.MembersResult]("member_add") // add a new, running node as a learner
+	callPromote = peers.Declare[promoteRequest, peers.Nothing]("member_promote") // assign a caught-up member its final role
+	callRemove  = peers.Declare[removeRequest, api.MembersResult]("member_remove")
+	callRole    = peers.Declare[roleRequest, api.MembersResult]("member_role") // change a learner to a voter, or vice versa
 )
 
 type promoteRequest struct {
@@ -46,7 +46,7 @@ type roleRequest struct {
 // AddMember adds a node to the cluster. It can be called on any member.
 func (s *Service) AddMember(ctx context.Context, req api.AddRequest) (api.MembersResult, error) {
 	var res api.MembersResult
-	return res, s.o.Peers.CallLeader(ctx, callAdd, req, &res)
+	return res, callAdd.CallLeader(ctx, s.o.Peers, req, &res)
 }
 
 // RemoveMember removes a member. It can be called on any member. A leader transfers leadership
@@ -60,7 +60,7 @@ func (s *Service) RemoveMember(ctx context.Context, who string, force bool) (api
 	if err := s.transferLeadershipFrom(ctx, id); err != nil {
 		return res, err
 	}
-	return res, s.o.Peers.CallLeader(ctx, callRemove, removeRequest{id, force}, &res)
+	return res, callRemove.CallLeader(ctx, s.o.Peers, removeRequest{id, force}, &res)
 }
 
 // transferLeadershipFrom moves the master role and leadership away from the given member, if that

@@ -25,9 +25,9 @@ var errStopped = errors.New("this node is stopping")
 
 // The RPCs that set up a cluster. They go to new nodes, except for the RPC that creates the first
 // account, which goes to the master.
-const (
-	callJoin       = "join"        // joinRequest -> joinAnswer: prepare to become a member
-	callCreateUser = "create_user" // userRequest: to the master
+var (
+	callJoin       = peers.Declare[joinRequest, joinAnswer]("join")           // prepare to become a member
+	callCreateUser = peers.Declare[userRequest, peers.Nothing]("create_user") // to the master
 )
 
 type joinRequest struct {
@@ -184,7 +184,7 @@ func (s *Service) callNew(ctx context.Context, id paxos.NodeID, req joinRequest,
 			}
 		}
 	}()
-	return s.o.Peers.Call(ctx, id, callJoin, req, ans)
+	return callJoin.Call(ctx, s.o.Peers, id, req, ans)
 }
 
 // unreachable returns the error for a new node that has not responded to a join request.
@@ -288,7 +288,7 @@ func (s *Service) firstUser(ctx context.Context, req api.InitRequest, res api.In
 		password = rand.Text()
 		res.Password = password
 	}
-	if err := s.o.Peers.Call(ctx, s.o.Peers.Master(), callCreateUser, userRequest{req.User, password}, nil); err != nil {
+	if err := callCreateUser.Call(ctx, s.o.Peers, s.o.Peers.Master(), userRequest{req.User, password}, nil); err != nil {
 		if _, ok := errors.AsType[*api.Error](err); ok {
 			return res, err
 		}

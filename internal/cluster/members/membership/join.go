@@ -67,7 +67,7 @@ func (s *Service) joinStep(ctx context.Context, w Join) (done bool, err error) {
 		if !s.caughtUpToJoin() {
 			return false, nil
 		}
-		return false, s.o.Peers.CallLeader(ctx, callPromote, promoteRequest{ID: s.o.Self, Role: w.Role, Replace: w.Replace}, nil)
+		return false, callPromote.CallLeader(ctx, s.o.Peers, promoteRequest{ID: s.o.Self, Role: w.Role, Replace: w.Replace}, nil)
 	case len(w.Seeds) > 0 && (w.Cluster == "" || time.Since(s.asked) > joinRetryInterval):
 		// Send the join request. Repeat it if there is no progress, because the inviting member may have failed.
 		s.asked = time.Now()

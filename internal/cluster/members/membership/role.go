@@ -26,7 +26,7 @@ func (s *Service) ChangeRole(ctx context.Context, who, role string) (api.Members
 			return res, err
 		}
 	}
-	return res, s.o.Peers.CallLeader(ctx, callRole, roleRequest{id, role}, &res)
+	return res, callRole.CallLeader(ctx, s.o.Peers, roleRequest{id, role}, &res)
 }
 
 func (s *Service) onRole(ctx context.Context, _ paxos.NodeID, req roleRequest) (api.MembersResult, error) {

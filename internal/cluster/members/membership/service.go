@@ -86,11 +86,11 @@ type Service struct {
 // New returns a Service and registers its RPC handlers.
 func New(o Options) *Service {
 	s := &Service{o: o}
-	peers.Handle(o.Peers, callAdd, s.onAdd)
-	peers.Handle(o.Peers, callPromote, s.onPromote)
-	peers.Handle(o.Peers, callRemove, s.onRemove)
-	peers.Handle(o.Peers, callRole, s.onRole)
-	peers.Handle(o.Peers, callJoin, s.onJoin)
-	peers.Handle(o.Peers, callCreateUser, s.onCreateUser)
+	callAdd.Handle(o.Peers, s.onAdd)
+	callPromote.Handle(o.Peers, s.onPromote)
+	callRemove.Handle(o.Peers, s.onRemove)
+	callRole.Handle(o.Peers, s.onRole)
+	callJoin.Handle(o.Peers, s.onJoin)
+	callCreateUser.Handle(o.Peers, s.onCreateUser)
 	return s
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -32,10 +33,10 @@ const (
 )
 
 // Token RPCs to the leader.
-const (
-	callAddToken    = "token_add"    // addTokenRequest -> tokenRecord
-	callRevokeToken = "token_revoke" // api.RevokeRequest -> api.TokenInfo
-	callRedeem      = "redeem"       // redemption -> api.RedeemResult
+var (
+	callAddToken    = peers.Declare[addTokenRequest, tokenRecord]("token_add")
+	callRevokeToken = peers.Declare[api.RevokeRequest, api.TokenInfo]("token_revoke")
+	callRedeem      = peers.Declare[redemption, api.RedeemResult]("redeem")
 )
 
 type addTokenRequest struct {

@@ -51,11 +51,11 @@ type TokenService struct{ o TokenOptions }
 // NewTokens returns a TokenService and registers its RPC handlers.
 func NewTokens(o TokenOptions) *TokenService {
 	t := &TokenService{o}
-	peers.Handle(o.Peers, callAddToken, t.onAddToken)
-	peers.Handle(o.Peers, callRevokeToken, t.onRevokeToken)
-	peers.Handle(o.Peers, callRedeem, t.onRedeem)
-	peers.Handle(o.Peers, callAddAccess, t.onAddAccess)
-	peers.Handle(o.Peers, callRevokeAccess, t.onRevokeToken)
+	callAddToken.Handle(o.Peers, t.onAddToken)
+	callRevokeToken.Handle(o.Peers, t.onRevokeToken)
+	callRedeem.Handle(o.Peers, t.onRedeem)
+	callAddAccess.Handle(o.Peers, t.onAddAccess)
+	callRevokeAccess.Handle(o.Peers, t.onRevokeToken)
 	return t
 }
 
@@ -76,7 +76,7 @@ func (t *TokenService) CreateToken(ctx context.Context, req api.TokenRequest) (a
 	}
 	secret := rand.Text()
 	var r tokenRecord
-	if err := t.o.Peers.CallLeader(ctx, callAddToken,
+	if err := callAddToken.CallLeader(ctx, t.o.Peers,
 		addTokenRequest{Hash: hashToken(secret), Role: role, Lifetime: api.Seconds(life), By: req.By}, &r); err != nil {
 		return api.TokenResult{}, err
 	}
@@ -108,10 +108,10 @@ func (t *TokenService) RevokeToken(ctx context.Context, req api.RevokeRequest) (
 	var res api.TokenInfo
 	s, _ := t.o.Settings()
 	if AccessKey.Key(req.ID).IsSet(s) {
-		err := t.o.Peers.CallLeader(ctx, callRevokeAccess, req, &res)
+		err := callRevokeAccess.CallLeader(ctx, t.o.Peers, req, &res)
 		return res, explainOldLeader(err)
 	}
-	return res, t.o.Peers.CallLeader(ctx, callRevokeToken, req, &res)
+	return res, callRevokeToken.CallLeader(ctx, t.o.Peers, req, &res)
 }
 
 func (t *TokenService) onRevokeToken(ctx context.Context, _ paxos.NodeID, req api.RevokeRequest) (api.TokenInfo, error) {
@@ -141,7 +141,7 @@ func (t *TokenService) Redeem(ctx context.Context, req api.RedeemRequest) (api.R
 	if req.For != nil {
 		r.Node, r.Key = req.For.ID, req.For.Key
 	}
-	return res, t.o.Peers.CallLeader(ctx, callRedeem, r, &res)
+	return res, callRedeem.CallLeader(ctx, t.o.Peers, r, &res)
 }
 
 // redemption is the form of api.RedeemRequest that is sent between members. Older releases read

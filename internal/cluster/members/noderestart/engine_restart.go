@@ -13,7 +13,7 @@ import (
 )
 
 // callRestartEngine tells a member to restart only its mysqld. The member keeps its vote, so the leader is not asked.
-const callRestartEngine = "restart_engine"
+var callRestartEngine = peers.Declare[peers.Nothing, peers.Nothing]("restart_engine")
 
 // nodeOptions matches the options of mysqld that the node itself reads when it starts.
 var nodeOptions = regexp.MustCompile(`^(ssl|tls|session_track_|event_scheduler$|require_secure_transport$)`)

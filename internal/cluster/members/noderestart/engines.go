@@ -41,7 +41,7 @@ func (r *Restarter) installed(ctx context.Context) (next, latest string, err err
 // AllowSeries permits a member to upgrade to a later MySQL series at its next restart. It can be
 // called on any member.
 func (r *Restarter) AllowSeries(ctx context.Context, req api.SeriesRequest) (api.SeriesRequest, error) {
-	return req, r.o.Peers.Call(ctx, req.Member, callAllowSeries, req, nil)
+	return req, callAllowSeries.Call(ctx, r.o.Peers, req.Member, req, nil)
 }
 
 func (r *Restarter) onAllowSeries(_ context.Context, _ paxos.NodeID, req api.SeriesRequest) (peers.Nothing, error) {
@@ -58,7 +58,7 @@ func (r *Restarter) onAllowSeries(_ context.Context, _ paxos.NodeID, req api.Ser
 // PutBack makes a member return to its earlier MySQL series at its next restart. It can be called
 // on any member.
 func (r *Restarter) PutBack(ctx context.Context, req api.SeriesRequest) (api.SeriesRequest, error) {
-	return req, r.o.Peers.Call(ctx, req.Member, callPutBack, req, nil)
+	return req, callPutBack.Call(ctx, r.o.Peers, req.Member, req, nil)
 }
 
 func (r *Restarter) onPutBack(ctx context.Context, _ paxos.NodeID, req api.SeriesRequest) (peers.Nothing, error) {
@@ -86,7 +86,7 @@ func (r *Restarter) Engines(ctx context.Context) ([]api.MemberEngine, error) {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
 	defer cancel()
 	all := []api.MemberEngine{}
-	for _, reply := range peers.CallEach[api.MemberEngine](ctx, r.o.Peers, peers.IDs(r.o.Group.Leader().Members.List), callNextEngine, peers.Nothing{}) {
+	for _, reply := range callNextEngine.CallEach(ctx, r.o.Peers, peers.IDs(r.o.Group.Leader().Members.List), peers.Nothing{}) {
 		e := reply.Value
 		if reply.Err != nil {
 			e = api.MemberEngine{Problem: reply.Err.Error()}

@@ -21,7 +21,7 @@ import (
 // member that could upgrade to that release's series also has it validate the member's options.
 func (r *Restarter) CheckEngine(ctx context.Context, q api.EngineQuery) (api.EngineReport, error) {
 	var report api.EngineReport
-	if err := r.o.Peers.AskMaster(ctx, callFindings, q, &report); err != nil {
+	if err := callFindings.AskMaster(ctx, r.o.Peers, q, &report); err != nil {
 		return report, explainOldRelease(err)
 	}
 	if !install.NewerSeries(report.Release, report.Running) {
@@ -31,7 +31,7 @@ func (r *Restarter) CheckEngine(ctx context.Context, q api.EngineQuery) (api.Eng
 		Name: "server_options", New: true, Summary: "the later series does not start with a member's options",
 		Remedy: "remove the option from [engine.options] in the member's file, or with 'phxsql config unset'",
 	}
-	for _, reply := range peers.CallEach[string](ctx, r.o.Peers, peers.IDs(r.o.Group.Leader().Members.List), callTryOptions, q) {
+	for _, reply := range callTryOptions.CallEach(ctx, r.o.Peers, peers.IDs(r.o.Group.Leader().Members.List), q) {
 		if reply.Err != nil {
 			return report, fmt.Errorf("check the options of member %d: %w", reply.Node, explainOldRelease(reply.Err))
 		}

@@ -12,10 +12,10 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Both peer calls take a maintenanceRequest.
-const (
-	callMaintenance     = "member_maintenance" // sent to the leader, which checks the quorum
-	callMaintenanceSelf = "maintenance_self"
+// The peer calls for maintenance.
+var (
+	callMaintenance     = peers.Declare[maintenanceRequest, peers.Nothing]("member_maintenance") // sent to the leader, which checks the quorum
+	callMaintenanceSelf = peers.Declare[maintenanceRequest, peers.Nothing]("maintenance_self")
 )
 
 type maintenanceRequest struct {
@@ -32,12 +32,12 @@ func (r *Restarter) SetMaintenance(ctx context.Context, req api.MaintenanceReque
 	}
 	call := maintenanceRequest{restartRequest{id, req.DrainWait}, req.End}
 	if req.End {
-		return res, r.o.Peers.Call(ctx, id, callMaintenanceSelf, call, nil)
+		return res, callMaintenanceSelf.Call(ctx, r.o.Peers, id, call, nil)
 	}
 	if err := r.o.Peers.Require(peers.Capability{Name: "maintenance", Has: hasService, IfDown: peers.IgnoreDown}); err != nil {
 		return res, err
 	}
-	return res, r.o.Peers.CallLeader(ctx, callMaintenance, call, nil)
+	return res, callMaintenance.CallLeader(ctx, r.o.Peers, call, nil)
 }
 
 func hasService(an peers.Announcement) bool { return an.Member.Service != "" }
@@ -52,7 +52,7 @@ func (r *Restarter) onMaintenance(ctx context.Context, _ paxos.NodeID, req maint
 		return peers.Nothing{}, api.Refused("no_target", fmt.Sprintf("no other member can take over from member %d", req.ID),
 			"see the problems in 'phxsql status'")
 	}
-	if err := r.o.Peers.Call(ctx, req.ID, callMaintenanceSelf, req, nil); err != nil {
+	if err := callMaintenanceSelf.Call(ctx, r.o.Peers, req.ID, req, nil); err != nil {
 		return peers.Nothing{}, err
 	}
 	// The next request must see this member as absent.

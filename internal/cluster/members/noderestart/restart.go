@@ -25,15 +25,15 @@ import (
 )
 
 // The peer calls of a rolling restart.
-const (
-	callRestart     = "member_restart"  // takes a restartRequest; sent to the leader, which restarts one member at a time
-	callRestartSelf = "restart_self"    // takes a restartRequest; tells a member to restart itself
-	callNextEngine  = "next_engine"     // returns the called member's api.MemberEngine; no argument
-	callAllowSeries = "allow_series"    // takes an api.SeriesRequest; permits the called member to upgrade MySQL
-	callPutBack     = "put_back_series" // takes an api.SeriesRequest; withdraws that permission
-	callFindings    = "engine_findings" // takes an api.EngineQuery; sent to the master, which returns an api.EngineReport
-	callTryOptions  = "engine_options"  // takes an api.EngineQuery; returns why that series rejects the member's options, or ""
-	callTrial       = "engine_trial"    // takes an api.TrialRequest; returns an api.TrialResult
+var (
+	callRestart     = peers.Declare[restartRequest, peers.Nothing]("member_restart") // sent to the leader, which restarts one member at a time
+	callRestartSelf = peers.Declare[restartRequest, peers.Nothing]("restart_self")   // tells a member to restart itself
+	callNextEngine  = peers.Declare[peers.Nothing, api.MemberEngine]("next_engine")
+	callAllowSeries = peers.Declare[api.SeriesRequest, peers.Nothing]("allow_series")     // permits the called member to upgrade MySQL
+	callPutBack     = peers.Declare[api.SeriesRequest, peers.Nothing]("put_back_series")  // withdraws that permission
+	callFindings    = peers.Declare[api.EngineQuery, api.EngineReport]("engine_findings") // sent to the master
+	callTryOptions  = peers.Declare[api.EngineQuery, string]("engine_options")            // returns why that series rejects the member's options, or ""
+	callTrial       = peers.Declare[api.TrialRequest, api.TrialResult]("engine_trial")
 )
 
 type restartRequest struct {
@@ -120,17 +120,17 @@ func New(o Options) *Restarter {
 	r := &Restarter{o: o, requested: make(chan struct{})}
 	r.removeTrial()
 	r.rememberInstall(o.Server.Install())
-	peers.Handle(o.Peers, callMaintenance, r.onMaintenance)
-	peers.Handle(o.Peers, callMaintenanceSelf, r.onMaintenanceSelf)
-	peers.Handle(o.Peers, callRestartEngine, r.onRestartEngine)
-	peers.Handle(o.Peers, callRestart, r.onRestart)
-	peers.Handle(o.Peers, callRestartSelf, r.onRestartSelf)
-	peers.Handle(o.Peers, callAllowSeries, r.onAllowSeries)
-	peers.Handle(o.Peers, callPutBack, r.onPutBack)
-	peers.Handle(o.Peers, callFindings, r.onFindings)
-	peers.Handle(o.Peers, callTryOptions, r.onTryOptions)
-	peers.Handle(o.Peers, callTrial, r.onTrial)
-	peers.Handle(o.Peers, callNextEngine, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (api.MemberEngine, error) {
+	callMaintenance.Handle(o.Peers, r.onMaintenance)
+	callMaintenanceSelf.Handle(o.Peers, r.onMaintenanceSelf)
+	callRestartEngine.Handle(o.Peers, r.onRestartEngine)
+	callRestart.Handle(o.Peers, r.onRestart)
+	callRestartSelf.Handle(o.Peers, r.onRestartSelf)
+	callAllowSeries.Handle(o.Peers, r.onAllowSeries)
+	callPutBack.Handle(o.Peers, r.onPutBack)
+	callFindings.Handle(o.Peers, r.onFindings)
+	callTryOptions.Handle(o.Peers, r.onTryOptions)
+	callTrial.Handle(o.Peers, r.onTrial)
+	callNextEngine.Handle(o.Peers, func(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (api.MemberEngine, error) {
 		return r.ownEngine(ctx), nil
 	})
 	return r
@@ -161,9 +161,9 @@ func (r *Restarter) RestartMember(ctx context.Context, req api.RestartRequest) (
 	case err != nil:
 		return res, err
 	case req.EngineOnly:
-		return res, r.o.Peers.Call(ctx, id, callRestartEngine, peers.Nothing{}, nil)
+		return res, callRestartEngine.Call(ctx, r.o.Peers, id, peers.Nothing{}, nil)
 	}
-	return res, r.o.Peers.CallLeader(ctx, callRestart, restartRequest{id, req.DrainWait}, nil)
+	return res, callRestart.CallLeader(ctx, r.o.Peers, restartRequest{id, req.DrainWait}, nil)
 }
 
 // onRestart restarts a member, provided that the other members form a quorum and no other member is
@@ -178,7 +178,7 @@ func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRe
 		return peers.Nothing{}, err
 	}
 	an, _, _ := r.o.Peers.Get(req.ID, time.Now())
-	if err := r.o.Peers.Call(ctx, req.ID, callRestartSelf, req, nil); err != nil {
+	if err := callRestartSelf.Call(ctx, r.o.Peers, req.ID, req, nil); err != nil {
 		return peers.Nothing{}, err
 	}
 	r.restarting = req.ID

@@ -28,7 +28,7 @@ const (
 // TryEngine has a member resolve all objects. It can be called on any member.
 func (r *Restarter) TryEngine(ctx context.Context, req api.TrialRequest) (api.TrialResult, error) {
 	var res api.TrialResult
-	err := r.o.Peers.Call(ctx, req.Member, callTrial, req, &res)
+	err := callTrial.Call(ctx, r.o.Peers, req.Member, req, &res)
 	return res, explainOldRelease(err)
 }
 

@@ -26,9 +26,9 @@ const (
 	logGapChecks   = 4                      // a gap is reported after this many consecutive checks find that no member has the needed entries
 )
 
-// callLocate is the peer call that asks a member for the log position from which a server with a
-// given GTID set can resume replication. It takes a locateRequest, and returns a location.
-const callLocate = "locate"
+// callLocate is the peer call that asks a member for the log position from which a server with a given GTID set
+// can resume replication.
+var callLocate = peers.Declare[locateRequest, location]("locate")
 
 // cloneProgress tracks the clone that this node is receiving. It is safe for concurrent use.
 type cloneProgress struct {
@@ -118,7 +118,7 @@ func (s *Rebuilder) FetchCopy(ctx context.Context) (paxos.Instance, error) {
 	s.o.Server.Keyring.NoteClone(err)
 	var at location
 	if err == nil {
-		err = s.o.Peers.Call(ctx, o.Node, callLocate, locateRequest{Any: true, Cloned: true}, &at)
+		err = callLocate.Call(ctx, s.o.Peers, o.Node, locateRequest{Any: true, Cloned: true}, &at)
 	}
 	var harmless *gtid.Set
 	if err == nil {
@@ -300,7 +300,7 @@ func (s *Rebuilder) RepositionLog(ctx context.Context) (bool, error) {
 		}
 		req = locateRequest{Executed: text}
 	}
-	locations, failed := peers.AskOthers[location](ctx, s.o.Peers, callLocate, req)
+	locations, failed := callLocate.AskOthers(ctx, s.o.Peers, req)
 	var best *baseFile
 	for _, p := range locations {
 		if p.Base != nil && p.Base.Next-1 > s.o.Group.Chosen() && (best == nil || p.Base.Next > best.Next) {

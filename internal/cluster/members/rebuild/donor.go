@@ -17,9 +17,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callOffer is the peer call that asks a member whether it can be a donor. It takes an
-// offerRequest, and returns an offer.
-const callOffer = "copy_offer"
+// callOffer is the peer call that asks a member whether it can be a donor.
+var callOffer = peers.Declare[offerRequest, offer]("copy_offer")
 
 type offerRequest struct {
 	// Inherits is set if the recipient can accept a clone that contains harmless errant
@@ -181,7 +180,7 @@ func (s *Rebuilder) awaitDonor(ctx context.Context) (offer, error) {
 func (s *Rebuilder) findDonor(ctx context.Context) (offer, error) {
 	now := time.Now()
 	failures, waited := s.donors.search(now)
-	offers, failed := peers.AskOthers[offer](ctx, s.o.Peers, callOffer, offerRequest{Inherits: true})
+	offers, failed := callOffer.AskOthers(ctx, s.o.Peers, offerRequest{Inherits: true})
 	o, err := chooseDonor(offers, s.o.Version, failures)
 	if err != nil {
 		return o, errors.Join(append([]error{err}, failed...)...)

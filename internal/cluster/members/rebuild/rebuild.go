@@ -118,9 +118,9 @@ type Rebuilder struct {
 // New returns a Rebuilder and registers its RPC handlers.
 func New(o Options) *Rebuilder {
 	s := &Rebuilder{o: o, pacer: newPacer(o.Rate), account: account{server: o.Server.Agents, keep: o.KeepRole}}
-	peers.Handle(o.Peers, callOffer, s.onOffer)
-	peers.Handle(o.Peers, callLocate, s.onLocate)
-	peers.Handle(o.Peers, callDistance, s.onDistance)
+	callOffer.Handle(o.Peers, s.onOffer)
+	callLocate.Handle(o.Peers, s.onLocate)
+	callDistance.Handle(o.Peers, s.onDistance)
 	return s
 }
 

@@ -22,9 +22,8 @@ import (
 // measured. A node whose data is already verified never clones just to catch up faster.
 
 // callDistance is the peer call that measures a server's backlog. The called member reports how
-// many bytes of its log the caller's server has yet to apply. The call takes a distanceRequest, and
-// returns a distanceAnswer.
-const callDistance = "distance"
+// many bytes of its log the caller's server has yet to apply.
+var callDistance = peers.Declare[distanceRequest, distanceAnswer]("distance")
 
 type distanceRequest struct {
 	Executed string `json:"executed"`
@@ -201,7 +200,7 @@ func (s *Rebuilder) measureReplay(ctx context.Context, n State) {
 		return
 	}
 	var d distanceAnswer
-	if err := s.o.Peers.Call(ctx, leader, callDistance, distanceRequest{n.Executed.String()}, &d); err != nil || !d.LogComplete {
+	if err := callDistance.Call(ctx, s.o.Peers, leader, distanceRequest{n.Executed.String()}, &d); err != nil || !d.LogComplete {
 		s.o.Logger.Debug("the size of the log is unknown", telemetry.KeyError, err)
 		return
 	}
@@ -213,7 +212,7 @@ func (s *Rebuilder) measureReplay(ctx context.Context, n State) {
 	if !s.replay.note(n.Data, d.Bytes, int64(passed), time.Now()) {
 		return
 	}
-	offers, _ := peers.AskOthers[offer](ctx, s.o.Peers, callOffer, peers.Nothing{})
+	offers, _ := callOffer.AskOthers(ctx, s.o.Peers, offerRequest{})
 	o, err := chooseDonor(offers, s.o.Version, nil)
 	if err != nil {
 		return // no donor, so the replay continues

@@ -281,7 +281,7 @@ func (r *restarter) restartEngine(ctx context.Context, m api.MemberStatus) error
 // would probably lose their keyrings in the same way, as with a new release of MySQL.
 func missingKeyring(m api.MemberStatus) error {
 	for _, p := range m.Problems {
-		if p.Name == api.ProblemKeyringMissing {
+		if p.Name == problem.KeyringMissing {
 			return api.Refused(p.Name, p.Reason, p.Hint)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -141,7 +142,7 @@ func TestRestartStopsAtMemberWithoutKeyring(t *testing.T) {
 		if err := failure(m); err != nil {
 			t.Errorf("stopped for another problem: %v", err)
 		}
-		without := api.MemberStatus{Problems: append(m.Problems, api.Problem{Name: api.ProblemKeyringMissing})}
+		without := api.MemberStatus{Problems: append(m.Problems, api.Problem{Name: problem.KeyringMissing})}
 		if failure(without) == nil {
 			t.Error("the restart continues")
 		}

@@ -62,7 +62,7 @@ func (r *restarter) verify(ctx context.Context, m api.MemberStatus, before api.T
 // upgradeFailure returns errBroken if a member's status shows that waiting is pointless.
 func upgradeFailure(m api.MemberStatus) error {
 	for _, p := range m.Problems {
-		if p.Name == problem.EngineCrashed || p.Name == problem.ReplicationStopped || p.Name == api.ProblemKeyringMissing {
+		if p.Name == problem.EngineCrashed || p.Name == problem.ReplicationStopped || p.Name == problem.KeyringMissing {
 			return fmt.Errorf("%w: %s", errBroken, p.Reason)
 		}
 	}

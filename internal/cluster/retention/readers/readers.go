@@ -28,9 +28,6 @@ import (
 const readerKeys journal.Prefix[string] = "reader."
 
 const (
-	callKeep   = "reader_keep"   // api.ReaderRequest -> api.KeptReader: asks the leader to register a reader
-	callForget = "reader_forget" // api.ReaderRequest -> api.KeptReader: asks the leader to unregister a reader
-
 	pollInterval = 2 * time.Second
 	// saveEvery is how often changed positions are written to disk.
 	saveEvery = 20 * time.Second
@@ -41,6 +38,11 @@ const (
 	knownAfter = time.Minute
 	// maxKept limits the number of registered readers.
 	maxKept = 64
+)
+
+var (
+	callKeep   = peers.Declare[api.ReaderRequest, api.KeptReader]("reader_keep")   // asks the leader to register a reader
+	callForget = peers.Declare[api.ReaderRequest, api.KeptReader]("reader_forget") // asks the leader to unregister a reader
 )
 
 // Options configures a Registry.
@@ -82,8 +84,8 @@ func New(o Options) *Registry {
 		o.Logger.Warn("reader positions not known: the log is retained until they are", telemetry.KeyError, err)
 	}
 	maps.Copy(k.positions, stored)
-	peers.Handle(o.Peers, callKeep, k.onKeep)
-	peers.Handle(o.Peers, callForget, k.onForget)
+	callKeep.Handle(o.Peers, k.onKeep)
+	callForget.Handle(o.Peers, k.onForget)
 	return k
 }
 
@@ -261,12 +263,12 @@ func (k *Registry) Problems() []api.Problem {
 
 // Keep registers a reader, so that the log is retained for it. It can be called on any member.
 func (k *Registry) Keep(ctx context.Context, req api.ReaderRequest) (res api.KeptReader, err error) {
-	return res, k.o.Peers.CallLeader(ctx, callKeep, req, &res)
+	return res, callKeep.CallLeader(ctx, k.o.Peers, req, &res)
 }
 
 // Forget unregisters a reader. It can be called on any member.
 func (k *Registry) Forget(ctx context.Context, req api.ReaderRequest) (res api.KeptReader, err error) {
-	return res, k.o.Peers.CallLeader(ctx, callForget, req, &res)
+	return res, callForget.CallLeader(ctx, k.o.Peers, req, &res)
 }
 
 func (k *Registry) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {

@@ -148,16 +148,16 @@ func New(ctx context.Context, o Options) *Checker {
 	a.Eligibility.findings.load(o.Findings)
 	a.Eligibility.overwritten.dir, a.Eligibility.overwritten.limit = o.Overwritten, maxOverwritten
 	a.Eligibility.overwritten.now = o.Peers.Now
-	peers.Handle(o.Peers, callDiffers, a.Eligibility.onDiffers)
-	peers.Handle(o.Peers, callPrepare, a.onPrepare)
-	peers.Handle(o.Peers, callResult, a.onResult)
-	peers.Handle(o.Peers, callRowSums, a.onRowSums)
-	peers.Handle(o.Peers, callRows, a.onRows)
-	peers.Handle(o.Peers, callNow, a.onNow)
-	peers.Handle(o.Peers, callVerify, a.onVerify)
+	callDiffers.Handle(o.Peers, a.Eligibility.onDiffers)
+	callPrepare.Handle(o.Peers, a.onPrepare)
+	callResult.Handle(o.Peers, a.onResult)
+	callRowSums.Handle(o.Peers, a.onRowSums)
+	callRows.Handle(o.Peers, a.onRows)
+	callNow.Handle(o.Peers, a.onNow)
+	callVerify.Handle(o.Peers, a.onVerify)
 	file := &checkpointFile{path: o.Checkpoint}
-	peers.Handle(o.Peers, callStore, file.store)
-	peers.Handle(o.Peers, callCheckpoint, file.load)
+	callStore.Handle(o.Peers, file.store)
+	callCheckpoint.Handle(o.Peers, file.load)
 	return a
 }
 
@@ -221,7 +221,7 @@ func (a *Checker) Now(ctx context.Context, req api.AuditRequest) (api.AuditResul
 		return api.AuditResult{}, peers.NotMaster()
 	}
 	var res api.AuditResult
-	err := a.o.Peers.Call(ctx, leader, callNow, req, &res)
+	err := callNow.Call(ctx, a.o.Peers, leader, req, &res)
 	return res, err
 }
 

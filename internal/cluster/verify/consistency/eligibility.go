@@ -15,10 +15,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// callDiffers is the peer call that tells a member that its data differs from the master's. It
-// takes a differsRequest. The member sends an empty response once it has recorded the difference on
-// disk and stopped serving reads.
-const callDiffers = "audit_differs"
+// callDiffers is the peer call that tells a member that its data differs from the master's. The member sends an
+// empty response once it has recorded the difference on disk and stopped serving reads.
+var callDiffers = peers.Declare[differsRequest, peers.Nothing]("audit_differs")
 
 type differsRequest struct {
 	Findings []finding `json:"findings"`
@@ -121,7 +120,7 @@ func (p *checkRun) announce(ctx context.Context, verdicts []Verdict) {
 			}
 		}
 		ctx, cancel := context.WithTimeout(ctx, prepareLimit)
-		err := p.a.o.Peers.Call(ctx, v.Node, callDiffers, req, nil)
+		err := callDiffers.Call(ctx, p.a.o.Peers, v.Node, req, nil)
 		cancel()
 		if err != nil {
 			p.a.o.Logger.Info("cannot notify the member of its differences", telemetry.KeyMember, uint64(v.Node), telemetry.KeyError, err)

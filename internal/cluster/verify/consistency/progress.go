@@ -27,9 +27,11 @@ const (
 	// resumeAfter is how long a new master waits before it resumes an interrupted check. resumeRetry
 	// is how long the master waits after a failed attempt.
 	resumeAfter, resumeRetry = 5 * time.Second, time.Minute
+)
 
-	callStore      = "audit_store_checkpoint" // checkpoint -> peers.Nothing
-	callCheckpoint = "audit_checkpoint"       // peers.Nothing -> checkpoint
+var (
+	callStore      = peers.Declare[checkpoint, peers.Nothing]("audit_store_checkpoint")
+	callCheckpoint = peers.Declare[peers.Nothing, checkpoint]("audit_checkpoint")
 )
 
 // checkpoint is the state of a check between two steps.
@@ -58,16 +60,23 @@ func (f *checkpointFile) load(context.Context, paxos.NodeID, peers.Nothing) (c c
 	return c, err
 }
 
-// exchange calls a checkpoint RPC on all reachable members that store data, and returns the newest
-// checkpoint in their answers. Members of earlier releases do not support these RPCs.
-func (a *Checker) exchange(ctx context.Context, method string, req any) (newest checkpoint) {
+// exchange calls a checkpoint RPC on all reachable members that store data, and returns their
+// answers. Members of earlier releases do not support these RPCs.
+func exchange[Req, Res any](ctx context.Context, a *Checker, method peers.Method[Req, Res], req Req) []Res {
 	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
 	defer cancel()
-	for _, r := range peers.CallEach[checkpoint](ctx, a.o.Peers, append(a.reachable(), a.o.Self), method, req) {
-		if r.Err != nil {
-			a.o.Logger.Debug("audit checkpoint not exchanged", telemetry.KeyError, r.Err)
-		} else if r.Value.At.After(newest.At) {
-			newest = r.Value
+	answers, failures := peers.Split(method.CallEach(ctx, a.o.Peers, append(a.reachable(), a.o.Self), req))
+	for _, failure := range failures {
+		a.o.Logger.Debug("audit checkpoint not exchanged", telemetry.KeyError, failure)
+	}
+	return answers
+}
+
+// newestCheckpoint returns the newest checkpoint that a reachable member has stored.
+func (a *Checker) newestCheckpoint(ctx context.Context) (newest checkpoint) {
+	for _, c := range exchange(ctx, a, callCheckpoint, peers.Nothing{}) {
+		if c.At.After(newest.At) {
+			newest = c
 		}
 	}
 	return newest
@@ -76,7 +85,7 @@ func (a *Checker) exchange(ctx context.Context, method string, req any) (newest 
 // interrupted returns the checkpoint of the latest consistency check, or nil if that check cannot
 // be resumed.
 func (a *Checker) interrupted(ctx context.Context) *checkpoint {
-	if c := a.exchange(ctx, callCheckpoint, peers.Nothing{}); c.From != nil && time.Since(c.At) < checkpointAge {
+	if c := a.newestCheckpoint(ctx); c.From != nil && time.Since(c.At) < checkpointAge {
 		return &c
 	}
 	return nil

@@ -63,7 +63,7 @@ func TestInterruptedCheckIsResumed(t *testing.T) {
 		old.nodes[2] = 2
 		old.began = time.Now().Add(-time.Minute)
 		c, _ := old.checkpoint()
-		a.exchange(t.Context(), callStore, c)
+		exchange(t.Context(), a, callStore, c)
 		from, due := newMaster()
 		if !due {
 			t.Fatal("the pass is not resumed")
@@ -82,7 +82,7 @@ func TestInterruptedCheckIsResumed(t *testing.T) {
 		}
 		c.At = c.At.Add(-checkpointAge)
 		for _, c := range []checkpoint{c, {At: time.Now()}} {
-			a.exchange(t.Context(), callStore, c)
+			exchange(t.Context(), a, callStore, c)
 			if _, due := newMaster(); due {
 				t.Errorf("resumed from %+v", c)
 			}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -65,7 +66,7 @@ func (p *checkRun) round(ctx context.Context, r Round) ([]Result, error) {
 func (a *Checker) collect(ctx context.Context, r Round, members []paxos.NodeID) ([]Result, error) {
 	var known, failed []Result
 	var errs []error
-	for _, reply := range peers.CallEach[Result](ctx, a.o.Peers, members, callResult, request{ID: r.ID}) {
+	for _, reply := range callResult.CallEach(ctx, a.o.Peers, members, request{ID: r.ID}) {
 		errs = append(errs, reply.Err)
 		if reply.Err == nil && len(reply.Value.Sums) == len(r.Chunks) {
 			known = append(known, reply.Value)
@@ -139,7 +140,7 @@ func (a *Checker) prepareRound(ctx context.Context, req request, only paxos.Node
 	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
 	defer cancel()
 	members := slices.DeleteFunc(a.reachable(), func(id paxos.NodeID) bool { return only != 0 && id != only })
-	for _, r := range peers.CallEach[ready](ctx, a.o.Peers, members, callPrepare, req) {
+	for _, r := range callPrepare.CallEach(ctx, a.o.Peers, members, req) {
 		if r.Err == nil && r.Value.Able {
 			able.ready[r.Node] = r.Value
 			continue
@@ -211,11 +212,11 @@ type ready struct {
 }
 
 // The RPCs of a round.
-const (
-	callPrepare = "audit_prepare"  // request -> ready: expect the round with this ID in the log
-	callResult  = "audit_result"   // request -> Result: returns when the checksums are computed
-	callRowSums = "audit_row_sums" // rowsRequest -> RowSums: to the master of a round
-	callRows    = "audit_rows"     // rowsRequest -> rowsAnswer: to the master of a round
-	callNow     = "audit_now"      // api.AuditRequest -> api.AuditResult: to the leader
-	callVerify  = "prove"          // VerifyRequest -> VerifyAnswer: to the master
+var (
+	callPrepare = peers.Declare[request, ready]("audit_prepare")                // expect the round with this ID in the log
+	callResult  = peers.Declare[request, Result]("audit_result")                // returns when the checksums are computed
+	callRowSums = peers.Declare[rowsRequest, RowSums]("audit_row_sums")         // to the master of a round
+	callRows    = peers.Declare[rowsRequest, rowsAnswer]("audit_rows")          // to the master of a round
+	callNow     = peers.Declare[api.AuditRequest, api.AuditResult]("audit_now") // to the leader
+	callVerify  = peers.Declare[VerifyRequest, VerifyAnswer]("prove")           // to the master
 )

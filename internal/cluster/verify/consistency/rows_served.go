@@ -138,7 +138,7 @@ type remote struct {
 
 // Sums implements Master.
 func (m remote) Sums(ctx context.Context, chunk int) (res RowSums, err error) {
-	err = m.a.o.Peers.Call(ctx, m.r.Master, callRowSums, rowsRequest{ID: m.r.ID, Chunk: chunk}, &res)
+	err = callRowSums.Call(ctx, m.a.o.Peers, m.r.Master, rowsRequest{ID: m.r.ID, Chunk: chunk}, &res)
 	if err == nil && len(res.Each) < int(res.Sum.Rows)*m.r.Chunks[chunk].Checksum.Size() {
 		res.Each, err = m.fetch(ctx, rowsRequest{ID: m.r.ID, Chunk: chunk}, res.Each)
 	}
@@ -155,7 +155,7 @@ func (m remote) Rows(ctx context.Context, chunk int, sums []uint64) ([]byte, err
 func (m remote) fetch(ctx context.Context, req rowsRequest, b []byte) ([]byte, error) {
 	for req.From = len(b); ; req.Sums = nil {
 		var ans rowsAnswer
-		if err := m.a.o.Peers.Call(ctx, m.r.Master, callRows, req, &ans); err != nil {
+		if err := callRows.Call(ctx, m.a.o.Peers, m.r.Master, req, &ans); err != nil {
 			return nil, err
 		}
 		if ans.Large {

@@ -105,7 +105,7 @@ func (a *Checker) runCheck(ctx context.Context, from *checkpoint, req api.AuditR
 		p.dropResolved()
 	}
 	if err == nil {
-		a.exchange(ctx, callStore, checkpoint{At: time.Now(), Result: api.AuditResult{Took: p.res.Took}})
+		exchange(ctx, a, callStore, checkpoint{At: time.Now(), Result: api.AuditResult{Took: p.res.Took}})
 		a.o.Record(p.event())
 		a.o.Logger.Info("audit done", telemetry.KeyCount, p.res.Rows, telemetry.KeyDuration, time.Since(began))
 	}
@@ -182,7 +182,7 @@ func (p *checkRun) run(ctx context.Context, from *checkpoint) error {
 		}
 		p.reportFailed(time.Now())
 		if c, ok := p.checkpoint(); ok && c.At.Sub(stored) >= checkpointEvery {
-			p.a.exchange(ctx, callStore, c)
+			exchange(ctx, p.a, callStore, c)
 			stored, p.stored = c.At, true
 		}
 		err = retry.Sleep(ctx, p.pause(began))

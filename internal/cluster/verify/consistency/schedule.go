@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/peers"
 )
 
 const (
@@ -59,7 +58,7 @@ func (a *Checker) due(ctx context.Context, s *schedule, now time.Time) (*checkpo
 		return nil, true
 	case now.Sub(s.last) >= c.Interval.D():
 		if s.previous == nil {
-			s.previous = new(a.exchange(ctx, callCheckpoint, peers.Nothing{}))
+			s.previous = new(a.newestCheckpoint(ctx))
 		}
 		if s.rested(now, c) {
 			return a.interrupted(ctx), true

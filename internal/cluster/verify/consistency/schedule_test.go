@@ -34,7 +34,7 @@ func TestIntervalGrowsWithDurationOfCheck(t *testing.T) {
 			a := loopbackChecker(t)
 			a.o.State, a.o.Settings = func() State { return State{Master: true} }, func() config.Audit { return settings }
 			promoted := time.Now()
-			a.exchange(t.Context(), callStore, checkpoint{At: promoted.Add(c.ended), Result: api.AuditResult{Took: api.Seconds(c.took)}})
+			exchange(t.Context(), a, callStore, checkpoint{At: promoted.Add(c.ended), Result: api.AuditResult{Took: api.Seconds(c.took)}})
 			var s schedule
 			s.restart(promoted)
 			for after := time.Duration(0); after <= c.want; after += time.Minute {

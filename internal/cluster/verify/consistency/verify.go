@@ -86,7 +86,7 @@ func verify(ctx context.Context, members *peers.Peers, master paxos.NodeID, req 
 		}
 	}()
 	var ans VerifyAnswer
-	err := members.Call(ctx, master, callVerify, req, &ans)
+	err := callVerify.Call(ctx, members, master, req, &ans)
 	if err == nil && !ans.Extended && ans.Differs == "" && from != nil && descends(from.After) {
 		return VerifyAnswer{Next: &Cursor{Table: from.Table}}, nil // restart the table, because an older master may have skipped some of its rows
 	}

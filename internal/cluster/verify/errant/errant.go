@@ -32,13 +32,14 @@ const (
 	// harmless. The result must be saved, because the binary log may be deleted while the GTID
 	// remains in gtid_executed.
 	fileName = "errant.gtid"
-	// call is the RPC that asks the master to write empty transactions.
-	call = "errant" // takes a request, and returns nothing
 	// askEvery is the retry interval for requests to the master.
 	askEvery = time.Second
 	// maxAsked limits the GTIDs in one request. The remaining GTIDs are sent in later requests.
 	maxAsked = 1000
 )
+
+// call is the RPC that asks the master to write empty transactions.
+var call = peers.Declare[request, peers.Nothing]("errant")
 
 type request struct {
 	Set string `json:"set"`
@@ -76,7 +77,7 @@ type Keeper struct {
 // New reads the stored GTID set, and registers the peer call.
 func New(o Options) (*Keeper, error) {
 	e := &Keeper{o: o, wake: notify.NewWakeup(), set: &gtid.Set{}, reuse: reuseWatch{assigned: &gtid.Set{}}}
-	peers.Handle(o.Peers, call, e.onRequest)
+	call.Handle(o.Peers, e.onRequest)
 	text, err := os.ReadFile(e.path())
 	if errors.Is(err, os.ErrNotExist) {
 		return e, nil
@@ -182,7 +183,7 @@ func (e *Keeper) Run(ctx context.Context) {
 				}
 			}
 			ask, cancel := context.WithTimeout(ctx, 5*askEvery)
-			err := e.o.Peers.CallMaster(ask, e.o.Self, call, request{part.String()}, nil)
+			err := call.CallMaster(ask, e.o.Peers, e.o.Self, request{part.String()}, nil)
 			cancel()
 			if err != nil {
 				e.o.Logger.Debug("this server has harmless errant transactions that are not in the log", telemetry.KeyError, err)

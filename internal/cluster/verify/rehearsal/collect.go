@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-const callSamples = "rehearsal.samples"
+var callSamples = peers.Declare[samplesRequest, samplesResponse]("rehearsal.samples")
 
 // maxLease limits how long a member goes on sampling after the host of a rehearsal has failed.
 const maxLease = 5 * time.Minute
@@ -29,7 +29,7 @@ type samplesResponse struct {
 // ServeSamples lets other members collect the samples of this node's proxy. It must be called before the
 // transport starts.
 func ServeSamples(p *peers.Peers, from *proxy.Proxy) {
-	peers.Handle(p, callSamples, func(_ context.Context, _ paxos.NodeID, req samplesRequest) (samplesResponse, error) {
+	callSamples.Handle(p, func(_ context.Context, _ paxos.NodeID, req samplesRequest) (samplesResponse, error) {
 		return samplesResponse{from.TakeSamples(min(req.Lease, maxLease))}, nil
 	})
 }
@@ -38,7 +38,7 @@ func ServeSamples(p *peers.Peers, from *proxy.Proxy) {
 // of 0 ends the sampling. A statement can appear once for each member. The second result has a line for each
 // member whose clients are not covered.
 func Collect(ctx context.Context, p *peers.Peers, lease time.Duration) (sampled []proxy.Sampled, unreachable []string) {
-	replies := peers.AskEach[samplesResponse](ctx, p, p.Nodes(), callSamples, samplesRequest{lease})
+	replies := callSamples.AskEach(ctx, p, p.Nodes(), samplesRequest{lease})
 	for i := range replies {
 		if transport.IsUnknownMethod(replies[i].Err) {
 			replies[i].Err = errEarlierRelease

@@ -20,10 +20,10 @@ import (
 )
 
 // The peer calls of a rehearsal.
-const (
-	callStart = "rehearsal.start" // api.RehearsalRequest -> api.RehearsalStarted: to the host
-	callGet   = "rehearsal.get"   // api.RehearsalQuery -> api.Rehearsal: the member's latest; its ID is empty if there is none
-	callStop  = "rehearsal.stop"  // api.RehearsalTarget -> api.Rehearsal: to the host; returns when the rehearsal has ended
+var (
+	callStart = peers.Declare[api.RehearsalRequest, api.RehearsalStarted]("rehearsal.start") // to the host
+	callGet   = peers.Declare[api.RehearsalQuery, api.Rehearsal]("rehearsal.get")            // the member's latest; its ID is empty if there is none
+	callStop  = peers.Declare[api.RehearsalTarget, api.Rehearsal]("rehearsal.stop")          // to the host; returns when the rehearsal has ended
 )
 
 // Options configures a Host.
@@ -59,9 +59,9 @@ func NewHost(o Options) *Host {
 	if found {
 		h.latest = restoredRun(saved)
 	}
-	peers.Handle(o.Peers, callStart, h.onStart)
-	peers.Handle(o.Peers, callGet, h.onGet)
-	peers.Handle(o.Peers, callStop, h.onStop)
+	callStart.Handle(o.Peers, h.onStart)
+	callGet.Handle(o.Peers, h.onGet)
+	callStop.Handle(o.Peers, h.onStop)
 	return h
 }
 
@@ -80,7 +80,7 @@ func (h *Host) Run(ctx context.Context) {
 // Start chooses a host and starts a rehearsal there. It can be called on any member.
 func (h *Host) Start(ctx context.Context, req api.RehearsalRequest) (res api.RehearsalStarted, err error) {
 	if h.o.Import.Active() {
-		return res, explainOldRelease(h.o.Peers.CallLeader(ctx, callStart, req, &res))
+		return res, explainOldRelease(callStart.CallLeader(ctx, h.o.Peers, req, &res))
 	}
 	st, err := h.o.Status(ctx)
 	if err != nil {
@@ -91,7 +91,7 @@ func (h *Host) Start(ctx context.Context, req api.RehearsalRequest) (res api.Reh
 	if err != nil {
 		return res, err
 	}
-	err = askInTurn(hosts, func(id paxos.NodeID) error { return h.o.Peers.Call(ctx, id, callStart, req, &res) })
+	err = askInTurn(hosts, func(id paxos.NodeID) error { return callStart.Call(ctx, h.o.Peers, id, req, &res) })
 	return res, explainOldRelease(err)
 }
 
@@ -167,7 +167,7 @@ func (h *Host) onStart(ctx context.Context, _ paxos.NodeID, req api.RehearsalReq
 		return api.RehearsalStarted{}, err
 	}
 	// Each host shows its claim before it asks the others, so two hosts cannot both begin.
-	others, _ := peers.AskOthers[api.Rehearsal](ctx, h.o.Peers, callGet, api.RehearsalQuery{Brief: true})
+	others, _ := callGet.AskOthers(ctx, h.o.Peers, api.RehearsalQuery{Brief: true})
 	if i := slices.IndexFunc(others, running); i >= 0 {
 		err = alreadyRunning(others[i])
 	} else {
@@ -230,7 +230,7 @@ func (h *Host) Get(ctx context.Context, q api.RehearsalQuery) (api.Rehearsal, er
 		return found, err
 	}
 	var full api.Rehearsal
-	if err := h.o.Peers.Call(ctx, found.Member, callGet, api.RehearsalQuery{ID: found.ID}, &full); err != nil {
+	if err := callGet.Call(ctx, h.o.Peers, found.Member, api.RehearsalQuery{ID: found.ID}, &full); err != nil {
 		return full, err
 	}
 	if full.ID == "" {
@@ -243,7 +243,7 @@ func (h *Host) Get(ctx context.Context, q api.RehearsalQuery) (api.Rehearsal, er
 func (h *Host) find(ctx context.Context, q api.RehearsalQuery) (found api.Rehearsal, err error) {
 	q.Brief = true
 	var silent error
-	for _, reply := range peers.AskEach[api.Rehearsal](ctx, h.o.Peers, h.o.Peers.Nodes(), callGet, q) {
+	for _, reply := range callGet.AskEach(ctx, h.o.Peers, h.o.Peers.Nodes(), q) {
 		switch r := reply.Value; {
 		case reply.Err != nil && !transport.IsUnknownMethod(reply.Err):
 			silent = errors.Join(silent, fmt.Errorf("member %d does not respond", reply.Node))
@@ -285,7 +285,7 @@ func (h *Host) Stop(ctx context.Context, t api.RehearsalTarget) (api.Rehearsal, 
 		return found, err
 	}
 	var ended api.Rehearsal
-	err = h.o.Peers.Call(ctx, found.Member, callStop, api.RehearsalTarget{ID: found.ID}, &ended)
+	err = callStop.Call(ctx, h.o.Peers, found.Member, api.RehearsalTarget{ID: found.ID}, &ended)
 	return ended, err
 }
 
