@@ -118,7 +118,7 @@ func (sh *Shared) checkForeignKeys(ctx context.Context, now *journal.Settings, c
 // cluster used native foreign keys.
 func NeedLoggedCascades(ctx context.Context, server *mysqld.Server) (reasons []string, err error) {
 	query := func(text string) ([][]string, error) { return table.Strings(ctx, server.DB(), text) }
-	return rowsafety.Session{Query: query}.NeedLoggedCascades()
+	return rowsafety.Session{Query: query}.NeedLoggedCascades(func(_, _ string) bool { return true })
 }
 
 // watchCascades lists the tables with cascading foreign keys while this node is a master whose

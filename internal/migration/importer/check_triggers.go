@@ -3,7 +3,6 @@ package importer
 import (
 	"context"
 	"slices"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
@@ -26,9 +25,8 @@ func (c *checker) cascadeTriggers(ctx context.Context) error {
 		})
 	}
 	query := func(text string) ([][]string, error) { return c.list(ctx, text) }
-	reasons, err := rowsafety.Session{Query: query}.NeedLoggedCascades()
-	reasons = slices.DeleteFunc(reasons, func(reason string) bool {
-		return !slices.ContainsFunc(triggers, func(t Object) bool { return strings.Contains(reason, " trigger "+t.Schema+"."+t.Name+" ") })
+	reasons, err := rowsafety.Session{Query: query}.NeedLoggedCascades(func(schema, name string) bool {
+		return slices.ContainsFunc(triggers, func(t Object) bool { return t.Schema == schema && t.Name == name })
 	})
 	c.report.addFor(reasons, Finding{
 		Name: "trigger_cycles", Severity: Blocker,

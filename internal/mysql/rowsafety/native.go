@@ -4,8 +4,9 @@ import "slices"
 
 // NeedLoggedCascades describes each existing trigger that followers can replicate only if the server
 // logs the rows that foreign key actions change. With native foreign keys, such a trigger would stop
-// the followers. The result does not depend on the server's current setting.
-func (s Session) NeedLoggedCascades() (reasons []string, err error) {
+// the followers. The result does not depend on the server's current setting. Only the triggers that the
+// given function selects are described.
+func (s Session) NeedLoggedCascades(selected func(schema, trigger string) bool) (reasons []string, err error) {
 	c := &catalog{session: s}
 	c.loadTriggers()
 	if !slices.ContainsFunc(c.triggers, trigger.runsEarly) {
@@ -16,7 +17,7 @@ func (s Session) NeedLoggedCascades() (reasons []string, err error) {
 	logged := c.cycles()
 	c.logsCascades = false
 	for _, native := range c.cycles() {
-		if !slices.ContainsFunc(logged, native.within) {
+		if t := native.trigger.name; selected(t.schema, t.name) && !slices.ContainsFunc(logged, native.within) {
 			reasons = append(reasons, native.String())
 		}
 	}
