@@ -30,15 +30,6 @@ import (
 // that it applies to all members. It may change only the settings that the admin API role
 // "operator" may change.
 
-// MySQL's error codes for a refused change of a global variable.
-const (
-	codeUnknown        = 1105 // ER_UNKNOWN_ERROR
-	codeNeedsPrivilege = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
-	codeWrongValue     = 1231 // ER_WRONG_VALUE_FOR_VAR
-	codeReadOnly       = 1238 // ER_INCORRECT_GLOBAL_LOCAL_VAR
-	codeNotPersisted   = 3615 // ER_VAR_DOES_NOT_EXIST
-)
-
 // effectPoll is the interval at which SetGlobals checks whether a change is in effect.
 const effectPoll = 10 * time.Millisecond
 
@@ -90,7 +81,7 @@ func (sh *Shared) storeGlobals(ctx context.Context, c proxy.GlobalChange) error 
 	}
 	res, err := sh.requestChange(ctx, req)
 	if err != nil && strings.Contains(err.Error(), "unknown variable") { // the running server knows the variable, but its option parser does not
-		return refuse(codeNeedsPrivilege, "an option file cannot set this variable: "+err.Error(), "set it in each session")
+		return refuse(wire.CodePrivilegeNeeded, "an option file cannot set this variable: "+err.Error(), "set it in each session")
 	}
 	if err != nil {
 		return err
@@ -112,19 +103,19 @@ func (sh *Shared) globalsRequest(now *journal.Settings, c proxy.GlobalChange) (a
 		_, stored := now.Values[key]
 		switch {
 		case alternatives[name] != "":
-			return req, refuse(codeNeedsPrivilege, name+" is managed by the cluster", alternatives[name])
+			return req, refuse(wire.CodePrivilegeNeeded, name+" is managed by the cluster", alternatives[name])
 		case strings.HasPrefix(name, config.ValidatePasswordPrefix) && name != statement.ValidatePassword &&
 			set && !enables && !sh.Now().ValidatePassword.Enabled:
-			return req, refuse(codeNeedsPrivilege, "password validation is not enabled", "run INSTALL COMPONENT 'file://component_validate_password'")
+			return req, refuse(wire.CodePrivilegeNeeded, "password validation is not enabled", "run INSTALL COMPONENT 'file://component_validate_password'")
 		case set:
 			req.Set[key] = settingValue(sh.Now(), key, value)
 			continue
 		case !stored && c.Reset[name]:
-			return req, refuse(codeNotPersisted, name+" has no cluster-wide value", "see 'phxsql config show'")
+			return req, refuse(wire.CodeNotPersisted, name+" has no cluster-wide value", "see 'phxsql config show'")
 		case !stored && config.IsOption(key):
 			if err := mysqld.CheckOption(name, ""); err != nil {
 				reason, remedy := hint.Cut(err.Error())
-				return req, refuse(codeNeedsPrivilege, reason, remedy)
+				return req, refuse(wire.CodePrivilegeNeeded, reason, remedy)
 			}
 		}
 		req.Unset = append(req.Unset, key)
@@ -260,11 +251,11 @@ func (sh *Shared) tryOption(ctx context.Context, key string, values map[string]s
 	refused, ok := errors.AsType[*mysql.MySQLError](err)
 	switch {
 	case errors.Is(err, mysqld.ErrEmptyValue):
-		return refuse(codeWrongValue, name+": "+err.Error(), "set it to DEFAULT")
+		return refuse(wire.CodeWrongValue, name+": "+err.Error(), "set it to DEFAULT")
 	case !ok:
 		return err
-	case refused.Number == codeReadOnly:
-		return refuse(codeReadOnly, refused.Message, "'phxsql config set mysqld."+name+" VALUE' sets it and restarts the servers")
+	case refused.Number == wire.CodeWrongVariableKind:
+		return refuse(wire.CodeWrongVariableKind, refused.Message, "'phxsql config set mysqld."+name+" VALUE' sets it and restarts the servers")
 	}
 	return serverRefusal(refused)
 }
@@ -331,9 +322,9 @@ func ClientError(err error) *wire.Error {
 	}
 	e := api.ToError(err)
 	if e.Status == http.StatusBadRequest || e.Status == http.StatusForbidden {
-		return clientError(codeNeedsPrivilege, e.Reason, e.Hint)
+		return clientError(wire.CodePrivilegeNeeded, e.Reason, e.Hint)
 	}
-	return clientError(codeUnknown, e.Reason, e.Hint)
+	return clientError(wire.CodeUnknown, e.Reason, e.Hint)
 }
 
 func clientError(code uint16, reason, remedy string) *wire.Error {
@@ -341,7 +332,7 @@ func clientError(code uint16, reason, remedy string) *wire.Error {
 	if remedy != "" {
 		e.Message += "; " + remedy
 	}
-	if code == codeNeedsPrivilege || code == codeWrongValue {
+	if code == wire.CodePrivilegeNeeded || code == wire.CodeWrongValue {
 		e.State = "42000"
 	}
 	return e

@@ -76,7 +76,7 @@ type Imported struct {
 func ReadImported(ctx context.Context, server acl.Queryer) (Imported, error) {
 	im := Imported{Accounts: map[acl.Name]bool{}, Events: map[[2]string]bool{}}
 	state, err := table.Strings(ctx, server, "SELECT v FROM "+RecordSchema+".state")
-	if wire.HasCode(err, wire.CodeNoSuchTable, errUnknownSchema) || (err == nil && len(state) == 0) {
+	if wire.HasCode(err, wire.CodeNoSuchTable, wire.CodeUnknownDatabase) || (err == nil && len(state) == 0) {
 		return im, nil
 	}
 	var r Record

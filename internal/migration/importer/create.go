@@ -116,7 +116,7 @@ func (m *objectCreator) remove(ctx context.Context, p catalog.ID) error {
 				return m.record.forget(ctx, conn, p)
 			}
 		}
-		if _, err := conn.ExecContext(ctx, dropStatement(p)); err != nil && !wire.HasCode(err, errUnknownSchema) {
+		if _, err := conn.ExecContext(ctx, dropStatement(p)); err != nil && !wire.HasCode(err, wire.CodeUnknownDatabase) {
 			return err
 		}
 		return m.record.forget(ctx, conn, p)

@@ -86,7 +86,7 @@ func (o *Source) objects(ctx context.Context, conn *sql.Conn) (all []Object, unr
 			all = append(all, d)
 		case catalog.IsDropped(err):
 		case errors.Is(err, table.ErrInexact), errors.Is(err, catalog.ErrHidden), errors.Is(err, catalog.ErrUnrepresentable),
-			wire.HasCode(err, errInvalidView):
+			wire.HasCode(err, wire.CodeInvalidView):
 			unreadable = append(unreadable, fmt.Sprintf("%v: %v", d, err))
 		default:
 			return nil, nil, fmt.Errorf("read %v on the source server: %w", d, err)
@@ -140,8 +140,6 @@ func listObjects(ctx context.Context, db table.Queryer, selects func(schema, nam
 	}
 	return all, err
 }
-
-const errInvalidView = 1356
 
 // readDefinition reads the definition of an object, and adapts it to later versions of MySQL.
 func (o *Source) readDefinition(ctx context.Context, conn *sql.Conn, id catalog.ID) (Object, error) {

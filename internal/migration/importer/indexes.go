@@ -21,8 +21,6 @@ const (
 	// withoutIndexes is a prefix that marks a table whose secondary indexes have not been created
 	// yet. It precedes the table's checksum in Record.created.
 	withoutIndexes = "rows:"
-	// errDuplicateKeyName is the MySQL error for creating an index that already exists.
-	errDuplicateKeyName = 1061
 )
 
 // splitIndexes removes from the output of SHOW CREATE TABLE the indexes that can be created after
@@ -69,7 +67,7 @@ func (c *copier) indexes(ctx context.Context, tables []Object) error {
 			defer s.Close()
 			return s.Retry(working, "create the indexes of "+t.String(), func(conn *sql.Conn) error {
 				_, err := conn.ExecContext(working, "ALTER TABLE "+t.Qualified().Quoted()+" ADD "+strings.Join(list, ", ADD "))
-				if wire.HasCode(err, errDuplicateKeyName) {
+				if wire.HasCode(err, wire.CodeDuplicateKeyName) {
 					return nil // an earlier attempt succeeded, but its response was lost
 				}
 				return err

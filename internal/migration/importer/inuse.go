@@ -27,7 +27,7 @@ const (
 // rows. The result is empty if there is no record of a copy.
 func DatabasesInUse(ctx context.Context, server table.Queryer) ([]string, error) {
 	created, err := readCreated(ctx, server)
-	if wire.HasCode(err, wire.CodeNoSuchTable, errUnknownSchema) {
+	if wire.HasCode(err, wire.CodeNoSuchTable, wire.CodeUnknownDatabase) {
 		return nil, nil
 	}
 	if err != nil {

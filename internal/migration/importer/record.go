@@ -17,8 +17,6 @@ import (
 // RecordSchema is the schema in the cluster that holds the Record until the import ends.
 const RecordSchema = "phxsql_import"
 
-const errUnknownSchema = 1049
-
 // Record is the state of an import, stored in the cluster.
 type Record struct {
 	// Source is the source server's UUID, and Address is the address that the import connected to.
@@ -50,7 +48,7 @@ func (c *Cluster) ReadRecord(ctx context.Context) (*Record, error) { return read
 
 func readRecord(ctx context.Context, server table.Queryer) (*Record, error) {
 	state, err := table.Strings(ctx, server, "SELECT v FROM "+RecordSchema+".state")
-	if wire.HasCode(err, wire.CodeNoSuchTable, errUnknownSchema) || (err == nil && len(state) == 0) {
+	if wire.HasCode(err, wire.CodeNoSuchTable, wire.CodeUnknownDatabase) || (err == nil && len(state) == 0) {
 		return nil, nil
 	}
 	r := &Record{}
@@ -150,7 +148,7 @@ func (r *Record) foreign(ctx context.Context, cluster table.Queryer, source []Ob
 // schema. The result is empty if there is no record of a copy.
 func NotImported(ctx context.Context, server table.Queryer) (map[string][]string, error) {
 	created, err := readCreated(ctx, server)
-	if wire.HasCode(err, wire.CodeNoSuchTable, errUnknownSchema) {
+	if wire.HasCode(err, wire.CodeNoSuchTable, wire.CodeUnknownDatabase) {
 		return nil, nil
 	}
 	if err != nil {

@@ -26,9 +26,6 @@ const batchBytes = 4 << 20
 // flow.max_transaction_rows can be set to, so that setting never rejects the transaction.
 const batchRows = 50_000
 
-// errNoLocalData means that LOAD DATA LOCAL is disabled.
-const errNoLocalData = 3948
-
 // snapshotLostError means that the copy must try again with a new snapshot of the source. Either
 // the snapshot is no longer usable, or a table has been altered since it started.
 type snapshotLostError struct{ error }

@@ -12,10 +12,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// errNotSupported is ER_NOT_SUPPORTED_YET. The cluster returns it if a client sets a session
-// variable whose effect the followers could not reproduce; see table.PinnedVariable.
-const errNotSupported = 1235
-
 // batch collects rows to write to the cluster. Most rows go into the chunk copier's buffer for LOAD
 // DATA. Rows that the LOAD DATA text format cannot represent are written with INSERT.
 type batch struct {
@@ -51,7 +47,8 @@ func (b *batch) flush(ctx context.Context) error {
 	if err := b.load(ctx); err != nil {
 		return err
 	}
-	if err := b.insert(ctx); b.table.HasStoredGenerated() && (errors.Is(err, table.ErrInexact) || wire.HasCode(err, errNotSupported)) {
+	// The cluster refuses a session variable whose effect the followers could not reproduce; see table.PinnedVariable.
+	if err := b.insert(ctx); b.table.HasStoredGenerated() && (errors.Is(err, table.ErrInexact) || wire.HasCode(err, wire.CodeNotSupported)) {
 		return hint.Add(err, ComputedColumnHint+"; then run the same command again")
 	} else if err != nil {
 		return err
@@ -76,7 +73,7 @@ func (b *batch) load(ctx context.Context) error {
 		return nil
 	}
 	res, err := b.conn.ExecContext(ctx, b.format.Statement("Reader::"+b.copier.reader))
-	if wire.HasCode(err, errNoLocalData) {
+	if wire.HasCode(err, wire.CodeLocalFilesDisabled) {
 		err = hint.Add(err, "phxsql config set mysqld.local_infile ON")
 	}
 	if err != nil {

@@ -31,7 +31,7 @@ func (o *Source) session(ctx context.Context) (*sql.Conn, error) {
 		return nil, fmt.Errorf("connect to the source server: %w", err)
 	}
 	for _, q := range o.dialect().settings {
-		if _, err := conn.ExecContext(ctx, q); err != nil && !wire.HasCode(err, unknownVariable) {
+		if _, err := conn.ExecContext(ctx, q); err != nil && !wire.HasCode(err, wire.CodeUnknownVariable) {
 			return nil, errors.Join(fmt.Errorf("prepare a session of the source server: %w", err), conn.Close())
 		}
 	}
@@ -84,9 +84,8 @@ func (s *session) identify(ctx context.Context) error {
 // server, and does nothing otherwise. After a failover, the source's address may lead to another
 // server, where the same connection ID belongs to an unrelated session.
 func (s *session) kill(ctx context.Context, what string, other *session) error {
-	const errUnknownThread = 1094
 	_, err := s.ExecContext(ctx, "KILL "+what+" IF("+s.identity+" = ?, "+strconv.FormatUint(other.id, 10)+", 0)", other.server)
-	if wire.HasCode(err, errUnknownThread) {
+	if wire.HasCode(err, wire.CodeNoSuchThread) {
 		return nil
 	}
 	return err

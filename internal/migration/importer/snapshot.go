@@ -254,9 +254,8 @@ func (s *snapshot) noPreparedXA(ctx context.Context) error {
 
 // preparedXA counts prepared XA transactions. It returns 0 if the account may not list them.
 func preparedXA(ctx context.Context, conn *sql.Conn) (int, error) {
-	const errXAPrivilege = 1401
 	prepared, err := table.Strings(ctx, conn, "XA RECOVER")
-	if wire.HasCode(err, errXAPrivilege) || wire.HasCode(err, denied...) {
+	if wire.HasCode(err, wire.CodeXAResourceManager) || wire.HasCode(err, denied...) {
 		return 0, nil
 	}
 	return len(prepared), err

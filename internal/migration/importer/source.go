@@ -107,9 +107,6 @@ func variablesOf(ctx context.Context, db table.Queryer) (map[string]string, erro
 	return all, nil
 }
 
-// unknownVariable is the MySQL error for a system variable that the server's version does not have.
-const unknownVariable = 1193
-
 // denied lists the MySQL errors that indicate a missing privilege.
 var denied = []uint16{wire.CodeDatabaseAccessDenied, wire.CodeAccessDenied, wire.CodeTableAccessDenied, wire.CodePrivilegeNeeded}
 

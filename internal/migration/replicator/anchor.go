@@ -143,7 +143,7 @@ func (f *Replicator) findAnchor(ctx context.Context, st State, src *source, a an
 	defer r.conn.Close() //nolint:errcheck // the connection was only used for reading
 	err = r.readStart()
 	switch refusal, refused := errors.AsType[*wire.Error](err); {
-	case refused && refusal.Code == codeCannotSendBinlog && strings.Contains(refusal.Message, "file size"):
+	case refused && refusal.Code == wire.CodeCannotSendBinlog && strings.Contains(refusal.Message, "file size"):
 		return fmt.Errorf("%w: %s ends before position %d", errLogReset, a.File, a.Position)
 	case err != nil:
 		return err

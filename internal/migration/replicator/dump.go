@@ -24,8 +24,6 @@ const (
 	// unlikely to collide with the ID of a real server, and it differs from the IDs that PhxSQL
 	// uses for replication within the cluster.
 	replicaID = 1<<32 - 4
-
-	codeCannotSendBinlog = 1236 // ER_SOURCE_FATAL_ERROR_READING_BINLOG
 )
 
 // ErrPurged means that the source has purged the binary log at the required position.
@@ -106,7 +104,7 @@ func (p *packetReader) next() error {
 		return fmt.Errorf("read binary log: %w", err)
 	}
 	if e, ok := wire.ParseError(append(mark[:], rest...)); ok {
-		if e.Code == codeCannotSendBinlog && (strings.Contains(e.Message, "purged") || strings.Contains(e.Message, "Could not find first log")) {
+		if e.Code == wire.CodeCannotSendBinlog && (strings.Contains(e.Message, "purged") || strings.Contains(e.Message, "Could not find first log")) {
 			return fmt.Errorf("read binary log: %w: %w", ErrPurged, e)
 		}
 		return fmt.Errorf("read binary log: %w", e)

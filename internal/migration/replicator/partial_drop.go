@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // In MySQL 5.7, DROP TABLE a, b can fail in part: it drops a even if a foreign key prevents it from
@@ -15,13 +16,6 @@ import (
 // the same way. Later releases drop either all of the tables or none of them. This package
 // therefore rewrites the statement, so that it names only the tables that the source actually
 // dropped.
-
-// MySQL 5.7 can write a failed DROP statement to its binary log, with one of these error codes.
-const (
-	errUnknownTable = 1051
-	errReferenced   = 1217
-	errNotAView     = 1347
-)
 
 // foreignKeysTimeout limits how long foreignKeysAfter waits for this node's server to apply the
 // transactions that precede a partly failed DROP TABLE.
@@ -37,7 +31,7 @@ func (r *eventReader) effectOfDrop(q query) (effect query, changes bool, err err
 	dropsTables := q.ddl.Is(ddl.Drop, ddl.Table) && !q.ddl.Temporary && !q.ddl.Unknown
 	// With a filter, it is impossible to tell which tables the source dropped. The foreign key that
 	// prevented a drop may belong to an excluded table, which the cluster does not have.
-	if queryevent.ErrorCode(q.event) != errReferenced || !dropsTables || !undecided || !r.filter.Empty() {
+	if queryevent.ErrorCode(q.event) != wire.CodeReferenced || !dropsTables || !undecided || !r.filter.Empty() {
 		return q, true, nil
 	}
 	keys, err := r.foreignKeys()

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -73,14 +74,11 @@ func pauseAt(q query, reason string) *api.FollowPause {
 
 func isDefinition(s sqltext.Tokens) bool { return ddl.Parse(s).Verb != ddl.NotDDL }
 
-// A row event fails with these MySQL errors if the cluster's rows differ from the source's.
-const errRowNotFound, errDuplicateKey = 1032, 1062
-
 // pauseAfter returns the description of a pause of the import, for a transaction that entered the
 // cluster's log but that the members' servers failed to apply.
 func pauseAfter(first journal.Missing, original gtid.GTID, failure applyFailure) api.FollowPause {
 	p := pauseAt(firstStatement(first.Events), fmt.Sprintf("error %d: %s", failure.errno, causeOf(failure.message)))
-	p.GTID, p.RowsDiffer = original.String(), p.Statement == "" && (failure.errno == errRowNotFound || failure.errno == errDuplicateKey)
+	p.GTID, p.RowsDiffer = original.String(), p.Statement == "" && (failure.errno == wire.CodeRowNotFound || failure.errno == wire.CodeDuplicateEntry)
 	p.Committed, _ = binlog.CommitTime(first.Events)
 	return *p
 }

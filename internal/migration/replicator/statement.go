@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // maxTokens limits how many tokens of a statement are parsed, which bounds memory use. All relevant
@@ -182,7 +183,7 @@ func (r *eventReader) definition(q query) []byte {
 		// Make the DROP tolerate missing objects. The cluster may lack an object because it was
 		// excluded by the filter, left out of the copy or skipped. The source may have lacked the
 		// object too; MySQL 5.7 then logs the DROP with an error code.
-		if failed == errUnknownTable || failed == errNotAView {
+		if failed == wire.CodeBadTable || failed == wire.CodeWrongObject {
 			failed = 0
 		}
 		if !q.ddl.Conditional {

@@ -275,12 +275,10 @@ func (a *Agents) addPasswords(ctx context.Context, conn *sql.Conn, secret string
 	return a.storePassword(secret)
 }
 
-// errAccountLocked is the error code for a login to a locked account with the correct password.
-const errAccountLocked = 3118
-
 // accepts returns nil if the password is correct for an account, even if the account is locked.
 func (a *Agents) accepts(ctx context.Context, user, password string) error {
-	if err := a.server.TestLogin(ctx, user, password); !wire.HasCode(err, errAccountLocked) {
+	// The server reports a locked account only if the password is correct.
+	if err := a.server.TestLogin(ctx, user, password); !wire.HasCode(err, wire.CodeAccountLocked) {
 		return err
 	}
 	return nil

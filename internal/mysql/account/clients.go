@@ -17,9 +17,6 @@ import (
 // ErrUserExists is returned if the account already exists.
 var ErrUserExists = errors.New("the account already exists")
 
-// errCannotUser is the error code of CREATE USER for an existing account.
-const errCannotUser = 1396
-
 // maxUserName is the longest account name that MySQL accepts.
 const maxUserName = 32
 
@@ -67,7 +64,7 @@ func (a *Clients) create(ctx context.Context, name, password string) error {
 		return a.complete(ctx, name, password)
 	}
 	err := a.server.Exec(ctx, "create user", "CREATE USER ?@'%' IDENTIFIED BY ? ACCOUNT LOCK", name, password)
-	if wire.HasCode(err, errCannotUser) {
+	if wire.HasCode(err, wire.CodeAccountOperationFailed) {
 		return fmt.Errorf("create user %q: %w", name, ErrUserExists)
 	}
 	if err != nil {

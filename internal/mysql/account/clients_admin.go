@@ -41,15 +41,12 @@ func (a *Clients) List(ctx context.Context) ([]Client, error) {
 func (a *Clients) SetPassword(ctx context.Context, user, host, password string) error {
 	return a.server.WithoutPasswordPolicy(ctx, func() error {
 		err := a.server.Exec(ctx, "set password", "ALTER USER ?@? IDENTIFIED BY ? ACCOUNT UNLOCK", user, host, password)
-		if wire.HasCode(err, errPluginNotLoaded) {
+		if wire.HasCode(err, wire.CodePluginNotLoaded) {
 			return a.server.Exec(ctx, "set password", "ALTER USER ?@? IDENTIFIED WITH caching_sha2_password BY ? ACCOUNT UNLOCK", user, host, password)
 		}
 		return err
 	})
 }
-
-// errPluginNotLoaded is the error code of a statement on an account whose plugin the server lacks.
-const errPluginNotLoaded = 1524
 
 // MakeAdmin grants an existing account the privileges that Create gives to a new account.
 func (a *Clients) MakeAdmin(ctx context.Context, user, host string) error {

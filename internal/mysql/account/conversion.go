@@ -50,10 +50,6 @@ const lockGrantTables = "LOCK TABLES mysql.user WRITE, mysql.db WRITE, mysql.tab
 	" mysql.procs_priv WRITE, mysql.proxies_priv WRITE, mysql.role_edges WRITE, mysql.default_roles WRITE," +
 	" mysql.global_grants WRITE, mysql.password_history WRITE"
 
-// errPartialRevokesExist is the error code for turning partial_revokes off while an account has a
-// partial revoke.
-const errPartialRevokesExist = 3896
-
 // Conversion is the result of Clients.Convert.
 type Conversion struct {
 	Done bool
@@ -156,7 +152,7 @@ func (a *Clients) EndPartialRevokes(ctx context.Context, executed string) error 
 		return err
 	}
 	err := a.server.Exec(ctx, "turn partial_revokes off", "SET GLOBAL partial_revokes = OFF")
-	if wire.HasCode(err, errPartialRevokesExist) {
+	if wire.HasCode(err, wire.CodePartialRevokesExist) {
 		a.server.Logger().Error("grants on patterns have no effect on this member", telemetry.KeyError, err,
 			telemetry.KeyHint, "its partial revokes differ from the master's; rebuild it")
 		return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -17,10 +18,6 @@ import (
 // AlterChannel is the replication channel that executes a HeldAlter. The channel exists only until
 // HeldAlter.Close.
 const AlterChannel = "phxsql_alter"
-
-const (
-	errNoSuchChannel = 3074
-)
 
 // ErrNotReplicating is returned by Hold if the server's applier is not running.
 var ErrNotReplicating = errors.New("the server is not replicating")
@@ -227,7 +224,7 @@ func (h *HeldAlter) removeChannel(ctx context.Context) error {
 			break
 		}
 		for _, id := range workers {
-			if err := sqladmin.IgnoreCode(sqladmin.ExecOn(ctx, conn, "kill applier", "KILL ?", id), sqladmin.CodeNoSuchThread); err != nil {
+			if err := sqladmin.IgnoreCode(sqladmin.ExecOn(ctx, conn, "kill applier", "KILL ?", id), wire.CodeNoSuchThread); err != nil {
 				return err
 			}
 		}
@@ -241,5 +238,5 @@ func (h *HeldAlter) removeChannel(ctx context.Context) error {
 	if err == nil {
 		err = sqladmin.ExecOn(ctx, conn, "remove channel", "RESET REPLICA ALL FOR CHANNEL ?", AlterChannel)
 	}
-	return sqladmin.IgnoreCode(err, errNoSuchChannel)
+	return sqladmin.IgnoreCode(err, wire.CodeNoSuchChannel)
 }

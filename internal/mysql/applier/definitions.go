@@ -10,8 +10,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-const errUnknownDatabase = 1049
-
 // HasExecuted waits up to the given time for the server to execute the GTID set, and reports whether
 // it has. Unlike AwaitExecuted, it does not make the source send smaller batches meanwhile.
 func (r *Replica) HasExecuted(ctx context.Context, set string, limit time.Duration) (bool, error) {
@@ -23,7 +21,7 @@ func (r *Replica) HasExecuted(ctx context.Context, set string, limit time.Durati
 func (r *Replica) ShowCreate(ctx context.Context, name table.Name) (string, error) {
 	var ignored, text string
 	err := r.DB().QueryRowContext(ctx, "SHOW CREATE TABLE "+name.Quoted()).Scan(&ignored, &text)
-	if wire.HasCode(err, wire.CodeNoSuchTable, errUnknownDatabase) {
+	if wire.HasCode(err, wire.CodeNoSuchTable, wire.CodeUnknownDatabase) {
 		err = table.ErrNotFound
 	}
 	if err != nil {

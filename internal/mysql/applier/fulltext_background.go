@@ -23,7 +23,7 @@ var errOverLimit = errors.New("what is left of engine.fulltext_rebuild_limit")
 
 // mayRetry reports whether another attempt to rebuild the table could succeed.
 func (t fullTextTable) mayRetry() bool {
-	return errors.Is(t.err, errOverLimit) || sqladmin.IsLockTimeout(t.err) || wire.HasCode(t.err, errDeadlock)
+	return errors.Is(t.err, errOverLimit) || sqladmin.IsLockTimeout(t.err) || wire.HasCode(t.err, wire.CodeDeadlock)
 }
 
 // Damaged returns the last result of Unrepaired or of a start. It never blocks.

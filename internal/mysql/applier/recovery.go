@@ -13,8 +13,6 @@ import (
 // workers has been the victim of a deadlock.
 const serialFor = time.Minute
 
-const errDeadlock = 1213
-
 // remedy is the way in which Batches.Run resumes replication after an error of the applier.
 // Replica.Status hides an error that has a remedy.
 type remedy uint8
@@ -34,9 +32,9 @@ func (b *Batches) remedyFor(ctx context.Context, st ReplicaStatus) remedy {
 	switch {
 	case !st.IO || st.SQLErrno == 0 || !ledger.Unconfirmed():
 		return noRemedy
-	case st.SQLErrno == errUnknownXID && b.evicted.Load(): // only a restart of the server helps; see EvictPrepared
+	case st.SQLErrno == wire.CodeUnknownXID && b.evicted.Load(): // only a restart of the server helps; see EvictPrepared
 		return noRemedy
-	case st.SQLErrno == errDeadlock, st.SQLErrno == wire.CodeLockWaitTimeout:
+	case st.SQLErrno == wire.CodeDeadlock, st.SQLErrno == wire.CodeLockWaitTimeout:
 		return applyAgain
 	}
 	if waits, err := b.countLockWaits(ctx); err != nil || waits != b.lockWaits.Load() {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // After EvictPrepared, the applier fails at the XA COMMIT of each transaction that was rolled back.
@@ -18,7 +19,7 @@ func TestErrorAtEvictedTransactionIsNotRetried(t *testing.T) {
 	defer admin.DB().Close()
 	s := New(admin)
 	s.Batches.Ledger().Sent(0, gtid.GTID{GNO: 1}, time.Now())
-	stopped := ReplicaStatus{IO: true, SQLErrno: errUnknownXID}
+	stopped := ReplicaStatus{IO: true, SQLErrno: wire.CodeUnknownXID}
 	if s.Batches.remedyFor(t.Context(), stopped) == noRemedy {
 		t.Error("without an eviction, the error is final at once")
 	}

@@ -77,7 +77,7 @@ func (r *Repairs) Rows(ctx context.Context, f func(*sql.Conn, SaveCleanup) error
 	}
 	end, cancel := context.WithTimeout(context.WithoutCancel(ctx), sqladmin.CleanupTimeout)
 	defer cancel()
-	if _, lost := guard.ExecContext(end, fmt.Sprintf("KILL %d", id)); lost != nil && !wire.HasCode(lost, sqladmin.CodeNoSuchThread) {
+	if _, lost := guard.ExecContext(end, fmt.Sprintf("KILL %d", id)); lost != nil && !wire.HasCode(lost, wire.CodeNoSuchThread) {
 		err = errors.Join(err, lost)
 	}
 	if broken := r.executePending(end, guard); broken != nil {

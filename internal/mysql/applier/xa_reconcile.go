@@ -22,9 +22,6 @@ import (
 // killed, so that replication delivers these transactions again after the restart.
 var ErrPreparedLost = errors.New("prepared XA transactions were rolled back; mysqld restarts to receive them again")
 
-// errUnknownXID is the error for an XA transaction that has already been committed or rolled back.
-const errUnknownXID = 1397
-
 // ReconcilePrepared makes the server's prepared XA transactions agree with the replicated log. It
 // is needed on a former master and on its clones. The given map contains the GTID of each XA
 // PREPARE in the log, by XA identifier. The server must be read-only, and its applier must be
@@ -143,7 +140,7 @@ func (s *Controls) EvictPrepared(ctx context.Context) error {
 		s.Logger().Warn("prepared XA transactions block replication; mysqld will restart to receive them again (hint: give their tables a primary key)")
 		s.evicted.Store(true)
 		for _, x := range prepared {
-			if _, err := conn.ExecContext(ctx, "XA ROLLBACK "+x.String()); err != nil && !wire.HasCode(err, errUnknownXID) {
+			if _, err := conn.ExecContext(ctx, "XA ROLLBACK "+x.String()); err != nil && !wire.HasCode(err, wire.CodeUnknownXID) {
 				return fmt.Errorf("roll back prepared XA transaction %v: %w", x, err)
 			}
 		}

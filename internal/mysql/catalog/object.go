@@ -30,19 +30,15 @@ var ErrHidden = errors.New("the account lacks the privilege to read its definiti
 
 // IsDropped reports whether an error means that an object, or its schema, no longer exists.
 func IsDropped(err error) bool {
-	const (
-		unknownSchema  = 1049
-		unknownRoutine = 1305
-		unknownTrigger = 1360
-		unknownEvent   = 1539
-	)
 	return errors.Is(err, table.ErrNotFound) ||
-		wire.HasCode(err, unknownSchema, wire.CodeNoSuchTable, unknownRoutine, unknownTrigger, unknownEvent)
+		wire.HasCode(err, wire.CodeUnknownDatabase, wire.CodeNoSuchTable, wire.CodeNoSuchRoutine, wire.CodeNoSuchTrigger, wire.CodeNoSuchEvent)
 }
 
 // IsExpired reports whether the server has rejected CREATE EVENT or ALTER EVENT because the event
 // is scheduled entirely in the past.
-func IsExpired(err error) bool { return wire.HasCode(err, 1544, 1588, 1589) }
+func IsExpired(err error) bool {
+	return wire.HasCode(err, wire.CodeEventInThePast, wire.CodeEventCreatedInThePast, wire.CodeEventAlteredInThePast)
+}
 
 // Read returns the definition of an object. The object's kind must be listed in Contents. Read uses
 // SHOW CREATE, and corrects the output where it would not recreate the object exactly. In a view's

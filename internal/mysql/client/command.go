@@ -6,9 +6,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// maxColumns limits the number of columns in the result of QueryRow. A wider result is an error.
-const maxColumns = 100
-
 // Send sends a command packet. The first byte of the payload is the command code. The caller reads
 // the response.
 func (c *Conn) Send(command []byte) error {
@@ -69,46 +66,25 @@ func (c *Conn) query(sql string, readResponse func() error) error {
 
 // readFirstRow reads a whole result set, and returns only its first row.
 func (c *Conn) readFirstRow() ([]string, error) {
-	p, err := c.ReadPacket()
+	var first []string
+	_, err := c.ReadResult(func(p []byte, columns []Column) error {
+		if first != nil {
+			return nil
+		}
+		values, ok := ParseRow(p, columns, false)
+		if !ok {
+			return fmt.Errorf("parse row: %w", ErrProtocol)
+		}
+		for _, v := range values {
+			first = append(first, string(v))
+		}
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}
-	header := wire.Cursor{Rest: p}
-	columns := header.Lenenc()
-	if header.Bad || columns == 0 || columns > maxColumns {
-		return nil, fmt.Errorf("%d columns, want 1 to %d: %w", columns, maxColumns, ErrProtocol)
+	if first == nil {
+		return nil, fmt.Errorf("no rows: %w", ErrProtocol)
 	}
-	for range columns + 1 { // column definitions and EOF
-		if _, err := c.ReadPacket(); err != nil {
-			return nil, err
-		}
-	}
-	var first []string
-	for {
-		p, err := c.ReadPacket()
-		switch {
-		case err != nil:
-			return nil, err
-		case wire.IsEOF(p) && first == nil:
-			return nil, fmt.Errorf("no rows: %w", ErrProtocol)
-		case wire.IsEOF(p):
-			return first, nil
-		case first == nil:
-			if first, err = parseRow(p, int(columns)); err != nil {
-				return nil, err
-			}
-		}
-	}
-}
-
-func parseRow(b []byte, columns int) ([]string, error) {
-	row, c := make([]string, 0, columns), wire.Cursor{Rest: b}
-	for range columns {
-		v, _ := c.Field()
-		row = append(row, string(v))
-	}
-	if c.Bad {
-		return nil, fmt.Errorf("parse row: %w", ErrProtocol)
-	}
-	return row, nil
+	return first, nil
 }

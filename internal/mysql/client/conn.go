@@ -1,6 +1,6 @@
 // Package client implements the client side of the MySQL protocol for callers that need the raw
-// connection afterward: replication streams, and sessions that the proxy migrates. It provides the
-// handshake, authentication and simple text queries. All other code uses database/sql.
+// connection afterward: replication streams, rehearsals, and sessions that the proxy migrates. It provides
+// the handshake, authentication, queries and prepared statements. All other code uses database/sql.
 //
 // The caller dials, sets deadlines and closes the connection. An ERR packet is returned as a
 // *wire.Error. No server response causes a panic, and packet sizes are checked before allocation.

@@ -15,9 +15,6 @@ import (
 // explainTimeout limits how long Explain runs, and therefore how long it holds metadata locks.
 const explainTimeout = 3 * time.Second
 
-// errNoSuchKey is the error code of an index hint that names no index.
-const errNoSuchKey = 1176
-
 // Plan is the result of EXPLAIN FORMAT=TRADITIONAL.
 type Plan struct {
 	Rows []PlanRow
@@ -91,7 +88,7 @@ func explainOn(ctx context.Context, conn *sql.Conn, x Sample, query string) ([]P
 	// query, the digest includes the semicolon that follows the statement.
 	var same bool
 	err = conn.QueryRowContext(ctx, "SELECT STATEMENT_DIGEST(?) = ?", x.Text, x.Digest).Scan(&same)
-	if (err == nil && !same) || wire.HasCode(err, errDigestParse, errDigestParseSilent) {
+	if (err == nil && !same) || wire.HasCode(err, wire.CodeDigestParse, wire.CodeDigestParseUndisclosed) {
 		return nil, errMisread
 	} else if err != nil {
 		return nil, fmt.Errorf("compute the digest: %w", err)
@@ -118,9 +115,6 @@ func explainOn(ctx context.Context, conn *sql.Conn, x Sample, query string) ([]P
 	return rows, err
 }
 
-// The error codes of STATEMENT_DIGEST for a text that cannot be parsed.
-const errDigestParse, errDigestParseSilent = 3676, 3677
-
 // lockBaseTables acquires the metadata locks that a query needs, without evaluating the query. The
 // locks are held until the transaction ends, so no table can be replaced with a view.
 // lockBaseTables fails unless all locked objects are InnoDB tables outside the system schemas.
@@ -134,7 +128,7 @@ func lockBaseTables(ctx context.Context, conn *sql.Conn, explain, query string) 
 	_, err := conn.ExecContext(ctx, explain+"SELECT 1 FROM performance_schema."+first+" USE INDEX (none) UNION ALL ("+query+")")
 	if err == nil {
 		return Unexplainable("this server has accepted an invalid index hint")
-	} else if !wire.HasCode(err, errNoSuchKey) {
+	} else if !wire.HasCode(err, wire.CodeNoSuchKey) {
 		return err
 	}
 	type object struct{ kind, schema, name string }

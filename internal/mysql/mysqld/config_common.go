@@ -328,7 +328,7 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 		var refused *mysql.MySQLError
 		switch {
 		case errors.As(err, &refused):
-			static := refused.Number == errReadOnlyVariable || refused.Number == wire.CodeUnknownVariable
+			static := refused.Number == wire.CodeWrongVariableKind || refused.Number == wire.CodeUnknownVariable
 			left, restart = append(left, name), restart || (static && !slices.Contains(TokenOptions(), name))
 			continue
 		case err != nil:
@@ -379,9 +379,6 @@ func assignmentOrder(from, to map[string]string) []string {
 	}
 	return names
 }
-
-// errReadOnlyVariable is the error code for setting an option that the server reads only at startup.
-const errReadOnlyVariable = 1238
 
 // ErrEmptyValue means that an option cannot be set to the empty string, because an option without a
 // value means ON.

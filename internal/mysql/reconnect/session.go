@@ -93,7 +93,10 @@ func Discard(conn *sql.Conn) {
 }
 
 // transientCodes are the MySQL error codes that a failover or a lock conflict can cause.
-var transientCodes = []uint16{1040, 1053, 1205, 1213, 1290, 1792, 1836, 1927}
+var transientCodes = []uint16{
+	wire.CodeTooManyConnections, wire.CodeShutdown, wire.CodeLockWaitTimeout, wire.CodeDeadlock, wire.CodePreventedByOption,
+	wire.CodeReadOnlyTransaction, wire.CodeReadOnlyMode, wire.CodeConnectionKilled,
+}
 
 // IsTransient reports whether an error is worth a retry. This is the case for every error that does
 // not come from the server, such as a broken connection. It is also the case for the server errors
@@ -105,8 +108,7 @@ func IsTransient(err error) bool {
 // lostResponse recognizes the proxy's error for a statement that has committed just before a failover. For
 // Retry, it is like a connection that breaks after the commit.
 func lostResponse(err error) bool {
-	const codeUnknown = 1105
-	return wire.HasCode(err, codeUnknown) && strings.Contains(err.Error(), "the master was lost before it responded")
+	return wire.HasCode(err, wire.CodeUnknown) && strings.Contains(err.Error(), wire.ResponseLost)
 }
 
 // Retry calls f with the session's connection until f succeeds, f fails permanently, or

@@ -11,9 +11,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// errKeyNotFound is ER_CANNOT_FIND_KEY_IN_KEYRING.
-const errKeyNotFound = 3185
-
 // listEncrypted selects the oldest encrypted tables without opening any table. A few are enough, because all
 // tables of a server share one master key.
 const listEncrypted = `SELECT table_schema, table_name FROM information_schema.tables
@@ -39,7 +36,7 @@ func (k *Keyring) CheckAtStart(ctx context.Context) error {
 	}
 	for _, name := range names {
 		_, err := table.Strings(ctx, k.db, "SELECT 1 FROM "+name.Quoted()+" LIMIT 0")
-		if wire.HasCode(err, errKeyNotFound) {
+		if wire.HasCode(err, wire.CodeKeyNotInKeyring) {
 			k.unreadable.Store(&name)
 			return nil
 		}
@@ -57,7 +54,7 @@ func (k *Keyring) Unreadable() *table.Name { return k.unreadable.Load() }
 // NoteApplier takes the applier's current error, or 0, and the number of executed transactions. It reports whether
 // the error is due to the keyring. Such an error says nothing about the data.
 func (k *Keyring) NoteApplier(errno int, executed uint64) bool {
-	if errno == errKeyNotFound {
+	if errno == wire.CodeKeyNotInKeyring {
 		k.stoppedAt.Store(&executed)
 		return true
 	}

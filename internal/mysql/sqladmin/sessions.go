@@ -14,9 +14,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// CodeNoSuchThread is the error code of KILL for a session that has ended.
-const CodeNoSuchThread = 1094
-
 // Sessions inspects and kills client sessions.
 type Sessions struct{ *Client }
 
@@ -97,7 +94,7 @@ func (s *Sessions) EndAll(ctx context.Context, ids []uint64) error {
 		ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 		_, err := s.db.ExecContext(ctx, "KILL CONNECTION ?", id)
 		cancel()
-		if err != nil && !wire.HasCode(err, CodeNoSuchThread) {
+		if err != nil && !wire.HasCode(err, wire.CodeNoSuchThread) {
 			return fmt.Errorf("kill session %d: %w", id, err)
 		}
 	}
@@ -151,7 +148,7 @@ func (s *Sessions) End(ctx context.Context, id uint64) error {
 
 // Interrupt ends the current statement of a session, if there is one.
 func (s *Sessions) Interrupt(ctx context.Context, id uint32) error {
-	return IgnoreCode(s.Exec(ctx, "kill statement", "KILL QUERY ?", id), CodeNoSuchThread)
+	return IgnoreCode(s.Exec(ctx, "kill statement", "KILL QUERY ?", id), wire.CodeNoSuchThread)
 }
 
 // EndDumps speeds up the shutdown of a former master, by killing the binlog dump thread of its

@@ -14,12 +14,6 @@ import (
 // Name is the name of MySQL's system schema.
 const Name = "mysql"
 
-// Error codes of MySQL.
-const (
-	errSchemaAccess = 1044
-	errTableAccess  = 1142
-)
-
 const accountsHint = "use CREATE USER, ALTER USER, GRANT and REVOKE for accounts, and another database for your own objects"
 
 // Change is a change to the mysql schema.
@@ -32,9 +26,9 @@ type Change struct {
 
 // Refusal returns the error for the client. It has the code that MySQL uses for a missing privilege.
 func (c Change) Refusal() *wire.Error {
-	code, object := uint16(errSchemaAccess), "database '"+Name+"'"
+	code, object := uint16(wire.CodeDatabaseAccessDenied), "database '"+Name+"'"
 	if c.Table != "" {
-		code, object = errTableAccess, "table '"+Name+"."+c.Table+"'"
+		code, object = wire.CodeTableAccessDenied, "table '"+Name+"."+c.Table+"'"
 	}
 	return &wire.Error{Code: code, State: "42000", Message: fmt.Sprintf("phxsql: %s command denied for %s: %s", c.Command, object, c.reason())}
 }

@@ -9,10 +9,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// errAccessDenied is ER_ACCESS_DENIED_ERROR. The server also returns it for some statements that
-// lack a global privilege, although its text is that of a failed login.
-const errAccessDenied = 1045
-
 const (
 	loadHint        = "use LOAD DATA LOCAL INFILE, which reads the file from the client"
 	outfileHint     = "write the file on the client, as with mysql --batch -e 'SELECT ...' > FILE"
@@ -31,7 +27,10 @@ var alternatives = map[Privilege]string{
 }
 
 // IsDenial reports whether Explain may replace an error. It is a cheap preliminary test.
-func IsDenial(e *wire.Error) bool { return e.Code == errAccessDenied || e.Code == errSpecificAccess }
+func IsDenial(e *wire.Error) bool {
+	// The server also returns the error of a failed login for some statements that lack a global privilege.
+	return e.Code == wire.CodeAccessDenied || e.Code == wire.CodePrivilegeNeeded
+}
 
 // Explain returns the error for the client, given the server's error for some statements. If a
 // statement needs a privilege that clients cannot have, the result names the alternative, and keeps
@@ -41,18 +40,18 @@ func Explain(e *wire.Error, statements sqltext.Tokens, current string) *wire.Err
 	explained := func(p Privilege, hint string) *wire.Error {
 		return &wire.Error{Code: e.Code, State: e.State, Message: p.denial(hint)}
 	}
-	if e.Code == errSpecificAccess && strings.Contains(e.Message, " the FILE privilege") {
+	if e.Code == wire.CodePrivilegeNeeded && strings.Contains(e.Message, " the FILE privilege") {
 		return explained("FILE", outfileHint)
 	}
 	all := rewrite.Split(statements)
-	if e.Code == errSpecificAccess && strings.Contains(e.Message, " GRANT OPTION ") && slices.ContainsFunc(all, namesEquivalent) {
+	if e.Code == wire.CodePrivilegeNeeded && strings.Contains(e.Message, " GRANT OPTION ") && slices.ContainsFunc(all, namesEquivalent) {
 		return withHint(e, grantOptionHint)
 	}
 	dynamic := len(statements) == 0 || slices.ContainsFunc(all, runsOtherText)
-	if e.Code == errSpecificAccess && strings.Contains(e.Message, " FLUSH_PRIVILEGES ") && dynamic {
+	if e.Code == wire.CodePrivilegeNeeded && strings.Contains(e.Message, " FLUSH_PRIVILEGES ") && dynamic {
 		return withHint(e, reloadHint)
 	}
-	if e.Code != errAccessDenied {
+	if e.Code != wire.CodeAccessDenied {
 		return e
 	}
 	for _, s := range all {

@@ -9,8 +9,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-const errSpecificAccess = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
-
 // grantable lists the global privileges that clients may grant.
 var grantable = slices.Concat(rewrite.AdminPrivileges, rewrite.AdminDynamic, []string{"USAGE", "GRANT OPTION"})
 
@@ -30,7 +28,7 @@ func (p Privilege) Static() bool {
 // if the grantor lacks a dynamic privilege.
 func (p Privilege) Refusal() *wire.Error {
 	const hint = "remove it from the statement; SHOW GRANTS for an administrator lists the available privileges"
-	return &wire.Error{Code: errSpecificAccess, State: "42000", Message: p.denial(hint)}
+	return &wire.Error{Code: wire.CodePrivilegeNeeded, State: "42000", Message: p.denial(hint)}
 }
 
 func (p Privilege) denial(hint string) string {

@@ -186,18 +186,9 @@ func (l *DatabaseLoader) createAll(ctx context.Context, objects []*object, colla
 // does not exist. MySQL keeps such objects, but has no statement that creates them. Other errors are
 // returned.
 func (o *object) omitIfInvalid(err error) error {
-	const (
-		noSchema      = 1049
-		noColumn      = 1054
-		noIndex       = 1176
-		noRoutine     = 1305
-		argumentCount = 1318
-		invalidView   = 1356
-		noDefiner     = 1449 // of a view that this one reads
-		noFunction    = 1630
-	)
-	invalid := wire.HasCode(err, noSchema, noColumn, wire.CodeNoSuchTable, noIndex, noRoutine, argumentCount, invalidView, noDefiner, noFunction)
-	if (o.Kind == catalog.View && invalid) || (o.Kind == catalog.Trigger && wire.HasCode(err, noColumn)) {
+	invalid := wire.HasCode(err, wire.CodeUnknownDatabase, wire.CodeUnknownColumn, wire.CodeNoSuchTable, wire.CodeNoSuchKey,
+		wire.CodeNoSuchRoutine, wire.CodeArgumentCount, wire.CodeInvalidView, wire.CodeNoSuchDefiner, wire.CodeFunctionNameCollision)
+	if (o.Kind == catalog.View && invalid) || (o.Kind == catalog.Trigger && wire.HasCode(err, wire.CodeUnknownColumn)) {
 		o.omitted = fmt.Sprintf("it is invalid (%q)", err)
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // objectsOfB lists the views, stored programs and foreign keys of the database b.
@@ -106,7 +107,7 @@ func (c schemaCase) check(t *testing.T, s *mysqld.Server, conn *sql.Conn) {
 
 func TestDroppedTablespaceIsOmitted(t *testing.T) {
 	c := tableCopy{create: "CREATE TABLE `t` (`tablespace` int) /*!50100 TABLESPACE `a b` */ ENGINE=InnoDB"}
-	missing := &mysql.MySQLError{Number: errNoTablespace}
+	missing := &mysql.MySQLError{Number: wire.CodeNoSuchTablespace}
 	if !c.adapt(missing) || c.create != "CREATE TABLE `t` (`tablespace` int) /*!50100  */ ENGINE=InnoDB" || c.adapt(missing) {
 		t.Error(c.create)
 	}

@@ -119,16 +119,13 @@ func (h *optionHistory) differs(ctx context.Context, server *mysqld.Server, i pa
 	return later && changed, nil
 }
 
-// errUnknownTimeZone is ER_UNKNOWN_TIME_ZONE.
-const errUnknownTimeZone = 1298
-
 // setNamedZone sets the default time zone of a running server to a name such as Europe/Paris. It
 // returns false if the server's time zone tables lack the name, as they do until a new cluster has
 // loaded them. The zone cannot be passed as a startup option, because mysqld would then refuse to
 // start with such tables.
 func setNamedZone(ctx context.Context, server *mysqld.Server, zone string) (known bool, err error) {
 	err = server.Exec(ctx, "set the default time zone", "SET GLOBAL time_zone = ?", zone)
-	if wire.HasCode(err, errUnknownTimeZone) {
+	if wire.HasCode(err, wire.CodeUnknownTimeZone) {
 		return false, nil
 	}
 	return err == nil, err

@@ -16,9 +16,6 @@ import (
 const (
 	// maxUnreadable limits how many tables an error names.
 	maxUnreadable = 10
-	// codeTablespaceDiscarded is the error for reading a table after DISCARD TABLESPACE. It does
-	// not fail the restore, because such a table was unreadable in the old cluster too.
-	codeTablespaceDiscarded = 1814
 )
 
 var errUnreadable = errors.New("restored tables cannot be read")
@@ -40,7 +37,8 @@ func checkReadable(ctx context.Context, s *mysqld.Server) error {
 	var first error
 	for _, t := range tables {
 		switch _, err := table.Strings(ctx, conn, "SELECT 1 FROM "+t.Qualified().Quoted()+" LIMIT 1"); {
-		case err == nil, wire.HasCode(err, codeTablespaceDiscarded):
+		// A table without its tablespace was unreadable in the old cluster too.
+		case err == nil, wire.HasCode(err, wire.CodeTablespaceDiscarded):
 		case !wire.IsServerError(err):
 			return fmt.Errorf("check the restored table %v: %w", t.Qualified(), err)
 		default:

@@ -81,7 +81,7 @@ func (l *TableLoader) Copy(ctx context.Context, server *mysqld.Server, from tabl
 	if err = l.load(ctx, source, []*tableCopy{t}, onProgress); err == nil {
 		err = l.publish(ctx, []*tableCopy{t})
 	}
-	if wire.HasCode(err, errTableExists) {
+	if wire.HasCode(err, wire.CodeTableExists) {
 		err = l.nameTaken()
 	}
 	if err == nil {
@@ -93,5 +93,3 @@ func (l *TableLoader) Copy(ctx context.Context, server *mysqld.Server, from tabl
 	}
 	return t.copied, errors.Join(err, l.cleanUp(ctx, l.remove))
 }
-
-const errTableExists = 1050

@@ -11,18 +11,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// Errors for a table definition that a cluster can have accepted earlier.
-const (
-	errUnsupportedOption = 1031
-	errRowSize           = 1118
-	errInvalidOption     = 1478
-	errNoTablespace      = 3510
-	errNoPrimaryKey      = 3750
-	errKeyColumnExists   = 4108
-	errKeyAutoIncrement  = 4109
-	errNotSupported      = 1235
-)
-
 // invisibleKey is the column that sql_generate_invisible_primary_key adds.
 const invisibleKey = "`my_row_id` BIGINT UNSIGNED NOT NULL AUTO_INCREMENT INVISIBLE PRIMARY KEY"
 
@@ -37,17 +25,17 @@ func (s *staging) createTable(ctx context.Context, t *tableCopy) error {
 	err := create()
 	needsKey := false
 	for err != nil && t.adapt(err) {
-		needsKey = needsKey || wire.HasCode(err, errNoPrimaryKey)
+		needsKey = needsKey || wire.HasCode(err, wire.CodeNoPrimaryKey)
 		err = create()
 	}
 	switch {
 	case err == nil:
 		return s.reportAddedKey(ctx, t)
-	case wire.HasCode(err, errRowSize, errUnsupportedOption, errInvalidOption):
+	case wire.HasCode(err, wire.CodeRowTooLarge, wire.CodeUnsupportedTableOption, wire.CodeInvalidCreateOption):
 		return turnOff(err, "innodb_strict_mode")
 	case needsKey:
 		return turnOff(err, "sql_require_primary_key")
-	case wire.HasCode(err, errKeyColumnExists, errKeyAutoIncrement, errNotSupported) && len(t.source.PrimaryKey()) == 0:
+	case wire.HasCode(err, wire.CodeInvisibleKeyColumnExists, wire.CodeInvisibleKeyAutoIncrement, wire.CodeNotSupported) && len(t.source.PrimaryKey()) == 0:
 		return turnOff(err, "sql_generate_invisible_primary_key")
 	}
 	return err
@@ -60,11 +48,11 @@ func turnOff(err error, variable string) error {
 // adapt changes the definition to avoid an error, and reports whether it could.
 func (t *tableCopy) adapt(err error) bool {
 	switch {
-	case wire.HasCode(err, errNoPrimaryKey):
+	case wire.HasCode(err, wire.CodeNoPrimaryKey):
 		first := tableClauses(t.create).At(0).From
 		t.create = t.create[:first] + invisibleKey + ", " + t.create[first:]
 		return true
-	case wire.HasCode(err, errNoTablespace):
+	case wire.HasCode(err, wire.CodeNoSuchTablespace):
 		return t.omitTablespace()
 	}
 	return false

@@ -103,7 +103,7 @@ func describeUndo(err error) error {
 		return api.Unavailable("undo_interrupted", "nothing was changed: "+printable(err.Error()), "repeat the command").Because(err)
 	case errors.As(err, &refused):
 		return api.Refused("cannot_undo", printable(refused.Error()), hint.Of(err)).Because(err)
-	case wire.HasCode(err, errReadOnly):
+	case wire.HasCode(err, wire.CodePreventedByOption):
 		return api.Unavailable("undo_interrupted", "nothing was changed: the master has become read-only", "repeat the command").Because(err)
 	case errors.As(err, &server):
 		return api.Refused("server_refused", "nothing was changed: "+printable(err.Error()),

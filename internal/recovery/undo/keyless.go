@@ -59,7 +59,7 @@ func (k keyless) revert(ctx context.Context) error {
 
 func (k keyless) revertBatch(ctx context.Context, batch []pair) error {
 	switch err := k.writeBatch(ctx, batch); {
-	case wire.HasCode(err, errNoRow):
+	case wire.HasCode(err, wire.CodeRowNotFound):
 		return refuse("add a primary key on existing columns",
 			"MySQL cannot locate rows of %v by their images, "+
 				"as happens without a primary key if a table has a SPATIAL index or generated columns that depend on the session", k.name)
@@ -81,7 +81,7 @@ func (k keyless) revertBatch(ctx context.Context, batch []pair) error {
 func (k keyless) writeBatch(ctx context.Context, batch []pair) error {
 	if !k.incomplete && len(k.laterCopies) == 0 && !slices.ContainsFunc(batch, pair.skipped) {
 		err := k.writeNet(ctx, batch)
-		if !wire.HasCode(err, errNoRow) {
+		if !wire.HasCode(err, wire.CodeRowNotFound) {
 			k.unscanned = appendNew(k.unscanned, k.target)
 			return err
 		}

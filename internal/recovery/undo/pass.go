@@ -13,18 +13,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// Server error numbers.
-const (
-	errNoRow       = 1032
-	errNoSchema    = 1049
-	errDuplicate   = 1062
-	errNoTable     = 1146
-	errDeadlock    = 1213
-	errReadOnly    = 1290
-	errNoPartition = 1526
-	errCheck       = 3819
-)
-
 // An undo is refused if it has more conflicts or constraint violations than these limits allow. The
 // limits exist because each conflict takes memory, and locating each violation takes several
 // statements.
@@ -150,7 +138,7 @@ func (p *pass) recordAction(t *target, action *action) error {
 // violation returns the server's error message if err means that a row violates a constraint, and
 // "" otherwise.
 func violation(err error) string {
-	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && wire.HasCode(e, errDuplicate, errNoPartition, errCheck) {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok && wire.HasCode(e, wire.CodeDuplicateEntry, wire.CodeNoPartitionForValue, wire.CodeCheckViolated) {
 		return e.Message
 	}
 	return ""

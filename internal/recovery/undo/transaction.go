@@ -21,7 +21,7 @@ const (
 func (u *undo) revert(ctx context.Context) (api.UndoResult, error) {
 	for deadlocks := 0; ; deadlocks++ {
 		res, err := u.revertInTransaction(ctx)
-		if !wire.HasCode(err, errDeadlock) || deadlocks == maxDeadlocks {
+		if !wire.HasCode(err, wire.CodeDeadlock) || deadlocks == maxDeadlocks {
 			return res, err
 		}
 	}

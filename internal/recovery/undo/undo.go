@@ -183,7 +183,7 @@ func (u *undo) readLog(ctx context.Context, gtids string, spool *spool) (s selec
 func (u *undo) lockTables(ctx context.Context, clause string) error {
 	for _, t := range u.log.targets {
 		err := table.Exec(ctx, u.conn, "SELECT 1 FROM "+t.name.Quoted()+" LIMIT 0 "+clause)
-		if wire.HasCode(err, errNoTable, errNoSchema) {
+		if wire.HasCode(err, wire.CodeNoSuchTable, wire.CodeUnknownDatabase) {
 			return needsRestore("table %v was dropped or renamed by %s", t.name, cmp.Or(t.replacedBy, "a later statement"))
 		}
 		if err != nil {
@@ -196,7 +196,7 @@ func (u *undo) lockTables(ctx context.Context, clause string) error {
 // describeTables reads the current definitions and foreign keys.
 func (u *undo) describeTables(ctx context.Context) error {
 	err := u.lockTables(ctx, "FOR UPDATE")
-	if wire.HasCode(err, errReadOnly) { // no DDL is running on a read-only server
+	if wire.HasCode(err, wire.CodePreventedByOption) { // no DDL is running on a read-only server
 		err = u.lockTables(ctx, "FOR SHARE")
 	}
 	if err != nil {

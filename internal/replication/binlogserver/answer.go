@@ -20,7 +20,7 @@ func (s *Server) statement(ctx context.Context, x Session, st statement, text st
 		return showGrants(x, text)
 	}
 	if len(st.rest) > 0 {
-		return refusal(codeSyntax, stateDenied, "phxsql: this statement must stand alone, without %q", st.rest[0].Text)
+		return refusal(wire.CodeSyntax, stateDenied, "phxsql: this statement must stand alone, without %q", st.rest[0].Text)
 	}
 	switch st.kind {
 	case statementPort: // return the port that the client connected to, because gh-ost compares the result with its configured port

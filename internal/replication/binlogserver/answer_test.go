@@ -96,10 +96,10 @@ func TestBinlogStatementsAreAnsweredFromClusterLog(t *testing.T) {
 		command string
 		code    uint16
 	}{
-		{"\x16SHOW BINARY LOG STATUS", codeNoPrepared},
-		{"\x03SHOW BINARY LOGS; DROP TABLE x", codeSyntax},
-		{"\x03SHOW BINLOG EVENTS LIMIT x", codeSyntax},
-		{"\x03SHOW BINLOG EVENTS IN 'binlog.000099'", codeShow},
+		{"\x16SHOW BINARY LOG STATUS", wire.CodeCannotPrepare},
+		{"\x03SHOW BINARY LOGS; DROP TABLE x", wire.CodeSyntax},
+		{"\x03SHOW BINLOG EVENTS LIMIT x", wire.CodeSyntax},
+		{"\x03SHOW BINLOG EVENTS IN 'binlog.000099'", wire.CodeCommandFailed},
 	} {
 		if _, e := answerOf(t, s, 0, c.command); e == nil || e.Code != c.code {
 			t.Errorf("%q gives %v, want %d", c.command, e, c.code)
@@ -174,7 +174,7 @@ func TestIndirectReadsOfPositionAreRefused(t *testing.T) {
 		"CREATE PROCEDURE p() BEGIN DO 1; SHOW BINARY LOG STATUS; END",
 		"SET @q = 'show binary logs'; PREPARE s FROM @q; EXECUTE s",
 	} {
-		if _, e := answerOf(t, s, 0, "\x03"+text); e == nil || e.Code != codeNotSupported {
+		if _, e := answerOf(t, s, 0, "\x03"+text); e == nil || e.Code != wire.CodeNotSupported {
 			t.Errorf("%s gives %v", text, e)
 		}
 	}

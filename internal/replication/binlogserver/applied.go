@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -43,7 +44,7 @@ func (d *dump) awaitApplied(ctx context.Context, g gtid.GTID) error {
 		case d.applied.Contains(g):
 			return nil
 		case d.r.nonBlocking() && time.Since(began) > d.s.o.CatchUpTimeout:
-			return refusal(codeRetry, stateGeneral, "phxsql: this member has not applied transaction %v yet; try again, or use the read-write port", g)
+			return refusal(wire.CodeUnknown, stateGeneral, "phxsql: this member has not applied transaction %v yet; try again, or use the read-write port", g)
 		}
 		if err := d.heartbeatIfDue(); err != nil {
 			return err

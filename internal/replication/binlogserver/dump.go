@@ -179,7 +179,7 @@ func (s *Server) find(ctx context.Context, r *request) (*journal.Reader, error) 
 	}
 	files := s.o.Journal.Binlog().Files
 	if len(files) == 0 {
-		return nil, refusal(codeRetry, stateGeneral, "phxsql: %v; try again", journal.ErrNoFiles)
+		return nil, refusal(wire.CodeUnknown, stateGeneral, "phxsql: %v; try again", journal.ErrNoFiles)
 	}
 	r.from = journal.Position{File: files[0].Number, Pos: r.pos}
 	if r.file != "" {
@@ -209,7 +209,7 @@ func (s *Server) purged(r *request, err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, journal.ErrNoFiles):
-		return refusal(codeRetry, stateGeneral, "phxsql: %v; try again", err)
+		return refusal(wire.CodeUnknown, stateGeneral, "phxsql: %v; try again", err)
 	case !errors.As(err, &trimmed):
 		return err
 	case r.executed == nil:
@@ -267,7 +267,7 @@ func (s *Server) aheadError(err error, reason string) error {
 	if need, known := s.o.CaughtUp(); known && s.o.Journal.Through() >= need {
 		return fatal("%s", reason)
 	}
-	return refusal(codeRetry, stateGeneral, "phxsql: %v; try again, or use another member", err)
+	return refusal(wire.CodeUnknown, stateGeneral, "phxsql: %v; try again, or use another member", err)
 }
 
 func (d *dump) run(ctx context.Context) error {

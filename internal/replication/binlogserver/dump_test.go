@@ -249,7 +249,7 @@ func TestDumpSkipsExecutedGTIDs(t *testing.T) {
 		t.Errorf("with a transaction of its own: %v", err)
 	}
 	have.Add(gtid.GTID{Source: gtid.Source{UUID: serverUUID(3)}, GNO: 3000})
-	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); refusedWith(err) != codeFatal {
+	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); refusedWith(err) != wire.CodeCannotSendBinlog {
 		t.Errorf("with a transaction that is not in the log: %v", err)
 	}
 }
@@ -270,7 +270,7 @@ func TestDumpIsNotAheadOfLocalServer(t *testing.T) {
 			_ = s.Answer(ctx, &session{grants: reads, checksum: "CRC32"}, command[0], command[1:], nil)
 		}()
 		for g := range s.o.Journal.Executed().All() {
-			if got, err := received(t, s, dumpCommand("", 4, 0, 0)); refusedWith(err) != codeRetry ||
+			if got, err := received(t, s, dumpCommand("", 4, 0, 0)); refusedWith(err) != wire.CodeUnknown ||
 				strings.Contains(strings.Join(got, "\n")+"\n", g.String()+"\n") {
 				t.Fatalf("before %v, a non-blocking dump gives %q, %v", g, got, err)
 			}
@@ -368,7 +368,7 @@ func TestDumpRejectsInvalidPositions(t *testing.T) {
 		{"mysql-bin.000001", 4}, {"binlog.000000", 4}, {"binlog.000009", 4}, {"binlog.000001", 3}, {"binlog.000001", 1 << 30}, {"binlog.000002", 200},
 		{"binlog.000003", 1 << 30},
 	} {
-		if got, err := received(t, s, dumpCommand(c.file, c.pos, flagNonBlock, 1)); refusedWith(err) != codeFatal || len(got) > 0 {
+		if got, err := received(t, s, dumpCommand(c.file, c.pos, flagNonBlock, 1)); refusedWith(err) != wire.CodeCannotSendBinlog || len(got) > 0 {
 			t.Errorf("%s:%d gives %v, %v", c.file, c.pos, got, err)
 		}
 	}
@@ -378,7 +378,7 @@ func TestDumpRejectsInvalidPositions(t *testing.T) {
 		if err := s.Answer(t.Context(), x, 0x12, dumpCommand("", 4, 0, 0)[1:], nil); err != nil {
 			t.Fatal(err)
 		}
-		if e, ok := wire.ParseError(packets(t, x.Bytes())[0]); !ok || e.Code != codeDenied {
+		if e, ok := wire.ParseError(packets(t, x.Bytes())[0]); !ok || e.Code != wire.CodePrivilegeNeeded {
 			t.Errorf("with %s a dump gives %v", grants, e)
 		}
 	}
@@ -393,7 +393,7 @@ func TestLaggingMemberReturnsRetryableErrorToReader(t *testing.T) {
 	s.o.CaughtUp = func() (paxos.Instance, bool) { return l.Chosen() + 1, true }
 	have := s.o.Journal.Binlog().Executed
 	have.Add(gtid.GTID{Source: gtid.Source{UUID: serverUUID(3)}, GNO: l.gno + 1})
-	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); refusedWith(err) != codeRetry {
+	if _, err := received(t, s, dumpGTIDCommand(have, flagNonBlock)); refusedWith(err) != wire.CodeUnknown {
 		t.Errorf("ahead of a lagging member: %v", err)
 	}
 	s.o.CatchUpTimeout = time.Minute

@@ -50,7 +50,7 @@ type listing struct {
 func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens) error {
 	sel, ok := parseSelection(words)
 	if !ok {
-		return refusal(codeSyntax, stateDenied, "You have an error in your SQL syntax: SHOW BINLOG EVENTS [IN 'file'] [FROM position] [LIMIT [offset,] count]")
+		return refusal(wire.CodeSyntax, stateDenied, "You have an error in your SQL syntax: SHOW BINLOG EVENTS [IN 'file'] [FROM position] [LIMIT [offset,] count]")
 	}
 	if err := mayRead(x); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 	from, err := s.o.Journal.ReadAfter(s.o.Journal.Binlog().Purged)
 	if sel.file != "" {
 		from, err = s.find(ctx, &r)
-		if refused, ok := errors.AsType[*wire.Error](err); ok && refused.Code == codeFatal {
+		if refused, ok := errors.AsType[*wire.Error](err); ok && refused.Code == wire.CodeCannotSendBinlog {
 			err = errNoSuchFile
 		}
 		number = r.from.File
@@ -70,7 +70,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 		applied, err = s.o.Executed(ctx)
 	}
 	if err != nil {
-		return refusal(codeShow, stateGeneral, "Error when executing command SHOW BINLOG EVENTS: %v", err)
+		return refusal(wire.CodeCommandFailed, stateGeneral, "Error when executing command SHOW BINLOG EVENTS: %v", err)
 	}
 	l := &listing{serverID: s.o.ServerID, applied: applied, sel: sel, number: number, t: newResultSet(x, []column{
 		{"Log_name", typeText}, {"Pos", typeBigint}, {"Event_type", typeText}, {"Server_id", typeBigint}, {"End_log_pos", typeBigint}, {"Info", typeText},
@@ -83,7 +83,7 @@ func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens
 		err = from.Read(ctx, l)
 	}
 	if err != nil && !errors.Is(err, errStop) {
-		err = refusal(codeShow, stateGeneral, "Error when executing command SHOW BINLOG EVENTS: %v", err)
+		err = refusal(wire.CodeCommandFailed, stateGeneral, "Error when executing command SHOW BINLOG EVENTS: %v", err)
 		return &midResponseError{l.t.seq, errors.Join(err, l.t.w.Flush())}
 	}
 	return l.t.end()

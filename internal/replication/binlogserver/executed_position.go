@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -38,7 +39,7 @@ func (s *Server) findExecutedPosition(ctx context.Context, x Session) (executedP
 	}
 	from, err := s.o.Journal.ReadAfter(r.executed)
 	if err != nil {
-		return r, refusal(codeShow, stateGeneral, "Error when executing command SHOW BINARY LOG STATUS: %v; try again", err)
+		return r, refusal(wire.CodeCommandFailed, stateGeneral, "Error when executing command SHOW BINARY LOG STATUS: %v; try again", err)
 	}
 	f := from.Files()
 	r.at = journal.Position{File: f.Number, Pos: f.End}

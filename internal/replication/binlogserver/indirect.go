@@ -4,10 +4,11 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // errIndirect refuses a text with which mysqld would later report a position in its own binary log.
-var errIndirect = refusal(codeNotSupported, stateDenied,
+var errIndirect = refusal(wire.CodeNotSupported, stateDenied,
 	"phxsql: a stored program or dynamic SQL cannot read positions in the cluster's binary log (hint: send SHOW as a query of its own)")
 
 // readsPositionIndirectly reports whether a script defines a stored program with a statement such as SHOW

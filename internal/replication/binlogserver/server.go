@@ -97,27 +97,21 @@ var (
 )
 
 // refusal returns a MySQL error for the client.
+// Replicas stop at CodeCannotSendBinlog, and try again after CodeUnknown. After CodeCannotPrepare, clients
+// fall back to the text protocol.
 func refusal(code uint16, state, format string, args ...any) *wire.Error {
 	return &wire.Error{Code: code, State: state, Message: fmt.Sprintf(format, args...)}
 }
 
 // MySQL error codes.
 const (
-	codeFatal        = 1236 // ER_SOURCE_FATAL_ERROR_READING_BINLOG: replicas stop
-	codeRetry        = 1105 // ER_UNKNOWN_ERROR: replicas try again
-	codeDenied       = 1227 // ER_SPECIFIC_ACCESS_DENIED_ERROR
-	codeSyntax       = 1064 // ER_PARSE_ERROR
-	codeShow         = 1220 // ER_ERROR_WHEN_EXECUTING_COMMAND
-	codeNotSupported = 1235 // ER_NOT_SUPPORTED_YET
-	codeNoPrepared   = 1295 // ER_UNSUPPORTED_PS: clients fall back to the text protocol
-
 	stateGeneral = "HY000"
 	stateDenied  = "42000"
 )
 
 // fatal returns an error that stops a replica.
 func fatal(format string, args ...any) *wire.Error {
-	return refusal(codeFatal, stateGeneral, format, args...)
+	return refusal(wire.CodeCannotSendBinlog, stateGeneral, format, args...)
 }
 
 // Handles reports whether this package handles a command, given its command byte and its statements.
@@ -161,7 +155,7 @@ func (s *Server) taken(script *sqltext.Script, command byte) statement {
 }
 
 // errPrepared refuses to prepare a statement that this package answers.
-var errPrepared = refusal(codeNoPrepared, stateGeneral,
+var errPrepared = refusal(wire.CodeCannotPrepare, stateGeneral,
 	"This command is not supported in the prepared statement protocol yet (phxsql: send it as text)")
 
 // Answer handles a command that Handles accepted. It sends MySQL errors to the client, and returns
@@ -196,7 +190,7 @@ func (s *Server) answer(ctx context.Context, x Session, command byte, argument [
 		case command == wire.ComStmtPrepare:
 			return errPrepared
 		case len(script.Statements) > 1:
-			return refusal(codeSyntax, stateDenied,
+			return refusal(wire.CodeSyntax, stateDenied,
 				"phxsql: a multi-statement query cannot read the state of the binary log (hint: send that statement as a query of its own)")
 		default:
 			return s.statement(ctx, x, st, script.Text)
@@ -239,5 +233,5 @@ func (run query) mayRead() error {
 			}
 		}
 	}
-	return refusal(codeDenied, stateDenied, "Access denied; you need (at least one of) the REPLICATION SLAVE privilege(s) for this operation")
+	return refusal(wire.CodePrivilegeNeeded, stateDenied, "Access denied; you need (at least one of) the REPLICATION SLAVE privilege(s) for this operation")
 }

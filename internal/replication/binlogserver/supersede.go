@@ -1,6 +1,10 @@
 package binlogserver
 
-import "context"
+import (
+	"context"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
 
 // SupersedeStatement tells a cluster in read-only mode that its standby cluster is taking over. The
 // cluster then refuses to leave read-only mode unless it is forced. The statement requires the
@@ -13,7 +17,7 @@ func (s *Server) supersede(ctx context.Context, x Session) error {
 		return err
 	}
 	if err := s.o.Supersede(ctx); err != nil {
-		return refusal(codeRetry, stateGeneral, "phxsql: %v", err)
+		return refusal(wire.CodeUnknown, stateGeneral, "phxsql: %v", err)
 	}
 	return writeOK(x)
 }

@@ -24,9 +24,9 @@ type variableQuery struct {
 const maxQueryTokens = 1 << 18
 
 var (
-	errTooLong = refusal(codeNotSupported, stateDenied,
+	errTooLong = refusal(wire.CodeNotSupported, stateDenied,
 		"phxsql: the statement is too long to read a variable that describes the cluster (hint: assign it to a user variable first)")
-	errUncertain = refusal(codeNotSupported, stateDenied,
+	errUncertain = refusal(wire.CodeNotSupported, stateDenied,
 		"phxsql: the query reads a variable that describes the cluster, and its escapes depend on sql_mode or the character set "+
 			"(hint: read the variable in a query of its own)")
 )

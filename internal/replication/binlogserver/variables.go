@@ -62,7 +62,7 @@ func (s *Server) valuesFor(run query, names []string, earlier bool) (values, err
 			if s.o.Retention != nil {
 				v["binlog_expire_logs_seconds"] = fmt.Sprint(max(1, int64(s.o.Retention().Seconds()))) // 0 would mean forever
 			}
-		case !ok || refused.Code != codeDenied:
+		case !ok || refused.Code != wire.CodePrivilegeNeeded:
 			return nil, err
 		}
 	}

@@ -92,17 +92,13 @@ func (m *Monitor) testServer(ctx context.Context) {
 }
 
 func (m *Monitor) logIn(ctx context.Context) *proxy.PathFault {
-	const (
-		codeTooMany = 1040 // ER_CON_COUNT_ERROR
-		codeDenied  = 1045 // ER_ACCESS_DENIED_ERROR, as during a rotation of the agent's password
-	)
 	ctx, cancel := context.WithTimeout(ctx, logInTimeout)
 	defer cancel()
 	err := m.o.LogIn(ctx)
 	switch {
-	case err == nil, wire.HasCode(err, codeDenied):
+	case err == nil, wire.HasCode(err, wire.CodeAccessDenied):
 		return nil
-	case wire.HasCode(err, codeTooMany):
+	case wire.HasCode(err, wire.CodeTooManyConnections):
 		return &proxy.PathFault{Cause: proxy.CauseConnections, Reason: "connections that bypass the node have used up those of mysqld"}
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		err = fmt.Errorf("mysqld has not completed a login within %v", logInTimeout)

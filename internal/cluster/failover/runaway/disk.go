@@ -10,15 +10,13 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
-// codeTableFull is ER_RECORD_FILE_FULL, with which MySQL itself ends a statement on a full disk.
-const codeTableFull = 1114
-
 // ForDisk returns a Guard that keeps reserve bytes free on the volume of dir. A reserve of 0 disables it.
 func ForDisk(o Options, dir string, reserve int64) *Guard {
-	return &Guard{o: o, resource: disk{o.Server, dir}, limits: limits{reserve: reserve, least: 4 << 20}, name: "disk space", code: codeTableFull}
+	return &Guard{o: o, resource: disk{o.Server, dir}, limits: limits{reserve: reserve, least: 4 << 20}, name: "disk space", code: wire.CodeTableFull}
 }
 
 // disk is the space on the data volume.

@@ -7,18 +7,16 @@ import (
 	"os"
 	"strconv"
 
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
-
-// codeOutOfResources is ER_OUT_OF_RESOURCES, with which MySQL itself reports a lack of memory.
-const codeOutOfResources = 1041
 
 // ForMemory returns a Guard that ends a statement shortly before the kernel would kill mysqld.
 //
 // MySQL's connection_memory_limit is no substitute. A fixed limit either fails statements for which there is
 // enough memory, or misses several that exhaust it together.
 func ForMemory(o Options) *Guard {
-	return &Guard{o: o, resource: memory{}, limits: limits{reserve: 48 << 20, least: 16 << 20}, name: "memory", code: codeOutOfResources}
+	return &Guard{o: o, resource: memory{}, limits: limits{reserve: 48 << 20, least: 16 << 20}, name: "memory", code: wire.CodeOutOfResources}
 }
 
 // memory is the memory of the machine, or of the node's cgroup.

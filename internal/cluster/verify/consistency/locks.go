@@ -12,6 +12,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -40,11 +41,9 @@ var (
 // busy reports whether the checksum is unknown because of a lock or concurrent DDL.
 func (s Sum) busy() bool { return s.Unknown == tableLocked || s.Unknown == tableChanged }
 
-const errLockWaitTimeout = 1205
-
 // unknownSum returns the result for a chunk whose query the server rejected.
 func unknownSum(refused *mysql.MySQLError) Sum {
-	if refused.Number == errLockWaitTimeout {
+	if refused.Number == wire.CodeLockWaitTimeout {
 		return Sum{Unknown: tableLocked}
 	}
 	return Sum{Unknown: refused.Error()}

@@ -143,7 +143,7 @@ func (s orphanSearch) check(ctx context.Context, k catalog.ForeignKey, result *a
 func (s orphanSearch) read(ctx context.Context, k catalog.ForeignKey, f func() error) error {
 	done, err := retry.Within(ctx, s.lockWait, 10*lockPoll, func() (bool, error) {
 		err := s.session.read(ctx, Table(k.Child), func() error { return s.session.read(ctx, Table(k.Parent), f) })
-		if errors.Is(err, errLocked) || wire.HasCode(err, errLockWaitTimeout) {
+		if errors.Is(err, errLocked) || wire.HasCode(err, wire.CodeLockWaitTimeout) {
 			return false, nil
 		}
 		return true, err

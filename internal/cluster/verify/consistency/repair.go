@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // RepairSettings is the statement that prepares a session for a repair. It turns off foreign key
@@ -115,7 +116,10 @@ func (r *repair) run(ctx context.Context) (Sum, Repaired, error) {
 
 // transientErrors are the server errors that are unrelated to the rows: lock conflicts, a full disk
 // or log, and interrupted statements.
-var transientErrors = map[uint16]bool{1021: true, 1114: true, 1205: true, 1213: true, 1317: true, 3024: true, 3572: true}
+var transientErrors = []uint16{
+	wire.CodeDiskFull, wire.CodeTableFull, wire.CodeLockWaitTimeout, wire.CodeDeadlock, wire.CodeInterrupted,
+	wire.CodeQueryTimeout, wire.CodeLockNowait,
+}
 
 var (
 	errStillDiffers = errors.New("the rows still differ from the master's after they were rewritten")

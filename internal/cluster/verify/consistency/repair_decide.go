@@ -245,7 +245,7 @@ func repairOutcome(own Sum, err error) (Sum, Repaired, error) {
 	switch {
 	case errors.Is(err, errLarge):
 		return own, Repaired{Later: errLarge.Error(), Large: true}, nil
-	case errors.As(err, &refused) && transientErrors[refused.Number], errors.Is(err, errMaster), errors.Is(err, errInService):
+	case errors.As(err, &refused) && slices.Contains(transientErrors, refused.Number), errors.Is(err, errMaster), errors.Is(err, errInService):
 		return Sum{Unknown: err.Error()}, Repaired{Later: err.Error()}, nil
 	case errors.As(err, &refused), errors.Is(err, errStillDiffers), errors.Is(err, errNotKept), errors.Is(err, table.ErrInexact):
 		return own, Repaired{Failed: err.Error()}, nil

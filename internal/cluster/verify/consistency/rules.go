@@ -136,8 +136,7 @@ func (src source) read(ctx context.Context, s Session, f func(Line)) error {
 		}
 		return nil
 	})
-	const errUnknownTable = 1109
-	if err != nil && (!src.optional || !wire.HasCode(err, errUnknownTable)) {
+	if err != nil && (!src.optional || !wire.HasCode(err, wire.CodeUnknownTable)) {
 		return fmt.Errorf("read %v: %w", src.Table, err)
 	}
 	return nil

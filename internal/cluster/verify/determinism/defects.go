@@ -32,7 +32,7 @@ import (
 const UnindexedWarning = "FULLTEXT searches may miss a row whose primary key was changed; run ALTER TABLE ... FORCE"
 
 var errDeadlock = wire.Error{
-	Code: 1213, State: "40001",
+	Code: wire.CodeDeadlock, State: "40001",
 	Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: in a foreign key action; the connection is closed)",
 }
 

@@ -172,11 +172,8 @@ func (m *Master) admitExecution(ctx context.Context, c *proxy.GuardedCommand, s 
 	}, nil
 }
 
-// notSupported is ER_NOT_SUPPORTED_YET.
-const notSupported = 1235
-
 func refusal(message string) *wire.Error {
-	return &wire.Error{Code: notSupported, State: "42000", Message: "phxsql: " + message}
+	return &wire.Error{Code: wire.CodeNotSupported, State: "42000", Message: "phxsql: " + message}
 }
 
 // noteSchema records the default schema at a PREPARE whose text may assign AUTO_INCREMENT values. The

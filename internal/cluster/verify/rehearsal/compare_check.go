@@ -170,13 +170,13 @@ func (r *response) obstacle() string {
 		return r.interrupted
 	}
 	switch r.failure.Code {
-	case wire.CodeLockWaitTimeout, codeDeadlock, codeInterrupted, codeDefinitionChanged, codeNeedsReprepare:
+	case wire.CodeLockWaitTimeout, wire.CodeDeadlock, wire.CodeInterrupted, wire.CodeDefinitionChanged, wire.CodeNeedsReprepare:
 		return whyLocked
 	case wire.CodeQueryTimeout:
 		return whyTooSlow
-	case wire.CodeDatabaseAccessDenied, wire.CodeTableAccessDenied, codeColumnAccessDenied, wire.CodePrivilegeNeeded, codeReadOnly:
+	case wire.CodeDatabaseAccessDenied, wire.CodeTableAccessDenied, wire.CodeColumnAccessDenied, wire.CodePrivilegeNeeded, wire.CodePreventedByOption:
 		return whyDenied
-	case codeWriteFailed, codeDiskFull, codeOutOfMemory, codeOutOfResources, codeTableFull, codeTooManyPrepared:
+	case codeWriteFailed, wire.CodeDiskFull, wire.CodeOutOfMemory, wire.CodeOutOfResources, wire.CodeTableFull, wire.CodeTooManyPrepared:
 		return whyResources
 	}
 	return ""
@@ -184,20 +184,7 @@ func (r *response) obstacle() string {
 
 // Error codes of the server.
 const (
-	codeWriteFailed        = 3
-	codeDiskFull           = 1021
-	codeOutOfMemory        = 1037
-	codeOutOfResources     = 1041
-	codeShutdown           = 1053
-	codeTableFull          = 1114
-	codeColumnAccessDenied = 1143
-	codeDeadlock           = 1213
-	codeReadOnly           = 1290
-	codeCannotPrepare      = 1295
-	codeInterrupted        = 1317
-	codeDefinitionChanged  = 1412
-	codeTooManyPrepared    = 1461
-	codeNeedsReprepare     = 1615
+	codeWriteFailed = 3
 )
 
 func (c *sampleCheck) compareWarnings(got both[*response]) {

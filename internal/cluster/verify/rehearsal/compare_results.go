@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -139,7 +140,7 @@ func (r *response) convertsText() bool {
 func (c *sampleCheck) askBaseline(first *response) (why string, err error) {
 	s := c.round.baseline
 	if c.traits.adds {
-		floats := slices.ContainsFunc(first.columns, func(c resultColumn) bool { return c.kind == wire.TypeFloat || c.kind == wire.TypeDouble })
+		floats := slices.ContainsFunc(first.columns, func(c client.Column) bool { return c.Type == wire.TypeFloat || c.Type == wire.TypeDouble })
 		if !floats {
 			floats, err = s.hasFloatColumn(c.traits.names)
 		}
@@ -162,12 +163,12 @@ func (c *sampleCheck) askBaseline(first *response) (why string, err error) {
 
 // withTieBreakers returns the query with all its columns at the end of ORDER BY. Text columns come last, so that
 // their collations matter as little as possible.
-func (c *sampleCheck) withTieBreakers(columns []resultColumn) string {
+func (c *sampleCheck) withTieBreakers(columns []client.Column) string {
 	var numbers, texts []string
 	for i, column := range columns {
 		switch {
-		case !column.sortable():
-		case column.binary:
+		case !sortable(column):
+		case column.Binary:
 			numbers = append(numbers, strconv.Itoa(i+1))
 		default:
 			texts = append(texts, strconv.Itoa(i+1))

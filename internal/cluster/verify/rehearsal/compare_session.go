@@ -179,14 +179,14 @@ func (s *sideSession) execute(q sideQuery) (*response, error) {
 func (s *sideSession) prepareOnly(text string) (*response, error) {
 	return s.guarded(func(r *response, _ func(string)) error {
 		id, err := r.prepare(s, text)
-		if r.failure != nil && r.failure.Code == codeCannotPrepare { // the statement has been parsed
+		if r.failure != nil && r.failure.Code == wire.CodeCannotPrepare { // the statement has been parsed
 			r.failure = nil
 			return err
 		}
 		if err != nil || r.failure != nil {
 			return err
 		}
-		return s.closeStatement(id)
+		return s.Conn.CloseStatement(id)
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -85,10 +86,10 @@ func paramLiteral(p proxy.Param, mode sqltext.Mode) string {
 	if p.Null || p.Type == wire.TypeNull {
 		return "NULL"
 	}
-	text := string(binaryValue(&wire.Cursor{Rest: p.Value}, resultColumn{kind: p.Type, unsigned: p.Unsigned}))
+	text := string(client.BinaryValue(&wire.Cursor{Rest: p.Value}, client.Column{Type: p.Type, Unsigned: p.Unsigned}))
 	decimal := (p.Type == wire.TypeDecimal || p.Type == wire.TypeOldDecimal) && strings.Trim(strings.TrimPrefix(text, "-"), "0123456789.") == ""
 	switch {
-	case integerSize(p.Type) > 0, decimal && text != "":
+	case client.IntegerSize(p.Type) > 0, decimal && text != "":
 		return text
 	case p.Type == wire.TypeFloat || p.Type == wire.TypeDouble:
 		if !strings.Contains(text, "e") {

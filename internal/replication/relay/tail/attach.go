@@ -144,7 +144,7 @@ func (t *Tail) inspect(ctx context.Context, c *client.Conn) (*gtid.Set, error) {
 	row, err := c.QueryRow(sql)
 	if err != nil {
 		var e *wire.Error
-		if errors.As(err, &e) && e.Code == 1193 { // unknown system variable
+		if errors.As(err, &e) && e.Code == wire.CodeUnknownVariable {
 			return nil, fmt.Errorf("%w: %w (load the plugin semisync_source)", ErrUnsuitableMaster, err)
 		}
 		return nil, fmt.Errorf("inspect server: %w", err)

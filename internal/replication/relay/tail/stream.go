@@ -186,7 +186,7 @@ func (s *stream) notAnEvent(n int) error {
 		return errStreamEnded
 	case len(b) > 0 && b[0] == wire.MarkERR:
 		err := parseServerError(b)
-		if e := (*wire.Error)(nil); errors.As(err, &e) && e.Code == 1236 {
+		if e := (*wire.Error)(nil); errors.As(err, &e) && e.Code == wire.CodeCannotSendBinlog {
 			// The server reports a fatal error: the binary logs were purged, or another connection
 			// used this replica's UUID.
 			return fmt.Errorf("read dump: %w: %w", ErrUnsuitableMaster, err)
