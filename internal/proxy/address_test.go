@@ -128,7 +128,7 @@ func TestTrustedLoadBalancerMustSendClientAddress(t *testing.T) {
 	for _, header := range []string{"PROXY TCP4 nonsense\r\n", "GET / HTTP/1.1\r\n\r\n", "PROXY " + strings.Repeat("x", 200)} {
 		conn := dial(t, master.rw)
 		write(t, conn, []byte(header))
-		if _, p := readPacket(t, conn); errorOf(t, p) != codeBadHop {
+		if _, p := readPacket(t, conn); errorOf(t, p) != wire.CodeBadHandshake {
 			t.Errorf("%q: got %q", header, p)
 		}
 	}

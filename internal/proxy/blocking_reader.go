@@ -3,10 +3,9 @@ package proxy
 import (
 	"fmt"
 	"time"
-)
 
-// codeAborted is ER_ABORTING_CONNECTION.
-const codeAborted = 1152
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+)
 
 // DisconnectReader ends the session of the read-only port that has the given connection ID on the local
 // server, because its locks have delayed replication for the given time. Even an idle client gets the
@@ -19,11 +18,12 @@ func (p *Proxy) DisconnectReader(connection uint32, limit, pause time.Duration, 
 	p.readRoute.mu.Lock()
 	p.readRoute.pausedUntil = time.Now().Add(pause)
 	p.readRoute.mu.Unlock()
-	reason := failure(codeAborted, stateLost, fmt.Sprintf("this session was ended because its locks have delayed replication for %v"+
+	reason := failure(wire.CodeConnectionAborted, stateLost, fmt.Sprintf("this session was ended because its locks have delayed replication for %v"+
 		" (hint: repeat the transaction; read without locks, as in READ COMMITTED; or raise replication.max_reader_delay)", limit))
 	if flush {
-		reason = failure(codeAborted, stateLost, fmt.Sprintf("this session was ended because FLUSH TABLES, as at the start of a dump, has made replication"+
-			" wait for it for %v (hint: repeat the statement; run dumps on another member or at another time; or raise replication.max_reader_delay)", limit))
+		reason = failure(wire.CodeConnectionAborted, stateLost, fmt.Sprintf(
+			"this session was ended because FLUSH TABLES, as at the start of a dump, has made replication"+
+				" wait for it for %v (hint: repeat the statement; run dumps on another member or at another time; or raise replication.max_reader_delay)", limit))
 	}
 	for _, s := range p.ro.all() {
 		s.mu.Lock()

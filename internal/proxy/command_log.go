@@ -220,7 +220,7 @@ func (s *session) isSlow(e *CommandEvent, threshold time.Duration) bool {
 	case code == 0:
 	case code == errKilled.Code, code == wire.CodeQueryTimeout, s.stages.rules.interruption() != nil:
 		threshold = 0
-	case code == codeLimit && !e.Sent: // a rule delays its refusals, which would displace the entries of the incident itself
+	case code == wire.CodeUserLimit && !e.Sent: // a rule delays its refusals, which would displace the entries of the incident itself
 		return false
 	}
 	return e.Took >= threshold && (hasText(e.Code) || e.Code == wire.ComStmtExecute)

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/socket"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -22,7 +22,7 @@ import (
 func (s *session) connect() ([]byte, bool) {
 	hold := s.port.proxy.limits.Load().hold
 	if s.inbound.trusted && !s.awaitHeader(s.port.proxy.opt.LoginLimit) {
-		s.finish(ending{kind: endRefused, failure: failure(codeBadHop, stateRefused,
+		s.finish(ending{kind: endRefused, failure: failure(wire.CodeBadHandshake, stateRefused,
 			"connections from this address must begin with a PROXY protocol header (proxy.trusted_proxies)")})
 		return nil, false
 	}
@@ -77,6 +77,9 @@ func (s *session) refuse(err error, waited bool, hold time.Duration) {
 		d = hold
 	}
 	clientErr := refusal(s.port.name, err.Error(), d)
+	if errors.Is(err, errServerFull) {
+		clientErr.Message = err.Error()
+	}
 	if s.migration.inProgress() {
 		s.migration.abandon(errors.New(strings.TrimPrefix(clientErr.Message, "phxsql: ")))
 		return
@@ -108,7 +111,8 @@ func (s *session) forwarded() bool {
 
 var (
 	errInterrupted = errors.New("the route has changed")
-	errServerFull  = errors.New(tooMany + " (phxsql: see engine.max_connections)") //nolint:staticcheck // begins with the text of MySQL's error
+	serverFull     = tooManyConnections("see engine.max_connections")
+	errServerFull  = errors.New(serverFull.Message)
 	errEnded       = errors.New("the server has ended the session")
 	errGateClosed  = errors.New("this node has no valid lease")
 )
@@ -200,7 +204,7 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 	s.server = conn
 	s.serverReader = down
 	s.attempt = nil
-	s.viaMember = w.hop >= header.Markers
+	s.viaMember = w.hop.WantsMarker()
 	s.connected = time.Now()
 	s.drainer.admitted = w.admitted
 	m.version, m.closedByServer = w.version, false

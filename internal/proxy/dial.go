@@ -146,7 +146,7 @@ func (c *serverConn) Close() error {
 // greet waits for the first bytes from the server. If the target is another member, greet first
 // sends the hop header, which carries the client's address.
 func (w resolvedRoute) greet(conn net.Conn, down *connReader, hop header.Hop, proofFor func(string) []byte) ([]byte, error) {
-	marked := w.hop >= header.Markers
+	marked := w.hop.WantsMarker()
 	if w.route.Kind == RouteRemote {
 		hop.Version = w.hop
 		if _, err := conn.Write(header.AppendHop(nil, proofFor(w.route.Addr), hop)); err != nil {

@@ -17,7 +17,7 @@ func TestDisconnectEndsOnlySessionsOnGivenLocalAddress(t *testing.T) {
 	readPacket(t, server)
 
 	n.Disconnect(t.Context(), netip.MustParseAddrPort(n.rw).Addr(), "test")
-	if _, p := readPacket(t, client); errorOf(t, p) != codeShutdown || !strings.Contains(string(p), "outcome is not known") {
+	if _, p := readPacket(t, client); errorOf(t, p) != wire.CodeShutdown || !strings.Contains(string(p), "outcome is not known") {
 		t.Errorf("got %q", p)
 	}
 	readEnd(t, client)

@@ -8,22 +8,19 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// These error codes are MySQL's own, so that drivers recognize them. Connection pools interpret
-// SQLSTATE 08xxx as a lost or refused connection.
+// Connection pools interpret SQLSTATE 08xxx as a lost or refused connection.
 const (
-	codeTooMany   = 1040 // ER_CON_COUNT_ERROR
-	codeBadHop    = 1043 // ER_HANDSHAKE_ERROR
-	codeShutdown  = 1053 // ER_SERVER_SHUTDOWN
-	codeNoSession = 1094 // ER_NO_SUCH_THREAD
-	codeUnknown   = 1105 // ER_UNKNOWN_ERROR
-	codeTimeout   = 3024 // ER_QUERY_TIMEOUT
-
 	stateRefused = "08004"
 	stateLost    = "08S01"
 	stateGeneral = "HY000"
+)
 
-	// tooMany is MySQL's message for codeTooMany. Applications search error messages for this text.
-	tooMany = "Too many connections"
+// A member that forwards a login learns why it was refused only from the ERR packet, and several causes
+// share an error code. These texts are therefore part of the protocol between members, and must not change.
+const (
+	tooMany       = "Too many connections" // MySQL's own message, which applications also search for
+	scarceFiles   = "file descriptors"
+	loginTimedOut = "the login timed out"
 )
 
 func failure(code uint16, state, text string) wire.Error {
@@ -40,7 +37,7 @@ func inPlaceOfGreeting(e wire.Error) wire.Error {
 }
 
 // errCommitted is the error for a committed statement whose response cannot be rebuilt.
-var errCommitted = failure(codeUnknown, stateGeneral, "the statement was carried out, but the master was lost before it responded: do not repeat it")
+var errCommitted = failure(wire.CodeUnknown, stateGeneral, "the statement was carried out, but "+wire.ResponseLost+": do not repeat it")
 
 // maxReason limits the length of the reason that is embedded in an error message, so that the rest
 // of the message still fits into an ERR packet.
@@ -48,13 +45,13 @@ const maxReason = 300
 
 // outcomeUnknown is the error for a session that ends while a command may be running.
 func outcomeUnknown(reason string) wire.Error {
-	return failure(codeShutdown, stateLost, fmt.Sprintf(
+	return failure(wire.CodeShutdown, stateLost, fmt.Sprintf(
 		"the session was ended: %.*s. If a COMMIT or a write was running, its outcome is not known: check before you repeat it", maxReason, reason))
 }
 
 // notExecuted is the error for a session that ends without having executed the current command.
 func notExecuted(reason string) wire.Error {
-	return failure(codeShutdown, stateLost, fmt.Sprintf(
+	return failure(wire.CodeShutdown, stateLost, fmt.Sprintf(
 		"the session lost its server and could not be migrated: %.*s; "+
 			"nothing was done by this statement, and no transaction is open: connect again", maxReason, reason))
 }
@@ -62,11 +59,16 @@ func notExecuted(reason string) wire.Error {
 // refusal is the error for a client that cannot be connected.
 func refusal(port, reason string, waited time.Duration) wire.Error {
 	if strings.HasPrefix(reason, tooMany) {
-		return wire.Error{Code: codeTooMany, State: stateRefused, Message: reason}
+		return wire.Error{Code: wire.CodeTooManyConnections, State: stateRefused, Message: reason}
 	}
 	text := fmt.Sprintf("the %s port has no server available: %s", port, reason)
 	if waited > 0 {
 		text += fmt.Sprintf(" (waited %v)", waited)
 	}
-	return failure(codeTooMany, stateRefused, text)
+	return failure(wire.CodeTooManyConnections, stateRefused, text)
+}
+
+// tooManyConnections is the error for a client that exceeds a limit.
+func tooManyConnections(limit string) wire.Error {
+	return wire.Error{Code: wire.CodeTooManyConnections, State: stateRefused, Message: tooMany + " (phxsql: " + limit + ")"}
 }

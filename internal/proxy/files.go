@@ -44,7 +44,7 @@ func (p *Proxy) filesFault() *PathFault {
 	if needed+reservedFiles+limit/reservedShare <= limit {
 		return nil
 	}
-	return &PathFault{Cause: CauseFiles, Reason: fmt.Sprintf("the node's limit of %d file descriptors allows no more than its %d sessions", limit, sessions)}
+	return &PathFault{Cause: CauseFiles, Reason: fmt.Sprintf("the node's limit of %d %s allows no more than its %d sessions", limit, scarceFiles, sessions)}
 }
 
 // refuseForFiles refuses and closes a new connection if descriptors are scarce, and reports whether it has.
@@ -57,7 +57,7 @@ func (pt *port) refuseForFiles(c net.Conn) bool {
 	pt.stats.refused.Add(1)
 	pt.stats.loginFailed(CauseFiles)
 	_ = c.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
-	_, _ = c.Write(wire.AppendError(nil, 0, refusal(pt.name, tooMany+" (phxsql: "+f.Reason+")", 0)))
+	_, _ = c.Write(wire.AppendError(nil, 0, tooManyConnections(f.Reason)))
 	_ = c.Close()
 	return true
 }

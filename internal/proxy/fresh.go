@@ -98,7 +98,7 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 	}
 	if err != nil {
 		p.changed = false // the command is not executed, so it cannot assign the variable
-		return new(failure(codeTimeout, stateGeneral, "this node cannot serve fresh data now: "+err.Error()))
+		return new(failure(wire.CodeQueryTimeout, stateGeneral, "this node cannot serve fresh data now: "+err.Error()))
 	}
 	return nil
 }
@@ -135,7 +135,7 @@ func (d *dispatcher) settleGTIDs() result {
 	ctx, cancel := s.context(s.port.proxy.limits.Load().hold)
 	defer cancel()
 	if err := opt.AwaitCompleteGTIDSet(ctx); err != nil {
-		return refuse(new(failure(codeTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error())))
+		return refuse(new(failure(wire.CodeQueryTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error())))
 	}
 	s.stages.gtids.readLocked = locks
 	return next()

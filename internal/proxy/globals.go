@@ -41,8 +41,7 @@ const (
 	globalValues = "@phxsql_globals"
 	nullValue    = "NULL"
 
-	codeWrongValue = 1231 // ER_WRONG_VALUE_FOR_VAR
-	stateInvalid   = "42000"
+	stateInvalid = "42000"
 )
 
 // errNotAdministrator is MySQL's error for SET GLOBAL without the privilege.
@@ -190,7 +189,7 @@ func (d *dispatcher) changeGlobals(g *statement.Global, values string) *wire.Err
 		encoded, rest, found := strings.Cut(values, ",")
 		value, err := hex.DecodeString(encoded)
 		if !found || err != nil {
-			return &wire.Error{Code: codeWrongValue, State: stateInvalid, Message: fmt.Sprintf("Variable '%s' can't be set to the value of 'NULL'", a.Name)}
+			return &wire.Error{Code: wire.CodeWrongValue, State: stateInvalid, Message: fmt.Sprintf("Variable '%s' can't be set to the value of 'NULL'", a.Name)}
 		}
 		change.Set[a.Name], values = string(value), rest
 	}

@@ -104,7 +104,7 @@ func (in *inbound) readHeader(src *connReader, buf []byte) ([]byte, error) {
 		o, n, err := in.parseHeader(buf)
 		if err != nil {
 			s.port.proxy.log.Warn("PROXY protocol header refused", "port", s.port.name, "from", s.socket.RemoteAddr().String(), "err", err)
-			s.finish(ending{kind: endRefused, failure: failure(codeBadHop, stateRefused, err.Error())})
+			s.finish(ending{kind: endRefused, failure: failure(wire.CodeBadHandshake, stateRefused, err.Error())})
 			return nil, err
 		}
 		if n > 0 {

@@ -260,7 +260,7 @@ func TestOutcomeIsUnknownWithoutNewMaster(t *testing.T) {
 	_ = l.master.Close()
 	l.other.SetRoute(None("no master is known"))
 	var serverErr *mysql.MySQLError
-	if err := <-done; !errors.As(err, &serverErr) || serverErr.Number != codeShutdown || !strings.Contains(serverErr.Message, "its outcome is not known") {
+	if err := <-done; !errors.As(err, &serverErr) || serverErr.Number != wire.CodeShutdown || !strings.Contains(serverErr.Message, "its outcome is not known") {
 		t.Errorf("interrupted write without a new master: %v", err)
 	}
 }

@@ -136,7 +136,7 @@ func (Killer) Answer(ctx context.Context, x *Exchange) error {
 		err = x.kill(ctx, Kill{ID: id, Query: query, ReadOnly: !x.s.port.rw})
 	}
 	if refused, ok := errors.AsType[*wire.Error](err); ok {
-		if refused.Code == codeKillDenied {
+		if refused.Code == wire.CodeKillDenied {
 			x.s.port.proxy.AnnounceKill(ctx, Kill{ID: id, Query: query, Failed: true})
 		}
 		_, err = x.Write(wire.AppendError(nil, 1, *refused))
@@ -169,18 +169,15 @@ func (x *Exchange) connectionID(operand string) (uint32, error) {
 
 // unknownThread is MySQL's error for a KILL of a session that does not exist.
 func unknownThread(id string) *wire.Error {
-	return &wire.Error{Code: codeNoSession, State: stateGeneral, Message: "Unknown thread id: " + id}
+	return &wire.Error{Code: wire.CodeNoSuchThread, State: stateGeneral, Message: "Unknown thread id: " + id}
 }
 
 // sessionsRemedy is the hint at the end of the error message for a refused KILL.
 const sessionsRemedy = "; use 'phxsql session list' and 'phxsql session end'"
 
 func ambiguousID(id uint32) *wire.Error {
-	return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("connection ID %d can mean several sessions of the cluster", id)+sessionsRemedy))
+	return new(failure(wire.CodeNoSuchThread, stateGeneral, fmt.Sprintf("connection ID %d can mean several sessions of the cluster", id)+sessionsRemedy))
 }
-
-// codeKillDenied is ER_KILL_DENIED_ERROR.
-const codeKillDenied = 1095
 
 // kill executes a KILL. A *wire.Error is the response for the client.
 func (x *Exchange) kill(ctx context.Context, k Kill) error {
@@ -210,14 +207,14 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 		}
 		return err
 	case target.Port != p.ro.name || target.Via == p.opt.Node || target.Connection == k.ID: // only a read-only handshake ID is valid across servers
-		return new(failure(codeNoSession, stateGeneral, fmt.Sprintf("the session with connection ID %d is not on this server", k.ID)+sessionsRemedy))
+		return new(failure(wire.CodeNoSuchThread, stateGeneral, fmt.Sprintf("the session with connection ID %d is not on this server", k.ID)+sessionsRemedy))
 	case target.User != caller.User: // without privileges, a user may kill only that user's own sessions
-		return new(failure(codeKillDenied, stateGeneral, fmt.Sprintf("connection %d belongs to another user on member %d", k.ID, target.Via)+sessionsRemedy))
+		return new(failure(wire.CodeKillDenied, stateGeneral, fmt.Sprintf("connection %d belongs to another user on member %d", k.ID, target.Via)+sessionsRemedy))
 	}
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
 	if err := p.opt.Members.Kill(ctx, target.Via, Kill{ID: target.Connection, Query: k.Query}); err != nil {
-		return new(failure(codeUnknown, stateGeneral, fmt.Sprintf("member %d has not confirmed the KILL: %.*s", target.Via, maxReason, err)))
+		return new(failure(wire.CodeUnknown, stateGeneral, fmt.Sprintf("member %d has not confirmed the KILL: %.*s", target.Via, maxReason, err)))
 	}
 	return nil
 }

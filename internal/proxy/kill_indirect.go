@@ -41,7 +41,7 @@ func (d *dispatcher) announceIndirectKill() result {
 	if i < 0 {
 		return next()
 	}
-	return refuse(new(failure(codeNoSession, stateGeneral, fmt.Sprintf(
+	return refuse(new(failure(wire.CodeNoSuchThread, stateGeneral, fmt.Sprintf(
 		"this statement can execute KILL, and connection ID %d can mean several sessions of the cluster;"+
 			" send KILL as a statement of its own, or end the read-only session with 'phxsql session end %d:%[1]d'", known[i].Connection, known[i].Via))))
 }
@@ -56,7 +56,7 @@ type killObserver struct {
 // Failed implements protocol.Observer.
 func (o *killObserver) Failed(e *wire.Error) *wire.Error {
 	e = o.Observer.Failed(e)
-	if e.Code != codeNoSession && e.Code != codeKillDenied {
+	if e.Code != wire.CodeNoSuchThread && e.Code != wire.CodeKillDenied {
 		return e
 	}
 	id, err := strconv.ParseUint(e.Message[strings.LastIndexByte(e.Message, ' ')+1:], 10, 31)

@@ -46,7 +46,7 @@ func TestKillAcceptsOriginalConnectionIDAfterSessionMigration(t *testing.T) {
 		clients, login = append(clients, conn), append(login, connectionID(t, conn))
 	}
 	for range 2 {
-		if _, err := openDB(t, n.all[1].rw, "blank", nil).ExecContext(t.Context(), fmt.Sprint("KILL ", login[2])); !wire.HasCode(err, codeKillDenied) {
+		if _, err := openDB(t, n.all[1].rw, "blank", nil).ExecContext(t.Context(), fmt.Sprint("KILL ", login[2])); !wire.HasCode(err, wire.CodeKillDenied) {
 			t.Errorf("another user's KILL: %v", err)
 		}
 		if s := n.all[2].Proxy.rw.ids.find(login[2]); s != nil {
@@ -201,7 +201,7 @@ func TestReadOnlyQueryCanBeKilledThroughAnotherNode(t *testing.T) {
 			ended <- conn.QueryRowContext(t.Context(), "SELECT COUNT(*) FROM t.k WHERE SLEEP(89) = 0").Scan(new(int))
 		}()
 		n.running(t, "SLEEP(89) = 0")
-		if _, err := openDB(t, through.ro, "blank", nil).ExecContext(t.Context(), cancel); !wire.HasCode(err, codeKillDenied) {
+		if _, err := openDB(t, through.ro, "blank", nil).ExecContext(t.Context(), cancel); !wire.HasCode(err, wire.CodeKillDenied) {
 			t.Errorf("another user's KILL: %v", err)
 		}
 		if _, err := openDB(t, through.ro, "sha2", nil).ExecContext(t.Context(), cancel); err != nil {
@@ -371,7 +371,7 @@ func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"CALL t.cancel(ID)", "CALL t.cancel(@v)", "KILL QUERY @v + 0", "DO t.canceled(@v)"} {
-		if err := exec("SET @v = ID", text); !wire.HasCode(err, codeNoSession) {
+		if err := exec("SET @v = ID", text); !wire.HasCode(err, wire.CodeNoSuchThread) {
 			t.Errorf("%s, with an ambiguous ID: %v", text, err)
 		}
 	}
@@ -379,7 +379,7 @@ func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	testenv.Eventually(t, "the victim ends", func() bool { return victim.PingContext(t.Context()) != nil && ids.find(id) == nil })
-	if err := exec("KILL ID"); !wire.HasCode(err, codeNoSession) {
+	if err := exec("KILL ID"); !wire.HasCode(err, wire.CodeNoSuchThread) {
 		t.Errorf("the ID of a closed session: %v", err)
 	}
 	connectionID(t, reader) // the reader is still connected, and an administrator may now know its ID

@@ -18,7 +18,7 @@ import (
 const killNoticeAge = 3 * time.Second
 
 // errKilled is the response to a killed statement whose own response was lost with the master.
-var errKilled = wire.Error{Code: 1317, State: "70100", Message: "Query execution was interrupted"} // ER_QUERY_INTERRUPTED
+var errKilled = wire.Error{Code: wire.CodeInterrupted, State: "70100", Message: "Query execution was interrupted"}
 
 // killState is what a session knows about KILL statements. The session's mu guards it.
 type killState struct {

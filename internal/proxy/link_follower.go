@@ -76,7 +76,7 @@ func (d *dispatcher) advanceLink() result {
 	}
 	position, err := d.s.advanceLink(code)
 	if errors.Is(err, freshness.ErrLocked) {
-		return refuse(new(failure(codeUnknown, stateGeneral, err.Error())))
+		return refuse(new(failure(wire.CodeUnknown, stateGeneral, err.Error())))
 	}
 	if err != nil {
 		return d.closeLink(err)

@@ -89,30 +89,23 @@ func causeOfConnect(err error, target Route) Cause {
 // causeOfResponse classifies the error with which a server or a proxy has refused a login. An unknown
 // error counts against the client, because it must not make the node unready.
 func causeOfResponse(e wire.Error) Cause {
-	const (
-		codeOutOfMemory    = 1037 // ER_OUTOFMEMORY
-		codeOutOfResources = 1041 // ER_OUT_OF_RESOURCES
-		codeNoThread       = 1135 // ER_CANT_CREATE_THREAD
-		codeOffline        = 3032 // ER_SERVER_OFFLINE_MODE
-		codeInsecure       = 3159 // ER_SECURE_TRANSPORT_REQUIRED
-	)
 	switch e.Code {
-	case codeTooMany:
-		if strings.Contains(e.Message, "file descriptors") { // see refuseForFiles
+	case wire.CodeTooManyConnections:
+		if strings.Contains(e.Message, scarceFiles) {
 			return CauseFiles
 		}
 		if strings.HasPrefix(e.Message, tooMany) {
 			return CauseConnections
 		}
 		return CauseNoRoute
-	case codeOutOfMemory, codeOutOfResources, codeNoThread, codeOffline:
+	case wire.CodeOutOfMemory, wire.CodeOutOfResources, wire.CodeCannotCreateThread, wire.CodeOfflineMode:
 		return CauseServer
-	case codeShutdown:
+	case wire.CodeShutdown:
 		return CauseNoRoute
-	case codeInsecure:
+	case wire.CodeSecureTransportRequired:
 		return CauseTLSRequired
-	case codeBadHop:
-		if strings.HasSuffix(e.Message, "timed out") {
+	case wire.CodeBadHandshake:
+		if strings.HasSuffix(e.Message, loginTimedOut) {
 			return CauseLoginTimeout
 		}
 		return CauseBadHandshake

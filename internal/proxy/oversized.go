@@ -20,9 +20,6 @@ import (
 // proxy has not forwarded the command. A transaction that commits before the interruption takes
 // effect is therefore reported as successful.
 
-// codeOversized is ER_TRANS_CACHE_FULL, MySQL's error for a transaction that is too large.
-const codeOversized = 1197
-
 // Transactions finds and ends transactions of the local server; see sqladmin.Sessions.
 type Transactions interface {
 	Oversized(ctx context.Context, rows int) ([]uint32, error)
@@ -74,7 +71,7 @@ func (s *session) parses(id uint32) bool {
 // if the session has begun another transaction since that call started, or is rolling back.
 func (s *session) refuseTransaction(check uint64, rows int) {
 	d := &s.dispatcher
-	refusal := failure(codeOversized, stateGeneral,
+	refusal := failure(wire.CodeTransactionCacheFull, stateGeneral,
 		fmt.Sprintf("the transaction is refused, because it changes more than %d rows (flow.max_transaction_rows)", rows))
 	s.mu.Lock()
 	id, same := s.handshake.Greeting.Connection, d.s.stages.size.began < check && !d.s.stages.size.rollingBack

@@ -30,8 +30,7 @@ const (
 	// codeYield is the error code with which a master that is being drained rejects a statement
 	// that is waiting for a permit. The client does not see the error: the proxy sends the
 	// statement to the next master.
-	codeYield          = codeShutdown
-	codeUnknownCommand = 1047 // ER_UNKNOWN_COM_ERROR
+	codeYield = wire.CodeShutdown
 )
 
 // acquirePermits waits until the rate and concurrency limits of the given rules admit the current
@@ -118,9 +117,9 @@ func (d *dispatcher) takePermits(into *[]limit.Permit, rules []*limit.Active, yi
 func permitError(r *limit.Active, err error) *wire.Error {
 	switch {
 	case errors.Is(err, limit.ErrRate):
-		return ruleError(codeLimit, stateInvalid, r, fmt.Sprintf("limits such statements to %g per second", r.Rate))
+		return ruleError(wire.CodeUserLimit, stateInvalid, r, fmt.Sprintf("limits such statements to %g per second", r.Rate))
 	case errors.Is(err, limit.ErrConcurrency):
-		return ruleError(codeLimit, stateInvalid, r, fmt.Sprintf("limits such statements to %d at a time", r.Concurrency))
+		return ruleError(wire.CodeUserLimit, stateInvalid, r, fmt.Sprintf("limits such statements to %d at a time", r.Concurrency))
 	}
 	return new(failure(codeYield, stateLost, "the master is changing"))
 }
@@ -160,7 +159,7 @@ func (d *dispatcher) requestPermits(rules []*limit.Active, yields bool) error {
 	defer d.s.mu.Unlock()
 	d.s.stages.rules.permits.upstream.Store(r.Err == nil && d.connected() &&
 		slices.ContainsFunc(rules, func(r *limit.Active) bool { return r.Concurrency > 0 }))
-	if r.Err != nil && r.Err.Code != codeUnknownCommand { // a master of an earlier release has no permits
+	if r.Err != nil && r.Err.Code != wire.CodeUnknownCommand { // a master of an earlier release has no permits
 		return r.Err
 	}
 	return nil

@@ -169,7 +169,7 @@ func (pt *port) add(s *session) error {
 		return errClosed
 	}
 	if limit := pt.proxy.limits.Load().sessions; len(pt.sessions) >= limit {
-		s.excess.Store(&wire.Error{Code: codeTooMany, State: stateRefused,
+		s.excess.Store(&wire.Error{Code: wire.CodeTooManyConnections, State: stateRefused,
 			Message: fmt.Sprintf(tooMany+" (phxsql: the limit of this port is %d, see proxy.max_connections)", limit)})
 		if len(pt.sessions)-limit >= pt.proxy.spareSessions() {
 			return fmt.Errorf("open session: %d are open: %w", len(pt.sessions), errTooMany)

@@ -177,7 +177,7 @@ func TestClientsLeaveFileDescriptorsForTheNode(t *testing.T) {
 	limit := proc.FileLimit()
 	n.otherFiles.Store(int64(limit - limit/reservedShare - reservedFiles - FilesPerSession))
 	f.logIn(t, n.rw)
-	if _, p := readPacket(t, dial(t, n.ro)); errorOf(t, p) != codeTooMany || !strings.Contains(string(p), "file descriptors") {
+	if _, p := readPacket(t, dial(t, n.ro)); errorOf(t, p) != wire.CodeTooManyConnections || !strings.Contains(string(p), "file descriptors") {
 		t.Errorf("got %q", p)
 	}
 	if fault := n.NewProber(true, n.rw, always).Probe(t.Context()); fault == nil || fault.Cause != CauseFiles {

@@ -173,7 +173,7 @@ func TestReadsAreRefusedBeyondStalenessLimit(t *testing.T) {
 		}
 		for range 2 { // a refusal must not count as the start of a transaction
 			_, err := conn.ExecContext(t.Context(), read)
-			if c.refused != (err != nil) || (err != nil && (!wire.HasCode(err, codeTimeout) || !strings.Contains(err.Error(), "SET @phxsql_reads = 'any'"))) {
+			if c.refused != (err != nil) || (err != nil && (!wire.HasCode(err, wire.CodeQueryTimeout) || !strings.Contains(err.Error(), "SET @phxsql_reads = 'any'"))) {
 				t.Errorf("%+v: %v", c, err)
 			}
 		}
@@ -191,11 +191,11 @@ func TestReadsAreRefusedBeyondStalenessLimit(t *testing.T) {
 	r.all[0].ForwardReads(r.all[1].ro)
 	for i, conn := range []*sql.Conn{local, r.open(t, 0, 1, nil)} {
 		r.staleness[i].Store(int64(time.Minute))
-		if _, err := conn.ExecContext(t.Context(), read); !wire.HasCode(err, codeShutdown) || conn.PingContext(t.Context()) == nil {
+		if _, err := conn.ExecContext(t.Context(), read); !wire.HasCode(err, wire.CodeShutdown) || conn.PingContext(t.Context()) == nil {
 			t.Errorf("session %d: %v", i, err)
 		}
 	}
-	if _, err := pinned.ExecContext(t.Context(), read); !wire.HasCode(err, codeTimeout) || pinned.PingContext(t.Context()) != nil {
+	if _, err := pinned.ExecContext(t.Context(), read); !wire.HasCode(err, wire.CodeQueryTimeout) || pinned.PingContext(t.Context()) != nil {
 		t.Errorf("a session with a temporary table: %v", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 func selectOne(t *testing.T, addr, user string, change func(*mysql.Config)) {
@@ -194,7 +195,7 @@ func TestForcedDisconnectSendsErrorToWaitingClient(t *testing.T) {
 	})
 	master.Cut("this is a test")
 	var e *mysql.MySQLError
-	if err := <-done; !errors.As(err, &e) || e.Number != codeShutdown || string(e.SQLState[:]) != stateLost {
+	if err := <-done; !errors.As(err, &e) || e.Number != wire.CodeShutdown || string(e.SQLState[:]) != stateLost {
 		t.Errorf("got %v", err)
 	}
 	if err := db.Ping(); err != nil {

@@ -16,7 +16,7 @@ const (
 )
 
 // errTooManyStatements refuses a query that the stages could examine only in part.
-var errTooManyStatements = failure(codeUnknown, stateGeneral, "the query has more than 262,144 statements (hint: send it in parts)")
+var errTooManyStatements = failure(wire.CodeUnknown, stateGeneral, "the query has more than 262,144 statements (hint: send it in parts)")
 
 // recognizer splits a session's commands into statements for the stages; see dispatcher.script. Only the
 // goroutine that has acquired the dispatcher may use it, except that an observer stores prepared texts

@@ -63,7 +63,7 @@ func (r Reloader) Answer(ctx context.Context, x *Exchange) error {
 		reload = "FLUSH PRIVILEGES"
 	}
 	if err := r.Execute(ctx, reload); err != nil {
-		_, err = x.Write(wire.AppendError(nil, 1, failure(codeUnknown, stateGeneral, "the grant tables were not reloaded: "+err.Error())))
+		_, err = x.Write(wire.AppendError(nil, 1, failure(wire.CodeUnknown, stateGeneral, "the grant tables were not reloaded: "+err.Error())))
 		return err
 	}
 	// FLUSH PRIVILEGES causes an implicit commit, but the node has run the statement on its own

@@ -236,6 +236,6 @@ func (s *session) checkUserLimit(user string) *wire.Error {
 	if _, entitled := s.reservations(); entitled || present+vacant <= limit {
 		return nil
 	}
-	return &wire.Error{Code: codeLimit, State: stateInvalid,
+	return &wire.Error{Code: wire.CodeUserLimit, State: stateInvalid,
 		Message: fmt.Sprintf("User '%s' has exceeded the 'max_user_connections' resource (current value: %d)", user, limit)}
 }

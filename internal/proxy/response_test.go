@@ -130,10 +130,10 @@ func TestObserverSeesEachCommandEndOnceWithTheClientsBytes(t *testing.T) {
 	expect(run(wire.ComQuery, "DO absent", nil), serverResponded, 1054)
 	expect(run(wire.ComStmtClose, "\x09\x00\x00\x00", nil), needsNoResponse, 0)
 	own.SetRules([]limit.Rule{{Name: "r", User: "sha2", Refuse: true}})
-	expect(run(wire.ComQuery, "DELETE FROM k WHERE id = 0", nil), proxyResponded, codeLimit)
+	expect(run(wire.ComQuery, "DELETE FROM k WHERE id = 0", nil), proxyResponded, wire.CodeUserLimit)
 	own.SetRules(nil)
 	n.switchOver(t)
-	expect(run(wire.ComQuery, "KILL 4000000000", nil), proxyResponded, codeNoSession)
+	expect(run(wire.ComQuery, "KILL 4000000000", nil), proxyResponded, wire.CodeNoSuchThread)
 	loseMaster := func() { own.Cut("the master is lost") }
 	expect(run(wire.ComQuery, "DO SLEEP(4), 'repeated'", loseMaster), serverResponded, 0)
 	expect(run(wire.ComQuery, "BEGIN", nil), serverResponded, 0)

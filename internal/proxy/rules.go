@@ -19,13 +19,6 @@ import (
 // counted on the master for the read-write port, and on the local node for the read-only port; see
 // permits.go. Statements that run too long, and idle transactions, are ended by Proxy.EnforceRules.
 
-// These are the error codes, in addition to codeTimeout, with which statement rules refuse or end a
-// command.
-const (
-	codeLimit = 1226 // ER_USER_LIMIT_REACHED
-	codeIdle  = 4031 // ER_CLIENT_INTERACTION_TIMEOUT
-)
-
 // The delay between consecutive refusals in one session doubles from minRefusalInterval up to
 // maxRefusalInterval. Without the delay, clients that retry immediately would keep the node busy.
 const minRefusalInterval, maxRefusalInterval = 50 * time.Millisecond, time.Second
@@ -157,7 +150,7 @@ func refuseByRule(rules []*limit.Active) (*limit.Active, error) {
 		if r.Refuse && !r.CountOnly {
 			r.Matched.Add(1)
 			r.Refused.Add(1)
-			return r, ruleError(codeLimit, stateInvalid, r, "refuses this statement")
+			return r, ruleError(wire.CodeUserLimit, stateInvalid, r, "refuses this statement")
 		}
 	}
 	return nil, nil

@@ -104,7 +104,7 @@ func (w *sweep) running(s *session) {
 		c.overdue = append(c.overdue, r)
 		r.Ended.Add(1)
 		if !r.CountOnly {
-			c.interruption = ruleError(codeTimeout, stateGeneral, r, fmt.Sprintf("has ended the statement after %v", r.Timeout))
+			c.interruption = ruleError(wire.CodeQueryTimeout, stateGeneral, r, fmt.Sprintf("has ended the statement after %v", r.Timeout))
 		}
 	}
 	if c.interruption != nil && !s.dispatcher.interrupting && w.now.Sub(c.interruptedAt) >= killRetryInterval {
@@ -132,7 +132,7 @@ func (w *sweep) adopt(s *session) {
 		if w.spared[r] > maxSurvivors(r) && c.interruption == nil && d.command.HasNothingToRollBack(s.port.proxy.opt.Programs) {
 			r.Ended.Add(1)
 			if !r.CountOnly {
-				c.interruption = ruleError(codeLimit, stateInvalid, r, "has ended this query, which began before the rule")
+				c.interruption = ruleError(wire.CodeUserLimit, stateInvalid, r, "has ended this query, which began before the rule")
 			}
 		}
 		s.occupyPermit(r)
@@ -206,7 +206,7 @@ func (w *sweep) idle(s *session) {
 		}
 		r.Ended.Add(1)
 		if !r.CountOnly {
-			s.stop(ending{kind: endClosed, always: true, failure: *ruleError(codeIdle, stateGeneral, r,
+			s.stop(ending{kind: endClosed, always: true, failure: *ruleError(wire.CodeIdleTimeout, stateGeneral, r,
 				fmt.Sprintf("has closed the session and rolled back its transaction, which was idle for %v", r.IdleTransaction))})
 			return
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
@@ -52,17 +53,8 @@ type Sample struct {
 	// Text is one statement, in the session's character set.
 	Text []byte `json:"text"`
 	// Prepared is set if the client has used the binary protocol, with Params.
-	Prepared bool    `json:"prepared,omitempty"`
-	Params   []Param `json:"params,omitempty"`
-}
-
-// Param is a parameter of a prepared statement.
-type Param struct {
-	Type     byte `json:"type"`
-	Unsigned bool `json:"unsigned,omitempty"`
-	Null     bool `json:"null,omitempty"`
-	// Value is encoded as in COM_STMT_EXECUTE, including the length prefix if the type has one.
-	Value []byte `json:"value,omitempty"`
+	Prepared bool             `json:"prepared,omitempty"`
+	Params   []wire.Parameter `json:"params,omitempty"`
 }
 
 // TakeSamples turns sampling on until the lease ends. It returns what has been gathered since the last call,

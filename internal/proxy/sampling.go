@@ -167,9 +167,7 @@ type offer struct {
 func (o *offer) sample(programs state.Programs) Sample {
 	s := Sample{User: validText(o.user), Settings: o.execution.Settings(), Text: []byte(o.statement.Text()), Prepared: o.execution.Binary}
 	parameters, bound := o.execution.Parameters()
-	for _, p := range parameters {
-		s.Params = append(s.Params, Param(p))
-	}
+	s.Params = append(s.Params, parameters...)
 	r := o.repetition(programs)
 	if !bound {
 		r.Restrict(statement.MustNotExplain, "the values of its parameters are too long, or are not known")

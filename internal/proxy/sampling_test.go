@@ -156,7 +156,7 @@ func checkEarlierState(s sampledSession, server *realServer) {
 		t.Fatalf("got %+v", got)
 	}
 	first := got.Samples[0]
-	want := []Param{
+	want := []wire.Parameter{
 		{Type: 8, Unsigned: true, Value: []byte{7: 0x80}}, {Type: 6, Null: true}, {Type: 254, Value: []byte{1, 0xff}},
 	}
 	if first.Use != Run || !first.Prepared || first.User != "sha2" || !reflect.DeepEqual(first.Params, want) || got.Samples[1].Params[2].Value[1] != 'b' {

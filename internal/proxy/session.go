@@ -309,7 +309,7 @@ func (s *session) shutdown() {
 func (s *session) abort(reason string) bool {
 	f := outcomeUnknown(reason)
 	if s.server == nil && s.migration.interrupted == nil {
-		f = failure(codeShutdown, stateLost, reason+", and no server was reached yet: connect again, or to another node")
+		f = failure(wire.CodeShutdown, stateLost, reason+", and no server was reached yet: connect again, or to another node")
 	}
 	return s.stop(ending{kind: endCut, failure: f})
 }
@@ -319,7 +319,7 @@ func (s *session) loginTimedOut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.handshake.Connecting() {
-		s.stop(ending{kind: endRefused, failure: failure(codeBadHop, stateLost, "the login timed out")})
+		s.stop(ending{kind: endRefused, failure: failure(wire.CodeBadHandshake, stateLost, loginTimedOut)})
 	}
 }
 

@@ -42,7 +42,7 @@ func TestResponseIsWithheldWithoutLease(t *testing.T) {
 	open.Store(false)
 	write(t, server, okPacket(1, 0))
 	seq, p := readPacket(t, client)
-	if code := errorOf(t, p); code != codeShutdown || seq != 1 || !strings.Contains(string(p), "outcome is not known") {
+	if code := errorOf(t, p); code != wire.CodeShutdown || seq != 1 || !strings.Contains(string(p), "outcome is not known") {
 		t.Errorf("got seq %d, code %d, %q", seq, code, p)
 	}
 	readEnd(t, client)
@@ -136,7 +136,7 @@ func TestWaitForRouteTimesOut(t *testing.T) {
 	n := startNode(t, opt)
 	n.SetRoute(None("an election is under way"))
 	seq, p := readPacket(t, dial(t, n.rw))
-	if errorOf(t, p) != codeTooMany || seq != 0 || !strings.Contains(string(p), "an election is under way") {
+	if errorOf(t, p) != wire.CodeTooManyConnections || seq != 0 || !strings.Contains(string(p), "an election is under way") {
 		t.Errorf("got %d %q", seq, p)
 	}
 }
@@ -168,7 +168,7 @@ func TestRouteChangeEndsSessionsOfTheOldMaster(t *testing.T) {
 	write(t, client, command(wire.ComQuery, "SELECT"))
 	readPacket(t, server)
 	n.SetRoute(Remote("127.0.0.1:1"))
-	if _, p := readPacket(t, client); errorOf(t, p) != codeShutdown {
+	if _, p := readPacket(t, client); errorOf(t, p) != wire.CodeShutdown {
 		t.Errorf("got %q", p)
 	}
 	readEnd(t, client)
@@ -184,7 +184,7 @@ func TestForwardedConnectionIsNotForwardedAgain(t *testing.T) {
 	a.SetRoute(Remote(b.rw))
 	b.SetRoute(Remote(a.rw))
 	_, p := readPacket(t, dial(t, a.rw))
-	if errorOf(t, p) != codeTooMany {
+	if errorOf(t, p) != wire.CodeTooManyConnections {
 		t.Errorf("got %q", p)
 	}
 	// On a busy machine, a hop header can arrive so late that the receiving node has already
@@ -216,7 +216,7 @@ func TestForgedHopHeaderIsRefused(t *testing.T) {
 	client := dial(t, n.rw)
 	forged := header.AppendHop(nil, []byte("another secret"), header.Hop{Node: 2, Sent: time.Now(), Version: header.Plain})
 	write(t, client, forged)
-	if _, p := readPacket(t, client); errorOf(t, p) != codeBadHop {
+	if _, p := readPacket(t, client); errorOf(t, p) != wire.CodeBadHandshake {
 		t.Errorf("got %q", p)
 	}
 	readEnd(t, client)
@@ -245,7 +245,7 @@ func TestConnectionsAboveMaxSessionsAreRefused(t *testing.T) {
 	n, f := fakeMaster(t, func(o *Options) { o.MaxSessions = 1 })
 	f.logIn(t, n.rw)
 	c := dial(t, n.rw)
-	if seq, p := readPacket(t, c); errorOf(t, p) != codeTooMany || seq != 0 || !strings.Contains(string(p), "Too many connections") {
+	if seq, p := readPacket(t, c); errorOf(t, p) != wire.CodeTooManyConnections || seq != 0 || !strings.Contains(string(p), "Too many connections") {
 		t.Errorf("got %d %q", seq, p)
 	}
 	readEnd(t, c)

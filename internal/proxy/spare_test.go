@@ -23,7 +23,7 @@ func TestOnlyAdministratorsMayExceedSessionLimit(t *testing.T) {
 			}
 			for _, n := range []*node{master, other} {
 				for _, transport := range []func(*mysql.Config){nil, withTLS} {
-					if err := openDB(t, n.rw, "blank", transport).Ping(); !wire.HasCode(err, codeTooMany) {
+					if err := openDB(t, n.rw, "blank", transport).Ping(); !wire.HasCode(err, wire.CodeTooManyConnections) {
 						t.Errorf("an ordinary account got %v", err)
 					}
 					if err := openDB(t, n.rw, "sha2", transport).Ping(); err != nil {

@@ -245,7 +245,7 @@ func (d *dispatcher) tryFollower(o *state.Offload, read placement.Read) (why pla
 	case refused && (refusal.Code == errKilled.Code || (refusal.Code == state.RolledBack.Code && r.Response != nil && r.Err == nil)):
 		// Do not retry the query on the master if it was killed or has crashed the follower, or if acquiring
 		// its locks on the master caused a deadlock.
-	case refused && refusal.Code == codeTimeout && (r.took >= minOwnTimeout || hungUp(s.socket)):
+	case refused && refusal.Code == wire.CodeQueryTimeout && (r.took >= minOwnTimeout || hungUp(s.socket)):
 		// The query would time out on the master too, or the client has stopped waiting.
 	case killed:
 		refusal = &errKilled

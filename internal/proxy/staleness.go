@@ -110,10 +110,10 @@ func awaitStaleness(s *session, limit time.Duration) error {
 	}
 	problem := fmt.Sprintf("%s, and read_port.max_staleness is %v", describeStaleness(p.opt.Staleness()), limit)
 	if (forwarded || p.ReadsForwardedTo() != "") && !s.dispatcher.state.MayHold() {
-		s.finish(ending{kind: endCut, failure: failure(codeShutdown, stateLost, problem+": the statement was not executed; connect again")})
+		s.finish(ending{kind: endCut, failure: failure(wire.CodeShutdown, stateLost, problem+": the statement was not executed; connect again")})
 		return errDetached
 	}
-	return new(failure(codeTimeout, stateGeneral, problem+"; to read it anyway, run SET @phxsql_reads = 'any'"))
+	return new(failure(wire.CodeQueryTimeout, stateGeneral, problem+"; to read it anyway, run SET @phxsql_reads = 'any'"))
 }
 
 // catchesUp waits briefly for the local server, and reports whether its data is then within the limit.

@@ -19,8 +19,6 @@ var LatencyBounds = [...]float64{
 const (
 	// maxErrorCodes limits the codes that are counted separately, because SIGNAL can raise any code.
 	maxErrorCodes = 200
-	// codeUnanswered is CR_SERVER_LOST. It is counted if a session ends before the response does.
-	codeUnanswered = 2013
 )
 
 // StatementStats counts the finished statements of the sessions whose state this node tracks. Each statement
@@ -45,7 +43,7 @@ type statementCounters struct {
 func (c *statementCounters) count(e *CommandEvent, answered bool) {
 	code := e.Response.Code
 	if code == 0 && !answered {
-		code = codeUnanswered
+		code = wire.CodeServerLost
 	}
 	if e.Code != wire.ComQuery && e.Code != wire.ComStmtExecute && (e.Code != wire.ComStmtPrepare || code == 0) {
 		return

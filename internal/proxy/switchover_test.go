@@ -138,8 +138,8 @@ func TestDetachedSessionsKeepTheirPlaces(t *testing.T) {
 	testenv.OnlyFull(t)
 	const size = 3
 	for code, limit := range map[uint16]func(*Options){
-		codeTooMany: func(o *Options) { o.ServerSessions = func() int { return 2*size + 1 } },
-		codeLimit:   func(o *Options) { o.UserSessions = func(context.Context, string) int { return 2*size + 1 } },
+		wire.CodeTooManyConnections: func(o *Options) { o.ServerSessions = func() int { return 2*size + 1 } },
+		wire.CodeUserLimit:          func(o *Options) { o.UserSessions = func(context.Context, string) int { return 2*size + 1 } },
 	} {
 		n := startNodes(t, limit)
 		var pools [][]*sql.Conn

@@ -36,9 +36,3 @@ func Check(c *state.Command, script *sqltext.Script, conn state.Conn, programs s
 type Replaced struct{ Payload []byte }
 
 func (*Replaced) Error() string { return "another command replaces this one" }
-
-// MySQL's error codes.
-const (
-	codeSyntax       = 1064 // ER_PARSE_ERROR
-	codeNotSupported = 1235 // ER_NOT_SUPPORTED_YET
-)

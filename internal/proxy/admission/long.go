@@ -12,7 +12,7 @@ import (
 )
 
 // errLongText refuses a text that continues in another packet.
-var errLongText = &wire.Error{Code: codeNotSupported, State: "42000",
+var errLongText = &wire.Error{Code: wire.CodeNotSupported, State: "42000",
 	Message: "phxsql: a text of 16 MiB or more has a statement that the cluster must examine (hint: send it as a shorter query of its own)"}
 
 // maxLongTokens is the number of tokens that are examined of each statement of a long text.

@@ -37,7 +37,7 @@ func checkRowSafety(c *state.Command, conn state.Conn) error {
 		return err
 	}
 	if reason != "" {
-		return &wire.Error{Code: codeNotSupported, State: "42000", Message: "phxsql: " + reason}
+		return &wire.Error{Code: wire.CodeNotSupported, State: "42000", Message: "phxsql: " + reason}
 	}
 	return nil
 }

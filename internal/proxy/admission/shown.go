@@ -12,7 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-var errGrantsNotEdited = &wire.Error{Code: codeNotSupported, State: "42000",
+var errGrantsNotEdited = &wire.Error{Code: wire.CodeNotSupported, State: "42000",
 	Message: "phxsql: SHOW GRANTS would omit RELOAD or REPLICATION SLAVE in this query (hint: send it as a query of its own)"}
 
 // refuseUneditedGrants refuses a SHOW GRANTS in a multi-statement query whose response the proxy cannot

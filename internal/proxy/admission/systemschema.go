@@ -60,9 +60,6 @@ func protectSystemSchema(c *state.Command, conn state.Conn, programs state.Progr
 	return refusal
 }
 
-// codeTableDenied is ER_TABLEACCESS_DENIED_ERROR.
-const codeTableDenied = 1142
-
 // preferServerError chooses the error for a statement that the proxy is about to refuse. The
 // statement begins at the given offset in the command's text. If MySQL would reject the statement
 // anyway, for its syntax or for lack of privileges, the client should get MySQL's own error. To
@@ -91,9 +88,9 @@ func preferServerError(c *state.Command, in *state.Inspection, offset int, refus
 	switch {
 	case own == nil:
 		return refusal, err
-	case offset == 0 && (own.Code == codeSyntax || (own.Code == codeTableDenied && dml)):
+	case offset == 0 && (own.Code == wire.CodeSyntax || (own.Code == wire.CodeTableAccessDenied && dml)):
 		return nil, nil // no refusal
-	case own.Code == codeSyntax: // the earlier statements can change privileges and syntax, so the command must not be sent whole
+	case own.Code == wire.CodeSyntax: // the earlier statements can change privileges and syntax, so the command must not be sent whole
 		return own, nil
 	}
 	return refusal, nil

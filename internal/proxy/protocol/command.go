@@ -161,16 +161,9 @@ func (b Binding) WithTypes(payload, types []byte) []byte {
 	return slices.Concat(payload[:b.flag], []byte{1}, types, payload[b.flag+1:])
 }
 
-// Parameter is a parameter of a COM_STMT_EXECUTE. Value keeps its encoding, including any length prefix.
-type Parameter struct {
-	Type           byte
-	Unsigned, Null bool
-	Value          []byte
-}
-
 // ParseParameters reads the parameters of a COM_STMT_EXECUTE without long data. It uses the earlier types (see
 // Binding.Types) if the command has none. The values share the payload's memory.
-func ParseParameters(payload []byte, parameters int, earlier []byte, caps uint32) ([]Parameter, bool) {
+func ParseParameters(payload []byte, parameters int, earlier []byte, caps uint32) ([]wire.Parameter, bool) {
 	const unsignedFlag = 0x80
 	c := wire.Cursor{Rest: payload}
 	c.Bytes(10)
@@ -186,7 +179,7 @@ func ParseParameters(payload []byte, parameters int, earlier []byte, caps uint32
 	if c.Bad || count < parameters {
 		return nil, false
 	}
-	list := make([]Parameter, parameters)
+	list := make([]wire.Parameter, parameters)
 	for i := range list {
 		p := &list[i]
 		p.Type = types.U8()

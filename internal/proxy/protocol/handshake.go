@@ -183,7 +183,6 @@ func (h *Handshake) FromClient(packet []byte) (step Step, err error) {
 
 // login consumes an SSL request or a handshake response.
 func (h *Handshake) login(packet []byte) (Step, error) {
-	const codeInsecure = 3159 // ER_SECURE_TRANSPORT_REQUIRED
 	l, ok := wire.ParseLogin(packet[wire.HeaderSize:])
 	switch {
 	case l.TLS && h.Secure:
@@ -191,7 +190,7 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 	case l.TLS && h.TerminatesTLS:
 		return Step{StartTLS: true}, nil
 	case !l.TLS && !h.Secure && h.RequireTLS:
-		return h.refuse(codeInsecure, "HY000", "connections without TLS are not allowed (proxy.require_tls); connect with --ssl-mode=REQUIRED")
+		return h.refuse(wire.CodeSecureTransportRequired, "HY000", "connections without TLS are not allowed (proxy.require_tls); connect with --ssl-mode=REQUIRED")
 	}
 	h.Login = l
 	h.Phase = PhaseAuth

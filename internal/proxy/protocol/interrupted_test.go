@@ -13,7 +13,7 @@ func TestReplacementErrorIncludesSQLState(t *testing.T) {
 	c := NewConversation(0, 0, false)
 	c.Begin(wire.AppendPacket(nil, 0, Query("DO 0", 0)), nil, nil)
 	c.Interrupted(&want, false)
-	out, _, err := c.FromServer(wire.AppendError(nil, 1, wire.Error{Code: codeInterrupted, State: "70100", Message: "Query execution was interrupted"}))
+	out, _, err := c.FromServer(wire.AppendError(nil, 1, wire.Error{Code: wire.CodeInterrupted, State: "70100", Message: "Query execution was interrupted"}))
 	if err != nil || string(out) != string(wire.AppendError(nil, 1, want)) {
 		t.Errorf("got %q, %v", out, err)
 	}

@@ -34,7 +34,6 @@ type authentication struct {
 const (
 	// minCiphertext is the ciphertext size of a 1024-bit RSA key. The server's key is longer.
 	minCiphertext = 128
-	codeDenied    = 1045 // ER_ACCESS_DENIED_ERROR
 	stateDenied   = "28000"
 )
 
@@ -106,7 +105,7 @@ func (h *Handshake) sendKey() (Step, error) {
 		der, err = x509.MarshalPKIXPublicKey(&key.PublicKey)
 	}
 	if err != nil {
-		return h.refuse(codeDenied, stateDenied, "the server's RSA key is not available, so this login needs TLS (--ssl-mode=REQUIRED)")
+		return h.refuse(wire.CodeAccessDenied, stateDenied, "the server's RSA key is not available, so this login needs TLS (--ssl-mode=REQUIRED)")
 	}
 	text := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
 	return Step{ToClient: wire.AppendPacket(nil, h.seq+1, append([]byte{wire.MarkMore}, text...))}, nil
@@ -119,7 +118,7 @@ func (h *Handshake) decrypt(ciphertext []byte) (Step, error) {
 		password, err = wire.DecryptPassword(key, ciphertext, h.auth.nonce)
 	}
 	if err != nil {
-		return h.refuse(codeDenied, stateDenied,
+		return h.refuse(wire.CodeAccessDenied, stateDenied,
 			"the password cannot be decrypted: it was encrypted with another server's key; request this server's key (--get-server-public-key) or use TLS")
 	}
 	return h.sendPassword(h.seq, password)

@@ -33,13 +33,6 @@ const (
 	stageFile              // the client sends the file of LOAD DATA LOCAL
 )
 
-// These are the error codes of a killed statement. The server returns codeHookFailed if it first
-// notices the KILL at the commit.
-const (
-	codeInterrupted = 1317 // ER_QUERY_INTERRUPTED
-	codeHookFailed  = 3100 // ER_RUN_HOOK_ERROR
-)
-
 // maxColumns is a sanity limit for the column count. No valid result has this many columns.
 const maxColumns = 1 << 20
 
@@ -118,7 +111,8 @@ func (p *parser) packet(payload []byte) []byte {
 			return nil
 		}
 		edited := e
-		if p.interruption != nil && (e.Code == codeInterrupted || e.Code == codeHookFailed) {
+		// The server returns CodeHookFailed if it first notices a KILL at the commit.
+		if p.interruption != nil && (e.Code == wire.CodeInterrupted || e.Code == wire.CodeHookFailed) {
 			edited = p.interruption
 		} else if p.observer != nil {
 			edited = p.observer.Failed(e)

@@ -10,11 +10,9 @@ import (
 
 // This file describes a command for the checks of package admission.
 
-const codeNotSupported = 1235 // ER_NOT_SUPPORTED_YET
-
 // Unsupported returns the error for a statement that a cluster cannot execute.
 func Unsupported(reason, hint string) error {
-	return &wire.Error{Code: codeNotSupported, State: "42000", Message: "phxsql: " + reason + " (hint: " + hint + ")"}
+	return &wire.Error{Code: wire.CodeNotSupported, State: "42000", Message: "phxsql: " + reason + " (hint: " + hint + ")"}
 }
 
 // AddNotice adds a warning to the command's response, unless it is already there.

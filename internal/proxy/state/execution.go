@@ -66,7 +66,7 @@ func (c *Command) Execution(limit int) *Execution {
 }
 
 // Parameters returns the parameters of a COM_STMT_EXECUTE. It returns false if their values are not known.
-func (e *Execution) Parameters() ([]protocol.Parameter, bool) {
+func (e *Execution) Parameters() ([]wire.Parameter, bool) {
 	if e.parameters == 0 {
 		return nil, !e.Unbound
 	}

@@ -208,9 +208,8 @@ func rowSource(rows uint64) string {
 // exec runs a statement that restores the given values. If the account has used up MAX_QUERIES_PER_HOUR, they are
 // lost instead: the client's next statement then gets the server's error.
 func (l *lastResult) exec(server server, text string, values statement.Effects) error {
-	const codeUserLimit = 1226 // ER_USER_LIMIT_REACHED
 	err := server.exec(text)
-	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == codeUserLimit {
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeUserLimit {
 		l.lost |= values
 		return nil
 	}

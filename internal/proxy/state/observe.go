@@ -88,8 +88,6 @@ func (c *Command) Prepared(id uint32, parameters int, warnings uint16) uint32 {
 	return s.prepared.open(p)
 }
 
-const codeRoutineDenied = 1370 // ER_PROCACCESS_DENIED_ERROR
-
 // PrivilegeError returns MySQL's error for a statement that requires the given global privilege.
 func PrivilegeError(privilege string) *wire.Error {
 	return &wire.Error{Code: wire.CodePrivilegeNeeded, State: "42000",
@@ -103,11 +101,11 @@ func PrivilegeError(privilege string) *wire.Error {
 // original statement.
 func (c *Command) Failed(e *wire.Error) *wire.Error {
 	switch {
-	case e.Code == codeReadOnlyTransaction && c.session.forcedReadOnly:
+	case e.Code == wire.CodeReadOnlyTransaction && c.session.forcedReadOnly:
 		return errWrite
 	case systemschema.IsDenial(e):
 		return c.explainDenial(e)
-	case e.Code == codeRoutineDenied && len(c.notices) > 0:
+	case e.Code == wire.CodeRoutineAccessDenied && len(c.notices) > 0:
 		if privilege := rewrite.MissingPrivilege(e.Message); privilege != "" {
 			c.notices, c.replacement = nil, PrivilegeError(privilege)
 			return c.replacement
@@ -123,7 +121,7 @@ func (c *Command) Done(code uint16) {
 		s.trackers.pending, c.warnings = true, 1
 		s.last.setRowCount(-1)
 		s.tx.failed(c, code)
-		if code == codeSyntax || c.Analysis.Kind() == statement.Compound {
+		if code == wire.CodeSyntax || c.Analysis.Kind() == statement.Compound {
 			c.notices = nil // they may concern a statement that the server has not executed
 		}
 	}

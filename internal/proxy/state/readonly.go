@@ -17,12 +17,9 @@ import (
 //   - A command that only may write, such as the call of a routine that contains an UPDATE, runs
 //     with transaction_read_only enabled, so that the server refuses the write.
 
-const codeReadOnlyTransaction = 1792 // ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
-
 // errReadOnly returns the error of a server with super_read_only, followed by an explanation.
 func errReadOnly(why string) *wire.Error {
-	const code = 1290 // ER_OPTION_PREVENTS_STATEMENT
-	return &wire.Error{Code: code, State: "HY000",
+	return &wire.Error{Code: wire.CodePreventedByOption, State: "HY000",
 		Message: "The MySQL server is running with the --super-read-only option so it cannot execute this statement (phxsql: " + why + ")"}
 }
 

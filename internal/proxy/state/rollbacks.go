@@ -16,14 +16,14 @@ const firstSQLCascades = 90600
 
 var (
 	errCascadeDeadlock = wire.Error{
-		Code: codeDeadlock, State: "40001",
+		Code: wire.CodeDeadlock, State: "40001",
 		Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: in a foreign key action)",
 	}
 	// errEarlierDeadlock reports a deadlock in a multi-statement command whose remaining statements
 	// the server went on to execute. It does not use the deadlock error code, because clients retry
 	// after that code, and a retry could repeat statements that have committed.
 	errEarlierDeadlock = wire.Error{
-		Code: 1105, State: "HY000",
+		Code: wire.CodeUnknown, State: "HY000",
 		Message: "phxsql: a deadlock in a foreign key action rolled the transaction back, but the server executed the remaining statements of this text",
 	}
 
@@ -68,5 +68,9 @@ func (c *Command) endsTransaction(r *protocol.Result) bool {
 // keepsTransaction reports whether an error is certain to roll back only the failed statement, not
 // the whole transaction. This holds for invalid SQL, constraint violations and SIGNAL.
 func keepsTransaction(code uint16) bool {
-	return slices.Contains([]uint16{1048, 1054, 1062, codeSyntax, 1146, 1264, 1406, 1451, 1452, 1644, 3819}, code)
+	return slices.Contains([]uint16{
+		wire.CodeNullNotAllowed, wire.CodeUnknownColumn, wire.CodeDuplicateEntry, wire.CodeSyntax, wire.CodeNoSuchTable,
+		wire.CodeOutOfRange, wire.CodeDataTooLong, wire.CodeRowIsReferenced, wire.CodeNoReferencedRow, wire.CodeSignal,
+		wire.CodeCheckViolated,
+	}, code)
 }

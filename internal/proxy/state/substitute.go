@@ -73,7 +73,7 @@ func (c *Command) KeepDeniedSetting(conn Conn, original []byte) error {
 	}
 	in := c.Inspect(conn)
 	denial, err := in.TryPrepare(text)
-	if err := cmp.Or(UnlessRefused(err), in.Restore()); err != nil || denial == nil || denial.Code != codeRoutineDenied {
+	if err := cmp.Or(UnlessRefused(err), in.Restore()); err != nil || denial == nil || denial.Code != wire.CodeRoutineAccessDenied {
 		return err
 	}
 	c.payload, c.notices = original, nil

@@ -39,14 +39,9 @@ type transaction struct {
 // RolledBack is the error for a transaction that was lost with its server. It uses the deadlock
 // error code, so that application frameworks retry the transaction.
 var RolledBack = wire.Error{
-	Code: codeDeadlock, State: "40001",
+	Code: wire.CodeDeadlock, State: "40001",
 	Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: the master has changed; it was rolled back)",
 }
-
-const (
-	codeSyntax   = 1064 // ER_PARSE_ERROR
-	codeDeadlock = 1213 // ER_LOCK_DEADLOCK
-)
 
 func (t *transaction) active() bool     { return t.status&wire.StatusInTransaction != 0 }
 func (t *transaction) autocommit() bool { return t.status&wire.StatusAutocommit != 0 }
@@ -106,11 +101,11 @@ func (t *transaction) failed(c *Command, code uint16) {
 	a := c.Analysis
 	t.mayBeRolledBack = t.mayBeRolledBack || !keepsTransaction(code)
 	switch {
-	case len(a.Statements) == 0, code == codeSyntax && !c.runsPrograms():
+	case len(a.Statements) == 0, code == wire.CodeSyntax && !c.runsPrograms():
 	case !t.active():
 		t.mayHaveBegun = t.mayHaveBegun || !t.autocommit() || c.runsPrograms()
 		t.mayHaveEnded = t.mayHaveEnded || (t.savepoints.mayBeLost() && c.runsPrograms())
-	case code == codeDeadlock && !c.runsPrograms():
+	case code == wire.CodeDeadlock && !c.runsPrograms():
 		t.status &^= wire.StatusInTransaction | wire.StatusReadOnlyTransaction
 		t.mayHaveBegun = true // the transaction may still be open, because SIGNAL can raise the deadlock error code without any rollback
 	default:

@@ -9,14 +9,13 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/proxy"
 )
 
 // sideQuery is a statement, and what to keep of its result.
 type sideQuery struct {
 	text     string
 	prepared bool
-	params   []proxy.Param
+	params   []wire.Parameter
 	// keepFields keeps the first rows as they are. fold also computes resultRow.folded.
 	keepFields, fold bool
 }
@@ -65,11 +64,7 @@ func (r *response) read(s *sideSession, q sideQuery, stop func(reason string)) e
 	if err != nil || r.failure != nil {
 		return err
 	}
-	var params []wire.Parameter
-	for _, p := range q.params {
-		params = append(params, wire.Parameter(p))
-	}
-	if err := r.run(s, q, stop, func() error { return s.Conn.SendExecute(id, params) }); err != nil {
+	if err := r.run(s, q, stop, func() error { return s.Conn.SendExecute(id, q.params) }); err != nil {
 		return err
 	}
 	return s.Conn.CloseStatement(id)

@@ -93,10 +93,10 @@ func sampleOf(use proxy.Use, text string, params ...any) proxy.Sample {
 	for _, p := range params {
 		switch p := p.(type) {
 		case int:
-			s.Params = append(s.Params, proxy.Param{Type: wire.TypeLongLong, Value: binary.LittleEndian.AppendUint64(nil, uint64(p))})
+			s.Params = append(s.Params, wire.Parameter{Type: wire.TypeLongLong, Value: binary.LittleEndian.AppendUint64(nil, uint64(p))})
 		case string:
-			s.Params = append(s.Params, proxy.Param{Type: 254, Value: wire.AppendString(nil, p)})
-		case proxy.Param:
+			s.Params = append(s.Params, wire.Parameter{Type: 254, Value: wire.AppendString(nil, p)})
+		case wire.Parameter:
 			s.Params = append(s.Params, p)
 		}
 	}

@@ -56,7 +56,7 @@ func TestComparisonFindsDifferencesBetweenSeries(t *testing.T) {
 		"ANALYZE TABLE app.items")
 	p.candidate.Exec(t, "ALTER TABLE app.words MODIFY word VARCHAR(20) COLLATE utf8mb4_bin", "ALTER TABLE app.items ALTER INDEX owner INVISIBLE")
 	const run, compared = proxy.Run, api.DepthCompared
-	date := proxy.Param{Type: wire.TypeDateTime, Value: []byte{7, 0xe8, 7, 2, 29, 23, 59, 58}}
+	date := wire.Parameter{Type: wire.TypeDateTime, Value: []byte{7, 0xe8, 7, 2, 29, 23, 59, 58}}
 	report, got := checkOutcomes(t, p, Limits{}, []expectedOutcome{
 		{sampleOf(run, "SELECT rank FROM scores WHERE note = 'secret'"), "error", api.DepthRun, whyNewError},
 		{sampleOf(run, "SELECT PASSWORD(?)", "secret"), "error", api.DepthRun, ""},
@@ -80,7 +80,7 @@ func TestComparisonFindsDifferencesBetweenSeries(t *testing.T) {
 		// These are not differences.
 		{sampleOf(run, "SELECT name, COUNT(*) FROM items WHERE id < 9 GROUP BY name"), "", compared, ""},
 		{sampleOf(run, "SELECT ?, ?, ?, ?, id + 1, price, CAST('1:2:3.5' AS TIME(1)), DATE(?) FROM items WHERE id = ?", -1, "é",
-			proxy.Param{Type: wire.TypeNull, Null: true}, "", date, 3), "", compared, ""},
+			wire.Parameter{Type: wire.TypeNull, Null: true}, "", date, 3), "", compared, ""},
 		{withSettings(sampleOf(run, `SELECT "id" FROM scores`), "SET sql_mode = 'NO_AUTO_CREATE_USER,ANSI_QUOTES'", "SET @@SESSION.time_zone = '+03:00'"),
 			"", compared, ""},
 		{sampleOf(run, `SELECT "nosuch" FROM scores`), "", compared, ""},

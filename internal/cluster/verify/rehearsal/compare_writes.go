@@ -7,6 +7,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -87,10 +88,10 @@ func verbOf(tokens sqltext.Tokens) int {
 type selectBuilder struct {
 	text   string
 	tokens sqltext.Tokens
-	params map[int]proxy.Param // by the index of the token
+	params map[int]wire.Parameter // by the index of the token
 
 	out         strings.Builder
-	outParams   []proxy.Param
+	outParams   []wire.Parameter
 	onDuplicate bool // ON DUPLICATE KEY UPDATE was left out
 }
 
@@ -119,7 +120,7 @@ func newSelectBuilder(s proxy.Sample, mode sqltext.Mode) *selectBuilder {
 		i = max(end, i+1)
 	}
 	text := e.String()
-	b := &selectBuilder{text: text, tokens: sqltext.Tokenize(text, mode), params: map[int]proxy.Param{}}
+	b := &selectBuilder{text: text, tokens: sqltext.Tokenize(text, mode), params: map[int]wire.Parameter{}}
 	for i, t := range b.tokens {
 		if n := len(b.params); t.Is("?") && n < len(s.Params) {
 			b.params[i] = s.Params[n]

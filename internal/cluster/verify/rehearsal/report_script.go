@@ -82,7 +82,7 @@ func stringLiteral(text string, mode sqltext.Mode) string {
 	return fmt.Sprintf("X'%X'", text)
 }
 
-func paramLiteral(p proxy.Param, mode sqltext.Mode) string {
+func paramLiteral(p wire.Parameter, mode sqltext.Mode) string {
 	if p.Null || p.Type == wire.TypeNull {
 		return "NULL"
 	}
