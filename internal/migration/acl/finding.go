@@ -20,6 +20,8 @@ type Finding struct {
 	Accounts []string
 	// Blocks means that the cut-over is refused unless the user accepts the finding.
 	Blocks bool
+	// NeedsReplication means that the advice in Do applies only to an import that replicates.
+	NeedsReplication bool
 }
 
 const (
@@ -30,7 +32,7 @@ const (
 // findingKinds lists the findings in the order of their importance.
 var findingKinds = []Finding{
 	{
-		Name: problem.PasswordNeeded, Blocks: true,
+		Name: problem.PasswordNeeded, NeedsReplication: true, Blocks: true,
 		What: "accounts whose authentication plugin the cluster's MySQL lacks; they stay locked until they get their password",
 		Do: "while the import replicates, give each the password that it has on the source: " + resetHint +
 			"; or, for mysql_native_password, use a cluster with MySQL 8.4",
@@ -54,7 +56,7 @@ var findingKinds = []Finding{
 		After: "grant the privileges on the schemas that the accounts need",
 	},
 	{
-		Name:  problem.SameName,
+		Name: problem.SameName, NeedsReplication: true,
 		What:  "accounts that the cluster already had; they keep the cluster's password, and the source's may not work after the cut-over",
 		Do:    "if applications use the source's password, set it while the import replicates: " + resetHint,
 		After: "if applications use the source's password: " + resetHint,
@@ -70,7 +72,7 @@ var findingKinds = []Finding{
 		After: "if the object is created again, grant them again",
 	},
 	{
-		Name: problem.Root, What: "root can log in to the source from other hosts, but is not imported",
+		Name: problem.Root, NeedsReplication: true, What: "root can log in to the source from other hosts, but is not imported",
 		Do:    "if applications use it, run while the import replicates: phxsql account reset root --password-stdin",
 		After: "if applications use it: phxsql account reset root@% --password-stdin",
 	},

@@ -92,7 +92,7 @@ func (a *assessment) missingPrivileges(have map[string]bool) {
 func (a *assessment) accountFinding(f acl.Finding) {
 	if a.facts.CopyOnly && f.Name == problem.PasswordNeeded {
 		f.Do = "after the copy, run phxsql account reset NAME --password-stdin; or, for mysql_native_password, use a cluster with MySQL 8.4"
-	} else if a.facts.CopyOnly && strings.Contains(f.Do, "while the import replicates") {
+	} else if a.facts.CopyOnly && f.NeedsReplication {
 		f.Do = "after the copy, " + f.After
 	}
 	a.report.add(Finding{Name: f.Name, Severity: Warning, What: a.worded(f.What), Do: a.worded(f.Do)}.withObjects(f.Accounts))
@@ -134,7 +134,7 @@ func (a *assessment) scheduledEvents(events []catalog.EventStatus) {
 		}
 	case !running:
 		f = Finding{
-			Name: problem.SchedulerOff, Severity: Warning,
+			Name: problem.SchedulerOff, Severity: Warning, ChangesSetting: true,
 			What: "the source's event scheduler is off; if it is at the cut-over, these events do not run in the cluster either",
 			Do:   "to start the scheduler after the cut-over: phxsql config set " + config.RunEventsKey + " true",
 		}

@@ -3,7 +3,6 @@ package importer
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
@@ -68,7 +67,7 @@ func (a *assessment) besideLiveData(live *Residents) {
 		Do: "select other databases with --include or --exclude; accept this only to add new tables to them",
 	})
 	for i, f := range a.report.Findings {
-		if strings.Contains(f.Do, "phxsql config set") {
+		if f.ChangesSetting {
 			a.report.Findings[i].What += " (a changed setting also affects the applications that already use the cluster)"
 		}
 	}

@@ -44,7 +44,8 @@ func (a *assessment) mariaDBWritable() (needsReadOnly bool) {
 // source server replicates from another server.
 func (a *assessment) exemptWriters(accounts []acl.Account, events []catalog.EventStatus, replicates bool) {
 	var writers []string
-	for _, name := range acl.ExemptFromReadOnly(accounts, a.source.Version.Before(10, 11, 0)) {
+	exempt := acl.ExemptFromReadOnly(accounts, a.source.Version.Before(10, 11, 0))
+	for _, name := range exempt {
 		writers = append(writers, "account "+name)
 	}
 	for _, e := range events {
@@ -58,17 +59,18 @@ func (a *assessment) exemptWriters(accounts []acl.Account, events []catalog.Even
 	if a.source.on("wsrep_on") {
 		writers = append(writers, "the other nodes of its Galera cluster")
 	}
-	a.report.addFor(writers, Finding{Name: "read_only_exempt", Severity: stopsUnless(a.onlyLocalRoot(writers)),
+	onlyAccounts := len(writers) == len(exempt)
+	a.report.addFor(writers, Finding{Name: "read_only_exempt", Severity: stopsUnless(onlyAccounts && a.onlyLocalRoot(exempt)),
 		What: "writers that read_only may not stop; what they write after the copy never reaches the cluster",
 		Do: "lock the accounts and end their sessions, turn off the event scheduler, and stop writes on other servers; " +
 			"or accept this if none of them writes"})
 }
 
-// onlyLocalRoot reports whether the writers are just the root accounts of a new installation.
-func (a *assessment) onlyLocalRoot(writers []string) bool {
+// onlyLocalRoot reports whether the accounts are just the root accounts of a new installation.
+func (a *assessment) onlyLocalRoot(accounts []string) bool {
 	local := []string{"localhost", "127.0.0.1", "::1", strings.ToLower(a.source.variables["hostname"])}
-	return !slices.ContainsFunc(writers, func(w string) bool {
-		host, root := strings.CutPrefix(w, "account root@")
+	return !slices.ContainsFunc(accounts, func(name string) bool {
+		host, root := strings.CutPrefix(name, "root@")
 		return !root || !slices.Contains(local, host)
 	})
 }

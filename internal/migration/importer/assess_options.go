@@ -50,7 +50,7 @@ func (a *assessment) options() {
 	differ, set = slices.Compact(slices.Sorted(slices.Values(differ))), slices.Compact(slices.Sorted(slices.Values(set)))
 	if len(set) > 0 {
 		a.report.add(Finding{
-			Name: "options", Severity: Warning, What: "options that change what statements store or return, or when they time out",
+			Name: "options", Severity: Warning, ChangesSetting: true, What: "options that change what statements store or return, or when they time out",
 			Do: "if applications depend on them: phxsql config set " + strings.Join(set, " "),
 		}.withObjects(differ))
 	}
@@ -61,7 +61,7 @@ func (a *assessment) options() {
 	a.maxAllowedPacket()
 	a.generatedKeys()
 	if a.variables["local_infile"] == "OFF" {
-		a.report.add(Finding{Name: "local_infile", Severity: Blocker, What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied",
+		a.report.add(Finding{Name: "local_infile", Severity: Blocker, ChangesSetting: true, What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied",
 			Do: "phxsql config set mysqld.local_infile ON"})
 	}
 }
@@ -95,7 +95,7 @@ func (a *assessment) maxAllowedPacket() {
 	theirs := a.source.number("max_allowed_packet")
 	if ours := (&Source{variables: a.variables}).number("max_allowed_packet"); theirs > ours {
 		a.report.add(Finding{
-			Name: "max_allowed_packet", Severity: Warning,
+			Name: "max_allowed_packet", Severity: Warning, ChangesSetting: true,
 			What: fmt.Sprintf("max_allowed_packet is %s on the source server and %s in the cluster: larger rows cannot be copied",
 				display.Size(theirs), display.Size(ours)),
 			Do: fmt.Sprintf("phxsql config set mysqld.max_allowed_packet %d", theirs),
@@ -116,11 +116,11 @@ func (a *assessment) generatedKeys() {
 	}
 	switch theirs, ours := a.source.on(option), a.variables[option] == "ON"; {
 	case ours && len(keyless) > 0:
-		a.report.addFor(keyless, Finding{Name: "generated_keys", Severity: Blocker,
+		a.report.addFor(keyless, Finding{Name: "generated_keys", Severity: Blocker, ChangesSetting: true,
 			What: "tables without a primary key, to which the cluster would add a column",
 			Do:   "until the copy has ended: phxsql config set mysqld." + option + " OFF"})
 	case theirs != ours:
-		a.report.add(Finding{Name: "generated_keys", Severity: Warning,
+		a.report.add(Finding{Name: "generated_keys", Severity: Warning, ChangesSetting: true,
 			What: option + " differs, so a new table without a primary key gets other columns in the cluster",
 			Do:   a.worded("after the cut-over: phxsql config set mysqld.") + option + " " + cmp.Or(a.source.variables[option], "OFF")})
 	}
@@ -163,7 +163,7 @@ func zoneName(variables map[string]string) string {
 // compareZones compares the source's time zones with the cluster's.
 func (a *assessment) compareZones(theirs, ours zones) {
 	f := Finding{
-		Name: TimeZoneSetting, Severity: Blocker,
+		Name: TimeZoneSetting, Severity: Blocker, ChangesSetting: true,
 		What: fmt.Sprintf("the time zone is %s on the source server and %s in the cluster: NOW() and TIMESTAMP columns show different times",
 			zoneName(a.source.variables), zoneName(a.variables)),
 		Do: "phxsql config set engine.time_zone ZONE, with the zone of the source server's machine, such as Asia/Shanghai",

@@ -288,7 +288,7 @@ func TestAccountFindingsAreWordedForKindOfImport(t *testing.T) {
 	}{
 		{acl.Finding{Name: "a", What: "it may not work after the cut-over"}, "work after the cut-over", "work after the copy"},
 		{acl.Finding{Name: "a", Do: "before the cut-over, create it"}, "before the cut-over", "before the copy, create it"},
-		{acl.Finding{Name: "a", Do: "while the import replicates, set it", After: "reset it"}, "set it", "after the copy, reset it"},
+		{acl.Finding{Name: "a", Do: "while the import replicates, set it", After: "reset it", NeedsReplication: true}, "set it", "after the copy, reset it"},
 		{acl.Finding{Name: problem.PasswordNeeded, Do: "give it"}, "give it", "after the copy, run phxsql account reset"},
 	} {
 		verifyAll(t, func(a *assessment) { a.accountFinding(c.Finding) }, []scenario{
@@ -321,7 +321,7 @@ func TestAssessMariaDBWriters(t *testing.T) {
 	}
 	a := assessment{source: &Source{variables: parseVariables("hostname=DB1")}}
 	for account, want := range map[string]bool{"root@::1": true, "root@db1": true, "root@%": false, "admin@localhost": false} {
-		if got := a.onlyLocalRoot([]string{"account root@localhost", "account " + account}); got != want {
+		if got := a.onlyLocalRoot([]string{"root@localhost", account}); got != want {
 			t.Errorf("%s counts as the local root: %t", account, got)
 		}
 	}

@@ -134,7 +134,7 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 		}
 	}
 	c.report.addFor(loose, Finding{
-		Name: "loose_foreign_keys", Severity: Blocker, What: "foreign keys that do not reference a whole unique key",
+		Name: "loose_foreign_keys", Severity: Blocker, ChangesSetting: true, What: "foreign keys that do not reference a whole unique key",
 		Do: "add such a key, or drop them; or allow them: phxsql config set mysqld.restrict_fk_on_non_standard_key OFF",
 	})
 	return nil

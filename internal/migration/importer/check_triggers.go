@@ -19,7 +19,7 @@ func (c *checker) cascadeTriggers(ctx context.Context) error {
 	const remedy = "or use a cluster on MySQL 9.7 with: phxsql config set mysqld." + option + " OFF"
 	if c.source.on("enable_cascade_triggers") {
 		c.report.add(Finding{
-			Name: "cascade_triggers", Severity: Blocker,
+			Name: "cascade_triggers", Severity: Blocker, ChangesSetting: true,
 			What: "enable_cascade_triggers is on, and in the cluster a foreign key action fires no trigger",
 			Do:   "turn it off on the source server if applications do not depend on it; " + remedy + " mysqld.enable_cascade_triggers ON",
 		})
@@ -29,7 +29,7 @@ func (c *checker) cascadeTriggers(ctx context.Context) error {
 		return slices.ContainsFunc(triggers, func(t Object) bool { return t.Schema == schema && t.Name == name })
 	})
 	c.report.addFor(reasons, Finding{
-		Name: "trigger_cycles", Severity: Blocker,
+		Name: "trigger_cycles", Severity: Blocker, ChangesSetting: true,
 		What: "BEFORE triggers that change their own row through a foreign key, which would stop the cluster's followers",
 		Do:   "make them AFTER triggers on the source server; " + remedy,
 	})

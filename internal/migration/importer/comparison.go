@@ -106,17 +106,27 @@ func (d Difference) sameChunk(o Difference) bool {
 
 // Report returns the difference as the admin API shows it.
 func (d Difference) Report() api.RowDifference {
+	prefix := d.Table.String() + afterTable
 	if d.What != "" {
-		return api.RowDifference{Summary: d.Table.String() + ": " + d.What}
+		return api.RowDifference{Summary: prefix + d.What}
 	}
-	r := api.RowDifference{Summary: fmt.Sprintf("%v: %d rows", d.Table, d.Rows), Keys: rowdata.Value(strings.Join(d.Keys, "; "))}
+	r := api.RowDifference{Summary: fmt.Sprintf("%s%d rows", prefix, d.Rows), Keys: rowdata.Value(strings.Join(d.Keys, "; "))}
 	if d.Rows == 1 {
-		r.Summary = d.Table.String() + ": 1 row"
+		r.Summary = prefix + "1 row"
 	}
 	if len(d.Keys) > 0 && d.Rows > len(d.Keys) {
 		r.Keys += "; ..."
 	}
 	return r
+}
+
+// afterTable ends the table's name in the summary of a difference. It is part of the stored format.
+const afterTable = ": "
+
+// TableOf returns the name of the table in a result of Difference.Report.
+func TableOf(d api.RowDifference) string {
+	name, _, _ := strings.Cut(d.Summary, afterTable)
+	return name
 }
 
 // String formats the difference as Report does.

@@ -24,6 +24,8 @@ type Finding struct {
 	Do       string   `json:"do"`
 	// Objects lists all affected objects.
 	Objects []string `json:"objects,omitempty"`
+	// ChangesSetting means that the advice in Do includes changing a setting of the cluster.
+	ChangesSetting bool `json:"-"`
 }
 
 // withObjects returns the finding with its list of affected objects set.

@@ -64,8 +64,7 @@ func (k mismatchKind) judge(found []mismatch, accept []string) ([]api.Problem, e
 // differingRows converts differences to mismatches.
 func differingRows(differences []api.RowDifference) (found []mismatch) {
 	for _, d := range differences {
-		name, _, _ := strings.Cut(d.Summary, ": ") // see importer.Difference.Report
-		found = append(found, mismatch{name, d.String()})
+		found = append(found, mismatch{importer.TableOf(d), d.String()})
 	}
 	return found
 }
