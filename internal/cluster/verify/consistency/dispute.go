@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
@@ -137,6 +136,6 @@ func (p *checkRun) dropResolved() {
 	p.a.Eligibility.findings.remove(func(f finding) bool {
 		return f.Disputed &&
 			!slices.ContainsFunc(p.res.Diverged, func(d api.AuditDivergence) bool { return slices.Contains(d.Tables, f.String()) }) &&
-			!slices.ContainsFunc(p.res.Skipped, func(why string) bool { return strings.HasPrefix(why, f.String()) })
+			!omits(p.res.Skipped, f.Table)
 	})
 }

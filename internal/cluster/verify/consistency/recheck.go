@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -116,7 +115,7 @@ func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, e
 		return true, nil
 	case ans.Repaired:
 		e.findings.add(r.finding) // record the difference, in case the master's notification was lost
-	case !isGhost(r.Table) && slices.ContainsFunc(ans.Skipped, func(why string) bool { return strings.HasPrefix(why, r.String()) }):
+	case !isGhost(r.Table) && omits(ans.Skipped, r.Table):
 		return false, errors.New(Uncompared(ans.Skipped))
 	}
 	r.from = ans.Next

@@ -123,7 +123,7 @@ func roundRows(rate int) int { return max(1, rate*int(roundTime/time.Second)) }
 func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, err error) {
 	t := c.from.Table
 	if isGhost(t) {
-		c.skip(t.String() + ": it has the name of a table that gh-ost may swap in")
+		c.skip(omission(t, "it has the name of a table that gh-ost may swap in"))
 		return Chunk{}, 0, nil
 	}
 	for try := 1; ; try++ {
@@ -186,5 +186,5 @@ func (c *roundBuilder) read(ctx context.Context) (chunk Chunk, rows int, err err
 }
 
 func (c *roundBuilder) skipRest(why string) {
-	c.miss(c.from.Table.String() + ": " + why)
+	c.miss(omission(c.from.Table, why))
 }
