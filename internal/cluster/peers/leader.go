@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -107,6 +106,6 @@ func wrapUnknownOutcome(by paxos.NodeID, err error) error {
 	if err == nil || errors.As(err, &named) || errors.As(err, &answered) {
 		return err
 	}
-	return api.Unavailable("unknown_outcome", fmt.Sprintf("the leader, node %d, did not respond: %s", by, strings.ReplaceAll(err.Error(), "\n", "; ")),
+	return api.Unavailable("unknown_outcome", fmt.Sprintf("the leader, node %d, did not respond: %s", by, api.OneLine(err.Error())),
 		"the outcome is unknown: check 'phxsql status', then retry").Because(err)
 }

@@ -26,7 +26,11 @@ func TestPortsFailWithAnExpiredCertificate(t *testing.T) {
 		for _, change := range c.changes {
 			change(e)
 		}
-		for _, p := range judge(e).Status.Ports {
+		ports := judge(e).Status.Ports
+		if len(ports) == 0 {
+			t.Errorf("%s: no port is reported", name)
+		}
+		for _, p := range ports {
 			if p.Cause != c.cause || (p.State == api.PortFailing) != (c.cause != "") {
 				t.Errorf("%s: %+v", name, p)
 			}

@@ -176,7 +176,7 @@ func endCause(v *decide.View, leaving bool, reason string) (events.Cause, string
 		return events.CauseStop, "this node was shut down"
 	case v.Switch != nil && v.Switch.Accepted && v.Lead.Self && v.Engine.State == decide.EngineRunning:
 		if low := slices.IndexFunc(v.Health, health.IsDiskLow); low >= 0 {
-			return events.CauseSwitchover, "disk_low: " + v.Health[low].Reason
+			return events.CauseSwitchover, health.DiskLowPrefix + v.Health[low].Reason
 		}
 		return events.CauseSwitchover, "planned switchover"
 	case !v.Member || v.Role != paxos.Voter:

@@ -203,6 +203,10 @@ func (c *Checks) checkFreeSpace(dirs ...string) *decide.Problem {
 	return nil
 }
 
+// DiskLowPrefix begins the reason of the event for a switchover that low disk space has caused. It is part
+// of the stored format: members of any release recognize such events by it.
+const DiskLowPrefix = "disk_low: "
+
 // IsDiskLow reports whether a problem is that of a disk that is almost full.
 func IsDiskLow(p decide.Problem) bool { return p.Name == problem.DiskLow }
 

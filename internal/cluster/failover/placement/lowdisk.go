@@ -58,7 +58,7 @@ func leftLowDisk(history []events.Event, now time.Time) bool {
 		succeeds := func(e events.Event) bool {
 			return e.Kind == events.MasterStarted && e.Epoch > ended.Epoch && e.Node != ended.Node
 		}
-		return ended.Kind == events.MasterEnded && strings.HasPrefix(ended.Reason, "disk_low:") &&
+		return ended.Kind == events.MasterEnded && strings.HasPrefix(ended.Reason, health.DiskLowPrefix) &&
 			now.Sub(ended.At).Abs() < lowDiskInterval && slices.ContainsFunc(history, succeeds)
 	})
 }

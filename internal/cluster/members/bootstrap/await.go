@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -182,7 +181,7 @@ func (w *waiter) report(p api.Problem, failures error) {
 	}
 	args := []any{telemetry.KeyProblem, p.Name, telemetry.KeyReason, p.Reason, telemetry.KeyHint, p.Hint}
 	if failures != nil {
-		args = append(args, telemetry.KeyError, strings.ReplaceAll(failures.Error(), "\n", "; "))
+		args = append(args, telemetry.KeyError, api.OneLine(failures.Error()))
 	}
 	w.log.Warn("waiting for a cluster", args...)
 }

@@ -335,7 +335,7 @@ func (m *Manager) logAbsent(self api.Discovery, now reports, failures error) {
 	})
 	reason := ""
 	if absent {
-		reason = strings.ReplaceAll(failures.Error(), "\n", "; ")
+		reason = api.OneLine(failures.Error())
 	}
 	if absent && reason != m.absence {
 		m.o.Logger.Warn("a listed host does not respond, and cannot be admitted", telemetry.KeyError, reason)

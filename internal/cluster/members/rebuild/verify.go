@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -155,7 +154,7 @@ func (s *Rebuilder) reportVerifyError(err error) {
 	reason := ""
 	if err != nil {
 		s.o.Logger.Debug("new data not verified", telemetry.KeyError, err)
-		reason = strings.ReplaceAll(err.Error(), "\n", "; ")
+		reason = api.OneLine(err.Error())
 	}
 	s.o.Node.Unverifiable(reason)
 }
