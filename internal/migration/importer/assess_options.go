@@ -61,8 +61,9 @@ func (a *assessment) options() {
 	a.maxAllowedPacket()
 	a.generatedKeys()
 	if a.variables["local_infile"] == "OFF" {
-		a.report.add(Finding{Name: "local_infile", Severity: Blocker, ChangesSetting: true, What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied",
-			Do: "phxsql config set mysqld.local_infile ON"})
+		a.report.add(Finding{Name: "local_infile", Severity: Blocker, ChangesSetting: true,
+			What: "the cluster does not allow LOAD DATA LOCAL, with which rows are copied",
+			Do:   "phxsql config set mysqld.local_infile ON"})
 	}
 }
 
