@@ -113,7 +113,7 @@ func (s *splitting) reasons(t *testing.T) {
 
 // DDL on other objects neither closes a session's connection to its follower, nor ends a snapshot's use of it.
 func (s *splitting) otherDDL(t *testing.T) {
-	const query = "SELECT k AS beside_ddl FROM split.many ORDER BY k + 1 LIMIT 1"
+	const query = "SELECT k AS beside_ddl FROM split.many WHERE " + takesLong + " ORDER BY k + 1 LIMIT 1"
 	reader := s.connect(t, s.nodes[0].Split)
 	s.onFollower(t, func() {
 		reader.exec("START TRANSACTION READ ONLY")

@@ -114,6 +114,10 @@ const (
 	splitUser = "splitter"
 	// sumQuery includes a sort, so that running it increases the result of userSorts.
 	sumQuery = "SELECT SUM(n) OVER () FROM split.t ORDER BY n LIMIT 1"
+	// takesLong is a true condition that takes several milliseconds. In a transaction, a query that has often been
+	// shorter than one stays on the master, so onFollower would wait for it in vain.
+	takesLong    = "(SELECT COUNT(*) FROM split.many a, split.many b WHERE a.k < 200 AND a.k + b.k > 0) > 0"
+	longSumQuery = "SELECT SUM(n) OVER () FROM split.t WHERE " + takesLong + " ORDER BY n LIMIT 1"
 	// endlessQuery is eligible to run on a follower, and would take days to finish.
 	endlessQuery = "SELECT COUNT(*) AS endless FROM split.many a, split.many b, split.many c, split.many d WHERE a.k + b.k + c.k + d.k < 0"
 )
@@ -206,13 +210,17 @@ func (s *splitting) onFollower(t *testing.T, run func()) {
 // A read-only transaction must keep reading from the same snapshot, even if its first query ran on
 // a follower.
 func (s *splitting) snapshots(t *testing.T) {
+	frequent := s.connect(t, s.nodes[1].Split)
+	frequent.exec("START TRANSACTION READ ONLY")
+	frequent.exec(slices.Repeat([]string{longSumQuery}, 110)...) // enough for the proxy to judge its duration
+	frequent.exec("COMMIT")
 	for _, n := range s.nodes {
 		s.write(t, "UPDATE split.t SET n = 0")
 		reader := s.connect(t, n.Split)
 		for _, begin := range []string{"START TRANSACTION READ ONLY", "SET autocommit = 0, transaction_read_only = 1"} {
 			s.onFollower(t, func() {
 				reader.exec("COMMIT", begin)
-				reader.require(sumQuery, "0")
+				reader.require(longSumQuery, "0")
 			})
 			s.write(t, "UPDATE split.t SET n = 1")
 			reader.require(sumQuery, "0")
@@ -222,7 +230,7 @@ func (s *splitting) snapshots(t *testing.T) {
 		}
 		s.onFollower(t, func() {
 			reader.exec("COMMIT", "SET transaction_isolation = 'READ-COMMITTED'")
-			reader.require(sumQuery, "0")
+			reader.require(longSumQuery, "0")
 		})
 		s.write(t, "UPDATE split.t SET n = 1")
 		reader.require(sumQuery, "2")
@@ -247,7 +255,7 @@ func (s *splitting) metadataLocks(t *testing.T) {
 	for i, isolation := range []string{"REPEATABLE READ", "READ COMMITTED"} {
 		reader := s.connect(t, s.nodes[i].Split)
 		reader.exec("SET SESSION TRANSACTION ISOLATION LEVEL " + isolation)
-		prepared, err := reader.PrepareContext(t.Context(), "SELECT SUM(n) OVER () FROM split.t WHERE k > ? ORDER BY n LIMIT ?; -- end")
+		prepared, err := reader.PrepareContext(t.Context(), "SELECT SUM(n) OVER () FROM split.t WHERE k > ? AND "+takesLong+" ORDER BY n LIMIT ?; -- end")
 		fixture.NoError(t, err)
 		s.onFollower(t, func() {
 			reader.exec("START TRANSACTION READ ONLY")
@@ -275,7 +283,7 @@ func (s *splitting) cascades(t *testing.T) {
 	reader := s.connect(t, s.nodes[1].Split)
 	s.onFollower(t, func() {
 		reader.exec("START TRANSACTION READ ONLY")
-		reader.require(sumQuery, "0")
+		reader.require(longSumQuery, "0")
 	})
 	s.write(t, "DELETE FROM split.parent WHERE k = 1")
 	reader.require(query, "2")
