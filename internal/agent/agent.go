@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/clients/accountadmin"
+	"github.com/phxsql/phxsql/internal/cluster/clients/claims"
 	"github.com/phxsql/phxsql/internal/cluster/clients/clientlog"
 	"github.com/phxsql/phxsql/internal/cluster/clients/readforward"
 	"github.com/phxsql/phxsql/internal/cluster/clients/rules"
@@ -136,6 +137,7 @@ type Agent struct {
 
 	// Failover and switchover.
 	loop        *control.Control
+	claims      *claims.Cluster
 	incidents   *incident.Examiner
 	canaries    *health.Checks
 	diskGuard   *runaway.Guard

@@ -282,6 +282,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
 	po.Programs = a.programs
+	po.Recovery = a.claims
 	po.Guard = a.inputs
 	po.Split = splitOptions(a, reads)
 	po.RecordedVariables = determinism.DDLVariables
@@ -290,7 +291,9 @@ func (a *Agent) buildProxy() (*gates, error) {
 		return nil, err
 	}
 	a.proxy, g.proxy = p, p
-	a.db.harmlessReaders = p.HarmlessReaders
+	a.claims.Serve(p)
+	g.epoch = func() uint64 { return uint64(a.journal.Epoch().Instance) }
+	a.db.harmlessReaders, a.db.lockHolders = p.HarmlessReaders, p.LockHolders
 	p.SetLogging(a.clientLogs.Configure(a.settings.At(), a.settings.Now())) // before the first client
 	rehearsal.ServeSamples(a.peers, p)
 	a.forwarder = newReadForwarder(a)

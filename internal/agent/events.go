@@ -5,9 +5,12 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/cluster/clients/claims"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/health"
 	"github.com/phxsql/phxsql/internal/cluster/insight/eventlog"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 // buildEvents builds the event log, and the component that saves a copy of rolled-back
@@ -27,7 +30,11 @@ func (a *Agent) buildEvents() error {
 		return err
 	}
 	a.salvage = eventlog.NewSalvage(a.events, filepath.Join(filepath.Dir(a.cfg.SocketPath()), "discarded"), a.tail.Acked)
-	a.journal.Listen(a.events.Notice)
+	a.claims = &claims.Cluster{Peers: a.peers, Journal: a.journal.Journal, Append: a.events.AppendNotice}
+	a.journal.Listen(func(at paxos.Instance, kind entry.Kind, text []byte) {
+		a.events.Notice(at, kind, text)
+		a.claims.Notice(at, kind, text)
+	})
 	a.incidents = newExaminer(a)
 	return nil
 }

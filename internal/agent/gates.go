@@ -28,7 +28,8 @@ type gates struct {
 	term  func() paxos.Ballot // returns the term in which this node is the leader, or zero
 	// importSource returns the address of the source server that the cluster replicates from.
 	importSource func() (string, bool)
-	serves       func() // called when the local server begins to serve
+	epoch        func() uint64 // returns the log position at which the newest epoch has begun
+	serves       func()        // called when the local server begins to serve
 
 	held           clientHold
 	open           atomic.Pointer[paxos.Ballot] // the term for which the gate is open; nil if it is closed
@@ -53,6 +54,7 @@ func (g *gates) Open(term paxos.Ballot) {
 		<-g.cut
 	}
 	g.endDrain()
+	g.proxy.BeginEpoch(g.epoch())
 	g.open.Store(&term)
 }
 

@@ -37,8 +37,10 @@ func eventsAllowed(j *journal.Journal, fromFile bool) func() (bool, <-chan struc
 	}
 }
 
-// disabledEvents determines from the log which scheduled events are disabled.
+// disabledEvents determines from the log which scheduled events are disabled. It first waits for the end of the
+// recovery phase, in which no event may run.
 func (a *Agent) disabledEvents(ctx context.Context) (func(schema, name string) bool, error) {
+	a.proxy.AwaitRecovery(ctx.Done())
 	if err := a.journal.Wait(ctx, a.group.Chosen()); err != nil {
 		return nil, err
 	}

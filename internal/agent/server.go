@@ -31,6 +31,7 @@ type localServer struct {
 	events eventscheduler.Scheduler
 	// harmlessReaders, if not nil, returns the connections that a demotion spares.
 	harmlessReaders func() map[uint64]bool
+	lockHolders     func() []uint32 // see proxy.Proxy.LockHolders
 	// configure, if not nil, gives the server the cluster's current options before each start.
 	configure func(context.Context)
 	// chooseForeignKeys, if not nil, derives the default implementation of foreign keys from the
@@ -371,7 +372,8 @@ func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	return d.endWrites(ctx)
 }
 
-// killWriters kills all client sessions except the harmless readers.
+// killWriters kills all client sessions except the harmless readers, and those whose named locks must not pass to a
+// rival while the server is writable.
 func (d *localServer) killWriters(ctx context.Context) error {
 	ids, err := d.Sessions.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+sqladmin.IsClientSession)
 	if err != nil {
@@ -379,6 +381,9 @@ func (d *localServer) killWriters(ctx context.Context) error {
 	}
 	if d.harmlessReaders != nil {
 		spared := d.harmlessReaders()
+		for _, id := range d.lockHolders() {
+			spared[uint64(id)] = true
+		}
 		ids = slices.DeleteFunc(ids, func(id uint64) bool { return spared[id] })
 	}
 	return d.Sessions.EndAll(ctx, ids)

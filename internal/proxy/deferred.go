@@ -53,7 +53,7 @@ func (m *migration) deferIfIdle(serve func()) bool {
 	if m.priority != undecided || s.ending != nil {
 		return false
 	}
-	if s.dispatcher.waiting || m.interrupted != nil || s.handshake.Connecting() {
+	if s.dispatcher.waiting || m.interrupted != nil || s.handshake.Connecting() || m.claim.pending() {
 		m.priority = immediate
 		return false
 	}

@@ -36,6 +36,7 @@ type dispatcher struct {
 	sentTime        time.Duration
 	current         openCommand
 	packetObservers []packetObserver
+	diverted        func([]byte) // gets the response to a command of the origin fromProxy
 
 	// These fields hold the session's values from when the dispatcher was acquired.
 	server   net.Conn
@@ -168,6 +169,19 @@ func (d *dispatcher) send() result {
 	default:
 		s.conversation.Begin(packet, d.observer, nil)
 	}
+	if d.origin == fromProxy {
+		s.conversation.MarkOwn()
+	} else {
+		d.sent(code)
+	}
+	s.mu.Unlock()
+	_, _ = d.server.Write(packet) // a failure is detected by the next read from the server
+	return end(nil)
+}
+
+// sent records that the server gets the client's command. The caller holds mu.
+func (d *dispatcher) sent(code byte) {
+	s := d.s
 	d.last, d.sentAt = code, s.port.chosen(s.handshake.Track)
 	d.sentTime = time.Since(started)
 	s.stages.record.sent(s)
@@ -175,9 +189,6 @@ func (d *dispatcher) send() result {
 	if !protocol.HasResponse(code) {
 		s.endCommand(needsNoResponse)
 	}
-	s.mu.Unlock()
-	_, _ = d.server.Write(packet) // a failure is detected by the next read from the server
-	return end(nil)
 }
 
 // connected reports whether the session is still open and uses the same server connection as when
@@ -203,6 +214,11 @@ func (d *dispatcher) respond(b []byte) error {
 	if s.ending != nil {
 		s.mu.Unlock()
 		return errDetached
+	}
+	if d.diverted != nil {
+		d.diverted(b)
+		s.mu.Unlock()
+		return nil
 	}
 	d.dispatched()
 	s.showOwnPackets(b)

@@ -12,6 +12,8 @@ func (d *dispatcher) answerMember() result {
 		return end(d.respond(wire.AppendPacket(nil, 1, d.s.port.proxy.inspections.encoded(d.s))))
 	case len(d.payload) > 1 && d.payload[0] == protocol.ComPermit:
 		return end(d.lendPermits(d.payload))
+	case len(d.payload) == claimSize && d.payload[0] == protocol.ComClaim:
+		return end(d.answerClaim())
 	}
 	return next()
 }

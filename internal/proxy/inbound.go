@@ -241,6 +241,7 @@ func (in *inbound) passOpaque(server net.Conn, b []byte) bool {
 		in.s.finish(ending{kind: endCut})
 		return false
 	}
+	in.s.awaitRecovery()
 	in.loginDone()
 	_, err := server.Write(b)
 	return err == nil
@@ -311,7 +312,7 @@ func (in *inbound) closed(err error) {
 		_, _ = server.Write(wire.AppendPacket(nil, 0, []byte{wire.ComQuit}))
 	}
 	in.loginDone()
-	_ = half.CloseWrite()
+	s.closeServerWrite(half)
 }
 
 // quiet reports whether no client command is pending or partially received. The caller holds mu.

@@ -182,6 +182,10 @@ func (x *Exchange) Port() uint16 {
 
 // Write sends packets to the client.
 func (x *Exchange) Write(b []byte) (int, error) {
+	if diverted := x.s.dispatcher.diverted; diverted != nil {
+		diverted(b)
+		return len(b), nil
+	}
 	x.s.mu.Lock()
 	x.s.showOwnPackets(b)
 	x.s.mu.Unlock()

@@ -83,22 +83,24 @@ func (m *migration) resolve() error {
 // instead if the command's transaction was lost with the old server, or if the command was killed or has
 // crashed that server.
 func (i *interruption) retry(d *dispatcher) error {
-	if i.killed(d.s) && !d.state.InTransaction() {
-		return d.refuse(&errKilled, i.seq)
-	}
-	if i.causedLoss(d.s.port.proxy) && !d.state.InTransaction() {
-		return d.refuse(&errCausedCrash, i.seq)
-	}
-	refused := !i.returned && !repeatable(d)
-	if refused || d.state.InTransaction() {
+	var refusal *wire.Error
+	switch {
+	case i.killed(d.s):
+		refusal = &errKilled
+	case i.causedLoss(d.s.port.proxy):
+		refusal = &errCausedCrash
+	case !i.returned && !repeatable(d):
+		refusal = &state.RolledBack
 		d.s.mu.Lock()
 		d.s.recordRollback()
 		d.s.mu.Unlock()
+	default:
+		return d.dispatch(fromRetry)
 	}
-	if refused {
-		return d.refuse(&state.RolledBack, i.seq)
+	if d.state.InTransaction() {
+		refusal = &state.RolledBack
 	}
-	return d.dispatch(fromRetry)
+	return d.refuse(refusal, i.seq)
 }
 
 // repeatable reports whether the current command, which was not committed, may be sent to another

@@ -43,6 +43,7 @@ type migration struct {
 	// interrupted is the command that the old server has not answered. It is cleared when the
 	// command is dispatched again or answered.
 	interrupted *interruption
+	claim       claim
 	serve       func() // continues a deferred migration
 
 	// closedByServer is set if the old server has closed the connection. If that server is still
@@ -66,6 +67,7 @@ func (m *migration) enter(next migrationStage) {
 	}
 	if next == attached {
 		m.priority = undecided
+		m.claim.position = 0
 	}
 	m.stage = next
 	m.s.changed.Broadcast()
@@ -88,10 +90,7 @@ func (m *migration) applies() bool {
 // detach closes the server's connection. The caller holds mu.
 func (m *migration) detach() {
 	s := m.s
-	if t, ok := s.server.(tlsConn); ok {
-		s.server = t.transport // close the underlying connection instead, because closing TLS can block
-	}
-	_ = s.server.Close()
+	s.closeServer()
 	s.server = nil
 	s.conversation = protocol.Conversation{}
 	s.position = 0
@@ -145,7 +144,15 @@ func (m *migration) examine() (*state.Inventory, error) {
 	if err != nil {
 		return nil, err
 	}
-	return inventory, d.state.Review(ctx, inventory, programs)
+	obstacle := d.state.Review(ctx, inventory, programs)
+	s.mu.Lock()
+	m.claim.locks = d.state.HasNamedLocks()
+	idle := !d.waiting
+	s.mu.Unlock()
+	if idle {
+		err = d.state.Preserve(d)
+	}
+	return inventory, cmp.Or(err, obstacle)
 }
 
 // detachFromLost detaches the session from a lost server. It returns false if the session must end
@@ -156,10 +163,7 @@ func (m *migration) detachFromLost() bool {
 	if !m.applies() || s.stages.interception.responding || c.Streaming() {
 		return false
 	}
-	position, current := s.position, s.position != 0
-	if s.target.Kind == RouteRemote {
-		position, current = c.Upstream.Position, c.Upstream.Current
-	}
+	position, current := s.masterPosition()
 	if c.ClientBusy() {
 		if !c.Unanswered() || !current || s.port.proxy.opt.Outcomes == nil {
 			return false
@@ -172,8 +176,20 @@ func (m *migration) detachFromLost() bool {
 	}
 	s.dispatcher.countLostServer()
 	m.epoch = position
+	if m.stage == attached {
+		m.claim.position, m.claim.connection = position, s.handshake.Greeting.Connection
+	}
 	m.detach()
 	return true
+}
+
+// masterPosition returns a log position within the epoch of the session's master, or 0. The second result says
+// that it covers the session's last response. The caller holds mu.
+func (s *session) masterPosition() (position uint64, current bool) {
+	if s.target.Kind == RouteRemote {
+		return s.conversation.Upstream.Position, s.conversation.Upstream.Current
+	}
+	return s.position, s.position != 0
 }
 
 // evict detaches the session from a server that is no longer the master. If the session cannot
@@ -200,6 +216,7 @@ func (m *migration) serverClosed() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stage := m.stage
+	s.stages.holding.serverClosed = s.server != nil && s.ending == nil
 	if !m.applies() {
 		s.noteLostStatement()
 	}
@@ -254,6 +271,7 @@ func (m *migration) failure(kind endKind, err error) ending {
 		o = &state.Obstacle{Reason: state.Unavailable, Detail: err.Error()}
 	}
 	m.s.port.stats.notMigrated[slices.Index(state.Reasons[:], o.Reason)].Add(1)
+	m.s.stages.replay.countLoss(m.s, state.ReplaySessionLost)
 	m.s.recordHarm(true, o.Error())
 	if (m.interrupted != nil && !m.interrupted.resolved) || m.s.conversation.ClientBusy() {
 		return ending{kind: kind, failure: outcomeUnknown(o.Error())}

@@ -51,6 +51,10 @@ type Options struct {
 	// Outcomes determines the outcome of commands whose master was lost. If Outcomes is nil, the
 	// outcome of these commands is reported as unknown.
 	Outcomes Outcomes
+	// Recovery, if set, lets named locks and open transactions continue on the next master. It requires Outcomes.
+	Recovery Recovery
+	// RecoveryTime is how long a new master waits for their claims, unless those make progress.
+	RecoveryTime time.Duration
 	// ExplainLoss, if set, asks a member why its server has closed a connection. It may block briefly.
 	ExplainLoss func(ServerConnection) Loss
 	// Split configures the splitting port; see ServeSplit.
@@ -174,11 +178,12 @@ type Options struct {
 
 // Defaults of the options.
 const (
-	DefaultHoldLimit   = 10 * time.Second
-	DefaultLoginLimit  = 10 * time.Second
-	DefaultDialLimit   = 2 * time.Second
-	DefaultDrainGrace  = 15 * time.Millisecond
-	DefaultMaxSessions = 10_000
+	DefaultHoldLimit    = 10 * time.Second
+	DefaultLoginLimit   = 10 * time.Second
+	DefaultDialLimit    = 2 * time.Second
+	DefaultDrainGrace   = 15 * time.Millisecond
+	DefaultRecoveryTime = time.Second
+	DefaultMaxSessions  = 10_000
 )
 
 // These limits are fixed, and cannot be changed through Options.
@@ -247,7 +252,7 @@ func (o Options) withDefaults() Options {
 		def time.Duration
 	}{
 		{&o.HoldLimit, DefaultHoldLimit}, {&o.LoginLimit, DefaultLoginLimit}, {&o.DialLimit, DefaultDialLimit},
-		{&o.DrainGrace, DefaultDrainGrace},
+		{&o.DrainGrace, DefaultDrainGrace}, {&o.RecoveryTime, DefaultRecoveryTime},
 	} {
 		if *d.v == 0 {
 			*d.v = d.def

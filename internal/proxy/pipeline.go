@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -35,7 +36,10 @@ const (
 // trackedStages are for a session whose state this node tracks. Those that also appear in
 // forwardedStages act only if the session's server is this node's; otherwise the master runs them.
 var trackedStages = []stage{
+	{on: anyOrigin, run: (*dispatcher).awaitRecovery},
 	{on: anyOrigin, run: (*dispatcher).describe},
+	{on: ofClient, run: (*dispatcher).noteNamedLocks},
+	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.replay.begin(d) }},
 	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.record.begin(d) }},
 	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.sample.begin(d) }},
 	{on: fromRetry, run: (*dispatcher).limitAttempts},
@@ -56,6 +60,7 @@ var trackedStages = []stage{
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).substitutePrepare},
 	{on: anyOrigin, run: (*dispatcher).consultGuard},
 	{on: anyOrigin, run: (*dispatcher).translate},
+	{on: fromRetry, run: (*dispatcher).confirmRelease},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).addWarnings},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).editRows},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).setGlobals},
@@ -68,6 +73,8 @@ var trackedStages = []stage{
 // forwardedStages are for a session whose state another member tracks.
 var forwardedStages = []stage{
 	{on: anyOrigin, run: (*dispatcher).answerMember},
+	{on: anyOrigin, run: (*dispatcher).awaitRecovery},
+	{on: anyOrigin, run: (*dispatcher).noteNamedLocks},
 	{on: anyOrigin, run: (*dispatcher).rememberPrepared},
 	{on: anyOrigin, run: (*dispatcher).intercept},
 	{on: anyOrigin, run: (*dispatcher).consultGuard},
@@ -99,6 +106,7 @@ var stagesOf = [...][]stage{
 var filters = []filter{
 	(*session).tapResponse,
 	(*session).withholdIntercepted,
+	(*session).divertResponse,
 	(*session).showPackets,
 	(*session).frameRead,
 }
@@ -114,6 +122,8 @@ func init() {
 	observers = []observer{
 		{on: finalCauses, ended: func(s *session, e commandEnd) { s.stages.record.end(s, e) }},
 		{on: attemptCauses, ended: func(s *session, e commandEnd) { s.stages.sample.end(s, e) }},
+		{on: responded | needsNoResponse, ended: func(s *session, e commandEnd) { s.stages.replay.end(s, e) }},
+		{on: responded, ended: (*session).settleRelease},
 		{on: serverResponded, ended: (*session).settleTableLocks},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.stages.guard.commandEnded() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.settleRollback() }},
@@ -124,6 +134,8 @@ func init() {
 	}
 	serverObservers = []func(*session){
 		func(s *session) { s.drainer.detached() },
+		(*session).withdrawClaim,
+		func(s *session) { s.stages.replay.leftServer(s) },
 		func(s *session) { s.kill.listed = false },
 		func(s *session) { s.split.dropLink() },
 		func(s *session) { s.port.proxy.tableLocks.release(s) },
@@ -145,6 +157,9 @@ type stageStates struct {
 	bound        boundStatements
 	size         sizeState
 	link         linkState
+	replay       replayState
+	holding      holding
+	claiming     atomic.Pointer[recoveryPhase] // set on the master while the session makes a claim
 }
 
 // resetStages is called after a login or COM_CHANGE_USER. The caller holds mu.
@@ -231,6 +246,7 @@ func (d *dispatcher) runStages() result {
 	d.payload = d.packet[wire.HeaderSize:]
 	stages := stagesOf[d.role]
 	if len(d.payload) == 0 || d.s.handshake.Phase == protocol.PhaseOpaque { // only the server can make sense of it
+		d.s.awaitRecovery()
 		return d.send()
 	}
 	for _, stage := range stages {

@@ -41,6 +41,11 @@ type Proxy struct {
 	reservations reservations
 	harms        harms
 
+	epoch       atomic.Uint64                 // see BeginEpoch
+	phase       atomic.Pointer[recoveryPhase] // nil outside a recovery phase
+	revocations revocations
+	replays     replays
+
 	reads           atomic.Pointer[Reads]
 	maxStaleness    atomic.Int64 // a time.Duration; see SetMaxStaleness
 	readRoute       readRoute

@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"slices"
+
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -60,7 +62,9 @@ type openCommand struct {
 func (d *dispatcher) requestPackets(o packetObserver) {
 	d.s.mu.Lock()
 	defer d.s.mu.Unlock()
-	d.packetObservers = append(d.packetObservers, o)
+	if !slices.Contains(d.packetObservers, o) { // the command can be dispatched repeatedly
+		d.packetObservers = append(d.packetObservers, o)
+	}
 }
 
 // showPackets is the filter that calls the packet observers.

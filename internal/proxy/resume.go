@@ -28,13 +28,10 @@ func (m *migration) review() bool {
 	for s.dispatcher.busy {
 		s.changed.Wait()
 	}
-	if m.interrupted == nil && !m.handedOff && s.dispatcher.state.InTransaction() {
-		s.recordRollback()
-	}
 	_, err := m.password()
 	closedByServer, version := m.closedByServer && m.interrupted != nil, m.version
 	s.mu.Unlock()
-	switch err = cmp.Or(s.dispatcher.state.Check(), err); {
+	switch err = cmp.Or(m.checkState(), err); {
 	case err != nil:
 	case m.timeLeft() <= 0:
 		err = errors.New("no master has accepted it in time")
@@ -83,7 +80,7 @@ func (m *migration) resume(greeting []byte) sequel {
 	s, d := m.s, &m.s.dispatcher
 	greeting = bytes.Clone(greeting)
 	s.serverReader.release()
-	err := cmp.Or(s.confine(m.resolve), d.state.Check())
+	err := cmp.Or(s.confine(m.resolve), m.checkState())
 	if err == nil {
 		ctx, cancel := s.context(m.timeLeft())
 		err = s.confine(func() error { return d.state.CheckPrograms(ctx, s.port.proxy.opt.Programs) })
@@ -206,9 +203,15 @@ func (m *migration) restore(login protocol.Step) (err error) {
 	if login.LoggedIn {
 		err = s.write(login.ToClient)
 	} else {
-		err = d.state.Restore(d)
+		err = m.restoreAndClaim()
 	}
 	s.mu.Lock()
+	if errors.Is(err, errClaimFailed) {
+		err = errDetached
+		if d.connected() {
+			m.detach()
+		}
+	}
 	if err != nil || !d.connected() {
 		s.mu.Unlock()
 		return err
@@ -218,6 +221,9 @@ func (m *migration) restore(login protocol.Step) (err error) {
 	interrupted := m.interrupted
 	s.mu.Unlock()
 	s.port.stats.migrated.Add(1)
+	if d.state.HasNamedLocks() {
+		s.port.proxy.replays.locksMoved.Add(1)
+	}
 	if interrupted == nil {
 		return nil
 	}

@@ -328,12 +328,10 @@ func (s *session) end() {
 	defer s.port.proxy.running.Done()
 	s.finish(ending{kind: endClosed})
 	s.mu.Lock()
-	why, server := *s.ending, s.server
-	s.mu.Unlock()
-	if server != nil {
-		_ = server.Close()
+	why := *s.ending
+	if s.server != nil {
+		s.closeServer()
 	}
-	s.mu.Lock()
 	s.leaveServer()
 	s.mu.Unlock()
 	<-s.inbound.stopped

@@ -16,6 +16,7 @@ type Stats struct {
 	// MasterReads counts the reads of the splitting port that the master has run, by reason.
 	MasterReads map[placement.Reason]uint64
 	Statements  StatementStats
+	Replays     ReplayStats
 }
 
 // ReadStats describes the data and the route of the read-only port.
@@ -99,6 +100,6 @@ func (p *Proxy) Stats() Stats {
 	reads := ReadStats{Staleness: p.opt.Staleness(), Forwarding: p.ReadsForwardedTo() != "", ForwardFailures: p.forwardFailures.Load()}
 	return Stats{
 		RW: p.rw.stats.snapshot(), RO: p.ro.stats.snapshot(), Reads: reads, MasterReads: p.placements.tally.Totals(),
-		Statements: p.statements.snapshot(),
+		Statements: p.statements.snapshot(), Replays: p.replays.snapshot(),
 	}
 }

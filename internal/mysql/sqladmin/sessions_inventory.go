@@ -13,7 +13,8 @@ import (
 // statements, as far as the Performance Schema shows it. Members exchange inventories as JSON; see
 // docs/internals/proxy.md.
 type Inventory struct {
-	UserLock       string   `json:"user_lock,omitempty"` // name of one of the session's GET_LOCK locks
+	UserLock       string   `json:"user_lock,omitempty"`  // name of one of the session's GET_LOCK locks
+	UserLocks      []string `json:"user_locks,omitempty"` // the names of all of them; releases before 1.2 omit it
 	OtherLock      bool     `json:"other_lock,omitempty"`
 	Handler        bool     `json:"handler,omitempty"` // HANDLER or LOCK TABLES is in effect
 	TemporaryTable bool     `json:"temporary_table,omitempty"`
@@ -104,6 +105,7 @@ func (i *Inventory) add(kind, name, text string) {
 		i.Handler = true
 	case "USER LEVEL LOCK":
 		i.UserLock = name
+		i.UserLocks = append(i.UserLocks, name)
 	default:
 		i.OtherLock = true
 	}

@@ -13,7 +13,7 @@ import (
 
 func TestCatalogTracksSideEffectsOfStoredPrograms(t *testing.T) {
 	stored := []sqladmin.Program{
-		{Schema: "s", Definition: "CREATE TRIGGER g AFTER INSERT ON t FOR EACH ROW CALL take()"},
+		{Schema: "s", Definition: "CREATE TRIGGER g AFTER UPDATE ON t FOR EACH ROW CALL take()"},
 		{Schema: "s", Definition: "CREATE PROCEDURE take() DO GET_LOCK('a', 0)"},
 	}
 	c := New(Source{Load: func(context.Context) ([]sqladmin.Program, error) { return stored, nil }})

@@ -30,6 +30,12 @@ const ComRead = 0xf5
 // permits of the previous command; see docs/internals/proxy.md.
 const ComPermit = 0xf4
 
+// ComClaim is a command code that only proxies use. It begins or finishes a forwarded session's claim in the
+// master's recovery phase. The affected rows of the OK packet are the master's Unix time in microseconds.
+//
+//	f6 | finishes u8 | log position of the master's epoch u64, big-endian
+const ComClaim = 0xf6
+
 // HasResponse reports whether the server responds to a command.
 func HasResponse(code byte) bool {
 	return code != wire.ComQuit && code != wire.ComStmtLongData && code != wire.ComStmtClose
@@ -122,8 +128,8 @@ func WithStatementID(payload []byte, id uint32) []byte {
 	return payload
 }
 
-// requestsCursor reports whether a command is a COM_STMT_EXECUTE with CURSOR_TYPE_READ_ONLY.
-func requestsCursor(payload []byte) bool {
+// RequestsCursor reports whether a command is a COM_STMT_EXECUTE with CURSOR_TYPE_READ_ONLY.
+func RequestsCursor(payload []byte) bool {
 	const flagsOffset, readOnlyCursor = 5, 0x01
 	return len(payload) > flagsOffset && payload[0] == wire.ComStmtExecute && payload[flagsOffset]&readOnlyCursor != 0
 }

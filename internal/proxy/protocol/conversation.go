@@ -24,6 +24,7 @@ type Conversation struct {
 	seq         byte // sequence number of the last packet in either direction
 	uploading   bool // the client's last packet had the maximum size, so a continuation follows
 	unsolicited bool
+	own         bool // see MarkOwn
 	suspended   bool // set while out-of-band messages may precede the response to a COM_CHANGE_USER; see Suspend
 
 	held      []byte // the beginning of a packet that must be buffered until it is complete
@@ -49,7 +50,7 @@ func (c *Conversation) Begin(packet []byte, o Observer, capture *Response) {
 	p.interruption = nil
 	p.failsAnyway = false
 	p.outParameters = false
-	p.wantsCursor = requestsCursor(packet[wire.HeaderSize:])
+	p.wantsCursor = RequestsCursor(packet[wire.HeaderSize:])
 	if len(packet) > wire.HeaderSize {
 		p.command = packet[wire.HeaderSize]
 	}
@@ -60,6 +61,7 @@ func (c *Conversation) Begin(packet []byte, o Observer, capture *Response) {
 		p.stage = stageFirst
 	}
 	c.begun = false
+	c.own = false
 	c.seq = packet[3]
 	c.uploading = wire.PayloadLen(packet) == wire.MaxPayload
 }
@@ -239,7 +241,10 @@ func (c *Conversation) Pending() bool { return c.parser.stage != stageDone }
 func (c *Conversation) Idle() bool { return !c.Pending() && !c.uploading }
 
 // ClientBusy reports whether a command of the client is in progress.
-func (c *Conversation) ClientBusy() bool { return !c.Idle() && c.parser.capture == nil }
+func (c *Conversation) ClientBusy() bool { return !c.Idle() && c.parser.capture == nil && !c.own }
+
+// MarkOwn records that the current command is the proxy's, although its response is not captured.
+func (c *Conversation) MarkOwn() { c.own = true }
 
 // AwaitsFile reports whether the server is waiting for the client's file of LOAD DATA LOCAL.
 func (c *Conversation) AwaitsFile() bool { return c.parser.stage == stageFile }

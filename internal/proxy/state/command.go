@@ -43,6 +43,7 @@ type Command struct {
 	rolledBack bool
 	// replacement is the error that the client got instead of the server's; see Failed.
 	replacement *wire.Error
+	lock        *lastLockUse
 }
 
 var noStatements = &statement.Analysis{}
@@ -298,7 +299,7 @@ func (c *Command) RestoreValues(conn Conn, programs Programs) error {
 			}
 		}
 		if err := s.last.admit(server, c.Analysis.Kind(), reads); err != nil {
-			return err
+			return s.tx.explainLostValue(err)
 		}
 	}
 	if c.prepared != nil && c.prepared.missing && protocol.HasResponse(c.Code()) {
@@ -352,7 +353,8 @@ func (c *Command) Send() (payload []byte, err error) {
 	payload = c.payload
 	id, ok := protocol.StatementID(payload)
 	switch {
-	case c.Code() == protocol.ComInspect, c.Code() == protocol.ComPermit: // clients may not use these commands; send a code that the server rejects as unknown
+	case c.Code() == protocol.ComInspect, c.Code() == protocol.ComPermit, c.Code() == protocol.ComClaim:
+		// Clients may not use these commands. Send a code that the server rejects as unknown.
 		return append([]byte{protocol.ComInspect + 1}, payload[1:]...), nil
 	case !ok, p == nil && !ps.usesServerID(id):
 		return payload, nil

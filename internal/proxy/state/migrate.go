@@ -143,7 +143,9 @@ func (s *Session) captureUserVariables(server server, inventory *Inventory) (use
 // Restore recreates the recorded state on a connection that has just logged in without a default
 // schema. Check and CheckPrograms must have succeeded. If the connection fails, Restore can be
 // called again.
-func (s *Session) Restore(conn Conn) error {
+func (s *Session) Restore(conn Conn) error { return s.restore(conn, false) }
+
+func (s *Session) restore(conn Conn, replays bool) error {
 	server := server{conn, s.caps}
 	e := &environment{server: server}
 	s.last.abandon()
@@ -157,7 +159,7 @@ func (s *Session) Restore(conn Conn) error {
 		func() error { return s.prepared.restore(e) },
 		func() error { return e.enter(s.settings) },
 		func() error { return s.restoreVariables(server) },
-		func() error { return s.tx.restore(server) },
+		func() error { return s.tx.restore(server, replays) },
 		func() error { return server.exec(clearDiagnostics) },
 		func() error { return s.last.restoreRowCount(server) },
 	} {

@@ -264,6 +264,9 @@ const hidden = statement.SetsUserVariables | statement.SetsSystemVariables | sta
 func (c *Command) record(st *statement.Statement, result outcome, in *settings) {
 	s := c.session
 	s.unknown |= st.Effects&hidden | s.held.apply(st, result, in)
+	if st.Lock != nil {
+		c.recordLock(st.Lock, result, in)
+	}
 	if st.Kind == statement.CreateTemporary && result != failed {
 		s.temporaryNames.Add(statement.NameOf(st.Tables[0].Name))
 	}

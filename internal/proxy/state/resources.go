@@ -12,7 +12,7 @@ import (
 // temporary tables. The lists can also include resources that the session does not hold, for
 // example a lock that was requested but not granted.
 type resources struct {
-	locks        []string
+	locks        namedLocks
 	temporary    []statement.Table
 	handlers     int
 	lockedTables bool // tables are locked by LOCK TABLES, according to the transaction tracker
@@ -37,11 +37,6 @@ const maxResources = 256
 // effects that could not be recorded exactly. The parameter "in" holds the default schema and
 // system variables under which the statement ran, or nil if those settings are unknown.
 func (r *resources) apply(s *statement.Statement, result outcome, in *settings) (unknown statement.Effects) {
-	if s.Lock != "" && len(r.locks) == maxResources {
-		unknown = statement.TakesLocks
-	} else if s.Lock != "" {
-		r.locks = append(r.locks, s.Lock)
-	}
 	switch {
 	case result == failed:
 	case s.Kind == statement.OpenHandler:
@@ -70,11 +65,7 @@ func (r *resources) tracked(flags []byte) {
 }
 
 func (r *resources) release(s *statement.Statement, in *settings) {
-	switch i := slices.Index(r.locks, s.Unlock); {
-	case i >= 0:
-		r.locks = slices.Delete(r.locks, i, i+1)
-	case s.UnlockAll:
-		r.locks = nil
+	switch {
 	case s.Kind == statement.CloseHandler:
 		r.handlers = max(r.handlers-1, 0)
 	case s.Kind == statement.UnlockTables:
@@ -95,9 +86,13 @@ func qualify(t statement.Table, in *settings) statement.Table {
 // inventory i. The recorded count of open HANDLERs is kept, because the inventory omits a handler
 // whose table has been flushed.
 func (r *resources) inspected(i *Inventory) {
+	locks, known := r.locks.inspected(i.UserLocks)
 	*r = resources{handlers: r.handlers, lockedTables: r.lockedTables, flushed: r.flushed, unconfirmed: r.unconfirmed && i.Handler}
+	if i.UserLock != "" {
+		r.locks = locks
+	}
 	switch {
-	case i.UserLock != "":
+	case i.UserLock != "" && !known:
 		r.reported = userLock(i.UserLock)
 	case i.OtherLock:
 		r.reported = &Obstacle{Lock, "it held a lock"}
@@ -113,7 +108,10 @@ var (
 	errHandler        = &Obstacle{Handler, "it had an open HANDLER"}
 )
 
-func userLock(name string) error {
+func userLock(name string) *Obstacle {
+	if name == "" {
+		return &Obstacle{Lock, "it held a lock of GET_LOCK"}
+	}
 	return &Obstacle{Lock, "it held the lock '" + name + "' of GET_LOCK"}
 }
 
@@ -122,7 +120,7 @@ func (r *resources) check() error {
 	case r.lockedTables, r.flushed, r.unconfirmed:
 		return &Obstacle{Lock, "it held locked tables"}
 	case len(r.locks) > 0:
-		return userLock(r.locks[0])
+		return userLock(r.locks[0].plain)
 	case len(r.temporary) > 0:
 		return errTemporaryTable
 	case r.handlers > 0:

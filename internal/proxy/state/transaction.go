@@ -1,6 +1,7 @@
 package state
 
 import (
+	"errors"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -22,7 +23,8 @@ type transaction struct {
 	// aborted is set if the transaction was lost with its server, and the client has not been told
 	// yet. The proxy opens an empty transaction as a placeholder, so that the client sees the
 	// status flags that it expects.
-	aborted bool
+	aborted  bool
+	replayed bool // the transaction has begun on another server
 	// inexact is set if the proxy has opened an empty transaction in place of a lost transaction,
 	// and the two transactions differ in access mode (READ ONLY or READ WRITE).
 	inexact bool
@@ -61,6 +63,7 @@ func (t *transaction) reported(status uint16) {
 		t.characteristics = ""
 		t.untracked = false
 		t.redefined = false
+		t.replayed = false
 	}
 	t.status = status
 	t.mayHaveBegun = false
@@ -142,11 +145,11 @@ func (t *transaction) retrack(server server, before transaction) error {
 }
 
 // restore sets the characteristics of the next transaction on a new server. If an open transaction
-// was lost, restore opens an empty transaction as a placeholder.
-func (t *transaction) restore(server server) error {
+// was lost, restore opens an empty transaction as a placeholder. One that a statement has begun is left to its replay.
+func (t *transaction) restore(server server, replays bool) error {
 	t.aborted = t.aborted || t.open()
 	statements := t.statements()
-	if t.active() && !strings.Contains(t.characteristics, "START TRANSACTION") {
+	if t.active() && !t.explicit() && !replays {
 		statements = append(statements, "START TRANSACTION")
 	}
 	t.inexact = false
@@ -173,3 +176,22 @@ func (t *transaction) rejects(c *Command) bool {
 	}
 	return t.mayHaveBegun || t.inexact || t.redefined // reject other commands only if the status flags of their response could be wrong
 }
+
+// inTransaction has the status flags that describe an open transaction.
+const inTransaction = wire.StatusInTransaction | wire.StatusReadOnlyTransaction
+
+func (t *transaction) explicit() bool {
+	return strings.Contains(t.characteristics, "START TRANSACTION")
+}
+
+// explainLostValue returns RolledBack if a replayed transaction needs a value that was lost, so that the
+// application repeats it. It returns any other error unchanged.
+func (t *transaction) explainLostValue(err error) error {
+	if o, ok := errors.AsType[*Obstacle](err); ok && o.Reason == LostValue && t.replayed {
+		return &RolledBack
+	}
+	return err
+}
+
+// HasLiveTransaction reports whether a transaction may be open that has not been given up.
+func (s *Session) HasLiveTransaction() bool { return s.tx.open() && !s.tx.aborted }

@@ -301,10 +301,8 @@ func (s *scanner) function() {
 		*e |= WaitsForGTIDs
 	case name.Is("found_rows"):
 		*e |= ReadsFoundRows
-	case name.Is("get_lock", "service_get_read_locks", "service_get_write_locks"):
+	case name.Is("get_lock", "service_get_read_locks", "service_get_write_locks", "release_lock", "release_all_locks"):
 		*e |= TakesLocks
-		s.locks++
-	case name.Is("release_lock", "release_all_locks"):
 		s.locks++
 	}
 }

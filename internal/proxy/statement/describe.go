@@ -133,27 +133,3 @@ func (s *Statement) describeTableLock(t sqltext.Tokens) {
 		s.Kind = UnlockTables
 	}
 }
-
-// describeLocks records the lock name if the whole statement is one call of a locking function with
-// a literal name, such as SELECT GET_LOCK('a', 0). Only in that form is the function certain to be
-// evaluated exactly once.
-func (s *Statement) describeLocks(t sqltext.Tokens, calls int) {
-	end := t.Find(3, ")")
-	alias := t.From(end + 1)
-	if alias.Is(0, "as") {
-		alias = alias[1:]
-	}
-	if calls != 1 || !t.Is(0, "select", "do") || !t.Is(2, "(") || end < 0 || len(alias) > 1 {
-		return
-	}
-	name := t.At(3)
-	switch {
-	case t.Is(1, "release_all_locks"):
-		s.UnlockAll = true
-	case name.Kind != sqltext.String || !t.Is(4, ",", ")") || !charset.IsASCII(name.Text):
-	case t.Is(1, "get_lock"):
-		s.Lock, s.Effects = name.Lower(), s.Effects&^TakesLocks
-	case t.Is(1, "release_lock"):
-		s.Unlock = name.Lower()
-	}
-}

@@ -44,6 +44,9 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	if d.Kind != ddl.View {
 		p.Effects |= SelectsSchema
 	}
+	if d.Kind == ddl.Trigger && hasWord(sqltext.Head(text, mode, d.Next+2), "insert") {
+		p.Effects |= TriggersOnInsert
+	}
 	defined = []Program{p}
 	if d.Kind == ddl.Procedure || d.Kind == ddl.Function {
 		defined = append(defined, Program{callClass(d.Kind == ddl.Procedure, p.Name == nonASCII), p.Effects, p.Uses})

@@ -16,6 +16,9 @@ type Repetition struct {
 	Why     string
 	// Names are the identifiers and function calls, any of which may refer to a view or a stored function.
 	Names []Name
+	// OtherCalls are the calls of functions that may have side effects. Exports is set for INTO OUTFILE and INTO DUMPFILE.
+	OtherCalls []Name
+	Exports    bool
 }
 
 // Restrict adds some of the three effects.
@@ -46,6 +49,7 @@ func RepetitionOf(first sqltext.Token, lexer sqltext.Lexer, schema string) Repet
 			r.noteSchema(previous.Value())
 		case previous.Is(".", "@", "@@"):
 		case t.Is("into") && !inTarget && !peek(lexer).Is("@"):
+			r.Exports = true
 			r.Restrict(MustNotExplain, "it has an INTO clause")
 		case previous.Is("for") && t.Is("update", "share"), previous.Is("lock") && t.Is("in"):
 			r.Restrict(MustNotRun, "it locks rows")
@@ -90,6 +94,9 @@ func (r *Repetition) noteCall(name sqltext.Token, qualified bool, lexer sqltext.
 	case builtIn && (portableCalls[call].is(name) || repeatableCalls[call].is(name)):
 	case !qualified && namesCommonTable(lexer):
 	default:
+		if !builtIn || !harmlessCalls[call].is(name) {
+			r.OtherCalls = append(r.OtherCalls, call)
+		}
 		r.Restrict(MustNotExplain, "it calls a function that may have side effects")
 	}
 }
@@ -141,6 +148,17 @@ var repeatableCalls = wordsByName(callName, `
 	st_centroid st_crosses st_disjoint st_envelope st_equals st_geohash st_geometryfromtext st_geometrytype
 	st_geomfromgeojson st_geomfromwkb st_intersection st_isvalid st_length st_makeenvelope st_overlaps st_pointfromtext
 	st_touches st_transform st_union mbrcoveredby mbrcovers mbrdisjoint mbrequals mbroverlaps mbrtouches`)
+
+// harmlessCalls change nothing, but only the client's own session should repeat them.
+var harmlessCalls = wordsByName(callName, `sleep aes_encrypt aes_decrypt is_used_lock is_free_lock`)
+
+var clockWords = wordsByName(NameOf, `
+	now curdate curtime current_date current_time current_timestamp localtime localtimestamp utc_date utc_time utc_timestamp unix_timestamp`)
+
+// ReadsClock reports whether a query with the given words may read the time at which it began.
+func ReadsClock(words []Name) bool {
+	return slices.ContainsFunc(words, func(n Name) bool { return clockWords[n] != "" })
+}
 
 // repetitionOfProgram returns the effects of a view or a stored function on the repetition of a statement that
 // uses it. The parameters are as for portabilityOf.

@@ -24,7 +24,7 @@ const (
 	SetsRole
 	SetsInsertID // sets the value of LAST_INSERT_ID()
 	SetsSavepoint
-	TakesLocks
+	TakesLocks // or releases named locks
 	CreatesTemporaryTables
 	PreparesStatements
 
@@ -72,6 +72,8 @@ const (
 	Varies
 	MustNotRun
 	MustNotExplain
+	// TriggersOnInsert marks a trigger for INSERT, which can consume or replace a generated ID. Analyze never reports it.
+	TriggersOnInsert
 
 	// ChangesSession is the set of effects that change session state.
 	ChangesSession = ReadsInsertID - 1
@@ -132,10 +134,8 @@ type Statement struct {
 	Collation string
 	// Tables lists the tables that a CreateTemporary or DropTable statement names.
 	Tables []Table
-	// Lock is the name of a user-level lock that the statement requests at most once. Unlock is the
-	// name of a user-level lock that the statement is certain to release.
-	Lock, Unlock string
-	UnlockAll    bool
+	// Lock describes the use of named locks, unless there is none or the statement has the effect TakesLocks.
+	Lock *LockCall
 	// Name depends on Kind. For Prepare, Execute and Deallocate, it is the prepared statement's
 	// name. For SetRole, it is the argument of SET ROLE. For a statement that sets a savepoint, it
 	// is the savepoint's name.

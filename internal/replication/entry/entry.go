@@ -40,6 +40,7 @@ const (
 	Event       Kind = 128 // a cluster event and its cause; see package events
 	Audit       Kind = 129 // marks the log position at which a consistency check compares rows; see package consistency
 	Alter       Kind = 130 // announces an ALTER TABLE that is running on the master; see package alter
+	Revocation  Kind = 131 // names connections of the master that have lost their locks; see package claims
 )
 
 // Notice reports whether values of the kind are notices.

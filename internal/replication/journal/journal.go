@@ -68,6 +68,7 @@ type Journal struct {
 	index      index
 	failed     error           // set if the log contains an entry that this program cannot read
 	disabled   *DisabledEvents // immutable
+	skipped    paxos.Instance  // see SkippedThrough
 	listen     Listener        // may be nil
 	await      func(gtid.GTID) // called for the next valid transaction; may be nil
 	observe    func(Statement) // called for each valid statement; may be nil
@@ -210,11 +211,19 @@ func (j *Journal) Rebase(b Base, install func() error) error {
 	defer j.mu.Unlock()
 	if b.Next > j.next {
 		j.begin(b)
+		j.skipped = j.next - 1
 		j.Statements.skipped()
 		j.recordTransaction(j.next-1, nil, true)
 		j.failed = nil
 	}
 	return nil
+}
+
+// SkippedThrough returns the last position that Rebase has kept from the Listener, or 0.
+func (j *Journal) SkippedThrough() paxos.Instance {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.skipped
 }
 
 // Follow keeps the journal current until the context ends or the log cannot be read. Other

@@ -1,0 +1,175 @@
+package proxy
+
+import (
+	"context"
+	"encoding/binary"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+)
+
+// A new master begins with a recovery phase. It admits only the sessions that claim the named locks and the
+// transactions that they had on the previous master, so that no rival gets in between. This file has the master's
+// part, and claim.go that of the client's node. See docs/internals/replay.md.
+
+// Recovery connects the recovery phase with the other members and the log. An epoch is identified by the log
+// position at which it begins.
+type Recovery interface {
+	// Supported reports whether all members take part.
+	Supported() bool
+	// Revoke records in the log that the given connections of the local server can make no claim.
+	Revoke(ctx context.Context, connections []uint32) error
+	// Successor waits for the end of the epoch that contains a log position, and returns the next epoch. It fails
+	// if the claims of that epoch's connection may have been revoked.
+	Successor(ctx context.Context, position uint64, connection uint32) (epoch uint64, err error)
+	// AwaitMembers returns when Proxy.AwaitClaims has returned on the other reachable members, or ctx has ended.
+	AwaitMembers(ctx context.Context, epoch uint64)
+}
+
+// A phase ends as soon as all members have made their claims. Otherwise it ends after Options.RecoveryTime. While
+// claims make progress, it is extended in steps of recoveryStep, by maxRecoveryExtension at most.
+const (
+	recoveryStep         = 250 * time.Millisecond
+	maxRecoveryExtension = 2 * time.Second
+)
+
+// recoveryPhase is the phase of one epoch.
+type recoveryPhase struct {
+	epoch uint64
+	over  chan struct{}
+
+	mu        sync.Mutex
+	claimants map[*session]bool // those whose claim is under way; nil after the phase
+	progress  time.Time
+}
+
+// BeginEpoch must be called before this node admits clients as the master. Further calls for the same epoch do nothing.
+func (p *Proxy) BeginEpoch(epoch uint64) {
+	if p.opt.Recovery == nil || p.epoch.Swap(epoch) == epoch {
+		return
+	}
+	phase := &recoveryPhase{epoch: epoch, over: make(chan struct{}), claimants: map[*session]bool{}}
+	p.phase.Store(phase)
+	go p.runPhase(phase)
+}
+
+func (p *Proxy) runPhase(phase *recoveryPhase) {
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(context.Background(), p.opt.RecoveryTime+maxRecoveryExtension)
+	defer cancel()
+	go func() {
+		defer cancel()
+		var members sync.WaitGroup
+		members.Go(func() { p.opt.Recovery.AwaitMembers(ctx, phase.epoch) })
+		p.AwaitClaims(ctx, phase.epoch)
+		members.Wait()
+	}()
+	for wait := p.opt.RecoveryTime; await(nil, ctx.Done(), wait) && phase.progresses(); {
+		wait = recoveryStep
+	}
+	phase.mu.Lock()
+	late := phase.claimants
+	phase.claimants = nil
+	phase.mu.Unlock()
+	p.phase.CompareAndSwap(phase, nil)
+	close(phase.over)
+	for s := range late { // they may be waiting for a lock, while they hold others
+		s.mu.Lock()
+		if s.stages.claiming.Load() == phase {
+			s.startKill(false)
+		}
+		s.mu.Unlock()
+	}
+	p.log.Info("recovery phase ended", "took", time.Since(began).String(), "late", len(late))
+}
+
+func (r *recoveryPhase) progresses() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return time.Since(r.progress) < recoveryStep
+}
+
+// note records a step of a session's claim, and reports whether the phase is still open.
+func (r *recoveryPhase) note(s *session, finished bool) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.claimants == nil {
+		return false
+	}
+	r.progress = time.Now()
+	r.claimants[s] = true
+	if finished {
+		delete(r.claimants, s)
+	}
+	return true
+}
+
+// AwaitRecovery returns when this node is not in a recovery phase, or when the channel is closed.
+func (p *Proxy) AwaitRecovery(canceled <-chan struct{}) {
+	if phase := p.phase.Load(); phase != nil {
+		select {
+		case <-phase.over:
+		case <-canceled:
+		}
+	}
+}
+
+var errLateClaim = failure(wire.CodeUnknown, stateGeneral, "the recovery phase has ended")
+
+// awaitRecovery is the stage that holds back the commands for the local server during a recovery phase, except
+// those of a claim.
+func (d *dispatcher) awaitRecovery() result {
+	switch phase := d.s.stages.claiming.Load(); {
+	case phase == nil:
+		d.s.awaitRecovery()
+	case !phase.note(d.s, false) && protocol.HasResponse(d.payload[0]):
+		return end(d.respond(wire.AppendError(nil, 1, errLateClaim)))
+	}
+	return next()
+}
+
+func (s *session) awaitRecovery() {
+	if p := s.port.proxy; p.phase.Load() != nil && s.port.rw {
+		socket.HandOff(s.socket)
+		p.AwaitRecovery(s.done)
+	}
+}
+
+// stepClaim begins the session's claim in the phase of the given epoch, or finishes it. It reports whether the
+// phase is still open.
+func (s *session) stepClaim(epoch uint64, finished bool) bool {
+	phase := s.port.proxy.phase.Load()
+	if phase == nil || phase.epoch != epoch || (finished && s.stages.claiming.Load() != phase) || !phase.note(s, finished) {
+		return false
+	}
+	if finished {
+		phase = nil
+	}
+	s.stages.claiming.Store(phase)
+	return true
+}
+
+// withdrawClaim is called when the session has left its server.
+func (s *session) withdrawClaim() {
+	if phase := s.stages.claiming.Swap(nil); phase != nil {
+		phase.note(s, true)
+	}
+}
+
+// claimSize is the length of the payload of protocol.ComClaim.
+const claimSize = 10
+
+// answerClaim responds to protocol.ComClaim.
+func (d *dispatcher) answerClaim() error {
+	s := d.s
+	if !s.stepClaim(binary.BigEndian.Uint64(d.payload[2:]), d.payload[1] == 1) {
+		return d.respond(wire.AppendError(nil, 1, errLateClaim))
+	}
+	s.mu.Lock()
+	ok := protocol.Result{AffectedRows: uint64(time.Now().UnixMicro()), Status: s.conversation.SessionStatus()}
+	s.mu.Unlock()
+	return d.respond(wire.AppendPacket(nil, 1, ok.Append(nil)))
+}

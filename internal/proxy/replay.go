@@ -1,0 +1,216 @@
+package proxy
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// maxReplayMemory limits the transcripts of a node's sessions, in bytes. A transaction that exceeds it is no longer
+// recorded. A session accounts for its share in multiples of replayMemoryUnit.
+const (
+	maxReplayMemory  = 64 << 20
+	replayMemoryUnit = 4 << 10
+)
+
+// ReplayStats counts what has become of the open transactions and named locks of this node's clients when their
+// master was lost.
+type ReplayStats struct {
+	Continued  uint64
+	RolledBack [len(state.ReplayFailures)]uint64 // indexed like state.ReplayFailures
+	LocksMoved uint64                            // sessions that have kept their named locks
+}
+
+// replays is what the sessions of a node share.
+type replays struct {
+	off    atomic.Bool
+	memory atomic.Int64
+
+	continued, locksMoved atomic.Uint64
+	rolledBack            [len(state.ReplayFailures)]atomic.Uint64
+}
+
+// SetReplay sets whether open transactions are recorded and replayed. They are by default.
+func (p *Proxy) SetReplay(on bool) { p.replays.off.Store(!on) }
+
+func (r *replays) snapshot() ReplayStats {
+	s := ReplayStats{Continued: r.continued.Load(), LocksMoved: r.locksMoved.Load()}
+	for i := range s.RolledBack {
+		s.RolledBack[i] = r.rolledBack[i].Load()
+	}
+	return s
+}
+
+// replayState records a session's open transaction, and replays it on the next master.
+type replayState struct {
+	// These fields are guarded like dispatcher.state.
+	transcript state.Transcript
+	watching   bool // the transcript has seen the beginning of the current command
+
+	// The session's mu guards these fields.
+	memory int64
+	open   bool // a transaction is open, and has not been counted as lost
+}
+
+// begin is the stage that shows a command to the transcript.
+func (r *replayState) begin(d *dispatcher) result {
+	if r.watching = d.command.Concerns(); !r.watching {
+		return next()
+	}
+	if d.s.port.proxy.replays.off.Load() {
+		r.transcript.Discard(state.ReplayOff)
+	}
+	if r.transcript.Begin(&d.command, d.payload) {
+		d.requestPackets(r)
+	}
+	return next()
+}
+
+func (r *replayState) packets(b []byte) { r.transcript.Packets(b) }
+
+// end is the observer that completes the record of a command.
+func (r *replayState) end(s *session, e commandEnd) {
+	if !r.watching {
+		return
+	}
+	r.watching = false
+	d := &s.dispatcher
+	r.transcript.End(&d.command, e.response)
+	if r.transcript.Took() > s.port.proxy.opt.RecoveryTime/2 || !r.account(s, r.transcript.Size()) {
+		r.transcript.Discard(state.ReplayLimit)
+		r.account(s, 0)
+	}
+	r.open = d.state.HasLiveTransaction()
+	s.migration.claim.locks = d.state.HasNamedLocks()
+	s.migration.claim.transaction = !r.transcript.Empty()
+}
+
+// account changes the session's share of the memory. It returns false if an increase exceeds the limit. The
+// caller holds mu.
+func (r *replayState) account(s *session, size int) bool {
+	if s.ending != nil {
+		size = 0
+	}
+	change := int64((size+replayMemoryUnit-1)/replayMemoryUnit*replayMemoryUnit) - r.memory
+	r.memory += change
+	return change == 0 || s.port.proxy.replays.memory.Add(change) <= maxReplayMemory || change < 0
+}
+
+// leftServer frees the share of a session that has ended. The caller holds mu.
+func (r *replayState) leftServer(s *session) { r.account(s, int(r.memory)) }
+
+// countLoss counts the open transaction as lost, unless that has been done. The caller holds mu.
+func (r *replayState) countLoss(s *session, why state.ReplayFailure) {
+	if r.open {
+		r.open = false
+		s.port.proxy.replays.rolledBack[slices.Index(state.ReplayFailures[:], why)].Add(1)
+		s.recordHarm(false, "[transaction] it did not end in time, and was not replayed ("+string(why)+")")
+	}
+}
+
+// discard frees the record of the lost transaction.
+func (r *replayState) discard(s *session, why state.ReplayFailure) {
+	r.transcript.Discard(why)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.account(s, 0)
+	s.migration.claim.transaction = false
+}
+
+// giveUp decides that the lost transaction is rolled back.
+func (r *replayState) giveUp(s *session, why state.ReplayFailure) {
+	r.discard(s, why)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r.countLoss(s, why)
+}
+
+// plan returns nil unless the session has lost a transaction that can be replayed.
+func (r *replayState) plan(s *session) *state.Replay {
+	d, p := &s.dispatcher, s.port.proxy
+	i := s.migration.interrupted
+	if !d.state.HasLiveTransaction() {
+		return nil
+	}
+	var replay *state.Replay
+	why := state.ReplayInterrupted
+	switch {
+	case i != nil && d.command.Analysis.Kind() == statement.Rollback: // the client loses nothing
+		r.discard(s, why)
+		return nil
+	case p.replays.off.Load() || !p.supportsClaims():
+		why = state.ReplayOff
+	case i == nil || (!i.killed(s) && repeatable(d) && !i.causedLoss(p)):
+		replay, why = d.state.PlanReplay(&r.transcript, p.opt.Programs)
+	}
+	if replay == nil {
+		r.giveUp(s, why)
+	}
+	return replay
+}
+
+// run restores the session and replays its transaction. It returns errClaimFailed if only the transaction is lost.
+func (r *replayState) run(s *session, replay *state.Replay, offset time.Duration, confirm func() error) error {
+	d := &s.dispatcher
+	err := replay.Restore(d)
+	if err == nil {
+		err = s.migration.reclaimLocks()
+	}
+	if err == nil {
+		err = replay.Run(d, offset, confirm)
+	}
+	why, failed := errors.AsType[state.ReplayFailure](err)
+	switch {
+	case err == nil && r.transcript.Empty():
+		s.port.proxy.replays.continued.Add(1)
+		return nil
+	case err == nil:
+		s.port.proxy.replays.continued.Add(1)
+		r.discard(s, state.ReplayRepeated)
+		return nil
+	case errors.Is(err, errDetached), confirm() != nil:
+		why = state.ReplayLate
+	case !failed:
+		why = state.ReplayStatement
+	}
+	s.port.proxy.log.Debug("transaction not replayed", "client", s.addr(), "err", err)
+	r.giveUp(s, why)
+	return errClaimFailed
+}
+
+// Repeat implements state.Replayer.
+func (d *dispatcher) Repeat(payload []byte, packets func([]byte)) error {
+	s := d.s
+	s.mu.Lock()
+	packet, command := d.packet, d.command // of the client's interrupted command, if there is one
+	d.packet, d.command = wire.AppendPacket(nil, 0, payload), state.Command{}
+	d.diverted = packets
+	s.mu.Unlock()
+	err := d.dispatch(fromProxy)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for err == nil && d.connected() && s.conversation.Pending() {
+		s.changed.Wait()
+	}
+	s.endCommand(attemptFailed)
+	d.packet, d.command = packet, command
+	d.diverted = nil
+	if !d.connected() {
+		return errDetached
+	}
+	return err
+}
+
+// divertResponse is the filter that keeps the response to the proxy's own command from the client.
+func (s *session) divertResponse(part []byte, _ bool) []byte {
+	if s.dispatcher.diverted == nil {
+		return part
+	}
+	s.dispatcher.diverted(part)
+	return nil
+}

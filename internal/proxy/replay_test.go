@@ -1,0 +1,274 @@
+package proxy
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/programs"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+)
+
+// claimingNodes are proxies with a recovery phase. They share one server, and stand in for the log themselves.
+type claimingNodes struct {
+	*nodes
+	t        *testing.T
+	outcomes fakeOutcomes
+	serving  atomic.Uint64 // the master's node ID, or 0
+	epoch    atomic.Uint64
+	revoked  sync.Map
+	pools    []*sql.DB
+}
+
+func (n *claimingNodes) Supported() bool { return true }
+
+func (n *claimingNodes) Revoke(_ context.Context, connections []uint32) error {
+	for _, id := range connections {
+		n.revoked.Store(id, true)
+	}
+	return nil
+}
+
+func (n *claimingNodes) Successor(_ context.Context, _ uint64, connection uint32) (uint64, error) {
+	if _, revoked := n.revoked.Load(connection); revoked {
+		return 0, errors.New("revoked")
+	}
+	return n.epoch.Load(), nil
+}
+
+func (n *claimingNodes) AwaitMembers(ctx context.Context, epoch uint64) {
+	for _, member := range n.all {
+		member.AwaitClaims(ctx, epoch)
+	}
+}
+
+func startClaimingNodes(t *testing.T) *claimingNodes {
+	n := &claimingNodes{t: t}
+	s := realMysqld(t)
+	if _, err := s.DB.Exec(`
+		CREATE TABLE t.r (id INT AUTO_INCREMENT PRIMARY KEY, u INT UNIQUE, n INT, at DATETIME(6) DEFAULT NOW(6));
+		CREATE TABLE t.audited LIKE t.r;
+		CREATE TRIGGER t.audit BEFORE INSERT ON t.audited FOR EACH ROW INSERT INTO t.r () VALUES ()`); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { s.exec(t, "DROP TABLE t.r, t.audited") })
+	n.serving.Store(1)
+	n.nodes = startNodes(t, func(o *Options) {
+		o.Outcomes, o.Recovery = &n.outcomes, n
+		o.Gate = func() bool { return n.serving.Load() == o.Node }
+		o.RecoveryTime = testLimit
+		testenv.Eventually(t, "the catalog", func() bool {
+			_, complete := o.Programs.(*programs.Catalog).Effects(nil)
+			return complete
+		})
+	})
+	for _, member := range n.all {
+		db := openDB(t, member.rw, "sha2", func(c *mysql.Config) { c.TLSConfig, c.MultiStatements = "skip-verify", true })
+		db.SetMaxIdleConns(0)
+		n.pools = append(n.pools, db)
+	}
+	return n
+}
+
+// failOver takes the server away from all sessions. The statements run before the next master begins.
+func (n *claimingNodes) failOver(meanwhile ...string) {
+	n.serving.Store(0)
+	for _, member := range n.all {
+		member.SetRoute(None("no master is known"))
+		member.Cut("the master is lost")
+	}
+	for _, text := range meanwhile {
+		n.exec(n.t, text)
+	}
+	n.master = (n.master + 1) % len(n.all)
+	n.epoch.Store(n.outcomes.Chosen())
+	n.all[n.master].BeginEpoch(n.epoch.Load())
+	n.serving.Store(uint64(n.master + 1))
+	n.route()
+}
+
+// connect runs statements in a new session. Parameters follow a statement after " <- ", and "!" precedes one that
+// must fail. It returns the session, and the first value of the last result.
+func (n *claimingNodes) connect(member int, statements ...string) (conn *sql.Conn, value string) {
+	n.t.Helper()
+	conn, err := n.pools[member%len(n.pools)].Conn(n.t.Context())
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	for _, text := range statements {
+		text, fails := strings.CutPrefix(text, "!")
+		if value = n.ask(conn, text); strings.HasPrefix(value, "error") != fails {
+			n.t.Fatalf("%s: %s", text, value)
+		}
+	}
+	return conn, value
+}
+
+func (n *claimingNodes) ask(conn *sql.Conn, text string) string {
+	text, list, _ := strings.Cut(text, " <- ")
+	var arguments []any
+	for a := range strings.FieldsSeq(list) {
+		arguments = append(arguments, a)
+	}
+	var value sql.NullString
+	if err := conn.QueryRowContext(n.t.Context(), text, arguments...).Scan(&value); err != nil && !errors.Is(err, sql.ErrNoRows) {
+		return "error: " + err.Error()
+	}
+	return value.String
+}
+
+func (n *claimingNodes) rolledBack(why state.ReplayFailure) (count uint64) {
+	for _, member := range n.all {
+		count += member.Stats().Replays.RolledBack[slices.Index(state.ReplayFailures[:], why)]
+	}
+	return count
+}
+
+const allRows = "SELECT GROUP_CONCAT(CONCAT_WS(' ', id, u, n) ORDER BY id) FROM r"
+
+// The last statement of each transaction is a query, which must have the same result after the commit.
+func TestReplayedTransactionStoresWhatItsClientHasSeen(t *testing.T) {
+	n := startClaimingNodes(t)
+	for _, transaction := range [][]string{
+		{"BEGIN", "UPDATE r SET n = n + 1", "SAVEPOINT s", "DELETE FROM r", "ROLLBACK TO s", allRows},
+		{"SET autocommit = 0", "SELECT 1", "INSERT INTO r (u) VALUES (2), (3)", "UPDATE r SET n = LAST_INSERT_ID()", allRows},
+		{"BEGIN", "INSERT INTO t.r (id, u) VALUES (DEFAULT, ?) <- 2", "INSERT r SET u = ? <- 3", "INSERT r (n) SELECT n FROM r", allRows},
+		{"BEGIN", "INSERT INTO r (id) VALUES (2)", "INSERT INTO r VALUES ()", "BEGIN", allRows},
+		{"BEGIN", "INSERT INTO r (id) VALUES (2)", "INSERT INTO r VALUES ()", "!INSERT INTO r (u) VALUES (1)", allRows},
+		{"BEGIN", "INSERT INTO r (u) VALUES (1) ON DUPLICATE KEY UPDATE n = n + 1", allRows},
+		{"BEGIN", "INSERT INTO r (u) VALUES (2)", "SELECT at FROM r WHERE u = 2"},
+		{"BEGIN", "INSERT INTO r (u) VALUES (?) <- 2", "SELECT at FROM r WHERE u = ? <- 2"},
+		{"BEGIN", "INSERT INTO r (u) VALUES (2)", "SELECT LAST_INSERT_ID()"},
+		{"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "START TRANSACTION READ ONLY", "SELECT REPEAT('x', 300000)", allRows},
+		{"BEGIN", "SELECT GET_LOCK('in', 0)", "UPDATE r SET n = 5", "SELECT IS_USED_LOCK('in') = CONNECTION_ID()"},
+	} {
+		for role := range 3 { // a client of the old master, of the new one, and of neither
+			conn, seen := n.connect(n.master+role, append([]string{"DELETE FROM r", "INSERT INTO r (id, u, n) VALUES (1, 1, 0), (9, 9, 0)"}, transaction...)...)
+			n.failOver()
+			if got := n.ask(conn, "COMMIT") + n.ask(conn, transaction[len(transaction)-1]); got != seen {
+				t.Errorf("%q, role %d: got %s, want %s", transaction, role, got, seen)
+			}
+			if now := "SELECT NOW(6), RELEASE_ALL_LOCKS() INTO @t, @n; SELECT NOW(6) > @t"; n.ask(conn, now) != "1" {
+				t.Errorf("%q: the session's clock has stopped", transaction)
+			}
+			conn.Close()
+		}
+	}
+}
+
+func TestDoubtfulTransactionIsRolledBack(t *testing.T) {
+	n := startClaimingNodes(t)
+	for i, c := range []struct {
+		why                  state.ReplayFailure
+		statement, meanwhile string
+	}{
+		{state.ReplayDiffers, "SELECT n FROM r WHERE id = 1", "UPDATE t.r SET n = 1"},
+		{state.ReplayDiffers, "DELETE FROM r WHERE n = 0", "UPDATE t.r SET n = 1"},
+		{state.ReplayDiffers, "SELECT UUID()", "DO 0"},
+		{state.ReplayDiffers, "INSERT INTO r (u) VALUES (2)", "UPDATE t.r SET u = 2"},
+		{state.ReplayDiffers, "INSERT INTO r (u) VALUES (2) ON DUPLICATE KEY UPDATE n = 1", "DO 0"},
+		{state.ReplayDiffers, "INSERT INTO audited () VALUES ()", "DO 0"},
+		{state.ReplayStatement, "SET @n = 2", "DO 0"},
+		{state.ReplayStatement, "UPDATE r SET n = LAST_INSERT_ID()", "DO 0"},
+		{state.ReplayStatement, "UPDATE r SET n = ROW_COUNT()", "DO 0"},
+		{state.ReplayStatement, "DO 1; DO 2", "DO 0"},
+		{state.ReplayStatement, "COMMIT AND CHAIN", "DO 0"},
+		{state.ReplayStatement, "START TRANSACTION WITH CONSISTENT SNAPSHOT", "DO 0"},
+		{state.ReplayLimit, "SELECT REPEAT('x', 2000000)", "DO 0"},
+		{state.ReplayError, "!SELECT (SELECT 1 UNION SELECT 2)", "DO 0"},
+	} {
+		conn, _ := n.connect(n.master+i, "DELETE FROM r", "INSERT INTO r (id, u, n) VALUES (1, 1, 0)", "BEGIN", c.statement, "INSERT INTO r (id) VALUES (-1)")
+		before := n.rolledBack(c.why)
+		n.failOver(c.meanwhile)
+		if _, err := conn.ExecContext(t.Context(), "COMMIT"); !wire.HasCode(err, state.RolledBack.Code) || n.rolledBack(c.why) != before+1 {
+			t.Errorf("%s: %v, want error 1213 for the reason %s", c.statement, err, string(c.why))
+		}
+		if got := n.ask(conn, "SELECT CONCAT(COUNT(*), @@insert_id) FROM r"); got != "10" {
+			t.Errorf("%s: the number of rows and the pending ID are %s", c.statement, got)
+		}
+		conn.Close()
+	}
+}
+
+func TestTransactionIsReplayedOnce(t *testing.T) {
+	n := startClaimingNodes(t)
+	conn, _ := n.connect(2, "BEGIN", "INSERT INTO r (u) VALUES (1)")
+	for _, want := range []string{"1", "error: Error 1213"} {
+		n.failOver()
+		if got := n.ask(conn, "SELECT COUNT(*) FROM r"); !strings.HasPrefix(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+	if used := n.all[2].replays.memory.Load(); used != 0 {
+		t.Errorf("%d bytes are still counted", used)
+	}
+}
+
+func TestNamedLocksMoveWithTheirLevels(t *testing.T) {
+	n := startClaimingNodes(t)
+	n.connect(0, "SELECT GET_LOCK('taken', 0)")
+	for i, c := range []struct {
+		levels     int // -1 if the session must be closed
+		statements []string
+	}{
+		{1, []string{"SELECT GET_LOCK('job', 9)", "SELECT GET_LOCK('taken', 0)"}},
+		{2, []string{"SELECT GET_LOCK(?, ?) <- JOB 9", "SELECT GET_LOCK('Job', 0) AS x", "SELECT GET_LOCK('job', 0)", "DO RELEASE_LOCK(?) <- job"}},
+		{1, []string{"SELECT GET_LOCK(CONCAT('j', ?), 9) <- ob"}},
+		{1, []string{"SELECT GET_LOCK('job', 9)", "BEGIN", "SELECT UUID() FROM r UNION SELECT UUID()"}},
+		{0, []string{"SET @l = 'job'", "SELECT GET_LOCK(@l, 9)", "SELECT RELEASE_LOCK('job')"}},
+		{-1, []string{"DO GET_LOCK('job', 9)"}},
+		{-1, []string{"SELECT GET_LOCK('job', 9)", "DO RELEASE_LOCK(CONCAT('j', 'ob'))"}},
+		{-1, []string{"SELECT GET_LOCK('job', 9)", "SELECT RELEASE_LOCK(v) FROM k LIMIT 1"}},
+	} {
+		holder, _ := n.connect(n.master+i, c.statements...)
+		rival, _ := n.connect(n.master + 1)
+		n.failOver()
+		if got := n.ask(rival, "SELECT GET_LOCK('job', 0)"); c.levels > 0 && got != "0" {
+			t.Errorf("%q: the rival got %s", c.statements, got)
+		}
+		got := n.ask(holder, "ROLLBACK") + n.ask(holder, "SELECT RELEASE_ALL_LOCKS()")
+		if closed := strings.HasPrefix(got, "error"); closed != (c.levels < 0) || (!closed && got != fmt.Sprint(c.levels)) {
+			t.Errorf("%q: got %s, want %d", c.statements, got, c.levels)
+		}
+		rival.Close()
+		holder.Close()
+	}
+}
+
+// The holder's node loses only its connection. A rival uses the lock, and then the master fails.
+func TestLockIsNotReclaimedAfterTheOldMasterHasReleasedIt(t *testing.T) {
+	n := startClaimingNodes(t)
+	holder, _ := n.connect(2, "SELECT GET_LOCK('cut', 0)")
+	n.all[2].SetRoute(None("cut off"))
+	n.all[2].Cut("cut off")
+	if _, got := n.connect(0, "SELECT GET_LOCK('cut', 60)", "SELECT RELEASE_LOCK('cut')"); got != "1" {
+		t.Fatalf("the rival got %s", got)
+	}
+	n.failOver()
+	if got := n.ask(holder, "SELECT 1"); got == "1" {
+		t.Error("the holder's session has continued")
+	}
+}
+
+func TestInterruptedReleaseSucceeds(t *testing.T) {
+	n := startClaimingNodes(t)
+	holder, _ := n.connect(2, "SELECT GET_LOCK('kept', 0)", "SELECT GET_LOCK('released', 0)")
+	n.serving.Store(0) // the master withholds its responses
+	answer := make(chan string)
+	go func() { answer <- n.ask(holder, "SELECT RELEASE_LOCK('released')") }()
+	n.exec(t, "DO GET_LOCK('released', 60)")
+	n.failOver()
+	if got := <-answer; got+n.ask(holder, "SELECT RELEASE_ALL_LOCKS()") != "11" {
+		t.Errorf("the release has returned %s, or the other lock is lost", got)
+	}
+}

@@ -1,0 +1,239 @@
+package state
+
+import (
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// ReplayFailure says why an open transaction was not continued on the next master. It is a metric label.
+type ReplayFailure string
+
+func (f ReplayFailure) Error() string { return "the transaction was not replayed: " + string(f) }
+
+// The reasons.
+const (
+	ReplayOff         ReplayFailure = "off"          // by the setting, or because a member does not support it
+	ReplayStatement   ReplayFailure = "statement"    // a command was not on the list of safe ones
+	ReplayError       ReplayFailure = "error"        // a statement had failed for a reason that may not recur
+	ReplayLimit       ReplayFailure = "limit"        // it exceeded a limit on size or time
+	ReplayDiffers     ReplayFailure = "differs"      // a response was not the same
+	ReplayLate        ReplayFailure = "late"         // other clients may have run since it was lost
+	ReplayRepeated    ReplayFailure = "repeated"     // it has lost a second master
+	ReplayInterrupted ReplayFailure = "interrupted"  // its running statement must not be repeated
+	ReplaySessionLost ReplayFailure = "session_lost" // its session could not migrate
+)
+
+// ReplayFailures lists all reasons.
+var ReplayFailures = [...]ReplayFailure{
+	ReplayOff, ReplayStatement, ReplayError, ReplayLimit, ReplayDiffers, ReplayLate, ReplayRepeated, ReplayInterrupted, ReplaySessionLost,
+}
+
+const (
+	// A transaction is no longer recorded once its record or its responses exceed maxTranscript bytes.
+	maxTranscript = 1 << 20
+	// stepSize is the approximate memory use of a step, in bytes.
+	stepSize = 160
+	// maxIdleTranscript is the size of the largest buffers that are kept for the next transaction.
+	maxIdleTranscript = 16 << 10
+)
+
+// Transcript records the statements of a session's open transaction, and a hash of each response. It does not
+// record how the transaction began, because Restore recreates that. The zero value is empty.
+//
+// Recording runs for each statement and is kept cheap. Replay makes the remaining checks.
+type Transcript struct {
+	steps   []step
+	data    []byte
+	failure ReplayFailure // why the open transaction has no steps
+
+	texts, responses int // in bytes; texts counts the prepared statements that the steps keep alive
+	took             time.Duration
+
+	// These fields belong to the current command.
+	class   commandClass
+	current step
+	digest  protocol.Digest
+}
+
+// span is a part of Transcript.data.
+type span struct{ from, to int }
+
+// step is a recorded command.
+type step struct {
+	payload, types span
+	row            span // the beginning of the response's row, if it has exactly one
+	prepared       *prepared
+	began          time.Time
+	took           time.Duration
+	sum, insertID  uint64
+}
+
+type commandClass uint8
+
+const (
+	classIgnored commandClass = iota // it does not affect the transaction
+	classLock                        // the same, but its result says whether the session holds a named lock
+	classBegin
+	classRecorded
+	classUnsafe
+	classTooLarge
+)
+
+var (
+	wordSnapshot  = statement.NameOf("snapshot")
+	wordSavepoint = statement.NameOf("savepoint")
+	wordRollback  = statement.NameOf("rollback")
+	wordRelease   = statement.NameOf("release")
+	wordLoad      = statement.NameOf("load")
+)
+
+// unsafeEffects change the session, so that a statement would not be repeated from the same state.
+const unsafeEffects = statement.ChangesSession&^(statement.SetsInsertID|statement.SetsSavepoint) |
+	statement.ReadsPrepared | statement.RunsDynamicSQL | statement.WaitsForGTIDs | statement.Kills
+
+func (c *Command) classify() commandClass {
+	switch p := c.prepared; c.Code() {
+	case wire.ComPing, wire.ComStmtPrepare, wire.ComStmtClose, wire.ComStmtReset, wire.ComStatistics:
+		return classIgnored
+	case wire.ComQuery:
+	case wire.ComStmtExecute:
+		if p == nil || p.longData != nil || p.overflow || protocol.RequestsCursor(c.payload) {
+			return classUnsafe
+		}
+	default:
+		return classUnsafe
+	}
+	if len(c.Analysis.Statements) != 1 || len(c.Analysis.Names) == 0 {
+		return classUnsafe
+	}
+	return classifyStatement(&c.Analysis.Statements[0], c.Analysis.Names)
+}
+
+func classifyStatement(s *statement.Statement, words []statement.Name) commandClass {
+	switch first := words[0]; {
+	case s.Effects&unsafeEffects != 0, len(s.Assigned) > 0:
+	case s.Lock != nil:
+		if s.Lock.Certain && (s.Lock.Name != nil || s.Lock.Action == statement.ReleaseAll) {
+			return classLock
+		}
+	case s.Begins:
+		if !slices.Contains(words, wordSnapshot) {
+			return classBegin
+		}
+	case s.Kind == statement.Select, s.Kind == statement.Update, s.Kind == statement.Insert && first != wordLoad, s.Kind == statement.ShowWarnings,
+		s.Kind == statement.Show && (first == wordSavepoint || first == wordRollback || first == wordRelease):
+		return classRecorded
+	}
+	return classUnsafe
+}
+
+// Concerns reports whether a Transcript must see the command.
+func (c *Command) Concerns() bool {
+	s, all := c.session, c.Analysis.Statements
+	return s.tracked && (s.tx.open() || !s.tx.autocommit() || len(all) != 1 || all[0].Kind != statement.Select || all[0].Lock != nil)
+}
+
+// Begin is called before each attempt to run a command, with the client's payload. If it returns true, the
+// response must be passed to Packets.
+func (t *Transcript) Begin(c *Command, payload []byte) (wantsPackets bool) {
+	tx := &c.session.tx
+	if !tx.open() && t.failure != ReplayOff {
+		t.Discard("")
+	}
+	t.class = c.classify()
+	switch {
+	case t.class != classRecorded:
+	case t.failure != "":
+		t.class = classIgnored
+	case c.settings == nil, !tx.active() && tx.autocommit():
+		t.class = classUnsafe
+	case t.Size()+len(payload) > maxTranscript:
+		t.class = classTooLarge
+	default:
+		t.current = step{payload: t.keep(payload), prepared: c.prepared, began: time.Now()}
+	}
+	t.digest.Reset()
+	return t.class == classRecorded || c.returnedLockCall() != nil
+}
+
+func (t *Transcript) keep(b []byte) span {
+	t.data = append(t.data, b...)
+	return span{len(t.data) - len(b), len(t.data)}
+}
+
+func (t *Transcript) bytes(s span) []byte { return t.data[s.from:s.to:s.to] }
+
+// Packets consumes a part of the current response.
+func (t *Transcript) Packets(b []byte) {
+	if t.digest.Size <= maxTranscript {
+		t.digest.Add(b)
+	}
+}
+
+// End is called when the command has been answered, and the session reflects its response.
+func (t *Transcript) End(c *Command, response protocol.Summary) {
+	if response.RowsSent == 1 && response.Code == 0 {
+		c.lockAnswered(t.digest.LastRow)
+	}
+	switch tx := &c.session.tx; {
+	case !tx.open(), t.class == classBegin && response.Code == 0:
+		t.Discard("")
+	case t.failure != "", t.class == classIgnored && response.Code == 0:
+	case response.Code != 0 && !keepsTransaction(response.Code):
+		t.Discard(ReplayError)
+	case t.class == classRecorded:
+		t.add(response)
+	case t.class == classTooLarge:
+		t.Discard(ReplayLimit)
+	case t.class != classIgnored && t.class != classLock:
+		t.Discard(ReplayStatement)
+	}
+	t.class, t.current = classUnsafe, step{}
+}
+
+func (t *Transcript) add(response protocol.Summary) {
+	s := t.current
+	s.took = time.Since(s.began)
+	s.sum, s.insertID = t.digest.Sum(), t.digest.InsertID
+	if response.RowsSent == 1 {
+		s.row = t.keep(t.digest.LastRow)
+	}
+	if p := s.prepared; p != nil {
+		s.types = t.keep(p.types)
+		t.texts += len(p.text)
+	}
+	t.steps = append(t.steps, s)
+	t.took += s.took
+	t.responses += t.digest.Size
+	if max(t.responses, t.Size()) > maxTranscript {
+		t.Discard(ReplayLimit)
+	}
+}
+
+// Discard empties the record. If a reason is given, the rest of the open transaction is not recorded.
+func (t *Transcript) Discard(why ReplayFailure) {
+	if cap(t.data)+cap(t.steps)*stepSize > maxIdleTranscript {
+		t.steps, t.data = nil, nil
+	}
+	clear(t.steps)
+	t.steps, t.data = t.steps[:0], t.data[:0]
+	t.failure = why
+	t.texts, t.responses = 0, 0
+	t.took = 0
+}
+
+// Failure returns the reason why the open transaction is not being recorded, if there is one.
+func (t *Transcript) Failure() ReplayFailure { return t.failure }
+
+// Took returns how long the recorded statements have taken.
+func (t *Transcript) Took() time.Duration { return t.took }
+
+// Empty reports whether no statement is recorded.
+func (t *Transcript) Empty() bool { return len(t.steps) == 0 }
+
+// Size returns the approximate memory use in bytes.
+func (t *Transcript) Size() int { return len(t.data) + len(t.steps)*stepSize + t.texts }

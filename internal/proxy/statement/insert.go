@@ -1,0 +1,95 @@
+package statement
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// PlainInsert describes an INSERT that either inserts all of its rows or fails.
+type PlainInsert struct {
+	Table   sqltext.Tokens
+	columns []string           // nil if the statement has no list of columns
+	rows    [][]sqltext.Tokens // nil if a query supplies the rows
+}
+
+// ParsePlainInsert returns nil for any other statement, such as an upsert or INSERT IGNORE.
+func ParsePlainInsert(t sqltext.Tokens) *PlainInsert {
+	if t.Is(len(t)-1, ";") {
+		t = t[:len(t)-1]
+	}
+	table := t.Skip(1, "into")
+	_, _, at := t.QualifiedName(table)
+	if !t.Is(0, "insert") || hasWord(t, "duplicate") || t.Is(1, "ignore", "delayed", "low_priority", "high_priority") || at >= len(t) || at <= table {
+		return nil
+	}
+	p := &PlainInsert{Table: t[table:at]}
+	if t.Is(at, "set") {
+		return p.withAssignments(t.From(at + 1))
+	}
+	for _, column := range listAt(t, at) {
+		if len(column) != 1 || !p.addColumn(column[0]) {
+			return nil
+		}
+	}
+	if t.Is(at, "(") {
+		at = t.SkipParentheses(at)
+	}
+	if !t.Is(at, "values", "value") {
+		return p
+	}
+	for _, row := range t.From(at + 1).Split(",") {
+		if !row.Is(0, "(") || row.SkipParentheses(0) != len(row) {
+			return nil
+		}
+		p.rows = append(p.rows, listAt(row, 0))
+	}
+	return p
+}
+
+// listAt returns the elements of the parenthesized list that begins at the given index, if there is one.
+func listAt(t sqltext.Tokens, at int) []sqltext.Tokens {
+	if end := min(t.SkipParentheses(at), len(t)); t.Is(at, "(") && end > at+2 {
+		return t[at+1 : end-1].Split(",")
+	}
+	return nil
+}
+
+func (p *PlainInsert) addColumn(name sqltext.Token) bool {
+	p.columns = append(p.columns, name.Lower())
+	return name.IsName() && charset.IsASCII(name.Text)
+}
+
+func (p *PlainInsert) withAssignments(list sqltext.Tokens) *PlainInsert {
+	var row []sqltext.Tokens
+	for _, assignment := range list.Split(",") {
+		if !assignment.Is(1, "=") || !p.addColumn(assignment[0]) {
+			return nil
+		}
+		row = append(row, assignment[2:])
+	}
+	p.rows = append(p.rows, row)
+	return p
+}
+
+// Generates reports whether the statement certainly leaves the value of a column to the server in all rows. The
+// position is the column's index among the table's visible columns, or -1 for an invisible one.
+func (p *PlainInsert) Generates(column string, position int) bool {
+	if !charset.IsASCII(column) {
+		return false
+	}
+	if p.columns != nil {
+		position = slices.Index(p.columns, strings.ToLower(column))
+	}
+	if position < 0 {
+		return p.columns != nil || p.rows != nil
+	}
+	for _, row := range p.rows {
+		if len(row) > 0 && (position >= len(row) || len(row[position]) != 1 || !row[position].Is(0, "null", "default")) {
+			return false
+		}
+	}
+	return p.rows != nil
+}

@@ -1,0 +1,100 @@
+package statement
+
+import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+
+// LockAction is what a statement may do with the named locks of GET_LOCK.
+type LockAction uint8
+
+// The actions.
+const (
+	Acquire    LockAction = iota // at most one lock, at most once
+	Release                      // one lock if the call is certain, and otherwise any number
+	ReleaseAll                   // all locks if the call is certain, and otherwise any number
+)
+
+// LockCall describes a statement's use of named locks.
+type LockCall struct {
+	Action LockAction
+	// Name is the expression for the lock's name. It is nil unless its value follows from literals, the statement's
+	// first parameters, the default schema and the character sets.
+	Name sqltext.Tokens
+	// Certain is set if the statement consists of the call, which is then evaluated exactly once. Returned is set
+	// if the client also gets the call's value as the only field of the result.
+	Certain, Returned bool
+}
+
+// describeLocks describes a statement that has the given number of calls of locking functions. The effect
+// TakesLocks remains if the statement can acquire more than one lock.
+func (s *Statement) describeLocks(t sqltext.Tokens, calls int) {
+	at := findCall(t, "get_lock", "release_lock", "release_all_locks")
+	once := calls == 1 && at > 0 && t.Is(0, "select", "do", "set") && t.Find(1, "order", "group", "having") < 0 &&
+		findCall(t, "benchmark") < 0 && !hasWord(t, "from")
+	switch {
+	case once:
+		s.Lock = lockCallAt(t, at)
+	case findCall(t, "get_lock", "service_get_read_locks", "service_get_write_locks") < 0:
+		s.Lock = &LockCall{Action: Release}
+	default:
+		return
+	}
+	s.Effects &^= TakesLocks
+}
+
+func hasWord(t sqltext.Tokens, word string) bool {
+	for _, one := range t {
+		if one.Is(word) {
+			return true
+		}
+	}
+	return false
+}
+
+// findCall returns the index of the first call of one of the functions, or -1.
+func findCall(t sqltext.Tokens, functions ...string) int {
+	for i, one := range t {
+		if one.IsName() && t.Is(i+1, "(") && (sqltext.Token{Kind: sqltext.Word, Text: one.Value()}).Is(functions...) {
+			return i
+		}
+	}
+	return -1
+}
+
+func lockCallAt(t sqltext.Tokens, at int) *LockCall {
+	c := new(LockCall)
+	switch t[at].Lower() {
+	case "release_lock":
+		c.Action = Release
+	case "release_all_locks":
+		c.Action = ReleaseAll
+	}
+	end := t.SkipParentheses(at + 1)
+	rest := t.From(t.Skip(end, "as"))
+	switch {
+	case t.Match(0, "set", "@") && t.Is(3, "=", ":="):
+		c.Certain = at == 4 && len(rest) == 0
+	case at == 1 && (len(rest) == 0 || (len(rest) == 1 && (rest[0].IsName() || rest[0].Kind == sqltext.String))):
+		c.Certain, c.Returned = true, t.Is(0, "select")
+	case at == 1:
+		c.Certain = len(rest) == 3 && rest.Match(0, "into", "@")
+	}
+	if end > at+3 && end <= len(t) && !hasWord(t[:at], "?") {
+		c.Name = constantName(t[at+2 : end-1].Split(",")[0])
+	}
+	return c
+}
+
+// nameFunctions are those with which applications derive the name of a lock.
+var nameFunctions = []string{"concat", "concat_ws", "md5", "sha1", "sha2", "crc32", "hex",
+	"left", "right", "substring", "substr", "lower", "upper", "database", "schema"}
+
+func constantName(name sqltext.Tokens) sqltext.Tokens {
+	for i, t := range name {
+		switch {
+		case t.Kind == sqltext.String, t.Kind == sqltext.Number, t.Is("?", "(", ")", ","):
+		case t.Is(nameFunctions...) && name.Is(i+1, "("):
+		default:
+			return nil
+		}
+	}
+	return name
+}
