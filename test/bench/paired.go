@@ -14,7 +14,8 @@ import (
 )
 
 const pairedHelp = `only compare in alternating slices; a list of rows, each of them WORKLOAD or WORKLOAD:THREADS, or "all":
-  oltp_write_only, oltp_insert  each system against the first
+  oltp_write_only, oltp_insert, oltp_read_write, oltp_point_select
+                                each system against the first
   select                        point selects on the read-write port, against HAProxy
   split                         point selects on the splitting port, against the read-write port
   connect                       connect, query and quit beside another session, against HAProxy`

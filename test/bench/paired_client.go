@@ -36,11 +36,13 @@ type workload struct {
 }
 
 var pairedWorkloads = map[string]workload{
-	"oltp_write_only": {peer: firstSystem, statements: 6, run: (*client).writeOnly},
-	"oltp_insert":     {peer: firstSystem, statements: 1, run: (*client).insert},
-	"select":          {peer: sameServerHAProxy, statements: 1, run: (*client).pointSelect},
-	"split":           {peer: readWritePort, statements: 1, run: (*client).textSelect},
-	"connect":         {peer: sameServerHAProxy, statements: 1, run: (*client).visit, reconnects: true},
+	"oltp_write_only":   {peer: firstSystem, statements: 6, run: (*client).writeOnly},
+	"oltp_insert":       {peer: firstSystem, statements: 1, run: (*client).insert},
+	"oltp_read_write":   {peer: firstSystem, statements: 20, run: (*client).readWrite},
+	"oltp_point_select": {peer: firstSystem, statements: 1, run: (*client).pointSelect},
+	"select":            {peer: sameServerHAProxy, statements: 1, run: (*client).pointSelect},
+	"split":             {peer: readWritePort, statements: 1, run: (*client).textSelect},
+	"connect":           {peer: sameServerHAProxy, statements: 1, run: (*client).visit, reconnects: true},
 }
 
 // client is one session. It uses the driver without database/sql, to save CPU time.
@@ -49,6 +51,8 @@ type client struct {
 	conn      driver.Conn
 	prepared  map[tableStatement]driver.Stmt
 	random    *rand.Rand
+
+	transactions int // completed so far
 
 	tables, rows   int
 	number, stride int // the client uses the rows whose ID minus 1 is number modulo stride, so it never waits for a lock
@@ -154,14 +158,40 @@ func readRows(rows driver.Rows, err error) error {
 
 // writeOnly runs the transaction of sysbench's oltp_write_only.
 func (c *client) writeOnly() error {
+	return errors.Join(c.query("BEGIN"), c.writes(), c.query("COMMIT"))
+}
+
+// readWrite runs the transaction of sysbench's oltp_read_write.
+func (c *client) readWrite() error {
+	return errors.Join(c.query("BEGIN"), c.reads(), c.writes(), c.query("COMMIT"))
+}
+
+var rangeQueries = []string{
+	"SELECT c FROM sbtest%d WHERE id BETWEEN ? AND ?",
+	"SELECT SUM(k) FROM sbtest%d WHERE id BETWEEN ? AND ?",
+	"SELECT c FROM sbtest%d WHERE id BETWEEN ? AND ? ORDER BY c",
+	"SELECT DISTINCT c FROM sbtest%d WHERE id BETWEEN ? AND ? ORDER BY c",
+}
+
+func (c *client) reads() (err error) {
+	const pointSelects, rangeSize = 10, 100
+	for range pointSelects {
+		err = errors.Join(err, c.pointSelect())
+	}
+	for _, text := range rangeQueries {
+		first := c.id()
+		err = errors.Join(err, c.execute(tableStatement{text, c.table()}, first, first+rangeSize-1))
+	}
+	return err
+}
+
+func (c *client) writes() error {
 	table, id := c.table(), c.id()
 	return errors.Join(
-		c.query("BEGIN"),
 		c.execute(tableStatement{"UPDATE sbtest%d SET k = k + 1 WHERE id = ?", c.table()}, c.id()),
 		c.execute(tableStatement{"UPDATE sbtest%d SET c = ? WHERE id = ?", c.table()}, c.text(10), c.id()),
 		c.execute(tableStatement{"DELETE FROM sbtest%d WHERE id = ?", table}, id),
-		c.execute(tableStatement{"INSERT INTO sbtest%d (id, k, c, pad) VALUES (?, ?, ?, ?)", table}, id, c.id(), c.text(10), c.text(5)),
-		c.query("COMMIT"))
+		c.execute(tableStatement{"INSERT INTO sbtest%d (id, k, c, pad) VALUES (?, ?, ?, ?)", table}, id, c.id(), c.text(10), c.text(5)))
 }
 
 // insert runs the statement of sysbench's oltp_insert.

@@ -21,6 +21,8 @@ func columnsOf(r row) []column {
 		{"CPU us per statement: agent or HAProxy", func(s sliceSample) float64 { return s.proxyCPU }},
 		{"master's mysqld", func(s sliceSample) float64 { return s.serverCPU }},
 		{"other nodes", func(s sliceSample) float64 { return s.followersCPU }},
+		{"wake-ups per transaction: agent or HAProxy", func(s sliceSample) float64 { return s.wakeUps }},
+		{"allocations per transaction: agent", func(s sliceSample) float64 { return s.allocations }},
 	}
 	if r.reconnects {
 		columns = append(columns,
@@ -42,7 +44,7 @@ func (p *paired) report(w io.Writer, r row, targets []target, samples [][]sliceS
 	for i, t := range targets {
 		fmt.Fprintf(w, "| %s |", t.label)
 		for _, c := range columns {
-			fmt.Fprintf(w, " %.1f", median(samples[i], c.of))
+			fmt.Fprint(w, " ", formatFigure(median(samples[i], c.of)))
 			if ratios := pairedRatios(samples[i], samples[t.base], c.of); t.base != i && len(ratios) > 0 {
 				fmt.Fprintf(w, " x%.2f [%.2f-%.2f]", quantile(ratios, 0.5), quantile(ratios, 0.25), quantile(ratios, 0.75))
 			}
@@ -50,6 +52,16 @@ func (p *paired) report(w io.Writer, r row, targets []target, samples [][]sliceS
 		}
 		fmt.Fprintln(w)
 	}
+}
+
+func formatFigure(value float64) string {
+	switch {
+	case math.IsNaN(value):
+		return "-"
+	case value < 10:
+		return fmt.Sprintf("%.2f", value)
+	}
+	return fmt.Sprintf("%.1f", value)
 }
 
 // pairedRatios returns the ratios of a figure within each round, in ascending order. It omits the

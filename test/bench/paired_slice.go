@@ -31,6 +31,8 @@ type sliceSample struct {
 
 	// These are CPU times per statement.
 	proxyCPU, serverCPU, followersCPU float64
+
+	counters // per transaction
 }
 
 // load holds the clients of one target. They stay connected between slices.
@@ -87,6 +89,19 @@ func (l *load) close() {
 // runSlice runs the load for one slice. It then waits for the followers, so that their backlog does
 // not take CPU time from the next target.
 func (l *load) runSlice(ctx context.Context, length time.Duration) (s sliceSample, err error) {
+	counted, err := l.count(ctx, func() (err error) {
+		s, err = l.runClients(ctx, length)
+		return err
+	})
+	if err != nil {
+		return s, err
+	}
+	s.counters = counted
+	return s, l.cluster.drain(ctx)
+}
+
+// runClients runs the load, and measures its times.
+func (l *load) runClients(ctx context.Context, length time.Duration) (s sliceSample, err error) {
 	l.stopped.Store(false)
 	latencies := make([][]float64, len(l.clients))
 	errs := make([]error, len(l.clients))
@@ -112,7 +127,7 @@ func (l *load) runSlice(ctx context.Context, length time.Duration) (s sliceSampl
 	s.proxyCPU = microseconds(used[0]) / statements
 	s.serverCPU = microseconds(used[1]) / statements
 	s.followersCPU = microseconds(used[2]) / statements
-	return s, l.cluster.drain(ctx)
+	return s, nil
 }
 
 // repeat runs transactions until the slice ends. It returns the latencies of those that ended in the
@@ -123,6 +138,7 @@ func (l *load) repeat(c *client, run func(*client) error, pause time.Duration) (
 		if err := run(c); err != nil {
 			return nil, err
 		}
+		c.transactions++
 		if l.measuring.Load() {
 			latencies = append(latencies, microseconds(time.Since(began)))
 		}

@@ -19,7 +19,7 @@ const (
 	// not warm up the followers' caches.
 	takeoverTest = "oltp_point_select"
 	// takeoverLead is how long the first master serves the load before the switchover. The servers
-	// must fill their caches in this time. With the disk throttled as in the Makefile, the three
+	// must fill their caches in this time. With the disk throttled as in test/benchmark, the three
 	// servers need 35 s to read the workload's pages.
 	takeoverLead = 50 * time.Second
 	// baselineSeconds is the period, just before the switchover, over which the old master's
