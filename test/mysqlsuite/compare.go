@@ -71,6 +71,7 @@ func compare(ctx context.Context, suite testtools.Regression, servers [2]*sessio
 	if verdict != Differs {
 		return r, nil
 	}
+	r.Statements = differingStatements(first[0], first[1])
 	for i, text := range []string{cluster, single} {
 		file := filepath.Join(dir, t.Name+[]string{".cluster", ".single"}[i])
 		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {

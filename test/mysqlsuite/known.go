@@ -11,6 +11,9 @@ import (
 //go:embed differences.txt
 var differences string
 
+//go:embed statements.txt
+var excusedStatements string
+
 //go:embed few.txt
 var few string
 
@@ -22,26 +25,36 @@ func Few() []string { return strings.Fields(few) }
 // with the reason for each.
 func Known() map[string]string {
 	known := map[string]string{}
-	reason := ""
-	for line := range strings.Lines(differences) {
-		switch text := strings.TrimSpace(line); {
-		case text == "" || strings.HasPrefix(text, "#"):
-		case strings.HasPrefix(line, "\t"):
-			for _, test := range strings.Fields(text) {
-				known[test] = reason
-			}
-		default:
-			reason = text
+	for reason, lines := range sections(differences) {
+		for test := range strings.FieldsSeq(strings.Join(lines, " ")) {
+			known[test] = reason
 		}
 	}
 	return known
 }
 
+// sections returns the indented lines of a file by the heading above them.
+func sections(file string) map[string][]string {
+	all := map[string][]string{}
+	heading := ""
+	for line := range strings.Lines(file) {
+		switch text := strings.TrimSpace(line); {
+		case text == "" || strings.HasPrefix(line, "#"):
+		case strings.HasPrefix(line, "\t"):
+			all[heading] = append(all[heading], text)
+		default:
+			heading = text
+		}
+	}
+	return all
+}
+
 // Judge returns the mismatches between the results and differences.txt: tests that differ but are
-// not listed, and listed tests that no longer differ.
+// not listed, and listed tests that no longer differ. In a listed test, only the statements in
+// statements.txt may differ.
 func Judge(results []Result) []string {
 	var faults []string
-	known := Known()
+	known, excused := Known(), sections(excusedStatements)
 	for _, r := range results {
 		reason, listed := known[r.Test]
 		switch {
@@ -49,6 +62,13 @@ func Judge(results []Result) []string {
 			faults = append(faults, fmt.Sprintf("%s differs, and differences.txt has no reason: %s", r.Test, r.Reason))
 		case r.Verdict != Differs && listed:
 			faults = append(faults, fmt.Sprintf("%s is in differences.txt (%s), but it is %s", r.Test, reason, r.Verdict))
+		case r.Verdict == Differs && len(r.Statements) == 0:
+			faults = append(faults, fmt.Sprintf("%s differs, but its result names no statement: %s", r.Test, r.Reason))
+		}
+		for _, statement := range r.Statements {
+			if !slices.Contains(excused[r.Test], statement) {
+				faults = append(faults, fmt.Sprintf("%s differs in a statement that is not in statements.txt: %s", r.Test, statement))
+			}
 		}
 	}
 	return faults

@@ -3,7 +3,7 @@ package mysqlsuite
 import (
 	"os"
 	"path/filepath"
-	"slices"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -42,11 +42,11 @@ func TestResultsFileRoundTrips(t *testing.T) {
 	if none, err := ReadResults(file); len(none) != 0 || err != nil {
 		t.Errorf("no file: %v, %v", none, err)
 	}
-	want := []Result{{"main.a", Differs, 1200 * time.Millisecond, `line 3: "a\tb", not ""`}, {"json.b", Same, 0, ""}}
+	want := []Result{{"main.a", Differs, 1200 * time.Millisecond, `line 3: "a\tb", not ""`, []string{"DO 1;", "DO 2;"}}, {"json.b", Same, 0, "", []string{}}}
 	if err := os.WriteFile(file, []byte(want[0].String()+"\n"+want[1].String()+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := ReadResults(file); err != nil || !slices.Equal(got, want) {
+	if got, err := ReadResults(file); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%v, %v", got, err)
 	}
 }
@@ -99,6 +99,21 @@ func TestDifferenceIsIgnoredOnlyForNondeterministicCases(t *testing.T) {
 	}{{"wrong", "right", Differs}, {"right", "right", Differs}, {"other", "other", Same}, {"wrong", "other", Skipped}} {
 		if got, reason := judgeRuns(first, [2]outcome{{output: c.cluster}, {output: c.single}}); got != c.want {
 			t.Errorf("%+v: %s (%s)", c, got, reason)
+		}
+	}
+}
+
+func TestOnlyListedStatementsAreExcused(t *testing.T) {
+	const output = "EXPLAIN SELECT a FROM t1;\n-> Table scan (cost=1)\nSELECT a FROM t1;\n7\nDROP TABLE t1;\n"
+	for cluster, want := range map[outcome]string{
+		{output: strings.Replace(output, "cost=1", "cost=2", 1)}:          "",
+		{output: strings.Replace(output, "7", "8", 1)}:                    "SELECT a FROM t1;",
+		{output: "not ok\n", ended: "mysqltest: At line 1: Query failed"}: "(stops) At line 1: Query failed",
+	} {
+		r := Result{Test: "main.limit", Verdict: Differs, Statements: differingStatements(cluster, outcome{output: output})}
+		got := strings.Join(Judge([]Result{r}), "\n")
+		if (got == "") != (want == "") || !strings.HasSuffix(got, want) {
+			t.Errorf("%+v: got %q, want a fault for %q", cluster, got, want)
 		}
 	}
 }

@@ -26,11 +26,14 @@ type Result struct {
 	Took    time.Duration
 	// Reason explains why the test was skipped, or where the outputs first differ.
 	Reason string
+	// Statements are those whose output differs, as statements.txt lists them.
+	Statements []string
 }
 
 // String formats the result as a line of a results file.
 func (r Result) String() string {
-	return fmt.Sprintf("%s\t%s\t%v\t%s", r.Test, r.Verdict, r.Took.Round(time.Millisecond), r.Reason)
+	fields := []string{r.Test, string(r.Verdict), r.Took.Round(time.Millisecond).String(), r.Reason}
+	return strings.Join(append(fields, r.Statements...), "\t")
 }
 
 // ReadResults reads a results file. A missing file has no results.
@@ -41,15 +44,15 @@ func ReadResults(file string) ([]Result, error) {
 	}
 	var results []Result
 	for line := range strings.Lines(string(text)) {
-		parts := strings.SplitN(strings.TrimSuffix(line, "\n"), "\t", 4)
-		if len(parts) != 4 {
+		parts := strings.Split(strings.TrimSuffix(line, "\n"), "\t")
+		if len(parts) < 4 {
 			return nil, fmt.Errorf("%s: %q is not a valid result; remove it to run that test again", file, line)
 		}
 		took, err := time.ParseDuration(parts[2])
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", file, err)
 		}
-		results = append(results, Result{parts[0], Verdict(parts[1]), took, parts[3]})
+		results = append(results, Result{parts[0], Verdict(parts[1]), took, parts[3], parts[4:]})
 	}
 	return results, nil
 }

@@ -60,7 +60,8 @@ func TestMySQLSuite(t *testing.T) {
 	}()
 	ctx := fixture.Timeout(t, *suiteFor+10*time.Minute)
 	began := time.Now()
-	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease, Nodes: *suiteNodes})
+	c := fixture.StartWithTimeZones(t, drill.Options{Extra: fixture.LongLease, Nodes: *suiteNodes})
+	fixture.AwaitTimeZones(t, c)
 	runSuite(t, ctx, c, *suiteDir, func(test string) bool { return wanted.MatchString(test) && !done[test] }, func(r mysqlsuite.Result) bool {
 		if _, err := fmt.Fprintln(f, r); err != nil {
 			t.Error(err)
