@@ -7,54 +7,9 @@ import (
 	"strings"
 )
 
-// exception is a documented case in which the cluster behaves differently from a stock MySQL
-// server. The constants list all cases, each with the behavior that the test requires instead.
-type exception string
-
-const (
-	// forbiddenGrant is a GRANT of one of forbiddenPrivileges. It must fail and change nothing.
-	forbiddenGrant exception = "GRANT of a privilege that clients cannot hold"
-	// untranslatedGrant is a GRANT or REVOKE of ALL, RELOAD or REPLICATION SLAVE in a routine's
-	// dynamic SQL. The proxy normally rewrites such a statement to use other privileges (see the
-	// variable equivalents), but it cannot rewrite SQL inside a routine. The same applies to a REVOKE
-	// of one of forbiddenPrivileges. The statement may fail. If it fails, it must change nothing, and error
-	// 1045 must have a remedy.
-	untranslatedGrant exception = "ALL, RELOAD or REPLICATION SLAVE in the dynamic SQL of a routine"
-	// outdatedID is a KILL inside a stored routine that names a connection ID from before a change
-	// of master, or from the handshake of an account at localhost. The KILL may fail with error
-	// 1094, or with 1095 if one of the node's own threads now has that ID. If the session still
-	// exists, the error must have a remedy. A KILL that fails must not end any session.
-	outdatedID exception = "KILL of an ID from an earlier master in a routine"
-	// ambiguousID is a KILL whose connection ID has been assigned to two different sessions. The
-	// cluster may refuse the KILL as ambiguous. While any such ID exists, the cluster may also
-	// refuse every KILL inside a stored routine. A refused KILL must not end any session.
-	ambiguousID exception = "KILL of an ID that can mean several sessions"
-	// changedAccount is a session that could not log in again, because its account or roles have
-	// changed. The cluster may close such a session at a change of master.
-	changedAccount exception = "session of a changed account closed"
-	// lostState is a session that is connected through the failed node, or that has called a stored
-	// routine. The cluster may close such a session at a failover.
-	lostState exception = "session closed by a failover"
-	// lostValue is a call of a routine with dynamic SQL, in a session that has survived a failover.
-	// The session's LAST_INSERT_ID() was lost in the failover, and the dynamic SQL might read that
-	// value. The proxy may therefore close the session instead of running the routine.
-	lostValue exception = "dynamic SQL in a routine after a failover"
-	// possibleTransaction is a session in which a CALL or EXECUTE has failed, and no statement has
-	// succeeded since. An ERR packet has no status flags, so the proxy cannot tell whether the
-	// failed statement began a transaction. After a failover, the session may therefore receive
-	// error 1213 (transaction rolled back).
-	possibleTransaction exception = "error 1213 after a failed CALL and a failover"
-	// undefinedOrder is a user who has grants on two schema patterns that MySQL ranks equally, such
-	// as ad_a and ad__. MySQL uses the first pattern that matches, and the order of such patterns
-	// can change whenever MySQL reloads the grant tables. The cluster may therefore deny access
-	// where the stock server allows it, or vice versa. The test sequence then ends without
-	// reporting a difference.
-	undefinedOrder exception = "overlapping patterns whose order MySQL does not define"
-)
-
 // errUndefinedOrder ends a sequence whose outcome depends on the undefined order of grant patterns
-// (see undefinedOrder). It is not reported as a difference.
-var errUndefinedOrder = errors.New(string(undefinedOrder))
+// (see exception.UndefinedOrder). It is not reported as a difference.
+var errUndefinedOrder = errors.New("overlapping patterns whose order MySQL does not define")
 
 // accessDenied lists the errors for missing privileges on a schema, table, column or routine.
 var accessDenied = []uint16{1044, 1142, 1143, 1370}

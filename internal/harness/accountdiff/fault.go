@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 // crossFault sends one statement of the test sequence while the master is changing. It then checks
@@ -58,12 +60,12 @@ func (r *runner) replayInterrupted(admin *session, got outcome) (uncertain bool,
 }
 
 // resume checks that a user's session has survived the change of master. The cluster may close the
-// session only in the documented cases that exceptions.go lists.
+// session only in the documented cases that package exception lists.
 func (r *runner) resume(user string) error {
 	s := r.sessions[user]
 	got := s.cluster.query(r.ctx, "DO 0")
 	if s.cluster.failedCall && !r.fault.Planned && got.says(errDeadlock, "phxsql") {
-		r.allow(possibleTransaction)
+		r.allow(exception.PossibleTransaction)
 		got = s.cluster.query(r.ctx, "DO 0")
 	}
 	renewed := !s.accountChanged && r.renewStockSession(s)
@@ -76,9 +78,9 @@ func (r *runner) resume(user string) error {
 		r.end(user) // the stock server has no session to compare it with
 		return nil
 	case got.disconnected() && !renewed:
-		r.allow(changedAccount)
+		r.allow(exception.ChangedAccount)
 	case got.disconnected() && !r.fault.Planned && (nodeFailed || s.usedRoutine):
-		r.allow(lostState)
+		r.allow(exception.LostState)
 	default:
 		return fmt.Errorf("resume the session of %s at %s\n\tcluster: %v\n\tstock:   OK", s.user, s.address, got)
 	}

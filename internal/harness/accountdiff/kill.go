@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 const killQuery = "KILL QUERY"
@@ -59,7 +61,7 @@ func (k kill) run(r *runner) error {
 	//   - An ordinary user sends it. This imitates drivers, which open a second connection to
 	//     cancel a statement.
 	//   - It runs as dynamic SQL in a routine. In a session that has survived a failover, the proxy
-	//     may refuse to call such a routine (see lostValue).
+	//     may refuse to call such a routine (see exception.LostValueInRoutine).
 	if k.user != "" || k.form == inDynamicRoutine {
 		if killer, err = r.openAs(k.user); killer == nil {
 			return err
@@ -85,11 +87,11 @@ func (k kill) compare(r *runner, admin, killer, victim *session) error {
 	outdated := victim.migrated && (k.source == fromHandshake || k.source == fromFunctionAtLogin)
 	outdated = outdated || (k.source == fromHandshake && slices.Contains(r.accounts, account{k.victim, "localhost"}))
 	if outdated && k.untranslated(got.outcome) && got.says(got.code(), "(hint: ") && got.victim == victimConnected {
-		r.allow(outdatedID)
+		r.allow(exception.OutdatedID)
 		return nil
 	}
 	if got.says(errUnknownThread, "can mean several sessions") && got.victim == victimConnected {
-		r.allow(ambiguousID)
+		r.allow(exception.AmbiguousID)
 		return nil
 	}
 	want, err := k.execute(r, admin.stock, killer.stock, victim.stock)
@@ -106,7 +108,7 @@ func (k kill) compare(r *runner, admin, killer, victim *session) error {
 // untranslated reports whether the KILL ran in a stored routine and failed with error 1094 (unknown
 // thread) or 1095 (not the owner of the thread). These errors are expected if the connection ID
 // dates from an earlier master. The proxy normally replaces such an ID with the session's ID on the
-// current master, but cannot do so inside a routine (see outdatedID).
+// current master, but cannot do so inside a routine (see exception.OutdatedID).
 func (k kill) untranslated(got outcome) bool {
 	return k.form >= inDynamicRoutine && (got.code() == errUnknownThread || got.code() == errKillDenied)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/exception"
 	"github.com/phxsql/phxsql/internal/harness/sessiondiff"
 )
 
@@ -29,9 +30,9 @@ type Tester struct {
 type Result struct {
 	Seed        uint64
 	Comparisons int
-	Exceptions  []string // the documented differences that occurred
-	Trace       []string // the actions before the difference, each with its error code
-	Difference  error    // nil if the cluster behaved like the stock server
+	Exceptions  exception.Set // the documented differences that occurred
+	Trace       []string      // the actions before the difference, each with its error code
+	Difference  error         // nil if the cluster behaved like the stock server
 }
 
 // Setup creates the shared schemas and the administrator on both systems.

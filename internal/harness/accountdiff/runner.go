@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 // session is a pair of connections of one user, to the cluster and to the stock server.
@@ -15,7 +17,7 @@ type session struct {
 	roles          string // the argument of the last successful SET ROLE
 	migrated       bool
 	accountChanged bool // the account has changed since the login; see changedAccount
-	usedRoutine    bool // the session has called a stored routine; see lostState
+	usedRoutine    bool // the session has called a stored routine; see exception.LostState
 }
 
 func (s *session) close() {
@@ -41,13 +43,13 @@ func (r *runner) logf(format string, args ...any) {
 	r.result.Trace = append(r.result.Trace, fmt.Sprintf(format, args...))
 }
 
-func (r *runner) allow(e exception) {
+func (r *runner) allow(e *exception.Kind) {
 	r.logf("-- documented: %s", e)
-	r.result.Exceptions = append(r.result.Exceptions, string(e))
+	r.result.Exceptions.Add(e)
 }
 
 // compare returns an error if an action, such as a login or a statement, gave different rows or
-// error codes on the cluster and on the stock server. Error messages are not compared. If the
+// error codes on the cluster and on the stock server. Error messages may differ. If the
 // outcomes match, compare adds the action to the trace.
 func (r *runner) compare(action string, cluster, stock outcome) error {
 	r.result.Comparisons++
@@ -56,6 +58,8 @@ func (r *runner) compare(action string, cluster, stock outcome) error {
 	if !same {
 		return fmt.Errorf("%s\n\tcluster: %v\n\tstock:   %v", action, cluster, stock)
 	}
+	r.result.Exceptions.AddIf(!slices.Equal(cluster.rows, stock.rows), exception.EquivalentGrants)
+	r.result.Exceptions.AddIf(fmt.Sprint(cluster.err) != fmt.Sprint(stock.err), exception.OtherMessage)
 	r.logf("%s -- %d", action, stock.code())
 	return nil
 }
@@ -119,7 +123,7 @@ func (r *runner) compareAccess(s *session, action string, cluster, stock outcome
 	err := r.compare(action, cluster, stock)
 	denied := slices.Contains(accessDenied, cluster.code()) || slices.Contains(accessDenied, stock.code())
 	if err != nil && (denied || strings.Contains(action, "SHOW DATABASES LIKE")) && r.hasEqualPatterns(s.user) {
-		r.allow(undefinedOrder)
+		r.allow(exception.UndefinedOrder)
 		return errUndefinedOrder
 	}
 	return err

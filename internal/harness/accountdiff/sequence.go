@@ -4,7 +4,7 @@
 // A sequence creates, changes and drops accounts and roles, grants and revokes privileges, logs in,
 // and kills sessions. Each step runs on both systems, which must return the same error code or the
 // same rows. The master changes in the middle of every sequence. The documented differences are
-// listed in exceptions.go. The package shares no SQL code with the proxy.
+// listed in package exception. This package shares no SQL code with the proxy.
 package accountdiff
 
 import "fmt"

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 // statement is a step that executes one statement.
@@ -13,7 +15,7 @@ type statement struct {
 	form       form
 	accounts   []account         // the accounts whose logins the statement can affect
 	effect     func(credentials) // if not nil, is called when the statement has succeeded
-	forbidden  bool              // the cluster must refuse the statement; see forbiddenGrant
+	forbidden  bool              // the cluster must refuse the statement; see exception.ForbiddenGrant
 	equivalent string            // if not empty, the stock server executes this text; see equivalents
 }
 
@@ -30,7 +32,7 @@ func (st statement) run(r *runner) error {
 	got := s.cluster.send(r.ctx, st.form, st.text, r.seed)
 	switch refused := got.err != nil && !got.disconnected(); {
 	case got.says(errShutdown, "[lost_value]") && st.form == inDynamicRoutine && s.migrated && !r.fault.Planned:
-		r.allow(lostValue)
+		r.allow(exception.LostValueInRoutine)
 		r.end(st.user)
 		return st.run(r)
 	case st.forbidden && !refused:
@@ -38,12 +40,12 @@ func (st statement) run(r *runner) error {
 	case st.forbidden && st.form < inDynamicRoutine && !strings.Contains(got.err.Error(), "(hint: "):
 		return fmt.Errorf("%s\n\tcluster: %v\n\twant a hint", st.describe(s), got)
 	case st.forbidden:
-		r.allow(forbiddenGrant)
+		r.allow(exception.ForbiddenGrant)
 		return nil
 	case st.equivalent != "" && st.form == inDynamicRoutine && got.code() == errAccessDenied && !got.says(errAccessDenied, "(hint: "):
 		return fmt.Errorf("%s\n\tcluster: %v\n\twant a hint", st.describe(s), got)
 	case st.equivalent != "" && st.form == inDynamicRoutine && refused:
-		r.allow(untranslatedGrant)
+		r.allow(exception.UntranslatedGrant)
 		return nil
 	}
 	want := s.stock.send(r.ctx, st.form, cmp.Or(st.equivalent, st.text), r.seed)

@@ -20,6 +20,7 @@ type readKey struct{ table, through string }
 // of the index name in Difference.Through.
 const (
 	definition   = "definition"
+	printed      = "printed definition" // with the parts that may differ
 	tableScan    = "table scan"
 	modelColumns = "columns k and v"
 )
@@ -69,6 +70,7 @@ func (r *reader) table(name string) {
 	columns := "k, v, t.*"
 	for _, created := range r.query("SHOW CREATE TABLE " + name).rows {
 		r.answers[readKey{name, definition}] = strings.Split(columnCollation.ReplaceAllString(autoIncrementOption.ReplaceAllString(created[1], ""), ""), "\n")
+		r.answers[readKey{name, printed}] = []string{created[1]}
 		if strings.Contains(created[1], "`j` json") {
 			columns += ", JSON_TYPE(j->'$.n')" // Also read the JSON type, which the text of a number does not show.
 		}

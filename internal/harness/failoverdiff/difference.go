@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 // Difference is a query result that differs from the expected one.
@@ -30,8 +33,9 @@ func sample(lines []string) string {
 	return fmt.Sprintf(" %.160q", lines[:min(4, len(lines))])
 }
 
-// Compare returns the differences between the expected query results and the actual results.
-func Compare(want, got Answers) []Difference {
+// Compare returns the differences between the expected query results and the actual results. It
+// counts the accepted deviations in the tally of the run.
+func (r *Run) Compare(want, got Answers) []Difference {
 	all := Answers{}
 	maps.Copy(all, want)
 	maps.Copy(all, got)
@@ -39,13 +43,29 @@ func Compare(want, got Answers) []Difference {
 	for _, q := range slices.SortedFunc(maps.Keys(all), func(a, b readKey) int {
 		return cmp.Or(strings.Compare(a.table, b.table), strings.Compare(a.through, b.through))
 	}) {
-		// Skip the query that reads only the columns k and v. The result of the full table scan,
-		// which is also compared, includes those columns.
-		if q.through != modelColumns {
-			found = append(found, compare(q, want[q], got[q])...)
+		switch q.through {
+		case modelColumns: // the result of the table scan includes these columns
+		case printed:
+			r.tally.Exceptions.Count(exception.Definition, printedDifferently(want[q], got[q])...)
+		default:
+			differences := compare(q, want[q], got[q])
+			found = append(found, differences...)
+			var used exception.Set
+			used.AddIf(differences == nil && !slices.Equal(want[q], got[q]), exception.RowOrder)
+			r.tally.Exceptions.Count(exception.ResultSet, used...)
 		}
 	}
 	return found
+}
+
+// printedDifferently returns the accepted deviations between two results of SHOW CREATE TABLE.
+func printedDifferently(want, got []string) (used exception.Set) {
+	differs := func(part *regexp.Regexp) bool {
+		return !slices.Equal(part.FindAllString(strings.Join(want, ""), -1), part.FindAllString(strings.Join(got, ""), -1))
+	}
+	used.AddIf(differs(autoIncrementOption), exception.AutoIncrementCounter)
+	used.AddIf(differs(columnCollation), exception.PrintedCollation)
+	return used
 }
 
 // compare compares two query results. The order of the lines is ignored, but the number of

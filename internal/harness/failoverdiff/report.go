@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 // Tally counts the outcomes that clients observed, over any number of runs.
@@ -15,6 +17,7 @@ type Tally struct {
 	Acknowledged, Refused, Unknown int // transactions; Refused includes those rolled back
 	DDL                            int // acknowledged DDL statements, excluding the Setup phase
 	SyntaxErrors                   int // any syntax error indicates a bug in the generator
+	Exceptions                     exception.Tally
 
 	errors map[string]int
 }

@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 // difference describes how a session on the cluster deviated from the expected behavior.
@@ -48,125 +49,24 @@ func (m idMap) equal(want, got string) bool {
 	return want == got || incidental.ReplaceAllString(want, "") == incidental.ReplaceAllString(got, "")
 }
 
-// statusReadOnly is SERVER_STATUS_IN_TRANS_READONLY.
-const statusReadOnly = 0x2000
-
-// tolerance lists the permitted deviations of a response.
-type tolerance struct {
-	rebuilt bool // the master failed during the command, so the proxy may have rebuilt the OK packet from the log
-	tracker bool // a session migration or a proxy error has discarded pending session tracker data
-	// The next two fields cover the cases in which the proxy and a stock server legitimately report
-	// different transaction states (session_track_transaction_info).
-	//
-	// The field unrequested is true if the session has not enabled tracking, or enabled it while a
-	// transaction was open. In these cases, a stock server reports the state of explicit
-	// transactions, but the proxy omits those reports.
-	//
-	// The field assigned is true if the session may have enabled tracking inside a transaction. The
-	// proxy's report then includes the start of that transaction, but a stock server's does not.
-	unrequested, assigned bool
-	// The field leftover is true if the session started a transaction with characteristics, such as
-	// READ ONLY, before it enabled session_track_transaction_info. A stock server keeps those
-	// characteristics in its tracker until a later transaction ends. The OK packet that ends the
-	// later transaction then has an extra, empty item in its session state information.
-	leftover bool
-	// The field inherits is true if the command calls a procedure that does not set the
-	// affected-rows count. The response to the CALL then repeats the count of the previous
-	// statement. If the session has migrated, the response may report 0 instead.
-	inherits bool
-	// The field selects is true if the command selects a default schema (USE or COM_INIT_DB). An OK
-	// packet can report the default schema. After a session migration, the test compares that
-	// report only for these two commands. Other commands can get extra reports: MySQL also reports
-	// the schema when it loads a stored routine, and a migrated session must load its routines
-	// again.
-	selects  bool
-	fromLog  bool // an earlier response may have been rebuilt from the log
-	migrated bool // a fault has begun, so the session may have migrated
-	repeats  bool // true if the command's response repeats the warning count of the previous statement
-	// The proxy's refusals have the stock server's error code, but name a remedy. The field reworded holds
-	// the two messages of the last such error. A row that repeats the error must have the message that the
-	// session has received.
-	reworded struct{ stock, proxy string }
-}
-
-// noteErrors records the messages of a command that the proxy has refused.
-func (t *tolerance) noteErrors(want, got response) {
-	if message := got.serverError().message; strings.HasPrefix(message, "phxsql: ") {
-		t.reworded.stock = strconv.Quote(want.serverError().message)
-		t.reworded.proxy = strconv.Quote(message)
-	}
-}
-
-var (
-	transactionReports = regexp.MustCompile(` ?[45]:"[^"]*"`)
-	schemaReport       = regexp.MustCompile(` ?1:"[^"]*"`)
-	emptyReport        = regexp.MustCompile(` ?4:"\\x00"`)
-	variableColumn     = regexp.MustCompile(`^\["def" "" "" "" "@[^@]`)
-	rowField           = regexp.MustCompile(`NULL|"(?:[^"\\]|\\.)*"`)
-)
-
-func without(p packet, reports *regexp.Regexp) packet {
-	if p.tracker = strings.TrimSpace(reports.ReplaceAllString(p.tracker, "")); p.tracker == "" {
-		p.status &^= statusStateChanged
-	}
-	return p
-}
-
-func (t tolerance) apply(want, got packet) (packet, packet) {
-	same := want.tracker == got.tracker && want.status&statusStateChanged == got.status&statusStateChanged
-	ignored := uint64(statusSlow) // the slow-query status flag depends on timing
-	if want.kind == "row" && t.reworded.stock != "" {
-		want.text = strings.Replace(want.text, t.reworded.stock, t.reworded.proxy, 1)
-	}
-	if t.tracker {
-		want.tracker, ignored = got.tracker, ignored|statusStateChanged
-	}
-	if t.migrated && !t.selects {
-		want, got = without(want, schemaReport), without(got, schemaReport)
-	}
-	if t.migrated || t.leftover { // ignore an empty tracker report, which the server may repeat although nothing changed
-		want, got = without(want, emptyReport), without(got, emptyReport)
-	}
-	if t.leftover && want.status&statusReadOnly == 0 { // the stock server's report contradicts its own status flag
-		want.tracker = strings.Replace(want.tracker, `\x1cSTART TRANSACTION READ ONLY;`, `\x12START TRANSACTION;`, 1)
-	}
-	if t.unrequested {
-		want = without(want, transactionReports)
-	}
-	if t.unrequested && (t.assigned || same) {
-		got = without(got, transactionReports)
-	}
-	if want.tracker == "" && got.status&statusStateChanged == 0 { // the stock server may set the state-changed flag without a tracker report
-		ignored |= statusStateChanged
-	}
-	if t.migrated && t.repeats && (got.warnings > 0 || t.fromLog) { // the warning count may be lost: neither an ERR packet nor the log contains it
-		want.warnings = min(want.warnings, got.warnings)
-	}
-	if t.migrated && t.inherits && got.affected == 0 {
-		want.affected = 0
-	}
-	if t.rebuilt && got.kind == "OK" && got.warnings == 0 && got.status&statusIndexUsage == 0 {
-		want.warnings, ignored = 0, ignored|statusIndexUsage
-		if got.tracker == "" {
-			want.tracker, ignored = "", ignored|statusStateChanged
-		}
-		if got.info == "" {
-			want.info = ""
-		}
-	}
-	want.status &^= ignored
-	got.status &^= ignored
-	return want, got
-}
-
-func (m idMap) compare(want, got response, t tolerance) *difference {
+// compare adds the exceptions without which the responses would differ to used.
+func (m idMap) compare(want, got response, t tolerance, used *exception.Set) *difference {
 	w, g := want.serverError(), got.serverError()
 	if w.code != g.code || w.state != g.state || (want.err == nil) != (got.err == nil) {
 		return &difference{kind: "error", want: want.summary(), got: got.summary()}
 	}
 	for i := range min(len(want.packets), len(got.packets)) {
-		w, g := t.apply(want.packets[i], got.packets[i])
-		if kind := m.differingField(w, g); kind != "" && (!t.migrated || !isNullVariable(want, i)) {
+		w, g := t.apply(adjustments, want.packets[i], got.packets[i])
+		switch kind := m.differingField(w, g); {
+		case want.packets[i] == got.packets[i] && kind == "":
+		case kind == "":
+			used.AddIf(w != g, exception.OtherIdentifier)
+			for _, a := range m.needed(t, want.packets[i], got.packets[i]) {
+				used.Add(a.kind)
+			}
+		case t.migrated && isNullVariable(want, i):
+			used.Add(exception.NullVariableType)
+		default:
 			return &difference{kind: kind, want: m.translate(w.String(), ""), got: g.String()}
 		}
 	}
@@ -174,6 +74,20 @@ func (m idMap) compare(want, got response, t tolerance) *difference {
 		return &difference{kind: "packet sequence", want: fmt.Sprint(want.packets), got: fmt.Sprint(got.packets)}
 	}
 	return nil
+}
+
+// needed returns a minimal list of adjustments with which two packets match.
+func (m idMap) needed(t tolerance, want, got packet) (needed []adjustment) {
+	if m.differingField(want, got) == "" {
+		return nil
+	}
+	for i, a := range adjustments {
+		others := slices.Concat(needed, adjustments[i+1:])
+		if m.differingField(t.apply(others, want, got)) != "" {
+			needed = append(needed, a)
+		}
+	}
+	return needed
 }
 
 // isNullVariable reports whether packet i is the column definition of a user variable whose value

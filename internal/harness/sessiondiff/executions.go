@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 // Executions counts how often servers have executed the queries of sessions. The key is a query's digest text.
@@ -70,6 +72,7 @@ type Repetitions struct {
 
 // FindRepetitions checks that the cluster has executed each query as often as the stock server has, unless it has
 // failed or raised a warning on a follower. It ignores the cluster's own queries, which the stock server has not seen.
+// Repetitions above the limit of exception.RepeatedSplitQuery count as unexplained.
 func FindRepetitions(stock, master, followers Executions) (r Repetitions) {
 	for _, text := range slices.Sorted(maps.Keys(followers)) {
 		f, once := followers[text], stock[text].Count
@@ -83,6 +86,11 @@ func FindRepetitions(stock, master, followers Executions) (r Repetitions) {
 			r.Unexplained += additional - f.Unusable
 			r.Queries = append(r.Queries, fmt.Sprintf("%d on the master and %d on followers, instead of %d: %s", master[text].Count, f.Count, once, text))
 		}
+	}
+	if limit := exception.RepeatedSplitQuery.Limit(r.OnFollowers); r.Explained > limit {
+		r.Queries = append(r.Queries, fmt.Sprintf("exception %s occurs %d times; the limit is %d", exception.RepeatedSplitQuery, r.Explained, limit))
+		r.Unexplained += r.Explained - limit
+		r.Explained = limit
 	}
 	return r
 }

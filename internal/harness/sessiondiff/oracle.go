@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 // OracleArgs are the mysqld options that make a stock server behave like a cluster's servers, as
@@ -79,6 +81,7 @@ func (o Oracle) checkWithReloads(ctx context.Context, r *Result) error {
 			return err
 		case d == nil:
 			r.difference = nil
+			r.exceptions.Add(exception.ReloadedPrograms)
 			return nil
 		}
 	}
@@ -191,6 +194,7 @@ var enablesTracker = regexp.MustCompile(`(?i)^SET session_track_transaction_info
 
 // replayExchanges calls before with the index of each exchange, before it sends the command.
 func replayExchanges(c *conn, r *Result, ids idMap, before func(int)) *difference {
+	r.exceptions = nil
 	t := tolerance{unrequested: true}
 	texts := map[int]string{}
 	// The variables previous and deferred describe the response to the preceding command. previous
@@ -216,7 +220,7 @@ func replayExchanges(c *conn, r *Result, ids idMap, before func(int)) *differenc
 			t.assigned = t.assigned || assigns
 			t.unrequested = t.unrequested || assigns || cmd.op == comReset || cmd.op == comChangeUser || cmd.op == comExecute
 			want := c.do(cmd)
-			if d := ids.compare(want, e.response, t); d != nil {
+			if d := ids.compare(want, e.response, t, &r.exceptions); d != nil {
 				d.command = i
 				return d
 			}

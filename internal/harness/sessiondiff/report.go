@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 const examplesPerKind = 50
@@ -14,6 +16,8 @@ const examplesPerKind = 50
 // Report accumulates results. The zero value is empty.
 type Report struct {
 	Sessions, Differences int
+	// Exceptions counts the accepted deviations. A comparison passes only if they are within their limits.
+	Exceptions exception.Tally
 
 	switchovers, kills, errors, kinds counts
 	examples                          map[string][]*Result
@@ -41,6 +45,7 @@ func (p *Report) Add(results []*Result) (failures []*Result) {
 	for _, r := range results {
 		p.Sessions++
 		p.countOutcomes(r)
+		p.countSession(r)
 		if d := r.difference; d != nil {
 			p.Differences++
 			failures = append(failures, r)
@@ -64,14 +69,48 @@ func (p *Report) countOutcomes(r *Result) {
 		}
 		if last.claim().endsSession() && last.answered <= 2*i+2 {
 			outcomes["closed: "+last.reason()]++
+			p.countFault(r, i, true)
 		} else if slices.ContainsFunc(r.exchanges, func(e exchange) bool { return e.sent > 2*i+1 && e.err == nil && len(e.packets) > 0 }) {
 			outcomes["migrated"]++
+			p.countFault(r, i, false)
 		}
 	}
 	for _, e := range r.exchanges {
 		if c := e.claim(); c == rolledBack || c == executed {
 			p.errors[fmt.Sprint(e.serverError().code)]++
 		}
+	}
+}
+
+// countSession counts the exceptions that do not belong to a particular fault.
+func (p *Report) countSession(r *Result) {
+	used := slices.Clone(r.exceptions)
+	if last := r.last(); last.claim().endsSession() {
+		used.AddIf(last.reason() == "[lost_value]", exception.LostValue)
+		used.AddIf(r.changedTrackers(), exception.ChangedTrackers)
+	}
+	p.Exceptions.Count(exception.Session, used...)
+}
+
+// countFault counts the errors that a session has received between the beginning of a fault and the next fault.
+func (p *Report) countFault(r *Result, fault int, closed bool) {
+	received := func(c claim) bool {
+		return slices.ContainsFunc(r.exchanges, func(e exchange) bool { return (e.answered+1)/2 == fault+1 && e.claim() == c })
+	}
+	var used exception.Set
+	switch {
+	case r.faults[fault].Planned:
+		used.AddIf(closed, exception.ClosedAtSwitchover)
+		used.AddIf(received(rolledBack) || received(executed), exception.ErrorAtSwitchover)
+		p.Exceptions.Count(exception.SessionAtSwitchover, used...)
+	case closed && r.last().serverError().code == 0:
+		p.Exceptions.Count(exception.SessionAtKill, exception.Disconnected)
+	default:
+		used.AddIf(closed, exception.ClosedAtKill)
+		used.AddIf(received(rolledBack), exception.RolledBackAtKill)
+		used.AddIf(received(executed), exception.ResponseLostAtKill)
+		p.Exceptions.Count(exception.SessionAtKill)
+		p.Exceptions.Count(exception.ConnectedAtKill, used...)
 	}
 }
 

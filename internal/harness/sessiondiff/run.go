@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/exception"
 )
 
 // Fault is a change of the master.
@@ -75,6 +77,7 @@ type Result struct {
 	sent       int        // number of commands sent; exceeds len(exchanges) if a pipeline was interrupted
 	data       string
 	difference *difference
+	exceptions exception.Set // those that the last replay has needed
 }
 
 // Run records a batch of sessions and checks it.

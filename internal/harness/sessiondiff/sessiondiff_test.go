@@ -6,9 +6,12 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/exception"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
@@ -47,6 +50,7 @@ func TestDifferentialTesterWorksOnTwoStockServers(t *testing.T) {
 	must(t, tester.Setup(t.Context(), nil))
 	t.Run("no differences", func(t *testing.T) { testNoDifferences(t, tester) })
 	t.Run("verdicts", func(t *testing.T) { testVerdicts(t, tester) })
+	t.Run("closing every session", func(t *testing.T) { testClosingEverySession(t, tester) })
 	t.Run("reloaded programs", func(t *testing.T) { testReloadedPrograms(t, tester) })
 	t.Run("shrinking", func(t *testing.T) { testShrinking(t, tester) })
 }
@@ -188,5 +192,41 @@ func testShrinking(t *testing.T, tester *Tester) {
 	must(t, tester.Shrink(t.Context(), results))
 	if len(results[0].session.commands) != 3 {
 		t.Errorf("want the login, SET and SELECT:\n%s", results[0].Describe())
+	}
+}
+
+// testClosingEverySession imitates proxies that give up every session or transaction at a kill. Each
+// error is truthful, so only a limit can fail the comparison. The sample is half that of 'make test'.
+func testClosingEverySession(t *testing.T, tester *Tester) {
+	for kind, failure := range map[*exception.Kind]error{
+		exception.ClosedAtKill: errRefused, exception.Disconnected: io.EOF, exception.RolledBackAtKill: errDeadlock,
+	} {
+		results, err := tester.Record(t.Context(), slices.Repeat([]Session{script("DO 1", "DO 2")}, 150), pause(false))
+		must(t, err)
+		for _, r := range results {
+			fail(1, failure)(r)
+		}
+		must(t, tester.Check(t.Context(), results))
+		var report Report
+		report.Add(results)
+		if err := report.Exceptions.Err(); report.Differences > 0 || !strings.Contains(fmt.Sprint(err), kind.String()) {
+			t.Errorf("%d differences and the error %v; want only too many of %s", report.Differences, err, kind)
+		}
+	}
+}
+
+func TestOnlyNeededExceptionsAreCounted(t *testing.T) {
+	want := packet{kind: "OK", affected: 1, info: "Records: 1"}
+	permitted := tolerance{rebuilt: true, tracker: true, migrated: true, inherits: true}
+	for got, needed := range map[packet]exception.Set{
+		want:                      nil,
+		{kind: "OK", affected: 1}: {exception.RebuiltOK},
+		{kind: "OK", info: want.info, status: statusSlow}: {exception.SlowFlag, exception.LostAffectedRows},
+	} {
+		var used exception.Set
+		d := idMap{}.compare(response{packets: []packet{want}}, response{packets: []packet{got}}, permitted, &used)
+		if d != nil || !slices.Equal(used, needed) {
+			t.Errorf("%v: difference %v and exceptions %v, want %v", got, d, used, needed)
+		}
 	}
 }

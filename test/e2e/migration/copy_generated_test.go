@@ -78,7 +78,7 @@ func TestGeneratedCopies(t *testing.T) {
 				seed, passed, time.Since(began).Round(time.Second), r.from.series, r.disturbance, r.outcome)
 		}
 		if !passed {
-			t.Fatalf("repeat with: make copy-drill MIGRATION_SEED=%d MIGRATION_RUNS=1", seed)
+			t.Fatalf("repeat with: make drill NAME=copy SEED=%d RUNS=1", seed)
 		}
 	}
 	live.mu.Lock()

@@ -20,6 +20,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/harness/exception"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
 	"github.com/phxsql/phxsql/internal/lab/drill/statements"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -47,6 +48,8 @@ type sourceLoad struct {
 	t      *testing.T
 	source *migrationSource
 	seed   uint64
+	// exceptions counts the omitted and replaced statements, unless it is nil.
+	exceptions *exception.Tally
 
 	excluded atomic.Pointer[regexp.Regexp]
 	clients  sync.WaitGroup
@@ -172,14 +175,10 @@ func (l *sourceLoad) executeOn(db *sql.DB, client int, all []statements.Step) (f
 	var prepared []string
 	for _, step := range all {
 		if l.omits(step.Text) {
+			l.count(exception.OmittedStatement)
 			continue
 		}
-		// Avoid large TIME values. MySQL 8.4.2 prints a TIME of 32 hours or more incorrectly in
-		// JSON, so the values could not be compared.
-		step.Text = strings.ReplaceAll(step.Text, "TIME'-838:", "TIME'-31:")
-		if l.source.series == "5.7" {
-			step.Text = forMySQL57.Replace(step.Text)
-		}
+		step.Text = l.adapt(step.Text)
 		if id := xaPrepare.FindStringSubmatch(step.Text); id != nil {
 			prepared = append(prepared, id[1])
 		}
@@ -197,6 +196,26 @@ func (l *sourceLoad) executeOn(db *sql.DB, client int, all []statements.Step) (f
 	}
 	_ = conn.Raw(func(any) error { return driver.ErrBadConn }) // ends the session
 	return failed
+}
+
+// adapt replaces the parts of a statement that the source's release mishandles.
+func (l *sourceLoad) adapt(text string) string {
+	// Avoid large TIME values. MySQL 8.4.2 prints a TIME of 32 hours or more incorrectly in
+	// JSON, so the values could not be compared.
+	adapted := strings.ReplaceAll(text, "TIME'-838:", "TIME'-31:")
+	if l.source.series == "5.7" {
+		adapted = forMySQL57.Replace(adapted)
+	}
+	var used exception.Set
+	used.AddIf(adapted != text, exception.ReplacedStatement)
+	l.count(used...)
+	return adapted
+}
+
+func (l *sourceLoad) count(used ...*exception.Kind) {
+	if l.exceptions != nil && *migrationOmit == "" {
+		l.exceptions.Count(exception.SourceStatement, used...)
+	}
 }
 
 var xaPrepare = regexp.MustCompile(`(?i)XA PREPARE ('[^ ;]+)`)

@@ -15,6 +15,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/exception"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/drill/statements"
@@ -138,7 +139,16 @@ func (m *migration) copy() {
 		// fail: they may prepare an XA transaction, or create an object that the import refuses.
 		// Tolerate these failures.
 		m.load.idle()
-		if !m.acceptVirtual(c.err) && !killed && !strings.Contains(c.err.Error(), "nothing was copied: xa_prepared") && !m.check() {
+		switch {
+		case m.acceptVirtual(c.err):
+			m.exceptions.Add(exception.ComputedColumn)
+		case killed:
+			m.exceptions.Add(exception.KilledCopy)
+		case strings.Contains(c.err.Error(), "nothing was copied: xa_prepared"):
+			m.exceptions.Add(exception.PreparedXA)
+		case m.check():
+			m.exceptions.Add(exception.NewBlocker)
+		default:
 			m.t.Fatalf("the import fails: %v\n%s", c.err, c.out)
 		}
 		killed = false
@@ -269,6 +279,9 @@ func (m *migration) resetPasswords() {
 	}
 }
 
+// maxFailedCutOvers limits the repetitions within one migration.
+const maxFailedCutOvers = 5
+
 // cutOver finishes the import without --accept data_loss, and retries after a failure. A failure must not
 // leave both sides read-only: the source server or the cluster must accept writes without an
 // operator's help.
@@ -297,16 +310,21 @@ func (m *migration) cutOver() (done bool) {
 		}
 		// Tolerate a few refused cut-overs. The generated statements may hold a lock, or keep
 		// changing tables, for longer than the cut-over waits.
-		if refusals = append(refusals, lastError(err)); len(refusals) == 6 {
+		if refusals = append(refusals, lastError(err)); len(refusals) > maxFailedCutOvers {
 			m.t.Fatalf("the cut-over fails:\n%s\n%s", strings.Join(slices.Compact(refusals), "\n"), m.describe())
 		}
 		m.t.Logf("the cut-over is repeated after: %s", lastError(err))
 		switch text := err.Error(); {
 		case strings.Contains(text, importer.ComputedColumnHint):
 			m.remedies = append(m.remedies, "finish:generated_values")
+			m.exceptions.Add(exception.ComputedColumn)
 			m.makeOrdinary(text)
 		case strings.Contains(text, "phxsql import abort"):
 			m.t.Fatalf("the cut-over asks for a second import: %s\n%s", lastError(err), m.describe())
+		case killed:
+			m.exceptions.Add(exception.KilledCutOver)
+		default:
+			m.exceptions.Add(exception.FailedCutOver)
 		}
 		if m.from.cluster != nil { // with a cluster as the source, the operator has stopped the writes, so do not wait for a write
 			m.awaitConnected()

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/exception"
 	"github.com/phxsql/phxsql/internal/harness/inventory"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
@@ -48,6 +49,8 @@ func TestGeneratedMigrations(t *testing.T) {
 			seeds = append(seeds, *migrationSeed+i)
 		}
 	}
+	var exceptions exception.Tally
+	t.Cleanup(func() { exceptions.Report(t) })
 	for _, seed := range seeds {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
 			fixture.Parallel(t)
@@ -60,11 +63,14 @@ func TestGeneratedMigrations(t *testing.T) {
 						m.refusal != nil, m.remedies)
 				}
 				if t.Failed() {
-					t.Logf("%v; repeat with: make migration-drill MIGRATION_SEED=%d MIGRATION_RUNS=1", plan, seed)
+					t.Logf("%v; repeat with: make drill NAME=migration SEED=%d RUNS=1", plan, seed)
 				}
 			})
 			m = newMigration(t, plan)
+			m.load.exceptions = &exceptions
 			m.run()
+			m.exceptions.AddIf(m.inventoryOptions().Legacy, exception.UnsignedJSON)
+			exceptions.Count(exception.Migration, m.exceptions...)
 		})
 	}
 }
@@ -150,6 +156,8 @@ type migration struct {
 	accepted []string       // names for --accept that a failed copy has recommended
 	remedies []string       // the findings and refusals for which the test has applied the recommended remedy
 	refusal  *regexp.Regexp // how the cut-over must be refused; nil if it must succeed
+
+	exceptions exception.Set
 }
 
 func newMigration(t *testing.T, plan migrationPlan) *migration {

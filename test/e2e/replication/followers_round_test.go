@@ -66,7 +66,7 @@ func runFollowerRound(t *testing.T, c *followerCluster, p *failoverdiff.Plan, to
 	r.run.Stop()
 	r.write(r.followers[1])
 	totals.note(r, time.Since(began), onMaster)
-	r.report("the new master differs from the old one", failoverdiff.Compare(before, r.read(r.followers[1].RW, p.Quiescent())))
+	r.report("the new master differs from the old one", r.run.Compare(before, r.read(r.followers[1].RW, p.Quiescent())))
 
 	restore()
 	<-ended
@@ -147,7 +147,7 @@ func (r *followerRound) compareMembers() {
 	r.catchUp()
 	for _, n := range r.Nodes {
 		if n != m {
-			r.report(fmt.Sprintf("node %d differs from the new master", n.ID), failoverdiff.Compare(want, r.read(n.RO, r.plan.Scenes)))
+			r.report(fmt.Sprintf("node %d differs from the new master", n.ID), r.run.Compare(want, r.read(n.RO, r.plan.Scenes)))
 		}
 	}
 }
@@ -175,7 +175,7 @@ func (r *followerRound) saveStatements() {
 	if r.t.Failed() {
 		path := filepath.Join(filepath.Dir(r.Nodes[0].Log()), "statements.txt")
 		r.must(os.WriteFile(path, []byte(r.run.Statements()), 0o600))
-		r.t.Logf("all statements are in %s; repeat with: make follower-drill FAILOVERS=1 FOLLOWER_SEED=%d FOLLOWER_SERIES=%s",
+		r.t.Logf("all statements are in %s; repeat with: make drill NAME=follower SEED=%d RUNS=1 FLAGS=-engine-series=%s",
 			path, r.plan.Seed, *fixture.EngineSeries)
 	}
 }

@@ -65,6 +65,9 @@ func TestFollowersMatchMaster(t *testing.T) {
 		}
 	}
 	t.Log(&totals.clients)
+	if *followerScenes == "" { // the limits assume the usual mix of scenes
+		totals.clients.Exceptions.Report(t)
+	}
 	if totals.clients.SyntaxErrors > 0 || totals.clients.Acknowledged <= totals.clients.Refused {
 		t.Error("the generated statements are invalid, or most of them are refused")
 	}

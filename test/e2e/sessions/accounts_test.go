@@ -2,13 +2,13 @@ package sessions
 
 import (
 	"flag"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/accountdiff"
+	"github.com/phxsql/phxsql/internal/harness/exception"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
@@ -42,7 +42,7 @@ func compareAccounts(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) {
 	if len(faults) == 0 {
 		t.Fatal("-accounts-faults must name a fault")
 	}
-	report := accountReport{exceptions: map[string]int{}}
+	var report accountReport
 	for i, sequences := range slices.Collect(slices.Chunk(accountSequences(t), *accountBatch)) {
 		fault, began := faults[i%len(faults)], time.Now()
 		results, err := tester.Run(fixture.Timeout(t, 8*time.Minute), sequences, fault)
@@ -51,9 +51,7 @@ func compareAccounts(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) {
 		t.Logf("%d sequences, %d comparisons, %d differences; the batch (%s) took %.1f s",
 			report.sequences, report.comparisons, report.differences, fault.Name, time.Since(began).Seconds())
 	}
-	for _, e := range slices.Sorted(maps.Keys(report.exceptions)) {
-		t.Logf("documented, %d times: %s", report.exceptions[e], e)
-	}
+	report.exceptions.Report(t)
 }
 
 func accountSequences(t *testing.T) (sequences []accountdiff.Sequence) {
@@ -69,7 +67,7 @@ func accountSequences(t *testing.T) (sequences []accountdiff.Sequence) {
 
 type accountReport struct {
 	sequences, comparisons, differences int
-	exceptions                          map[string]int
+	exceptions                          exception.Tally
 }
 
 // add counts the results of a batch, and fails the test for each difference.
@@ -77,15 +75,13 @@ func (a *accountReport) add(t *testing.T, results []accountdiff.Result, fault st
 	for _, r := range results {
 		a.sequences++
 		a.comparisons += r.Comparisons
-		for _, e := range r.Exceptions {
-			a.exceptions[e]++
-		}
+		a.exceptions.Count(exception.Sequence, r.Exceptions...)
 		if r.Difference == nil {
 			continue
 		}
 		t.Errorf("sequence %d differs: %v", r.Seed, r.Difference)
 		if a.differences++; a.differences <= *sessionShow {
-			t.Logf("after:\n%s\nrepeat with: make test-accounts ACCOUNTS=1 ACCOUNT_FLAGS='-accounts-seed %d -accounts-faults %s'",
+			t.Logf("after:\n%s\nrepeat with: make drill NAME=accounts SEED=%d RUNS=1 FLAGS='-accounts-faults %s'",
 				strings.Join(r.Trace, "\n"), r.Seed, fault)
 		}
 	}

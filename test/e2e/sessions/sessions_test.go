@@ -75,17 +75,10 @@ var (
 )
 
 // TestSessionsMatchStockServer compares a cluster with a stock MySQL server. It covers application
-// sessions on all three client ports, and account statements.
+// sessions on all three client ports.
 func TestSessionsMatchStockServer(t *testing.T) {
-	c := fixture.Start(t, drill.Options{Split: true, Extra: fmt.Sprintf(sessionLimits, fixture.Size("2s", "5s"), *sessionDrain)})
-	oracle := fixture.Engine
-	if *sessionOracle != "" {
-		oracle = mysqltest.Series(t, *sessionOracle)
-	}
-	args := append(slices.Clone(sessiondiff.OracleArgs), "--performance-schema=ON") // for sessiondiff.CountExecutions
-	stock := mysqltest.Start(quietOracle{t}, mysqltest.Options{Template: mysqltest.Template{Engine: oracle}, Args: args, TCP: true})
+	c, stock := startWithStockServer(t)
 	tester, skip := sessionTester(t, c, stock)
-	t.Run("splitting_rules", func(t *testing.T) { checkSplittingRules(t, c) })
 	t.Run("applications", func(t *testing.T) {
 		generate := func(seed uint64) sessiondiff.Session { return sessiondiff.Generate(seed, skip) }
 		compareSessions(t, tester, sessionPlans(t, c, *sessionFaults), *sessionCount, sessionRegressions, generate)
@@ -101,9 +94,28 @@ func TestSessionsMatchStockServer(t *testing.T) {
 		generate := func(seed uint64) sessiondiff.Session { return sessiondiff.GenerateReadOnly(seed, skip) }
 		compareSessions(t, tester, sessionPlans(t, c, "none"), *readOnlyCount, nil, generate)
 	})
+}
+
+// TestSplittingRulesAndAccounts covers what involves several sessions: the rules of the splitting port, a
+// drain, and account statements, which it compares with a stock server.
+func TestSplittingRulesAndAccounts(t *testing.T) {
+	testenv.OnlyFull(t)
+	c, stock := startWithStockServer(t)
+	t.Run("splitting_rules", func(t *testing.T) { checkSplittingRules(t, c) })
 	t.Run("second_connection", func(t *testing.T) { checkSecondConnection(t, c) })
 	t.Run("accounts_at_localhost", func(t *testing.T) { checkLocalhostAccount(t, c) })
 	t.Run("accounts", func(t *testing.T) { compareAccounts(t, c, stock) })
+}
+
+func startWithStockServer(t *testing.T) (*drill.Cluster, *mysqltest.Server) {
+	c := fixture.Start(t, drill.Options{Split: true, Extra: fmt.Sprintf(sessionLimits, fixture.Size("2s", "5s"), *sessionDrain)})
+	oracle := fixture.Engine
+	if *sessionOracle != "" {
+		oracle = mysqltest.Series(t, *sessionOracle)
+	}
+	args := append(slices.Clone(sessiondiff.OracleArgs), "--performance-schema=ON") // for sessiondiff.CountExecutions
+	stock := mysqltest.Start(quietOracle{t}, mysqltest.Options{Template: mysqltest.Template{Engine: oracle}, Args: args, TCP: true})
+	return c, stock
 }
 
 // sessionTester creates the schemas and accounts that the sessions need, on both the cluster and
@@ -113,6 +125,7 @@ func sessionTester(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) (*se
 		// Skip COM_CHANGE_USER. After that command, stock MySQL 8.4.2 keeps the previous account's
 		// roles, so its results cannot serve as the reference.
 		*sessionSkip = cmp.Or(*sessionSkip, "CHANGE_USER")
+		t.Logf("the sessions omit %s", *sessionSkip)
 	}
 	skip, err := regexp.Compile(cmp.Or(*sessionSkip, "^$"))
 	if err != nil || *sessionBatch < 1 || *sessionCount < 1 || *splitCount < 1 || *readOnlyCount < 1 {
@@ -196,6 +209,9 @@ func reportSessions(t *testing.T, tester *sessiondiff.Tester, report *sessiondif
 		t.Log(f.Describe())
 	}
 	t.Log(report)
+	if *sessionOnly == 0 { // the limits do not apply to copies of one session
+		report.Exceptions.Report(t)
+	}
 	if report.Differences > 0 {
 		t.Errorf("%d sessions differ from the stock server", report.Differences)
 	}

@@ -1,0 +1,81 @@
+package exception
+
+// product declares a shortcoming of the product, which may occur in the given percentage of the units.
+// A change that improves the product lowers the percentage.
+func product(name string, percent float64, unit Unit) *Kind {
+	return declare(Kind{name: name, percent: percent, unit: unit, product: true})
+}
+
+// Exceptions of the session comparison.
+var (
+	// ClosedAtKill is a session that the proxy closes with a truthful error after a failover.
+	ClosedAtKill = product("closed_at_kill", 75, ConnectedAtKill)
+	// RolledBackAtKill is a truthful error 1213 after a failover.
+	RolledBackAtKill = product("rolled_back_at_kill", 25, ConnectedAtKill)
+	// ResponseLostAtKill is a truthful error 1105 after a failover: the command has run, but its response is
+	// lost.
+	ResponseLostAtKill = product("response_lost_at_kill", 10, ConnectedAtKill)
+	// ClosedAtSwitchover is a session that is closed because its state, such as a lock, cannot migrate.
+	ClosedAtSwitchover = product("closed_at_switchover", 40, SessionAtSwitchover)
+	// ErrorAtSwitchover is a truthful error 1213 or 1105 after a switchover.
+	ErrorAtSwitchover = product("error_at_switchover", 25, SessionAtSwitchover)
+	// LostValue is a session that is closed because it reads a value, such as ROW_COUNT(), that has not
+	// migrated.
+	LostValue = product("lost_value", 15, Session)
+	// ChangedTrackers is a session that is closed because it has set a session_track_* variable in a multi-
+	// statement query.
+	ChangedTrackers = product("changed_trackers", 2, Session)
+	// RebuiltOK is an OK packet that was rebuilt from the log, without warnings, info, tracker data or index
+	// flags.
+	RebuiltOK = product("rebuilt_ok", 3, Session)
+	// LostTrackerData is pending session tracker data that a migration or an error of the proxy has discarded.
+	LostTrackerData = product("lost_tracker_data", 10, Session)
+	// LostAffectedRows is a CALL that reports 0 after a migration, instead of the previous statement's count.
+	LostAffectedRows = product("lost_affected_rows", 1, Session)
+	// LowerWarningCount is a response that repeats too few of the previous statement's warnings after a
+	// migration.
+	LowerWarningCount = product("lower_warning_count", 1, Session)
+	// NullVariableType is a user variable whose value is NULL, and whose type has not migrated.
+	NullVariableType = product("null_variable_type", 3, Session)
+	// RepeatedSplitQuery is a query that runs again on the master after an error or a warning on a follower.
+	RepeatedSplitQuery = product("repeated_split_query", 15, SplitQuery)
+)
+
+// Exceptions of the account comparison.
+var (
+	// UntranslatedGrant is a GRANT or REVOKE of ALL, RELOAD or REPLICATION SLAVE in a routine's dynamic SQL.
+	// The proxy normally rewrites such a statement to use other privileges, but it cannot rewrite SQL inside a
+	// routine. The same applies to a REVOKE of a privilege that clients cannot hold. The statement may fail. If
+	// it fails, it must change nothing, and error 1045 must have a remedy.
+	UntranslatedGrant = product("untranslated_grant", 30, Sequence)
+	// OutdatedID is a KILL inside a stored routine that names a connection ID from before a change of master,
+	// or from the handshake of an account at localhost. The KILL may fail with error 1094, or with 1095 if one
+	// of the node's own threads now has that ID. If the session still exists, the error must have a remedy. A
+	// KILL that fails must not end any session.
+	OutdatedID = product("outdated_id", 30, Sequence)
+	// AmbiguousID is a KILL whose connection ID has been assigned to two different sessions. The cluster may
+	// refuse the KILL as ambiguous. While any such ID exists, the cluster may also refuse every KILL inside a
+	// stored routine. A refused KILL must not end any session.
+	AmbiguousID = product("ambiguous_id", 30, Sequence)
+	// LostState is a session that is connected through the failed node, or that has called a stored routine.
+	// The cluster may close such a session at a failover.
+	LostState = product("lost_state", 60, Sequence)
+	// LostValueInRoutine is a call of a routine with dynamic SQL, in a session that has survived a failover.
+	// The session's LAST_INSERT_ID() was lost in the failover, and the dynamic SQL might read that value. The
+	// proxy may therefore close the session instead of running the routine.
+	LostValueInRoutine = product("lost_value_in_routine", 30, Sequence)
+	// PossibleTransaction is a session in which a CALL or EXECUTE has failed, and no statement has succeeded
+	// since. An ERR packet has no status flags, so the proxy cannot tell whether the failed statement began a
+	// transaction. After a failover, the session may therefore receive error 1213 (transaction rolled back).
+	PossibleTransaction = product("possible_transaction", 10, Sequence)
+)
+
+// Exceptions of the generated migrations.
+var (
+	// FailedCutOver is a cut-over that has to be repeated although no process was killed in it. The load may
+	// hold a lock, or keep changing tables, for longer than the cut-over waits.
+	FailedCutOver = product("failed_cut_over", 40, Migration)
+	// UnsignedJSON is a migration from MySQL 5.7, in which the JSON type UNSIGNED INTEGER is compared as
+	// INTEGER.
+	UnsignedJSON = product("unsigned_json", 25, Migration)
+)
