@@ -58,6 +58,9 @@ func TestForeignKeysDuringUpgrade(t *testing.T) {
 func upgradeWithForeignKey(t *testing.T, onDelete string) *drill.Cluster {
 	c, install := startPrevious(t)
 	ctx := fixture.Timeout(t, 5*time.Minute)
+	if fixture.CheckValue(c, fixture.Master(t, c, ctx), nativeKeys, "1") == nil {
+		testenv.RunBy(t, "test-mixed-old") // only releases before 1.1 log cascades by default
+	}
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.parent (id INT PRIMARY KEY)",
 		"CREATE TABLE shop.child (id INT PRIMARY KEY, parent INT, FOREIGN KEY (parent) REFERENCES shop.parent (id) ON DELETE "+onDelete+")",
 		"INSERT INTO shop.parent VALUES (1), (2)", "INSERT INTO shop.child VALUES (1, 1), (2, 2)"))
