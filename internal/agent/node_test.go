@@ -20,6 +20,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
@@ -120,6 +121,7 @@ func (n *node) waitMaster(t *testing.T, beyond uint64) api.MemberStatus {
 // it, kills mysqld, stops the node, and restarts the node with another cluster secret. Finally,
 // it deletes the log of the running node.
 func TestSingleNodeLifecycle(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	cfg := realConfig(t)
 	logCascades(&cfg)

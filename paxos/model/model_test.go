@@ -75,6 +75,7 @@ var runs = []run{
 }
 
 func TestProtocolIsVerifiedWithSpin(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NotShort(t)
 	for _, tool := range []string{"spin", "gcc"} {
 		if _, err := exec.LookPath(tool); err != nil {

@@ -13,6 +13,7 @@ import (
 )
 
 func TestFetchedToolRuns(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NotShort(t) // downloads packages
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

@@ -3,6 +3,7 @@ package failover
 import (
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -46,6 +47,7 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 }
 
 func TestPartitionedMasterStopsServing(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Namespaces: true})
 	fixture.InjectUnderLoad(t, c, drill.IsolateMaster, fixture.Size(1, 2))

@@ -48,6 +48,7 @@ type outcome struct {
 // clone, and must end up with the same data as the other members. The test covers three
 // combinations of role, work and failure; TestRejoinMatrix covers all of them.
 func TestNodesRejoin(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{Namespaces: true, Disks: true})
 	for _, x := range []cell{

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -26,6 +27,7 @@ import (
 // the other follower remains able to take over. Account and grant changes that clients make through
 // the log are not reported as differences.
 func TestAudit(t *testing.T) {
+	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[audit]\nrate = 50000\n[logging]\nlevel = \"debug\""})
 	ctx := fixture.Timeout(t, 8*time.Minute)

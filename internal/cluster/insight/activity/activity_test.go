@@ -25,6 +25,7 @@ var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 // The test compares the statistics with a model that records every execution. The simulated
 // server's counters wrap around, and the server restarts occasionally.
 func TestStatementStatisticsMatchModel(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NotShort(t)
 	type execution struct {
 		at      time.Time

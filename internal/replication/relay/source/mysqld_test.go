@@ -45,6 +45,7 @@ const testEpoch, testNode = 7, 3
 
 // The servers are started once. The subtests run in order and share one log.
 func TestRelayWithRealServers(t *testing.T) {
+	testenv.OnlyFull(t)
 	r := newRig(t)
 	refused := make(chan error, 1)
 	addr, source := r.serve(func(err error) {
