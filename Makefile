@@ -14,79 +14,24 @@ TEST_FLAGS    ?=
 SUBJECT       ?=
 SIM_TIME      ?= 60s
 FUZZ_TIME     ?= 10s
-SNAPSHOT_SCHEDULES ?= 1000000
-SNAPSHOT_FAULTS    ?= 100
 DRIVERS_FLAGS ?=
-EVENT_RUNS    ?= 10
-SESSIONS      ?= 100000
-SESSION_PORTS ?= applications|splitting_port|read_only_port
-SESSION_FLAGS ?=
-ACCOUNTS      ?= 10000
-ACCOUNT_FLAGS ?=
 OLD_ENGINES   ?= 8.4.2 9.5.0
-SOAK_FLAGS    ?= --faults 1000
-RESTORE_FLAGS ?= --restores 200 --faults 20
-DISK_ROUNDS   ?= 40
-DISK_SEED     ?= 1
 PREVIOUS      ?=
 EXTRA_PACKAGES ?=
 MIXED_TESTS   ?= DuringUpgrade
 SUITE_TESTS   ?= ^main[.]
 REPLAY_TESTS  ?= ^main[.](sp|sp-(bugs|dynamic|error|prelocking|vars)|sp_trans|signal|get_diagnostics|ps|ps_(1general|3innodb|10nestset|11bugs|ddl1)|multi_statement)$$
-BENCH_FLAGS   ?=
-PAIRED_ROWS   ?= all
-BACKUP_SIZE   ?= 1GiB
-FAILOVER_ROWS ?= 2000000
-FAILOVER_SESSIONS    ?= 5000
-FAILOVER_KILLS       ?= 5
-FAILOVER_SWITCHOVERS ?= 20
-FAILOVER_PROGRAM     ?=
-MEMORY_SESSIONS      ?= 10000
-SCALE_SIZE    ?= 1GiB
-SCALE_TABLES  ?= 4
-ALTER_FAULTS  ?= 500
-ALTER_FLAGS   ?=
 
-INCIDENT_FAULTS ?= 100
-INCIDENT_KILLS  ?= 50
-INCIDENT_SEED   ?= 1
-ENVIRONMENT_FAULTS   ?= 50
-ENVIRONMENT_SEEDS    ?= 1 2 3 4
-ENVIRONMENT_PARALLEL ?= 4
-ENVIRONMENT_FLAGS    ?=
-
-BATCH_FAULTS ?= 1000
-# With false, the master of batch-drill logs its cascades.
-NATIVE_KEYS  ?= true
-
-KEY_SCHEMAS ?= 2000
-KEY_FLAGS   ?=
-
-READER_FAULTS ?= 21
-READER_SEEDS  ?= 1 2 3 4
-# Optional readers: a class path with mysql-binlog-connector-java 0.30.3 and zstd-jni, and a Python
-# interpreter that can import mysql-replication 1.0.15.
-READER_CLASSPATH ?=
-READER_PYTHON    ?=
+# The parameters of 'drill' and 'bench'. These names are too common to take from the environment.
+NAME  =
+SEED  =
+RUNS  =
+FLAGS =
 
 # Optional drivers of test-connecting: a class path with MySQL Connector/J, and a Python interpreter
 # that can import MySQL Connector/Python 9.2 or later.
 CONNECTOR_J      ?=
 CONNECTOR_PYTHON ?=
-
-FAILOVERS        ?= 500
-FOLLOWER_SEED    ?= 1
-FOLLOWER_SERIES  ?=
-WORKLOADS        ?= 200
-WORKLOAD_SEED    ?= 1
-FOLLOWER_PROGRAM ?=
-FOLLOWER_FLAGS   ?=
-
-RECOVERY_RUNS      ?= 100
-HISTORIES          ?= 50
-MIGRATION_RUNS     ?= 100
-MIGRATION_SEED     ?= 1
-MIGRATION_PARALLEL ?= 3
 
 BIN  := bin/phxsql
 LONG := PHXSQL_TEST_LONG=1
@@ -106,7 +51,7 @@ ACTIONLINT = $(CACHE)/actionlint-$(ACTIONLINT_VERSION)/actionlint
 
 ##@ Build and run
 
-COMMON = build demo test-short test test-full race check test-long bench packages clean help-all
+COMMON = build demo test-short test test-full race check test-long drill bench packages clean help-all
 
 help: ## list the common targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / && index(" $(COMMON) ", " " $$1 " ") {printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -220,7 +165,8 @@ test-mysql84: ## 'test-e2e' with MySQL 8.4 as the engine; needs micromamba
 test-mixed: ## MIXED_TESTS on clusters that mix this release with the previous one from the git history
 	previous=$$(test/previous $(PREVIOUS)); test/run e2e -run '$(MIXED_TESTS)' -previous "$$previous" $(TEST_FLAGS)
 
-test-mixed-old: ## the same with a build before 1.0
+test-mixed-old: ## the same with 1.0 and with a build before it
+	$(MAKE) test-mixed PREVIOUS=89c43c2e
 	$(MAKE) test-mixed PREVIOUS=2aca8ef9
 
 sim: ## simulate consensus with fresh seeds for SIM_TIME
@@ -246,67 +192,7 @@ test-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and 
 test-connecting: ## the examples of the page Connecting while nodes fail; needs root, HAProxy and the drivers of test-drivers
 	$(GO_ENV) $(GO) test ./test/drivers -count=1 -v -timeout 40m -connecting -connector-j '$(CONNECTOR_J)' -connector-python '$(CONNECTOR_PYTHON)' $(TEST_FLAGS)
 
-failed-requests: ## count the failed requests of applications without retries in EVENT_RUNS runs of each event; needs what test-connecting needs
-	$(GO_ENV) $(GO) test ./test/drivers -count=1 -v -timeout 4h -run TestFailedRequests -runs $(EVENT_RUNS) $(TEST_FLAGS)
-
-test-sessions: ## compare SESSIONS generated sessions on each of SESSION_PORTS with a stock server across switchovers and kills
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 4h -run 'TestSessionsMatchStockServer/($(SESSION_PORTS))' \
-	  -sessions $(SESSIONS) -split-sessions $(SESSIONS) -read-only-sessions $(SESSIONS) -sessions-batch 1000 $(SESSION_FLAGS)
-
-test-accounts: ## compare ACCOUNTS sequences of account statements with a stock server across switchovers and kills
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/sessions -count=1 -v -timeout 3h -run TestSessionsMatchStockServer/accounts -accounts $(ACCOUNTS) -accounts-batch 100 $(ACCOUNT_FLAGS)
-
-##@ Soak and conformance tests
-
-soak: build ## run drills for hours; resumes after an interruption
-	./$(BIN) drill soak --dir .soak $(SOAK_FLAGS)
-
-snapshot-sim: ## simulate SNAPSHOT_SCHEDULES schedules with reverted and duplicated disks
-	$(GO) run ./internal/harness/sim/cmd/phxsim -seed 17 -step 17 -n $(SNAPSHOT_SCHEDULES) -j $$(nproc)
-
-snapshot-drill: build ## revert and duplicate the disks of real nodes SNAPSHOT_FAULTS times
-	./$(BIN) drill --loopback --rate 30 --workloads set,bank,registers --faults-of snapshot --each $$(($(SNAPSHOT_FAULTS) / 2))
-
-restore-drill: build ## back up under faults, then restore and verify 200 points in time
-	./$(BIN) drill --loopback --rate 100 --workloads set,bank,xa,ddl \
-	  --faults-of kill-master,kill-master-mysqld,kill-follower,kill-all,pause-master,switchover $(RESTORE_FLAGS)
-
-recovery-drill: ## RECOVERY_RUNS generated undos and restores on a cluster that is in use
-	$(GO_ENV) $(GO) test ./test/e2e/recovery -count=1 -v -timeout 6h -run TestRecoveryOfClusterInUse -recovery-runs $(RECOVERY_RUNS)
-
-history-drill: ## HISTORIES generated histories of operations, after which the backups must restore exactly
-	$(GO_ENV) $(GO) test ./test/e2e/recovery -count=1 -v -timeout 6h -run TestOperatorHistories -histories $(HISTORIES)
-
-alter-drill: ## inject ALTER_FAULTS faults into generated ALTER TABLE statements
-	$(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 6h -run TestAlterFaults -alter-faults $(ALTER_FAULTS) $(ALTER_FLAGS)
-
-follower-drill: ## FAILOVERS failovers under generated workloads from seed FOLLOWER_SEED on; compares all members
-	PHXSQL_TEST_SEED=$(FOLLOWER_SEED) $(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 6h -run TestFollowersMatchMaster \
-	  -follower-failovers $(FAILOVERS) -engine-series '$(FOLLOWER_SERIES)' -follower-program '$(abspath $(FOLLOWER_PROGRAM))' $(FOLLOWER_FLAGS)
-
-foreign-key-drill: ## KEY_SCHEMAS generated schemas with foreign keys, compared with MySQL 8.4 and a model across failovers; needs micromamba
-	$(GO_ENV) $(GO) test ./test/e2e/replication -count=1 -v -timeout 6h -run TestForeignKeysMatchMySQL84 -key-schemas $(KEY_SCHEMAS) $(KEY_FLAGS)
-
-reader-drill: ## replicas and binlog libraries resume across READER_FAULTS faults for each of READER_SEEDS; compares their rows
-	for seed in $(READER_SEEDS); do \
-	  PHXSQL_TEST_SEED=$$seed $(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 6h -run TestReadersResume -reader-faults $(READER_FAULTS) \
-	    -reader-classpath '$(READER_CLASSPATH)' -reader-python '$(READER_PYTHON)'; \
-	done
-
-batch-drill: ## BATCH_FAULTS faults of a follower that applies batches; checks its rows and GTIDs after each
-	$(LONG) $(GO_ENV) $(GO) test ./internal/replication/relay/source -count=1 -v -timeout 6h -run TestBatchedApply \
-	  -batch-faults $(BATCH_FAULTS) -batch-native-keys=$(NATIVE_KEYS) \
-	  -engine-series '$(FOLLOWER_SERIES)'
-
-catch-up-drill: ## WORKLOADS generated backlogs, some beside locking readers; checks the rows and the time to catch up
-	$(GO_ENV) $(GO) test ./internal/replication/relay/source -count=1 -v -timeout 6h -run TestCatchUpDrill \
-	  -catch-up-workloads $(WORKLOADS) -catch-up-seed $(WORKLOAD_SEED) -engine-series '$(FOLLOWER_SERIES)'
-
-migration-drill: ## MIGRATION_RUNS generated migrations from seed MIGRATION_SEED on; needs micromamba
-	$(GO_ENV) $(GO) test ./test/e2e/migration -count=1 -v -timeout 6h -parallel $(MIGRATION_PARALLEL) -run TestGeneratedMigrations -migration-runs $(MIGRATION_RUNS) -migration-seed $(MIGRATION_SEED)
-
-copy-drill: ## MIGRATION_RUNS copies into a cluster in use, from seed MIGRATION_SEED on; needs micromamba, Debian 12
-	$(GO_ENV) $(GO) test ./test/e2e/migration -count=1 -v -timeout 6h -run TestGeneratedCopies -copy-runs $(MIGRATION_RUNS) -migration-seed $(MIGRATION_SEED)
+##@ Conformance tests
 
 migration-apps: ## migrate WordPress and MediaWiki from MySQL 5.7 while in use; needs micromamba, Debian 12
 	$(GO_ENV) $(GO) test ./test/e2e/migration -count=1 -v -timeout 30m -run TestMigrateApplications -migration-apps
@@ -340,23 +226,6 @@ test-deploy: ## 'phxsql deploy' with interruptions, in containers with Debian 12
 	previous=$$(test/previous); \
 	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 60m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb -previous "$$previous" $(TEST_FLAGS)
 
-virtual-ip-drill: ## measure how fast the virtual IP moves after each kind of fault; needs root
-	$(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 30m -run TestVirtualIPMoves -virtual-ip-moves $(or $(MOVES),5)
-
-environment-drill: build ## ENVIRONMENT_FAULTS faults of DNS, ports, limits, certificates and clocks for each of ENVIRONMENT_SEEDS; needs root
-	printf '%s\n' $(ENVIRONMENT_SEEDS) | xargs -P $(ENVIRONMENT_PARALLEL) -I SEED \
-	  ./$(BIN) drill environment --random-seed SEED --faults $(ENVIRONMENT_FAULTS) --dir .environment/SEED $(ENVIRONMENT_FLAGS)
-
-incident-drill: ## INCIDENT_FAULTS harmful statements beside a stock server, and INCIDENT_KILLS ordinary kills; needs root and cgroup v1
-	$(GO) test ./test/e2e/incidents -count=1 -v -run 'TestIncidentDrill|TestOrdinaryKillsRefuseNothing' -timeout 4h \
-	  -incident-faults $(INCIDENT_FAULTS) -incident-kills $(INCIDENT_KILLS) -incident-seed $(INCIDENT_SEED)
-
-power-drill: ## cut the power of all nodes DISK_ROUNDS times; needs root and /dev/fuse
-	$(LONG) $(GO) test ./test/e2e/failover -count=1 -v -run TestPowerCuts -disk-rounds $(DISK_ROUNDS) -disk-seed $(DISK_SEED) -timeout 4h
-
-rejoin-matrix: ## each failure with each kind of work in flight; prints the recovery times
-	$(LONG) $(GO) test ./test/e2e/rejoin -count=1 -v -run TestRejoinMatrix -timeout 6h -rejoin-state $(CURDIR)/.rejoin.json
-
 mutants: ## check that the tests find each planted protocol bug
 	$(GO) run ./internal/harness/sim/cmd/phxmutants
 
@@ -373,54 +242,31 @@ mysql-suite: ## SUITE_TESTS of MySQL's regression suite, compared with a single 
 mysql-suite-drivers: ## the statements of REPLAY_TESTS through PHP's mysqli and PyMySQL, compared with a single server
 	$(GO) test ./test/e2e/proxy -count=1 -v -timeout 2h -run TestMySQLSuiteThroughDrivers -replay '$(REPLAY_TESTS)' $(TEST_FLAGS)
 
-##@ Benchmarks
+##@ Drills and benchmarks
 
-bench: build ## sysbench and TPC-C, compared with a single server and semi-sync
-	$(GO) run ./test/bench $(BENCH_FLAGS)
+DRILL = SEED=$(SEED) RUNS=$(RUNS) test/drill
 
-bench-paired: build ## PAIRED_ROWS in alternating slices, against the release PREVIOUS and against HAProxy, which must be installed
-	previous=$$(test/previous $(PREVIOUS)); $(GO_ENV) $(GO) run ./test/bench -paired $(PAIRED_ROWS) -systems "phxsql@$$previous,phxsql" $(BENCH_FLAGS)
+drill: ## run the drill or generator NAME, with optional SEED, RUNS and FLAGS; lists them without NAME
+	@$(DRILL) $(or $(NAME),list) $(FLAGS)
 
-bench-large: build ## the same with data of four times the buffer pool and limited memory; needs root, cgroup v1
-	for test in oltp_write_only tpcc; do \
-	  $(GO) run ./test/bench -tests $$test -rows 140000 -buffer-pool 64MiB -memory 512MiB $(BENCH_FLAGS); \
-	done
+bench: ## run the benchmark NAME with FLAGS, by default sysbench and TPC-C; NAME=list lists them
+	@test/benchmark $(or $(NAME),throughput) $(BENCH_FLAGS) $(FLAGS)
 
-bench-takeover: build ## throughput after a switchover and a restart, on a slow disk; needs root, cgroup v1
-	$(GO) run ./test/bench -takeover -tables 4 -rows 140000 -threads 16 -read-iops 150 \
-	  -systems phxsql,phxsql:innodb_buffer_pool_load_at_startup=OFF $(BENCH_FLAGS)
-
-bench-backup: build ## backup and restore of BACKUP_SIZE against mysqldump and mydumper
-	$(GO) run ./test/bench -backup $(BACKUP_SIZE) $(BENCH_FLAGS)
-
-bench-failover: ## RPO and RTO after faults and long statements on FAILOVER_ROWS, and beside FAILOVER_SESSIONS idle sessions; 0 skips a part
-	$(if $(FAILOVER_PROGRAM),PHXSQL_TEST_PROGRAM='$(abspath $(FAILOVER_PROGRAM))') $(LONG) $(GO_ENV) $(GO) test ./test/e2e/failover -count=1 -v -timeout 3h \
-	  -run TestRecoveryTime -recovery-rows $(FAILOVER_ROWS) -recovery-rounds $(FAILOVER_KILLS) \
-	  -recovery-sessions $(FAILOVER_SESSIONS) -recovery-switchovers $(FAILOVER_SWITCHOVERS)
-
-bench-scale: ## join, check, rebuild, backup, restore and restart with SCALE_SIZE in SCALE_TABLES
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/operations -count=1 -v -timeout 24h -run 'TestScale$$' -scale-size $(SCALE_SIZE) -scale-tables $(SCALE_TABLES) $(BENCH_FLAGS)
-
-bench-proxy: build ## the proxy against HAProxy, which must be installed
-	$(GO) run ./test/bench -door -threads 1,16,64 $(BENCH_FLAGS)
-
-bench-memory: build ## the memory of an agent with MEMORY_SESSIONS sessions, which need 2.2 file descriptors each
-	$(GO) run ./test/bench -sessions $(MEMORY_SESSIONS) $(BENCH_FLAGS)
-
-bench-split: build ## reads on the splitting port against the read-write port; needs root, cgroup v1
-	$(GO) run ./test/bench -split -cores 0.4 -threads 24 -tables 2 -rounds 5 -time 5s $(BENCH_FLAGS)
-
-bench-apps: build ## the master's CPU time for WordPress, Django and Node.js on both ports; needs Debian 12, Node.js
-	$(GO) run ./test/bench/apps $(BENCH_FLAGS)
-
-bench-rules: build ## a normal workload beside a flood of one query, with rules and through a failover
-	$(GO) run ./test/bench -overload -tables 1 -time 3s $(BENCH_FLAGS)
-
-bench-console: build web/node_modules ## the CPU time of an open web console, also with 5,000 sessions; needs Node.js and Chromium
-	npm --prefix web run bench
-
-bench-paxos: ## the consensus library against its peers; see BENCH_FLAGS=-help
-	cd test/paxosbench && $(GO) run . $(BENCH_FLAGS)
+# Short forms, which the manual uses.
+%-drill:
+	@$(DRILL) $* $(FLAGS)
+bench-%:
+	@test/benchmark $* $(BENCH_FLAGS) $(FLAGS)
+soak: FLAGS = $(SOAK_FLAGS)
+soak: soak-drill
+test-sessions: RUNS = $(SESSIONS)
+test-sessions: FLAGS = $(SESSION_FLAGS)
+test-sessions: sessions-drill
+failed-requests: FLAGS = $(TEST_FLAGS)
+failed-requests: failed-requests-drill
+test-accounts: accounts-drill
+snapshot-sim: snapshot-sim-drill
+rejoin-matrix: bench-rejoin
 
 # Rules that install or build the cached tools.
 
@@ -441,14 +287,3 @@ $(S3_SERVER):
 
 $(ACTIONLINT):
 	GOBIN=$(@D) $(GO_ENV) $(GO) install github.com/rhysd/actionlint/cmd/actionlint@$(ACTIONLINT_VERSION)
-
-# Earlier names of targets.
-life: test-fresh
-s3: test-s3
-upgrade: test-upgrade
-drivers: test-drivers
-sessions: test-sessions
-schema-tools: test-schema-tools
-compat: test-compat
-soak-disk: power-drill
-bench-door: bench-proxy

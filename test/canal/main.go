@@ -1,5 +1,5 @@
 // Command canal reads the changes of a table from the binary log with go-mysql's canal library, as
-// a Go application would. It prints the events that it receives, in the format that 'make compat'
+// a Go application would. It prints the events that it receives, in the format that 'make test-compat'
 // expects: one check and its result per line. With a database name and a binary log position as
 // arguments, it instead prints all changes to that database from that position on; see follower.
 package main

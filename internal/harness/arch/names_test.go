@@ -16,6 +16,7 @@ var (
 	otherSuite = regexp.MustCompile(`testenv\.(OnlyLong|RunBy)\(`)
 	sourcePath = regexp.MustCompile("(?:[ `(]|\\./)((?:internal|cmd|test|paxos|wal|vfs|samples|packaging|tools)/[\\w/.-]*\\w)")
 	makeTarget = regexp.MustCompile("(?m)(?:`|^)make ([a-z][\\w-]*)(?:`|$| +[#A-Z])")
+	namedEntry = regexp.MustCompile(`make ((?:drill|bench) NAME=[a-z][a-z-]*)`)
 	guarantee  = regexp.MustCompile(`(?m)^(\d+)\. \*\*(.*?)\.\*\*`)
 	testsRow   = regexp.MustCompile(`(?m)^\| (\d+) \| (.*?) \|(.*)\|$`)
 )
@@ -49,11 +50,11 @@ func testSuites(t *testing.T, dir string) map[string]suite {
 	return tests
 }
 
-// mentions searches the documentation and the Makefile for a pattern. For each match, it calls the
-// given function with the file name and the last submatch.
+// mentions searches the documentation and the make targets for a pattern. For each match, it calls
+// the given function with the file name and the last submatch.
 func mentions(t *testing.T, pattern *regexp.Regexp, check func(file, name string)) {
 	found := false
-	for _, file := range files(t, ".md", "Makefile") {
+	for _, file := range files(t, ".md", "Makefile", "test/drill", "test/benchmark") {
 		for _, m := range pattern.FindAllStringSubmatch(read(t, file), -1) {
 			found = true
 			check(file, m[len(m)-1])
@@ -83,9 +84,19 @@ func TestDocumentedPathsExist(t *testing.T) {
 
 func TestDocumentedMakeTargetsExist(t *testing.T) {
 	makefile := read(t, root+"/Makefile")
+	catalogs := map[string]string{"drill": read(t, root+"/test/drill"), "bench": read(t, root+"/test/benchmark")}
+	listed := func(target, name string) bool { return strings.Contains(catalogs[target], "\n"+name+") # ") }
 	mentions(t, makeTarget, func(file, name string) {
-		if !strings.Contains(makefile, "\n"+name+":") {
+		drill, isDrill := strings.CutSuffix(name, "-drill")
+		bench, isBench := strings.CutPrefix(name, "bench-")
+		short := (isDrill && listed("drill", drill)) || (isBench && listed("bench", bench))
+		if !short && !strings.Contains(makefile, "\n"+name+":") {
 			t.Errorf("%s: no make target %s", file, name)
+		}
+	})
+	mentions(t, namedEntry, func(file, command string) {
+		if target, name, _ := strings.Cut(command, " NAME="); name != "list" && !listed(target, name) {
+			t.Errorf("%s: 'make %s' has no entry %s", file, target, name)
 		}
 	})
 }

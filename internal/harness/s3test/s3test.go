@@ -21,7 +21,7 @@ const (
 )
 
 // Start runs the S3 server versitygw until the test ends, and returns the server's address. The
-// program is built by 'make s3'.
+// program is built by 'make test-s3'.
 func Start(t testing.TB, program string) (endpoint string) {
 	t.Helper()
 	dir := t.TempDir()

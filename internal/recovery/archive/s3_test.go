@@ -25,7 +25,7 @@ import (
 )
 
 // s3Server is the path of a real S3 server program, which TestRealObjectStore runs.
-var s3Server = flag.String("s3", "", "the `program` versitygw; 'make s3' builds it")
+var s3Server = flag.String("s3", "", "the `program` versitygw; 'make test-s3' builds it")
 
 // fakeS3 is an in-memory object store with small listing pages. It simulates failures that a real
 // server cannot produce on demand. TestRealObjectStore covers the normal behavior of a real server.
@@ -126,7 +126,7 @@ func TestBucketSatisfiesStoreContract(t *testing.T) {
 // The store works with a real S3 server.
 func TestRealObjectStore(t *testing.T) {
 	if *s3Server == "" {
-		testenv.RunBy(t, "s3")
+		testenv.RunBy(t, "test-s3")
 	}
 	store, err := Open("s3://"+s3test.Bucket+"/some/folder?endpoint="+s3test.Start(t, *s3Server), withKeys(t, s3test.ID, s3test.Secret, time.Minute))
 	if err != nil {

@@ -20,7 +20,7 @@ import (
 )
 
 // s3Server selects a real S3 server program for TestPointInTimeRecoveryFromS3.
-var s3Server = flag.String("s3", "", "the `program` versitygw; 'make s3' builds it")
+var s3Server = flag.String("s3", "", "the `program` versitygw; 'make test-s3' builds it")
 
 // attachAsStandby makes the restored cluster replicate from the original cluster, without copying
 // the data again.
@@ -269,7 +269,7 @@ func TestPointInTimeRecoveryAfterManyKills(t *testing.T) {
 
 func TestPointInTimeRecoveryFromS3(t *testing.T) {
 	if *s3Server == "" {
-		testenv.RunBy(t, "s3")
+		testenv.RunBy(t, "test-s3")
 	}
 	t.Setenv("AWS_ACCESS_KEY_ID", s3test.ID) // the nodes inherit this variable
 	t.Setenv("AWS_SECRET_ACCESS_KEY", s3test.Secret)

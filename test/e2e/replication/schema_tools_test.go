@@ -82,7 +82,7 @@ var toolsUnderTest = []schemaTool{{
 // fails, it is started again as documented. No acknowledged write may be lost.
 func TestSchemaChangeTools(t *testing.T) {
 	if !*schemaTools {
-		testenv.RunBy(t, "schema-tools")
+		testenv.RunBy(t, "test-schema-tools")
 	}
 	shared := fixture.Share(t, drill.Options{Extra: fixture.LongLease + "[audit]\ninterval = \"1s\"\nrate = 20000\n"})
 	shared.SetUp = func(t testing.TB, c *drill.Cluster) {

@@ -18,13 +18,13 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-var engines = flag.String("engines", "", "releases of MySQL of earlier series, oldest first, separated by commas; see 'make upgrade'")
+var engines = flag.String("engines", "", "releases of MySQL of earlier series, oldest first, separated by commas; see 'make test-upgrade'")
 
 // TestUpgradeToNewerSeries upgrades a cluster through several MySQL release series, node by node
 // and under load. At each step, one follower is upgraded first and then downgraded again.
 func TestUpgradeToNewerSeries(t *testing.T) {
 	if *engines == "" {
-		testenv.RunBy(t, "upgrade")
+		testenv.RunBy(t, "test-upgrade")
 	}
 	testenv.OnlyLong(t) // only the long suite lets nodes initialize their own data, which they must do here with the old series
 	newest := fixture.Engine.Basedir

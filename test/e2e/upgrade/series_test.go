@@ -98,7 +98,7 @@ func TestSeriesUpgradeIsCheckedFirst(t *testing.T) {
 // the upgrade completes with a full backup.
 func TestFailedMemberIsPutBack(t *testing.T) {
 	if *engines == "" {
-		testenv.RunBy(t, "upgrade")
+		testenv.RunBy(t, "test-upgrade")
 	}
 	c, earlier := startBeforeUpgrade(t, 3)
 	execute(t, c, hashedTable, hashedView, nativeAccount)
@@ -139,7 +139,7 @@ func checkAccountRepair(t *testing.T, c *drill.Cluster) {
 // series succeeds nevertheless if the log drops the table, and names the account that stops working.
 func TestRestoreIntoLaterSeriesPassesDroppedTable(t *testing.T) {
 	if *engines == "" {
-		testenv.RunBy(t, "upgrade")
+		testenv.RunBy(t, "test-upgrade")
 	}
 	c, earlier := startBeforeUpgrade(t, 1)
 	execute(t, c, hashedTable, nativeAccount)
