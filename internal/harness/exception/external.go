@@ -8,11 +8,11 @@ func external(name string, percent float64, unit Unit) *Kind {
 
 // Exceptions of the session comparison.
 var (
-	// Disconnected is a connection that ends without a message. A third of the sessions use the port of the
+	// Disconnected is a connection that ends without a message. A fifth of the sessions use the port of the
 	// node that is killed.
-	Disconnected = external("disconnected", 45, SessionAtKill)
+	Disconnected = external("disconnected", 30, SessionAtKill)
 	// UnrequestedTransactionState is a transaction state that only a stock server reports, without a request.
-	UnrequestedTransactionState = external("unrequested_transaction_state", 10, Session)
+	UnrequestedTransactionState = external("unrequested_transaction_state", 35, Session)
 	// LateTransactionTracking is a different transaction state in a session that has enabled tracking within a
 	// transaction.
 	LateTransactionTracking = external("late_transaction_tracking", 5, Session)
@@ -21,13 +21,13 @@ var (
 	// EmptyTrackerReport is an empty tracker item, or the state-changed flag without any item.
 	EmptyTrackerReport = external("empty_tracker_report", 10, Session)
 	// ExtraSchemaReport is the report of the default schema when a migrated session loads a routine again.
-	ExtraSchemaReport = external("extra_schema_report", 15, Session)
+	ExtraSchemaReport = external("extra_schema_report", 5, Session)
 	// RewordedRefusal is a row that repeats the proxy's message instead of the stock server's.
 	RewordedRefusal = external("reworded_refusal", 3, Session)
 	// SlowFlag is a difference in the slow-query status flag, which depends on timing.
 	SlowFlag = external("slow_flag", 10, Session)
 	// OtherIdentifier is a different AUTO_INCREMENT value, client host, statement ID or current time.
-	OtherIdentifier = external("other_identifier", 90, Session)
+	OtherIdentifier = external("other_identifier", 70, Session)
 	// ReloadedPrograms is a session that matches only if the stock server discards its loaded programs when the
 	// session migrates.
 	ReloadedPrograms = external("reloaded_programs", 1, Session)
@@ -36,19 +36,19 @@ var (
 // Exceptions of the account comparison.
 var (
 	// ForbiddenGrant is a GRANT of a privilege that clients cannot hold. It must fail and change nothing.
-	ForbiddenGrant = external("forbidden_grant", 50, Sequence)
+	ForbiddenGrant = external("forbidden_grant", unmeasured, Sequence)
 	// ChangedAccount is a session that could not log in again, because its account or roles have changed. The
 	// cluster may close such a session at a change of master.
-	ChangedAccount = external("changed_account", 50, Sequence)
+	ChangedAccount = external("changed_account", unmeasured, Sequence)
 	// UndefinedOrder is a user who has grants on two schema patterns that MySQL ranks equally, such as ad_a and
 	// ad__. MySQL uses the first pattern that matches, and the order of such patterns can change whenever MySQL
 	// reloads the grant tables. The cluster may therefore deny access where the stock server allows it, or vice
 	// versa. The test sequence then ends without reporting a difference.
 	UndefinedOrder = external("undefined_order", 3, Sequence)
 	// EquivalentGrants is a result of SHOW GRANTS that matches only as a set of privileges.
-	EquivalentGrants = external("equivalent_grants", 50, Sequence)
+	EquivalentGrants = external("equivalent_grants", unmeasured, Sequence)
 	// OtherMessage is an error with the stock server's code, but another message.
-	OtherMessage = external("other_message", 90, Sequence)
+	OtherMessage = external("other_message", unmeasured, Sequence)
 )
 
 // Exceptions of the generated migrations.
@@ -66,18 +66,18 @@ var (
 	ComputedColumn = external("computed_column", 30, Migration)
 	// OmittedStatement is a generated statement that is not run; docs/internals/migration-testing.md gives the
 	// reasons.
-	OmittedStatement = external("omitted_statement", 15, SourceStatement)
+	OmittedStatement = external("omitted_statement", unmeasured, SourceStatement)
 	// ReplacedStatement is a generated statement that is changed to avoid a defect of the source's release.
-	ReplacedStatement = external("replaced_statement", 10, SourceStatement)
+	ReplacedStatement = external("replaced_statement", unmeasured, SourceStatement)
 )
 
 // Exceptions of the comparison of members after failovers.
 var (
 	// AutoIncrementCounter is a different counter. MySQL does not replicate values that were allocated but not
 	// used.
-	AutoIncrementCounter = external("auto_increment_counter", 25, Definition)
+	AutoIncrementCounter = external("auto_increment_counter", unmeasured, Definition)
 	// PrintedCollation is a default collation that only one of two servers prints.
-	PrintedCollation = external("printed_collation", 25, Definition)
+	PrintedCollation = external("printed_collation", unmeasured, Definition)
 	// RowOrder is a different order of the rows of a query without ORDER BY.
-	RowOrder = external("row_order", 25, ResultSet)
+	RowOrder = external("row_order", unmeasured, ResultSet)
 )

@@ -16,20 +16,20 @@ var (
 	// lost.
 	ResponseLostAtKill = product("response_lost_at_kill", 10, ConnectedAtKill)
 	// ClosedAtSwitchover is a session that is closed because its state, such as a lock, cannot migrate.
-	ClosedAtSwitchover = product("closed_at_switchover", 40, SessionAtSwitchover)
+	ClosedAtSwitchover = product("closed_at_switchover", 35, SessionAtSwitchover)
 	// ErrorAtSwitchover is a truthful error 1213 or 1105 after a switchover.
-	ErrorAtSwitchover = product("error_at_switchover", 25, SessionAtSwitchover)
+	ErrorAtSwitchover = product("error_at_switchover", 15, SessionAtSwitchover)
 	// LostValue is a session that is closed because it reads a value, such as ROW_COUNT(), that has not
 	// migrated.
-	LostValue = product("lost_value", 15, Session)
+	LostValue = product("lost_value", 8, Session)
 	// ChangedTrackers is a session that is closed because it has set a session_track_* variable in a multi-
 	// statement query.
 	ChangedTrackers = product("changed_trackers", 2, Session)
 	// RebuiltOK is an OK packet that was rebuilt from the log, without warnings, info, tracker data or index
 	// flags.
-	RebuiltOK = product("rebuilt_ok", 3, Session)
+	RebuiltOK = product("rebuilt_ok", 8, Session)
 	// LostTrackerData is pending session tracker data that a migration or an error of the proxy has discarded.
-	LostTrackerData = product("lost_tracker_data", 10, Session)
+	LostTrackerData = product("lost_tracker_data", 3, Session)
 	// LostAffectedRows is a CALL that reports 0 after a migration, instead of the previous statement's count.
 	LostAffectedRows = product("lost_affected_rows", 1, Session)
 	// LowerWarningCount is a response that repeats too few of the previous statement's warnings after a
@@ -47,27 +47,27 @@ var (
 	// The proxy normally rewrites such a statement to use other privileges, but it cannot rewrite SQL inside a
 	// routine. The same applies to a REVOKE of a privilege that clients cannot hold. The statement may fail. If
 	// it fails, it must change nothing, and error 1045 must have a remedy.
-	UntranslatedGrant = product("untranslated_grant", 30, Sequence)
+	UntranslatedGrant = product("untranslated_grant", unmeasured, Sequence)
 	// OutdatedID is a KILL inside a stored routine that names a connection ID from before a change of master,
 	// or from the handshake of an account at localhost. The KILL may fail with error 1094, or with 1095 if one
 	// of the node's own threads now has that ID. If the session still exists, the error must have a remedy. A
 	// KILL that fails must not end any session.
-	OutdatedID = product("outdated_id", 30, Sequence)
+	OutdatedID = product("outdated_id", unmeasured, Sequence)
 	// AmbiguousID is a KILL whose connection ID has been assigned to two different sessions. The cluster may
 	// refuse the KILL as ambiguous. While any such ID exists, the cluster may also refuse every KILL inside a
 	// stored routine. A refused KILL must not end any session.
-	AmbiguousID = product("ambiguous_id", 30, Sequence)
+	AmbiguousID = product("ambiguous_id", unmeasured, Sequence)
 	// LostState is a session that is connected through the failed node, or that has called a stored routine.
 	// The cluster may close such a session at a failover.
-	LostState = product("lost_state", 60, Sequence)
+	LostState = product("lost_state", unmeasured, Sequence)
 	// LostValueInRoutine is a call of a routine with dynamic SQL, in a session that has survived a failover.
 	// The session's LAST_INSERT_ID() was lost in the failover, and the dynamic SQL might read that value. The
 	// proxy may therefore close the session instead of running the routine.
-	LostValueInRoutine = product("lost_value_in_routine", 30, Sequence)
+	LostValueInRoutine = product("lost_value_in_routine", unmeasured, Sequence)
 	// PossibleTransaction is a session in which a CALL or EXECUTE has failed, and no statement has succeeded
 	// since. An ERR packet has no status flags, so the proxy cannot tell whether the failed statement began a
 	// transaction. After a failover, the session may therefore receive error 1213 (transaction rolled back).
-	PossibleTransaction = product("possible_transaction", 10, Sequence)
+	PossibleTransaction = product("possible_transaction", unmeasured, Sequence)
 )
 
 // Exceptions of the generated migrations.

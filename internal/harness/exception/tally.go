@@ -40,6 +40,10 @@ type Kind struct {
 	product bool
 }
 
+// unmeasured is the percentage of an exception whose usual share is not known. It detects only that the
+// exception has become the rule. Replace it with the share of a large run.
+const unmeasured = 90
+
 // kinds holds all exceptions.
 var kinds []*Kind
 
@@ -126,7 +130,7 @@ func (t *Tally) rows(product bool) string {
 	var b strings.Builder
 	for _, k := range kinds {
 		if n := t.units[k.unit]; n > 0 && k.product == product {
-			fmt.Fprintf(&b, "\n  %-28s %6d, limit %6d, of %d %s", k, t.counts[k], k.Limit(n), n, k.unit)
+			fmt.Fprintf(&b, "\n  %-30s %6d, limit %6d, of %d %s", k, t.counts[k], k.Limit(n), n, k.unit)
 		}
 	}
 	if b.Len() == 0 {

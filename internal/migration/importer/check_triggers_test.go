@@ -6,7 +6,6 @@ import (
 )
 
 func TestCheckRefusesTriggersThatNeedLoggedCascades(t *testing.T) {
-	testenv.OnlyFull(t)
 	t.Parallel()
 	old := startSource(t, "--loose-innodb-native-foreign-keys=OFF", "--loose-enable-cascade-triggers=ON")
 	source, err := OpenSource(testContext(t), old.Config)
