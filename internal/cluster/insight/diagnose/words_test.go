@@ -23,52 +23,46 @@ var update = flag.Bool("update", false, "add the words of new messages to words.
 // vocabularyWord matches what may be in the vocabulary. It has no digits, so it never admits a number.
 var vocabularyWord = regexp.MustCompile(`^(--)?[a-z]+(([-_./][a-z]+)*|'[a-z]+)$`)
 
-// With -update, this test adds the words of the program's messages to words.txt.
+// A word that is missing from the vocabulary would become "?" in bug reports. With -update, this test adds
+// the words of the program's messages to words.txt.
 func TestVocabulary(t *testing.T) {
-	if *update {
-		updateVocabulary(t)
-		return
-	}
 	for word := range vocabulary() {
 		if !vocabularyWord.MatchString(word) {
 			t.Errorf("%q is not a word", word)
 		}
 	}
+	missing := missingWords(t)
+	if *update {
+		words := slices.AppendSeq(missing, maps.Keys(vocabulary()))
+		slices.Sort(words)
+		if err := os.WriteFile("words.txt", []byte(strings.Join(words, "\n")+"\n"), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if len(missing) > 0 {
+		t.Errorf("words.txt lacks %q; run 'go test ./internal/cluster/insight/diagnose -run Vocabulary -update'", missing)
+	}
 }
 
-func updateVocabulary(t *testing.T) {
+func missingWords(t *testing.T) []string {
 	messages := slices.Concat(programMessages(t), config.SharedKeys())
 	for n := range 134 {
 		messages = append(messages, strings.TrimRight(syscall.Errno(n).Error()+" "+syscall.Signal(n).String(), " 0123456789"))
 	}
-	words := maps.Clone(vocabulary())
+	words := map[string]bool{}
 	for word := range strings.FieldsSeq(strings.ToLower(strings.Join(messages, " "))) {
-		if word = strings.Trim(word, "()[],;:.'"); vocabularyWord.MatchString(word) {
+		if word = strings.Trim(word, "()[],;:.'"); vocabularyWord.MatchString(word) && !vocabulary()[word] {
 			words[word] = true
 		}
 	}
-	var out strings.Builder
-	width := 0
-	for _, word := range slices.Sorted(maps.Keys(words)) {
-		if width+len(word) >= 100 {
-			out.WriteString("\n")
-			width = 0
-		} else if width > 0 {
-			out.WriteString(" ")
-		}
-		out.WriteString(word)
-		width += len(word) + 1
-	}
-	if err := os.WriteFile("words.txt", []byte(out.String()+"\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	return slices.Sorted(maps.Keys(words))
 }
 
 // programMessages returns the string literals of a node's code that are lowercase phrases.
 func programMessages(t *testing.T) (messages []string) {
 	phrase := regexp.MustCompile(`^[^\n]*\b[a-z]+ [a-z]+\b[^\n]*$`)
+	skipped := regexp.MustCompile(`^(\.\w.*|bin|cmd|harness|lab|samples|test|testdata|tools|vendor|web)$`)
 	err := filepath.WalkDir("../../../..", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && slices.Contains(strings.Fields(".git bin cmd harness lab samples test testdata tools web"), d.Name()) {
+		if err == nil && d.IsDir() && skipped.MatchString(d.Name()) {
 			return fs.SkipDir
 		}
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
