@@ -8,7 +8,7 @@ import (
 
 func TestParseProcStat(t *testing.T) {
 	s, err := parseStat([]byte("7 (my) sqld (x) S 1 2 3 4 5 6 7 8 9 10 21 34 0 0 20 0 1 0 77 4096 3"))
-	if want := (Stat{Parent: 1, Busy: 550 * time.Millisecond, Resident: 3 * int64(os.Getpagesize())}); err != nil || s != want {
+	if want := (Stat{Parent: 1, Busy: 550 * time.Millisecond, Resident: 3 * int64(os.Getpagesize()), Faults: 7, exiting: true}); err != nil || s != want {
 		t.Errorf("%+v, %v; want %+v", s, err, want)
 	}
 	for _, wrong := range []string{"", "7 (x", "7 (x) S 1 2", "7 (x) S 1 2 3 4 5 6 7 8 9 10 x 34 0 0 20 0 1 0 77 4096 3"} {
