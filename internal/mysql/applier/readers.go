@@ -13,7 +13,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/logtext"
-	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -100,7 +99,8 @@ func (w *readerWatch) end(ctx context.Context, id uint32, limit time.Duration) e
 	all, _ := w.replica.sessions.Processes(ctx) // the session must end even if it cannot be described
 	reason, flush := conflictIn(all)
 	w.replica.Logger().Warn("session terminated: its lock has delayed replication", "connection", id, "limit", limit,
-		telemetry.KeyUser, all[id].User, telemetry.KeyStatement, withoutValues(all[id].Statement), telemetry.KeyReason, reason)
+		telemetry.KeyUser, all[id].User, telemetry.KeyStatement, logtext.Line(all[id].Statement, logtext.UnknownMode, logtext.Aborted, logtext.MaxLength),
+		telemetry.KeyReason, reason)
 	w.policy.Disconnect(id, limit, readerPause, flush)
 	if err := w.replica.sessions.End(ctx, uint64(id)); err != nil {
 		return err
@@ -128,16 +128,6 @@ func conflictIn(all map[uint32]sqladmin.Process) (reason string, flush bool) {
 		return "replication waits for a lock", false
 	}
 	return flusher + " makes replication wait until running statements have closed their tables", true
-}
-
-// withoutValues prepares a statement of the process list for the node's log. Its session's sql_mode is not known.
-func withoutValues(text string) string {
-	var script sqltext.Script
-	rewrite.Recognize(&script, text, rewrite.Syntax{Doubts: sqltext.DoubtQuotes | sqltext.DoubtEscapes})
-	if len(script.Statements) == 0 {
-		return ""
-	}
-	return logtext.WithoutValues(&script.Statements[0], logtext.Aborted)
 }
 
 // blockingReaders returns the client sessions that block a replication worker, and whether any other

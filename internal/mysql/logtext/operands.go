@@ -82,7 +82,7 @@ func (o *operands) follow(i int) bool {
 		if o.writes {
 			o.begin(true)
 		}
-	case t.Is("from", "join", "left", "right", "inner", "cross", "where", "on", "set", "group", "order", "having", "limit", "union", "for", "update"):
+	case t.Is("from", "join", "left", "right", "inner", "cross", "where", "on", "set", "group", "order", "having", "limit", "union", "for", "update", "lock"):
 		o.beginClause(i)
 	default:
 		o.clauses = o.clauses || t.Is("call", "do")

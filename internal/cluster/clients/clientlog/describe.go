@@ -128,28 +128,13 @@ func (d *describer) slow(e *proxy.CommandEvent) []api.ClientRecord {
 		r.Server = d.member(e.Server)
 	}
 	validity := validityOf(&r)
-	r.Normalized = statementField(withoutValues(script, validity))
+	r.Normalized = statementField(logtext.ScriptWithoutValues(script, validity))
 	r.NormalizedSummary = logtext.Summary(r.Normalized)
 	r.Statement = rowdata.Value(r.Normalized)
 	if validity != logtext.Invalid && !logtext.MayHavePassword(script) {
 		r.Statement = rowdata.Value(statementField(e.Text))
 	}
 	return []api.ClientRecord{r}
-}
-
-func withoutValues(script *sqltext.Script, v logtext.Validity) string {
-	var b strings.Builder
-	for i := 0; i < len(script.Statements) && b.Len() <= logtext.MaxLength; i++ {
-		s := &script.Statements[i]
-		if i > 0 {
-			b.WriteString("; ")
-		}
-		b.WriteString(logtext.WithoutValues(s, v))
-		if v == logtext.Invalid || !s.Certain() || (v != logtext.Valid && logtext.MentionsSecret(s.Text())) { // what follows may be the rest of a string
-			break
-		}
-	}
-	return b.String()
 }
 
 var classEvents = map[logtext.Class]string{
@@ -192,7 +177,7 @@ func (d *describer) access(e *proxy.CommandEvent) (records []api.ClientRecord) {
 	default:
 		return nil
 	}
-	command.Statement = rowdata.Value(statementField(withoutValues(script, validityOf(&command))))
+	command.Statement = rowdata.Value(statementField(logtext.ScriptWithoutValues(script, validityOf(&command))))
 	return append(records, command)
 }
 

@@ -5,12 +5,10 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
 	"github.com/phxsql/phxsql/internal/mysql/logtext"
-	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -56,7 +54,8 @@ func findSuspects(running []proxy.Running, p proof, minimum time.Duration) (s su
 		if !listed {
 			i = len(s.list)
 			groups[key] = i
-			s.list = append(s.list, events.Suspect{Statement: withoutValues(r), Account: accountOf(r), Took: r.Took})
+			text := cmp.Or(logtext.Line(r.Text, r.Syntax, logtext.Aborted, events.MaxSuspectStatement), "(unknown text)")
+			s.list = append(s.list, events.Suspect{Statement: text, Account: accountOf(r), Took: r.Took})
 		}
 		s.list[i].Sessions++
 		if at >= 0 && i == 0 {
@@ -108,33 +107,11 @@ func patternsOf(text string, mode sqltext.Mode) (patterns []fingerprint.Pattern)
 	return patterns
 }
 
-func withoutValues(r proxy.Running) string {
-	const maxStatements = 16
-	var script sqltext.Script
-	rewrite.Recognize(&script, r.Text, r.Syntax)
-	var texts []string
-	for i := range min(len(script.Statements), maxStatements) {
-		text := logtext.WithoutValues(&script.Statements[i], logtext.Aborted)
-		texts = append(texts, cmp.Or(logtext.Summary(text), text))
-	}
-	return printable(display.Clip(cmp.Or(strings.Join(texts, "; "), "(unknown text)"), events.MaxSuspectStatement))
-}
-
 func accountOf(r proxy.Running) string {
 	const maxUser = 128
 	host := "localhost"
 	if r.Client.IsValid() {
 		host = r.Client.Unmap().String()
 	}
-	return printable(display.Clip(r.User, maxUser)) + "@" + host
-}
-
-// printable replaces the characters with which a name could control a terminal.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) {
-			return '?'
-		}
-		return r
-	}, s)
+	return logtext.Printable(display.Clip(r.User, maxUser)) + "@" + host
 }
