@@ -7,6 +7,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
 	"github.com/phxsql/phxsql/internal/mysql/logtext"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -179,7 +181,8 @@ func (d *dispatcher) endMasterRead() {
 func (d *dispatcher) describeRead(c *placement.Count) {
 	c.Schema = d.command.Schema
 	for f := range fingerprint.Each(d.command.Text, d.command.Mode) {
-		c.Statement = cmp.Or(logtext.Summary(string(f.Exact)), string(f.Exact[:min(len(f.Exact), maxShownStatement)]))
+		text := logtext.Line(string(f.Exact), rewrite.Syntax{}, logtext.Unproven, logtext.MaxLength) // a name can be a value without its quotes
+		c.Statement = cmp.Or(logtext.Summary(text), display.Prefix(text, maxShownStatement))
 		c.Fingerprint = f.Digest()
 	}
 }
