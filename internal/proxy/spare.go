@@ -13,8 +13,8 @@ import (
 // refused at its login, unless Options.MayUseSpare accepts its user name.
 
 // spareLookupTimeout limits the check whether a user may exceed a limit on sessions; see
-// Options.MayUseSpare.
-const spareLookupTimeout = 2 * time.Second
+// Options.MayUseSpare. It is MySQL's connect_timeout, because a server at its limit is often slow.
+const spareLookupTimeout = 10 * time.Second
 
 // spareSessions returns the number of sessions that may exceed a limit. There are none if TLS
 // passes through to the server, because the proxy then cannot see the user name.
