@@ -140,7 +140,7 @@ type Agent struct {
 	claims      *claims.Cluster
 	incidents   *incident.Examiner
 	canaries    *health.Checks
-	diskGuard   *runaway.Guard
+	diskGuard   *runaway.Disks
 	crowd       runaway.Crowd
 	memoryGuard *runaway.Guard
 	switchovers *switchovers

@@ -16,7 +16,7 @@ import (
 type healthChecks struct {
 	*health.Checks
 	server *applier.Controls
-	disk   *runaway.Guard
+	disk   *runaway.Disks
 }
 
 func (h healthChecks) Problems(passed time.Duration) []decide.Problem {

@@ -8,13 +8,14 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/failover/runaway"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 )
 
 // newGuards builds the components that end statements which exhaust disk space or memory.
-func newGuards(a *Agent) (disk, memory *runaway.Guard) {
+func newGuards(a *Agent) (disk *runaway.Disks, memory *runaway.Guard) {
 	o := runaway.Options{Server: a.db.Sessions, PID: a.db.PID, Clients: a.proxy, Record: a.events.Record, Logger: a.log}
-	return runaway.ForDisk(o, filepath.Dir(a.db.Socket()), int64(a.cfg.Health.MinFree)), runaway.ForMemory(o)
+	return runaway.ForDisks(o, filepath.Dir(a.db.Socket()), datadir.LogDir(a.cfg.Node.DataDir), int64(a.cfg.Health.MinFree)), runaway.ForMemory(o)
 }
 
 // logDiskFull reports whether the log is waiting for space that the end of a statement will not free.

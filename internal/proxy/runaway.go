@@ -35,6 +35,17 @@ func (p *Proxy) InterruptStatement(connection uint32, code uint16, message strin
 	return true
 }
 
+// RefuseCommit keeps the open transaction of a connection from committing; see limitTransaction. The result is false
+// if the proxy does not control the connection.
+func (p *Proxy) RefuseCommit(connection uint32, code uint16, message string) bool {
+	s := p.localSession(connection)
+	if s == nil {
+		return false
+	}
+	s.stages.size.refusal.Store(new(failure(code, stateGeneral, message)))
+	return true
+}
+
 // ReleaseConnection closes a connection of the local server between two commands, so that the server frees its
 // resources. If possible, the session continues on a new connection, as after a switchover. Otherwise it
 // ends with the given error. The result is false if the proxy does not control the connection, or if the

@@ -36,9 +36,9 @@ type lab struct {
 	onCluster, onStock *bystanders
 }
 
-func newLab(t *testing.T, limitsMemory bool) *lab {
+func newLab(t *testing.T, limitsMemory bool, prepare ...func(*testing.T, *drill.Node)) *lab {
 	l := &lab{}
-	l.Cluster, l.cluster = startCluster(t, limitsMemory)
+	l.Cluster, l.cluster = startCluster(t, limitsMemory, prepare...)
 	l.onCluster = startBystanders(t, l.cluster)
 	return l
 }

@@ -36,6 +36,9 @@ type kind struct {
 
 const crossJoin = " FROM shop.orders a, shop.orders b WHERE a.id <= 300 AND b.note <> '" + secret + "'" // 1.1 GB of notes
 
+// cachePerUpdate is what an update of all orders adds to the binary log cache, in bytes.
+const cachePerUpdate = 1000 * 2 * 3840
+
 var kinds = []kind{
 	{disk, "temporary-table", "SELECT COUNT(*) MARK FROM (SELECT a.id, b.note" + crossJoin + " LIMIT 900000) report"},
 	{disk, "sort", "SELECT label MARK FROM shop.labels ORDER BY id % 1000"},
@@ -63,12 +66,14 @@ type fault struct {
 	onFollower bool
 	port       int   // the node that the client connects to, if not onFollower
 	room       int64 // the bytes of disk space or memory that are left
+	cache      int64 // the size of a transaction's binary log cache
 }
 
 // newFault derives a fault of one of the given kinds from a seed.
 func newFault(seed uint64, from []kind) fault {
 	r := rand.New(rand.NewPCG(seed, 1))
 	f := fault{kind: from[r.IntN(len(from))], mark: fmt.Sprintf("fault_%d_", seed), retries: r.IntN(2) == 0, port: r.IntN(3), room: (130 + r.Int64N(60)) << 20}
+	f.cache = 2 * f.room / 3 // the cache fits, but its copy in the binary log does not
 	f.onFollower = strings.HasPrefix(f.statement, "SELECT") && f.family != storm && r.IntN(4) == 0
 	f.statement = strings.ReplaceAll(f.statement, "MARK", f.mark)
 	if f.family == locks { // the statement has finished, so the report names the idle session
@@ -128,7 +133,7 @@ func (f fault) submit(ctx context.Context, db *sql.DB) error {
 		return err
 	}
 	defer tx.Rollback()
-	for range 2 * f.room / 3 / (1000 * 2 * 3840) { // the cache fits, but its copy in the binary log does not
+	for range f.cache / cachePerUpdate {
 		if _, err := tx.ExecContext(ctx, f.statement); err != nil {
 			return err
 		}

@@ -22,6 +22,7 @@ const volumeSize = 2 << 30
 // machine is the volume and the memory of one server. The volume is a tmpfs, which fills faster than a disk.
 type machine struct {
 	volume  string
+	scarce  string // the volume that faults shrink
 	cgroup  string // empty if the memory cannot be limited
 	pidFile string
 	admin   *sql.DB // bypasses the proxy
@@ -48,7 +49,7 @@ func newMachine(t *testing.T, volume, errorLog string, limitsMemory bool) *machi
 		}
 		must(t, unix.Unmount(volume, unix.MNT_DETACH))
 	})
-	m := &machine{volume: volume}
+	m := &machine{volume: volume, scarce: volume}
 	if limitsMemory {
 		m.cgroup = newCgroup(t)
 	}
@@ -69,7 +70,7 @@ func newCgroup(t *testing.T) string {
 	return dir
 }
 
-func (m *machine) free() int64 { return datadir.FreeSpace(m.volume) }
+func (m *machine) free() int64 { return datadir.FreeSpace(m.scarce) }
 
 // logSize returns the size of the replicated log, which grows by whole segments.
 func (m *machine) logSize() (size int64) {
@@ -83,13 +84,13 @@ func (m *machine) logSize() (size int64) {
 }
 
 func (m *machine) resize(size int64) error {
-	return unix.Mount("", m.volume, "", unix.MS_REMOUNT, fmt.Sprint("size=", size))
+	return unix.Mount("", m.scarce, "", unix.MS_REMOUNT, fmt.Sprint("size=", size))
 }
 
 // leaveSpace shrinks the volume until the given number of bytes is free.
 func (m *machine) leaveSpace(bytes int64) error {
 	m.logBefore = m.logSize()
-	size, free := datadir.Volume(m.volume)
+	size, free := datadir.Volume(m.scarce)
 	return m.resize(size - free + bytes)
 }
 

@@ -59,7 +59,7 @@ func (s *system) exec(t *testing.T, statements ...string) {
 const inCgroup = "#!/bin/sh\n[ -z \"$DRILL_CGROUP\" ] || echo $$ >\"$DRILL_CGROUP/cgroup.procs\" || exit\nexec %q \"$@\"\n"
 
 // startCluster starts three nodes, each on a machine of its own.
-func startCluster(t *testing.T, limitsMemory bool) (*drill.Cluster, *system) {
+func startCluster(t *testing.T, limitsMemory bool, prepare ...func(*testing.T, *drill.Node)) (*drill.Cluster, *system) {
 	dir := fixture.TempDir(t)
 	program := filepath.Join(dir, "phxsql")
 	must(t, os.WriteFile(program, fmt.Appendf(nil, inCgroup, fixture.Program), 0o700))
@@ -75,6 +75,9 @@ func startCluster(t *testing.T, limitsMemory bool) (*drill.Cluster, *system) {
 		m.pidFile = filepath.Join(fixture.MysqldDir(n), "mysqld.pid")
 		n.Env = []string{"DRILL_CGROUP=" + m.cgroup}
 		fixture.SeedData(t, n, fixture.Engine)
+		for _, f := range prepare {
+			f(t, n)
+		}
 		s.machines, s.ports = append(s.machines, m), append(s.ports, n.RW)
 	}
 	t.Cleanup(c.Close)

@@ -9,7 +9,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
@@ -29,7 +28,7 @@ func (c *Crowd) Run(ctx context.Context, log *slog.Logger, server *sqladmin.Sess
 	for range retry.Every(ctx, time.Second) {
 		var sessions map[uint32]*session
 		if full() {
-			sessions, _ = listSessions(ctx, server, "TRUE") // after an error, nothing is named
+			sessions, _ = listSessions(ctx, server, "TRUE") // after an error, fewer sessions are counted
 		}
 		_ = panics.Confine(log, func() error { // after a panic, the last description stays
 			c.description.Store(describeCrowd(sessions))
@@ -47,7 +46,7 @@ func describeCrowd(sessions map[uint32]*session) string {
 		if !s.running || s.text == "" {
 			continue
 		}
-		key := fmt.Sprintf("sessions of user %q are running: %s", s.user, display.Clip(s.withoutValues(logtext.Unproven), maxLength))
+		key := fmt.Sprintf("sessions of user %q are running: %s", s.user, s.statement(logtext.Unproven, maxLength))
 		counts[key]++
 		if counts[key] > counts[most] {
 			most = key

@@ -6,36 +6,45 @@ import (
 	"database/sql"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"os"
 	"strings"
+	"sync/atomic"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
-// ForDisk returns a Guard that keeps reserve bytes free on the volume of dir. A reserve of 0 disables it.
-func ForDisk(o Options, dir string, reserve int64) *Guard {
-	return &Guard{o: o, resource: disk{o.Server, dir}, limits: limits{reserve: reserve, least: 4 << 20}, name: "disk space", code: wire.CodeTableFull}
-}
-
-// disk is the space on the data volume.
+// disk is the space on the volume of one content.
 type disk struct {
-	server *sqladmin.Sessions
-	dir    string
+	server          *sqladmin.Sessions
+	content         content
+	dataDir, logDir string
+	layout          atomic.Pointer[layout]
 }
 
-func (d disk) free() (int64, bool) {
-	size, free := datadir.Volume(d.dir)
-	return free, size > 0
+func (d *disk) free(ctx context.Context, pid int) (free, level int64, known bool) {
+	if !d.locate(ctx, pid) {
+		return 0, 0, false
+	}
+	l := d.layout.Load()
+	size, free := datadir.Volume(l.dirs[d.content])
+	_, forCaches := datadir.Volume(l.dirs[tempFiles])
+	return free, free + l.copies()*forCaches, size > 0
 }
 
-func (d disk) measure(ctx context.Context, before, now *sample) error {
-	if len(now.sessions) == 0 {
+func (d *disk) measure(ctx context.Context, before, now *sample) error {
+	l := d.layout.Load()
+	if err := d.measureCaches(ctx, l, now); err != nil || len(now.sessions) == 0 {
+		return err
+	}
+	if l.has[dataFiles] || l.has[tempFiles] {
+		estimateFiles(before, now)
+	}
+	if !l.has[dataFiles] {
 		return nil
 	}
-	estimateFiles(before, now)
-	measureCaches(now)
 	now.tablespaces = map[uint32]int64{}
 	const query = "SELECT id, size FROM information_schema.innodb_session_temp_tablespaces WHERE state = 'ACTIVE'"
 	return d.server.QueryRows(ctx, "list temporary tablespaces", query, nil, func(row *sql.Rows) error {
@@ -54,13 +63,15 @@ func (d disk) measure(ctx context.Context, before, now *sample) error {
 // MySQL does not tell who owns the files of sorts, joins and DDL. InnoDB builds indexes in threads of its own, so
 // the server's remaining writes are attributed to the statements that do that.
 func estimateFiles(before, now *sample) {
-	now.counter = bytesWritten(fmt.Sprintf("/proc/%d/io", now.pid))
+	_, written := proc.IO(now.pid) // without what mysqld sends to sockets
+	now.counter = int64(written)
 	lost := max(0, before.free-now.free)
 	remaining := min(lost, now.counter-before.counter)
 	var builders []*session
 	for id, s := range now.sessions {
 		if s.running {
-			s.counter = bytesWritten(fmt.Sprintf("/proc/%d/task/%d/io", now.pid, s.thread))
+			_, written = proc.ThreadIO(now.pid, s.thread)
+			s.counter = int64(written)
 		}
 		if old := before.sessions[id]; s.continues(old) {
 			taken := max(0, min(lost, s.counter-old.counter))
@@ -76,18 +87,46 @@ func estimateFiles(before, now *sample) {
 	}
 }
 
-// bytesWritten returns the counter wchar of a process or thread, or 0 if that has exited. It does not include
-// what mysqld sends to sockets.
-func bytesWritten(file string) (n int64) {
-	text, _ := os.ReadFile(file)
-	_, _ = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", new(int64), &n)
-	return n
+// measureCaches accounts for all binary log caches. It adds their idle owners to the sample, because those can
+// commit at any time.
+func (d *disk) measureCaches(ctx context.Context, l *layout, now *sample) error {
+	for _, c := range openCaches(now.pid) {
+		local := c.server == l.serverID // a replicated transaction has the connection ID of its origin
+		if local && now.sessions[c.connection] == nil {
+			idle, err := listSessions(ctx, d.server, fmt.Sprint("id = ", c.connection))
+			if err != nil {
+				return err
+			}
+			maps.Copy(now.sessions, idle)
+		}
+		s := now.sessions[c.connection]
+		if !local || s == nil {
+			if l.has[dataFiles] {
+				now.applying += c.size
+			}
+			continue
+		}
+		if l.has[tempFiles] {
+			s.cache = c.size
+		}
+		s.commit = l.copies() * c.size
+		if s.committing() { // the free space already reflects a part of the copies
+			s.commit = min(s.commit, c.size)
+		}
+	}
+	return nil
 }
 
-// measureCaches finds the sessions' binary log caches among the server's open files without a name. Files
+// cache is the file of a binary log cache.
+type cache struct {
+	server, connection uint32
+	size               int64
+}
+
+// openCaches finds the large binary log caches among the server's open files without a name. Files
 // that are closed meanwhile are skipped.
-func measureCaches(now *sample) {
-	dir := fmt.Sprintf("/proc/%d/fd/", now.pid)
+func openCaches(pid int) (caches []cache) {
+	dir := fmt.Sprintf("/proc/%d/fd/", pid)
 	entries, _ := os.ReadDir(dir)
 	head := make([]byte, 2048)
 	for _, e := range entries {
@@ -105,28 +144,31 @@ func measureCaches(now *sample) {
 		}
 		n, _ := f.Read(head)
 		f.Close()
-		if s := now.sessions[cacheOwner(head[:n])]; s != nil {
-			s.cache = info.Size()
+		if c, ok := parseCache(head[:n]); ok {
+			c.size = info.Size()
+			caches = append(caches, c)
 		}
 	}
+	return caches
 }
 
-// cacheOwner returns the connection ID in the Query event that begins a binary log cache, or 0 for another file.
+// parseCache reads the Query event that begins a binary log cache. It returns false for another file.
 //
 //	| time: 4 | type: 1 | server: 4 | length: 4 | position: 4 | flags: 2 | connection: 4 | ... | 0 | statement |
-func cacheOwner(head []byte) uint32 {
+func parseCache(head []byte) (cache, bool) {
 	const (
 		queryEvent   = 2
 		typeAt       = 4
+		serverAt     = 5
 		lengthAt     = 9
 		connectionAt = 19
 	)
 	if len(head) < connectionAt+4 || head[typeAt] != queryEvent {
-		return 0
+		return cache{}, false
 	}
 	length := binary.LittleEndian.Uint32(head[lengthAt:])
 	if length > uint32(len(head)) || (!bytes.HasSuffix(head[:length], []byte("\x00BEGIN")) && !bytes.Contains(head[:length], []byte("\x00XA START "))) {
-		return 0
+		return cache{}, false
 	}
-	return binary.LittleEndian.Uint32(head[connectionAt:])
+	return cache{server: binary.LittleEndian.Uint32(head[serverAt:]), connection: binary.LittleEndian.Uint32(head[connectionAt:])}, true
 }

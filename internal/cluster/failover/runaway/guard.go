@@ -39,6 +39,7 @@ const (
 // Clients ends statements with an error that explains why; see proxy.Proxy.
 type Clients interface {
 	InterruptStatement(connection uint32, code uint16, message string) bool
+	RefuseCommit(connection uint32, code uint16, message string) bool
 	ReleaseConnection(ctx context.Context, connection uint32, code uint16, message string) bool
 }
 
@@ -53,8 +54,9 @@ type Options struct {
 
 // resource is something that statements can exhaust.
 type resource interface {
-	// free returns the available bytes, or false if they are unknown.
-	free() (int64, bool)
+	// free returns the available bytes. The level, whose origin is arbitrary, falls by at least as much as the
+	// usage of the sessions grows.
+	free(ctx context.Context, pid int) (free, level int64, known bool)
 	// measure fills in the usage of the sessions in now. The sample before is empty for a new server process.
 	measure(ctx context.Context, before, now *sample) error
 }
@@ -101,12 +103,15 @@ func (g *Guard) Run(ctx context.Context) {
 	}
 	g.ending, g.reported = map[uint32]bool{}, map[string]time.Time{}
 	var last sample
-	var peak int64 // the most that was free since the last sample
+	var peak int64 // the highest level since the last sample
 	for pause := minPause; retry.Sleep(ctx, pause) == nil; {
 		pause = retry.UntilTick(maxPause)
-		free, known := g.resource.free()
 		pid := g.o.PID()
-		if !known || pid == 0 {
+		if pid == 0 {
+			continue
+		}
+		free, level, known := g.resource.free(ctx, pid)
+		if !known {
 			continue
 		}
 		if free >= g.limits.reserve {
@@ -114,15 +119,15 @@ func (g *Guard) Run(ctx context.Context) {
 			g.sufficedAt = time.Now()
 			g.mu.Unlock()
 		}
-		peak = max(peak, free)
+		peak = max(peak, level)
 		margin := g.limits.margin(free, &last)
-		if peak-free >= max(margin/4, 1<<20) || (last.growing(g.limits) && time.Since(last.at) >= maxPause) {
+		if peak-level >= max(margin/4, 1<<20) || (last.growing(g.limits) && time.Since(last.at) >= maxPause) {
 			if err := g.examine(ctx, pid, &last); err != nil {
 				g.o.Logger.Debug("usage of sessions not measured", telemetry.KeyError, err)
 				pause = maxPause / 10
 				continue
 			}
-			peak = last.free
+			peak = last.level
 		}
 		if margin < fastestGrowth {
 			pause = max(minPause, time.Duration(margin)*time.Second/fastestGrowth)
@@ -173,11 +178,11 @@ func (g *Guard) sample(ctx context.Context, pid int, before *sample) (*sample, e
 	if err != nil {
 		return nil, err
 	}
-	free, known := g.resource.free()
+	free, level, known := g.resource.free(ctx, pid)
 	if !known {
 		return nil, fmt.Errorf("measure the free %s", g.name)
 	}
-	now := &sample{at: time.Now(), pid: pid, free: free, sessions: sessions}
+	now := &sample{at: time.Now(), pid: pid, free: free, level: level, sessions: sessions}
 	if err := g.resource.measure(ctx, before, now); err != nil {
 		return nil, err
 	}
@@ -186,9 +191,13 @@ func (g *Guard) sample(ctx context.Context, pid int, before *sample) (*sample, e
 }
 
 // end interrupts a session's statement, and waits until it has ended. If the connection then still holds
-// much of the resource, end closes it.
+// much of the resource, end closes it. A large transaction cannot commit from the start, because an interruption
+// can fall between two of its statements.
 func (g *Guard) end(ctx context.Context, pid int, victim *session) error {
 	cause := "because the server is running out of " + g.name + " (hint: see 'phxsql why')"
+	if victim.cache+victim.commit > 0 && !g.o.Clients.RefuseCommit(victim.id, g.code, "the transaction is refused, "+cause) {
+		return g.o.Server.End(ctx, uint64(victim.id))
+	}
 	if victim.running && !g.o.Clients.InterruptStatement(victim.id, g.code, "the statement was ended, "+cause) {
 		if err := g.o.Server.Interrupt(ctx, victim.id); err != nil {
 			return err
@@ -231,10 +240,10 @@ func (g *Guard) awaitEnd(ctx context.Context, pid int, victim *session) (*sessio
 func (g *Guard) report(s *session, free int64) {
 	statement := "(unknown text)"
 	_ = panics.Confine(g.o.Logger, func() error { // the statement is ended in any case
-		statement = s.withoutValues(logtext.Aborted)
+		statement = s.statement(logtext.Aborted, maxReported)
 		return nil
 	})
-	reason := fmt.Sprintf("connection %d of user %q used about %s of %s, and %s were left: %s",
+	reason := fmt.Sprintf("connection %d of user %q needed about %s of %s, and %s were left: %s",
 		s.id, s.user, display.Size(s.usage()), g.name, display.Size(max(free, 0)), statement)
 	g.o.Logger.Warn("runaway statement ended", telemetry.KeyConn, s.id, telemetry.KeyUser, s.user, telemetry.KeyReason, reason)
 	for key, at := range g.reported {

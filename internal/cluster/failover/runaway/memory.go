@@ -1,11 +1,7 @@
 package runaway
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"os"
-	"strconv"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/proc"
@@ -22,7 +18,10 @@ func ForMemory(o Options) *Guard {
 // memory is the memory of the machine, or of the node's cgroup.
 type memory struct{}
 
-func (memory) free() (int64, bool) { return proc.AvailableMemory() }
+func (memory) free(context.Context, int) (free, level int64, known bool) {
+	free, known = proc.AvailableMemory()
+	return free, free, known
+}
 
 // measure divides the growth of the server's resident memory among the statements, in proportion to the page
 // faults of their threads. The faults alone would not do: pages differ in size, and may have been freed again.
@@ -31,25 +30,16 @@ func (memory) measure(_ context.Context, before, now *sample) error {
 	if err != nil {
 		return err
 	}
-	now.resident, now.counter = stat.Resident, pageFaults(fmt.Sprintf("/proc/%d/stat", now.pid))
+	now.resident, now.counter = stat.Resident, stat.Faults
 	perFault := float64(now.resident-before.resident) / float64(max(1, now.counter-before.counter))
 	for id, s := range now.sessions {
 		if s.running {
-			s.counter = pageFaults(fmt.Sprintf("/proc/%d/task/%d/stat", now.pid, s.thread))
+			thread, _ := proc.ThreadStat(now.pid, s.thread) // zero if the thread has exited
+			s.counter = thread.Faults
 		}
 		if old := before.sessions[id]; s.continues(old) {
 			s.estimate = max(0, old.estimate+int64(perFault*float64(max(0, s.counter-old.counter))))
 		}
 	}
 	return nil
-}
-
-// pageFaults returns the minor page faults of a process or thread, or 0 if that has exited.
-func pageFaults(file string) (n int64) {
-	const minorFaults = 7 // among the fields after the name
-	text, _ := os.ReadFile(file)
-	if fields := bytes.Fields(text[bytes.LastIndexByte(text, ')')+1:]); len(fields) > minorFaults {
-		n, _ = strconv.ParseInt(string(fields[minorFaults]), 10, 64)
-	}
-	return n
 }

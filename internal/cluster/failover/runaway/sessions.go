@@ -5,13 +5,9 @@ import (
 	"context"
 	"database/sql"
 	"strings"
-	"unicode"
 
 	"github.com/phxsql/phxsql/internal/mysql/logtext"
-	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
-	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // maxReported is the length in bytes at which a reported statement is truncated.
@@ -30,12 +26,16 @@ type session struct {
 	counter     int64 // the kernel's counter for the thread, from which estimate is derived
 	estimate    int64 // what the running statement has taken since it was first seen
 	tablespaces int64 // the session temporary tablespaces, which shrink only when the connection ends
-	cache       int64 // the file of the binary log cache
+	cache       int64 // the file of the binary log cache, if it is on this volume
+	commit      int64 // what the commit of that cache will add
 	growth      int64 // since the previous sample
 	ahead       int64 // the expected growth within reactionTime
 }
 
-func (s *session) usage() int64 { return max(s.estimate, s.tablespaces+s.cache) }
+// held returns what the session occupies now.
+func (s *session) held() int64 { return max(s.estimate, s.tablespaces+s.cache) }
+
+func (s *session) usage() int64 { return s.held() + s.commit }
 
 // continues reports whether the session still runs the statement that it ran in an earlier sample.
 func (s *session) continues(old *session) bool {
@@ -46,21 +46,9 @@ func (s *session) committing() bool {
 	return strings.Contains(s.state, "semi-sync") || strings.Contains(s.state, "handler commit")
 }
 
-// withoutValues returns the session's statement in a form that the role viewer may see.
-func (s *session) withoutValues(v logtext.Validity) string {
-	// The session's sql_mode is unknown, so it is also unknown where a string with a backslash ends.
-	text, _, _ := strings.Cut(s.text, `\`)
-	var script sqltext.Script
-	rewrite.Recognize(&script, text, rewrite.Syntax{})
-	if text == "" || len(script.Statements) == 0 {
-		return "its statement had already finished"
-	}
-	text = logtext.WithoutValues(&script.Statements[0], v)
-	if len(text) > maxReported { // otherwise keep the select list, which may be the cause
-		text = cmp.Or(logtext.Summary(text), text)
-	}
-	printable := strings.FieldsFunc(text, unicode.IsControl)
-	return display.Clip(strings.Join(printable, " "), maxReported)
+// statement returns the session's statement in a form that the role viewer may see.
+func (s *session) statement(v logtext.Validity, limit int) string {
+	return cmp.Or(logtext.Line(s.text, logtext.UnknownMode, v, limit), "its statement had already finished")
 }
 
 // listSessions returns the client sessions that meet a condition on the process list.
@@ -74,7 +62,7 @@ func listSessions(ctx context.Context, server *sqladmin.Sessions, condition stri
 		return err
 	})
 	if err != nil || len(sessions) == 0 {
-		return nil, err
+		return sessions, err
 	}
 	err = server.QueryRows(ctx, "list threads", `SELECT t.processlist_id, COALESCE(t.thread_os_id, 0), e.event_id, COALESCE(e.sql_text, '')
 		FROM performance_schema.threads t STRAIGHT_JOIN performance_schema.events_statements_current e ON e.thread_id = t.thread_id

@@ -25,10 +25,7 @@ func (l limits) floor() int64 { return min(l.reserve/2, maxFloor) }
 
 // margin returns how far the free amount can fall before a statement may have to be ended.
 func (l limits) margin(free int64, last *sample) int64 {
-	var needed int64
-	for _, s := range last.sessions {
-		needed = max(needed, s.cache)
-	}
+	needed := last.promised()
 	if free < l.reserve {
 		return max(0, min(free-l.floor(), l.reserve-free)-needed)
 	}
@@ -40,11 +37,22 @@ type sample struct {
 	at       time.Time
 	pid      int
 	free     int64
+	level    int64 // see resource.free
+	applying int64 // like session.commit, for replication and the other sessions that are never ended
 	counter  int64 // like session.counter, for the whole process
 	resident int64
 	sessions map[uint32]*session
 	// tablespaces has session.tablespaces for all connections, including the idle ones that sessions omits.
 	tablespaces map[uint32]int64
+}
+
+// promised returns what the open transactions need for their commits. If that is missing, mysqld aborts.
+func (now *sample) promised() int64 {
+	sum := now.applying
+	for _, s := range now.sessions {
+		sum += s.commit
+	}
+	return sum
 }
 
 // compare derives each session's growth from the previous sample.
@@ -86,10 +94,15 @@ func (l limits) grows(s *session) bool { return s.growth > 0 && s.usage() >= l.l
 // these and the connections in ending will release is enough.
 func (l limits) victims(now *sample, ending map[uint32]bool) (victims []*session) {
 	var used, released int64
+	left := now.free - now.promised()
+	release := func(s *session) {
+		left += s.commit     // at once, because the commit is refused
+		released += s.held() // only after the rollback
+	}
 	for _, s := range now.sessions {
-		used += s.usage()
-		if ending[s.id] {
-			released += s.usage()
+		used += s.held()
+		if ending[s.id] && !s.committing() {
+			release(s)
 		}
 	}
 	reserve := l.reserve
@@ -98,14 +111,16 @@ func (l limits) victims(now *sample, ending map[uint32]bool) (victims []*session
 	}
 	largestFirst := func(a, b *session) int { return cmp.Or(cmp.Compare(b.usage(), a.usage()), cmp.Compare(a.id, b.id)) }
 	for _, s := range slices.SortedFunc(maps.Values(now.sessions), largestFirst) {
-		if ending[s.id] || !l.grows(s) || s.committing() {
+		if ending[s.id] || s.committing() {
 			continue
 		}
-		left := now.free - s.cache // the commit copies the cache to the binary log
-		// A session that would use up the rest by itself cannot wait for the others to release theirs.
-		if left+released < max(reserve, l.floor()+s.ahead) || (s.ahead >= l.least && left < s.ahead) {
+		short := left+released < max(reserve, l.floor()+s.ahead)
+		// Neither a session that would use up the rest by itself nor a commit waits for the others to release theirs.
+		tooFast := s.ahead >= l.least && left < s.ahead
+		cannotCommit := s.commit > 0 && s.usage() >= l.least && left < 0
+		if cannotCommit || (l.grows(s) && (short || tooFast)) {
 			victims = append(victims, s)
-			released += s.usage()
+			release(s)
 		}
 	}
 	return victims

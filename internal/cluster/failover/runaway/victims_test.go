@@ -13,6 +13,10 @@ func TestVictims(t *testing.T) {
 	const mib = 1 << 20
 	large, small := session{estimate: 500 * mib, growth: mib}, session{estimate: 10 * mib, growth: mib}
 	fast := session{estimate: 400 * mib, growth: mib, ahead: 100 * mib}
+	idle := session{cache: 200 * mib, commit: 200 * mib}
+	writing, committing := idle, idle
+	writing.growth = mib
+	committing.state = "waiting for handler commit"
 	for _, c := range []struct {
 		name     string
 		free     int64
@@ -29,9 +33,15 @@ func TestVictims(t *testing.T) {
 		{"little usage", 0, []session{{estimate: mib, growth: mib}}, 0, nil},
 		{"the shortage has another cause", 40, []session{small}, 0, nil},
 		{"the last bytes", 30, []session{small}, 0, []uint32{1}},
-		{"the commit would not fit", 260, []session{large, {cache: 200 * mib, growth: mib}}, 0, []uint32{2}},
-		{"the commit fits", 270, []session{{cache: 200 * mib, growth: mib}}, 0, nil},
-		{"the commit has begun", 70, []session{{cache: 200 * mib, growth: mib, state: "waiting for handler commit"}}, 0, nil},
+		{"the commit would not fit", 260, []session{small, writing}, 0, []uint32{2}},
+		{"the commit fits", 270, []session{writing}, 0, nil},
+		{"the commit has begun", 70, []session{committing}, 0, nil},
+		{"growth beside a commit", 260, []session{committing, small}, 0, []uint32{2}},
+		{"growth beside a commit that was refused too late", 260, []session{committing, small}, 1, []uint32{2}},
+		{"growth beside an idle transaction", 260, []session{idle, small}, 0, []uint32{2}},
+		{"only one of two commits fits", 300, []session{writing, writing}, 0, []uint32{1}},
+		{"the commit fits only after a rollback", 190, []session{writing, large}, 2, []uint32{1}},
+		{"an idle transaction no longer fits", 190, []session{idle}, 0, []uint32{1}},
 	} {
 		now := &sample{free: c.free * mib, sessions: map[uint32]*session{}}
 		for i, s := range c.sessions {
@@ -78,7 +88,7 @@ func TestReportedStatementHasNoValues(t *testing.T) {
 		"SELECT 0" + strings.Repeat(" + LENGTH(note)", 20) + ", (SELECT a FROM t) FROM u",
 		`CREATE TABLE u SELECT a FROM t WHERE c = 4111`,
 	} {
-		got := (&session{text: text}).withoutValues(logtext.Aborted)
+		got := (&session{text: text}).statement(logtext.Aborted, maxReported)
 		if !strings.Contains(got, "SELECT a FROM t") || strings.Contains(got, "secret") || strings.ContainsAny(got, "4\x1b") {
 			t.Errorf("%q is reported as %q", text, got)
 		}
