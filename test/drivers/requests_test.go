@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -21,6 +22,7 @@ var (
 	runs       = flag.Int("runs", 0, "count the failed requests in this many runs of each event; see 'make failed-requests'")
 	onlyEvents = flag.String("events", "", "run only these events, separated by commas")
 	program    = flag.String("program", "", "the absolute path of the phxsql program to test, instead of this source tree")
+	upgradeTo  = flag.String("upgrade-to", "", "the absolute path of the program that an upgrade installs, instead of a copy of the tested one")
 	lease      = flag.Duration("lease", 0, "consensus.lease, for a machine that is too busy for the default")
 )
 
@@ -49,21 +51,26 @@ var eventGroups = []struct {
 	open   func(*testing.T) *shop
 	events []event
 }{
-	{"defaults", func(t *testing.T) *shop { return openShop(t, startShopCluster(t, fixture.Engine), usualLifetime) }, []event{
+	{"defaults", func(t *testing.T) *shop { return openShop(t, fixture.Engine, usualLifetime) }, []event{
 		{"nothing", func(*shop, int) {}},
 		{"switchover", func(s *shop, _ int) { s.run("switchover") }},
 		{"mysqld-option", (*shop).changeStartupOption},
 		{"rolling-restart", func(s *shop, _ int) { s.run("rolling-restart") }},
+		{"upgrade", func(s *shop, run int) { s.changeProgram(run) }},
 		{"reboot-master", func(s *shop, _ int) { s.reboot(s.master()) }},
 		{"reboot-holder", func(s *shop, _ int) { s.reboot(s.holder()) }},
-		{"kill-mysqld", func(s *shop, _ int) { fixture.NoError(s.t, s.master().KillServer()) }},
 	}},
-	{"short lifetime", func(t *testing.T) *shop { return openShop(t, startShopCluster(t, fixture.Engine), shortLifetime) }, []event{
+	{"short lifetime", func(t *testing.T) *shop { return openShop(t, fixture.Engine, shortLifetime) }, []event{
 		{"rolling-restart-wait", func(s *shop, _ int) { s.run("rolling-restart", "--drain-wait", longerWait.String()) }},
+		{"upgrade-wait", func(s *shop, run int) { s.changeProgram(run, "--drain-wait", longerWait.String()) }},
 		{"maintenance-wait", (*shop).maintain},
 	}},
 	{"patch releases", openShopOnPatchRelease, []event{
 		{"mysql-patch", (*shop).changePatchRelease},
+	}},
+	{"failures", func(t *testing.T) *shop { return openShop(t, fixture.Engine, usualLifetime, viaSurvivor) }, []event{
+		{"kill-mysqld", func(s *shop, _ int) { fixture.NoError(s.t, s.master().KillServer()) }},
+		{"kill-machine", (*shop).killMachine},
 	}},
 }
 
@@ -82,9 +89,7 @@ func TestFailedRequests(t *testing.T) {
 		}
 		t.Run(group.name, func(t *testing.T) {
 			s := group.open(t)
-			for _, c := range s.clients {
-				c.takeResults() // the start of the clients is no event
-			}
+			s.discardResults() // the start of the clients is no event
 			for _, e := range events {
 				s.measure(e, &table)
 			}
@@ -114,19 +119,20 @@ func selectedEvents(t *testing.T) []string {
 
 // measure runs an event repeatedly, and adds its rows to the table, also if a run ends the test.
 func (s *shop) measure(e event, table *strings.Builder) {
-	tallies := make([]tally, len(addressKinds))
+	tallies := make([]tally, len(s.kinds))
 	var rows string
 	defer func() { table.WriteString(rows) }()
 	for run := 1; run <= *runs; run++ {
 		if deadline, ok := s.t.Deadline(); ok && time.Until(deadline) < time.Minute {
 			s.t.Fatal("the test's timeout leaves no time for another run")
 		}
+		s.spareSurvivor()
 		s.awaitTransactions(openTransactions)
 		s.t.Logf("%s %s, run %d", time.Now().Format(time.TimeOnly), e.name, run)
 		e.do(s, run)
 		s.settle()
 		rows = ""
-		for i, kind := range addressKinds {
+		for i, kind := range s.kinds {
 			s.count(&tallies[i], kind)
 			rows += tallies[i].row(e.name, kind)
 		}
@@ -134,8 +140,8 @@ func (s *shop) measure(e event, table *strings.Builder) {
 	}
 }
 
-func startShopCluster(t *testing.T, engine install.Install) *drill.Cluster {
-	opt := drill.Options{Namespaces: true, Split: true, SkipTimeZones: true}
+func startShopCluster(t *testing.T, engine install.Install, program string) *drill.Cluster {
+	opt := drill.Options{Program: program, Namespaces: true, Split: true, SkipTimeZones: true}
 	if *lease != 0 {
 		opt.Extra = fmt.Sprintf("[consensus]\nlease = %q\n", *lease)
 	}
@@ -150,6 +156,41 @@ func (s *shop) master() *drill.Node {
 func (s *shop) reboot(n *drill.Node) {
 	fixture.NoError(s.t, n.Stop(s.t.Context()))
 	fixture.NoError(s.t, n.Start())
+}
+
+// spareSurvivor moves the master role away from the node that must not fail, if there is one.
+func (s *shop) spareSurvivor() {
+	if slices.Contains(s.kinds, viaSurvivor) && s.master() == s.survivor() {
+		makeMaster(s.t, s.Cluster, s.Nodes[0])
+		s.settle()
+		s.discardResults()
+	}
+}
+
+// killMachine cuts the master's power, and restores it when another node is the master.
+func (s *shop) killMachine(int) {
+	n := s.master()
+	restore := cutPower(s.t, n)
+	testenv.EventuallyNil(s.t, "the failover", func() error { return s.MasterBesides(fixture.Timeout(s.t, 5*time.Second), n) })
+	fixture.NoError(s.t, restore())
+}
+
+// changeProgram upgrades PhxSQL in odd runs, and returns to the tested program in even ones.
+func (s *shop) changeProgram(run int, flags ...string) {
+	s.installProgram([]string{fixture.Program, cmp.Or(*upgradeTo, fixture.Program)}[run%2])
+	s.run(append([]string{"rolling-restart"}, flags...)...)
+	for _, n := range s.Nodes {
+		runs, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", n.PID()))
+		if runs != s.program {
+			s.t.Fatalf("node %d runs %q: %v", n.ID, runs, err)
+		}
+	}
+}
+
+// installProgram replaces the nodes' program file, as a package manager does.
+func (s *shop) installProgram(from string) {
+	fixture.NoError(s.t, os.WriteFile(s.program+".new", []byte(read(s.t, from)), 0o755))
+	fixture.NoError(s.t, os.Rename(s.program+".new", s.program))
 }
 
 // maintain takes a node out of service for a reboot. Each run takes the next node.
@@ -195,7 +236,7 @@ func openShopOnPatchRelease(t *testing.T) *shop {
 	link := filepath.Join(t.TempDir(), "engine")
 	fixture.NoError(t, os.Symlink(first.Basedir, link))
 	t.Setenv(install.EnvBasedir, link)
-	return openShop(t, startShopCluster(t, first), usualLifetime)
+	return openShop(t, first, usualLifetime)
 }
 
 // changePatchRelease upgrades MySQL in odd runs, and downgrades it in even ones.

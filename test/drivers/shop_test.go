@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -33,9 +34,8 @@ const (
 	viaVirtualIP = "virtual IP"
 	viaHAProxy   = "HAProxy"
 	viaHostList  = "host list"
+	viaSurvivor  = "surviving node" // the address of a node that never fails
 )
-
-var addressKinds = []string{viaVirtualIP, viaHAProxy, viaHostList}
 
 // stack is a driver with its pool or framework.
 type stack struct {
@@ -50,13 +50,15 @@ type stack struct {
 type shopClient struct {
 	*pool
 	stack   stack
-	address string // one of addressKinds
+	address string // one of shop.kinds
 }
 
 // shop is a cluster that all stacks use through all kinds of address.
 type shop struct {
 	*drill.Cluster
 	t       *testing.T
+	program string   // the file that the nodes run
+	kinds   []string // of address
 	clients []shopClient
 }
 
@@ -76,12 +78,14 @@ func (e *examples) stacks() []stack {
 	}
 }
 
-// openShop starts the shop's clients, whose pools keep a connection for the given time.
-func openShop(t *testing.T, c *drill.Cluster, lifetime time.Duration) *shop {
-	s := &shop{Cluster: c, t: t}
+// openShop starts a cluster and the shop's clients, whose pools keep a connection for the given time.
+func openShop(t *testing.T, engine install.Install, lifetime time.Duration, moreKinds ...string) *shop {
+	s := &shop{t: t, program: filepath.Join(fixture.TempDir(t), "phxsql"), kinds: append([]string{viaVirtualIP, viaHAProxy, viaHostList}, moreKinds...)}
+	s.installProgram(fixture.Program)
+	s.Cluster = startShopCluster(t, engine, s.program)
 	addresses := s.provideAddresses()
-	e := newExamples(t, c)
-	fixture.NoError(t, c.Exec(t.Context(), "CREATE TABLE shop.items (id INT PRIMARY KEY, sold INT)", "CREATE INDEX request ON shop.entries (client, id)",
+	e := newExamples(t, s.Cluster)
+	fixture.NoError(t, s.Exec(t.Context(), "CREATE TABLE shop.items (id INT PRIMARY KEY, sold INT)", "CREATE INDEX request ON shop.entries (client, id)",
 		"INSERT INTO shop.items WITH RECURSIVE n (i) AS (SELECT 0 UNION SELECT i + 1 FROM n WHERE i < 499) SELECT i, 0 FROM n"))
 	var list []driver
 	for _, stack := range e.stacks() {
@@ -89,7 +93,7 @@ func openShop(t *testing.T, c *drill.Cluster, lifetime time.Duration) *shop {
 		if stack.sequential {
 			processes = shopWorkers
 		}
-		for _, kind := range slices.Repeat(addressKinds, processes) {
+		for _, kind := range slices.Repeat(s.kinds, processes) {
 			if stack.oneHost && kind == viaHostList {
 				continue
 			}
@@ -119,7 +123,15 @@ func (s *shop) provideAddresses() map[string]string {
 	s.holder()
 	// HAProxy has the same address as the other clients, so the nodes cannot expect a PROXY header from it.
 	balancer := runHAProxy(s.t, s.Cluster, "default-server send-proxy-v2", "")
-	return map[string]string{viaVirtualIP: ip + ":3306", viaHAProxy: balancer["3306"], viaHostList: strings.Join(hosts, ",")}
+	return map[string]string{viaVirtualIP: ip + ":3306", viaHAProxy: balancer["3306"], viaHostList: strings.Join(hosts, ","), viaSurvivor: s.survivor().RW}
+}
+
+func (s *shop) survivor() *drill.Node { return s.Nodes[len(s.Nodes)-1] }
+
+func (s *shop) discardResults() {
+	for _, c := range s.clients {
+		c.takeResults()
+	}
 }
 
 // run runs a command that must succeed.
@@ -129,17 +141,7 @@ func (s *shop) run(args ...string) {
 	s.t.Logf("%s phxsql %s\n%s", time.Now().Format(time.TimeOnly), strings.Join(args, " "), out)
 }
 
-// holder waits until a node has the virtual IP, and returns it.
-func (s *shop) holder() (holder *drill.Node) {
-	testenv.Eventually(s.t, "a node has the virtual IP", func() bool {
-		status, err := s.Status(s.t.Context())
-		if err == nil && status.VirtualIP != nil && status.VirtualIP.Holder != 0 {
-			holder = s.Nodes[status.VirtualIP.Holder-1]
-		}
-		return holder != nil
-	})
-	return holder
-}
+func (s *shop) holder() *drill.Node { return holderOfVirtualIP(s.t, s.Cluster) }
 
 // settle waits until all nodes serve, the requests in progress have ended, and each client has then
 // completed several more. A pool has found its broken connections by then.
