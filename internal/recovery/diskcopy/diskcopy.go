@@ -18,6 +18,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
+	"github.com/phxsql/phxsql/internal/cluster/members/departure"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -155,6 +156,9 @@ func (d *disk) createCluster(from string, m paxos.Member) error {
 // completeFork performs the remaining steps of a fork, after the membership in the log has been
 // replaced. It is idempotent.
 func (d *disk) completeFork(p pendingFork) error {
+	if err := departure.EndMaintenance(d.cfg.Node.DataDir); err != nil {
+		return err
+	}
 	if err := membership.WriteLost(d.cfg.Node.DataDir, p.Others); err != nil {
 		return err
 	}

@@ -91,6 +91,9 @@ func Open(o Options) (*Node, error) {
 
 func (n *Node) path() string { return filepath.Join(n.o.Dir, fileName) }
 
+// EndMaintenance ends the maintenance, if any, of the stopped node with the given data directory.
+func EndMaintenance(dir string) error { return datadir.Remove(filepath.Join(dir, fileName)) }
+
 // State returns how far the node has left.
 func (n *Node) State() api.Service { return n.state.Load().(api.Service) }
 
