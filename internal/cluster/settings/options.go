@@ -68,7 +68,7 @@ func (k optionKeeper) run(ctx context.Context) {
 			since = time.Now()
 		case time.Since(since) > k.restartDelay() && k.follows():
 			k.o.Logger.Info("restarting mysqld to apply the cluster's options", telemetry.KeyReason, strings.Join(left, ", "))
-			k.o.WithoutReaders(ctx, func() { k.loop.RestartServer(RestartReason) })
+			k.o.WithoutReaders(ctx, func() { k.loop.RestartServerCleanly(ctx) })
 			since = time.Time{}
 		}
 	}

@@ -49,11 +49,15 @@ func (c *Control) Refused(reason string) {
 	})
 }
 
-// RestartServer restarts the server if it is replicating. Otherwise it has no effect.
+// RestartServer is like RestartServerCleanly, but also restarts the replicating server of a leader. That server is
+// killed, because clients are waiting for its promotion.
 func (c *Control) RestartServer(reason string) {
-	c.l.post(func() {
-		if c.l.server.replicates() {
-			c.l.kill(reason)
+	l := c.l
+	l.post(func() {
+		if l.server.replicates() && l.lead.view.Self {
+			l.kill(reason)
+		} else {
+			l.stopFollowerServer()
 		}
 	})
 }
@@ -61,15 +65,18 @@ func (c *Control) RestartServer(reason string) {
 // RestartServerCleanly begins a normal shutdown of a follower's server, after which the loop starts it again. It
 // returns false if the server is not replicating, or another action is in progress.
 func (c *Control) RestartServerCleanly(ctx context.Context) bool {
-	l, begun := c.l, false
-	err := l.ask(ctx, func() {
-		stop := decide.StopEngine{}
-		begun = l.server.replicates() && !l.lead.view.Self && l.work.busy == "" && decide.Check(l.view(), []decide.Action{stop}) == nil
-		if begun {
-			l.execute(stop)
-		}
-	})
+	begun := false
+	err := c.l.ask(ctx, func() { begun = c.l.stopFollowerServer() })
 	return err == nil && begun
+}
+
+func (l *loop) stopFollowerServer() (begun bool) {
+	stop := decide.StopEngine{}
+	begun = l.server.replicates() && !l.lead.view.Self && l.work.busy == "" && decide.Check(l.view(), []decide.Action{stop}) == nil
+	if begun {
+		l.execute(stop)
+	}
+	return begun
 }
 
 // PreferCopy tells the control loop that cloning another member is faster than replaying the log.
