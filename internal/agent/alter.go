@@ -15,7 +15,7 @@ func newAlterFollower(ctx context.Context, a *Agent) (*alter.Follower, error) {
 	return alter.NewFollower(ctx, alter.Options{
 		Dir: a.cfg.Node.DataDir, Server: a.db.Server, Executed: a.db.ExecutedSet, Logged: a.journal.Executed, ServerUUID: a.db.ServerUUID,
 		Source: source.Options{
-			User: sourceUser, ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "alter"), ServerVersion: a.install.Version.Release(),
+			User: sourceUser, ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "alter"), ServerVersion: a.release,
 		},
 		Engine: a.release, Logger: a.component("alter"),
 	})

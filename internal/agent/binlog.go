@@ -36,7 +36,7 @@ type binlogReaders struct {
 func newBinlogReaders(a *Agent) *binlogReaders {
 	b := &binlogReaders{self: a.cfg.Node.ID, peers: a.peers, journal: a.journal.Journal, caughtUp: a.caughtUp, log: a.component("binlog")}
 	b.Server = binlogserver.New(binlogserver.Options{
-		Journal: b.journal, ServerVersion: a.install.Version.Release(),
+		Journal: b.journal, ServerVersion: a.release,
 		ServerID: sourceServerID, Agent: sqladmin.AgentUser, CaughtUp: b.caughtUp, Logger: b.log,
 		FormerSource: a.failback.FormerSource, AwaitCompleteGTIDSet: a.db.Batches.Settle, Executed: a.db.ExecutedSet,
 		Supersede:  func(ctx context.Context) error { return a.readOnly.supersede(ctx, "standby") },

@@ -343,7 +343,7 @@ func (a *Agent) buildMembers() {
 		return st.Members
 	}, preference: a.preference}).register()
 	a.members = membership.New(membership.Options{
-		Self: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Peer: a.advertised.Peer, Engine: a.install.Version.Release(), Credentials: a.creds,
+		Self: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Peer: a.advertised.Peer, Engine: a.release, Credentials: a.creds,
 		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, PendingJoin: a.pendingJoin, Peers: a.peers,
 		Node: localNode{a}, Members: remoteNodes{a},
 		Settings: a.journal.Settings, Change: a.settings.Change, Stopped: a.loop.Done(), Logger: a.log,

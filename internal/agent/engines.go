@@ -67,7 +67,7 @@ func checkAndRecordSeries(a *Agent) error {
 // belong to a series that an existing member runs.
 func admitEngine(a *Agent) func(release string) error {
 	return func(release string) error {
-		runs := []string{a.install.Version.Release()}
+		runs := []string{a.release()}
 		for _, m := range a.group.Leader().Members.List {
 			if m.Role != paxos.Witness {
 				runs = append(runs, a.engineOf(m.ID))

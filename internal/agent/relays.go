@@ -137,7 +137,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	a.db.source = applier.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: sourceUser, Password: password}
 	a.source = source.New(a.group, a.journal.Journal, source.Options{
 		User: sourceUser, Password: password,
-		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.install.Version.Release(),
+		ServerID: sourceServerID, ServerUUID: deriveUUID(a.secret, "log"), ServerVersion: a.release,
 		Alters: a.db.alters, BatchedApply: func() bool { return a.settings.Now().Replication.BatchedApply }, Saturated: proc.Saturated,
 		OmitSkipped: func() bool { s := a.loop.Last(); return s != nil && s.View.Rebuild.Accepted },
 		Options:     replicaOptions{a.settings, a},
@@ -146,7 +146,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		HoldForCheck: func(ctx context.Context, text []byte) { a.checker.Hold(ctx, text) }, Logger: a.component("source"),
 	}.For(a.db.Applier()))
 	a.rebuild = rebuild.New(rebuild.Options{
-		Self: a.cfg.Node.ID, Version: a.install.Version.Release(), Admin: a.advertised.Admin, Credentials: a.creds,
+		Self: a.cfg.Node.ID, Version: a.release, Admin: a.advertised.Admin, Credentials: a.creds,
 		Rate: int64(a.cfg.Copy.Rate), ReplayRate: int64(a.cfg.Copy.ReplayRate), Server: a.db.Server, Journal: a.journal.Journal, Group: a.group,
 		Verification: rebuild.VerificationFile(filepath.Join(a.cfg.Node.DataDir, "verification.json")),
 		Base:         a.bases, Peers: a.peers, Node: localData{a}, CommitTime: a.intake.CommitTime, KeepRole: roleGuard{a}.Keep,

@@ -71,7 +71,7 @@ func (s *Server) tryFresh(ctx context.Context) error {
 	if err := s.prepareFiles(); err != nil {
 		return err
 	}
-	if err := resetBinlog(fresh, s.cfg.Install.Version.Release(), s.cfg.ServerID, time.Now()); err != nil {
+	if err := resetBinlog(fresh, s.Install().Version.Release(), s.cfg.ServerID, time.Now()); err != nil {
 		return err
 	}
 	if err := s.run(ctx, "--datadir="+fresh); err != nil {

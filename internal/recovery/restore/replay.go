@@ -177,7 +177,7 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (appl
 	}
 	src := applier.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "phxsql_source", Password: rand.Text()}
 	options := source.Options{
-		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release(),
+		User: src.User, Password: src.Password, ServerID: 1<<32 - 2, ServerUUID: sourceUUID, ServerVersion: r.o.Install.Version.Release,
 		Options: p, BatchedApply: func() bool { return r.batched },
 		Logger: r.o.Logger,
 		// The log counts as up to date at the backup's last position, or at the end of the log if

@@ -21,7 +21,7 @@ type ChangesOptions struct {
 	Self          paxos.NodeID
 	Journal       *journal.Journal
 	Server        Server
-	ServerVersion string
+	ServerVersion func() string
 	Peers         *peers.Peers
 	// Backups describes the backups, for the restore command that a refusal recommends.
 	Backups func(ctx context.Context) Backups

@@ -83,7 +83,7 @@ func (r *Changes) runAsMaster(ctx context.Context, req api.UndoRequest) (api.Und
 	}
 	defer endScratch()
 	res, err := run(ctx, environment{
-		conn: conn, scratch: scratch, spoolDir: r.o.SpoolDir, serverVersion: r.o.ServerVersion, serverID: uint32(r.o.Self),
+		conn: conn, scratch: scratch, spoolDir: r.o.SpoolDir, serverVersion: r.o.ServerVersion(), serverID: uint32(r.o.Self),
 		backups: r.o.Backups, writable: r.o.Writable,
 		openLog: func(set *gtid.Set) (logReader, error) { return journal.ReadFor(r.o.Journal, set) },
 	}, req)

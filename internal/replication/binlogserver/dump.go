@@ -372,14 +372,14 @@ func (d *dump) open(f journal.Files, pos uint64) error {
 	d.lastSent = time.Now()
 	if pos > uint64(binlog.MagicSize) {
 		d.out.pos = pos
-		return d.out.event(binlog.AppendFormatDescription(nil, o.ServerVersion, o.ServerID, time.Time{}, time.Time{}, 0, 0))
+		return d.out.event(binlog.AppendFormatDescription(nil, o.ServerVersion(), o.ServerID, time.Time{}, time.Time{}, 0, 0))
 	}
 	d.out.pos = f.Start()
 	start, err := d.startOf(f.Number)
 	if err != nil {
 		return err
 	}
-	for event, err := range binlog.Events(journal.FileHead(nil, o.ServerVersion, o.ServerID, start.committed, f.Previous)) {
+	for event, err := range binlog.Events(journal.FileHead(nil, o.ServerVersion(), o.ServerID, start.committed, f.Previous)) {
 		if err == nil {
 			err = d.out.event(event)
 		}

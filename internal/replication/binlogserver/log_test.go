@@ -131,7 +131,7 @@ func newTestServer(t *testing.T, l *chosen) *Server {
 		t.Fatal(err)
 	}
 	return New(Options{
-		Journal: j, ServerVersion: "9.7.4", ServerID: 4242, Logger: slog.New(slog.DiscardHandler),
+		Journal: j, ServerVersion: func() string { return "9.7.4" }, ServerID: 4242, Logger: slog.New(slog.DiscardHandler),
 		ServerUUID: func() gtid.UUID { return gtid.UUID{0xcc} },
 		Executed:   func(context.Context) (*gtid.Set, error) { return j.Executed(), nil },
 		CaughtUp:   func() (paxos.Instance, bool) { return l.Chosen(), true }, CatchUpTimeout: time.Millisecond,

@@ -107,7 +107,7 @@ func front(t *testing.T, s *server, l *binlogserver.Chosen, beats *atomic.Int64)
 	}
 	go func() { _ = j.Follow(t.Context()) }()
 	readers := binlogserver.New(binlogserver.Options{
-		Journal: j, ServerVersion: mysqltest.Engine(t).Version.Release(), ServerID: 4242, Agent: "phxsql_agent", Logger: slog.New(slog.DiscardHandler),
+		Journal: j, ServerVersion: mysqltest.Engine(t).Version.Release, ServerID: 4242, Agent: "phxsql_agent", Logger: slog.New(slog.DiscardHandler),
 		Retention:  func() time.Duration { return time.Hour },
 		ServerUUID: func() gtid.UUID { return clusterUUID },
 		Executed:   func(context.Context) (*gtid.Set, error) { return j.Executed(), nil },

@@ -43,8 +43,8 @@ type Session interface {
 // Options configures a Server.
 type Options struct {
 	Journal *journal.Journal
-	// ServerVersion is used in generated events.
-	ServerVersion string
+	// ServerVersion returns the MySQL release for generated events.
+	ServerVersion func() string
 	// ServerID and ServerUUID identify the cluster to readers. They are the same on all members.
 	ServerID   uint32
 	ServerUUID func() gtid.UUID

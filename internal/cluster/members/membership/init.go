@@ -213,7 +213,7 @@ func (s *Service) onJoin(_ context.Context, _ paxos.NodeID, req joinRequest) (jo
 	n := s.o.Node.State()
 	ans := joinAnswer{
 		Name: s.o.Name, Log: s.o.Roster.o.Log, Cluster: s.o.Group.Leader().Members.Cluster,
-		Engine: s.o.Engine, State: string(n.State), Key: s.o.Keys.o.Key.Public(),
+		Engine: s.o.Engine(), State: string(n.State), Key: s.o.Keys.o.Key.Public(),
 	}
 	if ans.Cluster != "" {
 		return ans, nil

@@ -49,9 +49,9 @@ type Members interface {
 // Options configures a Service.
 type Options struct {
 	Self        paxos.NodeID
-	Name        string // display name of this node
-	Peer        string // this node's peer address
-	Engine      string // this node's MySQL version
+	Name        string        // display name of this node
+	Peer        string        // this node's peer address
+	Engine      func() string // this node's MySQL version
 	Credentials *identity.Credentials
 	Group       Group
 	Transport   Transport

@@ -50,7 +50,7 @@ type offer struct {
 // before the clone is complete.
 func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, req offerRequest) (offer, error) {
 	n, _ := s.o.Node.State()
-	o := offer{Node: s.o.Self, Version: s.o.Version, Admin: s.o.Admin}
+	o := offer{Node: s.o.Self, Version: s.o.Version(), Admin: s.o.Admin}
 	leads := n.State == api.StateMaster || (n.State == api.StatePromoting && n.AwaitsEpoch)
 	switch {
 	case !n.Intact:
@@ -181,7 +181,7 @@ func (s *Rebuilder) findDonor(ctx context.Context) (offer, error) {
 	now := time.Now()
 	failures, waited := s.donors.search(now)
 	offers, failed := callOffer.AskOthers(ctx, s.o.Peers, offerRequest{Inherits: true})
-	o, err := chooseDonor(offers, s.o.Version, failures)
+	o, err := chooseDonor(offers, s.o.Version(), failures)
 	if err != nil {
 		return o, errors.Join(append([]error{err}, failed...)...)
 	}

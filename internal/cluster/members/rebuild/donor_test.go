@@ -82,7 +82,7 @@ func (n flushedFollower) Harmless(context.Context) *gtid.Set { return n.harmless
 // A member with harmless errant transactions refuses to be the donor for a recipient that runs an
 // earlier PhxSQL release. That recipient would treat the cloned data as diverged.
 func TestErrantGTIDsAreNotOfferedToEarlierRelease(t *testing.T) {
-	s := &Rebuilder{o: Options{Node: flushedFollower{harmless: memlog.Set(t, memlog.GTID(1).String())}}}
+	s := &Rebuilder{o: Options{Version: func() string { return "9.7.4" }, Node: flushedFollower{harmless: memlog.Set(t, memlog.GTID(1).String())}}}
 	if o, err := s.onOffer(t.Context(), 2, offerRequest{}); err != nil || !strings.Contains(o.Refusal, "not in the log") {
 		t.Errorf("offer %+v, %v", o, err)
 	}

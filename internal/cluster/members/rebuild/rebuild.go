@@ -80,8 +80,8 @@ type Node interface {
 // Options configures a Rebuilder.
 type Options struct {
 	Self         paxos.NodeID
-	Version      string // MySQL version
-	Admin        string // advertised address of this node's admin API
+	Version      func() string // the MySQL release that this node runs
+	Admin        string        // advertised address of this node's admin API
 	Credentials  *identity.Credentials
 	Rate         int64 // combined limit for outgoing clones, in bytes per second; see SetRate
 	ReplayRate   int64 // assumed replay rate, in bytes of log per second

@@ -213,7 +213,7 @@ func (s *Rebuilder) measureReplay(ctx context.Context, n State) {
 		return
 	}
 	offers, _ := callOffer.AskOthers(ctx, s.o.Peers, offerRequest{})
-	o, err := chooseDonor(offers, s.o.Version, nil)
+	o, err := chooseDonor(offers, s.o.Version(), nil)
 	if err != nil {
 		return // no donor, so the replay continues
 	}

@@ -79,6 +79,7 @@ func TestHeartbeatsContinueWhileTransactionsAreGathered(t *testing.T) {
 		var sent bytes.Buffer
 		d := &dump{ctx: t.Context(), s: &Source{}, sent: &gtid.Set{}, period: 2 * time.Second, lastSent: time.Now(), spatial: spatialGuard{ctx: t.Context()}}
 		d.out.packets.W = bufio.NewWriter(&sent)
+		d.s.o.ServerVersion = testRelease
 		d.buildFilters()
 		for n := range int64(100) {
 			must(t, d.whileIdle(func(ctx context.Context) error { return retry.Sleep(ctx, 100*time.Millisecond) }))

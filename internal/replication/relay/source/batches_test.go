@@ -113,7 +113,7 @@ func newBatchRig(t *testing.T, instruments mysqld.PerformanceSchema, enabled ...
 	b.from = applier.Source{Host: "127.0.0.1", Port: ln.Addr().(*net.TCPAddr).Port, User: "repl", Password: "relay-secret"}
 	b.enabled.Store(true)
 	sourceOptions := Options{
-		User: b.from.User, Password: b.from.Password, ServerID: 4242, ServerUUID: gtid.UUID{0xc1}, ServerVersion: mysqltest.Engine(t).Version.Release(),
+		User: b.from.User, Password: b.from.Password, ServerID: 4242, ServerUUID: gtid.UUID{0xc1}, ServerVersion: mysqltest.Engine(t).Version.Release,
 		CaughtUp: func() (paxos.Instance, bool) { return b.log.Chosen(), true }, Logger: quiet(),
 		OnRefuse:     func(err error) { t.Errorf("the follower was refused: %v", err) },
 		BatchedApply: b.enabled.Load,

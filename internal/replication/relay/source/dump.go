@@ -173,7 +173,7 @@ func (d *dump) begin() error {
 	o := &d.s.o
 	// Send a creation time of zero, because a nonzero time makes the replica drop its temporary
 	// tables.
-	b := binlog.AppendFormatDescription(nil, o.ServerVersion, o.ServerID, time.Now(), time.Time{}, 0, 0)
+	b := binlog.AppendFormatDescription(nil, o.ServerVersion(), o.ServerID, time.Now(), time.Time{}, 0, 0)
 	if err := d.out.write(b); err != nil {
 		return err
 	}

@@ -154,7 +154,7 @@ func (r *rig) serve(refused func(error)) (net.Addr, *Source) {
 		r.t.Fatal(err)
 	}
 	s := New(r.log, r.journal, Options{
-		User: "repl", Password: "relay-secret", ServerID: 4242, ServerUUID: gtid.UUID{0xc1, 0xc2}, ServerVersion: mysqltest.Engine(r.t).Version.Release(),
+		User: "repl", Password: "relay-secret", ServerID: 4242, ServerUUID: gtid.UUID{0xc1, 0xc2}, ServerVersion: mysqltest.Engine(r.t).Version.Release,
 		CaughtUp: func() (paxos.Instance, bool) { return r.log.Chosen(), true }, OnRefuse: refused, Logger: quiet(),
 	})
 	ctx, cancel := context.WithCancel(r.ctx)

@@ -33,7 +33,7 @@ var preparations = []func(*dump, *transaction) error{
 func (d *dump) buildFilters() {
 	d.sentinel.Out = d.out.write
 	d.omitter = rowevent.NewColumnOmitter(d.sentinel.Write, d.tables.variableColumns)
-	d.keyless = rowevent.NewKeylessRewriter(d.omitter.Write, d.s.o.ServerVersion)
+	d.keyless = rowevent.NewKeylessRewriter(d.omitter.Write, d.s.o.ServerVersion())
 }
 
 // send is the path of every transaction of the log to the replica.

@@ -49,8 +49,8 @@ type Options struct {
 	// on every node, and differ from the ID and UUID of every mysqld.
 	ServerID   uint32
 	ServerUUID gtid.UUID
-	// ServerVersion is the version that the source reports, such as the local server's @@version.
-	ServerVersion string
+	// ServerVersion returns the replica's MySQL release, which can change when it restarts. The source reports it as its own.
+	ServerVersion func() string
 
 	// Workers, if not nil, returns how many transactions the replica may apply at a time. That
 	// number must not exceed the number of the replica's worker threads; see dump.applier.
@@ -241,7 +241,7 @@ func (s *Source) serveConn(ctx context.Context, conn net.Conn) {
 	defer stop()
 	w := newFramer(conn, 4096)
 	_ = conn.SetDeadline(time.Now().Add(loginTimeout))
-	if err := w.accept(s.o.ServerVersion, s.o.User, s.accepted(), s.ids.Add(1)); err != nil {
+	if err := w.accept(s.o.ServerVersion(), s.o.User, s.accepted(), s.ids.Add(1)); err != nil {
 		s.logger.Warn("replica_refused", "error", err)
 		return
 	}

@@ -110,7 +110,7 @@ func newTestSource(l *memlog.Log, o Options) *Source {
 	o.User = "repl"
 	o.Password = "secret"
 	o.ServerID = 4242
-	o.ServerVersion = "9.7.4"
+	o.ServerVersion = testRelease
 	o.Logger = quiet()
 	if o.CaughtUp == nil {
 		o.CaughtUp = func() (paxos.Instance, bool) { return l.Chosen(), true }
@@ -434,3 +434,5 @@ func BenchmarkServeFraming(b *testing.B) {
 		}
 	}
 }
+
+func testRelease() string { return "9.7.4" }
