@@ -27,7 +27,7 @@ The member votes and replicates for as long as it runs. It stays out of service,
 reboot, until 'phxsql maintenance end'. The command is safe to interrupt and repeat.`,
 		Example: "  phxsql maintenance begin db2\n  phxsql maintenance begin db2 --drain-wait 11m",
 		Args:    oneArg,
-	}, func(ctx context.Context, c *api.Client, args []string) (api.MemberStatus, error) {
+	}, func(ctx context.Context, c *api.Client, args []string) (rolling.Drained, error) {
 		return rolling.BeginMaintenance(ctx, c, args[0], o)
 	})
 	drainWaitFlag(cmd, &o)

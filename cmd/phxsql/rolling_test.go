@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// The leader decides whether a restart is safe, so the request is sent although a member is down.
+// A restart that would certainly cost the quorum is refused before any switchover or request.
 func TestMemberRestartSelectsOneMember(t *testing.T) {
 	n := &fakeNode{status: healthy(), err: api.Refused("no_majority", "refused by the leader", "")}
 	n.status.Members[0].Alive = false
@@ -16,12 +16,18 @@ func TestMemberRestartSelectsOneMember(t *testing.T) {
 		{"node9", "", "no member has the name"},
 		{"", "", "no member has the name"},
 		{"node1", "", "node1 is unreachable"},
-		{"node3", "3", "refused by the leader"},
+		{"node2", "", "would lose its quorum"},
+		{"node3", "", "would lose its quorum"},
 	} {
 		code, _, errOut := phxsql(t, "", "member", "restart", c.who, "--config", cfg)
 		if code != exitFailed || n.to != c.requested || !strings.Contains(errOut, c.want) {
 			t.Errorf("%q: exit %d, requested %q\n%s", c.who, code, n.to, errOut)
 		}
+	}
+	n = &fakeNode{status: healthy(), err: n.err}
+	_, _, errOut := phxsql(t, "", "member", "restart", "node3", "--config", node(t, n))
+	if n.to != "3" || !strings.Contains(errOut, "refused by the leader") {
+		t.Errorf("with a quorum: requested %q\n%s", n.to, errOut)
 	}
 }
 

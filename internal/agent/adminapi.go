@@ -72,7 +72,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		}),
 		apiserver.Handle(api.SetHosts, a.bootstrap.SetHosts),
 		apiserver.Handle(api.RestartMember, a.restart.RestartMember),
-		apiserver.Handle(api.SetMaintenance, a.restart.SetMaintenance),
+		apiserver.Handle(api.SetMaintenance, a.setMaintenance),
 		apiserver.HandleResource(api.ListEngines, a.restart.Engines),
 		apiserver.Handle(api.AllowSeries, a.restart.AllowSeries),
 		apiserver.Handle(api.CheckEngine, a.restart.CheckEngine),

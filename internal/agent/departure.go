@@ -35,6 +35,16 @@ func openDeparture(a *Agent) (*departure.Node, error) {
 	})
 }
 
+// setMaintenance serves api.SetMaintenance.
+func (a *Agent) setMaintenance(ctx context.Context, req api.MaintenanceRequest) (api.MaintenanceResult, error) {
+	since := time.Now().Add(-time.Duration(req.HarmedWithin))
+	res, err := a.restart.SetMaintenance(ctx, req)
+	if err == nil && req.HarmedWithin > 0 {
+		res.Harmed, res.Incomplete = a.sessions.Harmed(ctx, since)
+	}
+	return res, err
+}
+
 // handOver makes another member the master, and waits until this node routes its clients there.
 func (a *Agent) handOver(ctx context.Context, stopping bool) (err error) {
 	limits := a.settings.Now().Switchover

@@ -532,6 +532,10 @@ export const messages = {
   ],
   switchOver: ["Switch over", "切换"],
   switched: ["{0} is the master. The switchover took {1}.", "{0} 已成为主库，切换耗时 {1}。"],
+  harmedSession: ["Session", "会话"],
+  harmClosed: ["Closed", "已关闭"],
+  harmRolledBack: ["Rolled back", "已回滚"],
+  harmReason: ["Reason", "原因"],
   operations: ["Operations in progress", "进行中的任务"],
   operation: ["Operation", "任务"],
   noOperations: [

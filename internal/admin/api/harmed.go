@@ -8,7 +8,15 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// HarmedSession is a client session that has not survived a switchover intact.
+// Harm is what a switchover or the beginning of maintenance has cost the clients.
+type Harm struct {
+	// Harmed lists the sessions that were closed or lost their transaction.
+	Harmed []HarmedSession `json:"harmed,omitempty"`
+	// Incomplete gives the reasons why Harmed may lack sessions.
+	Incomplete []string `json:"incomplete,omitempty"`
+}
+
+// HarmedSession is a client session that has not survived intact.
 type HarmedSession struct {
 	// Via is the member that the client is connected to.
 	Via    paxos.NodeID `json:"via"`
@@ -23,7 +31,7 @@ type HarmedSession struct {
 const maxHarmLines = 20
 
 // DescribeHarm returns lines for a terminal that name the harmed sessions, or "" if there are certainly none.
-func (r SwitchoverResult) DescribeHarm() string {
+func (r Harm) DescribeHarm() string {
 	var b strings.Builder
 	for i, s := range r.Harmed {
 		if i == maxHarmLines {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 // Service says whether a member serves clients, or how far it has left for a shutdown, a restart or maintenance.
@@ -60,11 +61,14 @@ type MaintenanceRequest struct {
 	End bool `json:"end,omitempty"`
 	// DrainWait replaces the setting proxy.drain_wait.
 	DrainWait *Seconds `json:"drain_wait_seconds,omitempty"`
+	// HarmedWithin, if positive, asks for the sessions that were harmed in this period before the request.
+	HarmedWithin Seconds `json:"harmed_within_seconds,omitempty"`
 }
 
 // MaintenanceResult confirms that the member has recorded the request. Its status shows the progress.
 type MaintenanceResult struct {
 	Member string `json:"member"`
+	Harm
 }
 
 func (r *MaintenanceRequest) check() error {
@@ -84,4 +88,15 @@ func CheckDrainWait(wait *Seconds) error {
 		return BadRequest("bad_request", fmt.Sprintf("the wait for connections is %v", time.Duration(*wait)), "use a duration between 0s and 24h")
 	}
 	return nil
+}
+
+// CheckQuorumWithout refuses the absence of a voter unless the others that are up and in service are a majority.
+func CheckQuorumWithout(away paxos.NodeID, up, voters int) error {
+	if up > voters/2 {
+		return nil
+	}
+	return Refused("would_lose_majority",
+		fmt.Sprintf("without member %d only %d of the %d voters are up and in service: the cluster would lose its quorum", away, up, voters),
+		"start the others or end their maintenance first; "+
+			"a cluster of one or two voters cannot be restarted without downtime: stop and start its nodes manually")
 }

@@ -342,10 +342,7 @@ func (r *SwitchoverRequest) logAttrs() []any { return []any{telemetry.KeyTo, r.T
 type SwitchoverResult struct {
 	// Took is the time from the request until the new master served clients.
 	Took Seconds `json:"took_seconds"`
-	// Harmed lists the sessions that were closed or lost their transaction.
-	Harmed []HarmedSession `json:"harmed,omitempty"`
-	// Incomplete gives the reasons why Harmed may lack sessions.
-	Incomplete []string `json:"incomplete,omitempty"`
+	Harm
 }
 
 // LogRange is an inclusive range of entries of the replicated log.

@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"database/sql"
 	"errors"
 	"fmt"
 	"net"
@@ -28,11 +29,24 @@ func maintainMaster(t *testing.T, c *drill.Cluster) {
 			}
 		}
 	}
-	if out := fixture.MustRun(t, ctx, c, "maintenance", "begin", id); !strings.Contains(out, "safe to stop") {
+	users := openSessionsThatCannotLogInAgain(t, c, fixture.OtherNode(c, n))
+	out := fixture.MustRun(t, ctx, c, "maintenance", "begin", id)
+	if !strings.Contains(out, "safe to stop") {
 		t.Errorf("the output is %q", out)
+	}
+	t.Log(out)
+	for _, user := range users {
+		if !strings.Contains(out, "closed: session of "+user) && !strings.Contains(out, "have not migrated yet") {
+			t.Errorf("the session of %s is not named", user)
+		}
 	}
 	checkOut()
 	fixture.CheckRefused(t, c, "quorum", "maintenance", "begin", fmt.Sprint(fixture.OtherNode(c, n).ID))
+	master := fixture.Master(t, c, ctx)
+	fixture.CheckRefused(t, c, "quorum", "member", "restart", fmt.Sprint(master.ID), "--addr", master.Admin)
+	if fixture.Master(t, c, ctx) != master {
+		t.Error("a refused restart has moved the master role")
+	}
 	fixture.CheckRefused(t, c, "in maintenance", "switchover", "--to", id)
 	fixture.NoError(t, errors.Join(n.Stop(ctx), n.Start()))
 	fixture.AwaitServing(t, c)
@@ -50,4 +64,24 @@ func maintainMaster(t *testing.T, c *drill.Cluster) {
 	fixture.NoError(t, drill.Eventually(ctx, func() error { return fixture.CheckValue(c, n, "SELECT @@back_log", "77") }))
 	appendTo(t, n.Config(), "tls_version = \"TLSv1.3\"\n")
 	fixture.CheckRefused(t, c, "tls_version", "member", "restart", id, "--engine-only")
+}
+
+// openSessionsThatCannotLogInAgain opens sessions through a node, changes their accounts, and returns their user names.
+func openSessionsThatCannotLogInAgain(t *testing.T, c *drill.Cluster, n *drill.Node) (users []string) {
+	for user, change := range map[string]string{
+		"app_changed": "ALTER USER %s IDENTIFIED BY 'Second-12345'",
+		"app_expired": "ALTER USER %s PASSWORD EXPIRE",
+		"app_locked":  "ALTER USER %s ACCOUNT LOCK",
+		"app_revoked": "REVOKE SELECT ON home.* FROM %s",
+	} {
+		fixture.NoError(t, c.Exec(t.Context(), "CREATE DATABASE IF NOT EXISTS home",
+			"CREATE USER "+user+" IDENTIFIED BY 'First-12345'", "GRANT SELECT ON home.* TO "+user))
+		db, err := sql.Open("mysql", user+":First-12345@tcp("+n.RW+")/home")
+		fixture.NoError(t, err)
+		t.Cleanup(func() { db.Close() })
+		fixture.NoError(t, db.PingContext(t.Context()))
+		fixture.NoError(t, c.Exec(t.Context(), fmt.Sprintf(change, user)))
+		users = append(users, user)
+	}
+	return users
 }

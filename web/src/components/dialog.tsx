@@ -11,10 +11,12 @@ interface Props {
   children: ComponentChildren;
   /** The action to confirm; its run function returns the success message. Omit it for an information dialog. */
   action?: { label: string; disabled?: boolean; run: () => Promise<string> };
+  /** Shown below the success message. */
+  details?: ComponentChildren;
 }
 
 /** A modal dialog that describes an action, asks for confirmation, and then shows the result. */
-export function Dialog({ title, onClose, children, action }: Props) {
+export function Dialog({ title, onClose, children, action, details }: Props) {
   const element = useRef<HTMLDialogElement>(null);
   const id = useId();
   const [state, setState] = useState<{ busy?: boolean; done?: string; error?: ApiError }>({});
@@ -33,6 +35,7 @@ export function Dialog({ title, onClose, children, action }: Props) {
     <dialog ref={element} aria-labelledby={id} onClose={onClose} onCancel={(e) => state.busy && e.preventDefault()}>
       <h2 id={id}>{title}</h2>
       {state.done ? <output class="notice good">{state.done}</output> : children}
+      {state.done && details}
       {state.error && <Failure problem={state.error.problem} />}
       {unknown && <p>{t("outcomeUnknown")}</p>}
       <footer>

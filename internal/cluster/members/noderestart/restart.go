@@ -214,7 +214,7 @@ func (r *Restarter) checkQuorumWithout(ctx context.Context, ms paxos.Members, aw
 	if !away.Votes() {
 		return nil
 	}
-	votes, up := 0, 0
+	votes := 0
 	var rest []paxos.Member
 	for _, m := range ms.List {
 		if !m.Votes() {
@@ -225,14 +225,7 @@ func (r *Restarter) checkQuorumWithout(ctx context.Context, ms paxos.Members, aw
 			rest = append(rest, m)
 		}
 	}
-	up = len(r.o.Peers.Answering(ctx, rest))
-	if up <= votes/2 {
-		return api.Refused("would_lose_majority",
-			fmt.Sprintf("without member %d only %d of the %d voters are up and in service: the cluster would lose its quorum", away.ID, up, votes),
-			"start the others or end their maintenance first; "+
-				"a cluster of one or two voters cannot be restarted without downtime: stop and start its nodes manually")
-	}
-	return nil
+	return api.CheckQuorumWithout(away.ID, len(r.o.Peers.Answering(ctx, rest)), votes)
 }
 
 // onRestartSelf checks that this node can restart, and schedules the restart.

@@ -10,24 +10,32 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// BeginMaintenance takes a member out of service, and returns its status when its machine can be stopped.
-func BeginMaintenance(ctx context.Context, c *api.Client, who string, o Options) (api.MemberStatus, error) {
+// Drained is a member whose machine can be stopped.
+type Drained struct {
+	api.MemberStatus
+	api.Harm
+}
+
+// BeginMaintenance takes a member out of service, and returns when its machine can be stopped.
+func BeginMaintenance(ctx context.Context, c *api.Client, who string, o Options) (m Drained, err error) {
+	began := time.Now()
 	r := restarter{Options: o, client: c}
-	_, m, err := r.findRunning(ctx, who)
-	if err != nil {
+	if _, m.MemberStatus, err = r.findRunning(ctx, who); err != nil {
 		return m, err
 	}
-	req := api.MaintenanceRequest{Member: fmt.Sprint(m.ID), DrainWait: o.DrainWait}
-	if _, err := api.SetMaintenance.Call(ctx, c, req); err != nil {
+	id := fmt.Sprint(m.ID)
+	if _, err := api.SetMaintenance.Call(ctx, c, api.MaintenanceRequest{Member: id, DrainWait: o.DrainWait}); err != nil {
 		return m, err
 	}
-	if m, err = r.awaitDrained(ctx, m); err != nil {
+	if m.MemberStatus, err = r.awaitDrained(ctx, m.MemberStatus); err != nil {
 		return m, err
 	}
-	req.DrainWait = nil
-	if _, err := api.SetMaintenance.Call(ctx, c, req); err != nil { // another member may have failed meanwhile
+	res, err := api.SetMaintenance.Call(ctx, c, api.MaintenanceRequest{Member: id, HarmedWithin: api.Seconds(time.Since(began))})
+	if err != nil { // another member may have failed meanwhile
 		return m, fmt.Errorf("%s has no clients, but do not stop it: %w", m.DisplayName(), err)
 	}
+	m.Harm = res.Harm
+	fmt.Fprint(o.Out, m.DescribeHarm())
 	if n := m.Maintenance.Interrupted; n > 0 {
 		fmt.Fprintf(o.Out, "sessions that were interrupted in a transaction or statement: %d\n", n)
 	}

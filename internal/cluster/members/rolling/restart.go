@@ -146,6 +146,11 @@ func (r *restarter) restartAll(ctx context.Context, st api.Status, todo []api.Me
 	if r.hasEarlierRelease && (r.EngineOnly || r.DrainWait != nil) {
 		return res, api.Refused("old_release", "a member runs a release of PhxSQL that knows neither --drain-wait nor --engine-only", "omit the flag")
 	}
+	if !r.restartsOnlyEngines() || len(r.series) > 0 {
+		if err := checkQuorum(st, todo); err != nil {
+			return res, err
+		}
+	}
 	for _, m := range st.Members {
 		r.client.AddFallbacks(m.AdminAddr)
 	}
@@ -170,6 +175,36 @@ func (r *restarter) restartAll(ctx context.Context, st api.Status, todo []api.Me
 	}
 	fmt.Fprintf(r.Out, "%s restarted (%v); the master is %s\n", what, time.Since(began).Round(100*time.Millisecond), masterName)
 	return res, nil
+}
+
+func (r *restarter) restartsOnlyEngines() bool {
+	return r.EngineOnly || (r.patches && !r.hasEarlierRelease)
+}
+
+// checkQuorum predicts whether the leader would refuse one of the restarts, so that no client is disturbed in vain.
+func checkQuorum(st api.Status, todo []api.MemberStatus) error {
+	inService := map[paxos.NodeID]bool{} // has all voters
+	for _, m := range st.Members {
+		if (paxos.Member{Role: api.RoleOf(m.Role)}).Votes() {
+			inService[m.ID] = m.Alive && !m.Leaving()
+		}
+	}
+	for _, away := range todo {
+		if _, votes := inService[away.ID]; !votes {
+			continue
+		}
+		up := 0
+		for id, serves := range inService {
+			if serves && id != away.ID {
+				up++
+			}
+		}
+		if err := api.CheckQuorumWithout(away.ID, up, len(inService)); err != nil {
+			return err
+		}
+		inService[away.ID] = away.Maintenance == nil
+	}
+	return nil
 }
 
 // restartOrder returns the members in the order in which to restart them, the master last. It fails
@@ -237,7 +272,7 @@ func (r *restarter) restartOne(ctx context.Context, before api.MemberStatus) (ti
 	switch change := r.series[before.ID]; {
 	case change != nil:
 		err = r.changeSeries(ctx, before, change)
-	case r.EngineOnly || (r.patches && !r.hasEarlierRelease):
+	case r.restartsOnlyEngines():
 		err = r.restartEngine(ctx, before)
 		if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Name == api.NeedsNodeRestart && r.patches {
 			fmt.Fprintf(r.Out, "%s restarts as a whole: %s\n", what, refusal.Reason)

@@ -167,3 +167,28 @@ func TestLagDelaysEndOfMaintenanceOnlyAfterDrain(t *testing.T) {
 		}
 	}
 }
+
+func TestQuorumIsCheckedForAllRestartsBeforeTheFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		change  func(*api.MemberStatus)
+		refused bool
+	}{
+		"a witness":      {func(m *api.MemberStatus) { m.Role = "witness" }, false},
+		"left draining":  {func(m *api.MemberStatus) { m.Service = api.ServiceDraining }, false},
+		"in maintenance": {func(m *api.MemberStatus) { m.Maintenance = &api.Maintenance{} }, true},
+		"a learner":      {func(m *api.MemberStatus) { m.Role = "learner" }, true},
+	} {
+		st := healthy()
+		for i := range st.Members {
+			st.Members[i].Role = "voter"
+		}
+		c.change(&st.Members[2])
+		todo, err := restartOrder(st)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := checkQuorum(st, todo); (err != nil) != c.refused {
+			t.Errorf("the third member is %s: %v", name, err)
+		}
+	}
+}
