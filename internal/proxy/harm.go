@@ -9,7 +9,7 @@ import (
 // maxHarms is the number of harmed sessions that a node remembers. At the limit, the oldest is forgotten.
 const maxHarms = 1000
 
-// Harm describes a session of this node's client that has not survived a change of master intact.
+// Harm describes a session of this node's client that has not survived a change of master or a Dismissal intact.
 type Harm struct {
 	Client
 	// Closed is false if the session continues without its transaction or statement.

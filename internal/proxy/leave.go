@@ -133,7 +133,7 @@ func (r *dismissalRun) sweep(ctx context.Context, level urgency) (wait bool) {
 		case s.isOpaqueAndIdle():
 			opaque = append(opaque, s)
 		case s.mayCloseIdle(unused):
-			s.stop(ending{kind: endDrained})
+			s.stop(s.dismissed())
 		case level == overdue && s.dispatcher.ready() && s.inbound.quiet() && s.hasOpenTransaction():
 			r.interrupt(s)
 		}
@@ -181,6 +181,7 @@ func (r *dismissalRun) closeOpaque(ctx context.Context, idle []*session) {
 func (r *dismissalRun) interrupt(s *session) {
 	if s.abort(r.Reason) {
 		r.interrupted++
+		s.recordHarm(true, "[unavailable] it did not finish in time, and "+r.Reason)
 	}
 }
 

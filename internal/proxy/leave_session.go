@@ -62,7 +62,7 @@ func (s *session) leaveBeforeCommand(payload []byte) {
 		at = len(payload)
 	}
 	if pings || (l.level >= atBegin && !s.detectsClose() && beginsTransaction(payload[0], payload[at:], s.autocommits())) {
-		s.stop(ending{kind: endDrained})
+		s.stop(s.dismissed())
 	}
 }
 
@@ -84,8 +84,19 @@ func (s *session) leaveWithResponse() {
 		return
 	}
 	if s.detectsClose() || (l.level >= afterResponse && time.Since(l.committed) >= nextCommandGrace) {
-		s.conclude(ending{kind: endDrained})
+		s.conclude(s.dismissed())
 	}
+}
+
+// dismissed returns the ending of a session that is closed between two transactions. The session counts as harmed
+// if it loses a lock or another resource.
+func (s *session) dismissed() ending {
+	if s.role.tracksState() && s.migration.stage == attached && s.handshake.Phase == protocol.PhaseCommand && !s.dispatcher.busy {
+		if held := s.dispatcher.state.Holds(); held != nil {
+			s.recordHarm(true, held.Error())
+		}
+	}
+	return ending{kind: endDrained}
 }
 
 // mayCloseIdle reports whether the session can be closed now, at the level whenIdle or above. The argument says

@@ -101,4 +101,7 @@ func TestCanceledDismissalKeepsSessions(t *testing.T) {
 	if interrupted := n.Dismiss(t.Context(), Dismissal{}); interrupted != 1 || isAnswered(t, c, "COMMIT") {
 		t.Errorf("an overdue transaction: %d sessions were interrupted", interrupted)
 	}
+	if harmed, _ := n.Harmed(time.Time{}); len(harmed) != 1 {
+		t.Errorf("the harmed sessions are %+v", harmed)
+	}
 }
