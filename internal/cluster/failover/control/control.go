@@ -49,15 +49,12 @@ func (c *Control) Refused(reason string) {
 	})
 }
 
-// RestartServer is like RestartServerCleanly, but also restarts the replicating server of a leader. That server is
-// killed, because clients are waiting for its promotion.
+// RestartServer kills and restarts the server if it is replicating. Otherwise it has no effect. It is for a restart
+// that all followers need before they can apply the next transaction, which must not wait for a normal shutdown.
 func (c *Control) RestartServer(reason string) {
-	l := c.l
-	l.post(func() {
-		if l.server.replicates() && l.lead.view.Self {
-			l.kill(reason)
-		} else {
-			l.stopFollowerServer()
+	c.l.post(func() {
+		if c.l.server.replicates() {
+			c.l.kill(reason)
 		}
 	})
 }
@@ -65,18 +62,15 @@ func (c *Control) RestartServer(reason string) {
 // RestartServerCleanly begins a normal shutdown of a follower's server, after which the loop starts it again. It
 // returns false if the server is not replicating, or another action is in progress.
 func (c *Control) RestartServerCleanly(ctx context.Context) bool {
-	begun := false
-	err := c.l.ask(ctx, func() { begun = c.l.stopFollowerServer() })
+	l, begun := c.l, false
+	err := l.ask(ctx, func() {
+		stop := decide.StopEngine{}
+		begun = l.server.replicates() && !l.lead.view.Self && l.work.busy == "" && decide.Check(l.view(), []decide.Action{stop}) == nil
+		if begun {
+			l.execute(stop)
+		}
+	})
 	return err == nil && begun
-}
-
-func (l *loop) stopFollowerServer() (begun bool) {
-	stop := decide.StopEngine{}
-	begun = l.server.replicates() && !l.lead.view.Self && l.work.busy == "" && decide.Check(l.view(), []decide.Action{stop}) == nil
-	if begun {
-		l.execute(stop)
-	}
-	return begun
 }
 
 // PreferCopy tells the control loop that cloning another member is faster than replaying the log.
