@@ -28,11 +28,12 @@ type Tester struct {
 
 // Result describes how a sequence ran.
 type Result struct {
-	Seed        uint64
-	Comparisons int
-	Exceptions  exception.Set // the documented differences that occurred
-	Trace       []string      // the actions before the difference, each with its error code
-	Difference  error         // nil if the cluster behaved like the stock server
+	Seed          uint64
+	Comparisons   int
+	OtherMessages int           // the comparisons with exception.OtherMessage
+	Exceptions    exception.Set // the documented differences that occurred
+	Trace         []string      // the actions before the difference, each with its error code
+	Difference    error         // nil if the cluster behaved like the stock server
 }
 
 // Setup creates the shared schemas and the administrator on both systems.

@@ -59,7 +59,9 @@ func (r *runner) compare(action string, cluster, stock outcome) error {
 		return fmt.Errorf("%s\n\tcluster: %v\n\tstock:   %v", action, cluster, stock)
 	}
 	r.result.Exceptions.AddIf(!slices.Equal(cluster.rows, stock.rows), exception.EquivalentGrants)
-	r.result.Exceptions.AddIf(fmt.Sprint(cluster.err) != fmt.Sprint(stock.err), exception.OtherMessage)
+	if fmt.Sprint(cluster.err) != fmt.Sprint(stock.err) {
+		r.result.OtherMessages++
+	}
 	r.logf("%s -- %d", action, stock.code())
 	return nil
 }

@@ -36,19 +36,19 @@ var (
 // Exceptions of the account comparison.
 var (
 	// ForbiddenGrant is a GRANT of a privilege that clients cannot hold. It must fail and change nothing.
-	ForbiddenGrant = external("forbidden_grant", unmeasured, Sequence)
+	ForbiddenGrant = external("forbidden_grant", 25, Sequence)
 	// ChangedAccount is a session that could not log in again, because its account or roles have changed. The
 	// cluster may close such a session at a change of master.
-	ChangedAccount = external("changed_account", unmeasured, Sequence)
+	ChangedAccount = external("changed_account", 30, Sequence)
 	// UndefinedOrder is a user who has grants on two schema patterns that MySQL ranks equally, such as ad_a and
 	// ad__. MySQL uses the first pattern that matches, and the order of such patterns can change whenever MySQL
 	// reloads the grant tables. The cluster may therefore deny access where the stock server allows it, or vice
 	// versa. The test sequence then ends without reporting a difference.
 	UndefinedOrder = external("undefined_order", 3, Sequence)
 	// EquivalentGrants is a result of SHOW GRANTS that matches only as a set of privileges.
-	EquivalentGrants = external("equivalent_grants", unmeasured, Sequence)
+	EquivalentGrants = external("equivalent_grants", 20, Sequence)
 	// OtherMessage is an error with the stock server's code, but another message.
-	OtherMessage = external("other_message", unmeasured, Sequence)
+	OtherMessage = external("other_message", unmeasured, Comparison)
 )
 
 // Exceptions of the generated migrations.

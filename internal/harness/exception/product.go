@@ -47,27 +47,27 @@ var (
 	// The proxy normally rewrites such a statement to use other privileges, but it cannot rewrite SQL inside a
 	// routine. The same applies to a REVOKE of a privilege that clients cannot hold. The statement may fail. If
 	// it fails, it must change nothing, and error 1045 must have a remedy.
-	UntranslatedGrant = product("untranslated_grant", unmeasured, Sequence)
+	UntranslatedGrant = product("untranslated_grant", 10, Sequence)
 	// OutdatedID is a KILL inside a stored routine that names a connection ID from before a change of master,
 	// or from the handshake of an account at localhost. The KILL may fail with error 1094, or with 1095 if one
 	// of the node's own threads now has that ID. If the session still exists, the error must have a remedy. A
 	// KILL that fails must not end any session.
-	OutdatedID = product("outdated_id", unmeasured, Sequence)
+	OutdatedID = product("outdated_id", 10, Sequence)
 	// AmbiguousID is a KILL whose connection ID has been assigned to two different sessions. The cluster may
 	// refuse the KILL as ambiguous. While any such ID exists, the cluster may also refuse every KILL inside a
 	// stored routine. A refused KILL must not end any session.
-	AmbiguousID = product("ambiguous_id", unmeasured, Sequence)
+	AmbiguousID = product("ambiguous_id", 10, Sequence)
 	// LostState is a session that is connected through the failed node, or that has called a stored routine.
 	// The cluster may close such a session at a failover.
-	LostState = product("lost_state", unmeasured, Sequence)
+	LostState = product("lost_state", 50, Sequence)
 	// LostValueInRoutine is a call of a routine with dynamic SQL, in a session that has survived a failover.
 	// The session's LAST_INSERT_ID() was lost in the failover, and the dynamic SQL might read that value. The
 	// proxy may therefore close the session instead of running the routine.
-	LostValueInRoutine = product("lost_value_in_routine", unmeasured, Sequence)
+	LostValueInRoutine = product("lost_value_in_routine", 10, Sequence)
 	// PossibleTransaction is a session in which a CALL or EXECUTE has failed, and no statement has succeeded
 	// since. An ERR packet has no status flags, so the proxy cannot tell whether the failed statement began a
 	// transaction. After a failover, the session may therefore receive error 1213 (transaction rolled back).
-	PossibleTransaction = product("possible_transaction", unmeasured, Sequence)
+	PossibleTransaction = product("possible_transaction", 10, Sequence)
 )
 
 // Exceptions of the generated migrations.

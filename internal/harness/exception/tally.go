@@ -26,6 +26,7 @@ const (
 	ConnectedAtKill     Unit = "sessions that stay connected at a kill"
 	SplitQuery          Unit = "queries on followers"
 	Sequence            Unit = "sequences"
+	Comparison          Unit = "comparisons"
 	Migration           Unit = "migrations"
 	SourceStatement     Unit = "statements"
 	Definition          Unit = "table definitions"

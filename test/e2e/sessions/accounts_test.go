@@ -76,6 +76,11 @@ func (a *accountReport) add(t *testing.T, results []accountdiff.Result, fault st
 		a.sequences++
 		a.comparisons += r.Comparisons
 		a.exceptions.Count(exception.Sequence, r.Exceptions...)
+		for i := range r.Comparisons {
+			var used exception.Set
+			used.AddIf(i < r.OtherMessages, exception.OtherMessage)
+			a.exceptions.Count(exception.Comparison, used...)
+		}
 		if r.Difference == nil {
 			continue
 		}
