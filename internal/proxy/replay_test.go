@@ -200,6 +200,18 @@ func TestDoubtfulTransactionIsRolledBack(t *testing.T) {
 	}
 }
 
+func TestStatementIsNotReplayedWithoutItsLock(t *testing.T) {
+	n := startClaimingNodes(t)
+	for i, release := range []string{"SELECT RELEASE_LOCK('guard')", "DO RELEASE_ALL_LOCKS()"} {
+		conn, _ := n.connect(i, "BEGIN", "SELECT GET_LOCK('guard', 9)", "INSERT INTO r (n) SELECT COUNT(*) FROM k", release)
+		n.failOver()
+		if got := n.ask(conn, "COMMIT"); !strings.HasPrefix(got, "error: Error 1213") {
+			t.Errorf("%s: COMMIT has returned %q", release, got)
+		}
+		conn.Close()
+	}
+}
+
 func TestTransactionIsReplayedOnce(t *testing.T) {
 	n := startClaimingNodes(t)
 	conn, _ := n.connect(2, "BEGIN", "INSERT INTO r (u) VALUES (1)")

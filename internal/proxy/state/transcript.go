@@ -146,6 +146,8 @@ func (t *Transcript) Begin(c *Command, payload []byte) (wantsPackets bool) {
 	}
 	t.class = c.classify()
 	switch {
+	case t.class == classLock && !t.Empty() && c.Analysis.Statements[0].Lock.Action != statement.Acquire:
+		t.Discard(ReplayStatement) // the statements that the lock has protected would run again without it
 	case t.class != classRecorded:
 	case t.failure != "":
 		t.class = classIgnored
