@@ -23,9 +23,9 @@ var (
 )
 
 const (
-	// maxSilence is the age of a member's last announcement from which the phase does not wait for it. A master
-	// that was lost silently still counts as alive when its successor begins.
-	maxSilence = 1500 * time.Millisecond
+	// maxSilence is how long the phase waits for a sign of life from the previous master. A master that was lost
+	// silently still counts as alive when its successor begins.
+	maxSilence = 100 * time.Millisecond
 	// maxRevoked limits the remembered revocations. At the limit, all earlier claims count as revoked.
 	maxRevoked = 500_000
 )
@@ -71,10 +71,19 @@ func (c *Cluster) Supported() bool {
 // AwaitMembers implements proxy.Recovery.
 func (c *Cluster) AwaitMembers(ctx context.Context, epoch uint64) {
 	c.Peers.EachAlive(func(id paxos.NodeID) {
-		if a, age, _ := c.Peers.Get(id, time.Now()); feature.In(a) && (age < maxSilence || !a.Member.Master) {
+		if a, _ := c.Peers.Alive(id); feature.In(a) && (!a.Member.Master || c.responds(ctx, id)) {
 			_ = callAwait.Call(ctx, c.Peers, id, epoch, nil) // the claims of a member that fails are refused
 		}
 	})
+}
+
+// responds reports whether a member that has announced itself as the master answers or steps down within maxSilence.
+func (c *Cluster) responds(ctx context.Context, id paxos.NodeID) bool {
+	ctx, cancel := context.WithTimeout(ctx, maxSilence)
+	defer cancel()
+	err := c.Peers.Ping(ctx, id)
+	a, _ := c.Peers.Alive(id)
+	return err == nil || !a.Member.Master
 }
 
 // Revoke implements proxy.Recovery.
