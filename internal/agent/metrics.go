@@ -72,6 +72,9 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_protocol_errors_total", "Sessions that were closed because the proxy did not understand the server's response.", []string{"port"}},
 		{"phxsql_sessions_migrated_total", "Sessions of this node's clients that continued on another master.", nil},
 		{"phxsql_sessions_deferred", "Idle sessions of this node's clients that have not connected to the new master yet.", nil},
+		{"phxsql_transactions_replayed_total", "Open transactions of this node's clients that continued on another master.", nil},
+		{"phxsql_transactions_not_replayed_total", "Open transactions of this node's clients that a change of master rolled back.", []string{"reason"}},
+		{"phxsql_sessions_kept_locks_total", "Sessions of this node's clients whose named locks moved to another master.", nil},
 		{"phxsql_sessions_not_migrated_total", "Sessions of this node's clients that were closed because they could not migrate.", []string{"reason"}},
 		{"phxsql_client_bytes_total", "Bytes received from and sent to clients.", []string{"port", "direction"}},
 		{"phxsql_read_port_staleness_seconds", "Upper bound on the age of this node's data.", nil},
@@ -150,6 +153,11 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	send("phxsql_sessions_migrated_total", prometheus.CounterValue, float64(stats.RW.Migrated))
 	send("phxsql_sessions_deferred", prometheus.GaugeValue, float64(stats.RW.Deferred))
+	send("phxsql_sessions_kept_locks_total", prometheus.CounterValue, float64(stats.Replays.LocksMoved))
+	send("phxsql_transactions_replayed_total", prometheus.CounterValue, float64(stats.Replays.Continued))
+	for i, reason := range state.ReplayFailures {
+		send("phxsql_transactions_not_replayed_total", prometheus.CounterValue, float64(stats.Replays.RolledBack[i]), string(reason))
+	}
 	for i, reason := range state.Reasons {
 		send("phxsql_sessions_not_migrated_total", prometheus.CounterValue, float64(stats.RW.NotMigrated[i]), string(reason))
 	}

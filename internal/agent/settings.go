@@ -141,6 +141,7 @@ func (a *Agent) applySettings(c *config.Config) {
 	if r, err := proxy.ParseReads(c.Proxy.Reads); err == nil { // validated when the configuration was loaded
 		a.proxy.SetReads(r)
 	}
+	a.proxy.SetReplay(c.Proxy.ReplayTransactions)
 	a.proxy.SetMaxStaleness(c.ReadPort.MaxStaleness.D())
 	a.frontend.applySettings(a.proxy, c)
 	a.proxy.SetLogging(a.clientLogs.Configure(a.settings.At(), a.settings.Now())) // c can be older than that position

@@ -231,6 +231,8 @@ type Proxy struct {
 	// ConnectTimeout is how long a new client waits for a master before it gets
 	// an error.
 	ConnectTimeout Duration `toml:"connect_timeout" scope:"cluster"`
+	// ReplayTransactions lets open transactions continue on the next master.
+	ReplayTransactions bool `toml:"replay_transactions" scope:"cluster"`
 	// RefuseCrashingFor is how long a rule refuses a statement that has crashed two servers. With 0, no rule is added.
 	RefuseCrashingFor Duration `toml:"refuse_crashing_for" scope:"cluster"`
 	// UnreadyWait is how long a leaving node accepts connections after it has begun to report that it is not ready.
@@ -344,7 +346,7 @@ func Default() Config {
 		Flow:        Flow{MaxLag: Duration(5 * time.Second)},
 		Replication: Replication{BatchedApply: true, ConcurrentAlter: true, GroupCommit: true, MaxReaderDelay: Duration(5 * time.Second)},
 		Proxy: Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true,
-			RefuseCrashingFor: Duration(10 * time.Minute), UnreadyWait: Duration(6 * time.Second)},
+			ReplayTransactions: true, RefuseCrashingFor: Duration(10 * time.Minute), UnreadyWait: Duration(6 * time.Second)},
 		ReadPort:   ReadPort{Forward: ForwardStale, MaxStaleness: Duration(proxy.DefaultMaxStaleness)},
 		SlowLog:    SlowLog{Enabled: true, MaxSize: 64 << 20},
 		AccessLog:  AccessLog{MaxSize: 256 << 20},

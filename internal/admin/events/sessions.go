@@ -15,25 +15,48 @@ type SessionOutcomes struct {
 	// Closed is the number of sessions that were closed, for each reason that prevented a
 	// migration.
 	Closed map[string]uint64 `json:"closed,omitempty"`
+	// KeptLocks is the number of migrated sessions that kept their locks of GET_LOCK.
+	KeptLocks uint64 `json:"kept_locks,omitempty"`
+	// Replayed is the number of open transactions that continued on the new master.
+	Replayed uint64 `json:"replayed,omitempty"`
+	// RolledBack is the number of the other open transactions, for each reason that prevented a replay.
+	RolledBack map[string]uint64 `json:"rolled_back,omitempty"`
 }
 
 // plus returns the sum. The receiver may be nil.
 func (s *SessionOutcomes) plus(other SessionOutcomes) *SessionOutcomes {
 	if s == nil {
-		s = &SessionOutcomes{Closed: map[string]uint64{}}
+		s = &SessionOutcomes{Closed: map[string]uint64{}, RolledBack: map[string]uint64{}}
 	}
 	s.Migrated += other.Migrated
 	for reason, n := range other.Closed {
 		s.Closed[reason] += n
 	}
+	s.KeptLocks += other.KeptLocks
+	s.Replayed += other.Replayed
+	for reason, n := range other.RolledBack {
+		s.RolledBack[reason] += n
+	}
 	return s
 }
 
-// String lists the number of migrated sessions, and of closed sessions by reason.
+// String lists the numbers of sessions, and of open transactions if there were any.
 func (s *SessionOutcomes) String() string {
-	parts := []string{fmt.Sprintf("%d migrated", s.Migrated)}
-	for _, reason := range slices.Sorted(maps.Keys(s.Closed)) {
-		parts = append(parts, fmt.Sprintf("%d closed (%s)", s.Closed[reason], reason))
+	text := fmt.Sprintf("%d migrated", s.Migrated)
+	if s.KeptLocks > 0 {
+		text += fmt.Sprintf(" (%d with named locks)", s.KeptLocks)
 	}
-	return strings.Join(parts, ", ")
+	text += byReason("closed", s.Closed)
+	if s.Replayed > 0 || len(s.RolledBack) > 0 {
+		text += fmt.Sprintf("; open transactions: %d continued%s", s.Replayed, byReason("rolled back", s.RolledBack))
+	}
+	return text
+}
+
+func byReason(outcome string, counts map[string]uint64) string {
+	var b strings.Builder
+	for _, reason := range slices.Sorted(maps.Keys(counts)) {
+		fmt.Fprintf(&b, ", %d %s (%s)", counts[reason], outcome, reason)
+	}
+	return b.String()
 }

@@ -42,6 +42,7 @@ export const settings: Record<string, string> = {
     '为落后的成员保留的日志上限，至少为 log.keep 的两倍。超出部分在多数派回放后清理，仍需要它的成员改用克隆。"0B" 表示卷容量的四分之一，最多为 32GiB 与数据量中的较大者。剩余空间不足时上限会降低。',
   "proxy.client_addresses":
     "把客户端地址传给 mysqld。为 false 时，所有客户端都被视为 'user'@'localhost'。新集群会将其设为 true。",
+  "proxy.replay_transactions": "是否在新主库上重放未提交的事务。为 false 时，这些事务在主库变更时收到错误 1213。",
   "proxy.refuse_crashing_for": '某条语句使两个成员的 mysqld 崩溃后，自动规则拒绝该语句的时长。"0s" 表示不添加规则。',
   "proxy.connect_timeout": "新连接等待主库的最长时间，超时后返回错误。",
   "proxy.unready_wait": "节点停止、重启或进入维护时，在 /readyz 开始失败后继续接受连接的时间。",
@@ -69,7 +70,7 @@ export const settings: Record<string, string> = {
     "记录被终止、超时或耗时达到 long_query_time 的语句。未设置该参数时，阈值为 1 秒。mysqld 自身的 slow_query_log 对此日志没有影响。",
   "slow_log.max_size": "每个节点上 slow.log 及其旧文件可用的磁盘空间。最旧的记录会被删除。",
   "switchover.drain":
-    "切换开始后，未提交的事务还可以执行多久，之后将被回滚；最多为 switchover.limit 的一半。会话可以迁移时，客户端收到错误 1213。",
+    "切换开始后，未提交的事务还可以执行多久，之后将在新主库上重放或被回滚；最多为 switchover.limit 的一半。",
   "switchover.limit": "计划内切换的时限。超时后切换中止，原主库继续服务。",
   "switchover.prefer": '首选主库的 ID，按优先级从高到低排列，如 "1,2"。',
   "switchover.prefer_zone": "优先担任主库的可用区，优先级低于 switchover.prefer 中的成员。",

@@ -96,5 +96,14 @@ export function sessionsText(sessions?: Schema["SessionOutcomes"]): string {
   const closed = Object.entries(sessions.closed ?? {}).map(([reason, n]) =>
     t("sessionsClosed", n, term("obstacle", reason)),
   );
-  return [t("sessionsMigrated", sessions.migrated), ...closed].join(", ");
+  const locks = sessions.kept_locks ? [t("sessionsKeptLocks", sessions.kept_locks)] : [];
+  return [t("sessionsMigrated", sessions.migrated), ...locks, ...closed].join(", ");
+}
+
+export function replaysText(sessions?: Schema["SessionOutcomes"]): string {
+  if (!sessions?.replayed && !sessions?.rolled_back) return t("noneReported");
+  const rolledBack = Object.entries(sessions.rolled_back ?? {}).map(([reason, n]) =>
+    t("transactionsRolledBack", n, term("replayFailure", reason)),
+  );
+  return [t("transactionsContinued", sessions.replayed ?? 0), ...rolledBack].join(", ");
 }

@@ -6,7 +6,7 @@ import { Original } from "../components/servertext";
 import { ago, dateTime, duration } from "../format";
 import { language, t, term } from "../i18n";
 import { usePoll } from "../poll";
-import { discardText, EventDetails, Evidence, eventName, OtherEvents, sessionsText } from "./events";
+import { discardText, EventDetails, Evidence, eventName, OtherEvents, replaysText, sessionsText } from "./events";
 
 type Change = Schema["MasterChange"];
 
@@ -61,6 +61,7 @@ function Entry({ status, change: c }: { status: Status; change: Change }) {
                 [t("outage"), duration(c.took_ns / 1e9)],
                 [t("cause"), term("cause", c.cause)],
                 [t("sessions"), sessionsText(c.sessions)],
+                [t("interruptedTransactions"), replaysText(c.sessions)],
                 [t("rolledBack"), rolledBackText(status, c)],
               ]}
             />

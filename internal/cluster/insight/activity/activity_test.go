@@ -227,13 +227,13 @@ func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
 // counts many times.
 func TestFailoverReportCountsMigratedAndClosedSessions(t *testing.T) {
 	var o sessionOutcomes
-	var stats proxy.PortStats
+	var stats proxy.Stats
 	list := []events.Event{{ID: "a", Kind: events.MasterStarted, Epoch: 1, Node: 1}, {ID: "b", Kind: events.MasterStarted, Epoch: 2, Node: 2, Peer: 1}}
 	for i := range 1000 {
 		master := api.MemberStatus{Master: i < 400 || i > 402, Epoch: uint64(1 + i/401)}
 		if i == 401 || i == 410 || i == 500 || i == 900 { // the outcome at 900 comes too late to be reported
-			stats.Migrated += 2
-			stats.NotMigrated[0]++
+			stats.RW.Migrated += 2
+			stats.RW.NotMigrated[0]++
 		}
 		if e, due := o.observe(start.Add(time.Duration(i)*sampleEvery), []api.MemberStatus{master}, stats); due {
 			e.ID = strconv.Itoa(i)

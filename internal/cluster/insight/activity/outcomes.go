@@ -21,12 +21,12 @@ type sessionOutcomes struct {
 	epoch    uint64
 	since    time.Time
 	reports  int
-	reported proxy.PortStats
+	reported proxy.Stats
 }
 
 // observe reads the proxy's counters, and returns an event if it is time to report the session
 // outcomes.
-func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, stats proxy.PortStats) (events.Event, bool) {
+func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, stats proxy.Stats) (events.Event, bool) {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.Master })
 	if i < 0 {
 		return events.Event{}, false
@@ -43,12 +43,25 @@ func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, sta
 	if now.Sub(o.since) < reportAfter[o.reports]-sampleEvery/2 {
 		return events.Event{}, false
 	}
-	s := events.SessionOutcomes{Migrated: stats.Migrated - o.reported.Migrated, Closed: map[string]uint64{}}
-	for i, reason := range state.Reasons {
-		if n := stats.NotMigrated[i] - o.reported.NotMigrated[i]; n > 0 {
-			s.Closed[string(reason)] = n
-		}
+	before := &o.reported
+	s := events.SessionOutcomes{
+		Migrated:   stats.RW.Migrated - before.RW.Migrated,
+		Closed:     increases(state.Reasons[:], before.RW.NotMigrated[:], stats.RW.NotMigrated[:]),
+		KeptLocks:  stats.Replays.LocksMoved - before.Replays.LocksMoved,
+		Replayed:   stats.Replays.Continued - before.Replays.Continued,
+		RolledBack: increases(state.ReplayFailures[:], before.Replays.RolledBack[:], stats.Replays.RolledBack[:]),
 	}
 	o.reports, o.reported = o.reports+1, stats
-	return events.Event{Kind: events.SessionsMoved, Epoch: o.epoch, Sessions: &s}, s.Migrated > 0 || len(s.Closed) > 0
+	return events.Event{Kind: events.SessionsMoved, Epoch: o.epoch, Sessions: &s}, s.Migrated > 0 || len(s.Closed) > 0 || s.Replayed > 0 || len(s.RolledBack) > 0
+}
+
+// increases returns the counters that have grown, by reason.
+func increases[Reason ~string](reasons []Reason, before, after []uint64) map[string]uint64 {
+	grown := map[string]uint64{}
+	for i, reason := range reasons {
+		if n := after[i] - before[i]; n > 0 {
+			grown[string(reason)] = n
+		}
+	}
+	return grown
 }

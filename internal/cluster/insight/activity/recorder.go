@@ -181,7 +181,7 @@ func (r *Recorder) Run(ctx context.Context) {
 		r.split.Store(split)
 		if st, err := r.o.Status(ctx); err == nil {
 			r.addLoad(now, st.Members)
-			if e, due := outcomes.observe(now, st.Members, stats.RW); due {
+			if e, due := outcomes.observe(now, st.Members, stats); due {
 				r.o.Record(e)
 			}
 		}
