@@ -58,9 +58,6 @@ func notExecuted(reason string) wire.Error {
 
 // refusal is the error for a client that cannot be connected.
 func refusal(port, reason string, waited time.Duration) wire.Error {
-	if strings.HasPrefix(reason, tooMany) {
-		return wire.Error{Code: wire.CodeTooManyConnections, State: stateRefused, Message: reason}
-	}
 	text := fmt.Sprintf("the %s port has no server available: %s", port, reason)
 	if waited > 0 {
 		text += fmt.Sprintf(" (waited %v)", waited)

@@ -45,7 +45,7 @@ func (s *session) takeSpare() error {
 		}
 		return nil
 	}
-	s.excess.Store(new(refusal(s.port.name, errServerFull.Error(), 0)))
+	s.excess.Store(new(serverFull))
 	return nil
 }
 

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -189,7 +188,7 @@ func (s *Service) callNew(ctx context.Context, id paxos.NodeID, req joinRequest,
 
 // unreachable returns the error for a new node that has not responded to a join request.
 func unreachable(id paxos.NodeID, addr string, cause error, hint string) error {
-	reason := fmt.Sprintf("node %d at %s does not respond: %s", id, addr, strings.ReplaceAll(cause.Error(), "\n", "; "))
+	reason := fmt.Sprintf("node %d at %s does not respond: %s", id, addr, api.OneLine(cause.Error()))
 	return api.Unavailable(problem.MemberUnreachable, reason, hint).Because(cause)
 }
 

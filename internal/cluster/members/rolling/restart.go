@@ -315,12 +315,20 @@ func (r *restarter) restartEngine(ctx context.Context, m api.MemberStatus) error
 // missingKeyring returns an error for a member that cannot read its encrypted tables. The other members
 // would probably lose their keyrings in the same way, as with a new release of MySQL.
 func missingKeyring(m api.MemberStatus) error {
-	for _, p := range m.Problems {
-		if p.Name == problem.KeyringMissing {
-			return api.Refused(p.Name, p.Reason, p.Hint)
-		}
+	if p, found := firstProblem(m, problem.KeyringMissing); found {
+		return api.Refused(p.Name, p.Reason, p.Hint)
 	}
 	return nil
+}
+
+// firstProblem returns a member's first problem that has one of the given names.
+func firstProblem(m api.MemberStatus, names ...string) (api.Problem, bool) {
+	for _, p := range m.Problems {
+		if slices.Contains(names, p.Name) {
+			return p, true
+		}
+	}
+	return api.Problem{}, false
 }
 
 func (r *restarter) requestRestart(ctx context.Context, m api.MemberStatus) error {

@@ -61,10 +61,8 @@ func (r *restarter) verify(ctx context.Context, m api.MemberStatus, before api.T
 
 // upgradeFailure returns errBroken if a member's status shows that waiting is pointless.
 func upgradeFailure(m api.MemberStatus) error {
-	for _, p := range m.Problems {
-		if p.Name == problem.EngineCrashed || p.Name == problem.ReplicationStopped || p.Name == problem.KeyringMissing {
-			return fmt.Errorf("%w: %s", errBroken, p.Reason)
-		}
+	if p, found := firstProblem(m, problem.EngineCrashed, problem.ReplicationStopped, problem.KeyringMissing); found {
+		return fmt.Errorf("%w: %s", errBroken, p.Reason)
 	}
 	return nil
 }
