@@ -264,6 +264,9 @@ test-sessions: FLAGS = $(SESSION_FLAGS)
 test-sessions: sessions-drill
 failed-requests: FLAGS = $(TEST_FLAGS)
 failed-requests: failed-requests-drill
+migration-drill: SEED = $(MIGRATION_SEED)
+migration-drill: RUNS = $(MIGRATION_RUNS)
+reader-drill: FLAGS = -reader-classpath '$(READER_CLASSPATH)' -reader-python '$(READER_PYTHON)'
 test-accounts: accounts-drill
 snapshot-sim: snapshot-sim-drill
 rejoin-matrix: bench-rejoin
