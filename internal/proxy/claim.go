@@ -62,10 +62,14 @@ var errClaimFailed = errors.New("the claim has failed")
 func (m *migration) restoreAndClaim() error {
 	s, d := m.s, &m.s.dispatcher
 	replay := s.stages.replay.plan(s)
-	locks := d.state.HasNamedLocks()
+	s.mu.Lock()
+	m.claim.locks = d.state.HasNamedLocks() // the phase must not wait for a session that waits for its end
+	m.claim.transaction = replay != nil && !s.stages.replay.transcript.Empty()
+	claims := m.claim.pending()
+	s.mu.Unlock()
 	var offset time.Duration
 	confirm := func() error { return nil }
-	if locks || (replay != nil && !s.stages.replay.transcript.Empty()) {
+	if claims {
 		epoch, err := m.claimedEpoch()
 		if err == nil {
 			offset, err = d.stepClaim(epoch, false)

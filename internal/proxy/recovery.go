@@ -25,14 +25,14 @@ type Recovery interface {
 	// Successor waits for the end of the epoch that contains a log position, and returns the next epoch. It fails
 	// if the claims of that epoch's connection may have been revoked.
 	Successor(ctx context.Context, position uint64, connection uint32) (epoch uint64, err error)
-	// AwaitMembers returns when Proxy.AwaitClaims has returned on the other reachable members, or ctx has ended.
+	// AwaitMembers returns when Proxy.AwaitClaims has returned on the other members that respond, or ctx has ended.
 	AwaitMembers(ctx context.Context, epoch uint64)
 }
 
-// A phase ends as soon as all members have made their claims. Otherwise it ends after Options.RecoveryTime. While
-// claims make progress, it is extended in steps of recoveryStep, by maxRecoveryExtension at most.
+// A phase ends as soon as all members have made their claims. After Options.RecoveryTime, it also ends once the
+// claims under way have made no progress for recoveryStep, and after maxRecoveryExtension in any case.
 const (
-	recoveryStep         = 250 * time.Millisecond
+	recoveryStep         = 500 * time.Millisecond
 	maxRecoveryExtension = 2 * time.Second
 )
 
@@ -67,8 +67,8 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 		p.AwaitClaims(ctx, phase.epoch)
 		members.Wait()
 	}()
-	for wait := p.opt.RecoveryTime; await(nil, ctx.Done(), wait) && phase.progresses(); {
-		wait = recoveryStep
+	for wait := p.opt.RecoveryTime; await(nil, ctx.Done(), wait) && !phase.stalls(); {
+		wait = recoveryStep / 10
 	}
 	phase.mu.Lock()
 	late := phase.claimants
@@ -86,10 +86,11 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 	p.log.Info("recovery phase ended", "took", time.Since(began).String(), "late", len(late))
 }
 
-func (r *recoveryPhase) progresses() bool {
+// stalls reports whether claims are blocked. Those that have not begun are only slow: their sessions must log in first.
+func (r *recoveryPhase) stalls() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return time.Since(r.progress) < recoveryStep
+	return len(r.claimants) > 0 && time.Since(r.progress) > recoveryStep
 }
 
 // note records a step of a session's claim, and reports whether the phase is still open.

@@ -45,7 +45,8 @@ type revocations struct {
 
 // noteNamedLocks is the stage that notices that a session may acquire a lock that it could claim.
 func (d *dispatcher) noteNamedLocks() result {
-	if s := d.s; hasText(d.payload[0]) && mentionsGetLock(d.payload) {
+	s := d.s
+	if hasText(d.payload[0]) && mentionsGetLock(d.payload) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.stages.holding.named = true

@@ -192,7 +192,11 @@ func (c *Command) lockName(call *statement.LockCall, in *settings) lockName {
 
 // textParameters returns the parameters of a COM_STMT_EXECUTE, up to the first one that is not a string.
 func (c *Command) textParameters() (texts []string) {
-	const varchar, varString, fixedString = 0x0f, 0xfd, 0xfe
+	const (
+		varchar     = 0x0f
+		varString   = 0xfd
+		fixedString = 0xfe
+	)
 	p := c.prepared
 	if c.Code() != wire.ComStmtExecute || p == nil || p.parameters == 0 || p.longData != nil || p.overflow {
 		return nil

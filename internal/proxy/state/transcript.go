@@ -96,7 +96,8 @@ const unsafeEffects = statement.ChangesSession&^(statement.SetsInsertID|statemen
 	statement.ReadsPrepared | statement.RunsDynamicSQL | statement.WaitsForGTIDs | statement.Kills
 
 func (c *Command) classify() commandClass {
-	switch p := c.prepared; c.Code() {
+	p := c.prepared
+	switch c.Code() {
 	case wire.ComPing, wire.ComStmtPrepare, wire.ComStmtClose, wire.ComStmtReset, wire.ComStatistics:
 		return classIgnored
 	case wire.ComQuery:

@@ -17,9 +17,6 @@ type PlainInsert struct {
 
 // ParsePlainInsert returns nil for any other statement, such as an upsert or INSERT IGNORE.
 func ParsePlainInsert(t sqltext.Tokens) *PlainInsert {
-	if t.Is(len(t)-1, ";") {
-		t = t[:len(t)-1]
-	}
 	table := t.Skip(1, "into")
 	_, _, at := t.QualifiedName(table)
 	if !t.Is(0, "insert") || hasWord(t, "duplicate") || t.Is(1, "ignore", "delayed", "low_priority", "high_priority") || at >= len(t) || at <= table {

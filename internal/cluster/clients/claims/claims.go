@@ -71,19 +71,31 @@ func (c *Cluster) Supported() bool {
 // AwaitMembers implements proxy.Recovery.
 func (c *Cluster) AwaitMembers(ctx context.Context, epoch uint64) {
 	c.Peers.EachAlive(func(id paxos.NodeID) {
-		if a, _ := c.Peers.Alive(id); feature.In(a) && (!a.Member.Master || c.responds(ctx, id)) {
-			_ = callAwait.Call(ctx, c.Peers, id, epoch, nil) // the claims of a member that fails are refused
+		if a, _ := c.Peers.Alive(id); !feature.In(a) {
+			return
 		}
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		go func() {
+			if !c.responds(ctx, id) {
+				cancel()
+			}
+		}()
+		_ = callAwait.Call(ctx, c.Peers, id, epoch, nil) // the claims of a member that fails are refused
 	})
 }
 
-// responds reports whether a member that has announced itself as the master answers or steps down within maxSilence.
+// responds reports whether a member answers a ping in time.
 func (c *Cluster) responds(ctx context.Context, id paxos.NodeID) bool {
-	ctx, cancel := context.WithTimeout(ctx, maxSilence)
+	ctx, cancel := context.WithTimeout(ctx, proxy.DefaultRecoveryTime)
 	defer cancel()
-	err := c.Peers.Ping(ctx, id)
-	a, _ := c.Peers.Alive(id)
-	return err == nil || !a.Member.Master
+	early := time.AfterFunc(maxSilence, func() {
+		if a, _ := c.Peers.Alive(id); a.Member.Master {
+			cancel()
+		}
+	})
+	defer early.Stop()
+	return c.Peers.Ping(ctx, id) == nil
 }
 
 // Revoke implements proxy.Recovery.

@@ -32,17 +32,17 @@ func (claimant) Status() transport.Status {
 	return transport.Status{Peers: []transport.PeerStatus{{ID: 2, Connected: true}}}
 }
 
-func TestPhaseDoesNotWaitForSilentMaster(t *testing.T) {
+func TestPhaseDoesNotWaitForSilentMembers(t *testing.T) {
 	for _, c := range []struct {
 		master, answersPing bool
 		want                time.Duration
-	}{{true, false, maxSilence}, {true, true, time.Second}, {false, false, time.Second}} {
+	}{{true, false, maxSilence}, {true, true, time.Minute}, {false, false, time.Second}} {
 		synctest.Test(t, func(t *testing.T) {
 			p := peers.New(peers.Options{Self: 1, Transport: claimant{answersPing: c.answersPing},
 				Known: func() []paxos.Member { return []paxos.Member{{ID: 1}, {ID: 2}} }})
 			began := time.Now()
 			p.Put(2, peers.Announcement{Features: peers.Features(), Member: api.MemberStatus{Master: c.master}}, began)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			(&Cluster{Peers: p}).AwaitMembers(ctx, 1)
 			if got := time.Since(began); got != c.want {

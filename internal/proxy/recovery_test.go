@@ -1,0 +1,31 @@
+package proxy
+
+import (
+	"context"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// slowMembers never report that they have made their claims.
+type slowMembers struct{ Recovery }
+
+func (slowMembers) AwaitMembers(ctx context.Context, _ uint64) { <-ctx.Done() }
+
+func TestPhaseWaitsLongerForLoginsThanForBlockedClaims(t *testing.T) {
+	for blocked, want := range map[bool]time.Duration{true: time.Second, false: time.Second + maxRecoveryExtension} {
+		synctest.Test(t, func(t *testing.T) {
+			p := &Proxy{opt: Options{Recovery: slowMembers{}, RecoveryTime: time.Second}, rw: new(port), log: slog.New(slog.DiscardHandler)}
+			began := time.Now()
+			p.BeginEpoch(1)
+			if blocked {
+				p.phase.Load().note(new(session), false)
+			}
+			p.AwaitRecovery(nil)
+			if got := time.Since(began); got != want {
+				t.Errorf("blocked %t: the phase has taken %v, want %v", blocked, got, want)
+			}
+		})
+	}
+}
