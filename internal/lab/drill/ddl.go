@@ -152,11 +152,11 @@ func (d *ddl) statement(conn *sql.Conn, q string) (Outcome, error) {
 }
 
 // classifyStatement returns the outcome of a statement that can fail for many reasons, such as a
-// missing table. It is like the function classify, but treats a server error as Refused where
-// classify would return Unknown. The exceptions are ER_SERVER_SHUTDOWN and ER_QUERY_INTERRUPTED,
+// missing table. It is like the function Classify, but treats a server error as Refused where
+// Classify would return Unknown. The exceptions are ER_SERVER_SHUTDOWN and ER_QUERY_INTERRUPTED,
 // whose outcome remains Unknown.
 func classifyStatement(err error) Outcome {
-	o := classify(err)
+	o := Classify(err)
 	var serverErr *mysql.MySQLError
 	if o == Unknown && errors.As(err, &serverErr) && serverErr.Number != codeShutdown && serverErr.Number != codeInterrupted {
 		return Refused

@@ -387,7 +387,7 @@ func TestErrorsAfterLostResponseAreClassified(t *testing.T) {
 		{&mysql.MySQLError{Number: 1105, Message: "Unknown error"}, Unknown},
 		{mysql.ErrInvalidConn, Unknown},
 	} {
-		if got := classify(c.err); got != c.want {
+		if got := Classify(c.err); got != c.want {
 			t.Errorf("%v: %s, want %s", c.err, outcomeWords[got], outcomeWords[c.want])
 		}
 	}

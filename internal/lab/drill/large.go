@@ -135,7 +135,7 @@ func (l *large) delete(conn *sql.Conn) error {
 	l.mu.Unlock()
 	begin := l.env.Rec.Now()
 	_, err := conn.ExecContext(ctx, fmt.Sprintf("DELETE FROM t WHERE id = %d", id))
-	o := classify(err)
+	o := Classify(err)
 	l.env.Rec.Write("large", begin, l.env.Rec.Now(), o, map[string]int64{"delete": id}, err)
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -247,5 +247,5 @@ func transactionWithin(limit time.Duration, conn *sql.Conn, do func(ctx context.
 		return Refused, nil
 	}
 	_, err := conn.ExecContext(ctx, "COMMIT")
-	return classify(err), err
+	return Classify(err), err
 }

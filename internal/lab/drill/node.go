@@ -319,6 +319,12 @@ func (n *Node) Isolate() error { return n.cluster.net.SetPeerLink(n.ID, false) }
 // Options.Namespaces.
 func (n *Node) Cut(to *Node) error { return n.cluster.net.SetPath(n.ID, to.ID, false) }
 
+// CutForwarding drops the packets of the sessions that this node forwards to another, until Cluster.Heal is called. It
+// requires Options.Namespaces.
+func (n *Node) CutForwarding(to *Node) error {
+	return n.cluster.net.BlockPort(netlab.Block{From: n.ID, To: to.ID, Port: rwPort})
+}
+
 // Uncut undoes Cut.
 func (n *Node) Uncut(to *Node) error { return n.cluster.net.SetPath(n.ID, to.ID, true) }
 

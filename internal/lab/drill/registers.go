@@ -156,7 +156,7 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 		r.lastResponse[port] = max(r.lastResponse[port], end)
 	}
 	switch {
-	case err != nil && (!op.write || classify(err) == Refused):
+	case err != nil && (!op.write || Classify(err) == Refused):
 		return err // the operation had no effect and returned no value, so it is left out of the history
 	case err != nil:
 		end = math.MaxInt64 // the write may take effect at any later time, or never
@@ -235,7 +235,7 @@ func (r *Registers) record(op registerOp, call, end, got int64, err error) {
 	shift := r.rec.Now() - end // offset between this workload's clock and the Recorder's clock
 	what := map[string]int64{"register": int64(op.key), "value": op.value}
 	if op.write {
-		r.rec.Write("registers", call+shift, end+shift, classify(err), what, err)
+		r.rec.Write("registers", call+shift, end+shift, Classify(err), what, err)
 	} else if err == nil {
 		what["value"] = got
 		r.rec.Read("registers", call+shift, end+shift, what)

@@ -153,7 +153,7 @@ func (w *Workload) write(ctx context.Context, db *sql.DB, node int, id int64) {
 		begin, sent := w.rec.Now(), time.Now()
 		_, err = conn.ExecContext(one, "INSERT INTO writes VALUES (?, ?, REPEAT('x', 80))", id, node)
 		cancel()
-		w.note(node, id, begin, sent, classify(err), err)
+		w.note(node, id, begin, sent, Classify(err), err)
 		if err != nil {
 			discard(conn)
 			wait(ctx, retryPause)
@@ -165,7 +165,8 @@ func (w *Workload) write(ctx context.Context, db *sql.DB, node int, id int64) {
 	}
 }
 
-func classify(err error) Outcome {
+// Classify returns the outcome of a write that has returned the given error.
+func Classify(err error) Outcome {
 	if err == nil {
 		return Acknowledged
 	}

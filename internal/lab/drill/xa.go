@@ -95,7 +95,7 @@ func (x *xa) prepare(conn *sql.Conn) error {
 	}
 	if err == nil {
 		_, err = conn.ExecContext(ctx, "XA PREPARE "+name)
-		t.prepared = classify(err)
+		t.prepared = Classify(err)
 	}
 	x.env.Rec.Write("xa", begin, x.env.Rec.Now(), t.prepared, map[string]any{"prepare": t.id}, err)
 	x.mu.Lock()
@@ -121,7 +121,7 @@ func (x *xa) decide(conn *sql.Conn) error {
 	}
 	begin := x.env.Rec.Now()
 	_, err := conn.ExecContext(ctx, "XA "+word+" "+t.name())
-	o := classify(err)
+	o := Classify(err)
 	x.env.Rec.Write("xa", begin, x.env.Rec.Now(), o, map[string]any{word: t.id}, err)
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -156,7 +156,7 @@ func unknownXID(err error) bool {
 // recordDecision records the response to XA COMMIT or XA ROLLBACK. It returns a description of the
 // violation, if there is one.
 func (t *xaTxn) recordDecision(err error) string {
-	switch o := classify(err); {
+	switch o := Classify(err); {
 	case unknownXID(err):
 		if t.prepared == Acknowledged && !t.tried {
 			t.decided = Unknown

@@ -78,7 +78,7 @@ func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit t
 	case m.Test != "":
 		return runTest(ctx, root, overlay, "./"+m.testPackage(), "^"+m.Test+"$")
 	}
-	program, err := build(ctx, root, dir, m.Name, overlay)
+	program, err := build(ctx, root, dir, m.Name, overlay, simulator)
 	if err != nil {
 		return Result{}, err
 	}
@@ -130,10 +130,12 @@ func writeOverlay(root, dir, name string, sources map[string][]byte) (string, er
 	return overlay, nil
 }
 
-// build builds the simulator with the given overlay.
-func build(ctx context.Context, root, dir, name, overlay string) (string, error) {
-	program := filepath.Join(dir, "phxsim-"+name)
-	cmd := exec.CommandContext(ctx, "go", "build", "-overlay", overlay, "-o", program, "./internal/harness/sim/cmd/phxsim")
+const simulator = "./internal/harness/sim/cmd/phxsim"
+
+// build builds a main package with the given overlay.
+func build(ctx context.Context, root, dir, name, overlay, pkg string) (string, error) {
+	program := filepath.Join(dir, path.Base(pkg)+"-"+name)
+	cmd := exec.CommandContext(ctx, "go", "build", "-overlay", overlay, "-o", program, pkg)
 	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build mutant %s: %w\n%s", name, err, out)
@@ -192,7 +194,7 @@ func (m Mutant) Search(ctx context.Context, program string, seed uint64, limit t
 		args = []string{"-quiet", "-blind", "-scenario", m.Scenario}
 	}
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Env = append(os.Environ(), activeEnv+"="+m.Name)
+	cmd.Env = append(os.Environ(), m.Env())
 	out, err := cmd.CombinedOutput()
 	hit := failLine.FindSubmatch(out)
 	if hit == nil {

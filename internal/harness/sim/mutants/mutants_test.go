@@ -46,7 +46,7 @@ func TestSimulatorDetectsClassicPaxosBugs(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute) // mostly build time
 	defer cancel()
-	program, err := Together(ctx, root, t.TempDir(), classics)
+	program, err := Together(ctx, root, t.TempDir(), simulator, classics)
 	if err != nil {
 		t.Fatal(err)
 	}

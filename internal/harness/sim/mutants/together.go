@@ -23,10 +23,13 @@ var activeMutant = os.Getenv(%q)
 func isActive(name string) bool { return name == activeMutant }
 `
 
-// Together builds one simulator binary that contains several mutants. Each mutant is inactive
-// unless Mutant.Search selects it for a run. The fields Old and New of each mutant must be whole
+// Env returns the environment variable that activates the mutant in a binary of Together.
+func (m Mutant) Env() string { return activeEnv + "=" + m.Name }
+
+// Together builds one binary of a main package that contains several mutants. Each mutant is inactive
+// unless Mutant.Env selects it for a run. The fields Old and New of each mutant must be whole
 // statements, because they become the two branches of an if-else.
-func Together(ctx context.Context, root, dir string, list []Mutant) (program string, err error) {
+func Together(ctx context.Context, root, dir, main string, list []Mutant) (program string, err error) {
 	sources := map[string][]byte{}
 	for _, m := range list {
 		if _, err := m.Source(root); err != nil {
@@ -47,5 +50,5 @@ func Together(ctx context.Context, root, dir string, list []Mutant) (program str
 	if err != nil {
 		return "", err
 	}
-	return build(ctx, root, dir, "together", overlay)
+	return build(ctx, root, dir, "together", overlay, main)
 }
