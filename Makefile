@@ -267,6 +267,8 @@ failed-requests: failed-requests-drill
 migration-drill: SEED = $(MIGRATION_SEED)
 migration-drill: RUNS = $(MIGRATION_RUNS)
 reader-drill: FLAGS = -reader-classpath '$(READER_CLASSPATH)' -reader-python '$(READER_PYTHON)'
+migration-drill reader-drill:
+	@$(DRILL) $(@:-drill=) $(FLAGS)
 test-accounts: accounts-drill
 snapshot-sim: snapshot-sim-drill
 rejoin-matrix: bench-rejoin
