@@ -142,6 +142,26 @@ func (s clientSessions) blockingReaders(ctx context.Context, long time.Duration)
 	return readers, len(readers) < len(blockers), err
 }
 
+// endBlockers kills the client sessions that block a replication worker, and returns their number. It kills all
+// clients if it cannot tell whom a worker waits for.
+func (s clientSessions) endBlockers(ctx context.Context) (int, error) {
+	readers, _, err := s.blockingReaders(ctx, 0)
+	var waiting []uint32
+	if err == nil && len(readers) == 0 {
+		waiting, err = s.connections(ctx, "SELECT id FROM information_schema.processlist WHERE "+sqladmin.IsApplierSession+
+			" AND ("+sqladmin.WaitsForLock+" OR state = '"+stateFlush+"'"+
+			" OR id IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'))")
+	}
+	if err != nil || len(waiting) > 0 {
+		return s.KillClients(ctx)
+	}
+	ids := make([]uint64, len(readers))
+	for i, id := range readers {
+		ids[i] = uint64(id)
+	}
+	return len(ids), s.EndAll(ctx, ids)
+}
+
 // applierBlockers returns the sessions for whose locks a replication worker waits, directly or
 // through others. Without the Performance Schema, it returns all clients that may hold such a lock. A statement that has run for
 // the given time counts as blocking FLUSH TABLES.

@@ -278,7 +278,7 @@ func workerError(ctx context.Context, c *sqladmin.Client, channel, coordinator s
 
 // WaitForExecutedKillingClients waits until the server has executed every transaction of the set.
 // If ctx ends first, it returns ctx's error. Client locks can block replication indefinitely.
-// WaitForExecutedKillingClients therefore kills all client sessions whenever LockTolerance passes
+// WaitForExecutedKillingClients therefore kills the sessions in its way whenever LockTolerance passes
 // without any progress.
 func (r *Replica) WaitForExecutedKillingClients(ctx context.Context, set string) error {
 	before := "none" // differs from every GTID set
@@ -288,11 +288,13 @@ func (r *Replica) WaitForExecutedKillingClients(ctx context.Context, set string)
 			return err
 		}
 		if now == before {
-			ended, err := r.sessions.KillClients(ctx)
+			ended, err := r.sessions.endBlockers(ctx)
 			if err != nil {
 				return err
 			}
-			r.Logger().Warn("sessions terminated: they blocked replication", telemetry.KeyCount, ended)
+			if ended > 0 {
+				r.Logger().Warn("sessions terminated: they blocked replication", telemetry.KeyCount, ended)
+			}
 		}
 		before = now
 		if late, err := r.waitFor(ctx, set); err != nil || !late {
