@@ -38,6 +38,11 @@ func TestIdleTransactionFromUnreachableMemberIsRolledBack(t *testing.T) {
 		write(t, p.client, command(wire.ComQuery, "DO SLEEP(100)"))
 		readPacket(t, p.server)
 	}
+	holder := open(follower.rw, wire.StatusAutocommit)
+	write(t, holder.client, command(wire.ComQuery, "DO GET_LOCK('job', 0)"))
+	readPacket(t, holder.server)
+	write(t, holder.server, okPacket(1, wire.StatusAutocommit))
+	readPacket(t, holder.client)
 
 	finder := master.Abandoned()
 	sweep := func(lost bool) { finder.Sweep(func(uint64) bool { return lost }) }
@@ -48,6 +53,7 @@ func TestIdleTransactionFromUnreachableMemberIsRolledBack(t *testing.T) {
 	query(active, inTransaction)
 	sweep(true)
 	readEnd(t, beginning.server)
+	readEnd(t, holder.server)
 	query(active, inTransaction)
 	sweep(true)
 	readEnd(t, abandoned.server)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
 // tableLocks tracks which sessions of the master may hold write locks from LOCK TABLES, so that the
@@ -34,8 +35,16 @@ func (p *Proxy) TablesLockedUntil() uint64 {
 
 // tableLockState is a session's state for tableLocks. It changes only under the session's mu.
 type tableLockState struct {
-	holds    bool // the session may hold write locks from LOCK TABLES
-	releases bool // a command that releases them is in progress
+	holds  bool            // the session may hold write locks from LOCK TABLES
+	held   bool            // the same, before the current command
+	change tableLockChange // of the current command
+}
+
+// tableLockChange says what the statements of a command do with write locks.
+type tableLockChange struct {
+	acquires bool
+	first    int  // the index of the first statement that acquires one
+	releases bool // they release the session's locks, and acquire no write lock afterward
 }
 
 // watchTableLocks is the stage that notes whether a command may acquire or release write locks with LOCK
@@ -45,18 +54,18 @@ func (d *dispatcher) watchTableLocks() result {
 	if !s.port.rw || s.target.Kind != RouteLocal {
 		return next()
 	}
-	acquires, releases := false, d.payload[0] == wire.ComReset || d.payload[0] == wire.ComChangeUser
+	change := tableLockChange{releases: d.payload[0] == wire.ComReset || d.payload[0] == wire.ComChangeUser}
 	if d.payload[0] == wire.ComQuery {
-		acquires, releases = changesTableLocks(d.script())
+		change = changeOfTableLocks(d.script())
 	}
-	if !acquires && !d.s.stages.tableLocks.holds {
+	own := &s.stages.tableLocks
+	if !change.acquires && !own.holds {
 		return next()
 	}
 	s.mu.Lock()
-	d.s.stages.tableLocks.holds = d.s.stages.tableLocks.holds || acquires
-	d.s.stages.tableLocks.releases = d.s.stages.tableLocks.holds && releases
+	*own = tableLockState{holds: true, held: own.holds, change: change}
 	s.mu.Unlock()
-	if !acquires {
+	if !change.acquires {
 		return next()
 	}
 	t.mu.Lock()
@@ -68,16 +77,26 @@ func (d *dispatcher) watchTableLocks() result {
 	return next()
 }
 
-// settleTableLocks records that the session has released its table locks, if the command that has
-// just ended releases them. A failed command does not count, because it may have stopped before its
-// UNLOCK TABLES or START TRANSACTION. The caller holds the session's mu.
+// settleTableLocks is the observer that records that the session holds no write locks any more. The caller
+// holds the session's mu.
 func (s *session) settleTableLocks(e commandEnd) {
 	t := &s.stages.tableLocks
-	if t.releases && e.response.Code == 0 {
+	if t.holds && t.leavesNone(e.response) {
 		t.holds = false
 		s.port.proxy.tableLocks.release(s)
 	}
-	t.releases = false
+	t.change = tableLockChange{}
+}
+
+// leavesNone reports whether the session certainly has no write lock after the response. A failed command may
+// have stopped before its UNLOCK TABLES.
+func (t *tableLockState) leavesNone(r protocol.Summary) bool {
+	if r.Code == 0 {
+		return t.change.releases
+	}
+	// LOCK TABLES releases the earlier locks before it waits.
+	waited := t.change.first == 0 && (r.Code == wire.CodeLockWaitTimeout || r.Code == wire.CodeDeadlock)
+	return t.change.acquires && r.Results <= t.change.first && (!t.held || waited)
 }
 
 // release removes a session from the holders.
@@ -90,19 +109,19 @@ func (t *tableLocks) release(s *session) {
 	}
 }
 
-// changesTableLocks analyzes the statements of a text. The first result reports whether they may
-// acquire write locks with LOCK TABLES. The second reports whether they release the session's table
-// locks, and acquire no write lock afterward.
-func changesTableLocks(script *sqltext.Script) (acquires, releases bool) {
+func changeOfTableLocks(script *sqltext.Script) (c tableLockChange) {
 	for i := range script.Statements {
 		s := &script.Statements[i]
 		ahead := s.Rest
 		switch {
 		case s.Verb.Is("lock") && s.Tokens().Find(0, "write") >= 0:
-			acquires, releases = true, false
-		case s.Verb.Is("begin"), s.Verb.Is("unlock") && ahead.Next().Is("table", "tables"), s.Verb.Is("start") && ahead.Next().Is("transaction"):
-			releases = true
+			if !c.acquires {
+				c.first = i
+			}
+			c.acquires, c.releases = true, false
+		case s.Verb.Is("begin"), s.Verb.Is("lock", "unlock") && ahead.Next().Is("table", "tables"), s.Verb.Is("start") && ahead.Next().Is("transaction"):
+			c.releases = true
 		}
 	}
-	return acquires, releases
+	return c
 }
