@@ -269,6 +269,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Fresh, po.AwaitCompleteGTIDSet = a.freshReads(reads), a.db.Batches.Settle
 	po.ExplainLoss = a.incidents.ExplainLoss
 	po.Outage = a.describeOutage
+	po.Promoting = a.leaderIsPromoting
 	po.Credentials = a.frontend.serveCredentials()
 	po.Writable, po.WritesLocally = func() bool { return g.term() != paxos.Ballot{} }, a.db.WritesLocally
 	a.staleness = freshness.NewMonitor(a.group, a.appliedThrough)

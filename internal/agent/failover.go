@@ -51,6 +51,19 @@ func (a *Agent) describeOutage() string {
 	return ""
 }
 
+// leaderIsPromoting reports whether the leader is reachable, and prepares its running server to become the master.
+func (a *Agent) leaderIsPromoting() bool {
+	s := a.loop.Last()
+	if s == nil {
+		return false
+	}
+	if s.View.Lead.Self {
+		return s.State() == api.StatePromoting
+	}
+	leader, alive := a.peers.Alive(s.View.Lead.Leader)
+	return alive && leader.Member.State == api.StatePromoting
+}
+
 // outageOf describes the current outage as seen by this node.
 func outageOf(a *Agent, members []api.MemberStatus, now time.Time) *api.Outage {
 	s, leader := a.loop.Last(), a.group.Leader().Leader

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -17,7 +18,7 @@ import (
 
 // connect connects the session to the server that its port currently routes to, and returns the
 // server's first bytes. If there is no route or the server is unreachable, a session of the
-// read-write port waits for up to Options.HoldLimit. To the client, a failover therefore looks like
+// read-write port waits; see connecting.timeLeft. To the client, a failover therefore looks like
 // a slow connection attempt. The second result is false if the session has ended.
 func (s *session) connect() ([]byte, bool) {
 	hold := s.port.proxy.limits.Load().hold
@@ -40,8 +41,7 @@ func (s *session) connect() ([]byte, bool) {
 		err := errors.New(w.route.Reason)
 		if w.route.Kind != RouteNone {
 			var first []byte
-			if first, err = s.tryConnect(w, turn.limit); err == nil {
-				s.port.outage.Store(nil)
+			if first, err = s.tryConnect(w, time.Now().Add(turn.timeLeft())); err == nil {
 				return first, true
 			}
 			if errors.Is(err, errIDInUse) {
@@ -52,7 +52,7 @@ func (s *session) connect() ([]byte, bool) {
 			s.finish(ending{kind: endClosed})
 			return nil, false
 		}
-		if full := errors.Is(err, errServerFull); full || time.Until(turn.limit) <= 0 {
+		if full := errors.Is(err, errServerFull); full || turn.expired() {
 			if outage := s.port.proxy.opt.Outage; outage != nil && w.route.Kind == RouteNone {
 				err = errors.New(cmp.Or(outage(), w.route.Reason))
 			}
@@ -60,7 +60,7 @@ func (s *session) connect() ([]byte, bool) {
 			return nil, false
 		}
 		turn.failed()
-		left := time.Until(turn.limit)
+		left := min(turn.timeLeft(), promotionPoll)
 		if w.route.Kind != RouteNone || w.poll {
 			left = min(left, backoff.Next())
 		}
@@ -73,7 +73,7 @@ func (s *session) connect() ([]byte, bool) {
 // refuse ends a session that could not be connected to a server, and reports err to the client.
 func (s *session) refuse(err error, waited bool, hold time.Duration) {
 	d := time.Duration(0)
-	if waited {
+	if waited && !s.migration.inProgress() {
 		d = hold
 	}
 	clientErr := refusal(s.port.name, err.Error(), d)
@@ -151,6 +151,9 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	first, err := w.greet(conn, down, s.forwardingHeader(), s.port.proxy.opt.SigningKeyFor)
 	if !stop() && err == nil {
 		err = errInterrupted
+	}
+	if err == nil && bytes.Contains(first, []byte(noServer)) && s.migration.inProgress() {
+		err = refusalIn(first) // the member's time limit is not the session's
 	}
 	if err == nil && s.port.rw {
 		err = s.port.ids.register(s, first, w)

@@ -53,7 +53,7 @@ func (m *migration) deferIfIdle(serve func()) bool {
 	if m.priority != undecided || s.ending != nil {
 		return false
 	}
-	if s.dispatcher.waiting || m.interrupted != nil || s.handshake.Connecting() || m.claim.pending() {
+	if m.clientWaits() || m.claim.pending() {
 		m.priority = immediate
 		return false
 	}
@@ -69,13 +69,6 @@ func (m *migration) proceed(p priority) {
 	s := m.s
 	m.priority = p
 	s.port.stats.deferred.Add(-1)
-	// Only the time without a master counts toward Options.HoldLimit.
-	switch outage := s.port.outage.Load(); {
-	case outage == nil:
-		m.since = time.Now()
-	case outage.After(m.since):
-		m.since = *outage
-	}
 	go m.serve()
 }
 

@@ -4,6 +4,8 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -123,27 +125,56 @@ func TestFewIdleSessionsLookForMaster(t *testing.T) {
 	})
 }
 
-// The time in the queue does not count toward the hold limit, but the time without a master does.
-func TestDeferredSessionsEndOnlyWithoutMaster(t *testing.T) {
-	n := startNodes(t)
+func TestOnlyCommandsExpireWithoutMaster(t *testing.T) {
+	var promoting atomic.Bool
+	n := startNodes(t, func(o *Options) { o.Promoting = promoting.Load })
 	const size = 12
 	node := n.all[2]
 	pool := openPool(t, node, size)
-	resume := stopBackgroundMigrations(node)
+	node.SetLimits(DefaultMaxSessions, 100*time.Millisecond)
 	n.loseMaster()
-	testenv.Eventually(t, "all sessions are deferred", func() bool { return node.Stats().RW.Deferred == size })
-	for _, s := range node.Proxy.rw.all() {
-		s.mu.Lock()
-		s.migration.since = s.migration.since.Add(-2 * testLimit)
-		s.mu.Unlock()
+	testenv.Eventually(t, "the sessions are detached", func() bool { return len(node.DetachedClients()) == size })
+	if _, err := pool[0].ExecContext(t.Context(), "DO 1"); err == nil || !strings.Contains(err.Error(), "[unavailable]") {
+		t.Errorf("a command without an elected node: %v", err)
 	}
-	n.route()
-	checkNumber(t, pool, 0)
 
+	promoting.Store(true)
+	answered := make(chan error)
+	go func() { answered <- pool[1].PingContext(t.Context()) }()
+	for range 3 { // each takes as long as the limit
+		if openDB(t, node.rw, "sha2", nil).PingContext(t.Context()) == nil {
+			t.Error("a new connection has found a master")
+		}
+	}
+	node.SetLimits(DefaultMaxSessions, testLimit)
+	n.route()
+	if err := <-answered; err != nil {
+		t.Errorf("a command during a promotion: %v", err)
+	}
+	for i := 1; i < size; i++ {
+		checkNumber(t, pool, i)
+	}
+}
+
+func TestFailedCallLeavesNoTransactionToRollBack(t *testing.T) {
+	server := realMysqld(t)
+	server.exec(t, "CREATE PROCEDURE t.gives_up() BEGIN START TRANSACTION; ROLLBACK; SIGNAL SQLSTATE '45000'; END")
+	defer server.exec(t, "DROP PROCEDURE t.gives_up")
+	n := startNodes(t)
+	pool := openPool(t, n.all[2], 1)
+	if _, err := pool[0].ExecContext(t.Context(), "CALL gives_up()"); err == nil {
+		t.Fatal("the call has succeeded")
+	}
+	s := n.all[2].Proxy.rw.all()[0]
+	testenv.Eventually(t, "the proxy has asked the server", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.dispatcher.ready() && !s.dispatcher.state.InTransaction()
+	})
 	n.loseMaster()
-	node.SetLimits(DefaultMaxSessions, 50*time.Millisecond)
-	resume()
-	testenv.Eventually(t, "all sessions have ended", func() bool { return len(node.Proxy.rw.all()) == 0 })
+	n.route()
+	testenv.Eventually(t, "the session has migrated", func() bool { return n.all[2].Stats().RW.Migrated == 1 })
+	checkNumber(t, pool, 0)
 }
 
 func TestIdleSessionsLeaveBeforeDrain(t *testing.T) {

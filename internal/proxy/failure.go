@@ -20,6 +20,7 @@ const (
 const (
 	tooMany       = "Too many connections" // MySQL's own message, which applications also search for
 	scarceFiles   = "file descriptors"
+	noServer      = "has no server available"
 	loginTimedOut = "the login timed out"
 )
 
@@ -58,7 +59,7 @@ func notExecuted(reason string) wire.Error {
 
 // refusal is the error for a client that cannot be connected.
 func refusal(port, reason string, waited time.Duration) wire.Error {
-	text := fmt.Sprintf("the %s port has no server available: %s", port, reason)
+	text := fmt.Sprintf("the %s port %s: %s", port, noServer, reason)
 	if waited > 0 {
 		text += fmt.Sprintf(" (waited %v)", waited)
 	}

@@ -216,11 +216,12 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 		_, _ = server.Write(packet) // a failure is detected by the next read from the server
 		return rest, true
 	}
-	if s.migration.priority == deferred && len(packet) > wire.HeaderSize && packet[wire.HeaderSize] == wire.ComQuit {
+	if s.migration.stage == detached && !s.migration.clientWaits() && len(packet) > wire.HeaderSize && packet[wire.HeaderSize] == wire.ComQuit {
 		s.stop(ending{kind: endClosed})
 		s.mu.Unlock()
 		return nil, false
 	}
+	s.migration.noteCommand()
 	s.dispatcher.waiting = true
 	s.kill.observe(packet)
 	in.poolCheck.observe(packet)

@@ -47,7 +47,7 @@ func (m *migration) resolve() error {
 	if changesGlobals(c) { // a change of settings is not a transaction, so Outcomes cannot find it
 		return &state.Obstacle{Reason: state.UnknownOutcome, Detail: "a change of global variables is not repeated; see 'phxsql config history'"}
 	}
-	ctx, cancel := s.context(m.timeLeft())
+	ctx, cancel := s.context(m.lookupTime())
 	defer cancel()
 	i.lost.Rows = c.Analysis.Has(statement.Insert, statement.Update)
 	done, err := s.port.proxy.opt.Outcomes.Find(ctx, i.lost)

@@ -44,6 +44,7 @@ type migration struct {
 	// command is dispatched again or answered.
 	interrupted *interruption
 	claim       claim
+	wait        migrationWait
 	serve       func() // continues a deferred migration
 
 	// closedByServer is set if the old server has closed the connection. If that server is still
@@ -63,6 +64,7 @@ func (m *migration) enter(next migrationStage) {
 	}
 	if m.stage == attached {
 		m.since = time.Now()
+		m.wait = migrationWait{commandAt: m.since}
 		m.handedOff = next == capturing
 	}
 	if next == attached {

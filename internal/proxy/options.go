@@ -114,6 +114,9 @@ type Options struct {
 	// Outage, if set, may explain to a refused client why the read-write port has no route. It returns
 	// "" if it has nothing to add, and must not block.
 	Outage func() string
+	// Promoting, if set, reports whether an elected node is running and prepares to become the master. The commands
+	// of existing sessions then wait beyond HoldLimit. It must not block.
+	Promoting func() bool
 	// OnConnection, if set, is called for each login, failed login and end of a session. It must not
 	// block or call the proxy.
 	OnConnection func(ConnectionEvent)

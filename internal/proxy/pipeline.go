@@ -3,6 +3,7 @@ package proxy
 import (
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -125,6 +126,7 @@ func init() {
 		{on: responded | needsNoResponse, ended: func(s *session, e commandEnd) { s.stages.replay.end(s, e) }},
 		{on: responded, ended: (*session).settleRelease},
 		{on: serverResponded, ended: (*session).settleTableLocks},
+		{on: serverResponded, ended: (*session).noteFailedCall},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.stages.guard.commandEnded() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.settleRollback() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.endMasterRead() }},
@@ -159,6 +161,7 @@ type stageStates struct {
 	link         linkState
 	replay       replayState
 	holding      holding
+	doubt        *time.Timer
 	claiming     atomic.Pointer[recoveryPhase] // set on the master while the session makes a claim
 }
 

@@ -32,11 +32,10 @@ type port struct {
 	drain     atomic.Pointer[drain]
 	admission atomic.Pointer[drainAdmission] // the exceptions, if any
 
-	// outage is the time since which sessions have found no server. It is nil after a session has found one.
-	outage                          atomic.Pointer[time.Time]
-	newSessionSlots, migrationSlots chan struct{} // see session.beginConnecting
-	distant                         atomic.Bool   // the last connection led to a distant master
-	deferred                        deferredQueue
+	promotion                                   atomic.Pointer[time.Time] // see lastPromotion
+	newSessionSlots, migrationSlots, claimSlots chan struct{}             // see session.beginConnecting
+	distant                                     atomic.Bool               // the last connection led to a distant master
+	deferred                                    deferredQueue
 
 	mu       sync.Mutex
 	route    Route
@@ -58,6 +57,7 @@ func newPort(p *Proxy, name string, rw bool) *port {
 		sessions: map[*session]struct{}{},
 
 		newSessionSlots: make(chan struct{}, newSessionSlots),
+		claimSlots:      make(chan struct{}, migrationSlots),
 		migrationSlots:  make(chan struct{}, migrationSlots),
 	}
 }

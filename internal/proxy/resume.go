@@ -47,10 +47,6 @@ func (m *migration) review() bool {
 	return false
 }
 
-func (m *migration) timeLeft() time.Duration {
-	return m.s.port.proxy.limits.Load().hold - time.Since(m.since)
-}
-
 // checkEpoch decides whether a session may reconnect to the same master that has closed its
 // connection. Normally the master has done so deliberately (KILL, wait_timeout), and the session
 // must end. However, the master may instead have failed and then been elected again. In that case,
@@ -80,9 +76,10 @@ func (m *migration) resume(greeting []byte) sequel {
 	s, d := m.s, &m.s.dispatcher
 	greeting = bytes.Clone(greeting)
 	s.serverReader.release()
+	m.noteLogin()
 	err := cmp.Or(s.confine(m.resolve), m.checkState())
 	if err == nil {
-		ctx, cancel := s.context(m.timeLeft())
+		ctx, cancel := s.context(m.lookupTime())
 		err = s.confine(func() error { return d.state.CheckPrograms(ctx, s.port.proxy.opt.Programs) })
 		cancel()
 	}

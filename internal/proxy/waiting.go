@@ -11,7 +11,8 @@ import (
 
 // When a node or the master is lost, thousands of sessions can need a server at once. Only those that hold
 // a slot try to connect. Otherwise their attempts would delay the election, and their logins the clients that
-// are working. Sessions that migrate have their own slots, so that they do not queue behind new ones.
+// are working. Sessions that migrate have their own slots, so that they do not queue behind new ones. So do
+// those with a claim, for which the recovery phase waits.
 const (
 	newSessionSlots = 8
 	migrationSlots  = 64
@@ -25,23 +26,36 @@ type connecting struct {
 	s            *session
 	began, limit time.Time
 	slots        chan struct{} // the channel in which the session holds a slot; nil if it has none
-	waiting      bool          // the session is counted in PortStats.Waiting
+	migrating    bool
+	waiting      bool // the session is counted in PortStats.Waiting
 }
 
 // beginConnecting returns when the session may make its first attempt, when the limit has passed, or when the
 // session has ended. The caller must call the method end.
 func (s *session) beginConnecting(hold time.Duration) *connecting {
 	now := time.Now()
-	c := &connecting{s: s, began: now, limit: now.Add(hold)}
-	if !s.migration.inProgress() && !s.port.distant.Load() {
+	c := &connecting{s: s, began: now, limit: now.Add(hold), migrating: s.migration.inProgress()}
+	if !c.migrating && !s.port.distant.Load() {
 		c.takeSlot()
 	}
 	return c
 }
 
+// timeLeft is like migration.timeLeft. The limit of a new session is fixed.
+func (c *connecting) timeLeft() time.Duration {
+	if c.migrating {
+		return c.s.migration.timeLeft()
+	}
+	return time.Until(c.limit)
+}
+
+// expired reports whether the session must stop waiting.
+func (c *connecting) expired() bool {
+	return c.timeLeft() <= 0 && (!c.migrating || !c.s.migration.answerFromLog())
+}
+
 // failed is called after each failed attempt. It returns when the session may wait for its next one.
 func (c *connecting) failed() {
-	c.s.port.outage.CompareAndSwap(nil, &c.began)
 	c.countAsWaiting()
 	c.takeSlot()
 }
@@ -58,10 +72,7 @@ func (c *connecting) takeSlot() {
 	if c.slots != nil || s.forwarded() { // the forwarding member limits its sessions
 		return
 	}
-	slots := s.port.newSessionSlots
-	if s.migration.inProgress() {
-		slots = s.port.migrationSlots
-	}
+	slots := c.queue()
 	select {
 	case slots <- struct{}{}:
 		c.slots = slots
@@ -69,19 +80,35 @@ func (c *connecting) takeSlot() {
 	default:
 	}
 	c.countAsWaiting()
-	timer := time.NewTimer(time.Until(c.limit))
-	defer timer.Stop()
-	select {
-	case slots <- struct{}{}:
-		c.slots = slots
-	case <-timer.C:
-	case <-s.done:
+	for left := c.timeLeft(); left > 0; left = c.timeLeft() {
+		select {
+		case slots <- struct{}{}:
+			c.slots = slots
+			return
+		case <-s.done:
+			return
+		case <-time.After(left):
+		}
 	}
 }
 
+// queue returns the slots for which the session competes.
+func (c *connecting) queue() chan struct{} {
+	s := c.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case !c.migrating:
+		return s.port.newSessionSlots
+	case s.migration.claim.pending():
+		return s.port.claimSlots
+	}
+	return s.port.migrationSlots
+}
+
 func (c *connecting) end() {
-	if c.waiting && c.s.port.stats.waiting.Add(-1) == 0 && time.Now().Before(c.limit) {
-		c.s.port.outage.Store(nil) // no session is left that would notice the end of the outage
+	if c.waiting {
+		c.s.port.stats.waiting.Add(-1)
 	}
 	if c.slots != nil {
 		<-c.slots

@@ -195,3 +195,13 @@ func (t *transaction) explainLostValue(err error) error {
 
 // HasLiveTransaction reports whether a transaction may be open that has not been given up.
 func (s *Session) HasLiveTransaction() bool { return s.tx.open() && !s.tx.aborted }
+
+// LeavesTransactionInDoubt reports whether the command has failed, and may have begun or ended a transaction before
+// that. Session.Refresh removes the doubt.
+func (c *Command) LeavesTransactionInDoubt() bool {
+	if c.session == nil {
+		return false
+	}
+	t := &c.session.tx
+	return t.mayHaveEnded || (t.mayHaveBegun && t.autocommit())
+}
