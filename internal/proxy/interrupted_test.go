@@ -23,15 +23,20 @@ import (
 
 // fakeOutcomes reports a fixed number of committed transactions for every lookup.
 type fakeOutcomes struct {
-	chosen atomic.Uint64
-	has    atomic.Int64
-	asked  atomic.Pointer[outcome.Lost]
+	chosen    atomic.Uint64
+	has       atomic.Int64
+	undecided atomic.Bool // the epoch does not end
+	asked     atomic.Pointer[outcome.Lost]
 }
 
 func (b *fakeOutcomes) Chosen() uint64 { return b.chosen.Add(1) }
 
-func (b *fakeOutcomes) Find(_ context.Context, l outcome.Lost) (outcome.Done, error) {
+func (b *fakeOutcomes) Find(ctx context.Context, l outcome.Lost) (outcome.Done, error) {
 	b.asked.Store(&l)
+	if b.undecided.Load() {
+		<-ctx.Done()
+		return outcome.Done{}, ctx.Err()
+	}
 	return outcome.Done{Transactions: int(b.has.Load())}, nil
 }
 
@@ -246,10 +251,20 @@ func TestCommandOutcomeIsReportedDuringShutdownDrain(t *testing.T) {
 
 // If a response is lost and no new master appears, the client must not get a "connection refused"
 // error. That error would imply that nothing was executed, but the next master may find the
-// client's transaction in the log and keep it.
-func TestOutcomeIsUnknownWithoutNewMaster(t *testing.T) {
+// client's transaction in the log and keep it. The outcome is known as soon as the next epoch has begun.
+func TestOutcomeWithoutNewMasterDependsOnEpoch(t *testing.T) {
+	if err := interruptWithoutNewMaster(t, true); !wire.HasCode(err, wire.CodeShutdown) || !strings.Contains(err.Error(), "its outcome is not known") {
+		t.Errorf("within the epoch: %v", err)
+	}
+	if err := interruptWithoutNewMaster(t, false); !wire.HasCode(err, wire.CodeDeadlock) {
+		t.Errorf("after the epoch: %v", err)
+	}
+}
+
+func interruptWithoutNewMaster(t *testing.T, undecided bool) error {
 	l := startFailoverFixture(t)
-	l.other.SetLimits(10, time.Second)
+	l.outcomes.undecided.Store(undecided)
+	l.other.SetLimits(10, 100*time.Millisecond)
 	const query = "INSERT INTO k (v) SELECT SLEEP(5)"
 	done := make(chan error)
 	go func() {
@@ -259,10 +274,7 @@ func TestOutcomeIsUnknownWithoutNewMaster(t *testing.T) {
 	l.awaitRunning(t, query)
 	_ = l.master.Close()
 	l.other.SetRoute(None("no master is known"))
-	var serverErr *mysql.MySQLError
-	if err := <-done; !errors.As(err, &serverErr) || serverErr.Number != wire.CodeShutdown || !strings.Contains(serverErr.Message, "its outcome is not known") {
-		t.Errorf("interrupted write without a new master: %v", err)
-	}
+	return <-done
 }
 
 // awaitRunning waits until the server is running the given query for this test.

@@ -50,6 +50,7 @@ var trackedStages = []stage{
 	{on: ofClient, run: (*dispatcher).runOnFollower},
 	{on: anyOrigin, run: (*dispatcher).checkSession},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).awaitDefinitions},
+	{on: anyOrigin, run: (*dispatcher).refuseLostValues},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).refuseUnreplicable},
 	{on: anyOrigin, run: (*dispatcher).restoreMigratedValues},
 	{on: anyOrigin, run: (*dispatcher).awaitFreshData},

@@ -50,6 +50,12 @@ func (d *dispatcher) awaitDefinitions() result {
 	return next()
 }
 
+// refuseLostValues refuses a command that may read a value that a change of master has lost. It precedes the stages
+// that evaluate the command's expressions.
+func (d *dispatcher) refuseLostValues() result {
+	return nextOrRefuse(d.command.CheckValues(d, d.s.port.proxy.opt.Programs))
+}
+
 // refuseUnreplicable refuses a statement that followers could not reproduce; see package admission.
 func (d *dispatcher) refuseUnreplicable() result {
 	if d.isLongText() {
@@ -64,7 +70,7 @@ func (d *dispatcher) refuseUnreplicable() result {
 
 // restoreMigratedValues gives the server what the command needs from the session's previous server.
 func (d *dispatcher) restoreMigratedValues() result {
-	return nextOrRefuse(d.command.RestoreValues(d, d.s.port.proxy.opt.Programs))
+	return nextOrRefuse(d.command.RestoreValues(d))
 }
 
 // keepDeniedSetting lets the server prepare the client's own SET, if its replacement would be denied.

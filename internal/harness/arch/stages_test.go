@@ -16,6 +16,7 @@ func TestStoriesFollowTheOrderOfStages(t *testing.T) {
 		{".describe", "s.describe("},
 		{".runOnFollower", "s.offload("},
 		{".checkSession", "c.CheckSession("},
+		{".refuseLostValues", "c.CheckValues("},
 		{".restoreMigratedValues", "c.RestoreValues("},
 		{".refuseWrites", "c.RefuseWrites("},
 		{".translate", "c.Send("},

@@ -40,9 +40,11 @@ type Catalog struct {
 
 	mu       sync.Mutex
 	loaded   []definition
-	observed []definition  // definitions seen in the log since the last load began
-	effects  effectsByName // combined effects of the loaded and observed definitions; nil if they must be recomputed
-	bits     uint64        // the union of bitOf for the names in effects; it saves most lookups there
+	observed []definition                     // definitions seen in the log since the last load began
+	effects  effectsByName                    // combined effects of the loaded and observed definitions; nil if they must be recomputed
+	bits     uint64                           // the union of bitOf for the names in effects; it saves most lookups there
+	byName   map[statement.Name][]*definition // computed together with effects, and immutable
+	assigned map[string]bool                  // see AssignedVariables
 	retired  map[object]retirement
 	evicted  retirement // the combined entries that were removed from retired; it applies to every name
 	gaps     int        // number of times that statements may have been missed; see Invalidate
@@ -73,7 +75,7 @@ const (
 
 // New returns a catalog that is incomplete until Run has loaded it.
 func New(source Source) *Catalog {
-	return &Catalog{source: source, reload: notify.NewWakeup(), retired: map[object]retirement{}}
+	return &Catalog{source: source, reload: notify.NewWakeup(), retired: map[object]retirement{}, assigned: map[string]bool{}}
 }
 
 // Observe updates the catalog for a committed statement.
@@ -90,6 +92,7 @@ func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 		defined = nil
 	}
 	for _, p := range defined {
+		c.noteAssigned(p)
 		c.observed, c.effects = append(c.observed, definition{Program: p}), nil
 	}
 	c.reload.Send()
@@ -134,19 +137,25 @@ func (c *Catalog) load(ctx context.Context, began time.Time) error {
 	for _, s := range stored {
 		defined, _ := statement.Programs(s.Definition, sqltext.Mode{}.WithSQLMode(s.SQLMode))
 		for _, p := range defined {
+			if p.Inputs != nil {
+				p.Inputs.Schema = s.Schema
+			}
 			loaded = append(loaded, definition{p, statement.NameOf(s.Schema)})
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := c.current()
+	for _, d := range loaded {
+		c.noteAssigned(d.Program)
+	}
 	c.loaded = loaded
 	c.observed = slices.Clone(c.observed[observed:])
 	c.effects = nil
 	c.complete = gaps == c.gaps
 	for name, schemas := range before {
 		for schema, effects := range schemas {
-			if o, gone := (object{schema, name}), effects&(statement.ChangesSession|schemaEffects)&^c.current()[name][schema]; gone != 0 {
+			if o, gone := (object{schema, name}), effects&lastingEffects&^c.current()[name][schema]; gone != 0 {
 				c.retired[o] = retirement{c.retired[o].effects | gone, began}
 			}
 		}
@@ -174,7 +183,8 @@ func (c *Catalog) evictRetired() {
 // current returns the effects of the existing programs. The caller holds mu.
 func (c *Catalog) current() effectsByName {
 	if c.effects == nil {
-		c.effects = closure(slices.Concat(c.loaded, c.observed))
+		all := slices.Concat(c.loaded, c.observed)
+		c.effects, c.byName = closure(all), indexByName(all)
 		c.bits = 0
 		for name := range c.effects {
 			c.bits |= bitOf(name)
@@ -229,6 +239,9 @@ func (c *Catalog) KnownEffectsSince(used *statement.NameSet, since time.Time) (e
 
 // schemaEffects are reported only through LeavesSchema.
 const schemaEffects = statement.SelectsSchema | statement.CrossesSchemas
+
+// lastingEffects still matter after a program has been dropped.
+const lastingEffects = statement.ChangesSession | statement.SetsAnyVariable | statement.SetsReadPolicy | statement.KeepsTemporaryTables | schemaEffects
 
 // LeavesSchema reports whether a session with the given default schema may have used a stored routine or trigger
 // of another schema since the given time. Call it after EffectsSince.

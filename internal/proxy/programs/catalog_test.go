@@ -20,7 +20,9 @@ func TestCatalogTracksSideEffectsOfStoredPrograms(t *testing.T) {
 	expect := func(schema, name string, since int64, want statement.Effects, wantComplete bool) {
 		t.Helper()
 		var used statement.NameSet
-		used.Add(statement.NameOf(schema), statement.NameOf(name))
+		var a statement.Analysis
+		a.Analyze("UPDATE "+schema+"."+name+" SET a = 1", sqltext.Mode{}, false)
+		used.Add(a.Names...)
 		if got, complete := c.KnownEffectsSince(&used, time.Unix(since, 0)); got != want || complete != wantComplete {
 			t.Errorf("%s.%s since %d: effects %d, complete %v", schema, name, since, got, complete)
 		}
@@ -97,6 +99,37 @@ func TestWritesThroughStoredFunctionsAreDetected(t *testing.T) {
 	for text, want := range map[string]bool{"SELECT total FROM u": false, "TABLE plain": false, "DO s.total()": true, "TABLE calling": true} {
 		if effects, _ := catalog.Effects(statement.WritesOf(text, sqltext.Mode{}).Names); (effects&statement.MayWrite != 0) != want {
 			t.Errorf("%s has the effects %b", text, effects)
+		}
+	}
+}
+
+func TestTriggersCountOnlyForTheirEvents(t *testing.T) {
+	catalog := New(Source{})
+	for _, definition := range []string{
+		"CREATE TRIGGER i AFTER INSERT ON t FOR EACH ROW DO 1",
+		"CREATE TRIGGER u AFTER UPDATE ON t FOR EACH ROW DO GET_LOCK('a', 0)",
+		"CREATE TRIGGER d AFTER DELETE ON s.t FOR EACH ROW SET @a = 1",
+		"CREATE TRIGGER chained AFTER UPDATE ON other FOR EACH ROW DO purged()",
+		"CREATE FUNCTION purged() RETURNS INT BEGIN DELETE FROM v; RETURN 1; END",
+		"CREATE VIEW v AS SELECT * FROM t",
+	} {
+		catalog.Observe(definition, sqltext.Mode{})
+	}
+	const inserts, updates, deletes = statement.TriggersOnInsert, statement.TakesLocks, statement.SetsUserVariables
+	for text, want := range map[string]statement.Effects{
+		"SELECT 1 AS sys FROM t, v FOR UPDATE":             0,
+		"INSERT v VALUES ()":                               inserts,
+		"LOAD DATA INFILE 'f' INTO TABLE t":                inserts,
+		"REPLACE t VALUES ()":                              inserts | deletes,
+		"INSERT t SET a = 1 ON DUPLICATE KEY UPDATE a = 2": inserts | updates,
+		"WITH c AS (SELECT 1) DELETE FROM t":               deletes,
+		"SELECT purged()":                                  deletes,
+		"UPDATE other SET a = 1":                           deletes,
+	} {
+		var a statement.Analysis
+		a.Analyze(text, sqltext.Mode{}, false)
+		if got, _ := catalog.Effects(a.Names); got&(inserts|updates|deletes) != want {
+			t.Errorf("%s: effects %b, want %b", text, got, want)
 		}
 	}
 }

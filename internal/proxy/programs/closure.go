@@ -29,7 +29,7 @@ type effectsByName map[statement.Name]map[statement.Name]statement.Effects
 // sysSchema represents the routines of the sys schema. Those routines keep their settings in user
 // variables, two of them can write, and one executes its argument.
 var sysSchema = []definition{
-	{Program: statement.Program{Name: statement.NameOf("sys"), Effects: statement.SetsUserVariables | statement.SelectsSchema}},
+	{Program: statement.Program{Name: statement.NameOf("sys"), Effects: statement.SetsUserVariables | statement.SetsAnyVariable | statement.SelectsSchema}},
 	{Program: statement.Program{Name: statement.CallName(true, "create_synonym_db"), Effects: statement.MayWrite}},
 	{Program: statement.Program{Name: statement.CallName(true, "execute_prepared_stmt"), Effects: statement.MayWrite}},
 	{Program: statement.Program{Name: statement.NameOf("execute_prepared_stmt"), Effects: statement.All}},
@@ -66,7 +66,10 @@ func closure(all []definition) effectsByName {
 
 // inherit adds the effects of a program of the given schema that d uses.
 func (d *definition) inherit(effects statement.Effects, schema statement.Name) {
-	d.Effects |= effects
+	d.Effects |= effects &^ statement.HandlesErrors
+	if d.Effects&statement.HandlesErrors != 0 && effects&statement.CreatesTemporaryTables != 0 {
+		d.Effects |= statement.KeepsTemporaryTables
+	}
 	if effects&statement.SelectsSchema != 0 && schema != d.schema {
 		d.Effects |= statement.CrossesSchemas
 	}

@@ -44,6 +44,7 @@ type Command struct {
 	// replacement is the error that the client got instead of the server's; see Failed.
 	replacement *wire.Error
 	lock        *lastLockUse
+	assigned    []string // user variables that are no longer lost if the command succeeds
 }
 
 var noStatements = &statement.Analysis{}
@@ -269,41 +270,20 @@ func (c *Command) CheckSession(conn Conn) error {
 		}
 	}
 	if p := c.prepared; p != nil && p.missing && (p.existenceUnknown || (p.text == "" && c.Analysis.Kind() == statement.Execute)) {
-		return errLostStatement
+		return c.refuseOnlyCommand(errLostStatement)
 	}
 	return nil
 }
 
 // RestoreValues prepares the server to run the command after a migration. It returns errors as CheckSession
 // does.
-func (c *Command) RestoreValues(conn Conn, programs Programs) error {
+func (c *Command) RestoreValues(conn Conn) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if !s.prepared.moved && s.last.lost == 0 {
 		return c.shortenTrackedList(server)
 	}
-	if missing := s.prepared.hasMissingName(); (missing || s.last.lost != 0) && !c.onlyDefinesProgram() {
-		indirect := c.Indirect(programs)
-		if indirect&statement.All == statement.All { // do not end the session only because the catalog is being read
-			indirect = c.AwaitIndirect(programs)
-		}
-		reads := c.Analysis.Effects | indirect
-		if reads&statement.TestsNull != 0 && c.autoIsNull() {
-			reads |= statement.ReadsInsertID
-		}
-		if missing && reads&statement.ReadsPrepared != 0 && c.prepared == nil {
-			return errLostStatement
-		}
-		if reads&s.last.lost != 0 {
-			if err := s.flush(server); err != nil {
-				return err
-			}
-		}
-		if err := s.last.admit(server, c.Analysis.Kind(), reads); err != nil {
-			return s.tx.explainLostValue(err)
-		}
-	}
 	if c.prepared != nil && c.prepared.missing && protocol.HasResponse(c.Code()) {
-		return c.prepareMissing(server)
+		return c.refuseOnlyCommand(c.prepareMissing(server))
 	}
 	return nil
 }
@@ -321,8 +301,6 @@ func (c *Command) onlyDefinesProgram() bool {
 	parts := s.Tokens().Parts()
 	return parts[len(parts)-1].Is(0, "end")
 }
-
-var errLostStatement = &Obstacle{LostValue, "the statement may use a prepared statement that could not be preserved"}
 
 func (c *Command) prepareMissing(server server) error {
 	if err := c.session.flush(server); err != nil {

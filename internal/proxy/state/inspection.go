@@ -43,8 +43,7 @@ func (in *Inspection) Restore() error {
 	return in.saved.restoreFoundRows(in.server)
 }
 
-// Query returns the rows of a query. A server error is returned as a *wire.Error.
-func (in *Inspection) Query(text string) ([][]string, error) {
+func (in *Inspection) query(text string) (*protocol.Response, error) {
 	if err := in.save(); err != nil {
 		return nil, err
 	}
@@ -54,6 +53,15 @@ func (in *Inspection) Query(text string) ([][]string, error) {
 	}
 	in.session.deferReports(r.Result) // keep the state change reports for the client, because the query may have begun a transaction
 	in.session.absorb(&r.Result, nil)
+	return r, nil
+}
+
+// Query returns the rows of a query. A server error is returned as a *wire.Error.
+func (in *Inspection) Query(text string) ([][]string, error) {
+	r, err := in.query(text)
+	if err != nil {
+		return nil, err
+	}
 	rows := make([][]string, len(r.Rows))
 	for i, row := range r.Rows {
 		rows[i] = make([]string, len(r.Columns))

@@ -262,10 +262,10 @@ func (l *lastResult) admit(server server, kind statement.Kind, reads statement.E
 		{statement.ReadsInsertID, "LAST_INSERT_ID()"},
 		{statement.ReadsFoundRows, "FOUND_ROWS()"},
 		{statement.ReadsRowCount, "ROW_COUNT()"},
-		{statement.ReadsDiagnostics, "the warnings"},
+		{statement.ReadsDiagnostics, "the list of warnings"},
 	} {
 		if reads&l.lost&v.effect != 0 {
-			return &Obstacle{LostValue, "the statement may read " + v.name + " of an earlier statement, which could not be preserved"}
+			return lostValue(v.name)
 		}
 	}
 	return nil

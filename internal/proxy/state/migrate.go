@@ -45,7 +45,7 @@ func (s *Session) Settle(conn Conn) error {
 // reveal all that an inventory would list. Capture then needs neither an inventory nor Review. Call it after
 // Settle has succeeded.
 func (s *Session) KnowsResources(ctx context.Context, programs Programs) bool {
-	if s.unknown != 0 || len(s.prepared.byName) > 0 || s.tx.savepoints.called || s.Check() != nil {
+	if s.unknown != 0 || len(s.prepared.byName) > 0 || s.tx.savepoints.called || s.Check() != nil || s.user.check() != nil {
 		return false
 	}
 	if _, complete := programs.Effects(nil); !complete { // an inventory is available sooner
@@ -75,7 +75,8 @@ func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Pro
 	case inventory == nil && s.user.overflow:
 		return s.user.check()
 	case inventory == nil:
-		if err := cmp.Or(s.checkUnobserved(s.unknown, "a statement"), s.checkProgramEffects(ctx, programs)); err != nil {
+		effects, err := s.lastingEffects(ctx, programs)
+		if err := cmp.Or(s.checkUnobserved(s.unknown, "a statement"), err, s.checkUnobserved(effects, byProgram)); err != nil {
 			return err
 		}
 	case s.tx.savepoints.called:
@@ -119,8 +120,13 @@ func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 	s.settings = s.settings.withSchema(values[1])
 	s.trackers.staleSchema = false
 	s.user = user
+	for name, v := range user.values {
+		if !v.null {
+			s.lost.set(false, name)
+		}
+	}
 	s.unknown = 0
-	s.used = statement.NameSet{}
+	s.used, s.failed = statement.NameSet{}, statement.NameSet{}
 	s.since = time.Now()
 	s.trackers.pending = false
 	return nil
@@ -149,6 +155,7 @@ func (s *Session) restore(conn Conn, replays bool) error {
 	server := server{conn, s.caps}
 	e := &environment{server: server}
 	s.last.abandon()
+	s.refusals = nil
 	s.trackers.deferred, s.split = nil, splitting{}
 	for _, step := range []func() error{
 		func() error { return s.restoreResetSchema(e) },
@@ -168,7 +175,7 @@ func (s *Session) restore(conn Conn, replays bool) error {
 		}
 	}
 	s.unknown = 0
-	s.used = statement.NameSet{}
+	s.used, s.failed = statement.NameSet{}, statement.NameSet{}
 	s.since = time.Now()
 	s.trackers.pending = false
 	return nil

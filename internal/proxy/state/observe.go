@@ -212,6 +212,11 @@ func (c *Command) recordStatements(code uint16) {
 		s.use(c.Analysis.Names...)
 		s.use(statement.NameOf(c.Schema))
 	}
+	if code == 0 {
+		s.lost.set(false, c.assigned...)
+	} else if s.tracked {
+		c.recordFailure()
+	}
 	if _, ok := s.settings.get("insert_id"); ok {
 		s.trackers.markStale("insert_id")
 	}
@@ -226,6 +231,18 @@ func (c *Command) recordStatements(code uint16) {
 	for c.recorded < len(statements) { // the results cannot be matched to individual statements, so record them all with one outcome
 		c.settings, c.late = nil, true
 		c.recordNext(result)
+	}
+}
+
+// recordFailure records the names of the programs that an error may have interrupted.
+func (c *Command) recordFailure() {
+	s := c.session
+	s.failed.Add(c.Analysis.Names...)
+	s.failed.Add(statement.NameOf(c.Schema))
+	for _, p := range s.prepared.byName {
+		if p.settings != nil {
+			s.failed.Add(statement.NameOf(p.settings.schema))
+		}
 	}
 }
 

@@ -60,6 +60,8 @@ type Programs interface {
 	Effects(names []statement.Name) (effects statement.Effects, complete bool)
 	EffectsSince(ctx context.Context, used *statement.NameSet, since time.Time) (statement.Effects, error)
 	LeavesSchema(used *statement.NameSet, schema statement.Name, since time.Time) bool
+	Inputs(names []statement.Name) []*statement.Inputs
+	AssignedVariables() (names []string, complete bool)
 }
 
 // Holds returns an Obstacle if the session may hold a resource that cannot migrate, such as a lock
@@ -85,10 +87,12 @@ func (s *Session) Check() error {
 	if s.settings == nil { // the session has not logged in yet
 		return nil
 	}
-	err := cmp.Or(s.Holds(), s.tx.check(), s.trackers.check(), s.user.check(), s.prepared.check(), s.checkUnobserved(s.unknown, "a statement"))
+	err := cmp.Or(s.Holds(), s.tx.check(), s.trackers.check(), s.prepared.check(), s.checkUnobserved(s.unknown&^statement.SetsUserVariables, "a statement"))
 	switch {
 	case err != nil:
 		return err
+	case s.user.overflow:
+		return s.user.check()
 	case s.role.unknown:
 		return &Obstacle{UnknownState, "its active roles are not known"}
 	case s.trackers.pending && s.tx.characteristics != "" && !s.tx.active():
@@ -100,21 +104,33 @@ func (s *Session) Check() error {
 // CheckPrograms returns an Obstacle if the session may have run a stored program that can change
 // session state. It complements Check, which considers only the session's own statements. It works
 // only while the cluster has a master, and waits until the catalog of stored programs is complete.
+// User variables are no obstacle: CheckPrograms marks those as lost whose values are not known.
 func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
-	if err := s.checkProgramEffects(ctx, p); err != nil {
+	effects, err := s.lastingEffects(ctx, p)
+	if err != nil {
 		return err
 	}
-	return s.checkDatabaseCollation(p)
+	return cmp.Or(s.checkUnobserved(effects&^statement.SetsUserVariables, byProgram), s.checkDatabaseCollation(p), s.loseVariables(p, effects))
 }
 
-// checkProgramEffects is the part of CheckPrograms that Capture cannot replace without an inventory.
-func (s *Session) checkProgramEffects(ctx context.Context, p Programs) error {
+const byProgram = "a stored routine, trigger or view"
+
+// lastingEffects returns the effects of the session's programs, except for temporary tables that they have
+// certainly dropped. Its error is an Obstacle.
+func (s *Session) lastingEffects(ctx context.Context, p Programs) (statement.Effects, error) {
+	ctx, cancel := context.WithTimeout(ctx, catalogLimit)
+	defer cancel()
 	effects, err := s.programEffects(ctx, p)
+	if effects&(statement.CreatesTemporaryTables|statement.KeepsTemporaryTables) == statement.CreatesTemporaryTables {
+		var interrupted statement.Effects
+		interrupted, err = p.EffectsSince(ctx, &s.failed, s.since)
+		effects = effects&^statement.CreatesTemporaryTables | interrupted
+	}
 	if err != nil {
-		return &Obstacle{UnknownState, "it may have run stored programs: " + err.Error()}
+		return 0, &Obstacle{UnknownState, "it may have run stored programs: " + err.Error()}
 	}
 	s.tx.mayHaveSavepoint(effects)
-	return s.checkUnobserved(effects, "a stored routine, trigger or view")
+	return effects, nil
 }
 
 // catalogLimit bounds the wait for the catalog of stored programs.

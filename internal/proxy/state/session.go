@@ -26,6 +26,8 @@ type Session struct {
 	settings *settings
 	trackers trackers
 	user     userVariables
+	lost     lostVariables
+	refusals map[string]int // see maxRefusals
 	prepared preparedStatements
 	held     resources
 	tx       transaction
@@ -49,6 +51,7 @@ type Session struct {
 	// state from the server.
 	unknown statement.Effects
 	used    statement.NameSet
+	failed  statement.NameSet // the part of used that is from failed commands
 	since   time.Time
 }
 

@@ -138,7 +138,10 @@ func (s *session) admit() ([]byte, error) {
 	c := &s.command
 	err := c.CheckSession(s.master)
 	if err == nil {
-		err = c.RestoreValues(s.master, s.catalog)
+		err = c.CheckValues(s.master, s.catalog)
+	}
+	if err == nil {
+		err = c.RestoreValues(s.master)
 	}
 	if err == nil && s.readOnly {
 		err = c.RefuseWrites(s.master, s.catalog, false, s.master.inventory)

@@ -41,11 +41,15 @@ type value struct {
 // entrySize is the approximate memory use of a map entry, in bytes.
 const entrySize = 100
 
-func (u *userVariables) put(name string, v value) {
+func (u *userVariables) remove(name string) {
 	if old, ok := u.values[name]; ok {
 		u.size -= entrySize + len(old.sql)/2
 		delete(u.values, name)
 	}
+}
+
+func (u *userVariables) put(name string, v value) {
+	u.remove(name)
 	size := entrySize + len(v.sql)/2 // halved, because v.sql encodes strings in hexadecimal
 	if u.size+size >= maxSize {
 		u.overflow = true
@@ -107,10 +111,14 @@ func (u *userVariables) check() error {
 	}
 	for _, name := range u.names() {
 		if u.values[name].sql == "" {
-			return &Obstacle{UnknownState, "the value of @" + name + " is not known"}
+			return unknownVariable(name)
 		}
 	}
 	return nil
+}
+
+func unknownVariable(name string) error {
+	return &Obstacle{UnknownState, "the value of @" + name + " is not known"}
 }
 
 // batchSize is the number of variables that one statement reads or sets.

@@ -48,6 +48,9 @@ func (a *Analysis) Analyze(text string, mode sqltext.Mode, multi bool) {
 		a.Statements = append(a.Statements, rest)
 		a.Effects |= rest.Effects &^ produced
 	}
+	if a.Kind() != Select {
+		a.Names = withTriggers(a.Names)
+	}
 }
 
 // assumeAll returns the possible effects of a text that cannot be tokenized with certainty. It also
@@ -220,10 +223,10 @@ func (s *scanner) definition(head sqltext.Tokens, multi, first bool) {
 	body := s.lexer
 	s.current = Statement{Effects: ReadsData}
 	if next := s.lexer; multi && next.Next().Kind != sqltext.End {
-		effects, names := bodyEffects(body, head)
+		p := scanBody(body, head)
 		s.current.Kind = Compound
-		s.current.Effects = effects | ReadsData | SetsInsertID
-		s.names = append(s.names, names...)
+		s.current.Effects = p.Effects | ReadsData | SetsInsertID
+		s.names = append(s.names, p.Uses...)
 	} else if first {
 		s.names = s.names[:0]
 	}
@@ -257,6 +260,9 @@ func (s *scanner) inspect() {
 	switch t := &s.token; {
 	case t.IsName():
 		name := NameOf(t.Value())
+		if name == wordSys && s.isAlias() {
+			name = otherSys
+		}
 		s.names = appendName(s.names, name)
 		// Mark a non-ASCII word as uncertain in a single-byte character set. Some of these
 		// character sets treat a byte above 0x7f as white space, so the word may really be several
@@ -280,6 +286,12 @@ func (s *scanner) inspect() {
 	case t.Text == "@@":
 		s.systemVariable()
 	}
+}
+
+// isAlias reports whether the current identifier is certainly an alias or a column.
+func (s *scanner) isAlias() bool {
+	next := peek(s.lexer)
+	return !next.Is(".", "(") && (s.previous.Is("as", "select", "where", "and", "or", "by") || next.Is("=", "from"))
 }
 
 func (s *scanner) function() {

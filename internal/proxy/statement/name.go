@@ -27,7 +27,11 @@ const (
 	// InterruptibleCall is recorded for a call of a function such as SLEEP(), which returns early
 	// at KILL QUERY instead of failing; see interruptibleFunctions.
 	InterruptibleCall
+	// otherSys is recorded for the identifier sys as an alias or a column. The schema of that name has effects.
+	otherSys
 )
+
+var wordSys = NameOf("sys")
 
 // interruptibleFunctions return early at KILL QUERY, instead of failing.
 var interruptibleFunctions = []string{"sleep", "benchmark", "get_lock"}
@@ -60,7 +64,7 @@ func NameOf(identifier string) Name {
 
 // maxNames limits the size of a NameSet. A set that exceeds the limit is treated as containing
 // every name.
-const maxNames = 8192
+const maxNames = 16384
 
 // NameSet is a set of names. The zero value is empty.
 type NameSet struct {

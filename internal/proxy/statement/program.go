@@ -1,18 +1,23 @@
 package statement
 
 import (
-	"slices"
-
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 // Program is stored code that runs when a statement refers to its name: a routine, a view, or a
-// trigger. For a trigger, Name is the name of the trigger's table.
+// trigger. For a trigger, Name is derived from the trigger's table; see withTriggers.
 type Program struct {
-	Name    Name
-	Effects Effects
-	Uses    []Name
+	Name     Name
+	Effects  Effects
+	Uses     []Name
+	Assigned []string // the user variables that it may set
+	Inputs   *Inputs  // can be nil
+}
+
+func (p Program) named(name Name) Program {
+	p.Name = name
+	return p
 }
 
 // Programs returns the stored programs that a DDL statement defines. RENAME TABLE a TO b is modeled
@@ -26,7 +31,8 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 		return nil, d.Unknown || d.Is(ddl.Drop, ddl.Table, ddl.View, ddl.Trigger, ddl.Procedure, ddl.Function, ddl.Database)
 	case d.Kind == ddl.Table:
 		for _, r := range d.Renames {
-			defined = append(defined, Program{Name: NameOf(r.New.Name), Uses: []Name{NameOf(r.Old.Name)}})
+			p := Program{Name: NameOf(r.New.Name), Uses: []Name{NameOf(r.Old.Name)}}
+			defined = append(append(defined, p), passTriggers(p)...)
 		}
 		return defined, d.Unknown || len(defined) > 0
 	case d.Kind == ddl.Trigger:
@@ -34,8 +40,8 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	case !d.Is(d.Verb, ddl.View, ddl.Procedure, ddl.Function):
 		return nil, d.Unknown
 	}
-	p := Program{Name: NameOf(name.Name)}
-	p.Effects, p.Uses = bodyEffects(sqltext.NewLexer(text, mode), nil)
+	p := scanBody(sqltext.NewLexer(text, mode), nil).named(NameOf(name.Name))
+	tokens := sqltext.Tokenize(text, mode)
 	// Remove two effects that never matter to the program's caller. ReadsDiagnostics does not
 	// matter, because a program starts with an empty diagnostics area. SetsInsertID does not
 	// matter, because only a procedure can change the caller's LAST_INSERT_ID(), and every CALL is
@@ -43,30 +49,84 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	p.Effects &^= ReadsDiagnostics | SetsInsertID
 	if d.Kind != ddl.View {
 		p.Effects |= SelectsSchema
+		p.Uses = sortedNames(withTriggers(p.Uses))
 	}
-	if d.Kind == ddl.Trigger && hasWord(sqltext.Head(text, mode, d.Next+2), "insert") {
-		p.Effects |= TriggersOnInsert
-	}
-	defined = []Program{p}
-	if d.Kind == ddl.Procedure || d.Kind == ddl.Function {
-		defined = append(defined, Program{callClass(d.Kind == ddl.Procedure, p.Name == nonASCII), p.Effects, p.Uses})
-	}
-	if d.Kind != ddl.Trigger { // a trigger runs only as part of a write
-		var writer Program
-		names := []Name{p.Name}
-		if d.Kind != ddl.View {
-			names = appendCallNames(nil, d.Kind == ddl.Procedure, name.Name)
+	p.follow(tokens, d)
+	switch d.Kind {
+	case ddl.Trigger:
+		head := tokens[:max(tokens.Find(0, "each"), 0)]
+		if hasWord(head, "insert") {
+			p.Effects |= TriggersOnInsert
 		}
-		writer.Effects, writer.Uses = writesOfProgram(text, mode, d.Next)
-		if d.Kind != ddl.Procedure {
-			writer.Effects |= portabilityOf(d.Kind == ddl.View, text, mode, d.Next)
-			writer.Effects |= repetitionOfProgram(d.Kind == ddl.View, text, mode, d.Next)
+		if hasWord(head, "insert") && hasWord(head, "before") {
+			p.Inputs.NewColumns = newColumns(tokens)
 		}
-		for _, writer.Name = range names {
-			defined = append(defined, writer)
+		return asTrigger(p, func(event string) bool { return hasWord(head, event) }), true
+	case ddl.View:
+		defined = append([]Program{p}, passTriggers(p)...)
+	default:
+		defined = []Program{p, p.named(callClass(d.Kind == ddl.Procedure, p.Name == nonASCII))}
+	}
+	return append(defined, writers(d, text, mode)...), true
+}
+
+// writers returns the programs that say what a routine or view writes, and whether it can run elsewhere.
+func writers(d ddl.Statement, text string, mode sqltext.Mode) (defined []Program) {
+	var writer Program
+	names := []Name{NameOf(d.Object().Name)}
+	if d.Kind != ddl.View {
+		names = appendCallNames(nil, d.Kind == ddl.Procedure, d.Object().Name)
+	}
+	writer.Effects, writer.Uses = writesOfProgram(text, mode, d.Next)
+	if d.Kind != ddl.Procedure {
+		writer.Effects |= portabilityOf(d.Kind == ddl.View, text, mode, d.Next)
+		writer.Effects |= repetitionOfProgram(d.Kind == ddl.View, text, mode, d.Next)
+	}
+	for _, name := range names {
+		defined = append(defined, writer.named(name))
+	}
+	return defined
+}
+
+// follow adds what depends on the order of the statements in a program's definition.
+func (p *Program) follow(t sqltext.Tokens, d ddl.Statement) {
+	f := newFlow()
+	switch d.Kind {
+	case ddl.View:
+		f.expressions(t.From(d.Next))
+	case ddl.Trigger:
+		f.program(t.From(t.Find(0, "each")))
+	default:
+		f.program(t.From(t.SkipParentheses(d.Next)))
+	}
+	if d.Kind == ddl.Procedure {
+		f.Procedure = t.At(d.Next - 1).Lower()
+		for _, parameter := range listAt(t, d.Next) {
+			f.Out = append(f.Out, parameter.Is(0, "out"))
 		}
 	}
-	return defined, true
+	if p.Effects&RunsDynamicSQL != 0 {
+		f.giveUp()
+		p.Effects |= SetsAnyVariable
+	}
+	if p.Effects&CreatesTemporaryTables != 0 && f.effects != 0 {
+		p.Effects |= KeepsTemporaryTables
+	}
+	if f.AnyVariable || len(f.Variables)+len(f.Arguments) > 0 {
+		p.Effects |= ReadsUserVariables
+	}
+	p.Effects |= f.effects & HandlesErrors
+	p.Effects &^= (ReadsRowCount | ReadsFoundRows) &^ f.Values
+	p.Inputs = new(f.Inputs)
+}
+
+func newColumns(t sqltext.Tokens) (columns []string) {
+	for i := range t {
+		if t.Is(i, ".") && t.At(i-1).Lower() == "new" {
+			columns = append(columns, t.At(i+1).Lower())
+		}
+	}
+	return columns
 }
 
 func nameAt(t sqltext.Tokens, i int) Name {
@@ -87,9 +147,9 @@ type body struct {
 	prepares bool
 }
 
-// bodyEffects scans the rest of a text as the body of a stored program, and returns its effects and
-// names. The parameter head holds the tokens that have already been read.
-func bodyEffects(l sqltext.Lexer, head sqltext.Tokens) (Effects, []Name) {
+// scanBody scans the rest of a text as the body of a stored program. The parameter head holds the tokens
+// that have already been read.
+func scanBody(l sqltext.Lexer, head sqltext.Tokens) (p Program) {
 	b := body{scanner: scanner{lexer: l}, declares: head == nil}
 	for _, t := range head {
 		b.locals.Add(NameOf(t.Value()))
@@ -105,15 +165,19 @@ func bodyEffects(l sqltext.Lexer, head sqltext.Tokens) (Effects, []Name) {
 			b.locals.Add(NameOf(b.token.Value()))
 		}
 		b.effects |= b.current.Effects &^ b.produced
-		if len(b.current.Assigned) > 0 {
+		if b.current.Effects&SetsUserVariables != 0 && head == nil {
+			b.effects |= SetsAnyVariable
+		}
+		for _, a := range b.current.Assigned {
 			b.effects |= SetsUserVariables
+			p.Assigned = append(p.Assigned, a.Name)
 		}
 	}
 	if b.unsure {
 		b.effects = All
 	}
-	slices.Sort(b.names)
-	return b.effects, slices.Clip(slices.Compact(b.names))
+	p.Effects, p.Uses = b.effects, sortedNames(b.names)
+	return p
 }
 
 func (b *body) keyword() {

@@ -13,7 +13,7 @@ import (
 )
 
 // Effects is a set of things that a statement may do.
-type Effects uint32
+type Effects uint64
 
 // These are the possible effects. A change of session state is reported as an effect only if the
 // other fields of Statement cannot describe the change exactly. For example, SET @a = 1 is
@@ -74,6 +74,11 @@ const (
 	MustNotExplain
 	// TriggersOnInsert marks a trigger for INSERT, which can consume or replace a generated ID. Analyze never reports it.
 	TriggersOnInsert
+	// These effects describe stored programs further, and Analyze never reports them either.
+	ReadsUserVariables   // see Program.Inputs
+	SetsAnyVariable      // Program.Assigned is not complete
+	KeepsTemporaryTables // a temporary table can remain although the call succeeds
+	HandlesErrors        // a handler can end or skip a part of the program
 
 	// ChangesSession is the set of effects that change session state.
 	ChangesSession = ReadsInsertID - 1
@@ -178,7 +183,7 @@ type Analysis struct {
 	// Effects combines the effects of all statements. It omits the read of a value, such as
 	// ROW_COUNT(), if an earlier statement of the same text sets that value.
 	Effects Effects
-	// Names are the words and identifiers in the text.
+	// Names are the words and identifiers in the text, followed by pseudo-names for the triggers that it may fire.
 	Names []Name
 }
 

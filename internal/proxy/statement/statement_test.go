@@ -3,6 +3,7 @@ package statement
 import (
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -67,8 +68,39 @@ func TestSideEffectsOfStoredProgramsAreDetected(t *testing.T) {
 		"EXECUTE s":                        All &^ (ReadsDiagnostics | SetsInsertID),
 	} {
 		p, _ := Programs("CREATE DEFINER = `a`@`%` PROCEDURE s.p(x INT) BEGIN "+body+"; END", sqltext.Mode{})
-		if len(p) == 0 || p[0].Name != NameOf("P") || p[0].Effects != want|SelectsSchema {
+		if len(p) == 0 || p[0].Name != NameOf("P") || p[0].Effects&(All|SelectsSchema) != want|SelectsSchema {
 			t.Errorf("%s: %+v, want %d", body, p, want)
+		}
+	}
+}
+
+func TestOrderOfStatementsInProgramsIsFollowed(t *testing.T) {
+	const create, drop = "CREATE TEMPORARY TABLE w (a INT); ", "; DROP TEMPORARY TABLE w"
+	for _, c := range []struct {
+		body string
+		want Effects
+	}{
+		{"IF x THEN UPDATE t SET a = 1; ELSE DELETE FROM t; END IF; SELECT ROW_COUNT()", 0},
+		{"IF x THEN UPDATE t SET a = 1; ELSEIF y THEN DELETE FROM t; END IF; SELECT ROW_COUNT()", ReadsRowCount},
+		{"DELETE FROM t; IF CASE WHEN x THEN 1 END THEN DO 1; END IF; SELECT ROW_COUNT()", 0},
+		{"CASE x WHEN 1 THEN SET @a = 1; WHEN 2 THEN SELECT COUNT(*) INTO @a FROM t; END CASE; DO @a", 0},
+		{"SELECT a INTO @a FROM t; DO @a", ReadsUserVariables},
+		{"SET @a = 1, @b = @a", ReadsUserVariables},
+		{"SELECT @a, (SELECT @a := 0) FROM t", ReadsUserVariables},
+		{"WHILE x DO SET @a = 1; END WHILE; DO @a", ReadsUserVariables},
+		{"REPEAT DO 1; UNTIL @a END REPEAT", ReadsUserVariables},
+		{"b: BEGIN LEAVE b; SET @a = 1; END b; DO @a", ReadsUserVariables},
+		{"DECLARE CONTINUE HANDLER FOR NOT FOUND SET @a = 1; DO @a", ReadsUserVariables},
+		{"DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; SET @a = f(); DO @a", ReadsUserVariables},
+		{"DECLARE EXIT HANDLER FOR SQLEXCEPTION ROLLBACK; SET @a = f(); DO @a", 0},
+		{create + "l: LOOP IF x THEN LEAVE l; END IF; END LOOP" + drop, 0},
+		{"l: BEGIN " + create + "IF x THEN LEAVE l; END IF" + drop + "; END", KeepsTemporaryTables},
+		{create + "IF x THEN DO 1" + drop + "; END IF", KeepsTemporaryTables},
+		{"DECLARE EXIT HANDLER FOR 1062 DO 0; " + create + "DO 1" + drop, KeepsTemporaryTables},
+	} {
+		p, _ := Programs("CREATE PROCEDURE p(x INT) COMMENT 'if' BEGIN "+c.body+"; END", sqltext.Mode{})
+		if got := p[0].Effects & (ReadsRowCount | ReadsUserVariables | KeepsTemporaryTables); got != c.want || p[0].Inputs.AnyVariable {
+			t.Errorf("%s: effects %b, want %b", c.body, got, c.want)
 		}
 	}
 }
@@ -84,6 +116,8 @@ func FuzzAnalyze(f *testing.F) {
 		a.Analyze(text, sqltext.Mode{}, true)
 		b.Analyze("# '; SET @a = 1\n"+text, sqltext.Mode{}, true)
 		Programs(text, sqltext.Mode{})
+		Programs("CREATE PROCEDURE p() "+text, sqltext.Mode{})
+		InputsOf(rewrite.ScriptOf(text, sqltext.Mode{}))
 		if a.Effects != b.Effects || a.Kind() != b.Kind() {
 			t.Errorf("%+v, with a comment %+v", a, b)
 		}
