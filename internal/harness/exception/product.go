@@ -19,9 +19,11 @@ var (
 	ClosedAtSwitchover = product("closed_at_switchover", 35, SessionAtSwitchover)
 	// ErrorAtSwitchover is a truthful error 1213 or 1105 after a switchover.
 	ErrorAtSwitchover = product("error_at_switchover", 15, SessionAtSwitchover)
-	// LostValue is a session that is closed because it reads a value, such as ROW_COUNT(), that has not
-	// migrated.
-	LostValue = product("lost_value", 8, Session)
+	// LostValueAtKill is a statement that fails because it reads a value, such as a computed user variable, that was
+	// lost. Each session reads all of its variables in the end.
+	LostValueAtKill = product("lost_value_at_kill", 65, ConnectedAtKill)
+	// LostValueAtSwitchover is the same after a switchover.
+	LostValueAtSwitchover = product("lost_value_at_switchover", 20, SessionAtSwitchover)
 	// ChangedTrackers is a session that is closed because it has set a session_track_* variable in a multi-
 	// statement query.
 	ChangedTrackers = product("changed_trackers", 2, Session)
@@ -62,11 +64,12 @@ var (
 	LostState = product("lost_state", 50, Sequence)
 	// LostValueInRoutine is a call of a routine with dynamic SQL, in a session that has survived a failover.
 	// The session's LAST_INSERT_ID() was lost in the failover, and the dynamic SQL might read that value. The
-	// proxy may therefore close the session instead of running the routine.
+	// proxy may therefore refuse the call.
 	LostValueInRoutine = product("lost_value_in_routine", 10, Sequence)
 	// PossibleTransaction is a session in which a CALL or EXECUTE has failed, and no statement has succeeded
 	// since. An ERR packet has no status flags, so the proxy cannot tell whether the failed statement began a
-	// transaction. After a failover, the session may therefore receive error 1213 (transaction rolled back).
+	// transaction. After a failover, the session may therefore receive error 1213 (transaction rolled back),
+	// unless it was idle long enough for the proxy to ask.
 	PossibleTransaction = product("possible_transaction", 10, Sequence)
 )
 

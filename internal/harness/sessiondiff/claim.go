@@ -15,6 +15,7 @@ type claim int
 const (
 	answered    claim = iota // a normal response, which must equal the stock server's response
 	rolledBack               // not executed; the transaction was rolled back
+	refused                  // not executed, because it reads a lost value; nothing else has changed
 	executed                 // executed completely; the response was lost
 	notExecuted              // not executed; the session has ended
 	unknown                  // executed completely, partly or not at all; the session has ended
@@ -36,6 +37,8 @@ func (r response) claim() claim {
 		return rolledBack
 	case e.code == 1105 && strings.Contains(e.message, "do not repeat it"):
 		return executed
+	case e.code == 1105 && r.lostValue() != "":
+		return refused
 	case e.code == 1053 && strings.Contains(e.message, "nothing was done"):
 		return notExecuted
 	case e.code == 1053:
@@ -101,8 +104,10 @@ func (r *Result) checkClaims() *difference {
 			d.kind = "malformed or missing response"
 		case c != answered && e.answered == 0:
 			d.kind = "failure without a fault"
-		case c == notExecuted && e.reason() == "[lost_value]" && !r.session.commands[i].readsValue && !r.killed(0, e.answered):
+		case e.lostValue() != "" && !r.mayReadLost(i):
 			d.kind = "[lost_value] for a command that reads no such value"
+		case e.lostValue() != "" && r.closedTooEarly(i):
+			d.kind = "[lost_value] has closed the session"
 		default:
 			continue
 		}

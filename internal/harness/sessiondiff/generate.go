@@ -70,6 +70,11 @@ func generate(seed uint64, skip *regexp.Regexp, port port) Session {
 			g.commands[i].pipelined = g.percent(60) && canPipeline(g.commands[i-1], g.commands[i])
 		}
 	}
+	if port != readOnlyPort {
+		for _, text := range separateProbes {
+			g.commands = append(g.commands, query(text))
+		}
+	}
 	return g.Session
 }
 

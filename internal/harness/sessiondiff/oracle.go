@@ -240,8 +240,8 @@ func replayExchanges(c *conn, r *Result, ids idMap, before func(int)) *differenc
 		case executed:
 			c.do(cmd)
 			t.tracker = true
-		case rolledBack:
-			simulateDeadlock(c, cmd, e.serverError().message)
+		case rolledBack, refused:
+			simulateError(c, cmd, e.response)
 			t.tracker = true
 		}
 	}
@@ -258,17 +258,18 @@ func disturbsTransactionTracker(cmd command, r response) bool {
 	return strings.Contains(cmd.text, "session_track_transaction_info") || (inTransaction && strings.Contains(cmd.text, "session_track_"))
 }
 
-// simulateDeadlock puts the session into the state that it would have if the command had failed
-// with a deadlock (error 1213).
-func simulateDeadlock(c *conn, cmd command, message string) {
+// simulateError puts the session into the state that it would have if the command had failed with the
+// proxy's error. Only a deadlock (error 1213) ends the transaction.
+func simulateError(c *conn, cmd command, r response) {
 	if cmd.op == comExecute {
 		c.statement(cmd.slot).choose(cmd)
 		c.do(command{op: comResetStmt, slot: cmd.slot})
 	}
-	if inTransaction(c) {
+	if r.claim() == rolledBack && inTransaction(c) {
 		c.do(query("ROLLBACK AND NO CHAIN"))
 	}
-	c.do(query(fmt.Sprintf("SIGNAL SQLSTATE '40001' SET MYSQL_ERRNO = 1213, MESSAGE_TEXT = x'%.128x'", message)))
+	e := r.serverError()
+	c.do(query(fmt.Sprintf("SIGNAL SQLSTATE '%s' SET MYSQL_ERRNO = %d, MESSAGE_TEXT = x'%.128x'", e.state, e.code, e.message)))
 }
 
 // inTransaction reports whether the session has an open transaction or a savepoint. A savepoint can

@@ -86,7 +86,6 @@ func (p *Report) countOutcomes(r *Result) {
 func (p *Report) countSession(r *Result) {
 	used := slices.Clone(r.exceptions)
 	if last := r.last(); last.claim().endsSession() {
-		used.AddIf(last.reason() == "[lost_value]", exception.LostValue)
 		used.AddIf(r.changedTrackers(), exception.ChangedTrackers)
 	}
 	p.Exceptions.Count(exception.Session, used...)
@@ -100,6 +99,7 @@ func (p *Report) countFault(r *Result, fault int, closed bool) {
 	var used exception.Set
 	switch {
 	case r.faults[fault].Planned:
+		used.AddIf(received(refused), exception.LostValueAtSwitchover)
 		used.AddIf(closed, exception.ClosedAtSwitchover)
 		used.AddIf(received(rolledBack) || received(executed), exception.ErrorAtSwitchover)
 		p.Exceptions.Count(exception.SessionAtSwitchover, used...)
@@ -107,6 +107,7 @@ func (p *Report) countFault(r *Result, fault int, closed bool) {
 		p.Exceptions.Count(exception.SessionAtKill, exception.Disconnected)
 	default:
 		used.AddIf(closed, exception.ClosedAtKill)
+		used.AddIf(received(refused), exception.LostValueAtKill)
 		used.AddIf(received(rolledBack), exception.RolledBackAtKill)
 		used.AddIf(received(executed), exception.ResponseLostAtKill)
 		p.Exceptions.Count(exception.SessionAtKill)

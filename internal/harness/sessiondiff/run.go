@@ -199,7 +199,8 @@ func (c *client) run(e Endpoint) {
 			started()
 			c.await()
 		}
-		if c.passed > 0 && c.session.commands[c.sent].text == stateProbe && c.session.positions[c.passed-1].command < c.sent {
+		text := c.session.commands[c.sent].text
+		if c.passed > 0 && (text == stateProbe || text == separateProbes[0]) && c.session.positions[c.passed-1].command < c.sent {
 			<-c.barriers[c.passed-1].ended // wait for the fault to end, so that the state probe does not run on the old master
 		}
 	}

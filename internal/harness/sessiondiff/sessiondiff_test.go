@@ -131,7 +131,7 @@ var (
 	errDeadlock  = &serverError{1213, "40001", "phxsql"}
 	errExecuted  = &serverError{1105, "HY000", "phxsql: do not repeat it"}
 	errRefused   = &serverError{1053, "08S01", "phxsql: nothing was done [lock]"}
-	errLostValue = &serverError{1053, "08S01", "phxsql: nothing was done [lost_value]"}
+	errLostValue = &serverError{1105, "HY000", "phxsql: [lost_value] the statement may read @a, which was lost; nothing was done"}
 )
 
 // verdicts lists test cases in which a session's recorded responses are deliberately falsified.
@@ -165,6 +165,11 @@ var verdicts = []struct {
 	{"not migrated: no message", true, script("DO 1"), fail(1, io.EOF)},
 	{"not migrated: [lock]", true, script("SET autocommit = 0", "DO 1"), fail(2, errRefused)},
 	{"[lost_value] for a command that reads no such value", true, script("DO 1"), fail(1, errLostValue)},
+	{"[lost_value] for a command that reads no such value", true, script("DO @a"), fail(1, errLostValue)},
+	{"[lost_value] for a command that reads no such value", false, script("DO @b"), fail(1, errLostValue)},
+	{"[lost_value] has closed the session", false, script("DO @a"), fail(1, &serverError{1053, "08S01", errLostValue.message})},
+	{"", false, script("BEGIN", insert, "DO @a", "COMMIT"), fail(3, errLostValue)},
+	{"final data", false, script(insert + " -- @a"), fail(1, errLostValue)},
 	{"", true, script("CALL take_lock($s)", "DO 1"), fail(2, errRefused)},
 	{"", true, script("CALL make_temporary()", "DO 1"), fail(2, errRefused)},
 	{"", true, script("LOCK TABLES ro READ", "DO 1"), fail(2, errRefused)},

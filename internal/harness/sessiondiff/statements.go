@@ -143,8 +143,16 @@ var separators = []string{"\n", "\t", "  ", "/**/", " /* it's; BEGIN */ ", " -- 
 // stateProbe is the query that reads a session's state. Its LIMIT clause overrides
 // sql_select_limit.
 const stateProbe = "SELECT @a, @b, @c, @app.user, @`x-y`, CONCAT_WS('/', @n + 0, @id + 0, @old_price + 0, " +
-	"IF(@a IS NULL, '', COLLATION(@a)), IF(@b IS NULL, '', COLLATION(@b)), " +
-	"DATABASE(), CURRENT_USER(), CURRENT_ROLE(), IS_USED_LOCK('sd$s') = CONNECTION_ID(), @@autocommit, @@completion_type, " +
+	"IF(@a IS NULL, '', COLLATION(@a)), IF(@b IS NULL, '', COLLATION(@b)), " + probedSettings
+
+// separateProbes read the state in parts, because one lost variable fails the whole stateProbe. The last one
+// counts the levels of the named locks.
+var separateProbes = []string{
+	"SELECT CONCAT_WS('/', " + probedSettings, "SELECT @a LIMIT 1", "SELECT @b LIMIT 1", "SELECT @c LIMIT 1", "SELECT @app.user, @`x-y` LIMIT 1",
+	"SELECT RELEASE_ALL_LOCKS() AS n LIMIT 1",
+}
+
+const probedSettings = "DATABASE(), CURRENT_USER(), CURRENT_ROLE(), IS_USED_LOCK('sd$s') = CONNECTION_ID(), @@autocommit, @@completion_type, " +
 	"@@transaction_isolation, @@transaction_read_only, @@time_zone, @@sql_mode, @@character_set_client, @@character_set_results, " +
 	"@@collation_connection, @@collation_database, @@group_concat_max_len, @@foreign_key_checks, @@sql_select_limit, @@lc_time_names, @@sql_notes, " +
 	"@@innodb_lock_wait_timeout, LEAST(@@timestamp, 1000000001), @@sql_safe_updates, @@long_query_time, CRC32(@@optimizer_switch)) AS state LIMIT 1"
