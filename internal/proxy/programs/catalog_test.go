@@ -115,7 +115,11 @@ func TestTriggersCountOnlyForTheirEvents(t *testing.T) {
 	} {
 		catalog.Observe(definition, sqltext.Mode{})
 	}
-	const inserts, updates, deletes = statement.TriggersOnInsert, statement.TakesLocks, statement.SetsUserVariables
+	const (
+		inserts = statement.TriggersOnInsert
+		updates = statement.TakesLocks
+		deletes = statement.SetsUserVariables
+	)
 	for text, want := range map[string]statement.Effects{
 		"SELECT 1 AS sys FROM t, v FOR UPDATE":             0,
 		"INSERT v VALUES ()":                               inserts,

@@ -247,7 +247,8 @@ func (f *flow) definition(t sqltext.Tokens) {
 	f.rebound = f.rebound || !t.Is(1, "temporary")
 	f.doubtful = f.doubtful || t.DefinesProgram()
 	f.temporary = append(f.temporary, s.Tables...)
-	switch b := f.innermost(); s.Kind {
+	b := f.innermost()
+	switch s.Kind {
 	case CreateTemporary:
 		b.temporary = append(b.temporary, s.Tables...)
 	case DropTable:
