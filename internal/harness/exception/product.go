@@ -9,21 +9,21 @@ func product(name string, percent float64, unit Unit) *Kind {
 // Exceptions of the session comparison.
 var (
 	// ClosedAtKill is a session that the proxy closes with a truthful error after a failover.
-	ClosedAtKill = product("closed_at_kill", 75, ConnectedAtKill)
+	ClosedAtKill = product("closed_at_kill", 38, ConnectedAtKill)
 	// RolledBackAtKill is a truthful error 1213 after a failover.
 	RolledBackAtKill = product("rolled_back_at_kill", 25, ConnectedAtKill)
 	// ResponseLostAtKill is a truthful error 1105 after a failover: the command has run, but its response is
 	// lost.
-	ResponseLostAtKill = product("response_lost_at_kill", 10, ConnectedAtKill)
+	ResponseLostAtKill = product("response_lost_at_kill", 5, ConnectedAtKill)
 	// ClosedAtSwitchover is a session that is closed because its state, such as a lock, cannot migrate.
-	ClosedAtSwitchover = product("closed_at_switchover", 35, SessionAtSwitchover)
+	ClosedAtSwitchover = product("closed_at_switchover", 22, SessionAtSwitchover)
 	// ErrorAtSwitchover is a truthful error 1213 or 1105 after a switchover.
-	ErrorAtSwitchover = product("error_at_switchover", 15, SessionAtSwitchover)
+	ErrorAtSwitchover = product("error_at_switchover", 20, SessionAtSwitchover)
 	// LostValueAtKill is a statement that fails because it reads a value, such as a computed user variable, that was
 	// lost. Each session reads all of its variables in the end.
-	LostValueAtKill = product("lost_value_at_kill", 65, ConnectedAtKill)
+	LostValueAtKill = product("lost_value_at_kill", 42, ConnectedAtKill)
 	// LostValueAtSwitchover is the same after a switchover.
-	LostValueAtSwitchover = product("lost_value_at_switchover", 20, SessionAtSwitchover)
+	LostValueAtSwitchover = product("lost_value_at_switchover", 15, SessionAtSwitchover)
 	// ChangedTrackers is a session that is closed because it has set a session_track_* variable in a multi-
 	// statement query.
 	ChangedTrackers = product("changed_trackers", 2, Session)

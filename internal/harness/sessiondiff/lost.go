@@ -38,7 +38,7 @@ func (r *Result) mayReadLost(i int) bool {
 // mayBeCutOff reports whether the session may have lost a server before a command, without saving its state.
 func (r *Result) mayBeCutOff(i int) bool {
 	inTransaction := func(e exchange) bool {
-		return e.claim() == rolledBack || slices.ContainsFunc(e.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
+		return e.claim() == rolledBack || e.inTransaction()
 	}
 	return r.killed(0, r.exchanges[i].answered) || slices.ContainsFunc(r.exchanges[:i], inTransaction) ||
 		slices.ContainsFunc(r.session.commands[:i], func(c command) bool { return mayStay.MatchString(c.text) })

@@ -254,8 +254,7 @@ func replayExchanges(c *conn, r *Result, ids idMap, before func(int)) *differenc
 // the new value with a query of its own. That query changes the tracked transaction state, which
 // records whether a result set was sent.
 func disturbsTransactionTracker(cmd command, r response) bool {
-	inTransaction := slices.ContainsFunc(r.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
-	return strings.Contains(cmd.text, "session_track_transaction_info") || (inTransaction && strings.Contains(cmd.text, "session_track_"))
+	return strings.Contains(cmd.text, "session_track_transaction_info") || (r.inTransaction() && strings.Contains(cmd.text, "session_track_"))
 }
 
 // simulateError puts the session into the state that it would have if the command had failed with the

@@ -71,7 +71,7 @@ func (p *Report) countOutcomes(r *Result) {
 			outcomes["closed: "+last.reason()]++
 			p.countFault(r, i, true)
 		} else if slices.ContainsFunc(r.exchanges, func(e exchange) bool { return e.sent > 2*i+1 && e.err == nil && len(e.packets) > 0 }) {
-			outcomes["migrated"]++
+			outcomes[r.migration(i)]++
 			p.countFault(r, i, false)
 		}
 	}
@@ -80,6 +80,30 @@ func (p *Report) countOutcomes(r *Result) {
 			p.errors[fmt.Sprint(e.serverError().code)]++
 		}
 	}
+}
+
+// migration describes a session that has survived a fault, by what has become of a transaction that was open
+// throughout.
+func (r *Result) migration(fault int) string {
+	open := false
+	for _, e := range r.exchanges {
+		switch {
+		case (e.answered+1)/2 == fault+1 && e.claim() == rolledBack:
+			return "migrated, with error 1213"
+		case e.err != nil || len(e.packets) == 0:
+		case e.answered <= 2*fault:
+			open = e.inTransaction()
+		case !e.inTransaction():
+			open = false
+		case open && e.sent > 2*fault+1 && len(e.packets) > 1:
+			return "migrated, with its transaction"
+		}
+	}
+	return "migrated"
+}
+
+func (r response) inTransaction() bool {
+	return slices.ContainsFunc(r.packets, func(p packet) bool { return p.status&statusInTransaction != 0 })
 }
 
 // countSession counts the exceptions that do not belong to a particular fault.
