@@ -123,7 +123,7 @@ func (p *Report) countFault(r *Result, fault int, closed bool) {
 	var used exception.Set
 	switch {
 	case r.faults[fault].Planned:
-		used.AddIf(received(refused), exception.LostValueAtSwitchover)
+		used.AddIf(received(refused) && !r.killed(0, 2*fault), exception.LostValueAtSwitchover) // an earlier kill may have lost the value
 		used.AddIf(closed, exception.ClosedAtSwitchover)
 		used.AddIf(received(rolledBack) || received(executed), exception.ErrorAtSwitchover)
 		p.Exceptions.Count(exception.SessionAtSwitchover, used...)
