@@ -92,7 +92,9 @@ func (c *Command) plan(programs Programs) (p plannedStep, ok bool) {
 	p.timed = p.reads&(statement.ReadsRowCount|statement.ReadsDiagnostics) == 0 && (p.writes || indirect != 0 || statement.ReadsClock(c.Analysis.Names))
 	takesID := indirect&(statement.TriggersOnInsert|statement.MayWrite) != 0 || p.reads&statement.SetsInsertID != 0
 	if verb.Is("insert") && !takesID && c.Schema == c.session.settings.schema {
-		p.insert = statement.ParsePlainInsert(rewrite.ScriptOf(c.Text, c.Mode).Only().Tokens())
+		if only := rewrite.ScriptOf(c.Text, c.Mode).Only(); only != nil {
+			p.insert = statement.ParsePlainInsert(only.Tokens())
+		}
 	}
 	// A query's use of these values shows in its response, but a write could store other ones unnoticed.
 	return p, !p.writes || p.reads&lastValues == 0
