@@ -237,6 +237,12 @@ var traps = []func(*buyer){
 		b.insertWith("INSERT INTO items (tag, v) VALUES (?, @v)", "before")
 		b.exec("SET @v = 'after'")
 	},
+	func(b *buyer) { // the proxy does not know the value
+		b.exec("SET @u = UUID()")
+		u := b.value("SELECT @u")
+		b.begin()
+		b.insertWith("INSERT INTO items (tag, v) VALUES (?, IFNULL(@u, 'lost'))", u)
+	},
 	func(b *buyer) { // the ID is from before the transaction
 		parent := b.expect("new")
 		parent.id = b.commit(insertItem, parent.tag)
