@@ -375,7 +375,7 @@ func (d *localServer) MakeReadOnly(ctx context.Context) error {
 // killWriters kills all client sessions except the harmless readers, and those whose named locks must not pass to a
 // rival while the server is writable.
 func (d *localServer) killWriters(ctx context.Context) error {
-	ids, err := d.Sessions.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+sqladmin.IsClientSession)
+	ids, err := d.Sessions.Clients(ctx)
 	if err != nil {
 		return fmt.Errorf("list sessions: %w", err)
 	}

@@ -49,11 +49,18 @@ const (
 	IsClientSession      = "NOT (" + isReplicationSession + " OR " + isAgentSession + " OR command = 'Daemon')"
 )
 
+// Clients returns the IDs of the client sessions. It omits connections that have not logged in yet, because those
+// may be the agent's own.
+func (s *Sessions) Clients(ctx context.Context) ([]uint64, error) {
+	return s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+IsClientSession+
+		" AND NOT (user = 'unauthenticated user' AND command = 'Connect')")
+}
+
 // KillClients kills all client sessions, and returns their number. It spares the agent's sessions
 // and the server's own threads. If a killed session is waiting in a commit, its client is
 // disconnected, but the commit keeps waiting.
 func (s *Sessions) KillClients(ctx context.Context) (int, error) {
-	ids, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+IsClientSession)
+	ids, err := s.Clients(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("list sessions: %w", err)
 	}

@@ -3,6 +3,7 @@ package sqladmin
 import (
 	"context"
 	"database/sql"
+	"net"
 	"testing"
 	"time"
 
@@ -72,7 +73,7 @@ func TestSessionsCanBeListedAndKilled(t *testing.T) {
 		return err == nil && open[busyID] && !open[idleID]
 	})
 	all := []*sql.Conn{busy, idle}
-	for _, name := range []string{"event_scheduler", "system user"} { // clients that imitate the server's own sessions
+	for _, name := range []string{"event_scheduler", "system user", "unauthenticated user"} { // clients that imitate the server's own sessions
 		sqltest.Exec(t, s, "CREATE USER ? IDENTIFIED BY 'pw'", name)
 		conn, err := sqltest.Connect(t, s, name, "pw").Conn(sqltest.Context(t))
 		if err != nil {
@@ -85,6 +86,14 @@ func TestSessionsCanBeListedAndKilled(t *testing.T) {
 		return sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM information_schema.processlist WHERE command = 'Daemon'")
 	}
 	testenv.Eventually(t, "the event scheduler runs", func() bool { return schedulers() == 1 })
+	loggingIn, err := net.Dial("unix", s.Socket()) // it could be the agent's next connection
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer loggingIn.Close()
+	if _, err := loggingIn.Read(make([]byte, 1)); err != nil {
+		t.Fatal(err)
+	}
 	if n, err := s.Sessions.KillClients(sqltest.Context(t)); err != nil || n != len(all) {
 		t.Errorf("killed %d, %v", n, err)
 	}
