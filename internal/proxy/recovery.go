@@ -29,10 +29,10 @@ type Recovery interface {
 	AwaitMembers(ctx context.Context, epoch uint64)
 }
 
-// A phase ends as soon as all members have made their claims. After Options.RecoveryTime, it also ends once the
-// claims under way have made no progress for recoveryStep, and after maxRecoveryExtension in any case.
+// A phase ends as soon as all members have made their claims. It also ends once the claims under way have made no
+// progress for Options.RecoveryTime, which is checked every recoveryStep. It exceeds that time by maxRecoveryExtension at most.
 const (
-	recoveryStep         = 500 * time.Millisecond
+	recoveryStep         = 50 * time.Millisecond
 	maxRecoveryExtension = 2 * time.Second
 )
 
@@ -67,8 +67,8 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 		p.AwaitClaims(ctx, phase.epoch)
 		members.Wait()
 	}()
-	for wait := p.opt.RecoveryTime; await(nil, ctx.Done(), wait) && !phase.stalls(); {
-		wait = recoveryStep / 10
+	for wait := p.opt.RecoveryTime; await(nil, ctx.Done(), wait) && !phase.stalls(p.opt.RecoveryTime); {
+		wait = recoveryStep
 	}
 	phase.mu.Lock()
 	late := phase.claimants
@@ -87,10 +87,10 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 }
 
 // stalls reports whether claims are blocked. Those that have not begun are only slow: their sessions must log in first.
-func (r *recoveryPhase) stalls() bool {
+func (r *recoveryPhase) stalls(limit time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.claimants) > 0 && time.Since(r.progress) > recoveryStep
+	return len(r.claimants) > 0 && time.Since(r.progress) >= limit
 }
 
 // note records a step of a session's claim, and reports whether the phase is still open.

@@ -14,13 +14,14 @@ type slowMembers struct{ Recovery }
 func (slowMembers) AwaitMembers(ctx context.Context, _ uint64) { <-ctx.Done() }
 
 func TestPhaseWaitsLongerForLoginsThanForBlockedClaims(t *testing.T) {
-	for blocked, want := range map[bool]time.Duration{true: time.Second, false: time.Second + maxRecoveryExtension} {
+	const claimAt = 400 * time.Millisecond
+	for blocked, want := range map[bool]time.Duration{true: time.Second + claimAt, false: time.Second + maxRecoveryExtension} {
 		synctest.Test(t, func(t *testing.T) {
 			p := &Proxy{opt: Options{Recovery: slowMembers{}, RecoveryTime: time.Second}, rw: new(port), log: slog.New(slog.DiscardHandler)}
 			began := time.Now()
 			p.BeginEpoch(1)
 			if blocked {
-				p.phase.Load().note(new(session), false)
+				time.AfterFunc(claimAt, func() { p.phase.Load().note(new(session), false) })
 			}
 			p.AwaitRecovery(nil)
 			if got := time.Since(began); got != want {
