@@ -23,7 +23,8 @@ func (p *Proxy) DisconnectReader(connection uint32, limit, pause time.Duration, 
 	if flush {
 		reason = failure(wire.CodeConnectionAborted, stateLost, fmt.Sprintf(
 			"this session was ended because FLUSH TABLES, as at the start of a dump, has made replication"+
-				" wait for it for %v (hint: repeat the statement; run dumps on another member or at another time; or raise replication.max_reader_delay)", limit))
+				" wait for it for %v (hint: repeat the statement; run dumps on another member or at another time;"+
+				" or raise replication.max_reader_delay)", limit))
 	}
 	for _, s := range p.ro.all() {
 		s.mu.Lock()

@@ -189,7 +189,8 @@ func (d *dispatcher) changeGlobals(g *statement.Global, values string) *wire.Err
 		encoded, rest, found := strings.Cut(values, ",")
 		value, err := hex.DecodeString(encoded)
 		if !found || err != nil {
-			return &wire.Error{Code: wire.CodeWrongValue, State: stateInvalid, Message: fmt.Sprintf("Variable '%s' can't be set to the value of 'NULL'", a.Name)}
+			return &wire.Error{Code: wire.CodeWrongValue, State: stateInvalid,
+				Message: fmt.Sprintf("Variable '%s' can't be set to the value of 'NULL'", a.Name)}
 		}
 		change.Set[a.Name], values = string(value), rest
 	}

@@ -209,7 +209,8 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 	case target.Port != p.ro.name || target.Via == p.opt.Node || target.Connection == k.ID: // only a read-only handshake ID is valid across servers
 		return new(failure(wire.CodeNoSuchThread, stateGeneral, fmt.Sprintf("the session with connection ID %d is not on this server", k.ID)+sessionsRemedy))
 	case target.User != caller.User: // without privileges, a user may kill only that user's own sessions
-		return new(failure(wire.CodeKillDenied, stateGeneral, fmt.Sprintf("connection %d belongs to another user on member %d", k.ID, target.Via)+sessionsRemedy))
+		return new(failure(wire.CodeKillDenied, stateGeneral,
+			fmt.Sprintf("connection %d belongs to another user on member %d", k.ID, target.Via)+sessionsRemedy))
 	}
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()

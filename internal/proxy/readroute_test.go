@@ -173,7 +173,8 @@ func TestReadsAreRefusedBeyondStalenessLimit(t *testing.T) {
 		}
 		for range 2 { // a refusal must not count as the start of a transaction
 			_, err := conn.ExecContext(t.Context(), read)
-			if c.refused != (err != nil) || (err != nil && (!wire.HasCode(err, wire.CodeQueryTimeout) || !strings.Contains(err.Error(), "SET @phxsql_reads = 'any'"))) {
+			if c.refused != (err != nil) ||
+				(err != nil && (!wire.HasCode(err, wire.CodeQueryTimeout) || !strings.Contains(err.Error(), "SET @phxsql_reads = 'any'"))) {
 				t.Errorf("%+v: %v", c, err)
 			}
 		}

@@ -118,7 +118,7 @@ func (n *claimingNodes) ask(conn *sql.Conn, text string) string {
 	text, list, _ := strings.Cut(text, " <- ")
 	var arguments []any
 	for a := range strings.FieldsSeq(list) {
-		arguments = append(arguments, a)
+		arguments = append(arguments, sql.NullString{String: a, Valid: a != "NULL"})
 	}
 	var value sql.NullString
 	if err := conn.QueryRowContext(n.t.Context(), text, arguments...).Scan(&value); err != nil && !errors.Is(err, sql.ErrNoRows) {
@@ -228,6 +228,7 @@ func TestTransactionIsReplayedOnce(t *testing.T) {
 
 func TestNamedLocksMoveWithTheirLevels(t *testing.T) {
 	n := startClaimingNodes(t)
+	const symfonyLock = "SELECT IF(IS_USED_LOCK(?) = CONNECTION_ID(), -1, GET_LOCK(?, 9)) <- job job"
 	n.connect(0, "SELECT GET_LOCK('taken', 0)")
 	for i, c := range []struct {
 		levels     int // -1 if the session must be closed
@@ -238,6 +239,11 @@ func TestNamedLocksMoveWithTheirLevels(t *testing.T) {
 		{1, []string{"SELECT GET_LOCK(CONCAT('j', ?), 9) <- ob"}},
 		{1, []string{"SELECT GET_LOCK('job', 9)", "BEGIN", "SELECT UUID() FROM r UNION SELECT UUID()"}},
 		{0, []string{"SET @l = 'job'", "SELECT GET_LOCK(@l, 9)", "SELECT RELEASE_LOCK('job')"}},
+		{1, []string{symfonyLock, symfonyLock}},
+		{0, []string{symfonyLock, "DO RELEASE_LOCK(?) <- job"}},
+		{1, []string{"SELECT COALESCE(GET_LOCK('job', 9), 0) AS x", "SELECT COALESCE(GET_LOCK('taken', 0), 0)"}},
+		{1, []string{`SELECT GET_LOCK(SUBSTRING(CONCAT(DATABASE(), "job"), 2, 64), 9)`, "SET sql_mode = ANSI", "USE information_schema"}},
+		{-1, []string{"SELECT IF(TRUE, 1, GET_LOCK('job', 9))"}},
 		{-1, []string{"DO GET_LOCK('job', 9)"}},
 		{-1, []string{"SELECT GET_LOCK('job', 9)", "DO RELEASE_LOCK(CONCAT('j', 'ob'))"}},
 		{-1, []string{"SELECT GET_LOCK('job', 9)", "SELECT RELEASE_LOCK(v) FROM k LIMIT 1"}},

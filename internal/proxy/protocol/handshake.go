@@ -190,7 +190,8 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 	case l.TLS && h.TerminatesTLS:
 		return Step{StartTLS: true}, nil
 	case !l.TLS && !h.Secure && h.RequireTLS:
-		return h.refuse(wire.CodeSecureTransportRequired, "HY000", "connections without TLS are not allowed (proxy.require_tls); connect with --ssl-mode=REQUIRED")
+		return h.refuse(wire.CodeSecureTransportRequired, "HY000",
+			"connections without TLS are not allowed (proxy.require_tls); connect with --ssl-mode=REQUIRED")
 	}
 	h.Login = l
 	h.Phase = PhaseAuth

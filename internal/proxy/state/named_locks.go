@@ -15,9 +15,9 @@ import (
 // lockName identifies a lock of GET_LOCK. The zero value is an unknown name.
 type lockName struct {
 	plain string // the name in lowercase, if it is known and consists of ASCII characters
-	// Any other name is an SQL expression, which is valid in a context; see settings.lockContext. Different
+	// Any other name is an SQL expression, which is valid with one character_set_connection. Different
 	// expressions can have the same value.
-	expression, context string
+	expression, charset string
 }
 
 func (n lockName) known() bool { return n != lockName{} }
@@ -32,9 +32,6 @@ func literalName(name string) lockName {
 	}
 	return lockName{expression: stringLiteral([]byte(name), "utf8mb4", "")}
 }
-
-// lockContext returns the settings on which the value of a constant expression depends.
-func (s *settings) lockContext() string { return s.forPreparing() + s.schema }
 
 // namedLock is one level of a lock, which can be nested.
 type namedLock struct {
@@ -58,7 +55,7 @@ type lockResult uint8
 const (
 	resultUnseen lockResult = iota
 	resultOne
-	resultOther // 0 or NULL
+	resultOther // 0, -1 or NULL
 )
 
 // after returns the locks after a call.
@@ -155,7 +152,7 @@ func (c *Command) lockAnswered(row []byte) {
 	switch string(row) {
 	case c.rowOfOne():
 		c.lock.result = resultOne
-	case "\x010", "\xfb", "\x00\x04", strings.Repeat("\x00", 10):
+	case "\x010", "\xfb", "\x00\x04", strings.Repeat("\x00", 10), "\x02-1", "\x00\x00" + strings.Repeat("\xff", 8):
 		c.lock.result = resultOther
 	}
 	c.session.held.locks = c.lock.before.after(c.lock.lockUse)
@@ -166,28 +163,45 @@ const maxLockName = 1 << 10
 
 func (c *Command) lockName(call *statement.LockCall, in *settings) lockName {
 	texts := c.textParameters()
+	texts = texts[min(call.Skipped, len(texts)):]
+	converts := in == nil || in.client != in.connection
 	var expression strings.Builder
-	for _, t := range call.Name {
-		value, text := t.Value(), t.Text
-		if t.Is("?") {
-			if len(texts) == 0 || in == nil || in.client != in.connection || !isValidText(texts[0], in) {
-				return lockName{}
-			}
+	for name := call.Name; len(name) > 0; name = name[1:] {
+		t := name[0]
+		value := t.Value()
+		switch {
+		case t.Is("?") && len(texts) > 0:
 			value, texts = texts[0], texts[1:]
-			text = fmt.Sprintf("_%s X'%x'", in.client, value)
+		case t.Is("database", "schema") && name.Is(2, ")") && in != nil && in.schema != "" && charset.IsASCII(in.schema):
+			value, name = in.schema, name[2:]
+		case t.Is("?", "database", "schema"):
+			return lockName{}
+		case t.Kind != sqltext.String:
+			expression.WriteString(t.Text)
+			continue
 		}
-		if len(call.Name) == 1 && t.Kind != sqltext.Number && charset.IsASCII(value) && len(value) < maxLockName {
+		if len(call.Name) == 1 && charset.IsASCII(value) && len(value) < maxLockName {
 			return literalName(value)
 		}
-		if !t.Is("(") {
-			expression.WriteByte(' ')
+		if converts || !isValidText(value, in) {
+			return lockName{}
 		}
-		expression.WriteString(text)
+		fmt.Fprintf(&expression, "_%s X'%x'", in.client, value)
 	}
-	if in == nil || expression.Len() == 0 || expression.Len() > maxLockName {
+	if converts || expression.Len() == 0 || expression.Len() > maxLockName {
 		return lockName{}
 	}
-	return lockName{expression: expression.String(), context: in.lockContext()}
+	return lockName{expression: expression.String(), charset: in.connection}
+}
+
+// parameters returns the parameters of a COM_STMT_EXECUTE, or nil if they are not known.
+func (c *Command) parameters() []wire.Parameter {
+	p := c.prepared
+	if c.Code() != wire.ComStmtExecute || p == nil || p.parameters == 0 || p.longData != nil || p.overflow {
+		return nil
+	}
+	parameters, _ := protocol.ParseParameters(c.payload, p.parameters, p.types, c.session.caps)
+	return parameters
 }
 
 // textParameters returns the parameters of a COM_STMT_EXECUTE, up to the first one that is not a string.
@@ -197,12 +211,7 @@ func (c *Command) textParameters() (texts []string) {
 		varString   = 0xfd
 		fixedString = 0xfe
 	)
-	p := c.prepared
-	if c.Code() != wire.ComStmtExecute || p == nil || p.parameters == 0 || p.longData != nil || p.overflow {
-		return nil
-	}
-	parameters, _ := protocol.ParseParameters(c.payload, p.parameters, p.types, c.session.caps)
-	for _, x := range parameters {
+	for _, x := range c.parameters() {
 		if x.Null || (x.Type != varchar && x.Type != varString && x.Type != fixedString) {
 			break
 		}
@@ -227,7 +236,8 @@ func (s *Session) CheckExceptNamedLocks() error {
 
 // Preserve reads the values of the last statement, for a session that keeps its locks until its server is taken away.
 func (s *Session) Preserve(conn Conn) error {
-	if !s.HasNamedLocks() || s.last.unknown == 0 || s.tx.open() || s.CheckExceptNamedLocks() != nil {
+	moves := s.HasNamedLocks() && s.CheckExceptNamedLocks() == nil
+	if !moves || s.last.unknown == 0 || s.tx.open() {
 		return nil
 	}
 	server := server{conn, s.caps}
@@ -263,8 +273,8 @@ func (s *Session) ReclaimLocks(conn Conn, interrupted *Command, programs Program
 		switch {
 		case l.plain != "":
 			name = stringLiteral([]byte(l.plain), "utf8mb4", "")
-		case l.context != "" && l.context != s.settings.lockContext():
-			return false, s.LockLost("its name depends on settings that have changed")
+		case l.charset != "" && l.charset != s.settings.connection:
+			return false, s.LockLost("its name depends on a character set that has changed")
 		}
 		calls = append(calls, "GET_LOCK("+name+", 1)") // the session's own previous connection may still be closing
 	}

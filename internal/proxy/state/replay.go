@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -60,8 +61,8 @@ func (s *Session) PlanReplay(t *Transcript, programs Programs) (*Replay, ReplayF
 	for _, recorded := range t.steps {
 		restore := r.lend(recorded)
 		s.Describe(&c, t.bytes(recorded.payload))
-		restore()
 		planned, ok := c.plan(programs)
+		restore()
 		if !ok {
 			return nil, ReplayStatement
 		}
@@ -93,11 +94,26 @@ func (c *Command) plan(programs Programs) (p plannedStep, ok bool) {
 	takesID := indirect&(statement.TriggersOnInsert|statement.MayWrite) != 0 || p.reads&statement.SetsInsertID != 0
 	if verb.Is("insert") && !takesID && c.Schema == c.session.settings.schema {
 		if only := rewrite.ScriptOf(c.Text, c.Mode).Only(); only != nil {
-			p.insert = statement.ParsePlainInsert(only.Tokens())
+			p.insert = statement.ParsePlainInsert(withNulls(only.Tokens(), c.parameters()))
 		}
 	}
 	// A query's use of these values shows in its response, but a write could store other ones unnoticed.
 	return p, !p.writes || p.reads&lastValues == 0
+}
+
+// withNulls returns the tokens of a statement with NULL in place of the parameters that have that value.
+func withNulls(tokens sqltext.Tokens, parameters []wire.Parameter) sqltext.Tokens {
+	tokens = slices.Clone(tokens)
+	for i, t := range tokens {
+		if !t.Is("?") || len(parameters) == 0 {
+			continue
+		}
+		if parameters[0].Null {
+			tokens[i] = sqltext.Token{Kind: sqltext.Word, Text: "NULL"}
+		}
+		parameters = parameters[1:]
+	}
+	return tokens
 }
 
 // lend makes a step's prepared statement known to the session as it was then, until the result is called.

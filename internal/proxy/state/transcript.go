@@ -65,7 +65,7 @@ type span struct{ from, to int }
 // step is a recorded command.
 type step struct {
 	payload, types span
-	row            span // the beginning of the response's row, if it has exactly one
+	row            span // the beginning of the response's last row
 	prepared       *prepared
 	began          time.Time
 	took           time.Duration
@@ -88,6 +88,7 @@ var (
 	wordSavepoint = statement.NameOf("savepoint")
 	wordRollback  = statement.NameOf("rollback")
 	wordRelease   = statement.NameOf("release")
+	wordShow      = statement.NameOf("show")
 	wordLoad      = statement.NameOf("load")
 )
 
@@ -126,7 +127,7 @@ func classifyStatement(s *statement.Statement, words []statement.Name) commandCl
 			return classBegin
 		}
 	case s.Kind == statement.Select, s.Kind == statement.Update, s.Kind == statement.Insert && first != wordLoad, s.Kind == statement.ShowWarnings,
-		s.Kind == statement.Show && (first == wordSavepoint || first == wordRollback || first == wordRelease):
+		s.Kind == statement.Show && (first == wordShow || first == wordSavepoint || first == wordRollback || first == wordRelease):
 		return classRecorded
 	}
 	return classUnsafe
@@ -202,7 +203,7 @@ func (t *Transcript) add(response protocol.Summary) {
 	s := t.current
 	s.took = time.Since(s.began)
 	s.sum, s.insertID = t.digest.Sum(), t.digest.InsertID
-	if response.RowsSent == 1 {
+	if response.RowsSent > 0 {
 		s.row = t.keep(t.digest.LastRow)
 	}
 	if p := s.prepared; p != nil {

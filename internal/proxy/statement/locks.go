@@ -15,11 +15,12 @@ const (
 // LockCall describes a statement's use of named locks.
 type LockCall struct {
 	Action LockAction
-	// Name is the expression for the lock's name. It is nil unless its value follows from literals, the statement's
-	// first parameters, the default schema and the character sets.
-	Name sqltext.Tokens
+	// Name is the expression for the lock's name. It is nil unless its value follows from literals, parameters,
+	// the default schema and the character set. Skipped is the number of parameters before it.
+	Name    sqltext.Tokens
+	Skipped int
 	// Certain is set if the statement consists of the call, which is then evaluated exactly once. Returned is set
-	// if the client also gets the call's value as the only field of the result.
+	// if the only field of the result is 1 exactly if the call has succeeded.
 	Certain, Returned bool
 }
 
@@ -70,22 +71,47 @@ func lockCallAt(t sqltext.Tokens, at int) *LockCall {
 	end := t.SkipParentheses(at + 1)
 	rest := t.From(t.Skip(end, "as"))
 	switch {
+	case c.Action == Acquire && wrapsCall(t, at, end):
+		c.Returned = true
 	case t.Match(0, "set", "@") && t.Is(3, "=", ":="):
 		c.Certain = at == 4 && len(rest) == 0
-	case at == 1 && (len(rest) == 0 || (len(rest) == 1 && (rest[0].IsName() || rest[0].Kind == sqltext.String))):
+	case at == 1 && endsWithAlias(t, end):
 		c.Certain, c.Returned = true, t.Is(0, "select")
 	case at == 1:
 		c.Certain = len(rest) == 3 && rest.Match(0, "into", "@")
 	}
-	if end > at+3 && end <= len(t) && !hasWord(t[:at], "?") {
+	if end > at+3 && end <= len(t) {
 		c.Name = constantName(t[at+2 : end-1].Split(",")[0])
+	}
+	for _, before := range t[:at] {
+		if before.Is("?") {
+			c.Skipped++
+		}
 	}
 	return c
 }
 
+// endsWithAlias reports whether at most the alias of a column follows from the given index.
+func endsWithAlias(t sqltext.Tokens, at int) bool {
+	rest := t.From(t.Skip(at, "as"))
+	return len(rest) == 0 || (len(rest) == 1 && (rest[0].IsName() || rest[0].Kind == sqltext.String))
+}
+
+// wrapsCall recognizes SELECT COALESCE(call, 0) and SELECT IF(condition, -1, call), which libraries use.
+func wrapsCall(t sqltext.Tokens, at, end int) bool {
+	after := t.SkipParentheses(2)
+	if !t.Is(0, "select") || !endsWithAlias(t, after) {
+		return false
+	}
+	if t.Is(1, "coalesce", "ifnull") {
+		return at == 3 && after == end+3 && t.Is(end, ",") && t.At(end+1).Text == "0"
+	}
+	return t.Is(1, "if") && after == end+1 && t.Match(at-4, ",", "-") && t.At(at-2).Text == "1" && t.Is(at-1, ",")
+}
+
 // nameFunctions are those with which applications derive the name of a lock.
 var nameFunctions = []string{"concat", "concat_ws", "md5", "sha1", "sha2", "crc32", "hex",
-	"left", "right", "substring", "substr", "lower", "upper", "database", "schema"}
+	"left", "right", "substring", "substr", "database", "schema"}
 
 func constantName(name sqltext.Tokens) sqltext.Tokens {
 	for i, t := range name {

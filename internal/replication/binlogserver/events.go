@@ -50,7 +50,8 @@ type listing struct {
 func (s *Server) showEvents(ctx context.Context, x Session, words sqltext.Tokens) error {
 	sel, ok := parseSelection(words)
 	if !ok {
-		return refusal(wire.CodeSyntax, stateDenied, "You have an error in your SQL syntax: SHOW BINLOG EVENTS [IN 'file'] [FROM position] [LIMIT [offset,] count]")
+		return refusal(wire.CodeSyntax, stateDenied,
+			"You have an error in your SQL syntax: SHOW BINLOG EVENTS [IN 'file'] [FROM position] [LIMIT [offset,] count]")
 	}
 	if err := mayRead(x); err != nil {
 		return err

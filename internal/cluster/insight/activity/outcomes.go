@@ -52,7 +52,8 @@ func (o *sessionOutcomes) observe(now time.Time, members []api.MemberStatus, sta
 		RolledBack: increases(state.ReplayFailures[:], before.Replays.RolledBack[:], stats.Replays.RolledBack[:]),
 	}
 	o.reports, o.reported = o.reports+1, stats
-	return events.Event{Kind: events.SessionsMoved, Epoch: o.epoch, Sessions: &s}, s.Migrated > 0 || len(s.Closed) > 0 || s.Replayed > 0 || len(s.RolledBack) > 0
+	changed := s.Migrated > 0 || len(s.Closed) > 0 || s.Replayed > 0 || len(s.RolledBack) > 0
+	return events.Event{Kind: events.SessionsMoved, Epoch: o.epoch, Sessions: &s}, changed
 }
 
 // increases returns the counters that have grown, by reason.
