@@ -148,6 +148,8 @@ func TestReplayedTransactionStoresWhatItsClientHasSeen(t *testing.T) {
 		{"BEGIN", "INSERT INTO r (u) VALUES (1) ON DUPLICATE KEY UPDATE n = n + 1", allRows},
 		{"BEGIN", "INSERT INTO r (u) VALUES (2)", "SELECT at FROM r WHERE u = 2"},
 		{"BEGIN", "INSERT INTO r (u) VALUES (?) <- 2", "SELECT at FROM r WHERE u = ? <- 2"},
+		{"BEGIN", "SHOW TABLES LIKE 'r'", "INSERT INTO r (u, id) VALUES (?, ?) <- 2 NULL", "INSERT INTO r (u, id) VALUES (?, ?) <- NULL 3", allRows},
+		{"BEGIN", "INSERT INTO r (u) VALUES (2), (3)", "SELECT at FROM r WHERE u IN (2, 3)"},
 		{"BEGIN", "INSERT INTO r (u) VALUES (2);", "SELECT LAST_INSERT_ID()"},
 		{"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "START TRANSACTION READ ONLY", "SELECT REPEAT('x', 300000)", allRows},
 		{"BEGIN", "SELECT GET_LOCK('in', 0)", "UPDATE r SET n = 5", "SELECT IS_USED_LOCK('in') = CONNECTION_ID()"},

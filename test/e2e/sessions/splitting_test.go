@@ -211,8 +211,7 @@ func (s *splitting) onFollower(t *testing.T, run func()) {
 // a follower.
 func (s *splitting) snapshots(t *testing.T) {
 	frequent := s.connect(t, s.nodes[1].Split)
-	frequent.exec("START TRANSACTION READ ONLY")
-	frequent.exec(slices.Repeat([]string{longSumQuery}, 110)...) // enough for the proxy to judge its duration
+	frequent.exec(slices.Repeat([]string{"START TRANSACTION READ ONLY", longSumQuery}, 150)...) // enough for the proxy to judge its duration
 	frequent.exec("COMMIT")
 	for _, n := range s.nodes {
 		s.write(t, "UPDATE split.t SET n = 0")
