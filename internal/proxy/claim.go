@@ -20,6 +20,7 @@ type claim struct {
 	// These fields identify the connection that has held them. The position is 0 if nothing may be claimed.
 	position   uint64
 	connection uint32
+	killed     bool // a KILL may have ended that connection
 	// releasing is set until the client has learned of the release of a lock that was not reclaimed.
 	releasing bool
 }
@@ -119,7 +120,7 @@ func (m *migration) claimedEpoch() (uint64, error) {
 	s := m.s
 	s.mu.Lock()
 	c := m.claim
-	killed := s.kill.endsSession() || (s.kill.suspected && m.interrupted != nil)
+	killed := c.killed || s.kill.endsSession() || (s.kill.suspected && m.interrupted != nil)
 	s.mu.Unlock()
 	switch {
 	case !s.port.proxy.supportsClaims():

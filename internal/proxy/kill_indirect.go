@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
@@ -79,7 +80,7 @@ func (p *Proxy) expectIndirectKill() (known []Client) {
 		ids := p.rw.ids.of(s)
 		s.mu.Lock()
 		if !s.isForwarded() && s.ending == nil {
-			s.kill.suspected = true
+			s.kill.suspected, s.kill.suspectedAt = true, time.Now()
 			for _, id := range ids {
 				if id != s.handshake.Greeting.Connection {
 					known = append(known, Client{Connection: id, Port: p.rw.name})

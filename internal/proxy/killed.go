@@ -28,7 +28,8 @@ type killState struct {
 	queries, connections int32
 	announced            time.Time
 	// suspected is set if a KILL with an unknown target was announced since the current command began.
-	suspected bool
+	suspected   bool
+	suspectedAt time.Time
 	// listed is set if the session has read the process list of its server.
 	listed bool
 	// knowsID is set if the session has called CONNECTION_ID().
@@ -72,6 +73,11 @@ func (k *killState) observe(packet []byte) {
 // endsSession reports whether a KILL explains why the server has closed the connection.
 func (k *killState) endsSession() bool {
 	return k.connections > 0 && time.Since(k.announced) <= killNoticeAge
+}
+
+// mayHaveEnded reports whether a KILL may be the reason why the session loses its server now.
+func (k *killState) mayHaveEnded() bool {
+	return k.endsSession() || time.Since(k.suspectedAt) <= killNoticeAge
 }
 
 // endIfKilled ends a session whose server has closed the connection because of a KILL.

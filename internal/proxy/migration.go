@@ -180,6 +180,7 @@ func (m *migration) detachFromLost() bool {
 	m.epoch = position
 	if m.stage == attached {
 		m.claim.position, m.claim.connection = position, s.handshake.Greeting.Connection
+		m.claim.killed = s.kill.mayHaveEnded()
 	}
 	m.detach()
 	return true

@@ -82,10 +82,17 @@ func startClaimingNodes(t *testing.T) *claimingNodes {
 
 // failOver takes the server away from all sessions. The statements run before the next master begins.
 func (n *claimingNodes) failOver(meanwhile ...string) {
+	lost := n.all[n.master].Clients()
 	n.serving.Store(0)
 	for _, member := range n.all {
 		member.SetRoute(None("no master is known"))
 		member.Cut("the master is lost")
+	}
+	for _, c := range lost { // a real successor does not have these connections or their locks
+		testenv.Eventually(n.t, "the end of a connection", func() bool {
+			_, err := n.DB.Exec(fmt.Sprint("KILL ", c.Connection))
+			return wire.HasCode(err, unknownThread("").Code)
+		})
 	}
 	for _, text := range meanwhile {
 		n.exec(n.t, text)
@@ -290,5 +297,15 @@ func TestInterruptedReleaseSucceeds(t *testing.T) {
 	n.failOver()
 	if got := <-answer; got+n.ask(holder, "SELECT RELEASE_ALL_LOCKS()") != "11" {
 		t.Errorf("the release has returned %s, or the other lock is lost", got)
+	}
+}
+
+func TestLockIsNotReclaimedAfterKillWithUnknownTarget(t *testing.T) {
+	n := startClaimingNodes(t)
+	holder, _ := n.connect(2, "SELECT GET_LOCK('suspected', 0)")
+	n.all[2].ExpectKill(Kill{Indirect: true})
+	n.failOver()
+	if got := n.ask(holder, "SELECT 1"); got == "1" {
+		t.Error("the holder's session has continued")
 	}
 }
