@@ -18,6 +18,9 @@ const (
 	changeWindow     = 10 * time.Minute
 	noticeFailovers  = 3
 	problemFailovers = 5
+	// The problem becomes a notice once a master has lasted for stablePeriod. Scripts that wait for a healthy
+	// cluster would otherwise wait for the whole window.
+	stablePeriod = 20 * time.Second
 )
 
 // changes holds the failovers within changeWindow, oldest first.
@@ -48,7 +51,7 @@ func (c changes) stallsFollow() bool {
 	return n >= 2 && stalled(c[n-1]) && stalled(c[n-2]) && c[n-1].Old != c[n-2].Old
 }
 
-func (c changes) report() (problems, notices []api.Problem) {
+func (c changes) report(now time.Time) (problems, notices []api.Problem) {
 	if len(c) < noticeFailovers {
 		return nil, nil
 	}
@@ -62,7 +65,7 @@ func (c changes) report() (problems, notices []api.Problem) {
 		Reason: fmt.Sprintf("the master has failed %d times in %.0f minutes (%s)", len(c), changeWindow.Minutes(), strings.Join(slices.Compact(causes), ", ")),
 		Hint:   "'phxsql why' shows the causes and the statements that were running; 'phxsql rule add' can refuse a statement",
 	}}
-	if len(c) < problemFailovers {
+	if len(c) < problemFailovers || now.Sub(c[len(c)-1].At) > stablePeriod {
 		return nil, found
 	}
 	return found, nil
@@ -80,4 +83,7 @@ func (x *Examiner) Run(ctx context.Context) {
 func (x *Examiner) StallsFollow() bool { return x.changes.Load().stallsFollow() }
 
 // Problems reports frequent failovers, which concern the whole cluster.
-func (x *Examiner) Problems() (problems, notices []api.Problem) { return x.changes.Load().report() }
+func (x *Examiner) Problems() (problems, notices []api.Problem) {
+	now, _ := x.o.Peers.Now()
+	return x.changes.Load().report(now)
+}

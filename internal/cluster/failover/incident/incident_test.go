@@ -70,7 +70,7 @@ func TestEvidenceFitsIntoEvent(t *testing.T) {
 func TestRecentFailovers(t *testing.T) {
 	for letters, want := range map[string]string{
 		"cc": "0 0 false", "ccc": "0 1 false", "ccccc": "1 0 false", "pppppc": "0 0 false", "cccccppppppppp": "0 0 false",
-		"s": "0 0 false", "ss": "0 0 true", "ssc": "0 1 false",
+		"s": "0 0 false", "ss": "0 0 true", "ssc": "0 1 false", "cccccp": "0 1 false",
 	} {
 		now := time.Now()
 		node := func(epoch uint64) paxos.NodeID { return paxos.NodeID(epoch%3 + 1) }
@@ -85,7 +85,7 @@ func TestRecentFailovers(t *testing.T) {
 				events.Event{ID: fmt.Sprint("s", i), At: now, Kind: events.MasterStarted, Node: node(epoch + 1), Peer: node(epoch), Epoch: epoch + 1})
 		}
 		c := recentChanges(history, now)
-		problems, notices := c.report()
+		problems, notices := c.report(now)
 		if got := fmt.Sprint(len(problems), len(notices), c.stallsFollow()); got != want {
 			t.Errorf("%s: %s, want %s", letters, got, want)
 		}
