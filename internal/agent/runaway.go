@@ -26,16 +26,21 @@ func (a *Agent) leaveLowDisk(ctx context.Context) {
 	a.preference.LeaveLowDisk(ctx, func() []events.Event { return a.events.Newest(events.MaxRetained) })
 }
 
-func isTooManyConnections(p api.Problem) bool { return p.Name == problem.TooManyConnections }
+func concernsConnectionLimit(p api.Problem) bool {
+	return p.Name == problem.TooManyConnections || p.Name == problem.ConnectionsNearLimit
+}
 
 // watchCrowd looks for the statement that has used up the connections, until ctx is canceled.
 func (a *Agent) watchCrowd(ctx context.Context) {
-	a.crowd.Run(ctx, a.log, a.db.Sessions, func() bool { return slices.ContainsFunc(a.clientPath.Verdict().Problems, isTooManyConnections) })
+	a.crowd.Run(ctx, a.log, a.db.Sessions, func() bool {
+		v := a.clientPath.Verdict()
+		return slices.ContainsFunc(slices.Concat(v.Problems, v.Notices), concernsConnectionLimit)
+	})
 }
 
-// nameCrowd adds that statement to the problem too_many_connections.
+// nameCrowd adds that statement to too_many_connections or connections_near_limit.
 func (a *Agent) nameCrowd(problems []api.Problem) {
-	if i, text := slices.IndexFunc(problems, isTooManyConnections), a.crowd.Description(); i >= 0 && text != "" {
+	if i, text := slices.IndexFunc(problems, concernsConnectionLimit), a.crowd.Description(); i >= 0 && text != "" {
 		problems[i].Reason += "; " + text
 	}
 }

@@ -168,6 +168,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.Report(a.peers.ClockProblems()...)
 	a.addClientPath(&m)
 	a.nameCrowd(m.Problems)
+	a.nameCrowd(m.Notices)
 	a.departure.Describe(&m)
 	if a.skewedClock {
 		m.Report(skewedClockProblem)
