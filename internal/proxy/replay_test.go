@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// claimingNodes are proxies with a recovery phase. They share one server, and stand in for the log themselves.
+// claimingNodes are proxies with a recovery phase. They share one server, and simulate the log.
 type claimingNodes struct {
 	*nodes
 	t        *testing.T

@@ -3,7 +3,7 @@ package proxy
 import "time"
 
 // A detached session waits for a master without a limit while its client is idle. A command waits for
-// Options.HoldLimit, which begins anew while an elected node prepares to become the master.
+// Options.HoldLimit, which is reset while an elected node prepares to become the master.
 
 const (
 	// maxCommandWait limits that extension.

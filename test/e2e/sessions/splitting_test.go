@@ -115,7 +115,7 @@ const (
 	// sumQuery includes a sort, so that running it increases the result of userSorts.
 	sumQuery = "SELECT SUM(n) OVER () FROM split.t ORDER BY n LIMIT 1"
 	// takesLong is a true condition that takes several milliseconds. In a transaction, a query that has often been
-	// shorter than one stays on the master, so onFollower would wait for it in vain.
+	// shorter than one stays on the master, so onFollower would time out.
 	takesLong    = "(SELECT COUNT(*) FROM split.many a, split.many b WHERE a.k < 200 AND a.k + b.k > 0) > 0"
 	longSumQuery = "SELECT SUM(n) OVER () FROM split.t WHERE " + takesLong + " ORDER BY n LIMIT 1"
 	// endlessQuery is eligible to run on a follower, and would take days to finish.

@@ -181,7 +181,7 @@ func (r *restarter) restartsOnlyEngines() bool {
 	return r.EngineOnly || (r.patches && !r.hasEarlierRelease)
 }
 
-// checkQuorum predicts whether the leader would refuse one of the restarts, so that no client is disturbed in vain.
+// checkQuorum predicts whether the leader would refuse one of the restarts, so that no client is disturbed unnecessarily.
 func checkQuorum(st api.Status, todo []api.MemberStatus) error {
 	inService := map[paxos.NodeID]bool{} // has all voters
 	for _, m := range st.Members {
