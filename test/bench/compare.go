@@ -29,7 +29,7 @@ type cell struct {
 type result struct {
 	transactions float64
 	tps          float64
-	p95          float64   // milliseconds
+	mean, p95    float64   // latency in milliseconds
 	intervals    []float64 // transactions per second, if sysbench was asked for intermediate reports
 }
 
@@ -225,7 +225,12 @@ func (b *bench) runTPCC(ctx context.Context, sys system, threads int) (result, e
 	r.Add(b.acknowledged[sys])
 	b.acknowledged[sys] = r.Counts
 	slices.Sort(r.Latencies)
-	return result{transactions: float64(n), tps: tps, p95: r.Latencies[n*95/100].Seconds() * 1000}, nil
+	var total time.Duration
+	for _, latency := range r.Latencies {
+		total += latency
+	}
+	mean := total.Seconds() * 1000 / float64(n)
+	return result{transactions: float64(n), tps: tps, mean: mean, p95: r.Latencies[n*95/100].Seconds() * 1000}, nil
 }
 
 // checkTPCC checks the TPC-C consistency conditions on every server of each system that has run

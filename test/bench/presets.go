@@ -9,6 +9,9 @@ import (
 const presetHelp = `a set of flags, which other flags override:
   local      loopback and the machine's own disk
   slow-disk  1 ms added to each sync
+  slow-sync  10 ms added to each sync, which shows how many syncs a commit waits for
+  zones      a cloud's zones: 1 ms added to each sync, and a round trip of 1 ms between nodes
+  latency    the same at a fixed, moderate rate
   distant    a round trip of 3.5 ms between nodes
   quota      half a core for each node, as on separate machines
   backlog    the rate at which a follower catches up`
@@ -17,6 +20,9 @@ const presetHelp = `a set of flags, which other flags override:
 var presets = map[string]string{
 	"local":     "tests=oltp_insert,oltp_write_only threads=1,16,64",
 	"slow-disk": "tests=oltp_insert,oltp_write_only threads=1,64 sync-delay=1ms",
+	"slow-sync": "tests=oltp_insert threads=1,8,32 sync-delay=10ms",
+	"zones":     "tests=oltp_insert,oltp_write_only,oltp_read_write threads=1,8 sync-delay=1ms round-trip=1ms",
+	"latency":   "tests=oltp_insert:rate=100,oltp_write_only:rate=50,oltp_read_write:rate=30 threads=8 sync-delay=1ms round-trip=1ms",
 	"distant":   "tests=oltp_insert,oltp_read_write threads=200,500 round-trip=3.5ms",
 	"quota":     "tests=oltp_insert,oltp_write_only threads=16,64 cores=0.5",
 	"backlog":   "tests=oltp_insert,oltp_write_only threads=64 backlog=20000",

@@ -33,6 +33,9 @@ func (b *bench) report(w io.Writer) {
 			same := func(r float64) float64 { return r }
 			return text + fmt.Sprintf(" x%.2f (x%.2f [%.2f-%.2f])", median(client, same), median(drained, same), slices.Min(drained), slices.Max(drained))
 		})
+		b.table(w, test+", mean latency in ms", func(sys system, threads int) string {
+			return b.latencyText(cell{test, threads, sys.name()})
+		})
 		b.table(w, test+", p95 in ms; CPU us per transaction on all nodes, and the busiest; KiB read from disk", func(sys system, threads int) string {
 			own := b.samples[cell{test, threads, sys.name()}]
 			return fmt.Sprintf("%.1f; %.0f, %.0f; %.0f", median(own, func(s sample) float64 { return s.p95 }), median(own, sample.totalCPU),
@@ -52,8 +55,24 @@ func (b *bench) report(w io.Writer) {
 		})
 	}
 	if len(b.systems) > 1 {
-		fmt.Fprintf(w, "\nx: the rate of %s divided by that of the row in the same round; median [range]\n", first.name())
+		fmt.Fprintf(w, "\nx: the rate or latency of %s divided by that of the row in the same round; median [range]\n", first.name())
 	}
+}
+
+// latencyText returns the mean latency in a cell, and the ratio of the first system's latency to it.
+func (b *bench) latencyText(c cell) string {
+	own := b.samples[c]
+	text := fmt.Sprintf("%.1f", median(own, func(s sample) float64 { return s.mean }))
+	first := b.systems[0].name()
+	if c.system == first {
+		return text
+	}
+	var ratios []float64
+	for round, s := range b.samples[cell{c.test, c.threads, first}] {
+		ratios = append(ratios, s.mean/own[round].mean)
+	}
+	slices.Sort(ratios)
+	return text + fmt.Sprintf(" x%.2f [%.2f-%.2f]", quantile(ratios, 0.5), slices.Min(ratios), slices.Max(ratios))
 }
 
 // table prints a line for each system and a column for each number of threads.

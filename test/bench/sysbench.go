@@ -54,6 +54,8 @@ func parseSysbench(out string) (result, error) {
 		case len(f) >= 3 && f[0] == "transactions:":
 			r.transactions, _ = strconv.ParseFloat(f[1], 64)
 			r.tps, _ = strconv.ParseFloat(strings.TrimPrefix(f[2], "("), 64)
+		case len(f) == 2 && f[0] == "avg:":
+			r.mean, _ = strconv.ParseFloat(f[1], 64)
 		case len(f) == 3 && f[0] == "95th":
 			r.p95, _ = strconv.ParseFloat(f[2], 64)
 		case len(f) > 6 && f[0] == "[" && f[5] == "tps:":
