@@ -21,7 +21,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
-	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
@@ -135,8 +134,8 @@ func (t *target) open() (*api.Client, error) {
 	if t.token != "" {
 		return t.openWithToken()
 	}
-	if files, err := t.files(); err == nil && filepath.Ext(files[0]) == access.Extension {
-		return t.openWithAccessFile(files[0])
+	if path := t.accessFile(); path != "" {
+		return t.openWithAccessFile(path)
 	}
 	cs, err := t.configs()
 	if err != nil {
@@ -172,7 +171,7 @@ func (t *target) configs() ([]config.Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	if filepath.Ext(files[0]) == access.Extension {
+	if access.IsFile(files[0]) {
 		return nil, hint.Usage("this command needs the configuration of a node", "run it on a member, or specify the file with --config")
 	}
 	load := config.Load
@@ -203,7 +202,15 @@ func (t *target) openWithToken() (*api.Client, error) {
 	if err != nil {
 		return nil, hint.Usage(err.Error(), "specify a file that contains a token")
 	}
-	return tokenClient(t.addrs, textfile.Trim(text), t.token)
+	return tokenClient(access.File{Addresses: t.addrs, Token: textfile.Trim(text)}, t.token)
+}
+
+// accessFile returns the path of the selected file if that is an access file, and otherwise "".
+func (t *target) accessFile() string {
+	if files, err := t.files(); err == nil && access.IsFile(files[0]) {
+		return files[0]
+	}
+	return ""
 }
 
 // openWithAccessFile returns a client for the cluster of a file that 'phxsql deploy' has written.
@@ -215,17 +222,16 @@ func (t *target) openWithAccessFile(path string) (*api.Client, error) {
 	if len(t.addrs) > 0 {
 		f.Addresses = t.addrs
 	}
-	return tokenClient(f.Addresses, f.Token, path)
+	return tokenClient(f, path)
 }
 
 // tokenClient returns a client that presents a token, which was read from the file at path.
-func tokenClient(addrs []string, text, path string) (*api.Client, error) {
-	token, err := identity.ParseAccess(text)
+func tokenClient(f access.File, path string) (*api.Client, error) {
+	c, err := f.Client()
 	if err != nil {
 		return nil, hint.Usage(path+": "+err.Error(), "create one on a member with 'phxsql token create --role viewer'")
 	}
-	c := api.NewClient(addrs, token.ClientConfig())
-	c.By, c.Token = operatorName(), token.String()
+	c.By = operatorName()
 	return c, nil
 }
 

@@ -77,7 +77,7 @@ func (o *diagnoseOptions) run(ctx context.Context, c *api.Client, w io.Writer) e
 
 func (o *diagnoseOptions) options(c *api.Client) (options diagnose.Options, err error) {
 	options = diagnose.Options{Client: c, Profile: o.profile, Version: buildVersion()}
-	if o.token == "" {
+	if o.token == "" && o.accessFile() == "" {
 		options.Local, err = o.configs()
 	}
 	if o.log != "" {

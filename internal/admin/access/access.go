@@ -1,5 +1,6 @@
 // Package access stores what an operator's machine needs to reach a cluster's admin API: the
-// members' addresses and a token. 'phxsql deploy' writes one such access file for each cluster.
+// members' addresses, a token, and any SSH logins through which it connects. 'phxsql deploy' writes
+// one such access file for each cluster.
 package access
 
 import (
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
@@ -22,6 +24,21 @@ type File struct {
 	Addresses []string `json:"addresses"`
 	TokenID   string   `json:"token_id"`
 	Token     string   `json:"token"`
+	// SSH is set if this machine cannot connect to the addresses directly.
+	SSH SSH `json:"ssh,omitzero"`
+}
+
+// IsFile reports whether a path names an access file rather than a node's configuration. A file with
+// another extension is recognized by its first character, which is not valid in TOML.
+func IsFile(path string) bool {
+	if filepath.Ext(path) == Extension {
+		return true
+	}
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		return false // a pipe can be read only once
+	}
+	text, err := textfile.Read(path)
+	return err == nil && strings.HasPrefix(textfile.Trim(text), "{")
 }
 
 func directory() (string, error) {

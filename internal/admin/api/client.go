@@ -48,6 +48,7 @@ type Client struct {
 	http    *http.Client
 	byAddr  map[string]*http.Client // HTTP clients for the addresses that have their own TLS configuration
 	timeout time.Duration           // how long a node may take to begin its response; see responseTimeout
+	tunnel  Tunnel                  // nil for direct connections
 	// By identifies the caller in the nodes' action logs. It is not verified.
 	By string
 	// Token, if set, is presented instead of a certificate.
@@ -93,6 +94,32 @@ func NewNodeClient(addrs []string, t *tls.Config, dial DialFunc) *Client {
 	return c
 }
 
+// Tunnel connects to members that cannot be reached directly.
+type Tunnel interface {
+	// Open is called before each request. Its duration does not count toward the client's timeouts.
+	Open(ctx context.Context) error
+	Dial(ctx context.Context, network, addr string) (net.Conn, error)
+}
+
+// UseTunnel makes a client from NewClient connect through t. It must precede the first request.
+func (c *Client) UseTunnel(t Tunnel) {
+	c.tunnel = t
+	c.http.Transport.(*http.Transport).DialContext = t.Dial
+}
+
+func (c *Client) openTunnel(ctx context.Context) error {
+	if c.tunnel == nil {
+		return nil
+	}
+	if err := c.tunnel.Open(ctx); err != nil {
+		return &Error{
+			Problem: Problem{problem.Unreachable, err.Error(), "the access file connects through SSH: check that ssh can log in on one of these hosts"},
+			cause:   &net.OpError{Op: "dial", Err: err},
+		}
+	}
+	return nil
+}
+
 // AddFallbacks adds addresses that are tried if the earlier ones are unreachable.
 func (c *Client) AddFallbacks(addrs ...string) {
 	for _, a := range addrs {
@@ -136,6 +163,9 @@ func (c *Client) send(ctx context.Context, method, path string, q url.Values, in
 	}
 	var failed []error
 	for _, addr := range c.addrs {
+		if err := c.openTunnel(ctx); err != nil {
+			return nil, err
+		}
 		addr = WithPort(addr, defaultPort)
 		u := url.URL{Scheme: "https", Host: addr, Path: path, RawQuery: q.Encode()}
 		resp, err := c.try(ctx, method, u.String(), body, c.headerTimeout(method, path, q))
@@ -297,6 +327,8 @@ func unreachable(failed []error) error {
 	case errors.Is(err, io.EOF), errors.Is(err, syscall.ECONNRESET):
 		e.Hint = fmt.Sprintf("the node closed the connection: it has stopped, or this machine has %d requests in progress there; %s",
 			MaxConnections, otherMemberHint)
+	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EHOSTUNREACH):
+		e.Hint = "the host is down, or this machine has no route to it; behind a jump host, repeat 'phxsql deploy' to connect through SSH; " + otherMemberHint
 	case errors.Is(err, context.DeadlineExceeded):
 		e.Name, e.Hint = "timeout", "the node did not respond in time; the outcome is unknown"
 	case errors.Is(err, context.Canceled):

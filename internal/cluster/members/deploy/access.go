@@ -3,6 +3,8 @@ package deploy
 import (
 	"context"
 	"crypto/rand"
+	"errors"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -10,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // grantAccess writes the cluster's access file on this machine. It keeps a token that is still valid.
@@ -38,6 +41,52 @@ func (r *run) grantAccess(ctx context.Context) error {
 	for _, member := range st.Members {
 		file.Addresses = append(file.Addresses, member.AdminAddr)
 	}
+	if file.SSH, err = r.chooseRoute(ctx, file, st); err != nil {
+		r.printf("warning: commands on this machine cannot reach the admin API, directly or through SSH: %s", display.ErrorText(err.Error()))
+	}
 	r.result.Access = path
 	return file.Save(path)
+}
+
+// chooseRoute returns the SSH logins through which this machine reaches the members. There are none
+// if it reaches all running members directly. After an error, they are those in the file.
+func (r *run) chooseRoute(ctx context.Context, file access.File, st api.Status) (route access.SSH, err error) {
+	direct := errors.Join(forEach(st.Members, func(member api.MemberStatus) error {
+		if !member.Alive {
+			return nil
+		}
+		return connectionError(access.File{Addresses: []string{member.AdminAddr}, Token: file.Token}.Check(ctx))
+	})...)
+	if direct == nil {
+		return access.SSH{}, nil
+	}
+	if r.SSH.Config != "" {
+		if route.Config, err = filepath.Abs(r.SSH.Config); err != nil {
+			return access.SSH{}, err
+		}
+	}
+	for _, m := range r.machines {
+		route.Destinations = append(route.Destinations, m.destination)
+	}
+	// A command may list only some hosts. The others remain as alternatives.
+	for _, destination := range file.SSH.Destinations {
+		if !slices.Contains(route.Destinations, destination) {
+			route.Destinations = append(route.Destinations, destination)
+		}
+	}
+	previous := file.SSH
+	file.SSH = route
+	if err := connectionError(file.Check(ctx)); err != nil {
+		return previous, err
+	}
+	r.printf("  this machine cannot reach the admin ports directly, so its commands connect through SSH")
+	return route, nil
+}
+
+// connectionError returns err unless it is a member's response. A follower may not know a new token yet.
+func connectionError(err error) error {
+	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status != 0 {
+		return nil
+	}
+	return err
 }
