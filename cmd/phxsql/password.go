@@ -81,17 +81,17 @@ func askPassword(ctx context.Context, io stdio, prompt string) (string, error) {
 	if !ok {
 		return "", nil
 	}
-	was, err := unix.IoctlGetTermios(int(f.Fd()), unix.TCGETS)
+	was, err := unix.IoctlGetTermios(int(f.Fd()), getTerminal)
 	if err != nil {
 		return "", nil //nolint:nilerr // standard input is not a terminal
 	}
 	hidden := *was
 	hidden.Lflag &^= unix.ECHO
-	if err := unix.IoctlSetTermios(int(f.Fd()), unix.TCSETS, &hidden); err != nil {
+	if err := unix.IoctlSetTermios(int(f.Fd()), setTerminal, &hidden); err != nil {
 		return "", fmt.Errorf("hide the password: %w", err)
 	}
 	defer func() {
-		_ = unix.IoctlSetTermios(int(f.Fd()), unix.TCSETS, was) // nothing can be done about an error
+		_ = unix.IoctlSetTermios(int(f.Fd()), setTerminal, was) // nothing can be done about an error
 		fmt.Fprintln(io.err)
 	}()
 	fmt.Fprint(io.err, prompt)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 
 	"github.com/spf13/cobra"
 
@@ -116,6 +117,9 @@ To try it, run 'phxsql demo'.`,
 	group("Backup, recovery and migration", backupCommand(io), restoreCommand(io), logCommand(io),
 		undoCommand(io), recoverCommand(io), forkCommand(io), standbyCommand(io), importCommand(io))
 	root.AddCommand(versionCommand(io), manCommand(io), deployHostCommand(io))
+	if runtime.GOOS != "linux" {
+		refuseNodeCommands(root)
+	}
 	addAliases(root)
 	return root
 }

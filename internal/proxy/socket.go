@@ -273,17 +273,6 @@ func peek(fd uintptr) (n uintptr, errno syscall.Errno) {
 	return n, errno
 }
 
-// unread reports whether the socket has unread bytes.
-func unread(c net.Conn) bool {
-	raw := socket.Raw(c)
-	if raw == nil {
-		return false
-	}
-	n := 0
-	_ = raw.Control(func(fd uintptr) { n, _ = unix.IoctlGetInt(int(fd), unix.SIOCINQ) })
-	return n > 0
-}
-
 // readable reports whether a read from the socket would not block, because of data, EOF or an error.
 func readable(c net.Conn) bool {
 	raw := socket.Raw(c)
@@ -293,27 +282,6 @@ func readable(c net.Conn) bool {
 	var errno syscall.Errno
 	_ = raw.Control(func(fd uintptr) { _, errno = peek(fd) })
 	return errno != unix.EAGAIN
-}
-
-// hungUp reports whether the peer has closed the connection, even if some of its data is still unread.
-func hungUp(c net.Conn) (closed bool) {
-	if raw := socket.Raw(c); raw != nil {
-		_ = raw.Control(func(fd uintptr) {
-			n, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
-			closed = n > 0
-		})
-	}
-	return closed
-}
-
-// cork sets TCP_CORK, which holds back a short write until the connection is closed. The peer then
-// gets the data and the EOF in one segment.
-func cork(c net.Conn) {
-	if raw := socket.Raw(c); raw != nil {
-		_ = raw.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1)
-		})
-	}
 }
 
 type halfCloser interface{ CloseWrite() error }

@@ -1,13 +1,6 @@
 package proxy
 
-import (
-	"net"
-	"time"
-
-	"golang.org/x/sys/unix"
-
-	"github.com/phxsql/phxsql/internal/platform/socket"
-)
+import "time"
 
 // When a node or the master is lost, thousands of sessions can need a server at once. Only those that hold
 // a slot try to connect. Otherwise their attempts would delay the election, and their logins the clients that
@@ -113,16 +106,4 @@ func (c *connecting) end() {
 	if c.slots != nil {
 		<-c.slots
 	}
-}
-
-// isDistant reports whether the kernel has measured a round-trip time of at least distantMaster on a TCP
-// connection.
-func isDistant(c net.Conn) (distant bool) {
-	if raw := socket.Raw(c); raw != nil {
-		_ = raw.Control(func(fd uintptr) {
-			info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO)
-			distant = err == nil && time.Duration(info.Rtt)*time.Microsecond >= distantMaster
-		})
-	}
-	return distant
 }

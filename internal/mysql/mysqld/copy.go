@@ -188,7 +188,7 @@ func (c Config) checkFreeSpace(bytes int64) error {
 	if err := unix.Statfs(c.Dir, &st); err != nil {
 		return fmt.Errorf("check free disk space: %w", err)
 	}
-	free, need := int64(st.Bavail)*st.Bsize, bytes+bytes/10+copyReserve
+	free, need := int64(st.Bavail*uint64(st.Bsize)), bytes+bytes/10+copyReserve
 	if free < need {
 		return fmt.Errorf(
 			"copy %d MiB: %d MiB are free and %d MiB are needed: %w "+

@@ -119,14 +119,6 @@ func syncTree(dir string) error {
 	return nil
 }
 
-// reliableSyncfs lists the file systems on which syncfs(2) makes all files and directory entries
-// durable.
-var reliableSyncfs = map[int64]bool{
-	unix.EXT4_SUPER_MAGIC:  true, // also ext2 and ext3
-	unix.XFS_SUPER_MAGIC:   true,
-	unix.BTRFS_SUPER_MAGIC: true,
-}
-
 // syncDirAndParent makes the entries of dir, and its entry in its parent, durable.
 func syncDirAndParent(dir string) error {
 	if err := errors.Join(datadir.Sync(dir), datadir.Sync(filepath.Dir(dir))); err != nil {

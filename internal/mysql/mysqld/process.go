@@ -32,7 +32,7 @@ type process struct {
 // it. SIGINT would start a normal shutdown, in which mysqld reports success for commits that still
 // wait for a semi-sync acknowledgement.
 func spawn(cmd *exec.Cmd) (*process, error) {
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
+	cmd.SysProcAttr = childAttributes()
 	p := &process{start: time.Now(), oomKills: proc.OOMKills(), exited: make(chan struct{})}
 	started := make(chan error, 1)
 	go func() {

@@ -104,7 +104,7 @@ func (c Config) killOrphans(ctx context.Context) error {
 // the process's command line in /proc would not suffice, because the command line disappears while
 // the socket is still open.
 func (c Config) killOrphan(ctx context.Context, pid int) error {
-	fd, err := unix.PidfdOpen(pid, 0)
+	fd, err := openProcess(pid)
 	if errors.Is(err, unix.ESRCH) {
 		return nil
 	}
@@ -115,7 +115,7 @@ func (c Config) killOrphan(ctx context.Context, pid int) error {
 	if !c.isOurs(pid) {
 		return nil
 	}
-	if err := unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0); err != nil && !errors.Is(err, unix.ESRCH) {
+	if err := killProcess(fd); err != nil && !errors.Is(err, unix.ESRCH) {
 		return fmt.Errorf("send signal: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, orphanTimeout)

@@ -12,8 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -120,7 +118,7 @@ func CheckDisk(dir string, limit time.Duration) (took time.Duration, err error) 
 			return 0, fmt.Errorf("check disk: %w", err)
 		}
 		began := time.Now()
-		if err := unix.Fdatasync(int(f.Fd())); err != nil {
+		if err := syncData(f); err != nil {
 			return 0, hint.Add(fmt.Errorf("check disk: sync %s: %w", dir, err), "put node.data_dir or node.log_dir on a file system that supports fsync")
 		}
 		best = min(best, time.Since(began))

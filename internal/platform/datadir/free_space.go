@@ -20,7 +20,7 @@ func CheckFreeSpace(dir string, bytes int64, next string) error {
 	if err := unix.Statfs(dir, &st); err != nil {
 		return fmt.Errorf("check free space for data: %w", err)
 	}
-	free, need := int64(st.Bavail)*st.Bsize, bytes+bytes/10+reserve
+	free, need := int64(st.Bavail*uint64(st.Bsize)), bytes+bytes/10+reserve
 	if free < need {
 		return hint.Add(fmt.Errorf("the disk of %s does not have enough space for the data: %d MiB are free and %d MiB are needed",
 			dir, free>>20, need>>20), next)
@@ -35,7 +35,7 @@ func Volume(dir string) (size, free int64) {
 	if unix.Statfs(dir, &st) != nil {
 		return 0, 0
 	}
-	return int64(st.Blocks) * st.Bsize, int64(st.Bavail) * st.Bsize
+	return int64(st.Blocks * uint64(st.Bsize)), int64(st.Bavail * uint64(st.Bsize))
 }
 
 // FreeSpace returns the free space in bytes for a directory that need not exist yet, or 0 if it is unknown.

@@ -10,8 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/vfs"
 )
@@ -106,7 +104,7 @@ func moveLog(dir, logDir string) error {
 		return errors.Join(err, dropSpare(dir))
 	}
 	// After an error, it is unknown which of the two survives a crash, so both stay.
-	if err := renameSynced(dir, spareName, logName, unix.RENAME_EXCHANGE); err != nil {
+	if err := renameSynced(dir, spareName, logName, renameExchange); err != nil {
 		return err
 	}
 	return dropSpare(dir)
@@ -235,7 +233,7 @@ func sameFile(a, b string) bool {
 // renameSynced renames an entry of a directory durably, with the flags of renameat2(2).
 func renameSynced(dir, from, to string, flags uint) error {
 	from, to = filepath.Join(dir, from), filepath.Join(dir, to)
-	if err := unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, flags); err != nil {
+	if err := renameWithFlags(from, to, flags); err != nil {
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: err}
 	}
 	return Sync(dir)

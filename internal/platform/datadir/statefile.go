@@ -7,8 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
 )
 
 // ErrCorrupt reports a state file whose content cannot be decoded.
@@ -107,7 +105,7 @@ func SyncFileSystem(dir string) error {
 		return fmt.Errorf("sync %s: %w", dir, err)
 	}
 	defer d.Close() //nolint:errcheck // opened for reading
-	if err := unix.Syncfs(int(d.Fd())); err != nil {
+	if err := syncFileSystem(d); err != nil {
 		return fmt.Errorf("sync %s: %w", dir, err)
 	}
 	return nil

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package hostaddr adds a temporary IP address to one of this machine's Ethernet interfaces, and
 // tells the network about it. It does not decide which machine should have the address.
 //

@@ -7,8 +7,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
 // cgroupDirs returns the directories below /sys/fs/cgroup that can hold this process's files for a
@@ -48,11 +46,7 @@ type Limits struct {
 // limits can change while the process runs.
 func CurrentLimits() Limits {
 	membership, _ := os.ReadFile("/proc/self/cgroup") // if this fails, only the root cgroup is read
-	machine := Limits{CPUs: float64(cpus), Memory: memory(os.DirFS("/proc"), 0)}
-	var affinity unix.CPUSet
-	if unix.SchedGetaffinity(0, &affinity) == nil {
-		machine.CPUs = float64(affinity.Count())
-	}
+	machine := Limits{CPUs: float64(allowedCPUs()), Memory: memory(os.DirFS("/proc"), 0)}
 	return machine.within(os.DirFS("/sys/fs/cgroup"), string(membership))
 }
 

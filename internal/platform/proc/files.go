@@ -21,8 +21,8 @@ func FileLimit() int {
 // OpenFiles returns the number of file descriptors that a process has open, and their limit. It also
 // works for the calling process when that has no descriptor left.
 func OpenFiles(pid int) (used, limit int, err error) {
-	var r unix.Rlimit
-	if err := unix.Prlimit(pid, unix.RLIMIT_NOFILE, nil, &r); err != nil {
+	r, err := fileLimitOf(pid)
+	if err != nil {
 		return 0, 0, fmt.Errorf("read the limit on open files: %w", err)
 	}
 	limit = int(min(r.Cur, math.MaxInt32))

@@ -8,8 +8,6 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
@@ -30,7 +28,7 @@ type loop struct {
 	mu       sync.Mutex
 	ep       int        // the epoll file descriptor; -1 when the loop is closed
 	conns    []*Watched // indexed by file descriptor
-	events   [loopBatch]unix.EpollEvent
+	events   [loopBatch]epollEvent
 	next     int // index of the next unhandled event
 	count    int
 	file     *os.File // wraps ep for Go's poller

@@ -47,11 +47,6 @@ type direction struct {
 	sets  uint64 // number of deadlines set, to detect stale timers
 }
 
-const (
-	readEvents   = unix.EPOLLIN | unix.EPOLLRDHUP | unix.EPOLLET
-	hangupEvents = unix.EPOLLRDHUP | unix.EPOLLHUP | unix.EPOLLERR
-)
-
 func newWatched(fd int, local, remote net.Addr) *Watched {
 	w := &Watched{fd: int32(fd), local: local, remote: remote, events: readEvents}
 	w.in.ready, w.out.ready = notify.NewWakeup(), notify.NewWakeup()
@@ -139,10 +134,10 @@ func (w *Watched) endReads(err error) {
 
 // handleEvent handles an event from the loop's worker.
 func (w *Watched) handleEvent(events uint32, worker *runner) {
-	if events&(unix.EPOLLOUT|hangupEvents) != 0 {
+	if events&(writableEvent|hangupEvents) != 0 {
 		w.out.ready.Send()
 	}
-	if events&(unix.EPOLLIN|hangupEvents) == 0 {
+	if events&(readableEvent|hangupEvents) == 0 {
 		return
 	}
 	w.mu.Lock()
@@ -246,7 +241,7 @@ func (w *Watched) awaitWritable() {
 	if m := w.paired.Load(); m != nil {
 		m.HandOff()
 	}
-	w.setEvents(readEvents | unix.EPOLLOUT)
+	w.setEvents(readEvents | writableEvent)
 }
 
 // LocalAddr implements net.Conn.

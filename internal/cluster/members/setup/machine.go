@@ -10,10 +10,9 @@ import (
 	"os/exec"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
 // MinSpace is the free disk space, in bytes, that a node needs besides its data and log.limit.
@@ -60,7 +59,7 @@ func (s *setup) checkSpace(dir string, logLimit config.Size) {
 
 // checkClock warns if the kernel reports that the clock is not synchronized.
 func (s *setup) checkClock() {
-	if state, err := unix.Adjtimex(&unix.Timex{}); err == nil && state == unix.TIME_ERROR {
+	if proc.ClockUnsynchronized() {
 		s.warn("the clock is not synchronized: install chrony or systemd-timesyncd; nodes whose clocks differ by a day cannot connect")
 	}
 }

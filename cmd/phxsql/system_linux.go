@@ -1,0 +1,9 @@
+package main
+
+import "golang.org/x/sys/unix"
+
+// The requests of ioctl(2) for a terminal's attributes.
+const (
+	getTerminal = unix.TCGETS
+	setTerminal = unix.TCSETS
+)

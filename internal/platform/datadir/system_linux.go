@@ -1,0 +1,17 @@
+package datadir
+
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
+
+const renameExchange = unix.RENAME_EXCHANGE
+
+func renameWithFlags(from, to string, flags uint) error {
+	return unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, flags)
+}
+
+func syncData(f *os.File) error { return unix.Fdatasync(int(f.Fd())) }
+
+func syncFileSystem(f *os.File) error { return unix.Syncfs(int(f.Fd())) }
