@@ -2,6 +2,7 @@ package access
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 )
 
@@ -23,6 +24,20 @@ func TestClustersWithTheSameHostNameKeepTheirFiles(t *testing.T) {
 	for _, cluster := range clusters {
 		if _, f, err := Locate(cluster, "other"); err != nil || f.Token != "token of "+cluster {
 			t.Errorf("cluster %s has the token %q (%v)", cluster, f.Token, err)
+		}
+	}
+}
+
+func TestAccessFileIsRecognizedUnderAnyName(t *testing.T) {
+	const of110 = `{"cluster": "c", "addresses": ["db1:3309"], "token_id": "i", "token": "t"}`
+	for text, want := range map[string]bool{of110: true, "\ufeff\r\n" + of110: true, "[node]\n": false, "": false} {
+		path := filepath.Join(t.TempDir(), "db1.access.txt")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := Load(path)
+		if got := IsFile(path); got != want || (err == nil) != want {
+			t.Errorf("%q: recognized: %v; loaded: %v", text, got, err)
 		}
 	}
 }
