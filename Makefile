@@ -68,7 +68,7 @@ demo: build ## run three nodes on this machine until Ctrl-C; the data is kept
 demo-clean: build ## remove the demo cluster and its data
 	./$(BIN) demo clean --dir .demo
 
-packages: ## build deb, rpm and tar for amd64 and arm64 in dist/
+packages: ## build deb, rpm and tar for amd64 and arm64, and the operator's program for macOS, in dist/
 	GO=$(GO) packaging/build $(VERSION)
 
 console: web/node_modules ## rebuild the embedded web console after a change in web/; needs Node.js
@@ -115,13 +115,17 @@ test-e2e: ## only the end-to-end tests of 'test-full', or those of one SUBJECT
 test-console: build web/node_modules ## the web console in a browser, against a real cluster; needs Node.js and Chromium
 	npm --prefix web test
 
-race: ## 'test-short' with the race detector; needs gcc
+race: ## 'test-short' of concurrent packages with the race detector; needs gcc
 	test/run race $(TEST_FLAGS)
 
 check: tidy vet lint ## tidy, vet and lint
 
 check-console: web/node_modules ## type-check and lint web/, and compare the embedded console with it; needs Node.js
 	npm --prefix web run check
+
+# Optimization is off, because the program is discarded.
+check-macos: ## cross-compile the operator's program for macOS
+	GOOS=darwin GOARCH=arm64 $(GO_ENV) $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/phxsql
 
 check-alerts: ## test the alert rules; needs promtool, from Debian's package prometheus
 	promtool test rules packaging/monitoring/phxsql.rules.test.yml
@@ -225,6 +229,9 @@ test-deploy: ## 'phxsql deploy' with interruptions, in containers with Debian 12
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
 	previous=$$(test/previous); \
 	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 60m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb -previous "$$previous" $(TEST_FLAGS)
+
+test-tunnel: ## the admin API through SSH; needs OpenSSH's client, and its server at SSHD
+	$(GO_ENV) $(GO) test ./internal/admin/access -count=1 -run TestTunnel -sshd $(or $(SSHD),/usr/sbin/sshd)
 
 mutants: ## check that the tests find each planted protocol bug
 	$(GO) run ./internal/harness/sim/cmd/phxmutants

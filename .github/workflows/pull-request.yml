@@ -21,7 +21,7 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - targets: check check-workflows race
+          - targets: check check-workflows check-macos race
           - targets: test
           - targets: test-unit
           - targets: test-mixed MIXED_TESTS=TestSessionsDuringUpgrade
