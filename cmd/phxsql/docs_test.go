@@ -86,7 +86,17 @@ func TestTranslationsHaveTheSameCommands(t *testing.T) {
 		if d := cmp.Diff(blockCommands(readPage(t, original)), blockCommands(readPage(t, page))); d != "" {
 			t.Errorf("commands differ (-%s +%s):\n%s", original, page, d)
 		}
+		if d := cmp.Diff(outline(readPage(t, original)), outline(readPage(t, page))); d != "" {
+			t.Errorf("headings or table rows differ (-%s +%s):\n%s", original, page, d)
+		}
 	}
+}
+
+var headingOrRow = regexp.MustCompile(`(?m)^(#+ |\|)`)
+
+// outline returns the markers of a page's headings and table rows, in order.
+func outline(page string) []string {
+	return headingOrRow.FindAllString(codeBlock.ReplaceAllString(page, ""), -1)
 }
 
 // The index links to every English page for users. The internals have an index of their own.
