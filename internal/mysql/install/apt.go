@@ -3,6 +3,7 @@ package install
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -29,8 +30,8 @@ type apt struct {
 	plat platform
 }
 
-// newApt prepares a private apt in dir, which must exist.
-func newApt(ctx context.Context, dir string) (*apt, error) {
+// newApt prepares a private apt in dir, and downloads the package list.
+func newApt(ctx context.Context, o Options, dir string) (*apt, error) {
 	plat, ok := platforms[runtime.GOARCH]
 	if !ok || runtime.GOOS != "linux" {
 		return nil, fmt.Errorf("fetch engine: no packages for %s/%s (hint: install MySQL or Percona Server >= 8.4, or specify an installation with %s)",
@@ -45,10 +46,20 @@ func newApt(ctx context.Context, dir string) (*apt, error) {
 		}
 	}
 	a := &apt{dir: dir, plat: plat}
-	mirror, err := a.mirror(ctx)
-	if err != nil {
-		return nil, err
+	o.progress("reading the package list of Debian %s from this system's mirror", suite)
+	var first error
+	for _, mirror := range a.mirrors(ctx) {
+		err := a.use(ctx, o, mirror)
+		if err == nil {
+			return a, nil
+		}
+		first = cmp.Or(first, err)
 	}
+	return nil, cmp.Or(first, errNoMirror)
+}
+
+// use downloads the package list of a source, and fails unless that is Debian's archive.
+func (a *apt) use(ctx context.Context, o Options, mirror source) error {
 	keyring := mirror.SignedBy
 	for _, k := range keyrings {
 		if _, err := os.Stat(k); keyring == "" && err == nil {
@@ -56,13 +67,20 @@ func newApt(ctx context.Context, dir string) (*apt, error) {
 		}
 	}
 	if keyring == "" {
-		return nil, fmt.Errorf("fetch engine: Debian's archive keyring is missing (hint: install the package debian-archive-keyring)")
+		return fmt.Errorf("fetch engine: Debian's archive keyring is missing (hint: install the package debian-archive-keyring)")
 	}
-	return a, a.write(mirror.line(suite, plat.debian, keyring))
+	if err := a.write(mirror.line(suite, a.plat.debian, keyring)); err != nil {
+		return err
+	}
+	if err := a.run(ctx, o, "update"); err != nil {
+		return err
+	}
+	_, err := a.output(ctx, "--print-uris", "download", "libc6") // a vendor may have a suite of the same name
+	return err
 }
 
-// mirror finds the system's own Debian mirror.
-func (a *apt) mirror(ctx context.Context) (source, error) {
+// mirrors finds the sources that may be the system's own Debian mirror.
+func (a *apt) mirrors(ctx context.Context) []source {
 	list, parts := "/etc/apt/sources.list", "/etc/apt/sources.list.d"
 	out, err := exec.CommandContext(ctx, "apt-config", "shell",
 		"LIST", "Dir::Etc::sourcelist/f", "PARTS", "Dir::Etc::sourceparts/d").Output()
@@ -77,7 +95,7 @@ func (a *apt) mirror(ctx context.Context) (source, error) {
 			}
 		}
 	}
-	return pickMirror(readSources(list, parts), thisSystem().debianCodename())
+	return pickMirrors(readSources(list, parts), thisSystem().debianCodename())
 }
 
 // write creates the files of the private apt instance. The configuration file is later passed to
@@ -148,10 +166,6 @@ func (a *apt) pretendInstalled() string {
 // download fetches the Debian packages that t lists into the private apt's cache, and returns the
 // paths of the .deb files. It includes their dependencies unless t.skipDeps is set.
 func (a *apt) download(ctx context.Context, o Options, t Tree) ([]string, error) {
-	o.progress("reading the package list of Debian %s from this system's mirror", suite)
-	if err := a.run(ctx, o, "update"); err != nil {
-		return nil, err
-	}
 	args := []string{"--download-only", "install"}
 	if t.SkipDeps {
 		args = []string{"download"}
@@ -202,7 +216,7 @@ func (a *apt) run(ctx context.Context, o Options, args ...string) error {
 		}
 	}
 	if err := cmd.Wait(); err != nil {
-		return fmt.Errorf("run apt-get: %w: %s (hint: check that this machine can reach its apt mirror, or use --tarball FILE with a vendor's binary tarball)",
+		return fmt.Errorf("run apt-get: %w: %s (hint: check that this machine can reach its apt mirror, or use --tarball FILE)",
 			err, lastLines(stderr.String(), 5))
 	}
 	return nil

@@ -20,12 +20,7 @@ import (
 //go:embed conda
 var condaLocks embed.FS
 
-const (
-	condaChannel = "conda-forge"
-	// defaultSeries is the MySQL series that is downloaded from conda-forge if no series is
-	// specified. It is the latest LTS series that conda-forge offers.
-	defaultSeries = "8.4"
-)
+const condaChannel = "conda-forge"
 
 // ErrNoMicromamba is returned if micromamba, which installs conda-forge packages, is missing.
 var ErrNoMicromamba = errors.New("micromamba, which installs MySQL from conda-forge, is not installed")

@@ -122,23 +122,55 @@ func (t Tree) build(ctx context.Context, o Options, cache string, check func(roo
 	if err != nil {
 		return "", err
 	}
+	m.Serial = m.nextSerial(cache)
 	if err := m.write(root); err != nil {
 		return "", err
 	}
 	if err := check(root); err != nil {
 		return "", err
 	}
-	if final := m.root(cache); check(final) == nil {
-		return final, nil // keep the existing tree, because a node may be running from it
+	final, exists, err := m.destination(cache, root)
+	if err != nil {
+		return "", err
 	}
-	return moveIntoPlace(root, m.root(cache))
+	if exists && check(final) == nil {
+		return final, m.write(final) // keep the existing files, because a node may be running from them
+	}
+	return moveIntoPlace(root, final)
+}
+
+// destination returns the final path for the new tree at root, and whether that path has the same files
+// already. A tree with other files is never replaced.
+func (m manifest) destination(cache, root string) (final string, exists bool, err error) {
+	others, err := findTrees(cache, m.Name)
+	others = slices.DeleteFunc(others, func(other string) bool {
+		found, _ := readManifest(other)
+		return found.release() != m.release()
+	})
+	// A conda environment contains its final path, and is downloaded only if that path has no usable one.
+	if err != nil || len(others) == 0 || m.Suite == condaChannel {
+		return m.root(cache), false, err
+	}
+	digest, err := digestOf(root)
+	if err != nil {
+		return "", false, err
+	}
+	for _, other := range others {
+		if found, _ := digestOf(other); found == digest {
+			return other, true, nil
+		}
+	}
+	if slices.Contains(others, m.root(cache)) {
+		return fmt.Sprintf("%s+%d", m.root(cache), m.Serial), false, nil
+	}
+	return m.root(cache), false, nil
 }
 
 func (t Tree) populate(ctx context.Context, o Options, work, root string) (manifest, error) {
 	if t.fill != nil {
 		return t.fill(ctx, work, root)
 	}
-	a, err := newApt(ctx, work)
+	a, err := newApt(ctx, o, work)
 	if err != nil {
 		return manifest{}, err
 	}
@@ -146,8 +178,13 @@ func (t Tree) populate(ctx context.Context, o Options, work, root string) (manif
 	if err != nil {
 		return manifest{}, err
 	}
+	m := t.manifest(debs)
+	if err := o.checkOffer(m); err != nil {
+		return m, err
+	}
+	m.Fetched = time.Now().UTC().Truncate(time.Second)
 	o.progress("unpacking %d packages", len(debs))
-	return t.manifest(debs), t.unpack(ctx, root, debs)
+	return m, t.unpack(ctx, root, debs)
 }
 
 // moveIntoPlace moves a completely downloaded installation to its final path, replacing any broken

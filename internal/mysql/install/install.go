@@ -20,7 +20,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -137,9 +136,9 @@ func (in Install) String() string {
 func Find(ctx context.Context, o Options) (Install, error) { return FindPreferred(ctx, o) }
 
 // findBest returns the most preferred usable MySQL installation. The function rank maps a version
-// to a number, and a lower number is preferred. In a tie, the first installation wins. findBest
-// runs each candidate's mysqld at most once, and stops searching when it finds a candidate of rank
-// 0.
+// to a number, and a lower number is preferred. In a tie, the first installation wins, unless a
+// later patch release of its series was downloaded. findBest stops searching when it finds a
+// candidate of rank 0.
 func findBest(ctx context.Context, o Options, rank func(Version) int) (Install, error) {
 	paths, unlisted := o.candidates()
 	refused := []error{fmt.Errorf("find MySQL %s: %w", cmp.Or(o.Series, "8.4 or later"), ErrNotFound), unlisted}
@@ -147,10 +146,12 @@ func findBest(ctx context.Context, o Options, rank func(Version) int) (Install, 
 	for _, path := range paths {
 		in, err := o.open(ctx, path)
 		switch {
-		case o.named() != "", err == nil && rank(in.Version) == 0:
+		case o.named() != "":
 			return in, err
 		case err != nil:
 			refused = append(refused, err)
+		case rank(in.Version) == 0:
+			return o.patched(ctx, in), nil
 		case best.Server == "" || rank(in.Version) < rank(best.Version):
 			best = in
 		}
@@ -158,7 +159,21 @@ func findBest(ctx context.Context, o Options, rank func(Version) int) (Install, 
 	if best.Server == "" {
 		return Install{}, errors.Join(refused...)
 	}
-	return best, nil
+	return o.patched(ctx, best), nil
+}
+
+// patched returns the latest downloaded patch release that is newer than in, or else in itself.
+func (o Options) patched(ctx context.Context, in Install) Install {
+	o.Series = in.Version.Series()
+	for _, root := range o.downloads() {
+		if m, _ := readManifest(root); CompareReleases(m.release(), in.Version.Release()) <= 0 {
+			break
+		}
+		if later, err := o.open(ctx, root); err == nil {
+			return later
+		}
+	}
+	return in
 }
 
 func (o Options) named() string { return cmp.Or(o.Basedir, os.Getenv(EnvBasedir)) }
@@ -205,29 +220,6 @@ func Ensure(ctx context.Context, o Options) (Install, error) {
 	return in, nil
 }
 
-// download fetches MySQL. It uses Debian's packages where they are available, and conda-forge's
-// packages otherwise.
-func download(ctx context.Context, o Options, s system) (Install, error) {
-	if o.Series != "" && NewerSeries(fmt.Sprintf("%d.%d", minMajor, minMinor), o.Series) {
-		return Install{}, fmt.Errorf("fetch MySQL %s: a node requires %d.%d or later", o.Series, minMajor, minMinor)
-	}
-	release := Pinned(o.Series)
-	if release == "" && s["ID"] == "debian" {
-		return FetchDebian(ctx, o)
-	}
-	if o.Series == "" {
-		release = Pinned(defaultSeries)
-	}
-	if release == "" {
-		return Install{}, hint.Add(fmt.Errorf("fetch MySQL %s: no download is known for this system", o.Series), tarballHint)
-	}
-	in, err := FetchRelease(ctx, o, release)
-	if errors.Is(err, ErrNoMicromamba) {
-		err = hint.Add(err, s.micromambaHint(runtime.GOARCH))
-	}
-	return in, err
-}
-
 // installed lists the mysqld programs on PATH and in the standard locations, without duplicates.
 func installed() []string {
 	dirs := filepath.SplitList(os.Getenv("PATH"))
@@ -264,6 +256,9 @@ func (o Options) open(ctx context.Context, path string) (Install, error) {
 	return in, nil
 }
 
+// serverFiles are the possible paths of mysqld within an installation.
+var serverFiles = []string{"bin/mysqld", "sbin/mysqld", "libexec/mysqld", "usr/sbin/mysqld"}
+
 // inspect returns the Install at path, which is a base directory, the root of a private tree, or a
 // program.
 func inspect(ctx context.Context, path string) (Install, error) {
@@ -272,7 +267,7 @@ func inspect(ctx context.Context, path string) (Install, error) {
 		return Install{}, fmt.Errorf("open engine: %w", err)
 	}
 	server := ""
-	for _, sub := range []string{"", "bin/mysqld", "sbin/mysqld", "libexec/mysqld", "usr/sbin/mysqld"} {
+	for _, sub := range append([]string{""}, serverFiles...) {
 		if p := filepath.Join(path, sub); isProgram(p) {
 			server = p
 			break

@@ -3,7 +3,6 @@ package install
 import (
 	"archive/tar"
 	"compress/gzip"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -12,22 +11,6 @@ import (
 	"path"
 	"path/filepath"
 )
-
-// EnsureDownload returns a downloaded installation, which can be copied to other machines. It ignores
-// all other installations, and downloads one if necessary.
-func EnsureDownload(ctx context.Context, o Options) (Install, error) {
-	cache, err := o.cacheDir()
-	if err != nil {
-		return Install{}, err
-	}
-	roots, _ := findTrees(cache, engineTree.Name) // the download reports an unusable directory
-	for _, root := range roots {
-		if in, err := o.open(ctx, root); err == nil {
-			return in, nil
-		}
-	}
-	return download(ctx, o, thisSystem())
-}
 
 // TreeOf returns the root of the downloaded installation with a base directory, or "" if the
 // installation is not a download.
@@ -43,26 +26,16 @@ func TreeOf(basedir string) string {
 // Pack writes a downloaded installation as a tarball for FetchTarball. It reads nothing outside
 // the installation's root.
 func Pack(w io.Writer, root string) error {
-	dir, err := os.OpenRoot(root)
-	if err != nil {
-		return fmt.Errorf("pack MySQL: %w", err)
-	}
-	defer dir.Close()                                       //nolint:errcheck // opened for reading
 	compressed, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
 	archive := tar.NewWriter(compressed)
-	err = fs.WalkDir(dir.FS(), ".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		return packFile(archive, dir, name, d)
-	})
+	err := walkTree(root, func(dir *os.Root, name string, d fs.DirEntry) error { return packFile(archive, dir, name, d) })
 	if err := errors.Join(err, archive.Close(), compressed.Close()); err != nil {
 		return fmt.Errorf("pack MySQL: %w", err)
 	}
 	return nil
 }
 
-// packFile adds a file without its owner and time, so that equal installations have equal tarballs.
+// packFile adds a file without its owner and time, so that an installation always has the same tarball.
 func packFile(archive *tar.Writer, dir *os.Root, name string, d fs.DirEntry) error {
 	info, err := d.Info()
 	if err != nil {
@@ -82,9 +55,6 @@ func packFile(archive *tar.Writer, dir *os.Root, name string, d fs.DirEntry) err
 			return err
 		}
 		return archive.WriteHeader(h)
-	case 0:
-	default:
-		return fmt.Errorf("%s is not a regular file", name)
 	}
 	f, err := dir.Open(name)
 	if err != nil {

@@ -154,22 +154,44 @@ func readSources(list, parts string) []source {
 	return out
 }
 
-// pickMirror chooses the apt source that serves the main Debian archive. That source has the
-// component "main" and a suite such as "stable", without "-updates" or "-security". The parameter
-// codename is this system's Debian release, or empty on other distributions.
-func pickMirror(sources []source, codename string) (source, error) {
-	suites := []string{"stable", "oldstable", "testing", "unstable", "sid"}
-	if codename != "" {
-		suites = append(suites, codename)
-	}
+// pickMirrors returns the apt sources that may serve the main Debian archive, the most likely first. They
+// have the component "main" and a suite such as "stable", without "-updates" or "-security", but so do
+// many vendors' repositories. The parameter codename is this system's Debian release, or empty on other
+// distributions.
+func pickMirrors(sources []source, codename string) (mirrors []source) {
+	suites := []string{"stable", "oldstable", "testing", "unstable", "sid", codename}
 	for _, s := range sources {
 		if !slices.Contains(suites, s.Suite) || !slices.Contains(s.Components, "main") ||
 			strings.HasPrefix(s.URI, "cdrom:") || strings.ContainsAny(s.URI, "\"\n") {
 			continue
 		}
-		return s, nil
+		if !slices.ContainsFunc(mirrors, func(m source) bool { return m.URI == s.URI }) {
+			mirrors = append(mirrors, s)
+		}
 	}
-	return source{}, errNoMirror
+	// A source with a key of its own is trusted only if no source names Debian's key.
+	if slices.ContainsFunc(mirrors, source.hasDebianKey) {
+		mirrors = slices.DeleteFunc(mirrors, func(s source) bool { return s.SignedBy != "" && !s.hasDebianKey() })
+	}
+	slices.SortStableFunc(mirrors, func(a, b source) int { return a.rank() - b.rank() })
+	return mirrors
+}
+
+func (s source) hasDebianKey() bool {
+	return strings.HasPrefix(filepath.Base(s.SignedBy), "debian-archive-")
+}
+
+// rank is lower for a source that is more likely to be Debian's.
+func (s source) rank() int {
+	switch {
+	case s.hasDebianKey():
+		return 0
+	case s.SignedBy != "":
+		return 3
+	case filepath.Base(s.URI) == "debian":
+		return 1
+	}
+	return 2
 }
 
 // line returns a sources.list entry for another suite on the same mirror.

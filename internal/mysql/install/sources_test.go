@@ -81,12 +81,20 @@ func TestPickMirrorSelectsMainArchive(t *testing.T) {
 		{URI: "http://a.example/debian", Suite: "bookworm-updates", Components: main},
 		{URI: "http://a.example/debian", Suite: "bookworm", Components: main},
 	}
-	s, err := pickMirror(sources, "bookworm")
-	if err != nil || s.URI != "http://a.example/debian" || s.Suite != "bookworm" {
-		t.Errorf("picked %+v, %v", s, err)
+	vendors := []source{
+		{URI: "http://signed.example/debian", Suite: "stable", Components: main, SignedBy: "/vendor.gpg"},
+		{URI: "http://vendor.example/cli", Suite: "bookworm", Components: main},
 	}
-	if s, err := pickMirror(sources, ""); err == nil {
-		t.Errorf("another system's mirror was picked: %+v", s)
+	s := sources[4]
+	if diff := cmp.Diff([]source{s, vendors[1], vendors[0]}, pickMirrors(append(vendors, sources...), "bookworm")); diff != "" {
+		t.Error(diff)
+	}
+	s.SignedBy = keyrings[0]
+	if diff := cmp.Diff([]source{s, vendors[1]}, pickMirrors(append(vendors, s), "bookworm")); diff != "" {
+		t.Error(diff)
+	}
+	if picked := pickMirrors(sources, ""); picked != nil {
+		t.Errorf("another system's mirror was picked: %+v", picked)
 	}
 	want := "deb [arch=amd64 signed-by=/k.gpg] http://a.example/debian unstable main\n"
 	if got := s.line("unstable", "amd64", "/k.gpg"); got != want {

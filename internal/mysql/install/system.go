@@ -1,8 +1,12 @@
 package install
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 )
@@ -44,8 +48,8 @@ const (
 	micromambaURL    = "https://github.com/mamba-org/micromamba-releases/releases/download/2.9.0-0/micromamba-linux-64.tar.bz2"
 	micromambaSHA256 = "8761c382127e6363bd9e0a2451aa3ef90d071a79133f736e2f759a3bf13040dd"
 
-	tarballHint = "download a \"Linux - Generic\" tarball from https://dev.mysql.com/downloads/mysql/, and install it with " +
-		"'phxsql engine fetch --tarball FILE' or 'phxsql setup --tarball FILE'"
+	tarballHint = "use --tarball FILE, with a file that 'phxsql engine pack' has written on a machine with this MySQL, " +
+		"or with a \"Linux - Generic\" tarball from https://dev.mysql.com/downloads/mysql/"
 )
 
 // micromambaHint gives the commands that install micromamba.
@@ -65,6 +69,17 @@ func (s system) micromambaHint(arch string) string {
 		"echo '"+micromambaSHA256+"  micromamba.tar.bz2' | sha256sum -c &&",
 		"  sudo tar -xjf micromamba.tar.bz2 -C /usr/local bin/micromamba")
 	return fmt.Sprintf("run these commands, then repeat this one:\n  %s\nAlternatively, %s", strings.Join(commands, "\n  "), tarballHint)
+}
+
+// hasLibrary reports whether a library is in the dynamic loader's default directories or in its cache.
+func hasLibrary(ctx context.Context, name string) bool {
+	for _, dir := range []string{"/usr/lib/" + platforms[runtime.GOARCH].triple, "/usr/lib64", "/usr/lib"} {
+		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
+			return true
+		}
+	}
+	cached, _ := exec.CommandContext(ctx, "/sbin/ldconfig", "-p").Output() // a system may have no cache
+	return slices.Contains(strings.Fields(string(cached)), name)
 }
 
 // libraryHint examines a program's error output. If the dynamic loader could not find a library

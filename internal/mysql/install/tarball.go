@@ -1,9 +1,8 @@
 package install
 
 import (
+	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -23,8 +22,8 @@ const (
 	maxTarball = 8 << 30
 )
 
-// Tarball is a vendor's generic binary distribution: a tar archive with one top-level directory,
-// which contains bin/mysqld.
+// Tarball is a vendor's generic binary distribution, or the output of Pack: a tar archive with one
+// top-level directory, which contains bin/mysqld.
 type Tarball struct {
 	io.Reader
 	// SHA256 is the expected checksum in hexadecimal. If it is empty, any content is accepted.
@@ -66,18 +65,26 @@ func FetchTarball(ctx context.Context, o Options, from Tarball) (Install, error)
 	var m manifest
 	t := Tree{Name: engineTree.Name, fill: func(ctx context.Context, work, root string) (manifest, error) {
 		file := filepath.Join(work, "archive")
-		sum, err := from.save(file)
+		contents, err := from.save(ctx, file)
 		if err != nil {
 			return m, err
 		}
-		o.progress("unpacking the tarball with SHA-256 %s", sum)
+		if from.SHA256 == "" {
+			o.progress("unpacking the tarball with SHA-256 %s", contents.SHA256)
+		} else {
+			o.progress("unpacking the tarball; its SHA-256 checksum is correct")
+		}
 		tar := exec.CommandContext(ctx, "tar", "-x", "-f", file, "-C", root, "--strip-components=1", "--no-same-owner", "--no-same-permissions")
 		tar.Dir = work
 		if out, err := tar.CombinedOutput(); err != nil {
 			return m, fmt.Errorf("unpack tarball: %w: %s", err, lastLines(string(out), 3))
 		}
 		in, err := o.open(ctx, root)
-		m = manifest{Name: engineTree.Name, Version: in.Version.Release() + "-" + sum[:12], Suite: tarballSuite, Packages: []string{"sha256:" + sum}}
+		m = manifest{Name: engineTree.Name, Version: in.Version.Release() + "-" + contents.Digest[:12], Suite: tarballSuite}
+		m.Packages = []string{"sha256:" + contents.SHA256}
+		if packed, _ := readManifest(root); packed.release() == m.release() {
+			m.Packages, m.Fetched = packed.Packages, packed.Fetched
+		}
 		return m, err
 	}}
 	var in Install
@@ -91,23 +98,37 @@ func FetchTarball(ctx context.Context, o Options, from Tarball) (Install, error)
 	return in, err
 }
 
-// save copies the tarball to a file, and returns its verified checksum.
-func (t Tarball) save(path string) (string, error) {
+// CheckPreferred returns an error if a node would use another installation of the series than in.
+func CheckPreferred(ctx context.Context, o Options, in Install) error {
+	o.Series = ""
+	used, err := FindPreferred(ctx, o, in.Version.Series())
+	if err == nil && used.Server == in.Server {
+		return nil
+	}
+	return hint.Add(cmp.Or(err, fmt.Errorf("a node on this machine uses %s instead", used)), "to use the tarball, set engine.basedir to "+in.Basedir)
+}
+
+// save copies the tarball to a file, and verifies that this machine can unpack it.
+func (t Tarball) save(ctx context.Context, path string) (Contents, error) {
 	f, err := os.Create(path)
 	if err != nil {
-		return "", fmt.Errorf("save tarball: %w", err)
+		return Contents{}, fmt.Errorf("save tarball: %w", err)
 	}
-	hash := sha256.New()
-	n, err := io.Copy(io.MultiWriter(f, hash), io.LimitReader(t, maxTarball+1))
-	if err := errors.Join(err, f.Close()); err != nil {
-		return "", fmt.Errorf("save tarball: %w", err)
-	}
-	sum := hex.EncodeToString(hash.Sum(nil))
+	defer f.Close()
+	n, err := io.Copy(f, io.LimitReader(t, maxTarball+1))
 	switch {
+	case err != nil:
+		return Contents{}, fmt.Errorf("save tarball: %w", err)
 	case n > maxTarball:
-		return "", fmt.Errorf("save tarball: it is larger than %d GiB", maxTarball>>30)
-	case t.SHA256 != "" && !strings.EqualFold(t.SHA256, sum):
-		return "", fmt.Errorf("verify tarball: its SHA-256 checksum is %s, not %s", sum, t.SHA256)
+		return Contents{}, fmt.Errorf("save tarball: it is larger than %d GiB", maxTarball>>30)
 	}
-	return sum, nil
+	contents, err := InspectTarball(ctx, Tarball{io.NewSectionReader(f, 0, n), t.SHA256})
+	return contents, cmp.Or(err, contents.checkUnpacking())
+}
+
+func (t Tarball) verify(sum string) error {
+	if t.SHA256 != "" && !strings.EqualFold(t.SHA256, sum) {
+		return fmt.Errorf("verify tarball: its SHA-256 checksum is %s, not %s", sum, t.SHA256)
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,10 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
@@ -39,7 +43,15 @@ type manifest struct {
 	Version  string   `json:"version"`  // the main package's version
 	Suite    string   `json:"suite"`    // the Debian suite or other source of the tree
 	Packages []string `json:"packages"` // file names of everything unpacked
+	// Fetched is when Debian's packages were downloaded, on whichever machine.
+	Fetched time.Time `json:"fetched,omitzero"`
+	// Serial orders the trees of one release on this machine. The highest was installed last.
+	Serial int `json:"serial,omitempty"`
 }
+
+var releasePattern = regexp.MustCompile(`\d+\.\d+\.\d+`)
+
+func (m manifest) release() string { return releasePattern.FindString(m.Version) }
 
 // platform holds the names that Debian and conda use for one CPU architecture.
 type platform struct {
@@ -109,7 +121,7 @@ func TreeCommand(ctx context.Context, root, path string, args []string) *exec.Cm
 }
 
 // findTrees lists the completely downloaded installations with the given name in the cache
-// directory, newest version first.
+// directory, newest release first. Among the builds of one release, the last installed is first.
 func findTrees(cache, name string) ([]string, error) {
 	entries, err := os.ReadDir(cache)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -119,14 +131,30 @@ func findTrees(cache, name string) ([]string, error) {
 		return nil, fmt.Errorf("list private engines: %w", err)
 	}
 	var roots []string
+	manifests := map[string]manifest{}
 	for _, e := range entries {
 		root := filepath.Join(cache, e.Name())
 		if m, err := readManifest(root); err == nil && m.Name == name {
 			roots = append(roots, root)
+			manifests[root] = m
 		}
 	}
-	slices.SortFunc(roots, func(a, b string) int { return CompareReleases(b, a) }) // the newest first
+	slices.SortFunc(roots, func(a, b string) int {
+		x, y := manifests[a], manifests[b]
+		return cmp.Or(CompareReleases(y.release(), x.release()), y.Serial-x.Serial, CompareReleases(b, a))
+	})
 	return roots, nil
+}
+
+// nextSerial returns the serial that puts a tree before the others of its release.
+func (m manifest) nextSerial(cache string) int {
+	roots, _ := findTrees(cache, m.Name) // writing the tree reports an unusable directory
+	for _, root := range roots {
+		if first, _ := readManifest(root); first.release() == m.release() {
+			return first.Serial + 1
+		}
+	}
+	return 0
 }
 
 func readManifest(root string) (manifest, error) {
@@ -149,7 +177,7 @@ func (m manifest) write(root string) error {
 	if err != nil {
 		return fmt.Errorf("encode manifest: %w", err)
 	}
-	return os.WriteFile(filepath.Join(root, manifestName), append(b, '\n'), 0o644)
+	return datadir.WriteFileWithMode(filepath.Join(root, manifestName), append(b, '\n'), 0o644, datadir.DefaultGroup)
 }
 
 // WriteWrapper writes an executable shell script that runs one of the installation's programs, and
