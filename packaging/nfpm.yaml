@@ -16,6 +16,7 @@ description: |
 contents:
   - {src: "../dist/${ARCH}/phxsql", dst: /usr/bin/phxsql, expand: true}
   - {src: ../internal/cluster/members/setup/phxsql.service, dst: /usr/lib/systemd/system/phxsql.service}
+  - {src: ../internal/cluster/members/setup/needrestart.conf, dst: /etc/needrestart/conf.d/phxsql.conf, type: config, file_info: {mode: 0644}}
   - {src: ../dist/share/phxsql.1.gz, dst: /usr/share/man/man1/phxsql.1.gz}
   - {src: ../dist/share/phxsql.bash, dst: /usr/share/bash-completion/completions/phxsql}
   - {src: ../dist/share/phxsql.fish, dst: /usr/share/fish/vendor_completions.d/phxsql.fish}

@@ -25,6 +25,8 @@ type engineOptions struct {
 	update          bool
 }
 
+const seriesUsage = "MySQL series, such as 8.4 (default: that of this machine's node, if any)"
+
 func engineCommand(io stdio) *cobra.Command {
 	var o engineOptions
 	fetch := &cobra.Command{
@@ -33,19 +35,19 @@ func engineCommand(io stdio) *cobra.Command {
 		Long: `Find a MySQL installation, or download one into a private directory of the current user. On a
 machine that is set up as a node, root acts as the service user. Nothing is installed system-wide.
 
-Debian's current release comes from the system's mirror. Series 8.4 and 9.6, and the default on
-other distributions, come from conda-forge and need micromamba. --tarball installs a vendor's
-generic Linux tarball instead.
+The default series, ` + install.DefaultSeries + `, comes from the system's Debian mirror. Series 8.4, the default on other
+distributions, and 9.6 come from conda-forge and need micromamba. --tarball installs a vendor's
+generic Linux tarball, or a file from 'phxsql engine pack', instead.
 
-With --update, download the latest release if the current one was also downloaded. The old
-release is kept. A node uses a new release of its own series from its next start: run this on all
-machines, then run 'phxsql engine upgrade' once.`,
+With --update, download the latest release and libraries of the node's series, if the current
+build was also downloaded. The old build is kept. A node uses the new one from its next start: run
+this on all machines, then run 'phxsql engine upgrade' once.`,
 		Example: "  phxsql engine fetch --series 8.4\n  phxsql engine fetch --tarball mysql-8.4.7-linux-glibc2.28-x86_64.tar.xz",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return o.fetch(cmd.Context(), io) },
 	}
-	fetch.Flags().BoolVar(&o.update, "update", false, "download the latest release, if there is a newer one")
-	fetch.Flags().StringVar(&o.series, "series", "", "MySQL series, such as 8.4 (default: that of this machine's node, if any)")
+	fetch.Flags().BoolVar(&o.update, "update", false, "download the latest release and libraries of the series, if there are newer ones")
+	fetch.Flags().StringVar(&o.series, "series", "", seriesUsage)
 	fetch.Flags().StringVar(&o.tarball, "tarball", "", "file or URL of a binary tarball to install; - is standard input")
 	fetch.Flags().StringVar(&o.sha256, "sha256", "", "SHA-256 checksum of the tarball; required for a URL")
 	path := &cobra.Command{
@@ -53,18 +55,14 @@ machines, then run 'phxsql engine upgrade' once.`,
 		Short: "Print the directory of the MySQL installation that a node would use",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			node := o.localNode()
-			if err := setup.FileOwner(node.Node.DataDir).Become(); err != nil {
-				return err
+			basedir, err := o.path(cmd.Context())
+			if err == nil {
+				fmt.Fprintln(io.out, basedir)
 			}
-			in, err := findEngine(cmd.Context(), node)
-			if err != nil {
-				return err
-			}
-			fmt.Fprintln(io.out, in.Basedir)
-			return nil
+			return err
 		},
 	}
+	path.Flags().StringVar(&o.series, "series", "", seriesUsage)
 	run := &cobra.Command{
 		Use:   "exec -- PROGRAM [ARGUMENT...]",
 		Short: "Run a MySQL program, such as mysql, mysqldump, mysqladmin or mysqlbinlog",
@@ -75,7 +73,7 @@ has a MySQL installation, root runs the program as that user.`,
 	}
 	run.Flags().SetInterspersed(false)
 	g := group("engine", "Find, download, check and upgrade the MySQL that the nodes run", fetch, path, run)
-	g.AddCommand(engineCheckCommand(&o, io), rehearseCommand(&o, io), upgradeCommand(io))
+	g.AddCommand(enginePackCommand(&o, io), engineCheckCommand(&o, io), rehearseCommand(&o, io), upgradeCommand(io))
 	g.PersistentFlags().StringVar(&o.basedir, "engine", "", "use the MySQL installation in this directory")
 	return g
 }
@@ -89,6 +87,20 @@ func (o *engineOptions) localNode() *config.Config {
 	}
 	c.Engine.Basedir = cmp.Or(o.basedir, c.Engine.Basedir)
 	return &c
+}
+
+// path becomes the service user, and returns the base directory of the selected installation.
+func (o *engineOptions) path(ctx context.Context) (string, error) {
+	node := o.localNode()
+	if err := cmp.Or(checkSeries(o.series), setup.FileOwner(node.Node.DataDir).Become()); err != nil {
+		return "", err
+	}
+	if o.series != "" {
+		in, err := install.Find(ctx, install.Options{Basedir: node.Engine.Basedir, Series: o.series})
+		return in.Basedir, err
+	}
+	in, err := findEngine(ctx, node)
+	return in.Basedir, err
 }
 
 // seriesOptions returns the options for finding or downloading a release of a MySQL series, such as
@@ -130,16 +142,21 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 	if err := setup.FileOwner(node.Node.DataDir).Become(); err != nil {
 		return err
 	}
+	if o.basedir == "" && o.tarball == "" {
+		options.Series = cmp.Or(o.series, node.Series())
+	}
 	var in install.Install
 	switch {
 	case o.update:
 		return updateEngine(ctx, options, io)
 	case o.tarball != "":
 		in, err = install.FetchTarball(ctx, options, tarball)
-	default:
-		if o.basedir == "" {
-			options.Series = cmp.Or(o.series, node.Series())
+		if err == nil {
+			if unused := install.CheckPreferred(ctx, options, in); unused != nil {
+				fmt.Fprintf(io.err, "warning: %v; %s\n", unused, hint.Of(unused))
+			}
 		}
+	default:
 		in, err = install.Ensure(ctx, options)
 	}
 	if err == nil {
@@ -184,9 +201,9 @@ func updateEngine(ctx context.Context, o install.Options, io stdio) error {
 	}
 	printEngine(in, io)
 	if isNew {
-		fmt.Fprintln(io.err, "this release is new; once all machines have it, run: phxsql engine upgrade")
+		fmt.Fprintln(io.err, "this build is new; once all machines have it, run: phxsql engine upgrade")
 	} else {
-		fmt.Fprintln(io.err, "no newer release is available")
+		fmt.Fprintln(io.err, "its source has no newer release or libraries")
 	}
 	return nil
 }

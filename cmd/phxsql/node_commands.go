@@ -10,7 +10,8 @@ import (
 
 // nodeCommands lists the commands that run MySQL or use a node's files, and thus need Linux.
 var nodeCommands = []string{
-	"demo", "drill", "engine exec", "engine fetch", "engine path", "fork", "join", "member move", "recover-quorum", "restore", "server", "setup",
+	"demo", "drill", "engine exec", "engine fetch", "engine pack", "engine path",
+	"fork", "join", "member move", "recover-quorum", "restore", "server", "setup",
 }
 
 // refuseNodeCommands hides the nodeCommands, and makes them fail with any arguments.

@@ -61,6 +61,7 @@ creates the cluster. To join an existing cluster, give the address of a member a
 	f.StringVar(&o.Engine, "engine", "", "directory of a MySQL or Percona Server installation (default: found or downloaded)")
 	f.StringVar(&o.Series, "series", "", "MySQL series to find or download, such as 8.4 (default when joining: the cluster's)")
 	f.StringVar(&o.Tarball, "tarball", "", "file with a vendor's binary tarball of MySQL, to install instead of a download")
+	f.StringVar(&o.SHA256, "sha256", "", "SHA-256 checksum that the tarball must have")
 	f.StringVar(&o.BufferPool, "buffer-pool", "", "InnoDB buffer pool size, such as 8GiB (default: half of the memory)")
 	f.StringVar(&o.DataDir, "data-dir", "", "data directory of the node (default "+config.Default().Node.DataDir+")")
 	f.StringVar(&o.Zone, "zone", "", "failure domain of this machine, such as a rack or an availability zone")

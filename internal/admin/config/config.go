@@ -242,6 +242,8 @@ type Proxy struct {
 	// ClientAddresses passes the real address of each client to mysqld. Otherwise all clients
 	// appear to come from localhost.
 	ClientAddresses bool `toml:"client_addresses" scope:"cluster"`
+	// AccountHosts is the value of AccountHostsKey.
+	AccountHosts string `toml:"account_hosts" scope:"cluster"`
 	// TrustedProxies is a comma-separated list of networks. Connections from these networks begin
 	// with a PROXY protocol header.
 	TrustedProxies string `toml:"trusted_proxies"`
@@ -345,7 +347,7 @@ func Default() Config {
 		Copy:        Copy{Rate: 100 << 20, ReplayRate: 8 << 20},
 		Flow:        Flow{MaxLag: Duration(5 * time.Second)},
 		Replication: Replication{BatchedApply: true, ConcurrentAlter: true, GroupCommit: true, MaxReaderDelay: Duration(5 * time.Second)},
-		Proxy: Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true,
+		Proxy: Proxy{MaxConnections: 4000, ConnectTimeout: Duration(10 * time.Second), Reads: "any", KeepPasswords: true, AccountHosts: HostsWarn,
 			ReplayTransactions: true, RefuseCrashingFor: Duration(10 * time.Minute), UnreadyWait: Duration(6 * time.Second)},
 		ReadPort:   ReadPort{Forward: ForwardStale, MaxStaleness: Duration(proxy.DefaultMaxStaleness)},
 		SlowLog:    SlowLog{Enabled: true, MaxSize: 64 << 20},

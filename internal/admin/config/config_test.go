@@ -108,7 +108,7 @@ func TestLoadReadsFullConfiguration(t *testing.T) {
 		Replication:      Replication{MaxReaderDelay: Duration(30 * time.Second)},
 		Flow:             Flow{MaxLag: Duration(8 * time.Second), MaxTransactionRows: 500000},
 		Proxy: Proxy{MaxConnections: 100, ConnectTimeout: Duration(90 * time.Second), Reads: "500ms", RequireTLS: true, RefuseCrashingFor: Duration(time.Hour),
-			UnreadyWait: Duration(time.Minute), DrainWait: Duration(time.Hour),
+			UnreadyWait: Duration(time.Minute), DrainWait: Duration(time.Hour), AccountHosts: HostsIgnore,
 			LogClients: true, TLSCert: "/certs/door.pem", TLSKey: "/certs/door.key", TLSClientCA: "/certs/clients.pem"},
 		ReadPort:   ReadPort{Forward: ForwardMaster, MaxStaleness: Duration(time.Minute)},
 		SlowLog:    SlowLog{MaxSize: 8 << 20},

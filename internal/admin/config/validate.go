@@ -94,6 +94,7 @@ func (c *Config) checkShared(k *checker) {
 	k.between("proxy.connect_timeout", c.Proxy.ConnectTimeout, 100*time.Millisecond, time.Hour)
 	k.between("proxy.unready_wait", c.Proxy.UnreadyWait, 0, 10*time.Minute)
 	k.between("proxy.drain_wait", c.Proxy.DrainWait, 0, 24*time.Hour)
+	k.oneOf(AccountHostsKey, c.Proxy.AccountHosts, HostsEnforce, HostsWarn, HostsIgnore)
 	_, err := proxy.ParseReads(c.Proxy.Reads)
 	k.add(err == nil, "proxy.reads", fmt.Sprint(err), "")
 	k.add(c.Replication.MaxReaderDelay == 0 || c.Replication.MaxReaderDelay.D() >= time.Second, "replication.max_reader_delay",

@@ -42,10 +42,12 @@ func spawn(cmd *exec.Cmd) (*process, error) {
 		// WithholdCapabilities at startup, but in a build with cgo that call affects only the
 		// calling thread.
 		_ = proc.WithholdCapabilities()
-		if err := cmd.Start(); err != nil {
+		release, err := proc.StartTethered(cmd) // file capabilities on mysqld clear the parent death signal
+		if err != nil {
 			started <- err
 			return
 		}
+		defer release()
 		p.pid = cmd.Process.Pid
 		started <- nil
 		p.err = cmd.Wait()

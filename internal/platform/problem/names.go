@@ -148,6 +148,8 @@ var (
 	TLSPassthrough       = declare("tls_passthrough", Notice, public)
 	PerformanceSchemaOff = declare("performance_schema_off", Notice, public)
 	ClientAddresses      = declare("client_addresses", Fault, public)
+	AccountHosts         = declare("account_hosts", Notice, public)
+	EngineOutdated       = declare("engine_outdated", Notice, public)
 )
 
 // Backups.

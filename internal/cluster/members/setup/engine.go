@@ -69,7 +69,7 @@ func (s *setup) findEngine(ctx context.Context, series string) error {
 			return fmt.Errorf("open tarball: %w", err)
 		}
 		defer f.Close()
-		cmd.Args, cmd.Stdin = append(cmd.Args, "--tarball", "-"), f
+		cmd.Args, cmd.Stdin = append(cmd.Args, "--tarball", "-", "--sha256", s.SHA256), f
 	}
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, s.Err

@@ -27,56 +27,113 @@ const (
 	dataDropIn      = ownUnit + ".d/data-dir.conf"
 )
 
+// NeedrestartFile keeps needrestart from restarting the service after an update of a system library.
+const NeedrestartFile = "/etc/needrestart/conf.d/phxsql.conf"
+
+//go:embed needrestart.conf
+var needrestartRule []byte
+
+// ExemptFromNeedrestart writes NeedrestartFile unless it exists. needrestart may be installed later.
+func ExemptFromNeedrestart() error {
+	if exists(NeedrestartFile) {
+		return nil
+	}
+	err := os.MkdirAll(filepath.Dir(NeedrestartFile), 0o755)
+	if err == nil {
+		err = os.WriteFile(NeedrestartFile, needrestartRule, 0o644)
+	}
+	if err != nil {
+		return fmt.Errorf("exempt the service from needrestart: %w", err)
+	}
+	return nil
+}
+
 // startService starts the node, if this machine runs systemd.
 func (s *setup) startService(ctx context.Context) error {
-	if s.NoStart || !exists("/run/systemd/system") {
+	// A node that has its own configuration file and is not started must not replace the machine's service.
+	if !exists("/run/systemd/system") || (s.NoStart && s.Join.Config != config.PackagedFile) {
 		s.printf("service        not started: runuser -u %s -- %s server --config %s", s.User, s.Program, s.Join.Config)
 		return nil
 	}
-	if err := s.writeUnit(); err != nil {
+	if err := (Service{Program: s.Program, Config: s.Join.Config, User: s.User, Home: s.home}).Install(ctx); err != nil {
 		return err
+	}
+	if s.NoStart {
+		s.printf("service        not started: systemctl enable --now phxsql")
+		return nil
 	}
 	start := "restart" // a node that is not a member yet must restart to read the files just prepared
 	if s.isMember {
 		start = "start"
 	}
-	for _, args := range [][]string{{"daemon-reload"}, {"enable", "phxsql"}, {start, "phxsql"}} {
-		if out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput(); err != nil {
-			return hint.Add(fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(out)), "journalctl -u phxsql -n 20")
+	for _, command := range []string{"enable", start} {
+		if err := systemctl(ctx, command, "phxsql"); err != nil {
+			return err
 		}
 	}
 	s.printf("service        phxsql is running")
 	return nil
 }
 
-// writeUnit writes the systemd drop-in file for the data directory. It also writes a unit file,
-// unless the packaged unit file is installed and already has the required contents.
-func (s *setup) writeUnit() error {
-	c, err := config.Load(s.Join.Config)
+func systemctl(ctx context.Context, args ...string) error {
+	if out, err := exec.CommandContext(ctx, "systemctl", args...).CombinedOutput(); err != nil {
+		return hint.Add(fmt.Errorf("systemctl %s: %w: %s", strings.Join(args, " "), err, bytes.TrimSpace(out)), "journalctl -u phxsql -n 20")
+	}
+	return nil
+}
+
+// Service describes the systemd service of a node.
+type Service struct {
+	Program, Config string // the paths of the program and of its configuration file
+	User, Home      string // the service user and its home directory
+}
+
+// ServiceFiles are the files that Service.Install can write.
+var ServiceFiles = []string{ownUnit, dataDropIn, NeedrestartFile}
+
+// Text returns the unit, followed by its drop-in file. The node's directories need not exist.
+func (s Service) Text(c *config.Config) string { return s.unit(c) + dropIn(c) }
+
+func (s Service) unit(c *config.Config) string {
+	return serviceOf(s.Program, s.Config, s.User, s.Home, c.Node.DataDir)
+}
+
+func dropIn(c *config.Config) (text string) {
+	for _, dir := range nodeDirs(c) {
+		text += dataDirSettings(resolved(dir))
+	}
+	return text
+}
+
+// resolved follows the symbolic links in the part of a path that exists.
+func resolved(path string) string {
+	target, err := filepath.EvalSymlinks(path)
+	if parent := filepath.Dir(path); err != nil && parent != path {
+		return filepath.Join(resolved(parent), filepath.Base(path))
+	}
+	return target
+}
+
+// Install writes the service's files and lets systemd read them. It neither enables nor restarts the
+// service. It writes no unit if the packaged one is installed and has the required contents.
+func (s Service) Install(ctx context.Context) error {
+	c, err := config.Load(s.Config)
 	if err != nil {
 		return err
 	}
-	var settings string
-	for _, dir := range nodeDirs(&c) {
-		if dir, err = filepath.EvalSymlinks(dir); err != nil {
-			return fmt.Errorf("write service: %w", err)
-		}
-		settings += dataDirSettings(dir)
-	}
 	if err = os.MkdirAll(filepath.Dir(dataDropIn), 0o755); err == nil {
-		err = os.WriteFile(dataDropIn, []byte(settings), 0o644)
+		err = os.WriteFile(dataDropIn, []byte(dropIn(&c)), 0o644)
+	}
+	if text := s.unit(&c); err == nil && (text != unit || !exists(packagedUnit)) {
+		err = os.WriteFile(ownUnit, []byte(text), 0o644)
 	}
 	if err != nil {
 		return fmt.Errorf("write service: %w", err)
 	}
-	text := serviceOf(s.Program, s.Join.Config, s.User, s.home, c.Node.DataDir)
-	if text == unit && exists(packagedUnit) {
-		return nil
+	if err := ExemptFromNeedrestart(); err != nil {
+		return err
 	}
-	if err := os.WriteFile(ownUnit, []byte(text), 0o644); err != nil {
-		return fmt.Errorf("write service: %w", err)
-	}
-	return nil
+	return systemctl(ctx, "daemon-reload")
 }
 
 // nodeDirs returns the data directory, and the directory of the log if it has its own.

@@ -29,6 +29,7 @@ type Options struct {
 	Engine     string // directory of a MySQL installation
 	Series     string
 	Tarball    string
+	SHA256     string // the expected checksum of Tarball, if any
 	BufferPool string
 	DataDir    string
 	Zone       string
@@ -71,6 +72,9 @@ func Run(ctx context.Context, o Options) error {
 // makes paths absolute, because the systemd service and setup's child processes have a different
 // working directory.
 func (o *Options) complete() ([]api.InitMember, error) {
+	if o.SHA256 != "" && o.Tarball == "" {
+		return nil, hint.Usage("--sha256 requires --tarball", "")
+	}
 	for _, path := range []*string{&o.Join.Config, &o.Engine, &o.DataDir} {
 		if *path == "" {
 			continue
