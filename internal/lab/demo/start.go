@@ -209,7 +209,7 @@ func bringUp(ctx context.Context, o Options, background *sync.WaitGroup) error {
 	if st.Cluster == "" {
 		o.Logf("initializing the cluster")
 		if err := initCluster(ctx, o); err != nil {
-			return err
+			return hint.Add(err, o.Layout.startHint())
 		}
 		if st, err = waitServing(ctx, o, true); err != nil {
 			return err
@@ -264,7 +264,7 @@ func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, erro
 	defer tick.Stop()
 	why, reported := "the nodes have not responded yet", time.Now()
 	for {
-		st, missing := poll(ctx, clients.Each, cluster)
+		st, missing := poll(ctx, clients.Each, cluster, !cluster && l.pendingPassword() != "")
 		if missing == "" {
 			return st, nil
 		}
@@ -280,14 +280,15 @@ func waitServing(ctx context.Context, o Options, cluster bool) (api.Status, erro
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return api.Status{}, ctx.Err()
 			}
-			return api.Status{}, hint.Add(fmt.Errorf("the cluster is not ready after %v: %s", startTimeout, why), "see "+l.path("node*.log"))
+			return api.Status{}, hint.Add(fmt.Errorf("the cluster is not ready after %v: %s", startTimeout, why), l.startHint())
 		case <-tick.C:
 		}
 	}
 }
 
-// poll queries every node, and returns the reason why the cluster is not ready, or "".
-func poll(ctx context.Context, each []*api.Client, cluster bool) (api.Status, string) {
+// poll queries every node, and returns the reason why the cluster is not ready, or "". If the cluster's
+// creation is unfinished, all nodes count as blank.
+func poll(ctx context.Context, each []*api.Client, cluster, unfinished bool) (api.Status, string) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	var last api.Status
@@ -297,7 +298,7 @@ func poll(ctx context.Context, each []*api.Client, cluster bool) (api.Status, st
 		if err != nil {
 			return last, fmt.Sprintf("node%d: %v", i+1, err)
 		}
-		if st.Cluster == "" {
+		if st.Cluster == "" || unfinished {
 			blank++
 			continue
 		}
@@ -319,11 +320,34 @@ func poll(ctx context.Context, each []*api.Client, cluster bool) (api.Status, st
 // that only the current user can read. The password is stored first, so that it is known even if
 // the response to the initialization request is lost.
 func initCluster(ctx context.Context, o Options) error {
-	password := rand.Text()
-	if err := o.Layout.writeClient(password); err != nil {
+	l := o.Layout
+	password := cmp.Or(l.pendingPassword(), rand.Text())
+	if err := errors.Join(os.WriteFile(l.path(creatingFile), []byte(password), 0o600), l.writeClient(password)); err != nil {
 		return err
 	}
-	return launch.Init(ctx, o.Program, o.Layout.nodes(), clientUser, password)
+	clients, err := launch.Connect(l.SecretPath(), l.nodes())
+	if err != nil {
+		return err
+	}
+	defer clients.Close()
+	_, err = api.InitCluster.Call(ctx, clients.Each[0], api.InitRequest{Members: launch.Members(l.nodes()), User: clientUser, Password: password})
+	if refusal, ok := errors.AsType[*api.Error](err); err != nil && (!ok || refusal.Name != "not_blank") { // an earlier run may have finished
+		return fmt.Errorf("create cluster: %w", err)
+	}
+	return os.Remove(l.path(creatingFile))
+}
+
+// creatingFile holds the account's password until the cluster and the account exist.
+const creatingFile = "creating"
+
+// pendingPassword returns the password of an unfinished creation, or "".
+func (l Layout) pendingPassword() string {
+	password, _ := os.ReadFile(l.path(creatingFile))
+	return string(password)
+}
+
+func (l Layout) startHint() string {
+	return "see " + l.path("node*.log") + "; repeat the command, or delete the demo and its data with 'phxsql demo clean'"
 }
 
 func (l Layout) writeClient(password string) error {

@@ -56,6 +56,14 @@ func (c *Clients) Close() {
 	}
 }
 
+// Members returns the nodes as the members of a new cluster.
+func Members(nodes []Node) (members []api.InitMember) {
+	for _, n := range nodes {
+		members = append(members, api.InitMember{ID: paxos.NodeID(n.ID), Peer: n.advertisedPeer()})
+	}
+	return members
+}
+
 // Init creates a cluster and its first account with "phxsql init". The nodes must be running, and
 // must not belong to a cluster yet.
 func Init(ctx context.Context, program string, nodes []Node, user, password string) error {

@@ -10,7 +10,7 @@ import (
 )
 
 // recommended is the oldest patch release of each LTS series that is installed without a warning.
-var recommended = []string{"8.4.8", "9.7.4"}
+var recommended = []string{"8.4.11", "9.7.4"}
 
 // Warnings returns what an operator should know before running a release: that it lacks later
 // fixes, and which defects it is known to have.
@@ -39,7 +39,7 @@ func Warnings(release string) []string {
 	return warnings
 }
 
-// Outdated returns why a release lacks fixes that later ones have, or "".
+// Outdated returns why a release lacks fixes that later ones have, or may soon lack them, or "".
 func Outdated(release string) string {
 	for _, r := range recommended {
 		switch {
@@ -54,5 +54,6 @@ func Outdated(release string) string {
 				release, install.Series(r))
 		}
 	}
-	return ""
+	return fmt.Sprintf("MySQL %s has not been tested with this PhxSQL, and may be an innovation release, which gets fixes for only a few months; "+
+		"for production, use the LTS series %s", release, install.DefaultSeries)
 }

@@ -51,6 +51,8 @@ var (
 	refusedUnclear  = refusal{"mysqld would read the value as OFF, and accept clients without TLS", "write ON or OFF"}
 	refusedEngine   = refusal{"tables must use InnoDB: changes in other storage engines cannot be rolled back", "remove it"}
 	refusedHidden   = refusal{"Percona Server would create an account that the cluster neither replicates nor restricts", "remove it"}
+	refusedIdleKill = refusal{"Percona Server would also end the node's own idle snapshots", "remove it"}
+	refusedPool     = refusal{"a full thread pool would delay the node's health probe, and cause a failover", "remove it"}
 	refusedMemcache = refusal{"writes that bypass SQL are not recorded in the log", "remove it"}
 )
 
@@ -75,9 +77,13 @@ var refusedValues = map[string]func(value string) *refusal{
 	"replica_exec_mode":      strictMode,
 	"slave_exec_mode":        strictMode,
 	"default_storage_engine": func(v string) *refusal { return unless(strings.EqualFold(v, "InnoDB"), refusedEngine) },
-	"plugin_load_add":        refusedPlugin,
-	"early_plugin_load":      refusedPlugin,
-	"innodb_data_file_path":  func(v string) *refusal { return unless(!strings.Contains(v, "/"), refusedLocation) },
+	"kill_idle_transaction":  func(v string) *refusal { return unless(v == "0", refusedIdleKill) },
+	"thread_handling": func(v string) *refusal {
+		return unless(v == "0" || strings.EqualFold(v, "one-thread-per-connection"), refusedPool)
+	},
+	"plugin_load_add":       refusedPlugin,
+	"early_plugin_load":     refusedPlugin,
+	"innodb_data_file_path": func(v string) *refusal { return unless(!strings.Contains(v, "/"), refusedLocation) },
 }
 
 func strictMode(v string) *refusal { return unless(strings.EqualFold(v, "STRICT"), refusedStrict) }

@@ -49,6 +49,8 @@ func TestHarmfulOptionsAreRefusedWithAReason(t *testing.T) {
 		{"default_storage_engine", "MyISAM", "InnoDB"},
 		{"loose-utility-user", "admin@%", "Percona"},
 		{"utility_user_password", "secret", "Percona"},
+		{"kill_idle_transaction", "60", "Percona"},
+		{"thread_handling", "pool-of-threads", "thread pool"},
 		{"skip_percona_telemetry_disable", "", "Percona"},
 		{"plugin_load_add", "rocksdb=ha_rocksdb.so", "InnoDB"},
 		{"rocksdb_datadir", "/rocks", "InnoDB"},

@@ -108,6 +108,12 @@ func (c Config) killOrphan(ctx context.Context, pid int) error {
 	if errors.Is(err, unix.ESRCH) {
 		return nil
 	}
+	if errors.Is(err, unix.ENOSYS) { // before Linux 5.3; clearSocket then waits for the exit
+		if err := unix.Kill(pid, unix.SIGKILL); !errors.Is(err, unix.ESRCH) {
+			return err
+		}
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("open process: %w", err)
 	}

@@ -160,8 +160,11 @@ func (f *systemFinder) statement(s sqltext.Tokens, schema string) {
 			table, _ := nameAt(s, s.Skip(into+1, "table"), schema)
 			f.add("INSERT", table, "")
 		}
-	case s.Is(0, "install", "uninstall") && s.Is(1, "plugin", "component"):
-		f.add(strings.ToUpper(s[0].Text), name{systemschema.Name, s[1].Lower()}, "each node loads what its configuration names; see 'phxsql config set'")
+	case s.Is(0, "install", "uninstall") && s.Is(1, "component"):
+		f.add(strings.ToUpper(s[0].Text), name{systemschema.Name, "component"},
+			"components other than validate_password are not supported; for an audit log, set access_log.enabled")
+	case s.Is(0, "install", "uninstall") && s.Is(1, "plugin"):
+		f.add(strings.ToUpper(s[0].Text), name{systemschema.Name, "plugin"}, "each node loads the plugins in its engine.options.plugin_load_add")
 	case s.Is(0, "prepare") && s.At(3).Kind == sqltext.String:
 		f.statement(sqltext.Tokenize(s[3].Value(), f.session.Mode), schema)
 	case d.Is(ddl.Create, ddl.Table) && d.Temporary: // refused, because writes to it would look like writes to a system table

@@ -49,6 +49,9 @@ func (m MachineRole) check() error {
 	next := "EKS sets " + fullURIVariable + " in pods that start after their service account has a Pod Identity association"
 	switch m.Source {
 	case sourceContainer:
+		if os.Getenv(relativeURIVariable) != "" {
+			return hint.Add(errors.New("task roles of Amazon ECS are not supported"), "put access keys into the credentials file instead of credential_source")
+		}
 	case sourceInstance:
 		if strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
 			return errors.New("credential_source requests the instance's role, but AWS_EC2_METADATA_DISABLED is true")

@@ -109,6 +109,7 @@ func TestMachineRoleNeedsUnambiguousConfiguration(t *testing.T) {
 	for _, c := range []struct{ file, variable, want string }{
 		{"credential_source = Ec2InstanceMetadata", "", "needs the address"},
 		{"credential_source = EcsContainer", "", "needs the address"},
+		{"credential_source = EcsContainer", relativeURIVariable, "ECS are not supported"},
 		{"credential_source = Environment", "", "unknown credential_source"},
 		{instance + "role_arn = other", "", "role_arn is not supported"},
 		{instance, webTokenVariable, "conflicts with"},

@@ -27,6 +27,12 @@ func (r *Restarter) CheckEngine(ctx context.Context, q api.EngineQuery) (api.Eng
 	if !install.NewerSeries(report.Release, report.Running) {
 		return report, nil
 	}
+	if install.NewerSeries(report.Release, install.DefaultSeries) {
+		report.Findings = append(report.Findings, api.EngineFinding{
+			Name: "untested_series", New: true, Summary: defects.Outdated(report.Release), Affected: []string{"all members"},
+			Remedy: "keep the current series, because the upgrade cannot be undone",
+		})
+	}
 	options := api.EngineFinding{
 		Name: "server_options", New: true, Summary: "the later series does not start with a member's options",
 		Remedy: "remove the option from [engine.options] in the member's file, or with 'phxsql config unset'",
