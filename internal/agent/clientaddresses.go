@@ -21,8 +21,8 @@ import (
 const addressesKey = "proxy.client_addresses"
 
 // dial connects to mysqld on behalf of a client, and passes on the client's address. If the
-// operating system does not allow passing the address, the client appears as localhost, and the
-// node's status reports a problem.
+// operating system does not allow passing the address, the client appears as localhost; see
+// config.AccountHostsKey.
 func (d *frontend) dial(ctx context.Context, client netip.AddrPort, loops *socket.Loops) (net.Conn, error) {
 	if d.addresses.Fault() == nil {
 		return d.addresses.Dial(client, loops)
@@ -35,6 +35,7 @@ func (d *frontend) dial(ctx context.Context, client netip.AddrPort, loops *socke
 func (d *frontend) applySettings(p *proxy.Proxy, c *config.Config) {
 	d.passAddresses.Store(c.Proxy.ClientAddresses)
 	p.SetRequireTLS(requiresTLS(c))
+	p.EnforceHosts(c.Proxy.AccountHosts == config.HostsEnforce)
 	p.SetClientAddresses(c.Proxy.ClientAddresses)
 }
 
@@ -45,17 +46,56 @@ func requiresTLS(c *config.Config) bool {
 	return c.Proxy.RequireTLS || required
 }
 
-// problems reports a problem if proxy.client_addresses is enabled, but the addresses cannot be
-// passed to mysqld.
-func (d *frontend) problems() []api.Problem {
-	if d.addresses == nil || !d.passAddresses.Load() || d.addresses.Fault() == nil {
+// problems reports that mysqld does not see the addresses of clients.
+func (d *frontend) problems(c config.Proxy, serves bool) []api.Problem {
+	if d.addresses == nil || (!serves && !c.ClientAddresses) { // a new node does not have the cluster's settings yet
 		return nil
 	}
-	return []api.Problem{{
-		Name:   problem.ClientAddresses,
-		Reason: "this node cannot pass client addresses to mysqld: " + d.addresses.Fault().Error() + "; all clients appear as 'user'@'localhost'",
-		Hint:   "allow the node to use the system calls seccomp and pidfd_getfd (in a container: the capability SYS_PTRACE), then restart it",
-	}}
+	p := hostState{passes: c.ClientAddresses, policy: c.AccountHosts, fault: d.addresses.Fault(), opaque: d.ports == nil}.problem()
+	if p.Name == "" {
+		return nil
+	}
+	return []api.Problem{p}
+}
+
+// hostState holds what decides whether the hosts of accounts are enforced.
+type hostState struct {
+	passes bool   // the value of addressesKey
+	policy string // the value of config.AccountHostsKey
+	fault  error  // why this system cannot pass addresses
+	opaque bool   // TLS passthrough hides logins from the proxy
+}
+
+// problem returns the zero value if there is nothing to report.
+func (h hostState) problem() api.Problem {
+	const (
+		open   = "clients on other machines can log in to accounts at localhost"
+		accept = "; or accept that all clients count as localhost: phxsql config set " + config.AccountHostsKey + " " + config.HostsIgnore
+		enable = "'phxsql config set " + addressesKey + " true'"
+	)
+	if h.policy == config.HostsIgnore || (h.passes && h.fault == nil) {
+		return api.Problem{}
+	}
+	p := api.Problem{
+		Name:   problem.AccountHosts,
+		Reason: fmt.Sprintf("this node cannot pass client addresses to mysqld (%v), so ", h.fault),
+		Hint:   "use Linux 5.6 or later, and in a container the capability SYS_PTRACE" + accept,
+	}
+	switch {
+	case h.fault == nil:
+		p.Reason, p.Hint = addressesKey+" is false, so "+open, "run "+enable+accept
+	case !h.passes:
+		p.Reason += open
+		p.Hint = "to refuse them, run 'phxsql config set " + config.AccountHostsKey + " " + config.HostsEnforce + "' and " + enable + accept
+	case h.policy == config.HostsWarn:
+		p.Name = problem.ClientAddresses
+		p.Reason += open
+	case h.opaque:
+		p.Reason += "with TLS passthrough, " + open
+	default:
+		p.Reason += "clients on other machines can use only accounts for the host '%'"
+	}
+	return p
 }
 
 // mayBeMember reports whether a client's IP address could belong to another member of the cluster.

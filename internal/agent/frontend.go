@@ -95,7 +95,7 @@ func (d *frontend) configureProxy(o *proxy.Options) {
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)
 	o.Trusted, _ = d.cfg.Proxy.Trusted() // validated when the configuration was loaded
 	if d.addresses != nil {
-		o.DialServer = d.dial
+		o.DialServer, o.AddressFault = d.dial, d.addresses.Fault
 		o.LocalCredentials = d.credentials.Get
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
@@ -110,17 +111,22 @@ func (n localNode) MarkUnverified() { go n.loop.MarkUnverified() }
 
 func (n localNode) HasClients(ctx context.Context) (bool, error) { return n.db.Accounts.Any(ctx) }
 
-// CreateUser creates the first account of a new cluster. It also enables proxy.client_addresses, so
-// that mysqld sees the real addresses of clients. The setting stays off if the operating system
-// does not allow passing the addresses, as in a restricted container.
-func (n localNode) CreateUser(ctx context.Context, name, password string) error {
+// SetDefaults makes a new cluster enforce the hosts of accounts, unless the configuration file has accepted
+// that they are ignored.
+func (n localNode) SetDefaults(ctx context.Context) error {
 	_, err := n.settings.Change(ctx, func(*journal.Settings) (entry.Change, error) {
-		if n.frontend.addresses != nil && n.frontend.addresses.Fault() != nil {
-			return entry.Change{}, nil //nolint:nilerr // the setting stays off, which is not an error
+		set := map[string]string{addressesKey: "true"}
+		if n.settings.Now().Proxy.AccountHosts == config.HostsWarn {
+			set[config.AccountHostsKey] = config.HostsEnforce
 		}
-		return entry.Change{By: "init", Set: map[string]string{addressesKey: "true"}}, nil
+		return entry.Change{By: "init", Set: set}, nil
 	})
-	if err != nil {
+	return err
+}
+
+// CreateUser calls SetDefaults, and creates the first account of a new cluster.
+func (n localNode) CreateUser(ctx context.Context, name, password string) error {
+	if err := n.SetDefaults(ctx); err != nil {
 		return err
 	}
 	return n.accounts.CreateFirst(ctx, name, password)

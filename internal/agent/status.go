@@ -104,7 +104,8 @@ func (a *Agent) member() api.MemberStatus {
 	}
 	m.Problems = slices.Insert(m.Problems, 0, a.peers.Refused()...)
 	m.Problems = slices.Insert(m.Problems, 0, a.roster.Problems()...)
-	m.Report(a.frontend.problems()...)
+	m.Report(a.frontend.problems(a.settings.Now().Proxy, s.Serves())...)
+	m.Report(releaseNotices(m)...)
 	m.Report(a.frontend.notices...)
 	problems, notices := a.virtualIP.Problems()
 	m.Problems, m.Notices = append(m.Problems, problems...), slices.Concat(m.Notices, notices, a.preference.Notices(), a.forwarder.Notices())

@@ -39,7 +39,7 @@ var errCredentialsChanged = &state.Obstacle{Reason: state.Authentication, Detail
 //
 // The proxy does not know the password of a mysql_native_password session. For such a session,
 // checkCredentials also returns a password digest, which the proxy uses to log in.
-func (m *migration) checkCredentials(password string) (digest []byte, err error) {
+func (m *migration) checkCredentials(r Route, password string) (digest []byte, err error) {
 	s := m.s
 	p := s.port.proxy
 	s.mu.Lock()
@@ -56,8 +56,13 @@ func (m *migration) checkCredentials(password string) (digest []byte, err error)
 	case list.err != nil:
 		return nil, fmt.Errorf("check the credentials: %w", list.err)
 	}
+	remote := s.remoteAddress()
+	if remote != "" && r.Kind == RouteLocal && !selectsAsLocalhost(list.accounts, remote) {
+		return nil, &state.Obstacle{Reason: state.Authentication, Detail: errAccountHost.Error()}
+	}
+	byAddress := p.clientAddresses.Load() && !p.addressesFail() && client.IsValid() && !localhost
 	var accounts []credential.Account
-	if p.clientAddresses.Load() && client.IsValid() && !localhost {
+	if byAddress || remote != "" {
 		accounts = credential.Select(list.accounts, client.Unmap().WithZone("").String())
 	}
 	if len(accounts) == 0 {

@@ -229,7 +229,7 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 	if local && len(packet) > wire.HeaderSize && (packet[wire.HeaderSize] == wire.ComQuery || packet[wire.HeaderSize] == wire.ComStmtExecute) {
 		s.port.stats.queries.Add(1)
 	}
-	if s.refuseReservedUser(packet) || !s.dispatcher.submit(packet) {
+	if s.refuseReservedUser(packet) || s.refuseChangeOfHost(packet) || !s.dispatcher.submit(packet) {
 		return slices.Concat(packet, rest), false
 	}
 	return rest, true
@@ -266,12 +266,16 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	h.PassCompression = s.isForwarded()
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.role.tracksState()
 	h.Split = s.split.enabled
+	first, seq := h.Phase == protocol.PhaseLogin, packet[3]+1
 	step, err := h.FromClient(packet)
 	if _, compressed := s.client.(*wire.Compressed); h.Compression != 0 && !compressed {
 		s.client = wire.NewCompressed(s.client, h.Compression)
 	}
 	server, user := s.server, h.Login.User
 	s.mu.Unlock()
+	if err == nil && !step.StartTLS && first {
+		err = s.checkLoginHost(seq)
+	}
 	if err == nil && !step.StartTLS {
 		err = cmp.Or(s.admitLogin(user, packet[3]+1), s.admitLink())
 	}

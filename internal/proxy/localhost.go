@@ -35,7 +35,7 @@ func (s *session) chooseHost(packet []byte) ([]byte, error) {
 	eligible := s.handshake.Phase == protocol.PhaseLogin && !s.hostChosen && s.isLoopbackClient()
 	target := s.target
 	s.mu.Unlock()
-	if !eligible || !s.port.proxy.clientAddresses.Load() {
+	if !eligible || !s.port.proxy.clientAddresses.Load() || (target.Kind == RouteLocal && s.port.proxy.addressesFail()) {
 		return packet, nil
 	}
 	login, ok := wire.ParseLogin(packet[wire.HeaderSize:])
@@ -69,12 +69,16 @@ func (pt *port) accountsAt(r Route, user string) []credential.Account {
 	if p.opt.LocalCredentials == nil || (pt.rw && r.Kind != RouteLocal) {
 		return p.accountsOf(user).accounts
 	}
+	return p.localAccounts(user).accounts
+}
+
+func (p *Proxy) localAccounts(user string) accountList {
 	return p.credentials.localQueries.Get(user, func() (l accountList) {
 		ctx, cancel := context.WithTimeout(context.Background(), credentialsTimeout)
 		defer cancel()
 		l.accounts, l.err = p.opt.LocalCredentials(ctx, user)
 		return l
-	}).accounts
+	})
 }
 
 // reconnectAsLocalhost replaces the server connection with one that the server sees as coming from

@@ -83,6 +83,9 @@ type Options struct {
 	// address. DialServer is used only if it is enabled with SetClientAddresses. Otherwise the
 	// server sees every client as 'user'@'localhost'.
 	DialServer func(ctx context.Context, client netip.AddrPort, loops *socket.Loops) (net.Conn, error)
+	// AddressFault, if set, returns the reason why DialServer cannot pass addresses on this system, or nil.
+	// It requires LocalCredentials.
+	AddressFault func() error
 	// Member reports whether an IP address may belong to another member. If this function is nil,
 	// the proxy assumes that any address may belong to a member.
 	Member func(netip.Addr) bool

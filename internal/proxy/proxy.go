@@ -55,6 +55,7 @@ type Proxy struct {
 	requireTLS      atomic.Bool
 	logging         atomic.Pointer[Logging] // nil if no command is logged
 	clientAddresses atomic.Bool
+	enforcesHosts   atomic.Bool
 	lateHopAt       atomic.Pointer[time.Time] // when a hop header last arrived after its connection had been accepted
 	otherFiles      atomic.Int64              // see CountFiles
 	lastServerTest  atomic.Pointer[PathFault] // see SetServerFault
@@ -110,7 +111,7 @@ func (p *Proxy) SetRequireTLS(on bool) { p.requireTLS.Store(on) }
 func (p *Proxy) SetClientAddresses(on bool) { p.clientAddresses.Store(on) }
 
 func (p *Proxy) preservesClientAddrs() bool {
-	return p.opt.DialServer != nil && p.clientAddresses.Load()
+	return p.opt.DialServer != nil && p.clientAddresses.Load() && !p.addressesFail()
 }
 
 // ServeRW accepts clients of the read-write port. It returns nil when ln or the proxy is closed.

@@ -151,7 +151,7 @@ func (m *migration) logIn(greeting []byte) error {
 // It returns the connection to use from then on, and the server's OK packet.
 func (s *session) logInAt(r Route, server net.Conn, greeting []byte, login wire.Login, password string) (wire.Greeting, net.Conn, []byte, error) {
 	h := &s.handshake
-	digest, err := s.migration.checkCredentials(password)
+	digest, err := s.migration.checkCredentials(r, password)
 	if err != nil {
 		return wire.Greeting{}, nil, nil, err
 	}

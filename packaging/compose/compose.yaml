@@ -8,6 +8,8 @@ x-node: &node
     PHXSQL_BOOTSTRAP_MEMBERS: db1,db2,db3
     PHXSQL_BOOTSTRAP_PASSWORD_FILE: /run/secrets/password
     PHXSQL_BOOTSTRAP_CREATE_SECRET: "true"
+    # Without SYS_PTRACE, MySQL cannot see client addresses. Clients can use only accounts for the host '%'.
+    PHXSQL_PROXY_ACCOUNT_HOSTS: enforce
     PHXSQL_LISTEN_SPLIT: ":3305"
   secrets: [password]
   healthcheck:

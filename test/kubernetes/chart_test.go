@@ -54,6 +54,7 @@ func TestChart(t *testing.T) {
 		"mysqld.max_heap_table_size=16777216": `PHXSQL_ENGINE_OPTIONS_MAX_HEAP_TABLE_SIZE, value: "16777216"`,
 		"mysqld.slow_query_log=true":          `PHXSQL_ENGINE_OPTIONS_SLOW_QUERY_LOG, value: "ON"`,
 		"config.audit.enabled=false":          `PHXSQL_AUDIT_ENABLED, value: "false"`,
+		"config.proxy.reads=fresh":            `PHXSQL_PROXY_ACCOUNT_HOSTS, value: "enforce"`,
 		"image.repository=r":                  "image: r:" + strings.TrimSpace(run(t, "cat", "../../cmd/phxsql/VERSION")) + "\n",
 		"image.tag=latest":                    "image: phxsql:latest\n",
 		"auth.existingSecret=mine":            `secretName: "mine"`,

@@ -123,8 +123,12 @@ func secretValue(t *testing.T, key string) []byte {
 
 // connect returns a connection pool for a Service, and verifies the Service's certificate.
 func connect(t *testing.T, service string, roots *x509.CertPool) *sql.DB {
+	return connectAs(t, "app", service, roots)
+}
+
+func connectAs(t *testing.T, user, service string, roots *x509.CertPool) *sql.DB {
 	c := mysql.NewConfig()
-	c.User = "app"
+	c.User = user
 	c.Passwd = string(secretValue(t, "password"))
 	c.Net = "tcp"
 	c.Addr = get(t, "service/"+service, ".spec.clusterIP") + ":3306"

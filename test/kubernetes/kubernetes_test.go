@@ -8,8 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -55,6 +58,17 @@ func TestKubernetes(t *testing.T) {
 		return st
 	}
 
+	l.step(t, "an account at localhost is closed to other pods", func(t *testing.T) {
+		_, err := db.Exec("CREATE USER dba@localhost IDENTIFIED BY ?", string(secretValue(t, "password")))
+		check(t, err)
+		for _, service := range []string{"db-0", "db-1", "db-2", "db-read", "db-split"} {
+			err := connectAs(t, "dba", service, roots).Ping()
+			if !errors.Is(err, &mysql.MySQLError{Number: wire.CodeAccessDenied}) {
+				t.Errorf("%s: %v", service, err)
+			}
+		}
+		t.Log(sameCluster(t, 3).Members[0].Notices)
+	})
 	l.step(t, "upgrade with a wrong option", func(t *testing.T) {
 		refused(t, "unknown variable 'long_query_tmie=3'", "mysqld.long_query_tmie=3")
 		if generation := get(t, "statefulset/db", ".metadata.generation"); generation != "1" {

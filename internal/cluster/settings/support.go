@@ -14,6 +14,9 @@ import (
 // could not read the log beyond the entry that holds the change.
 var readsSettings = peers.Capability{Name: "cluster settings", Has: func(an peers.Announcement) bool { return an.Member.SettingsAt != nil }}
 
+// enforcesHosts is announced by the releases that know config.AccountHostsKey.
+var enforcesHosts = peers.DeclareFeature("account_hosts")
+
 // checkSupport rejects a change of settings if a member runs an earlier PhxSQL release that would
 // ignore the change.
 func (sh *Shared) checkSupport(req api.SettingsRequest) error {
@@ -49,6 +52,8 @@ func capabilities(key, value string) (all []peers.Capability) {
 		c.Has = func(an peers.Announcement) bool { return an.Leases }
 	case slices.Contains(retentionKeys, key), key == "log.limit" && limit.UnmarshalText([]byte(value)) == nil && limit == 0: // 0 means automatic
 		c.Has = func(an peers.Announcement) bool { return an.RetentionPeriods }
+	case key == config.AccountHostsKey && value == config.HostsEnforce:
+		c.Has, c.DataOnly = enforcesHosts.In, true
 	case key == "proxy.reads":
 		c.Has = func(an peers.Announcement) bool { return an.ReportsPosition }
 	case key == config.VirtualIPKey, key == config.PreferZoneKey, key == config.ReturnAfterKey:

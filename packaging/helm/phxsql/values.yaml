@@ -64,7 +64,11 @@ tls:
   existingSecret: ""
 
 # Further configuration keys by section, such as {proxy: {reads: fresh}}.
-config: {}
+config:
+  proxy:
+    # Where the container runtime hides client addresses from MySQL, "enforce" admits clients only to accounts
+    # for the host '%'. With "ignore", every client counts as localhost.
+    account_hosts: enforce
 # Options of mysqld, such as {long_query_time: 0.5}.
 mysqld: {}
 

@@ -231,6 +231,11 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
     "该节点关闭了 Performance Schema，该模式已弃用。",
     "删除 engine.performance_schema = false，然后重启节点。",
   ],
+  account_hosts: [
+    "mysqld 看不到客户端地址，因此账号的主机部分不能照常匹配。",
+    "按原文的提示启用客户端地址；或把 proxy.account_hosts 设为 ignore，接受所有客户端都被视为 localhost。",
+  ],
+  engine_outdated: ["该节点的 MySQL 版本已过时、维护期很短或未经测试。", "安装 LTS 系列的最新补丁版本。"],
   client_addresses: [
     "该节点无法把客户端地址传给 mysqld，所有客户端都被视为 localhost。",
     "放开 seccomp 和 pidfd_getfd 系统调用（容器中需要 SYS_PTRACE），然后重启节点。",

@@ -40,6 +40,8 @@ export const settings: Record<string, string> = {
     '为闪回和 binlog 订阅保留日志的时长，如 "72h"，前提是不超过 log.limit 的一半，且磁盘还能容纳一份数据。"0s" 表示关闭。为空时是 24 小时，除非 log.keep 低于默认值。',
   "log.limit":
     '为落后的成员保留的日志上限，至少为 log.keep 的两倍。超出部分在多数派回放后清理，仍需要它的成员改用克隆。"0B" 表示卷容量的四分之一，最多为 32GiB 与数据量中的较大者。剩余空间不足时上限会降低。',
+  "proxy.account_hosts":
+    '内核或容器不允许传递客户端地址时的行为。"enforce"：其他机器上的客户端只能使用主机为 % 的账号；"warn"：视为 localhost 并报告；"ignore"：视为 localhost 且不报告。新集群会把 "warn" 改为 "enforce"。',
   "proxy.client_addresses":
     "把客户端地址传给 mysqld。为 false 时，所有客户端都被视为 'user'@'localhost'。新集群会将其设为 true。",
   "proxy.replay_transactions": "是否在新主库上重放未提交的事务。为 false 时，这些事务在主库变更时收到错误 1213。",

@@ -354,6 +354,11 @@ func (m *Manager) complete(ctx context.Context, self api.Discovery) error {
 	if err != nil {
 		return err
 	}
+	if !has && b.PasswordFile == "" {
+		if err := m.o.Node.SetDefaults(ctx); err != nil {
+			return err
+		}
+	}
 	if !has && b.PasswordFile != "" {
 		password, err := m.o.Password()
 		if err != nil {

@@ -27,6 +27,8 @@ var errStopped = errors.New("this node is stopping")
 var (
 	callJoin       = peers.Declare[joinRequest, joinAnswer]("join")           // prepare to become a member
 	callCreateUser = peers.Declare[userRequest, peers.Nothing]("create_user") // to the master
+	// callSetDefaults replaces callCreateUser for a cluster without a first account.
+	callSetDefaults = peers.Declare[peers.Nothing, peers.Nothing]("set_defaults")
 )
 
 type joinRequest struct {
@@ -122,6 +124,11 @@ func (s *Service) resumeInit(ctx context.Context, ms paxos.Members, members []ap
 	}
 	if !same {
 		return api.InitResult{}, notBlank(ms.Cluster)
+	}
+	if s.o.Peers.Master() == 0 {
+		for _, m := range members { // a node that has restarted before it learned the membership has forgotten its peers
+			_, _ = s.askToJoin(ctx, m, members) // the others refuse; finishInit reports a missing master
+		}
 	}
 	return s.finishInit(ctx, ms, members, req)
 }
@@ -280,7 +287,7 @@ func (s *Service) waitMaster(ctx context.Context) error {
 // other members.
 func (s *Service) firstUser(ctx context.Context, req api.InitRequest, res api.InitResult) (api.InitResult, error) {
 	if req.User == "" {
-		return res, nil
+		return res, s.setDefaults(ctx)
 	}
 	password := req.Password
 	if password == "" {
@@ -294,6 +301,19 @@ func (s *Service) firstUser(ctx context.Context, req api.InitRequest, res api.In
 		return res, fmt.Errorf("create account %s (the cluster was created; init can be repeated): %w", req.User, err)
 	}
 	return res, nil
+}
+
+// setDefaults skips a master of an earlier release. The members' status then reports the missing settings.
+func (s *Service) setDefaults(ctx context.Context) error {
+	err := callSetDefaults.Call(ctx, s.o.Peers, s.o.Peers.Master(), peers.Nothing{}, nil)
+	if transport.IsUnknownMethod(err) {
+		return nil
+	}
+	return err
+}
+
+func (s *Service) onSetDefaults(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (peers.Nothing, error) {
+	return peers.Nothing{}, s.o.Node.SetDefaults(ctx)
 }
 
 // onCreateUser creates the first client account. It runs on the master.

@@ -36,6 +36,8 @@ type Node interface {
 	// account.
 	HasClients(ctx context.Context) (bool, error)
 	CreateUser(ctx context.Context, name, password string) error
+	// SetDefaults stores the settings that only new clusters get. CreateUser includes it.
+	SetDefaults(ctx context.Context) error
 }
 
 // Members provides the operations on other members that a membership change requires.
@@ -91,6 +93,7 @@ func New(o Options) *Service {
 	callRemove.Handle(o.Peers, s.onRemove)
 	callRole.Handle(o.Peers, s.onRole)
 	callJoin.Handle(o.Peers, s.onJoin)
+	callSetDefaults.Handle(o.Peers, s.onSetDefaults)
 	callCreateUser.Handle(o.Peers, s.onCreateUser)
 	return s
 }

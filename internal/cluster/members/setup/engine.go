@@ -78,7 +78,7 @@ func (s *setup) findEngine(ctx context.Context, series string) error {
 	switch {
 	case errors.As(err, &exit): // the command has already printed the reason
 		return hint.Add(fmt.Errorf("no suitable MySQL installation is available to user %s", s.User),
-			"see above; or repeat the command with --tarball FILE for a vendor's binary tarball, or with --engine DIR for an installation")
+			"see above; or repeat the command with --tarball FILE, from a vendor or from 'phxsql engine pack' on a member, or with --engine DIR")
 	case errors.Is(err, fs.ErrPermission):
 		return hint.Add(fmt.Errorf("user %s cannot run %s", s.User, s.Program), "install the package, or copy the program to /usr/local/bin")
 	case err != nil:

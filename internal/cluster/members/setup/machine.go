@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
+	"github.com/phxsql/phxsql/internal/mysql/clientaddr"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
@@ -42,6 +43,7 @@ func (s *setup) checkMachine(ctx context.Context) error {
 		return &CheckError{exit.ExitCode()}
 	}
 	s.checkSpace(cmp.Or(c.Node.LogDir, c.Node.DataDir), c.Log.Limit)
+	s.checkAddresses(ctx, &c)
 	s.checkClock()
 	s.checkNames(ctx)
 	s.checkServices(ctx)
@@ -54,6 +56,17 @@ func (s *setup) checkSpace(dir string, logLimit config.Size) {
 		s.warn("%s has only %v free", dir, free>>20<<20)
 	} else if free < logLimit+MinSpace {
 		s.warn("%s has only %v free: the log alone can use %v (log.limit)", dir, free>>20<<20, logLimit)
+	}
+}
+
+// checkAddresses warns if mysqld will not see the addresses of clients. Package deploy has its own check.
+func (s *setup) checkAddresses(ctx context.Context, c *config.Config) {
+	if s.Quiet || s.isMember || s.Join.Role == "witness" || c.Proxy.AccountHosts == config.HostsIgnore {
+		return
+	}
+	if err := clientaddr.Probe(ctx); err != nil {
+		s.warn("this machine cannot pass client addresses to mysqld (%v): in a new cluster, clients on other machines can use only "+
+			"accounts for the host '%%'; see the setting %s", err, config.AccountHostsKey)
 	}
 }
 
