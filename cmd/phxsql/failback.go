@@ -70,7 +70,7 @@ Repeat it to continue at another member.`,
 			renderProblem(io.out, "failback", p)
 		}
 		_, err = fmt.Fprintf(io.out, "the source server replicates from %s\n"+
-			"to fail back:  phxsql import failback finish\nto cancel:     phxsql import failback stop\n", link.Addr)
+			"to fail back:  phxsql import failback finish --source USER@HOST:PORT\nto cancel:     phxsql import failback stop\n", link.Addr)
 		return err
 	})
 	cmd.Flags().StringVar(&via, "via", "", "HOST:PORT at which the source server reaches the cluster (default: the master's read-write port)")
