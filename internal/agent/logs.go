@@ -11,7 +11,7 @@ import (
 // rotateEvery is how often the sizes of mysqld's log files are checked.
 const rotateEvery = 5 * time.Second
 
-// logRotator limits the size of mysqld's log files.
+// logRotator limits the size of mysqld's log files, and removes password hashes from its error log.
 type logRotator struct {
 	db    *localServer
 	limit int64 // in bytes
@@ -22,6 +22,9 @@ type logRotator struct {
 func (r logRotator) Run(ctx context.Context) {
 	failures := 0
 	for range retry.Every(ctx, rotateEvery) {
+		if err := r.db.Logs.MaskHashes(); err != nil {
+			r.db.log.Warn("password hashes in the error log are not masked", telemetry.KeyError, err)
+		}
 		if !r.db.Running() {
 			continue
 		}

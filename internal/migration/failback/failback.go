@@ -22,6 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
@@ -170,7 +171,7 @@ func replicaOf(row map[string]string) Replica {
 		Configured: true, filters: filters, User: row["source_user"], Host: row["source_host"],
 		Running:       row["replica_io_running"] == "Yes" && row["replica_sql_running"] == "Yes",
 		Applied:       Position{row["relay_source_log_file"], offset},
-		Problem:       strings.TrimSpace(row["last_sql_error"] + " " + row["last_io_error"]),
+		Problem:       strings.TrimSpace(display.WithoutHashes(row["last_sql_error"]) + " " + row["last_io_error"]),
 		receiverErrno: row["last_io_errno"],
 		applying:      row["replica_sql_running"] == "Yes", applierFailed: row["last_sql_errno"] != "0",
 	}

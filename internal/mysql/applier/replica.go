@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
@@ -248,7 +249,7 @@ func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
 		IO:         row["replica_io_running"] == "Yes",
 		SQL:        row["replica_sql_running"] == "Yes",
 		IOError:    row["last_io_error"],
-		SQLError:   row["last_sql_error"],
+		SQLError:   display.WithoutHashes(row["last_sql_error"]),
 		Retrieved:  row["retrieved_gtid_set"],
 		Lag:        -1,
 	}
@@ -271,9 +272,9 @@ func workerError(ctx context.Context, c *sqladmin.Client, channel, coordinator s
 	err := c.DB().QueryRowContext(ctx, `SELECT LAST_ERROR_MESSAGE FROM performance_schema.replication_applier_status_by_worker
 		WHERE CHANNEL_NAME = ? AND LAST_ERROR_NUMBER <> 0 ORDER BY LAST_ERROR_TIMESTAMP LIMIT 1`, channel).Scan(&message)
 	if err != nil || message == "" {
-		return coordinator
+		message = coordinator
 	}
-	return message
+	return display.WithoutHashes(message)
 }
 
 // WaitForExecutedKillingClients waits until the server has executed every transaction of the set.

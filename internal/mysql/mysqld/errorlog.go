@@ -1,6 +1,8 @@
 package mysqld
 
 import (
+	"bytes"
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -8,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/applier"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 const (
@@ -52,7 +55,7 @@ func readErrorLog(path string, offset int64) string {
 	if err != nil {
 		return "its error log cannot be read: " + err.Error()
 	}
-	return string(b)
+	return display.WithoutHashes(string(b))
 }
 
 func pickErrors(text string) string {
@@ -82,3 +85,29 @@ func pickErrors(text string) string {
 
 // ErrorLog returns the path of the error log of the server whose Config.Dir is dir.
 func ErrorLog(dir string) string { return filepath.Join(dir, errorLogName) }
+
+// MaskErrorLog overwrites the password hashes that the server has quoted in its error log after the given offset, and
+// returns the offset for the next call. The server only appends, so it may be running. Pipes and devices are left alone.
+func MaskErrorLog(path string, offset int64) (next int64, err error) {
+	const overlap = 512 // the previous call may have seen a part of a line
+	if st, err := os.Stat(path); err == nil && st.Mode().IsRegular() {
+		next = st.Size()
+	}
+	if next == 0 || next == offset {
+		return next, nil
+	}
+	if next < offset { // the log was rotated
+		offset = 0
+	}
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return offset, err
+	}
+	from := max(0, offset-overlap, next-maxErrorLog)
+	text, err := io.ReadAll(io.NewSectionReader(f, from, next-from))
+	for _, at := range display.HashPositions(text) {
+		_, failed := f.WriteAt(bytes.Repeat([]byte("#"), at[1]-at[0]), from+int64(at[0]))
+		err = errors.Join(err, failed)
+	}
+	return next, errors.Join(err, f.Close())
+}

@@ -16,6 +16,14 @@ type Logs struct {
 	*sqladmin.Client
 	cfg  Config
 	seen map[string]os.FileInfo // the file that the server is known to have open, by kind of log
+	// masked is the offset up to which the error log has no password hashes.
+	masked int64
+}
+
+// MaskHashes overwrites the password hashes in the new lines of the error log.
+func (l *Logs) MaskHashes() (err error) {
+	l.masked, err = MaskErrorLog(l.cfg.path(errorLogName), l.masked)
+	return err
 }
 
 // Rotate renames each log file that is larger than limit bytes to NAME.1, and overwrites any

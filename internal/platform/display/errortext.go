@@ -28,5 +28,5 @@ func ErrorText(text string) string {
 	for _, p := range errorPhrases {
 		text = p.pattern.ReplaceAllString(text, p.plain)
 	}
-	return text
+	return WithoutHashes(text)
 }

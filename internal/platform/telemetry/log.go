@@ -27,7 +27,7 @@ func NewLogger(w io.Writer, o LogOptions) (*slog.Logger, error) {
 			return nil, fmt.Errorf("set log level: %w", err)
 		}
 	}
-	ho := &slog.HandlerOptions{Level: level, ReplaceAttr: plainTimes}
+	ho := &slog.HandlerOptions{Level: level, ReplaceAttr: plainAttr}
 	var h slog.Handler
 	switch o.Format {
 	case "", "text":
@@ -43,14 +43,19 @@ func NewLogger(w io.Writer, o LogOptions) (*slog.Logger, error) {
 	return slog.New(newRepeats(h)), nil
 }
 
-// plainTimes converts a record's time to UTC, and formats durations in human-readable form. It is
-// used for both log formats.
-func plainTimes(groups []string, a slog.Attr) slog.Attr {
+// plainAttr converts a record's time to UTC, formats durations in human-readable form, and masks password hashes.
+// It is used for both log formats.
+func plainAttr(groups []string, a slog.Attr) slog.Attr {
 	switch {
 	case len(groups) == 0 && a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime:
 		a.Value = slog.TimeValue(a.Value.Time().UTC())
 	case a.Value.Kind() == slog.KindDuration:
 		a.Value = slog.StringValue(a.Value.Duration().String())
+	case a.Value.Kind() == slog.KindString, a.Value.Kind() == slog.KindAny:
+		whole := a.Value.String()
+		if masked := display.WithoutHashes(whole); masked != whole {
+			a.Value = slog.StringValue(masked)
+		}
 	}
 	return a
 }
@@ -99,7 +104,7 @@ func text(v slog.Value) string {
 	if v.Kind() == slog.KindTime {
 		return v.Time().UTC().Format(time.RFC3339Nano)
 	}
-	return v.String()
+	return display.WithoutHashes(v.String())
 }
 
 func levelName(l slog.Level) string {

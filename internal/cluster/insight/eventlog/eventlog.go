@@ -11,12 +11,14 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -152,6 +154,7 @@ func (l *Log) Record(e events.Event) {
 		e.At = now
 	}
 	e.At = e.At.UTC().Round(0)
+	e.Reason = display.WithoutHashes(e.Reason)
 	l.local = append(l.local, e)
 	l.wake.Send()
 }
@@ -175,7 +178,11 @@ func (l *Log) Saved() paxos.Instance {
 func (l *Log) Newest(n int) []events.Event {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.history.Newest(n)
+	list := slices.Clone(l.history.Newest(n))
+	for i := range list { // an earlier release may have recorded them
+		list[i].Reason = display.WithoutHashes(list[i].Reason)
+	}
+	return list
 }
 
 // Run stores and publishes events until ctx is canceled. It then stores the events that are still
