@@ -1,6 +1,6 @@
 // Package defects holds the table of known defects and incompatible changes of MySQL. An entry
 // gives the releases that have it, a probe that shows it on a server, a search for the affected
-// objects and accounts, and the setting or step that avoids it.
+// objects, accounts and statements, and the setting or step that avoids it.
 //
 // The table supplies the server's default options, the checks before an import and before an
 // upgrade, and 'phxsql engine check'. The tests run every probe on every supported series. Package
@@ -35,6 +35,13 @@ type Defect struct {
 	// find returns the affected objects or accounts. It is nil if the defect affects only
 	// statements that clients send.
 	find func(*Inventory, Target) []string
+	// note returns the objects that keep working, unless clients or data meet the defect. It may be nil.
+	note func(*Inventory, Target) []string
+	// match returns the affected parts of a statement. It may be nil.
+	match func(Statement) []Match
+	// stopsReplica is set if a replica with the defect cannot follow a statement that match finds.
+	// With stopsView, that holds only for the definition of a view, which the replica resolves.
+	stopsReplica, stopsView bool
 }
 
 // Setting is a server option that avoids a defect.

@@ -11,7 +11,7 @@ import (
 
 func nativePasswordAccounts(in *Inventory, _ Target) (names []string) {
 	for _, a := range in.Accounts {
-		if a.Plugin == removedPlugin {
+		if a.Plugin == RemovedPlugin {
 			names = append(names, a.String())
 		}
 	}
@@ -19,15 +19,58 @@ func nativePasswordAccounts(in *Inventory, _ Target) (names []string) {
 }
 
 func programsWithReservedWords(in *Inventory, t Target) (names []string) {
-	from, to := sqltext.ParseVersion(in.Release), sqltext.ParseVersion(t.Release)
 	for _, o := range in.Objects {
 		if o.Kind == catalog.Table || o.Kind == catalog.View { // the server stores these with quoted names
 			continue
 		}
-		for _, word := range sqltext.NewlyReserved(o.Tokens(), from, to) {
-			if !word.Is("sets") || to < 90700 { // only 9.6 reserves SETS
-				names = append(names, fmt.Sprintf("%v: %s", o.ID, word.Text))
+		for _, word := range reservedWords(withDynamicSQL(o.Tokens(), o.Mode()), sqltext.ParseVersion(in.Release), t.Release) {
+			names = append(names, fmt.Sprintf("%v: %s", o.ID, word.Text))
+		}
+	}
+	return names
+}
+
+// reservedWords returns the unquoted names that a release reserves, and an earlier version does not.
+func reservedWords(s sqltext.Tokens, from int, release string) (words []sqltext.Token) {
+	to := sqltext.ParseVersion(release)
+	for _, word := range sqltext.NewlyReserved(s, from, to) {
+		i := slices.Index(s, word)
+		qualifies := s.Is(i+1, ".") && s.At(i+2).Kind == sqltext.Word && s.At(i+2).From == word.To()+1 // the server then expects no keyword
+		if !qualifies && (!word.Is("sets") || to < 90700) {                                            // only 9.6 reserves SETS
+			words = append(words, word)
+		}
+	}
+	return words
+}
+
+// reservedNames returns the tables, views and columns whose names clients must begin to quote.
+func reservedNames(in *Inventory, t Target) (names []string) {
+	for _, o := range in.Objects {
+		if o.Kind != catalog.Table && o.Kind != catalog.View {
+			continue
+		}
+		var unquoted sqltext.Tokens
+		for _, name := range o.Tokens() {
+			if name.Kind == sqltext.Quoted {
+				unquoted = append(unquoted, sqltext.Token{Kind: sqltext.Word, Text: name.Value()})
 			}
+		}
+		for _, word := range reservedWords(unquoted, sqltext.ParseVersion(in.Release), t.Release) {
+			names = append(names, fmt.Sprintf("%v: %s", o.ID, word.Text))
+		}
+	}
+	return names
+}
+
+func programsWithIgnoredSubqueries(in *Inventory, _ Target) []string {
+	return in.matching(matchIgnoredSubqueries)
+}
+
+// matching returns the parts of definitions that a search of statements finds.
+func (in *Inventory) matching(match func(Statement) []Match) (names []string) {
+	for _, o := range in.Objects {
+		for _, m := range match(Statement{Tokens: withDynamicSQL(o.Tokens(), o.Mode())}) {
+			names = append(names, fmt.Sprintf("%v: %s", o.ID, m.Part))
 		}
 	}
 	return names
@@ -41,7 +84,7 @@ type hashCall struct {
 
 func hashCalls(s sqltext.Tokens) (calls []hashCall) {
 	for i, t := range s {
-		if t.Is("md5", "sha1", "sha") && s.Is(i+1, "(") && !s.Is(i-1, ".") {
+		if t.Is("md5", "sha1", "sha") && s.Is(i+1, "(") && !namesObject(s, i) {
 			end := max(i+2, min(s.SkipParentheses(i+1), len(s))-1)
 			if end > i+4 && s.Is(end-2, "as") { // from 9.6 on, a view's definition gives the argument an alias
 				end -= 2
@@ -52,16 +95,12 @@ func hashCalls(s sqltext.Tokens) (calls []hashCall) {
 	return calls
 }
 
-func tablesWithHashes(in *Inventory, _ Target) (names []string) {
-	for _, o := range in.Objects {
-		for _, definition := range tableDefinitions(withDynamicSQL(o)) {
-			for _, call := range hashCalls(definition) {
-				names = append(names, fmt.Sprintf("%v: %s()", o.ID, call.function))
-			}
-		}
-	}
-	return names
+// namesObject reports whether the name before a parenthesis is that of a table, an index or a stored function.
+func namesObject(s sqltext.Tokens, i int) bool {
+	return s.Is(i-1, ".", "table", "exists", "into", "references", "key", "index", "unique") || (s.Is(i-1, "on") && s.Is(i-3, "index"))
 }
+
+func tablesWithHashes(in *Inventory, _ Target) []string { return in.matching(matchTableHashes) }
 
 // tableDefinitions returns the CREATE TABLE, ALTER TABLE and CREATE INDEX statements in a text,
 // without the query of CREATE TABLE ... SELECT. A stored program can contain them.
@@ -79,13 +118,22 @@ func tableDefinitions(s sqltext.Tokens) (definitions []sqltext.Tokens) {
 	return definitions
 }
 
-// withDynamicSQL returns an object's tokens, followed by those of each literal that it prepares.
-func withDynamicSQL(o catalog.Object) sqltext.Tokens {
-	s := o.Tokens()
+// withDynamicSQL returns the tokens, followed by those of each literal that they may prepare: directly, or through a
+// variable if it begins like a statement.
+func withDynamicSQL(s sqltext.Tokens, mode sqltext.Mode) sqltext.Tokens {
+	if !slices.ContainsFunc(s, func(t sqltext.Token) bool { return t.Is("prepare") }) {
+		return s
+	}
 	all := slices.Clone(s)
 	for i, t := range s {
-		if t.Kind == sqltext.String && s.Is(i-1, "from") && s.Is(i-3, "prepare") {
-			all = append(all, sqltext.Tokenize(";"+t.Value(), o.Mode())...)
+		if t.Kind != sqltext.String {
+			continue
+		}
+		inner := sqltext.Tokenize(";"+t.Value(), mode)
+		assigned := s.Is(i-3, "@") || (s.Is(i-2, "concat") && s.Is(i-5, "@"))
+		direct := s.Is(i-1, "from") && s.Is(i-3, "prepare")
+		if direct || (assigned && inner.Is(1, "select", "with", "insert", "replace", "update", "delete", "create", "alter")) {
+			all = append(all, inner...)
 		}
 	}
 	return all
@@ -105,7 +153,7 @@ func hashesOfOtherTypes(in *Inventory, _ Target) (names []string) {
 		if o.Kind == catalog.Table {
 			continue
 		}
-		s, variables := withDynamicSQL(o), nameTypes{}
+		s, variables := withDynamicSQL(o.Tokens(), o.Mode()), nameTypes{}
 		variables.add(s)
 		for _, call := range hashCalls(s) {
 			if !isString(call.argument, columns, variables) {

@@ -70,6 +70,20 @@ func (in *Inventory) FindNew(t Target) []Finding {
 	return slices.DeleteFunc(in.Find(t), func(f Finding) bool { return f.Affects(in.Release) })
 }
 
+// Notes returns the new entries of the target, with the objects that they affect only for some statements or data.
+func (in *Inventory) Notes(t Target) (notes []Finding) {
+	for _, d := range Of(t.Release) {
+		if d.note == nil || d.Affects(in.Release) {
+			continue
+		}
+		if affected := d.note(in, t); len(affected) > 0 {
+			slices.Sort(affected)
+			notes = append(notes, Finding{d, slices.Compact(affected)})
+		}
+	}
+	return notes
+}
+
 func (s Setting) avoids(t Target) bool {
 	value, known := t.Variables[s.Option]
 	return s.Option != "" && (!known || strings.EqualFold(value, s.Value))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -84,6 +85,9 @@ func TestSearchPredictsWhichProgramsFail(t *testing.T) {
 		"BEGIN CREATE TABLE s.b (v VARCHAR(9)); CREATE INDEX i ON s.b ((UNHEX(SHA1(v)))); END",
 		"CREATE TABLE s.c (v TEXT) SELECT MD5('a') AS v",
 		"BEGIN CREATE TABLE s.d (v TEXT); INSERT s.d VALUES (MD5('a')); END",
+		"BEGIN PREPARE q FROM 'SELECT library FROM s.t'; EXECUTE q; END",
+		"BEGIN SET @q = CONCAT('SELECT library FROM ', 's.t'); PREPARE q FROM @q; EXECUTE q; END",
+		"BEGIN SET @a = 'the library'; PREPARE q FROM 'SELECT library.id FROM s.t `library`'; EXECUTE q; END",
 		"BEGIN PREPARE q FROM 'DO MD5(1)'; EXECUTE q; END",
 		"BEGIN PREPARE q FROM 'DO MD5(''a'')'; EXECUTE q; END",
 	}
@@ -112,6 +116,29 @@ func TestSearchPredictsWhichProgramsFail(t *testing.T) {
 		reported := slices.ContainsFunc(found, func(a string) bool { return strings.Contains(a, fmt.Sprintf("s.f%d:", i)) })
 		if reported != fails[e] {
 			t.Errorf("%s: reported %v, fails %v", e, reported, fails[e])
+		}
+	}
+	if got := fmt.Sprint(affected(in.Notes(Target{Release: "9.7.4"}))); got != "map[reserved_words:[table s.t: library]]" {
+		t.Errorf("notes: %s", got)
+	}
+	checkUnappliable(t, earlier, later, engine.Version.Release())
+}
+
+// checkUnappliable requires that exactly those statements are unappliable which the later series refuses.
+func checkUnappliable(t *testing.T, earlier, later *mysqltest.Server, release string) {
+	for _, text := range []string{
+		"CREATE TABLE s.u1 (external INT)", "CREATE TABLE s.external (`library` INT COMMENT 'external')",
+		"CREATE TABLE s.u2 (v TEXT, CHECK (MD5(v) <> ''))", "CREATE TABLE s.u3 (md5 CHAR(32) PRIMARY KEY, sha TEXT, KEY sha1 (md5), KEY (sha(9)))",
+		"CREATE TABLE s.u4 (a INT REFERENCES absent (id))", "CREATE TABLE s.u5 (a CHAR(32), FOREIGN KEY (a) REFERENCES s.u3 (md5))",
+		"CREATE VIEW s.u6 AS SELECT MD5(id) FROM s.t", "CREATE VIEW s.u7 AS SELECT library FROM s.t",
+		"CREATE VIEW s.v6 AS SELECT MD5(CAST(id AS CHAR)) FROM s.t", "ALTER ALGORITHM=MERGE DEFINER=root@localhost VIEW s.v6 AS SELECT SHA1(id) FROM s.t",
+		"CREATE INDEX i ON s.u3 ((SHA1(md5)))", "CREATE PROCEDURE s.u8() DO MD5(1)", "CREATE USER u9 IDENTIFIED WITH caching_sha2_password",
+	} {
+		earlier.Exec(t, text)
+		_, err := later.DB.ExecContext(t.Context(), text)
+		s := Statement{Tokens: sqltext.Tokenize(text, sqltext.Mode{}), From: "8.4.2", To: release}
+		if m, found := s.Unappliable(); found != (err != nil) {
+			t.Errorf("%s: found %q, error %v", text, m.Name, err)
 		}
 	}
 }

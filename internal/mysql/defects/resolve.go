@@ -67,7 +67,7 @@ func checkView(ctx context.Context, session *sql.Conn, name string) error {
 	return err
 }
 
-// accountsWithoutPlugin omits removedPlugin, whose accounts the table reports.
+// accountsWithoutPlugin omits RemovedPlugin, whose accounts the table reports.
 func accountsWithoutPlugin(ctx context.Context, session *sql.Conn) (map[string]string, error) {
 	accounts, err := readAccounts(ctx, session)
 	if err != nil {
@@ -75,7 +75,7 @@ func accountsWithoutPlugin(ctx context.Context, session *sql.Conn) (map[string]s
 	}
 	failures := map[string]string{}
 	for _, a := range accounts {
-		if !a.PluginLoaded && a.Plugin != removedPlugin {
+		if !a.PluginLoaded && a.Plugin != RemovedPlugin {
 			failures[a.String()] = "the plugin " + a.Plugin + " is not loaded"
 		}
 	}
