@@ -188,7 +188,7 @@ test-s3: $(S3_SERVER) ## back up to a real S3 server; the first run builds it, w
 	$(GO_ENV) $(GO) test ./test/e2e/recovery -count=1 -v -run FromS3 -args -s3 $(S3_SERVER)
 
 test-upgrade: ## upgrade MySQL from each of OLD_ENGINES under load; needs micromamba
-	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/upgrade -count=1 -v -timeout 60m -run 'TestUpgradeToNewerSeries|TestFailedMemberIsPutBack|TestRestoreIntoLaterSeriesPassesDroppedTable' -args -engines $$(echo $(OLD_ENGINES) | tr ' ' ,)
+	$(LONG) $(GO_ENV) $(GO) test ./test/e2e/upgrade -count=1 -v -timeout 60m -run 'TestUpgradeToNewerSeries|TestFailedMemberIsPutBack|TestHalfFinishedUpgrade|TestRestoreIntoLaterSeriesPassesDroppedTable' -args -engines $$(echo $(OLD_ENGINES) | tr ' ' ,)
 
 test-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and kills
 	$(GO_ENV) $(GO) run ./test/drivers $(DRIVERS_FLAGS)

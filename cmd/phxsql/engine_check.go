@@ -157,4 +157,7 @@ func renderEngineCheck(w io.Writer, r api.EngineCheck) {
 			rolling.PrintFinding(w, f)
 		}
 	}
+	if r.Cluster != nil {
+		rolling.PrintNotes(w, *r.Cluster)
+	}
 }

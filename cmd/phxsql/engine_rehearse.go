@@ -19,8 +19,9 @@ import (
 const (
 	// rehearsalPoll is the interval at which the command renews the rehearsal's lease.
 	rehearsalPoll = 500 * time.Millisecond
-	// rehearsalPace is the least time between two lines that count statements.
-	rehearsalPace = 30 * time.Second
+	// Within a phase, a line is printed after rehearsalPace, or after rehearsalStepPace if the progress has changed.
+	rehearsalPace     = 30 * time.Second
+	rehearsalStepPace = 3 * time.Second
 )
 
 // engineRehearse is the command 'phxsql engine rehearse'.
@@ -39,7 +40,8 @@ func rehearseCommand(engine *engineOptions, io stdio) *cobra.Command {
 		Short: "Compare the clients' real statements on another MySQL build, before an upgrade or a cut-over",
 		Long: `Run samples of the clients' statements on the current MySQL and on a candidate, with the same
 data, and report new errors, warnings, results, plans and times. Writes are prepared, and run
-only as a SELECT of their rows and expressions. Clients never wait for the candidate.
+only as a SELECT of their rows and expressions. The report names each statement that was not fully
+checked, and the variables that differ. Clients never wait for the candidate.
 
 One follower is the host. It checks the candidate as 'phxsql engine check' does, and starts it on a
 temporary copy of its data. The candidate must be installed on the host's machine: it is the one
@@ -88,7 +90,12 @@ func rehearsalReportCommand(io stdio) *cobra.Command {
 func rehearsalStopCommand(streams stdio) *cobra.Command {
 	cmd := &cobra.Command{Use: "stop", Short: "End the running rehearsal, and keep its report", Args: noArgs}
 	stop := func(ctx context.Context, c *api.Client, _ []string) (api.Rehearsal, error) {
-		return api.StopRehearsal.Call(ctx, c, api.RehearsalTarget{})
+		r, err := api.StopRehearsal.Call(ctx, c, api.RehearsalTarget{})
+		for err == nil && r.Phase != api.RehearsalEnded {
+			fmt.Fprintln(streams.err, rehearsalProgress(r))
+			r, err = api.StopRehearsal.Call(ctx, c, api.RehearsalTarget{ID: r.ID})
+		}
+		return r, err
 	}
 	return apiCommand(cmd, streams.out, stop, func(w io.Writer, r api.Rehearsal) error {
 		_, err := fmt.Fprintf(w, "the rehearsal on %s has ended; 'phxsql engine rehearse report' prints its report\n", r.Host)
@@ -145,7 +152,7 @@ func followRehearsal(ctx context.Context, c *api.Client, started api.RehearsalSt
 			return nil
 		}
 		renewed = time.Now()
-		if r.Phase != shown.Phase || (r.Phase == api.RehearsalComparing && time.Since(printed) > rehearsalPace) {
+		if r.Phase != shown.Phase || time.Since(printed) > rehearsalPace || (r.Progress != shown.Progress && time.Since(printed) > rehearsalStepPace) {
 			fmt.Fprintln(w, rehearsalProgress(r))
 			shown, printed = r, time.Now()
 		}
@@ -153,6 +160,13 @@ func followRehearsal(ctx context.Context, c *api.Client, started api.RehearsalSt
 }
 
 func rehearsalProgress(r api.Rehearsal) string {
+	if r.Progress == "" {
+		return rehearsalPhaseText(r)
+	}
+	return rehearsalPhaseText(r) + " (" + singleLine(r.Progress) + ")"
+}
+
+func rehearsalPhaseText(r api.Rehearsal) string {
 	switch r.Phase {
 	case api.RehearsalChecking:
 		return r.Host + ": checking the candidate"
@@ -190,6 +204,9 @@ func printRehearsal(ctx context.Context, c *api.Client, id string, output format
 
 func renderRehearsal(w io.Writer, r api.Rehearsal) {
 	fmt.Fprintf(w, "rehearsal on %s, started %s, %s\n", r.Host, localTime(r.Began), r.Phase)
+	if r.Progress != "" {
+		fmt.Fprintln(w, rehearsalProgress(r))
+	}
 	if r.Source != "" {
 		fmt.Fprintf(w, "the baseline is the source server %s, and the candidate is the cluster\n", r.Source)
 	}
@@ -230,4 +247,5 @@ func renderCandidateCheck(w io.Writer, c *api.EngineCheck) {
 	if len(findings) == 0 && !slices.ContainsFunc(c.Probes, noderestart.IsUnexpected) {
 		fmt.Fprintln(w, "the engine check has found nothing new")
 	}
+	rolling.PrintNotes(w, *c.Cluster)
 }

@@ -18,6 +18,7 @@ func renderRehearsalReport(w io.Writer, r api.RehearsalReport) {
 	if r.BaselineVersion != "" {
 		fmt.Fprintf(w, "Baseline: MySQL %s\nCandidate: MySQL %s\n\n", singleLine(r.BaselineVersion), singleLine(r.CandidateVersion))
 	}
+	renderRehearsalVariables(w, r.Variables)
 	shown := 0
 	for _, s := range r.Statements {
 		if len(s.Differences) > 0 {
@@ -34,7 +35,7 @@ func renderRehearsalReport(w io.Writer, r api.RehearsalReport) {
 		}
 		return s.OtherPlan.Summary
 	})
-	renderNotCompared(w, r.Statements)
+	renderGaps(w, r.Statements)
 	renderRehearsalTimes(w, r.Statements)
 	renderRehearsalCoverage(w, r)
 }
@@ -81,26 +82,40 @@ func renderRehearsalList(w io.Writer, title string, all []api.RehearsedStatement
 	fmt.Fprintln(w)
 }
 
-// renderNotCompared lists the first statements for each reason why results were not compared.
-func renderNotCompared(w io.Writer, all []api.RehearsedStatement) {
-	var titles []string
-	texts := map[string][]string{}
-	for _, s := range all {
-		if s.Depth == api.DepthCompared || len(s.Differences) > 0 {
-			continue
-		}
-		title := fmt.Sprintf("Not compared (%s): %s", s.Depth, singleLine(s.Reason))
-		if texts[title] == nil {
-			titles = append(titles, title)
-		}
-		texts[title] = append(texts[title], statementCell(s.Text))
+func renderRehearsalVariables(w io.Writer, variables []api.RehearsalVariable) {
+	if len(variables) == 0 {
+		return
 	}
-	for _, title := range titles {
-		list := texts[title]
-		if more := len(list) - rehearsalListLength; more > 0 {
-			list = append(list[:rehearsalListLength], fmt.Sprintf("(%d more; see -o json)", more))
+	t := newTable(w)
+	fmt.Fprintln(t, "Variables that differ and affect applications\nVARIABLE\tBASELINE\tCANDIDATE")
+	for _, v := range variables {
+		fmt.Fprintf(t, "%s\t%s\t%s\n", singleLine(v.Name), orDash(singleLine(v.Baseline)), orDash(singleLine(v.Candidate)))
+	}
+	fmt.Fprintln(t)
+	_ = t.Flush()
+}
+
+// renderGaps lists all statements for each thing that was left unchecked.
+func renderGaps(w io.Writer, all []api.RehearsedStatement) {
+	var gaps []api.RehearsalGap
+	texts := map[api.RehearsalGap][]string{}
+	for _, s := range all {
+		if len(s.Gaps) == 0 && len(s.Differences) == 0 && s.Depth != api.DepthCompared { // the report of an earlier release
+			s.Gaps = []api.RehearsalGap{{What: api.AspectResults, Why: s.Reason}}
 		}
-		fmt.Fprintf(w, "%s\n  %s\n\n", title, strings.Join(list, "\n  "))
+		for _, g := range s.Gaps {
+			if texts[g] == nil {
+				gaps = append(gaps, g)
+			}
+			texts[g] = append(texts[g], statementCell(s.Text))
+		}
+	}
+	for _, g := range gaps {
+		title := "Not checked"
+		if g.Open {
+			title = "Open, not checked"
+		}
+		fmt.Fprintf(w, "%s (%s): %s\n  %s\n\n", title, g.What, singleLine(g.Why), strings.Join(texts[g], "\n  "))
 	}
 }
 
@@ -150,29 +165,22 @@ func percentText(part, whole uint64) string {
 }
 
 func rehearsalVerdictText(r api.RehearsalReport) string {
-	var compared, unchecked uint64
+	var compared uint64
 	for _, c := range r.Coverage {
-		switch c.Depth {
-		case api.DepthCompared:
+		if c.Depth == api.DepthCompared {
 			compared += c.Executions
-		case api.DepthUnchecked:
-			unchecked += c.Executions
-		default:
 		}
 	}
+	partial := slices.DeleteFunc(slices.Clone(r.Statements), func(s api.RehearsedStatement) bool { return len(s.Gaps) == 0 && s.Depth == api.DepthCompared })
 	switch {
 	case r.Verdict == api.RehearsalDiffers:
 		return fmt.Sprintf("Differences in %d of %d statements (%s of the traffic).",
 			r.Different.Statements, r.Total.Statements, percentText(r.Different.Executions, r.Total.Executions))
 	case r.Verdict == api.RehearsalPassed:
-		return fmt.Sprintf("No differences found. Results were compared for %s of the traffic; %s was not checked.",
-			percentText(compared, r.Total.Executions), percentText(unchecked, r.Total.Executions))
+		return fmt.Sprintf("No differences found. Samples were compared for %s of the traffic; %d of %d statements are listed as not fully checked.",
+			percentText(compared, r.Total.Executions), len(partial), r.Total.Statements)
 	case r.Total.Executions == 0:
 		return "Inconclusive: no client has sent a statement."
-	case r.BaselineVersion != r.CandidateVersion && slices.ContainsFunc(r.Statements, func(s api.RehearsedStatement) bool { return s.Undetermined }):
-		return "Inconclusive: some results differ, possibly by chance. Review the statements that were not compared."
-	case compared == 0:
-		return "Inconclusive: no results were compared."
 	}
-	return "Inconclusive: the checks of some statements have not finished."
+	return "Inconclusive: " + cmp.Or(singleLine(strings.Join(r.Open, "; ")), "some statements were not compared") + "."
 }

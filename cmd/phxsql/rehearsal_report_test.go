@@ -14,12 +14,13 @@ func TestRehearsalReportInTerminal(t *testing.T) {
 		Total:     api.RehearsalCount{Statements: 2, Executions: 10_000},
 		Different: api.RehearsalCount{Statements: 1, Executions: 9999},
 		Coverage:  []api.RehearsalCoverage{{Depth: api.DepthUnchecked, Reason: "it fails", RehearsalCount: api.RehearsalCount{Statements: 1, Executions: 1}}},
+		Variables: []api.RehearsalVariable{{Name: "explain_format", Baseline: hostile}},
 		Statements: []api.RehearsedStatement{
 			{Text: hostile, Schema: hostile, TimeRatio: 12, BaselineSeconds: 0.001, CandidateSeconds: 0.012, Differences: []api.RehearsalDifference{
 				{Kind: api.DiffersInResult, Summary: hostile, Baseline: hostile, Candidate: hostile, Sample: "USE `a`;\nSELECT 1;"},
 				{Kind: api.DiffersInTime, Summary: "slower"},
 			}},
-			{Text: "select nosuch", Depth: api.DepthUnchecked, Reason: "it fails"},
+			{Text: "select nosuch", Depth: api.DepthUnchecked, Gaps: []api.RehearsalGap{{What: api.AspectAll, Why: "it fails", Open: true}}},
 			{Text: "select rand", Depth: api.DepthRun, Reason: "it varies"},
 		},
 	}
@@ -27,8 +28,9 @@ func TestRehearsalReportInTerminal(t *testing.T) {
 	renderRehearsal(&b, api.Rehearsal{Verdict: report.Verdict, Report: report})
 	got := b.String()
 	for _, want := range []string{
-		"1ms -> 12ms (ratio 12.0)", "\n     USE `a`;\n     SELECT 1;\n", "requires the role operator", "(unchecked): it fails\n  select nosuch\n",
-		"(run): it varies\n  select rand\n",
+		"1ms -> 12ms (ratio 12.0)", "\n     USE `a`;\n     SELECT 1;\n", "requires the role operator",
+		"explain_format", "Open, not checked (everything): it fails\n  select nosuch\n",
+		"(results): it varies\n  select rand\n",
 		"<0.1%", "Differences in 1 of 2 statements (>99.9% of the traffic)",
 	} {
 		if !strings.Contains(got, want) {

@@ -16,6 +16,7 @@ import (
 func upgradeCommand(io stdio) *cobra.Command {
 	var t target
 	var local bool
+	var putBack string
 	u := rolling.Upgrade{Options: rolling.Options{Out: io.out}}
 	cmd := &cobra.Command{
 		Use:   "upgrade",
@@ -33,8 +34,10 @@ cannot run on data that a later series has opened. No other restart changes a no
 no LTS series can be skipped. Before any member changes, the command refuses accounts, objects and
 options that the later series cannot serve, and tries that series on a copy of one member's data.
 A member that fails nevertheless is put back. After the last member, it takes a full backup.
-Test the upgrade with your applications on one follower with --first.
-docs/operate/upgrading.md describes how to roll back.
+
+With --first, only one follower is upgraded, and its read-only port serves the later series. The
+master then refuses the statements that this series is known not to replicate. --put-back returns
+a member to the master's series, also if it has stopped; it then rebuilds its data.
 
 A node whose series was uninstalled does not start. To upgrade it instead of reinstalling that
 series, run this command with --new-series --local on its machine, then restart its service.`,
@@ -43,6 +46,12 @@ series, run this command with --new-series --local on its machine, then restart 
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("basedir") {
 				return hint.Usage("each node selects its own MySQL installation", "set engine.basedir in each node's configuration file")
+			}
+			if cmd.Flags().Changed("put-back") {
+				if putBack == "" || local || u.NewSeries || u.First != "" {
+					return hint.Usage("--put-back requires a member, and excludes --new-series, --first and --local", "phxsql engine upgrade --put-back node3")
+				}
+				return t.use(func(c *api.Client) error { return rolling.PutBack(cmd.Context(), c, putBack, u.Options) })
 			}
 			if local {
 				return allowLocalUpgrade(cmd.Context(), u, &t, io)
@@ -53,6 +62,7 @@ series, run this command with --new-series --local on its machine, then restart 
 	t.flags(cmd)
 	drainWaitFlag(cmd, &u.Options)
 	cmd.Flags().StringVar(&u.First, "first", "", "upgrade only this member, as a canary")
+	cmd.Flags().StringVar(&putBack, "put-back", "", "return this upgraded member to the master's series")
 	cmd.Flags().BoolVar(&u.NewSeries, "new-series", false, "allow an upgrade to a later MySQL series")
 	cmd.Flags().BoolVar(&local, "local", false, "with --new-series: let this machine's node upgrade at its next start, even if it is down")
 	cmd.Flags().StringSliceVar(&u.Accept, "accept", nil, "upgrade in spite of the findings with these names, such as hash_arguments")

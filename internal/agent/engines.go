@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
@@ -36,6 +38,19 @@ func (a *Agent) engineOf(id paxos.NodeID) string {
 	}
 	an, _ := a.peers.Alive(id)
 	return an.Member.Engine.Version
+}
+
+// mixedReleases returns this node's MySQL release, and that of a member with a later series, or "". A member that is
+// down counts too, because it will apply the log when it returns.
+func (a *Agent) mixedReleases() (own, later string) {
+	own = a.release()
+	for _, m := range a.group.Leader().Members.List {
+		an, _, known := a.peers.Get(m.ID, time.Now())
+		if known && m.Role != paxos.Witness && install.NewerSeries(an.Member.Engine.Version, cmp.Or(later, own)) {
+			later = an.Member.Engine.Version
+		}
+	}
+	return own, later
 }
 
 // engineRelease returns this node's MySQL release, or "" for a witness.

@@ -10,6 +10,7 @@ import (
 func newReadForwarder(a *Agent) *readforward.Forwarder {
 	return readforward.New(readforward.Options{
 		Self: a.cfg.Node.ID, Zone: a.cfg.Node.Zone, Witness: a.witness(), Proxy: a.proxy, Peers: a.peers, Logger: a.component("proxy"),
+		Release:  a.engineRelease,
 		Members:  func() paxos.Members { return a.group.Leader().Members },
 		IsMaster: func() bool { return a.loop.Last().Serves() },
 		Mode: func() string {

@@ -109,6 +109,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		Reported: func(connection uint32, name string) proxy.ReportedVariable {
 			return a.proxy.ReportedVariable(connection, name)
 		},
+		Releases:            a.mixedReleases,
 		LoginOptionsChanged: func() time.Time { return a.db.Options.LoginOptionsChanged() },
 	})
 	a.db.skipped = func(reason string) { a.loop.Skipped(reason) }

@@ -13,8 +13,10 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/failover/placement"
 	"github.com/phxsql/phxsql/internal/cluster/insight/activity"
+	"github.com/phxsql/phxsql/internal/cluster/members/rolling"
 	"github.com/phxsql/phxsql/internal/migration/replicator"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
@@ -174,6 +176,7 @@ func (a *Agent) member() api.MemberStatus {
 	if a.skewedClock {
 		m.Report(skewedClockProblem)
 	}
+	maskHashes(&m)
 	return m
 }
 
@@ -207,6 +210,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 		return st, nil
 	}
 	clarifyNoLeader(st.Members)
+	rolling.AdvisePutBack(st)
 	backlog.CorrectLeaderless(st.Members)
 	if !master && replicator.ImportState(a.journal.Journal) == decide.ImportNone {
 		if st.Partition == nil && belongs {
@@ -249,6 +253,7 @@ func (a *Agent) memberStatus(m paxos.Member, now time.Time, isCutOff bool) api.M
 	}
 	an, age, ok := a.peers.Get(m.ID, now)
 	ms := an.Member
+	maskHashes(&ms) // it may run an earlier release
 	ms.ID, ms.Role = m.ID, api.RoleName(m.Role)
 	ms.Name = cmp.Or(ms.Name, m.Name)
 	ms.PeerAddr = cmp.Or(ms.PeerAddr, m.Addr)
@@ -265,4 +270,15 @@ func (a *Agent) memberStatus(m paxos.Member, now time.Time, isCutOff bool) api.M
 		ms.Problems = append(slices.Clip(ms.Problems), a.peers.Unreachable(m.ID)) // copy, because all callers share the stored slice
 	}
 	return ms
+}
+
+// maskHashes removes the password hashes from a member's problems and notices. It copies them, because they can be shared.
+func maskHashes(m *api.MemberStatus) {
+	m.Ineligible = rowdata.Message(display.WithoutHashes(string(m.Ineligible)))
+	m.Problems, m.Notices = slices.Clone(m.Problems), slices.Clone(m.Notices)
+	for _, list := range [][]api.Problem{m.Problems, m.Notices} {
+		for i := range list {
+			list[i].Reason = display.WithoutHashes(list[i].Reason)
+		}
+	}
 }

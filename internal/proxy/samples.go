@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // Sampled describes the executions of one statement fingerprint in one schema since the last call of
@@ -24,6 +25,8 @@ type Sampled struct {
 	// Count is the number of executions. It includes those in Skipped, which cannot be rehearsed, by reason.
 	Count   uint64            `json:"count"`
 	Skipped map[string]uint64 `json:"skipped,omitempty"`
+	// Repeats is the number of further executions that had the text, the parameters and the settings of a sample.
+	Repeats uint64 `json:"repeats,omitempty"`
 	// Samples holds a few executions with different values. It is empty only if all executions are skipped.
 	Samples []Sample `json:"samples,omitempty"`
 }
@@ -52,6 +55,10 @@ type Sample struct {
 	Settings [][]byte `json:"settings,omitempty"`
 	// Text is one statement, in the session's character set.
 	Text []byte `json:"text"`
+	// StandIn, if set, says why Text is not the client's own; see statement.StandIn.
+	StandIn string `json:"stand_in,omitempty"`
+	// Shape tells apart the executions of a fingerprint that differ in more than values, such as in types or settings.
+	Shape statement.Shape `json:"shape,omitempty"`
 	// Prepared is set if the client has used the binary protocol, with Params.
 	Prepared bool             `json:"prepared,omitempty"`
 	Params   []wire.Parameter `json:"params,omitempty"`
@@ -75,8 +82,9 @@ func (p *Proxy) TakeSamples(lease time.Duration) []Sampled {
 }
 
 const (
-	// samplesPerStatement is the most samples that a Sampled has.
+	// Beyond samplesPerStatement, a Sampled takes only samples of other shapes, up to shapesPerStatement.
 	samplesPerStatement = 3
+	shapesPerStatement  = 32
 	// maxSampledSize limits the estimated size of what is kept between two calls of TakeSamples, as JSON. The
 	// second half is reserved for the first samples of statements that have never had one, so that frequent
 	// statements cannot crowd out rare ones.
@@ -102,7 +110,7 @@ type statementKey uint64
 
 type sampledEntry struct {
 	Sampled
-	values []uint64 // a hash of the text and the parameters of each sample
+	values []uint64 // a hash of the text, the parameters and the shape of each sample
 }
 
 var sampleSeed = maphash.MakeSeed()
@@ -167,7 +175,7 @@ func (s *sampler) add(o *offer, programs state.Programs) {
 }
 
 func (s *sampler) addAs(f fingerprint.Statement, o *offer, programs state.Programs) {
-	key, values := statementKey(hashOf(o.execution.Schema, f.General)), hashOf(o.statement.Text(), o.execution.Arguments)
+	key, values := statementKey(hashOf(o.execution.Schema, f.General)), hashOf(o.statement.Text(), o.execution.Arguments)+uint64(o.shape)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.entry(key, o.execution.Schema, f); e != nil {
@@ -206,7 +214,10 @@ func (s *sampler) count(e *sampledEntry, key statementKey, values uint64, o *off
 		e.skip(o.skipped)
 	case len(e.values) == 0 && e.Count > 0 && !s.hasRoom(key):
 		e.skip(skipLimit)
-	case len(e.values) > 0 && (len(e.values) == samplesPerStatement || slices.Contains(e.values, values) || !s.hasRoom(key)):
+	case slices.Contains(e.values, values):
+		e.Count++
+		e.Repeats++
+	case len(e.values) > 0 && (!e.wants(o.shape) || !s.hasRoom(key)):
 		e.Count++
 	default:
 		sample := o.sample(programs)
@@ -215,6 +226,11 @@ func (s *sampler) count(e *sampledEntry, key statementKey, values uint64, o *off
 		s.size += sample.jsonSize()
 		s.known[key] = struct{}{}
 	}
+}
+
+func (e *Sampled) wants(shape statement.Shape) bool {
+	known := slices.ContainsFunc(e.Samples, func(s Sample) bool { return s.Shape == shape })
+	return len(e.Samples) < samplesPerStatement || (!known && len(e.Samples) < shapesPerStatement)
 }
 
 func validText(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }
@@ -235,9 +251,9 @@ func jsonSize(text string) int {
 
 // jsonSize returns an upper bound for the size of the sample as JSON, which encodes bytes in base64.
 func (s *Sample) jsonSize() int {
-	const overhead = 100
+	const overhead = 150
 	const perSetting, perParam = 8, 56
-	size := overhead + jsonSize(s.Why) + jsonSize(s.User) + len(s.Text)*4/3
+	size := overhead + jsonSize(s.Why) + jsonSize(s.StandIn) + jsonSize(s.User) + len(s.Text)*4/3
 	for _, setting := range s.Settings {
 		size += perSetting + len(setting)*4/3
 	}

@@ -196,7 +196,7 @@ func checkUses(s sampledSession, writes bool) {
 		"SELECT @@version":                                                             RunOnly,
 		"SELECT n FROM sample_clock":                                                   RunOnly,
 		"SELECT COUNT(*) FROM information_schema.ENGINES":                              RunOnly,
-		"SELECT v FROM k WHERE id = @a":                                                Explain,
+		"SELECT v FROM k WHERE id = @a":                                                RunOnly,
 		"SELECT v FROM k LOCK IN SHARE MODE":                                           Explain,
 		"SELECT v FROM k FOR SHARE":                                                    Explain,
 		"SELECT 1 INTO @a":                                                             Explain,
@@ -209,8 +209,11 @@ func checkUses(s sampledSession, writes bool) {
 		"SELECT substr ()":                                                             Prepare,
 		"SELECT f FROM sample_nested":                                                  Prepare,
 		"SELECT 7 /*!99999 , SLEEP(0) */":                                              Prepare,
-		"DO 1":                                                                         Prepare,
-		"SHOW TABLES":                                                                  Prepare,
+		"DO 1":                                                                         Explain,
+		"SHOW TABLES":                                                                  RunOnly,
+		"EXPLAIN SELECT v FROM k":                                                      RunOnly,
+		"EXPLAIN SELECT sample_f()":                                                    Prepare,
+		"EXPLAIN ANALYZE SELECT 1":                                                     Prepare,
 	}
 	if writes {
 		maps.Copy(want, map[string]Use{
@@ -245,25 +248,38 @@ func checkSkipped(s sampledSession) {
 	}
 	s.take()
 	s.exec("SELECT 1;DO 2;SET time_zone = '+01:00';SELECT v FROM k")
-	check(map[string]string{"SELECT 1": "run", "DO 2": "prepare", "SET time_zone = '+01:00'": "prepare", "select v from k": skipSettings})
+	check(map[string]string{"SELECT 1": "run", "DO 2": "explain", "SET time_zone = '+01:00'": "prepare", "SELECT v FROM k": "prepare"})
 
 	s.exec("CREATE TEMPORARY TABLE scratch (a INT)")
 	s.take()
 	s.exec("SELECT a FROM scratch")
 	s.exec("SELECT v FROM k")
-	check(map[string]string{"select a from scratch": skipTemporary, "SELECT v FROM k": "run"})
+	check(map[string]string{"SELECT a FROM scratch": "prepare", "SELECT v FROM k": "run"})
 
 	s.exec("SET @p = 'secret'")
 	s.exec("SELECT AES_ENCRYPT('a', 'secret')")
 	_, _ = s.conn.ExecContext(s.t.Context(), "ALTER USER a IDENTIFIED BY secret")
-	check(map[string]string{"set @? = ?": skipSecret, "select aes_encrypt ( ? , ? )": skipSecret, "": skipFailed})
+	check(map[string]string{"SET @p = '11'": "explain", "SELECT AES_ENCRYPT('11', '11')": "prepare", "": SkipFailed})
 
 	s.exec("PREPARE b FROM 'SELECT 6 + ?'")
 	s.take()
 	s.exec("EXECUTE b USING @p")
 	s.exec("SELECT LENGTH(?)", strings.Repeat("x", maxSampledCommand))
 	s.exec("SELECT '" + strings.Repeat("x", maxSampledCommand) + "'")
-	check(map[string]string{"SELECT 6 + ?": "prepare", "SELECT LENGTH(?)": "prepare", "": skipLong})
+	check(map[string]string{"SELECT 6 + ?": "prepare", "SELECT LENGTH(?)": "prepare", "SELECT '11'": "run_only"})
+
+	s.exec("SELECT 1 IN (" + strings.Repeat("2, 'a', ", maxSampledCommand/8) + "3)")
+	check(map[string]string{"SELECT 1 IN (2, 'a', 3)": "run_only"})
+
+	for _, literal := range []string{"'a'", "'b'", "'c'", "'d'", "5", "6"} {
+		s.exec("DO HEX(" + literal + ")")
+	}
+	check(map[string]string{"DO HEX('a')": "explain", "DO HEX('b')": "explain", "DO HEX('c')": "explain", "DO HEX(5)": "explain"})
+
+	s.exec("SELECT AES_ENCRYPT(0x736563, ?) /* secret */", "secret")
+	if got := s.only().Samples[0]; len(got.Params) > 0 || string(got.Text) != "SELECT AES_ENCRYPT(0x31, ?)" {
+		s.t.Errorf("a key has left its session: %+v", got)
+	}
 }
 
 // noPrograms is the catalog of a server without stored programs.
@@ -304,7 +320,7 @@ func TestSamplesAreBounded(t *testing.T) {
 		if len(covered) != statements {
 			t.Errorf("%d of %d statements have a sample", len(covered), statements)
 		}
-		p.sampler.skip(skipFailed)
+		p.sampler.skip(SkipFailed)
 		time.Sleep(2 * time.Minute)
 		if p.sampler.on.Load() || p.TakeSamples(0) != nil {
 			t.Error("sampling has outlasted its lease")

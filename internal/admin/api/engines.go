@@ -16,6 +16,8 @@ type MemberEngine struct {
 	Member  paxos.NodeID `json:"member"`
 	Running string       `json:"runs"`
 	Next    string       `json:"next"`
+	// NewBuild is set if Next is the running release in another build, such as one with updated libraries.
+	NewBuild bool `json:"new_build,omitempty"`
 	// Latest is the MySQL release that an upgrade to a later series would select. Older PhxSQL
 	// releases omit this field.
 	Latest string `json:"latest,omitempty"`
@@ -65,6 +67,8 @@ type EngineReport struct {
 	Running  string          `json:"runs"`
 	Release  string          `json:"release"`
 	Findings []EngineFinding `json:"findings"`
+	// Notes names the objects that are affected only for some statements or data. They do not prevent an upgrade.
+	Notes []EngineFinding `json:"notes,omitempty"`
 }
 
 // EngineFinding is a known defect or incompatibility of MySQL, with what it affects.

@@ -102,7 +102,9 @@ const (
 type Rehearsal struct {
 	ID    string         `json:"id"`
 	Phase RehearsalPhase `json:"phase"`
-	// Verdict covers Check, Failure, Interrupted and Report.
+	// Progress says how far the phase has come, if that is known.
+	Progress string `json:"progress,omitempty"`
+	// Verdict covers Check, Failure, Interrupted, Incomplete and Report.
 	Verdict RehearsalVerdict `json:"verdict"`
 	// Member runs the rehearsal, and Host is its name.
 	Member paxos.NodeID `json:"member"`

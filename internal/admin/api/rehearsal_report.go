@@ -6,9 +6,13 @@ import "github.com/phxsql/phxsql/internal/platform/rowdata"
 // current MySQL build, and the candidate. A statement is a fingerprint in one default database.
 type RehearsalReport struct {
 	Verdict RehearsalVerdict `json:"verdict"`
+	// Open has the reasons why the rehearsal cannot pass even without differences.
+	Open []string `json:"open,omitempty"`
 	// BaselineVersion and CandidateVersion are empty before the first round.
 	BaselineVersion  string `json:"baseline_version,omitempty"`
 	CandidateVersion string `json:"candidate_version,omitempty"`
+	// Variables lists the global variables that differ and affect applications. They do not change the verdict.
+	Variables []RehearsalVariable `json:"variables,omitempty"`
 	// Total counts all traffic that was seen, and Different the part of it that has a difference.
 	Total     RehearsalCount `json:"total"`
 	Different RehearsalCount `json:"different"`
@@ -19,17 +23,43 @@ type RehearsalReport struct {
 	Omitted    int                  `json:"omitted,omitempty"`
 }
 
+// RehearsalVariable is a system variable, or a flag of optimizer_switch. A server that lacks it has the value "(absent)".
+type RehearsalVariable struct {
+	Name      string `json:"name"`
+	Baseline  string `json:"baseline"`
+	Candidate string `json:"candidate"`
+}
+
+// RehearsalGap is something that was left unchecked for executions of a statement. It has no values.
+type RehearsalGap struct {
+	What RehearsalAspect `json:"what"`
+	Why  string          `json:"why"`
+	// Open is set if the gap keeps the rehearsal from passing.
+	Open bool `json:"open,omitempty"`
+}
+
+// RehearsalAspect is a part of a statement's behavior.
+type RehearsalAspect string
+
+// The aspects, from the largest to the smallest.
+const (
+	AspectAll       RehearsalAspect = "everything"
+	AspectExecution RehearsalAspect = "execution"
+	AspectResults   RehearsalAspect = "results"
+	AspectEffects   RehearsalAspect = "effects" // storing values, triggers and locks
+	AspectValues    RehearsalAspect = "values"  // other literals or parameters than those of the samples
+)
+
 // RehearsalVerdict is the outcome of a rehearsal.
 type RehearsalVerdict string
 
 // The verdicts.
 const (
-	// RehearsalPassed means that the statements that were checked have no difference.
+	// RehearsalPassed means that no statement has a difference, and that each was compared, or is listed with its gaps.
 	RehearsalPassed RehearsalVerdict = "passed"
 	// RehearsalDiffers means that a statement has a difference.
 	RehearsalDiffers RehearsalVerdict = "differs"
-	// RehearsalInconclusive means that no results were compared, that a statement has not had its first
-	// check, that undetermined results differ between two builds, or that a difference could be neither confirmed nor ruled out.
+	// RehearsalInconclusive means that too much was left unchecked; see RehearsalReport.Open.
 	RehearsalInconclusive RehearsalVerdict = "inconclusive"
 )
 
@@ -68,6 +98,8 @@ type RehearsedStatement struct {
 	Depth      RehearsalDepth `json:"depth"`
 	// Reason says why the check was not deeper.
 	Reason string `json:"reason,omitempty"`
+	// Gaps lists what was left unchecked in any execution. Depth is that of the most thorough check.
+	Gaps []RehearsalGap `json:"gaps,omitempty"`
 	// Undetermined is set if results have differed in a way that the statement allows on any server.
 	Undetermined bool `json:"undetermined,omitempty"`
 	// Samples is the number of executions that were checked.
@@ -93,6 +125,8 @@ const (
 	DiffersInPlan    RehearsalDifferenceKind = "plan"
 	DiffersInTime    RehearsalDifferenceKind = "time"
 	DiffersInWarning RehearsalDifferenceKind = "warning"
+	// DiffersByDefect is for a statement that was not run, and in which the table of defects has found a known change.
+	DiffersByDefect RehearsalDifferenceKind = "defect"
 )
 
 // RehearsalDifference is one way in which a statement behaves differently on the candidate.

@@ -41,8 +41,10 @@ func RepetitionOf(first sqltext.Token, lexer sqltext.Lexer, schema string) Repet
 		switch {
 		case t.Is("(") && !inTarget && mayBeName(previous) && !second.Is("as"):
 			r.noteCall(previous, second.Is("."), lexer)
+		case t.Is("@") && previous.Is("into"):
+			r.Restrict(MustNotRun, "it has an INTO clause")
 		case t.Is("@"):
-			r.Restrict(MustNotRun, "it uses a user variable")
+			r.Restrict(Varies, "it uses a user variable")
 		case t.Is("@@"):
 			r.Restrict(Varies, "it reads a system variable")
 		case t.Is(".") && mayBeName(previous):
@@ -177,7 +179,7 @@ func repetitionOfProgram(view bool, text string, mode sqltext.Mode, head int) Ef
 var RepeatedSettings = strings.Fields(`sql_mode time_zone lc_time_names default_week_format div_precision_increment
 	group_concat_max_len max_sort_length cte_max_recursion_depth windowing_use_high_precision optimizer_switch
 	optimizer_search_depth optimizer_prune_level eq_range_index_dive_limit range_optimizer_max_mem_size
-	sort_buffer_size join_buffer_size tmp_table_size max_heap_table_size`)
+	sort_buffer_size join_buffer_size tmp_table_size max_heap_table_size explain_format`)
 
 var charsetSettings = []string{"names", "character_set_client", "character_set_connection", "character_set_results", "collation_connection"}
 

@@ -178,6 +178,7 @@ func TestRehearseUpgrade(t *testing.T) {
 	nodes := s.cluster.Nodes
 	ports := []string{nodes[0].Split, nodes[1].RW, nodes[2].RW, nodes[2].RO} // the UPDATE is the second plant
 	s.requireOnly(s.rehearse(later, 4, plants, ports...), plants)
+	s.rehearse(later, 0, nil, ports...) // the applications alone pass
 	if control := s.rehearse(same, 0, plants, ports...); control.Different.Statements > 0 {
 		t.Errorf("the same build has %d differences", control.Different.Statements)
 	}

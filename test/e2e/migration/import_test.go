@@ -64,7 +64,7 @@ func TestImportWithOneCommand(t *testing.T) {
 	fixture.RepeatQuery(t, fixture.OpenAs(t, c.Nodes[0].RW, "joe", "secret-2"), "SELECT COUNT(*), SUM(n) FROM shop.orders WHERE n <> ?")
 	fixture.JoinNode(t, c, 2, "1 voter, 2 voter") // a cluster has no master during an import, so the new node's rows are compared with the leader's rows
 	rehearsal.AwaitCompared(ctx, "orders", 3)
-	rehearsal.Await(ctx, "a report without differences", func(r api.Rehearsal) bool { return r.Verdict == api.RehearsalPassed })
+	rehearsal.Await(ctx, "a report without differences", func(r api.Rehearsal) bool { return r.Report.Verdict == api.RehearsalPassed })
 	fixture.ExecUnlogged(t, ctx, c.Nodes[0], "UPDATE shop.orders SET n = 4711 WHERE id = 5", "DELETE FROM shop.orders WHERE id = 7")
 	const differs = "shop.orders: 2 rows: id = 5; id = 7"
 	awaitSourceComparison(t, ctx, c, differs)

@@ -16,6 +16,7 @@ const pageSize = 50;
 const keyOf = (s: Statement) => `${s.digest} ${s.schema}`;
 const toneOf = (verdict: string): Tone => (verdict === "passed" ? "good" : verdict === "differs" ? "bad" : "warn");
 const ratioOf = (s: Statement) => (s.time_ratio ? `${s.time_ratio.toFixed(1)}×` : "");
+const aspectsOf = (s: Statement) => [...new Set(s.gaps?.map((g) => term("rehearsalAspect", g.what)))].join(", ");
 
 /** Never rounds a part to nothing or to the whole. */
 function shareOf(part: number, whole: number): string {
@@ -39,6 +40,7 @@ export function Rehearsal() {
           <>
             <Summary rehearsal={r} />
             <Findings check={r.check} />
+            <Variables report={r.report} />
             <Statements report={r.report} />
             <Coverage report={r.report} />
           </>
@@ -68,9 +70,14 @@ function Summary({ rehearsal: r }: { rehearsal: Schema["Rehearsal"] }) {
         </p>
       )}
       <Incomplete reasons={r.incomplete} serious />
+      {r.report.open?.map((reason) => (
+        <p key={reason} class="notice warn" lang="en">
+          {visible(reason)}
+        </p>
+      ))}
       <Facts
         items={[
-          [t("rehearsalPhase"), term("rehearsalPhase", r.phase)],
+          [t("rehearsalPhase"), [term("rehearsalPhase", r.phase), r.progress].filter(Boolean).join(" · ")],
           [t("member"), r.host],
           [t("time"), `${dateTime(r.began)} – ${r.ended ? dateTime(r.ended) : ""}`],
           [t("baseline"), [r.report.baseline_version, r.source].filter(Boolean).join(" · ")],
@@ -86,6 +93,7 @@ function Summary({ rehearsal: r }: { rehearsal: Schema["Rehearsal"] }) {
 function Findings({ check }: { check?: Schema["EngineCheck"] }) {
   const rows = [
     ...(check?.cluster?.findings ?? []).filter((f) => f.new),
+    ...(check?.cluster?.notes ?? []).map((f) => ({ ...f, name: `note ${f.name}`, summary: `note: ${f.summary}` })),
     ...(check?.probes ?? [])
       .filter((p) => p.verdict === "unexpected")
       .map((p) => ({ name: p.name, summary: p.summary, remedy: "", affected: [] })),
@@ -100,6 +108,24 @@ function Findings({ check }: { check?: Schema["EngineCheck"] }) {
           <p>{f.remedy}</p>
         </div>
       ))}
+    </Panel>
+  );
+}
+
+function Variables({ report: { variables = [] } }: { report: Report }) {
+  if (variables.length === 0) return null;
+  return (
+    <Panel title={t("rehearsalVariables")}>
+      <Table
+        cards
+        rows={variables}
+        keyOf={(v) => v.name}
+        columns={[
+          { title: t("rehearsalVariable"), heads: true, cell: (v) => v.name },
+          { title: t("baseline"), cell: (v) => visible(v.baseline) },
+          { title: t("candidate"), cell: (v) => visible(v.candidate) },
+        ]}
+      />
     </Panel>
   );
 }
@@ -127,6 +153,7 @@ function Statements({ report: { statements = [], omitted = 0 } }: { report: Repo
           },
           { title: t("rehearsalDifferences"), kind: "tight", cell: (s) => <Kinds statement={s} /> },
           { title: t("rehearsalDepth"), kind: "tight", cell: (s) => term("rehearsalDepth", s.depth) },
+          { title: t("rehearsalGaps"), kind: "tight", cell: aspectsOf },
           { title: t("rehearsalRatio"), kind: "number", cell: ratioOf },
           { title: t("executions"), kind: "number", cell: (s) => count(s.executions) },
         ]}
@@ -152,6 +179,7 @@ function Kinds({ statement: s }: { statement: Statement }) {
         </Badge>
       ))}
       {s.other_plan && <Badge tone="info">{t("rehearsalOtherPlan")}</Badge>}
+      {s.gaps?.some((g) => g.open) && <Badge tone="warn">{t("rehearsalOpen")}</Badge>}
     </span>
   );
 }
@@ -165,7 +193,7 @@ function Details({ statement: s, onClose }: { statement: Statement; onClose: () 
         items={[
           [t("schema"), visible(s.schema ?? "", true)],
           [t("rehearsalDepth"), term("rehearsalDepth", s.depth)],
-          [t("rehearsalWhy"), s.reason],
+          [t("rehearsalWhy"), s.gaps ? "" : s.reason],
           [t("baseline"), seconds(s.baseline_seconds)],
           [t("candidate"), seconds(s.candidate_seconds)],
           [t("rehearsalRatio"), ratioOf(s)],
@@ -175,6 +203,13 @@ function Details({ statement: s, onClose }: { statement: Statement; onClose: () 
         <Difference key={d.kind} title={term("rehearsalKind", d.kind)} difference={d} />
       ))}
       {s.other_plan && <Difference title={t("rehearsalOtherPlan")} difference={s.other_plan} />}
+      {s.gaps && <h3>{t("rehearsalGaps")}</h3>}
+      {s.gaps?.map((g) => (
+        <p key={`${g.what} ${g.why} ${g.open}`}>
+          <Badge tone={g.open ? "warn" : "info"}>{term("rehearsalAspect", g.what)}</Badge>{" "}
+          <span lang="en">{visible(g.why)}</span>
+        </p>
+      ))}
     </Dialog>
   );
 }

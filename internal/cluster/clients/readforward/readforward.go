@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -79,6 +80,8 @@ type Options struct {
 	Proxy   *proxy.Proxy
 	Peers   *peers.Peers
 	Members func() paxos.Members
+	// Release returns this node's MySQL release, or "" for a witness.
+	Release func() string
 	// Mode returns the value of config.ForwardKey, or config.ForwardNever while the node starts or stops.
 	Mode func() string
 	// IsMaster reports whether this node serves clients as the master.
@@ -178,7 +181,14 @@ func (f *Forwarder) targets() (targets []readTarget) {
 			targets = append(targets, readTarget{m.ID, an.Member.ROAddr, tierSilent})
 		}
 	}
-	return targets
+	return slices.DeleteFunc(targets, f.runsEarlierSeries)
+}
+
+// runsEarlierSeries reports whether this node has been upgraded before a target. Its port is then the place to test the
+// later series, which the target must not answer for.
+func (f *Forwarder) runsEarlierSeries(t readTarget) bool {
+	an, _, _ := f.o.Peers.Get(t.id, time.Now())
+	return install.NewerSeries(f.o.Release(), an.Member.Engine.Version)
 }
 
 // silent reports whether this node's agent has lost contact with another member.

@@ -18,24 +18,25 @@ func (r *Restarter) ownEngine(ctx context.Context) api.MemberEngine {
 	if e.Running == "" {
 		return e
 	}
-	var err error
-	if e.Next, e.Latest, err = r.installed(ctx); err != nil {
+	if err := r.addInstalled(ctx, &e); err != nil {
 		e.Problem = err.Error()
 	}
 	return e
 }
 
-func (r *Restarter) installed(ctx context.Context) (next, latest string, err error) {
+func (r *Restarter) addInstalled(ctx context.Context, e *api.MemberEngine) error {
 	c, err := r.o.Config()
 	if err != nil {
-		return "", "", err
+		return err
 	}
 	in, err := c.FindEngine(ctx)
 	if err != nil {
-		return "", "", err
+		return err
 	}
 	upgrade, err := c.FindUpgrade(ctx)
-	return in.Version.Release(), upgrade.Version.Release(), err
+	e.Next, e.Latest = in.Version.Release(), upgrade.Version.Release()
+	e.NewBuild = e.Next == e.Running && !in.SameProgram(*r.install.Load())
+	return err
 }
 
 // AllowSeries permits a member to upgrade to a later MySQL series at its next restart. It can be

@@ -81,6 +81,9 @@ func (r *Restarter) onFindings(ctx context.Context, _ paxos.NodeID, q api.Engine
 		report.Findings = append(report.Findings,
 			api.EngineFinding{Name: f.Name, Summary: f.Summary, Remedy: f.Remedy, New: !f.Affects(r.o.Runs()), Affected: f.Affected})
 	}
+	for _, f := range inventory.Notes(target) {
+		report.Notes = append(report.Notes, api.EngineFinding{Name: f.Name, Summary: f.Summary, Remedy: f.Remedy, New: true, Affected: f.Affected})
+	}
 	return report, nil
 }
 

@@ -78,7 +78,7 @@ func (r *Restarter) copyForTrial(ctx context.Context, t *Trial) (mysqld.Config, 
 	later.BufferPool = trialBufferPool
 	later.MaxConnections = trialConnections
 	later.FullTextRebuildLimit = 1 // nobody searches the copy
-	return t.Copy(ctx, later)
+	return t.Copy(ctx, later, func(int64) {})
 }
 
 // Trial is the exclusive use of the directory in which a member runs a second server. The directory is also
@@ -116,7 +116,7 @@ func (t *Trial) Reserve(purpose string) error {
 func (t *Trial) CheckSpace() error { return t.r.o.Space.CheckFloor(t.Dir()) }
 
 // Copy clones the member's data for a second server, and returns that server's configuration with the directory.
-func (t *Trial) Copy(ctx context.Context, second mysqld.Config) (mysqld.Config, error) {
+func (t *Trial) Copy(ctx context.Context, second mysqld.Config, progress func(bytes int64)) (mysqld.Config, error) {
 	o := &t.r.o
 	second.Dir = t.Dir()
 	end, err := o.Settle(ctx)
@@ -124,7 +124,7 @@ func (t *Trial) Copy(ctx context.Context, second mysqld.Config) (mysqld.Config, 
 		return second, err
 	}
 	defer end()
-	return second, o.Server.Clones.CopyTo(second, func(dir string) error { return o.Clone(ctx, dir, func(int64) {}) })
+	return second, o.Server.Clones.CopyTo(second, func(dir string) error { return o.Clone(ctx, dir, progress) })
 }
 
 // KeepLog moves the second server's error log out of the directory, and says where it is.
@@ -132,6 +132,9 @@ func (t *Trial) KeepLog() string {
 	kept := t.Dir() + ".log"
 	if err := os.Rename(t.Dir()+"/error.log", kept); err != nil {
 		return "the server has left no error log"
+	}
+	if _, err := mysqld.MaskErrorLog(kept, 0); err != nil {
+		return "the error log " + kept + " on the member's machine may contain password hashes: " + err.Error()
 	}
 	return "the error log was moved to " + kept + " on the member's machine"
 }

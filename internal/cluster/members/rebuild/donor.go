@@ -228,11 +228,15 @@ func chooseDonor(offers []offer, version string, failures map[paxos.NodeID]int) 
 			best = o
 		}
 	}
-	if best.Node == 0 {
-		return best, hint.Add(fmt.Errorf("no member is available as a donor: %s", strings.Join(why, "; ")),
-			"retried automatically; at least one other member must be healthy")
+	if best.Node != 0 {
+		return best, nil
 	}
-	return best, nil
+	next := "retried automatically; at least one other member must be healthy"
+	if !slices.ContainsFunc(offers, func(o offer) bool { return !o.Lacks && !install.NewerSeries(version, o.Version) }) &&
+		slices.ContainsFunc(offers, func(o offer) bool { return o.Master }) {
+		next = "return this member to the master's series with 'phxsql engine upgrade --put-back NAME'"
+	}
+	return best, hint.Add(fmt.Errorf("no member is available as a donor: %s", strings.Join(why, "; ")), next)
 }
 
 // before reports whether o is a better offer than b.

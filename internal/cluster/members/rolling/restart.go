@@ -3,6 +3,7 @@
 package rolling
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -214,6 +215,7 @@ func checkQuorum(st api.Status, todo []api.MemberStatus) error {
 // done. A member that an interrupted run has left draining is the first.
 func restartOrder(st api.Status) ([]api.MemberStatus, error) {
 	var bad []string
+	next := "see the problems in 'phxsql status'"
 	var todo []api.MemberStatus
 	var master *api.MemberStatus
 	for i, m := range st.Members {
@@ -227,12 +229,13 @@ func restartOrder(st api.Status) ([]api.MemberStatus, error) {
 				state = "unreachable"
 			}
 			bad = append(bad, m.DisplayName()+" is "+state)
+			next = cmp.Or(putBackHint(st, m), next)
 		}
 		todo = append(todo, m)
 	}
 	if len(bad) > 0 {
 		return nil, api.Refused("not_well", "the cluster is not healthy: "+strings.Join(bad, ", "),
-			"see the problems in 'phxsql status'; repeat the command when the cluster is healthy")
+			next+"; repeat the command when the cluster is healthy")
 	}
 	if master == nil {
 		return nil, api.Refused(problem.NoMaster, "the cluster has no master", "see the problems in 'phxsql status'")

@@ -92,6 +92,7 @@ func TestUpgradePlanSelectsMembersOrRefusesUpgrade(t *testing.T) {
 	}{
 		{"nothing new", Upgrade{}, two("9.7.4", "9.7.4", "9.7.4", "9.7.4"), nil, ""},
 		{"a patch", Upgrade{}, two("9.7.4", "9.7.5", "9.7.4", "9.7.5"), []paxos.NodeID{1, 2}, ""},
+		{"new libraries", Upgrade{}, []api.MemberEngine{{Member: 2, Running: "9.7.4", Next: "9.7.4", NewBuild: true}}, []paxos.NodeID{2}, ""},
 		{"the rest of an upgrade", Upgrade{NewSeries: true}, two("8.4.2", "9.7.4", "9.7.4", "9.7.4"), []paxos.NodeID{1}, ""},
 		{"a series", Upgrade{}, two("8.4.2", "9.7.4", "8.4.2", "9.7.4"), nil, "new_series"},
 		{"a series that is wanted", Upgrade{NewSeries: true}, two("8.4.2", "9.7.4", "8.4.2", "9.7.4"), []paxos.NodeID{1, 2}, ""},

@@ -12,7 +12,7 @@ import (
 )
 
 // Upgrade restarts members to upgrade their MySQL. A member is restarted if its machine has a MySQL
-// release installed that is newer than the running release.
+// release installed that is newer than the running release, or another build of that release.
 type Upgrade struct {
 	Options
 	First     string // name or ID of the only member to upgrade; empty for all
@@ -50,7 +50,11 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 		if install.NewerSeries(e.Next, e.Running) {
 			r.series[e.Member] = &seriesChange{from: e.Running, to: e.Next, acceptUnresolved: slices.Contains(u.Accept, Unresolved)}
 		}
-		fmt.Fprintf(u.Out, "%s: MySQL %s -> %s\n", st.NameOf(e.Member), e.Running, e.Next)
+		next := e.Next
+		if next == e.Running {
+			next = "another build of " + next
+		}
+		fmt.Fprintf(u.Out, "%s: MySQL %s -> %s\n", st.NameOf(e.Member), e.Running, next)
 	}
 	if len(r.series) == 0 {
 		_, err = r.run(ctx)
@@ -61,6 +65,9 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	}
 	if _, err := r.run(ctx); err != nil {
 		return err
+	}
+	if m, err := api.FindMember(st.Members, u.First); u.First != "" && err == nil {
+		fmt.Fprintf(u.Out, "test MySQL %s on the read-only port %s; on its other ports, the master's series answers\n", todo[0].Next, m.ROAddr)
 	}
 	return r.backUp(ctx)
 }
@@ -138,14 +145,16 @@ func (u *Upgrade) plan(st api.Status, engines []api.MemberEngine) ([]api.MemberE
 		return nil, api.Refused("new_series", "this upgrades to MySQL "+newest+", a later release series: the nodes' data cannot be downgraded",
 			"read its release notes and 'Downgrading' in docs/operate/upgrading.md, then repeat the command with --new-series")
 	}
-	return slices.DeleteFunc(engines, func(e api.MemberEngine) bool { return e.Running == e.Next }), nil
+	return slices.DeleteFunc(engines, func(e api.MemberEngine) bool { return !changesAtRestart(e) }), nil
 }
+
+func changesAtRestart(e api.MemberEngine) bool { return e.Next != e.Running || e.NewBuild }
 
 // selectLatest sets each member's upgrade target to the latest MySQL series that is installed on
 // its machine. There is one exception: without --new-series, selectLatest changes nothing if any
-// member's next restart would already change its release, for example from 8.4.2 to 8.4.3.
+// member's next restart would already change its build, for example from 8.4.2 to 8.4.3.
 func (u *Upgrade) selectLatest(engines []api.MemberEngine) {
-	if !u.NewSeries && slices.ContainsFunc(engines, func(e api.MemberEngine) bool { return e.Next != e.Running }) {
+	if !u.NewSeries && slices.ContainsFunc(engines, changesAtRestart) {
 		return
 	}
 	for i, e := range engines {

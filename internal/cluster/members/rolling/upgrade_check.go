@@ -55,6 +55,7 @@ func (u *Upgrade) prepare(ctx context.Context, r *restarter, st api.Status, engi
 
 // Judge prints what an upgrade would break, and refuses it unless all of that is accepted.
 func (u *Upgrade) Judge(report api.EngineReport) error {
+	PrintNotes(u.Out, report)
 	var refused []string
 	for _, f := range report.Findings {
 		if !f.New {
@@ -89,6 +90,14 @@ func PrintFinding(w io.Writer, f api.EngineFinding) {
 		fmt.Fprintf(w, "    %s\n", api.OneLine(affected))
 	}
 	fmt.Fprintf(w, "    remedy: %s\n", f.Remedy)
+}
+
+// PrintNotes prints the objects that an operator should review.
+func PrintNotes(w io.Writer, report api.EngineReport) {
+	for _, f := range report.Notes {
+		fmt.Fprint(w, "note: ")
+		PrintFinding(w, f)
+	}
 }
 
 // tryOnCopy has a member start the later series on a copy of its data.

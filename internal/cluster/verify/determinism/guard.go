@@ -25,7 +25,7 @@ var plainVerbs = []string{"select", "insert", "update", "delete", "begin", "comm
 
 // Checks implements proxy.Guard.
 func (m *Master) Checks(recognized *sqltext.Script, session *proxy.GuardedSession) bool {
-	return concerns(recognized) || m.needsZone(recognized, session)
+	return concerns(recognized) || m.needsZone(recognized, session) || m.concernsLaterSeries(recognized)
 }
 
 // concerns reports whether the text of a command needs a check in any session.
@@ -141,6 +141,9 @@ func noteDefinitions(session *proxy.GuardedSession, texts, calls []string) {
 
 func (m *Master) admitExecution(ctx context.Context, c *proxy.GuardedCommand, s script) (done func(), err error) {
 	if err := refuseUncertain(c.Script); err != nil {
+		return nil, err
+	}
+	if err := m.admitForLaterSeries(ctx, c, s); err != nil {
 		return nil, err
 	}
 	if err := m.noteSchema(ctx, c, s); err != nil {

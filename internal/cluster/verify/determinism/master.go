@@ -31,6 +31,8 @@ type Options struct {
 	Reported func(connection uint32, name string) proxy.ReportedVariable
 	// LoginOptionsChanged returns when the global value of time_zone or init_connect was last changed.
 	LoginOptionsChanged func() time.Time
+	// Releases, which may be nil, returns the server's MySQL release, and that of a member with a later series, or "".
+	Releases func() (own, later string)
 	// FillsZones reports whether the node itself is using the given connection to load MySQL's time
 	// zone tables.
 	FillsZones func(connection uint32) bool

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/proc"
@@ -140,28 +141,37 @@ func (c *candidate) prepare(ctx context.Context, update func(func(*api.Rehearsal
 		return fmt.Errorf("check the candidate: %w", err)
 	}
 	update(func(r *api.Rehearsal) { r.Check, r.Phase = &check, api.RehearsalCopying })
-	if c.config, err = c.trial.Copy(ctx, c.config); err != nil {
+	progress := func(text string) { update(func(r *api.Rehearsal) { r.Progress = text }) }
+	size, _ := c.host.Server.Data.Size() // Reserve has read it before, and it is only shown
+	copied := func(bytes int64) { progress(display.Size(bytes) + " of about " + display.Size(max(size, bytes))) }
+	if c.config, err = c.trial.Copy(ctx, c.config, copied); err != nil {
 		return err
 	}
-	update(func(r *api.Rehearsal) { r.Phase = api.RehearsalStarting })
+	update(func(r *api.Rehearsal) {
+		r.Phase, r.Progress = api.RehearsalStarting, "step 1 of 3, opening and upgrading the copy"
+	})
 	if err := c.start(ctx); err != nil {
 		return err
 	}
+	progress("step 2 of 3, opening all tables, views and stored programs")
 	complete, err := c.withUnresolved(ctx, check)
 	if err != nil {
 		return fmt.Errorf("check the candidate: %w", err)
 	}
 	update(func(r *api.Rehearsal) { r.Check = &complete })
-	return c.applyBacklog(ctx)
+	return c.applyBacklog(ctx, progress)
 }
 
 // applyBacklog waits until the candidate has the transactions that were committed during the copy and the start.
-func (c *candidate) applyBacklog(ctx context.Context) error {
+func (c *candidate) applyBacklog(ctx context.Context, progress func(string)) error {
 	if err := proc.YieldCPU(c.server.PID()); err != nil {
 		return err
 	}
 	through, executed := c.host.Journal.End()
 	for {
+		if has, err := c.server.ExecutedSet(ctx); err == nil { // advance reports a server that does not respond
+			progress(fmt.Sprintf("step 3 of 3, catching up; transactions left: %d", executed.Minus(has).Count()))
+		}
 		if err := c.feed.advance(ctx, through, executed); !errors.Is(err, errBehind) {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -41,8 +42,8 @@ type Side struct {
 type Limits struct {
 	// Duty is the greatest share of the time during which a round runs. The default is 0.25.
 	Duty float64
-	// Time, Rows and Bytes limit one execution, which is interrupted when it exceeds one of them. The defaults
-	// are 5 seconds, 100,000 rows and 64 MiB.
+	// Time, Rows and Bytes limit one execution. A larger result is not compared, and is read only up to
+	// discardFactor times the limit. The defaults are 5 seconds, 100,000 rows and 64 MiB.
 	Time  time.Duration
 	Rows  int
 	Bytes int
@@ -71,6 +72,7 @@ type Comparison struct {
 	unknown    map[string]uint64 // executions that belong to no entry of statements, by reason
 	keptBytes  int
 	versions   both[string]
+	variables  []api.RehearsalVariable // nil until they have been read; only Run writes it
 }
 
 type statementKey struct{ digest, schema string }
@@ -98,12 +100,19 @@ func (c *Comparison) Add(list []proxy.Sampled) {
 			c.unknown[whyLimit] += countSkipped(c.unknown, in)
 			continue
 		}
-		s.executions += countSkipped(s.skipped, in)
+		executions := countSkipped(s.skipped, in)
+		s.executions += executions
+		if executions > uint64(len(in.Samples))+in.Repeats {
+			s.addGap(gapOfOtherValues)
+		}
 		for _, sample := range in.Samples {
 			// Half of the memory is reserved for the first sample of each statement.
 			room := c.keptBytes < maxKeptBytes/2 || (s.accepted == 0 && c.keptBytes < maxKeptBytes)
-			if room && s.accept(sample, now) {
+			switch {
+			case room && s.accept(sample, now):
 				c.keptBytes += sampleSize(sample)
+			case !slices.Contains(s.values, valuesOf(sample)):
+				s.addGap(gapOfOtherValues)
 			}
 		}
 	}
@@ -145,15 +154,16 @@ func sampleSize(s proxy.Sample) int {
 
 // Pending reports whether Run has work. Without further calls of Add, it becomes false after a limited number of
 // rounds.
-func (c *Comparison) Pending() bool {
+func (c *Comparison) Pending() bool { return c.queued() > 0 }
+
+// queued returns the number of samples whose check has not ended.
+func (c *Comparison) queued() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, s := range c.statements {
-		if len(s.queue) > 0 {
-			return true
-		}
+		n += len(s.queue)
 	}
-	return false
+	return n
 }
 
 // Run waits as long as Limits.Duty requires, and then runs one round of a few seconds. It takes new statements
@@ -175,11 +185,16 @@ func (c *Comparison) Run(ctx context.Context, pair Pair) error {
 	start := time.Now()
 	r := newRoundRun(ctx, round, c.limits, &c.catalog)
 	checks, err := r.run(batch)
+	variables := c.variables
+	if variables == nil && err == nil {
+		variables, err = r.differentVariables()
+	}
 	busy := time.Since(start)
 	c.restUntil = time.Now().Add(max(minRest, time.Duration(float64(busy)*(1/c.limits.Duty-1))))
 
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.variables = variables
 	if len(checks) > 0 {
 		c.versions = both[string]{r.baseline.version, r.candidate.version}
 	}

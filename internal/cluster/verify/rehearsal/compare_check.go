@@ -19,12 +19,13 @@ import (
 type sampleCheck struct {
 	*queuedSample
 	checkOutcome
-	round        *roundRun
-	use          proxy.Use // at most what the sample allows
-	mode         sqltext.Mode
-	tokens       sqltext.Tokens
-	traits       queryTraits
-	needsPrepare bool
+	round          *roundRun
+	use            proxy.Use // at most what the sample allows
+	mode           sqltext.Mode
+	tokens         sqltext.Tokens
+	traits         queryTraits
+	needsPrepare   bool
+	hasUnrunClause bool // the SELECT in its place lacks a part of it
 	// samePlan is set if the plans are known to be equal, and byChance if they differ only because of statistics.
 	samePlan, byChance bool
 	// readsOtherRows is set if equal builds may evaluate expressions for other rows, and so raise other conditions.
@@ -32,13 +33,16 @@ type sampleCheck struct {
 }
 
 type checkOutcome struct {
-	depth        api.RehearsalDepth
-	reason       string // why the depth is not greater
-	repeat       bool   // the obstacle may be gone in another round
-	undetermined bool   // the results differ, but the statement allows that
-	differences  []api.RehearsalDifference
-	otherPlan    *api.RehearsalDifference
-	times        both[time.Duration]
+	depth         api.RehearsalDepth
+	reason        string // why the depth is not greater
+	repeat        bool   // the obstacle may be gone in another round
+	undetermined  bool   // the results differ, but the statement allows that
+	open          bool   // the reason leaves in doubt whether the statement succeeds on the candidate
+	baselineError uint16
+	failedOnce    string // describes an error of the candidate that is not a difference
+	differences   []api.RehearsalDifference
+	otherPlan     *api.RehearsalDifference
+	times         both[time.Duration]
 }
 
 func newSampleCheck(r *roundRun, q *queuedSample) *sampleCheck {
@@ -94,8 +98,13 @@ func (c *sampleCheck) inSnapshots() error {
 		c.needsPrepare = true
 		return nil
 	}
+	if c.use == proxy.Run && c.traits.varies {
+		c.use, c.reason = proxy.RunOnly, whyViewVaries
+	}
 	if c.use != proxy.Explain {
-		return c.run()
+		err := c.run()
+		c.needsPrepare = !c.repeat && depthRank(c.depth) < depthRank(api.DepthRun)
+		return err
 	}
 	err := c.runAsSelect()
 	c.needsPrepare = !c.repeat
@@ -104,8 +113,12 @@ func (c *sampleCheck) inSnapshots() error {
 
 func (c *sampleCheck) run() error {
 	q := c.query(string(c.Text))
-	if err := c.comparePlans(q); err != nil || c.repeat {
-		return err
+	describes := c.tokens.Is(0, "show", "explain", "describe", "desc")
+	q.keepFields = describes
+	if !describes {
+		if err := c.comparePlans(q); err != nil || c.repeat {
+			return err
+		}
 	}
 	got, err := c.executeOnBoth(q)
 	if err != nil {
@@ -117,24 +130,23 @@ func (c *sampleCheck) run() error {
 	}
 	c.depth = api.DepthRun
 	c.compareWarnings(got)
-	if err := c.compareTimes(q, got); err != nil || c.use != proxy.Run {
-		return err
+	large := got.baseline.tooLarge || got.candidate.tooLarge
+	if !describes && !large {
+		if err := c.compareTimes(q, got); err != nil {
+			return err
+		}
 	}
-	return c.compareResults(q, got)
-}
-
-func (c *sampleCheck) prepare() error {
-	if ok, err := c.adopt(); !ok {
-		return err
+	switch old, now := len(got.baseline.columns), len(got.candidate.columns); {
+	case c.use == proxy.Run && !large:
+		return c.compareResults(q, got)
+	case old != now:
+		c.differs(api.DiffersInResult, fmt.Sprintf("%d columns instead of %d", now, old), both[string]{})
+	case large:
+		c.reason = whyTooLarge
+		c.open = got.baseline.tooLarge != got.candidate.tooLarge
+	case c.tokens.Is(0, "show") && c.tokens.Find(0, "variables") > 0:
+		c.compareShownVariable(got)
 	}
-	got, err := c.round.onBoth(func(s *sideSession) (*response, error) { return s.prepareOnly(string(c.Text)) })
-	if err != nil || !c.succeeded(got, "the statement") {
-		return err
-	}
-	if c.depth == api.DepthUnchecked {
-		c.depth = api.DepthPrepared
-	}
-	c.compareWarnings(got)
 	return nil
 }
 
@@ -145,23 +157,38 @@ func (c *sampleCheck) succeeded(got both[*response], what string) bool {
 	}
 	failed := got.candidate
 	switch why := failed.obstacle(); {
+	case failed == got.baseline && (why == "" || why == whyDenied): // the candidate was not asked
+		c.reason, c.baselineError = cmp.Or(why, whyFails), failed.code()
 	case why != "":
-		c.reason, c.repeat = why, why == whyLocked
-	case !got.baseline.ok():
-		c.reason = whyFails
-	case c.readsOtherRows:
-		c.reason = whyOtherRows
+		c.leaveOpen(why)
+		c.repeat = why == whyLocked
+	case c.readsOtherRows, !got.baseline.ok() && c.round.sameOptimizer():
+		c.leaveOpen(whyOtherRows)
 	default:
-		c.reason = whyNewError
-		if c.use == proxy.Run || c.use == proxy.RunOnly || c.depth == api.DepthRun {
-			c.depth = api.DepthRun
-		} else {
-			c.depth = api.DepthPrepared
-		}
-		summary := fmt.Sprintf("%s fails with error %d (%s)", what, failed.failure.Code, failed.failure.State)
-		c.differs(api.DiffersInError, summary, both[string]{candidate: failed.failure.Message})
+		c.noteError(failed, what)
 	}
 	return false
+}
+
+func (c *sampleCheck) leaveOpen(reason string) { c.reason, c.open = reason, true }
+
+// noteError notes that only the candidate fails.
+func (c *sampleCheck) noteError(failed *response, what string) {
+	c.reason = whyNewError
+	if c.use == proxy.Run || c.use == proxy.RunOnly || c.depth == api.DepthRun {
+		c.depth = api.DepthRun
+	} else {
+		c.depth = api.DepthPrepared
+	}
+	summary := fmt.Sprintf("%s fails with error %d (%s)", what, failed.failure.Code, failed.failure.State)
+	c.differs(api.DiffersInError, summary, both[string]{candidate: failed.failure.Message})
+}
+
+// noteFailedRepetition keeps an error of the candidate for a query that has succeeded there before.
+func (c *sampleCheck) noteFailedRepetition(got both[*response]) {
+	if got.baseline.ok() && !got.candidate.ok() && got.candidate.obstacle() == "" {
+		c.failedOnce = fmt.Sprintf("a repetition fails with error %d", got.candidate.code())
+	}
 }
 
 // obstacle returns the reason for a failure that says nothing about the server's build.
@@ -184,7 +211,8 @@ func (r *response) obstacle() string {
 
 // Error codes of the server.
 const (
-	codeWriteFailed = 3
+	codeWriteFailed  = 3
+	codeSubqueryRows = 1242
 )
 
 func (c *sampleCheck) compareWarnings(got both[*response]) {
@@ -229,9 +257,13 @@ func (c *sampleCheck) compareTimes(q sideQuery, first both[*response]) error {
 	spent := c.times.baseline + c.times.candidate
 	for runs := 1; runs < maxRuns && spent < c.round.limits.Time && needsRepeating(c.times, runs); runs++ {
 		got, err := c.executeOnBoth(q)
-		if err != nil || !got.candidate.ok() {
-			c.repeat = isSlower(c.times)
+		if err != nil {
 			return err
+		}
+		if !got.candidate.ok() {
+			c.noteFailedRepetition(got)
+			c.repeat = isSlower(c.times)
+			return nil
 		}
 		c.times.baseline = min(c.times.baseline, got.baseline.elapsed)
 		c.times.candidate = min(c.times.candidate, got.candidate.elapsed)

@@ -23,12 +23,15 @@ type sideQuery struct {
 // keptRows is the number of rows of which a response keeps more than the hash.
 const keptRows = 1000
 
+// discardFactor says how far a result is read beyond its limits, to see whether the statement fails.
+const discardFactor = 10
+
 // response is what a server has returned for a statement.
 type response struct {
 	failure     *wire.Error
 	interrupted string // the reason for which the statement was interrupted
 	longText    bool   // a value is longer than sortedLength
-	tooLarge    bool
+	tooLarge    bool   // rows lacks the end of the result
 	status      uint16
 	warnings    []serverWarning
 	elapsed     time.Duration
@@ -45,6 +48,19 @@ type resultRow struct {
 }
 
 func (r *response) ok() bool { return r.failure == nil && r.interrupted == "" }
+
+// code returns the server's error, or 0 if the statement has succeeded or was interrupted.
+func (r *response) code() uint16 {
+	if r.failure == nil || r.interrupted != "" {
+		return 0
+	}
+	return r.failure.Code
+}
+
+// exceedsLimit reports whether the statement was ended for its time or its size, without an error up to then.
+func (r *response) exceedsLimit() bool {
+	return !r.ok() && (r.obstacle() == whyTooSlow || r.obstacle() == whyTooLarge)
+}
 
 // keepFailure records the error with which the server has refused a statement. It returns any other error.
 func (r *response) keepFailure(err error) error {
@@ -75,11 +91,17 @@ func (r *response) run(s *sideSession, q sideQuery, stop func(reason string), se
 	if err := send(); err != nil {
 		return err
 	}
-	size := 0
+	size, rows := 0, 0
+	exceeds := func(factor int) bool {
+		return size > factor*s.limits.Bytes || rows > factor*max(s.limits.Rows, keptRows)
+	}
 	result, err := s.Conn.ReadResult(func(p []byte, columns []client.Column) error {
-		if size += len(p); size > s.limits.Bytes || len(r.rows) >= max(s.limits.Rows, keptRows) {
-			r.tooLarge = true
+		size += len(p)
+		rows++
+		if exceeds(discardFactor) {
 			stop(whyTooLarge)
+		}
+		if r.tooLarge = exceeds(1); r.tooLarge {
 			return nil
 		}
 		return r.addRow(p, columns, q)

@@ -93,6 +93,7 @@ func (c *sampleCheck) withoutChance(q sideQuery, first both[*response], ordered 
 	case !got.candidate.ok() && ties:
 		return got, whyTies, nil
 	case !got.candidate.ok():
+		c.noteFailedRepetition(got)
 		return got, whyVolatile, nil
 	case sameRows(got, ordered, exactHash):
 		return got, "", nil

@@ -96,17 +96,21 @@ func (c *sampleCheck) endedBy(err error) *sampleCheck {
 	return c
 }
 
-// onBoth calls f for the baseline and, unless it has failed there, for the candidate.
+// onBoth calls f for the baseline and, unless it has failed there, for the candidate. The candidate's response
+// is successful only if both are.
 func (r *roundRun) onBoth(f func(*sideSession) (*response, error)) (out both[*response], err error) {
 	if out.baseline, err = f(r.baseline); err != nil {
 		return out, fmt.Errorf("check a statement on the baseline: %w", err)
 	}
-	if !out.baseline.ok() {
+	if !out.baseline.ok() && !out.baseline.exceedsLimit() {
 		out.candidate = out.baseline
 		return out, nil
 	}
 	if out.candidate, err = f(r.candidate); err != nil {
 		return out, fmt.Errorf("check a statement on the candidate: %w", err)
+	}
+	if !out.baseline.ok() && out.candidate.ok() {
+		out.candidate = out.baseline
 	}
 	return out, nil
 }

@@ -167,10 +167,32 @@ func (s *sideSession) adopt(schema string, settings [][]byte) (*response, error)
 	return &response{}, nil
 }
 
+// clearVariables resets the user variables of a query, which an earlier one may have assigned.
+func (s *sideSession) clearVariables(query string) error {
+	if !strings.Contains(query, "@") {
+		return nil
+	}
+	var assignments []string
+	tokens := sqltext.Tokenize(query, s.mode)
+	for i, t := range tokens {
+		if tokens.Is(i-1, "@") && t.Kind != sqltext.Symbol {
+			assignments = append(assignments, "@"+t.Text+" = CAST(NULL AS CHAR)")
+		}
+	}
+	if len(assignments) == 0 {
+		return nil
+	}
+	_, err := s.command("SET " + strings.Join(assignments, ", "))
+	return err
+}
+
 // execute runs a query in the snapshot.
 func (s *sideSession) execute(q sideQuery) (*response, error) {
 	if !s.inSnapshot {
 		return nil, errors.New("the snapshot has ended")
+	}
+	if err := s.clearVariables(q.text); err != nil {
+		return nil, err
 	}
 	return s.guarded(func(r *response, stop func(string)) error { return r.read(s, q, stop) })
 }
@@ -221,9 +243,6 @@ func (s *sideSession) guarded(exchange func(r *response, stop func(reason string
 	}
 	if err := cmp.Or(watchErr, err); err != nil {
 		return nil, err
-	}
-	if r.tooLarge {
-		r.interrupted = whyTooLarge
 	}
 	if s.inSnapshot { // unlike ROLLBACK, this keeps the snapshot
 		return r, s.must("ROLLBACK TO SAVEPOINT unlocked")

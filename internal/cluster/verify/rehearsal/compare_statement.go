@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"cmp"
 	"reflect"
 	"slices"
 	"time"
@@ -9,12 +10,15 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 const (
 	// A statement gets initialSamples at once, and then one for each samplePeriod.
 	initialSamples = 8
 	samplePeriod   = 10 * time.Second
+	// The first sample of a shape is taken at any time, for up to maxShapes.
+	maxShapes = 64
 	// A difference counts when one sample has shown it in this many consecutive rounds without DDL. Two would
 	// not suffice: an ALTER TABLE that has begun before them can end in the second.
 	sightings = 3
@@ -38,10 +42,12 @@ const (
 	whyDenied      = "the account of the rehearsal lacks a privilege"
 	whyResources   = "the candidate lacks memory or disk space"
 	whyOtherRows   = "it fails on the candidate, which has the same build but reads other rows"
-	whyView        = "it uses a view that may call a stored function or read the server's state"
+	whyView        = "it uses a view that may call a stored function"
+	whyViewVaries  = "it uses a view that may not be deterministic"
+	whySometimes   = "on the candidate, but not every time, "
 	whyEngine      = "it reads a table that has no snapshots"
 	whySelect      = "a SELECT of its rows and expressions ran in its place"
-	whyNoSelect    = "it changes data, and has no expression or query to run in its place"
+	whyNoSelect    = "it is not a query, and has no expression or query to run in its place"
 	whySelectFails = "the SELECT of its rows and expressions fails on the baseline"
 	whyOnDuplicate = "its ON DUPLICATE KEY UPDATE clause is only prepared"
 )
@@ -60,16 +66,18 @@ type rehearsed struct {
 
 	queue    []*queuedSample
 	accepted int
-	nextAt   time.Time // when the next sample after the initial ones is accepted
+	shapes   []statement.Shape // of the accepted samples
+	values   []uint64          // see valuesOf; of the first maxShapes accepted samples
+	nextAt   time.Time         // when the next sample after the initial ones is accepted
 
 	samples      int // the number of samples whose check has ended
 	depth        api.RehearsalDepth
 	reason       string
 	undetermined bool // results have differed for a reason that the statement allows
-	repeatable   bool // they have done so although the baseline's result is stable
 	unsettled    bool // a sample was given up, and might have shown a difference
 	timed        int  // the number of samples in times
 	times        both[time.Duration]
+	gaps         []api.RehearsalGap
 	differences  []api.RehearsalDifference // at most one of each kind
 	otherPlan    *api.RehearsalDifference
 }
@@ -79,6 +87,7 @@ type queuedSample struct {
 	proxy.Sample
 	of        *rehearsed
 	attempts  int
+	failure   string                              // the summary of the last error of the candidate
 	suspected map[api.RehearsalDifferenceKind]int // the number of consecutive sightings
 	changes   uint64                              // the baseline's count of DDL after the last sighting
 }
@@ -90,8 +99,14 @@ func newRehearsed(key statementKey, text string) *rehearsed {
 // accept queues a sample, unless the statement has had enough for now.
 func (s *rehearsed) accept(sample proxy.Sample, now time.Time) bool {
 	queued := slices.ContainsFunc(s.queue, func(q *queuedSample) bool { return reflect.DeepEqual(q.Sample, sample) })
-	if queued || len(s.queue) >= initialSamples || (s.accepted >= initialSamples && now.Before(s.nextAt)) {
+	switch {
+	case len(s.shapes) < maxShapes && !slices.Contains(s.shapes, sample.Shape):
+		s.shapes = append(s.shapes, sample.Shape)
+	case queued, len(s.queue) >= initialSamples, s.accepted >= initialSamples && now.Before(s.nextAt):
 		return false
+	}
+	if len(s.values) < maxShapes {
+		s.values = append(s.values, valuesOf(sample))
 	}
 	s.queue = append(s.queue, &queuedSample{Sample: sample, of: s})
 	s.accepted++
@@ -99,11 +114,21 @@ func (s *rehearsed) accept(sample proxy.Sample, now time.Time) bool {
 	return true
 }
 
+// valuesOf returns a hash that is equal for equal executions.
+func valuesOf(s proxy.Sample) uint64 {
+	values := [][]byte{s.Text}
+	for _, p := range s.Params {
+		values = append(values, p.Value)
+	}
+	return hashValues(values) + uint64(s.Shape)
+}
+
 // record takes the outcome of a check. The baseline's count of DDL after the round is changes. It returns by how
 // many bytes the statement has grown.
 func (s *rehearsed) record(c *sampleCheck, changes uint64) (grown int) {
 	q := c.queuedSample
 	q.attempts++
+	q.failure = cmp.Or(summaryOfError(c.differences), c.failedOnce, q.failure)
 	if !c.repeat {
 		grown = s.confirm(c, changes)
 	}
@@ -115,6 +140,7 @@ func (s *rehearsed) record(c *sampleCheck, changes uint64) (grown int) {
 	}
 	s.queue = slices.DeleteFunc(s.queue, func(other *queuedSample) bool { return other == q })
 	s.samples++
+	s.addGapsOf(c)
 	switch {
 	case len(q.suspected) > 0:
 		s.depth, s.reason = api.DepthUnchecked, whyUnconfirmed
@@ -126,7 +152,6 @@ func (s *rehearsed) record(c *sampleCheck, changes uint64) (grown int) {
 	case c.undetermined:
 		s.depth, s.reason = c.depth, c.reason
 		s.undetermined = true
-		s.repeatable = s.repeatable || c.reason != whyVolatile
 	case !s.undetermined && depthRank(c.depth) >= depthRank(s.depth):
 		s.depth, s.reason = c.depth, c.reason
 	}
@@ -170,10 +195,4 @@ func withSample(d api.RehearsalDifference, c *sampleCheck) api.RehearsalDifferen
 	}
 	d.User, d.Sample = c.User, rowdata.Value(sampleScript(c.of.schema, c.Sample, c.mode, c.use == proxy.Run || c.use == proxy.RunOnly))
 	return d
-}
-
-// open reports whether the statement may have a difference that more rounds, or another rehearsal, would show.
-func (s *rehearsed) open() bool {
-	return s.unsettled || (s.samples == 0 && len(s.queue) > 0) ||
-		slices.ContainsFunc(s.queue, func(q *queuedSample) bool { return len(q.suspected) > 0 })
 }

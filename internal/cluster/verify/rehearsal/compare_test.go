@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -85,7 +86,7 @@ func TestComparisonFindsDifferencesBetweenSeries(t *testing.T) {
 			"", compared, ""},
 		{sampleOf(run, `SELECT "nosuch" FROM scores`), "", compared, ""},
 		{sampleOf(proxy.RunOnly, "SELECT RAND(), UUID(), VERSION()"), "", api.DepthRun, ""},
-		{sampleOf(run, "SELECT nosuch FROM scores"), "", api.DepthUnchecked, whyFails},
+		{sampleOf(run, "SELECT nosuch FROM scores"), "", api.DepthUnchecked, "both servers refuse it with error 1054"},
 		{sampleOf(proxy.Prepare, "LOCK TABLES items WRITE"), "", api.DepthPrepared, ""},
 	})
 	if report.Verdict != api.RehearsalDiffers || report.Different.Statements != 19 {
@@ -159,11 +160,19 @@ func TestComparisonOfWritesAndOrderedResults(t *testing.T) {
 		"SELECT SUM(LENGTH(LPAD(name, 30, ''))) FROM items WHERE id < 9",
 		"SELECT owner, GROUP_CONCAT(LPAD(name, 30, '') ORDER BY id SEPARATOR ';') FROM items WHERE id < 4 GROUP BY owner",
 		"SELECT LPAD(name, 30, ''), ROW_NUMBER() OVER (ORDER BY owner, i.id DESC) FROM app.items AS i WHERE id < 4")
-	checkOutcomes(t, p, Limits{}, append(cases,
+	expect(write, "error", api.DepthRun, "SET @x = MD5(5)", "DO MD5(5)")
+	expect(write, "defect", api.DepthExplained, "UPDATE IGNORE items SET owner = (SELECT d FROM digits) WHERE id = 1")
+	expect(proxy.Run, "error", api.DepthRun, "SELECT a.id AS external FROM items a, items b")
+	expect(proxy.RunOnly, "result", api.DepthRun, "EXPLAIN SELECT 1", "SHOW VARIABLES LIKE 'explain_format'", "SHOW VARIABLES LIKE 'innodb_log_file_size'")
+	expect(proxy.RunOnly, "", api.DepthRun, "SHOW VARIABLES", "SHOW VARIABLES LIKE 'version'", "SHOW FULL COLUMNS FROM items", "DESC items")
+	expect(proxy.Prepare, "error", api.DepthPrepared, "SELECT external FROM items JOIN a_temporary_table")
+	expect(proxy.Prepare, "defect", api.DepthPrepared, "SELECT MD5(id), SLEEP(0) FROM items", "CREATE TABLE b (a INT REFERENCES items (id))")
+	expect(proxy.Prepare, "", api.DepthPrepared, "SELECT MD5(name), SLEEP(0) FROM items")
+	checkOutcomes(t, p, Limits{Rows: 10_000}, append(cases,
 		expectedOutcome{sampleOf(write, "UPDATE items SET owner = ?, code = MD5(?) WHERE id = ?", 1, "a", 3), "", compared, whySelect},
-		expectedOutcome{sampleOf(write, "INSERT INTO items (id) VALUES (-1) ON DUPLICATE KEY UPDATE code = MD5(id)"), "", api.DepthRun, whyOnDuplicate},
+		expectedOutcome{sampleOf(write, "INSERT INTO items (id) VALUES (-1) ON DUPLICATE KEY UPDATE code = MD5(id)"), "defect", api.DepthRun, whyOnDuplicate},
 		expectedOutcome{sampleOf(write, "INSERT INTO items SET id = -1, owner = id + 1"), "", api.DepthPrepared, whySelectFails},
-		expectedOutcome{sampleOf(write, "DELETE FROM items WHERE id = @a"), "", api.DepthPrepared, "it uses a user variable"}))
+		expectedOutcome{sampleOf(write, "DELETE FROM items WHERE id = @a"), "", api.DepthRun, "it uses a user variable"}))
 
 	report, _ := checkOutcomes(t, p, Limits{}, []expectedOutcome{
 		{sampleOf(proxy.Run, "SELECT 1"), "", compared, ""},
@@ -171,6 +180,9 @@ func TestComparisonOfWritesAndOrderedResults(t *testing.T) {
 	})
 	if report.Verdict != api.RehearsalInconclusive {
 		t.Errorf("verdict %s, although results differ between two builds", report.Verdict)
+	}
+	if !slices.Contains(report.Variables, api.RehearsalVariable{Name: "explain_format", Baseline: "TRADITIONAL", Candidate: "TREE"}) {
+		t.Errorf("variables: %+v", report.Variables)
 	}
 }
 
@@ -219,8 +231,8 @@ func TestComparisonLeavesServersAlone(t *testing.T) {
 			{sampleOf(proxy.Run, "SELECT * FROM other.items"), "", api.DepthPrepared, whyView},
 			{sampleOf(proxy.Run, "SELECT * FROM calls"), "", api.DepthPrepared, whyEngine},
 			// A wrong classification meets the read-only transaction.
-			{sampleOf(proxy.Run, "DELETE FROM items"), "", api.DepthUnchecked, ""},
-			{sampleOf(proxy.Run, "SELECT writes()"), "", api.DepthUnchecked, whyFails},
+			{sampleOf(proxy.Run, "DELETE FROM items"), "", api.DepthPrepared, ""},
+			{sampleOf(proxy.Run, "SELECT writes()"), "", api.DepthPrepared, whyFails},
 		}
 		if report, _ := checkOutcomes(t, p, Limits{}, cases); report.Verdict != api.RehearsalInconclusive {
 			t.Errorf("verdict %s without any results", report.Verdict)
@@ -240,7 +252,7 @@ func TestComparisonLeavesServersAlone(t *testing.T) {
 		checkOutcomes(t, p, Limits{Time: 300 * time.Millisecond}, []expectedOutcome{{sampleOf(proxy.Run, endless), "", api.DepthExplained, whyTooSlow}})
 		checkOutcomes(t, p, Limits{Rows: 2000, Bytes: 1 << 20}, []expectedOutcome{
 			{sampleOf(proxy.Run, "SELECT a.id FROM items a, items b"), "", api.DepthExplained, whyTooLarge},
-			{sampleOf(proxy.Run, "SELECT REPEAT('x', 500000) FROM digits"), "", api.DepthExplained, whyTooLarge},
+			{sampleOf(proxy.Run, "SELECT REPEAT('x', 500000) FROM digits"), "", api.DepthRun, whyTooLarge},
 			{sampleOf(proxy.Run, "SELECT id FROM items WHERE id < 2000"), "", api.DepthCompared, ""},
 		})
 	})

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -18,6 +19,7 @@ import (
 type queryTraits struct {
 	unsafe       string   // why it must be neither run nor explained
 	undetermined string   // why its result can depend on the plan
+	varies       bool     // a view may read the state of the server or the session
 	picks        bool     // it returns one of several values that compare as equal
 	usesOrder    bool     // an aggregate or window function sees the order of rows
 	stopsEarly   bool     // it may stop reading at some row
@@ -136,7 +138,9 @@ func (n *namedSources) refresh(s *sideSession) error {
 
 func viewTraits(definition string) queryTraits {
 	t := ownTraits(sqltext.Tokenize(definition, sqltext.Mode{}), true)
-	if _, why := statement.ReadOf(definition, sqltext.Mode{}); definition == "" || (why != "" && why != placement.NoTable) {
+	_, why := statement.ReadOf(definition, sqltext.Mode{})
+	t.varies = why != "" && why != placement.NoTable
+	if use, _ := useOf(definition, sqltext.Mode{}, ""); definition == "" || (t.varies && use == proxy.Prepare) {
 		t.unsafe = whyView
 	}
 	return t
@@ -144,7 +148,7 @@ func viewTraits(definition string) queryTraits {
 
 func (t queryTraits) with(other queryTraits) queryTraits {
 	return queryTraits{
-		unsafe: cmp.Or(t.unsafe, other.unsafe), undetermined: cmp.Or(t.undetermined, other.undetermined),
+		unsafe: cmp.Or(t.unsafe, other.unsafe), undetermined: cmp.Or(t.undetermined, other.undetermined), varies: t.varies || other.varies,
 		picks: t.picks || other.picks, groups: t.groups || other.groups, usesOrder: t.usesOrder || other.usesOrder,
 		readsBytes: t.readsBytes || other.readsBytes || (t.sumsBytes && other.picks), sumsBytes: t.sumsBytes,
 		stopsEarly: t.stopsEarly || other.stopsEarly, adds: t.adds || other.adds, names: append(t.names, other.names...),
@@ -213,15 +217,27 @@ func ordersByKey(tokens sqltext.Tokens, key []string) bool {
 }
 
 // hasFloatColumn reports whether the names include a table and one of its floating-point columns.
-func (s *sideSession) hasFloatColumn(names []string) (found bool, err error) {
+func (s *sideSession) hasFloatColumn(names []string) (bool, error) {
+	columns, err := s.columnTypes(names)
+	for _, types := range columns {
+		if slices.Contains(types, "float") || slices.Contains(types, "double") {
+			return true, err
+		}
+	}
+	return false, err
+}
+
+// columnTypes returns the data types of the columns that the names include together with their tables.
+func (s *sideSession) columnTypes(names []string) (map[string][]string, error) {
 	list := make([]string, len(names))
 	for i, name := range names {
 		list[i] = fmt.Sprintf("'%X'", name)
 	}
 	in := " IN (" + strings.Join(list, ", ") + ")"
-	err = s.inspect("SELECT 1 FROM information_schema.columns WHERE data_type IN ('float', 'double') "+
-		"AND HEX(LOWER(table_name))"+in+" AND HEX(LOWER(column_name))"+in+" LIMIT 1", func([]string) { found = true })
-	return found, err
+	types := map[string][]string{}
+	err := s.inspect("SELECT LOWER(column_name), data_type FROM information_schema.columns "+
+		"WHERE HEX(LOWER(table_name))"+in+" AND HEX(LOWER(column_name))"+in, func(row []string) { types[row[0]] = append(types[row[0]], row[1]) })
+	return types, err
 }
 
 // inspect runs a query outside the session. It passes each row to a function, with NULL as an empty string.

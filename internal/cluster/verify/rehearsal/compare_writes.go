@@ -30,6 +30,10 @@ func (c *sampleCheck) runAsSelect() error {
 		c.reason = sample.Why
 		return nil
 	}
+	if sample.StandIn != "" {
+		sample.Use, sample.Why = proxy.RunOnly, sample.StandIn
+	}
+	c.hasUnrunClause = b.onDuplicate
 	read := newSampleCheck(c.round, &queuedSample{Sample: sample, of: c.of})
 	if err := read.inSnapshots(); err != nil {
 		return err
@@ -135,6 +139,9 @@ func (b *selectBuilder) build() bool {
 	switch {
 	case t.Is(verb, "insert", "replace"):
 		return b.fromInsert()
+	case t.Is(verb, "do", "set"):
+		b.out.WriteString("SELECT 1")
+		return b.addValues(1, len(t), t.Is(verb, "set"))
 	case t.Is(verb, "update"):
 		tables := t.Skip(t.Skip(verb+1, "low_priority"), "ignore")
 		set := b.find(tables, "set")

@@ -5,5 +5,5 @@
 // same data in read-only snapshots. Clients never use the candidate, and never wait for it.
 //
 // Only reads are executed. Any other statement is prepared, and at most explained as a SELECT. A statement that
-// was not checked is never reported as equal. See docs/internals/rehearsal.md.
+// was not checked is never reported as equal. See docs/internals/rehearsal-checks.md.
 package rehearsal

@@ -23,8 +23,11 @@ import (
 var (
 	callStart = peers.Declare[api.RehearsalRequest, api.RehearsalStarted]("rehearsal.start") // to the host
 	callGet   = peers.Declare[api.RehearsalQuery, api.Rehearsal]("rehearsal.get")            // the member's latest; its ID is empty if there is none
-	callStop  = peers.Declare[api.RehearsalTarget, api.Rehearsal]("rehearsal.stop")          // to the host; returns when the rehearsal has ended
+	callStop  = peers.Declare[api.RehearsalTarget, api.Rehearsal]("rehearsal.stop")          // to the host; see Host.Stop
 )
+
+// stopWait is shorter than the timeout of the route that stops a rehearsal.
+const stopWait = 90 * time.Second
 
 // Options configures a Host.
 type Options struct {
@@ -278,7 +281,8 @@ func brief(r api.Rehearsal) api.Rehearsal {
 	return r
 }
 
-// Stop ends a rehearsal of any member, and returns its brief form when the candidate and its data are gone.
+// Stop ends a rehearsal of any member, and returns its brief form when the candidate and its data are gone. If
+// the last samples take longer than stopWait, the rehearsal that it returns is still running.
 func (h *Host) Stop(ctx context.Context, t api.RehearsalTarget) (api.Rehearsal, error) {
 	found, err := h.find(ctx, api.RehearsalQuery{ID: t.ID})
 	if err != nil || !running(found) {
@@ -297,6 +301,8 @@ func (h *Host) onStop(ctx context.Context, _ paxos.NodeID, t api.RehearsalTarget
 	r.stop()
 	select {
 	case <-r.done:
+		return brief(r.get()), nil
+	case <-time.After(stopWait):
 		return brief(r.get()), nil
 	case <-ctx.Done():
 		return api.Rehearsal{}, ctx.Err()

@@ -1,18 +1,18 @@
 package rehearsal
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
-	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/members/noderestart"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/panics"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -29,8 +29,8 @@ const (
 	samplingLease = 10 * time.Second
 	// roundPause is the least time between two rounds.
 	roundPause = 500 * time.Millisecond
-	// finishLimit is how long the last samples are checked after the sampling has ended.
-	finishLimit = time.Minute
+	// After the sampling has ended, the last samples are checked until none has been finished for finishLimit.
+	finishLimit = 5 * time.Minute
 	// saveEvery bounds what a crash of the host loses of the report.
 	saveEvery = 10 * time.Second
 	// maxIncomplete limits the lines about members that were not sampled.
@@ -133,14 +133,14 @@ func verdictOf(s *api.Rehearsal) api.RehearsalVerdict {
 	switch {
 	case found:
 		return api.RehearsalDiffers
-	case s.Interrupted != "":
+	case s.Interrupted != "", len(s.Incomplete) > 0:
 		return api.RehearsalInconclusive
 	}
 	return s.Report.Verdict
 }
 
 func setEnded(s *api.Rehearsal, reason error) {
-	s.Phase = api.RehearsalEnded
+	s.Phase, s.Progress = api.RehearsalEnded, ""
 	if _, failed := errors.AsType[candidateError](reason); failed {
 		s.Failure = rowdata.Message(api.OneLine(reason.Error()))
 	} else if !errors.Is(reason, errFinished) {
@@ -223,7 +223,7 @@ func (r *run) compare(ctx context.Context) error {
 			end(err)
 		}
 		close(sampled)
-		_ = retry.Sleep(ctx, finishLimit)
+		r.awaitLastSamples(ctx, c)
 		end(errFinished)
 	})
 	for ctx.Err() == nil {
@@ -243,16 +243,30 @@ func (r *run) compare(ctx context.Context) error {
 	}
 	sampling.Wait()
 	r.publish(ctx, c, nil)
-	if stalled := r.get().Stalled; stalled != "" && c.Pending() && errors.Is(context.Cause(ctx), errFinished) {
-		return errors.New("the last samples were not checked: " + string(stalled))
+	if c.Pending() && errors.Is(context.Cause(ctx), errFinished) {
+		return errors.New("the last samples were not checked: " + cmp.Or(string(r.get().Stalled), "the rounds have made no progress"))
 	}
 	return context.Cause(ctx)
+}
+
+// awaitLastSamples shows the progress of the last rounds. It returns when they have stalled, or when ctx ends.
+func (r *run) awaitLastSamples(ctx context.Context, c *Comparison) {
+	left, since := c.queued(), time.Now()
+	for range retry.Every(ctx, collectEvery) {
+		if n := c.queued(); n < left {
+			left, since = n, time.Now()
+		}
+		if time.Since(since) > finishLimit {
+			return
+		}
+		r.update(func(s *api.Rehearsal) { s.Progress = fmt.Sprintf("samples left: %d", left) })
+	}
 }
 
 // sample collects samples for the duration of the rehearsal, and then turns the sampling off.
 func (r *run) sample(ctx context.Context, c *Comparison) {
 	r.collect(ctx, c, samplingLease)
-	r.update(func(s *api.Rehearsal) { s.Phase = api.RehearsalComparing })
+	r.update(func(s *api.Rehearsal) { s.Phase, s.Progress = api.RehearsalComparing, "" })
 	defer r.collect(context.WithoutCancel(ctx), c, 0)
 	var over <-chan time.Time
 	if r.duration > 0 {
@@ -289,7 +303,7 @@ func (r *run) collect(ctx context.Context, c *Comparison, lease time.Duration) {
 
 // publish shows the outcomes so far, and the error of the latest round.
 func (r *run) publish(ctx context.Context, c *Comparison, stalled error) {
-	report := fit(c.Report(), transport.MaxCall/2)
+	report := c.Report()
 	r.update(func(s *api.Rehearsal) {
 		s.Report = report
 		switch {
@@ -300,19 +314,6 @@ func (r *run) publish(ctx context.Context, c *Comparison, stalled error) {
 			s.Stalled = ""
 		}
 	})
-}
-
-// fit omits the last statements of a report, until the others take at most size bytes as JSON.
-func fit(report api.RehearsalReport, size int) api.RehearsalReport {
-	for i, s := range report.Statements {
-		b, _ := json.Marshal(s) // the type has no values that cannot be encoded
-		if size -= len(b); size < 0 {
-			report.Omitted += len(report.Statements) - i
-			report.Statements = report.Statements[:i]
-			break
-		}
-	}
-	return report
 }
 
 func (r *run) save(s api.Rehearsal) {

@@ -60,6 +60,7 @@ func TestVerdictCoversCheckAndEnd(t *testing.T) {
 	}{
 		{api.Rehearsal{Report: passed, Check: finding(false)}, api.RehearsalPassed},
 		{api.Rehearsal{Report: passed, Check: finding(true)}, api.RehearsalDiffers},
+		{api.Rehearsal{Report: passed, Incomplete: []string{"member 2"}}, api.RehearsalInconclusive},
 		{api.Rehearsal{Report: passed, Failure: "exited"}, api.RehearsalDiffers},
 		{api.Rehearsal{Report: passed, Interrupted: "restarted"}, api.RehearsalInconclusive},
 		{api.Rehearsal{Report: api.RehearsalReport{Verdict: api.RehearsalDiffers}, Interrupted: "restarted"}, api.RehearsalDiffers},
@@ -88,9 +89,8 @@ func TestCandidateLeavesMemoryToHost(t *testing.T) {
 
 func TestLongReportKeepsItsFirstStatements(t *testing.T) {
 	s := api.RehearsedStatement{Text: strings.Repeat("x", 1000)}
-	got := fit(api.RehearsalReport{Statements: []api.RehearsedStatement{s, s, s, s}, Omitted: 1}, 2500)
-	if len(got.Statements) != 2 || got.Omitted != 3 {
-		t.Errorf("%d statements, and %d omitted", len(got.Statements), got.Omitted)
+	if got := mostImportant([]api.RehearsedStatement{s, s, s, s}, 2500); len(got) != 2 {
+		t.Errorf("%d statements", len(got))
 	}
 }
 

@@ -2,30 +2,31 @@ package rehearsal
 
 import (
 	"cmp"
+	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-// A report lists statements until it has maxListed of them, or maxListedBytes of their texts and samples.
-const (
-	maxListed      = 1000
-	maxListedBytes = 2 << 20
-)
+// maxListedBytes limits the statements of a report, as JSON.
+const maxListedBytes = transport.MaxCall * 3 / 4
 
 // Report returns the outcomes so far. Values are only in fields of package rowdata, which the admin API removes
 // for the role viewer.
 func (c *Comparison) Report() api.RehearsalReport {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	r := api.RehearsalReport{BaselineVersion: c.versions.baseline, CandidateVersion: c.versions.candidate}
+	r := api.RehearsalReport{BaselineVersion: c.versions.baseline, CandidateVersion: c.versions.candidate, Variables: c.variables}
 	coverage := coverageCounts{}
 	coverage.addSkipped(c.unknown)
 	var all []api.RehearsedStatement
-	compared, open := false, false
 	for _, s := range c.statements {
 		out := s.report()
+		out.Gaps = s.allGaps(c.versions.baseline == c.versions.candidate)
 		all = append(all, out)
 		coverage.add(out.Depth, out.Reason, api.RehearsalCount{Statements: 1, Executions: s.executions})
 		coverage.addSkipped(s.skipped)
@@ -33,26 +34,43 @@ func (c *Comparison) Report() api.RehearsalReport {
 			r.Different.Statements++
 			r.Different.Executions += out.Executions
 		}
-		compared = compared || out.Depth == api.DepthCompared
-		// Between two builds, nothing shows that chance is the only cause of an undetermined result.
-		open = open || s.open() || (s.repeatable && c.versions.baseline != c.versions.candidate)
 	}
 	r.Coverage = coverage.list()
 	for _, line := range r.Coverage {
 		r.Total.Statements += line.Statements
 		r.Total.Executions += line.Executions
 	}
-	r.Statements = mostImportant(all)
+	r.Statements = mostImportant(all, maxListedBytes)
 	r.Omitted = len(all) - len(r.Statements)
+	r.Open = c.whyOpen(all, all[len(r.Statements):])
 	switch {
 	case r.Different.Statements > 0:
 		r.Verdict = api.RehearsalDiffers
-	case open || !compared:
+	case len(r.Open) > 0:
 		r.Verdict = api.RehearsalInconclusive
 	default:
 		r.Verdict = api.RehearsalPassed
 	}
 	return r
+}
+
+// whyOpen returns the reasons why a report cannot pass. Besides open gaps, those are the gaps that it cannot name.
+func (c *Comparison) whyOpen(all, omitted []api.RehearsedStatement) (reasons []string) {
+	if !slices.ContainsFunc(all, func(s api.RehearsedStatement) bool { return s.Depth == api.DepthCompared }) {
+		reasons = append(reasons, "no results were compared")
+	}
+	if slices.ContainsFunc(all, isOpen) {
+		reasons = append(reasons, "the statements that are marked as open need a test of your own")
+	}
+	if slices.ContainsFunc(omitted, func(s api.RehearsedStatement) bool { return len(s.Gaps) > 0 }) {
+		reasons = append(reasons, "the report has no room for all statements that were not fully checked")
+	}
+	for _, reason := range slices.Sorted(maps.Keys(c.unknown)) {
+		if n := c.unknown[reason]; n > 0 && reason != proxy.SkipFailed {
+			reasons = append(reasons, fmt.Sprintf("a statement was neither checked nor listed, because %s (executions: %d)", reason, n))
+		}
+	}
+	return reasons
 }
 
 func (s *rehearsed) report() api.RehearsedStatement {
@@ -86,17 +104,21 @@ func (s *rehearsed) report() api.RehearsedStatement {
 }
 
 func severity(kind api.RehearsalDifferenceKind) int {
-	kinds := []api.RehearsalDifferenceKind{api.DiffersInWarning, api.DiffersInTime, api.DiffersInPlan, api.DiffersInResult, api.DiffersInError}
+	kinds := []api.RehearsalDifferenceKind{api.DiffersInWarning, api.DiffersInTime, api.DiffersInPlan, api.DiffersInResult, api.DiffersByDefect, api.DiffersInError}
 	return 1 + slices.Index(kinds, kind)
 }
 
-// mostImportant sorts the statements, and returns those that fit into a report.
-func mostImportant(all []api.RehearsedStatement) []api.RehearsedStatement {
+// mostImportant sorts the statements, and returns those that take at most size bytes as JSON.
+func mostImportant(all []api.RehearsedStatement, size int) []api.RehearsedStatement {
 	importance := func(s api.RehearsedStatement) int {
 		switch {
 		case len(s.Differences) > 0:
-			return 1 + severity(s.Differences[0].Kind)
+			return 3 + severity(s.Differences[0].Kind)
+		case isOpen(s):
+			return 3
 		case s.OtherPlan != nil || s.Undetermined:
+			return 2
+		case len(s.Gaps) > 0:
 			return 1
 		}
 		return 0
@@ -105,17 +127,10 @@ func mostImportant(all []api.RehearsedStatement) []api.RehearsedStatement {
 		return cmp.Or(cmp.Compare(importance(b), importance(a)), cmp.Compare(b.Executions, a.Executions), cmp.Compare(a.Text, b.Text),
 			cmp.Compare(a.Schema, b.Schema))
 	})
-	size := 0
 	for i, s := range all {
-		if i == maxListed || size > maxListedBytes {
+		b, _ := json.Marshal(s) // the type has no values that cannot be encoded
+		if size -= len(b); size < 0 {
 			return all[:i]
-		}
-		size += len(s.Text)
-		for _, d := range s.Differences {
-			size += len(d.Sample)
-		}
-		if s.OtherPlan != nil {
-			size += len(s.OtherPlan.Sample)
 		}
 	}
 	return all

@@ -24,14 +24,17 @@ func TestReportAccountsForEveryExecution(t *testing.T) {
 			q.of.record(&sampleCheck{queuedSample: q, checkOutcome: outcome}, 0)
 		}
 	}
+	samples := []proxy.Sample{sampleOf(proxy.Run, "SELECT 1")}
 	add := func(digest string) {
-		c.Add([]proxy.Sampled{{Digest: digest, Count: 10, Skipped: map[string]uint64{"failed": 1}, Samples: []proxy.Sample{sampleOf(proxy.Run, "SELECT 1")}}})
+		c.Add([]proxy.Sampled{{Digest: digest, Count: 10, Skipped: map[string]uint64{proxy.SkipFailed: 1}, Samples: samples}})
 	}
 	verdict(api.RehearsalInconclusive)
-	c.Add([]proxy.Sampled{{Count: 7, Skipped: map[string]uint64{"encrypted": 5}}, {Digest: "skipped", Count: 3, Skipped: map[string]uint64{"failed": 3}}})
+	c.Add([]proxy.Sampled{{Digest: "skipped", Count: 3, Skipped: map[string]uint64{proxy.SkipFailed: 3}}})
 	add("equal")
 	round(checkOutcome{depth: api.DepthCompared})
 	verdict(api.RehearsalPassed)
+	c.Add([]proxy.Sampled{{Count: 7, Skipped: map[string]uint64{"encrypted": 5}}})
+	verdict(api.RehearsalInconclusive)
 	add("different")
 	verdict(api.RehearsalInconclusive)
 	for range sightings {
@@ -45,12 +48,42 @@ func TestReportAccountsForEveryExecution(t *testing.T) {
 	}
 	want := []api.RehearsalCoverage{
 		line(api.DepthCompared, "", 1, 9), line(api.DepthRun, whyNewError, 1, 9),
-		line(api.DepthUnchecked, "encrypted", 0, 5), line(api.DepthUnchecked, "failed", 1, 5), line(api.DepthUnchecked, whyLimit, 0, 2),
+		line(api.DepthUnchecked, "encrypted", 0, 5), line(api.DepthUnchecked, proxy.SkipFailed, 1, 5), line(api.DepthUnchecked, whyLimit, 0, 2),
 	}
 	got := c.Report()
 	if !reflect.DeepEqual(got.Coverage, want) || got.Total != (api.RehearsalCount{Statements: 3, Executions: 30}) ||
 		got.Statements[0].Digest != "different" || c.Pending() {
 		t.Errorf("%+v", got)
+	}
+}
+
+// One compared sample must not hide the other executions of its fingerprint.
+func TestGapsSurviveComparedSample(t *testing.T) {
+	compared := checkOutcome{depth: api.DepthCompared}
+	failed := checkOutcome{depth: api.DepthRun, reason: whyNewError, differences: []api.RehearsalDifference{{Kind: api.DiffersInError, Summary: "fails"}}}
+	for name, test := range map[string]struct {
+		in    proxy.Sampled
+		first checkOutcome
+		gaps  int
+		want  api.RehearsalVerdict
+	}{
+		"repeats":      {proxy.Sampled{Count: 5, Repeats: 3}, compared, 0, api.RehearsalPassed},
+		"other values": {proxy.Sampled{Count: 5}, compared, 1, api.RehearsalPassed},
+		"skipped":      {proxy.Sampled{Count: 3, Skipped: map[string]uint64{"long": 1}}, compared, 1, api.RehearsalInconclusive},
+		"slow":         {proxy.Sampled{Count: 2}, checkOutcome{depth: api.DepthExplained, reason: whyTooSlow, open: true}, 1, api.RehearsalInconclusive},
+		"single error": {proxy.Sampled{Count: 2}, failed, 1, api.RehearsalInconclusive},
+	} {
+		c := NewComparison(Limits{})
+		c.versions = both[string]{"8.4.2", "9.7.4"}
+		test.in.Digest, test.in.Samples = "a", []proxy.Sample{sampleOf(proxy.Run, "SELECT 1"), sampleOf(proxy.Run, "SELECT 2")}
+		c.Add([]proxy.Sampled{test.in})
+		for outcome := test.first; c.Pending(); outcome = compared {
+			q := c.nextBatch()[0]
+			q.of.record(&sampleCheck{queuedSample: q, checkOutcome: outcome}, 0)
+		}
+		if r := c.Report(); r.Verdict != test.want || len(r.Statements[0].Gaps) != test.gaps {
+			t.Errorf("%s: %+v", name, r)
+		}
 	}
 }
 
