@@ -38,6 +38,10 @@ type scriptReader struct {
 	dir, delimiter string
 	variables      map[string]string
 	statements     []string
+	// failing has the indexes of the statements for which the test expects an error.
+	failing []int
+	// followsLarge adds the includes that are large enough to be tests themselves.
+	followsLarge bool
 }
 
 func (r *scriptReader) read(file string, depth int) error {
@@ -89,13 +93,23 @@ func (r *scriptReader) interpret(command string, depth int) error {
 	switch name, argument := strings.ToLower(m[1]), strings.TrimSpace(m[2]); {
 	case name == "delimiter" && argument != "":
 		r.delimiter = argument
+	case name == "error" && !strings.HasPrefix(argument, "0"):
+		r.failing = append(r.failing, len(r.statements))
 	case name == "let":
 		variable, value, _ := strings.Cut(argument, "=")
 		r.variables[strings.Trim(variable, "$ \t")] = strings.TrimSpace(value)
 	case name == "eval":
 		return r.add(os.Expand(argument, func(variable string) string { return r.variables[variable] }), depth)
-	case name == "source" && depth == 0 && (strings.HasPrefix(argument, "include/ps_") || strings.HasPrefix(argument, "include/sp-")):
+	case name == "source" && depth == 0 && r.follows(argument):
 		return r.read(filepath.Join(r.dir, strings.TrimSuffix(argument, ";")), depth+1)
 	}
 	return nil
+}
+
+func (r *scriptReader) follows(include string) bool {
+	const large = 20_000
+	if info, err := os.Stat(filepath.Join(r.dir, strings.TrimSuffix(include, ";"))); r.followsLarge && err == nil && info.Size() > large {
+		return true
+	}
+	return strings.HasPrefix(include, "include/ps_") || strings.HasPrefix(include, "include/sp-")
 }
