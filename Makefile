@@ -225,7 +225,7 @@ test-systemd: ## the manual's commands on the deb, in containers; needs root, sy
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
 	$(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 30m -deb $(CURDIR)/dist/phxsql_*.deb $(TEST_FLAGS)
 
-test-deploy: ## 'phxsql deploy' with interruptions, in containers with Debian 12 and 13; needs root, systemd-nspawn, debootstrap
+test-deploy: ## a deployment's whole life, and interruptions, in containers; needs Debian, root, systemd-nspawn, debootstrap, micromamba
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
 	previous=$$(test/previous); \
 	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 60m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb -previous "$$previous" $(TEST_FLAGS)

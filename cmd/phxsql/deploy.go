@@ -8,19 +8,19 @@ import (
 	"io"
 	"io/fs"
 	"net"
-	"os"
-	"os/signal"
 	"path/filepath"
-	"syscall"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy"
-	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
-	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 )
 
@@ -28,7 +28,8 @@ import (
 type deployOptions struct {
 	deploy.Options
 	password                    passwordSource
-	set                         []string
+	set, unset                  []string
+	point                       restoreOptions
 	engine, dataDir, bufferPool string
 	cert, key, clientCA         string
 	backupKey, credentials      string
@@ -38,10 +39,14 @@ func deployCommand(io stdio) *cobra.Command {
 	var o deployOptions
 	cmd := &cobra.Command{
 		Use:   "deploy [USER@]HOST[=ADDRESS]...",
-		Short: "Install a cluster through SSH, add or replace a host, or upgrade PhxSQL",
-		Long: `Make the listed hosts a cluster. If none is a member, the command creates a cluster; otherwise it adds
-the others to it. It checks all hosts first, and changes none if a check fails. It never changes the
-data or the configuration file of a member, and is safe to interrupt and repeat.
+		Short: "Install, change, upgrade, restore or uninstall a cluster through SSH",
+		Long: `Make the listed hosts a cluster with the given options. If none is a member, the command creates or
+restores a cluster; otherwise it adds the others to it. On a command line that adds hosts, options that
+name no host describe only the new ones. Otherwise they change the listed members, which restart in turn
+if necessary.
+
+The command checks all hosts first, and changes none if a check fails. It deletes data only on the hosts
+in --delete-data, and is safe to interrupt and repeat.
 
 The command runs the system's ssh with your SSH configuration, and sudo unless you log in as root. The
 hosts need systemd, and no Internet access. They reach each other at the host name that ssh uses, or at
@@ -52,25 +57,50 @@ with an admin API token in ~/.config/phxsql.`,
 		Example: `  phxsql deploy db1 db2 db3 --virtual-ip 192.0.2.10
   phxsql deploy db1 db2 db3 db4 db5          # adds db4 and db5
   phxsql deploy db1 db2 db4 --replace db3    # db4 replaces the lost db3
-  phxsql deploy db1 db2 db4 --upgrade        # installs this version of PhxSQL`,
+  phxsql deploy db1 db2 db4 --upgrade        # installs this version of PhxSQL
+  phxsql deploy db1 db2 db4 --update-mysql   # patches MySQL and its libraries
+  phxsql deploy db1 db2 db4 --save cluster.toml
+  phxsql deploy --deployment cluster.toml --dry-run
+  phxsql deploy db5 db6 db7 --restore-from /mnt/backup --latest --backup-key backup.key`,
 		RunE: func(cmd *cobra.Command, hosts []string) error {
 			o.Hosts = hosts
+			o.UserSet = cmd.Flags().Changed("user")
+			if err := o.checkFlags(cmd.Flags()); err != nil {
+				return err
+			}
 			return o.run(cmd.Context(), io)
 		},
 	}
+	o.flags(cmd)
+	return cmd
+}
+
+func (o *deployOptions) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.BoolVar(&o.DryRun, "dry-run", false, "check the hosts and show the plan, without changing anything")
 	f.StringVar(&o.Replace, "replace", "", "name or ID of the member that the new host replaces")
 	f.BoolVar(&o.Upgrade, "upgrade", false, "install this version of PhxSQL on all members, and restart them in turn")
+	f.StringVar(&o.Remove, "remove-host", "", "host or member to remove from the cluster; its service is stopped")
+	f.BoolVar(&o.Uninstall, "uninstall", false, "delete PhxSQL, its MySQL and the data from the hosts; see --delete-data")
+	f.StringSliceVar(&o.DeleteData, "delete-data", nil, "hosts on which --remove-host or --uninstall may delete all data")
+	f.StringVar(&o.File, "deployment", "", "deployment file with the hosts and options; the command line takes precedence")
+	f.StringVar(&o.Save, "save", "", "deployment file to write after the run")
+	f.StringVar(&o.Restore.From, "restore-from", "", "backup target, as the hosts see it, from which to create the cluster")
+	o.point.pointFlags(cmd)
+	f.BoolVar(&o.UpdateMySQL, "update-mysql", false, "install the latest build of the MySQL series, or --tarball, and restart each mysqld in turn")
+	f.StringVar(&o.SaveMySQL, "save-mysql", "", "file to which the cluster's MySQL is written, for --tarball")
+	f.StringVar(&o.SHA256, "sha256", "", "SHA-256 checksum that the tarball must have")
+	f.BoolVar(&o.Private, "private", false, "listen only on each host's ADDRESS and on the virtual IP")
 	f.StringSliceVar(&o.Witnesses, "witness", nil, "new hosts that vote, but run no MySQL")
 	f.StringSliceVar(&o.Learners, "learner", nil, "new hosts that have the data, but do not vote")
-	f.StringToStringVar(&o.Zones, "zone", nil, "failure domain of each new host, such as db1=east,db2=west")
-	f.StringVar(&o.Series, "series", "", "MySQL series of a new cluster, such as 8.4")
-	f.StringVar(&o.Tarball, "tarball", "", "file with a vendor's binary tarball of MySQL, to install instead of a download")
+	f.StringToStringVar(&o.Zones, "zone", map[string]string{}, "failure domain of each host, such as db1=east,db2=west")
+	f.StringVar(&o.Series, "series", "", "MySQL series of a new cluster, or a later one to install on the members (default "+install.DefaultSeries+")")
+	f.StringVar(&o.Tarball, "tarball", "", "file with a binary tarball of MySQL, to install instead of a download")
 	f.StringVar(&o.engine, "engine", "", "directory of a MySQL or Percona Server installation on the hosts")
 	f.StringVar(&o.bufferPool, "buffer-pool", "", "InnoDB buffer pool size, such as 8GiB (default: half of each host's memory)")
 	f.StringVar(&o.dataDir, "data-dir", "", "data directory on the hosts (default "+config.Default().Node.DataDir+")")
-	f.StringArrayVar(&o.set, "set", nil, setUsage)
+	f.StringArrayVar(&o.set, "set", nil, "key of the configuration file, as [HOST:]KEY=VALUE; {host} and {address} are expanded; repeatable")
+	f.StringArrayVar(&o.unset, "unset", nil, "[HOST:]KEY to remove from the configuration file; repeatable")
 	f.StringVar(&o.VirtualIP, "virtual-ip", "", "unused address in the hosts' network, which the cluster keeps on a working member")
 	f.StringVar(&o.cert, "tls-cert", "", "PEM file with the certificate for clients; {host} stands for each host's name (default: from the cluster's CA)")
 	f.StringVar(&o.key, "tls-key", "", "PEM file with the private key of --tls-cert")
@@ -78,14 +108,31 @@ with an admin API token in ~/.config/phxsql.`,
 	f.StringVar(&o.BackupTarget, "backup-target", "", "directory that all hosts share, or s3:// URL, for backups")
 	f.StringVar(&o.backupKey, "backup-key", "", "file on this machine with the key pair for backups; created if it does not exist")
 	f.StringVar(&o.credentials, "backup-credentials", "", "AWS credentials file for the object store")
-	f.StringVar(&o.User, "user", "app", `name of the first client account; "" creates none`)
+	f.StringVar(&o.User, "user", deploy.DefaultUser, `name of the first client account; "" creates none`)
 	o.password.flags(cmd)
 	f.StringVar(&o.Package, "package", "", "deb or rpm of this version, to install instead of copying the program")
-	f.StringVar(&o.Program, "program", "", "phxsql program that the nodes run: this version for another architecture (default: this one)")
+	f.StringVar(&o.Program, "program", "",
+		"phxsql program that the nodes run: this version for Linux on their architecture; required on macOS (default: this one)")
 	f.StringVar(&o.SSH.Config, "ssh-config", "", "SSH configuration file, instead of ~/.ssh/config")
-	cmd.MarkFlagsRequiredTogether("tls-cert", "tls-key")
-	cmd.MarkFlagsRequiredTogether("backup-target", "backup-key")
-	return cmd
+}
+
+// checkFlags refuses the flags that would have no effect.
+func (o *deployOptions) checkFlags(flags *pflag.FlagSet) (err error) {
+	flags.Visit(func(f *pflag.Flag) {
+		isAmong := func(names string) bool { return slices.Contains(strings.Fields(names), f.Name) }
+		switch {
+		case f.Hidden:
+		case o.Uninstall && !isAmong("uninstall delete-data dry-run deployment program ssh-config"):
+			err = hint.Usage("--uninstall and --"+f.Name+" are mutually exclusive", "")
+		case f.Value.String() == "" && isAmong("remove-host restore-from deployment save save-mysql sha256"):
+			err = hint.Usage("--"+f.Name+" is empty", "")
+		case o.Restore.From == "" && isAmong("latest at before backup cluster accept"):
+			err = hint.Usage("--"+f.Name+" requires --restore-from", "")
+		case o.Restore.From != "" && isAmong("replace remove-host upgrade update-mysql"):
+			err = hint.Usage("--restore-from and --"+f.Name+" are mutually exclusive", "")
+		}
+	})
+	return err
 }
 
 func (o *deployOptions) run(ctx context.Context, io stdio) error {
@@ -93,13 +140,14 @@ func (o *deployOptions) run(ctx context.Context, io stdio) error {
 		return err
 	}
 	res, err := deploy.Run(ctx, o.Options)
-	if err == nil && !o.DryRun {
+	hasStatus := err == nil && !o.DryRun && !o.Uninstall
+	if hasStatus {
 		o.render(io.out, res)
 	}
 	if res.Password != "" {
 		fmt.Fprintf(io.out, "The password of %s, shown only once: %s\n", o.User, res.Password)
 	}
-	if err == nil && !o.DryRun && !res.Status.Healthy() {
+	if hasStatus && !res.Status.Healthy() {
 		return &exitError{exitUnhealthy}
 	}
 	return err
@@ -107,19 +155,11 @@ func (o *deployOptions) run(ctx context.Context, io stdio) error {
 
 // complete fills in the options that have no flag of their own.
 func (o *deployOptions) complete(ctx context.Context, io stdio) (err error) {
-	if o.Values, err = fileValues(o.set); err != nil {
+	if err := o.completeValues(); err != nil {
 		return err
 	}
 	if o.Password, err = o.password.read(io.in); err != nil {
 		return err
-	}
-	for key, value := range map[string]string{"engine.basedir": o.engine, "node.data_dir": o.dataDir, "engine.buffer_pool_size": o.bufferPool} {
-		if value != "" && key != "engine.buffer_pool_size" && !filepath.IsAbs(value) {
-			return hint.Usage(value+" is not an absolute path", "specify the directory as the hosts see it")
-		}
-		if value != "" {
-			o.Values.Put(key, value)
-		}
 	}
 	o.Files = map[string]string{}
 	for key, path := range map[string]string{
@@ -129,9 +169,7 @@ func (o *deployOptions) complete(ctx context.Context, io stdio) (err error) {
 			o.Files[key] = path
 		}
 	}
-	o.Program = cmp.Or(o.Program, "/proc/self/exe")
 	o.Version = buildVersion()
-	o.HostArguments = deployHostName
 	o.By = operatorName()
 	o.Out = io.out
 	o.SSH.Password = func(destination string) (string, error) {
@@ -140,12 +178,91 @@ func (o *deployOptions) complete(ctx context.Context, io stdio) (err error) {
 		}
 		return askPassword(ctx, io, "Password for sudo on "+destination+": ")
 	}
+	if err := cmp.Or(o.ReadFile(), o.completeRestore()); err != nil {
+		return err
+	}
 	return o.completeBackupKey(io.out)
+}
+
+// completeValues collects the keys of the configuration files.
+func (o *deployOptions) completeValues() error {
+	o.Values, o.HostValues = config.Values{}, map[string]config.Values{}
+	for key, value := range map[string]string{"engine.basedir": o.engine, "node.data_dir": o.dataDir, config.BufferPoolKey: o.bufferPool} {
+		if value != "" {
+			o.Values.Put(key, value)
+		}
+	}
+	for i, text := range slices.Concat(o.set, o.unset) {
+		name, value, hasValue := strings.Cut(text, "=")
+		if hasValue != (i < len(o.set)) {
+			return hint.Usage(fmt.Sprintf("%q is not valid", text), "write --set [HOST:]KEY=VALUE or --unset [HOST:]KEY")
+		}
+		values, key := o.scopeOf(name)
+		earlier, isRepeated := values[key]
+		values[key] = ""
+		if hasValue {
+			values.Put(key, value)
+		}
+		if isRepeated && earlier != values[key] {
+			return hint.Usage(name+" is given twice, with different values", "")
+		}
+	}
+	return nil
+}
+
+// scopeOf splits [HOST:]KEY.
+func (o *deployOptions) scopeOf(text string) (values config.Values, key string) {
+	colon := strings.LastIndex(text, ":")
+	key = config.FullKey(text[colon+1:])
+	if colon < 0 {
+		return o.Values, key
+	}
+	name := text[:colon]
+	if o.HostValues[name] == nil {
+		o.HostValues[name] = config.Values{}
+	}
+	return o.HostValues[name], key
+}
+
+// completeRestore converts the point in time to UTC, because the hosts can have another time zone.
+func (o *deployOptions) completeRestore() error {
+	from, p := &o.Restore, o.point
+	if from.From == "" {
+		return nil
+	}
+	if !filepath.IsAbs(from.From) && !strings.Contains(from.From, "://") {
+		return hint.Usage(from.From+" is not an absolute path", "specify the directory as the hosts see it")
+	}
+	moment, err := p.recoveryTarget()
+	if err != nil {
+		return err
+	}
+	from.Label = fmt.Sprintf("%q", []string{from.From, p.cluster, p.at, p.before, p.backup})
+	from.Flags = []string{"--cluster=" + p.cluster, "--before=" + p.before, "--backup=" + p.backup, fmt.Sprint("--latest=", p.latest)}
+	if p.at != "" {
+		from.Flags = append(from.Flags, "--at="+moment.At.UTC().Format("2006-01-02 15:04:05.000000 UTC"))
+	}
+	if p.inexact {
+		from.Flags = append(from.Flags, "--accept=inexact_data")
+	}
+	if o.backupKey == "" {
+		return nil
+	}
+	text, err := textfile.Read(o.backupKey)
+	if err != nil {
+		return fmt.Errorf("read --backup-key: %w", err)
+	}
+	for line := range strings.Lines(text) {
+		from.Key = append(from.Key, textfile.Trim(line)+"\n"...)
+	}
+	_, err = archive.ParseKeys(from.Key)
+	return err
 }
 
 // completeBackupKey reads the key file, or arranges for its creation after the checks.
 func (o *deployOptions) completeBackupKey(w io.Writer) error {
-	if o.backupKey == "" {
+	onlyReads := o.Restore.From != "" && (o.BackupTarget == "" || o.BackupKey != nil)
+	if o.backupKey == "" || onlyReads {
 		return nil
 	}
 	keys, err := archive.ReadKeys(o.backupKey)
@@ -162,7 +279,7 @@ func (o *deployOptions) completeBackupKey(w io.Writer) error {
 		}
 		return public, err
 	}
-	return nil
+	return deploy.CheckNewFile(o.backupKey)
 }
 
 // render prints the status, and how to connect.
@@ -186,22 +303,5 @@ func (o *deployOptions) render(w io.Writer, res deploy.Result) {
 	fmt.Fprintf(w, "Connect to %s:\n  mysql -h %s -P %s -u %s -p\n", where, address, port, display.ShellWord(cmp.Or(o.User, "USER")))
 	if !res.Created && o.User != "" {
 		fmt.Fprintf(w, "If you do not have the password: phxsql account reset %s%s\n", display.ShellWord(o.User), selector)
-	}
-}
-
-// deployHostName is the command that 'phxsql deploy' runs on each host.
-const deployHostName = "deploy-host"
-
-func deployHostCommand(io stdio) *cobra.Command {
-	return &cobra.Command{
-		Use: deployHostName, Short: "Serve 'phxsql deploy' on standard input and output", Hidden: true, Args: noArgs,
-		Run: func(cmd *cobra.Command, _ []string) {
-			// If the session ends, the running operation must be canceled in order, and not by a signal.
-			signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE, syscall.SIGHUP)
-			out := unescaped(io.out)
-			link.Announce(out, buildVersion())
-			node := target{config: config.PackagedFile}
-			host.Serve(cmd.Context(), io.in, out, host.Commands{Connect: node.connect, Init: initCluster, AwaitJoin: showProgress})
-		},
 	}
 }

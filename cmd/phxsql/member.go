@@ -129,7 +129,17 @@ refused if the cluster would lose its quorum. The removed node's data is not del
 machine can rejoin only as a new node, with a new ID and an empty data directory.`,
 		Args: oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.MembersResult, error) {
-		return api.RemoveMember.Call(ctx, c, api.RemoveRequest{Member: args[0], Force: force})
+		res, err := api.RemoveMember.Call(ctx, c, api.RemoveRequest{Member: args[0], Force: force})
+		voters := 0
+		for _, m := range res.Members {
+			if m.Role != "learner" {
+				voters++
+			}
+		}
+		if err == nil && voters < 3 {
+			fmt.Fprintln(io.err, "warning: the cluster has fewer than three voters, and stops if one of them fails")
+		}
+		return res, err
 	}, renderMembers)
 	cmd.PostRun = func(*cobra.Command, []string) {
 		fmt.Fprintln(io.err,

@@ -241,6 +241,9 @@ func lag(m api.MemberStatus) string {
 
 func engineCell(m api.MemberStatus) string {
 	state := m.Engine.State
+	if m.Role == "witness" {
+		return orDash(state)
+	}
 	if m.EngineStalled() {
 		state = "hung"
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -68,13 +69,8 @@ connect the copy with live data. In both cases --dir temporarily needs space for
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.Context(), io) },
 	}
 	o.backupTarget.flags(cmd)
+	o.pointFlags(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&o.latest, "latest", false, "restore to the latest point in the backups")
-	f.StringVar(&o.at, "at", "", "restore to this time, such as '2026-12-18 10:42:07'; local time unless followed by UTC, +08:00 or Asia/Shanghai")
-	acceptFlag(cmd, &o.inexact, "inexact_data", "restore a point in time that lacks rows which a consistency check repaired, or has unreadable tables")
-	f.StringVar(&o.before, "before", "", "restore to the point just before this GTID")
-	f.StringVar(&o.backup, "backup", "", "restore the daily, weekly or monthly full backup with this ID, from 'phxsql backup list'")
-	f.StringVar(&o.cluster, "cluster", "", "ID of the cluster to restore, if the target holds backups of several; ID.NUMBER selects a timeline")
 	f.StringVar(&o.series, "series", "", "MySQL series to find or download, such as 9.7 (default: the series of the full backup)")
 	f.StringVar(&o.basedir, "engine", "", "with --dir: use the MySQL in this directory (default: engine.basedir of this machine's node, or mysqld on PATH)")
 	f.StringVar(&o.key, "key-file", "", keyUsage)
@@ -83,6 +79,17 @@ connect the copy with live data. In both cases --dir temporarily needs space for
 	f.StringVar(&o.config, "config", "", "restore the node of this configuration file")
 	o.table.flags(cmd)
 	return cmd
+}
+
+// pointFlags adds the flags that select the cluster and the point in time.
+func (o *restoreOptions) pointFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.BoolVar(&o.latest, "latest", false, "restore to the latest point in the backups")
+	f.StringVar(&o.at, "at", "", "restore to this time, such as '2026-12-18 10:42:07'; local time unless followed by UTC, +08:00 or Asia/Shanghai")
+	acceptFlag(cmd, &o.inexact, "inexact_data", "restore a point in time that lacks rows which a consistency check repaired, or has unreadable tables")
+	f.StringVar(&o.before, "before", "", "restore to the point just before this GTID")
+	f.StringVar(&o.backup, "backup", "", "restore the daily, weekly or monthly full backup with this ID, from 'phxsql backup list'")
+	f.StringVar(&o.cluster, "cluster", "", "ID of the cluster to restore, if the target holds backups of several; ID.NUMBER selects a timeline")
 }
 
 func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
@@ -148,7 +155,7 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	}
 	res, err := restore.Run(ctx, options)
 	if err != nil {
-		return err
+		return o.explainOwner(err)
 	}
 	if err := o.recordBasedir(path); err != nil {
 		return err
@@ -164,6 +171,16 @@ func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {
 	}
 	fmt.Fprintln(io.out, "backups are not enabled; to enable them:  phxsql config set backup.target TARGET backup.public_key KEY")
 	return nil
+}
+
+// explainOwner adds a hint if the restore cannot read a backup directory. On a new machine, the service
+// user can have another ID than on the lost ones.
+func (o *restoreOptions) explainOwner(err error) error {
+	if !errors.Is(err, os.ErrPermission) || !strings.Contains(err.Error(), filepath.Clean(o.from)) {
+		return err
+	}
+	return hint.Add(err, fmt.Sprintf("the restore runs with the user ID %d; if no cluster writes to these backups: chown -R %[1]d %s",
+		os.Geteuid(), display.ShellWord(o.from)))
 }
 
 // becomeServiceUser switches from root to the system user of the node that --config names.

@@ -39,6 +39,7 @@ var flagMeanings = map[string]string{
 	"role":        `^(when joining: |role of the new member: )?voter, witness`,
 	"seed":        `^admin address`,
 	"series":      `series`,
+	"set":         `key of the configuration file`,
 	"sha256":      `SHA-256 checksum`,
 	"since":       `^earliest (commit )?time`,
 	"source":      `USER@HOST:PORT`,

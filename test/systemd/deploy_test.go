@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"flag"
 	"fmt"
+	"maps"
 	"net/netip"
 	"path/filepath"
 	"regexp"
@@ -39,13 +40,26 @@ func newSite(t *testing.T) *site {
 	if *deb == "" || *previous == "" {
 		testenv.RunBy(t, "test-deploy")
 	}
-	engine := install.TreeOf(mysqltest.Engine(t).Basedir)
-	if engine == "" {
-		engine = install.TreeOf(mysqltest.Series(t, "8.4").Basedir)
-	}
+	engine := defaultBuild(t)
 	m := boot(t, []string{debian13, debian12, debian13, debian12, debian12}, "--bind-ro="+*deb+":/media/"+filepath.Base(*deb),
 		"--bind-ro="+*previous+":/media/previous", "--bind-ro="+engine+":/media/download", "--bind="+mysqltest.Dir(t)+":/mnt/backup")
-	s := &site{hosts: m[:4], operator: m[4]}
+	return prepareSite(t, m)
+}
+
+// defaultBuild returns the directory of the MySQL that deploy installs by default.
+func defaultBuild(t *testing.T) string {
+	t.Helper()
+	in, err := install.EnsureDownload(t.Context(), install.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return install.TreeOf(in.Basedir)
+}
+
+// prepareSite makes the last machine the operator's.
+func prepareSite(t *testing.T, m []*machine) *site {
+	t.Helper()
+	s := &site{hosts: m[:len(m)-1], operator: m[len(m)-1]}
 	address := netip.MustParseAddr(m[0].clientAddr).As4()
 	address[3] = 100
 	s.virtualIP = netip.AddrFrom4(address).String()
@@ -79,12 +93,18 @@ func (s *site) interrupt(t *testing.T, command string) string {
 			t.Fatal(err)
 		}
 		var out strings.Builder
-		killed, ending := false, false
+		killed := false
+		paragraph := 0 // the checks, the summary, the steps, and the status
 		for lines := bufio.NewScanner(pipe); !killed && lines.Scan(); {
 			fmt.Fprintln(&out, lines.Text())
 			kind := variable.ReplaceAllString(lines.Text(), "")
-			ending = ending || kind == "" || strings.HasPrefix(kind, "error")
-			if killed = !ending && !seen[kind]; killed {
+			if lines.Text() == "" {
+				paragraph++
+			}
+			if strings.HasPrefix(kind, "error") {
+				paragraph = 3
+			}
+			if killed = (paragraph == 0 || paragraph == 2) && kind != "" && !seen[kind]; killed {
 				seen[kind] = true
 				_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 				t.Logf("killed after: %s", lines.Text())
@@ -104,7 +124,7 @@ func (s *site) interrupt(t *testing.T, command string) string {
 }
 
 // write inserts rows through the virtual IP. The returned function stops that, and checks that all
-// acknowledged rows exist.
+// acknowledged rows exist. It can be called again.
 func (s *site) write(t *testing.T) (verify func()) {
 	t.Helper()
 	db, err := sql.Open("mysql", "app:"+password+"@tcp("+s.virtualIP+")/?timeout=1s&readTimeout=5s")
@@ -128,24 +148,30 @@ func (s *site) write(t *testing.T) (verify func()) {
 			<-pace
 		}
 	})
+	t.Cleanup(func() { db.Close() })
 	return func() {
-		defer db.Close()
 		stop()
 		writer.Wait()
-		total := len(acknowledged)
+		db.SetMaxIdleConns(0)
+		total, missing := len(acknowledged), maps.Clone(acknowledged)
 		rows, err := db.QueryContext(t.Context(), "SELECT id FROM shop.t")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer rows.Close()
 		for id := 0; rows.Next() && rows.Scan(&id) == nil; {
-			delete(acknowledged, id)
+			delete(missing, id)
 		}
-		t.Logf("%d of %d acknowledged rows are missing", len(acknowledged), total)
-		if rows.Err() != nil || total == 0 || len(acknowledged) > 0 {
-			t.Errorf("missing: %v; %v", acknowledged, rows.Err())
+		t.Logf("%d of %d acknowledged rows are missing", len(missing), total)
+		if rows.Err() != nil || total == 0 || len(missing) > 0 {
+			t.Errorf("missing: %v; %v", missing, rows.Err())
 		}
 	}
+}
+
+// query returns a command for the operator's machine that runs a statement on the master.
+func (*site) query(address, statement string) string {
+	return fmt.Sprintf("MYSQL_PWD='%s' phxsql engine exec -- mysql -h %s -u app -Nse '%s'", password, address, statement)
 }
 
 // expectMembers checks the names and roles in the status on the operator's machine.
@@ -154,6 +180,14 @@ func (s *site) expectMembers(t *testing.T, want string) {
 	s.operator.await(t, "phxsql status --exit-code")
 	if got := s.operator.run(t, `phxsql status | sed -nE 's/^([0-9]+) +(\S+) +(voter|witness|learner) .*/\1 \2 \3,/p' | xargs`); got != want {
 		t.Fatalf("the members are %q, want %q", got, want)
+	}
+}
+
+// expectBlank checks that a machine has nothing of PhxSQL.
+func (m *machine) expectBlank(t *testing.T) {
+	t.Helper()
+	if left := m.run(t, "getent passwd phxsql || true; find /etc /usr /var /srv /run/systemd/system -name '*phxsql*'"); left != "" {
+		t.Errorf("%s has:\n%s", m.name, left)
 	}
 }
 
@@ -171,19 +205,27 @@ func TestDeployRefusesBeforeItChangesAHost(t *testing.T) {
 	s.operator.refuse(t, deploy+" --set listen.ro=:22", "port 22 is in use by")
 	s.operator.refuse(t, deploy+" --virtual-ip 192.0.2.1", "192.0.2.1")
 	s.operator.refuse(t, deploy+" --backup-target /mnt/none --backup-key key", "is not a directory")
+	s.operator.refuse(t, deploy+" --backup-target /srv --backup-key key", "does not share /srv")
+	s.operator.refuse(t, deploy+" --virtual-ip "+s.hosts[3].clientAddr, "already has the virtual IP")
+	s.operator.refuse(t, deploy+" --series 8.4", "micromamba")
+	s.operator.refuse(t, "echo '<html>' >page.tar; "+deploy+" --tarball page.tar", "not a complete tar archive")
+	s.operator.refuse(t, `mkdir -p m/bin; printf '\0libaio.so.1\0' >m/bin/mysqld; tar -cf m.tar m; `+deploy+" --tarball m.tar", "needs the library libaio")
+	s.hosts[0].run(t, "mkdir -m 777 /home/sort") // only the sandbox hides it
+	s.operator.refuse(t, deploy+" --set engine.options.tmpdir=/home/sort", "db1: engine.options.tmpdir: the service cannot use")
 	s.hosts[2].run(t, `printf '[Service]\nExecStart=/bin/true\n[Install]\nWantedBy=multi-user.target\n' >/etc/systemd/system/mysql.service; `+
 		"systemctl enable mysql")
 	s.operator.refuse(t, deploy, "db3: the service mysql starts at boot")
 	s.hosts[2].run(t, "systemctl disable mysql; echo 'ops ALL=(ALL) ALL' >/etc/sudoers.d/ops; echo 'ops:a\\b c' | chpasswd")
+	s.hosts[2].run(t, "echo 'Defaults timestamp_timeout=0' >/etc/sudoers.d/hardened")
 	s.operator.refuse(t, deploy, "db3: sudo requires a password")
 	onTerminal := `(until grep -qs Password screen; do sleep 0.1; done; echo 'a\b c'; until grep -q 'healthy\|error' screen; do sleep 0.1; done) | ` +
-		"script -qefc '" + deploy + " --dry-run' screen"
+		"script -qefc '" + deploy + " --witness db3 --set db3:engine.buffer_pool_size=4000GiB --dry-run' screen"
 	if out := s.operator.run(t, onTerminal); !strings.Contains(out, "create the cluster") {
 		t.Errorf("the dry run prints no plan")
 	}
 	s.operator.run(t, "[ ! -e key ]")
 	for _, h := range s.hosts {
-		h.run(t, `! getent passwd phxsql && [ ! -e /etc/phxsql ] && [ -z "$(ls -A /usr/local/bin)" ]`)
+		h.expectBlank(t)
 	}
 }
 
@@ -214,13 +256,17 @@ func TestDeployCreatesAndChangesAClusterDespiteInterruptions(t *testing.T) {
 	s.operator.await(t, "phxsql backup check --from /mnt/backup --key-file backup.key")
 	s.operator.run(t, "timeout 2 phxsql console >link || true; grep http link")
 
-	s.operator.refuse(t, "phxsql deploy db1 db2 db3 --buffer-pool 64MiB", "does not change a member's configuration")
+	s.operator.refuse(t, "phxsql deploy db1 db2 db3 --data-dir /srv/data", "cannot be changed")
+	s.interrupt(t, "phxsql deploy db1 db2 db3 --set engine.options.tmpdir=/var/tmp")
+	s.operator.run(t, s.query("db1", "SELECT @@tmpdir")+" | grep -x /var/tmp")
 	s.operator.refuse(t, "phxsql deploy db1 db4", "give this host its own with --tls-cert")
 	s.operator.run(t, "phxsql deploy db1 db4 --learner db4"+options)
 	s.expectMembers(t, "1 db1 voter, 2 db2 voter, 3 db3 witness, 4 db4 learner,")
 	s.hosts[3].run(t, "grep lower_case_table_names /etc/phxsql/node.toml; ls /srv/log/*/")
 	s.operator.run(t, "phxsql member remove db4")
 	s.operator.refuse(t, "phxsql deploy db1 db4"+options, "db4: it has the data of node 4")
+	s.interrupt(t, "phxsql deploy db4 --uninstall --delete-data db4")
+	s.hosts[3].expectBlank(t)
 
 	// A repaired host replaces its own member. The ID 4 is no longer free.
 	s.hosts[1].run(t, "systemctl stop phxsql; rm -r /var/lib/phxsql/{*,.cache} /srv/log/*; systemctl start phxsql || true")
@@ -239,14 +285,16 @@ func TestDeployReplacesAHostAndUpgradesAnEarlierRelease(t *testing.T) {
 	}
 	s.hosts[0].run(t, "PATH+=:/usr/local/bin; echo '"+password+"' | phxsql init --members db1,db2,db3 --password-stdin; "+
 		"phxsql config set proxy.virtual_ip "+s.virtualIP)
-	s.hosts[0].await(t, "/usr/local/bin/phxsql status | grep 'virtual IP: .* on node'")
+	s.hosts[0].await(t, "/usr/local/bin/phxsql status | grep 'virtual IP: .* on db'")
 	verify := s.write(t)
 	s.hosts[0].destroy(t)
-	s.operator.refuse(t, "phxsql deploy db2 db3 --upgrade", "the host of node1 is not listed")
+	s.operator.refuse(t, "phxsql deploy db2 db3 --upgrade", "the host of db1 is not listed")
 	s.interrupt(t, "phxsql deploy db2 db3 db4 --replace db1 --buffer-pool 32MiB --package /media/*.deb")
-	s.expectMembers(t, "2 node2 voter, 3 node3 voter, 4 db4 voter,")
+	s.expectMembers(t, "2 db2 voter, 3 db3 voter, 4 db4 voter,")
 	s.interrupt(t, "phxsql deploy db2 db3 db4 --upgrade")
-	s.operator.run(t, `phxsql status | grep -F "PhxSQL version: $(phxsql version | cut -d' ' -f2) on node2, node3, db4"`)
+	s.operator.run(t, `phxsql status | grep -F "PhxSQL version: $(phxsql version | cut -d' ' -f2) on db2, db3, db4"`)
 	s.hosts[3].run(t, "dpkg --verify phxsql")
 	verify()
+	s.operator.run(t, "phxsql deploy db2 db3 db4 --uninstall --delete-data db2,db3,db4")
+	s.hosts[3].expectBlank(t)
 }

@@ -67,6 +67,12 @@ type machine struct {
 // route. Each bind mount has the syntax of systemd-nspawn's --bind option.
 func boot(t *testing.T, suites []string, binds ...string) []*machine {
 	t.Helper()
+	return bootWith(t, suites, func(int) []string { return binds })
+}
+
+// bootWith is like boot, with a function that returns the options of systemd-nspawn for the machine dbI.
+func bootWith(t *testing.T, suites []string, options func(i int) []string) []*machine {
+	t.Helper()
 	n := len(suites)
 	lab, err := netlab.New(n)
 	if err != nil {
@@ -85,7 +91,7 @@ func boot(t *testing.T, suites []string, binds ...string) []*machine {
 			"--volatile=overlay", "--link-journal=no", "--resolv-conf=off", "--timezone=off",
 			"--system-call-filter=pidfd_getfd", // nodes use it to pass client addresses to mysqld
 			"--directory=" + image(t, suites[i-1]), fmt.Sprintf("--machine=phxsql-%d-%s", os.Getpid(), m.name), "--hostname=" + m.name,
-		}, binds...)
+		}, options(i)...)
 		if i < n { // the last machine is like a container that may not configure its network
 			args = append(args, "--capability=CAP_NET_ADMIN")
 		}

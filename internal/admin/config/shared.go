@@ -110,7 +110,7 @@ func WhyNotShared(key string) (why, hint string) {
 		return "is not the canonical spelling", "write " + optionPrefix + canonical
 	}
 	if isOption || slices.Contains(keysOf(reflect.TypeFor[Config](), ""), key) {
-		return "is a per-node setting", "change the node's configuration file, then run 'phxsql rolling-restart'"
+		return "is a per-node setting", "use --set of 'phxsql deploy', or change the node's configuration file, then run 'phxsql rolling-restart'"
 	}
 	if !strings.Contains(key, ".") {
 		return "unknown key", qualify(key)

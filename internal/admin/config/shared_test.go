@@ -58,7 +58,7 @@ func TestAllInvalidClusterSettingsAreReported(t *testing.T) {
 		"copy.rate: is 1KiB, must be at least 1MiB",
 		"log.kep: unknown key (did you mean \"log.keep\"?)",
 		"log.limit: is 3GiB, less than twice log.keep (2GiB)",
-		"node.data_dir: is a per-node setting (change the node's configuration file, then run 'phxsql rolling-restart')",
+		"node.data_dir: is a per-node setting (use --set of 'phxsql deploy', or change the node's configuration file, then run 'phxsql rolling-restart')",
 		"proxy.max_connections: \"-1\" is not an integer",
 		"switchover.limit: \"soon\" is not a duration with a unit, such as \"900ms\" or \"10s\"",
 	}

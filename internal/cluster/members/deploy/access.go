@@ -1,15 +1,18 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/access"
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/platform/display"
@@ -25,7 +28,10 @@ func (r *run) grantAccess(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	path, file, err := access.Locate(st.Cluster, r.machines[0].name)
+	if err := r.retireOriginal(ctx); err != nil {
+		return err
+	}
+	path, file, err := access.Locate(st.Cluster, r.plan.machines[0].name)
 	if err != nil {
 		return err
 	}
@@ -65,12 +71,13 @@ func (r *run) chooseRoute(ctx context.Context, file access.File, st api.Status) 
 			return access.SSH{}, err
 		}
 	}
-	for _, m := range r.machines {
+	for _, m := range r.plan.machines {
 		route.Destinations = append(route.Destinations, m.destination)
 	}
 	// A command may list only some hosts. The others remain as alternatives.
 	for _, destination := range file.SSH.Destinations {
-		if !slices.Contains(route.Destinations, destination) {
+		name := destination[strings.LastIndex(destination, "@")+1:]
+		if !slices.Contains(route.Destinations, destination) && name != r.Remove && name != r.Replace {
 			route.Destinations = append(route.Destinations, destination)
 		}
 	}
@@ -87,6 +94,44 @@ func (r *run) chooseRoute(ctx context.Context, file access.File, st api.Status) 
 func connectionError(err error) error {
 	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status != 0 {
 		return nil
+	}
+	return err
+}
+
+// retireOriginal sets the access file of a restored cluster's original aside, unless that cluster responds.
+func (r *run) retireOriginal(ctx context.Context) error {
+	if !r.restores() {
+		return nil
+	}
+	path, file, err := access.Locate(r.plan.backup.Cluster, "")
+	if err != nil || file.Token == "" || connectionError(file.Check(ctx)) == nil {
+		return err
+	}
+	return r.retire(path)
+}
+
+// retire renames an access file, so that commands no longer find it.
+func (r *run) retire(path string) error {
+	r.printf("  the cluster in %s does not respond; renaming the file to %s.old", path, filepath.Base(path))
+	return os.Rename(path, path+".old")
+}
+
+// dropAccess removes the access file of a cluster that is being uninstalled. A stopped cluster is
+// recognized only by its addresses, so its file is kept under another name.
+func (r *run) dropAccess(ctx context.Context) (err error) {
+	isOther := func(address string) bool {
+		return !slices.ContainsFunc(r.machines, func(m *machine) bool {
+			return cmp.Or(textOf(m.Values["advertise.host"]), m.address) == bootstrap.HostOf(address)
+		})
+	}
+	for _, path := range access.List() {
+		switch file, unreadable := access.Load(path); {
+		case unreadable != nil:
+		case r.plan.cluster != nil && file.Cluster == r.plan.cluster.Cluster:
+			err = errors.Join(err, os.Remove(path))
+		case r.plan.cluster == nil && !slices.ContainsFunc(file.Addresses, isOther) && connectionError(file.Check(ctx)) != nil:
+			err = errors.Join(err, r.retire(path))
+		}
 	}
 	return err
 }

@@ -1,24 +1,50 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
+	"net/netip"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-// check examines on all hosts whether the plan can be executed. It changes nothing.
+// check examines on all hosts whether the plan can be executed, and leaves nothing behind. The checks that
+// need no MySQL are the first.
 func (r *run) check(ctx context.Context) (faults []string) {
+	for _, stage := range []func(context.Context) []string{
+		r.chooseUsers, r.surveyBackups, r.checkHosts, r.checkSharing, r.stageEngine, r.tryEngines,
+	} {
+		if faults = stage(ctx); len(faults) > 0 {
+			break
+		}
+	}
+	unclean := faultsOf(r.machines, func(m *machine) error { return call(ctx, r, m, host.EndChecks, host.None{}) })
+	if len(faults) > 0 {
+		return faults
+	}
+	r.plan.checkRestarts()
+	return slices.Concat(r.plan.faults, unclean)
+}
+
+func (r *run) chooseUsers(ctx context.Context) []string {
+	return faultsOf(r.machines, func(m *machine) error { return call(ctx, r, m, host.ChooseUID, r.plan.uidFor(m)) })
+}
+
+func (r *run) checkHosts(ctx context.Context) (faults []string) {
 	var mu sync.Mutex
 	verdicts := map[*machine]host.Verdict{}
-	faults = faultsOf(r.machines, func(m *machine) error {
+	faults = faultsOf(r.plan.machines, func(m *machine) error {
 		v, err := host.Check.Call(ctx, m.conn, r.needsOf(m), link.Streams{})
 		mu.Lock()
 		defer mu.Unlock()
@@ -29,6 +55,7 @@ func (r *run) check(ctx context.Context) (faults []string) {
 		for _, f := range verdicts[m].Faults {
 			faults = append(faults, m.name+": "+f)
 		}
+		r.plan.noteVerdict(m, verdicts[m])
 	}
 	if len(r.plan.nodes()) == 0 {
 		return faults
@@ -36,21 +63,72 @@ func (r *run) check(ctx context.Context) (faults []string) {
 	return slices.Concat(faults, r.checkPorts(ctx, verdicts), r.checkClocks(ctx))
 }
 
+func (p *plan) noteVerdict(m *machine, v host.Verdict) {
+	if v.Unconfined {
+		p.note("warning: %s: its systemd cannot run the checks in the sandbox of the service, so they ran outside it", m.name)
+	}
+	if v.NoClientAddresses == "" {
+		return
+	}
+	const text = "warning: %s cannot pass client addresses to mysqld (%s), so %s; see the setting " + config.AccountHostsKey
+	switch policy := cmp.Or(p.setting(config.AccountHostsKey).Value, textOf(p.nodeOn(m).setup.Values[config.AccountHostsKey])); {
+	case policy == config.HostsIgnore:
+	case policy == config.HostsEnforce, p.cluster == nil && !p.o.restores():
+		p.note(text, m.name, v.NoClientAddresses, "clients on other machines can use only accounts for the host '%'")
+	default:
+		p.note(text, m.name, v.NoClientAddresses, "clients on other machines may be admitted to accounts at localhost")
+	}
+}
+
+// needsOf returns what the plan requires of a host that stays.
 func (r *run) needsOf(m *machine) host.Needs {
-	for _, n := range r.plan.nodes() {
-		if n.machine != m {
-			continue
-		}
-		needs := r.needs(n.setup.Role)
-		if !m.HasData {
-			needs.Node = &n.setup
-		}
-		if n.setup.Role != witness && len(r.plan.members) > 0 {
-			needs.Size = r.plan.members[0].Size
-		}
+	p, n := r.plan, r.plan.nodeOn(m)
+	needs := host.Needs{Change: m.change, Witness: !p.runsMySQL(m), Engine: m.mysql.root}
+	if n != nil && !m.HasData {
+		needs.Node = &n.setup
+		needs.Change.Files = m.files
+		needs.Restoring = r.restores() && slices.Contains(p.founders, n)
+	}
+	if slices.Contains(p.programTargets(), m) {
+		needs.Package = filepath.Ext(r.Package)
+	} else if m.Version != r.Version {
+		needs.Program = m.Program
+	}
+	if needs.Witness {
 		return needs
 	}
-	return r.needs(r.plan.memberByID(m.ID).Role)
+	if needs.Engine == "" {
+		needs.Series = p.seriesOn(m)
+	}
+	needs.Size = max(p.backup.Bytes, r.contact().Size)
+	isNewVoter := n != nil && n.setup.Role == voter
+	if needs.Unused = p.sets(config.VirtualIPKey, r.VirtualIP); needs.Unused || isNewVoter {
+		needs.VirtualIP, _ = netip.ParseAddr(r.VirtualIP) // checkValues has refused anything but an address or nothing
+	}
+	if p.sets(backupTargetKey, r.BackupTarget) || isNewVoter {
+		needs.Backups = r.BackupTarget
+	}
+	if needs.Change.Files[host.CredentialsKey] != nil {
+		needs.Backups = cmp.Or(r.BackupTarget, p.setting(backupTargetKey).Value)
+	}
+	return needs
+}
+
+// checkSharing verifies that all hosts see the same new backup directory.
+func (r *run) checkSharing(ctx context.Context) []string {
+	if !filepath.IsAbs(r.BackupTarget) || !r.plan.sets(backupTargetKey, r.BackupTarget) {
+		return nil
+	}
+	first, path := r.contact(), host.MarkerPath(r.BackupTarget)
+	if err := call(ctx, r, first, host.Mark, host.Marker{Path: path, Create: true}); err != nil {
+		return []string{faultOf(first, err)}
+	}
+	return faultsOf(where(r.plan.machines, r.plan.runsMySQL), func(m *machine) error {
+		if err := call(ctx, r, m, host.Mark, host.Marker{Path: path}); err != nil {
+			return hint.Add(fmt.Errorf("it does not share %s with %s: %w", r.BackupTarget, first.name, err), "mount one file system on all hosts")
+		}
+		return nil
+	})
 }
 
 // checkPorts connects from every host to the ports of the new hosts, and from those to the members.
@@ -60,7 +138,7 @@ func (r *run) checkPorts(ctx context.Context, verdicts map[*machine]host.Verdict
 		for _, to := range r.machines {
 			for _, p := range verdicts[to].Ports {
 				if to != from {
-					ports = append(ports, host.Port{Address: net.JoinHostPort(to.address, strings.TrimPrefix(p.Address, ":")), Greeting: p.Greeting})
+					ports = append(ports, host.Port{Address: to.reachedAt(p.Address), Greeting: p.Greeting})
 				}
 			}
 		}
@@ -80,6 +158,15 @@ func (r *run) checkPorts(ctx context.Context, verdicts map[*machine]host.Verdict
 		return fmt.Errorf("it cannot connect to %s (hint: open the ports between the hosts, or give a host's address as HOST=ADDRESS)",
 			strings.Join(failed, "; "))
 	})
+}
+
+// reachedAt returns the address at which the other hosts reach a listener.
+func (m *machine) reachedAt(listener string) string {
+	bound, port, _ := net.SplitHostPort(listener) // the configuration is valid
+	if ip := net.ParseIP(bound); bound == "" || ip.IsUnspecified() || ip.IsLoopback() {
+		return net.JoinHostPort(m.address, port)
+	}
+	return listener
 }
 
 // memberPorts returns the ports of the running members that a new host needs for its join.

@@ -2,15 +2,20 @@ package deploy
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"debug/elf"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
@@ -24,7 +29,11 @@ var machineTypes = map[elf.Machine]string{elf.EM_X86_64: "Linux x86_64", elf.EM_
 
 // readProgram returns the program for the hosts, and the type of machine that it needs.
 func (o *Options) readProgram() (program []byte, machineType string, err error) {
-	program, err = os.ReadFile(o.Program)
+	if o.Program == "" && runtime.GOOS != "linux" {
+		return nil, "", hint.Usage("this program does not run on Linux, so it cannot be copied to the hosts",
+			"give the file phxsql from the Linux tar package of this version with --program; a new cluster also needs --tarball or --engine")
+	}
+	program, err = os.ReadFile(cmp.Or(o.Program, "/proc/self/exe"))
 	if err != nil {
 		return nil, "", fmt.Errorf("read the program: %w", err)
 	}
@@ -46,19 +55,36 @@ func (o *Options) checkLocalFiles() error {
 			return hint.Usage(path+" is not a file", "")
 		}
 	}
+	if o.File != "" && filepath.Clean(o.Save) == filepath.Clean(o.File) {
+		return CheckNewFile(o.SaveMySQL)
+	}
+	return cmp.Or(CheckNewFile(o.Save), CheckNewFile(o.SaveMySQL))
+}
+
+// CheckNewFile returns an error unless a path is empty, or a file can be created there.
+func CheckNewFile(path string) error {
+	if path == "" {
+		return nil
+	}
+	if _, err := os.Lstat(path); err == nil {
+		return hint.Usage(path+" already exists", "remove it, or choose another name")
+	}
+	if err := unix.Access(filepath.Dir(path), unix.W_OK); err != nil {
+		return fmt.Errorf("create %s: %w", path, err)
+	}
 	return nil
 }
 
 // readFiles reads and validates the files that a host receives.
 func (o *Options) readFiles(m *machine) error {
-	pathOf := func(key string) string { return strings.ReplaceAll(o.Files[key], hostPlaceholder, m.name) }
+	pathOf := func(key string) string { return m.expand(o.Files[key]) }
 	m.files = host.Files{}
 	for key := range o.Files {
 		data, err := os.ReadFile(pathOf(key))
 		if err != nil {
-			return fmt.Errorf("read %s: %w", copiedFiles[key].flag, err)
+			return fmt.Errorf("read %s: %w", fileFlags[key], err)
 		}
-		m.files[host.FilePath(copiedFiles[key].name)] = data
+		m.files[key] = data
 	}
 	if err := pki.CheckPair(pathOf("proxy.tls_cert"), pathOf("proxy.tls_key")); err != nil {
 		return err
@@ -79,7 +105,7 @@ func (r *run) connect(ctx context.Context) (faults []string, err error) {
 		r.printf("%s: connecting", m.name)
 		s, err := r.SSH.Dial(ctx, m.destination)
 		if err != nil {
-			faults = append(faults, faultOf(m, err))
+			faults = append(faults, r.loginFaults(m, err)...)
 			continue
 		}
 		sessions[m] = s
@@ -92,8 +118,9 @@ func (r *run) connect(ctx context.Context) (faults []string, err error) {
 	if len(faults) > 0 {
 		return faults, nil
 	}
+	r.machines = slices.DeleteFunc(r.machines, func(m *machine) bool { return sessions[m] == nil })
 	faults = faultsOf(r.machines, func(m *machine) error {
-		conn, version, err := sessions[m].Start(ctx, program, r.HostArguments)
+		conn, version, err := sessions[m].Start(ctx, program, host.CommandName)
 		m.conn = conn
 		if err == nil && version != r.Version {
 			return fmt.Errorf("the program in --program has version %s, but this one has %s", version, r.Version)
@@ -107,14 +134,29 @@ func (r *run) connect(ctx context.Context) (faults []string, err error) {
 		return faults, nil
 	}
 	return faultsOf(r.machines, func(m *machine) (err error) {
-		m.Facts, err = host.Inspect.Call(ctx, m.conn, host.None{}, link.Streams{})
+		m.Facts, err = host.Inspect.Call(ctx, m.conn, cmp.Or(r.Restore.From, r.BackupTarget), link.Streams{})
 		return err
 	}), nil
 }
 
+// loginFaults describes a failed login. A member can be removed without its host.
+func (r *run) loginFaults(m *machine, err error) []string {
+	reason, remedy := hint.Split(err)
+	switch {
+	case m.name == r.Remove && len(r.DeleteData) == 0:
+		r.printf("%s: continuing without it: %s", m.name, reason)
+		return nil
+	case m.name == r.Remove:
+		remedy = "if the host is lost, omit --delete-data; otherwise " + remedy
+	case m.name == r.Replace:
+		remedy = "if the host is lost, omit it from the list; otherwise " + remedy
+	}
+	return []string{config.Fault{Key: m.name, Reason: reason, Hint: remedy}.String()}
+}
+
 // lock locks the hosts in the order of their addresses, so that two runs do not block each other.
 func (r *run) lock(ctx context.Context) (faults []string) {
-	deployment := rand.Text()
+	deployment := host.Deployment{ID: rand.Text(), By: r.By}
 	for _, m := range slices.SortedFunc(slices.Values(r.machines), func(a, b *machine) int { return strings.Compare(a.address, b.address) }) {
 		if _, err := host.Lock.Call(ctx, m.conn, deployment, r.progress(m)); err != nil {
 			return []string{faultOf(m, err)}
@@ -153,6 +195,9 @@ func (r *run) progress(m *machine) link.Streams {
 	return link.Streams{Progress: &linePrinter{run: r, prefix: m.name + ": "}}
 }
 
+// redundant matches the lines of 'phxsql setup' that repeat the summary, or ask for a step of the plan.
+var redundant = regexp.MustCompile(`^(unpacking the tarball|ready in |note: MySQL |service +not started)`)
+
 // linePrinter prints complete lines, so that those of different hosts do not mix.
 type linePrinter struct {
 	run    *run
@@ -168,6 +213,8 @@ func (p *linePrinter) Write(b []byte) (int, error) {
 			return len(b), nil
 		}
 		p.rest = rest
-		p.run.printf("  %s%s", p.prefix, bytes.TrimPrefix(line, []byte(p.prefix)))
+		if !redundant.Match(line) {
+			p.run.printf("  %s%s", p.prefix, bytes.TrimPrefix(line, []byte(p.prefix)))
+		}
 	}
 }

@@ -1,11 +1,11 @@
-// Package deploy implements 'phxsql deploy'. From one machine, it creates a cluster on a list of
-// hosts, adds or replaces hosts, and upgrades PhxSQL.
+// Package deploy implements 'phxsql deploy'. From one machine, it creates or restores a cluster on
+// a list of hosts, changes its hosts, configuration and software, and uninstalls it.
 //
-// It keeps no state. Each run inspects the hosts, plans what is missing, checks that plan on all
-// hosts, and only then executes it. A run can therefore be interrupted at any point and repeated.
+// It keeps no state on that machine. Each run inspects the hosts, plans what differs, checks that plan
+// on all hosts, and only then executes it. A run can therefore be interrupted at any point and repeated.
 // Package link is its transport, and package host is the part that runs on the hosts.
 //
-// Invariant: no step deletes or changes the data or the configuration file of a member.
+// Invariant: no step deletes the data of a member unless Options.DeleteData names its host.
 package deploy
 
 import (
@@ -14,7 +14,6 @@ import (
 	"io"
 	"maps"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -29,21 +28,35 @@ import (
 
 // Options are the arguments and flags of 'phxsql deploy'.
 type Options struct {
-	Hosts   []string // each is [USER@]HOST[=ADDRESS]
-	Replace string   // the member that the one new host replaces
-	Upgrade bool
-	DryRun  bool
+	Hosts      []string // each is [USER@]HOST[=ADDRESS]
+	Replace    string   // the member that the one new host replaces
+	Remove     string   // the host or member to remove
+	Upgrade    bool
+	Uninstall  bool
+	DeleteData []string // the hosts whose data may be deleted
+	DryRun     bool
+	Restore    host.Source // the backups from which to create the cluster, if From is set
 
-	// The following describe the nodes on new hosts.
-	Witnesses, Learners []string          // names of hosts
-	Zones               map[string]string // by the name of the host
-	Values              config.Values     // keys of the configuration file
-	Files               map[string]string // local paths by configuration key; see copiedFiles
-	Series              string
-	Tarball             string
+	File string // the deployment file that ReadFile has added to the options
+	Save string // the deployment file to write
+
+	// The following describe the nodes.
+	Witnesses, Learners, voters []string                 // names of hosts
+	Zones                       map[string]string        // by the name of the host
+	Values                      config.Values            // keys of the configuration file; an empty value removes its key
+	HostValues                  map[string]config.Values // like Values, by the name of the host
+	Private                     bool                     // the nodes listen only on their addresses
+	Files                       map[string]string        // local paths by configuration key; see fileFlags
+
+	// The following describe MySQL.
+	Series          string
+	Tarball, SHA256 string
+	UpdateMySQL     bool
+	SaveMySQL       string // the file that receives the cluster's build
 
 	// The following describe the cluster.
 	User, Password string
+	UserSet        bool // User is from the command line
 	VirtualIP      string
 	BackupTarget   string
 	// BackupKey returns the public key for backups. It creates the key pair if NewBackupKey is set.
@@ -51,26 +64,30 @@ type Options struct {
 	NewBackupKey bool
 
 	SSH     link.SSH
-	Program string // the program for the hosts
-	Package string // a deb or rpm to install instead of Program
-	Version string // the version of both
-	// HostArguments makes Program call host.Serve.
-	HostArguments string
-	By            string    // the operator, for the members' action logs
-	Out           io.Writer // receives the plan and the progress
+	Program string    // the program for the hosts; by default, this one
+	Package string    // a deb or rpm to install instead of Program
+	Version string    // the version of both
+	By      string    // the operator, for the members' action logs
+	Out     io.Writer // receives the plan and the progress
 }
 
-// copiedFiles maps the configuration keys that name files to their options, and to their names on a
-// host.
-var copiedFiles = map[string]struct{ flag, name string }{
-	"proxy.tls_cert":          {"--tls-cert", "tls-cert.pem"},
-	"proxy.tls_key":           {"--tls-key", "tls-key.pem"},
-	"proxy.tls_client_ca":     {"--tls-client-ca", "tls-client-ca.pem"},
-	"backup.credentials_file": {"--backup-credentials", "backup-credentials"},
+// fileFlags maps the configuration keys whose files are copied to their options.
+var fileFlags = map[string]string{
+	host.CertKey: "--tls-cert", host.PrivateKeyKey: "--tls-key", host.ClientCAKey: "--tls-client-ca", host.CredentialsKey: "--backup-credentials",
 }
 
-// hostPlaceholder stands for the name of each host in the path of a file.
-const hostPlaceholder = "{host}"
+// In a value or the path of a file, these stand for the name and the address of each host.
+const (
+	hostPlaceholder    = "{host}"
+	addressPlaceholder = "{address}"
+)
+
+const (
+	basedirKey      = "engine.basedir"
+	zoneKey         = "node.zone"
+	backupTargetKey = "backup.target"
+	publicKeyKey    = "backup.public_key"
+)
 
 // machine is one listed host.
 type machine struct {
@@ -79,7 +96,11 @@ type machine struct {
 	address     string // the name or IP address at which the other hosts reach it
 	files       host.Files
 	conn        *link.Conn
+	hasAddress  bool // the operator has given the address
 	host.Facts
+
+	change host.Change // what the plan changes on a member
+	mysql  hostEngine
 }
 
 // parseHosts reads the list of hosts, and looks up their addresses in the SSH configuration.
@@ -110,7 +131,7 @@ func (o *Options) parseHosts(ctx context.Context) ([]*machine, error) {
 
 func parseHost(text string) (*machine, error) {
 	destination, address, hasAddress := strings.Cut(text, "=")
-	m := &machine{destination: destination, name: destination[strings.LastIndex(destination, "@")+1:], address: address}
+	m := &machine{destination: destination, name: destination[strings.LastIndex(destination, "@")+1:], address: address, hasAddress: hasAddress}
 	if !isHost(m.name) || (hasAddress && !isHost(address)) || strings.HasPrefix(text, "-") {
 		return nil, hint.Usage(fmt.Sprintf("%q is not a host", text),
 			"write [USER@]HOST[=ADDRESS], separate hosts with spaces, and put SSH ports in the SSH configuration")
@@ -125,7 +146,7 @@ func isHost(text string) bool {
 
 // checkNames refuses an option for a host that is not listed.
 func (o *Options) checkNames(machines []*machine) error {
-	for _, name := range slices.Concat(o.Witnesses, o.Learners, slices.Sorted(maps.Keys(o.Zones))) {
+	for _, name := range slices.Concat(o.Witnesses, o.Learners, o.DeleteData, slices.Sorted(maps.Keys(o.Zones)), slices.Sorted(maps.Keys(o.HostValues))) {
 		if !slices.ContainsFunc(machines, func(m *machine) bool { return m.name == name }) {
 			return hint.Usage(fmt.Sprintf("an option names the host %q, which is not listed", name), "write its name as in the list of hosts")
 		}
@@ -141,39 +162,26 @@ func (o *Options) check() error {
 	if o.Series != "" && install.Series(o.Series) != o.Series {
 		return hint.Usage(fmt.Sprintf("--series is %q", o.Series), "specify a series such as 8.4 or 9.7")
 	}
-	if o.Tarball != "" && o.Values["engine.basedir"] != "" {
-		return hint.Usage("--tarball and --engine are mutually exclusive", "")
+	for _, conflict := range []struct {
+		found bool
+		text  string
+	}{
+		{o.Tarball != "" && textOf(o.Values[basedirKey]) != "", "--tarball and --engine are mutually exclusive"},
+		{o.SHA256 != "" && o.Tarball == "", "--sha256 requires --tarball"},
+		{o.Remove != "" && o.Replace != "", "--remove-host and --replace are mutually exclusive"},
+		{len(o.DeleteData) > 0 && o.Remove == "" && !o.Uninstall, "--delete-data requires --remove-host or --uninstall"},
+		{o.BackupKey != nil && o.BackupTarget == "" && !o.restores(), "--backup-key requires --backup-target or --restore-from"},
+		{o.restores() && (o.UserSet || o.Password != ""), "a restored cluster has the accounts of its backups: omit --user and the password"},
+		{(o.Files[host.CertKey] == "") != (o.Files[host.PrivateKeyKey] == ""), "--tls-cert and --tls-key must be used together"},
+	} {
+		if conflict.found {
+			return hint.Usage(conflict.text, "")
+		}
 	}
-	if err := api.CheckAccount(o.User, o.Password); err != nil {
-		return err
-	}
-	values := config.Values{"node.id": "1"}
-	maps.Copy(values, o.nodeValues())
-	values.Put("proxy.virtual_ip", o.VirtualIP)
-	if o.BackupTarget != "" {
-		values.Put("backup.target", o.BackupTarget)
-		values.Put("backup.public_key", "none") // the real key may not exist yet
-	}
-	return checkValues(values)
+	return api.CheckAccount(o.User, o.Password)
 }
 
-func checkValues(values config.Values) error {
-	text, err := config.SetKeys("", values)
-	if err == nil {
-		_, err = config.Parse([]byte(text))
-	}
-	return err
-}
-
-// nodeValues returns the keys that the options set on every new host.
-func (o *Options) nodeValues() config.Values {
-	values := config.Values{}
-	maps.Copy(values, o.Values)
-	for key := range o.Files {
-		values.Put(key, host.FilePath(copiedFiles[key].name))
-	}
-	return values
-}
+func (o *Options) restores() bool { return o.Restore.From != "" }
 
 // roleOf returns the role that the options give to a host, or "" if they give none.
 func (o *Options) roleOf(m *machine) string {
@@ -181,19 +189,9 @@ func (o *Options) roleOf(m *machine) string {
 	case slices.Contains(o.Witnesses, m.name):
 		return witness
 	case slices.Contains(o.Learners, m.name):
-		return "learner"
+		return learner
+	case slices.Contains(o.voters, m.name):
+		return voter
 	}
 	return ""
-}
-
-// needs returns what the cluster-wide options require of a host with a role.
-func (o *Options) needs(role string) (n host.Needs) {
-	if role == witness {
-		return n
-	}
-	n.VirtualIP, _ = netip.ParseAddr(o.VirtualIP) // check has refused anything but an address or nothing
-	if strings.HasPrefix(o.BackupTarget, "/") {
-		n.Backups = o.BackupTarget
-	}
-	return n
 }

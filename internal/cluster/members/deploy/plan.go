@@ -20,6 +20,7 @@ import (
 const (
 	voter   = "voter"
 	witness = "witness"
+	learner = "learner"
 	// minVoters is the number of voters and witnesses with which a cluster survives a failure.
 	minVoters = 3
 	// The ID of a new service user is between these. Distributions assign those of system users from
@@ -27,10 +28,13 @@ const (
 	firstUID, lastUID = 806, 500
 )
 
-// plan is what a run has to do. It is a pure function of the options and the hosts' facts.
+// plan is what a run has to do. makePlan is a pure function of the options and the hosts' facts. The
+// checks add what depends on the backups and on MySQL.
 type plan struct {
 	o        *Options
-	machines []*machine
+	machines []*machine        // the listed hosts that stay
+	leavers  []*machine        // the others
+	removed  *api.MemberStatus // the member that --remove-host names
 
 	cluster  *api.Status // nil if there is no cluster yet
 	members  []*machine  // the hosts that are members already
@@ -39,6 +43,10 @@ type plan struct {
 	series   string      // the MySQL series of new nodes; empty means the default
 	// backupKey is the cluster's backup.public_key, if it has one. That can name further keys.
 	backupKey string
+	// newOnly is set if the options that name no host do not apply to the members; see planConfiguration.
+	newOnly bool
+	backup  host.Backup // the backup that is restored
+	notes   []string    // warnings and notes for the operator
 	// faults are the reasons why the plan cannot be executed.
 	faults []string
 }
@@ -51,16 +59,64 @@ type node struct {
 
 func makePlan(o *Options, machines []*machine) *plan {
 	p := &plan{o: o, machines: machines, cluster: bestStatus(machines), series: o.Series}
-	if slices.ContainsFunc(machines, func(m *machine) bool { return m.HasData }) {
+	hasCluster := slices.ContainsFunc(machines, func(m *machine) bool { return m.HasData })
+	if o.restores() {
+		hasCluster = p.checkRestore()
+	}
+	switch {
+	case len(p.faults) > 0:
+	case o.Uninstall:
+		p.planUninstall()
+		return p
+	case hasCluster:
 		p.planChanges()
-	} else {
+	default:
 		p.planCluster()
 	}
 	if len(p.faults) == 0 {
+		p.checkBackupKey()
 		p.checkPrograms()
 	}
 	return p
 }
+
+// note records a line for the operator.
+func (p *plan) note(format string, args ...any) {
+	if line := fmt.Sprintf(format, args...); !slices.Contains(p.notes, line) {
+		p.notes = append(p.notes, line)
+	}
+}
+
+// nodeOn returns the node to set up on a host, or nil.
+func (p *plan) nodeOn(m *machine) *node {
+	for _, n := range p.nodes() {
+		if n.machine == m {
+			return n
+		}
+	}
+	return nil
+}
+
+// roleOn returns the role of a host that stays.
+func (p *plan) roleOn(m *machine) string {
+	if n := p.nodeOn(m); n != nil {
+		return n.setup.Role
+	}
+	return p.memberByID(m.ID).Role
+}
+
+func (p *plan) runsMySQL(m *machine) bool { return p.roleOn(m) != witness }
+
+// setting returns a cluster-wide key as a member reports it, or the zero value for a new cluster.
+func (p *plan) setting(key string) api.Setting {
+	if len(p.members) == 0 {
+		return api.Setting{}
+	}
+	return p.members[0].Settings[key]
+}
+
+// sets reports whether an option changes a cluster-wide key.
+func (p *plan) sets(key, value string) bool { return value != "" && value != p.setting(key).Value }
 
 // fault records a reason against the plan. The machine may be nil.
 func (p *plan) fault(m *machine, reason, remedy string) {
@@ -76,7 +132,7 @@ func (p *plan) fault(m *machine, reason, remedy string) {
 func bestStatus(machines []*machine) (best *api.Status) {
 	var epoch uint64
 	for _, m := range machines {
-		if m.Status == nil || (best != nil && m.Status.Cluster != best.Cluster) {
+		if m.Status == nil || host.IsRemoved(m.Status) || (best != nil && m.Status.Cluster != best.Cluster) {
 			continue
 		}
 		if master, ok := m.Status.CurrentMaster(); ok && (best == nil || master.Epoch > epoch) {
@@ -90,12 +146,16 @@ func bestStatus(machines []*machine) (best *api.Status) {
 func (p *plan) nodes() []*node { return slices.Concat(p.founders, p.joiners) }
 
 // planCluster plans a new cluster. Its witnesses and learners join when the voters have created it.
+// A restored cluster has one founder.
 func (p *plan) planCluster() {
-	if p.o.Replace != "" || p.o.Upgrade {
+	if p.o.Replace != "" || p.o.Remove != "" || p.o.Upgrade || p.o.UpdateMySQL {
 		p.fault(nil, "no listed host is a member of a cluster", "list the cluster's running members too")
 		return
 	}
-	if len(p.machines)-len(p.o.Learners) < minVoters || len(p.machines)-len(p.o.Learners)-len(p.o.Witnesses) < 2 {
+	voters := where(p.machines, func(m *machine) bool { return cmp.Or(p.o.roleOf(m), voter) == voter })
+	witnesses := where(p.machines, func(m *machine) bool { return p.o.roleOf(m) == witness })
+	isSmall := len(voters)+len(witnesses) < minVoters || len(voters) < 2
+	if len(voters) == 0 || (isSmall && !p.o.restores()) {
 		p.fault(nil, "no listed host is a member of a cluster, and a new cluster needs three voters, or two and a witness",
 			"to add a host to a cluster, list its members too")
 		return
@@ -104,7 +164,7 @@ func (p *plan) planCluster() {
 	for i, m := range p.machines {
 		n := p.newNode(m, paxos.NodeID(i+1), cmp.Or(p.o.roleOf(m), voter), nil)
 		p.series = cmp.Or(p.series, m.Series) // an interrupted run has chosen it
-		if n.setup.Role != voter {
+		if n.setup.Role != voter || (p.o.restores() && m != voters[0]) {
 			p.joiners = append(p.joiners, n)
 			continue
 		}
@@ -115,6 +175,11 @@ func (p *plan) planCluster() {
 		n.setup.Members = strings.Join(members, ",")
 	}
 	p.checkSecrets(p.machines)
+	for _, n := range p.joiners {
+		if n.HasData {
+			p.fault(n.machine, "the restore has begun on it", "list it first")
+		}
+	}
 }
 
 func peerPort(values config.Values) string {
@@ -128,7 +193,7 @@ func (p *plan) checkSecrets(machines []*machine) {
 	for _, m := range machines {
 		first = cmp.Or(first, m.Secret)
 		if m.Secret != "" && m.Secret != first && !m.HasData {
-			p.fault(m, "it has the secret of another cluster", "if that is no longer needed, stop the service and remove "+config.Default().Cluster.SecretFile)
+			p.fault(m, "it has the secret of another cluster", reuseHint(m))
 		}
 	}
 }
@@ -138,42 +203,42 @@ func (p *plan) newNode(m *machine, id paxos.NodeID, role string, inherited confi
 	values := config.Values{}
 	for key, value := range inherited {
 		if m.Values[key] == "" { // a repaired machine keeps its own
-			values[key] = value
+			values[key] = m.expand(value)
 		}
 	}
+	if name := p.memberName(m); name != "" {
+		values.Put("node.name", name)
+	}
+	values.Put("advertise.host", m.address)
+	current := config.Values{"listen.split": `":3305"`} // as setup chooses
+	maps.Copy(current, m.Values)
+	maps.Copy(current, values)
+	values = applied(values, p.o.valuesFor(m, current, true))
+	if p.o.Tarball != "" {
+		values.Put(basedirKey, "")
+	}
+	if role == witness {
+		maps.DeleteFunc(values, func(key, _ string) bool { return slices.Contains(engineKeys, key) })
+	}
+	return &node{m, host.Setup{ID: id, Role: role, Values: values}}
+}
+
+// memberName returns the default name of the member on a host, or "" if it is named after its ID.
+func (p *plan) memberName(m *machine) string {
 	var names []string
 	for _, other := range p.machines {
 		names = append(names, other.name)
 	}
-	if name := config.HostName(m.name, names); name != "" {
-		values.Put("node.name", name)
-	}
-	values.Put("advertise.host", m.address)
-	if zone, ok := p.o.Zones[m.name]; ok {
-		values.Put("node.zone", zone)
-	}
-	maps.Copy(values, p.o.nodeValues())
-	if p.o.Tarball != "" || role == witness {
-		values.Put("engine.basedir", "")
-	}
-	return &node{m, host.Setup{ID: id, Role: role, Values: values, By: p.o.By}}
-}
-
-// needsEngine reports whether the run copies MySQL to the node's host.
-func (n *node) needsEngine() bool {
-	basedir := cmp.Or(n.setup.Values["engine.basedir"], n.Values["engine.basedir"], `""`)
-	return n.setup.Role != witness && basedir == `""` && !n.HasData && (n.Series == "" || (n.setup.Series != "" && n.Series != n.setup.Series))
+	return config.HostName(m.name, names)
 }
 
 // checkPrograms refuses to mix up a package manager's files, and to install an earlier release.
 func (p *plan) checkPrograms() {
-	for _, n := range p.nodes() {
-		n.setup.Series = p.series
-		if n.setup.Role == witness {
-			n.setup.Series = ""
-		}
-	}
 	targets := p.programTargets()
+	hasPackage := func(m *machine) bool { return m.Packaged && m.Version == p.o.Version }
+	if p.o.Package != "" && len(targets) == 0 && !slices.ContainsFunc(p.machines, hasPackage) {
+		p.fault(nil, "no host would get the file in --package", "it is for new hosts, and for --upgrade of hosts that have a package")
+	}
 	for _, m := range targets {
 		switch {
 		case m.Packaged && p.o.Package == "":
@@ -207,6 +272,9 @@ func (p *plan) programTargets() (targets []*machine) {
 // uidFor returns the ID for a missing service user on a host, or 0 for any. A shared backup directory
 // needs the same ID on all hosts.
 func (p *plan) uidFor(m *machine) int {
+	if len(p.members) == 0 && m.BackupOwner != 0 && !slices.Contains(m.UsedUIDs, m.BackupOwner) {
+		return m.BackupOwner
+	}
 	for _, other := range slices.Concat(p.members, p.machines) {
 		if other.UID != 0 && !slices.Contains(m.UsedUIDs, other.UID) {
 			return other.UID

@@ -4,17 +4,20 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // planChanges plans for hosts of which at least one has the data of a node.
 func (p *plan) planChanges() {
+	p.findLeaver()
 	for _, m := range p.machines {
 		p.checkHostWithData(m)
 	}
@@ -39,10 +42,24 @@ func (p *plan) planChanges() {
 		return
 	}
 	p.checkSecrets(slices.Concat(p.members, others))
-	p.chooseSeries()
+	p.adoptAddresses()
+	p.chooseSeries(len(others) > 0)
 	p.planJoins(others)
+	p.checkRemoval()
 	p.checkMembers()
-	p.checkBackupKey()
+	p.checkAccount()
+	p.planConfiguration()
+}
+
+// adoptAddresses gives each member's host the address that the cluster knows.
+func (p *plan) adoptAddresses() {
+	for _, m := range p.members {
+		address := bootstrap.HostOf(p.memberByID(m.ID).PeerAddr)
+		if m.hasAddress && !strings.EqualFold(address, m.address) {
+			p.fault(m, "it is a member with the address "+address, "to change the address, remove the host and add it again")
+		}
+		m.address = address
+	}
 }
 
 // rank orders the members by their suitability for receiving requests and for being imitated.
@@ -58,7 +75,7 @@ func (p *plan) rank(m *machine) int {
 
 // checkHostWithData refuses a host whose data does not belong to a running node of the cluster.
 func (p *plan) checkHostWithData(m *machine) {
-	const reuse = "to use the host again, stop its service and move its data directory away"
+	reuse := reuseHint(m)
 	switch {
 	case !m.HasData:
 	case m.Status == nil:
@@ -100,15 +117,18 @@ func (p *plan) replaced() *api.MemberStatus {
 }
 
 // chooseSeries selects the earliest series that a member runs, as setup does.
-func (p *plan) chooseSeries() {
+func (p *plan) chooseSeries(hasNewHosts bool) {
 	series := ""
 	for _, member := range p.cluster.Members {
 		if s := install.Series(member.Engine.Version); s != "" && member.Role != witness && (series == "" || install.NewerSeries(series, s)) {
 			series = s
 		}
 	}
-	if p.series != "" && p.series != series {
-		p.fault(nil, "the cluster runs MySQL "+series, "omit --series; 'phxsql engine upgrade' upgrades MySQL")
+	switch {
+	case install.NewerSeries(series, p.series):
+		p.fault(nil, "the cluster runs MySQL "+series+", and cannot be downgraded to "+p.series, "omit or correct the series")
+	case install.NewerSeries(p.series, series) && hasNewHosts:
+		p.fault(nil, "the cluster runs MySQL "+series+", which a new host needs too", "add the host first, and install the later series afterward")
 	}
 	p.series = series
 }
@@ -118,6 +138,9 @@ func (p *plan) planJoins(machines []*machine) {
 	old := p.replaced()
 	if p.o.Replace != "" && !p.checkReplacement(old, machines) {
 		return
+	}
+	if p.o.Replace != "" && len(machines) == 0 {
+		p.note("note: nothing is left to replace: all listed hosts are members")
 	}
 	used := map[paxos.NodeID]bool{}
 	for _, member := range p.cluster.Members {
@@ -169,7 +192,8 @@ func (p *plan) newJoiner(m *machine, id paxos.NodeID, old *api.MemberStatus) *no
 	default:
 		role = cmp.Or(p.o.roleOf(m), role)
 	}
-	n := p.newNode(m, id, role, inheritable(p.members[0].Values))
+	n := p.newNode(m, id, role, inheritable(p.members[0]))
+	n.setup.Command = p.o.fingerprint()
 	n.setup.Replace = replace
 	occupant := p.memberAt(m)
 	if occupant != nil && occupant.ID != id && occupant.ID != replace {
@@ -181,9 +205,14 @@ func (p *plan) newJoiner(m *machine, id paxos.NodeID, old *api.MemberStatus) *no
 	if p.members[0].Values["node.zone"] > `""` && cmp.Or(n.setup.Values["node.zone"], m.Values["node.zone"]) == "" {
 		p.fault(m, "the members have zones, but this host has none", "add --zone "+m.name+"=ZONE")
 	}
-	for _, key := range slices.Sorted(maps.Keys(copiedFiles)) {
-		if n.setup.Values[key] != "" && p.o.Files[key] == "" {
-			p.fault(m, "the members have a file in "+key, "give this host its own with "+copiedFiles[key].flag)
+	for _, key := range slices.Sorted(maps.Keys(fileFlags)) {
+		if n.setup.Values[key] != "" && p.o.valuesFor(m, nil, true)[key] == "" {
+			p.fault(m, "the members have a file in "+key, "give this host its own with "+fileFlags[key])
+		}
+	}
+	for _, key := range listenKeys {
+		if bound := portable(p.members[0])[key]; bound != "" && cmp.Or(n.setup.Values[key], m.Values[key]) == "" {
+			p.note("warning: %s has %s = %s, but %s gets the default; see --set", p.members[0].name, key, bound, m.name)
 		}
 	}
 	return n
@@ -191,40 +220,73 @@ func (p *plan) newJoiner(m *machine, id paxos.NodeID, old *api.MemberStatus) *no
 
 // inheritable returns the keys of a member's file that a new node takes over: those that differ from
 // the defaults, and do not describe the member's own machine.
-func inheritable(values config.Values) config.Values {
-	defaults, _ := config.ValuesOf([]byte(config.Sample)) // the sample is valid
-	own := []string{"node.id", "node.name", "node.zone", "engine.buffer_pool_size", "engine.options.innodb_redo_log_capacity"}
-	inherited := maps.Clone(values)
+func inheritable(m *machine) config.Values {
+	own := []string{"node.name", zoneKey, config.BufferPoolKey, redoLogKey}
+	inherited := portable(m)
 	maps.DeleteFunc(inherited, func(key, value string) bool {
-		hasHost := strings.HasPrefix(key, "listen.") && !strings.HasPrefix(value, `":`)
-		return value == defaults[key] || slices.Contains(own, key) || strings.HasPrefix(key, "advertise.") || hasHost
+		bound, _, _ := net.SplitHostPort(textOf(value))
+		isOwnAddress := strings.HasPrefix(key, "listen.") && bound != "" && bound != addressPlaceholder
+		return slices.Contains(own, key) || strings.HasPrefix(key, "advertise.") || isOwnAddress
 	})
 	return inherited
 }
 
+// staying returns the members that the plan neither removes nor replaces.
+func (p *plan) staying() []api.MemberStatus {
+	if p.cluster == nil {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(p.cluster.Members), func(member api.MemberStatus) bool {
+		return (p.removed != nil && p.removed.ID == member.ID) || slices.ContainsFunc(p.joiners, func(n *node) bool { return n.setup.Replace == member.ID })
+	})
+}
+
+// hostOf returns the listed host of a member that stays, or nil.
+func (p *plan) hostOf(member api.MemberStatus) *machine {
+	for _, m := range p.machines {
+		if n := p.nodeOn(m); (n == nil && m.ID == member.ID) || (n != nil && n.setup.ID == member.ID) {
+			return m
+		}
+	}
+	return nil
+}
+
 // checkMembers refuses options that would have no effect, or that need further hosts.
 func (p *plan) checkMembers() {
-	const edit = "deploy does not change a member's configuration: use 'phxsql config set', or edit the file and run 'phxsql rolling-restart'"
 	for _, m := range p.members {
-		member := p.memberByID(m.ID)
-		if zone, ok := p.o.Zones[m.name]; ok && zone != member.Zone {
-			p.fault(m, fmt.Sprintf("it is a member in the zone %q", member.Zone), edit)
-		}
-		if role := p.o.roleOf(m); role != "" && role != member.Role {
-			p.fault(m, "it is a "+member.Role, "see 'phxsql member role'")
+		if role := p.o.roleOf(m); role != "" && role != p.roleOn(m) {
+			p.fault(m, "it is a "+p.roleOn(m)+", not a "+role, "see 'phxsql member role'")
 		}
 	}
-	values := p.o.nodeValues()
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if len(p.joiners) == 0 && !slices.ContainsFunc(p.members, func(m *machine) bool { return m.Values[key] == values[key] }) {
-			p.fault(nil, fmt.Sprintf("there is no new host, and no member has %s = %s", key, values[key]), edit)
+	for _, member := range p.staying() {
+		const remedy = "list it, or replace or remove it first"
+		name := member.DisplayName()
+		switch {
+		case p.hostOf(member) != nil:
+		case p.o.Upgrade:
+			p.fault(nil, "--upgrade needs all members, but the host of "+name+" is not listed", remedy)
+		case p.o.Save != "":
+			p.fault(nil, "--save needs all members, but the host of "+name+" is not listed", remedy)
+		case !member.Alive:
+			p.note("warning: %s is down, and remains a member; if it is lost, use --replace %[1]s or --remove-host %[1]s", name)
 		}
 	}
-	for _, member := range p.cluster.Members {
-		listed := slices.ContainsFunc(p.machines, func(m *machine) bool { return m.ID == member.ID })
-		replaced := slices.ContainsFunc(p.joiners, func(n *node) bool { return n.setup.Replace == member.ID })
-		if p.o.Upgrade && !listed && !replaced {
-			p.fault(nil, "--upgrade needs all members, but the host of "+member.DisplayName()+" is not listed", "list it, or replace or remove it first")
-		}
+}
+
+// mayLackAccount reports whether this may be the repetition of a run that created the cluster.
+func (p *plan) mayLackAccount() bool {
+	isLater := func(m api.MemberStatus) bool { return m.Role != voter || int(m.ID) > len(p.machines) }
+	return p.cluster != nil && len(p.members[0].Users) == 0 && !p.o.Upgrade && !p.o.restores() && p.o.Replace == "" && p.o.User != "" &&
+		len(p.members) == len(p.cluster.Members) && !slices.ContainsFunc(p.cluster.Members, isLater)
+}
+
+// checkAccount accepts the options for the first account only as the repetition of an earlier command.
+func (p *plan) checkAccount() {
+	switch users := p.members[0].Users; {
+	case p.mayLackAccount(), p.o.User == "", !p.o.UserSet && p.o.Password == "":
+	case users != nil && !slices.Contains(users, p.o.User):
+		p.fault(nil, "deploy creates only the first account of a new cluster, and this one has no account "+p.o.User, "use CREATE USER")
+	case p.o.Password != "":
+		p.note("note: the account %s keeps its password; 'phxsql account reset' changes it", p.o.User)
 	}
 }

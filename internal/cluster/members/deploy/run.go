@@ -1,21 +1,23 @@
 package deploy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
+	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 // Result is the outcome of a run. Its password is valid also if a later step has failed.
 type Result struct {
-	Status api.Status // zero after a dry run or an error
+	Status api.Status // zero after a dry run, an uninstallation or an error
 	// Password is the generated password of the first account, if this run has created it.
 	Password string
 	Created  bool   // this run has created the first account
@@ -28,7 +30,7 @@ type run struct {
 	machines    []*machine
 	machineType string // that of all hosts, such as "Linux x86_64"
 	plan        *plan
-	engine      *os.File // the tarball of MySQL for new hosts
+	source      engineSource
 	result      Result
 	cleanups    []func()
 	printing    sync.Mutex
@@ -52,15 +54,14 @@ func Run(ctx context.Context, o Options) (Result, error) {
 	if err := r.prepare(ctx); err != nil {
 		return r.result, err
 	}
-	if r.Replace != "" && len(r.plan.joiners) == 0 {
-		r.printf("nothing is left to replace: all listed hosts are members")
+	r.printSummary()
+	changes := r.changes()
+	steps := slices.Concat(changes, r.lastSteps())
+	if len(changes) == 0 {
+		r.printf("The hosts need no change.")
 	}
-	steps := r.steps()
 	if r.DryRun {
-		r.printf("\nAll checks have passed. Without --dry-run, the command would:")
-		for i, s := range steps {
-			r.printf("  %d. %s", i+1, s.text)
-		}
+		r.printSteps(steps)
 		return r.result, nil
 	}
 	for i, s := range steps {
@@ -91,9 +92,12 @@ func (r *run) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	for _, m := range r.machines {
-		if err := r.readFiles(m); err != nil {
+		if err := cmp.Or(r.checkValues(m), r.readFiles(m)); err != nil {
 			return err
 		}
+	}
+	if err := r.openTarball(ctx); err != nil {
+		return err
 	}
 	faults, err := r.connect(ctx)
 	if err != nil {
@@ -104,8 +108,8 @@ func (r *run) prepare(ctx context.Context) (err error) {
 		r.plan = makePlan(r.Options, r.machines)
 		faults = r.plan.faults
 	}
-	if len(faults) == 0 {
-		faults = slices.Concat(r.check(ctx), r.checkEngineSource())
+	if len(faults) == 0 && !r.Uninstall {
+		faults = r.check(ctx)
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -145,4 +149,15 @@ func machinesOf(nodes []*node) (machines []*machine) {
 		machines = append(machines, n.machine)
 	}
 	return machines
+}
+
+// where returns the hosts that satisfy a condition.
+func where(machines []*machine, match func(*machine) bool) []*machine {
+	return slices.DeleteFunc(slices.Clone(machines), func(m *machine) bool { return !match(m) })
+}
+
+// call runs an operation without a result on a host.
+func call[Request any](ctx context.Context, r *run, m *machine, op link.Operation[Request, host.None], req Request) error {
+	_, err := op.Call(ctx, m.conn, req, r.progress(m))
+	return err
 }

@@ -1,12 +1,10 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
@@ -25,44 +24,87 @@ const (
 	// healthWait is how long a run waits for the cluster to have no problems.
 	healthWait   = 2 * time.Minute
 	pollInterval = 500 * time.Millisecond
-	// joinTokenLifetime covers the transfer of MySQL, which precedes the use of the token.
+	// joinTokenLifetime covers the installation of MySQL, which precedes the use of the token.
 	joinTokenLifetime = time.Hour
 )
 
-// steps returns the steps of the plan in their order. New hosts precede an upgrade, which needs a
-// healthy cluster.
-func (r *run) steps() (steps []step) {
-	p := r.plan
-	add := func(needed bool, text string, run func(context.Context) error) {
-		if needed {
-			steps = append(steps, step{text, run})
-		}
+type stepList []step
+
+func (l *stepList) add(needed bool, text string, run func(context.Context) error) {
+	if needed {
+		*l = append(*l, step{text, run})
 	}
-	add(slices.ContainsFunc(p.nodes(), (*node).needsEngine), r.engineText(), r.getEngine)
-	fresh := slices.DeleteFunc(p.programTargets(), func(m *machine) bool { return slices.Contains(p.members, m) })
-	add(len(fresh) > 0, "install PhxSQL "+r.Version+" on "+namesOf(fresh), r.installer(fresh))
-	add(len(r.Files) > 0, "copy the certificates and credentials", r.copyFiles)
-	add(len(p.founders) > 0, "set up "+namesOf(machinesOf(p.founders)), r.setUpFounders)
-	add(len(p.founders) > 0, "create the cluster", r.createCluster)
-	add(r.mayLackAccount(), "create the account "+r.User+" if the cluster has no account yet", r.createCluster)
+}
+
+// addFor adds a step that runs on some hosts at once. Their names follow the text.
+func (l *stepList) addFor(machines []*machine, text string, run func(context.Context, *machine) error) {
+	l.add(len(machines) > 0, text+" "+namesOf(machines), func(ctx context.Context) error {
+		return onAll(machines, func(m *machine) error { return run(ctx, m) })
+	})
+}
+
+// changes returns the steps that change the hosts or the cluster. Changes of the membership precede
+// restarts, which need a healthy cluster.
+func (r *run) changes() stepList {
+	if r.Uninstall {
+		return r.removalSteps()
+	}
+	steps := slices.Concat(r.newHostSteps(), r.removalSteps(), r.memberSteps())
+	steps.add(r.plan.sets(config.VirtualIPKey, r.VirtualIP), "set the virtual IP to "+r.VirtualIP, r.setVirtualIP)
+	steps.add(r.plan.sets(backupTargetKey, r.BackupTarget), "send backups to "+r.BackupTarget, r.setBackups)
+	return steps
+}
+
+func (r *run) newHostSteps() (steps stepList) {
+	p := r.plan
+	steps.addFor(where(p.programTargets(), func(m *machine) bool { return p.nodeOn(m) != nil }), "install PhxSQL "+r.Version+" on", r.installProgram)
+	if r.restores() {
+		steps.addFor(machinesOf(p.founders), "restore the backups of cluster "+p.backup.Cluster+" on", r.restore)
+	} else {
+		steps.add(len(p.founders) > 0, "set up "+namesOf(machinesOf(p.founders)), r.setUpFounders)
+		steps.add(len(p.founders) > 0, "create the cluster", r.createCluster)
+	}
+	steps.add(p.mayLackAccount(), "create the account "+r.User+" if the cluster has no account yet", r.createCluster)
 	for _, n := range p.joiners {
-		add(true, p.joinText(n), func(ctx context.Context) error {
+		steps.add(true, p.joinText(n), func(ctx context.Context) error {
 			return onAll([]*machine{n.machine}, func(*machine) error { return r.join(ctx, n) })
 		})
 	}
-	outdated := slices.DeleteFunc(p.programTargets(), func(m *machine) bool { return !slices.Contains(p.members, m) })
-	add(len(outdated) > 0, "install PhxSQL "+r.Version+" on "+namesOf(outdated), r.installer(outdated))
-	add(r.Upgrade && slices.ContainsFunc(p.cluster.Members, r.isOutdated), "restart the members in turn, the master last", r.restart)
-	add(r.VirtualIP != "", "set the virtual IP to "+r.VirtualIP, r.setVirtualIP)
-	add(r.BackupTarget != "", "turn on backups", r.setBackups)
-	add(true, "give this machine access to the cluster", r.grantAccess)
-	add(true, "wait until the cluster is healthy", r.awaitHealth)
+	return steps
+}
+
+func (r *run) memberSteps() (steps stepList) {
+	p := r.plan
+	steps.addFor(where(p.programTargets(), func(m *machine) bool { return p.nodeOn(m) == nil }), "install PhxSQL "+r.Version+" on", r.installProgram)
+	steps.addFor(where(p.members, (*machine).isChanged), "change the configuration of", func(ctx context.Context, m *machine) error {
+		return call(ctx, r, m, host.Configure, m.change)
+	})
+	staged := where(p.members, func(m *machine) bool { return m.mysql.staged })
+	steps.addFor(staged, "install MySQL "+r.source.Release+" on", func(ctx context.Context, m *machine) error {
+		return call(ctx, r, m, host.InstallEngine, m.mysql.isPatch)
+	})
+	nodes, servers := p.restarts()
+	steps.add(len(nodes) > 0, "restart in turn, the master last: "+namesOf(nodes), func(ctx context.Context) error {
+		return r.restart(ctx, nodes, false)
+	})
+	steps.add(len(servers) > 0, "restart mysqld in turn, the master last: "+namesOf(servers), func(ctx context.Context) error {
+		return r.restart(ctx, servers, true)
+	})
+	return steps
+}
+
+// lastSteps returns the steps that concern this machine.
+func (r *run) lastSteps() (steps stepList) {
+	steps.add(!r.Uninstall, "give this machine access to the cluster", r.grantAccess)
+	steps.add(!r.Uninstall, "wait until the cluster is healthy", r.awaitHealth)
+	steps.add(r.SaveMySQL != "", "write the cluster's MySQL to "+r.SaveMySQL, r.saveEngine)
+	steps.add(r.Save != "", "describe the deployment in "+r.Save, r.saveFile)
 	return steps
 }
 
 func (p *plan) joinText(n *node) string {
 	if n.setup.Replace != 0 {
-		return fmt.Sprintf("replace member %d with a %s on %s", n.setup.Replace, n.setup.Role, n.name)
+		return fmt.Sprintf("replace member %d (%s) with a %s on %s", n.setup.Replace, p.cluster.NameOf(n.setup.Replace), n.setup.Role, n.name)
 	}
 	return fmt.Sprintf("add %s as a %s", n.name, n.setup.Role)
 }
@@ -76,37 +118,18 @@ func (r *run) status(ctx context.Context) (api.Status, error) {
 	return host.Status.Call(ctx, r.contact().conn, host.None{}, link.Streams{})
 }
 
-func (r *run) installer(machines []*machine) func(context.Context) error {
-	return func(ctx context.Context) error {
-		return onAll(machines, func(m *machine) error {
-			streams := r.progress(m)
-			if r.Package != "" {
-				file, err := os.Open(r.Package)
-				if err != nil {
-					return err
-				}
-				defer file.Close()
-				streams.In = file
-			}
-			program := host.Program{Version: r.Version, Package: filepath.Ext(r.Package), UID: r.plan.uidFor(m)}
-			_, err := host.InstallProgram.Call(ctx, m.conn, program, streams)
+func (r *run) installProgram(ctx context.Context, m *machine) error {
+	streams := r.progress(m)
+	if r.Package != "" {
+		file, err := os.Open(r.Package)
+		if err != nil {
 			return err
-		})
-	}
-}
-
-// copyFiles gives a member only the files that its configuration names, which renews them.
-func (r *run) copyFiles(ctx context.Context) error {
-	return onAll(r.machines, func(m *machine) error {
-		files := maps.Clone(m.files)
-		for key, value := range r.nodeValues() {
-			if file, ok := copiedFiles[key]; ok && slices.Contains(r.plan.members, m) && m.Values[key] != value {
-				delete(files, host.FilePath(file.name))
-			}
 		}
-		_, err := host.InstallFiles.Call(ctx, m.conn, files, link.Streams{})
-		return err
-	})
+		defer file.Close()
+		streams.In = file
+	}
+	_, err := host.InstallProgram.Call(ctx, m.conn, host.Program{Version: r.Version, Package: filepath.Ext(r.Package)}, streams)
+	return err
 }
 
 func (r *run) setUpFounders(ctx context.Context) (err error) {
@@ -125,22 +148,11 @@ func (r *run) setUpFounders(ctx context.Context) (err error) {
 }
 
 func (r *run) setUp(ctx context.Context, n *node) (err error) {
-	streams := r.progress(n.machine)
-	if n.setup.Tarball = n.needsEngine(); n.setup.Tarball {
-		if streams.In, err = r.openEngine(n); err != nil {
-			return err
-		}
+	if err := call(ctx, r, n.machine, host.Configure, host.Change{Files: n.files}); err != nil {
+		return err
 	}
-	n.setup.ID, err = host.SetUp.Call(ctx, n.conn, n.setup, streams)
+	n.setup.ID, err = host.SetUp.Call(ctx, n.conn, n.setup, r.progress(n.machine))
 	return err
-}
-
-// mayLackAccount reports whether this may be the repetition of a run that created the cluster.
-func (r *run) mayLackAccount() bool {
-	p := r.plan
-	isLater := func(m api.MemberStatus) bool { return m.Role != voter || int(m.ID) > len(r.machines) }
-	return p.cluster != nil && !r.Upgrade && r.Replace == "" && r.User != "" &&
-		len(p.members) == len(p.cluster.Members) && !slices.ContainsFunc(p.cluster.Members, isLater)
 }
 
 func (r *run) createCluster(ctx context.Context) (err error) {
@@ -184,40 +196,21 @@ func (r *run) join(ctx context.Context, n *node) error {
 	return err
 }
 
-func (r *run) isOutdated(m api.MemberStatus) bool { return m.Version != r.Version }
-
-// restart first waits for a member that an interrupted run has left restarting.
-func (r *run) restart(ctx context.Context) error {
-	_, err := retry.Within(ctx, healthWait, pollInterval, func() (bool, error) {
-		st, err := r.status(ctx)
-		return err == nil && !slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return !m.Alive || !m.State.Steady() }), nil
-	})
-	if err == nil {
-		_, err = host.Restart.Call(ctx, r.contact().conn, r.Version, link.Streams{Progress: &linePrinter{run: r}})
-	}
-	if err != nil {
-		return err
-	}
-	st, err := r.status(ctx)
-	if i := slices.IndexFunc(st.Members, r.isOutdated); i >= 0 {
-		return errors.New(st.Members[i].DisplayName() + " still runs PhxSQL " + st.Members[i].Version)
-	}
-	return err
-}
-
 func (r *run) setVirtualIP(ctx context.Context) error {
 	_, err := host.ChangeSettings.Call(ctx, r.contact().conn, map[string]string{"proxy.virtual_ip": r.VirtualIP}, link.Streams{})
 	return err
 }
 
-func (r *run) setBackups(ctx context.Context) error {
-	key, err := r.BackupKey()
-	key = cmp.Or(r.plan.backupKey, key)
+func (r *run) setBackups(ctx context.Context) (err error) {
+	key := r.plan.backupKey
+	if key == "" {
+		key, err = r.BackupKey()
+	}
 	if err == nil && strings.HasPrefix(r.BackupTarget, "/") {
 		_, err = host.AdoptDirectory.Call(ctx, r.contact().conn, r.BackupTarget, link.Streams{})
 	}
 	if err == nil {
-		_, err = host.ChangeSettings.Call(ctx, r.contact().conn, map[string]string{"backup.target": r.BackupTarget, "backup.public_key": key}, link.Streams{})
+		_, err = host.ChangeSettings.Call(ctx, r.contact().conn, map[string]string{backupTargetKey: r.BackupTarget, publicKeyKey: key}, link.Streams{})
 	}
 	return err
 }
@@ -229,7 +222,7 @@ func (r *run) awaitHealth(ctx context.Context) (err error) {
 		var st api.Status
 		st, err = r.status(ctx)
 		r.result.Status = st
-		lost := slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return !m.Alive && !r.lists(m) })
+		lost := slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return !m.Alive && r.plan.hostOf(m) == nil })
 		held := (st.VirtualIP == nil && r.VirtualIP == "") || (st.VirtualIP != nil && st.VirtualIP.Holder != 0)
 		return err == nil && ((st.Healthy() && held) || lost) && r.hasBackups(st), nil
 	})
@@ -245,10 +238,4 @@ func (r *run) hasBackups(st api.Status) bool {
 	return r.BackupTarget == "" || slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool {
 		return m.Alive && m.Backup != nil && !m.Backup.Unexamined && m.Backup.Through > 0
 	})
-}
-
-// lists reports whether a member is on one of the listed hosts.
-func (r *run) lists(member api.MemberStatus) bool {
-	return slices.ContainsFunc(r.plan.members, func(m *machine) bool { return m.ID == member.ID }) ||
-		slices.ContainsFunc(r.plan.nodes(), func(n *node) bool { return n.setup.ID == member.ID })
 }

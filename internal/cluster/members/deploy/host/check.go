@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -11,13 +12,16 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
-	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -27,16 +31,28 @@ import (
 
 // Needs is what a deployment requires of a host.
 type Needs struct {
-	Node      *Setup     // the node to set up; nil if the host is a member already
+	Node      *Setup // the node to set up; nil if the host is a member already
+	Change    Change // for a new node, only its files
+	Witness   bool
+	Series    string     // the MySQL series to try
+	Engine    string     // the directory of the MySQL to try, instead of the one that the configuration selects
+	Program   string     // the member's program, if that stays at another release
+	Package   string     // the file name extension of the package to install, if any
 	Size      int64      // the size of the data that the node will receive
+	Restoring bool       // the node is restored from backups
 	VirtualIP netip.Addr // an address that the host must be able to hold, if valid
-	Backups   string     // a directory that must exist, if not empty
+	Unused    bool       // no machine may have VirtualIP yet
+	Backups   string     // a backup target that the service must be able to use, if not empty
 }
 
 // Verdict is the result of Check.
 type Verdict struct {
 	Faults []string
-	// Ports are the ports that the other members need. Their addresses have no host.
+	// NoClientAddresses is the reason why a new node cannot pass its clients' addresses to mysqld, if any.
+	NoClientAddresses string
+	// Unconfined is set if the checks could not use the sandbox of the service.
+	Unconfined bool
+	// Ports are the ports that the other members need. An address may lack its host.
 	Ports []Port
 }
 
@@ -68,48 +84,125 @@ func (v *Verdict) fault(reason, remedy string) {
 }
 
 func (s *server) check(ctx context.Context, n Needs, _ link.Streams) (v Verdict, err error) {
-	if n.VirtualIP.IsValid() {
-		if _, err := hostaddr.Find(n.VirtualIP); err != nil {
-			v.add(fmt.Errorf("it cannot hold the virtual IP %v: %w", n.VirtualIP, err))
-		}
-	}
-	if info, err := os.Stat(n.Backups); n.Backups != "" && (err != nil || !info.IsDir()) {
-		v.fault("the backup target "+n.Backups+" is not a directory", "mount it on all hosts")
-	}
-	if n.Node == nil {
+	v.checkVirtualIP(n)
+	v.checkTools(n)
+	if n.Node == nil && len(n.Change.Values)+len(n.Change.Files) == 0 && n.Backups == "" {
 		return v, nil
 	}
-	c, err := n.Node.config()
+	t, c, err := s.newTrial(ctx, n)
 	if err != nil {
 		return v, err
 	}
-	v.checkTools()
-	v.checkMemory(&c)
-	v.checkDisk(&c, n.Size)
-	v.checkOtherServers(ctx, &c)
-	if c.Engine.Basedir != "" && n.Node.Role != "witness" {
-		_, err := install.Find(ctx, install.Options{Basedir: c.Engine.Basedir, Series: n.Node.Series})
-		v.add(err)
+	v.checkMachine(ctx, &t, c)
+	if len(v.Faults) == 0 {
+		if v, err = asService(ctx, s, t.newService(c), tryNode, t, link.Streams{}); err != nil {
+			return v, err
+		}
+		v.Unconfined = !hasSandbox(ctx)
 	}
-	s.openPorts(ctx, &c, &v)
+	if n.Node != nil && len(v.Faults) == 0 {
+		s.openPorts(ctx, c, &v)
+	}
 	return v, nil
 }
 
-// config returns the configuration that the node will have, as far as the checks depend on it.
-func (n *Setup) config() (config.Config, error) {
-	o := setup.Options{ID: uint64(n.ID), Values: config.Values{}}
-	if text, err := os.ReadFile(config.PackagedFile); err == nil {
-		if o.Values, err = config.ValuesOf(text); err != nil {
-			return config.Config{}, err
+// checkMachine runs the checks that need root, and leaves the others to the trial.
+func (v *Verdict) checkMachine(ctx context.Context, t *trial, c *config.Config) {
+	if !t.Witness && t.changes("engine.buffer_pool_size") {
+		v.checkMemory(c)
+	}
+	if filepath.IsAbs(t.Backups) {
+		v.checkBackupDirectory(t)
+	}
+	v.checkFreePorts(t, c)
+	if t.Node == nil {
+		return
+	}
+	v.checkDisk(c, t.Needs)
+	v.checkOtherServers(ctx, c)
+	for _, dir := range []string{c.Node.DataDir, cmp.Or(c.Node.LogDir, c.Node.DataDir)} {
+		switch err := unix.Access(existingPart(dir), writable); {
+		case err != nil:
+			v.fault(fmt.Sprintf("%s is not writable: %v", existingPart(dir), err), "")
+		case exists(dir) && !isAdoptable(dir):
+			t.Access[dir] |= writable
+		default:
+			t.Access[existingPart(filepath.Dir(dir))] |= unix.X_OK
 		}
 	}
-	maps.Copy(o.Values, n.Values)
-	return o.NewConfig()
 }
 
-func (v *Verdict) checkTools() {
-	for _, name := range []string{"tar", "gzip", "useradd"} {
-		if _, err := exec.LookPath(name); err != nil {
+// values returns the keys that the configuration file will have, apart from those that setup chooses.
+func (n Needs) values() (config.Values, error) {
+	text, err := n.Change.applyToFile()
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
+		return nil, err
+	}
+	values, err := config.ValuesOf([]byte(text))
+	if err == nil && n.Node != nil {
+		maps.Copy(values, n.Node.Values)
+	}
+	return values, err
+}
+
+// config returns the configuration that the node will have.
+func (n *Setup) config() (_ config.Config, err error) {
+	t := trial{Needs: Needs{Node: n}}
+	if t.Values, err = t.values(); err != nil {
+		return config.Config{}, err
+	}
+	return t.config()
+}
+
+func (v *Verdict) checkVirtualIP(n Needs) {
+	if !n.VirtualIP.IsValid() {
+		return
+	}
+	address, err := hostaddr.Find(n.VirtualIP)
+	var other net.HardwareAddr
+	if err == nil && n.Unused {
+		other, err = address.Probe()
+	}
+	if err != nil {
+		v.add(fmt.Errorf("it cannot hold the virtual IP %v: %w", n.VirtualIP, err))
+	} else if other != nil {
+		v.fault(fmt.Sprintf("the machine with the MAC address %v already has the virtual IP %v", other, n.VirtualIP), "choose an unused address")
+	}
+}
+
+func (v *Verdict) checkBackupDirectory(t *trial) {
+	switch info, err := os.Stat(t.Backups); {
+	case err != nil || !info.IsDir():
+		v.fault("the backup target "+t.Backups+" is not a directory", "mount it on all hosts")
+	case isAdoptable(t.Backups) && unix.Access(t.Backups, writable) == nil:
+		t.Access[t.Backups] |= unix.F_OK
+	default:
+		t.Access[t.Backups] |= writable
+	}
+}
+
+// checkFreePorts examines the ports that the host's node does not have already.
+func (v *Verdict) checkFreePorts(t *trial, c *config.Config) {
+	own := map[string]bool{}
+	if old, err := config.Load(config.PackagedFile); err == nil && (t.Node == nil || old.Running()) {
+		for _, address := range ListenAddresses(&old) {
+			own[portOf(address)] = true
+		}
+	}
+	addresses := ListenAddresses(c)
+	if t.Values["listen.split"] == "" {
+		delete(addresses, "listen.split") // setup leaves it off if it is in use
+	}
+	for _, address := range slices.Sorted(maps.Values(addresses)) {
+		if why, remedy := config.PortFault(address); why != "" && !own[portOf(address)] {
+			v.fault(why, remedy)
+		}
+	}
+}
+
+func (v *Verdict) checkTools(n Needs) {
+	for name, needed := range map[string]bool{"useradd": n.Node != nil, "dpkg": n.Package == ".deb", "rpm": n.Package == ".rpm"} {
+		if _, err := exec.LookPath(name); err != nil && needed {
 			v.fault(name+" is not installed", "")
 		}
 	}
@@ -123,8 +216,15 @@ func (v *Verdict) checkMemory(c *config.Config) {
 	}
 }
 
-func (v *Verdict) checkDisk(c *config.Config, size int64) {
+func (v *Verdict) checkDisk(c *config.Config, n Needs) {
 	dir := c.Node.DataDir
+	if n.Restoring && datadir.Restoring(dir) {
+		return // the restore starts again, and checks the space itself
+	}
+	if n.Restoring && (datadir.HasLog(dir) || exists(filepath.Dir(c.SocketPath()))) {
+		v.fault("a node has already run in "+dir, "delete it with --uninstall first")
+		return
+	}
 	if blank, err := datadir.Blank(dir); err != nil || !blank {
 		v.fault(dir+" contains the log of a node", "move it away if it is no longer needed, or choose another --data-dir")
 		return
@@ -132,7 +232,7 @@ func (v *Verdict) checkDisk(c *config.Config, size int64) {
 	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
 		v.add(datadir.CheckClaim(dir, c.Node.ID, false))
 	}
-	v.checkSpace(dir, size+setup.MinSpace, "--data-dir")
+	v.checkSpace(dir, n.Size+setup.MinSpace, "--data-dir")
 	if c.Node.LogDir != "" {
 		v.checkSpace(c.Node.LogDir, setup.MinSpace, "node.log_dir")
 	}
@@ -173,7 +273,7 @@ func (s *server) openPorts(ctx context.Context, c *config.Config, v *Verdict) {
 			continue
 		}
 		s.listeners = append(s.listeners, l)
-		v.Ports = append(v.Ports, Port{portOf(address), greeting})
+		v.Ports = append(v.Ports, Port{address, greeting})
 		go greet(l, greeting)
 	}
 }
@@ -195,11 +295,17 @@ func greet(l net.Listener, text string) {
 	}
 }
 
-func (s *server) closePorts() {
+func (s *server) endChecks(ctx context.Context) (err error) {
 	for _, l := range s.listeners {
 		_ = l.Close()
 	}
+	if s.marker != "" {
+		_, err = s.mark(ctx, Marker{Path: s.marker, Remove: true}, link.Streams{})
+	}
+	err = errors.Join(err, os.RemoveAll(s.scratch))
 	s.listeners = nil
+	s.marker, s.scratch = "", ""
+	return err
 }
 
 // reach returns one text for each port. It is empty if the port is reachable.
@@ -208,7 +314,7 @@ func reach(ctx context.Context, ports []Port, _ link.Streams) ([]string, error) 
 	var dials sync.WaitGroup
 	for i, p := range ports {
 		dials.Go(func() {
-			if err := p.dial(ctx); err != nil {
+			if err := p.Dial(ctx); err != nil {
 				faults[i] = err.Error()
 			}
 		})
@@ -217,7 +323,8 @@ func reach(ctx context.Context, ports []Port, _ link.Streams) ([]string, error) 
 	return faults, nil
 }
 
-func (p Port) dial(ctx context.Context) error {
+// Dial returns an error unless this machine reaches the port.
+func (p Port) Dial(ctx context.Context) error {
 	dialer := net.Dialer{Timeout: dialTimeout}
 	conn, err := dialer.DialContext(ctx, "tcp", p.Address)
 	if _, ok := errors.AsType[*net.DNSError](err); ok {

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/cluster/members/rolling"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 // restartTimeout is how long each member may take to serve again after its restart.
@@ -38,17 +42,59 @@ func (s *server) handleCluster(h link.Handlers) {
 		_, err := api.ChangeSettings.Call(ctx, c, api.SettingsRequest{Set: set, By: c.By})
 		return None{}, err
 	})
-	handle(s, h, Restart, func(ctx context.Context, c *api.Client, version string, streams link.Streams) (None, error) {
-		_, err := rolling.Restart(ctx, c, rolling.Options{Timeout: restartTimeout, Out: streams.Progress, SkipVersion: version})
-		return None{}, err
-	})
+	handle(s, h, Restart, restart)
+	handle(s, h, RemoveMember, removeMember)
+}
+
+// connect returns a client for the host's node, which acts in the operator's name.
+func (s *server) connect() (*api.Client, error) {
+	client, err := s.Connect()
+	if err != nil {
+		return nil, err
+	}
+	client.By = s.by
+	if c, err := config.Load(config.PackagedFile); err == nil {
+		at, _ := c.Advertised()       // the node could not have started
+		client.AddFallbacks(at.Admin) // the node may not have restarted since listen.admin was changed
+	}
+	return client, nil
+}
+
+// Restarts selects the members to restart.
+type Restarts struct {
+	Members []paxos.NodeID
+	// Patch restarts only mysqld where that is possible.
+	Patch bool
+	// Repair restarts the only member although the cluster is not healthy.
+	Repair bool
+}
+
+func restart(ctx context.Context, c *api.Client, r Restarts, streams link.Streams) (_ None, err error) {
+	o := rolling.Options{Timeout: restartTimeout, Out: streams.Progress}
+	if r.Repair {
+		_, err = rolling.RestartMember(ctx, c, fmt.Sprint(r.Members[0]), o)
+	} else {
+		_, err = rolling.RestartSelected(ctx, c, r.Members, r.Patch, o)
+	}
+	return None{}, err
+}
+
+func removeMember(ctx context.Context, c *api.Client, m api.MemberStatus, streams link.Streams) (None, error) {
+	id := fmt.Sprint(m.ID)
+	if m.Alive && m.Service != "" { // earlier releases have no maintenance
+		if _, err := rolling.BeginMaintenance(ctx, c, id, rolling.Options{Timeout: restartTimeout, Out: io.Discard}); err != nil {
+			fmt.Fprintf(streams.Progress, "the clients of %s were not moved first: %v\n", m.DisplayName(), err)
+		}
+	}
+	_, err := api.RemoveMember.Call(ctx, c, api.RemoveRequest{Member: id})
+	return None{}, err
 }
 
 // handle adds an operation that needs a client for the host's node.
 func handle[Request, Result any](s *server, h link.Handlers, op link.Operation[Request, Result],
 	run func(context.Context, *api.Client, Request, link.Streams) (Result, error)) {
 	op.Handle(h, func(ctx context.Context, req Request, streams link.Streams) (res Result, err error) {
-		c, err := s.Connect()
+		c, err := s.connect()
 		if err != nil {
 			return res, err
 		}
@@ -77,7 +123,7 @@ func refusedAs(err error, name string) bool {
 // awaitMaster returns the node's status as soon as it shows a master, or else the last one. The
 // result is nil if the node does not respond.
 func (s *server) awaitMaster(ctx context.Context) (last *api.Status) {
-	c, err := s.Connect()
+	c, err := s.connect()
 	if err != nil {
 		return nil
 	}
@@ -88,7 +134,12 @@ func (s *server) awaitMaster(ctx context.Context) (last *api.Status) {
 			last = &st
 		}
 		_, ok := st.CurrentMaster()
-		return ok, nil
+		return ok || IsRemoved(&st), nil
 	})
 	return last
+}
+
+// IsRemoved reports whether the node that gave a status knows that it is no longer a member.
+func IsRemoved(st *api.Status) bool {
+	return slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.ID == st.Self && m.State == api.StateRemoved })
 }

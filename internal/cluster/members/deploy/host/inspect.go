@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,7 +20,6 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
-	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
@@ -28,12 +28,14 @@ import (
 
 // Facts describes what a host has of PhxSQL. The fields from ID on are zero without a configuration.
 type Facts struct {
-	Program  string // the path of the service's program, also if it is not installed yet
-	Version  string // the program's version; empty if it is not installed
-	Packaged bool   // a package manager has installed the program
-	Running  bool   // the service is running or starting
-	UID      int    // the ID of the service user; 0 if there is none
-	UsedUIDs []int  // the IDs of all users
+	Program     string // the path of the service's program, also if it is not installed yet
+	Version     string // the program's version; empty if it is not installed
+	Packaged    bool   // a package manager has installed the program
+	Running     bool   // the service is running or starting
+	UID         int    // the ID of the service user; 0 if there is none
+	UsedUIDs    []int  // the IDs of all users
+	BackupOwner int    // the ID of the user who owns the backups in a directory; 0 if there is none
+	Installed   bool   // Uninstall has something to delete
 
 	ID      paxos.NodeID
 	Values  config.Values    // the keys of the configuration file
@@ -42,10 +44,16 @@ type Facts struct {
 	Size    int64            // the size of the MySQL data in bytes
 	Joining *membership.Join // the node's unfinished request to join a cluster
 	Series  string           // the MySQL series that setup has chosen for the node
-	Engine  string           // the directory of the node's MySQL, if that is a download
-	Status  *api.Status      // nil unless the node has data and responds
+	Engine  string           // the directory of the MySQL that the node would start, if that is a download
+	DataDir string
+	Copies  map[string]string // the Checksum of each file that deploy has copied, by its key
+	State   State
+	Status  *api.Status // nil unless the node has data and responds
 
-	BackupKey string // backup.public_key in effect on the node, if Status is set
+	// The following are set together with Status.
+	RunningEngine string                 // like Engine, for the running mysqld
+	Settings      map[string]api.Setting // the cluster-wide keys
+	Users         []string               // the names of the client accounts; nil if they are unknown
 }
 
 const (
@@ -55,7 +63,7 @@ const (
 	statusWait = 30 * time.Second
 )
 
-func (s *server) inspect(ctx context.Context, _ None, _ link.Streams) (f Facts, err error) {
+func (s *server) inspect(ctx context.Context, backups string, _ link.Streams) (f Facts, err error) {
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return f, hint.Add(errors.New("it does not run systemd"), "see 'Manual setup' in the installation page")
 	}
@@ -65,6 +73,10 @@ func (s *server) inspect(ctx context.Context, _ None, _ link.Streams) (f Facts, 
 	f.Version = versionOf(ctx, f.Program)
 	f.Packaged = f.Version != "" && (succeeds(ctx, "dpkg-query", "-S", f.Program) || succeeds(ctx, "rpm", "-qf", f.Program))
 	f.readUsers(ctx)
+	if filepath.IsAbs(backups) {
+		f.BackupOwner = ownerOf(filepath.Join(backups, "clusters"))
+	}
+	f.Installed = f.UID != 0 || slices.ContainsFunc(append([]string{f.Program, config.PackagedFile}, setup.ServiceFiles...), exists)
 	state := serviceProperty(ctx, "ActiveState")
 	f.Running = state == "active" || state == "activating"
 	c, err := config.Load(config.PackagedFile)
@@ -74,35 +86,49 @@ func (s *server) inspect(ctx context.Context, _ None, _ link.Streams) (f Facts, 
 	if err != nil {
 		return f, err
 	}
+	f.Size = sizeOf(filepath.Join(filepath.Dir(c.SocketPath()), "data"))
 	if err := f.readNode(&c); err != nil || !f.HasData {
 		return f, err
 	}
-	f.Size = sizeOf(filepath.Join(filepath.Dir(c.SocketPath()), "data"))
-	if base, err := exec.CommandContext(ctx, f.Program, "engine", "path").Output(); err == nil && c.Engine.Basedir == "" {
-		f.Engine = install.TreeOf(strings.TrimSpace(string(base)))
+	if c.Engine.Basedir == "" {
+		f.Engine = nextEngine(ctx, f.Program)
 	}
 	if f.Running {
 		f.Status = s.awaitMaster(ctx)
 	}
-	if f.Status != nil {
-		f.BackupKey, err = s.backupKey(ctx)
+	if f.Status == nil {
+		return f, nil
 	}
+	err = s.askNode(ctx, &f)
 	return f, err
 }
 
-func (s *server) backupKey(ctx context.Context) (string, error) {
-	c, err := s.Connect()
-	if err != nil {
-		return "", err
-	}
-	defer c.Close()
-	res, err := api.GetSettings.Call(ctx, c)
-	for _, setting := range res.Settings {
-		if setting.Key == "backup.public_key" {
-			return setting.Value, nil
+func (s *server) askNode(ctx context.Context, f *Facts) error {
+	for _, m := range f.Status.Members {
+		if m.ID == f.ID && f.Engine != "" {
+			f.RunningEngine = engineOf(m.Engine.PID)
 		}
 	}
-	return "", err
+	if _, ok := f.Status.CurrentMaster(); !ok || IsRemoved(f.Status) {
+		return nil
+	}
+	c, err := s.connect()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if list, err := api.ListAccounts.Call(ctx, c); err == nil {
+		f.Users = []string{}
+		for _, a := range list.Accounts {
+			f.Users = append(f.Users, a.User)
+		}
+	}
+	res, err := api.GetSettings.Call(ctx, c)
+	f.Settings = map[string]api.Setting{}
+	for _, setting := range res.Settings {
+		f.Settings[setting.Key] = setting
+	}
+	return err
 }
 
 // readUsers lists the local users. If that fails, useradd reports a conflict later.
@@ -128,9 +154,19 @@ func (f *Facts) readNode(c *config.Config) error {
 	}
 	f.ID = c.Node.ID
 	f.Series = c.Series()
+	f.DataDir = c.Node.DataDir
+	f.Copies = map[string]string{}
+	for key := range copiedNames {
+		if data, err := os.ReadFile(CopyPath(key)); err == nil {
+			f.Copies[key] = Checksum(data)
+		}
+	}
 	text, err := os.ReadFile(config.PackagedFile)
 	if err == nil {
 		f.Values, err = config.ValuesOf(text)
+	}
+	if err == nil {
+		f.State, err = readState()
 	}
 	if err != nil {
 		return err
@@ -150,7 +186,7 @@ func (f *Facts) readNode(c *config.Config) error {
 		f.Joining = &join
 	}
 	blank, err := datadir.Blank(c.Node.DataDir)
-	f.HasData = !blank
+	f.HasData = !blank && !datadir.Restoring(c.Node.DataDir)
 	return err
 }
 

@@ -1,20 +1,18 @@
 package host
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
+	"regexp"
+	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
-	"github.com/phxsql/phxsql/internal/mysql/install"
-	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -22,11 +20,7 @@ import (
 type Program struct {
 	Version string // the version that the service must have afterward
 	Package string // the file name extension of the package in the input, or "" to copy this program
-	UID     int    // the ID for the service user if that is missing; 0 is any
 }
-
-// Files maps paths to their contents. Only root and the service user can read the files.
-type Files map[string][]byte
 
 // Setup describes a new node. It has a Secret if it belongs to a new cluster, and otherwise a Token.
 type Setup struct {
@@ -34,7 +28,8 @@ type Setup struct {
 	Role    string
 	Values  config.Values
 	Series  string
-	Tarball bool // the input is a tarball of MySQL
+	Command string // see State
+	NoStart bool
 
 	Members string
 	Secret  string
@@ -42,33 +37,28 @@ type Setup struct {
 	Seeds   []string
 	Token   string
 	Replace paxos.NodeID
-	By      string
 }
 
 // maxIDs limits the search for a node ID that the cluster has never used.
 const maxIDs = 1000
 
-func installProgram(ctx context.Context, p Program, s link.Streams) (None, error) {
-	if _, _, err := setup.MakeUser(ctx, serviceUser(ctx), p.UID, config.PackagedFile); err != nil {
-		return None{}, err
+// sudoLink leads to the program on hosts whose sudo does not search /usr/local/bin.
+const sudoLink = "/usr/bin/phxsql"
+
+func (s *server) installProgram(ctx context.Context, p Program, streams link.Streams) (None, error) {
+	_, err := s.serviceOwner(ctx)
+	if err == nil && p.Package != "" {
+		err = installPackage(ctx, p.Package, streams.In)
 	}
-	if p.Package != "" {
-		if err := installPackage(ctx, p.Package, s.In); err != nil {
-			return None{}, err
-		}
-	}
-	path, err := serviceProgram(ctx)
 	if err != nil {
 		return None{}, err
 	}
-	if p.Package == "" {
-		self, err := os.ReadFile("/proc/self/exe")
-		if err != nil {
-			return None{}, fmt.Errorf("read the program: %w", err)
-		}
-		if err := (setup.Owner{}).WriteFile(path, self, 0o755); err != nil {
-			return None{}, err
-		}
+	path, err := serviceProgram(ctx)
+	if err == nil && p.Package == "" {
+		err = copyProgram(ctx, path)
+	}
+	if err != nil {
+		return None{}, err
 	}
 	if version := versionOf(ctx, path); version != p.Version {
 		return None{}, fmt.Errorf("after the installation, %s has version %q instead of %s", path, version, p.Version)
@@ -76,60 +66,68 @@ func installProgram(ctx context.Context, p Program, s link.Streams) (None, error
 	return None{}, nil
 }
 
-// installPackage does not interrupt the package manager, which would then need a repair.
+// copyProgram does what the package would. The program comes last, because its version ends the repetitions.
+func copyProgram(ctx context.Context, path string) error {
+	if path == defaultProgram && sudoOmits(filepath.Dir(path)) {
+		_ = os.Symlink(path, sudoLink) // a convenience, which neither replaces a file nor needs a writable /usr
+	}
+	if err := setup.ExemptFromNeedrestart(); err != nil {
+		return err
+	}
+	return copySelf(path)
+}
+
+var securePath = regexp.MustCompile(`(?m)^\s*Defaults\s.*secure_path\s*=\s*"?([^"\s,]+)`)
+
+// sudoOmits reports whether sudo has a search path without a directory.
+func sudoOmits(dir string) bool {
+	paths, _ := filepath.Glob("/etc/sudoers.d/*") // the pattern is valid
+	return slices.ContainsFunc(append(paths, "/etc/sudoers"), func(path string) bool {
+		text, _ := os.ReadFile(path) // sudo may not be installed
+		m := securePath.FindSubmatch(text)
+		return m != nil && !slices.Contains(filepath.SplitList(string(m[1])), dir)
+	})
+}
+
 func installPackage(ctx context.Context, extension string, in io.Reader) error {
-	file, path, err := receive(in)
+	file, err := receive(in)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	args := []string{"dpkg", "--install", "--force-confold", path}
 	if extension == ".rpm" {
-		args = []string{"rpm", "--upgrade", "--replacepkgs", path}
+		return execute(ctx, "rpm", "--upgrade", "--replacepkgs", pathOf(file))
 	}
-	if out, err := exec.CommandContext(context.WithoutCancel(ctx), args[0], args[1:]...).CombinedOutput(); err != nil {
-		return fmt.Errorf("install the package: %w: %s", err, bytes.TrimSpace(out))
-	}
-	return nil
+	return execute(ctx, "dpkg", "--install", "--force-confold", pathOf(file))
 }
 
 // receive stores a stream in a file without a name, so that an interruption leaves nothing behind.
-// Root can open the file by the returned path until it is closed.
-func receive(in io.Reader) (file *os.File, path string, err error) {
-	file, err = os.CreateTemp("/var/tmp", "phxsql")
+func receive(in io.Reader) (*os.File, error) {
+	file, err := os.CreateTemp("/var/tmp", "phxsql")
 	if err != nil {
-		return nil, "", fmt.Errorf("receive a file: %w", err)
+		return nil, fmt.Errorf("receive a file: %w", err)
 	}
 	if err = os.Remove(file.Name()); err == nil {
 		_, err = io.Copy(file, in)
 	}
 	if err != nil {
 		_ = file.Close()
-		return nil, "", fmt.Errorf("receive a file: %w", err)
+		return nil, fmt.Errorf("receive a file: %w", err)
 	}
-	return file, fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), file.Fd()), nil
+	return file, nil
 }
 
-func serviceOwner(ctx context.Context) (setup.Owner, error) {
-	owner, _, err := setup.MakeUser(ctx, serviceUser(ctx), 0, config.PackagedFile)
+// pathOf returns a path by which root can open a file until it is closed.
+func pathOf(file *os.File) string { return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), file.Fd()) }
+
+// serviceOwner returns the service user, whom it creates if necessary.
+func (s *server) serviceOwner(ctx context.Context) (setup.Owner, error) {
+	owner, _, err := setup.MakeUser(ctx, serviceUser(ctx), s.uid, config.PackagedFile)
 	return owner, err
 }
 
-func installFiles(ctx context.Context, files Files, _ link.Streams) (None, error) {
-	owner, err := serviceOwner(ctx)
-	if err != nil {
-		return None{}, err
-	}
-	for path, data := range files {
-		if err := owner.WriteFile(path, data, 0o440); err != nil {
-			return None{}, err
-		}
-	}
-	return None{}, nil
-}
-
-func adoptDirectory(ctx context.Context, dir string, _ link.Streams) (None, error) {
-	owner, err := serviceOwner(ctx)
+func (s *server) adoptDirectory(ctx context.Context, dir string, _ link.Streams) (None, error) {
+	owner, err := s.serviceOwner(ctx)
 	if err == nil {
 		_ = owner.Adopt(dir) // a file server may refuse root; setting backup.target tests the access
 	}
@@ -137,25 +135,25 @@ func adoptDirectory(ctx context.Context, dir string, _ link.Streams) (None, erro
 }
 
 func (s *server) setUp(ctx context.Context, n Setup, streams link.Streams) (paxos.NodeID, error) {
-	s.closePorts()
+	if _, err := s.serviceOwner(ctx); err != nil {
+		return 0, err
+	}
+	if err := changeState(func(state *State) { *state = State{Command: n.Command} }); err != nil {
+		return 0, err
+	}
 	program, err := serviceProgram(ctx)
 	if err != nil {
 		return 0, err
 	}
 	o := setup.Options{
 		Join: setup.Join{
-			Config: config.PackagedFile, Seeds: n.Seeds, Token: n.Token, Role: n.Role, RoleSet: true, Replace: uint64(n.Replace), By: n.By,
+			Config: config.PackagedFile, Seeds: n.Seeds, Token: n.Token, Role: n.Role, RoleSet: true, Replace: uint64(n.Replace), By: s.by,
 		},
 		User: serviceUser(ctx), Members: n.Members, ID: uint64(n.ID), Series: n.Series, Values: n.Values,
-		Program: program, Secret: n.Secret, Renumber: true, Quiet: true, Out: streams.Progress, Err: streams.Progress,
+		Program: program, Secret: n.Secret, Renumber: true, Quiet: true, NoStart: n.NoStart, Out: streams.Progress, Err: streams.Progress,
 	}
-	if n.Tarball {
-		file, path, err := receive(streams.In)
-		if err != nil {
-			return 0, err
-		}
-		defer file.Close()
-		o.Tarball = path
+	if s.tarball != nil {
+		o.Tarball = pathOf(s.tarball)
 	}
 	c, err := n.config()
 	if err != nil {
@@ -185,13 +183,3 @@ func readSecret(context.Context, None, link.Streams) (string, error) {
 	secret, err := os.ReadFile(c.Cluster.SecretFile)
 	return string(secret), err
 }
-
-func packEngine(_ context.Context, dir string, s link.Streams) (None, error) {
-	if err := install.Pack(s.Out, dir); err != nil {
-		return None{}, hint.Add(err, "give the new host its MySQL with --tarball")
-	}
-	return None{}, nil
-}
-
-// FilePath returns the path on a host of a file that deploy copies there.
-func FilePath(name string) string { return filepath.Join(filepath.Dir(config.PackagedFile), name) }

@@ -23,17 +23,19 @@ const (
 	mark = "@phxsql "
 
 	// becomeRoot runs its argument as root. It asks the client for a password only if sudo needs one.
-	// The final exit keeps the shell the parent of each sudo, which remembers the password for it.
+	// sudo may be configured to remember nothing, so the client sends the password twice: for a test,
+	// which fails at once if it is wrong, and for the command.
 	becomeRoot = `if [ "$(id -u)" = 0 ]; then exec sh -c "$1"; fi; ` +
 		`command -v sudo >/dev/null || { echo "the user is not root, and sudo is not installed" >&2; exit 1; }; ` +
 		`if e=$(LC_ALL=C sudo -n true 2>&1); then exec sudo -n sh -c "$1"; fi; ` +
 		`case "$e" in *"have a tty"*) echo "sudo has the option requiretty; turn it off for this user" >&2; exit 1;; esac; ` +
-		`echo; echo "` + mark + `password"; IFS= read -r p || exit; printf "%s\n" "$p" | sudo -S -p "" -v || exit; ` +
-		`sudo -n sh -c "$1"; exit $?`
+		`echo; echo "` + mark + `password"; IFS= read -r p || exit; printf "%s\n" "$p" | sudo -k -S -p "" true || exit; ` +
+		`exec sudo -k -S -p "" sh -c "$1"`
 
 	// runProgram reports the machine's type, receives a program, and runs it with the arguments that
 	// follow its size. The file is in a directory that allows execution, unlike /tmp on many machines.
-	runProgram = `set -e; umask 022; cd /; echo; echo "` + mark + `machine $(uname -s) $(uname -m)"; read -r size arguments; ` +
+	runProgram = `set -e; umask 022; cd /; echo; echo "` + mark + `machine $(uname -s) $(uname -m)"; ` +
+		`m=; until [ "$m " = "` + mark + `" ]; do read -r m size arguments; done; ` + // skips a password that sudo has not read
 		`f=$(mktemp /usr/local/bin/.phxsql.XXXXXX); exec 3<"$f" 4>"$f"; rm "$f"; head -c "$size" >&4; exec 4>&-; ` +
 		`chmod 700 /proc/self/fd/3; exec /proc/self/fd/3 $arguments`
 )
@@ -109,7 +111,7 @@ func (s SSH) Dial(ctx context.Context, destination string) (*Session, error) {
 			session.Close()
 			return nil, failed
 		}
-		fmt.Fprintln(session.in, password) // the next read reports an error
+		fmt.Fprintf(session.in, "%s\n%[1]s\n", password) // the next read reports an error
 		line, err = session.readLine()
 	}
 	if err != nil {
@@ -121,7 +123,7 @@ func (s SSH) Dial(ctx context.Context, destination string) (*Session, error) {
 
 func (s SSH) start(ctx context.Context, destination string) (*Session, error) {
 	ctx, kill := context.WithCancel(ctx)
-	cmd := s.command(ctx, "-T", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15", "--", destination,
+	cmd := s.command(ctx, "-T", "-o", "RemoteCommand=none", "-o", "ConnectTimeout=20", "-o", "ServerAliveInterval=15", "--", destination,
 		"sh -c '"+becomeRoot+"' sh '"+runProgram+"'")
 	var stderr tail
 	cmd.Stderr = &stderr
@@ -168,7 +170,7 @@ func (s *Session) readLine() (string, error) {
 // the link to the program, and the version that it has announced.
 func (s *Session) Start(ctx context.Context, program []byte, arguments string) (c *Conn, version string, err error) {
 	// The next read reports the reason why a write has failed.
-	fmt.Fprintln(s.in, len(program), arguments)
+	fmt.Fprintf(s.in, "%s%d %s\n", mark, len(program), arguments)
 	_, _ = s.in.Write(program)
 	line, err := s.readLine()
 	if err != nil {
