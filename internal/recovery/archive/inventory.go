@@ -58,7 +58,7 @@ func (a *Archive) Inventory(ctx context.Context) (*Inventory, error) { return a.
 // the damage markers.
 func (a *Archive) inventory(ctx context.Context, checked map[string]error) (*Inventory, error) {
 	v, err := a.list(ctx, checked)
-	if err == nil && len(v.Defects()) > 0 {
+	if errors.Is(err, errUnordered) || (err == nil && len(v.Defects()) > 0) {
 		return a.list(ctx, checked) // list again: a listing is not atomic, and a writer may have merged or expired objects meanwhile
 	}
 	return v, err

@@ -39,6 +39,7 @@ type bucket struct {
 	timeout    baseTimeout
 	options    Options
 	authorized atomic.Bool // set once the store has accepted a request
+	unordered  atomic.Bool // whether a listing has been out of order; see listInOrder
 }
 
 func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, error) {
@@ -128,7 +129,7 @@ func (b *bucket) List(ctx context.Context, folder, after string) iter.Seq2[Objec
 	return func(yield func(Object, error) bool) {
 		last := after // the name of the last object yielded; a retry resumes the listing after it
 		err := b.attempt(ctx, func() error {
-			return b.list(ctx, folder, last, func(o Object) bool {
+			return b.listInOrder(ctx, folder, last, func(o Object) bool {
 				last = o.Name
 				return yield(o, nil)
 			})

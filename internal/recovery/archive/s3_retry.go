@@ -55,7 +55,7 @@ func (b *bucket) attempt(ctx context.Context, request func() error) error {
 // transient reports whether repeating a request can help.
 func (b *bucket) transient(err error) bool {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
-	if err == nil || untrusted || errors.Is(err, ErrNotFound) || errors.Is(err, errTooLarge) {
+	if err == nil || untrusted || errors.Is(err, ErrNotFound) || errors.Is(err, errTooLarge) || errors.Is(err, errUnordered) {
 		return false
 	}
 	r, answered := errors.AsType[minio.ErrorResponse](err)

@@ -13,6 +13,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -220,5 +221,37 @@ func TestObjectStoreFailuresAreRetriedOrReported(t *testing.T) {
 	_, none := openFakeS3(t, "elsewhere")
 	if err := none.Put(ctx, "log/y", nil); err == nil || !strings.Contains(hint.Of(err), "create the bucket") {
 		t.Errorf("no bucket: %v", err)
+	}
+}
+
+// The server ignores start-after, and lists the first name last.
+func TestUnorderedListingIsSorted(t *testing.T) {
+	for _, count := range []int{3, s3Page, s3Page + 5} {
+		s, b := openFakeS3(t, "vault")
+		s.intercept = func(w http.ResponseWriter, r *http.Request) bool {
+			if !r.URL.Query().Has("prefix") {
+				return false
+			}
+			fmt.Fprint(w, "<ListBucketResult>")
+			for n := range count {
+				fmt.Fprintf(w, "<Contents><Key>log/%05d</Key></Contents>", (n+1)%count)
+			}
+			fmt.Fprint(w, "</ListBucketResult>")
+			return true
+		}
+		if count > s3Page {
+			var last error
+			for _, err := range b.List(t.Context(), "log", "") {
+				last = err
+			}
+			if !errors.Is(last, errUnordered) || b.transient(last) {
+				t.Errorf("a late disorder ends the listing with %v", last)
+			}
+		}
+		for after, want := range map[string]int{"": count, "00001": count - 2} {
+			if got := names(t, b, "log", after); len(got) != want || !slices.IsSorted(got) {
+				t.Errorf("%d objects, after %q: %v", count, after, got)
+			}
+		}
 	}
 }
