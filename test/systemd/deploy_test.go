@@ -66,6 +66,7 @@ func prepareSite(t *testing.T, m []*machine) *site {
 	// The operator's machine has no route to a mirror either, so it gets an earlier download.
 	s.operator.run(t, "dpkg-deb -x /media/*.deb /; mkdir -p .cache/phxsql; ln -s /media/download .cache/phxsql/engine; "+
 		"echo 'User ops' >>.ssh/config; echo '"+password+"' >password")
+	s.operator.run(t, `printf 'Ciphers aes128-gcm@openssh.com\nKexAlgorithms curve25519-sha256\n' >>.ssh/config`) // saves CPU time
 	key := s.operator.run(t, "cat .ssh/id_ed25519.pub")
 	for _, h := range s.hosts {
 		h.run(t, "useradd -m -s /bin/bash ops; mkdir ~ops/.ssh; echo '"+key+"' >~ops/.ssh/authorized_keys; "+

@@ -149,7 +149,7 @@ func (l *life) upgrade(t *testing.T) {
 // patch installs the running release with the next number, and with a further library.
 func (l *life) patch(t *testing.T) {
 	sum := l.operator.run(t, `cp -a .cache/phxsql/engine-8.4 new; rm new/phxsql-tree.json; perl -0777 -pi -e 's/8\.4\.2/8.4.3/g' new/bin/mysqld; `+
-		"touch new/lib/libpatched.so; tar -c new --remove-files | gzip -1 | tee patch.tar.gz | sha256sum | cut -d' ' -f1")
+		"touch new/lib/libpatched.so; tar -c new --remove-files | tee patch.tar.gz | sha256sum | cut -d' ' -f1")
 	command := manual(t, "Patch MySQL", 1)
 	l.operator.refuse(t, command, "checksum is "+sum)
 	l.apply(t, strings.Replace(command, "CHECKSUM", sum, 1))

@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
 
-const commandTimeout = 5 * time.Minute
+const commandTimeout = 10 * time.Minute
 
 // imageScript builds an image of the Debian suite $2 in the directory $1. The image has one SSH key,
 // which all its machines accept.

@@ -86,7 +86,6 @@ func (r *run) needsOf(m *machine) host.Needs {
 	needs := host.Needs{Change: m.change, Witness: !p.runsMySQL(m), Engine: m.mysql.root}
 	if n != nil && !m.HasData {
 		needs.Node = &n.setup
-		needs.Change.Files = m.files
 		needs.Restoring = r.restores() && slices.Contains(p.founders, n)
 	}
 	if slices.Contains(p.programTargets(), m) {

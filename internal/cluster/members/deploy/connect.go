@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"debug/elf"
 	"fmt"
 	"os"
@@ -14,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -88,6 +90,9 @@ func (o *Options) readFiles(m *machine) error {
 	}
 	if err := pki.CheckPair(pathOf("proxy.tls_cert"), pathOf("proxy.tls_key")); err != nil {
 		return err
+	}
+	if pair, err := tls.X509KeyPair(m.files[host.CertKey], m.files[host.PrivateKeyKey]); err == nil && time.Now().After(pair.Leaf.NotAfter) {
+		return fmt.Errorf("the certificate in %s expired on %s", pathOf(host.CertKey), pair.Leaf.NotAfter.Format(time.DateOnly))
 	}
 	return pki.CheckAuthorities(pathOf("proxy.tls_client_ca"))
 }

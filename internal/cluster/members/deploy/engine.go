@@ -33,7 +33,7 @@ func (p *plan) seriesOn(m *machine) string {
 // hasOwnEngine reports whether a host's node runs a MySQL that the operator has installed.
 func (p *plan) hasOwnEngine(m *machine) bool {
 	if n := p.nodeOn(m); n != nil {
-		return textOf(applied(m.Values, n.setup.Values)[basedirKey]) != ""
+		return textOf(applied(m.newValues(), n.setup.Values)[basedirKey]) != ""
 	}
 	return textOf(m.newValues()[basedirKey]) != "" || (m.HasData && m.Engine == "" && textOf(m.Values[basedirKey]) == "")
 }

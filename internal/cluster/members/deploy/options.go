@@ -99,7 +99,7 @@ type machine struct {
 	hasAddress  bool // the operator has given the address
 	host.Facts
 
-	change host.Change // what the plan changes on a member
+	change host.Change // what the plan changes in its files, apart from setup
 	mysql  hostEngine
 }
 

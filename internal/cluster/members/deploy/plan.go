@@ -164,6 +164,9 @@ func (p *plan) planCluster() {
 	for i, m := range p.machines {
 		n := p.newNode(m, paxos.NodeID(i+1), cmp.Or(p.o.roleOf(m), voter), nil)
 		p.series = cmp.Or(p.series, m.Series) // an interrupted run has chosen it
+		if m.Size > 0 && m.Series != "" && m.Series != p.series && !p.o.restores() {
+			p.fault(m, "an earlier run has started MySQL "+m.Series+" on it", reuseHint(m))
+		}
 		if n.setup.Role != voter || (p.o.restores() && m != voters[0]) {
 			p.joiners = append(p.joiners, n)
 			continue
@@ -213,7 +216,12 @@ func (p *plan) newNode(m *machine, id paxos.NodeID, role string, inherited confi
 	current := config.Values{"listen.split": `":3305"`} // as setup chooses
 	maps.Copy(current, m.Values)
 	maps.Copy(current, values)
-	values = applied(values, p.o.valuesFor(m, current, true))
+	wanted := p.o.valuesFor(m, current, true)
+	values = applied(values, wanted)
+	if !m.HasData { // setup keeps the other keys of a file that an earlier run has left
+		maps.DeleteFunc(wanted, func(key, value string) bool { return value != "" || m.Values[key] == "" })
+		m.change = host.Change{Values: wanted, Files: m.files}
+	}
 	if p.o.Tarball != "" {
 		values.Put(basedirKey, "")
 	}

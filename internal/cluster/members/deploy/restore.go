@@ -83,7 +83,7 @@ func (r *run) restore(ctx context.Context, m *machine) error {
 	if install.NewerSeries(p.series, p.backup.Release) {
 		req.Source.Flags = append(slices.Clone(req.Source.Flags), "--series", p.series)
 	}
-	if err := call(ctx, r, m, host.Configure, host.Change{Files: m.files}); err != nil {
+	if err := call(ctx, r, m, host.Configure, m.change); err != nil {
 		return err
 	}
 	if err := call(ctx, r, m, host.Restore, req); err != nil {

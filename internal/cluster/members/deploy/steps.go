@@ -148,7 +148,7 @@ func (r *run) setUpFounders(ctx context.Context) (err error) {
 }
 
 func (r *run) setUp(ctx context.Context, n *node) (err error) {
-	if err := call(ctx, r, n.machine, host.Configure, host.Change{Files: n.files}); err != nil {
+	if err := call(ctx, r, n.machine, host.Configure, n.change); err != nil {
 		return err
 	}
 	n.setup.ID, err = host.SetUp.Call(ctx, n.conn, n.setup, r.progress(n.machine))

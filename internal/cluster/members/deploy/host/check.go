@@ -32,7 +32,7 @@ import (
 // Needs is what a deployment requires of a host.
 type Needs struct {
 	Node      *Setup // the node to set up; nil if the host is a member already
-	Change    Change // for a new node, only its files
+	Change    Change // for a new node, only its files and the keys to remove
 	Witness   bool
 	Series    string     // the MySQL series to try
 	Engine    string     // the directory of the MySQL to try, instead of the one that the configuration selects

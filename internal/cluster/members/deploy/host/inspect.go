@@ -53,7 +53,7 @@ type Facts struct {
 	// The following are set together with Status.
 	RunningEngine string                 // like Engine, for the running mysqld
 	Settings      map[string]api.Setting // the cluster-wide keys
-	Users         []string               // the names of the client accounts; nil if they are unknown
+	Users         []string               // the names of the usable client accounts; nil if they are unknown
 }
 
 const (
@@ -120,7 +120,9 @@ func (s *server) askNode(ctx context.Context, f *Facts) error {
 	if list, err := api.ListAccounts.Call(ctx, c); err == nil {
 		f.Users = []string{}
 		for _, a := range list.Accounts {
-			f.Users = append(f.Users, a.User)
+			if !a.Locked && a.User != "root" { // these exist before the first account
+				f.Users = append(f.Users, a.User)
+			}
 		}
 	}
 	res, err := api.GetSettings.Call(ctx, c)
