@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -216,6 +217,9 @@ func renderRehearsal(w io.Writer, r api.Rehearsal) {
 	fmt.Fprintln(w)
 	if endedEarly := r.Failure != "" || r.Interrupted != ""; !endedEarly || r.Report.Total.Executions > 0 {
 		renderRehearsalReport(w, r.Report)
+		if r.Verdict == api.RehearsalDiffers && len(r.Report.Open) > 0 {
+			fmt.Fprintf(w, "Also open: %s.\n", singleLine(strings.Join(r.Report.Open, "; ")))
+		}
 		if r.Report.Verdict == r.Verdict { // a failure or the engine check can overrule the statements
 			fmt.Fprintln(w, rehearsalVerdictText(r.Report))
 		}

@@ -28,7 +28,7 @@ import (
 
 var (
 	scripts = flag.Int("scripts", 0, "the number of regression tests")
-	skip    = flag.Int("skip-scripts", 0, "omit this many of the seed's scripts, for a sample that shares none with an earlier one")
+	only    = flag.String("only-scripts", "", "run only the regression tests whose names match this pattern")
 )
 
 const (
@@ -72,7 +72,12 @@ func TestRehearsalPredictsUpgrade(t *testing.T) {
 	tests := regressionTests(t, seed)
 	d := &drill{servers: startServers(t), t: t, seen: map[string]bool{}, outcomes: map[string]map[string]int{"all": {}}}
 	defer d.print()
-	for i := *skip; i < min(*skip+*scripts, len(tests)); i++ {
+	wanted, err := regexp.Compile(*only)
+	must(t, err)
+	for i := range min(*scripts, len(tests)) {
+		if !wanted.MatchString(tests[i].Name) {
+			continue
+		}
 		if i%sessionEvery == 0 {
 			reset(t, d.earlier, d.later)
 			queries := sessiondiff.GenerateReader((seed+uint64(i))|sessiondiff.Extended, nil).Queries()
@@ -224,6 +229,10 @@ func (s *script) fails(f form) bool {
 		s.exec(s.onEarlier, text)
 	}
 	if s.exec(s.onEarlier, f.text) != nil {
+		// Even a failure has effects, such as the release of locks. A success lets the servers differ.
+		if f.name == plain && s.exec(s.onLater, f.text) == nil && !sqltext.Head(f.text, sqltext.Mode{}, 1).Is(0, "select", "do", "explain", "show") {
+			s.lost = true
+		}
 		return false
 	}
 	s.programs.Observe(f.text, sqltext.Mode{})

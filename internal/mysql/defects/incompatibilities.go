@@ -27,10 +27,24 @@ var incompatibilities = []Defect{
 	},
 	{
 		Name: "hash_arguments", Intended: true, Since: "9.6.0",
-		Summary: "MD5() and SHA1() fail with error 1123 unless their argument is a string",
+		Summary: "MD5() and SHA1() fail with error 1123 if their argument is a number",
 		Remedy:  "write CAST(argument AS CHAR) in views, stored programs and applications",
 		find:    hashesOfOtherTypes, match: matchHashArguments, stopsView: true,
 		Probe: Probe{Statement: "DO MD5(1), SHA1(1)", Want: "OK"},
+	},
+	{
+		Name: "hash_charset", Intended: true, Since: "9.6.0",
+		Summary: "MD5() and SHA1() return ascii, so a COLLATE clause of another character set fails with error 1253",
+		Remedy:  "apply COLLATE to CONVERT(... USING utf8mb4)",
+		match:   matchHashCollation, stopsView: true,
+		Probe: Probe{Statement: "DO MD5('a') COLLATE utf8mb4_bin", Want: "OK"},
+	},
+	{
+		Name: "removed_variables", Intended: true, Since: "9.3.0",
+		Summary: "statements with a removed system variable, such as innodb_log_file_size, fail with error 1193",
+		Remedy:  "remove the variable from stored programs and applications",
+		match:   matchRemovedVariables, stopsReplica: true,
+		Probe: Probe{Statement: "DO @@innodb_log_file_size", Want: "OK"},
 	},
 	{
 		Name: "reserved_words", Intended: true, Since: "9.2.0",

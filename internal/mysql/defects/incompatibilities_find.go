@@ -78,26 +78,31 @@ func (in *Inventory) matching(match func(Statement) []Match) (names []string) {
 
 // hashCall is a call of MD5() or SHA1().
 type hashCall struct {
+	rest     sqltext.Tokens // what follows the call
 	function string
 	argument sqltext.Tokens
 }
 
 func hashCalls(s sqltext.Tokens) (calls []hashCall) {
 	for i, t := range s {
+		if t.Kind == sqltext.Quoted { // the server also accepts a built-in function's name in quotes
+			t.Kind, t.Text = sqltext.Word, t.Value()
+		}
 		if t.Is("md5", "sha1", "sha") && s.Is(i+1, "(") && !namesObject(s, i) {
 			end := max(i+2, min(s.SkipParentheses(i+1), len(s))-1)
 			if end > i+4 && s.Is(end-2, "as") { // from 9.6 on, a view's definition gives the argument an alias
 				end -= 2
 			}
-			calls = append(calls, hashCall{strings.ToUpper(t.Text), s[i+2 : end]})
+			calls = append(calls, hashCall{s.From(s.SkipParentheses(i + 1)), strings.ToUpper(t.Text), s[i+2 : end]})
 		}
 	}
 	return calls
 }
 
-// namesObject reports whether the name before a parenthesis is that of a table, an index or a stored function.
+// namesObject reports whether the name before a parenthesis is that of a table, a view, an index or a stored program.
 func namesObject(s sqltext.Tokens, i int) bool {
-	return s.Is(i-1, ".", "table", "exists", "into", "references", "key", "index", "unique") || (s.Is(i-1, "on") && s.Is(i-3, "index"))
+	return s.Is(i-1, ".", "table", "exists", "into", "references", "key", "index", "unique", "view", "function", "procedure", "call") ||
+		(s.Is(i-1, "on") && s.Is(i-3, "index"))
 }
 
 func tablesWithHashes(in *Inventory, _ Target) []string { return in.matching(matchTableHashes) }
@@ -118,6 +123,9 @@ func tableDefinitions(s sqltext.Tokens) (definitions []sqltext.Tokens) {
 	return definitions
 }
 
+// dynamicVerbs begin the literals that are taken for statements.
+var dynamicVerbs = []string{"select", "with", "insert", "replace", "update", "delete", "create", "alter"}
+
 // withDynamicSQL returns the tokens, followed by those of each literal that they may prepare: directly, or through a
 // variable if it begins like a statement.
 func withDynamicSQL(s sqltext.Tokens, mode sqltext.Mode) sqltext.Tokens {
@@ -132,7 +140,7 @@ func withDynamicSQL(s sqltext.Tokens, mode sqltext.Mode) sqltext.Tokens {
 		inner := sqltext.Tokenize(";"+t.Value(), mode)
 		assigned := s.Is(i-3, "@") || (s.Is(i-2, "concat") && s.Is(i-5, "@"))
 		direct := s.Is(i-1, "from") && s.Is(i-3, "prepare")
-		if direct || (assigned && inner.Is(1, "select", "with", "insert", "replace", "update", "delete", "create", "alter")) {
+		if direct || (assigned && inner.Is(1, dynamicVerbs...)) {
 			all = append(all, inner...)
 		}
 	}

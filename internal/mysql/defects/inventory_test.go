@@ -132,6 +132,9 @@ func checkUnappliable(t *testing.T, earlier, later *mysqltest.Server, release st
 		"CREATE TABLE s.u4 (a INT REFERENCES absent (id))", "CREATE TABLE s.u5 (a CHAR(32), FOREIGN KEY (a) REFERENCES s.u3 (md5))",
 		"CREATE VIEW s.u6 AS SELECT MD5(id) FROM s.t", "CREATE VIEW s.u7 AS SELECT library FROM s.t",
 		"CREATE VIEW s.v6 AS SELECT MD5(CAST(id AS CHAR)) FROM s.t", "ALTER ALGORITHM=MERGE DEFINER=root@localhost VIEW s.v6 AS SELECT SHA1(id) FROM s.t",
+		"CREATE TABLE s.v7 (k TEXT, h CHAR(32) AS (`md5`(k)))", "CREATE TABLE s.v8 (`md5` TEXT, KEY `sha` (`md5`(9)))",
+		"CREATE VIEW s.v9 AS SELECT MD5('a') COLLATE utf8mb4_bin x", "CREATE VIEW s.w1 AS SELECT CONVERT(MD5('a') USING utf8mb4) COLLATE utf8mb4_bin x",
+		"CREATE PROCEDURE s.w2() SELECT @@GLOBAL.temptable_use_mmap", "CREATE PROCEDURE s.w3() SELECT 1 AS temptable_use_mmap",
 		"CREATE INDEX i ON s.u3 ((SHA1(md5)))", "CREATE PROCEDURE s.u8() DO MD5(1)", "CREATE USER u9 IDENTIFIED WITH caching_sha2_password",
 	} {
 		earlier.Exec(t, text)

@@ -41,6 +41,25 @@ func (s Statement) Find() (matches []Match) {
 			matches = append(matches, m)
 		}
 	}
+	return append(matches, s.findInArguments()...)
+}
+
+// findInArguments searches the literals of a CALL that begin like a statement, which the procedure may prepare.
+func (s Statement) findInArguments() (matches []Match) {
+	if !s.Tokens.Is(0, "call") {
+		return nil
+	}
+	for _, t := range s.Tokens {
+		argument := s
+		argument.Tokens = sqltext.Tokenize(t.Value(), s.Mode)
+		if t.Kind != sqltext.String || !argument.Tokens.Is(0, dynamicVerbs...) {
+			continue
+		}
+		for _, m := range argument.Find() {
+			m.Possible = true
+			matches = append(matches, m)
+		}
+	}
 	return matches
 }
 
@@ -52,7 +71,7 @@ func (s Statement) Unappliable() (Match, bool) {
 		return Match{}, false
 	}
 	for _, m := range s.Find() {
-		if m.stopsReplica || (m.stopsView && t.Is(t.Object(), "view")) {
+		if (m.stopsReplica && !m.Possible) || (m.stopsView && t.Is(t.Object(), "view")) {
 			return m, true
 		}
 	}
@@ -96,12 +115,40 @@ func matchHashArguments(s Statement) (matches []Match) {
 		if isQualifiedName(e) && s.ColumnTypes != nil {
 			types = s.ColumnTypes(e[len(e)-1].Value())
 		}
-		others := slices.DeleteFunc(slices.Clone(types), func(name string) bool { return slices.Contains(stringTypes, name) })
-		if isString(e, nil, variables) || e.Join() == "?" || (len(types) > 0 && len(others) == 0) {
+		if isString(e, nil, variables) || (len(types) > 0 && allIn(types, stringTypes)) {
 			continue
 		}
-		certain := isNumber(e) || (len(types) > 0 && len(others) == len(types))
+		certain := isNumber(e) || (len(types) > 0 && allIn(types, numberTypes))
 		matches = append(matches, Match{Part: call.function + "()", Possible: !certain})
+	}
+	return matches
+}
+
+var numberTypes = strings.Fields("tinyint smallint mediumint int bigint decimal float double")
+
+func allIn(names, set []string) bool {
+	return !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(set, name) })
+}
+
+func matchHashCollation(s Statement) (matches []Match) {
+	for _, call := range hashCalls(s.Tokens) {
+		if call.rest.Is(0, "collate") && !strings.HasPrefix(strings.ToLower(call.rest.At(1).Value()), "ascii") {
+			matches = append(matches, Match{Part: call.function + "()"})
+		}
+	}
+	return matches
+}
+
+// removedVariables are the system variables that MySQL 8.4 has, and 9.7 lacks.
+var removedVariables = strings.Fields(`innodb_log_file_size innodb_log_files_in_group innodb_undo_tablespaces
+	mysql_native_password_proxy_users replica_parallel_type slave_parallel_type temptable_use_mmap`)
+
+func matchRemovedVariables(s Statement) (matches []Match) {
+	for i, t := range s.Tokens {
+		isVariable := s.Tokens.Is(i-1, "@@", "global", "persist") || (s.Tokens.Is(i-3, "@@") && s.Tokens.Is(i-1, "."))
+		if isVariable && slices.Contains(removedVariables, strings.ToLower(t.Value())) {
+			matches = append(matches, Match{Part: t.Value()})
+		}
 	}
 	return matches
 }

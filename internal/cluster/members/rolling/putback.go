@@ -30,7 +30,7 @@ func PutBack(ctx context.Context, c *api.Client, who string, o Options) error {
 		c.AddFallbacks(other.AdminAddr)
 	}
 	series := install.Series(master.Engine.Version)
-	fmt.Fprintf(o.Out, "putting %s back on MySQL %s; it rebuilds its data\n", m.DisplayName(), series)
+	fmt.Fprintf(o.Out, "putting %s back on MySQL %s; it rebuilds its data, and 'phxsql status' shows the progress\n", m.DisplayName(), series)
 	if err := r.restartEarlier(ctx, m, &seriesChange{from: master.Engine.Version}); err != nil {
 		return err
 	}

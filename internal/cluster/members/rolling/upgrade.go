@@ -68,6 +68,7 @@ func (u *Upgrade) Run(ctx context.Context, c *api.Client) error {
 	}
 	if m, err := api.FindMember(st.Members, u.First); u.First != "" && err == nil {
 		fmt.Fprintf(u.Out, "test MySQL %s on the read-only port %s; on its other ports, the master's series answers\n", todo[0].Next, m.ROAddr)
+		fmt.Fprintln(u.Out, "until the upgrade is finished, the master refuses the statements that this member could not replicate")
 	}
 	return r.backUp(ctx)
 }

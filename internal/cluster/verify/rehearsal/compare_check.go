@@ -19,13 +19,13 @@ import (
 type sampleCheck struct {
 	*queuedSample
 	checkOutcome
-	round          *roundRun
-	use            proxy.Use // at most what the sample allows
-	mode           sqltext.Mode
-	tokens         sqltext.Tokens
-	traits         queryTraits
-	needsPrepare   bool
-	hasUnrunClause bool // the SELECT in its place lacks a part of it
+	round        *roundRun
+	use          proxy.Use // at most what the sample allows
+	mode         sqltext.Mode
+	tokens       sqltext.Tokens
+	traits       queryTraits
+	needsPrepare bool
+	ranInPart    bool // what has run lacks a clause of it, or the values of its session's variables
 	// samePlan is set if the plans are known to be equal, and byChance if they differ only because of statistics.
 	samePlan, byChance bool
 	// readsOtherRows is set if equal builds may evaluate expressions for other rows, and so raise other conditions.
@@ -101,9 +101,10 @@ func (c *sampleCheck) inSnapshots() error {
 	if c.use == proxy.Run && c.traits.varies {
 		c.use, c.reason = proxy.RunOnly, whyViewVaries
 	}
+	c.ranInPart = slices.ContainsFunc(c.tokens, func(t sqltext.Token) bool { return t.Is("@") })
 	if c.use != proxy.Explain {
 		err := c.run()
-		c.needsPrepare = !c.repeat && depthRank(c.depth) < depthRank(api.DepthRun)
+		c.needsPrepare = !c.repeat && summaryOfError(c.differences) == "" && (c.ranInPart || depthRank(c.depth) < depthRank(api.DepthRun))
 		return err
 	}
 	err := c.runAsSelect()
@@ -140,7 +141,7 @@ func (c *sampleCheck) run() error {
 	case c.use == proxy.Run && !large:
 		return c.compareResults(q, got)
 	case old != now:
-		c.differs(api.DiffersInResult, fmt.Sprintf("%d columns instead of %d", now, old), both[string]{})
+		c.differs(api.DiffersInResult, fmt.Sprintf("the number of columns is %d instead of %d", now, old), both[string]{})
 	case large:
 		c.reason = whyTooLarge
 		c.open = got.baseline.tooLarge != got.candidate.tooLarge

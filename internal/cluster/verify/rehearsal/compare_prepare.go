@@ -56,18 +56,22 @@ func (c *sampleCheck) isPrepared(got both[*response]) bool {
 
 // searchDefects notes the known changes that affect a statement, unless a server has already shown their effect.
 func (c *sampleCheck) searchDefects() (err error) {
-	if summaryOfError(c.differences) != "" || (depthRank(c.depth) >= depthRank(api.DepthRun) && !c.hasUnrunClause) {
+	if summaryOfError(c.differences) != "" {
 		return nil
 	}
+	ran := depthRank(c.depth) >= depthRank(api.DepthRun) && !c.ranInPart
 	var columns map[string][]string
 	s := defects.Statement{Tokens: c.tokens, Mode: c.mode, From: c.round.baseline.version, To: c.round.candidate.version}
 	s.ColumnTypes = func(name string) []string {
-		if columns == nil {
+		if columns == nil && !ran {
 			columns, err = c.round.baseline.columnTypes(ownTraits(c.tokens, false).names)
 		}
 		return columns[strings.ToLower(name)]
 	}
 	for _, m := range s.Find() {
+		if ran && m.Name != defects.IgnoredSubqueries { // that change depends on rows which the snapshot may lack
+			continue
+		}
 		if !m.Possible || (m.Name == defects.IgnoredSubqueries && c.baselineError == codeSubqueryRows) {
 			c.differs(api.DiffersByDefect, m.String()+"; remedy: "+m.Remedy, both[string]{})
 			break

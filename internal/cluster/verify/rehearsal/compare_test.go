@@ -174,6 +174,20 @@ func TestComparisonOfWritesAndOrderedResults(t *testing.T) {
 		expectedOutcome{sampleOf(write, "INSERT INTO items SET id = -1, owner = id + 1"), "", api.DepthPrepared, whySelectFails},
 		expectedOutcome{sampleOf(write, "DELETE FROM items WHERE id = @a"), "", api.DepthRun, "it uses a user variable"}))
 
+	p.exec(t, "CREATE PROCEDURE app.dynamic(q TEXT) BEGIN SET @q = q; PREPARE s FROM @q; EXECUTE s; END")
+	doubtful, _ := checkOutcomes(t, p, Limits{}, []expectedOutcome{
+		{sampleOf(proxy.RunOnly, "SELECT MD5(@v)"), "", api.DepthRun, ""},
+		{sampleOf(write, "UPDATE items SET code = MD5(@v) WHERE id = 1"), "", api.DepthRun, ""},
+		{sampleOf(proxy.Prepare, "SELECT MD5(?)"), "", api.DepthPrepared, ""},
+		{sampleOf(write, "UPDATE IGNORE items SET owner = (SELECT d FROM digits WHERE d > 8) WHERE id = 1"), "", compared, ""},
+		{sampleOf(proxy.Prepare, "CALL dynamic('SELECT 1 AS external')"), "", api.DepthPrepared, ""},
+	})
+	for _, s := range doubtful.Statements {
+		if !isOpen(s) {
+			t.Errorf("not open: %+v", s)
+		}
+	}
+
 	report, _ := checkOutcomes(t, p, Limits{}, []expectedOutcome{
 		{sampleOf(proxy.Run, "SELECT 1"), "", compared, ""},
 		{sampleOf(proxy.Run, "SELECT GROUP_CONCAT(LPAD(name, 30, '') ORDER BY owner) FROM items WHERE id < 4"), "", api.DepthRun, whyAggregation},

@@ -33,7 +33,7 @@ func (c *sampleCheck) runAsSelect() error {
 	if sample.StandIn != "" {
 		sample.Use, sample.Why = proxy.RunOnly, sample.StandIn
 	}
-	c.hasUnrunClause = b.onDuplicate
+	c.ranInPart = c.ranInPart || b.onDuplicate
 	read := newSampleCheck(c.round, &queuedSample{Sample: sample, of: c.of})
 	if err := read.inSnapshots(); err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/defects"
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
@@ -66,8 +67,10 @@ func (s *rehearsed) allGaps(sameBuild bool) []api.RehearsalGap {
 	for _, reason := range slices.Sorted(maps.Keys(s.skipped)) {
 		gaps = append(gaps, api.RehearsalGap{What: api.AspectAll, Why: reason, Open: reason != proxy.SkipFailed})
 	}
-	switch {
-	case slices.ContainsFunc(s.queue, func(q *queuedSample) bool { return len(q.suspected) > 0 || q.failure != "" }):
+	switch failed := slices.IndexFunc(s.queue, func(q *queuedSample) bool { return q.failure != "" }); {
+	case failed >= 0:
+		gaps = append(gaps, api.RehearsalGap{What: api.AspectExecution, Why: "on the candidate, without confirmation, " + s.queue[failed].failure, Open: true})
+	case slices.ContainsFunc(s.queue, func(q *queuedSample) bool { return len(q.suspected) > 0 }):
 		gaps = append(gaps, api.RehearsalGap{What: api.AspectResults, Why: "a difference awaits its confirmation", Open: true})
 	case len(s.queue) > 0 && s.samples == 0:
 		gaps = append(gaps, api.RehearsalGap{What: api.AspectAll, Why: cmp.Or(s.reason, whyWaiting), Open: true})
@@ -81,4 +84,17 @@ func (s *rehearsed) allGaps(sameBuild bool) []api.RehearsalGap {
 
 func isOpen(s api.RehearsedStatement) bool {
 	return slices.ContainsFunc(s.Gaps, func(g api.RehearsalGap) bool { return g.Open })
+}
+
+// withOpenPrograms keeps a report from passing if a known change may affect stored programs, which no rehearsal runs.
+func withOpenPrograms(r api.RehearsalReport, check *api.EngineCheck) api.RehearsalReport {
+	affectsPrograms := func(f api.EngineFinding) bool { return f.Name == defects.IgnoredSubqueries }
+	if check == nil || check.Cluster == nil || !slices.ContainsFunc(check.Cluster.Notes, affectsPrograms) {
+		return r
+	}
+	r.Open = append(r.Open, "the stored programs in the note "+defects.IgnoredSubqueries+" need a test of your own")
+	if r.Verdict == api.RehearsalPassed {
+		r.Verdict = api.RehearsalInconclusive
+	}
+	return r
 }

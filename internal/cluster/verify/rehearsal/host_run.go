@@ -305,7 +305,7 @@ func (r *run) collect(ctx context.Context, c *Comparison, lease time.Duration) {
 func (r *run) publish(ctx context.Context, c *Comparison, stalled error) {
 	report := c.Report()
 	r.update(func(s *api.Rehearsal) {
-		s.Report = report
+		s.Report = withOpenPrograms(report, s.Check)
 		switch {
 		case ctx.Err() != nil: // the round was cut short
 		case stalled != nil:

@@ -120,3 +120,12 @@ func TestSampleScriptHasNoCommandsOfTheClient(t *testing.T) {
 		}
 	}
 }
+
+func TestProgramThatMayFailKeepsReportFromPassing(t *testing.T) {
+	for note, want := range map[string]api.RehearsalVerdict{"reserved_words": api.RehearsalPassed, "ignored_subqueries": api.RehearsalInconclusive} {
+		check := &api.EngineCheck{Cluster: &api.EngineReport{Notes: []api.EngineFinding{{Name: note}}}}
+		if got := withOpenPrograms(api.RehearsalReport{Verdict: api.RehearsalPassed}, check); got.Verdict != want {
+			t.Errorf("%s: %+v", note, got)
+		}
+	}
+}
