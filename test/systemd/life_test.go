@@ -82,9 +82,7 @@ func TestDeployManagesAClusterForItsWholeLife(t *testing.T) {
 	t.Logf("-seed %d", order)
 	rand.New(rand.NewPCG(order, 0)).Shuffle(len(tasks), reflect.Swapper(tasks))
 	for _, task := range tasks {
-		if !t.Run(task.name, task.run) {
-			return
-		}
+		t.Run(task.name, task.run)
 		l.expectMembers(t, "1 db1 voter, 2 db2 voter, 3 db3 voter,")
 	}
 	verify()

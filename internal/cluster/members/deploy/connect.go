@@ -6,6 +6,7 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/tls"
+	"crypto/x509"
 	"debug/elf"
 	"fmt"
 	"os"
@@ -88,13 +89,22 @@ func (o *Options) readFiles(m *machine) error {
 		}
 		m.files[key] = data
 	}
+	if bytes.Contains(m.files[host.PrivateKeyKey], []byte("ENCRYPTED")) {
+		return hint.Usage(pathOf(host.PrivateKeyKey)+" has a passphrase", "remove it: openssl pkey -in FILE -out NEW_FILE")
+	}
 	if err := pki.CheckPair(pathOf("proxy.tls_cert"), pathOf("proxy.tls_key")); err != nil {
 		return err
 	}
-	if pair, err := tls.X509KeyPair(m.files[host.CertKey], m.files[host.PrivateKeyKey]); err == nil && time.Now().After(pair.Leaf.NotAfter) {
-		return fmt.Errorf("the certificate in %s expired on %s", pathOf(host.CertKey), pair.Leaf.NotAfter.Format(time.DateOnly))
+	if cert := m.certificate(); cert != nil && time.Now().After(cert.NotAfter) {
+		return fmt.Errorf("the certificate in %s expired on %s", pathOf(host.CertKey), cert.NotAfter.Format(time.DateOnly))
 	}
 	return pki.CheckAuthorities(pathOf("proxy.tls_client_ca"))
+}
+
+// certificate returns the host's certificate from the options, or nil.
+func (m *machine) certificate() *x509.Certificate {
+	pair, _ := tls.X509KeyPair(m.files[host.CertKey], m.files[host.PrivateKeyKey]) // readFiles reports an invalid pair
+	return pair.Leaf
 }
 
 // connect starts the program on all hosts, and inspects them. The logins happen in turn, because ssh

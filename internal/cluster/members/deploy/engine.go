@@ -155,7 +155,7 @@ func (p *plan) checkBuild(m *machine, build install.Build) {
 		p.note("note: the members keep their series until 'phxsql engine upgrade --new-series'; try it with 'phxsql engine rehearse' first")
 	case install.CompareReleases(release, cmp.Or(current.Release, p.seriesOn(m))) < 0:
 		p.fault(m, "it has MySQL "+cmp.Or(current.Release, p.seriesOn(m))+", which is later than "+release, "omit the tarball, or use a later one")
-	case isRebuild && !p.o.UpdateMySQL && build.Fetched.Before(current.Fetched):
+	case isRebuild && !p.o.UpdateMySQL && (build.Fetched.Before(current.Fetched) || m.mysql.builds.Find(build) != ""):
 		p.fault(m, "its build of MySQL "+release+" may have later libraries than the tarball", "to install that anyway, add --update-mysql")
 	case isRebuild && !p.o.Upgrade && p.memberByID(m.ID).Version != p.o.Version:
 		p.fault(m, "another build of MySQL "+release+" needs this version of PhxSQL", "add --upgrade")

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -89,7 +90,7 @@ func readDeployment(path string) (d deployment, err error) {
 	}
 	meta, err := toml.Decode(text, &d)
 	if err != nil {
-		return d, err
+		return d, hint.Add(err, `the syntax is TOML, in which text needs quotes: series = "9.7"`)
 	}
 	for _, key := range meta.Keys() {
 		if key[len(key)-1] == "config" && meta.Type(key...) != "Hash" { // the decoder would ignore it
@@ -106,7 +107,12 @@ func readDeployment(path string) (d deployment, err error) {
 			return d, fmt.Errorf("backup_public_key: %w", err)
 		}
 	}
-	d.convertPaths(func(relative string) string { return filepath.Join(filepath.Dir(path), relative) })
+	d.convertPaths(func(relative string) string {
+		if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(relative, "~/") {
+			return filepath.Join(home, relative[1:])
+		}
+		return filepath.Join(filepath.Dir(path), relative)
+	})
 	return d, nil
 }
 
@@ -162,7 +168,7 @@ func (o *Options) addDeployment(d deployment) {
 	}
 	o.VirtualIP = cmp.Or(o.VirtualIP, d.VirtualIP)
 	o.BackupTarget = cmp.Or(o.BackupTarget, d.BackupTarget)
-	if d.BackupPublicKey != "" {
+	if d.BackupPublicKey != "" && o.BackupTarget != "" {
 		o.BackupKey = func() (string, error) { return d.BackupPublicKey, nil }
 	}
 	values := o.notGiven(d.Config)

@@ -30,7 +30,7 @@ func isSecret(key string) bool {
 
 // described returns the keys of a member that belong in a deployment file.
 func (p *plan) described(m *machine) config.Values {
-	implied := map[string]string{"node.name": p.memberName(m), "advertise.host": m.address}
+	implied := map[string]string{"node.name": p.memberName(m), "advertise.host": m.address, "listen.split": splitAddress}
 	for key := range fileFlags {
 		implied[key] = host.CopyPath(key)
 	}

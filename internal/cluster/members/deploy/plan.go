@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -213,7 +214,7 @@ func (p *plan) newNode(m *machine, id paxos.NodeID, role string, inherited confi
 		values.Put("node.name", name)
 	}
 	values.Put("advertise.host", m.address)
-	current := config.Values{"listen.split": `":3305"`} // as setup chooses
+	current := config.Values{"listen.split": strconv.Quote(splitAddress)}
 	maps.Copy(current, m.Values)
 	maps.Copy(current, values)
 	wanted := p.o.valuesFor(m, current, true)

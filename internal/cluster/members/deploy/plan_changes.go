@@ -78,6 +78,8 @@ func (p *plan) checkHostWithData(m *machine) {
 	reuse := reuseHint(m)
 	switch {
 	case !m.HasData:
+	case m.Status == nil && p.cluster != nil && p.memberOn(m) != nil:
+		p.fault(m, fmt.Sprintf("it has the data of node %d, which does not respond", m.ID), "that member is down: start its service, or omit the host")
 	case m.Status == nil:
 		p.fault(m, fmt.Sprintf("it has the data of node %d, which does not respond", m.ID), "start its service, or omit the host; "+reuse)
 	case p.cluster == nil:

@@ -122,7 +122,7 @@ func (p *plan) noteDrift(m *machine) {
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(p.described(m))) {
-		if _, ok := wanted[key]; !ok && !slices.Contains([]string{config.BufferPoolKey, redoLogKey, "listen.split"}, key) { // setup chooses these
+		if _, ok := wanted[key]; !ok && !slices.Contains([]string{config.BufferPoolKey, redoLogKey, "node.name"}, key) { // set by setup
 			p.note("note: %s keeps %s = %s, which is not in %s; --unset removes it", m.name, key, m.Values[key], p.o.File)
 		}
 	}

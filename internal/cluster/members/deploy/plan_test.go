@@ -190,6 +190,7 @@ func TestSavedFileDescribesTheHostsWithoutSecrets(t *testing.T) {
 	for _, m := range listed {
 		m.destination = "ops@" + m.name
 		m.Values.Put("listen.rw", m.name+":3306")
+		m.Values.Put("listen.split", splitAddress) // in the file, it would undo a later --private
 		m.Values.Put(zoneKey, "zone-"+m.name)
 		m.Values.Put("engine.options.tmpdir", "/srv/"+m.name)
 		m.Values.Put("engine.options.authentication_ldap_simple_bind_root_pwd", "hunter2")

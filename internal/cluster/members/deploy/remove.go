@@ -104,6 +104,9 @@ func (p *plan) planUninstall() {
 				return other.ID == member.ID && (other.Status == nil || other.Status.Cluster == m.Status.Cluster)
 			})
 		})
+		for _, other := range others {
+			p.note("warning: the member %s is not listed, and keeps its data", other.DisplayName())
+		}
 		if i := slices.IndexFunc(others, func(member api.MemberStatus) bool { return member.Alive }); i >= 0 {
 			p.fault(m, "its cluster also runs on "+others[i].DisplayName(), "list all hosts of the cluster; to take one out, use --remove-host "+m.name)
 		}

@@ -51,6 +51,11 @@ func (r *run) printSummary() {
 			p.note("warning: %s is not a private address; to give the members another one, write %s=ADDRESS", n.address, n.destination)
 		}
 	}
+	for _, m := range where(p.machines, func(m *machine) bool { return m.change.Files[host.CertKey] != nil }) {
+		if cert := m.certificate(); cert.VerifyHostname(m.name) != nil && cert.VerifyHostname(m.address) != nil && cert.Subject.CommonName != m.name {
+			p.note("warning: the certificate of %s is for another name, which clients that verify it must use", m.name)
+		}
+	}
 	for _, line := range p.notes {
 		r.printf("%s", line)
 	}

@@ -17,6 +17,9 @@ import (
 
 const redoLogKey = "engine.options.innodb_redo_log_capacity"
 
+// splitAddress is the value of listen.split that setup chooses.
+const splitAddress = ":3305"
+
 // engineKeys do not apply to a witness, which runs no MySQL.
 var engineKeys = []string{basedirKey, config.BufferPoolKey, redoLogKey}
 

@@ -192,10 +192,11 @@ func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRe
 func (r *Restarter) checkAbsence(ctx context.Context, id paxos.NodeID) error {
 	ms := r.o.Group.Leader().Members
 	m, ok := ms.Find(id)
+	_, isAwaited := ms.Find(r.restarting) // a removed member does not come back
 	switch {
 	case !ok:
 		return api.NotFound("unknown_member", fmt.Sprintf("%d is not a member", id), "'phxsql member list' shows the members")
-	case r.restarting != 0 && r.restarting != id && !r.isBack(r.restarting, r.boot) && time.Now().Before(r.until):
+	case isAwaited && r.restarting != id && !r.isBack(r.restarting, r.boot) && time.Now().Before(r.until):
 		return api.Refused("other_restart", fmt.Sprintf("member %d is restarting", r.restarting), "wait until it has restarted")
 	}
 	return r.checkQuorumWithout(ctx, ms, m)

@@ -1,11 +1,13 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -69,14 +71,28 @@ type Restarts struct {
 	Repair bool
 }
 
+// otherRestartWait exceeds the time for which a leader awaits a restarted member. Release 1.1 also awaits
+// one that has been removed since.
+const otherRestartWait = 130 * time.Second
+
+// restart begins when the leader awaits no earlier restart.
 func restart(ctx context.Context, c *api.Client, r Restarts, streams link.Streams) (_ None, err error) {
 	o := rolling.Options{Timeout: restartTimeout, Out: streams.Progress}
-	if r.Repair {
-		_, err = rolling.RestartMember(ctx, c, fmt.Sprint(r.Members[0]), o)
-	} else {
-		_, err = rolling.RestartSelected(ctx, c, r.Members, r.Patch, o)
-	}
-	return None{}, err
+	report := sync.OnceFunc(func() { fmt.Fprintln(o.Out, "waiting for an earlier restart, for up to two minutes") })
+	_, canceled := retry.Within(ctx, otherRestartWait, 5*time.Second, func() (bool, error) {
+		var res rolling.Result
+		if r.Repair {
+			res, err = rolling.RestartMember(ctx, c, fmt.Sprint(r.Members[0]), o)
+		} else {
+			res, err = rolling.RestartSelected(ctx, c, r.Members, r.Patch, o)
+		}
+		if len(res.Restarted) > 0 || !refusedAs(err, "other_restart") {
+			return true, nil
+		}
+		report()
+		return false, nil
+	})
+	return None{}, cmp.Or(canceled, err)
 }
 
 func removeMember(ctx context.Context, c *api.Client, m api.MemberStatus, streams link.Streams) (None, error) {

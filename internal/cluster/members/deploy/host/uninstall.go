@@ -63,7 +63,9 @@ func (s *server) uninstall(ctx context.Context, _ None, streams link.Streams) (N
 		return None{}, err
 	}
 	_ = removeDirs(io.Discard, a.UID, []string{c.Node.LogDir}) // other nodes may share it
-	if removeDirs(streams.Progress, a.UID, dirs) && isOwnUser {
+	if !removeDirs(streams.Progress, a.UID, dirs) {
+		fmt.Fprintln(streams.Progress, "kept the service user, because those files remain")
+	} else if isOwnUser {
 		if err := execute(ctx, "userdel", a.Name); err != nil {
 			fmt.Fprintf(streams.Progress, "kept the user %s: %v\n", a.Name, err)
 		}
