@@ -28,11 +28,16 @@ const (
 var abortNotice = regexp.MustCompile(`\[MY-(010020|010119|010168|010334)\]|Plugin initialization aborted with error Generic error|` +
 	`Plugin 'InnoDB' (init function returned error|registration as a STORAGE ENGINE failed)`)
 
-// lastErrors returns the likely cause of an exit, from the part of the error log after the given
+// lastErrors returns the likely cause of a failed start, from the part of the error log after the given
 // offset. It takes the last [ERROR] lines as the cause. If no error was logged, it takes the last
 // lines of any kind.
 func lastErrors(path string, offset int64) string {
-	_, cause := parseCrash(readErrorLog(path, offset))
+	log := readErrorLog(path, offset)
+	crash, cause := parseCrash(log)
+	// Unlike the earlier errors of a server that has been running, those of a start explain any crash.
+	if at := signalLine.FindStringIndex(log); at != nil && strings.Contains(log[:at[0]], "[ERROR]") {
+		return "mysqld got " + crash.SignalName() + ": " + pickErrors(log[:at[0]])
+	}
 	return cause
 }
 
