@@ -46,7 +46,10 @@ func formsOfQuery(q string) []form {
 		{name: "long text", text: "SELECT q.*" + from + " WHERE 1 IN (1" + strings.Repeat(", 1234567890", 7000) + ")"},
 		{name: "many rows", text: "SELECT q.*" + from + ", sd.thousand a, sd.thousand b LIMIT 20000", limits: rehearsal.Limits{Rows: 1000}},
 		{name: "many bytes", text: "SELECT q.*, REPEAT('x', 1000)" + from + ", sd.thousand LIMIT 200", limits: rehearsal.Limits{Bytes: 100_000}},
-		{name: "slow", text: "SELECT q.*, (SELECT SUM(a.n / b.n) FROM sd.thousand a, sd.thousand b)" + from, limits: rehearsal.Limits{Time: 40 * time.Millisecond}},
+		{
+			name: "slow", text: "SELECT q.*, (SELECT SUM(a.n / b.n) FROM sd.thousand a, sd.thousand b)" + from,
+			limits: rehearsal.Limits{Time: 40 * time.Millisecond},
+		},
 		{name: "other literals first", text: q, before: func() []string { return withOtherLiterals(q) }},
 	}...)
 }

@@ -104,7 +104,9 @@ func (s *rehearsed) report() api.RehearsedStatement {
 }
 
 func severity(kind api.RehearsalDifferenceKind) int {
-	kinds := []api.RehearsalDifferenceKind{api.DiffersInWarning, api.DiffersInTime, api.DiffersInPlan, api.DiffersInResult, api.DiffersByDefect, api.DiffersInError}
+	kinds := []api.RehearsalDifferenceKind{
+		api.DiffersInWarning, api.DiffersInTime, api.DiffersInPlan, api.DiffersInResult, api.DiffersByDefect, api.DiffersInError,
+	}
 	return 1 + slices.Index(kinds, kind)
 }
 
