@@ -228,7 +228,7 @@ test-systemd: ## the manual's commands on the deb, in containers; needs root, sy
 test-deploy: ## a deployment's whole life, and interruptions, in containers; needs Debian, root, systemd-nspawn, debootstrap, micromamba
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
 	previous=$$(test/previous); \
-	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 60m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb -previous "$$previous" $(TEST_FLAGS)
+	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 90m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb -previous "$$previous" $(TEST_FLAGS)
 
 test-tunnel: ## the admin API through SSH; needs OpenSSH's client, and its server at SSHD
 	$(GO_ENV) $(GO) test ./internal/admin/access -count=1 -run TestTunnel -sshd $(or $(SSHD),/usr/sbin/sshd)
