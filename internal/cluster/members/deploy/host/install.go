@@ -55,7 +55,7 @@ func (s *server) installProgram(ctx context.Context, p Program, streams link.Str
 	}
 	path, err := serviceProgram(ctx)
 	if err == nil && p.Package == "" {
-		err = copyProgram(ctx, path)
+		err = copyProgram(path)
 	}
 	if err != nil {
 		return None{}, err
@@ -67,7 +67,7 @@ func (s *server) installProgram(ctx context.Context, p Program, streams link.Str
 }
 
 // copyProgram does what the package would. The program comes last, because its version ends the repetitions.
-func copyProgram(ctx context.Context, path string) error {
+func copyProgram(path string) error {
 	if path == defaultProgram && sudoOmits(filepath.Dir(path)) {
 		_ = os.Symlink(path, sudoLink) // a convenience, which neither replaces a file nor needs a writable /usr
 	}
