@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/big"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -63,7 +64,7 @@ func (a *Agent) build(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := a.buildPeers(); err != nil {
+	if err := a.buildPeers(ctx); err != nil {
 		return err
 	}
 	if err := checkAndRecordSeries(a); err != nil {
@@ -197,9 +198,16 @@ func (a *Agent) buildLog() (base journal.Base, err error) {
 }
 
 // buildPeers builds the components that track and communicate with the other members.
-func (a *Agent) buildPeers() error {
+func (a *Agent) buildPeers(ctx context.Context) error {
 	binding, err := membership.Bind(a.cfg.Node.DataDir, a.group.Leader().Members, a.cfg.Node.ID, a.advertised.Peer, a.cfg.Bootstrap.Members != "")
 	if err != nil {
+		return err
+	}
+	machine, err := os.Hostname()
+	if err != nil {
+		return fmt.Errorf("read the machine's name: %w", err)
+	}
+	if err := binding.BindMachine(ctx, a.cfg.Node.DataDir, a.group.Leader().Members.Cluster, machine); err != nil {
 		return err
 	}
 	a.roster = membership.NewRoster(membership.RosterOptions{

@@ -2,6 +2,7 @@ package resolver
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"net/netip"
 	"slices"
@@ -73,6 +74,18 @@ func (r *Resolver) Local(ctx context.Context, addr string) string {
 		}
 	}
 	return addr
+}
+
+// CheckLocal fails unless a current address of the host belongs to this machine.
+func CheckLocal(ctx context.Context, host string) error {
+	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
+	if err != nil {
+		return lookupError(host, err)
+	}
+	if !slices.ContainsFunc(normalize(ips), isLocal) {
+		return fmt.Errorf("%s is not an address of this machine", host)
+	}
+	return nil
 }
 
 // isLocal reports whether this machine can listen on an address.

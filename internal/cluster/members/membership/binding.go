@@ -20,6 +20,8 @@ const bindingFileName = "address.json"
 type Binding struct {
 	Format int    `json:"format"` // file format version, currently 1
 	Peer   string `json:"peer"`
+	// Machine is the name of the machine that last owned the address; see BindMachine.
+	Machine string `json:"machine,omitempty"`
 	// Moves is the number of times that an operator has moved the member; see paxos.Member.
 	Moves uint64 `json:"moves,omitempty"`
 	// Others are the new addresses of members that were moved at the same time.
@@ -85,6 +87,7 @@ func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automati
 			ForeignHint(ms, self, own, peer))
 	}
 	b.Peer = peer
+	b.Machine = ""
 	return b, b.Write(dir)
 }
 
