@@ -46,7 +46,7 @@ const (
 	FailureExamined Kind = "failure_examined"
 	// StatementRefused: an automatic rule refuses a statement that has crashed two servers.
 	StatementRefused Kind = "statement_refused"
-	// SwitchoverRequested: an operator requested a switchover. SwitchoverFailed: the switchover
+	// SwitchoverRequested: an operator requested a switchover or an import. SwitchoverFailed: the switchover
 	// failed, and the event says why.
 	SwitchoverRequested Kind = "switchover_asked"
 	SwitchoverFailed    Kind = "switchover_failed"

@@ -193,6 +193,8 @@ func endCause(v *decide.View, leaving bool, reason string) (events.Cause, string
 		return events.CauseDeposed, fmt.Sprintf("%s: node %d is the leader", reason, v.Lead.Leader)
 	case !v.Lead.Lease:
 		return events.CauseLease, "the quorum did not respond in time: the network, the other members' disks or this process stalled"
+	case v.ImportState != decide.ImportNone:
+		return events.CauseSwitchover, "planned: the cluster replicates from another server"
 	case v.Tail != decide.TailAttached:
 		return events.CauseTailEnded, reason
 	}

@@ -40,6 +40,14 @@ func TestReasonForDemotionIsReported(t *testing.T) {
 	}
 }
 
+func TestImportIsNotReportedAsFailure(t *testing.T) {
+	v := decide.View{Member: true, Role: paxos.Voter, Lead: decide.Lead{Self: true, Lease: true}, ImportState: decide.ImportReplicating}
+	v.Engine.State = decide.EngineRunning
+	if got, reason := endCause(&v, false, "closed"); got != events.CauseSwitchover {
+		t.Errorf("%s: %s", got, reason)
+	}
+}
+
 func TestSwitchoverForLowDiskSpaceIsReported(t *testing.T) {
 	v := decide.View{Gate: decide.GateOpen, Lead: decide.Lead{Self: true}, Switch: &decide.Switchover{Accepted: true}}
 	v.Engine.State = decide.EngineRunning
