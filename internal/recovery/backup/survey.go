@@ -81,6 +81,9 @@ func (s *session) publish(v *archive.Inventory, unrestorable error) {
 		st.FullBackups = len(v.FullBackups)
 		st.LastFullBackup = newestCopy(v).Completed
 		st.Defects = defects
+		if st.Trial == nil {
+			st.Trial = testRestoreStatus(v.TestRestore)
+		}
 		st.Unrestorable = errorText(unrestorable)
 		if unrestorable != nil || end.After(st.At) {
 			st.At = end
