@@ -124,8 +124,8 @@ func (s *site) interrupt(t *testing.T, command string) string {
 	}
 }
 
-// write inserts rows through the virtual IP. The returned function stops that, and checks that all
-// acknowledged rows exist. It can be called again.
+// write inserts rows through the virtual IP, and logs each request that fails. The returned function
+// stops that, and checks that all acknowledged rows exist. It can be called again.
 func (s *site) write(t *testing.T) (verify func()) {
 	t.Helper()
 	db, err := sql.Open("mysql", "app:"+password+"@tcp("+s.virtualIP+")/?timeout=1s&readTimeout=5s")
@@ -140,16 +140,21 @@ func (s *site) write(t *testing.T) (verify func()) {
 	ctx, stop := context.WithCancel(t.Context())
 	var writer sync.WaitGroup
 	acknowledged := map[int]bool{}
+	failed := 0
 	writer.Go(func() {
 		pace := time.Tick(50 * time.Millisecond)
 		for id := 1; ctx.Err() == nil; id++ {
-			if _, err := db.ExecContext(ctx, fmt.Sprint("INSERT INTO shop.t VALUES (", id, ")")); err == nil {
+			if _, err := db.ExecContext(t.Context(), fmt.Sprint("INSERT INTO shop.t VALUES (", id, ")")); err == nil {
 				acknowledged[id] = true
+			} else {
+				failed++
+				t.Logf("request %d failed: %v", id, err)
 			}
 			<-pace
 		}
 	})
 	t.Cleanup(func() { db.Close() })
+	t.Cleanup(writer.Wait)
 	return func() {
 		stop()
 		writer.Wait()
@@ -160,10 +165,14 @@ func (s *site) write(t *testing.T) (verify func()) {
 			t.Fatal(err)
 		}
 		defer rows.Close()
+		committed := 0
 		for id := 0; rows.Next() && rows.Scan(&id) == nil; {
 			delete(missing, id)
+			if !acknowledged[id] {
+				committed++
+			}
 		}
-		t.Logf("%d of %d acknowledged rows are missing", len(missing), total)
+		t.Logf("%d of %d acknowledged rows are missing; %d requests failed, of which %d had committed", len(missing), total, failed, committed)
 		if rows.Err() != nil || total == 0 || len(missing) > 0 {
 			t.Errorf("missing: %v; %v", missing, rows.Err())
 		}
