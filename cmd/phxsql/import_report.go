@@ -18,7 +18,8 @@ func renderReport(w io.Writer, r importer.Report) {
 	if strings.Contains(r.Version, "MariaDB") {
 		server = r.Version
 	}
-	fmt.Fprintf(w, "%s: %s, %d schemas, %d tables, about %d rows, %s\n", r.Address, singleLine(server), r.Schemas, r.Tables, r.Rows, display.Size(r.Bytes))
+	fmt.Fprintf(w, "%s: %s, %s, %s, about %s, %s\n", r.Address, singleLine(server),
+		display.Count(r.Schemas, "schema"), display.Count(r.Tables, "table"), display.Count(r.Rows, "row"), display.Size(r.Bytes))
 	for _, f := range r.Findings {
 		fmt.Fprintf(w, "%s: %s: %s\n", f.Severity, f.Name, singleLine(f.What))
 		for _, o := range f.Objects {

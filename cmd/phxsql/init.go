@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -109,7 +110,7 @@ func initProgress(st api.Status) string {
 }
 
 func renderInit(w io.Writer, res api.InitResult) {
-	fmt.Fprintf(w, "cluster %s was created with %d members:\n", res.Cluster, len(res.Members))
+	fmt.Fprintf(w, "cluster %s was created with %s:\n", res.Cluster, display.Count(len(res.Members), "member"))
 	for _, m := range res.Members {
 		fmt.Fprintf(w, "  %d  %s  %s\n", m.ID, m.Name, m.Peer)
 	}

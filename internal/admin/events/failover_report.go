@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -303,7 +304,7 @@ func (a *FailoverReport) Text() string {
 func (a *FailoverReport) writeRollbacks(line func(key, format string, args ...any)) {
 	for _, u := range a.Rollbacks {
 		if u.Discard.Count > 0 {
-			line("rollback", "node %d rolled back %s: %s", u.Node, count(u.Discard.Count, "transaction"), u.Discard.GTIDs)
+			line("rollback", "node %d rolled back %s: %s", u.Node, display.Count(u.Discard.Count, "transaction"), u.Discard.GTIDs)
 		}
 		line("check", "node %d: %s", u.Node, u.Description)
 		if u.Discard.Evidence != "" {
@@ -397,13 +398,6 @@ func round(d time.Duration) string {
 		return d.Round(10 * time.Microsecond).String()
 	}
 	return d.Round(time.Millisecond).String()
-}
-
-func count(n uint64, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return fmt.Sprintf("%d %ss", n, what)
 }
 
 func reasonOrUnknown(s string) string {
