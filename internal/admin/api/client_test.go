@@ -85,3 +85,25 @@ func TestClientTimeoutExceedsHandlerTimeout(t *testing.T) {
 		}
 	}
 }
+
+// A large response is chunked, and its last chunk arrives after the end of the JSON value.
+func TestClientReusesItsConnection(t *testing.T) {
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = json.NewEncoder(w).Encode(Status{Cluster: r.RemoteAddr})
+		_ = http.NewResponseController(w).Flush()
+	}))
+	defer server.Close()
+	c := NewClient([]string{server.Listener.Addr().String()}, &tls.Config{InsecureSkipVerify: true})
+	defer c.Close()
+	connections := map[string]bool{}
+	for range 10 {
+		st, err := c.Status(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		connections[st.Cluster] = true
+	}
+	if len(connections) != 1 {
+		t.Errorf("10 requests used %d connections", len(connections))
+	}
+}

@@ -189,9 +189,11 @@ func (e Endpoint[Request, Response]) Call(ctx context.Context, c *Client, req Re
 		return res, err
 	}
 	defer body.Close()
-	if err := json.NewDecoder(io.LimitReader(body, maxResponse)).Decode(&res); err != nil {
+	limited := io.LimitReader(body, maxResponse)
+	if err := json.NewDecoder(limited).Decode(&res); err != nil {
 		return res, fmt.Errorf("read response of %s: %w", e.Path, err)
 	}
+	_, _ = io.Copy(io.Discard, limited) // the connection is reused only if the body was read to its end
 	return res, nil
 }
 
