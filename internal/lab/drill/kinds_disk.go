@@ -63,9 +63,29 @@ func breakDisk(name, part string, f powerloss.Fault, at victimSelector) func(*ra
 				}
 				return nil
 			},
-			Repair: func(_ context.Context, c *Cluster, _ *Node) error { return Nodes(victims).each((*Node).Heal) },
+			Repair: func(context.Context, *Cluster, *Node) error {
+				if f.Fail && part != DataPart {
+					return Nodes(victims).each((*Node).healAfterFailedSync)
+				}
+				return Nodes(victims).each((*Node).Heal)
+			},
 		}
 	}
+}
+
+// exitWait is how long an agent may take to exit after a sync of its log has failed.
+const exitWait = 10 * time.Second
+
+// healAfterFailedSync lets the agent exit first. Heal would not restart one that is still shutting down.
+func (n *Node) healAfterFailedSync() error {
+	n.healDisk()
+	if n.Running() {
+		select {
+		case <-n.agent.Exited():
+		case <-time.After(exitWait): // the fault was too short to hit a sync
+		}
+	}
+	return n.Heal()
 }
 
 // needsDisks implements Kind.Unsupported for disk faults, which require simulated disks.
