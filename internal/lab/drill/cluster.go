@@ -470,11 +470,10 @@ func (c *Cluster) Exec(ctx context.Context, statements ...string) error {
 }
 
 // Eventually calls f until f succeeds. If the context ends first, it returns the last error of f.
-// Calls are normally pollInterval apart. After a slow call, the pause is twice the call's duration,
-// up to maxPollPause. This keeps a slow f, such as a phxsql command, from occupying a CPU.
+// The pause between calls is pollInterval at first. It grows up to maxPollPause with the duration of
+// a call and of the whole wait, so that polling does not take CPU time from the nodes.
 func Eventually(ctx context.Context, f func() error) error {
-	t := time.NewTicker(pollInterval)
-	defer t.Stop()
+	start := time.Now()
 	var previous error
 	for {
 		began := time.Now()
@@ -486,14 +485,11 @@ func Eventually(ctx context.Context, f func() error) error {
 			return fmt.Errorf("%w (before that: %s)", err, previous.Error())
 		}
 		previous = err
-		next := t.C
-		if took := time.Since(began); took > pollInterval {
-			next = time.After(min(2*took, maxPollPause))
-		}
+		pause := max(pollInterval, 2*time.Since(began), time.Since(start)/20)
 		select {
 		case <-ctx.Done():
 			return err
-		case <-next:
+		case <-time.After(min(pause, maxPollPause)):
 		}
 	}
 }
