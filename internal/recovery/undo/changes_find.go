@@ -34,6 +34,12 @@ func (r *Changes) FindChanges(ctx context.Context, q api.LogQuery, f func(api.Lo
 		query.Key = append(query.Key, rowsearch.Match{Column: column, Text: value})
 	}
 	r.awaitReadableLog(ctx)
+	if !r.catchUp(ctx) && set.Empty() { // a requested GTID that is missing is an error
+		const note = "the latest transactions may be missing, because this node is behind or has no quorum; repeat the search on the master"
+		if err := f(api.LogChange{Kind: api.LogNote, Text: note}); err != nil {
+			return err
+		}
+	}
 	absent, err := rowsearch.Search(ctx, r.o.Journal, query, func(x rowsearch.Found) error { return f(describeFound(x)) })
 	if err != nil {
 		return err
@@ -105,6 +111,17 @@ func describeRow(row rowevent.Row) []api.LogValue {
 		list = append(list, v)
 	}
 	return list
+}
+
+// catchUpWait limits how long a search waits for the latest transactions. It outlasts an election.
+const catchUpWait = 5 * time.Second
+
+// catchUp waits until the journal has all acknowledged transactions, and reports whether it does.
+func (r *Changes) catchUp(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
+	defer cancel()
+	through, err := r.o.ReadIndex(ctx)
+	return err == nil && r.o.Journal.WaitThrough(ctx, through) == nil
 }
 
 // readableLogWait limits how long a search waits after a restore or a clone. The member can read its log

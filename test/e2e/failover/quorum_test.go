@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -55,4 +56,18 @@ func TestNoAcknowledgementWithoutQuorum(t *testing.T) {
 	if err := fixture.CheckValue(c, fixture.OtherNode(c, m), "SELECT COUNT(*) FROM quorum.t", "1"); err != nil {
 		t.Error(err)
 	}
+	t.Run("a search says that its log may be stale", func(t *testing.T) {
+		follower := fixture.OtherNode(c, m)
+		search := func(wantNote bool) {
+			out := fixture.MustRun(t, ctx, c, "log", "find", "--table", "quorum.t", "--limit", "1", "--addr", follower.Admin)
+			if !strings.Contains(out, "quorum.t") || strings.Contains(out, "may be missing") != wantNote {
+				t.Errorf("want a note: %t; got:\n%s", wantNote, out)
+			}
+		}
+		search(false)
+		if err := fixture.ForOtherNodes(c, follower, (*drill.Node).KillAll); err != nil {
+			t.Fatal(err)
+		}
+		search(true)
+	})
 }
