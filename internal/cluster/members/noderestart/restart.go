@@ -202,11 +202,11 @@ func (r *Restarter) checkAbsence(ctx context.Context, id paxos.NodeID) error {
 	return r.checkQuorumWithout(ctx, ms, m)
 }
 
-// isBack reports whether a member is up again after a restart. The parameter boot identifies the
-// member's process from before the restart; the member must now run a different process.
+// isBack reports whether a member has come up after a restart, even if it has failed since. The
+// parameter boot identifies the member's process from before the restart.
 func (r *Restarter) isBack(id paxos.NodeID, boot string) bool {
-	said, alive := r.o.Peers.Alive(id)
-	return alive && said.Boot != boot
+	said, _, known := r.o.Peers.Get(id, time.Now())
+	return known && said.Boot != boot
 }
 
 // checkQuorumWithout rejects the absence of a voter if the other live voters are not a majority. Those that are

@@ -22,6 +22,10 @@ func TestRestartIsConfirmedWhenNewProcessReportsStatus(t *testing.T) {
 	if !r.isBack(2, "old") {
 		t.Error("not back after a new process has announced itself")
 	}
+	r.o.Peers.Put(3, peers.Announcement{Boot: "new", Member: api.MemberStatus{ID: 3}}, time.Now().Add(-time.Minute))
+	if !r.isBack(3, "old") {
+		t.Error("still awaited after the new process has failed")
+	}
 }
 
 func TestRestartRequestIsIdempotent(t *testing.T) {
