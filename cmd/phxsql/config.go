@@ -58,7 +58,7 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 		return err
 	}
 	path = cmp.Or(path, "the environment")
-	faults := append(config.CheckStart(&c), checkBinding(c)...)
+	faults := append(config.CheckStart(&c), checkBinding(ctx, c)...)
 	forming := c.Node.ID == 0 && !running // a node that uses bootstrap.members has no ID until it joins or creates a cluster
 	if forming {
 		faults = slices.Concat(faults, config.CheckListed(&c), checkCreation(c))
@@ -107,14 +107,16 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 }
 
 // checkBinding detects a data directory that was copied or moved from another host. It returns a
-// fault if the directory belongs to a member with a different peer address than this node's. The
-// node would refuse to start with such a directory.
-func checkBinding(c config.Config) config.Faults {
+// fault if the directory belongs to a member with a different peer address than this node's, or
+// to another machine. The node would refuse to start with such a directory.
+func checkBinding(ctx context.Context, c config.Config) config.Faults {
 	// Ignore an unreadable directory or a missing address here, because other checks report those
 	// errors.
 	binding, _ := membership.ReadBinding(c.Node.DataDir)
 	at, err := c.Advertised()
-	if err != nil || binding.Peer == "" || binding.Peer == at.Peer { // return early in the usual case, to avoid scanning the log
+	machine, _ := os.Hostname()
+	isUnchanged := binding.Peer == at.Peer && !binding.IsOtherMachine(machine)
+	if err != nil || binding.Peer == "" || isUnchanged { // return early in the usual case, to avoid scanning the log
 		return nil //nolint:nilerr // another check reports the error
 	}
 	if blank, _ := datadir.Blank(c.Node.DataDir); blank {
@@ -122,7 +124,12 @@ func checkBinding(c config.Config) config.Faults {
 	}
 	st, err := offlinelog.ReadState(c.Node.DataDir)
 	if err != nil {
-		return config.Faults{{Key: "node.data_dir", Reason: "the address has changed, and the membership cannot be read: " + err.Error()}}
+		return config.Faults{{Key: "node.data_dir", Reason: "the address or the machine has changed, and the membership cannot be read: " + err.Error()}}
+	}
+	if binding.Peer == at.Peer {
+		if err := binding.CheckMachine(ctx, st.Members.Cluster, machine); err != nil {
+			return config.Faults{{Key: "node.data_dir", Reason: err.Error(), Hint: hint.Of(err)}}
+		}
 	}
 	own := binding.Foreign(st.Members, c.Node.ID, at.Peer)
 	if own == "" {

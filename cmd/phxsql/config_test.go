@@ -151,9 +151,18 @@ func TestConfigCheckAndNodeStartupAgreeOnValidPeerAddresses(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Advertise.Peer = peer
-		faults := checkBinding(c)
+		faults := checkBinding(t.Context(), c)
 		if _, err := membership.Bind(c.Node.DataDir, ms, 1, peer, false); (len(faults) > 0) != refused || (err != nil) != refused {
 			t.Errorf("at %s: the check finds %v, and the node %v; want refused = %v", peer, faults, err, refused)
+		}
+	}
+	for peer, refused := range map[string]bool{"127.0.0.1:3308": false, "203.0.113.7:3308": true} {
+		if err := (membership.Binding{Peer: peer, Machine: "the original"}).Write(c.Node.DataDir); err != nil {
+			t.Fatal(err)
+		}
+		c.Advertise.Peer = peer
+		if faults := checkBinding(t.Context(), c); (len(faults) > 0) != refused {
+			t.Errorf("on another machine, at %s: the check finds %v", peer, faults)
 		}
 	}
 }
