@@ -41,7 +41,7 @@ const (
 
 // noSpace matches the errors with which a full disk stops replication: ER_DISK_FULL,
 // ER_RECORD_FILE_FULL, ER_DISK_FULL_NOWAIT, and any error that quotes ENOSPC.
-var noSpace = regexp.MustCompile(`(error |errno=)(1021|1114|3675)\b|No space left on device`)
+var noSpace = regexp.MustCompile(`([Ee]rror |errno=)(1021|1114|3675)\b|No space left on device`)
 
 // explained reports whether the faults that this drill has injected account for an alarm, that is,
 // a log message that normally indicates a violated guarantee. The argument line is the complete

@@ -202,6 +202,8 @@ type ReplicaStatus struct {
 	// Lag is the replication lag that the server reports, or negative if it is unknown.
 	Lag       time.Duration
 	Retrieved string // GTID set received since the last start
+
+	startFailure error
 }
 
 // Err returns the reason why replication has stopped. It returns nil while replication is running
@@ -216,6 +218,8 @@ func (r ReplicaStatus) Err() error {
 		return fmt.Errorf("receive: error %d: %s", r.IOErrno, r.IOError)
 	case r.IOState == "Connecting" && r.SQL:
 		return nil
+	case r.startFailure != nil:
+		return fmt.Errorf("replication is stopped: %w", r.startFailure)
 	}
 	return errors.New("replication is stopped")
 }
@@ -225,6 +229,9 @@ func (r *Replica) Status(ctx context.Context) (ReplicaStatus, error) {
 	r.variables.restarting.RLock()
 	defer r.variables.restarting.RUnlock()
 	st, err := r.status(ctx)
+	if failure := r.variables.startFailure.Load(); failure != nil {
+		st.startFailure = *failure
+	}
 	if r.batched.remedyFor(ctx, st) != noRemedy {
 		st.SQL = true
 		st.SQLErrno = 0

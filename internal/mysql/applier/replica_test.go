@@ -171,6 +171,20 @@ func TestStoppedReplicaReportsItsError(t *testing.T) {
 	}
 }
 
+func TestFailedRestartOfApplierIsReported(t *testing.T) {
+	testenv.OnlyFull(t)
+	t.Parallel()
+	_, replica := pair(t)
+	ctx := sqltest.Context(t)
+	if err := replica.Replica.variables.restart(ctx, map[string]string{"block_encryption_mode": "unknown"}); err == nil {
+		t.Fatal("the server has accepted an unknown mode")
+	}
+	st, err := replica.Replica.Status(ctx)
+	if err != nil || st.Err() == nil || !strings.Contains(st.Err().Error(), "block_encryption_mode") {
+		t.Errorf("status: %v; %v", st.Err(), err)
+	}
+}
+
 func eventStatus(t *testing.T, s *Server) map[string]string {
 	t.Helper()
 	rows, err := s.DB().QueryContext(sqltest.Context(t), "SELECT event_name, status FROM information_schema.events")

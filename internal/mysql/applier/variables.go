@@ -50,6 +50,8 @@ type Variables struct {
 	current    map[string]string // the running applier's value of each variable
 	displaced  map[string]string // the original global values of the overridden variables
 	overridden atomic.Bool       // the applier's values differ from the global ones
+
+	startFailure atomic.Pointer[error] // the result of the latest start; the server does not report it
 }
 
 // Overridden reports whether the applier uses values that differ from the global ones.
@@ -129,6 +131,7 @@ func (v *Variables) start(ctx context.Context, f func(context.Context) error) er
 }
 
 func (v *Variables) startLocked(ctx context.Context, values map[string]string, f func(context.Context) error) (err error) {
+	defer func() { v.startFailure.Store(new(err)) }()
 	if err := v.restoreGlobals(ctx); err != nil {
 		return err
 	}
