@@ -46,7 +46,7 @@ const (
 	FailureExamined Kind = "failure_examined"
 	// StatementRefused: an automatic rule refuses a statement that has crashed two servers.
 	StatementRefused Kind = "statement_refused"
-	// SwitchoverRequested: an operator requested a switchover or an import. SwitchoverFailed: the switchover
+	// SwitchoverRequested: an operator requested a switchover. SwitchoverFailed: the switchover
 	// failed, and the event says why.
 	SwitchoverRequested Kind = "switchover_asked"
 	SwitchoverFailed    Kind = "switchover_failed"
@@ -97,7 +97,7 @@ type Cause string
 
 // The causes of a change of master.
 const (
-	CauseSwitchover     Cause = "switchover"      // an operator requested a switchover
+	CauseSwitchover     Cause = "switchover"      // an operator requested a switchover or an import
 	CauseStop           Cause = "stopped"         // the node was shut down
 	CauseServerDied     Cause = "server_died"     // mysqld exited unexpectedly
 	CauseTailEnded      Cause = "tail_ended"      // mysqld's binary log could no longer be read
