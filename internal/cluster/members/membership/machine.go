@@ -39,7 +39,8 @@ func (b Binding) BindMachine(ctx context.Context, dir, cluster, machine string) 
 	if err := b.CheckMachine(ctx, cluster, machine); err != nil {
 		return fmt.Errorf("open data directory %s: it %w", dir, err)
 	}
-	if b.Machine != machine && b.checkOwner(ctx, recordWait) != nil {
+	verified := cluster != "" && b.IsOtherMachine(machine) // by CheckMachine
+	if b.Machine != machine && !verified && b.checkOwner(ctx, recordWait) != nil {
 		machine = ""
 	}
 	if b.Machine == machine {
