@@ -25,15 +25,20 @@ func newPrograms(a *Agent) *programs.Catalog {
 			if a.witness() {
 				return errNoServer
 			}
-			i, err := a.group.ReadIndex(ctx)
-			if err != nil {
-				return err
-			}
-			return a.journal.WaitThrough(ctx, i)
+			return a.awaitAcknowledged(ctx)
 		},
 	})
 	a.journal.Statements.Subscribe(c)
 	return c
+}
+
+// awaitAcknowledged waits until the journal has all transactions that were acknowledged before the call.
+func (a *Agent) awaitAcknowledged(ctx context.Context) error {
+	i, err := a.group.ReadIndex(ctx)
+	if err != nil {
+		return err
+	}
+	return a.journal.WaitThrough(ctx, i)
 }
 
 // trackerSettings returns the session state tracking (session_track_*) settings that engine.options

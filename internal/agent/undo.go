@@ -13,7 +13,7 @@ const backupListTimeout = 3 * time.Second
 func newChanges(a *Agent) *undo.Changes {
 	return undo.NewChanges(undo.ChangesOptions{
 		Self: a.cfg.Node.ID, Journal: a.journal.Journal, Server: a.db,
-		ServerVersion: a.release, Peers: a.peers, IsMaster: a.serves, Chosen: a.group.Chosen, ReadIndex: a.group.ReadIndex,
+		ServerVersion: a.release, Peers: a.peers, IsMaster: a.serves, Chosen: a.group.Chosen, CatchUp: a.awaitAcknowledged,
 		SpoolDir: a.cfg.Node.DataDir, Writable: a.whileWritable,
 		Backups: func(ctx context.Context) undo.Backups { return describeBackups(ctx, a) },
 	})

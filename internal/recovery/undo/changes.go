@@ -34,8 +34,8 @@ type ChangesOptions struct {
 	// is known to be chosen.
 	IsMaster func() bool
 	Chosen   func() paxos.Instance
-	// ReadIndex returns a log instance that covers all acknowledged transactions; see host.Group.
-	ReadIndex func(context.Context) (paxos.Instance, error)
+	// CatchUp waits until Journal has all acknowledged transactions.
+	CatchUp func(context.Context) error
 }
 
 // Changes implements the admin API calls that find row changes in the log and revert them.

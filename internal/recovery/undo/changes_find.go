@@ -120,8 +120,7 @@ const catchUpWait = 5 * time.Second
 func (r *Changes) catchUp(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, catchUpWait)
 	defer cancel()
-	through, err := r.o.ReadIndex(ctx)
-	return err == nil && r.o.Journal.WaitThrough(ctx, through) == nil
+	return r.o.CatchUp(ctx) == nil
 }
 
 // readableLogWait limits how long a search waits after a restore or a clone. The member can read its log
