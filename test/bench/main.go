@@ -105,7 +105,7 @@ func run(ctx context.Context) (err error) {
 	benchmark := runComparison
 	switch {
 	case e.pairedRows != nil:
-		benchmark, e.tests = runPaired, []string{writeTest}
+		benchmark, e.tests = runPaired, dataSetsOf(e.pairedRows)
 	case e.backup > 0:
 		benchmark, e.tests = runBackups, nil
 	case e.sessions > 0:

@@ -14,8 +14,8 @@ import (
 )
 
 const pairedHelp = `only compare in alternating slices; a list of rows, each of them WORKLOAD or WORKLOAD:THREADS, or "all":
-  oltp_write_only, oltp_insert, oltp_read_write, oltp_point_select
-                                each system against the first
+  oltp_write_only, oltp_insert, oltp_read_write, oltp_point_select, tpcc
+                                each system against the first; for tpcc, CPU times are per transaction
   select                        point selects on the read-write port, against HAProxy
   split                         point selects on the splitting port, against the read-write port
   connect                       connect, query and quit beside another session, against HAProxy`
@@ -52,6 +52,14 @@ func parseRows(text string) ([]row, error) {
 		rows = append(rows, row{name, w, threads})
 	}
 	return rows, nil
+}
+
+// dataSetsOf returns the workloads whose tables the rows need.
+func dataSetsOf(rows []row) []string {
+	if slices.ContainsFunc(rows, func(r row) bool { return r.name == tpccTest }) {
+		return []string{writeTest, tpccTest}
+	}
+	return []string{writeTest}
 }
 
 // target is an address that receives load.
@@ -153,7 +161,7 @@ func (p *paired) measure(ctx context.Context, r row, targets []target) ([][]slic
 	for i, t := range targets {
 		loads[i] = &load{row: r, target: t}
 		defer loads[i].close()
-		if err := loads[i].open(ctx, p.tables, p.rows); err != nil {
+		if err := loads[i].open(ctx, p.settings); err != nil {
 			return nil, fmt.Errorf("connect to %s: %w", t.label, err)
 		}
 	}

@@ -13,6 +13,8 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/test/bench/tpcc"
 )
 
 // peer says with what a row of the paired benchmark compares.
@@ -40,6 +42,7 @@ var pairedWorkloads = map[string]workload{
 	"oltp_insert":       {peer: firstSystem, statements: 1, run: (*client).insert},
 	"oltp_read_write":   {peer: firstSystem, statements: 20, run: (*client).readWrite},
 	"oltp_point_select": {peer: firstSystem, statements: 1, run: (*client).pointSelect},
+	tpccTest:            {peer: firstSystem, statements: 1, run: (*client).tpccTransaction},
 	"select":            {peer: sameServerHAProxy, statements: 1, run: (*client).pointSelect},
 	"split":             {peer: readWritePort, statements: 1, run: (*client).textSelect},
 	"connect":           {peer: sameServerHAProxy, statements: 1, run: (*client).visit, reconnects: true},
@@ -51,6 +54,7 @@ type client struct {
 	conn      driver.Conn
 	prepared  map[tableStatement]driver.Stmt
 	random    *rand.Rand
+	terminal  *tpcc.Terminal // replaces conn in the row tpcc
 
 	transactions int // completed so far
 
@@ -104,6 +108,9 @@ func (c *client) close() {
 		_ = c.conn.Close()
 	}
 	c.conn = nil
+	if c.terminal != nil {
+		_ = c.terminal.Close()
+	}
 }
 
 func (c *client) table() int { return 1 + c.random.IntN(c.tables) }
@@ -207,6 +214,10 @@ func (c *client) pointSelect() error {
 // textSelect runs a point select that is not prepared.
 func (c *client) textSelect() error {
 	return c.query(fmt.Sprintf("SELECT c FROM sbtest%d WHERE id = %d", c.table(), c.id()))
+}
+
+func (c *client) tpccTransaction() error {
+	return c.terminal.Next(context.Background(), &tpcc.Result{})
 }
 
 // visit connects, runs one query and disconnects, as a PHP script does for each request.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/test/bench/tpcc"
 )
 
 const (
@@ -41,13 +43,14 @@ type load struct {
 	target
 	clients   []*client
 	bystander *client
+	pool      *sql.DB  // of the TPC-C terminals, or nil
 	pids      [3][]int // the proxy; the master's mysqld; all processes of the other nodes
 
 	measuring, stopped atomic.Bool
 }
 
-func (l *load) open(ctx context.Context, tables, rows int) error {
-	if rows < l.threads {
+func (l *load) open(ctx context.Context, s settings) error {
+	if s.rows < l.threads {
 		return errors.New("-rows must be at least the number of threads")
 	}
 	nodes, err := l.cluster.pids()
@@ -60,7 +63,7 @@ func (l *load) open(ctx context.Context, tables, rows int) error {
 		return err
 	}
 	newClient := func(n int) *client {
-		return &client{connector: connector, random: rand.New(rand.NewPCG(1, uint64(n))), tables: tables, rows: rows, number: n, stride: l.threads}
+		return &client{connector: connector, random: rand.New(rand.NewPCG(1, uint64(n))), tables: s.tables, rows: s.rows, number: n, stride: l.threads}
 	}
 	for n := range l.threads {
 		l.clients = append(l.clients, newClient(n))
@@ -69,8 +72,24 @@ func (l *load) open(ctx context.Context, tables, rows int) error {
 		l.bystander = newClient(0)
 		return l.bystander.connect()
 	}
+	if l.name == tpccTest {
+		return l.openTerminals(ctx, tpcc.Standard(s.warehouses))
+	}
 	for _, c := range l.clients {
 		if err := errors.Join(ctx.Err(), c.connect()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// openTerminals gives each client a TPC-C terminal. All targets get the same transactions.
+func (l *load) openTerminals(ctx context.Context, scale tpcc.Scale) (err error) {
+	if l.pool, err = connect(l.addr, l.cluster.c.User, l.cluster.c.Password); err != nil {
+		return err
+	}
+	for _, c := range l.clients {
+		if c.terminal, err = tpcc.Connect(ctx, l.pool, scale, 1, c.number); err != nil {
 			return err
 		}
 	}
@@ -83,6 +102,9 @@ func (l *load) close() {
 	}
 	if l.bystander != nil {
 		l.bystander.close()
+	}
+	if l.pool != nil {
+		_ = l.pool.Close()
 	}
 }
 

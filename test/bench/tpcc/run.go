@@ -37,15 +37,14 @@ func Run(ctx context.Context, db *sql.DB, scale Scale, terminals int, seed uint6
 	var wg sync.WaitGroup
 	for i := range terminals {
 		wg.Go(func() {
-			conn, err := db.Conn(ctx)
+			t, err := Connect(ctx, db, scale, seed, i)
 			if err != nil {
-				errs[i] = fmt.Errorf("connect terminal: %w", err)
+				errs[i] = err
 				return
 			}
-			defer conn.Close()
-			t := &terminal{Scale: scale, random: newRandom(seed, i), conn: conn}
+			defer t.Close()
 			for errs[i] == nil && ctx.Err() == nil && more() {
-				errs[i] = t.next(context.WithoutCancel(ctx), &results[i])
+				errs[i] = t.Next(context.WithoutCancel(ctx), &results[i])
 			}
 		})
 	}
@@ -58,14 +57,26 @@ func Run(ctx context.Context, db *sql.DB, scale Scale, terminals int, seed uint6
 	return total, errors.Join(append(errs, ctx.Err())...)
 }
 
-// terminal is one TPC-C client, which runs transactions on its own connection. After an error, it
+// Terminal is one TPC-C client, which runs transactions on its own connection. After an error, it
 // skips the remaining statements of the transaction.
-type terminal struct {
+type Terminal struct {
 	Scale
 	random
 	conn *sql.Conn
 	err  error
 }
+
+// Connect opens a terminal. The seed and the terminal's number determine its transactions.
+func Connect(ctx context.Context, db *sql.DB, scale Scale, seed uint64, number int) (*Terminal, error) {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("connect terminal: %w", err)
+	}
+	return &Terminal{Scale: scale, random: newRandom(seed, number), conn: conn}, nil
+}
+
+// Close returns the terminal's connection to its pool.
+func (t *Terminal) Close() error { return t.conn.Close() }
 
 // errUnusedItem is the deliberate error with which 1% of the New-Order transactions are rolled back
 // (clause 2.4.2.3).
@@ -76,7 +87,8 @@ const (
 	maxAttempts = 100
 )
 
-func (t *terminal) next(ctx context.Context, result *Result) error {
+// Next runs one transaction of the mix, repeats it after a deadlock, and adds it to result.
+func (t *Terminal) Next(ctx context.Context, result *Result) error {
 	var body func(ctx context.Context, w int)
 	var counts Counts
 	switch n := t.IntN(100); {
@@ -105,7 +117,7 @@ func (t *terminal) next(ctx context.Context, result *Result) error {
 	return nil
 }
 
-func (t *terminal) transact(ctx context.Context, body func(ctx context.Context, w int)) error {
+func (t *Terminal) transact(ctx context.Context, body func(ctx context.Context, w int)) error {
 	t.err = nil
 	t.exec(ctx, "START TRANSACTION")
 	body(ctx, t.between(1, t.Warehouses))
@@ -119,7 +131,7 @@ func (t *terminal) transact(ctx context.Context, body func(ctx context.Context, 
 	return t.err
 }
 
-func (t *terminal) exec(ctx context.Context, query string, args ...any) {
+func (t *Terminal) exec(ctx context.Context, query string, args ...any) {
 	if t.err != nil {
 		return
 	}
@@ -131,7 +143,7 @@ func (t *terminal) exec(ctx context.Context, query string, args ...any) {
 // each runs a query, and returns the number of rows. It scans every row into dest, and then calls
 // the given callback, unless the callback is nil. If the result has more columns than dest has
 // elements, the extra columns are discarded. TPC-C selects such columns only to display them.
-func (t *terminal) each(ctx context.Context, query string, args, dest []any, row func()) (n int) {
+func (t *Terminal) each(ctx context.Context, query string, args, dest []any, row func()) (n int) {
 	if t.err != nil {
 		return 0
 	}
@@ -165,7 +177,7 @@ func (t *terminal) each(ctx context.Context, query string, args, dest []any, row
 }
 
 // one runs a query that must return exactly one row, and scans that row into dest.
-func (t *terminal) one(ctx context.Context, query string, args []any, dest ...any) {
+func (t *Terminal) one(ctx context.Context, query string, args []any, dest ...any) {
 	if n := t.each(ctx, query, args, dest, nil); n != 1 && t.err == nil {
 		t.err = fmt.Errorf("execute %.60q with %v: got %d rows, want 1", query, args, n)
 	}

@@ -15,13 +15,13 @@ const (
 	ofLines    = " WHERE ol_w_id = ? AND ol_d_id = ? AND ol_o_id = ?"
 )
 
-func (t *terminal) district() int { return t.between(1, districts) }
+func (t *Terminal) district() int { return t.between(1, districts) }
 
-func (t *terminal) customerID() int { return t.skewed(1023, customerShift, 1, t.Customers) }
+func (t *Terminal) customerID() int { return t.skewed(1023, customerShift, 1, t.Customers) }
 
 // otherWarehouse returns a random warehouse other than w. If there is only one warehouse, it
 // returns w.
-func (t *terminal) otherWarehouse(w int) int {
+func (t *Terminal) otherWarehouse(w int) int {
 	if t.Warehouses == 1 {
 		return w
 	}
@@ -31,7 +31,7 @@ func (t *terminal) otherWarehouse(w int) int {
 // findCustomer returns the ID of a random customer. In 40% of the calls, it picks an ID directly.
 // Otherwise it picks a last name, sorts the customers with that name by first name, and returns the
 // middle one.
-func (t *terminal) findCustomer(ctx context.Context, w, d int) int {
+func (t *Terminal) findCustomer(ctx context.Context, w, d int) int {
 	if t.percent(40) {
 		return t.customerID()
 	}
@@ -49,7 +49,7 @@ func (t *terminal) findCustomer(ctx context.Context, w, d int) int {
 // newOrder implements the New-Order transaction (clause 2.4). It uses one statement to read all
 // items, and one to insert all order lines. It locks stock rows in key order, which avoids
 // deadlocks.
-func (t *terminal) newOrder(ctx context.Context, w int) {
+func (t *Terminal) newOrder(ctx context.Context, w int) {
 	d, c := t.district(), t.customerID()
 	items, suppliers := t.chooseItems(w)
 	var o int
@@ -91,7 +91,7 @@ func (t *terminal) newOrder(ctx context.Context, w int) {
 
 // chooseItems picks the distinct items of an order. It returns them both as a list and grouped by
 // supplying warehouse.
-func (t *terminal) chooseItems(w int) (items []any, suppliers map[int][]any) {
+func (t *Terminal) chooseItems(w int) (items []any, suppliers map[int][]any) {
 	suppliers = map[int][]any{}
 	for count, invalid := t.between(5, 15), t.percent(1); len(items) < count; {
 		item, supplier := t.skewed(8191, itemShift, 1, t.Items), w
@@ -113,7 +113,7 @@ type stock struct {
 	info           string
 }
 
-func (t *terminal) lockStock(ctx context.Context, supplier, d int, items []any) (list []stock) {
+func (t *Terminal) lockStock(ctx context.Context, supplier, d int, items []any) (list []stock) {
 	var s stock
 	query := fmt.Sprintf("SELECT s_i_id, s_quantity, s_dist_%02d, s_data FROM stock WHERE s_w_id = ? AND s_i_id IN %s FOR UPDATE", d, placeholders(len(items)))
 	t.each(ctx, query, append([]any{supplier}, items...), []any{&s.item, &s.quantity, &s.info}, func() { list = append(list, s) })
@@ -121,7 +121,7 @@ func (t *terminal) lockStock(ctx context.Context, supplier, d int, items []any) 
 }
 
 // payment implements the Payment transaction (clause 2.5).
-func (t *terminal) payment(ctx context.Context, w int) {
+func (t *Terminal) payment(ctx context.Context, w int) {
 	d, amount := t.district(), fmt.Sprintf("%.2f", t.decimal(100, 500_000, 100))
 	cw, cd := w, d
 	if t.percent(15) {
@@ -144,7 +144,7 @@ func (t *terminal) payment(ctx context.Context, w int) {
 }
 
 // orderStatus implements the Order-Status transaction (clause 2.6).
-func (t *terminal) orderStatus(ctx context.Context, w int) {
+func (t *Terminal) orderStatus(ctx context.Context, w int) {
 	d := t.district()
 	c := t.findCustomer(ctx, w, d)
 	var o int
@@ -157,7 +157,7 @@ func (t *terminal) orderStatus(ctx context.Context, w int) {
 // delivery implements the Delivery transaction (clause 2.7). It uses only locking reads, which see
 // the latest rows. A plain read could use a snapshot from before the order was placed, and so miss
 // the order.
-func (t *terminal) delivery(ctx context.Context, w int) {
+func (t *Terminal) delivery(ctx context.Context, w int) {
 	carrier := t.between(1, 10)
 	for d := 1; d <= districts; d++ {
 		var o, c int
@@ -176,7 +176,7 @@ func (t *terminal) delivery(ctx context.Context, w int) {
 }
 
 // stockLevel implements the Stock-Level transaction (clause 2.8).
-func (t *terminal) stockLevel(ctx context.Context, w int) {
+func (t *Terminal) stockLevel(ctx context.Context, w int) {
 	d := t.district()
 	var next int
 	t.one(ctx, "SELECT d_next_o_id FROM district"+ofDistrict, []any{w, d}, &next)
