@@ -93,6 +93,19 @@ func TestFaultKindsAreSelectedByNameAndFamily(t *testing.T) {
 	}
 }
 
+func TestFamiliesWithoutDisksMountNone(t *testing.T) {
+	families := FamiliesWithoutDisks()
+	for _, k := range Kinds {
+		var o Options
+		if k.Prepare != nil {
+			k.Prepare(&o)
+		}
+		if listed := slices.Contains(families, k.Family); !k.OnRequest && listed == o.Disks {
+			t.Errorf("kind %q: simulated disks: %v, listed: %v", k.Name, o.Disks, listed)
+		}
+	}
+}
+
 func TestWorkloadsAreChosenByName(t *testing.T) {
 	if all, err := FindLoads(nil); err != nil || len(all) != len(Loads) {
 		t.Error(len(all), err)

@@ -88,6 +88,11 @@ func (r *run) inject(ctx context.Context, p Planned, overlaps bool, open *[]func
 		r.violation("fault %d: %s: %v", b.N, f.Name, err)
 		return f, false
 	}
+	if f.Check != nil && !overlaps {
+		if err := f.Check(); err != nil {
+			r.violation("fault %d: %s: %v", b.N, f.Name, err)
+		}
+	}
 	if f.Repair != nil {
 		*open = append(*open, func() error { return f.Repair(ctx, r.c, master) })
 	}
@@ -174,7 +179,7 @@ func (r *run) recover(ctx context.Context, first int) bool {
 	}
 	healthyCtx, cancel := context.WithTimeout(ctx, healthyTimeout)
 	defer cancel()
-	if err := r.c.WaitServing(healthyCtx); err != nil {
+	if err := r.c.returnToService(healthyCtx); err != nil {
 		r.violation("fault %d: %s: %v", b.N, b.Text, err)
 		return false
 	}

@@ -19,6 +19,9 @@ type Fault struct {
 	// may restart a killed process, as an init system would. It must not perform an operator's
 	// recovery steps, because the cluster must recover by itself.
 	Repair func(ctx context.Context, c *Cluster, master *Node) error
+	// Check, if not nil, returns an error if the cluster's response to Inject was worse than it
+	// promises. It is called only for a fault that overlaps no other.
+	Check func() error
 	// Hold is how long the fault lasts.
 	Hold time.Duration
 	// Outage is set if the fault is expected to make the cluster unavailable until Repair is

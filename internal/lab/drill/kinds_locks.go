@@ -26,7 +26,7 @@ func holdLocks(rng *rand.Rand) Fault {
 		Inject: func(ctx context.Context, c *Cluster, m *Node) error {
 			everything := rng.IntN(2) == 0
 			for _, n := range shuffled(c, m, rng) {
-				db, err := c.holdLock(ctx, n, everything)
+				db, err := c.holdLock(ctx, n, n.RO, everything)
 				if err != nil {
 					c.opt.Logf("node %d: no lock is held: %v", n.ID, err)
 					continue
@@ -45,15 +45,44 @@ func holdLocks(rng *rand.Rand) Fault {
 	}
 }
 
-// holdLock takes a lock through a node's read-only port, and returns the connection pool whose
-// session holds the lock. Closing the pool releases the lock. holdLock fails if the node is down.
-func (c *Cluster) holdLock(ctx context.Context, n *Node, everything bool) (*sql.DB, error) {
+// forgetLock creates a fault in which an idle client of the master holds a lock, behind which the
+// workloads' writers pile up. In two cases of three, the master then changes.
+func forgetLock(rng *rand.Rand) Fault {
+	var held *sql.DB
+	return Fault{
+		Name: "a client of the master forgets to release a lock", Outage: true,
+		Inject: func(ctx context.Context, c *Cluster, m *Node) (err error) {
+			n := shuffled(c, nil, rng)[0]
+			if held, err = c.holdLock(ctx, n, n.RW, rng.IntN(2) == 0); err != nil {
+				return refusal(err)
+			}
+			wait(ctx, timeBetween(rng, time.Second, 3*time.Second))
+			switch rng.IntN(3) {
+			case 0:
+				return killServer(m)
+			case 1:
+				return switchOver(rng).Inject(ctx, c, m)
+			}
+			return nil
+		},
+		Repair: func(context.Context, *Cluster, *Node) error {
+			if held != nil {
+				_ = held.Close() // the node may have ended the session
+			}
+			return nil
+		},
+	}
+}
+
+// holdLock takes a lock through a port of a node, and returns the connection pool whose session
+// holds the lock. Closing the pool releases the lock. holdLock fails if the node is down.
+func (c *Cluster) holdLock(ctx context.Context, n *Node, addr string, everything bool) (*sql.DB, error) {
 	if !n.Running() || n.paused || n.hung || n.Witness {
 		return nil, errNotYet
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockLimit)
 	defer cancel()
-	db, err := c.Open(n.RO, "")
+	db, err := c.Open(addr, "")
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +98,7 @@ func (c *Cluster) holdLock(ctx context.Context, n *Node, everything bool) (*sql.
 	return nil, errors.Join(err, db.Close())
 }
 
-// lockSchemas are the schemas whose tables the holdLocks fault locks. The workloads write to these
+// lockSchemas are the schemas whose tables these faults lock. The workloads write to these
 // schemas continuously, so a lock there blocks replication. The lock can also be acquired, because
 // the workloads hold no long-lived locks there, such as those of prepared XA transactions.
 var lockSchemas = []string{schema, bankSchema, listsSchema, registersSchema}
@@ -93,5 +122,8 @@ func takeLock(ctx context.Context, db *sql.DB, everything bool) error {
 }
 
 func init() {
-	Kinds = append(Kinds, Kind{Name: "locks", Family: "locks", Weight: 6, Hold: seconds(0.2, 3), Make: holdLocks})
+	Kinds = append(Kinds,
+		Kind{Name: "locks", Family: "locks", Weight: 6, Hold: seconds(0.2, 3), Make: holdLocks},
+		Kind{Name: "forgotten-lock", Family: familyWorkload, Weight: 12, Hold: seconds(0.2, 3), Make: forgetLock},
+	)
 }

@@ -44,7 +44,8 @@ type Node struct {
 	dataLost bool     // the node's data was deleted, and the cluster has not been healthy since
 	pipe     *logPipe // feeds the log file; nil if unused
 
-	dataWasFull bool // a fault has filled the disk of the node's mysqld
+	dataWasFull   bool // a fault has filled the disk of the node's mysqld
+	inMaintenance bool // a fault has requested the node's maintenance, and has not ended it yet
 }
 
 // localReadEnv holds environment variables that make a node's read-only port always serve that

@@ -60,7 +60,7 @@ func (l *poolLoad) afterFaults(ctx context.Context, faults []FaultRecord) error 
 }
 
 // note records a report. No session may ever have a wrong state, and a planned switchover that
-// overlaps with no other fault may lose none.
+// overlaps with no other fault may lose none. That includes the one in a rolling restart of mysqld.
 func (l *poolLoad) note(r PoolReport, faults []FaultRecord) {
 	l.checked += r.Checked
 	l.lost += len(r.Lost)
@@ -71,7 +71,7 @@ func (l *poolLoad) note(r PoolReport, faults []FaultRecord) {
 	if len(r.Damaged) > 0 {
 		l.violations = append(l.violations, fmt.Sprintf("%s, %d sessions had a wrong state, such as %v", when, len(r.Damaged), r.Damaged[0]))
 	}
-	if len(faults) != 1 || faults[0].Kind != "switchover" {
+	if len(faults) != 1 || (faults[0].Kind != "switchover" && faults[0].Kind != kindRestartServers) {
 		return
 	}
 	l.switchovers++

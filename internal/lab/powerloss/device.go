@@ -91,7 +91,7 @@ func (v *device) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOu
 
 func (v *device) resize(n *inode, size int64) syscall.Errno {
 	if size > n.data.length() {
-		if e := v.d.checkSpace(n); e != 0 {
+		if e := v.d.checkSpace(n, size); e != 0 {
 			return e
 		}
 	}
@@ -224,8 +224,8 @@ func (v *device) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (uint32, f
 				return e
 			}
 		}
-		if int64(in.Offset)+int64(len(p)) > n.data.length() {
-			if e := v.d.checkSpace(n); e != 0 {
+		if end := int64(in.Offset) + int64(len(p)); end > n.data.length() {
+			if e := v.d.checkSpace(n, end); e != 0 {
 				return e
 			}
 		}
@@ -269,7 +269,7 @@ func (v *device) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status 
 		case in.Mode == keepSize|punchHole:
 			return errno(n.data.zero(from, to))
 		case in.Mode == keepSize:
-			return v.d.checkSpace(n)
+			return v.d.checkSpace(n, to)
 		case in.Mode != 0:
 			return syscall.EOPNOTSUPP
 		case to > n.data.length():
@@ -315,14 +315,13 @@ func (v *device) ReleaseDir(in *fuse.ReleaseIn) {
 
 func (v *device) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fuse.OK }
 
-// StatFs reports a 64 GiB disk that is either empty or full.
+// StatFs reports the size of the disk and its free space.
 func (v *device) StatFs(_ <-chan struct{}, h *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
 	return v.with(h.NodeId, func(n *inode) syscall.Errno {
-		const blocks = 64 << 30 / blockSize
+		const blocks = diskSize / blockSize
 		*out = fuse.StatfsOut{Blocks: blocks, Bsize: blockSize, Frsize: blockSize, NameLen: 255, Files: 1 << 20, Ffree: 1 << 20}
-		if !v.d.fault(n.area).Full {
-			out.Bfree, out.Bavail = blocks, blocks
-		}
+		out.Bfree = uint64(v.d.free(n.area) / blockSize)
+		out.Bavail = out.Bfree
 		return 0
 	})
 }

@@ -42,15 +42,16 @@ type Disk struct {
 	opt    Options
 	server *fuse.Server
 
-	mu      sync.Mutex
-	tree    *tree
-	faults  map[string]Fault
-	frozen  bool
-	cutting bool          // true during a power cut, when requests in flight must fail
-	changed chan struct{} // closed when anything above changes
-	dirs    map[uint64][]fuse.DirEntry
-	handles uint64
-	waiting int // requests blocked on a frozen or stuck disk
+	mu       sync.Mutex
+	tree     *tree
+	faults   map[string]Fault
+	capacity int64 // the limit on the total size of all files, or 0; see LeaveSpace
+	frozen   bool
+	cutting  bool          // true during a power cut, when requests in flight must fail
+	changed  chan struct{} // closed when anything above changes
+	dirs     map[uint64][]fuse.DirEntry
+	handles  uint64
+	waiting  int // requests blocked on a frozen or stuck disk
 }
 
 // Mount creates and mounts an empty disk. The caller must Close it.
@@ -143,6 +144,7 @@ func (d *Disk) Cut(chance *rand.Rand) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.faults)
+	d.capacity = 0
 	if err := d.tree.cut(chance); err != nil {
 		return fmt.Errorf("cut power of disk at %s: %w", d.opt.Dir, err)
 	}

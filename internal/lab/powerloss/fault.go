@@ -26,11 +26,12 @@ func (d *Disk) Set(folder string, f Fault) {
 	d.wake()
 }
 
-// Repair clears all faults.
+// Repair clears all faults, and undoes LeaveSpace.
 func (d *Disk) Repair() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	clear(d.faults)
+	d.capacity = 0
 	d.wake()
 }
 
@@ -90,14 +91,6 @@ func (d *Disk) awaitDevice(n *inode) (Fault, syscall.Errno) {
 		return Fault{}, syscall.EIO
 	}
 	return d.fault(n.area), 0
-}
-
-// checkSpace returns ENOSPC if the part of the disk that holds n is full. The lock must be held.
-func (d *Disk) checkSpace(n *inode) syscall.Errno {
-	if d.fault(n.area).Full {
-		return syscall.ENOSPC
-	}
-	return 0
 }
 
 // sync makes an inode durable, subject to the current fault. The lock must be held.

@@ -249,6 +249,31 @@ func TestFullDiskRejectsFileGrowth(t *testing.T) {
 	checkContent(t, name, "FULLmore")
 }
 
+func TestFilesUseAndReturnLimitedSpace(t *testing.T) {
+	d, dir := mountDisk(t, false)
+	put(t, filepath.Join(dir, "older"), "does not count", true)
+	d.LeaveSpace(4 * blockSize)
+	checkFree := func(want int64) {
+		t.Helper()
+		if free, err := (vfs.OS{}).FreeSpace(dir); err != nil || int64(free) != want {
+			t.Errorf("%d bytes are free, want %d: %v", free, want, err)
+		}
+	}
+	f, err := os.Create(filepath.Join(dir, "f"))
+	must(t, err)
+	defer f.Close()
+	_, err = f.Write(make([]byte, 3*blockSize))
+	must(t, err, os.Remove(f.Name()))
+	checkFree(blockSize) // an open file keeps its space
+	if err := unix.Fallocate(int(f.Fd()), 0, 0, 5*blockSize); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("a file outgrows the disk: %v", err)
+	}
+	must(t, f.Truncate(blockSize))
+	checkFree(3 * blockSize)
+	d.Repair()
+	checkFree(diskSize)
+}
+
 func TestFaultsMakeSyncsBlockOrFail(t *testing.T) {
 	d, dir := mountDisk(t, false)
 	f, err := os.Create(filepath.Join(dir, "f"))

@@ -61,6 +61,19 @@ func TestDrill(t *testing.T) {
 	}
 }
 
+// TestDrillOfMaintenanceAndStatements injects each fault that an operator or a client causes once. A healthy
+// cluster must refuse none of them, because a refused fault tests nothing.
+func TestDrillOfMaintenanceAndStatements(t *testing.T) {
+	testenv.OnlyLong(t)
+	fixture.Parallel(t)
+	out, err := exec.CommandContext(fixture.Timeout(t, 15*time.Minute), fixture.Program,
+		"drill", "--random-seed", fmt.Sprint(testenv.Seed(t, 1)), "--each", "1", "--faults-of", "maintenance,crashing-statement,space",
+		"--workloads", drillLoads+",pool", "--dir", filepath.Join(fixture.TempDir(t), "report")).CombinedOutput()
+	if err != nil || strings.Contains(string(out), "(refused)") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
 // TestFaultDrillOnRunningCluster runs a drill against an existing cluster, with faults that are
 // defined as shell commands.
 func TestFaultDrillOnRunningCluster(t *testing.T) {
