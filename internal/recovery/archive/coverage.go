@@ -114,7 +114,8 @@ func (c Coverage) check(m RecoveryTarget) error {
 }
 
 func endsBefore(end time.Time, m RecoveryTarget) error {
-	return hint.Add(fmt.Errorf("the archive ends at %s, before %v", RecoveryTarget{At: end}, m), "--latest restores everything that it contains")
+	return hint.Add(fmt.Errorf("the archive ends at %s, before %v", RecoveryTarget{At: end}, m),
+		"if the cluster is running and the time is only seconds ago, repeat the command; --latest restores everything that the archive contains")
 }
 
 // Candidates returns the full backups that can restore a point in time, newest first. If there are

@@ -287,8 +287,8 @@ func (l *Log) checkEnd() error {
 	case !m.At.IsZero():
 		return endsBefore(l.to, m)
 	}
-	return hint.Add(errors.New("the archive has no transaction "+l.moment.Before.String()+" after the full backup"),
-		"'phxsql log dump' lists transactions; --latest restores everything that the archive contains")
+	return hint.Add(fmt.Errorf("the archive has no transaction %s between the full backup and its end at %s", l.moment.Before, RecoveryTarget{At: l.to}),
+		"if it committed only seconds ago, repeat the command; 'phxsql log find' shows its GTID and time")
 }
 
 // Progress returns the number of instances that Advance has read, the total number of instances,
