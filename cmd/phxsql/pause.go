@@ -20,7 +20,7 @@ func pauseCommand(std stdio) *cobra.Command {
 		Long: `Suspend automatic failover for a limited time: no other member takes over from the master. A
 partitioned master accepts no writes and resumes when it reaches the other members again. If the
 master fails permanently, the cluster is unavailable until the pause expires or 'phxsql resume'
-ends it.`,
+ends it. Switchovers, rolling restarts and the master's maintenance are refused meanwhile.`,
 		Args: noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.PauseResult, error) {
 		if length < time.Second {

@@ -350,7 +350,7 @@ func (a *Agent) buildMembers() {
 	a.switchovers = (&switchovers{peers: a.peers, loop: a.loop, checker: a.checker, settings: a.settings.Now, members: func() []api.MemberStatus {
 		st, _ := a.Status(context.Background()) // never fails
 		return st.Members
-	}, preference: a.preference}).register()
+	}, preference: a.preference, paused: a.settings.Paused}).register()
 	a.members = membership.New(membership.Options{
 		Self: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Peer: a.advertised.Peer, Engine: a.release, Credentials: a.creds,
 		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, PendingJoin: a.pendingJoin, Peers: a.peers,
@@ -372,7 +372,7 @@ func (a *Agent) buildMembers() {
 	})
 	a.restart = noderestart.New(noderestart.Options{
 		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Find: a.switchovers.find, Serves: a.gateOpen,
-		Check: a.opt.Restart, Runs: a.engineRelease, Config: nextConfig(a), Logger: a.log,
+		Check: a.opt.Restart, Runs: a.engineRelease, Paused: a.settings.Paused, Config: nextConfig(a), Logger: a.log,
 		Leaving: a.leaving, SetMaintenance: a.departure.SetMaintenance, RestartEngine: a.restartEngine, StartOptions: a.cfg.Engine.Options,
 		Server: a.db.Server, Settings: a.journal, TrialDir: config.UpgradeTrialDirOf(&a.cfg),
 		Settle: func(ctx context.Context) (func(), error) { return a.db.alters.Settle(ctx) },

@@ -51,6 +51,8 @@ func (a *Agent) handOver(ctx context.Context, stopping bool) (err error) {
 	switch {
 	case stopping:
 		err = a.loop.HandOver(ctx, limits.Limit.D(), limits.Drain.D())
+	case a.settings.Paused():
+		err = errors.New("failover is paused")
 	case !slices.ContainsFunc(a.group.Leader().Members.List, a.canRemainMaster):
 		err = errors.New("no member in service is able to lead")
 	default:

@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/failover/backlog"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -100,9 +101,17 @@ func outageUnder(leader, lastMaster paxos.NodeID, members []api.MemberStatus) *a
 	return &api.Outage{Leader: leader}
 }
 
+// isPaused reports whether a pause of failover keeps a member from taking over.
+func isPaused(m api.MemberStatus) bool {
+	return m.Alive && slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == problem.Paused })
+}
+
 // outageHint explains why a cluster has no master yet, although a majority of its members is up.
 func outageHint(o *api.Outage, members []api.MemberStatus) string {
 	i := slices.IndexFunc(members, func(m api.MemberStatus) bool { return m.ID == cmp.Or(o.Leader, o.LeaseHolder) })
+	if i < 0 && slices.ContainsFunc(members, isPaused) {
+		return "a majority is up, but failover is paused: run 'phxsql resume' to let another member take over"
+	}
 	if i < 0 {
 		return "a majority is up, but no member has been elected yet; if this persists, see the problems of the members"
 	}

@@ -30,6 +30,7 @@ type switchovers struct {
 	loop       *control.Control
 	checker    *consistency.Checker
 	settings   func() *config.Config
+	paused     func() bool // whether failover is paused
 	members    func() []api.MemberStatus
 	preference *placement.Preference
 }
@@ -51,7 +52,7 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 		limits := s.settings().Switchover
 		err = s.loop.Switchover(ctx, target, limits.Limit.D(), limits.Drain.D())
 		if refusal, ok := errors.AsType[*api.Error](err); !ok || !s.retriable(refusal) || time.Now().After(deadline) {
-			return peers.Nothing{}, err
+			return peers.Nothing{}, s.explain(err)
 		}
 		// The switchover was abandoned because the target's rows must first be compared or
 		// repaired. For example, an ALTER TABLE may have committed while sessions were being
@@ -63,6 +64,15 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 			}
 		}
 	}
+}
+
+// explain names a pause of failover if that is why the target cannot lead.
+func (s *switchovers) explain(err error) error {
+	refusal, ok := errors.AsType[*api.Error](err)
+	if ok && (refusal.Name == "no_target" || refusal.Name == "target_not_able") && s.paused() {
+		return api.RefusedByPause(refusal.Name)
+	}
+	return err
 }
 
 // retriable reports whether a failed switchover is worth retrying. A retry can succeed if the
@@ -93,7 +103,7 @@ func (s *switchovers) Switchover(ctx context.Context, to string) error {
 		return err
 	}
 	if slices.ContainsFunc(s.members(), func(m api.MemberStatus) bool { return m.ID == target && m.Alive && m.Leaving() }) {
-		return api.Refused("target_leaving", to+" is stopping or in maintenance", "choose another member, or run 'phxsql maintenance end'")
+		return api.Refused("target_leaving", to+" is stopping or in maintenance", "choose another member, or run 'phxsql maintenance end MEMBER'")
 	}
 	former := s.peers.Master()
 	if err := callSwitchover.CallMaster(ctx, s.peers, target, switchoverRequest{target}, nil); err != nil {

@@ -2,6 +2,9 @@ package api
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -91,12 +94,23 @@ func CheckDrainWait(wait *Seconds) error {
 }
 
 // CheckQuorumWithout refuses the absence of a voter unless the others that are up and in service are a majority.
-func CheckQuorumWithout(away paxos.NodeID, up, voters int) error {
+// The map has an entry for every voter.
+func CheckQuorumWithout(away paxos.NodeID, inService map[paxos.NodeID]bool) error {
+	var absent []string
+	for _, id := range slices.Sorted(maps.Keys(inService)) {
+		if id != away && !inService[id] {
+			absent = append(absent, fmt.Sprint("member ", id))
+		}
+	}
+	voters := len(inService)
+	up := voters - 1 - len(absent)
 	if up > voters/2 {
 		return nil
 	}
+	remedy := "a cluster of one or two voters cannot be restarted without downtime: stop and start its nodes manually"
+	if voters > 2 {
+		remedy = "down or in maintenance: " + strings.Join(absent, ", ") + "; start the node, or run 'phxsql maintenance end MEMBER' first"
+	}
 	return Refused("would_lose_majority",
-		fmt.Sprintf("without member %d only %d of the %d voters are up and in service: the cluster would lose its quorum", away, up, voters),
-		"start the others or end their maintenance first; "+
-			"a cluster of one or two voters cannot be restarted without downtime: stop and start its nodes manually")
+		fmt.Sprintf("without member %d only %d of the %d voters are up and in service: the cluster would lose its quorum", away, up, voters), remedy)
 }

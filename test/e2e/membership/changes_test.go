@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -303,6 +304,7 @@ func pausePreventsFailover(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	if out, err := c.Run(ctx, "pause", "--for", "10m"); err != nil || !strings.Contains(out, fmt.Sprintf("member %d remains the master", master.ID)) {
 		t.Fatal(out, err)
 	}
+	checkPauseRefusesPlannedWork(t, c, master)
 	if err := w.AtFullSpeed(ctx, master.KillAll); err != nil {
 		t.Fatal(err)
 	}
@@ -311,6 +313,10 @@ func pausePreventsFailover(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	if err := w.WaitAck(short, time.Now()); err == nil {
 		t.Error("a node took over while failover was paused")
 	}
+	testenv.Eventually(t, "the pause as the cause of the outage", func() bool {
+		out, _ := c.Run(ctx, "status")
+		return strings.Contains(out, "a majority is up, but failover is paused")
+	})
 	if out, err := c.Run(ctx, "resume"); err != nil {
 		t.Fatal(out, err)
 	}
@@ -321,6 +327,32 @@ func pausePreventsFailover(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 		t.Fatal(err)
 	}
 	fixture.AwaitServing(t, c)
+}
+
+// checkPauseRefusesPlannedWork checks that each command that must change the master names the pause, and leaves
+// nothing half done.
+func checkPauseRefusesPlannedWork(t *testing.T, c *drill.Cluster, master *drill.Node) {
+	ctx := fixture.Timeout(t, time.Minute)
+	testenv.Eventually(t, "the followers have announced the pause", func() bool {
+		st, err := c.Status(ctx)
+		return err == nil && !slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool {
+			return !m.Master && !slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == problem.Paused })
+		})
+	})
+	for _, args := range [][]string{
+		{"switchover"},
+		{"switchover", "--to", fmt.Sprint(fixture.OtherNode(c, master).ID)},
+		{"maintenance", "begin", fmt.Sprint(master.ID), "--timeout", "3s"},
+		{"rolling-restart"},
+		{"rolling-restart", "--engine-only"},
+	} {
+		if out, err := c.Run(ctx, args...); err == nil || out != "" || !strings.Contains(err.Error(), "phxsql resume") {
+			t.Errorf("%q during a pause: %q, %v", args, out, err)
+		}
+	}
+	if m, err := master.Self(ctx); err != nil || m.Leaving() {
+		t.Errorf("the master is leaving: %+v, %v", m.Maintenance, err)
+	}
 }
 
 // recoverFromQuorumLoss permanently destroys all members except the given node. That node then

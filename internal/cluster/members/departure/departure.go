@@ -113,7 +113,7 @@ func (n *Node) Describe(status *api.MemberStatus) {
 	}
 	status.Report(api.Problem{
 		Name: problem.InMaintenance, Reason: "an operator has taken it out for maintenance, and it " + status.Service.Describe(),
-		Hint: "'phxsql maintenance end' brings it back",
+		Hint: "'phxsql maintenance end MEMBER' brings it back",
 	})
 }
 

@@ -48,6 +48,9 @@ func (r *Restarter) onMaintenance(ctx context.Context, _ paxos.NodeID, req maint
 	if err := r.checkAbsence(ctx, req.ID); err != nil {
 		return peers.Nothing{}, err
 	}
+	if req.ID == r.o.Self && r.o.Paused() { // the member would otherwise leave when the pause ends, unattended
+		return peers.Nothing{}, api.RefusedByPause("no_target")
+	}
 	if req.ID == r.o.Self && !slices.ContainsFunc(r.o.Group.Leader().Members.List, r.canTakeOver) {
 		return peers.Nothing{}, api.Refused("no_target", fmt.Sprintf("no other member can take over from member %d", req.ID),
 			"see the problems in 'phxsql status'")

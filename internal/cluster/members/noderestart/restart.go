@@ -75,6 +75,8 @@ type Options struct {
 	Check func(ctx context.Context) error
 	// Runs returns the MySQL release that this node runs, or empty if the node does not use MySQL.
 	Runs func() string
+	// Paused reports whether failover is paused.
+	Paused func() bool
 	// Leaving reports whether a member is stopping, restarting or in maintenance.
 	Leaving func(paxos.NodeID) bool
 	// SetMaintenance begins or ends the maintenance of this node.
@@ -215,18 +217,21 @@ func (r *Restarter) checkQuorumWithout(ctx context.Context, ms paxos.Members, aw
 	if !away.Votes() {
 		return nil
 	}
-	votes := 0
+	inService := map[paxos.NodeID]bool{}
 	var rest []paxos.Member
 	for _, m := range ms.List {
 		if !m.Votes() {
 			continue
 		}
-		votes++
+		inService[m.ID] = false
 		if m.ID != away.ID && !r.o.Leaving(m.ID) {
 			rest = append(rest, m)
 		}
 	}
-	return api.CheckQuorumWithout(away.ID, len(r.o.Peers.Answering(ctx, rest)), votes)
+	for _, m := range r.o.Peers.Answering(ctx, rest) {
+		inService[m.ID] = true
+	}
+	return api.CheckQuorumWithout(away.ID, inService)
 }
 
 // onRestartSelf checks that this node can restart, and schedules the restart.

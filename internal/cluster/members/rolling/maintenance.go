@@ -2,6 +2,7 @@ package rolling
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -64,7 +65,7 @@ func (r *restarter) awaitDrained(ctx context.Context, m api.MemberStatus) (api.M
 	case m.Maintenance != nil && m.Maintenance.Obstacle != "":
 		state = "is still the master: " + m.Maintenance.Obstacle
 	}
-	return m, hint.Add(fmt.Errorf("%s %s", m.DisplayName(), state), "repeat the command to go on waiting, or cancel with 'phxsql maintenance end'")
+	return m, hint.Add(fmt.Errorf("%s %s", m.DisplayName(), state), "repeat the command to go on waiting, or cancel with 'phxsql maintenance end MEMBER'")
 }
 
 // EndMaintenance waits until a member is up and has caught up, and brings it back into service.
@@ -80,7 +81,7 @@ func EndMaintenance(ctx context.Context, c *api.Client, who string, o Options) (
 	}
 	m, ok := r.awaitMember(ctx, m, r.mayEndMaintenance)
 	if !ok {
-		return m, notBack(m)
+		return m, notBack(ctx, m)
 	}
 	if m.Service != "" { // an earlier release knows no maintenance
 		if _, err := api.SetMaintenance.Call(ctx, c, api.MaintenanceRequest{Member: fmt.Sprint(m.ID), End: true}); err != nil {
@@ -88,7 +89,7 @@ func EndMaintenance(ctx context.Context, c *api.Client, who string, o Options) (
 		}
 	}
 	if m, ok = r.awaitMember(ctx, m, func(_ api.Status, m api.MemberStatus) bool { return m.Alive && !m.Leaving() }); !ok {
-		return m, notBack(m)
+		return m, notBack(ctx, m)
 	}
 	fmt.Fprintf(o.Out, "%s serves clients\n", m.DisplayName())
 	return m, nil
@@ -127,7 +128,12 @@ func (r *restarter) awaitMember(ctx context.Context, m api.MemberStatus, done fu
 	}
 }
 
-func notBack(m api.MemberStatus) error {
+// notBack returns the error for a wait that has ended before the member was back in service.
+func notBack(ctx context.Context, m api.MemberStatus) error {
+	if errors.Is(ctx.Err(), context.Canceled) {
+		return api.Unavailable("not_back", "the command was interrupted while it waited for the member",
+			"a restart that has begun finishes by itself; repeat the command when 'phxsql status' shows no problems")
+	}
 	state := "it is unreachable"
 	if m.Alive {
 		state = fmt.Sprintf("it is %s, %d transactions behind", m.State, m.LagTransactions)

@@ -147,6 +147,9 @@ func (r *restarter) restartAll(ctx context.Context, st api.Status, todo []api.Me
 	if r.hasEarlierRelease && (r.EngineOnly || r.DrainWait != nil) {
 		return res, api.Refused("old_release", "a member runs a release of PhxSQL that knows neither --drain-wait nor --engine-only", "omit the flag")
 	}
+	if st.Failover != nil && st.Failover.Cause == api.CausePaused && slices.ContainsFunc(todo, st.IsMaster) {
+		return res, api.RefusedByPause("no_target")
+	}
 	if !r.restartsOnlyEngines() || len(r.series) > 0 {
 		if err := checkQuorum(st, todo); err != nil {
 			return res, err
@@ -194,13 +197,7 @@ func checkQuorum(st api.Status, todo []api.MemberStatus) error {
 		if _, votes := inService[away.ID]; !votes {
 			continue
 		}
-		up := 0
-		for id, serves := range inService {
-			if serves && id != away.ID {
-				up++
-			}
-		}
-		if err := api.CheckQuorumWithout(away.ID, up, len(inService)); err != nil {
+		if err := api.CheckQuorumWithout(away.ID, inService); err != nil {
 			return err
 		}
 		inService[away.ID] = away.Maintenance == nil
@@ -307,7 +304,7 @@ func (r *restarter) restartEngine(ctx context.Context, m api.MemberStatus) error
 		return !slices.Contains([]api.State{api.StateMaster, api.StateDemoting, api.StateStarting}, m.State)
 	})
 	if !ok {
-		return notBack(before)
+		return notBack(ctx, before)
 	}
 	if _, err := api.RestartMember.Call(ctx, r.client, api.RestartRequest{Member: fmt.Sprint(m.ID), EngineOnly: true}); err != nil {
 		return err
@@ -391,7 +388,7 @@ func (r *restarter) awaitReturn(ctx context.Context, m api.MemberStatus, failure
 		return err != nil || r.hasReturned(st, m)
 	})
 	if !ok {
-		return notBack(m)
+		return notBack(ctx, m)
 	}
 	return err
 }

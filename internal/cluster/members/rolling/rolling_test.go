@@ -1,6 +1,7 @@
 package rolling
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -191,5 +192,29 @@ func TestQuorumIsCheckedForAllRestartsBeforeTheFirst(t *testing.T) {
 		if err := checkQuorum(st, todo); (err != nil) != c.refused {
 			t.Errorf("the third member is %s: %v", name, err)
 		}
+	}
+}
+
+func TestRefusalNamesTheMemberInMaintenance(t *testing.T) {
+	st := healthy()
+	for i := range st.Members {
+		st.Members[i].Role = "voter"
+	}
+	st.Members[1].Maintenance = &api.Maintenance{}
+	refusal, ok := errors.AsType[*api.Error](checkQuorum(st, st.Members[2:]))
+	if !ok || !strings.Contains(refusal.Hint, "in maintenance: member 2;") || strings.Contains(refusal.Hint, "two voters") {
+		t.Errorf("got %+v", refusal)
+	}
+}
+
+func TestInterruptedWaitDoesNotBlameTheMember(t *testing.T) {
+	m := healthy().Members[1]
+	ctx, interrupt := context.WithCancel(t.Context())
+	if err := notBack(ctx, m); !strings.Contains(err.Error(), "has not returned to service") {
+		t.Errorf("after a timeout: %v", err)
+	}
+	interrupt()
+	if err := notBack(ctx, m); !strings.Contains(err.Error(), "interrupted") {
+		t.Errorf("after an interruption: %v", err)
 	}
 }
