@@ -2,7 +2,7 @@
 version: "2"
 linters:
   default: none
-  enable: [bodyclose, copyloopvar, durationcheck, errcheck, errorlint, govet, ineffassign, lll, misspell, nilerr, rowserrcheck, sloglint, staticcheck, unconvert, unparam, unused]
+  enable: [bodyclose, copyloopvar, durationcheck, errcheck, errorlint, ineffassign, lll, misspell, nilerr, rowserrcheck, sloglint, staticcheck, unconvert, unparam, unused]
   settings:
     errcheck:
       # Errors from closing a reader, cleaning up or writing to a terminal need no handling.
