@@ -31,7 +31,8 @@ func New(admin *sqladmin.Admin) *Controls {
 	c := admin.Client
 	s := &Controls{Admin: admin}
 	s.Spatial = &SpatialIndexes{server: s}
-	s.Replica = &Replica{Client: c, sessions: clientSessions{diagnostics.Queries{Sessions: s.Sessions}}, spatial: s.Spatial}
+	sessions := clientSessions{Queries: diagnostics.Queries{Sessions: s.Sessions}, stopRefused: new(atomic.Bool)}
+	s.Replica = &Replica{Client: c, sessions: sessions, spatial: s.Spatial}
 	s.Variables = &Variables{replica: s.Replica}
 	s.Batches = &Batches{replica: s.Replica, life: s.Life, evicted: &s.evicted}
 	s.Replica.variables = s.Variables

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
@@ -166,6 +167,9 @@ func (s clientSessions) endBlockers(ctx context.Context) (int, error) {
 // through others. Without the Performance Schema, it returns all clients that may hold such a lock. A statement that has run for
 // the given time counts as blocking FLUSH TABLES.
 func (s clientSessions) applierBlockers(ctx context.Context, long time.Duration) ([]uint32, error) {
+	if s.stopRefused.Load() { // the workers are idle
+		return s.backupLockHolders(ctx)
+	}
 	type worker struct {
 		id    uint32
 		state string
@@ -228,6 +232,16 @@ func (s clientSessions) tableUsers(ctx context.Context, long time.Duration) ([]u
 		JOIN performance_schema.threads t ON t.thread_id = l.owner_thread_id
 		WHERE l.object_type = 'TABLE' AND l.lock_status = 'GRANTED' AND t.processlist_id IS NOT NULL AND (l.lock_type = 'SHARED_READ_ONLY'
 			OR (t.processlist_command <> 'Sleep' AND t.processlist_time >= `+strconv.Itoa(int(long.Seconds()))+"))")
+}
+
+// backupLockHolders returns the sessions that hold the backup lock. Without the Performance Schema, it returns all clients.
+func (s clientSessions) backupLockHolders(ctx context.Context) ([]uint32, error) {
+	if !s.Config().PerformanceSchema {
+		return s.possibleBlockers(ctx, true)
+	}
+	return s.connections(ctx, `SELECT DISTINCT t.processlist_id FROM performance_schema.metadata_locks l
+		JOIN performance_schema.threads t ON t.thread_id = l.owner_thread_id
+		WHERE l.object_type = 'BACKUP LOCK' AND l.lock_type = 'SHARED' AND l.lock_status = 'GRANTED' AND t.processlist_id IS NOT NULL`)
 }
 
 // possibleBlockers is applierBlockers without the Performance Schema. The flag tables is set if a worker
@@ -295,4 +309,8 @@ func (d *deadlockDetection) set(ctx context.Context, c *sqladmin.Client, on bool
 }
 
 // clientSessions finds the sessions that block the applier.
-type clientSessions struct{ diagnostics.Queries }
+type clientSessions struct {
+	diagnostics.Queries
+	// stopRefused is set while the applier must restart, but cannot stop because of the backup lock.
+	stopRefused *atomic.Bool
+}

@@ -11,10 +11,12 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // DDLVariables are the session variables that can change the result of DDL, and that MySQL does not log.
@@ -39,7 +41,7 @@ type Variables struct {
 	// Interrupt, if set, aborts a running HeldAlter: an ALTER TABLE that this follower has started
 	// before the master has committed it. Variables.Use calls Interrupt when the applier
 	// needs values other than the global ones, because a HeldAlter always runs with the global
-	// values.
+	// values. Variables.Restart always calls it.
 	Interrupt func()
 
 	replica *Replica
@@ -74,10 +76,41 @@ func (v *Variables) Use(ctx context.Context, executed string, values map[string]
 	if unchanged {
 		return nil
 	}
+	return v.restartAfter(ctx, executed, values)
+}
+
+// Restart replaces the applier's threads with new ones that have the same variables. It first waits
+// until the server has executed the given GTID set.
+func (v *Variables) Restart(ctx context.Context, executed string) error {
+	if v.Interrupt != nil { // a HeldAlter can block the applier until later transactions are sent
+		v.Interrupt()
+	}
+	v.mu.Lock()
+	values := v.requested
+	v.mu.Unlock()
+	return v.restartAfter(ctx, executed, values)
+}
+
+// backupLockPause is the time between two attempts to stop the applier while a session holds the backup lock.
+const backupLockPause = 50 * time.Millisecond
+
+// restartAfter restarts the applier once the server has executed a GTID set. The server refuses that while a
+// session holds the backup lock, so such a session then counts as blocking the applier.
+func (v *Variables) restartAfter(ctx context.Context, executed string, values map[string]string) error {
 	if err := v.replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
 	}
-	return v.restart(ctx, values)
+	defer v.replica.sessions.stopRefused.Store(false)
+	for {
+		err := v.restart(ctx, values)
+		if !wire.HasCode(err, wire.CodeStopWhileLockedForBackup) {
+			return err
+		}
+		v.replica.sessions.stopRefused.Store(true)
+		if retry.Sleep(ctx, backupLockPause) != nil {
+			return err
+		}
+	}
 }
 
 func (v *Variables) restart(ctx context.Context, values map[string]string) error {
@@ -90,6 +123,9 @@ func (v *Variables) restart(ctx context.Context, values map[string]string) error
 	defer v.restarting.Unlock()
 	ctx = context.WithoutCancel(ctx)
 	err := v.replica.stopApplier(ctx)
+	if wire.HasCode(err, wire.CodeStopWhileLockedForBackup) {
+		return err // the applier is still running
+	}
 	// If the stop has failed, the applier may still be running with its former values. Restart it
 	// with those values.
 	if err != nil {

@@ -3,7 +3,6 @@ package source
 import (
 	"context"
 	"net"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/paxos"
@@ -41,11 +40,7 @@ func (d *dump) appliedEarly(t *transaction) (bool, error) {
 	if d.s.o.Alters == nil || !t.statement {
 		return false, nil
 	}
-	if err := d.flush(); err != nil {
-		return false, err
-	}
 	if done := d.s.o.Alters.Statement(t.GTID, t.events, d.sent); done != nil {
-		d.noteSent(t.GTID, time.Now()) // readers can block the statement as they block the applier
 		if err := d.idleUntil(done); err != nil {
 			return false, err
 		}

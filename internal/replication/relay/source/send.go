@@ -69,12 +69,21 @@ func (d *dump) prepare(t *transaction) (replace bool, err error) {
 	}
 	t.statement = t.isStatement()
 	t.xa = !t.statement && queryevent.MayBeXA(t.events)
+	if t.statement { // readers can block the following steps as they block the applier
+		if err := d.flush(); err != nil {
+			return false, err
+		}
+		d.noteSent(t.GTID, time.Now())
+	}
 	for _, step := range preparations {
 		if err := step(d, t); err != nil {
 			return false, err
 		}
 	}
-	return d.appliedEarly(t)
+	if replace, err := d.appliedEarly(t); err != nil || replace {
+		return replace, err
+	}
+	return false, d.separateFromXA(t)
 }
 
 // syncVoided is called for a transaction that an import has canceled; see journal.VoidKey. It syncs the

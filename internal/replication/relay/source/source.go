@@ -135,6 +135,7 @@ type Source struct {
 	endGuard atomic.Pointer[context.CancelFunc] // stops the newest dump from hiding or showing SPATIAL indexes; see guardSpatialIndexes
 
 	sentThroughDDL atomic.Pointer[gtid.Set] // the GTIDs sent up to the latest statement or XA transaction; see Source.Settled
+	sentXA         atomic.Uint64            // the possible XA transactions that the applier's current workers were sent; see dump.separateFromXA
 	handover       atomic.Pointer[handover]
 
 	ids      atomic.Uint32

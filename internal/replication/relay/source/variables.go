@@ -18,6 +18,9 @@ type Variables interface {
 	// variables to their global values. If any variable has to change, Use first waits until the
 	// replica has applied the transactions in the GTID set executed.
 	Use(ctx context.Context, executed string, values map[string]string) error
+	// Restart replaces the applier's threads, once the replica has applied the transactions in the
+	// GTID set executed. The variables keep their values.
+	Restart(ctx context.Context, executed string) error
 	// Overridden reports whether the last call of Use has left any of the applier's variables
 	// overridden.
 	Overridden() bool
