@@ -58,6 +58,7 @@ type teamMember struct {
 	*Backup
 	mount, shared        string
 	size                 atomic.Int64
+	rejectedAt           atomic.Int64 // when it last found that it is not elected, in nanoseconds since 1970
 	hung, keyless, unset atomic.Bool
 }
 
@@ -72,6 +73,16 @@ func (h hangingStore) Put(ctx context.Context, name string, data []byte) error {
 		return err
 	}
 	return h.Store.Put(ctx, name, data)
+}
+
+// hangUntilDeposed stands for a write of the sender to a hung target, which only a cancellation ends. It returns
+// in a later instant than the loss of the role, so that the cancellation has happened and the write fails.
+func (m *teamMember) hangUntilDeposed(ctx context.Context) {
+	began := time.Now().UnixNano()
+	_ = retry.Until(ctx, time.Second, func() bool {
+		rejected := m.rejectedAt.Load()
+		return !m.hung.Load() || (began <= rejected && rejected < time.Now().UnixNano())
+	})
 }
 
 // team consists of the master and two followers. The setting backup.member names the first follower.
@@ -91,10 +102,16 @@ func startTeam(t *testing.T) team {
 		m.o.Self = paxos.NodeID(n + 1)
 		m.o.StagingDir = t.TempDir()
 		m.o.Size = func() (int64, error) { return m.size.Load(), nil }
-		m.o.Elected = func() bool { return e.Sender(all.candidates(), time.Now()) == m.o.Self }
+		m.o.Elected = func() bool {
+			elected := e.Sender(all.candidates(), time.Now()) == m.o.Self
+			if !elected {
+				m.rejectedAt.Store(time.Now().UnixNano())
+			}
+			return elected
+		}
 		m.o.Config = func() config.Backup { return m.alter(original.Config()) }
 		m.o.Chosen = func() (paxos.Instance, time.Time, bool) {
-			_ = retry.Until(t.Context(), time.Second, func() bool { return !m.hung.Load() || len(all.senders()) > 1 })
+			m.hangUntilDeposed(t.Context())
 			return original.Chosen()
 		}
 		m.o.PassRequest = func(context.Context, bool) error {
