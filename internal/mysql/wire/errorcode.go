@@ -111,9 +111,9 @@ const (
 	CodeNoPrimaryKey              = 3750  // ER_TABLE_WITHOUT_PK
 	CodeCheckViolated             = 3819  // ER_CHECK_CONSTRAINT_VIOLATED
 	CodeCannotConvert             = 3854  // ER_CANNOT_CONVERT_STRING
+	CodeStopWhileLockedForBackup  = 3857  // ER_RPL_CANT_STOP_REPLICA_WHILE_LOCKED_BACKUP
 	CodePartialRevokesExist       = 3896  // ER_PARTIAL_REVOKES_EXIST
 	CodeLocalFilesDisabled        = 3948  // ER_CLIENT_LOCAL_FILES_DISABLED
-	CodeStopWhileLockedForBackup  = 3857  // ER_RPL_CANT_STOP_REPLICA_WHILE_LOCKED_BACKUP
 	CodeIdleTimeout               = 4031  // ER_CLIENT_INTERACTION_TIMEOUT
 	CodeInvisibleKeyColumnExists  = 4108  // ER_GIPK_COLUMN_EXISTS
 	CodeInvisibleKeyAutoIncrement = 4109  // ER_GIPK_FAILED_AUTOINC_COLUMN_EXISTS
