@@ -109,7 +109,7 @@ func (c *client) close() {
 	}
 	c.conn = nil
 	if c.terminal != nil {
-		_ = c.terminal.Close()
+		c.terminal.Close()
 	}
 }
 

@@ -255,7 +255,7 @@ func TestFilesUseAndReturnLimitedSpace(t *testing.T) {
 	d.LeaveSpace(4 * blockSize)
 	checkFree := func(want int64) {
 		t.Helper()
-		if free, err := (vfs.OS{}).FreeSpace(dir); err != nil || int64(free) != want {
+		if free, err := (vfs.OS{}).FreeSpace(dir); err != nil || free != want {
 			t.Errorf("%d bytes are free, want %d: %v", free, want, err)
 		}
 	}

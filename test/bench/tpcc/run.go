@@ -76,7 +76,7 @@ func Connect(ctx context.Context, db *sql.DB, scale Scale, seed uint64, number i
 }
 
 // Close returns the terminal's connection to its pool.
-func (t *Terminal) Close() error { return t.conn.Close() }
+func (t *Terminal) Close() { t.conn.Close() }
 
 // errUnusedItem is the deliberate error with which 1% of the New-Order transactions are rolled back
 // (clause 2.4.2.3).
