@@ -43,6 +43,9 @@ func (s *switchovers) register() *switchovers {
 }
 
 func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req switchoverRequest) (peers.Nothing, error) {
+	if err := s.checkNotPaused(req.To); err != nil {
+		return peers.Nothing{}, err
+	}
 	deadline := time.Now().Add(consistency.SettleLimit)
 	for {
 		target, err := s.checker.AwaitSwitchoverTarget(ctx, req.To, deadline)
@@ -52,7 +55,7 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 		limits := s.settings().Switchover
 		err = s.loop.Switchover(ctx, target, limits.Limit.D(), limits.Drain.D())
 		if refusal, ok := errors.AsType[*api.Error](err); !ok || !s.retriable(refusal) || time.Now().After(deadline) {
-			return peers.Nothing{}, s.explain(err)
+			return peers.Nothing{}, err
 		}
 		// The switchover was abandoned because the target's rows must first be compared or
 		// repaired. For example, an ALTER TABLE may have committed while sessions were being
@@ -66,13 +69,15 @@ func (s *switchovers) onSwitchover(ctx context.Context, _ paxos.NodeID, req swit
 	}
 }
 
-// explain names a pause of failover if that is why the target cannot lead.
-func (s *switchovers) explain(err error) error {
-	refusal, ok := errors.AsType[*api.Error](err)
-	if ok && (refusal.Name == "no_target" || refusal.Name == "target_not_able") && s.paused() {
-		return api.RefusedByPause(refusal.Name)
+// checkNotPaused refuses a switchover while failover is paused, before any session is drained.
+func (s *switchovers) checkNotPaused(to paxos.NodeID) error {
+	switch {
+	case !s.paused():
+		return nil
+	case to == 0:
+		return api.RefusedByPause("no_target")
 	}
-	return err
+	return api.RefusedByPause("target_not_able")
 }
 
 // retriable reports whether a failed switchover is worth retrying. A retry can succeed if the

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -133,7 +134,9 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 			fmt.Sprintf("use at most %v; it can be repeated", maxPause))
 	}
 	var res api.PauseResult
+	var wasPaused bool
 	s, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
+		_, _, wasPaused = pauseOf(now, sh.clusterTime())
 		if length == 0 {
 			c := entry.Change{By: req.By}
 			pauseKey.Unset(&c, now)
@@ -145,12 +148,31 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 		res = api.PauseResult{Master: sh.o.Self, Until: sh.clusterTime().Add(length).UTC().Truncate(time.Second)}
 		return pauseKey.Change(req.By, pause{res.Master, res.Until})
 	})
-	if err == nil && length != 0 {
+	if err != nil {
+		return res, err
+	}
+	paused := length != 0
+	if paused {
 		// Wait until the other members have read the pause from the log. They learn of a committed
 		// log entry with a delay, and would still take over if the master failed during that delay.
 		callAwaitRead.AskOthers(ctx, sh.o.Peers, pauseKey.ChangedAt(s))
 	}
-	return res, err
+	if paused != wasPaused {
+		sh.awaitElectable(ctx, !paused)
+	}
+	return res, nil
+}
+
+// awaitElectable waits briefly until each running follower that votes has announced the given ability to
+// lead. The leader checks the operator's next command, such as a switchover, against these announcements.
+func (sh *Shared) awaitElectable(ctx context.Context, want bool) {
+	outdated := func(m paxos.Member) bool {
+		an, alive := sh.o.Peers.Alive(m.ID)
+		return alive && m.ID != sh.o.Self && m.Role == paxos.Voter && an.Electable != want
+	}
+	_, _ = retry.Within(ctx, peers.AnnouncedWithin, effectPoll, func() (bool, error) { // a member may be unable to lead for another reason
+		return !slices.ContainsFunc(sh.o.Group.Leader().Members.List, outdated), nil
+	})
 }
 
 // pauseProblem returns a problem if a failover pause prevents this node from taking over.

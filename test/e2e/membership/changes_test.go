@@ -16,7 +16,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
-	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -287,6 +286,7 @@ func TestTwoDataNodesAndWitness(t *testing.T) {
 		}
 		fixture.AwaitServing(t, c)
 	}
+	checkPauseRefusesPlannedWork(t, c)
 	pausePreventsFailover(t, c, w)
 	fixture.VerifyWorkload(t, c, w)
 	recoverFromQuorumLoss(t, c, master, w)
@@ -304,7 +304,6 @@ func pausePreventsFailover(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 	if out, err := c.Run(ctx, "pause", "--for", "10m"); err != nil || !strings.Contains(out, fmt.Sprintf("member %d remains the master", master.ID)) {
 		t.Fatal(out, err)
 	}
-	checkPauseRefusesPlannedWork(t, c, master)
 	if err := w.AtFullSpeed(ctx, master.KillAll); err != nil {
 		t.Fatal(err)
 	}
@@ -330,15 +329,11 @@ func pausePreventsFailover(t *testing.T, c *drill.Cluster, w *drill.Workload) {
 }
 
 // checkPauseRefusesPlannedWork checks that each command that must change the master names the pause, and leaves
-// nothing half done.
-func checkPauseRefusesPlannedWork(t *testing.T, c *drill.Cluster, master *drill.Node) {
+// nothing half done. As in a script, the commands follow 'phxsql pause' and 'phxsql resume' without delay.
+func checkPauseRefusesPlannedWork(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, time.Minute)
-	testenv.Eventually(t, "the followers have announced the pause", func() bool {
-		st, err := c.Status(ctx)
-		return err == nil && !slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool {
-			return !m.Master && !slices.ContainsFunc(m.Problems, func(p api.Problem) bool { return p.Name == problem.Paused })
-		})
-	})
+	master := fixture.Master(t, c, ctx)
+	fixture.MustRun(t, ctx, c, "pause", "--for", "10m")
 	for _, args := range [][]string{
 		{"switchover"},
 		{"switchover", "--to", fmt.Sprint(fixture.OtherNode(c, master).ID)},
@@ -353,6 +348,9 @@ func checkPauseRefusesPlannedWork(t *testing.T, c *drill.Cluster, master *drill.
 	if m, err := master.Self(ctx); err != nil || m.Leaving() {
 		t.Errorf("the master is leaving: %+v, %v", m.Maintenance, err)
 	}
+	fixture.MustRun(t, ctx, c, "resume")
+	fixture.MustRun(t, ctx, c, "switchover")
+	fixture.AwaitServing(t, c)
 }
 
 // recoverFromQuorumLoss permanently destroys all members except the given node. That node then
