@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"sync"
 	"time"
 )
 
@@ -72,17 +71,11 @@ func killInRollingRestart(rng *rand.Rand) Fault {
 		Name: "kill a node during a rolling restart", Outage: true,
 		Inject: func(ctx context.Context, c *Cluster, _ *Node) error {
 			victim = shuffled(c, nil, rng)[0]
-			args := []string{"rolling-restart"}
+			args := []string{"rolling-restart", "--timeout", operatorTimeout}
 			if rng.IntN(2) == 0 {
 				args = append(args, "--engine-only")
 			}
-			ctx, cancel := context.WithCancel(ctx)
-			var command sync.WaitGroup
-			defer command.Wait()
-			defer cancel()
-			command.Go(func() { _ = c.operate(ctx, args...) }) // any outcome is acceptable
-			wait(ctx, timeBetween(rng, 0, 12*time.Second))
-			return victim.KillAll()
+			return c.killDuringCommand(ctx, victim, timeBetween(rng, 0, 12*time.Second), args...)
 		},
 		Repair: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -141,18 +142,19 @@ func killInSwitchover(rng *rand.Rand) Fault {
 				victim = successor
 			}
 			delay := time.Duration(rng.IntN(600)) * time.Millisecond
-			ctx, cancel := context.WithCancel(ctx)
-			done := make(chan struct{})
-			go func() {
-				defer close(done)
-				_, _ = c.Run(ctx, "switchover", "--to", nodeName(successor)) // any outcome is acceptable
-			}()
-			wait(ctx, delay)
-			err := victim.KillAll()
-			cancel()
-			<-done
-			return err
+			return c.killDuringCommand(ctx, victim, delay, "switchover", "--to", nodeName(successor))
 		},
 		Repair: func(context.Context, *Cluster, *Node) error { return victim.Heal() },
 	}
+}
+
+// killDuringCommand starts an operator's command, and kills a node and the command after a delay.
+func (c *Cluster) killDuringCommand(ctx context.Context, victim *Node, delay time.Duration, args ...string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	var command sync.WaitGroup
+	defer command.Wait()
+	defer cancel()
+	command.Go(func() { _, _ = c.Run(ctx, args...) }) // any outcome is acceptable
+	wait(ctx, delay)
+	return victim.KillAll()
 }
