@@ -14,8 +14,10 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/phxsql/phxsql/internal/harness/memlog"
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -256,6 +258,21 @@ func TestRestoreRefusesGapsAndCorruption(t *testing.T) {
 			t.Fatalf("to the end: %v", err)
 		}
 	})
+}
+
+// A restore just after a mistake can name a transaction that is not archived yet. The error must not advise
+// --latest, which would restore the mistake a moment later.
+func TestRestoreBeforeUnarchivedTransactionAdvisesRepeating(t *testing.T) {
+	s := &script{epoch: 1}
+	a := Of(newMemStore(), "CLUSTER")
+	s.add(entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1, ServerUUID: gtid.UUID{1}})
+	if _, err := a.PutLog(t.Context(), s.entries, startTime, Recipients{}); err != nil {
+		t.Fatal(err)
+	}
+	_, err := executed(t.Context(), a, journal.Base{Next: 1}, RecoveryTarget{Before: memlog.GTID(1)}, Keys{})
+	if advice := hint.Of(err); !strings.Contains(advice, "repeat the command") || strings.Contains(advice, "--latest") {
+		t.Errorf("%v; hint: %s", err, advice)
+	}
 }
 
 // Restoring a point in time after the archive's last commit fails, unless the cluster is known to
