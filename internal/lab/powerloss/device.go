@@ -173,6 +173,8 @@ func (v *device) Create(c <-chan struct{}, in *fuse.CreateIn, name string, out *
 	return st
 }
 
+// Open lets the kernel keep its cached pages, as does the mount option ExplicitDataCacheControl. A page that is
+// dropped during an append can be read again before the write arrives, and then shows zeros instead of the new data.
 func (v *device) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
 	return v.with(in.NodeId, func(n *inode) syscall.Errno {
 		if in.Flags&syscall.O_TRUNC != 0 && n.data != nil {
@@ -182,6 +184,7 @@ func (v *device) Open(_ <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fus
 		}
 		n.opens++
 		out.Fh = n.id
+		out.OpenFlags = fuse.FOPEN_KEEP_CACHE
 		return 0
 	})
 }

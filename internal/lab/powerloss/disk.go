@@ -82,7 +82,7 @@ func (d *Disk) mount() error {
 	syscall.ForkLock.RLock()
 	s, err := fuse.NewServer(&device{fuse.NewDefaultRawFileSystem(), d}, d.opt.Dir, &fuse.MountOptions{
 		DirectMountStrict: true, FsName: strconv.Itoa(os.Getpid()), Name: fsName, MaxWrite: 1 << 20, MaxBackground: 512,
-		DisableXAttrs: true, DisableReadDirPlus: true, Logger: log.New(io.Discard, "", 0),
+		DisableXAttrs: true, DisableReadDirPlus: true, ExplicitDataCacheControl: true, Logger: log.New(io.Discard, "", 0),
 	})
 	cerr := closeOnExec()
 	syscall.ForkLock.RUnlock()
