@@ -132,15 +132,29 @@ func conflictIn(all map[uint32]sqladmin.Process) (reason string, flush bool) {
 }
 
 // blockingReaders returns the client sessions that block a replication worker, and whether any other
-// session does. The donor's session of a clone is not a client's.
+// session does.
 func (s clientSessions) blockingReaders(ctx context.Context, long time.Duration) (readers []uint32, others bool, err error) {
 	blockers, err := s.applierBlockers(ctx, long)
 	if err != nil || len(blockers) == 0 {
 		return nil, false, err
 	}
-	clients, err := s.connections(ctx, "SELECT id FROM information_schema.processlist WHERE "+sqladmin.IsClientSession+" AND user <> '"+sqladmin.CopyUser+"'")
-	readers = slices.DeleteFunc(clients, func(id uint32) bool { return !slices.Contains(blockers, id) })
+	readers, err = s.clientsAmong(ctx, blockers)
 	return readers, len(readers) < len(blockers), err
+}
+
+// clientsAmong returns those of the given sessions that belong to clients. The donor's session of a clone does not.
+func (s clientSessions) clientsAmong(ctx context.Context, ids []uint32) ([]uint32, error) {
+	clients, err := s.connections(ctx, "SELECT id FROM information_schema.processlist WHERE "+sqladmin.IsClientSession+" AND user <> '"+sqladmin.CopyUser+"'")
+	return slices.DeleteFunc(clients, func(id uint32) bool { return !slices.Contains(ids, id) }), err
+}
+
+// endEach kills sessions, and ignores those that have already ended.
+func (s clientSessions) endEach(ctx context.Context, sessions []uint32) error {
+	ids := make([]uint64, len(sessions))
+	for i, id := range sessions {
+		ids[i] = uint64(id)
+	}
+	return s.EndAll(ctx, ids)
 }
 
 // endBlockers kills the client sessions that block a replication worker, and returns their number. It kills all
@@ -156,11 +170,7 @@ func (s clientSessions) endBlockers(ctx context.Context) (int, error) {
 	if err != nil || len(waiting) > 0 {
 		return s.KillClients(ctx)
 	}
-	ids := make([]uint64, len(readers))
-	for i, id := range readers {
-		ids[i] = uint64(id)
-	}
-	return len(ids), s.EndAll(ctx, ids)
+	return len(readers), s.endEach(ctx, readers)
 }
 
 // applierBlockers returns the sessions for whose locks a replication worker waits, directly or
@@ -232,16 +242,6 @@ func (s clientSessions) tableUsers(ctx context.Context, long time.Duration) ([]u
 		JOIN performance_schema.threads t ON t.thread_id = l.owner_thread_id
 		WHERE l.object_type = 'TABLE' AND l.lock_status = 'GRANTED' AND t.processlist_id IS NOT NULL AND (l.lock_type = 'SHARED_READ_ONLY'
 			OR (t.processlist_command <> 'Sleep' AND t.processlist_time >= `+strconv.Itoa(int(long.Seconds()))+"))")
-}
-
-// backupLockHolders returns the sessions that hold the backup lock. Without the Performance Schema, it returns all clients.
-func (s clientSessions) backupLockHolders(ctx context.Context) ([]uint32, error) {
-	if !s.Config().PerformanceSchema {
-		return s.possibleBlockers(ctx, true)
-	}
-	return s.connections(ctx, `SELECT DISTINCT t.processlist_id FROM performance_schema.metadata_locks l
-		JOIN performance_schema.threads t ON t.thread_id = l.owner_thread_id
-		WHERE l.object_type = 'BACKUP LOCK' AND l.lock_type = 'SHARED' AND l.lock_status = 'GRANTED' AND t.processlist_id IS NOT NULL`)
 }
 
 // possibleBlockers is applierBlockers without the Performance Schema. The flag tables is set if a worker

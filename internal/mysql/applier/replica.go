@@ -168,9 +168,9 @@ func (r *Replica) stopApplier(ctx context.Context) error {
 }
 
 // Stop stops replication after the applier has finished its current transactions. If reset is true,
-// it also removes the source configuration and the relay logs.
+// it also removes the source configuration and the relay logs. It ends clients that hold the backup lock.
 func (r *Replica) Stop(ctx context.Context, reset bool) error {
-	if err := r.variables.stop(ctx, func() error { return r.Exec(ctx, "stop replication", "STOP REPLICA FOR CHANNEL ''") }); err != nil {
+	if err := r.variables.stop(ctx, func() error { return r.stopDespiteBackupLock(ctx) }); err != nil {
 		return err
 	}
 	if err := errors.Join(r.batched.store(ctx), r.spatial.showAtStop(ctx), r.detection.restore(ctx, r.Client)); err != nil || !reset {

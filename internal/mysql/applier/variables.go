@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -90,9 +89,6 @@ func (v *Variables) Restart(ctx context.Context, executed string) error {
 	v.mu.Unlock()
 	return v.restartAfter(ctx, executed, values)
 }
-
-// backupLockPause is the time between two attempts to stop the applier while a session holds the backup lock.
-const backupLockPause = 50 * time.Millisecond
 
 // restartAfter restarts the applier once the server has executed a GTID set. The server refuses that while a
 // session holds the backup lock, so such a session then counts as blocking the applier.

@@ -30,19 +30,25 @@ func readersAndFailover(t *testing.T, c *drill.Cluster) {
 	if err := c.Exec(ctx, "CREATE DATABASE h", "CREATE TABLE h.t (id INT PRIMARY KEY)", "INSERT INTO h.t VALUES (1)"); err != nil {
 		t.Fatal(err)
 	}
+	const update = "UPDATE h.t SET id = id + 1"
+	// The locks keep the followers from applying these statements.
+	blocked := []string{"ALTER TABLE h.t ADD COLUMN c INT, ALGORITHM=INSTANT", "ALTER TABLE h.t DROP COLUMN c", update}
 	for _, lock := range [][]string{
 		{"FLUSH TABLES WITH READ LOCK"},
 		{"LOCK TABLES h.t READ"},
 		{"START TRANSACTION", "SELECT * FROM h.t"},
 	} {
-		t.Run(lock[len(lock)-1], func(t *testing.T) { failOverWithLock(t, ctx, c, lock) })
+		t.Run(lock[len(lock)-1], func(t *testing.T) { failOverWithLock(t, ctx, c, lock, blocked...) })
 		if t.Failed() {
 			return
 		}
 	}
+	// The backup lock also prevents STOP REPLICA on a follower that has applied everything.
+	t.Run("backup lock", func(t *testing.T) { failOverWithLock(t, ctx, c, []string{"LOCK INSTANCE FOR BACKUP"}, update) })
 }
 
-func failOverWithLock(t *testing.T, ctx context.Context, c *drill.Cluster, lock []string) {
+// failOverWithLock takes a lock on every follower, executes statements, and kills the master.
+func failOverWithLock(t *testing.T, ctx context.Context, c *drill.Cluster, lock []string, statements ...string) {
 	fixture.RequireConverged(t, c)
 	m, err := c.Master(ctx)
 	if err != nil {
@@ -55,8 +61,7 @@ func failOverWithLock(t *testing.T, ctx context.Context, c *drill.Cluster, lock 
 		reader := holdSession(t, ctx, c, n.RO, lock...)
 		defer reader.Close()
 	}
-	// The locks keep the followers from applying these statements.
-	if err := c.Exec(ctx, "ALTER TABLE h.t ADD COLUMN c INT, ALGORITHM=INSTANT", "ALTER TABLE h.t DROP COLUMN c", "UPDATE h.t SET id = id + 1"); err != nil {
+	if err := c.Exec(ctx, statements...); err != nil {
 		t.Fatal(err)
 	}
 	began := time.Now()
@@ -190,6 +195,7 @@ func clientsAndSwitchover(t *testing.T, c *drill.Cluster) {
 		{"START TRANSACTION", "UPDATE s.t SET v = v + 1"},
 		{"CREATE TEMPORARY TABLE s.tmp (a INT)", "SELECT GET_LOCK('x', 10)"},
 		{"XA START 'x'", "UPDATE s.t SET v = v + 1", "XA END 'x'"},
+		{"LOCK INSTANCE FOR BACKUP"},
 	} {
 		t.Run(lock[len(lock)-1], func(t *testing.T) {
 			fixture.AwaitServing(t, c)
@@ -198,7 +204,7 @@ func clientsAndSwitchover(t *testing.T, c *drill.Cluster) {
 				t.Fatal(err)
 			}
 			for _, addr := range []string{m.RW, m.RO} {
-				if addr == m.RO && lock[0] != "FLUSH TABLES WITH READ LOCK" {
+				if addr == m.RO && lock[0] != "FLUSH TABLES WITH READ LOCK" && lock[0] != "LOCK INSTANCE FOR BACKUP" {
 					continue
 				}
 				defer holdSession(t, ctx, c, addr, lock...).Close()
