@@ -36,7 +36,7 @@ func TestRestoreReplaysTransactionsWithOriginalServerOptions(t *testing.T) {
 		"utf8mb4_0900_ai_ci en_US SYSTEM")) // MySQL's defaults, not the values that the server was started with
 	fixture.NoError(t, old.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.words (w TEXT, FULLTEXT (w))", "INSERT INTO d.words VALUES ('go home')"))
 	// The follower restarts its server for the first transaction with the new options. If backups began before
-	// that, the master would stand in as their sender, and both members could take a full backup.
+	// that, the master would be elected as the backup sender, and both members could take a full backup.
 	fixture.NoError(t, drill.Eventually(ctx, func() error {
 		return fixture.CheckValue(old, fixture.SomeFollower(t, old), "SELECT w FROM d.words", "go home")
 	}))
