@@ -189,10 +189,10 @@ func answeringServer(b *testing.B, answer []byte) string {
 	return socket
 }
 
-func naiveRelay(b *testing.B, socket string) string { return naiveRelayTo(b, "unix", socket) }
+func naiveRelay(tb testing.TB, socket string) string { return naiveRelayTo(tb, "unix", socket) }
 
-func naiveRelayTo(b *testing.B, network, addr string) string {
-	ln := listen(b, "tcp", "127.0.0.1:0")
+func naiveRelayTo(tb testing.TB, network, addr string) string {
+	ln := listen(tb, "tcp", "127.0.0.1:0")
 	go func() {
 		for {
 			c, err := ln.Accept()
@@ -216,4 +216,31 @@ func relayOne(c net.Conn, network, addr string) {
 	both.Go(func() { _, _ = io.Copy(s, c); _ = s.(halfCloser).CloseWrite() })
 	both.Go(func() { _, _ = io.Copy(c, s); _ = c.(halfCloser).CloseWrite() })
 	both.Wait()
+}
+
+// BenchmarkFirstStatement measures a login or a reset together with the next statement, before which the proxy
+// enables the session trackers and records the defaults.
+func BenchmarkFirstStatement(b *testing.B) {
+	n, s := masterNode(b, func(o *Options) { realMysqld(b).withTracking(b, o) })
+	for name, addr := range map[string]string{"proxy": n.rw, "relay": naiveRelay(b, s.socket)} {
+		logIn := func(b *testing.B) *testClient {
+			c := &testClient{tb: b, conn: dial(b, addr)}
+			c.logIn("blank", "")
+			c.query("SELECT 1")
+			return c
+		}
+		b.Run("login/"+name, func(b *testing.B) {
+			for b.Loop() {
+				_ = logIn(b).conn.Close()
+			}
+		})
+		b.Run("reset/"+name, func(b *testing.B) {
+			c := logIn(b)
+			for b.Loop() {
+				write(b, c.conn, command(wire.ComReset, ""))
+				readPacket(b, c.conn)
+				c.query("SELECT 1")
+			}
+		})
+	}
 }

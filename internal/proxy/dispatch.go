@@ -61,6 +61,7 @@ const maxIdleBuffer = 1 << 10
 func (d *dispatcher) loggedIn() {
 	d.last = 0
 	d.state.LoggedIn(&d.s.handshake, d.s.port.proxy.opt.Trackers)
+	d.state.ShareDefaults(&d.s.port.proxy.defaults)
 	d.resetStages()
 }
 

@@ -265,7 +265,6 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	// pass those messages on to its client.
 	h.PassCompression = s.isForwarded()
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.role.tracksState()
-	h.Split = s.split.enabled
 	first, seq := h.Phase == protocol.PhaseLogin, packet[3]+1
 	step, err := h.FromClient(packet)
 	if _, compressed := s.client.(*wire.Compressed); h.Compression != 0 && !compressed {

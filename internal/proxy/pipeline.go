@@ -128,6 +128,7 @@ func init() {
 		{on: responded, ended: (*session).settleRelease},
 		{on: serverResponded, ended: (*session).settleTableLocks},
 		{on: serverResponded, ended: (*session).noteFailedCall},
+		{on: serverResponded | loginSucceeded, ended: (*session).noteUnknownDefaults},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.stages.guard.commandEnded() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.settleRollback() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.endMasterRead() }},
@@ -163,6 +164,7 @@ type stageStates struct {
 	replay       replayState
 	holding      holding
 	doubt        *time.Timer
+	unused       *time.Timer                   // see noteUnknownDefaults
 	claiming     atomic.Pointer[recoveryPhase] // set on the master while the session makes a claim
 }
 

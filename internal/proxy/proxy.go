@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/coalesce"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/limit"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 // Proxy serves the client ports of a node. Its methods may be called from any
@@ -27,6 +28,7 @@ type Proxy struct {
 	rules       limit.Current
 	swept       sweepState // used only by EnforceRules
 	inspections inspections
+	defaults    state.DefaultsCache
 	credentials credentials
 	placements  placements
 	sampler     sampler

@@ -52,8 +52,6 @@ type Config struct {
 	// Track makes the proxy request CLIENT_SESSION_TRACK from the server, even if the client has
 	// not requested that capability.
 	Track bool
-	// Split is set for a client of the splitting port.
-	Split bool
 }
 
 // Handshake tracks the connection phase, and the authentication of COM_CHANGE_USER. Only Config and

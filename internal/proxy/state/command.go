@@ -238,7 +238,7 @@ func (c *Command) AwaitIndirect(p Programs) statement.Effects {
 func (c *Command) autoIsNull() bool {
 	value, _ := c.session.Variable("sql_auto_is_null")
 	if p := c.prepared; value != "ON" && p != nil && p.settings != nil {
-		value, _ = p.settings.get("sql_auto_is_null")
+		value, _ = p.settings.effective("sql_auto_is_null")
 	}
 	return value == "ON"
 }

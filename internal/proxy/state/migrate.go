@@ -208,7 +208,7 @@ func (s *Session) restoreResetSchema(e *environment) error {
 }
 
 // restoreConnection repeats the commands, such as COM_RESET_CONNECTION and COM_SET_OPTION, that
-// changed connection settings after the login.
+// changed connection settings after the login. It then gives the connection the session's defaults.
 func (s *Session) restoreConnection(server server) (err error) {
 	switch {
 	case s.wasReset:
@@ -223,10 +223,13 @@ func (s *Session) restoreConnection(server server) (err error) {
 		}
 		err = server.command(wire.ComSetOption, option)
 	}
-	if err == nil && !s.trackers.enabled {
-		err = s.enableTrackers(server)
+	if err != nil {
+		return err
 	}
-	return err
+	if !s.trackers.enabled {
+		return s.enableTrackers(server)
+	}
+	return s.settings.defaults.restore(server)
 }
 
 // restoreIdentity switches the session to UTF-8, and sets the variables and roles that the later
@@ -264,6 +267,11 @@ func (s *Session) restoreVariables(server server) error {
 	return nil
 }
 
+// procedureCall returns the statement that assigns a variable of rewrite.Settable.
+func (v variable) procedureCall() string {
+	return "CALL mysql." + rewrite.SetProcedure(v.name) + "(" + v.literal() + ")"
+}
+
 // restoreRestricted restores a system variable, even if the account lacks the privilege to set it.
 // The proxy can have recorded a value for such a variable in two cases. Either the proxy rewrote
 // the client's SET to a call of a privileged procedure, or a SET_VAR hint made the server report
@@ -275,7 +283,7 @@ func (s *Session) restoreRestricted(server server, v variable) error {
 	}
 	s.last.lost |= statement.ReadsFoundRows
 	if rewrite.Settable[v.name] != "" {
-		return server.exec("CALL mysql." + rewrite.SetProcedure(v.name) + "(" + v.literal() + ")")
+		return server.exec(v.procedureCall())
 	}
 	values, readErr := server.values("@@SESSION." + v.name)
 	if readErr != nil || values[0] == v.value || (values[0] == "1" && v.value == "ON") || (values[0] == "0" && v.value == "OFF") {

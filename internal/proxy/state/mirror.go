@@ -31,12 +31,15 @@ const followerSettings = "autocommit = ON, transaction_read_only = ON, transacti
 
 func profileOf(s *Session) *profile {
 	p := &profile{settings: s.settings, role: s.role.argument, wasReset: s.wasReset, portable: !statement.IsSystemSchema(s.settings.schema)}
+	if value, _ := s.settings.effective("sql_auto_is_null"); value == "ON" {
+		p.portable = false
+	}
 	var assignments []string
 	for _, v := range s.settings.variables {
 		switch v.name {
 		case "autocommit", "completion_type", "transaction_isolation", "transaction_read_only", "wait_timeout":
 			continue
-		case "sql_auto_is_null", "profiling", "session_track_gtids":
+		case "profiling", "session_track_gtids":
 			p.portable = p.portable && v.value == "OFF"
 		case "timestamp", "insert_id", "gtid_next", "optimizer_trace", "character_set_database", "collation_database":
 			p.portable = false
@@ -71,9 +74,8 @@ type mirrored struct {
 }
 
 // identityColumns select what must be equal in the sessions on the follower and on the master. The two logins
-// can match different accounts and activate different roles. A server's own options can also set a different
-// character set.
-var identityColumns = strings.Join(asBinary("CURRENT_USER()", "CURRENT_ROLE()", "@@character_set_results"), ", ")
+// can match different accounts and activate different roles.
+var identityColumns = strings.Join(asBinary("CURRENT_USER()", "CURRENT_ROLE()"), ", ")
 
 // maxMirroredStatements limits the prepared statements of a Mirror. At the limit, an arbitrary statement
 // is closed.
@@ -83,6 +85,9 @@ const maxMirroredStatements = 128
 // query needs. If not, the query needs a new connection.
 func (m *Mirror) Serves(o *Offload) bool {
 	old, p := m.profile, o.profile
+	if old != nil && old.settings.defaults != p.settings.defaults {
+		return false
+	}
 	return old == nil || old == p || (old.wasReset == p.wasReset && (old.role == "" || p.role != "") && (m.schema == "" || p.settings.schema != "") &&
 		!slices.ContainsFunc(old.variables, func(name string) bool { return !slices.Contains(p.variables, name) }))
 }
@@ -103,13 +108,18 @@ func (s *script) Do(payload []byte) (*protocol.Response, error) {
 	return new(protocol.Response), nil
 }
 
-// Update gives the connection the session's settings, in one round trip. After an error, the connection must be
-// closed.
+// Update gives the connection the session's settings, in one round trip unless the connection is new. After
+// an error, the connection must be closed.
 func (m *Mirror) Update(follower Pipeline, o *Offload) error {
 	s, p := o.command.session, o.profile
 	if m.profile != nil && m.profile.key == p.key {
 		m.profile = p
 		return nil
+	}
+	if m.profile == nil {
+		if err := s.restoreConnection(server{follower, s.caps}); err != nil {
+			return err
+		}
 	}
 	var commands script
 	server := server{&commands, s.caps}
@@ -119,9 +129,6 @@ func (m *Mirror) Update(follower Pipeline, o *Offload) error {
 		func() error { return s.restoreIdentity(server) },
 		func() error { return e.enter(p.settings) },
 		func() error { return server.exec("SET " + p.assignments) },
-	}
-	if m.profile == nil {
-		steps = slices.Insert(steps, 0, func() error { return s.restoreConnection(server) })
 	}
 	identifies := m.profile == nil || m.profile.role != p.role || m.unverified != nil
 	if identifies {

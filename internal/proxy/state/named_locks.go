@@ -120,7 +120,7 @@ func (c *Command) recordLock(call *statement.LockCall, result outcome, in *setti
 		s.unknown |= statement.TakesLocks
 		return
 	}
-	rows, _ := s.settings.get("sql_select_limit")
+	rows, _ := s.settings.effective("sql_select_limit")
 	u := lockUse{action: call.Action, name: c.lockName(call, in), certain: call.Certain && result == succeeded && rows != "0"}
 	if call == c.returnedLockCall() {
 		c.lock = &lastLockUse{u, s.held.locks}

@@ -18,19 +18,6 @@ import (
 // follower, the query runs in autocommit mode, even if it is part of a read-only transaction. The
 // master can therefore always run the query instead.
 
-// reportQuerySettings makes the server report the variables that affect the result of a query on a
-// follower, in addition to those in reportSettings. It assigns each variable to itself. The proxy
-// needs the session's values, because the global defaults can change between the logins at the
-// master and at a follower.
-var reportQuerySettings = func() (assignments string) {
-	for name := range strings.FieldsSeq(`time_zone lc_time_names default_week_format div_precision_increment group_concat_max_len
-		max_sort_length sql_select_limit sql_auto_is_null max_execution_time cte_max_recursion_depth windowing_use_high_precision
-		transaction_isolation transaction_read_only wait_timeout`) {
-		assignments += ", " + name + " = @@" + name
-	}
-	return assignments
-}()
-
 // Catalog reports the possible effects of stored programs. Its methods do not wait; see
 // programs.Catalog.
 type Catalog interface {

@@ -36,6 +36,7 @@ type recording struct {
 	lines       []string
 	next        int // the index of the next line to replay
 	connections int
+	defaults    state.DefaultsCache
 }
 
 func openRecording(t *testing.T, path string, server *mysqltest.Server) *recording {

@@ -63,8 +63,8 @@ type connection struct {
 	multi     bool   // multiple statements are enabled
 	wasReset  bool
 	tracked   bool
-	splits    bool // the session's queries may run on followers
 	defaults  TrackerSettings
+	shared    *DefaultsCache // can be nil
 }
 
 type role struct {
@@ -81,7 +81,7 @@ func (s *Session) LoggedIn(h *protocol.Handshake, defaults TrackerSettings) {
 	}
 	s.connection = connection{
 		caps: h.Caps, version: sqltext.ParseVersion(h.Greeting.Version), multi: multi, tracked: h.Track, defaults: defaults,
-		collation: h.Login.CollationID(), splits: h.Split,
+		collation: h.Login.CollationID(),
 	}
 	s.role = role{}
 	s.used = statement.NameSet{}
@@ -113,9 +113,10 @@ func (s *Session) KnowsMode() bool {
 	return s.trackers.enabled && !s.trackers.refused && !s.trackers.syntaxUnknown()
 }
 
-// Variable returns the value of a system variable, if the server has reported it.
+// Variable returns the session's value of a system variable, if it is known: the value that the server has
+// last reported, or else the default that the session took at its login.
 func (s *Session) Variable(name string) (string, bool) {
-	value, ok := s.settings.get(name)
+	value, ok := s.settings.effective(name)
 	return value, ok && !s.trackers.stale[name]
 }
 

@@ -40,6 +40,7 @@ type session struct {
 //	crash               the loss of the server: "moved" or "ends OBSTACLE"
 //	crash-after SQL     the same after the server has committed the statement, but before it has responded
 //	ddl SQL             a statement of another session
+//	variable NAME       the value that the package knows
 //	classify SQL        what the package tells the proxy's stages about a query that has not run yet
 func (s *session) step(line string) string {
 	verb, argument, _ := strings.Cut(line, " ")
@@ -58,6 +59,9 @@ func (s *session) step(line string) string {
 	case "ddl":
 		s.recording.administer(argument)
 		s.generation++
+	case "variable":
+		value, _ := s.state.Variable(argument)
+		return value
 	case "classify":
 		return s.classify(commandOf("query", argument))
 	default:
@@ -94,9 +98,10 @@ func (s *session) connect(options []string) {
 	}
 	s.master = s.recording.connect(s.caps|wire.CapSessionTrack, defaultSchema)
 	s.state.LoggedIn(&protocol.Handshake{
-		Config: protocol.Config{Track: true, Split: s.splits}, Greeting: wire.Greeting{Version: s.master.version},
+		Config: protocol.Config{Track: true}, Greeting: wire.Greeting{Version: s.master.version},
 		Caps: s.caps, Status: wire.StatusAutocommit, Schema: defaultSchema,
 	}, state.TrackerSettings{})
+	s.state.ShareDefaults(&s.recording.defaults)
 }
 
 // dispatch runs a client's command. The outcome begins with "follower: " if a follower has answered it,

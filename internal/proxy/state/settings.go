@@ -25,6 +25,7 @@ type settings struct {
 	// in the column definitions of a result set.
 	results   string
 	variables []variable // in the order of their last change
+	defaults  *defaults  // the values of the other variables; nil until the session trackers are enabled
 	mode      sqltext.Mode
 	// assigned holds the assignments of a session without trackers, in order; see Execution.Settings.
 	assigned []statement.Setting
@@ -34,6 +35,7 @@ const unconvertedResults = "character_set_results = NULL"
 
 type variable struct{ name, value string }
 
+// get returns the value of a variable that the server has reported.
 func (s *settings) get(name string) (string, bool) {
 	for _, v := range s.variables {
 		if v.name == name {
@@ -41,6 +43,21 @@ func (s *settings) get(name string) (string, bool) {
 		}
 	}
 	return "", false
+}
+
+// effective is like get, but falls back to the session's default.
+func (s *settings) effective(name string) (string, bool) {
+	value, ok := s.get(name)
+	if !ok && s.defaults != nil {
+		value, ok = s.defaults.values[name]
+	}
+	return value, ok
+}
+
+func (s *settings) withDefaults(d *defaults) *settings {
+	c := *s
+	c.defaults = d
+	return &c
 }
 
 // with returns a copy of the settings in which the named variable has the given value.
@@ -118,7 +135,7 @@ func (s *settings) connectionCollation() string {
 func (s *settings) forPreparing() string {
 	list := []string{s.connectionCollation(), "character_set_client = " + sqltext.Text(s.client)}
 	for _, name := range preparing {
-		if value, ok := s.get(name); ok {
+		if value, ok := s.effective(name); ok {
 			list = append(list, variable{name, value}.assignment())
 		} else {
 			list = append(list, name+" = DEFAULT")
@@ -132,6 +149,8 @@ var numeric = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
 // literal returns the value in a form that is independent of sql_mode and the character set.
 func (v variable) literal() string {
 	switch {
+	case v.value == "" && slices.Contains(nullableVariables, v.name):
+		return "NULL"
 	case numeric.MatchString(v.value):
 		return v.value
 	case statement.DependsOnSyntax(v.value):

@@ -290,8 +290,8 @@ func (c *Command) NeedsTracking() bool {
 	return len(c.Analysis.Statements) > 0 && !c.NeedsThisServer()
 }
 
-// Track enables the session trackers. It also reads the variables that affect parsing, such as
-// sql_mode, if the server has not reported them. It returns an error only if the connection fails.
+// Track enables the session trackers, and records the session's defaults. It also reads the variables that affect parsing,
+// such as sql_mode, if the server has not reported them. It returns an error only if the connection fails.
 func (s *Session) Track(conn Conn) error {
 	t := &s.trackers
 	if !s.needsTracking() {
@@ -315,15 +315,17 @@ func (s *Session) Track(conn Conn) error {
 }
 
 func (s *Session) enableTrackers(server server) error {
-	assignments := enableTrackers + ", " + reportSettings
-	if s.splits {
-		assignments += reportQuerySettings
-	}
-	r, err := server.query("SET " + assignments)
+	r, defaults, err := s.setAndConfirmDefaults(server, enableTrackers+", "+reportSettings)
 	if err != nil {
 		return err
 	}
 	s.absorb(&r.Result, nil)
+	if defaults == nil {
+		if defaults, err = s.learnDefaults(server); err != nil {
+			return err
+		}
+	}
+	s.settings = s.settings.withDefaults(defaults)
 	s.trackers.enabled = true
 	if s.settings.client == "" {
 		s.trackers.failure = "the server does not report session state"

@@ -1,0 +1,109 @@
+package state
+
+import (
+	"sync"
+
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// DefaultsCache lets sessions share equal defaults, and predicts those of a new session. The server confirms each
+// prediction, so the cache needs no invalidation. It is safe for concurrent use, and its zero value is empty.
+type DefaultsCache struct {
+	mu          sync.Mutex
+	latest      map[loginKind]*defaults
+	byCondition map[string]*defaults
+}
+
+// maxCachedDefaults limits each map of a DefaultsCache. At the limit, the cache is emptied.
+const maxCachedDefaults = 128
+
+// loginKind holds the properties of a connection that affect its defaults.
+type loginKind struct {
+	version               int
+	collation             uint16
+	interactive, wasReset bool
+}
+
+func (c *connection) loginKind() loginKind {
+	const interactive = 1 << 10 // CLIENT_INTERACTIVE
+	return loginKind{version: c.version, collation: c.collation, interactive: c.caps&interactive != 0, wasReset: c.wasReset}
+}
+
+// predict returns the defaults of the latest such login, or nil.
+func (c *DefaultsCache) predict(kind loginKind) *defaults {
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.latest[kind]
+}
+
+// share records the defaults of a login, and returns their shared copy.
+func (c *DefaultsCache) share(kind loginKind, d *defaults) *defaults {
+	if c == nil {
+		return d
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.latest == nil || max(len(c.latest), len(c.byCondition)) >= maxCachedDefaults {
+		c.latest = map[loginKind]*defaults{}
+		c.byCondition = map[string]*defaults{}
+	}
+	if shared := c.byCondition[d.condition]; shared != nil {
+		d = shared
+	}
+	c.byCondition[d.condition] = d
+	c.latest[kind] = d
+	return d
+}
+
+// ShareDefaults makes the session use a cache until the next call of LoggedIn.
+func (s *Session) ShareDefaults(cache *DefaultsCache) { s.shared = cache }
+
+// LacksDefaults reports whether Track has yet to record the defaults of the last login or reset.
+func (s *Session) LacksDefaults() bool { return !s.trackers.enabled && s.needsTracking() }
+
+// setAndConfirmDefaults runs a SET whose assignments enable the trackers. It returns the session's defaults if
+// they are as predicted. Otherwise the caller must call learnDefaults.
+//
+// The same SET assigns the result of the comparison to session_track_schema, which the server then reports.
+// Unlike a query, this needs no round trip of its own, and preserves FOUND_ROWS().
+func (s *Session) setAndConfirmDefaults(server server, assignments string) (r *protocol.Response, confirmed *defaults, err error) {
+	predicted := s.shared.predict(s.loginKind())
+	if predicted != nil {
+		r, err = server.query("SET " + assignments + ", " + trackSchema + " = (" + predicted.condition + ")")
+	}
+	if predicted == nil || indexOfUnknown(predicted.names, err) >= 0 {
+		r, err = server.query("SET " + assignments)
+		return r, nil, err
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	r.Result.FilterChanges(func(c protocol.Change) bool {
+		if c.Tracker == protocol.TrackVariable && string(c.Name) == trackSchema && string(c.Value) == "ON" {
+			confirmed = predicted
+		}
+		return true
+	})
+	return r, confirmed, nil
+}
+
+// learnDefaults reads the session's defaults, and turns session_track_schema on again.
+func (s *Session) learnDefaults(server server) (*defaults, error) {
+	if s.last.unknown&statement.ReadsFoundRows != 0 { // the value survives a reset
+		if err := s.last.capture(server); err != nil {
+			return nil, err
+		}
+	}
+	d, err := readDefaults(server, defaultVariables)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.last.restoreFoundRows(server); err != nil {
+		return nil, err
+	}
+	return s.shared.share(s.loginKind(), d), server.exec("SET " + trackSchema + " = ON")
+}
