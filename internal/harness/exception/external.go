@@ -81,3 +81,6 @@ var (
 	// RowOrder is a different order of the rows of a query without ORDER BY.
 	RowOrder = external("row_order", unmeasured, ResultSet)
 )
+
+// UnstableSchedule is a schedule of rival sessions that first differs from the stock server at a race within MySQL.
+var UnstableSchedule = external("unstable_schedule", 1, Schedule)

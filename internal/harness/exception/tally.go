@@ -31,6 +31,7 @@ const (
 	SourceStatement     Unit = "statements"
 	Definition          Unit = "table definitions"
 	ResultSet           Unit = "result sets"
+	Schedule            Unit = "schedules"
 )
 
 // Kind is a declared exception.

@@ -17,15 +17,35 @@ var mutantFaults = flag.Int("continuity-mutant-faults", 0, "number of faults for
 
 const moduleRoot = "../../.."
 
-// Each mutant removes one safeguard.
+var noComparison = mutants.Mutant{
+	Name: "comparison", File: "internal/proxy/state/replay.go", Old: "return cmp.Or(err, error(ReplayDiffers))", New: "return err",
+}
+
+// Each mutant removes one safeguard. Its checker must report a violation that begins with the given text.
 var safeguards = []struct {
 	mutants.Mutant
+	checker           checker
 	faults, violation string
 }{
-	{mutants.Mutant{Name: "comparison", File: "internal/proxy/state/replay.go", Old: "return cmp.Or(err, error(ReplayDiffers))", New: "return err"},
-		"kill-mysqld", wrongValue},
-	{mutants.Mutant{Name: "phase", File: "internal/proxy/recovery.go", Old: "p.AwaitRecovery(s.done)"}, "kill-mysqld", twoHolders},
-	{mutants.Mutant{Name: "revocation", File: "internal/cluster/clients/claims/claims.go", Old: "c.revoked[id] = at"}, "cut-client-node", twoHolders},
+	{noComparison, byWorkloads, "kill-mysqld", wrongValue},
+	{noComparison, bySchedules, "kill-mysqld", "wrong"},
+	{mutants.Mutant{Name: "phase", File: "internal/proxy/recovery.go", Old: "p.AwaitRecovery(s.done)"}, byWorkloads, "kill-mysqld", twoHolders},
+	{mutants.Mutant{Name: "revocation", File: "internal/cluster/clients/claims/claims.go", Old: "c.revoked[id] = at"},
+		byWorkloads, "cut-client-node", twoHolders},
+}
+
+// checker injects faults into a new cluster, and returns the violations that begin with the given text.
+type checker func(t *testing.T, opt drill.Options, faults, violation string) []string
+
+func byWorkloads(t *testing.T, opt drill.Options, faults, violation string) []string {
+	opt.Namespaces = true
+	r := startRun(t, opt)
+	return slices.DeleteFunc(r.play(r.schedule(faults, *mutantFaults)), func(v string) bool { return !strings.HasPrefix(v, violation) })
+}
+
+// bySchedules reports violations that begin with a replaydiff.Class.
+func bySchedules(t *testing.T, opt drill.Options, faults, violation string) []string {
+	return startOracle(t, opt, faults).detect(violation, *mutantFaults)
 }
 
 func TestMutantsMatchTheSource(t *testing.T) {
@@ -42,7 +62,9 @@ func TestCheckersDetectMutants(t *testing.T) {
 	}
 	var all []mutants.Mutant
 	for _, m := range safeguards {
-		all = append(all, m.Mutant)
+		if !slices.ContainsFunc(all, func(other mutants.Mutant) bool { return other.Name == m.Name }) {
+			all = append(all, m.Mutant)
+		}
 	}
 	root, err := filepath.Abs(moduleRoot)
 	fixture.NoError(t, err)
@@ -50,10 +72,9 @@ func TestCheckersDetectMutants(t *testing.T) {
 	fixture.NoError(t, err)
 	for _, m := range safeguards {
 		t.Run(m.Name, func(t *testing.T) {
-			r := startRun(t, drill.Options{Program: program, Namespaces: true, NodeEnv: func(int) []string { return []string{m.Env()} }})
-			found := slices.DeleteFunc(r.play(r.schedule(m.faults, *mutantFaults)), func(v string) bool { return !strings.HasPrefix(v, m.violation) })
+			found := m.checker(t, drill.Options{Program: program, NodeEnv: func(int) []string { return []string{m.Env()} }}, m.faults, m.violation)
 			if len(found) == 0 {
-				t.Fatalf("no checker has reported that %s", m.violation)
+				t.Fatalf("no checker has reported %q", m.violation)
 			}
 			t.Logf("%d violations, such as: %s", len(found), found[0])
 		})

@@ -1,0 +1,186 @@
+package replaydiff
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+type generator struct {
+	*rand.Rand
+	Schedule
+	// Statements mostly write the target, and take their inputs from the source. Both can be the same table.
+	target, source *table
+	hot            int // the row that most statements use
+	features
+	lastTag, lastTransaction int
+	lastInsertIDReads        int // in the current session
+}
+
+// features are chosen for each schedule, so that they occur often within it and cost no DDL in the others.
+type features struct{ times, variables, locks, log, view, reader, writer, procedure bool }
+
+// Generate returns a schedule for sessions that log in under the given defaults.
+func Generate(random *rand.Rand, defaults Defaults) *Schedule {
+	g := &generator{Rand: random, Schedule: Schedule{defaults: defaults}}
+	g.features = features{
+		times: g.chance(35), variables: g.chance(20), locks: g.chance(12), log: g.chance(14),
+		view: g.chance(12), reader: g.chance(15), writer: g.chance(10), procedure: g.chance(12),
+	}
+	g.hot = pick(g, initialRows...)
+	g.chooseTables()
+	var scripts [][]step
+	for i := range pick(g, 2, 2, 3, 3, 4) {
+		scripts = append(scripts, g.session(i))
+	}
+	g.interleave(scripts)
+	g.chooseFault()
+	g.defineObjects()
+	return &g.Schedule
+}
+
+func (g *generator) chance(percent int) bool { return g.IntN(100) < percent }
+
+func pick[T any](g *generator, choices ...T) T { return choices[g.IntN(len(choices))] }
+
+func (g *generator) isolation() string {
+	return pick(g, repeatableRead, repeatableRead, readCommitted, readCommitted, readCommitted, readUncommitted, serializable)
+}
+
+func isolationClause(level string) string {
+	return "TRANSACTION ISOLATION LEVEL " + strings.ReplaceAll(level, "-", " ")
+}
+
+// session adds a session, and returns its steps. The first session always has a transaction.
+func (g *generator) session(index int) (script []step) {
+	plan := sessionPlan{Client: Client{Node: pick(g, 0, 1, 1, 2, 2), Split: g.chance(20), FoundRows: g.chance(25)}}
+	g.lastInsertIDReads = 0
+	level := g.defaults.isolation()
+	if g.chance(45) {
+		level = g.isolation()
+		plan.settings = append(plan.settings, "SET SESSION "+isolationClause(level))
+	}
+	if g.variables {
+		plan.settings = append(plan.settings, "SET @v = 5")
+	}
+	implicit := g.chance(15)
+	if implicit {
+		plan.settings = append(plan.settings, "SET autocommit = 0")
+	}
+	for range pick(g, 1, 1, 2) {
+		if index == 0 || implicit || g.chance(40) {
+			script = append(script, g.withLock(g.transaction(level, implicit))...)
+		} else {
+			script = append(script, g.withLock(g.autocommitted())...)
+		}
+	}
+	script = append(script, g.sessionState())
+	usual := pick(g, plainText, plainText, plainText, preparedAtUse, preparedAtLogin)
+	for i, s := range script {
+		script[i].session = index
+		script[i].isolation = cmp.Or(s.isolation, level)
+		switch {
+		case s.effect == control || s.effect == namedLock:
+		case g.chance(2) && !slices.Contains(s.args, reportedID):
+			script[i].protocol = preparedWithSQL
+		default:
+			script[i].protocol = usual
+		}
+	}
+	g.sessions = append(g.sessions, plan)
+	return script
+}
+
+func (g *generator) autocommitted() (steps []step) {
+	for range 2 + g.IntN(3) {
+		if g.chance(45) {
+			steps = append(steps, g.updateByID(pick(g, g.source, g.source, g.target)))
+		} else {
+			steps = append(steps, g.statement())
+		}
+	}
+	return steps
+}
+
+func (g *generator) transaction(level string, implicit bool) (steps []step) {
+	body := pick(g, g.mixedBody, g.mixedBody, g.mixedBody, g.mixedBody, g.mixedBody, g.createWithChildren, g.readThenSave)()
+	if g.chance(15) {
+		level = g.isolation()
+		steps = append(steps, step{sql: "SET " + isolationClause(level)})
+	}
+	if !implicit {
+		steps = append(steps, step{sql: pick(g, "BEGIN", "START TRANSACTION")})
+	}
+	steps = append(steps, body...)
+	if g.chance(55) {
+		steps = append(steps, g.readAll(g.table()))
+	}
+	steps = append(steps, step{sql: "COMMIT", ends: true})
+	if g.chance(8) {
+		steps[len(steps)-1].sql = "ROLLBACK"
+	}
+	g.lastTransaction++
+	steps[0].begins = true
+	for i := range steps {
+		steps[i].transaction = g.lastTransaction
+		steps[i].isolation = level
+	}
+	return steps
+}
+
+func (g *generator) mixedBody() (steps []step) {
+	for range 1 + g.IntN(4) {
+		steps = append(steps, g.statement())
+	}
+	if g.chance(15) {
+		first := g.IntN(len(steps))
+		end := first + 1 + g.IntN(len(steps)-first)
+		steps = slices.Insert(steps, end, step{sql: pick(g, "ROLLBACK TO s", "ROLLBACK TO SAVEPOINT s", "RELEASE SAVEPOINT s")})
+		steps = slices.Insert(steps, first, step{sql: "SAVEPOINT s"})
+	}
+	return steps
+}
+
+// withLock may put steps under a named lock. A session waits for that lock only while it holds no row lock, because
+// MySQL does not detect a deadlock between the two kinds.
+func (g *generator) withLock(steps []step) []step {
+	if !g.locks || g.chance(25) {
+		return steps
+	}
+	steps = append(steps, step{sql: "SELECT RELEASE_LOCK('$')", effect: namedLock})
+	if g.chance(50) {
+		return slices.Insert(steps, 0, step{sql: "SELECT GET_LOCK('$', 600)", effect: namedLock})
+	}
+	at := g.IntN(len(steps) - 1)
+	attempt := step{sql: "SELECT GET_LOCK('$', 0)", effect: namedLock}
+	if at > 0 {
+		attempt.transaction = steps[at].transaction
+	}
+	return slices.Insert(steps, at, attempt)
+}
+
+// interleave chooses one of all interleavings with equal probability.
+func (g *generator) interleave(scripts [][]step) {
+	turns := slices.Concat(scripts...)
+	g.Shuffle(len(turns), func(i, j int) { turns[i], turns[j] = turns[j], turns[i] })
+	for _, turn := range turns {
+		g.steps = append(g.steps, scripts[turn.session][0])
+		scripts[turn.session] = scripts[turn.session][1:]
+	}
+}
+
+// chooseFault can choose any point, but prefers those at which open transactions have written.
+func (g *generator) chooseFault() {
+	var points []int
+	writers := map[int]bool{}
+	for i, s := range g.steps {
+		points = append(points, slices.Repeat([]int{i}, 1+12*len(writers))...)
+		if s.ends {
+			delete(writers, s.transaction)
+		} else if s.transaction != 0 && s.effect == write {
+			writers[s.transaction] = true
+		}
+	}
+	g.fault = pick(g, points...)
+}

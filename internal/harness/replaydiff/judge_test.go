@@ -1,0 +1,101 @@
+package replaydiff
+
+import (
+	"math/rand/v2"
+	"reflect"
+	"testing"
+	"time"
+)
+
+// sample returns a result in which a transaction inserts a row, and a rival waits for it across the fault.
+func sample(id int64, idText, at string) *Result {
+	sent := time.Date(2030, time.May, 1, 12, 0, 0, 0, time.UTC)
+	return &Result{
+		schedule: &Schedule{sessions: make([]sessionPlan, 2), steps: []step{
+			{sql: "INSERT", effect: write, transaction: 1, generates: true},
+			{sql: "UPDATE", effect: write, session: 1},
+			{sql: "SELECT", effect: plainRead, transaction: 1},
+			{sql: "COMMIT", transaction: 1, ends: true},
+		}},
+		events: []*event{
+			{step: 0, began: 1, ended: 1, response: response{affected: 1, id: id}, sent: sent, received: sent.Add(time.Second)},
+			{step: 1, began: 2, ended: 5, response: response{affected: 1}},
+			{step: 2, began: 4, ended: 4, response: response{rows: [][]string{{"10", at}}}},
+			{step: 3, began: 5, ended: 5},
+		},
+		fault:   3,
+		atFault: []position{{open: true, wrote: true}, {waiting: true}},
+		rows:    [][]string{{"a", idText, "10", at}},
+	}
+}
+
+func observedSample() *Result { return sample(1000017, "1000017", "2030-05-01 12:00:00.500000") }
+
+// imitateSample is a stock server on which a later snapshot reads 11, and a restarted waiter changes two rows.
+func imitateSample(observed *Result, v variant) *Result {
+	r := sample(1000010, "1000010", stepTime(0).Format(time.DateTime))
+	if len(v.renew) > 0 {
+		r.events[2].rows[0][0] = "11"
+	} else if len(v.restart) > 0 {
+		r.events[1].affected = 2
+	}
+	_, refusals := observed.refusals()
+	for step, refusal := range refusals {
+		r.events[step].response = refusal
+	}
+	return r
+}
+
+func TestJudge(t *testing.T) {
+	rollback := response{code: codeDeadlock, message: "the master has changed"}
+	storedAt := func(at string) func(*Result) {
+		return func(r *Result) { *r = *sample(1000017, "1000017", at) }
+	}
+	for _, c := range []struct {
+		name   string
+		want   Class
+		change func(*Result)
+	}{
+		{"another ID and time", Equal, func(*Result) {}},
+		{"an error at the fault", RolledBack, func(r *Result) { r.events[2].response = rollback }},
+		{"a restarted waiter", Restarted, func(r *Result) { r.events[1].affected = 2 }},
+		{"a newer row", LaterSnapshot, func(r *Result) { r.events[2].rows[0][0] = "11" }},
+		{"an older row", WrongResponse, func(r *Result) { r.events[2].rows[0][0] = "9" }},
+		{"an error after continuing", WrongResponse, func(r *Result) { r.events[3].response = rollback }},
+		{"a waiter passes the holder", WrongWait, func(r *Result) { r.events[1].ended = r.fault }},
+		{"another stored value", WrongRows, func(r *Result) { r.rows[0][2] = "99" }},
+		{"a missing row", WrongRows, func(r *Result) { r.rows = nil }},
+		{"the reported ID is not stored", WrongRows, func(r *Result) { r.rows[0][1] = "1000018" }},
+		{"the time that was read is not stored", WrongRows, func(r *Result) { r.rows[0][3] = "2030-05-01 12:00:00.500001" }},
+		{"an early time", WrongTime, storedAt("2030-05-01 11:59:59.999999")},
+		{"a late time", WrongTime, storedAt("2030-05-01 12:00:01.000001")},
+		{"one ID in two rows", DuplicateID, func(r *Result) { r.rows = append(r.rows, r.rows[0]) }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			observed := observedSample()
+			c.change(observed)
+			got, err := judge(observed, 0, func(v variant) (*Result, error) { return imitateSample(observed, v), nil })
+			if err != nil || got.Class != c.want {
+				t.Errorf("got %q, %v; want %q\n%s", got.Class, err, c.want, got.Report)
+			}
+		})
+	}
+}
+
+func TestDeadlockIsNoLockWait(t *testing.T) {
+	if got := sortWaiters([][]string{{"1", "a", "c"}, {"2", "b", "a"}}); !reflect.DeepEqual(got, []string{"2", "1"}) {
+		t.Errorf("a chain has the waiters %v", got)
+	}
+	if got := sortWaiters([][]string{{"1", "a", "b"}, {"2", "b", "a"}}); len(got) > 0 {
+		t.Errorf("a deadlock has the waiters %v", got)
+	}
+}
+
+func TestSeedDeterminesSchedule(t *testing.T) {
+	for seed := range uint64(200) {
+		generate := func() *Schedule { return Generate(rand.New(rand.NewPCG(seed, 0)), Defaults{}) }
+		if !reflect.DeepEqual(generate(), generate()) {
+			t.Fatalf("seed %d gives two schedules", seed)
+		}
+	}
+}

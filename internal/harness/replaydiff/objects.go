@@ -1,0 +1,131 @@
+package replaydiff
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Each table has its own range of IDs, and all other numbers are below the first range. The generator chooses only
+// the first IDs of a range, so a value alone tells whether the server has generated it.
+const (
+	idRange      = 1_000_000
+	lastChosenID = 9
+)
+
+// initialRows holds the keys of the rows that each table begins with.
+var initialRows = []int{3, 6, lastChosenID}
+
+// triggerID stands for the ID of a row that a trigger inserts.
+const triggerID = "/* ID */ NULL"
+
+// tableOptions avoid statistics that change in the background, and the cost of a file for each table.
+const tableOptions = " STATS_PERSISTENT = 0 TABLESPACE innodb_system"
+
+// table has the columns id, k (a secondary key), v (a value), tag (which identifies the inserting statement),
+// parent (an ID of the source table), ref (a LAST_INSERT_ID()) and at (a time).
+type table struct {
+	name            string
+	base            int
+	auto, composite bool
+	index           string
+}
+
+func (g *generator) chooseTables() {
+	g.target = g.newTable("$_a", idRange)
+	g.source = g.target
+	if g.chance(55) {
+		g.source = g.newTable("$_b", 2*idRange)
+	}
+}
+
+func (g *generator) newTable(name string, base int) *table {
+	auto := g.chance(80)
+	return &table{name: name, base: base, auto: auto, composite: auto && g.chance(15), index: pick(g, "", ", KEY (k)", ", UNIQUE KEY (k)")}
+}
+
+func (g *generator) define(format string, args ...any) {
+	g.setup = append(g.setup, fmt.Sprintf(format, args...))
+}
+
+func (g *generator) uses(name string) bool {
+	return slices.ContainsFunc(g.steps, func(s step) bool { return strings.Contains(s.sql, name) })
+}
+
+func (g *generator) defineObjects() {
+	constraint := ""
+	if g.source != g.target {
+		g.defineTable(g.source, "")
+		if !g.source.composite && g.chance(35) {
+			constraint = ", FOREIGN KEY (parent) REFERENCES $_b (id)" + pick(g, "", " ON DELETE CASCADE ON UPDATE CASCADE", " ON DELETE SET NULL")
+		}
+	}
+	g.defineTable(g.target, constraint)
+	g.defineTriggers()
+	g.defineRoutines()
+}
+
+func (g *generator) defineTable(t *table, constraint string) {
+	var auto, stamp string
+	if t.auto {
+		auto = " AUTO_INCREMENT"
+	}
+	key := "id"
+	if t.composite {
+		key = "id, tag"
+	}
+	if g.times {
+		stamp = pick(g, "", " DEFAULT NOW(6)", " DEFAULT NOW(6) ON UPDATE NOW(6)")
+	}
+	g.define("CREATE TABLE %s (id INT%s, k INT, v INT, tag INT, parent INT, ref INT, at DATETIME(6)%s, PRIMARY KEY (%s)%s%s)%s",
+		t.name, auto, stamp, key, t.index, constraint, tableOptions)
+	var rows []string
+	for _, n := range initialRows {
+		rows = append(rows, fmt.Sprintf("(%d, %d, %d, %d, %d, NULL, NULL)", t.base+n, n, 10*n, -n, g.source.base+n))
+	}
+	g.define("INSERT INTO %s VALUES %s", t.name, strings.Join(rows, ", "))
+	g.tables = append(g.tables, t.name)
+}
+
+func (g *generator) defineTriggers() {
+	if g.source != g.target && g.chance(35) {
+		body := pick(g,
+			"BEGIN DECLARE x INT; SELECT MAX(v) INTO x FROM $_b WHERE id = %d; SET NEW.v = NEW.v + COALESCE(x, 0); END",
+			"BEGIN DECLARE x INT; SELECT SUM(v) INTO x FROM $_b WHERE id <= %d; SET NEW.v = x; END",
+			"SET NEW.v = (SELECT MAX(v) FROM $_b WHERE id = %d)",
+			"UPDATE $_b SET v = v + 1 WHERE id = %d")
+		g.define("CREATE TRIGGER $_derive BEFORE %s ON $_a FOR EACH ROW "+body, pick(g, "INSERT", "INSERT", "UPDATE"), g.source.base+g.hot)
+	}
+	if g.log {
+		g.define("CREATE TABLE $_log (id INT AUTO_INCREMENT, v INT, tag INT, PRIMARY KEY (%s))%s", pick(g, "id", "id, tag"), tableOptions)
+		g.define("INSERT INTO $_log VALUES (%d, 0, 0)", 3*idRange+lastChosenID)
+		g.define("CREATE TRIGGER $_audit %s ON $_a FOR EACH ROW INSERT INTO $_log VALUES (%s, NEW.v, NEW.tag)",
+			pick(g, "BEFORE INSERT", "AFTER INSERT", "AFTER UPDATE", "AFTER UPDATE"), triggerID)
+		g.tables = append(g.tables, "$_log")
+	}
+}
+
+func (g *generator) defineRoutines() {
+	const function = "(n INT) RETURNS INT DETERMINISTIC"
+	if g.uses("$_view") {
+		g.define("CREATE VIEW $_view AS SELECT id, k, v FROM %s WHERE %s", g.source.name, pick(g, "v > 20", "v IS NOT NULL"))
+	}
+	if g.uses("$_read") {
+		g.define("CREATE FUNCTION $_read%s READS SQL DATA "+pick(g,
+			"BEGIN DECLARE x INT; SELECT MAX(v) INTO x FROM %s WHERE id = n; RETURN x; END",
+			"RETURN (SELECT SUM(v) FROM %s WHERE id <= n)"), function, g.source.name)
+	}
+	if g.uses("$_write") {
+		g.define("CREATE FUNCTION $_write%s MODIFIES SQL DATA BEGIN %s; RETURN 1; END", function, g.routineBody(g.source, g.target))
+	}
+	if g.uses("$_call") {
+		g.define("CREATE PROCEDURE $_call(n INT) BEGIN %s; END", g.routineBody(g.target, g.source))
+	}
+}
+
+func (g *generator) routineBody(written, read *table) string {
+	if g.chance(50) {
+		return "UPDATE " + written.name + " SET v = v + 7 WHERE id = n"
+	}
+	return "DECLARE x INT; SELECT SUM(v) INTO x FROM " + read.name + "; UPDATE " + written.name + " SET v = x WHERE id = n"
+}

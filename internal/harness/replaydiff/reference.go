@@ -1,0 +1,216 @@
+package replaydiff
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+)
+
+// Reference is a stock server with the Performance Schema. It is safe for concurrent use.
+type Reference struct {
+	Server  *sql.DB
+	Connect Connector
+	runs    atomic.Int64
+}
+
+// variant is what the stock server does at the fault, besides rolling back the transactions that got an error.
+type variant struct {
+	restart []int // the steps of the waiting statements, in the order in which they begin again
+	renew   []int // the sessions whose transactions get a later snapshot
+	race    race
+}
+
+const releaseLocks = "DO RELEASE_ALL_LOCKS()"
+
+// errImpossible means that a variant is no valid execution of the schedule.
+var errImpossible = errors.New("the variant is impossible")
+
+// imitation is a run on the stock server that tries to reproduce an observed result.
+type imitation struct {
+	*Run
+	variant
+	observed    *Result
+	victims     map[int]bool     // the sessions whose transactions the fault has ended
+	refusals    map[int]response // the accepted errors of the proxy, by step
+	connections map[string]int   // the sessions, by connection ID
+	faulted     atomic.Bool
+}
+
+// imitate runs the schedule of an observed result.
+func (ref *Reference) imitate(parent context.Context, observed *Result, v variant) (result *Result, err error) {
+	m := &imitation{Run: NewRun(observed.schedule, fmt.Sprint("ref", ref.runs.Add(1))), variant: v, observed: observed}
+	m.victims, m.refusals = observed.refusals()
+	m.execute = m.executeStep
+	m.dispatch = m.dispatchStep
+	ctx, cancel := context.WithCancel(parent)
+	defer func() {
+		cancel()
+		m.Close()
+		if _, dropErr := ref.Server.ExecContext(parent, "DROP DATABASE IF EXISTS "+m.name); dropErr != nil {
+			err = fmt.Errorf("drop %s: %w", m.name, dropErr)
+		}
+	}()
+	if err := m.begin(ctx, ref); err != nil {
+		return nil, err
+	}
+	if err := m.imitateFault(ctx); err != nil {
+		return nil, err
+	}
+	m.Finish(ctx, ref.Server)
+	return &m.Result, nil
+}
+
+// refusals returns the sessions that the fault has rolled back or closed, and the errors of the proxy that a client
+// must expect, by step. Any other error must also occur on the stock server.
+func (r *Result) refusals() (victims map[int]bool, refusals map[int]response) {
+	victims = map[int]bool{}
+	refusals = map[int]response{}
+	for _, e := range r.events {
+		st := r.schedule.steps[e.step]
+		p := r.atFault[st.session]
+		first := e == r.next(st.session) && !e.probed
+		switch {
+		case e.committedWithoutResult():
+		case first && (e.closed() || (e.rolledBack() && (p.open || p.waiting))):
+			victims[st.session] = true
+			refusals[e.step] = e.response
+		case e.ended >= r.fault && st.readsLastInsertID() && (e.lostValue() || e.rolledBack()):
+			refusals[e.step] = e.response
+		}
+	}
+	return victims, refusals
+}
+
+func (m *imitation) begin(ctx context.Context, ref *Reference) error {
+	idInTriggers := "NULL"
+	if len(m.renew) > 0 {
+		idInTriggers = "-1 - CAST(UUID_SHORT() % 1000000000 AS SIGNED) - 1000000" // leaves insert_id to the client's statement
+	}
+	if err := m.create(ctx, ref.Server, idInTriggers); err != nil {
+		return err
+	}
+	// On one server, SET GLOBAL does not affect open sessions. Runs with different defaults can thus share it.
+	if err := m.Login(ctx, ref.Connect, m.schedule.defaults.Statement("SESSION")); err != nil {
+		return err
+	}
+	m.connections = map[string]int{}
+	for i, s := range m.sessions {
+		var id string
+		if err := s.conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
+			return fmt.Errorf("read the connection ID: %w", err)
+		}
+		m.connections[id] = i
+	}
+	return m.RunToFault(ctx, ref.Server)
+}
+
+// executeStep gives each write a time that identifies it, and returns the proxy's errors in place of their steps.
+func (m *imitation) executeStep(ctx context.Context, s *session, e *event) response {
+	st := m.schedule.steps[e.step]
+	refusal, refused := m.refusals[e.step]
+	refused = refused && m.faulted.Load()
+	var before []string
+	if st.begins && len(m.renew) > 0 {
+		before = append(before, saveSession)
+	}
+	if st.effect == write {
+		before = append(before, fmt.Sprint("SET timestamp = ", stepTime(e.step).Unix()))
+	}
+	if refused && refusal.rolledBack() {
+		before = append(before, "ROLLBACK")
+	}
+	if err := s.exec(ctx, before...); err != nil {
+		return failure(err)
+	}
+	if refused {
+		return refusal
+	}
+	return m.withholdResult(ctx, s, e.step, s.send(ctx, st, e))
+}
+
+// withholdResult replaces the result of a waiting statement that has committed while the master was lost, if the
+// proxy has reported only that.
+func (m *imitation) withholdResult(ctx context.Context, s *session, step int, result response) response {
+	e := m.observed.event(step)
+	if e == nil || !e.committedWithoutResult() || e.ended != m.observed.fault || m.schedule.steps[step].transaction != 0 || result.code != 0 {
+		return result
+	}
+	if e.closed() {
+		if err := s.exec(ctx, releaseLocks); err != nil {
+			return failure(err)
+		}
+	}
+	return e.response
+}
+
+func (m *imitation) imitateFault(ctx context.Context) error {
+	m.faulted.Store(true)
+	interrupted, err := m.interrupt(ctx, slices.AppendSeq(slices.Clone(m.restart), maps.Keys(m.refusals)))
+	if err != nil {
+		return err
+	}
+	if err := m.rollBackVictims(ctx); err != nil {
+		return err
+	}
+	if len(m.renew) > 0 {
+		if err := m.renewSnapshots(ctx); err != nil {
+			return err
+		}
+	}
+	return m.resume(ctx, interrupted, m.restart)
+}
+
+// resume sends interrupted statements again, one at a time, in the order of the given steps.
+func (m *imitation) resume(ctx context.Context, interrupted []*event, order []int) error {
+	slices.SortFunc(interrupted, func(a, b *event) int { return slices.Index(order, a.step) - slices.Index(order, b.step) })
+	for _, e := range interrupted {
+		m.start(ctx, e)
+		if err := m.settle(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// interrupt kills the waiting statements among the given steps, and returns them.
+func (m *imitation) interrupt(ctx context.Context, steps []int) (interrupted []*event, err error) {
+	for _, id := range m.waiting {
+		s := m.sessions[m.connections[id]]
+		e := s.running
+		if e == nil || !slices.Contains(steps, e.step) {
+			continue
+		}
+		if _, err := m.server.ExecContext(ctx, "KILL QUERY "+id); err != nil {
+			return nil, fmt.Errorf("interrupt a statement: %w", err)
+		}
+		a := <-m.arrivals
+		for ; a.session != s; a = <-m.arrivals {
+			m.receive(a)
+		}
+		s.running = nil
+		interrupted = append(interrupted, e)
+	}
+	return interrupted, nil
+}
+
+func (m *imitation) rollBackVictims(ctx context.Context) error {
+	for index, st := range m.schedule.steps {
+		refusal, refused := m.refusals[index]
+		s := m.sessions[st.session]
+		if !refused || !m.victims[st.session] || s.running != nil {
+			continue
+		}
+		statements := []string{"ROLLBACK"}
+		if refusal.closed() {
+			statements = append(statements, releaseLocks)
+		}
+		if err := s.exec(ctx, statements...); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,158 @@
+package replaydiff
+
+import (
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/go-sql-driver/mysql"
+)
+
+// Error codes. The last one stands for any failure of a connection.
+const (
+	codeShutdown = 1053
+	codeUnknown  = 1105
+	codeDeadlock = 1213
+	codeLost     = 2013
+)
+
+// response is an error, a result set or an OK packet.
+type response struct {
+	code         uint16
+	message      string
+	rows         [][]string
+	affected, id int64
+	probed       bool // the session has executed another statement since the fault, without an error
+}
+
+// event is the execution of a step.
+type event struct {
+	response
+	step           int
+	reported       int64 // the value of the argument reportedID
+	sent, received time.Time
+	// began and ended are logical times, which each statement and the fault advance. They differ after a lock wait.
+	began, ended int
+}
+
+// Result is all that the clients of a run have seen.
+type Result struct {
+	schedule *Schedule
+	events   []*event // in the order of sending
+	fault    int      // the logical time of the fault
+	atFault  []position
+	rows     [][]string // the final rows, each preceded by its table's name
+	failure  error      // why the run has not ended
+}
+
+// position is the state of a session at the fault.
+type position struct{ open, wrote, waiting bool }
+
+// next returns a session's first response since the fault, or nil.
+func (r *Result) next(session int) *event {
+	for _, e := range r.events {
+		if r.schedule.steps[e.step].session == session && e.ended >= r.fault {
+			return e
+		}
+	}
+	return nil
+}
+
+func failure(err error) response {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return response{code: e.Number, message: e.Message}
+	}
+	return response{code: codeLost, message: err.Error()}
+}
+
+func okResponse(result sql.Result, err error) (r response) {
+	if err != nil {
+		return failure(err)
+	}
+	r.affected, _ = result.RowsAffected() // the driver has both values
+	r.id, _ = result.LastInsertId()
+	return r
+}
+
+func rowsResponse(rows *sql.Rows, err error) response {
+	if err != nil {
+		return failure(err)
+	}
+	defer rows.Close()
+	columns, err := rows.Columns()
+	if err != nil {
+		return failure(err)
+	}
+	r := response{rows: [][]string{}}
+	for rows.Next() {
+		row := make([]string, len(columns))
+		targets := make([]any, len(columns))
+		for i := range row {
+			targets[i] = (*cell)(&row[i])
+		}
+		if err := rows.Scan(targets...); err != nil {
+			return failure(err)
+		}
+		r.rows = append(r.rows, row)
+	}
+	if err := rows.Err(); err != nil {
+		return failure(err)
+	}
+	return r
+}
+
+// cell is a value as text.
+type cell string
+
+// Scan implements sql.Scanner.
+func (c *cell) Scan(value any) error {
+	switch v := value.(type) {
+	case nil:
+		*c = "NULL"
+	case []byte:
+		*c = cell(v)
+	default:
+		*c = cell(fmt.Sprint(v))
+	}
+	return nil
+}
+
+func (r response) closed() bool { return r.code == codeLost || r.code == codeShutdown }
+
+// deadlocked reports whether InnoDB has rolled the transaction back.
+func (r response) deadlocked() bool {
+	return r.code == codeDeadlock && r.message == "Deadlock found when trying to get lock; try restarting transaction"
+}
+
+// rolledBack reports whether the proxy has rolled the transaction back.
+func (r response) rolledBack() bool { return r.code == codeDeadlock && !r.deadlocked() }
+
+func (r response) lostValue() bool {
+	return r.code == codeUnknown && strings.Contains(r.message, "[lost_value]")
+}
+
+// committedWithoutResult reports whether the proxy knows only that the statement has committed.
+func (r response) committedWithoutResult() bool {
+	return (r.code == codeUnknown && strings.Contains(r.message, "not repeat")) ||
+		(r.code == codeShutdown && strings.Contains(r.message, "the statement had committed"))
+}
+
+var reasonPattern = regexp.MustCompile(`\[\w+\]`)
+
+// kind returns an error's code, and the reason that the proxy has given.
+func (r response) kind() string { return fmt.Sprint(r.code, reasonPattern.FindString(r.message)) }
+
+func (r response) String() string {
+	switch {
+	case r.code != 0:
+		return fmt.Sprintf("error %d: %s", r.code, r.message)
+	case r.rows != nil:
+		return fmt.Sprint(r.rows)
+	case r.id != 0:
+		return fmt.Sprintf("OK, %d rows, ID %d", r.affected, r.id)
+	}
+	return fmt.Sprintf("OK, %d rows", r.affected)
+}
