@@ -13,6 +13,9 @@ type generator struct {
 	// Statements mostly write the target, and take their inputs from the source. Both can be the same table.
 	target, source *table
 	hot            int // the row that most statements use
+	// With divided work, transactions write the target without reading first, while rivals change the source.
+	// Few responses then show a conflict.
+	divided bool
 	features
 	lastTag, lastTransaction int
 	lastInsertIDReads        int // in the current session
@@ -28,6 +31,7 @@ func Generate(random *rand.Rand, defaults Defaults) *Schedule {
 		times: g.chance(35), variables: g.chance(20), locks: g.chance(12), log: g.chance(14),
 		view: g.chance(12), reader: g.chance(15), writer: g.chance(10), procedure: g.chance(12),
 	}
+	g.divided = g.chance(25)
 	g.hot = pick(g, initialRows...)
 	g.chooseTables()
 	var scripts [][]step
@@ -69,7 +73,7 @@ func (g *generator) session(index int) (script []step) {
 		plan.settings = append(plan.settings, "SET autocommit = 0")
 	}
 	for range pick(g, 1, 1, 2) {
-		if index == 0 || implicit || g.chance(40) {
+		if index == 0 || implicit || (!g.divided && g.chance(40)) {
 			script = append(script, g.withLock(g.transaction(level, implicit))...)
 		} else {
 			script = append(script, g.withLock(g.autocommitted())...)
@@ -94,7 +98,9 @@ func (g *generator) session(index int) (script []step) {
 
 func (g *generator) autocommitted() (steps []step) {
 	for range 2 + g.IntN(3) {
-		if g.chance(45) {
+		if g.divided {
+			steps = append(steps, pick(g, g.updateByID, g.updateByID, g.update, g.insert)(g.source))
+		} else if g.chance(45) {
 			steps = append(steps, g.updateByID(pick(g, g.source, g.source, g.target)))
 		} else {
 			steps = append(steps, g.statement())
@@ -105,6 +111,9 @@ func (g *generator) autocommitted() (steps []step) {
 
 func (g *generator) transaction(level string, implicit bool) (steps []step) {
 	body := pick(g, g.mixedBody, g.mixedBody, g.mixedBody, g.mixedBody, g.mixedBody, g.createWithChildren, g.readThenSave)()
+	if g.divided {
+		body = g.writeThenRead()
+	}
 	if g.chance(15) {
 		level = g.isolation()
 		steps = append(steps, step{sql: "SET " + isolationClause(level)})
@@ -127,6 +136,13 @@ func (g *generator) transaction(level string, implicit bool) (steps []step) {
 		steps[i].isolation = level
 	}
 	return steps
+}
+
+func (g *generator) writeThenRead() (steps []step) {
+	for range 1 + g.IntN(2) {
+		steps = append(steps, pick(g, g.insert, g.insert, g.insert, g.updateByID, g.update, g.derivedWrite, g.derivedWrite)(g.target))
+	}
+	return append(steps, pick(g, g.read, g.readAll, g.lock)(pick(g, g.source, g.target)))
 }
 
 func (g *generator) mixedBody() (steps []step) {

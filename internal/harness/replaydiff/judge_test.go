@@ -83,10 +83,10 @@ func TestJudge(t *testing.T) {
 }
 
 func TestDeadlockIsNoLockWait(t *testing.T) {
-	if got := sortWaiters([][]string{{"1", "a", "c"}, {"2", "b", "a"}}); !reflect.DeepEqual(got, []string{"2", "1"}) {
+	if got := sortWaiters([][]string{{"a", "c"}, {"b", "a"}}); !reflect.DeepEqual(got, []string{"b", "a"}) {
 		t.Errorf("a chain has the waiters %v", got)
 	}
-	if got := sortWaiters([][]string{{"1", "a", "b"}, {"2", "b", "a"}}); len(got) > 0 {
+	if got := sortWaiters([][]string{{"a", "b"}, {"b", "a"}}); len(got) > 0 {
 		t.Errorf("a deadlock has the waiters %v", got)
 	}
 }

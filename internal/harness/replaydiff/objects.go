@@ -34,7 +34,7 @@ type table struct {
 func (g *generator) chooseTables() {
 	g.target = g.newTable("$_a", idRange)
 	g.source = g.target
-	if g.chance(55) {
+	if g.chance(45) || (g.divided && g.chance(70)) {
 		g.source = g.newTable("$_b", 2*idRange)
 	}
 }
@@ -88,7 +88,7 @@ func (g *generator) defineTable(t *table, constraint string) {
 }
 
 func (g *generator) defineTriggers() {
-	if g.source != g.target && g.chance(35) {
+	if g.source != g.target && g.chance(45) {
 		body := pick(g,
 			"BEGIN DECLARE x INT; SELECT MAX(v) INTO x FROM $_b WHERE id = %d; SET NEW.v = NEW.v + COALESCE(x, 0); END",
 			"BEGIN DECLARE x INT; SELECT SUM(v) INTO x FROM $_b WHERE id <= %d; SET NEW.v = x; END",

@@ -75,7 +75,7 @@ func (r *Result) refusals() (victims map[int]bool, refusals map[int]response) {
 		first := e == r.next(st.session) && !e.probed
 		switch {
 		case e.committedWithoutResult():
-		case first && (e.closed() || (e.rolledBack() && (p.open || p.waiting))):
+		case first && (e.closed() || (e.rolledBack() && (p.open || p.waiting || p.deadlocked))):
 			victims[st.session] = true
 			refusals[e.step] = e.response
 		case e.ended >= r.fault && st.readsLastInsertID() && (e.lostValue() || e.rolledBack()):
@@ -178,7 +178,17 @@ func (m *imitation) resume(ctx context.Context, interrupted []*event, order []in
 
 // interrupt kills the waiting statements among the given steps, and returns them.
 func (m *imitation) interrupt(ctx context.Context, steps []int) (interrupted []*event, err error) {
-	for _, id := range m.waiting {
+	if len(m.running()) == 0 || len(steps) == 0 {
+		return nil, nil
+	}
+	for _, waiter := range m.waiting {
+		id, err := m.connectionOf(ctx, waiter)
+		if errors.Is(err, sql.ErrNoRows) { // its transaction has ended
+			continue
+		}
+		if err != nil {
+			return nil, fmt.Errorf("find a waiting connection: %w", err)
+		}
 		s := m.sessions[m.connections[id]]
 		e := s.running
 		if e == nil || !slices.Contains(steps, e.step) {

@@ -49,7 +49,12 @@ type Result struct {
 }
 
 // position is the state of a session at the fault.
-type position struct{ open, wrote, waiting bool }
+type position struct {
+	open, wrote, waiting bool
+	// deadlocked means that the last response has rolled a transaction back. An error has no status flags, so the
+	// proxy may report that rollback again.
+	deadlocked bool
+}
 
 // next returns a session's first response since the fault, or nil.
 func (r *Result) next(session int) *event {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -16,7 +17,8 @@ type session struct {
 
 	running     *event
 	transaction []*event // the finished statements of the open transaction
-	aborted     int      // the last transaction that got error 1213
+	aborted     []int    // the transactions that got error 1213
+	deadlocked  bool     // the last response was a deadlock
 	reported    int64
 	closed      bool
 }
@@ -73,11 +75,12 @@ func (s *session) send(ctx context.Context, st step, e *event) response {
 // record updates the session's state after a response.
 func (s *session) record(st step, e *event) {
 	s.closed = e.closed()
+	s.deadlocked = e.deadlocked() && st.transaction != 0
 	if e.id != 0 {
 		s.reported = e.id
 	}
 	if e.code == codeDeadlock {
-		s.aborted = st.transaction
+		s.aborted = append(s.aborted, st.transaction)
 	}
 	if st.transaction == 0 || st.ends || e.code == codeDeadlock {
 		s.transaction = nil
@@ -88,7 +91,7 @@ func (s *session) record(st step, e *event) {
 }
 
 func (s *session) omits(st step) bool {
-	return s.closed || (st.transaction != 0 && st.transaction == s.aborted)
+	return s.closed || (st.transaction != 0 && slices.Contains(s.aborted, st.transaction))
 }
 
 func (s *session) close() {

@@ -248,8 +248,12 @@ func (g *generator) useLastInsertID(t *table) step {
 // createWithChildren returns what GORM sends to create a row with its associations.
 func (g *generator) createWithChildren() []step {
 	parent := g.insertRows(g.source, insertion{verb: "INSERT", rows: 1, parent: g.id(g.source)})
+	id := reportedID
+	if !g.source.auto {
+		id = parent.args[len(parent.args)-1]
+	}
 	rows := 1 + g.IntN(3)
-	children := g.insertRows(g.target, insertion{verb: "INSERT", rows: rows, parent: reportedID})
+	children := g.insertRows(g.target, insertion{verb: "INSERT", rows: rows, parent: id})
 	children.sql += " ON DUPLICATE KEY UPDATE parent = VALUES(parent)"
 	children.consecutive = rows
 	reload := pick(g, newStep(plainRead, "SELECT * FROM $_a WHERE id = ", reportedID), g.useLastInsertID(g.source))

@@ -51,7 +51,8 @@ func NewTally() *Tally {
 }
 
 // Add counts a result. With nodeLost, it leaves out the clients of the old master's node.
-func (t *Tally) Add(r *Result, class Class, nodeLost bool) {
+// It returns a description of each other session that was closed.
+func (t *Tally) Add(r *Result, class Class, nodeLost bool) (closed []string) {
 	t.schedules++
 	t.classes[string(class)]++
 	survives := func(session int) bool { return !nodeLost || r.schedule.sessions[session].Node != 0 }
@@ -66,12 +67,16 @@ func (t *Tally) Add(r *Result, class Class, nodeLost bool) {
 	for _, e := range r.events {
 		switch {
 		case e.code == 0 || e.rolledBack() || !survives(r.schedule.steps[e.step].session):
-		case e.closed() || e.code == codeUnknown:
+		case e.closed():
+			closed = append(closed, fmt.Sprintf("%s -> %s", r.schedule.steps[e.step].sql, r.describe(e)))
+			fallthrough
+		case e.code == codeUnknown:
 			t.proxyErrors[e.kind()+":"]++
 		default:
 			t.serverErrors[e.kind()+":"]++
 		}
 	}
+	return closed
 }
 
 func (t *Tally) String() string {

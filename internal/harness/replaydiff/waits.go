@@ -6,20 +6,22 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
-// Both queries return a waiting connection, its transaction, and the transaction that it waits for.
+// Both queries return a waiter, and the one that it waits for. A waiter is a transaction ID, or for a named lock,
+// the prefix "-" and a connection ID.
 // A request for a named lock remains pending until its thread wakes up, so it counts only while there is a holder.
 const (
-	rowLockWaits = `SELECT processlist_id, requesting_engine_transaction_id, blocking_engine_transaction_id
+	rowLockWaits = `SELECT requesting_engine_transaction_id, blocking_engine_transaction_id
 		FROM performance_schema.data_lock_waits STRAIGHT_JOIN performance_schema.threads ON thread_id = requesting_thread_id
 		WHERE processlist_db = '$'`
-	namedLockWaits = ` UNION ALL SELECT processlist_id, 1, 0
+	namedLockWaits = ` UNION ALL SELECT CONCAT('-', processlist_id), 0
 		FROM performance_schema.metadata_locks STRAIGHT_JOIN performance_schema.threads ON thread_id = owner_thread_id
 		WHERE object_type = 'USER LEVEL LOCK' AND object_name = '$' AND lock_status = 'PENDING' AND IS_USED_LOCK('$') <> processlist_id`
 )
 
-// waiters returns the IDs of the run's connections that wait for a lock, each before those that it waits for.
+// waiters returns the run's waiters, each before those that it waits for.
 // It omits the members of a deadlock, which the server is about to resolve.
 func (r *Run) waiters(ctx context.Context) ([]string, error) {
 	query := rowLockWaits
@@ -33,21 +35,33 @@ func (r *Run) waiters(ctx context.Context) ([]string, error) {
 	return sortWaiters(waits.rows), nil
 }
 
-func sortWaiters(waits [][]string) (connections []string) {
-	const connection, requester, blocker = 0, 1, 2
+func sortWaiters(waits [][]string) (waiters []string) {
+	const requester, blocker = 0, 1
 	for {
 		last := map[string]bool{}
 		for _, w := range waits {
 			if !slices.ContainsFunc(waits, func(other []string) bool { return other[blocker] == w[requester] }) {
-				last[w[connection]] = true
+				last[w[requester]] = true
 			}
 		}
 		if len(last) == 0 {
-			return connections
+			return waiters
 		}
-		connections = append(connections, slices.Sorted(maps.Keys(last))...)
-		waits = slices.DeleteFunc(waits, func(w []string) bool { return last[w[connection]] })
+		waiters = append(waiters, slices.Sorted(maps.Keys(last))...)
+		waits = slices.DeleteFunc(waits, func(w []string) bool { return last[w[requester]] })
 	}
+}
+
+// connectionOf returns the connection ID of a waiter. It uses a table lock, because the Performance Schema attributes
+// a row lock to the thread that has last moved its record.
+func (r *Run) connectionOf(ctx context.Context, waiter string) (id string, err error) {
+	if id, ok := strings.CutPrefix(waiter, "-"); ok {
+		return id, nil
+	}
+	const query = `SELECT processlist_id FROM performance_schema.data_locks JOIN performance_schema.threads USING (thread_id)
+		WHERE lock_type = 'TABLE' AND engine_transaction_id = `
+	err = r.server.QueryRowContext(ctx, query+waiter).Scan(&id)
+	return id, err
 }
 
 // SuspendPurge keeps a server from purging deleted rows until resume is called. The extent of gap locks depends on

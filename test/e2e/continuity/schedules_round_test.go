@@ -236,7 +236,9 @@ func (r *round) judge() {
 func (r *round) verdicts() (list []replaydiff.Verdict) {
 	for _, c := range r.cases {
 		v := c.verdict
-		r.tally.Add(&c.Result, v.Class, r.nodeLost)
+		for _, text := range r.tally.Add(&c.Result, v.Class, r.nodeLost) {
+			r.t.Logf("closed session: seed %d, schedule %d: %s", r.seed, c.number, text)
+		}
 		var exceptions exception.Set
 		exceptions.AddIf(v.Class == replaydiff.Unstable, exception.UnstableSchedule)
 		r.exceptions.Count(exception.Schedule, exceptions...)
