@@ -70,6 +70,8 @@ type Announcement struct {
 	CatchingUp bool `json:"arriving,omitempty"`
 	// Clock is the time of day on the sender's machine. Older releases omit it.
 	Clock time.Time `json:"clock,omitzero"`
+	// ClockLeads says how far each node's clock is at least ahead of the sender's. Releases before 1.3 omit it.
+	ClockLeads map[paxos.NodeID]time.Duration `json:"clock_leads_ns,omitempty"`
 	// Cluster is the ID of the sender's cluster.
 	Cluster string `json:"cluster"`
 	// Features lists what the sender supports. Add no more flags for that purpose; see DeclareFeature.
@@ -254,8 +256,9 @@ func (p *Peers) announceOnce(seq uint64) {
 	a.Seq = seq
 	a.Cluster = cluster
 	a.Features = Features()
-	a.Clock = time.Now().UTC()
 	a.Connected = p.connected()
+	a.ClockLeads = p.leads.of(p.others()...)
+	a.Clock = time.Now().UTC()
 	p.own.Store(&a)
 	b, err := a.encode()
 	if err != nil {
@@ -271,6 +274,7 @@ func (p *Peers) announceOnce(seq uint64) {
 
 // HandleApp receives announcements from the transport.
 func (p *Peers) HandleApp(from paxos.NodeID, payload []byte) {
+	arrived := time.Now()
 	a, err := decodeAnnouncement(payload)
 	if err != nil {
 		p.o.Logger.Warn("announcement cannot be read", telemetry.KeyMember, uint64(from), telemetry.KeyError, err)
@@ -278,6 +282,9 @@ func (p *Peers) HandleApp(from paxos.NodeID, payload []byte) {
 	}
 	if a.Cluster != p.o.Cluster() {
 		return // the announcement is for another cluster, as can happen before an init
+	}
+	if !a.Clock.IsZero() {
+		p.leads.add(from, a.Clock.Sub(arrived))
 	}
 	old, _, known := p.Get(from, time.Now())
 	if p.Put(from, a, time.Now()) && (!known || old.Electable != a.Electable || old.Deprioritized != a.Deprioritized || old.Member.Master != a.Member.Master ||

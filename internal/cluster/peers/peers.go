@@ -60,6 +60,7 @@ type Peers struct {
 	own         atomic.Pointer[Announcement] // this node's last announcement
 	readServers atomic.Pointer[readServerList]
 	clocks      atomic.Pointer[clockComparison]
+	leads       clockLeads
 }
 
 // New returns the peers of a node. Register handlers with Handle, then call Announce.
