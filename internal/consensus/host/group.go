@@ -46,10 +46,11 @@ type Group struct {
 
 	coalescer coalescer
 
-	view   atomic.Pointer[View]
-	lease  atomic.Int64 // when this member's own lease ends; 0 if it has no lease
-	barred atomic.Int64 // when this member may take part in elections again; see paxos.Core.BarredUntil
-	chosen atomic.Uint64
+	view     atomic.Pointer[View]
+	lease    atomic.Int64 // when this member's own lease ends; 0 if it has no lease
+	barred   atomic.Int64 // when this member may take part in elections again; see paxos.Core.BarredUntil
+	chosen   atomic.Uint64
+	received received
 
 	chosenAdvanced notify.Broadcast
 	viewChanged    notify.Broadcast
@@ -331,6 +332,7 @@ func (g *Group) publish(out *replica.Output) {
 		g.chosen.Store(uint64(out.Chosen[n-1].Instance))
 		g.chosenAdvanced.Send()
 	}
+	g.received.advance(g.rep.Core())
 	g.publishView(out.Leadership, nil, nil)
 }
 
