@@ -291,6 +291,8 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
 	a.programs = newPrograms(a)
 	po.Programs = a.programs
+	a.claims.Index = newChangeIndex(a)
+	a.claims.Group, a.claims.Sessions = a.group, a.db.Sessions
 	po.Recovery = a.claims
 	po.Guard = a.inputs
 	po.Split = splitOptions(a, reads)

@@ -141,6 +141,7 @@ func (a *Agent) start() {
 		)
 		t.start(
 			a.programs.Run,
+			a.claims.Run,
 			a.staleness.Run,
 			func(ctx context.Context) { a.sessions.SkipHeldIDs(ctx, a.isFollower) },
 			a.refuseOversizedTransactions,

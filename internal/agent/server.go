@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -351,42 +350,6 @@ func (d *localServer) Fence(ctx context.Context) error {
 	})
 	defer kill.Stop()
 	return d.endWrites(ctx)
-}
-
-// readerGrace is how long sessions of the read-only port may delay MakeReadOnly.
-const readerGrace = 500 * time.Millisecond
-
-// MakeReadOnly makes the server read-only. It first kills the remaining client sessions, because
-// setting super_read_only would otherwise wait for them. The proxy has already disconnected the
-// clients of those sessions. A session that is waiting for its commit to finish is not interrupted.
-// Sessions of the read-only port continue, unless the change is delayed.
-func (d *localServer) MakeReadOnly(ctx context.Context) error {
-	d.events.Stop()
-	d.role.Lock()
-	defer d.role.Unlock()
-	if err := d.killWriters(ctx); err != nil {
-		return err
-	}
-	kill := time.AfterFunc(readerGrace, func() { _, _ = d.Sessions.KillClients(ctx) }) // after a failure, endWrites times out
-	defer kill.Stop()
-	return d.endWrites(ctx)
-}
-
-// killWriters kills all client sessions except the harmless readers, and those whose named locks must not pass to a
-// rival while the server is writable.
-func (d *localServer) killWriters(ctx context.Context) error {
-	ids, err := d.Sessions.Clients(ctx)
-	if err != nil {
-		return fmt.Errorf("list sessions: %w", err)
-	}
-	if d.harmlessReaders != nil {
-		spared := d.harmlessReaders()
-		for _, id := range d.lockHolders() {
-			spared[uint64(id)] = true
-		}
-		ids = slices.DeleteFunc(ids, func(id uint64) bool { return spared[id] })
-	}
-	return d.Sessions.EndAll(ctx, ids)
 }
 
 // renewSource changes the password with which the server replicates. The caller holds d.role.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/proxy/changes"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
@@ -30,6 +31,18 @@ func newPrograms(a *Agent) *programs.Catalog {
 	})
 	a.journal.Statements.Subscribe(c)
 	return c
+}
+
+// newChangeIndex returns the proxy's index of changed tables.
+func newChangeIndex(a *Agent) *changes.Index {
+	index := changes.New(func(ctx context.Context) (map[string][]string, error) {
+		if err := a.db.AwaitExecuted(ctx, a.journal.Executed().String()); err != nil {
+			return nil, err
+		}
+		return a.db.Tables.Cascades(ctx) // whether the master logs them can differ from this server's setting
+	})
+	a.journal.OnTransaction(index.Record)
+	return index
 }
 
 // awaitAcknowledged waits until the journal has all transactions that were acknowledged before the call.

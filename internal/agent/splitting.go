@@ -8,7 +8,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/proxy/changes"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -35,7 +34,7 @@ type readerList struct {
 
 // splitOptions returns the proxy's options for read/write splitting. Every node gets the options
 // for executing reads that another node's splitting port sends. A node with its own splitting port
-// (listen.split) also gets an index of changed tables.
+// (listen.split) also gets the index of changed tables.
 func splitOptions(a *Agent, reads *freshness.Reads) proxy.SplitOptions {
 	c := &splitCluster{agent: a, reads: reads, Confirmer: &freshness.Confirmer{
 		Chosen: func() uint64 { return uint64(a.group.Chosen()) },
@@ -48,14 +47,7 @@ func splitOptions(a *Agent, reads *freshness.Reads) proxy.SplitOptions {
 	if a.cfg.Listen.Split == "" {
 		return proxy.SplitOptions{Cluster: c}
 	}
-	index := changes.New(func(ctx context.Context) (map[string][]string, error) {
-		if err := a.db.AwaitExecuted(ctx, a.journal.Executed().String()); err != nil {
-			return nil, err
-		}
-		return a.db.Tables.Cascades(ctx) // whether the master logs them can differ from this server's setting
-	})
-	a.journal.OnTransaction(index.Record)
-	return proxy.SplitOptions{Cluster: c, Changes: index, Catalog: a.programs}
+	return proxy.SplitOptions{Cluster: c, Changes: a.claims.Index, Catalog: a.programs}
 }
 
 // confirmCommitted waits, on the master, until its server has committed the log through a position.

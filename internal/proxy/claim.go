@@ -18,42 +18,59 @@ import (
 type claim struct {
 	locks, transaction bool
 	// These fields identify the connection that has held them. The position is 0 if nothing may be claimed.
-	position   uint64
-	connection uint32
-	killed     bool // a KILL may have ended that connection
+	position    uint64
+	connection  uint32
+	killed      bool          // a KILL may have ended that connection
+	clockOffset time.Duration // how far its server's clock was ahead of this node's
 	// releasing is set until the client has learned of the release of a lock that was not reclaimed.
 	releasing bool
 }
 
-func (c *claim) pending() bool { return c.locks || c.transaction }
+func (c claim) pending() bool { return c.locks || c.transaction }
 
 // claimInterval is how often AwaitClaims checks the sessions.
 const claimInterval = 2 * time.Millisecond
 
 // AwaitClaims returns when no session of this node has a claim from before the given epoch, or when ctx ends.
 func (p *Proxy) AwaitClaims(ctx context.Context, epoch uint64) {
+	p.awaitSessions(ctx.Done(), func(s *session) bool { return s.hurryClaim(epoch).pending() })
+}
+
+// awaitSessions returns when each session has once been found not to be pending, or when the channel is closed.
+func (p *Proxy) awaitSessions(canceled <-chan struct{}, pending func(*session) bool) {
 	for sessions := p.rw.all(); ; {
-		sessions = slices.DeleteFunc(sessions, func(s *session) bool { return !s.hurryClaim(epoch) })
-		if len(sessions) == 0 || !await(nil, ctx.Done(), claimInterval) {
+		sessions = slices.DeleteFunc(sessions, func(s *session) bool { return !pending(s) })
+		if len(sessions) == 0 || !await(nil, canceled, claimInterval) {
 			return
 		}
 	}
 }
 
-// hurryClaim reports whether the session has a claim from before the given epoch. Such a session stops waiting for
+// hurryClaim returns the session's claim from before the given epoch, if it has one. Such a session stops waiting for
 // the old master.
-func (s *session) hurryClaim(epoch uint64) bool {
+func (s *session) hurryClaim(epoch uint64) claim {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := &s.migration
 	if !m.claim.pending() || s.ending != nil {
-		return false
-	}
-	if m.stage != attached {
-		return true
+		return claim{}
 	}
 	position, _ := s.masterPosition()
-	return position != 0 && position < epoch && m.evict("another node is the master now")
+	if m.stage != attached || (position != 0 && position < epoch && m.evict("another node is the master now")) {
+		return m.claim
+	}
+	return claim{}
+}
+
+// recordClaim identifies the connection that the session is losing. The caller holds mu.
+func (m *migration) recordClaim(position uint64) {
+	s, c := m.s, &m.claim
+	c.position, c.connection = position, s.handshake.Greeting.Connection
+	c.killed = s.kill.mayHaveEnded()
+	c.clockOffset = 0
+	if recovery := s.port.proxy.opt.Recovery; recovery != nil && c.transaction && s.target.Kind == RouteRemote {
+		c.clockOffset = recovery.ClockOffset(s.target.Addr)
+	}
 }
 
 // errClaimFailed means that the session can continue without its transaction, but only on another connection.
@@ -68,30 +85,33 @@ func (m *migration) restoreAndClaim() error {
 	m.claim.transaction = replay != nil && !s.stages.replay.transcript.Empty()
 	claims := m.claim.pending()
 	s.mu.Unlock()
-	var offset time.Duration
-	confirm := func() error { return nil }
+	var epoch uint64
 	if claims {
-		epoch, err := m.claimedEpoch()
-		if err == nil {
-			offset, err = d.stepClaim(epoch, false)
-		}
-		if err != nil {
+		var err error
+		if epoch, err = m.beginClaim(); err != nil {
 			return m.restoreUnclaimed(err)
 		}
-		confirm = func() error {
-			_, err := d.stepClaim(epoch, true)
-			return err
-		}
 	}
-	if replay != nil {
-		return s.stages.replay.run(s, replay, offset, confirm)
+	if replay == nil {
+		return m.restoreWithLocks(d.state.Restore, epoch, true)
 	}
-	err := d.state.Restore(d)
+	if err := m.restoreWithLocks(replay.Restore, epoch, false); err != nil {
+		s.stages.replay.giveUp(s, state.ReplayLate) // any other cause recurs on the next connection, and ends the session
+		return errClaimFailed
+	}
+	return s.stages.replay.run(s, replay, epoch)
+}
+
+// restoreWithLocks restores the session and its named locks. The master confirms those at once, so that they do not
+// depend on the replay that may follow.
+func (m *migration) restoreWithLocks(restore func(state.Conn) error, epoch uint64, finishes bool) error {
+	d := &m.s.dispatcher
+	if err := restore(d); err != nil || !d.state.HasNamedLocks() {
+		return err
+	}
+	err := m.reclaimLocks()
 	if err == nil {
-		err = m.reclaimLocks()
-	}
-	if err == nil {
-		err = confirm()
+		err = d.stepClaim(epoch, finishes)
 	}
 	if errors.Is(err, state.ReplayLate) {
 		return d.state.LockLost(lateForLocks)
@@ -115,8 +135,8 @@ func (m *migration) restoreUnclaimed(err error) error {
 	return d.state.Restore(d)
 }
 
-// claimedEpoch returns the only epoch in which the session can make its claim.
-func (m *migration) claimedEpoch() (uint64, error) {
+// beginClaim begins the claim in the only epoch in which the session can make it, and returns that epoch.
+func (m *migration) beginClaim() (uint64, error) {
 	s := m.s
 	s.mu.Lock()
 	c := m.claim
@@ -136,7 +156,7 @@ func (m *migration) claimedEpoch() (uint64, error) {
 	if err != nil {
 		return 0, state.ReplayLate
 	}
-	return epoch, nil
+	return epoch, s.dispatcher.stepClaim(epoch, false)
 }
 
 func (p *Proxy) supportsClaims() bool { return p.opt.Recovery != nil && p.opt.Recovery.Supported() }
@@ -150,41 +170,40 @@ func (m *migration) checkState() error {
 	return st.Check()
 }
 
-// stepClaim begins or finishes a claim on the master. It returns how far the master's clock is certainly ahead of
-// this node's, or state.ReplayLate.
-func (d *dispatcher) stepClaim(epoch uint64, finished bool) (offset time.Duration, err error) {
+// stepClaim begins, continues or finishes a claim on the master. It returns state.ReplayLate if the phase has ended.
+// The epoch is 0 if the session needs no claim.
+func (d *dispatcher) stepClaim(epoch uint64, finished bool) error {
+	if epoch == 0 {
+		return nil
+	}
 	if !d.s.viaMember {
 		if !d.s.stepClaim(epoch, finished) {
-			return 0, state.ReplayLate
+			return state.ReplayLate
 		}
-		return 0, nil
+		return nil
 	}
 	payload := binary.BigEndian.AppendUint64([]byte{protocol.ComClaim, 0}, epoch)
 	if finished {
 		payload[1] = 1
 	}
-	sent := time.Now()
 	r, err := d.roundTrip(payload, nil)
-	if err != nil {
-		return 0, err
+	if err == nil && r.Err != nil {
+		return state.ReplayLate
 	}
-	if r.Err != nil {
-		return 0, state.ReplayLate
+	return err
+}
+
+// interruptedCommand returns the command that the old server has not answered, or nil.
+func (m *migration) interruptedCommand() *state.Command {
+	if m.interrupted == nil {
+		return nil
 	}
-	clock := time.UnixMicro(int64(r.Result.AffectedRows))
-	return min(max(0, time.Until(clock)), clock.Sub(sent)), nil
+	return &m.s.dispatcher.command
 }
 
 func (m *migration) reclaimLocks() error {
 	s, d := m.s, &m.s.dispatcher
-	if !d.state.HasNamedLocks() {
-		return nil
-	}
-	var interrupted *state.Command
-	if m.interrupted != nil {
-		interrupted = &d.command
-	}
-	released, err := d.state.ReclaimLocks(d, interrupted, s.port.proxy.opt.Programs)
+	released, err := d.state.ReclaimLocks(d, m.interruptedCommand(), s.port.proxy.opt.Programs)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m.claim.releasing = released

@@ -179,8 +179,7 @@ func (m *migration) detachFromLost() bool {
 	s.dispatcher.countLostServer()
 	m.epoch = position
 	if m.stage == attached {
-		m.claim.position, m.claim.connection = position, s.handshake.Greeting.Connection
-		m.claim.killed = s.kill.mayHaveEnded()
+		m.recordClaim(position)
 	}
 	m.detach()
 	return true

@@ -3,12 +3,14 @@ package proxy
 import (
 	"context"
 	"encoding/binary"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 // A new master begins with a recovery phase. It admits only the sessions that claim the named locks and the
@@ -20,6 +22,16 @@ import (
 type Recovery interface {
 	// Supported reports whether all members take part.
 	Supported() bool
+	// KeepsRowLocks reports whether all members keep the locks of open transactions until they have stopped writing.
+	KeepsRowLocks() bool
+	state.Changes
+	// Received returns the newest log position that this node has received from the leader. It must be cheap.
+	Received() uint64
+	// ClockOffset returns how far the clock of the member at an address is ahead of this node's. It must not block.
+	ClockOffset(addr string) time.Duration
+	// LockWaiters returns the local server's connections that wait for a row lock. It is subject to the cache that
+	// Busy describes.
+	LockWaiters(ctx context.Context) ([]uint64, error)
 	// Revoke records in the log that the given connections of the local server can make no claim.
 	Revoke(ctx context.Context, connections []uint32) error
 	// Successor waits for the end of the epoch that contains a log position, and returns the next epoch. It fails
@@ -42,7 +54,7 @@ type recoveryPhase struct {
 	over  chan struct{}
 
 	mu        sync.Mutex
-	claimants map[*session]bool // those whose claim is under way; nil after the phase
+	claimants map[*session]time.Time // the last step of each claim that is under way; nil after the phase
 	progress  time.Time
 }
 
@@ -51,7 +63,7 @@ func (p *Proxy) BeginEpoch(epoch uint64) {
 	if p.opt.Recovery == nil || p.epoch.Swap(epoch) == epoch {
 		return
 	}
-	phase := &recoveryPhase{epoch: epoch, over: make(chan struct{}), claimants: map[*session]bool{}}
+	phase := &recoveryPhase{epoch: epoch, over: make(chan struct{}), claimants: map[*session]time.Time{}}
 	p.phase.Store(phase)
 	go p.runPhase(phase)
 }
@@ -67,6 +79,7 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 		p.AwaitClaims(ctx, phase.epoch)
 		members.Wait()
 	}()
+	go p.interruptBlockedClaims(ctx, phase)
 	for wait := p.opt.RecoveryTime; await(nil, ctx.Done(), wait) && !phase.stalls(p.opt.RecoveryTime); {
 		wait = recoveryStep
 	}
@@ -79,11 +92,42 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 	for s := range late { // they may be waiting for a lock, while they hold others
 		s.mu.Lock()
 		if s.stages.claiming.Load() == phase {
-			s.startKill(false)
+			s.startKill(true)
 		}
 		s.mu.Unlock()
 	}
 	p.log.Info("recovery phase ended", "took", time.Since(began).String(), "late", len(late))
+}
+
+// interruptBlockedClaims ends the replayed statements that wait for a row lock. Its holder is another claimant, which
+// keeps it beyond the phase unless its own replay has just failed.
+func (p *Proxy) interruptBlockedClaims(ctx context.Context, phase *recoveryPhase) {
+	for await(nil, ctx.Done(), busyInterval) {
+		since := time.Now().Add(-recoveryStep)
+		if len(phase.silentSince(since)) == 0 {
+			continue
+		}
+		waiters, _ := p.opt.Recovery.LockWaiters(ctx) // after a failure, the end of the phase interrupts them
+		for _, s := range phase.silentSince(since) {
+			s.mu.Lock()
+			if s.stages.claiming.Load() == phase && slices.Contains(waiters, uint64(s.handshake.Greeting.Connection)) {
+				s.startKill(true)
+			}
+			s.mu.Unlock()
+		}
+	}
+}
+
+// silentSince returns the claimants that have begun no command since the given time.
+func (r *recoveryPhase) silentSince(t time.Time) (silent []*session) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for s, last := range r.claimants {
+		if last.Before(t) {
+			silent = append(silent, s)
+		}
+	}
+	return silent
 }
 
 // stalls reports whether claims are blocked. Those that have not begun are only slow: their sessions must log in first.
@@ -101,7 +145,7 @@ func (r *recoveryPhase) note(s *session, finished bool) bool {
 		return false
 	}
 	r.progress = time.Now()
-	r.claimants[s] = true
+	r.claimants[s] = r.progress
 	if finished {
 		delete(r.claimants, s)
 	}
@@ -121,12 +165,13 @@ func (p *Proxy) AwaitRecovery(canceled <-chan struct{}) {
 var errLateClaim = failure(wire.CodeUnknown, stateGeneral, "the recovery phase has ended")
 
 // awaitRecovery is the stage that holds back the commands for the local server during a recovery phase, except
-// those of a claim.
+// those of a claim. It ends a late claim by refusing one command.
 func (d *dispatcher) awaitRecovery() result {
 	switch phase := d.s.stages.claiming.Load(); {
 	case phase == nil:
 		d.s.awaitRecovery()
 	case !phase.note(d.s, false) && protocol.HasResponse(d.payload[0]):
+		d.s.withdrawClaim()
 		return end(d.respond(wire.AppendError(nil, 1, errLateClaim)))
 	}
 	return next()
@@ -144,6 +189,7 @@ func (s *session) awaitRecovery() {
 func (s *session) stepClaim(epoch uint64, finished bool) bool {
 	phase := s.port.proxy.phase.Load()
 	if phase == nil || phase.epoch != epoch || (finished && s.stages.claiming.Load() != phase) || !phase.note(s, finished) {
+		s.withdrawClaim()
 		return false
 	}
 	if finished {
@@ -153,7 +199,7 @@ func (s *session) stepClaim(epoch uint64, finished bool) bool {
 	return true
 }
 
-// withdrawClaim is called when the session has left its server.
+// withdrawClaim is called when the session has left its server, or its claim is late.
 func (s *session) withdrawClaim() {
 	if phase := s.stages.claiming.Swap(nil); phase != nil {
 		phase.note(s, true)
@@ -163,7 +209,7 @@ func (s *session) withdrawClaim() {
 // claimSize is the length of the payload of protocol.ComClaim.
 const claimSize = 10
 
-// answerClaim responds to protocol.ComClaim.
+// answerClaim responds to protocol.ComClaim. Members of release 1.2 take their time from the response.
 func (d *dispatcher) answerClaim() error {
 	s := d.s
 	if !s.stepClaim(binary.BigEndian.Uint64(d.payload[2:]), d.payload[1] == 1) {

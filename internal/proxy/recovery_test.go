@@ -13,6 +13,8 @@ type slowMembers struct{ Recovery }
 
 func (slowMembers) AwaitMembers(ctx context.Context, _ uint64) { <-ctx.Done() }
 
+func (slowMembers) LockWaiters(context.Context) ([]uint64, error) { return nil, nil }
+
 func TestPhaseWaitsLongerForLoginsThanForBlockedClaims(t *testing.T) {
 	const claimAt = 400 * time.Millisecond
 	for blocked, want := range map[bool]time.Duration{true: time.Second + claimAt, false: time.Second + maxRecoveryExtension} {

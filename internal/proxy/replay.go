@@ -3,10 +3,11 @@ package proxy
 import (
 	"errors"
 	"slices"
+	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/order"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -30,6 +31,10 @@ type ReplayStats struct {
 type replays struct {
 	off    atomic.Bool
 	memory atomic.Int64
+
+	mu    sync.Mutex
+	queue *order.Queue // of the newest epoch with replays
+	epoch uint64
 
 	continued, locksMoved atomic.Uint64
 	rolledBack            [len(state.ReplayFailures)]atomic.Uint64
@@ -65,10 +70,21 @@ func (r *replayState) begin(d *dispatcher) result {
 	if d.s.port.proxy.replays.off.Load() {
 		r.transcript.Discard(state.ReplayOff)
 	}
-	if r.transcript.Begin(&d.command, d.payload) {
+	if r.transcript.Begin(&d.command, d.payload, d.s.logPositions()) {
 		d.requestPackets(r)
 	}
 	return next()
+}
+
+func (s *session) logPositions() state.LogPositions {
+	recovery := s.port.proxy.opt.Recovery
+	if recovery == nil {
+		return state.LogPositions{}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	position, _ := s.masterPosition()
+	return state.LogPositions{Chosen: max(position, s.port.chosen(true)), Received: recovery.Received()}
 }
 
 func (r *replayState) packets(b []byte) { r.transcript.Packets(b) }
@@ -143,7 +159,7 @@ func (r *replayState) plan(s *session) *state.Replay {
 	case i != nil && d.command.Analysis.Kind() == statement.Rollback: // the client loses nothing
 		r.discard(s, why)
 		return nil
-	case p.replays.off.Load() || !p.supportsClaims():
+	case p.replays.off.Load() || !p.supportsClaims() || (!r.transcript.Empty() && !p.opt.Recovery.KeepsRowLocks()):
 		why = state.ReplayOff
 	case i == nil || (!i.killed(s) && repeatable(d) && !i.causedLoss(p)):
 		replay, why = d.state.PlanReplay(&r.transcript, p.opt.Programs)
@@ -154,33 +170,56 @@ func (r *replayState) plan(s *session) *state.Replay {
 	return replay
 }
 
-// run restores the session and replays its transaction. It returns errClaimFailed if only the transaction is lost.
-func (r *replayState) run(s *session, replay *state.Replay, offset time.Duration, confirm func() error) error {
-	d := &s.dispatcher
-	err := replay.Restore(d)
+// run replays the transaction in the restored session, and ends the claim. It returns errClaimFailed if the
+// transaction is lost, and the session needs another connection.
+func (r *replayState) run(s *session, replay *state.Replay, epoch uint64) error {
+	d, p := &s.dispatcher, s.port.proxy
+	err := replay.CheckInputs(p.opt.Recovery, s.migration.interruptedCommand(), p.opt.Programs)
 	if err == nil {
-		err = s.migration.reclaimLocks()
+		err = replay.Run(d, state.Claim{
+			Offset:  s.migration.claim.clockOffset,
+			Join:    func(statements []order.Statement) []*order.Turn { return p.replayQueue(epoch).Join(s, statements) },
+			Confirm: func() error { return d.stepClaim(epoch, true) },
+		})
 	}
 	if err == nil {
-		err = replay.Run(d, offset, confirm)
+		p.replays.continued.Add(1)
+		if !r.transcript.Empty() {
+			r.discard(s, state.ReplayRepeated)
+		}
+		return nil
 	}
-	why, failed := errors.AsType[state.ReplayFailure](err)
+	p.log.Debug("transaction not replayed", "client", s.addr(), "err", err)
+	why, known := errors.AsType[state.ReplayFailure](err)
+	usable := known && replay.RollBack(d)
 	switch {
-	case err == nil && r.transcript.Empty():
-		s.port.proxy.replays.continued.Add(1)
-		return nil
-	case err == nil:
-		s.port.proxy.replays.continued.Add(1)
-		r.discard(s, state.ReplayRepeated)
-		return nil
-	case errors.Is(err, errDetached), confirm() != nil:
+	case d.stepClaim(epoch, true) != nil:
 		why = state.ReplayLate
-	case !failed:
+	case !known:
 		why = state.ReplayStatement
 	}
-	s.port.proxy.log.Debug("transaction not replayed", "client", s.addr(), "err", err)
 	r.giveUp(s, why)
-	return errClaimFailed
+	if !usable {
+		return errClaimFailed
+	}
+	return nil
+}
+
+// replayQueue returns the order of this node's replays in an epoch. Its limits are within those of the phase.
+func (p *Proxy) replayQueue(epoch uint64) *order.Queue {
+	r := &p.replays
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.epoch == epoch {
+		return r.queue
+	}
+	queue := order.New(p.opt.RecoveryTime*3/2, p.opt.RecoveryTime/2)
+	r.queue, r.epoch = queue, epoch
+	go func() {
+		defer queue.Start()
+		p.awaitSessions(p.done, func(s *session) bool { return queue.Awaits(s) && s.hurryClaim(epoch).transaction })
+	}()
+	return queue
 }
 
 // Repeat implements state.Replayer.

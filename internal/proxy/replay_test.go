@@ -10,13 +10,16 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // claimingNodes are proxies with a recovery phase. They share one server, and simulate the log.
@@ -27,10 +30,35 @@ type claimingNodes struct {
 	serving  atomic.Uint64 // the master's node ID, or 0
 	epoch    atomic.Uint64
 	revoked  sync.Map
+	changed  sync.Map // the position of each name's last change
 	pools    []*sql.DB
 }
 
 func (n *claimingNodes) Supported() bool { return true }
+
+func (n *claimingNodes) KeepsRowLocks() bool { return true }
+
+func (n *claimingNodes) Received() uint64 { return 0 }
+
+func (n *claimingNodes) ClockOffset(string) time.Duration { return 0 }
+
+func (n *claimingNodes) LockWaiters(ctx context.Context) ([]uint64, error) {
+	return sqladmin.SessionsOf(n.DB).LockWaiters(ctx)
+}
+
+func (n *claimingNodes) Unchanged(names []statement.Name, after uint64) bool {
+	return !slices.ContainsFunc(names, func(name statement.Name) bool {
+		at, changed := n.changed.Load(name)
+		return changed && at.(uint64) > after
+	})
+}
+
+// logChange records a commit to each of the tables.
+func (n *claimingNodes) logChange(tables ...string) {
+	for _, table := range tables {
+		n.changed.Store(statement.NameOf(table), n.outcomes.Chosen())
+	}
+}
 
 func (n *claimingNodes) Revoke(_ context.Context, connections []uint32) error {
 	for _, id := range connections {
@@ -58,10 +86,26 @@ func startClaimingNodes(t *testing.T) *claimingNodes {
 	if _, err := s.DB.Exec(`
 		CREATE TABLE t.r (id INT AUTO_INCREMENT PRIMARY KEY, u INT UNIQUE, n INT, at DATETIME(6) DEFAULT NOW(6));
 		CREATE TABLE t.audited LIKE t.r;
-		CREATE TRIGGER t.audit BEFORE INSERT ON t.audited FOR EACH ROW INSERT INTO t.r () VALUES ()`); err != nil {
+		CREATE TRIGGER t.audit BEFORE INSERT ON t.audited FOR EACH ROW INSERT INTO t.r () VALUES ();
+		CREATE TABLE t.composite (id INT AUTO_INCREMENT, part INT DEFAULT 0, PRIMARY KEY (id, part));
+		CREATE TABLE t.stamped (id INT PRIMARY KEY, at DATETIME(6) DEFAULT (SYSDATE(6)));
+		CREATE TABLE t.sales (id INT PRIMARY KEY, n INT);
+		CREATE VIEW t.prices AS SELECT MIN(id) AS price FROM t.k;
+		CREATE FUNCTION t.lowest() RETURNS INT READS SQL DATA BEGIN DECLARE p INT; SELECT price INTO p FROM prices; RETURN p; END;
+		CREATE TRIGGER t.priced BEFORE INSERT ON t.sales FOR EACH ROW SET NEW.n = lowest();
+		CREATE PROCEDURE t.raise(amount INT) UPDATE r SET n = n + amount;
+		CREATE PROCEDURE t.finish() BEGIN COMMIT; START TRANSACTION; END;
+		CREATE PROCEDURE t.lenient() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; UPDATE r SET n = 1; END`); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { s.exec(t, "DROP TABLE t.r, t.audited") })
+	t.Cleanup(func() {
+		for _, object := range []string{
+			"TABLE t.r, t.audited, t.composite, t.stamped, t.sales", "VIEW t.prices", "FUNCTION t.lowest",
+			"PROCEDURE t.raise", "PROCEDURE t.finish", "PROCEDURE t.lenient",
+		} {
+			s.exec(t, "DROP "+object)
+		}
+	})
 	n.serving.Store(1)
 	n.nodes = startNodes(t, func(o *Options) {
 		o.Outcomes, o.Recovery = &n.outcomes, n
@@ -159,6 +203,10 @@ func TestReplayedTransactionStoresWhatItsClientHasSeen(t *testing.T) {
 		{"BEGIN", "INSERT INTO r (u) VALUES (2), (3)", "SELECT at FROM r WHERE u IN (2, 3)"},
 		{"BEGIN", "INSERT INTO r (u) VALUES (2);", "SELECT LAST_INSERT_ID()"},
 		{"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "START TRANSACTION READ ONLY", "SELECT REPEAT('x', 300000)", allRows},
+		{"BEGIN", "INSERT INTO r (u) VALUES (?), (?) ON DUPLICATE KEY UPDATE u = VALUES(u) <- 2 3", "INSERT IGNORE INTO r (u) VALUES (4)", allRows},
+		{"BEGIN", "INSERT INTO r (u) VALUES (2) AS v ON DUPLICATE KEY UPDATE u = v.u", "SET @id = LAST_INSERT_ID()", "UPDATE r SET n = @id", allRows},
+		{"BEGIN", "SET @a = 7", "CALL raise(@a)", "SET @a = @a + 1", "CALL t.raise(?) <- 2", "SELECT SUM(n) * @a FROM r"},
+		{"SET sql_mode = 'ANSI,NO_BACKSLASH_ESCAPES', sql_quote_show_create = 0", "BEGIN", "INSERT INTO r VALUES (NULL, 2, 2, NOW())", allRows},
 		{"BEGIN", "SELECT GET_LOCK('in', 0)", "UPDATE r SET n = 5", "SELECT IS_USED_LOCK('in') = CONNECTION_ID()"},
 	} {
 		for role := range 3 { // a client of the old master, of the new one, and of neither
@@ -185,9 +233,17 @@ func TestDoubtfulTransactionIsRolledBack(t *testing.T) {
 		{state.ReplayDiffers, "DELETE FROM r WHERE n = 0", "UPDATE t.r SET n = 1"},
 		{state.ReplayDiffers, "SELECT UUID()", "DO 0"},
 		{state.ReplayDiffers, "INSERT INTO r (u) VALUES (2)", "UPDATE t.r SET u = 2"},
-		{state.ReplayDiffers, "INSERT INTO r (u) VALUES (2) ON DUPLICATE KEY UPDATE n = 1", "DO 0"},
+		{state.ReplayDiffers, "INSERT INTO r (u) VALUES (2) ON DUPLICATE KEY UPDATE n = 1", "UPDATE t.r SET u = 2"},
+		{state.ReplayDiffers, "INSERT INTO r (u) VALUES (2), (1) ON DUPLICATE KEY UPDATE n = 1", "DO 0"},
+		{state.ReplayDiffers, "INSERT INTO composite () VALUES ()", "DO 0"},
+		{state.ReplayStatement, "INSERT INTO stamped (id) VALUES (1)", "DO 0"},
+		{state.ReplayStatement, "UPDATE r SET at = SYSDATE(6)", "DO 0"},
+		{state.ReplayStatement, "UPDATE r SET n = @@server_id", "DO 0"},
+		{state.ReplayStatement, "CALL finish()", "DO 0"},
+		{state.ReplayStatement, "CALL lenient()", "DO 0"},
+		{state.ReplayStatement, "SET @n = 2, sql_mode = ''", "DO 0"},
 		{state.ReplayDiffers, "INSERT INTO audited () VALUES ()", "DO 0"},
-		{state.ReplayStatement, "SET @n = 2", "DO 0"},
+		{state.ReplayStatement, "SET @n = IFNULL(@n, 0) + 2", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET n = LAST_INSERT_ID()", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET n = ROW_COUNT()", "DO 0"},
 		{state.ReplayStatement, "DO 1; DO 2", "DO 0"},

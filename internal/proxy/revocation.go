@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -75,7 +76,7 @@ func (s *session) postponeRelease(release func()) bool {
 	p, h := s.port.proxy, s.stages.holding
 	mayClaim := p.opt.Recovery != nil && s.port.gated(s.target) && s.handshake.Phase == protocol.PhaseCommand &&
 		(s.role == roleForwarded || (s.migration.stage == attached && s.migration.applies())) && !s.conversation.Ending()
-	if !mayClaim || h.revoked || (!h.named && !mayBeInTransaction(&s.conversation)) {
+	if !mayClaim || h.revoked || !s.mayHoldLocks() {
 		return false
 	}
 	q := &p.revocations
@@ -86,6 +87,13 @@ func (s *session) postponeRelease(release func()) bool {
 		go p.revokePending()
 	}
 	return true
+}
+
+// mayHoldLocks reports whether the session may hold locks that it could claim. The caller holds mu.
+func (s *session) mayHoldLocks() bool {
+	c := &s.conversation
+	beganWithError := c.Summary().Code != 0 && c.Status()&wire.StatusAutocommit == 0 // an ERR packet has no status flags
+	return s.stages.holding.named || mayBeInTransaction(c) || beganWithError
 }
 
 // closeServer ends the session's use of its server's connection. The caller holds mu.
@@ -151,7 +159,7 @@ func (p *Proxy) revoke(batch []revocation) bool {
 		if current {
 			connections = append(connections, r.connection)
 		}
-		if !current || r.serverClosed || (!serves && !r.named) { // an open transaction would delay the server's demotion
+		if !current || r.serverClosed {
 			r.release()
 		}
 	}
@@ -166,12 +174,12 @@ func (p *Proxy) revoke(batch []revocation) bool {
 	return p.opt.Recovery.Revoke(ctx, connections) == nil
 }
 
-// LockHolders returns the local server's connections whose named locks may move to the next master. They should
+// LockHolders returns the local server's connections whose locks may move to the next master. They must
 // outlast all other clients, and the server's writes.
 func (p *Proxy) LockHolders() (connections []uint32) {
 	for _, s := range p.rw.all() {
 		s.mu.Lock()
-		if s.stages.holding.named && s.server != nil && s.target.Kind == RouteLocal {
+		if s.mayHoldLocks() && s.server != nil && s.target.Kind == RouteLocal {
 			connections = append(connections, s.handshake.Greeting.Connection)
 		}
 		s.mu.Unlock()
@@ -180,9 +188,7 @@ func (p *Proxy) LockHolders() (connections []uint32) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, r := range q.pending {
-		if r.named {
-			connections = append(connections, r.connection)
-		}
+		connections = append(connections, r.connection)
 	}
 	return connections
 }

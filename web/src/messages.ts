@@ -769,6 +769,8 @@ const groups = {
     repeated: ["second failover", "再次发生切换"],
     interrupted: ["statement not repeatable", "被中断的语句不可重复执行"],
     session_lost: ["session closed", "会话已关闭"],
+    changed: ["input changed", "输入已变化"],
+    blocked: ["blocked by another replay", "被其他重放阻塞"],
   },
   obstacle: {
     transaction: ["open transaction", "事务未提交"],

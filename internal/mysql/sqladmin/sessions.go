@@ -36,6 +36,11 @@ func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
 	return open, nil
 }
 
+// LockWaiters returns the connections that wait for a row lock. It reads the same cache as InTransaction.
+func (s *Sessions) LockWaiters(ctx context.Context) ([]uint64, error) {
+	return s.IDs(ctx, "SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'")
+}
+
 // These SQL conditions classify the rows of the process list by properties that a client cannot
 // imitate. The user name alone is not enough. A client account can have any name that no localhost
 // account already has, even "system user", the name of the replication threads. The conditions

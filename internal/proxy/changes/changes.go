@@ -1,6 +1,7 @@
 // Package changes records the log position at which each table was last changed. The splitting port
 // uses it to run a transaction's query on a follower. If the query's tables have not changed since
-// the transaction's snapshot, an up-to-date follower returns the same rows as that snapshot.
+// the transaction's snapshot, an up-to-date follower returns the same rows as that snapshot. A replay uses
+// it for the tables that a write has read without locks.
 //
 // Tables are identified by the hash of their name without the schema. A transaction whose tables
 // are unknown, such as XA COMMIT, counts as a change of all tables. The package also records
@@ -16,6 +17,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -25,6 +27,10 @@ const (
 	maxTables = 100_000
 	// loadTimeout limits one call of the Cascades function.
 	loadTimeout = time.Minute
+	// Between two such calls, Run pauses for pauseFactor times the duration of the last, from minPause to maxPause.
+	pauseFactor = 3
+	minPause    = 200 * time.Millisecond
+	maxPause    = 10 * time.Second
 )
 
 // Cascades returns, for each parent table, the child tables that its foreign key actions (such as
@@ -36,6 +42,8 @@ type Cascades func(ctx context.Context) (map[string][]string, error)
 type Index struct {
 	cascades   Cascades
 	generation atomic.Uint64
+	// These signal that the foreign keys may have changed, and that a caller has missed them.
+	redefined, missed notify.Wakeup
 
 	mu sync.Mutex
 	// definitions holds the newest statements. The index is the generation before the statement, modulo the length.
@@ -44,7 +52,6 @@ type Index struct {
 	tables   map[statement.Name]uint64 // the position of each table's last change
 	all      uint64                    // the position of the last change that may affect any table
 	listedAt uint64                    // the generation for which parents is valid
-	listing  bool
 	// parents maps each table that foreign key actions can change to the tables that cause them.
 	parents map[statement.Name][]statement.Name
 }
@@ -52,7 +59,7 @@ type Index struct {
 // New returns an empty index. The index knows nothing about earlier transactions, so the first call
 // of Record must mark all tables as changed. To do that, the caller must pass true for isStatement.
 func New(cascades Cascades) *Index {
-	return &Index{cascades: cascades, tables: map[statement.Name]uint64{}}
+	return &Index{cascades: cascades, redefined: notify.NewWakeup(), missed: notify.NewWakeup(), tables: map[statement.Name]uint64{}}
 }
 
 // Record adds a transaction at a log position. The parameter events holds the transaction's binary
@@ -72,6 +79,7 @@ func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 		d := definitionOf(position, events)
 		x.definitions[x.Generation()%maxDefinitions] = d
 		x.generation.Add(1)
+		x.redefined.Send()
 		for _, name := range d.names {
 			x.tables[name] = position
 		}
@@ -91,12 +99,9 @@ func (x *Index) Generation() uint64 { return x.generation.Load() }
 func (x *Index) Unchanged(names []statement.Name, after uint64) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if generation := x.Generation(); x.listedAt != generation && !x.listing {
-		x.listing = true
-		go x.listParents(generation)
-	}
 	// The foreign keys must be known as of that position. A later foreign key is DDL, which changes its child table.
 	if x.anySince(x.listedAt, func(d *definition) bool { return d.position <= after }) {
+		x.missed.Send()
 		return false
 	}
 	return x.all <= after && !x.changedSince(names, after)
@@ -121,12 +126,35 @@ func (x *Index) changedSince(names []statement.Name, after uint64) bool {
 	return false
 }
 
-// listParents loads the foreign keys that can change a table without row events. After a failure,
-// the next call of Unchanged tries again.
-func (x *Index) listParents(generation uint64) {
-	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
+// Run keeps the foreign keys current until the context ends. They are needed when the local server may be down.
+func (x *Index) Run(ctx context.Context) {
+	for {
+		select {
+		case <-x.redefined:
+		case <-ctx.Done():
+			return
+		}
+		began := time.Now()
+		if x.listParents(ctx) != nil { // the server is presumably not running
+			x.redefined.Send()
+		}
+		select {
+		case <-time.After(min(max(minPause, pauseFactor*time.Since(began)), maxPause)):
+		case <-x.missed:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// listParents loads the foreign keys that can change a table without row events.
+func (x *Index) listParents(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
+	generation := x.Generation()
 	cascades, err := x.cascades(ctx)
+	if err != nil {
+		return err
+	}
 	parents := map[statement.Name][]statement.Name{}
 	for parent, children := range cascades {
 		for _, child := range children {
@@ -137,10 +165,8 @@ func (x *Index) listParents(generation uint64) {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.listing = false
-	if err == nil {
-		x.parents, x.listedAt = parents, generation
-	}
+	x.parents, x.listedAt = parents, generation
+	return nil
 }
 
 // possibleNames returns each table name that a text of the form schema.table can contain. There can

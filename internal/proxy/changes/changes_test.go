@@ -31,6 +31,7 @@ func TestChangeOfParentAffectsItsDescendants(t *testing.T) {
 		if x.Unchanged(nil, 1) {
 			t.Fatal("tables count as unchanged before the foreign keys are known")
 		}
+		go x.Run(t.Context())
 		synctest.Wait()
 		x.Record(2, tableMap("orders"), false)
 		for name, want := range map[string]bool{"customer": true, "orders": false, "item": false, "refund": false, "city": true} {
@@ -73,7 +74,7 @@ func TestStatementAffectsOnlyItsObjects(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			x := New(func(context.Context) (map[string][]string, error) { return nil, nil })
 			x.Record(1, nil, true)
-			x.Unchanged(nil, 1)
+			go x.Run(t.Context())
 			synctest.Wait()
 			before := x.Generation()
 			x.Record(2, logged(text), true)

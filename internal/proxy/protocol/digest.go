@@ -1,6 +1,8 @@
 package protocol
 
 import (
+	"bytes"
+	"encoding/binary"
 	"hash/maphash"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -18,6 +20,9 @@ const maxKeptRow = 2 << 10
 type Digest struct {
 	Size     int    // the number of bytes so far
 	InsertID uint64 // of the last result
+	// Duplicates is set unless the info text of an INSERT with several rows, if there is one, counts no duplicates.
+	Duplicates bool
+	Code       uint16 // the error that has ended the response, or 0
 	// LastRow is the beginning of the payload of the last row, if the response has any rows.
 	LastRow []byte
 
@@ -30,6 +35,8 @@ func (d *Digest) Reset() {
 	d.hash.SetSeed(digestSeed)
 	d.Size = 0
 	d.InsertID = 0
+	d.Duplicates = false
+	d.Code = 0
 	d.LastRow = d.LastRow[:0]
 	d.left = 0
 }
@@ -49,6 +56,9 @@ func (d *Digest) Add(b []byte) {
 			d.addResult(&r)
 			hashed = min(end, len(b))
 		} else {
+			if mark == wire.MarkERR && len(payload) > 2 {
+				d.Code = binary.LittleEndian.Uint16(payload[1:])
+			}
 			row, d.LastRow = payload, d.LastRow[:0]
 		}
 		at = end
@@ -63,6 +73,7 @@ func (d *Digest) addResult(r *Result) {
 	r.Status, r.Changes = 0, nil
 	_, _ = d.hash.Write(r.Append(buffer[:0]))
 	d.InsertID = r.InsertID
+	d.Duplicates = len(r.Info) > 0 && !bytes.Contains(r.Info, []byte("Duplicates: 0 "))
 }
 
 // Sum returns the hash of the response.

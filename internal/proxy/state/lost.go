@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
@@ -138,12 +137,9 @@ func (in *Inspection) generatedColumn(insert *statement.PlainInsert, defaultSche
 	if schema = cmp.Or(schema, defaultSchema); schema == "" || !charset.IsASCII(schema+table) {
 		return "", nil
 	}
-	r, err := in.query("SHOW COLUMNS FROM " + sqltext.Name(schema) + "." + sqltext.Name(table))
-	if err != nil {
-		return "", err
+	definition, err := in.session.readDefinition(in.query, statement.Table{Schema: schema, Name: table})
+	if column := statement.AutoIncrementOf(definition); insert.Generates(column) {
+		return column.Name, nil
 	}
-	if column, position := autoIncrementColumn(r.Rows); insert.Generates(column, position) {
-		return strings.ToLower(column), nil
-	}
-	return "", nil
+	return "", err
 }

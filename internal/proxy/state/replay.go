@@ -2,21 +2,20 @@ package state
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/rewrite"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/order"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // A replay is an ordinary transaction on the new server, from the same session state. If all responses equal those
-// that the client has seen, the client would have sent the same commands. See docs/internals/replay.md.
+// that the client has seen, the client would have sent the same commands. If the inputs of its writes are equal too,
+// they store the same rows. See docs/internals/replay.md.
 
 // Replayer runs recorded commands.
 type Replayer interface {
@@ -30,90 +29,8 @@ type Replayer interface {
 type Replay struct {
 	session    *Session
 	transcript *Transcript
+	isolation  isolation
 	steps      []plannedStep
-}
-
-type plannedStep struct {
-	step
-	insert *statement.PlainInsert // set if the statement can be given its ID, provided that it generates one
-	reads  statement.Effects
-	timed  bool // it may read the clock
-	writes bool
-	forced bool // it gets its ID
-}
-
-// lastValues are the values that each statement overwrites, including the proxy's own.
-const lastValues = statement.ReadsRowCount | statement.ReadsDiagnostics | statement.ReadsFoundRows
-
-// PlanReplay examines the recorded statements of the lost transaction. The catalog of programs must be current.
-func (s *Session) PlanReplay(t *Transcript, programs Programs) (*Replay, ReplayFailure) {
-	_, fixedTime := s.settings.get("timestamp")
-	_, fixedID := s.settings.get("insert_id")
-	switch {
-	case t.failure != "":
-		return nil, t.failure
-	case fixedTime, fixedID, s.tx.redefined, s.tx.mayBeRolledBack, s.tx.savepoints.unknown, s.tx.savepoints.called,
-		!s.tx.explicit() && (t.Empty() || s.tx.autocommit()):
-		return nil, ReplayStatement
-	}
-	r := &Replay{session: s, transcript: t}
-	var c Command
-	for _, recorded := range t.steps {
-		restore := r.lend(recorded)
-		s.Describe(&c, t.bytes(recorded.payload))
-		planned, ok := c.plan(programs)
-		restore()
-		if !ok {
-			return nil, ReplayStatement
-		}
-		planned.step = recorded
-		if recorded.insertID == 0 {
-			planned.insert = nil
-		}
-		r.steps = append(r.steps, planned)
-	}
-	return r, ""
-}
-
-func (c *Command) plan(programs Programs) (p plannedStep, ok bool) {
-	lexer := sqltext.NewLexer(c.Text, c.Mode)
-	verb := lexer.Next()
-	text := statement.RepetitionOf(verb, lexer, c.Schema)
-	indirect, complete := programs.Effects(slices.Concat(c.Analysis.Names, text.Names))
-	if !complete || c.Text == "" || verb.Is("load") || text.Exports || c.autoIsNull() || indirect&(unsafeEffects|lastValues|statement.ReadsInsertID) != 0 {
-		return p, false
-	}
-	for _, call := range text.OtherCalls {
-		if effects, _ := programs.Effects([]statement.Name{call}); effects&statement.NeedsMaster == 0 { // it is not a stored function
-			return p, false
-		}
-	}
-	p.reads = c.Analysis.Effects
-	p.writes = c.Analysis.Has(statement.Insert, statement.Update) || len(text.OtherCalls) > 0 || indirect&statement.MayWrite != 0
-	p.timed = p.reads&(statement.ReadsRowCount|statement.ReadsDiagnostics) == 0 && (p.writes || indirect != 0 || statement.ReadsClock(c.Analysis.Names))
-	takesID := indirect&(statement.TriggersOnInsert|statement.MayWrite) != 0 || p.reads&statement.SetsInsertID != 0
-	if verb.Is("insert") && !takesID && c.Schema == c.session.settings.schema {
-		if only := rewrite.ScriptOf(c.Text, c.Mode).Only(); only != nil {
-			p.insert = statement.ParsePlainInsert(withNulls(only.Tokens(), c.parameters()))
-		}
-	}
-	// A query's use of these values shows in its response, but a write could store other ones unnoticed.
-	return p, !p.writes || p.reads&lastValues == 0
-}
-
-// withNulls returns the tokens of a statement with NULL in place of the parameters that have that value.
-func withNulls(tokens sqltext.Tokens, parameters []wire.Parameter) sqltext.Tokens {
-	tokens = slices.Clone(tokens)
-	for i, t := range tokens {
-		if !t.Is("?") || len(parameters) == 0 {
-			continue
-		}
-		if parameters[0].Null {
-			tokens[i] = sqltext.Token{Kind: sqltext.Word, Text: "NULL"}
-		}
-		parameters = parameters[1:]
-	}
-	return tokens
 }
 
 // lend makes a step's prepared statement known to the session as it was then, until the result is called.
@@ -139,28 +56,38 @@ func (r *Replay) lend(s step) (restore func()) {
 // Restore is like Session.Restore, but leaves a transaction for Run to continue.
 func (r *Replay) Restore(conn Conn) error { return r.session.restore(conn, true) }
 
-// Run repeats the statements after Restore. The server's clock is ahead of this process's by the given offset. The
-// function confirm is called last, and can still fail the replay.
-//
-// After an error, the session is as before the call, but the connection must be closed: it may have an insert ID
-// pending. A ReplayFailure means that the session can continue on another connection.
-func (r *Replay) Run(conn Replayer, offset time.Duration, confirm func() error) error {
+// Claim connects a replay with the recovery phase.
+type Claim struct {
+	// Offset is how far the old master's clock was ahead of this process's.
+	Offset time.Duration
+	// Join returns a turn for each statement.
+	Join func([]order.Statement) []*order.Turn
+	// Confirm is called last, and can still fail the replay.
+	Confirm func() error
+}
+
+// Run repeats the statements after Restore. After an error, the session is as before the call, but the connection
+// must be closed unless RollBack succeeds.
+func (r *Replay) Run(conn Replayer, claim Claim) error {
 	s := r.session
 	tx, last := s.tx, s.last
+	user, lost := s.user, s.lost
+	s.user.values, s.lost.except = maps.Clone(user.values), maps.Clone(lost.except)
 	untouched := s.held.untouched
 	s.tx.aborted = false
 	if len(r.steps) > 0 && !tx.explicit() {
 		s.tx.status &^= inTransaction
 	}
-	err := r.run(conn, offset)
+	err := r.run(conn, claim)
 	if refused(err) || (err == nil && !tx.mayHaveBegun && (s.tx.status^tx.status)&sessionStatus != 0) {
 		err = ReplayDiffers
 	}
 	if err == nil {
-		err = confirm()
+		err = claim.Confirm()
 	}
 	if err != nil {
 		s.tx, s.last = tx, last
+		s.user, s.lost = user, lost
 		return err
 	}
 	s.held.untouched = untouched
@@ -168,21 +95,38 @@ func (r *Replay) Run(conn Replayer, offset time.Duration, confirm func() error) 
 	return nil
 }
 
-func (r *Replay) run(conn Replayer, offset time.Duration) error {
+// RollBack leaves the connection as Session.Restore would have, after Run has failed. Named locks remain. It returns
+// false if that is not possible.
+func (r *Replay) RollBack(conn Conn) bool {
+	s, server := r.session, server{conn, r.session.caps}
+	const rollback = "ROLLBACK AND NO CHAIN NO RELEASE"
+	err := server.exec(rollback)
+	if refused(err) { // the master ends a late claim by refusing or killing one command
+		err = server.exec(rollback)
+	}
+	if err != nil || slices.ContainsFunc(r.steps, func(p plannedStep) bool { return len(p.assigned) > 0 }) {
+		return false
+	}
+	if pending, err := server.values("@@insert_id"); err != nil || pending[0] != "0" { // it cannot be cleared
+		return false
+	}
+	s.trackers.pending = false
+	return server.exec(fmt.Sprint("SET timestamp = DEFAULT, last_insert_id = ", s.last.insertID)) == nil &&
+		s.tx.restore(server, false) == nil && s.last.reinstate(server) == nil
+}
+
+func (r *Replay) run(conn Replayer, claim Claim) error {
 	s, server := r.session, server{conn, r.session.caps}
 	if len(r.steps) == 0 {
 		return nil
 	}
 	before := s.last
-	if err := r.chooseForcedIDs(server); err != nil {
+	if err := r.examineTargets(server); err != nil {
 		return err
 	}
-	times := r.startTimes(offset)
 	s.last.lost |= lastValues
-	for i := range r.steps {
-		if err := r.repeat(conn, &r.steps[i], times[i]); err != nil {
-			return err
-		}
+	if err := r.repeatAll(conn, claim); err != nil {
+		return err
 	}
 	// The transaction's last command need not be a recorded one, so these values remain as Restore has left them.
 	before.lost = before.lost&^statement.ReadsInsertID | s.last.lost&statement.ReadsInsertID
@@ -194,52 +138,25 @@ func (r *Replay) run(conn Replayer, offset time.Duration) error {
 	return s.last.reinstate(server)
 }
 
-// chooseForcedIDs finds the statements that certainly generate their IDs. Any other statement could apply a forced
-// ID to the wrong row, or leave it to the next one.
-func (r *Replay) chooseForcedIDs(server server) error {
-	tables := map[string]*protocol.Response{}
-	generated := false
+func (r *Replay) repeatAll(conn Replayer, claim Claim) (err error) {
+	statements := make([]order.Statement, len(r.steps))
 	for i := range r.steps {
-		p := &r.steps[i]
-		if p.writes && p.reads&statement.ReadsInsertID != 0 && !generated { // the value is from before the transaction
-			return ReplayStatement
-		}
-		if p.insert == nil {
-			continue
-		}
-		table := p.insert.Table.Join()
-		if tables[table] == nil {
-			columns, err := server.query("SHOW COLUMNS FROM " + table)
-			if err != nil {
-				return err
-			}
-			tables[table] = columns
-		}
-		name, position := autoIncrementColumn(tables[table].Rows)
-		p.forced = name != "" && p.insert.Generates(name, position)
-		generated = generated || p.forced
-	}
-	return nil
-}
-
-// autoIncrementColumn searches the rows of SHOW COLUMNS. The position is as for PlainInsert.Generates.
-func autoIncrementColumn(rows [][]byte) (name string, position int) {
-	for _, row := range rows {
-		fields := protocol.Fields(row)
-		extra := strings.ToLower(string(fields[len(fields)-1]))
-		switch generates, visible := strings.Contains(extra, "auto_increment"), !strings.Contains(extra, "invisible"); {
-		case generates && visible:
-			return string(fields[0]), position
-		case generates:
-			return string(fields[0]), -1
-		case visible:
-			position++
+		if p := &r.steps[i]; r.locks(p) {
+			fixedKeys := p.insert != nil && p.insert.Rows() > 0 && (p.forced || p.insertID == 0)
+			statements[i] = order.Statement{Ended: p.began.Add(p.took), Tables: p.access.Tables, Commutes: fixedKeys}
 		}
 	}
-	return "", 0
+	times := r.startTimes(claim.Offset)
+	for i, turn := range claim.Join(statements) {
+		if err == nil {
+			err = r.repeat(conn, &r.steps[i], times[i], turn)
+		}
+		turn.Done()
+	}
+	return err
 }
 
-func (r *Replay) repeat(conn Replayer, p *plannedStep, at time.Time) error {
+func (r *Replay) repeat(conn Replayer, p *plannedStep, at time.Time, turn *order.Turn) error {
 	s, t := r.session, r.transcript
 	server := server{conn, s.caps}
 	if p.timed {
@@ -256,15 +173,30 @@ func (r *Replay) repeat(conn Replayer, p *plannedStep, at time.Time) error {
 	closed := p.prepared != nil && s.prepared.byID[id] == nil
 	defer r.lend(p.step)()
 	t.digest.Reset()
-	err := conn.Repeat(payload, t.Packets)
-	if err != nil || t.digest.Size > maxTranscript || t.digest.Sum() != p.sum {
-		return cmp.Or(err, error(ReplayDiffers))
+	turn.Wait()
+	if err := conn.Repeat(payload, t.Packets); err != nil {
+		return err
 	}
 	if p.forced {
 		s.last.overwritten(statement.ReadsInsertID)
 	}
 	if closed && !p.prepared.missing {
-		return server.closeStatement(p.prepared.id)
+		if err := server.closeStatement(p.prepared.id); err != nil {
+			return err
+		}
 	}
-	return nil
+	return p.compare(&t.digest)
+}
+
+// compare checks the response to a repeated step.
+func (p *plannedStep) compare(d *protocol.Digest) error {
+	switch {
+	case d.Size > maxTranscript:
+		return ReplayLimit
+	case d.Sum() == p.sum, p.independent && d.Code == 0:
+		return nil
+	case d.Code == wire.CodeInterrupted, d.Code == wire.CodeLockWaitTimeout:
+		return ReplayBlocked
+	}
+	return ReplayDiffers
 }

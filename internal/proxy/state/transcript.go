@@ -25,11 +25,14 @@ const (
 	ReplayRepeated    ReplayFailure = "repeated"     // it has lost a second master
 	ReplayInterrupted ReplayFailure = "interrupted"  // its running statement must not be repeated
 	ReplaySessionLost ReplayFailure = "session_lost" // its session could not migrate
+	ReplayChanged     ReplayFailure = "changed"      // a table may have changed that its locks did not protect
+	ReplayBlocked     ReplayFailure = "blocked"      // it waited for a lock of another replayed transaction
 )
 
 // ReplayFailures lists all reasons.
 var ReplayFailures = [...]ReplayFailure{
 	ReplayOff, ReplayStatement, ReplayError, ReplayLimit, ReplayDiffers, ReplayLate, ReplayRepeated, ReplayInterrupted, ReplaySessionLost,
+	ReplayChanged, ReplayBlocked,
 }
 
 const (
@@ -54,9 +57,16 @@ type Transcript struct {
 	took             time.Duration
 
 	// These fields belong to the current command.
-	class   commandClass
-	current step
-	digest  protocol.Digest
+	class    commandClass
+	current  step
+	digest   protocol.Digest
+	received uint64 // see LogPositions
+}
+
+// LogPositions says which part of the replicated log certainly precedes a command.
+type LogPositions struct {
+	Chosen   uint64 // these transactions have committed
+	Received uint64 // these have run all their statements
 }
 
 // span is a part of Transcript.data.
@@ -64,12 +74,16 @@ type span struct{ from, to int }
 
 // step is a recorded command.
 type step struct {
-	payload, types span
-	row            span // the beginning of the response's last row
-	prepared       *prepared
-	began          time.Time
-	took           time.Duration
-	sum, insertID  uint64
+	payload, types     span
+	row                span // the beginning of the response's last row
+	prepared           *prepared
+	began              time.Time
+	took               time.Duration
+	sum, insertID      uint64
+	position           uint64 // see LogPositions.Chosen
+	affected           uint64
+	failed, duplicates bool
+	partial            bool // an error would not undo all of its effects
 }
 
 type commandClass uint8
@@ -117,7 +131,11 @@ func (c *Command) classify() commandClass {
 
 func classifyStatement(s *statement.Statement, words []statement.Name) commandClass {
 	switch first := words[0]; {
-	case s.Effects&unsafeEffects != 0, len(s.Assigned) > 0:
+	case s.Effects&unsafeEffects != 0:
+	case len(s.Assigned) > 0:
+		if (s.Kind == statement.Set || s.Kind == statement.Call) && s.Lock == nil && len(s.Variables) == 0 && s.Effects&statement.SetsReadPolicy == 0 {
+			return classRecorded
+		}
 	case s.Lock != nil:
 		if s.Lock.Certain && (s.Lock.Name != nil || s.Lock.Action == statement.ReleaseAll) {
 			return classLock
@@ -126,7 +144,8 @@ func classifyStatement(s *statement.Statement, words []statement.Name) commandCl
 		if !slices.Contains(words, wordSnapshot) {
 			return classBegin
 		}
-	case s.Kind == statement.Select, s.Kind == statement.Update, s.Kind == statement.Insert && first != wordLoad, s.Kind == statement.ShowWarnings,
+	case s.Kind == statement.Select, s.Kind == statement.Update, s.Kind == statement.Insert && first != wordLoad,
+		s.Kind == statement.Call, s.Kind == statement.ShowWarnings,
 		s.Kind == statement.Show && (first == wordShow || first == wordSavepoint || first == wordRollback || first == wordRelease):
 		return classRecorded
 	}
@@ -141,12 +160,13 @@ func (c *Command) Concerns() bool {
 
 // Begin is called before each attempt to run a command, with the client's payload. If it returns true, the
 // response must be passed to Packets.
-func (t *Transcript) Begin(c *Command, payload []byte) (wantsPackets bool) {
+func (t *Transcript) Begin(c *Command, payload []byte, log LogPositions) (wantsPackets bool) {
 	tx := &c.session.tx
 	if !tx.open() && t.failure != ReplayOff {
 		t.Discard("")
 	}
 	t.class = c.classify()
+	t.received = max(log.Chosen, log.Received)
 	switch {
 	case t.class == classLock && !t.Empty() && c.Analysis.Statements[0].Lock.Action != statement.Acquire:
 		t.Discard(ReplayStatement) // the statements that the lock has protected would run again without it
@@ -158,7 +178,8 @@ func (t *Transcript) Begin(c *Command, payload []byte) (wantsPackets bool) {
 	case t.Size()+len(payload) > maxTranscript:
 		t.class = classTooLarge
 	default:
-		t.current = step{payload: t.keep(payload), prepared: c.prepared, began: time.Now()}
+		t.current = step{payload: t.keep(payload), prepared: c.prepared, began: time.Now(), position: log.Chosen}
+		t.current.partial = c.Analysis.Has(statement.Call, statement.Set)
 	}
 	t.digest.Reset()
 	return t.class == classRecorded || c.returnedLockCall() != nil
@@ -187,7 +208,7 @@ func (t *Transcript) End(c *Command, response protocol.Summary) {
 	case !tx.open(), t.class == classBegin && response.Code == 0:
 		t.Discard("")
 	case t.failure != "", t.class == classIgnored && response.Code == 0:
-	case response.Code != 0 && !keepsTransaction(response.Code):
+	case response.Code != 0 && (!keepsTransaction(response.Code) || t.current.partial):
 		t.Discard(ReplayError)
 	case t.class == classRecorded:
 		t.add(response)
@@ -203,6 +224,8 @@ func (t *Transcript) add(response protocol.Summary) {
 	s := t.current
 	s.took = time.Since(s.began)
 	s.sum, s.insertID = t.digest.Sum(), t.digest.InsertID
+	s.affected = response.RowsAffected
+	s.failed, s.duplicates = response.Code != 0, t.digest.Duplicates
 	if response.RowsSent > 0 {
 		s.row = t.keep(t.digest.LastRow)
 	}

@@ -27,6 +27,8 @@ type Inputs struct {
 	Out       []bool
 	// NewColumns are the columns of the new row that a BEFORE INSERT trigger mentions.
 	NewColumns []string
+	// Access is set for a stored program.
+	Access Access
 }
 
 // Argument is a user variable that is passed to a procedure.

@@ -2,7 +2,6 @@ package statement
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -19,7 +18,7 @@ type PlainInsert struct {
 func ParsePlainInsert(t sqltext.Tokens) *PlainInsert {
 	table := t.Skip(1, "into")
 	_, _, at := t.QualifiedName(table)
-	if !t.Is(0, "insert") || hasWord(t, "duplicate") || t.Is(1, "ignore", "delayed", "low_priority", "high_priority") || at >= len(t) || at <= table {
+	if !t.Is(0, "insert") || IsUpsert(t) || t.Is(1, "ignore", "delayed", "low_priority", "high_priority") || at >= len(t) || at <= table {
 		return nil
 	}
 	p := &PlainInsert{Table: t[table:at]}
@@ -46,6 +45,33 @@ func ParsePlainInsert(t sqltext.Tokens) *PlainInsert {
 	return p
 }
 
+// IsUpsert reports whether a statement has the clause ON DUPLICATE KEY UPDATE.
+func IsUpsert(t sqltext.Tokens) bool { return upsertClause(t) < len(t) }
+
+func upsertClause(t sqltext.Tokens) int {
+	for i := range t {
+		if t.Match(i, "on", "duplicate", "key") {
+			return i
+		}
+	}
+	return len(t)
+}
+
+// WithoutConflictHandling returns an INSERT without IGNORE, its row alias and ON DUPLICATE KEY UPDATE.
+func WithoutConflictHandling(t sqltext.Tokens) sqltext.Tokens {
+	t = t[:upsertClause(t)]
+	if alias := t.Find(0, "as"); alias >= 0 && t.Find(0, "select") < 0 {
+		t = t[:alias]
+	}
+	if t.Is(1, "ignore") {
+		return slices.Concat(t[:1], t[2:])
+	}
+	return t
+}
+
+// Rows returns the number of rows, or 0 if a query supplies them.
+func (p *PlainInsert) Rows() int { return len(p.rows) }
+
 // listAt returns the elements of the parenthesized list that begins at the given index, if there is one.
 func listAt(t sqltext.Tokens, at int) []sqltext.Tokens {
 	if end := min(t.SkipParentheses(at), len(t)); t.Is(at, "(") && end > at+2 {
@@ -71,14 +97,14 @@ func (p *PlainInsert) withAssignments(list sqltext.Tokens) *PlainInsert {
 	return p
 }
 
-// Generates reports whether the statement certainly leaves the value of a column to the server in all rows. The
-// position is the column's index among the table's visible columns, or -1 for an invisible one.
-func (p *PlainInsert) Generates(column string, position int) bool {
-	if !charset.IsASCII(column) {
+// Generates reports whether the statement certainly leaves the value of the column to the server in all rows.
+func (p *PlainInsert) Generates(column AutoIncrement) bool {
+	if column.Name == "" || !charset.IsASCII(column.Name) {
 		return false
 	}
+	position := column.Position
 	if p.columns != nil {
-		position = slices.Index(p.columns, strings.ToLower(column))
+		position = slices.Index(p.columns, column.Name)
 	}
 	if position < 0 {
 		return p.columns != nil || p.rows != nil

@@ -91,14 +91,16 @@ func writers(d ddl.Statement, text string, mode sqltext.Mode) (defined []Program
 // follow adds what depends on the order of the statements in a program's definition.
 func (p *Program) follow(t sqltext.Tokens, d ddl.Statement) {
 	f := newFlow()
-	switch d.Kind {
-	case ddl.View:
-		f.expressions(t.From(d.Next))
-	case ddl.Trigger:
-		f.program(t.From(t.Find(0, "each")))
-	default:
-		f.program(t.From(t.SkipParentheses(d.Next)))
+	body := t.From(t.SkipParentheses(d.Next))
+	if d.Kind == ddl.Trigger {
+		body = t.From(t.Find(0, "each"))
 	}
+	if d.Kind == ddl.View {
+		f.expressions(body)
+	} else {
+		f.program(body)
+	}
+	f.Access = accessOfProgram(body, d.Kind == ddl.Procedure)
 	if d.Kind == ddl.Procedure {
 		f.Procedure = t.At(d.Next - 1).Lower()
 		for _, parameter := range listAt(t, d.Next) {

@@ -10,7 +10,10 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/changes"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -18,6 +21,8 @@ import (
 
 var (
 	feature = peers.DeclareFeature("claims")
+	// featureRowLocks is missing in release 1.2, whose demotion lets a waiting statement pass an open transaction.
+	featureRowLocks = peers.DeclareFeature("keeps_row_locks")
 	// callAwait runs Proxy.AwaitClaims for an epoch.
 	callAwait = peers.Declare[uint64, peers.Nothing]("client_await_claims")
 )
@@ -32,8 +37,11 @@ const (
 
 // Cluster implements proxy.Recovery.
 type Cluster struct {
-	Peers   *peers.Peers
-	Journal *journal.Journal
+	*changes.Index
+	Group    *host.Group
+	Sessions *sqladmin.Sessions
+	Peers    *peers.Peers
+	Journal  *journal.Journal
 	// Append appends a notice to the log, and waits until it is chosen.
 	Append func(ctx context.Context, kind entry.Kind, text []byte) error
 
@@ -58,7 +66,12 @@ func (c *Cluster) Serve(p *proxy.Proxy) {
 }
 
 // Supported implements proxy.Recovery.
-func (c *Cluster) Supported() bool {
+func (c *Cluster) Supported() bool { return c.allHave(feature) }
+
+// KeepsRowLocks implements proxy.Recovery.
+func (c *Cluster) KeepsRowLocks() bool { return c.allHave(featureRowLocks) }
+
+func (c *Cluster) allHave(feature peers.Feature) bool {
 	for _, id := range c.Peers.Nodes() {
 		// A member that this process has never heard of has not been the master of its sessions.
 		if a, _, known := c.Peers.Get(id, time.Now()); known && !feature.In(a) {
@@ -66,6 +79,20 @@ func (c *Cluster) Supported() bool {
 		}
 	}
 	return true
+}
+
+// Received implements proxy.Recovery.
+func (c *Cluster) Received() uint64 { return uint64(c.Group.Received()) }
+
+// ClockOffset implements proxy.Recovery.
+func (c *Cluster) ClockOffset(addr string) time.Duration {
+	id, _ := c.Peers.MemberAt(addr)
+	return c.Peers.ClockOffsetOf(id)
+}
+
+// LockWaiters implements proxy.Recovery.
+func (c *Cluster) LockWaiters(ctx context.Context) ([]uint64, error) {
+	return c.Sessions.LockWaiters(ctx)
 }
 
 // AwaitMembers implements proxy.Recovery.

@@ -1,0 +1,193 @@
+package proxy
+
+import (
+	"database/sql"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+)
+
+// continues rolls the session's transaction back, and reports whether it has survived until then.
+func (n *claimingNodes) continues(conn *sql.Conn) bool {
+	n.t.Helper()
+	defer conn.Close()
+	got := n.ask(conn, "DO 0") + n.ask(conn, "ROLLBACK")
+	if got != "" && !strings.HasPrefix(got, "error: Error 1213") {
+		n.t.Errorf("the session has got %s", got)
+	}
+	return got == ""
+}
+
+func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
+	n := startClaimingNodes(t)
+	n.exec(t, "INSERT INTO t.r (id, u, n) VALUES (1, 1, 0)")
+	const repeatable, committed, uncommitted = "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED"
+	for i, c := range []struct {
+		level, statement, changed string
+		continues                 bool
+	}{
+		{repeatable, "INSERT INTO sales (id) VALUES (1)", "k", false},
+		{repeatable, "INSERT INTO sales (id) VALUES (1)", "sales r", true},
+		{repeatable, "UPDATE r SET n = lowest()", "k", false},
+		{repeatable, "SET @p = lowest()", "k", false},
+		{repeatable, "SELECT lowest()", "k", true},
+		{repeatable, "UPDATE r SET n = (SELECT MIN(id) FROM k)", "k r", true},
+		{repeatable, "CALL raise(1)", "r", true},
+		{repeatable, "CALL raise(1)", "raise", false},
+		{committed, "CALL raise(1)", "r", false},
+		{committed, "UPDATE r SET n = (SELECT MIN(id) FROM k)", "k", false},
+		{committed, "UPDATE r SET n = (SELECT MIN(id) FROM k) WHERE r.id = 1", "r", true},
+		{committed, "WITH m AS (TABLE k) UPDATE r, m SET n = 1", "k", false},
+		{committed, "DELETE r FROM r JOIN k USING (id)", "k", false},
+		{committed, "UPDATE r SET n = 1 LIMIT 1", "r", false},
+		{committed, "UPDATE r SET n = 1 WHERE n = 0", "r", true},
+		{committed, "INSERT INTO r (u) VALUES (1) ON DUPLICATE KEY UPDATE n = 1", "r", false},
+		{committed, "INSERT INTO r (u) VALUES (2) ON DUPLICATE KEY UPDATE n = 1", "r", true},
+		{uncommitted, "INSERT INTO r (n) SELECT MIN(id) FROM k", "", false},
+		{uncommitted, "DELETE FROM r", "r", true},
+	} {
+		set := []string{"SET", "SET SESSION"}[i%2] + " TRANSACTION ISOLATION LEVEL " + c.level
+		conn, _ := n.connect(i, set, "BEGIN", c.statement)
+		n.logChange(strings.Fields(c.changed)...)
+		n.failOver()
+		if got := n.continues(conn); got != c.continues {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}
+
+func TestReadCommittedComparesReadsOnlyAfterTheFirstLock(t *testing.T) {
+	n := startClaimingNodes(t)
+	n.exec(t, "INSERT INTO t.r (id, n) VALUES (1, 0), (2, 0)")
+	const level, read, write = "SET SESSION transaction_isolation = 'READ-COMMITTED'", "SELECT n FROM r WHERE id = 1", "DELETE FROM r WHERE id = 2"
+	for want, statements := range map[bool][]string{true: {read, write}, false: {write, read}} {
+		conn, _ := n.connect(2, level, "SET autocommit = 0", statements[0], statements[1])
+		n.failOver("UPDATE t.r SET n = n + 1 WHERE id = 1")
+		if got := n.continues(conn); got != want {
+			t.Errorf("%q: got %t", statements, got)
+		}
+	}
+}
+
+func TestProxyLeavesNoSnapshotInTransaction(t *testing.T) {
+	n := startClaimingNodes(t)
+	const insert, read = "INSERT INTO r () VALUES ()", "SELECT COUNT(*) FROM stamped"
+	for i, c := range []struct {
+		before []string
+		after  string
+	}{
+		{[]string{"BEGIN", insert}, "DO 0"},
+		{[]string{insert, "BEGIN"}, insert + "; DO LAST_INSERT_ID()"},
+		{[]string{"SET autocommit = 0", "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", insert}, read},
+	} {
+		conn, _ := n.connect(i, c.before...)
+		n.failOver()
+		first := n.ask(conn, c.after)
+		n.exec(t, fmt.Sprintf("INSERT INTO t.stamped (id) VALUES (%d)", i))
+		if got := n.ask(conn, read); got != fmt.Sprint(i+1) || strings.HasPrefix(first, "error") {
+			t.Errorf("%q: got %q, and then %s rows", c, first, got)
+		}
+		conn.Close()
+	}
+}
+
+func TestReplayDoesNotTakeTheTimeOfAnotherRow(t *testing.T) {
+	n := startClaimingNodes(t)
+	conn, _ := n.connect(2, "INSERT INTO r (id) VALUES (1)", "BEGIN", "INSERT INTO r (id) VALUES (2)", "SELECT at FROM r WHERE id = 1")
+	defer conn.Close()
+	n.failOver()
+	if got := n.ask(conn, "SELECT b.at > a.at FROM r a, r b WHERE a.id = 1 AND b.id = 2"); got != "1" {
+		t.Errorf("the second row is not later: %s", got)
+	}
+}
+
+func TestStatementsOfOneNodeAreReplayedInOrder(t *testing.T) {
+	n := startClaimingNodes(t)
+	var workers []*sql.Conn
+	for range 8 {
+		conn, _ := n.connect(2, "INSERT INTO r (n) VALUES (0), (0)", "BEGIN")
+		workers = append(workers, conn)
+	}
+	for range 2 {
+		for _, conn := range workers {
+			job := n.ask(conn, "SELECT id FROM r WHERE n = 0 ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED")
+			if got := n.ask(conn, "UPDATE r SET n = 1 WHERE id = "+job); got != "" {
+				t.Fatal(got)
+			}
+		}
+	}
+	n.failOver()
+	for i, conn := range workers {
+		if !n.continues(conn) {
+			t.Errorf("worker %d was rolled back", i)
+		}
+	}
+}
+
+// The DELETE of another node overtakes the INSERT, and its gap lock blocks it.
+func TestBlockedReplayLosesOnlyItsTransaction(t *testing.T) {
+	n := startClaimingNodes(t)
+	for role := 1; role <= 2; role++ {
+		holder, _ := n.connect(n.master+role, "SELECT GET_LOCK('blocked', 9)", "SET innodb_lock_wait_timeout = 999", "BEGIN",
+			"DO SLEEP(1)", "INSERT INTO r () VALUES ()")
+		rival, _ := n.connect(n.master, "BEGIN", "DELETE FROM r WHERE id = 500")
+		n.failOver()
+		if got := n.ask(rival, "SELECT GET_LOCK('blocked', 0)"); got != "0" {
+			t.Errorf("the rival got %s", got)
+		}
+		if n.continues(holder) || !n.continues(rival) || n.rolledBack(state.ReplayBlocked) != uint64(role) {
+			t.Errorf("role %d: the holder is not the only blocked session", role)
+		}
+	}
+}
+
+// The master is lost after a rival has committed, and before the victim has got its error.
+func TestVictimOfDeadlockIsNotReplayed(t *testing.T) {
+	n := startClaimingNodes(t)
+	n.exec(t, "INSERT INTO t.r (id, n) VALUES (1, 0), (2, 0), (3, 0), (4, 0)")
+	victim, _ := n.connect(2, "BEGIN", "UPDATE r SET n = 1 WHERE id = 1")
+	defer victim.Close()
+	rival, err := n.DB.Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer rival.Close()
+	n.ask(rival, "BEGIN; UPDATE t.r SET n = 2 WHERE id > 1")
+	answer := make(chan string)
+	go func() { answer <- n.ask(victim, "UPDATE r SET n = 1 WHERE id = 2") }()
+	testenv.Eventually(t, "the lock wait", func() bool {
+		return n.ask(rival, "SELECT COUNT(*) FROM information_schema.processlist WHERE info LIKE 'UPDATE r SET%'") == "1"
+	})
+	n.serving.Store(0) // the master withholds its responses
+	if got := n.ask(rival, "UPDATE t.r SET n = 2 WHERE id = 1; COMMIT"); got != "" {
+		t.Fatal(got)
+	}
+	n.logChange("r")
+	n.failOver()
+	if got := <-answer; !strings.HasPrefix(got, "error: Error 1213") {
+		t.Errorf("the victim got %q", got)
+	}
+}
+
+func TestRowLocksOutlastTheMastersWrites(t *testing.T) {
+	n := startClaimingNodes(t)
+	n.exec(t, "INSERT INTO t.r (id) VALUES (1), (2), (3)")
+	for i, statements := range [][]string{
+		{"BEGIN", "DELETE FROM r WHERE id = 1"}, {"BEGIN", "DELETE FROM r WHERE id = 2"}, {"SET autocommit = 0", "!INSERT INTO r (id) VALUES (3)"},
+	} {
+		conn, _ := n.connect(i, statements...)
+		defer conn.Close()
+	}
+	n.serving.Store(0)
+	n.all[0].SetRoute(None("planned switchover"))
+	n.all[0].Cut("planned switchover")
+	var free int
+	err := n.DB.QueryRow("DO SLEEP(0.2); SELECT COUNT(*) FROM t.r FOR UPDATE SKIP LOCKED").Scan(&free)
+	if holders := n.all[0].LockHolders(); err != nil || free != 0 || len(holders) != 3 {
+		t.Errorf("%d rows are free, and the holders are %v: %v", free, holders, err)
+	}
+	n.failOver()
+}

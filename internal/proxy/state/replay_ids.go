@@ -1,0 +1,98 @@
+package state
+
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// An INSERT gets its AUTO_INCREMENT value again through the variable insert_id. The statement must certainly generate
+// that value. Any other could apply it to the wrong row, or leave it to the next statement.
+
+// planInsert examines a statement that may be an INSERT. An upsert counts as a plain one if its response proves that
+// it has inserted each row, because an equal response then proves the same of its replay.
+func (c *Command) planInsert(p *plannedStep, tokens sqltext.Tokens, indirect statement.Effects) {
+	if !tokens.Is(0, "insert") || p.failed {
+		return
+	}
+	plain := statement.WithoutConflictHandling(tokens)
+	insert := statement.ParsePlainInsert(withNulls(plain, c.parameters()))
+	insertedAll := insert != nil && (len(plain) == len(tokens) || (p.affected > 0 && p.affected == uint64(insert.Rows()) && !p.duplicates))
+	if !insertedAll && statement.IsUpsert(tokens) { // a newer row can conflict in another unique key
+		p.access.NeedGaps = append(p.access.NeedGaps, p.access.Names...)
+	}
+	takesID := indirect&(statement.TriggersOnInsert|statement.MayWrite) != 0 || p.reads&statement.SetsInsertID != 0
+	// With CLIENT_FOUND_ROWS, only the ID tells a single new row from an unchanged one.
+	if insertedAll && !takesID && (len(plain) == len(tokens) || p.insertID != 0) {
+		p.insert = insert
+	}
+}
+
+// withNulls returns the tokens of a statement with NULL in place of the parameters that have that value.
+func withNulls(tokens sqltext.Tokens, parameters []wire.Parameter) sqltext.Tokens {
+	tokens = slices.Clone(tokens)
+	for i, t := range tokens {
+		if !t.Is("?") || len(parameters) == 0 {
+			continue
+		}
+		if parameters[0].Null {
+			tokens[i] = sqltext.Token{Kind: sqltext.Word, Text: "NULL"}
+		}
+		parameters = parameters[1:]
+	}
+	return tokens
+}
+
+// examineTargets reads the definitions of the tables that get new rows, and decides which steps get their IDs.
+func (r *Replay) examineTargets(server server) error {
+	columns := map[statement.Table]statement.AutoIncrement{}
+	generated := false
+	for i := range r.steps {
+		p := &r.steps[i]
+		if p.stores && p.reads&statement.ReadsInsertID != 0 && !generated { // the value is from before the transaction
+			return ReplayStatement
+		}
+		for _, table := range p.access.Targets {
+			if _, known := columns[table]; known {
+				continue
+			}
+			definition, err := r.session.readDefinition(server.query, table)
+			if err != nil {
+				return err
+			}
+			if statement.IsUncertain(definition) { // a default such as SYSDATE()
+				return ReplayStatement
+			}
+			columns[table] = statement.AutoIncrementOf(definition)
+		}
+		if p.insert != nil && p.insertID != 0 {
+			// Another replayed statement can have generated the same value. Only a unique key detects that.
+			column := columns[p.access.Targets[0]]
+			p.forced = column.Unique && p.insert.Generates(column)
+			generated = generated || p.insert.Generates(column)
+		}
+	}
+	return nil
+}
+
+// readDefinition returns a table's definition, or nothing if the server does not show it to the session. Unlike
+// SHOW COLUMNS and INFORMATION_SCHEMA, this takes no snapshot and keeps no lock in the client's transaction.
+func (s *Session) readDefinition(query func(string) (*protocol.Response, error), table statement.Table) (sqltext.Tokens, error) {
+	r, err := query("SHOW CREATE TABLE " + sqltext.Name(table.Schema) + "." + sqltext.Name(table.Name))
+	if wire.HasCode(err, wire.CodeUnknown) { // the master's proxy has refused it
+		return nil, err
+	}
+	if err != nil || len(r.Rows) != 1 {
+		return nil, UnlessRefused(err)
+	}
+	fields := protocol.Fields(r.Rows[0])
+	if len(fields) != 2 { // a view
+		return nil, nil
+	}
+	mode := s.settings.mode
+	mode.NoBackslashEscapes = false // the output always has them
+	return sqltext.Tokenize(string(fields[1]), mode), nil
+}

@@ -1,0 +1,106 @@
+package state
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// A write stores the same rows again only if its inputs are the same. Locks guarantee that for most of them. For the
+// others, the replicated log must show that their tables have not changed.
+
+// isolation is a value of transaction_isolation, or empty if it is not known.
+type isolation string
+
+const (
+	readUncommitted isolation = "READ-UNCOMMITTED"
+	readCommitted   isolation = "READ-COMMITTED"
+	repeatableRead  isolation = "REPEATABLE-READ"
+	serializable    isolation = "SERIALIZABLE"
+)
+
+// isolation returns the level of the open transaction.
+func (s *Session) isolation() isolation {
+	level, known := s.Variable("transaction_isolation")
+	if _, rest, own := strings.Cut(s.tx.characteristics, "ISOLATION LEVEL "); own {
+		level, _, known = strings.Cut(rest, ";")
+	}
+	if !known {
+		return ""
+	}
+	return isolation(strings.ReplaceAll(level, " ", "-"))
+}
+
+func (i isolation) locksGaps() bool  { return i == repeatableRead || i == serializable }
+func (i isolation) locksReads() bool { return i == serializable || i == "" }
+
+// Changes is the log's record of changed tables and routines.
+type Changes interface {
+	// Unchanged reports whether nothing with one of the names has changed after a log position.
+	Unchanged(names []statement.Name, after uint64) bool
+}
+
+// CheckInputs returns ReplayChanged unless each write would store the same rows again. The record of changes must
+// cover the old master's whole epoch. The interrupted command can be nil.
+func (r *Replay) CheckInputs(changes Changes, interrupted *Command, programs Programs) error {
+	unchanged := func(names []statement.Name, after uint64) bool {
+		return len(names) == 0 || changes.Unchanged(names, after)
+	}
+	for i := range r.steps {
+		p := &r.steps[i]
+		names, after, logged := r.unlockedInputs(p)
+		if !logged || !unchanged(names, after) || !unchanged(p.procedures, p.position) {
+			return ReplayChanged
+		}
+	}
+	// The lost response may have been the error of a deadlock, which has given the transaction's locks to a rival.
+	if interrupted != nil && r.mayWait(interrupted, programs) && !unchanged(r.lockedTables(), r.transcript.received) {
+		return ReplayChanged
+	}
+	return nil
+}
+
+// unlockedInputs returns the tables that a step may have stored data from without locking them, and the log
+// position of that data. The last result is false if the log cannot show a change of the inputs.
+func (r *Replay) unlockedInputs(p *plannedStep) (names []statement.Name, position uint64, logged bool) {
+	switch {
+	case !p.stores || p.failed:
+		return nil, 0, true
+	case r.isolation.locksGaps(): // any earlier step may have taken the snapshot
+		return p.access.Unlocked, r.steps[0].position, true
+	}
+	names = slices.Concat(p.access.Unlocked, p.access.NeedGaps)
+	return names, p.position, !p.access.Ignores && (r.isolation == readCommitted || len(names) == 0)
+}
+
+// mayWait reports whether a command can wait for a row lock, or otherwise release the transaction's locks.
+func (r *Replay) mayWait(c *Command, programs Programs) bool {
+	switch kind := c.Analysis.Kind(); {
+	case c.Code() != wire.ComQuery && c.Code() != wire.ComStmtExecute, kind == statement.Commit, kind == statement.Show:
+		return false
+	case kind != statement.Select, r.isolation.locksReads():
+		return true
+	}
+	var p plannedStep
+	c.planAccess(&p, sqltext.Tokenize(c.Text, c.Mode), programs)
+	return p.access.Locks
+}
+
+// lockedTables includes the tables in which the steps have locked existing rows. A rival's use of a new row's key
+// shows in the response.
+func (r *Replay) lockedTables() (names []statement.Name) {
+	for i := range r.steps {
+		switch p := &r.steps[i]; {
+		case p.insert != nil:
+			names = append(names, p.access.NeedGaps...)
+		case r.locks(p):
+			names = append(names, p.access.Names...)
+		}
+	}
+	return names
+}
+
+func (r *Replay) locks(p *plannedStep) bool { return p.access.Locks || r.isolation.locksReads() }

@@ -1,0 +1,159 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// plannedStep is a step with all that its text, and the programs that it may use, say about it.
+type plannedStep struct {
+	step
+	access     statement.Access // its targets have schemas, and the statement's own comes first
+	procedures []statement.Name
+	variables  []string // the user variables that it may read
+	assigned   []statement.Assignment
+	reads      statement.Effects
+
+	insert *statement.PlainInsert // set if it has inserted all of its rows, and can be given an ID
+	stores bool                   // it has an effect that its response does not show
+	timed  bool                   // it may read the clock
+	forced bool                   // it gets its ID
+	// independent marks a read that nothing ties to the transaction. It runs again only for its metadata locks.
+	independent bool
+}
+
+// lastValues are the values that each statement overwrites, including the proxy's own.
+const lastValues = statement.ReadsRowCount | statement.ReadsDiagnostics | statement.ReadsFoundRows
+
+// PlanReplay examines the recorded statements of the lost transaction. The catalog of programs must be current.
+func (s *Session) PlanReplay(t *Transcript, programs Programs) (*Replay, ReplayFailure) {
+	_, fixedTime := s.settings.get("timestamp")
+	_, fixedID := s.settings.get("insert_id")
+	switch {
+	case t.failure != "":
+		return nil, t.failure
+	case fixedTime, fixedID, s.tx.redefined, s.tx.mayBeRolledBack, s.tx.savepoints.unknown, s.tx.savepoints.called,
+		!s.tx.explicit() && (t.Empty() || s.tx.autocommit()):
+		return nil, ReplayStatement
+	}
+	r := &Replay{session: s, transcript: t, isolation: s.isolation()}
+	independent := r.isolation == readCommitted || r.isolation == readUncommitted
+	var c Command
+	for _, recorded := range t.steps {
+		p := plannedStep{step: recorded}
+		restore := r.lend(recorded)
+		s.Describe(&c, t.bytes(recorded.payload))
+		ok := c.plan(&p, programs)
+		restore()
+		if !ok {
+			return nil, ReplayStatement
+		}
+		independent = independent && !p.stores && !p.access.Locks
+		p.independent = independent && !p.failed
+		r.steps = append(r.steps, p)
+	}
+	if r.readsOverwrittenVariable() {
+		return nil, ReplayStatement
+	}
+	return r, ""
+}
+
+// plan completes a step, and reports whether its statement can be repeated.
+func (c *Command) plan(p *plannedStep, programs Programs) bool {
+	only := rewrite.ScriptOf(c.Text, c.Mode).Only()
+	if only == nil || len(c.Analysis.Statements) != 1 {
+		return false
+	}
+	tokens := only.Tokens()
+	indirect, ok := c.leavesSessionUnchanged(tokens, programs)
+	if !ok {
+		return false
+	}
+	c.planAccess(p, tokens, programs)
+	p.reads = c.Analysis.Effects
+	p.assigned = slices.Clone(c.Analysis.Statements[0].Assigned)
+	p.stores = p.access.Writes || len(p.assigned) > 0 || p.reads&statement.SetsInsertID != 0
+	p.timed = p.reads&(statement.ReadsRowCount|statement.ReadsDiagnostics) == 0 &&
+		(p.stores || p.access.Calls || indirect != 0 || statement.ReadsClock(c.Analysis.Names))
+	c.planInsert(p, tokens, indirect)
+	// A query's use of these values shows in its response, but a write could store other ones unnoticed.
+	uncertain := p.access.Uncertain || p.reads&lastValues != 0
+	return !uncertain || (!p.stores && !p.access.Calls)
+}
+
+// leavesSessionUnchanged reports whether the statement changes at most the user variables that it names. It also
+// returns the effects of its programs.
+func (c *Command) leavesSessionUnchanged(tokens sqltext.Tokens, programs Programs) (indirect statement.Effects, ok bool) {
+	lexer := sqltext.NewLexer(c.Text, c.Mode)
+	verb := lexer.Next()
+	if verb.Is("call") { // the procedure is not a function
+		_, _, arguments := tokens.QualifiedName(1)
+		lexer.Take(arguments)
+	}
+	text := statement.RepetitionOf(verb, lexer, c.Schema)
+	indirect, complete := programs.Effects(slices.Concat(c.Analysis.Names, text.Names))
+	if !complete || verb.Is("load") || text.Exports || c.autoIsNull() || indirect&(unsafeEffects|lastValues|statement.ReadsInsertID) != 0 {
+		return 0, false
+	}
+	if verb.Is("set") && slices.ContainsFunc(tokens[1:].Split(","), func(a sqltext.Tokens) bool { return !a.Is(0, "@") }) {
+		return 0, false
+	}
+	for _, call := range text.OtherCalls {
+		if effects, _ := programs.Effects([]statement.Name{call}); effects&statement.NeedsMaster == 0 { // it is not a stored function
+			return 0, false
+		}
+	}
+	return indirect, true
+}
+
+// planAccess combines the statement with the programs that it may use.
+func (c *Command) planAccess(p *plannedStep, tokens sqltext.Tokens, programs Programs) {
+	own := statement.AccessOf(tokens)
+	cascades, _ := c.session.Variable("enable_cascade_triggers") // the text does not name the tables of those triggers
+	own.Uncertain = own.Uncertain || statement.IsSystemSchema(c.Schema) || cascades == "ON"
+	inputs, _ := c.inputs(programs)
+	inputs[0].Access = own
+	calls := slices.ContainsFunc(inputs, func(in *statement.Inputs) bool { return in.Access.Calls && in.Procedure == "" })
+	for _, in := range inputs {
+		if in.Procedure != "" && !calls { // a table or a column has its name
+			continue
+		}
+		if in.Procedure != "" {
+			p.procedures = append(p.procedures, statement.NameOf(in.Procedure))
+		}
+		p.access.Add(&in.Access)
+		for _, target := range in.Access.Targets {
+			target.Schema = cmp.Or(target.Schema, in.Schema, c.Schema)
+			p.access.Targets = append(p.access.Targets, target)
+		}
+		if in.AnyVariable {
+			p.variables = append(p.variables, anyVariable)
+		}
+	}
+	p.variables = append(p.variables, variablesOf(inputs)...)
+}
+
+// anyVariable represents the user variables whose names are not known.
+const anyVariable = ""
+
+// readsOverwrittenVariable reports whether a step needs the value that a user variable had before the transaction
+// assigned it. The session has only the last value.
+func (r *Replay) readsOverwrittenVariable() bool {
+	assigned, earlier := map[string]bool{}, map[string]bool{}
+	for i := range r.steps {
+		for _, name := range r.steps[i].variables {
+			earlier[name] = earlier[name] || !assigned[name]
+		}
+		for _, a := range r.steps[i].assigned {
+			if earlier[a.Name] || earlier[anyVariable] {
+				return true
+			}
+			assigned[a.Name] = true
+		}
+	}
+	return false
+}

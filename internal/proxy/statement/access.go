@@ -1,0 +1,200 @@
+package statement
+
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// Access describes how a statement or a stored program uses tables. A replay needs it, because the response to a
+// write does not show what was stored. It does not cover the programs that the text uses. See docs/internals/replay.md.
+type Access struct {
+	Writes bool
+	Locks  bool // it writes, or has a locking read
+	Calls  bool // it calls a procedure
+	// Uncertain is set if it may commit or hide an error, or depends on more than the session and replicated tables.
+	Uncertain bool
+	// Ignores is set if a program can skip a row whose parent is missing. Only a gap lock keeps that parent missing.
+	Ignores bool
+
+	// These lists can have any identifier of the text. Names includes all tables. Unlocked includes those that may
+	// be read without locks, and NeedGaps those that are fully locked only from REPEATABLE READ upward.
+	Names, Unlocked, NeedGaps []Name
+	// Tables has few names other than tables, but can be incomplete.
+	Tables []Name
+	// Targets are the tables of INSERT and REPLACE.
+	Targets []Table
+}
+
+// Add includes the access of a program that the text may use. Its targets are left out, because they have another
+// default schema.
+func (a *Access) Add(b *Access) {
+	a.Writes = a.Writes || b.Writes
+	a.Locks = a.Locks || b.Locks
+	a.Calls = a.Calls || b.Calls
+	a.Uncertain = a.Uncertain || b.Uncertain
+	a.Ignores = a.Ignores || b.Ignores
+	a.Names = append(a.Names, b.Names...)
+	a.Unlocked = append(a.Unlocked, b.Unlocked...)
+	a.NeedGaps = append(a.NeedGaps, b.NeedGaps...)
+	a.Tables = append(a.Tables, b.Tables...)
+}
+
+// AccessOf analyzes a client's statement, whose response reports the rows that it has matched.
+func AccessOf(s sqltext.Tokens) Access {
+	var a Access
+	if s.Is(0, "show") { // its keywords do not have their usual meaning
+		a.Unlocked = identifiers(s)
+		return a
+	}
+	a.statement(s, true)
+	a.compact()
+	return a
+}
+
+// accessOfProgram analyzes the body of a routine or a trigger, or the query of a view.
+func accessOfProgram(body sqltext.Tokens, procedure bool) Access {
+	a := Access{Uncertain: procedure && findKeyword(body, committingWords...) >= 0}
+	for _, s := range body.Split(";") {
+		a.statement(s, false)
+		set := findKeyword(s, "set")
+		a.Uncertain = a.Uncertain || (set >= 0 && s.Is(set+1, "password", "default") && findKeyword(s[:set], "update", "insert") < 0)
+	}
+	a.compact()
+	return a
+}
+
+// committingWords has a keyword of each statement with which a procedure can end its caller's transaction, apart
+// from SET PASSWORD and SET DEFAULT ROLE.
+var committingWords = []string{
+	"commit", "rollback", "start", "stop", "xa", "create", "alter", "drop", "rename", "truncate", "grant", "revoke",
+	"analyze", "optimize", "repair", "check", "cache", "load", "flush", "reset", "purge", "change", "install", "uninstall", "import", "clone",
+	"binlog", "unlock", "global", "persist", "persist_only", "resource",
+}
+
+func (a *Access) compact() {
+	for _, names := range []*[]Name{&a.Names, &a.Unlocked, &a.NeedGaps, &a.Tables} {
+		*names = sortedNames(*names)
+	}
+}
+
+// statement adds a simple statement, with any conditions that precede it in a program.
+func (a *Access) statement(s sqltext.Tokens, reported bool) {
+	a.Names = append(a.Names, identifiers(s)...)
+	a.Calls = a.Calls || findKeyword(s, "call") >= 0
+	a.Uncertain = a.Uncertain || IsUncertain(s)
+	verb := -1
+	lockingRead := false
+	for i := range s {
+		switch {
+		case s.Match(i, "for", "update"), s.Match(i, "for", "share"), s.Match(i, "lock", "in"):
+			lockingRead = true
+		case verb < 0 && beginsWrite(s, i):
+			verb = i
+		case s.Is(i, "from", "join"):
+			a.Tables = append(a.Tables, nameAt(s, s.SkipAny(i+1, "(")))
+		}
+	}
+	a.Locks = a.Locks || lockingRead || verb >= 0
+	if verb >= 0 {
+		a.write(s[verb:], reported)
+	}
+	query := findKeyword(s, "select", "table")
+	if query < 0 {
+		return
+	}
+	// A client's write locks the rows of its subqueries. FOR UPDATE covers only its own query block.
+	oneBlock := findKeyword(s[query+1:], "select", "table") < 0
+	locked := (reported && verb >= 0) || (lockingRead && oneBlock)
+	a.read(s[query:], locked && !escapesLocks(s))
+}
+
+func beginsWrite(s sqltext.Tokens, i int) bool {
+	if s.Is(i-1, ".", "@", "for") {
+		return false
+	}
+	return s.Is(i, "update", "delete") || (s.Is(i, "insert", "replace") && !s.Is(i+1, "("))
+}
+
+// write adds the tables that a DML statement changes or joins.
+func (a *Access) write(s sqltext.Tokens, reported bool) {
+	a.Writes = true
+	a.Ignores = a.Ignores || (!reported && findKeyword(s, "ignore") >= 0)
+	schema, name, _ := s.QualifiedName(s.SkipAny(1, "low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from"))
+	a.Tables = append(a.Tables, NameOf(name))
+	switch {
+	case s.Is(0, "insert", "replace"):
+		a.Targets = append(a.Targets, Table{schema, name})
+		if !reported && (s.Is(0, "replace") || IsUpsert(s)) {
+			a.NeedGaps = append(a.NeedGaps, NameOf(name))
+		}
+	case escapesLocks(s):
+		a.read(s, false)
+	case joinsTables(s):
+		a.read(s, reported)
+	case !reported: // otherwise the matched rows stay locked, and a further one would change the response
+		a.read(s, true)
+	}
+}
+
+func (a *Access) read(s sqltext.Tokens, locked bool) {
+	if locked {
+		a.NeedGaps = append(a.NeedGaps, identifiers(s)...)
+	} else {
+		a.Unlocked = append(a.Unlocked, identifiers(s)...)
+	}
+}
+
+// escapesLocks reports whether a statement can find rows that its earlier execution has not locked. Another
+// server's plan can reach a LIMIT with other rows, and a full-text search locks no gaps.
+func escapesLocks(s sqltext.Tokens) bool { return findKeyword(s, "limit", "match") >= 0 }
+
+// joinsTables reports whether an UPDATE or a DELETE may name several tables.
+func joinsTables(s sqltext.Tokens) bool {
+	if end := s.Find(1, "set", "where"); end >= 0 {
+		s = s[:end]
+	}
+	return findKeyword(s, ",", "join", "straight_join") >= 0
+}
+
+// serverFunctions show the moment of their call, or the state of one server.
+var serverFunctions = []string{
+	"sysdate", "connection_id", "is_used_lock", "is_free_lock", "version", "icu_version", "ps_current_thread_id", "ps_thread_id", "load_file",
+}
+
+// IsUncertain reports whether a text can have another effect although the session and all replicated tables are
+// the same. Random values do not count.
+func IsUncertain(s sqltext.Tokens) bool {
+	for i, t := range s {
+		switch {
+		case s.Is(i+1, "(") && t.IsName() && slices.Contains(serverFunctions, t.Lower()),
+			s.Is(i+1, ".") && t.IsName() && IsSystemSchema(t.Value()),
+			t.Is("@@") && !s.Is(i+1, "session", "local", "identity", "last_insert_id"),
+			t.Is("into") && s.Is(i+1, "outfile", "dumpfile"),
+			s.Match(i, "skip", "locked"),
+			s.Match(i, "handler", "for") && (!s.Match(i+2, "not", "found") || s.Is(i+4, ",")): // it can hide a lock wait timeout
+			return true
+		}
+	}
+	return false
+}
+
+// findKeyword is like Tokens.Find, but also searches within parentheses.
+func findKeyword(s sqltext.Tokens, words ...string) int {
+	for i := range s {
+		if s.Is(i, words...) && !s.Is(i-1, ".", "@") {
+			return i
+		}
+	}
+	return -1
+}
+
+// identifiers returns the names that can be tables.
+func identifiers(s sqltext.Tokens) (names []Name) {
+	for i, t := range s {
+		if t.IsName() && !s.Is(i+1, ".") {
+			names = appendName(names, NameOf(t.Value()))
+		}
+	}
+	return names
+}

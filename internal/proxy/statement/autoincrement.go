@@ -1,0 +1,33 @@
+package statement
+
+import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+
+// AutoIncrement describes a table's AUTO_INCREMENT column.
+type AutoIncrement struct {
+	Name     string // in lowercase; empty if there is no such column
+	Position int    // among the visible columns, or -1 for an invisible one
+	Unique   bool   // it alone is the primary key or a unique key
+}
+
+// AutoIncrementOf reads the output of SHOW CREATE TABLE, which lists the columns before the keys.
+func AutoIncrementOf(definition sqltext.Tokens) (a AutoIncrement) {
+	if !definition.Is(1, "table", "temporary") {
+		return a
+	}
+	visible := 0
+	for _, clause := range listAt(definition, definition.Find(0, "(")) {
+		position := -1
+		if clause.Find(1, "invisible") < 0 {
+			position = visible
+			visible++
+		}
+		switch {
+		case clause.Is(0, "primary", "unique"):
+			parts := listAt(clause, clause.Find(0, "("))
+			a.Unique = a.Unique || (len(parts) == 1 && parts[0].At(0).Lower() == a.Name)
+		case clause.Find(1, "auto_increment") >= 0:
+			a.Name, a.Position = clause.At(0).Lower(), position
+		}
+	}
+	return a
+}
