@@ -122,6 +122,9 @@ func (g *generator) transaction(level string, implicit bool) (steps []step) {
 		steps = append(steps, step{sql: pick(g, "BEGIN", "START TRANSACTION")})
 	}
 	steps = append(steps, body...)
+	if g.times && g.chance(60) {
+		steps = append(steps, newStep(plainRead, "SELECT tag, at FROM ", g.source, " WHERE at IS NOT NULL ORDER BY tag", pick(g, "", " DESC"), ", id LIMIT 1"))
+	}
 	if g.chance(55) {
 		steps = append(steps, g.readAll(g.table()))
 	}

@@ -55,11 +55,8 @@ func (ref *Reference) Judge(ctx context.Context, observed *Result, clockError ti
 }
 
 func judge(observed *Result, clockError time.Duration, imitate func(variant) (*Result, error)) (Verdict, error) {
-	if observed.failure != nil {
-		return Verdict{Unfinished, report(observed.failure.Error(), observed, observed)}, nil
-	}
-	if id := observed.duplicateID(); id != "" {
-		return Verdict{DuplicateID, report("two rows have the ID "+id, observed, observed)}, nil
+	if class, reason := observed.violation(); class != "" {
+		return Verdict{class, report(reason, observed, observed)}, nil
 	}
 	s := search{observed: observed, clockError: clockError, imitate: imitate}
 	if err := s.try(observed.variants()); err != nil {
@@ -78,6 +75,17 @@ func judge(observed *Result, clockError time.Duration, imitate func(variant) (*R
 		verdict.Class = Unstable
 	}
 	return verdict, nil
+}
+
+// violation returns a violation that needs no comparison, or an empty class.
+func (r *Result) violation() (class Class, reason string) {
+	if r.failure != nil {
+		return Unfinished, r.failure.Error()
+	}
+	if id := r.duplicateID(); id != "" {
+		return DuplicateID, "two rows have the ID " + id
+	}
+	return "", ""
 }
 
 // search holds the execution on the stock server that has agreed with an observed result for longest.

@@ -223,7 +223,8 @@ func (g *generator) insertOrChange(t *table) step {
 // derivedWrite returns a write whose input is other rows.
 func (g *generator) derivedWrite(t *table) step {
 	if g.target.auto && g.chance(35) {
-		s := newStep(write, "INSERT INTO $_a (v, tag) SELECT v, tag + ", 1000*g.tag(), " FROM ", g.source, " WHERE ", g.predicate(g.source), " ORDER BY id LIMIT 2")
+		s := newStep(write, "INSERT INTO $_a (v, tag) SELECT v, tag + ", 1000*g.tag(),
+			" FROM ", g.source, " WHERE ", g.predicate(g.source), " ORDER BY id LIMIT 2")
 		s.generates = true
 		return s
 	}

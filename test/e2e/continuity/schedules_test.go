@@ -69,9 +69,11 @@ func startOracle(t *testing.T, opt drill.Options, kinds string) *oracle {
 	return o
 }
 
+// startReference starts the stock server. It needs a binary log, without which an UPDATE that changes no value can
+// still create a row version that its snapshot sees.
 func startReference(t *testing.T) *replaydiff.Reference {
 	args := []string{
-		"--skip-log-bin", "--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF", "--innodb-log-writer-threads=OFF",
+		"--innodb-flush-log-at-trx-commit=0", "--innodb-doublewrite=OFF", "--innodb-log-writer-threads=OFF",
 		"--performance-schema=ON", "--performance-schema-instrument=%=OFF", "--performance-schema-instrument=wait/lock/metadata/sql/mdl=ON",
 	}
 	if mysqld.NeedsNativeForeignKeys(fixture.Engine.Version) {
