@@ -6,9 +6,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -160,4 +162,44 @@ func TestSessionKeepsItsDefaults(t *testing.T) {
 	undo()
 	n.switchOver(t)
 	compare("a switchover")
+}
+
+// mentionGuard counts the statements that mention div_precision_increment.
+type mentionGuard struct{ mentions atomic.Int64 }
+
+func (*mentionGuard) Checks(s *sqltext.Script, _ *GuardedSession) bool {
+	return strings.Contains(s.Text, "div_precision_increment")
+}
+
+func (g *mentionGuard) Admit(context.Context, *GuardedCommand) (done func(), err error) {
+	g.mentions.Add(1)
+	return nil, nil
+}
+
+// The Guard checks every statement of a session that has assigned certain variables. It must learn of a default
+// that differs from the global value, but of no other.
+func TestGuardSeesOnlyDefaultsThatDiffer(t *testing.T) {
+	var guard mentionGuard
+	n := startNodes(t, func(o *Options) { o.Guard = &guard })
+	var clients []*testClient
+	for _, own := range []*node{n.all[1], n.all[1], n.all[2]} {
+		c := &testClient{tb: t, conn: dial(t, own.rw)}
+		c.logIn("sha2", "sha2")
+		c.query("SELECT 1")
+		clients = append(clients, c)
+	}
+	move := func(want int) {
+		t.Helper()
+		n.switchOver(t)
+		for _, c := range clients {
+			c.query("SELECT 1")
+		}
+		if got := guard.mentions.Load(); got != int64(want) {
+			t.Errorf("the guard has seen %d statements, want %d", got, want)
+		}
+	}
+	move(0)
+	n.exec(t, "SET GLOBAL div_precision_increment = 2")
+	defer n.exec(t, "SET GLOBAL div_precision_increment = DEFAULT")
+	move(len(clients))
 }

@@ -260,6 +260,9 @@ func (d *dispatcher) Do(payload []byte) (*protocol.Response, error) {
 	}
 	// A migration prepares the client's statements again, and the server must get the same substitutes.
 	if payload[0] == wire.ComQuery {
+		if err := d.showDefaultsToGuard(payload); err != nil {
+			return nil, err
+		}
 		if d.followsNames(d.textOf(payload)) {
 			d.followNamed(d.scriptOf(payload))
 		}

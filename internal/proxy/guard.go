@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 // Guard checks statements before the local server executes them. It acts on statements that
@@ -98,7 +99,10 @@ func (d *dispatcher) consultGuard() result {
 		return next()
 	}
 	script := d.script()
-	if guard == nil || len(script.Statements) == 0 || (!g.Watched && !guard.Checks(script, &g.GuardedSession)) {
+	if guard == nil || len(script.Statements) == 0 || state.OnlyReadsDefaults(script.Text) {
+		return next()
+	}
+	if !g.Watched && !guard.Checks(script, &g.GuardedSession) {
 		return next()
 	}
 	// Another member executes the command. Only update the Guard's session state, in case the session later
@@ -127,6 +131,17 @@ func (d *dispatcher) consultGuard() result {
 		}
 	}
 	return nextOrRefuse(err)
+}
+
+// showDefaultsToGuard updates the Guard's session state if the proxy's own query assigns defaults that differ from
+// the local server's global values. Such a query passes no stage on this node.
+func (d *dispatcher) showDefaultsToGuard(payload []byte) error {
+	guard := d.s.port.proxy.opt.Guard
+	if guard == nil || !state.AssignsDefaults(d.textOf(payload)) {
+		return nil
+	}
+	_, err := guard.Admit(context.Background(), &GuardedCommand{Script: d.scriptOf(payload), Session: &d.s.stages.guard.GuardedSession})
+	return err
 }
 
 func (d *dispatcher) countRows(sql string) (int, error) {

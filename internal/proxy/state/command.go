@@ -315,7 +315,8 @@ func (c *Command) prepareMissing(server server) error {
 	case p.text == "" || p.settings == nil || p.overflow:
 		return errLostStatement
 	}
-	e := &environment{server, current.schema, current.forPreparing()}
+	e := &environment{server: server, schema: current.schema}
+	e.assignments = e.assignmentsFor(current)
 	prepareErr := p.prepare(e)
 	if err := e.enter(current); err != nil {
 		return restoreFailed(err)

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -34,9 +33,9 @@ func readDefaults(server server, names []string) (*defaults, error) {
 		for part := range slices.Chunk(names, valuesPerColumn) {
 			columns = append(columns, joinVariables(part))
 		}
-		_, fields, err := server.row(columns)
+		parts, err := server.values(columns...)
 		if err == nil {
-			return parseDefaults(names, bytes.Join(fields, []byte{0}))
+			return parseDefaults(names, []byte(strings.Join(parts, "\x00")))
 		}
 		i := indexOfUnknown(names, err)
 		if i < 0 {
@@ -57,7 +56,7 @@ func indexOfUnknown(names []string, err error) int {
 
 // joinVariables returns an expression for the values of the variables, separated by zero bytes.
 func joinVariables(names []string) string {
-	arguments := []string{"CAST(X'00' AS BINARY)"}
+	arguments := []string{beginJoin}
 	for _, name := range names {
 		argument := "@@" + name
 		if slices.Contains(nullableVariables, name) {
@@ -65,7 +64,7 @@ func joinVariables(names []string) string {
 		}
 		arguments = append(arguments, argument)
 	}
-	return "CONCAT_WS(" + strings.Join(arguments, ",") + ")"
+	return strings.Join(arguments, ",") + ")"
 }
 
 // parseDefaults decodes the value of joinVariables.
@@ -100,17 +99,15 @@ func (d *defaults) restore(server server) error {
 	if len(differing) == 0 {
 		return nil
 	}
-	// The master's proxy learns the session's values from the trackers' reports.
-	const set = "SET " + enableTrackers + ", "
 	assignments := make([]string, len(differing))
 	for i, v := range differing {
 		assignments[i] = v.assignment()
 	}
-	if err := server.exec(set + strings.Join(assignments, ", ")); !refused(err) {
+	if err := server.exec(beginAssignment + strings.Join(assignments, ", ")); !refused(err) {
 		return err
 	}
 	for _, v := range differing {
-		err := server.exec(set + v.assignment())
+		err := server.exec(beginAssignment + v.assignment())
 		if refused(err) && rewrite.Settable[v.name] != "" {
 			err = server.exec(v.procedureCall())
 		}

@@ -65,18 +65,18 @@ func (s *Session) ShareDefaults(cache *DefaultsCache) { s.shared = cache }
 // LacksDefaults reports whether Track has yet to record the defaults of the last login or reset.
 func (s *Session) LacksDefaults() bool { return !s.trackers.enabled && s.needsTracking() }
 
-// setAndConfirmDefaults runs a SET whose assignments enable the trackers. It returns the session's defaults if
+// setAndConfirmDefaults runs the SET that enables the trackers. It returns the session's defaults if
 // they are as predicted. Otherwise the caller must call learnDefaults.
 //
 // The same SET assigns the result of the comparison to session_track_schema, which the server then reports.
 // Unlike a query, this needs no round trip of its own, and preserves FOUND_ROWS().
-func (s *Session) setAndConfirmDefaults(server server, assignments string) (r *protocol.Response, confirmed *defaults, err error) {
+func (s *Session) setAndConfirmDefaults(server server) (r *protocol.Response, confirmed *defaults, err error) {
 	predicted := s.shared.predict(s.loginKind())
 	if predicted != nil {
-		r, err = server.query("SET " + assignments + ", " + trackSchema + " = (" + predicted.condition + ")")
+		r, err = server.query(beginComparison + predicted.condition + ")")
 	}
 	if predicted == nil || indexOfUnknown(predicted.names, err) >= 0 {
-		r, err = server.query("SET " + assignments)
+		r, err = server.query(beginTracking)
 		return r, nil, err
 	}
 	if err != nil {

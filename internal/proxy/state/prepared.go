@@ -262,6 +262,19 @@ func (p *prepared) prepare(e *environment) error {
 type environment struct {
 	server
 	schema, assignments string // the default schema and the variable assignments that are currently in effect
+	// changed lists the variables of preparing that may differ from the session's defaults. No other is assigned,
+	// because the master checks every statement of a session that has assigned certain variables.
+	changed []string
+}
+
+// assignmentsFor returns the assignments that switch to the given settings.
+func (e *environment) assignmentsFor(s *settings) string {
+	for _, name := range preparing {
+		if _, assigned := s.get(name); assigned && !slices.Contains(e.changed, name) {
+			e.changed = append(e.changed, name)
+		}
+	}
+	return s.assignments(e.changed)
 }
 
 func (e *environment) enter(s *settings) error {
@@ -279,7 +292,7 @@ func (e *environment) enter(s *settings) error {
 		}
 		e.schema = s.schema
 	}
-	return e.set(s.forPreparing())
+	return e.set(e.assignmentsFor(s))
 }
 
 func (e *environment) set(assignments string) error {

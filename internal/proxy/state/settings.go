@@ -132,9 +132,12 @@ func (s *settings) connectionCollation() string {
 
 // forPreparing returns the SET assignments that restore the settings which affect the preparation
 // of a statement.
-func (s *settings) forPreparing() string {
+func (s *settings) forPreparing() string { return s.assignments(preparing) }
+
+// assignments returns the SET assignments for the character sets and the named variables.
+func (s *settings) assignments(names []string) string {
 	list := []string{s.connectionCollation(), "character_set_client = " + sqltext.Text(s.client)}
-	for _, name := range preparing {
+	for _, name := range names {
 		if value, ok := s.effective(name); ok {
 			list = append(list, variable{name, value}.assignment())
 		} else {

@@ -315,7 +315,7 @@ func (s *Session) Track(conn Conn) error {
 }
 
 func (s *Session) enableTrackers(server server) error {
-	r, defaults, err := s.setAndConfirmDefaults(server, enableTrackers+", "+reportSettings)
+	r, defaults, err := s.setAndConfirmDefaults(server)
 	if err != nil {
 		return err
 	}

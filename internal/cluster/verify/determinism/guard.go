@@ -70,7 +70,7 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 	if concerns(c.Script) {
 		s = readScript(c.Script)
 	}
-	for _, a := range s.assigned { // ignore DEFAULT, which is the global value; a session migration assigns it
+	for _, a := range s.assigned { // ignore DEFAULT, which is the global value
 		c.Session.Watched = c.Session.Watched || slices.ContainsFunc(a.values, func(v string) bool { return v != "default" })
 	}
 	if s.quotesNumbering {
