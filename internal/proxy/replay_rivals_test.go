@@ -24,7 +24,8 @@ func (n *claimingNodes) continues(conn *sql.Conn) bool {
 func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
 	n := startClaimingNodes(t)
 	n.exec(t, "INSERT INTO t.r (id, u, n) VALUES (1, 1, 0)")
-	const repeatable, committed, uncommitted = "REPEATABLE READ", "READ COMMITTED", "READ UNCOMMITTED"
+	const repeatable, committed = "REPEATABLE READ", "READ COMMITTED"
+	const uncommitted = "READ UNCOMMITTED"
 	for i, c := range []struct {
 		level, statement, changed string
 		continues                 bool
@@ -62,7 +63,8 @@ func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
 func TestReadCommittedComparesReadsOnlyAfterTheFirstLock(t *testing.T) {
 	n := startClaimingNodes(t)
 	n.exec(t, "INSERT INTO t.r (id, n) VALUES (1, 0), (2, 0)")
-	const level, read, write = "SET SESSION transaction_isolation = 'READ-COMMITTED'", "SELECT n FROM r WHERE id = 1", "DELETE FROM r WHERE id = 2"
+	const level = "SET SESSION transaction_isolation = 'READ-COMMITTED'"
+	const read, write = "SELECT n FROM r WHERE id = 1", "DELETE FROM r WHERE id = 2"
 	for want, statements := range map[bool][]string{true: {read, write}, false: {write, read}} {
 		conn, _ := n.connect(2, level, "SET autocommit = 0", statements[0], statements[1])
 		n.failOver("UPDATE t.r SET n = n + 1 WHERE id = 1")

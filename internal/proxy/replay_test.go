@@ -365,3 +365,19 @@ func TestLockIsNotReclaimedAfterKillWithUnknownTarget(t *testing.T) {
 		t.Error("the holder's session has continued")
 	}
 }
+
+func TestFailedStatementCostsNoSession(t *testing.T) {
+	n := startClaimingNodes(t)
+	const insert = "INSERT INTO t.r (id) VALUES (1)"
+	n.exec(t, insert)
+	for i, statements := range [][]string{
+		{"PREPARE s FROM '" + insert + "'", "!EXECUTE s"},
+		{"SET autocommit = 0", "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "!" + insert},
+	} {
+		conn, _ := n.connect(i, statements...)
+		n.failOver()
+		if !n.continues(conn) {
+			t.Errorf("%q: the session has got error 1213", statements)
+		}
+	}
+}

@@ -95,7 +95,7 @@ func (s *Session) Check() error {
 		return s.user.check()
 	case s.role.unknown:
 		return &Obstacle{UnknownState, "its active roles are not known"}
-	case s.trackers.pending && s.tx.characteristics != "" && !s.tx.active():
+	case s.trackers.pending && s.tx.characteristics != "" && !s.tx.active() && !s.tx.mayHaveBegun: // a replay or a rollback would settle them
 		return &Obstacle{UnknownState, "the characteristics of its next transaction are not known"}
 	}
 	return nil

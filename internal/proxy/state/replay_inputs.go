@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -24,14 +23,15 @@ const (
 
 // isolation returns the level of the open transaction.
 func (s *Session) isolation() isolation {
-	level, known := s.Variable("transaction_isolation")
-	if _, rest, own := strings.Cut(s.tx.characteristics, "ISOLATION LEVEL "); own {
-		level, _, known = strings.Cut(rest, ";")
+	for _, text := range s.tx.statements() {
+		if _, level, own := strings.Cut(text, "ISOLATION LEVEL "); own {
+			return isolation(strings.ReplaceAll(level, " ", "-"))
+		}
 	}
-	if !known {
-		return ""
+	if level, known := s.Variable("transaction_isolation"); known {
+		return isolation(level)
 	}
-	return isolation(strings.ReplaceAll(level, " ", "-"))
+	return ""
 }
 
 func (i isolation) locksGaps() bool  { return i == repeatableRead || i == serializable }
@@ -83,10 +83,11 @@ func (r *Replay) mayWait(c *Command, programs Programs) bool {
 		return false
 	case kind != statement.Select, r.isolation.locksReads():
 		return true
+	case c.classify() == classLock: // a deadlock of named locks ends only the statement
+		return false
 	}
 	var p plannedStep
-	c.planAccess(&p, sqltext.Tokenize(c.Text, c.Mode), programs)
-	return p.access.Locks
+	return !c.plan(&p, programs) || p.access.Locks
 }
 
 // lockedTables includes the tables in which the steps have locked existing rows. A rival's use of a new row's key

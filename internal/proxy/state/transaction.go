@@ -102,17 +102,21 @@ func (t *transaction) mayHaveSavepoint(effects statement.Effects) {
 // failed records how a command that ended with an error may have affected the transaction.
 func (t *transaction) failed(c *Command, code uint16) {
 	a := c.Analysis
+	if p := c.prepared; a.Kind() == statement.Execute && p != nil && p.analysis.Has(statement.Select, statement.Insert, statement.Update) {
+		a = p.analysis
+	}
+	programs := a.Has(statement.Call, statement.Execute, statement.Compound)
 	t.mayBeRolledBack = t.mayBeRolledBack || !keepsTransaction(code)
 	switch {
-	case len(a.Statements) == 0, code == wire.CodeSyntax && !c.runsPrograms():
+	case len(a.Statements) == 0, code == wire.CodeSyntax && !programs:
 	case !t.active():
-		t.mayHaveBegun = t.mayHaveBegun || !t.autocommit() || c.runsPrograms()
-		t.mayHaveEnded = t.mayHaveEnded || (t.savepoints.mayBeLost() && c.runsPrograms())
-	case code == wire.CodeDeadlock && !c.runsPrograms():
+		t.mayHaveBegun = t.mayHaveBegun || !t.autocommit() || programs
+		t.mayHaveEnded = t.mayHaveEnded || (t.savepoints.mayBeLost() && programs)
+	case code == wire.CodeDeadlock && !programs:
 		t.status &^= wire.StatusInTransaction | wire.StatusReadOnlyTransaction
 		t.mayHaveBegun = true // the transaction may still be open, because SIGNAL can raise the deadlock error code without any rollback
 	default:
-		t.mayHaveEnded = t.mayHaveEnded || c.runsPrograms() ||
+		t.mayHaveEnded = t.mayHaveEnded || programs ||
 			a.Has(statement.Other, statement.Commit, statement.XA, statement.DropTable, statement.RenameTable, statement.FlushWithLock, statement.LockTables)
 	}
 }

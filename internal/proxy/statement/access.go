@@ -55,7 +55,7 @@ func AccessOf(s sqltext.Tokens) Access {
 // accessOfProgram analyzes the body of a routine or a trigger, or the query of a view.
 func accessOfProgram(body sqltext.Tokens, procedure bool) Access {
 	a := Access{Uncertain: procedure && findKeyword(body, committingWords...) >= 0}
-	for _, s := range body.Split(";") {
+	for _, s := range body.Parts() {
 		a.statement(s, false)
 		set := findKeyword(s, "set")
 		a.Uncertain = a.Uncertain || (set >= 0 && s.Is(set+1, "password", "default") && findKeyword(s[:set], "update", "insert") < 0)

@@ -17,9 +17,9 @@ var mutantFaults = flag.Int("continuity-mutant-faults", 0, "number of faults for
 
 const moduleRoot = "../../.."
 
-var noComparison = mutants.Mutant{
-	Name: "comparison", File: "internal/proxy/state/replay.go", Old: "return cmp.Or(err, error(ReplayDiffers))", New: "return err",
-}
+const stateFolder = "internal/proxy/state/"
+
+var noComparison = mutants.Mutant{Name: "comparison", File: stateFolder + "replay.go", Old: "return p.compare(&t.digest)", New: "return nil"}
 
 // Each mutant removes one safeguard. Its checker must report a violation that begins with the given text.
 var safeguards = []struct {
@@ -29,6 +29,20 @@ var safeguards = []struct {
 }{
 	{noComparison, byWorkloads, "kill-mysqld", wrongValue},
 	{noComparison, bySchedules, "kill-mysqld", "wrong"},
+	{mutants.Mutant{Name: "row-locks", File: "internal/proxy/revocation.go",
+		Old: "return s.stages.holding.named || mayBeInTransaction(c) || beganWithError", New: "return s.stages.holding.named"},
+		bySchedules, "switchover", "wrong"},
+	{mutants.Mutant{Name: "inputs", File: stateFolder + "replay_inputs.go",
+		Old: "return len(names) == 0 || changes.Unchanged(names, after)", New: "return true"}, bySchedules, "kill-mysqld", "wrong"},
+	{mutants.Mutant{Name: "defaults", File: stateFolder + "defaults.go", Old: "list = append(list, variable{name, d.values[name]})"},
+		bySchedules, "kill-mysqld", "wrong"},
+	{mutants.Mutant{Name: "snapshot", File: stateFolder + "replay_ids.go", Old: "mode.NoBackslashEscapes = false",
+		New: `_, _ = query("SHOW COLUMNS FROM " + table.Name)`}, bySchedules, "kill-mysqld", "wrong"},
+	{mutants.Mutant{Name: "time", File: stateFolder + "replay_time.go", Old: "times[i] = sent[i]", New: "times[i] = sent[i].Add(-5 * time.Millisecond)"},
+		bySchedules, "kill-mysqld", "wrong time"},
+	{mutants.Mutant{Name: "unique-id", File: stateFolder + "replay_ids.go",
+		Old: "p.forced = column.Unique && p.insert.Generates(column)", New: "p.forced = p.insert.Generates(column)"},
+		bySchedules, "kill-mysqld", "duplicate ID"},
 	{mutants.Mutant{Name: "phase", File: "internal/proxy/recovery.go", Old: "p.AwaitRecovery(s.done)"}, byWorkloads, "kill-mysqld", twoHolders},
 	{mutants.Mutant{Name: "revocation", File: "internal/cluster/clients/claims/claims.go", Old: "c.revoked[id] = at"},
 		byWorkloads, "cut-client-node", twoHolders},
@@ -43,9 +57,9 @@ func byWorkloads(t *testing.T, opt drill.Options, faults, violation string) []st
 	return slices.DeleteFunc(r.play(r.schedule(faults, *mutantFaults)), func(v string) bool { return !strings.HasPrefix(v, violation) })
 }
 
-// bySchedules reports violations that begin with a replaydiff.Class.
+// bySchedules reports violations that begin with a replaydiff.Class. It stops at the first, so it can allow more faults.
 func bySchedules(t *testing.T, opt drill.Options, faults, violation string) []string {
-	return startOracle(t, opt, faults).detect(violation, *mutantFaults)
+	return startOracle(t, opt, faults).detect(violation, 10**mutantFaults)
 }
 
 func TestMutantsMatchTheSource(t *testing.T) {
