@@ -62,10 +62,5 @@ func (d *localServer) endStatements(ctx context.Context) error {
 	if err := d.Sessions.EndAll(ctx, slices.DeleteFunc(ids, func(id uint64) bool { return spared[id] })); err != nil {
 		return err
 	}
-	for _, id := range holders {
-		if err := d.Sessions.Interrupt(ctx, id); err != nil {
-			return err
-		}
-	}
-	return nil
+	return d.Sessions.InterruptWork(ctx, holders)
 }

@@ -90,11 +90,8 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 	p.phase.CompareAndSwap(phase, nil)
 	close(phase.over)
 	for s := range late { // they may be waiting for a lock, while they hold others
-		s.mu.Lock()
-		if s.stages.claiming.Load() == phase {
-			s.startKill(true)
-		}
-		s.mu.Unlock()
+		s.killClaim(phase, true)
+		time.AfterFunc(p.opt.RecoveryTime, func() { s.killClaim(phase, false) }) // SLEEP() in a procedure absorbs KILL QUERY
 	}
 	p.log.Info("recovery phase ended", "took", time.Since(began).String(), "late", len(late))
 }
@@ -110,11 +107,21 @@ func (p *Proxy) interruptBlockedClaims(ctx context.Context, phase *recoveryPhase
 		waiters, _ := p.opt.Recovery.LockWaiters(ctx) // after a failure, the end of the phase interrupts them
 		for _, s := range phase.silentSince(since) {
 			s.mu.Lock()
-			if s.stages.claiming.Load() == phase && slices.Contains(waiters, uint64(s.handshake.Greeting.Connection)) {
-				s.startKill(true)
-			}
+			waits := slices.Contains(waiters, uint64(s.handshake.Greeting.Connection))
 			s.mu.Unlock()
+			if waits {
+				s.killClaim(phase, true)
+			}
 		}
+	}
+}
+
+// killClaim kills the running statement of the session's claim in a phase, or its connection.
+func (s *session) killClaim(phase *recoveryPhase, queryOnly bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.stages.claiming.Load() == phase {
+		s.startKill(queryOnly)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -38,6 +39,12 @@ func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
 		{repeatable, "UPDATE r SET n = (SELECT MIN(id) FROM k)", "k r", true},
 		{repeatable, "CALL raise(1)", "r", true},
 		{repeatable, "CALL raise(1)", "raise", false},
+		{repeatable, "CALL raise((SELECT MIN(id) FROM k))", "r", true},
+		{repeatable, "SAVEPOINT s; SET @n = (SELECT n FROM r FOR UPDATE)", "r", true},
+		{repeatable, "SAVEPOINT s; SET @n = (SELECT n FROM r FOR UPDATE); ROLLBACK TO s", "r", false},
+		{committed, "INSERT IGNORE INTO r (id) VALUES (2), (3)", "r", true},
+		{committed, "INSERT IGNORE INTO r (id) VALUES (2), (2)", "k", false},
+		{committed, "UPDATE IGNORE r SET n = 1", "k", false},
 		{committed, "CALL raise(1)", "r", false},
 		{committed, "UPDATE r SET n = (SELECT MIN(id) FROM k)", "k", false},
 		{committed, "UPDATE r SET n = (SELECT MIN(id) FROM k) WHERE r.id = 1", "r", true},
@@ -51,7 +58,7 @@ func TestWriteIsReplayedOnlyWithTheSameInputs(t *testing.T) {
 		{uncommitted, "DELETE FROM r", "r", true},
 	} {
 		set := []string{"SET", "SET SESSION"}[i%2] + " TRANSACTION ISOLATION LEVEL " + c.level
-		conn, _ := n.connect(i, set, "BEGIN", c.statement)
+		conn, _ := n.connect(i, append([]string{set, "BEGIN"}, strings.Split(c.statement, "; ")...)...)
 		n.logChange(strings.Fields(c.changed)...)
 		n.failOver()
 		if got := n.continues(conn); got != c.continues {
@@ -192,4 +199,18 @@ func TestRowLocksOutlastTheMastersWrites(t *testing.T) {
 		t.Errorf("%d rows are free, and the holders are %v: %v", free, holders, err)
 	}
 	n.failOver()
+}
+
+// The replayed query takes much longer than the phase.
+func TestLateReplayLosesOnlyItsTransaction(t *testing.T) {
+	n := startClaimingNodes(t, func(o *Options) { o.RecoveryTime = 2 * time.Second })
+	holder, _ := n.connect(2, "INSERT INTO r (n) VALUES (0)", "SELECT GET_LOCK('late', 9)", "BEGIN", "SELECT SLEEP(n) FROM r")
+	defer holder.Close()
+	n.failOver("UPDATE t.r SET n = 60")
+	if got := n.ask(holder, "COMMIT"); !strings.HasPrefix(got, "error: Error 1213") || n.rolledBack(state.ReplayLate) != 1 {
+		t.Errorf("the transaction was not late: %s", got)
+	}
+	if got := n.ask(holder, "SELECT RELEASE_LOCK('late')"); got != "1" {
+		t.Errorf("the lock is lost: %s", got)
+	}
 }

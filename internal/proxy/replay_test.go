@@ -80,7 +80,7 @@ func (n *claimingNodes) AwaitMembers(ctx context.Context, epoch uint64) {
 	}
 }
 
-func startClaimingNodes(t *testing.T) *claimingNodes {
+func startClaimingNodes(t *testing.T, changes ...func(*Options)) *claimingNodes {
 	n := &claimingNodes{t: t}
 	s := realMysqld(t)
 	if _, err := s.DB.Exec(`
@@ -94,6 +94,8 @@ func startClaimingNodes(t *testing.T) *claimingNodes {
 		CREATE FUNCTION t.lowest() RETURNS INT READS SQL DATA BEGIN DECLARE p INT; SELECT price INTO p FROM prices; RETURN p; END;
 		CREATE TRIGGER t.priced BEFORE INSERT ON t.sales FOR EACH ROW SET NEW.n = lowest();
 		CREATE PROCEDURE t.raise(amount INT) UPDATE r SET n = n + amount;
+		CREATE PROCEDURE t.twice() BEGIN INSERT INTO r () VALUES (); INSERT INTO r () VALUES (); END;
+		CREATE PROCEDURE t.timed() BEGIN DECLARE b DATETIME(6) DEFAULT NOW(6); UPDATE r SET n = NOW(6) > b; END;
 		CREATE PROCEDURE t.finish() BEGIN COMMIT; START TRANSACTION; END;
 		CREATE PROCEDURE t.lenient() BEGIN DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0; UPDATE r SET n = 1; END`); err != nil {
 		t.Fatal(err)
@@ -101,7 +103,7 @@ func startClaimingNodes(t *testing.T) *claimingNodes {
 	t.Cleanup(func() {
 		for _, object := range []string{
 			"TABLE t.r, t.audited, t.composite, t.stamped, t.sales", "VIEW t.prices", "FUNCTION t.lowest",
-			"PROCEDURE t.raise", "PROCEDURE t.finish", "PROCEDURE t.lenient",
+			"PROCEDURE t.raise", "PROCEDURE t.finish", "PROCEDURE t.lenient", "PROCEDURE t.twice", "PROCEDURE t.timed",
 		} {
 			s.exec(t, "DROP "+object)
 		}
@@ -111,6 +113,9 @@ func startClaimingNodes(t *testing.T) *claimingNodes {
 		o.Outcomes, o.Recovery = &n.outcomes, n
 		o.Gate = func() bool { return n.serving.Load() == o.Node }
 		o.RecoveryTime = testLimit
+		for _, change := range changes {
+			change(o)
+		}
 		testenv.Eventually(t, "the catalog", func() bool {
 			_, complete := o.Programs.(*programs.Catalog).Effects(nil)
 			return complete
@@ -239,6 +244,10 @@ func TestDoubtfulTransactionIsRolledBack(t *testing.T) {
 		{state.ReplayStatement, "INSERT INTO stamped (id) VALUES (1)", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET at = SYSDATE(6)", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET n = @@server_id", "DO 0"},
+		{state.ReplayStatement, "UPDATE r SET n = @@SESSION.pseudo_thread_id", "DO 0"},
+		{state.ReplayStatement, "SET @n = 1, @`n ` = 2", "DO 0"},
+		{state.ReplayStatement, "CALL twice()", "DO 0"},
+		{state.ReplayStatement, "CALL timed()", "DO 0"},
 		{state.ReplayStatement, "CALL finish()", "DO 0"},
 		{state.ReplayStatement, "CALL lenient()", "DO 0"},
 		{state.ReplayStatement, "SET @n = 2, sql_mode = ''", "DO 0"},

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"time"
 
@@ -156,6 +157,21 @@ func (s *Sessions) Processes(ctx context.Context) (map[uint32]Process, error) {
 // End kills one session. It is not an error if the session has already ended.
 func (s *Sessions) End(ctx context.Context, id uint64) error {
 	return s.EndAll(ctx, []uint64{id})
+}
+
+// InterruptWork ends the statements of the given sessions, except those that wait in GET_LOCK() or SLEEP(). These
+// functions would return early, and the rest of the command would run.
+func (s *Sessions) InterruptWork(ctx context.Context, ids []uint32) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	working, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE command <> 'Sleep' AND state NOT IN ('User lock', 'User sleep')")
+	for _, id := range working {
+		if err == nil && slices.Contains(ids, uint32(id)) {
+			err = s.Interrupt(ctx, uint32(id))
+		}
+	}
+	return err
 }
 
 // Interrupt ends the current statement of a session, if there is one.

@@ -24,6 +24,7 @@ func (c *Command) planInsert(p *plannedStep, tokens sqltext.Tokens, indirect sta
 	if !insertedAll && statement.IsUpsert(tokens) { // a newer row can conflict in another unique key
 		p.access.NeedGaps = append(p.access.NeedGaps, p.access.Names...)
 	}
+	p.access.Ignores = p.access.Ignores || (!insertedAll && p.affected > 0 && statement.IgnoresErrors(tokens))
 	takesID := indirect&(statement.TriggersOnInsert|statement.MayWrite) != 0 || p.reads&statement.SetsInsertID != 0
 	// With CLIENT_FOUND_ROWS, only the ID tells a single new row from an unchanged one.
 	if insertedAll && !takesID && (len(plain) == len(tokens) || p.insertID != 0) {
@@ -46,33 +47,38 @@ func withNulls(tokens sqltext.Tokens, parameters []wire.Parameter) sqltext.Token
 	return tokens
 }
 
-// examineTargets reads the definitions of the tables that get new rows, and decides which steps get their IDs.
+// examineTargets reads the definitions of the targets, and decides which steps get their IDs.
 func (r *Replay) examineTargets(server server) error {
-	columns := map[statement.Table]statement.AutoIncrement{}
+	definitions := map[statement.Table]sqltext.Tokens{}
 	generated := false
 	for i := range r.steps {
 		p := &r.steps[i]
 		if p.stores && p.reads&statement.ReadsInsertID != 0 && !generated { // the value is from before the transaction
 			return ReplayStatement
 		}
-		for _, table := range p.access.Targets {
-			if _, known := columns[table]; known {
-				continue
-			}
-			definition, err := r.session.readDefinition(server.query, table)
-			if err != nil {
-				return err
-			}
-			if statement.IsUncertain(definition) { // a default such as SYSDATE()
-				return ReplayStatement
-			}
-			columns[table] = statement.AutoIncrementOf(definition)
+		if err := r.checkDefaults(server, p, definitions); err != nil {
+			return err
 		}
 		if p.insert != nil && p.insertID != 0 {
 			// Another replayed statement can have generated the same value. Only a unique key detects that.
-			column := columns[p.access.Targets[0]]
+			column := statement.AutoIncrementOf(definitions[p.access.Targets[0]])
 			p.forced = column.Unique && p.insert.Generates(column)
 			generated = generated || p.insert.Generates(column)
+		}
+	}
+	return nil
+}
+
+// checkDefaults refuses a step whose rows can get a value such as SYSDATE(). It adds the missing definitions.
+func (r *Replay) checkDefaults(server server, p *plannedStep, definitions map[statement.Table]sqltext.Tokens) (err error) {
+	for _, table := range p.access.Targets {
+		if _, known := definitions[table]; !known {
+			if definitions[table], err = r.session.readDefinition(server.query, table); err != nil {
+				return err
+			}
+		}
+		if d := definitions[table]; statement.IsUncertain(d) || (p.access.Sequence && statement.ReadsPreciseClock(d)) {
+			return ReplayStatement
 		}
 	}
 	return nil

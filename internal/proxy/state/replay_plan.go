@@ -18,12 +18,17 @@ type plannedStep struct {
 	assigned   []statement.Assignment
 	reads      statement.Effects
 
-	insert *statement.PlainInsert // set if it has inserted all of its rows, and can be given an ID
-	stores bool                   // it has an effect that its response does not show
-	timed  bool                   // it may read the clock
-	forced bool                   // it gets its ID
+	insert    *statement.PlainInsert // set if it has inserted all of its rows, and can be given an ID
+	stores    bool                   // it has an effect that its response does not show
+	timed     bool                   // it may read the clock
+	forced    bool                   // it gets its ID
+	rollsBack bool                   // to a savepoint
 	// independent marks a read that nothing ties to the transaction. It runs again only for its metadata locks.
 	independent bool
+}
+
+func (p *plannedStep) storesInSession() bool {
+	return len(p.assigned) > 0 || p.reads&statement.SetsInsertID != 0
 }
 
 // lastValues are the values that each statement overwrites, including the proxy's own.
@@ -56,7 +61,7 @@ func (s *Session) PlanReplay(t *Transcript, programs Programs) (*Replay, ReplayF
 		p.independent = independent && !p.failed
 		r.steps = append(r.steps, p)
 	}
-	if r.readsOverwrittenVariable() {
+	if r.readsOverwrittenVariable() || r.keepsValueWithoutLock() {
 		return nil, ReplayStatement
 	}
 	return r, ""
@@ -76,10 +81,14 @@ func (c *Command) plan(p *plannedStep, programs Programs) bool {
 	c.planAccess(p, tokens, programs)
 	p.reads = c.Analysis.Effects
 	p.assigned = slices.Clone(c.Analysis.Statements[0].Assigned)
-	p.stores = p.access.Writes || len(p.assigned) > 0 || p.reads&statement.SetsInsertID != 0
+	p.stores = p.access.Writes || p.storesInSession()
+	p.rollsBack = tokens.Is(0, "rollback")
 	p.timed = p.reads&(statement.ReadsRowCount|statement.ReadsDiagnostics) == 0 &&
 		(p.stores || p.access.Calls || indirect != 0 || statement.ReadsClock(c.Analysis.Names))
 	c.planInsert(p, tokens, indirect)
+	if p.access.Sequence && statement.ReadsClock(p.access.Names) { // a replay stops the clock for the whole command
+		return false
+	}
 	// A query's use of these values shows in its response, but a write could store other ones unnoticed.
 	uncertain := p.access.Uncertain || p.reads&lastValues != 0
 	return !uncertain || (!p.stores && !p.access.Calls)
@@ -93,6 +102,7 @@ func (c *Command) leavesSessionUnchanged(tokens sqltext.Tokens, programs Program
 	if verb.Is("call") { // the procedure is not a function
 		_, _, arguments := tokens.QualifiedName(1)
 		lexer.Take(arguments)
+		verb = tokens.At(arguments)
 	}
 	text := statement.RepetitionOf(verb, lexer, c.Schema)
 	indirect, complete := programs.Effects(slices.Concat(c.Analysis.Names, text.Names))
@@ -153,6 +163,21 @@ func (r *Replay) readsOverwrittenVariable() bool {
 				return true
 			}
 			assigned[a.Name] = true
+		}
+	}
+	return false
+}
+
+// keepsValueWithoutLock reports whether the session has a value from a table, although a rollback to a savepoint or
+// an error may have released that table's locks since.
+func (r *Replay) keepsValueWithoutLock() bool {
+	kept := false
+	for i := range r.steps {
+		p := &r.steps[i]
+		keeps := p.storesInSession() && (p.access.Locks || len(p.access.Tables) > 0)
+		kept = kept || keeps
+		if (kept && p.rollsBack) || (keeps && p.failed) {
+			return true
 		}
 	}
 	return false

@@ -14,15 +14,18 @@ type Access struct {
 	Calls  bool // it calls a procedure
 	// Uncertain is set if it may commit or hide an error, or depends on more than the session and replicated tables.
 	Uncertain bool
-	// Ignores is set if a program can skip a row whose parent is missing. Only a gap lock keeps that parent missing.
+	// Ignores is set if it can skip a row whose parent is missing. Only a gap lock keeps that parent missing. For a
+	// client's INSERT, the response must decide.
 	Ignores bool
+	// Sequence is set for a procedure with several statements, each of which has its own time.
+	Sequence bool
 
 	// These lists can have any identifier of the text. Names includes all tables. Unlocked includes those that may
 	// be read without locks, and NeedGaps those that are fully locked only from REPEATABLE READ upward.
 	Names, Unlocked, NeedGaps []Name
 	// Tables has few names other than tables, but can be incomplete.
 	Tables []Name
-	// Targets are the tables of INSERT and REPLACE.
+	// Targets are the tables whose column defaults it may store, and those that a program updates.
 	Targets []Table
 }
 
@@ -34,6 +37,7 @@ func (a *Access) Add(b *Access) {
 	a.Calls = a.Calls || b.Calls
 	a.Uncertain = a.Uncertain || b.Uncertain
 	a.Ignores = a.Ignores || b.Ignores
+	a.Sequence = a.Sequence || b.Sequence
 	a.Names = append(a.Names, b.Names...)
 	a.Unlocked = append(a.Unlocked, b.Unlocked...)
 	a.NeedGaps = append(a.NeedGaps, b.NeedGaps...)
@@ -55,7 +59,8 @@ func AccessOf(s sqltext.Tokens) Access {
 // accessOfProgram analyzes the body of a routine or a trigger, or the query of a view.
 func accessOfProgram(body sqltext.Tokens, procedure bool) Access {
 	a := Access{Uncertain: procedure && findKeyword(body, committingWords...) >= 0}
-	for _, s := range body.Parts() {
+	for i, s := range body.Parts() {
+		a.Sequence = a.Sequence || (procedure && i > 0 && len(s) > 1) // END alone is no statement
 		a.statement(s, false)
 		set := findKeyword(s, "set")
 		a.Uncertain = a.Uncertain || (set >= 0 && s.Is(set+1, "password", "default") && findKeyword(s[:set], "update", "insert") < 0)
@@ -119,12 +124,14 @@ func beginsWrite(s sqltext.Tokens, i int) bool {
 // write adds the tables that a DML statement changes or joins.
 func (a *Access) write(s sqltext.Tokens, reported bool) {
 	a.Writes = true
-	a.Ignores = a.Ignores || (!reported && findKeyword(s, "ignore") >= 0)
+	a.Ignores = a.Ignores || (IgnoresErrors(s) && (!reported || !s.Is(0, "insert")))
 	schema, name, _ := s.QualifiedName(s.SkipAny(1, "low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from"))
 	a.Tables = append(a.Tables, NameOf(name))
+	if s.Is(0, "insert", "replace") || (s.Is(0, "update") && (!reported || findKeyword(s, "default") >= 0)) {
+		a.Targets = append(a.Targets, Table{schema, name})
+	}
 	switch {
 	case s.Is(0, "insert", "replace"):
-		a.Targets = append(a.Targets, Table{schema, name})
 		if !reported && (s.Is(0, "replace") || IsUpsert(s)) {
 			a.NeedGaps = append(a.NeedGaps, NameOf(name))
 		}
@@ -135,6 +142,11 @@ func (a *Access) write(s sqltext.Tokens, reported bool) {
 	case !reported: // otherwise the matched rows stay locked, and a further one would change the response
 		a.read(s, true)
 	}
+}
+
+// IgnoresErrors reports whether a DML statement has the modifier IGNORE.
+func IgnoresErrors(s sqltext.Tokens) bool {
+	return s.Is(s.SkipAny(1, "low_priority", "high_priority", "delayed", "quick"), "ignore")
 }
 
 func (a *Access) read(s sqltext.Tokens, locked bool) {
@@ -169,10 +181,20 @@ func IsUncertain(s sqltext.Tokens) bool {
 		switch {
 		case s.Is(i+1, "(") && t.IsName() && slices.Contains(serverFunctions, t.Lower()),
 			s.Is(i+1, ".") && t.IsName() && IsSystemSchema(t.Value()),
-			t.Is("@@") && !s.Is(i+1, "session", "local", "identity", "last_insert_id"),
+			t.Is("@@") && !s.Is(i+1, "identity", "last_insert_id"),
 			t.Is("into") && s.Is(i+1, "outfile", "dumpfile"),
 			s.Match(i, "skip", "locked"),
 			s.Match(i, "handler", "for") && (!s.Match(i+2, "not", "found") || s.Is(i+4, ",")): // it can hide a lock wait timeout
+			return true
+		}
+	}
+	return false
+}
+
+// ReadsPreciseClock reports whether a text has a time function with a precision, such as NOW(6).
+func ReadsPreciseClock(s sqltext.Tokens) bool {
+	for i, t := range s {
+		if s.Is(i+1, "(") && !s.Is(i+2, ")") && clockWords[NameOf(t.Text)] != "" {
 			return true
 		}
 	}

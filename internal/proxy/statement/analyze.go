@@ -353,7 +353,7 @@ func variableReads(name string) Effects {
 
 func (s *Statement) assign(a Assignment) {
 	switch {
-	case !charset.IsASCII(a.Name): // the proxy cannot compare non-ASCII names the way that the server does
+	case !isComparable(a.Name):
 		s.Effects |= SetsUserVariables
 		return
 	case a.Name == ReadPolicyVariable:
@@ -361,3 +361,7 @@ func (s *Statement) assign(a Assignment) {
 	}
 	s.Assigned = append(s.Assigned, a)
 }
+
+// isComparable reports whether the proxy can compare the name of a user variable as the server does, which ignores
+// accents and trailing spaces.
+func isComparable(name string) bool { return charset.IsASCII(name) && !strings.HasSuffix(name, " ") }

@@ -4,7 +4,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -100,7 +99,7 @@ func (f *flow) call(s sqltext.Tokens) (assigned []string) {
 	_, _, list := s.QualifiedName(1)
 	for position, a := range listAt(s, list) {
 		name := a.At(1).Lower()
-		if len(a) != 2 || !a.Is(0, "@") || !charset.IsASCII(name) || f.known.variables[name] {
+		if len(a) != 2 || !a.Is(0, "@") || !isComparable(name) || f.known.variables[name] {
 			f.variables(a)
 			continue
 		}
@@ -144,7 +143,7 @@ func (f *flow) variables(s sqltext.Tokens) (into []string) {
 		case inList:
 			into = append(into, name)
 		case s.Is(i+2, ":="):
-		case !charset.IsASCII(name):
+		case !isComparable(name):
 			f.AnyVariable = true
 		case !f.known.variables[name] && !initialized[name]:
 			f.Variables = append(f.Variables, name)
