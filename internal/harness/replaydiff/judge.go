@@ -17,7 +17,7 @@ const (
 	// RolledBack is the result without the transactions and statements that got an error or lost their node.
 	RolledBack Class = "rolled back"
 	// Restarted is the result if the statements that were waiting at the fault begin there, in any order.
-	// Likewise, several waiting statements may resume in any order when a lock is released.
+	// Likewise, several waiting statements may resume in any order when a lock is released; see also variant.slowCommit.
 	Restarted Class = "waiters restarted"
 	// LaterSnapshot is the result if open transactions take their snapshots at the fault, provided that their earlier
 	// responses and their written rows stay the same.
@@ -124,7 +124,7 @@ func (v variant) class(observed *Result) Class {
 	switch _, refusals := observed.refusals(); {
 	case len(v.renew) > 0:
 		return LaterSnapshot
-	case len(v.restart) > 0 || v.race.at != 0:
+	case len(v.restart) > 0 || v.race.at != 0 || v.slowCommit:
 		return Restarted
 	case len(refusals) > 0:
 		return RolledBack

@@ -40,10 +40,11 @@ func (v variant) withRaces(observed *Result, until int) (list []variant) {
 		}
 		list = append(list, slices.Repeat([]variant{v}, raceRepetitions)...)
 		for _, order := range permutations(r.steps) {
-			list = append(list, variant{v.restart, v.renew, race{r.at, order}})
+			list = append(list, variant{restart: v.restart, renew: v.renew, race: race{r.at, order}})
 		}
 	}
-	return list
+	v.slowCommit = true
+	return append(list, v)
 }
 
 // dispatchStep starts a statement. At the variant's race, the waiting statements follow it in the chosen order.

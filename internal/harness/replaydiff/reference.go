@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 )
 
@@ -15,6 +16,7 @@ type Reference struct {
 	Server  *sql.DB
 	Connect Connector
 	runs    atomic.Int64
+	slow    sync.Mutex // held while commits are delayed
 }
 
 // variant is what the stock server does at the fault, besides rolling back the transactions that got an error.
@@ -22,6 +24,9 @@ type variant struct {
 	restart []int // the steps of the waiting statements, in the order in which they begin again
 	renew   []int // the sessions whose transactions get a later snapshot
 	race    race
+	// slowCommit delays each commit, as replication does. Below REPEATABLE READ, InnoDB releases gap locks when it
+	// prepares a commit, so a waiter can then read before that commit is visible.
+	slowCommit bool
 }
 
 const releaseLocks = "DO RELEASE_ALL_LOCKS()"
@@ -54,6 +59,15 @@ func (ref *Reference) imitate(parent context.Context, observed *Result, v varian
 			err = fmt.Errorf("drop %s: %w", m.name, dropErr)
 		}
 	}()
+	if v.slowCommit {
+		const setDelay = "SET GLOBAL binlog_group_commit_sync_delay = "
+		ref.slow.Lock()
+		defer ref.slow.Unlock()
+		if _, err := ref.Server.ExecContext(ctx, setDelay+"30000"); err != nil {
+			return nil, fmt.Errorf("delay commits: %w", err)
+		}
+		defer func() { _, _ = ref.Server.ExecContext(parent, setDelay+"0") }() // the DROP reports a failed server
+	}
 	if err := m.begin(ctx, ref); err != nil {
 		return nil, err
 	}

@@ -98,6 +98,17 @@ func (g *generator) predicate(t *table) fragment {
 		join("v > ", g.number()), join("v < ", g.number()))
 }
 
+// withPlan fixes the index of a statement that searches a table by a predicate. The plan decides what it locks,
+// and each server has its own estimates for a small table.
+func withPlan(s step, verb string, t *table) step {
+	index := "PRIMARY"
+	if t.index != "" && strings.HasPrefix(s.sql[strings.LastIndex(s.sql, "WHERE "):], "WHERE k ") {
+		index = "k"
+	}
+	s.sql = strings.Replace(s.sql, verb, fmt.Sprintf("%s /*+ INDEX(%s %s) */", verb, t.name, index), 1)
+	return s
+}
+
 // value returns an expression that a statement can store in the given table.
 func (g *generator) value(t *table) fragment {
 	switch {
@@ -121,6 +132,9 @@ func (g *generator) sessionState() step {
 	return step{sql: "SELECT @v, 1 / 3, 1 || 2, HOUR(FROM_UNIXTIME(86400)), MONTHNAME('2021-01-01'), @@transaction_isolation, @@group_concat_max_len"}
 }
 
+// joinByKey fixes the plan of a join; see withPlan.
+const joinByKey = " b FORCE INDEX (PRIMARY) ON b.id = "
+
 func (g *generator) readAll(t *table) step { return newStep(plainRead, "SELECT * FROM ", t) }
 
 func (g *generator) read(t *table) step {
@@ -128,12 +142,12 @@ func (g *generator) read(t *table) step {
 		newStep(plainRead, "SELECT * FROM ", t, " WHERE id = ", g.id(t)),
 		newStep(plainRead, "SELECT id, v FROM ", t, " WHERE ", g.predicate(t)),
 		newStep(plainRead, "SELECT COUNT(*), AVG(v), GROUP_CONCAT(v ORDER BY v) FROM ", t, " WHERE ", g.predicate(t)),
-		newStep(plainRead, "SELECT a.tag, b.v FROM $_a a STRAIGHT_JOIN ", g.source, " b ON b.id = a.parent WHERE a.id = ", g.id(g.target)))
+		newStep(plainRead, "SELECT a.tag, b.v FROM $_a a STRAIGHT_JOIN ", g.source, joinByKey, "a.parent WHERE a.id = ", g.id(g.target)))
 }
 
 func (g *generator) lock(t *table) step {
 	clause := pick(g, " FOR UPDATE", " FOR UPDATE", " FOR SHARE", " FOR UPDATE NOWAIT", " FOR SHARE SKIP LOCKED", " ORDER BY id LIMIT 1 FOR UPDATE SKIP LOCKED")
-	return newStep(lockingRead, "SELECT ", pick(g, "*", "tag"), " FROM ", t, " WHERE ", g.predicate(t), clause)
+	return withPlan(newStep(lockingRead, "SELECT ", pick(g, "*", "tag"), " FROM ", t, " WHERE ", g.predicate(t), clause), "SELECT", t)
 }
 
 func (g *generator) assignment(t *table) fragment {
@@ -157,11 +171,11 @@ func (g *generator) update(t *table) step {
 		change := pick(g, join("k = ", g.anyKey()), join("parent = ", g.id(g.source)), join("id = ", t.base+g.anyKey()))
 		return newStep(write, "UPDATE ", t, " SET ", change, " WHERE id = ", g.id(t))
 	}
-	return newStep(write, "UPDATE ", t, " SET ", g.assignment(t), " WHERE ", g.predicate(t), g.limit())
+	return withPlan(newStep(write, "UPDATE ", t, " SET ", g.assignment(t), " WHERE ", g.predicate(t), g.limit()), "UPDATE", t)
 }
 
 func (g *generator) delete(t *table) step {
-	return newStep(write, "DELETE FROM ", t, " WHERE ", g.predicate(t), g.limit())
+	return withPlan(newStep(write, "DELETE FROM ", t, " WHERE ", g.predicate(t), g.limit()), "DELETE", t)
 }
 
 // insertion describes an INSERT or a REPLACE with a list of rows.
@@ -226,9 +240,9 @@ func (g *generator) derivedWrite(t *table) step {
 		s := newStep(write, "INSERT INTO $_a (v, tag) SELECT v, tag + ", 1000*g.tag(),
 			" FROM ", g.source, " WHERE ", g.predicate(g.source), " ORDER BY id LIMIT 2")
 		s.generates = true
-		return s
+		return withPlan(s, "SELECT", g.source)
 	}
-	joined := join("$_a a STRAIGHT_JOIN ", g.source, " b ON b.id = ", pick(g, join("a.parent"), join(g.id(g.source))))
+	joined := join("$_a a STRAIGHT_JOIN ", g.source, joinByKey, pick(g, join("a.parent"), join(g.id(g.source))))
 	extreme := join("(SELECT x FROM (SELECT k AS x FROM ", g.source, " ORDER BY v, tag LIMIT 1) d)")
 	return pick(g,
 		newStep(write, "UPDATE ", joined, " SET a.v = b.v + 1 WHERE a.id = ", g.id(g.target)),
