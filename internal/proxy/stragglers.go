@@ -83,6 +83,9 @@ func (w *stragglers) awaited(left int) bool {
 	if len(list) == 0 {
 		return w.endAdmission()
 	}
+	if until := w.port.progress.expectedUntil.Load(); until != nil && time.Now().After(*until) {
+		w.endAdmission() // the drain may soon be ended, and the admitted sessions must have saved their state by then
+	}
 	if time.Since(w.lastActivity) < minSilence || w.port.progress.inspecting.Load() > 0 {
 		return true
 	}

@@ -83,6 +83,28 @@ func TestSwitchoverAdmitsSecondConnection(t *testing.T) {
 	}
 }
 
+// A transaction pauses once, which admits a waiting session, and then stays busy until the drain is ended.
+func TestAdmittedSessionLeavesBeforeTheDrainEnds(t *testing.T) {
+	testenv.OnlyFull(t)
+	n := startNodes(t)
+	pool := openPool(t, n.all[0], 2)
+	finish := n.prepareSwitchover(t, 2*time.Second)
+	execEach(t, pool[0], "BEGIN")
+	var switchover sync.WaitGroup
+	switchover.Go(finish)
+	port := n.all[0].Proxy.rw
+	testenv.Eventually(t, "the drain has begun", func() bool { return port.drain.Load() != nil })
+	execEach(t, pool[1], "DO 1")
+	for began := time.Now(); port.countLocal() > 1 && !t.Failed(); {
+		execEach(t, pool[0], "DO SLEEP(0.02)")
+		if time.Since(began) > testLimit/3 {
+			t.Error("the admitted session has not left")
+		}
+	}
+	execEach(t, pool[0], "COMMIT")
+	switchover.Wait()
+}
+
 func TestSwitchoverWaitsWhileOthersWork(t *testing.T) {
 	testenv.OnlyFull(t)
 	n := startNodes(t)
