@@ -22,6 +22,8 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/launch"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 	"github.com/phxsql/phxsql/internal/lab/powerloss"
+	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // stopTimeout limits a graceful stop of a node.
@@ -246,7 +248,15 @@ func (n *Node) DumpStacks() error {
 // Pause suspends the agent's process. Its server keeps running.
 func (n *Node) Pause() error {
 	n.paused = true
-	return n.signal(syscall.SIGSTOP)
+	if err := n.signal(syscall.SIGSTOP); err != nil {
+		return err
+	}
+	// The other threads keep running until the one with the signal is scheduled. A blocked disk can prevent that.
+	_, err := retry.Within(context.Background(), time.Second, time.Millisecond, func() (bool, error) {
+		stat, gone := proc.StatOf(n.PID())
+		return gone != nil || stat.Stopped, nil
+	})
+	return err
 }
 
 // Resume resumes a paused agent.

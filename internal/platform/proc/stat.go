@@ -16,6 +16,7 @@ type Stat struct {
 	Busy     time.Duration // CPU time used, with a resolution of 10 ms
 	Resident int64         // bytes of memory
 	Faults   int64         // minor page faults
+	Stopped  bool          // by a signal
 	exiting  bool
 }
 
@@ -57,7 +58,7 @@ func parseStat(b []byte) (Stat, error) {
 	const flagExiting = 0x4 // PF_EXITING
 	return Stat{
 		Parent: n[0], Busy: time.Duration(n[1]+n[2]) * tick, Resident: int64(n[3]) * int64(os.Getpagesize()),
-		Faults: int64(n[4]), exiting: n[5]&flagExiting != 0,
+		Faults: int64(n[4]), Stopped: string(f[0]) == "T", exiting: n[5]&flagExiting != 0,
 	}, nil
 }
 
