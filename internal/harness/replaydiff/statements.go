@@ -58,6 +58,11 @@ func (g *generator) statement() step {
 		g.read, g.read, g.lock, g.lock, g.insert, g.insert, g.insert, g.insertOrChange, g.insertOrChange,
 		g.updateByID, g.updateByID, g.update, g.update, g.delete, g.derivedWrite, g.derivedWrite, g.useLastInsertID,
 	}
+	if g.log && g.chance(70) { // clients and the trigger compete for the log's IDs
+		direct := newStep(write, "INSERT INTO $_log (v, tag) VALUES (0, ", g.tag(), ")")
+		direct.generates = true
+		return pick(g, direct, direct, direct, g.insert(g.target), g.updateByID(g.target))
+	}
 	if special := g.featureStatements(); len(special) > 0 && g.chance(30) {
 		return pick(g, special...)
 	}
@@ -70,11 +75,6 @@ func (g *generator) featureStatements() (steps []step) {
 	}
 	if g.times {
 		steps = append(steps, newStep(plainRead, "SELECT tag, at FROM ", g.table(), " ORDER BY id DESC LIMIT 1"))
-	}
-	if g.log {
-		s := newStep(write, "INSERT INTO $_log (v, tag) VALUES (0, ", g.tag(), ")")
-		s.generates = true
-		steps = append(steps, s)
 	}
 	if g.view {
 		steps = append(steps, pick(g, newStep(plainRead, "SELECT * FROM $_view"), newStep(write, "UPDATE $_view SET v = v + 3 WHERE id = ", g.id(g.source))))
