@@ -253,8 +253,8 @@ func (n *Node) Pause() error {
 	}
 	// The other threads keep running until the one with the signal is scheduled. A blocked disk can prevent that.
 	_, err := retry.Within(context.Background(), time.Second, time.Millisecond, func() (bool, error) {
-		stat, gone := proc.StatOf(n.PID())
-		return gone != nil || stat.Stopped, nil
+		stat, _ := proc.StatOf(n.PID()) // it fails only if the process has exited
+		return stat.Stopped || !n.Running(), nil
 	})
 	return err
 }
