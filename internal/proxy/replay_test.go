@@ -90,6 +90,7 @@ func startClaimingNodes(t *testing.T, changes ...func(*Options)) *claimingNodes 
 		CREATE TABLE t.composite (id INT AUTO_INCREMENT, part INT DEFAULT 0, PRIMARY KEY (id, part));
 		CREATE TABLE t.stamped (id INT PRIMARY KEY, at DATETIME(6) DEFAULT (SYSDATE(6)));
 		CREATE TABLE t.sales (id INT PRIMARY KEY, n INT);
+		CREATE VIEW t.stamps AS SELECT id FROM t.stamped;
 		CREATE VIEW t.prices AS SELECT MIN(id) AS price FROM t.k;
 		CREATE FUNCTION t.lowest() RETURNS INT READS SQL DATA BEGIN DECLARE p INT; SELECT price INTO p FROM prices; RETURN p; END;
 		CREATE TRIGGER t.priced BEFORE INSERT ON t.sales FOR EACH ROW SET NEW.n = lowest();
@@ -102,7 +103,7 @@ func startClaimingNodes(t *testing.T, changes ...func(*Options)) *claimingNodes 
 	}
 	t.Cleanup(func() {
 		for _, object := range []string{
-			"TABLE t.r, t.audited, t.composite, t.stamped, t.sales", "VIEW t.prices", "FUNCTION t.lowest",
+			"TABLE t.r, t.audited, t.composite, t.stamped, t.sales", "VIEW t.prices, t.stamps", "FUNCTION t.lowest",
 			"PROCEDURE t.raise", "PROCEDURE t.finish", "PROCEDURE t.lenient", "PROCEDURE t.twice", "PROCEDURE t.timed",
 		} {
 			s.exec(t, "DROP "+object)
@@ -246,6 +247,7 @@ func TestDoubtfulTransactionIsRolledBack(t *testing.T) {
 		{state.ReplayStatement, "UPDATE r SET n = @@server_id", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET n = @@SESSION.pseudo_thread_id", "DO 0"},
 		{state.ReplayStatement, "SET @n = 1, @`n ` = 2", "DO 0"},
+		{state.ReplayStatement, "INSERT INTO stamps VALUES (1)", "DO 0"},
 		{state.ReplayStatement, "CALL twice()", "DO 0"},
 		{state.ReplayStatement, "CALL timed()", "DO 0"},
 		{state.ReplayStatement, "CALL finish()", "DO 0"},

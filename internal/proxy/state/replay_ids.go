@@ -69,7 +69,8 @@ func (r *Replay) examineTargets(server server) error {
 	return nil
 }
 
-// checkDefaults refuses a step whose rows can get a value such as SYSDATE(). It adds the missing definitions.
+// checkDefaults refuses a step whose rows can get a value such as SYSDATE(), or defaults that are not known.
+// It adds the missing definitions.
 func (r *Replay) checkDefaults(server server, p *plannedStep, definitions map[statement.Table]sqltext.Tokens) (err error) {
 	for _, table := range p.access.Targets {
 		if _, known := definitions[table]; !known {
@@ -77,7 +78,8 @@ func (r *Replay) checkDefaults(server server, p *plannedStep, definitions map[st
 				return err
 			}
 		}
-		if d := definitions[table]; statement.IsUncertain(d) || (p.access.Sequence && statement.ReadsPreciseClock(d)) {
+		d := definitions[table]
+		if (len(d) == 0 && !p.failed) || statement.IsUncertain(d) || (p.access.Sequence && statement.ReadsPreciseClock(d)) {
 			return ReplayStatement
 		}
 	}
