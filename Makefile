@@ -22,7 +22,7 @@ MIXED_TESTS   ?= DuringUpgrade
 SUITE_TESTS   ?= ^main[.]
 REPLAY_TESTS  ?= ^main[.](sp|sp-(bugs|dynamic|error|prelocking|vars)|sp_trans|signal|get_diagnostics|ps|ps_(1general|3innodb|10nestset|11bugs|ddl1)|multi_statement)$$
 
-# The parameters of 'drill' and 'bench'. These names are too common to take from the environment.
+# The parameters of 'drill', 'bench' and 'mutants'. These names are too common to take from the environment.
 NAME  =
 SEED  =
 RUNS  =
@@ -233,8 +233,8 @@ test-deploy: ## a deployment's whole life, and interruptions, in containers; nee
 test-tunnel: ## the admin API through SSH; needs OpenSSH's client, and its server at SSHD
 	$(GO_ENV) $(GO) test ./internal/admin/access -count=1 -run TestTunnel -sshd $(or $(SSHD),/usr/sbin/sshd)
 
-mutants: ## check that the tests find each planted protocol bug
-	$(GO) run ./internal/harness/sim/cmd/phxmutants
+mutants: ## check that the tests detect each planted bug, or those that match NAME
+	$(GO_ENV) $(GO) run ./internal/harness/sim/cmd/phxmutants -run '$(NAME)'
 
 model: ## check the protocol models at large sizes; needs spin and gcc
 	@command -v spin >/dev/null && command -v gcc >/dev/null || { echo "install spin and gcc first; on Debian: apt-get install spin gcc"; exit 1; }

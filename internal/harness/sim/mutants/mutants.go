@@ -1,10 +1,9 @@
-// Package mutants injects bugs into production code to verify that the simulator finds them. Each
+// Package mutants injects bugs into production code to verify that the tests detect them. Each
 // bug is a patch, applied through the go command's -overlay flag, so the source stays unchanged.
 package mutants
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,12 +12,16 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/sim"
 )
+
+// All lists the mutants of `make mutants`.
+var All = slices.Concat(consensus, safeguards)
 
 // Mutant is one injected bug.
 type Mutant struct {
@@ -27,6 +30,8 @@ type Mutant struct {
 	File string // relative to the module root
 	Old  string // the source text to replace; must occur in the file exactly once
 	New  string
+	// Guarantee is the number of the guarantee in docs/guarantees.md that the bug violates, if it is assigned to one.
+	Guarantee int
 	// Classic marks the well-known Paxos bugs, which the default test suite must detect. The
 	// function Together builds all of these mutants into one binary, with an if-else that selects
 	// the original code (Old) or the buggy code (New) at run time. Old and New must therefore be
@@ -41,10 +46,14 @@ type Mutant struct {
 	Seed uint64
 	// Scenario names the script of package sim that exposes the bug.
 	Scenario string
-	// Story or Test is set for a bug that random simulations do not trigger within minutes. Each
-	// names a test that detects the bug: Story a scripted test in paxos/testdata, and Test a Go
-	// test. The field In names the package of the Go test; the default is package replica.
-	Story, Test, In string
+	// Story names a scripted test in paxos/testdata, for a bug that random simulations do not trigger
+	// within minutes.
+	Story string
+	// Test names a Go test, or a subtest as Test/name, that passes without the bug and fails with it.
+	// It must not start a cluster.
+	Test string
+	// In is the directory of that test's package. The default is the directory of File.
+	In string
 }
 
 // Source returns the patched source of the mutant.
@@ -74,9 +83,9 @@ func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit t
 	}
 	switch {
 	case m.Story != "":
-		return runTest(ctx, root, overlay, "./paxos", "^TestProtocolScenarios$/^"+m.Story+"$")
+		return goTest{root, "paxos", "TestProtocolScenarios/" + m.Story}.detect(ctx, overlay)
 	case m.Test != "":
-		return runTest(ctx, root, overlay, "./"+m.testPackage(), "^"+m.Test+"$")
+		return goTest{root, m.testPackage(), m.Test}.detect(ctx, overlay)
 	}
 	program, err := build(ctx, root, dir, m.Name, overlay, simulator)
 	if err != nil {
@@ -84,28 +93,6 @@ func (m Mutant) Find(ctx context.Context, root, dir string, seed uint64, limit t
 	}
 	defer os.Remove(program) // best effort: the directory is removed later anyway
 	return m.Search(ctx, program, seed, limit)
-}
-
-// testPackage returns the package that contains the test named by m.Test.
-func (m Mutant) testPackage() string { return cmp.Or(m.In, "internal/consensus/replica") }
-
-// runTest runs a test against the patched source. A failure of the test means that the mutant was
-// detected.
-func runTest(ctx context.Context, root, overlay, pkg, name string) (Result, error) {
-	start := time.Now()
-	cmd := exec.CommandContext(ctx, "go", "test", "-count=1", "-overlay", overlay, "-run", name, pkg)
-	cmd.Dir = root
-	out, err := cmd.CombinedOutput()
-	if bytes.Contains(out, []byte("no tests to run")) {
-		return Result{}, fmt.Errorf("run %s in %s: there is no such test", name, pkg)
-	}
-	if err == nil {
-		return Result{}, nil
-	}
-	if !bytes.Contains(out, []byte("--- FAIL: Test")) {
-		return Result{}, fmt.Errorf("run %s in %s: %w\n%s", name, pkg, err, out)
-	}
-	return Result{Found: true, Rule: "test", After: time.Since(start)}, nil
 }
 
 // writeOverlay writes the patched sources, and the overlay file that makes the go command use them

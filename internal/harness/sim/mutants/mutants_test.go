@@ -2,6 +2,10 @@ package mutants
 
 import (
 	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -26,7 +30,30 @@ func TestMutationsApplyToCurrentSource(t *testing.T) {
 		if _, err := m.Source(root); err != nil {
 			t.Error(err)
 		}
+		if m.Test != "" && !declaresTest(t, filepath.Join(root, m.testPackage()), m.Test) {
+			t.Errorf("mutant %s: %s has no test %s", m.Name, m.testPackage(), m.Test)
+		}
+		if strings.HasPrefix(m.testPackage(), "test/") {
+			t.Errorf("mutant %s needs a package test, not an end-to-end test", m.Name)
+		}
 	}
+}
+
+func declaresTest(t *testing.T, dir, test string) bool {
+	function, _, _ := strings.Cut(test, "/")
+	files, err := filepath.Glob(filepath.Join(dir, "*_test.go"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return slices.ContainsFunc(files, func(file string) bool { return strings.Contains(readFile(t, file), "\nfunc "+function+"(") })
+}
+
+func readFile(t *testing.T, path string) string {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(b)
 }
 
 // TestSimulatorDetectsClassicPaxosBugs builds one simulator binary with all classic Paxos bugs, and

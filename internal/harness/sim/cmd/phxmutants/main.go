@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/sim/mutants"
@@ -34,6 +35,10 @@ func run(limit time.Duration, seed uint64, only string) (missed int, err error) 
 	if err != nil {
 		return 0, fmt.Errorf("read pattern: %w", err)
 	}
+	selected := slices.DeleteFunc(slices.Clone(mutants.All), func(m mutants.Mutant) bool { return !pattern.MatchString(m.Name) })
+	if len(selected) == 0 {
+		return 0, fmt.Errorf("select mutants: no name matches %q", only)
+	}
 	root, err := mutants.Root()
 	if err != nil {
 		return 0, err
@@ -44,17 +49,17 @@ func run(limit time.Duration, seed uint64, only string) (missed int, err error) 
 	}
 	defer os.RemoveAll(dir)
 	fmt.Println("| mutant | the fault | found by | breaks | seed, runs | after |\n| --- | --- | --- | --- | --- | --- |")
-	for _, m := range mutants.All {
-		if !pattern.MatchString(m.Name) {
-			continue
-		}
+	for _, m := range selected {
 		r, err := m.Find(context.Background(), root, dir, seed, limit)
 		if err != nil {
-			return missed, fmt.Errorf("search for %s: %w", m.Name, err)
+			missed++
+			fmt.Printf("| %s | %s | ERROR | | | |\n", m.Name, m.Why)
+			fmt.Fprintf(os.Stderr, "phxmutants: search for %s: %v\n", m.Name, err)
+			continue
 		}
 		if !r.Found {
 			missed++
-			fmt.Printf("| %s | %s | NOT FOUND by %s in %v | | | |\n", m.Name, m.Why, m.By(), limit)
+			fmt.Printf("| %s | %s | NOT FOUND by %s | | | |\n", m.Name, m.Why, m.By())
 			continue
 		}
 		seed := ""

@@ -19,9 +19,9 @@ const (
 	walScan  = "wal/scan.go"
 )
 
-// All lists the mutants (injected bugs). They include classic Paxos bugs, bugs found in other Paxos
-// libraries, and bugs that this code once had.
-var All = []Mutant{
+// consensus lists the mutants of the protocol and the log. They include classic Paxos bugs, bugs found
+// in other Paxos libraries, and bugs that this code once had.
+var consensus = []Mutant{
 	{Name: "answer-before-sync", Classic: true, Why: "promises and acceptances are sent before they are on disk", File: replica,
 		Old: `r.unsynced = append(r.unsynced, unsynced{r.appended, eff.Vows})`, New: `r.unsynced = append(r.unsynced, unsynced{0, eff.Vows})`},
 	{Name: "promise-forgotten", Classic: true, Why: "a restarted acceptor has forgotten its promise", File: recovery,
@@ -126,7 +126,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 `, New: ``},
 	{Name: "older-record-of-the-batch", Seed: 1755443358114734, Why: "in one batch an older record counts where a newer one is damaged", File: walOpen,
 		Old: `for ; len(flaws) > 0 && flaws[0].off < rec.off; flaws`, New: `for ; len(flaws) > 0; flaws`},
-	{Name: "zeros-are-torn", Test: "TestCorruptionAmongZerosIsNotMistakenForTornWrite", In: "wal",
+	{Name: "zeros-are-torn", Test: "TestCorruptionAmongZerosIsNotMistakenForTornWrite",
 		Why: "a damaged batch with zeros in its values is taken for a torn write", File: walScan,
 		Old: `return c.total() > blanks, nil`, New: `return c.total() > blanks*0, nil`},
 	{Name: "damage-blocks-snapshot", Seed: 1755443358160262, Why: "a damaged vote below a snapshot prevents its installation", File: recovery,
@@ -145,7 +145,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 		Why: "a damaged entry is repaired from a proposal, which need not be chosen", File: repair,
 		Old: `ev.Message.Kind == paxos.MsgLearn && `, New: ``},
 
-	{Name: "window-kept", Test: "TestSendWindowShrinksAfterFollowerReportsGap", In: "paxos", Why: "a leader resends everything after each gap", File: leader,
+	{Name: "window-kept", Test: "TestSendWindowShrinksAfterFollowerReportsGap", Why: "a leader resends everything after each gap", File: leader,
 		Old: "\t\tp.shipped = 0\n\t\tp.window = 0\n", New: "\t\tp.shipped = 0\n"},
 	{Name: "impatient-candidate", Every: sim.SlowLinks, Why: "a candidate gives members that are far away no more time than those nearby", File: proposer,
 		Old: `		d.timeout *= 2
