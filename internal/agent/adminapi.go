@@ -58,7 +58,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 
 		apiserver.Handle(api.Switchover, a.switchOver),
 		apiserver.Handle(api.Promote, a.promote),
-		apiserver.Handle(api.Pause, a.settings.Pause),
+		apiserver.Handle(api.Pause, a.pauses.Pause),
 		apiserver.Handle(api.SetReadOnly, a.readOnly.SetReadOnly),
 		apiserver.Handle(api.RunAudit, a.checker.Now),
 

@@ -32,6 +32,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/members/departure"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/members/noderestart"
+	"github.com/phxsql/phxsql/internal/cluster/members/planned"
 	"github.com/phxsql/phxsql/internal/cluster/members/rebuild"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/retention"
@@ -143,7 +144,8 @@ type Agent struct {
 	diskGuard   *runaway.Disks
 	crowd       runaway.Crowd
 	memoryGuard *runaway.Guard
-	switchovers *switchovers
+	planned     *planned.Coordinator
+	pauses      *settings.Pauses
 	preference  *placement.Preference
 	progress    *progress
 	backlog     *backlog.Monitor

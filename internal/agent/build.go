@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/clients/accountadmin"
 	"github.com/phxsql/phxsql/internal/cluster/clients/clientlog"
@@ -104,7 +103,7 @@ func (a *Agent) build(ctx context.Context) (err error) {
 		Limits: func() config.Log { return a.settings.Now().Log }, Saved: a.events.Saved,
 		Now: a.peers.Now, Archived: a.backups.archived, Readers: a.readers.kept.Needs, Logger: a.log,
 	})
-	a.preference = newPreference(a)
+	a.buildPlanned()
 	a.buildMembers()
 	a.clientPath = newClientPath(a)
 	a.virtualIP = newVirtualIP(a)
@@ -332,12 +331,12 @@ func (a *Agent) buildControlLoop(g *gates) {
 			return a.intake.AwaitCatchUp(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })
 		},
 		PrepareDrain: func(ctx context.Context, wait time.Duration) bool { return a.proxy.PrepareSwitchover(ctx, wait) },
-		Veto:         func(to paxos.NodeID) decide.Problem { return a.switchovers.objection(to) },
+		Veto:         a.checker.Unverified,
 		AwaitApplied: a.progress.await, StartupPosition: a.caughtUp, DiskFull: a.logDiskFull, Removed: a.peers.Removed, Wanted: a.pendingJoin.Role,
 		Rank:            a.rank,
-		FailoverBlocked: func() bool { return a.settings.FailoverBlocked() },
-		ReadOnly:        func() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() },
-		ImportState:     func() decide.ImportState { return replicator.ImportState(a.journal.Journal) },
+		FailoverBlocked: a.pauses.FailoverBlocked, Paused: a.pauses.Paused,
+		ReadOnly:    func() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() },
+		ImportState: func() decide.ImportState { return replicator.ImportState(a.journal.Journal) },
 		Busy: func() (time.Duration, bool) {
 			s, err := proc.StatOf(a.db.PID())
 			return s.Busy, err == nil
@@ -349,14 +348,11 @@ func (a *Agent) buildControlLoop(g *gates) {
 
 // buildMembers builds the components that manage membership or operate on individual members.
 func (a *Agent) buildMembers() {
-	a.switchovers = (&switchovers{peers: a.peers, loop: a.loop, checker: a.checker, settings: a.settings.Now, members: func() []api.MemberStatus {
-		st, _ := a.Status(context.Background()) // never fails
-		return st.Members
-	}, preference: a.preference, paused: a.settings.Paused}).register()
+	callPromote.Handle(a.peers, a.onPromote)
 	a.members = membership.New(membership.Options{
 		Self: a.cfg.Node.ID, Name: a.cfg.DisplayName(), Peer: a.advertised.Peer, Engine: a.release, Credentials: a.creds,
 		Group: a.group, Transport: a.transport, Roster: a.roster, Keys: a.keys, PendingJoin: a.pendingJoin, Peers: a.peers,
-		Node: localNode{a}, Members: remoteNodes{a},
+		Node: localNode{a}, Planned: a.planned, AwaitApplied: a.progress.await,
 		Settings: a.journal.Settings, Change: a.settings.Change, Stopped: a.loop.Done(), Logger: a.log,
 		AdmitEngine: admitEngine(a), Moving: func(ctx context.Context, from, to string) error { return a.bootstrap.ReplaceHost(ctx, from, to) },
 	})
@@ -373,9 +369,9 @@ func (a *Agent) buildMembers() {
 		Replayed: func() bool { return a.journal.Through() >= chosenAtStart },
 	})
 	a.restart = noderestart.New(noderestart.Options{
-		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Find: a.switchovers.find, Serves: a.gateOpen,
-		Check: a.opt.Restart, Runs: a.engineRelease, Paused: a.settings.Paused, Config: nextConfig(a), Logger: a.log,
-		Leaving: a.leaving, SetMaintenance: a.departure.SetMaintenance, RestartEngine: a.restartEngine, StartOptions: a.cfg.Engine.Options,
+		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Planned: a.planned, Departure: a.departure, Serves: a.gateOpen,
+		Check: a.opt.Restart, Runs: a.engineRelease, Config: nextConfig(a), Logger: a.log,
+		Install: a.db.Install(), RestartEngine: a.restartEngine, StartOptions: a.cfg.Engine.Options,
 		Server: a.db.Server, Settings: a.journal, TrialDir: config.UpgradeTrialDirOf(&a.cfg),
 		Settle: func(ctx context.Context) (func(), error) { return a.db.alters.Settle(ctx) },
 		Clone:  a.rebuild.CopyLocal, Space: a.backups.space,

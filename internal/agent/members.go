@@ -25,7 +25,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 	return peers.Announcement{
 		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized() || a.withdrawn(), Unverified: s.Unverified, Repairing: s.Repairing(),
 		Near: s.Lag <= peers.NearLag, CatchingUp: a.arriving(s), Counted: s.Counted, SwitchingOver: switchesOver(&s.View),
-		Draining:    s.View.Gate == decide.GateDraining,
+		Draining: s.View.Gate == decide.GateDraining, Stopping: a.departure.Stopping(),
 		ReadsClosed: !s.View.Reads || a.withdrawn() || a.proxy.AvoidsLocalReads(),
 		Notices:     true, Leases: true, AnyOption: true, FileOptions: true, Pauses: true, RestrictsAccess: true,
 		ExternalReplication: true, Filters: true, KeepsReaders: true, RowLimit: true, AccessLog: true,
@@ -105,8 +105,6 @@ func (n localNode) leading() bool {
 	return n.group.Leader().Ready && n.journal.WaitThrough(ctx, n.group.Chosen()) == nil && n.group.LeaseValid()
 }
 
-func (n localNode) Find(who string) (paxos.NodeID, error) { return n.switchovers.find(who) }
-
 func (n localNode) MarkUnverified() { go n.loop.MarkUnverified() }
 
 func (n localNode) HasClients(ctx context.Context) (bool, error) { return n.db.Accounts.Any(ctx) }
@@ -130,15 +128,4 @@ func (n localNode) CreateUser(ctx context.Context, name, password string) error 
 		return err
 	}
 	return n.accounts.CreateFirst(ctx, name, password)
-}
-
-// remoteNodes exposes the other members to package membership.
-type remoteNodes struct{ *Agent }
-
-func (o remoteNodes) StepDown(ctx context.Context, id paxos.NodeID) error {
-	return o.switchovers.stepDown(ctx, id)
-}
-
-func (o remoteNodes) AwaitApplied(ctx context.Context, id paxos.NodeID, through paxos.Instance) error {
-	return o.progress.await(ctx, id, through)
 }

@@ -16,13 +16,20 @@ import (
 // unverified.
 var callPromote = peers.Declare[api.PromoteRequest, api.PromoteResult]("promote")
 
-// promote serves api.Promote.
-func (a *Agent) promote(ctx context.Context, req api.PromoteRequest) (api.PromoteResult, error) {
-	res, err := a.switchovers.Promote(ctx, req)
+// promote serves api.Promote, which forces the promotion of a member. It can be called on any member.
+func (a *Agent) promote(ctx context.Context, req api.PromoteRequest) (res api.PromoteResult, err error) {
+	target, err := a.planned.Find(req.Member)
 	if err != nil {
-		err = explainRefusedPromotion(err, cutOff(a, a.group.Leader().Members, time.Now()))
+		return res, err
 	}
-	return res, err
+	if !a.peers.Reaches(target) {
+		return res, api.Unavailable("target_down", "the member is not reachable", "start it, or check the network between the members")
+	}
+	if err := callPromote.Call(ctx, a.peers, target, req, &res); err != nil {
+		return res, explainRefusedPromotion(err, cutOff(a, a.group.Leader().Members, time.Now()))
+	}
+	res.Master = target
+	return res, nil
 }
 
 // explainRefusedPromotion replaces a refusal that concerns the member's data, if the real obstacle is a
@@ -38,31 +45,17 @@ func explainRefusedPromotion(err error, partition *api.Partition) error {
 	return api.Unavailable("no_quorum", "no member can become the master without a quorum, and this node cannot reach one", partition.Problem().Hint)
 }
 
-// Promote forces the promotion of a member. It can be called on any member.
-func (s *switchovers) Promote(ctx context.Context, req api.PromoteRequest) (res api.PromoteResult, err error) {
-	target, err := s.find(req.Member)
-	if err != nil {
-		return res, err
-	}
-	if !s.peers.Reaches(target) {
-		return res, api.Unavailable("target_down", "the member is not reachable", "start it, or check the network between the members")
-	}
-	err = callPromote.Call(ctx, s.peers, target, req, &res)
-	res.Master = target
-	return res, err
-}
-
-func (s *switchovers) onPromote(ctx context.Context, _ paxos.NodeID, req api.PromoteRequest) (api.PromoteResult, error) {
+func (a *Agent) onPromote(ctx context.Context, _ paxos.NodeID, req api.PromoteRequest) (api.PromoteResult, error) {
 	// If the server has skipped a transaction, durably mark its data as unverified before the
 	// promotion. The promotion fills the gap in the server's GTID set, which is the only other
 	// evidence of the skipped transaction. Without the mark, a promotion that fails midway could
 	// leave no trace of the loss.
-	if last := s.loop.Last(); req.AcceptDataLoss && last != nil && last.Skipped != "" {
-		if err := s.checker.Eligibility.MarkUnverified(ctx, last.Skipped); err != nil {
+	if last := a.loop.Last(); req.AcceptDataLoss && last != nil && last.Skipped != "" {
+		if err := a.checker.Eligibility.MarkUnverified(ctx, last.Skipped); err != nil {
 			return api.PromoteResult{}, err
 		}
 	}
-	risk, err := s.loop.Promote(ctx, req.AcceptDataLoss)
+	risk, err := a.loop.Promote(ctx, req.AcceptDataLoss)
 	return api.PromoteResult{Reason: risk}, err
 }
 

@@ -37,6 +37,8 @@ func (a *Agent) buildSettings() (err error) {
 		Dependent: a.dependentTable, PinnedChanged: a.distrustSessions,
 		Logger: a.log,
 	})
+	a.pauses = &settings.Pauses{Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Journal: a.journal.Journal, Change: a.settings.Change, Logger: a.log}
+	a.pauses.Register()
 	a.db.configure, a.db.recordOptions = a.configureEngine, a.settings.RecordRunning
 	a.db.chooseForeignKeys = a.settings.ChooseForeignKeys
 	a.keys, err = membership.NewKeys(membership.KeysOptions{

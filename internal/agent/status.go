@@ -53,10 +53,7 @@ func lagOf(reported, observed time.Duration) time.Duration {
 }
 
 // gateOpen reports whether this node is the master and clients may write.
-func (a *Agent) gateOpen() bool {
-	s := a.loop.Last()
-	return s != nil && s.Serves()
-}
+func (a *Agent) gateOpen() bool { return a.loop.Last().Serves() }
 
 // isFollower reports whether this node's server is running as a follower.
 func (a *Agent) isFollower() bool {
@@ -118,6 +115,7 @@ func (a *Agent) member() api.MemberStatus {
 	problems, notices = a.settings.BufferPoolProblems()
 	m.Problems = append(m.Problems, problems...)
 	m.Notices = append(m.Notices, notices...)
+	m.Report(a.pauses.Problems()...)
 	m.Report(a.settings.Problems(s.Serves())...)
 	problems, notices = a.settings.ForeignKeyRisks()
 	m.Problems = append(m.Problems, problems...)
@@ -223,7 +221,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	}
 	if master && st.Partition == nil {
 		st.Failover = backlog.Failover(backlog.Cluster{
-			Members: st.Members, Quorum: members.Quorum(), Lease: a.settings.Now().Consensus.Lease.D(), Paused: a.settings.Paused(),
+			Members: st.Members, Quorum: members.Quorum(), Lease: a.settings.Now().Consensus.Lease.D(), Paused: a.pauses.Paused(),
 		})
 	}
 	failovers, _ := a.incidents.Problems()

@@ -2,13 +2,9 @@ package api
 
 import (
 	"fmt"
-	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 // Service says whether a member serves clients, or how far it has left for a shutdown, a restart or maintenance.
@@ -91,26 +87,4 @@ func CheckDrainWait(wait *Seconds) error {
 		return BadRequest("bad_request", fmt.Sprintf("the wait for connections is %v", time.Duration(*wait)), "use a duration between 0s and 24h")
 	}
 	return nil
-}
-
-// CheckQuorumWithout refuses the absence of a voter unless the others that are up and in service are a majority.
-// The map has an entry for every voter.
-func CheckQuorumWithout(away paxos.NodeID, inService map[paxos.NodeID]bool) error {
-	var absent []string
-	for _, id := range slices.Sorted(maps.Keys(inService)) {
-		if id != away && !inService[id] {
-			absent = append(absent, fmt.Sprint("member ", id))
-		}
-	}
-	voters := len(inService)
-	up := voters - 1 - len(absent)
-	if up > voters/2 {
-		return nil
-	}
-	remedy := "a cluster of one or two voters cannot be restarted without downtime: stop and start its nodes manually"
-	if voters > 2 {
-		remedy = "down or in maintenance: " + strings.Join(absent, ", ") + "; start the node, or run 'phxsql maintenance end MEMBER' first"
-	}
-	return Refused("would_lose_majority",
-		fmt.Sprintf("without member %d only %d of the %d voters are up and in service: the cluster would lose its quorum", away, up, voters), remedy)
 }

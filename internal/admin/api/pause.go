@@ -7,11 +7,6 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// RefusedByPause returns the refusal, with the given name, of a change of master while failover is paused.
-func RefusedByPause(name string) *Error {
-	return Refused(name, "failover is paused, so no other member takes over from the master", "run 'phxsql resume' first")
-}
-
 // PauseRequest suspends automatic failover.
 type PauseRequest struct {
 	// For is the duration of the pause. The value 0 ends the current pause.

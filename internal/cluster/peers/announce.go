@@ -54,6 +54,8 @@ type Announcement struct {
 	ReadsClosed bool `json:"reads_closed,omitempty"`
 	// SwitchingOver is set while the sender leads and carries out a planned switchover. Older releases omit it.
 	SwitchingOver bool `json:"switching_over,omitempty"`
+	// Stopping is set as soon as the sender knows that it will stop or restart. Releases before 1.3 omit it.
+	Stopping bool `json:"stopping,omitempty"`
 	// ElectableIn is the time until the sender takes part in elections again after a restart. Older
 	// releases omit it.
 	ElectableIn *time.Duration `json:"barred_ns,omitempty"`
@@ -226,8 +228,8 @@ func decodeAnnouncement(b []byte) (Announcement, error) {
 func (p *Peers) Announce(ctx context.Context, moved <-chan struct{}) {
 	t := retry.NewTicker(announceEvery)
 	defer t.Stop()
-	for seq := uint64(1); ; seq++ {
-		p.announceOnce(seq)
+	for {
+		p.announceOnce()
 		select {
 		case <-ctx.Done():
 			return
@@ -242,24 +244,36 @@ func (p *Peers) Announce(ctx context.Context, moved <-chan struct{}) {
 // AnnounceNow makes Announce send an announcement at once. It does not block.
 func (p *Peers) AnnounceNow() { p.announce.Send() }
 
-func (p *Peers) announceOnce(seq uint64) {
+// NextAnnouncement returns this node's current state, or nil if that is not known yet.
+func (p *Peers) NextAnnouncement() *Announcement {
+	p.describing.Lock()
+	defer p.describing.Unlock()
 	cluster := p.o.Cluster()
 	if cluster == "" {
-		return
+		return nil
 	}
 	p.compareClocks(time.Now())
 	a, ok := p.o.Describe()
 	if !ok {
-		return
+		return nil
 	}
 	a.Boot = p.o.Boot
-	a.Seq = seq
+	p.seq++
+	a.Seq = p.seq
 	a.Cluster = cluster
 	a.Features = Features()
 	a.Connected = p.connected()
 	a.ClockLeads = p.leads.of(p.others()...)
 	a.Clock = time.Now().UTC()
 	p.own.Store(&a)
+	return &a
+}
+
+func (p *Peers) announceOnce() {
+	a := p.NextAnnouncement()
+	if a == nil {
+		return
+	}
 	b, err := a.encode()
 	if err != nil {
 		p.o.Logger.Error("announcement cannot be written", telemetry.KeyError, err)
@@ -280,14 +294,19 @@ func (p *Peers) HandleApp(from paxos.NodeID, payload []byte) {
 		p.o.Logger.Warn("announcement cannot be read", telemetry.KeyMember, uint64(from), telemetry.KeyError, err)
 		return
 	}
-	if a.Cluster != p.o.Cluster() {
-		return // the announcement is for another cluster, as can happen before an init
-	}
-	if !a.Clock.IsZero() {
+	if a.Cluster == p.o.Cluster() && !a.Clock.IsZero() {
 		p.leads.add(from, a.Clock.Sub(arrived))
 	}
+	p.Receive(from, &a)
+}
+
+// Receive stores another node's announcement, unless that is nil.
+func (p *Peers) Receive(from paxos.NodeID, a *Announcement) {
+	if a == nil || a.Cluster != p.o.Cluster() {
+		return // the announcement is for another cluster, as can happen before an init
+	}
 	old, _, known := p.Get(from, time.Now())
-	if p.Put(from, a, time.Now()) && (!known || old.Electable != a.Electable || old.Deprioritized != a.Deprioritized || old.Member.Master != a.Member.Master ||
+	if p.Put(from, *a, time.Now()) && (!known || old.Electable != a.Electable || old.Deprioritized != a.Deprioritized || old.Member.Master != a.Member.Master ||
 		old.Member.State != a.Member.State || old.Member.RWAddr != a.Member.RWAddr) {
 		p.o.Changed()
 	}

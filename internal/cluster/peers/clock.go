@@ -62,7 +62,7 @@ type clockComparison struct {
 }
 
 // compareClocks compares this node's clock, which shows now, with those that the voters announce.
-// Only Announce calls it.
+// Only NextAnnouncement calls it.
 func (p *Peers) compareClocks(now time.Time) {
 	members, wall := p.o.Group.Leader().Members, now.Round(0)
 	next := &clockComparison{at: time.Now(), offsets: clockOffsets{}}

@@ -36,7 +36,7 @@ func TestDeclaredFeatureIsAnnounced(t *testing.T) {
 		}
 	}
 	o.Self, o.Transport = 1, directLink{to: receiver}
-	New(o).announceOnce(1)
+	New(o).announceOnce()
 	if err := receiver.Require(needed); err != nil {
 		t.Error(err)
 	}

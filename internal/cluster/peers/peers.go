@@ -3,6 +3,7 @@ package peers
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -57,6 +58,8 @@ type Peers struct {
 	calls map[string]transport.CallHandler // written before the transport starts
 
 	announce    notify.Wakeup
+	describing  sync.Mutex                   // makes a later announcement have a higher number
+	seq         uint64                       // the number of the last announcement
 	own         atomic.Pointer[Announcement] // this node's last announcement
 	readServers atomic.Pointer[readServerList]
 	clocks      atomic.Pointer[clockComparison]
@@ -66,7 +69,7 @@ type Peers struct {
 // New returns the peers of a node. Register handlers with Handle, then call Announce.
 func New(o Options) *Peers {
 	p := &Peers{Table: NewTable(), o: o, calls: map[string]transport.CallHandler{}, announce: notify.NewWakeup()}
-	callPing.Handle(p, func(context.Context, paxos.NodeID, Nothing) (Nothing, error) { return Nothing{}, nil })
+	callPing.Handle(p, p.onPing)
 	return p
 }
 
@@ -130,29 +133,4 @@ func (p *Peers) link(id paxos.NodeID) transport.PeerStatus {
 		}
 	}
 	return transport.PeerStatus{}
-}
-
-// pingTimeout is how long a member may take to respond to a ping.
-const pingTimeout = 2 * time.Second
-
-// callPing is the liveness check.
-var callPing = Declare[Nothing, Nothing]("ping")
-
-// Ping checks that a node responds.
-func (p *Peers) Ping(ctx context.Context, id paxos.NodeID) error {
-	return callPing.Call(ctx, p, id, Nothing{}, nil)
-}
-
-// Answering returns the members that respond to a ping now. A recent announcement is not enough,
-// because its sender may have failed since.
-func (p *Peers) Answering(ctx context.Context, list []paxos.Member) []paxos.Member {
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
-	defer cancel()
-	var up []paxos.Member
-	for i, r := range callPing.CallEach(ctx, p, IDs(list), Nothing{}) {
-		if r.Err == nil {
-			up = append(up, list[i])
-		}
-	}
-	return up
 }

@@ -229,7 +229,7 @@ func agreed(now config.Common, all []config.Common, complete bool) config.Common
 
 // Problems reports where this node's server differs from the cluster's settings.
 func (sh *Shared) Problems(master bool) []api.Problem {
-	ps := sh.pauseProblem()
+	var ps []api.Problem
 	if left := sh.unapplied.Load(); left != nil && len(*left) > 0 {
 		hint := "mysqld restarts with them automatically, one member at a time"
 		if master || sh.awaitsPromotion() {

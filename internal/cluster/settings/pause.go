@@ -4,11 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -53,54 +56,81 @@ func pauseOf(s *journal.Settings, now time.Time) (p pause, at paxos.Instance, ok
 	return p, pauseKey.ChangedAt(s), now.Before(p.Until) && p.Until.Sub(now) <= maxPause
 }
 
+// PauseJournal provides the replicated settings; see journal.Journal.
+type PauseJournal interface {
+	Settings() (*journal.Settings, <-chan struct{})
+	WaitThrough(context.Context, paxos.Instance) error
+}
+
+// Pauses begins and ends pauses of failover. It is safe for concurrent use.
+type Pauses struct {
+	Self    paxos.NodeID
+	Group   peers.Group
+	Peers   *peers.Peers
+	Journal PauseJournal
+	Change  journal.ChangeFunc
+	// Admit keeps a pause from beginning during a switchover; see planned.Coordinator.Admit.
+	Admit  func(context.Context, capacity.Change, func() error) error
+	Logger *slog.Logger
+
+	resumedAt atomic.Uint64 // the log position of the last pause that an operator has ended
+}
+
+// Register installs the handlers of the peer calls.
+func (ps *Pauses) Register() {
+	callPause.Handle(ps.Peers, ps.onPause)
+	callAwaitRead.Handle(ps.Peers, ps.onAwaitRead)
+	callResume.Handle(ps.Peers, ps.onResume)
+}
+
 // FailoverBlocked reports whether this node must not take over, because failover is paused and
 // another member is the master.
-func (sh *Shared) FailoverBlocked() bool {
-	_, held := sh.heldBy()
+func (ps *Pauses) FailoverBlocked() bool {
+	_, held := ps.heldBy()
 	return held
 }
 
 // Paused reports whether failover is paused. Unlike FailoverBlocked, it also returns true on the
 // master.
-func (sh *Shared) Paused() bool {
-	_, ok := sh.activePause()
+func (ps *Pauses) Paused() bool {
+	_, ok := ps.activePause()
 	return ok
 }
 
 // activePause returns the pause in effect, unless this node has been told to disregard it.
-func (sh *Shared) activePause() (pause, bool) {
-	s, _ := sh.o.Journal.Settings()
-	p, at, ok := pauseOf(s, sh.clusterTime())
-	return p, ok && uint64(at) > sh.resumedAt.Load()
+func (ps *Pauses) activePause() (pause, bool) {
+	s, _ := ps.Journal.Settings()
+	p, at, ok := pauseOf(s, ps.clusterTime())
+	return p, ok && uint64(at) > ps.resumedAt.Load()
 }
 
 // clusterTime returns the time by which a pause ends, so that one wrong clock does not end it.
-func (sh *Shared) clusterTime() time.Time {
-	now, _ := sh.o.Peers.Now()
+func (ps *Pauses) clusterTime() time.Time {
+	now, _ := ps.Peers.Now()
 	return now
 }
 
-func (sh *Shared) heldBy() (pause, bool) {
-	p, ok := sh.activePause()
-	if !ok || p.Master == sh.o.Self {
+func (ps *Pauses) heldBy() (pause, bool) {
+	p, ok := ps.activePause()
+	if !ok || p.Master == ps.Self {
 		return p, false
 	}
-	_, member := sh.o.Group.Leader().Members.Find(p.Master)
+	_, member := ps.Group.Leader().Members.Find(p.Master)
 	return p, member
 }
 
 // Pause pauses failover, or ends a pause. It can be called on any member.
-func (sh *Shared) Pause(ctx context.Context, req api.PauseRequest) (api.PauseResult, error) {
+func (ps *Pauses) Pause(ctx context.Context, req api.PauseRequest) (api.PauseResult, error) {
 	if req.For == 0 {
-		s, _ := sh.o.Journal.Settings()
-		if _, at, ok := pauseOf(s, sh.clusterTime()); ok {
-			_, _ = sh.onResume(ctx, sh.o.Self, at)
-			callResume.AskOthers(ctx, sh.o.Peers, at) // unreachable members learn from the log that the pause has ended
+		s, _ := ps.Journal.Settings()
+		if _, at, ok := pauseOf(s, ps.clusterTime()); ok {
+			_, _ = ps.onResume(ctx, ps.Self, at)
+			callResume.AskOthers(ctx, ps.Peers, at) // unreachable members learn from the log that the pause has ended
 		}
 	}
 	var res api.PauseResult
 	for until := time.Now().Add(changeTimeout); ; {
-		err := callPause.CallLeader(ctx, sh.o.Peers, req, &res)
+		err := callPause.CallLeader(ctx, ps.Peers, req, &res)
 		// A request that ends a pause is retried while the leader is unavailable, because the
 		// members may first have to elect a leader.
 		var named *api.Error
@@ -113,39 +143,48 @@ func (sh *Shared) Pause(ctx context.Context, req api.PauseRequest) (api.PauseRes
 	}
 }
 
-func (sh *Shared) onResume(_ context.Context, from paxos.NodeID, at paxos.Instance) (bool, error) {
-	if uint64(at) > sh.resumedAt.Load() {
-		sh.resumedAt.Store(uint64(at))
-		sh.o.Logger.Info("pause ended: this node may take over again", telemetry.KeyMember, uint64(from))
+func (ps *Pauses) onResume(_ context.Context, from paxos.NodeID, at paxos.Instance) (bool, error) {
+	if uint64(at) > ps.resumedAt.Load() {
+		ps.resumedAt.Store(uint64(at))
+		ps.Logger.Info("pause ended: this node may take over again", telemetry.KeyMember, uint64(from))
 	}
 	return true, nil
 }
 
-func (sh *Shared) onAwaitRead(ctx context.Context, _ paxos.NodeID, at paxos.Instance) (bool, error) {
-	return true, sh.o.Journal.WaitThrough(ctx, at)
+func (ps *Pauses) onAwaitRead(ctx context.Context, _ paxos.NodeID, at paxos.Instance) (bool, error) {
+	return true, ps.Journal.WaitThrough(ctx, at)
 }
 
 // onPause stores the failover pause in the log. It runs on the leader, which is the master or is
 // about to become the master.
-func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequest) (api.PauseResult, error) {
+func (ps *Pauses) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequest) (api.PauseResult, error) {
 	length := time.Duration(req.For)
 	if length < 0 || length > maxPause {
 		return api.PauseResult{}, api.BadRequest("bad_pause", fmt.Sprintf("a pause of %v", length),
 			fmt.Sprintf("use at most %v; it can be repeated", maxPause))
 	}
 	var res api.PauseResult
+	err := ps.Admit(ctx, capacity.Change{}, func() (err error) {
+		res, err = ps.store(ctx, req)
+		return err
+	})
+	return res, err
+}
+
+func (ps *Pauses) store(ctx context.Context, req api.PauseRequest) (res api.PauseResult, err error) {
+	length := time.Duration(req.For)
 	var wasPaused bool
-	s, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		_, _, wasPaused = pauseOf(now, sh.clusterTime())
+	s, err := ps.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
+		_, _, wasPaused = pauseOf(now, ps.clusterTime())
 		if length == 0 {
 			c := entry.Change{By: req.By}
 			pauseKey.Unset(&c, now)
 			return c, nil
 		}
-		if err := sh.o.Peers.Require(peers.Capability{Name: "pausing failover", Has: func(an peers.Announcement) bool { return an.Pauses }}); err != nil {
+		if err := ps.Peers.Require(peers.Capability{Name: "pausing failover", Has: func(an peers.Announcement) bool { return an.Pauses }}); err != nil {
 			return entry.Change{}, err
 		}
-		res = api.PauseResult{Master: sh.o.Self, Until: sh.clusterTime().Add(length).UTC().Truncate(time.Second)}
+		res = api.PauseResult{Master: ps.Self, Until: ps.clusterTime().Add(length).UTC().Truncate(time.Second)}
 		return pauseKey.Change(req.By, pause{res.Master, res.Until})
 	})
 	if err != nil {
@@ -155,29 +194,29 @@ func (sh *Shared) onPause(ctx context.Context, _ paxos.NodeID, req api.PauseRequ
 	if paused {
 		// Wait until the other members have read the pause from the log. They learn of a committed
 		// log entry with a delay, and would still take over if the master failed during that delay.
-		callAwaitRead.AskOthers(ctx, sh.o.Peers, pauseKey.ChangedAt(s))
+		callAwaitRead.AskOthers(ctx, ps.Peers, pauseKey.ChangedAt(s))
 	}
 	if paused != wasPaused {
-		sh.awaitElectable(ctx, !paused)
+		ps.awaitElectable(ctx, !paused)
 	}
 	return res, nil
 }
 
 // awaitElectable waits briefly until each running follower that votes has announced the given ability to
 // lead. The leader checks the operator's next command, such as a switchover, against these announcements.
-func (sh *Shared) awaitElectable(ctx context.Context, want bool) {
+func (ps *Pauses) awaitElectable(ctx context.Context, want bool) {
 	outdated := func(m paxos.Member) bool {
-		an, alive := sh.o.Peers.Alive(m.ID)
-		return alive && m.ID != sh.o.Self && m.Role == paxos.Voter && an.Electable != want
+		an, alive := ps.Peers.Alive(m.ID)
+		return alive && m.ID != ps.Self && m.Role == paxos.Voter && an.Electable != want
 	}
 	_, _ = retry.Within(ctx, peers.AnnouncedWithin, effectPoll, func() (bool, error) { // a member may be unable to lead for another reason
-		return !slices.ContainsFunc(sh.o.Group.Leader().Members.List, outdated), nil
+		return !slices.ContainsFunc(ps.Group.Leader().Members.List, outdated), nil
 	})
 }
 
-// pauseProblem returns a problem if a failover pause prevents this node from taking over.
-func (sh *Shared) pauseProblem() []api.Problem {
-	p, held := sh.heldBy()
+// Problems returns a problem if a failover pause prevents this node from taking over.
+func (ps *Pauses) Problems() []api.Problem {
+	p, held := ps.heldBy()
 	if !held {
 		return nil
 	}

@@ -81,15 +81,13 @@ type Options struct {
 
 // Shared holds the cluster-wide settings as known to this node. It is safe for concurrent use.
 type Shared struct {
-	o        Options
-	changing sync.Mutex // serializes changes on the leader
-	loading  sync.Mutex // serializes calls of reload, so that older settings never replace newer ones
-	now      atomic.Pointer[effective]
-	applied  atomic.Pointer[effective]         // the settings for which Options.Applied has last succeeded
-	pinned   atomic.Pointer[map[string]string] // the values of table.PinnedVariables that were last applied
-	// resumedAt is the log position of the last pause that an operator has ended; see Pause.
-	resumedAt atomic.Uint64
-	unapplied atomic.Pointer[[]string] // the common options that the running server does not use yet
+	o         Options
+	changing  sync.Mutex // serializes changes on the leader
+	loading   sync.Mutex // serializes calls of reload, so that older settings never replace newer ones
+	now       atomic.Pointer[effective]
+	applied   atomic.Pointer[effective]         // the settings for which Options.Applied has last succeeded
+	pinned    atomic.Pointer[map[string]string] // the values of table.PinnedVariables that were last applied
+	unapplied atomic.Pointer[[]string]          // the common options that the running server does not use yet
 	replica   replicaOptions
 	followed  atomic.Uint64 // the log position of the last change that Run has passed to its callback
 
@@ -114,9 +112,6 @@ func New(o Options) *Shared {
 	s.reload()
 	s.pinned.Store(new(pinnedValues(s.Now())))
 	callSettings.Handle(o.Peers, s.onSettings)
-	callPause.Handle(o.Peers, s.onPause)
-	callAwaitRead.Handle(o.Peers, s.onAwaitRead)
-	callResume.Handle(o.Peers, s.onResume)
 	return s
 }
 

@@ -97,6 +97,7 @@ type rule struct {
 }
 
 const (
+	capacity   = "internal/cluster/capacity"
 	journal    = "internal/replication/journal"
 	membership = "internal/cluster/members/membership"
 	rebuild    = "internal/cluster/members/rebuild"
@@ -117,7 +118,9 @@ var rules = []rule{
 	{"protocol packages know no consensus", []string{"internal/mysql/binlog", "internal/mysql/semisync", "internal/mysql/gtid",
 		"internal/replication/entry"}, []string{"paxos", "wal", "internal/consensus/host", "internal/consensus/replica"}, nil},
 	{"decisions have no I/O", []string{"internal/cluster/failover/decide"},
-		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, []string{"internal/platform/problem"}},
+		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"}, []string{"internal/platform/problem", capacity}},
+	{"what a cluster can afford depends only on its members' states", []string{capacity},
+		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "time", "internal/"}, []string{"internal/admin/api"}},
 	{"events are values", []string{"internal/admin/events"},
 		[]string{"os", "os/", "net", "net/", "io", "io/", "sync", "sync/", "context", "log/", "internal/"},
 		[]string{"internal/platform/rowdata", "internal/platform/display"}},

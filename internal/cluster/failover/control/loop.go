@@ -133,7 +133,7 @@ func (l *loop) view() decide.View {
 	v := decide.View{
 		Self: l.members.self, Member: l.members.member, Role: l.members.role, Wants: l.members.wants, Removed: l.members.removed, Peers: l.members.peers,
 		ImportState: l.importWatch.view, ReadOnly: l.o.ReadOnly != nil && l.o.ReadOnly(),
-		Rank: l.o.rank(l.members.self), FailoverBlocked: l.o.FailoverBlocked != nil && l.o.FailoverBlocked(),
+		Rank: l.o.rank(l.members.self), FailoverBlocked: l.o.FailoverBlocked != nil && l.o.FailoverBlocked(), Paused: l.o.Paused != nil && l.o.Paused(),
 		Lead: l.lead.view, Epoch: l.lead.epoch, Candidacy: l.lead.candidacy,
 		Engine: l.server.at(l.now), Tail: l.tail.view, Rebuild: l.data.view, Health: l.health.list,
 		Gate: l.clients.gate, Drained: l.clients.drained, Reads: l.clients.reads, Route: l.clients.route,

@@ -399,7 +399,9 @@ func TestSwitchoverProceedsAsSoonAsTransactionsEnd(t *testing.T) {
 		l.hear(2, peers.Announcement{Electable: true})
 		drained := func(yes bool) { w.mu.Lock(); w.drained = yes; w.mu.Unlock() }
 		drained(false)
-		go func() { _ = (&Control{l}).Switchover(t.Context(), 2, switchLimit, switchLimit) }()
+		go func() {
+			_ = (&Control{l}).Switchover(t.Context(), SwitchRequest{To: 2, Limit: switchLimit, Drain: switchLimit})
+		}()
 		settle()
 		time.Sleep(tickMoving / 2)
 		synctest.Wait()

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -189,8 +190,8 @@ type Options struct {
 	// open transactions, and lets idle sessions leave. It reports whether there was anything to do.
 	PrepareDrain func(ctx context.Context, wait time.Duration) bool
 	// Veto is called during a planned switchover, once the server is read-only. It returns a
-	// reason to abandon the switchover, or the zero Problem. It must not block. May be nil.
-	Veto func(to paxos.NodeID) decide.Problem
+	// reason to abandon the switchover, or nil. It must not block. May be nil.
+	Veto func(to paxos.NodeID) *api.Error
 	// AwaitApplied blocks until a member has applied the log through the given position.
 	AwaitApplied func(ctx context.Context, to paxos.NodeID, through paxos.Instance) error
 	// StartupPosition returns a log position that covers all transactions committed before this
@@ -215,6 +216,8 @@ type Options struct {
 	// FailoverBlocked reports whether this node must not take over, because an operator has paused
 	// failover and another member is the master. May be nil.
 	FailoverBlocked func() bool
+	// Paused reports whether failover is paused. May be nil.
+	Paused func() bool
 	// ReadOnly reports whether the cluster must refuse writes, either because it lacks disk space
 	// or because it is in read-only mode. The mode is a cluster setting, and reflects the log
 	// entries that this node has read so far. May be nil.

@@ -183,6 +183,7 @@ func (l *loop) others() []decide.Peer {
 		p := decide.Peer{ID: m.ID, Role: m.Role, Alive: ok && age < peers.AliveFor, Declined: l.lead.hasDeclined(m.ID, l.now)}
 		if p.Alive {
 			p.Electable = a.Electable
+			p.Leaving = a.Leaving()
 			p.Deprioritized = a.Deprioritized
 			p.Gate = a.Member.Master || a.Draining
 			p.Behind = a.Member.LagTransactions

@@ -68,7 +68,7 @@ func (r *reports) switchoverStarted(epoch uint64, target paxos.NodeID) {
 // setPreviousMaster records the master of the preceding epoch. The method below, reports.leave,
 // records whether this node is shutting down.
 func (r *reports) setPreviousMaster(master paxos.NodeID) { r.before = master }
-func (r *reports) leave(yes bool)                        { r.leaving = yes }
+func (r *reports) leave(yes bool)                        { r.leaving = r.leaving || yes }
 
 // elected records why this node has become the leader, and starts measuring the duration of the
 // failover. The parameter last describes the last master that this node saw accept writes. The

@@ -142,7 +142,9 @@ func (s *scenario) command(what string, args []string) (said string, err error) 
 		if err != nil {
 			limit = switchLimit
 		}
-		go func() { s.answer <- (&Control{l}).Switchover(context.Background(), id, limit, limit/2) }()
+		go func() {
+			s.answer <- (&Control{l}).Switchover(context.Background(), SwitchRequest{To: id, Limit: limit, Drain: limit / 2})
+		}()
 	case "answer":
 		err := <-s.answer
 		var refused *api.Error
@@ -153,7 +155,7 @@ func (s *scenario) command(what string, args []string) (said string, err error) 
 	case "stop":
 		began := time.Now()
 		if l.last.Load().Serves() {
-			_ = (&Control{l}).HandOver(context.Background(), 5*time.Second, 2*time.Second)
+			_ = (&Control{l}).Switchover(context.Background(), SwitchRequest{Shutdown: true, Limit: 5 * time.Second, Drain: 2 * time.Second})
 		}
 		(&Control{l}).Stop(10 * time.Second)
 		if took := time.Since(began); took > time.Second {

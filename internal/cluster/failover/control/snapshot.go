@@ -71,8 +71,8 @@ func (s *Snapshot) announcedState() announcedState {
 	return n
 }
 
-// Serves reports whether this node is the master and admits clients.
-func (s *Snapshot) Serves() bool { return s.View.Gate == decide.GateOpen }
+// Serves reports whether this node is the master and admits clients. The snapshot may be nil.
+func (s *Snapshot) Serves() bool { return s != nil && s.View.Gate == decide.GateOpen }
 
 // InMode reports whether this node is the serving master, and its server is in the given mode:
 // read-only if the parameter is true, and writable otherwise.

@@ -30,6 +30,7 @@ type requests struct {
 // switchover is a switchover request in progress.
 type switchover struct {
 	target     paxos.NodeID // zero means the best follower
+	request    SwitchRequest
 	accepted   bool
 	deadline   time.Time
 	drain      time.Duration // how long transactions may stay open once the target has caught up
@@ -131,7 +132,7 @@ func (p *requests) at(now time.Time) *decide.Switchover {
 	if s == nil {
 		return nil
 	}
-	v := &decide.Switchover{Target: s.target, Accepted: s.accepted,
+	v := &decide.Switchover{Target: s.target, Accepted: s.accepted, Shutdown: s.request.Shutdown, Excluded: s.request.Excluded,
 		CatchingUp: s.approach != nil, TooFarBehind: s.far, Left: until(s.deadline, now), DrainLeft: s.drain}
 	if !s.drainUntil.IsZero() {
 		v.DrainLeft = until(s.drainUntil, now)
@@ -160,19 +161,35 @@ func (p *requests) timeout(k decide.Kind, now time.Time) time.Duration {
 	return limit
 }
 
-// Switchover makes the given member the master, and returns when the switchover has finished.
-// Member 0 means the best follower. The parameter limit is the timeout for the whole switchover,
-// and drain is how long open transactions may continue before they are aborted.
-func (c *Control) Switchover(ctx context.Context, to paxos.NodeID, limit, drain time.Duration) error {
+// SwitchRequest describes a switchover. For Excluded and Shutdown, see decide.Switchover.
+type SwitchRequest struct {
+	To       paxos.NodeID // zero means the best follower
+	Excluded []paxos.NodeID
+	Shutdown bool
+	// Limit is the timeout of the whole switchover. Drain is how long open transactions may continue.
+	Limit, Drain time.Duration
+}
+
+// SwitchoverInProgress returns the refusal of a second switchover.
+func SwitchoverInProgress() error {
+	return api.Refused("busy", "another switchover is in progress", "wait until it has finished")
+}
+
+// Switchover makes another member the master, and returns when the switchover has finished. It cannot be canceled,
+// because the next planned operation must not begin before then.
+func (c *Control) Switchover(ctx context.Context, req SwitchRequest) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), req.Limit+stopGrace)
+	defer cancel()
 	l := c.l
 	answer := make(chan error, 1)
 	err := l.ask(ctx, func() {
+		l.report.leave(req.Shutdown)
 		if l.requests.switchover != nil {
-			answer <- api.Refused("busy", "another switchover is in progress", "wait until it has finished")
+			answer <- SwitchoverInProgress()
 			return
 		}
 		now := time.Now()
-		l.requests.ask(&switchover{target: to, begun: now, deadline: now.Add(limit), drain: drain, answer: answer})
+		l.requests.ask(&switchover{request: req, target: req.To, begun: now, deadline: now.Add(req.Limit), drain: req.Drain, answer: answer})
 	})
 	if err != nil {
 		return err
@@ -213,8 +230,8 @@ func (l *loop) writesDrained() {
 	}
 	sw := l.requests.switchover
 	if l.o.Veto != nil {
-		if p := l.o.Veto(sw.target); p.Name != "" {
-			l.endSwitchover(p)
+		if r := l.o.Veto(sw.target); r != nil {
+			l.endSwitchover(decide.Problem{Name: r.Name, Reason: r.Reason, Hint: r.Hint})
 			return
 		}
 	}
@@ -230,17 +247,7 @@ func (l *loop) writesDrained() {
 	}()
 }
 
-// HandOver is like Switchover to the best follower, but is recorded as a part of the node's shutdown.
-func (c *Control) HandOver(ctx context.Context, limit, drain time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, limit+stopGrace)
-	defer cancel()
-	if err := c.l.ask(ctx, func() { c.l.report.leave(true) }); err != nil {
-		return err
-	}
-	return c.Switchover(ctx, 0, limit, drain)
-}
-
-// Stop stops the server and the loop; a master should call HandOver first. Stop returns when Run is about to
+// Stop stops the server and the loop; a master should switch over first. Stop returns when Run is about to
 // return, or when the time limit expires. A shutdown of the server may last longer, while it makes progress.
 func (c *Control) Stop(limit time.Duration) {
 	l := c.l

@@ -44,8 +44,9 @@ func (v *View) electableInTime(target Peer) bool {
 // recently restarted member cannot be elected at once, so it would delay the switchover. That
 // member is therefore chosen only if the operator prefers it, or if no other member is ready.
 func (v *View) switchTarget() paxos.NodeID {
-	best, _ := v.peer(v.best())
-	if later, ok := v.peer(v.bestOf(v.electableInTime)); ok && (best.ElectableIn > 0 || later.Rank < best.Rank) {
+	candidates := View{Self: v.Self, Peers: slices.DeleteFunc(slices.Clone(v.Peers), func(p Peer) bool { return v.refuseTarget(p).Name != "" })}
+	best, _ := v.peer(candidates.best())
+	if later, ok := v.peer(candidates.bestOf(v.electableInTime)); ok && (best.ElectableIn > 0 || later.Rank < best.Rank) {
 		return later.ID
 	}
 	return best.ID

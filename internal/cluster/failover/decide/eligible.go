@@ -31,5 +31,5 @@ func (v *View) verifiedMayReturn() bool {
 
 // Replaceable reports whether another member is the master or could become the master.
 func (v *View) Replaceable() bool {
-	return slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.Role == paxos.Voter && p.Alive && (p.Electable || p.Gate) })
+	return slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.canLead() || (p.Alive && p.Gate) })
 }

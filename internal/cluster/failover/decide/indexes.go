@@ -1,10 +1,6 @@
 package decide
 
-import (
-	"slices"
-
-	"github.com/phxsql/phxsql/paxos"
-)
+import "slices"
 
 // MayRebuildIndexes reports whether this node may begin to rebuild indexes in the background, or go on if
 // it has begun. Its replication can wait for as long as that takes. Another follower must therefore be
@@ -15,7 +11,7 @@ func (v *View) MayRebuildIndexes(begun bool) bool {
 		!v.Rebuild.Unverified && v.Engine.State == EngineRunning && v.Engine.Replica == ReplicaRunning
 	hasPrecedence := func(p Peer) bool { return p.ID != v.Self && p.Alive && p.RebuildsIndexes && (!begun || p.ID < v.Self) }
 	standsBy := func(p Peer) bool {
-		return p.ID != v.Self && p.ID != v.Lead.Leader && p.Role == paxos.Voter && p.Alive && p.Electable && (begun || p.nearlyCaughtUp())
+		return p.ID != v.Self && p.ID != v.Lead.Leader && p.canLead() && (begun || p.nearlyCaughtUp())
 	}
 	return idleFollower && v.Lead.Leader != 0 && !slices.ContainsFunc(v.Peers, hasPrecedence) && slices.ContainsFunc(v.Peers, standsBy)
 }

@@ -1,6 +1,11 @@
 package decide
 
-import "github.com/phxsql/phxsql/paxos"
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
+	"github.com/phxsql/phxsql/paxos"
+)
 
 // lead plans a leader's next step toward becoming the master.
 func (p *plan) lead() {
@@ -131,11 +136,8 @@ func (p *plan) stepDownTo(to paxos.NodeID, reason string) bool {
 // but can still serve clients. The transfer is not urgent, so it is planned only if that follower
 // has normal election priority and little lag. The result is true if the transfer is planned.
 func (p *plan) yieldIfBetter(reason string) bool {
-	to, ok := p.v.peer(p.v.best())
-	if !ok || to.Deprioritized || !to.nearlyCaughtUp() {
-		return false
-	}
-	return p.stepDown(reason)
+	to, _ := p.v.peer(p.v.best())
+	return capacity.CanTakeOver(to.member(), capacity.Optional, p.v.Paused) == nil && p.stepDown(reason)
 }
 
 // switchover accepts, rejects or finishes a switchover request.
@@ -185,26 +187,35 @@ func (v *View) validateSwitchover() (paxos.NodeID, Problem) {
 		target = v.switchTarget()
 	}
 	t, ok := v.peer(target)
-	switch {
+	switch refusal := v.refuseTarget(t); {
 	case target == 0:
-		return 0, Problem{Name: "no_target", Reason: "no other member is able to lead", Hint: "see the problems of the other members in 'phxsql status'"}
+		r := capacity.NoTarget(v.Paused)
+		return 0, Problem{Name: r.Name, Reason: r.Reason, Hint: r.Hint}
 	case target == v.Self:
 		return 0, Problem{Name: "already_master", Reason: "the target is already the master", Hint: "specify another member"}
 	case !ok:
 		return 0, Problem{Name: "unknown_target", Reason: "the target is not a member", Hint: "'phxsql status' lists the members"}
-	case t.Role != paxos.Voter:
-		return 0, Problem{Name: "target_not_voter", Reason: "the target cannot lead: it is a witness or a learner", Hint: "specify a voting member"}
-	case !t.Alive:
-		return 0, Problem{Name: "target_down", Reason: "there has been no recent contact with the target",
-			Hint: "start it, or check the network between the members"}
-	case !t.Electable:
-		return 0, Problem{Name: "target_not_able", Reason: "the target reports that it cannot lead", Hint: "see its problems in 'phxsql status'"}
+	case refusal.Name != "":
+		return 0, refusal
 	case !t.nearlyCaughtUp():
 		return 0, targetBehind
 	case !v.electableInTime(t):
 		return 0, targetRestarted(v.electableIn(t))
 	}
 	return target, Problem{}
+}
+
+// refuseTarget returns why a peer cannot be the target of the requested switchover, or the zero Problem.
+func (v *View) refuseTarget(p Peer) Problem {
+	move := capacity.Planned
+	if v.Switch.Shutdown {
+		move = capacity.Failover
+	}
+	p.Alive = p.Alive && !slices.Contains(v.Switch.Excluded, p.ID)
+	if r := capacity.CanTakeOver(p.member(), move, v.Paused); r != nil {
+		return Problem{Name: r.Name, Reason: r.Reason, Hint: r.Hint}
+	}
+	return Problem{}
 }
 
 // switchOutcome reports whether an accepted switchover has finished, and with what result.
@@ -226,7 +237,7 @@ func (v *View) switchOutcome() (bool, Problem) {
 		return false, Problem{} // the transfer is in progress
 	case s.TooFarBehind && v.Gate == GateOpen:
 		return true, targetBehind
-	case !t.Alive || !t.Electable:
+	case v.refuseTarget(t).Name != "":
 		return true, Problem{Name: "target_lost", Reason: "the target has become unable to lead", Hint: "see its problems in 'phxsql status'"}
 	case t.Declined:
 		return true, Problem{Name: "target_declined", Reason: "the target did not take leadership", Hint: "check its log, then retry"}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -23,6 +24,8 @@ type View struct {
 	// FailoverBlocked is set if this node must not take over, because an operator has paused
 	// failover and another member is the master.
 	FailoverBlocked bool
+	// Paused is set while failover is paused, also on the master.
+	Paused bool
 
 	// ImportState is the state of replication from an external server, according to the log.
 	ImportState ImportState
@@ -241,7 +244,7 @@ func (v *View) lastFollower() bool {
 		return false
 	}
 	return r.Lasted < SettledAfter || !slices.ContainsFunc(v.Peers, func(p Peer) bool {
-		return p.Role == paxos.Voter && p.Alive && p.Electable && !p.Gate && (!p.Rebuilding || p.ID > v.Self)
+		return p.canLead() && !p.Gate && (!p.Rebuilding || p.ID > v.Self)
 	})
 }
 
@@ -315,6 +318,7 @@ type Peer struct {
 	Alive         bool // the peer has announced itself recently
 	Electable     bool // the peer's server is healthy
 	Deprioritized bool // the peer is deprioritized: it leads only if no other member can
+	Leaving       bool // the peer is stopping, restarting or in maintenance
 	Gate          bool // the peer admits clients as the master
 	Rank          int  // see View.Rank
 	Behind        uint64
@@ -339,10 +343,23 @@ type Peer struct {
 	ElectableIn time.Duration
 }
 
+func (p Peer) member() capacity.Member {
+	return capacity.Member{ID: p.ID, Role: p.Role, Alive: p.Alive, Electable: p.Electable, Leaving: p.Leaving, Healthy: !p.Deprioritized && p.nearlyCaughtUp()}
+}
+
+// canLead reports whether the peer could take over in a failover.
+func (p Peer) canLead() bool {
+	return capacity.CanTakeOver(p.member(), capacity.Failover, false) == nil
+}
+
 // Switchover is a planned change of master, requested from the current master.
 type Switchover struct {
 	Target   paxos.NodeID // zero means the best follower
 	Accepted bool
+	// Shutdown is set if the master stops in any case, so that any member that can lead will do.
+	Shutdown bool
+	// Excluded are members that count as down, whatever they have announced.
+	Excluded []paxos.NodeID
 	// CatchingUp is set in the first phase of the switchover, in which the target applies most of
 	// its backlog while clients continue to write. TooFarBehind is set if the target did not catch
 	// up in time.
@@ -407,7 +424,7 @@ func (v *View) HasHealthyPeer() bool {
 // hasBetterCandidate reports whether a live member with verified data is the master or could lead.
 func (v *View) hasBetterCandidate() bool {
 	return slices.ContainsFunc(v.Peers, func(p Peer) bool {
-		return p.Role == paxos.Voter && p.Alive && ((p.Electable && !p.Deprioritized) || p.Gate)
+		return (p.canLead() && !p.Deprioritized) || (p.Alive && p.Gate)
 	})
 }
 
@@ -446,7 +463,7 @@ func (v *View) yields() (Problem, bool) {
 //   - the smallest backlog;
 //   - the lowest ID.
 func (v *View) best() paxos.NodeID {
-	if ready := v.bestOf(func(p Peer) bool { return p.ElectableIn == 0 && !p.Deprioritized && p.nearlyCaughtUp() }); ready != 0 {
+	if ready := v.bestOf(func(p Peer) bool { return p.ElectableIn == 0 && p.member().Healthy }); ready != 0 {
 		return ready
 	}
 	return v.bestOf(func(Peer) bool { return true })
@@ -457,7 +474,7 @@ func (v *View) bestOf(suits func(Peer) bool) paxos.NodeID {
 	var best Peer
 	for _, p := range v.Peers {
 		switch {
-		case p.ID == v.Self || p.Role != paxos.Voter || !p.Alive || !p.Electable || p.Declined || !suits(p):
+		case p.ID == v.Self || !p.canLead() || p.Declined || !suits(p):
 		case best.ID == 0, p.before(best):
 			best = p
 		}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -31,10 +32,10 @@ func progressOf(p *peers.Table, list []paxos.Member, self paxos.NodeID, now time
 			continue
 		}
 		s := progress{id: m.ID, applied: an.Member.Log.Applied, at: now.Add(-age), arriving: an.CatchingUp}
-		switch voter := m.Role == paxos.Voter; {
-		case voter && an.Member.State == api.StateVerifying:
+		switch {
+		case m.Role == paxos.Voter && an.Member.State == api.StateVerifying:
 			proving = append(proving, len(out))
-		case voter && an.Electable && an.Member.Rebuild == nil:
+		case capacity.CanTakeOver(an.Capacity(m, true), capacity.Failover, false) == nil && an.Member.Rebuild == nil:
 			s.able, proved = true, true
 		case !s.arriving:
 			continue

@@ -27,7 +27,7 @@ func (p *Preference) LeaveLowDisk(ctx context.Context, history func() []events.E
 			backoff.Reset()
 			continue
 		}
-		if !last.Serves() || last.View.Stopping || last.View.Switch != nil || p.o.Settings.Paused() || leftLowDisk(history(), time.Now()) {
+		if !last.Serves() || last.View.Stopping || last.View.Switch != nil || leftLowDisk(history(), time.Now()) {
 			continue
 		}
 		to := p.successor()
@@ -44,8 +44,7 @@ func (p *Preference) LeaveLowDisk(ctx context.Context, history func() []events.E
 // successor returns the most preferred member that can take over, or zero.
 func (p *Preference) successor() (best paxos.NodeID) {
 	for _, m := range p.o.Members().List {
-		an, alive := p.o.Peers.Alive(m.ID)
-		if alive && m.ID != p.o.Self && m.Role == paxos.Voter && canTakeOver(&an) && (best == 0 || p.Rank(m.ID) < p.Rank(best)) {
+		if p.suits(m) && (best == 0 || p.Rank(m.ID) < p.Rank(best)) {
 			best = m.ID
 		}
 	}

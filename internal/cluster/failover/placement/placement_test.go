@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -106,7 +107,7 @@ func TestOnlyHealthyFollowerWithLowLagCanTakeOver(t *testing.T) {
 	} {
 		an := peers.Announcement{Electable: true, Near: true, Member: api.MemberStatus{State: api.StateFollower}}
 		change(&an)
-		if canTakeOver(&an) != (i == 0) {
+		if (capacity.CanTakeOver(an.Capacity(paxos.Member{Role: paxos.Voter}, true), capacity.Optional, false) == nil) != (i == 0) {
 			t.Errorf("wrong result for %+v", an)
 		}
 	}

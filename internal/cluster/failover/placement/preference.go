@@ -8,9 +8,9 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -37,8 +37,10 @@ const checkEvery = time.Second
 type Options struct {
 	Self     paxos.NodeID
 	Engine   string // this node's MySQL release
-	Settings *settings.Shared
-	Journal  *journal.Journal
+	Config   func() *config.Config
+	Settings journal.WatchFunc
+	Change   journal.ChangeFunc
+	Paused   func() bool
 	Peers    *peers.Peers
 	Members  func() paxos.Members
 	// Last returns the state of the control loop, or nil.
@@ -61,7 +63,7 @@ func New(o Options) *Preference {
 
 // Rank returns the operator's preference for a member as the master; 0 is the highest.
 func (p *Preference) Rank(id paxos.NodeID) int {
-	c := p.o.Settings.Now()
+	c := p.o.Config()
 	zone := c.Node.Zone
 	if id != p.o.Self && c.Switchover.PreferZone != "" {
 		an, _, _ := p.o.Peers.Get(id, time.Now())
@@ -74,7 +76,7 @@ func (p *Preference) Rank(id paxos.NodeID) int {
 // if switchover.return_after is 0, because the role then never moves to a preferred member
 // automatically. It can be called on any member.
 func (p *Preference) Pin(ctx context.Context, master paxos.NodeID) error {
-	if p.o.Settings.Now().Switchover.ReturnAfter == 0 {
+	if p.o.Config().Switchover.ReturnAfter == 0 {
 		return nil
 	}
 	if err := callPin.CallLeader(ctx, p.o.Peers, master, nil); err != nil {
@@ -85,7 +87,7 @@ func (p *Preference) Pin(ctx context.Context, master paxos.NodeID) error {
 }
 
 func (p *Preference) onPin(ctx context.Context, _ paxos.NodeID, master paxos.NodeID) (peers.Nothing, error) {
-	_, err := p.o.Settings.Change(ctx, func(*journal.Settings) (entry.Change, error) { return pinKey.Change("switchover", master) })
+	_, err := p.o.Change(ctx, func(*journal.Settings) (entry.Change, error) { return pinKey.Change("switchover", master) })
 	return peers.Nothing{}, err
 }
 
@@ -100,8 +102,8 @@ func pinned(s *journal.Settings) paxos.NodeID {
 // Notices returns an informational message for the cluster status if this node remains the master
 // only because an operator has chosen it over a preferred member; see Pin.
 func (p *Preference) Notices() []api.Problem {
-	s, _ := p.o.Journal.Settings()
-	if last := p.o.Last(); last == nil || !last.Serves() || pinned(s) != p.o.Self || p.o.Settings.Now().Switchover.ReturnAfter == 0 ||
+	s, _ := p.o.Settings()
+	if last := p.o.Last(); !last.Serves() || pinned(s) != p.o.Self || p.o.Config().Switchover.ReturnAfter == 0 ||
 		!slices.ContainsFunc(p.o.Members().List, func(m paxos.Member) bool { return m.Role == paxos.Voter && p.Rank(m.ID) < p.Rank(p.o.Self) }) {
 		return nil
 	}
@@ -116,8 +118,8 @@ func (p *Preference) Notices() []api.Problem {
 func (p *Preference) Run(ctx context.Context) {
 	var quiet quietPeriod
 	for range retry.Every(ctx, checkEvery) {
-		last, period := p.o.Last(), p.o.Settings.Now().Switchover.ReturnAfter.D()
-		if last == nil || !last.Serves() || p.checkPin(ctx) || period == 0 || last.View.Stopping || last.View.Switch != nil || p.o.Settings.Paused() {
+		last, period := p.o.Last(), p.o.Config().Switchover.ReturnAfter.D()
+		if !last.Serves() || p.checkPin(ctx) || period == 0 || last.View.Stopping || last.View.Switch != nil {
 			quiet.interrupt()
 			continue
 		}
@@ -138,10 +140,10 @@ func (p *Preference) Run(ctx context.Context) {
 // a former master, checkPin deletes that pin. Otherwise the pin would take effect again when that
 // member is next elected.
 func (p *Preference) checkPin(ctx context.Context) bool {
-	if s, _ := p.o.Journal.Settings(); !pinKey.IsSet(s) || pinned(s) == p.o.Self {
+	if s, _ := p.o.Settings(); !pinKey.IsSet(s) || pinned(s) == p.o.Self {
 		return pinKey.IsSet(s)
 	}
-	_, err := p.o.Settings.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
+	_, err := p.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		c := entry.Change{By: "switchover"}
 		if pinned(now) != p.o.Self {
 			pinKey.Unset(&c, now)
@@ -165,7 +167,7 @@ func (p *Preference) members() []member {
 		} else if an, alive := p.o.Peers.Alive(m.ID); alive && p.o.Peers.Reaches(m.ID) {
 			d.boot = an.Member.Boot
 			d.state = an.Member.State
-			d.fit = m.Role == paxos.Voter && d.rank < own && canTakeOver(&an)
+			d.fit = d.rank < own && p.suits(m)
 			if m.Role != paxos.Witness {
 				d.series = install.Series(an.Member.Engine.Version)
 			}
@@ -175,8 +177,8 @@ func (p *Preference) members() []member {
 	return list
 }
 
-// canTakeOver reports whether a member is a healthy follower with little lag.
-func canTakeOver(an *peers.Announcement) bool {
-	m := &an.Member
-	return an.Electable && !an.Deprioritized && an.Near && m.State == api.StateFollower && m.Ineligible == "" && m.ConcurrentAlter == nil
+// suits reports whether the master role may move to another member without an operator's command.
+func (p *Preference) suits(m paxos.Member) bool {
+	an, alive := p.o.Peers.Alive(m.ID)
+	return capacity.CanTakeOver(an.Capacity(m, alive), capacity.Optional, p.o.Paused()) == nil
 }

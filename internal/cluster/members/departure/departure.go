@@ -97,7 +97,16 @@ func EndMaintenance(dir string) error { return datadir.Remove(filepath.Join(dir,
 // State returns how far the node has left.
 func (n *Node) State() api.Service { return n.state.Load().(api.Service) }
 
-// Stopping reports whether Stop has been called.
+// ExpectStop tells the other members that Stop will be called.
+func (n *Node) ExpectStop() {
+	n.stopping.Store(true)
+	n.o.Changed()
+}
+
+// Leaving reports whether the node is stopping, restarting or in maintenance.
+func (n *Node) Leaving() bool { return n.Stopping() || n.maintenance.Load() != nil }
+
+// Stopping reports whether ExpectStop or Stop has been called.
 func (n *Node) Stopping() bool { return n.stopping.Load() }
 
 // Describe adds the state to the node's status.
@@ -191,7 +200,7 @@ func (n *Node) reconcile(ctx context.Context) error {
 // Stop takes the node out of service for good, and returns when it has no clients or ctx ends. A nil wait means
 // proxy.drain_wait. Closing hurry ends that wait.
 func (n *Node) Stop(ctx context.Context, wait *api.Seconds, hurry <-chan struct{}) {
-	n.stopping.Store(true)
+	n.ExpectStop()
 	n.running <- struct{}{}
 	defer func() { <-n.running }()
 	p := n.waitTimes(wait)

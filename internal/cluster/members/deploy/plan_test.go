@@ -122,7 +122,7 @@ func TestPlanDoesWhatIsMissingOrRefuses(t *testing.T) {
 		{"db1", Options{Package: "a.deb"}, nil, "no host would get"},
 		{"db1 db2", Options{Remove: "db3"}, nil, "[] warning: without db3, the cluster has fewer than three voters"},
 		{"db1 db2", Options{Remove: "db3"}, thirdRuns, "its host is not available"},
-		{"db1 db2", Options{Remove: "db2"}, nil, "too few running voters"},
+		{"db1 db2", Options{Remove: "db2"}, nil, "would lose its quorum"},
 		{"db1 db2", Options{Remove: "db2"}, thirdRuns, "[] note: db2 keeps its data"},
 		{"db1 db2", Options{Remove: "db3", DeleteData: []string{"db2"}}, nil, "db2: --delete-data names it"},
 		{"db1 db2", Options{Remove: "db9"}, nil, "no single member"},

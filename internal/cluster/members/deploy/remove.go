@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
 )
 
@@ -78,12 +79,16 @@ func (p *plan) checkRemoval() {
 // checkRemainder examines the cluster without the removed member.
 func (p *plan) checkRemainder() {
 	name := p.removed.DisplayName()
-	switch all, running := p.countVoters(); {
+	c := capacity.FromStatus(*p.cluster)
+	for i, m := range p.cluster.Members {
+		c.Members[i].Alive = m.Alive || p.hostOf(m) != nil // the run starts the listed hosts
+	}
+	switch err := capacity.CanSpare(c, capacity.Change{Roles: capacity.Roles{p.removed.ID: 0}}); {
 	case p.removed.Alive && len(p.leavers) == 0:
 		p.fault(nil, name+" is running, but its host is not available", "list it, so that its service can be stopped, or use 'phxsql member remove'")
-	case running <= all/2, !slices.ContainsFunc(p.staying(), func(m api.MemberStatus) bool { return m.Alive && m.Role == voter }):
-		p.fault(nil, "without "+name+", too few running voters would remain", "start or replace the other members first")
-	case all < minVoters && p.removed.Role != learner:
+	case err != nil:
+		p.fault(nil, name+" cannot be removed: "+api.ToError(err).Reason, "start or replace the members that are down, and end any maintenance or pause first")
+	case p.countVoters() < minVoters && p.removed.Role != learner:
 		p.note("warning: without %s, the cluster has fewer than three voters, and stops if one of them fails", name)
 	}
 }

@@ -37,24 +37,15 @@ func (p *plan) checkRestarts() {
 			p.fault(nil, "the change needs restarts, but "+member.DisplayName()+" is down", "start it, or replace or remove it first")
 		}
 	}
-	if all, _ := p.countVoters(); all < minVoters && slices.ContainsFunc(nodes, func(m *machine) bool { return p.roleOn(m) != learner }) {
+	if p.countVoters() < minVoters && slices.ContainsFunc(nodes, func(m *machine) bool { return p.roleOn(m) != learner }) {
 		p.fault(nil, "the change needs restarts, which would stop a cluster with fewer than three voters", "add a voter or a witness first")
 	}
 }
 
 // countVoters counts the voters and witnesses after the run.
-func (p *plan) countVoters() (all, running int) {
-	for _, member := range p.staying() {
-		if member.Role == learner || p.hostOf(member) != nil {
-			continue
-		}
-		all++
-		if member.Alive {
-			running++
-		}
-	}
-	listed := len(where(p.machines, func(m *machine) bool { return p.roleOn(m) != learner }))
-	return all + listed, running + listed
+func (p *plan) countVoters() int {
+	unlisted := slices.DeleteFunc(p.staying(), func(m api.MemberStatus) bool { return m.Role == learner || p.hostOf(m) != nil })
+	return len(unlisted) + len(where(p.machines, func(m *machine) bool { return p.roleOn(m) != learner }))
 }
 
 // restart first waits for a member that an interrupted run has left restarting. A single node may be

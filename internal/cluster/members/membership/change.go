@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/platform/problem"
@@ -38,6 +39,10 @@ type removeRequest struct {
 	Force bool         `json:"force"`
 }
 
+func (r removeRequest) change() capacity.Change {
+	return capacity.Change{Roles: capacity.Roles{r.ID: 0}, AcceptQuorumLoss: r.Force}
+}
+
 type roleRequest struct {
 	ID   paxos.NodeID `json:"id"`
 	Role string       `json:"role"`
@@ -53,24 +58,25 @@ func (s *Service) AddMember(ctx context.Context, req api.AddRequest) (api.Member
 // before it is removed.
 func (s *Service) RemoveMember(ctx context.Context, who string, force bool) (api.MembersResult, error) {
 	var res api.MembersResult
-	id, err := s.o.Node.Find(who)
+	id, err := s.o.Planned.Find(who)
 	if err != nil {
 		return res, err
 	}
-	if err := s.transferLeadershipFrom(ctx, id); err != nil {
+	req := removeRequest{id, force}
+	if err := s.transferLeadershipFrom(ctx, id, req.change()); err != nil {
 		return res, err
 	}
-	return res, callRemove.CallLeader(ctx, s.o.Peers, removeRequest{id, force}, &res)
+	return res, callRemove.CallLeader(ctx, s.o.Peers, req, &res)
 }
 
 // transferLeadershipFrom moves the master role and leadership away from the given member, if that
-// member is the leader.
-func (s *Service) transferLeadershipFrom(ctx context.Context, id paxos.NodeID) error {
+// member is the leader, and the cluster can afford the change that is to follow.
+func (s *Service) transferLeadershipFrom(ctx context.Context, id paxos.NodeID, change capacity.Change) error {
 	if s.o.Group.Leader().Leader != id {
 		return nil
 	}
 	if s.o.Peers.Master() == id && s.o.Peers.Reaches(id) {
-		if err := s.o.Members.StepDown(ctx, id); err != nil {
+		if err := s.o.Planned.StepDown(ctx, id, change); err != nil {
 			return err
 		}
 	}
@@ -93,7 +99,7 @@ func (s *Service) onAdd(ctx context.Context, _ paxos.NodeID, req api.AddRequest)
 	if err := s.Admit(ctx, req); err != nil { // may block, so it runs outside the change lock
 		return api.MembersResult{}, err
 	}
-	return s.changeMembers(ctx, func(ms paxos.Members) ([]paxos.Member, error) { return s.withNew(ctx, ms, req) })
+	return s.changeMembers(ctx, capacity.Change{}, func(ms paxos.Members) ([]paxos.Member, error) { return s.withNew(ctx, ms, req) })
 }
 
 // withNew invites a new node, and returns the member list with that node added. The list is
@@ -159,8 +165,9 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 // onPromote runs on the leader, and gives a joining member the role that it requested, such as
 // voter. The member sends this request when it considers itself caught up.
 func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequest) (peers.Nothing, error) {
+	change := capacity.Change{Roles: capacity.Roles{req.ID: api.RoleOf(req.Role), req.Replace: 0}}
 	if req.Replace == s.o.Self {
-		if err := s.o.Members.StepDown(ctx, s.o.Self); err != nil {
+		if err := s.o.Planned.StepDown(ctx, s.o.Self, change); err != nil {
 			return peers.Nothing{}, err
 		}
 		return peers.Nothing{}, api.Unavailable("leader_moves",
@@ -171,7 +178,7 @@ func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequ
 			return peers.Nothing{}, err
 		}
 	}
-	_, err := s.changeMembers(ctx, func(ms paxos.Members) ([]paxos.Member, error) {
+	_, err := s.changeMembers(ctx, change, func(ms paxos.Members) ([]paxos.Member, error) {
 		list := slices.Clone(ms.List)
 		k := slices.IndexFunc(list, func(m paxos.Member) bool { return m.ID == req.ID })
 		if k < 0 || api.RoleOf(req.Role) == 0 {
@@ -179,9 +186,6 @@ func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequ
 		}
 		list[k].Role = api.RoleOf(req.Role)
 		list = slices.DeleteFunc(list, func(m paxos.Member) bool { return m.ID == req.Replace })
-		if err := s.checkMajority(ctx, list, false); err != nil {
-			return nil, err
-		}
 		if err := s.recordRemoval(ctx, req.Replace); err != nil {
 			return nil, err
 		}
@@ -195,11 +199,8 @@ func (s *Service) onRemove(ctx context.Context, _ paxos.NodeID, req removeReques
 	if req.ID == s.o.Self {
 		return api.MembersResult{}, api.Refused("leads", "the leader cannot remove itself", "run 'phxsql switchover' first")
 	}
-	return s.changeMembers(ctx, func(ms paxos.Members) ([]paxos.Member, error) {
+	return s.changeMembers(ctx, req.change(), func(ms paxos.Members) ([]paxos.Member, error) {
 		list := slices.DeleteFunc(slices.Clone(ms.List), func(m paxos.Member) bool { return m.ID == req.ID })
-		if err := s.checkMajority(ctx, list, req.Force); err != nil {
-			return nil, err
-		}
 		if err := s.recordRemoval(ctx, req.ID); err != nil {
 			return nil, err
 		}
@@ -225,56 +226,33 @@ func (s *Service) lingerConnection(ms paxos.Members, id paxos.NodeID) {
 // removalLinger is how long a removed member stays connected.
 const removalLinger = 2 * time.Second
 
-// checkMajority rejects a membership whose running members would not form a quorum.
-func (s *Service) checkMajority(ctx context.Context, list []paxos.Member, force bool) error {
-	votes := 0
-	up := 0
-	data := 0
-	for _, m := range list {
-		if m.Votes() {
-			votes++
-		}
-	}
-	for _, m := range s.o.Peers.Answering(ctx, list) {
-		if m.Votes() {
-			up++
-		}
-		if m.Role == paxos.Voter {
-			data++
-		}
-	}
-	switch {
-	case data == 0:
-		return api.Refused("no_voter", "no running voter with data would remain", "add another member first")
-	case up <= votes/2 && !force:
-		return api.Refused("would_lose_majority", fmt.Sprintf("of the %d remaining voters only %d are up: the cluster would lose its quorum", votes, up),
-			"start the others first, or remove those that are down; --accept quorum_loss overrides this check")
-	}
-	return nil
+// memberEdit returns the member list after a change.
+type memberEdit func(paxos.Members) ([]paxos.Member, error)
+
+// changeMembers edits the member list on the leader, if the cluster can afford the change.
+func (s *Service) changeMembers(ctx context.Context, change capacity.Change, edit memberEdit) (api.MembersResult, error) {
+	err := s.o.Planned.Admit(ctx, change, func() error { return s.proposeMembers(ctx, edit) })
+	return result(s.o.Group.Leader().Members), err
 }
 
-// changeMembers calls the given function to edit the current member list. It proposes the new list
-// to the log, and returns when a quorum has stored it. It runs only on the leader, one change at a
-// time.
-func (s *Service) changeMembers(ctx context.Context, edit func(paxos.Members) ([]paxos.Member, error)) (api.MembersResult, error) {
-	s.changing.Lock()
-	defer s.changing.Unlock()
+// proposeMembers proposes the edited member list to the log, and returns when a quorum has stored it.
+func (s *Service) proposeMembers(ctx context.Context, edit memberEdit) error {
 	was := s.o.Group.Leader().Members
 	list, err := edit(was)
 	if err != nil {
-		return api.MembersResult{}, err
+		return err
 	}
 	list = slices.SortedFunc(slices.Values(list), func(x, y paxos.Member) int { return cmp.Compare(x.ID, y.ID) })
 	want := paxos.Members{Cluster: was.Cluster, List: list}
 	if slices.Equal(want.List, was.List) {
-		return result(was), nil
+		return nil
 	}
 	err = s.o.Group.ProposeMembers(was, want)
 	if errors.Is(err, host.ErrNotLeader) {
-		return api.MembersResult{}, peers.LeaderMoved()
+		return peers.LeaderMoved()
 	}
 	if err != nil {
-		return api.MembersResult{}, err
+		return err
 	}
 	s.o.Logger.Info("membership change requested", telemetry.KeyMembers, describeMembers(want))
 	for {
@@ -282,14 +260,14 @@ func (s *Service) changeMembers(ctx context.Context, edit func(paxos.Members) ([
 		now := s.o.Group.Leader().Members
 		switch {
 		case slices.Equal(now.List, want.List):
-			return result(now), nil
+			return nil
 		case !slices.Equal(now.List, was.List):
-			return api.MembersResult{}, api.Refused("other_change", "a concurrent membership change took precedence", "check 'phxsql member list' and retry")
+			return api.Refused("other_change", "a concurrent membership change took precedence", "check 'phxsql member list' and retry")
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return api.MembersResult{}, api.Unavailable("unknown_outcome",
+			return api.Unavailable("unknown_outcome",
 				"the change was not committed in time", "check 'phxsql member list'; a majority must be up")
 		}
 	}

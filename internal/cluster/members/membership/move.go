@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -103,7 +104,7 @@ func (s *Service) commitMove(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	_, err := s.changeMembers(ctx, func(ms paxos.Members) ([]paxos.Member, error) {
+	_, err := s.changeMembers(ctx, capacity.Change{}, func(ms paxos.Members) ([]paxos.Member, error) {
 		list := slices.Clone(ms.List)
 		k := slices.Index(list, from)
 		if k < 0 {

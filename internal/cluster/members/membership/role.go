@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -17,12 +18,12 @@ func (s *Service) ChangeRole(ctx context.Context, who, role string) (api.Members
 	if r := api.RoleOf(role); r != paxos.Voter && r != paxos.Learner {
 		return res, api.BadRequest("bad_role", fmt.Sprintf("%q is not a valid role for a member with data", role), "use voter or learner")
 	}
-	id, err := s.o.Node.Find(who)
+	id, err := s.o.Planned.Find(who)
 	if err != nil {
 		return res, err
 	}
 	if role == api.RoleName(paxos.Learner) {
-		if err := s.transferLeadershipFrom(ctx, id); err != nil {
+		if err := s.transferLeadershipFrom(ctx, id, capacity.Change{Roles: capacity.Roles{id: paxos.Learner}}); err != nil {
 			return res, err
 		}
 	}
@@ -30,19 +31,19 @@ func (s *Service) ChangeRole(ctx context.Context, who, role string) (api.Members
 }
 
 func (s *Service) onRole(ctx context.Context, _ paxos.NodeID, req roleRequest) (api.MembersResult, error) {
-	return s.changeMembers(ctx, func(ms paxos.Members) ([]paxos.Member, error) {
-		list, err := withRole(ms.List, req, s.o.Self)
-		if err == nil && req.Role == api.RoleName(paxos.Voter) && !slices.Equal(list, ms.List) {
-			announced, alive := s.o.Peers.Alive(req.ID)
-			if err = checkCanVote(req.ID, announced.Member, alive); err == nil {
-				err = s.checkCaughtUp(ctx, req.ID)
-			}
+	current := s.o.Group.Leader().Members.List
+	list, err := withRole(current, req, s.o.Self)
+	if err == nil && req.Role == api.RoleName(paxos.Voter) && !slices.Equal(list, current) {
+		announced, alive := s.o.Peers.Alive(req.ID)
+		if err = checkCanVote(req.ID, announced.Member, alive); err == nil {
+			err = s.checkCaughtUp(ctx, req.ID)
 		}
-		if err == nil {
-			err = s.checkMajority(ctx, list, false)
-		}
-		return list, err
-	})
+	}
+	if err != nil {
+		return api.MembersResult{}, err
+	}
+	change := capacity.Change{Roles: capacity.Roles{req.ID: api.RoleOf(req.Role)}}
+	return s.changeMembers(ctx, change, func(ms paxos.Members) ([]paxos.Member, error) { return withRole(ms.List, req, s.o.Self) })
 }
 
 // withRole returns the member list after a role change. The parameter self is this node, which is
@@ -83,7 +84,7 @@ func checkCanVote(id paxos.NodeID, m api.MemberStatus, alive bool) error {
 func (s *Service) checkCaughtUp(ctx context.Context, id paxos.NodeID) error {
 	near, cancel := context.WithTimeout(ctx, peers.NearLag)
 	defer cancel()
-	err := s.o.Members.AwaitApplied(near, id, s.o.Group.Chosen())
+	err := s.o.AwaitApplied(near, id, s.o.Group.Chosen())
 	if err == nil || ctx.Err() != nil {
 		return err
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -27,8 +28,6 @@ type State struct {
 // Node is the interface to the local node.
 type Node interface {
 	State() State
-	// Find looks up a member by name or ID. The empty string matches no member.
-	Find(who string) (paxos.NodeID, error)
 	// MarkUnverified marks the node's data as new and unverified, so that it is compared with
 	// another member's.
 	MarkUnverified()
@@ -40,12 +39,11 @@ type Node interface {
 	SetDefaults(ctx context.Context) error
 }
 
-// Members provides the operations on other members that a membership change requires.
-type Members interface {
-	// StepDown asks the given member, which must be the master, to switch over to another member.
-	StepDown(ctx context.Context, id paxos.NodeID) error
-	// AwaitApplied waits until a member has applied the log up to and including an instance.
-	AwaitApplied(ctx context.Context, id paxos.NodeID, through paxos.Instance) error
+// Coordinator admits planned operations; see planned.Coordinator.
+type Coordinator interface {
+	Admit(ctx context.Context, change capacity.Change, operation func() error) error
+	StepDown(ctx context.Context, master paxos.NodeID, change capacity.Change) error
+	Find(who string) (paxos.NodeID, error)
 }
 
 // Options configures a Service.
@@ -62,7 +60,9 @@ type Options struct {
 	PendingJoin *PendingJoin
 	Peers       *peers.Peers
 	Node        Node
-	Members     Members
+	Planned     Coordinator
+	// AwaitApplied waits until a member has applied the log up to and including an instance.
+	AwaitApplied func(ctx context.Context, id paxos.NodeID, through paxos.Instance) error
 	// Settings and Change read and change the settings in the log; see TokenOptions.
 	Settings journal.WatchFunc
 	Change   journal.ChangeFunc
@@ -79,7 +79,6 @@ type Options struct {
 // cluster. It is safe for concurrent use.
 type Service struct {
 	o            Options
-	changing     sync.Mutex // serializes membership changes
 	initializing sync.Mutex // serializes attempts to create a cluster
 	lostFile     sync.Mutex // serializes updates of the file lostFileName
 	asked        time.Time  // time of the last join request; used only by RunJoin

@@ -4,6 +4,7 @@
 package noderestart
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -14,8 +15,10 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
+	"github.com/phxsql/phxsql/internal/cluster/members/departure"
+	"github.com/phxsql/phxsql/internal/cluster/members/planned"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/staging"
@@ -50,11 +53,6 @@ const (
 	restartTimeout = 2 * time.Minute
 )
 
-// Group is the replicated log; see host.Group.
-type Group interface {
-	Leader() host.View
-}
-
 // Settings provides the replicated settings; see journal.Journal.
 type Settings interface {
 	Settings() (*journal.Settings, <-chan struct{})
@@ -62,11 +60,11 @@ type Settings interface {
 
 // Options configures a Restarter.
 type Options struct {
-	Self  paxos.NodeID
-	Group Group
-	Peers *peers.Peers
-	// Find looks up a member by name or ID.
-	Find func(who string) (paxos.NodeID, error)
+	Self      paxos.NodeID
+	Group     peers.Group
+	Peers     *peers.Peers
+	Planned   *planned.Coordinator
+	Departure *departure.Node
 	// Serves reports whether clients may write on this node. The node refuses to restart while
 	// Serves returns true.
 	Serves func() bool
@@ -75,14 +73,10 @@ type Options struct {
 	Check func(ctx context.Context) error
 	// Runs returns the MySQL release that this node runs, or empty if the node does not use MySQL.
 	Runs func() string
-	// Paused reports whether failover is paused.
-	Paused func() bool
-	// Leaving reports whether a member is stopping, restarting or in maintenance.
-	Leaving func(paxos.NodeID) bool
-	// SetMaintenance begins or ends the maintenance of this node.
-	SetMaintenance func(on bool, wait *api.Seconds) error
 	// RestartEngine begins a restart of mysqld with an installation and the options of the node's file.
 	RestartEngine func(in install.Install, options map[string]string) error
+	// Install is the installation of MySQL with which the node has started.
+	Install install.Install
 	// StartOptions holds engine.options as of the node's start.
 	StartOptions map[string]string
 	// Config returns the configuration that the node would restart with.
@@ -111,17 +105,21 @@ type Restarter struct {
 	drainWait atomic.Pointer[api.Seconds]
 	install   atomic.Pointer[install.Install] // see rememberInstall
 
-	mu         sync.Mutex // held while the leader decides whether a member may restart
-	restarting paxos.NodeID
-	boot       string // the boot ID of the process that was told to restart
-	until      time.Time
+	last atomic.Pointer[restart] // the last restart that this node has admitted as the leader
+}
+
+// restart is a member's restart, until the leader stops waiting for it.
+type restart struct {
+	id    paxos.NodeID
+	boot  string // the boot ID of the process that was told to restart
+	until time.Time
 }
 
 // New returns the Restarter of a node, and registers the peer calls.
 func New(o Options) *Restarter {
 	r := &Restarter{o: o, requested: make(chan struct{})}
 	r.removeTrial()
-	r.rememberInstall(o.Server.Install())
+	r.rememberInstall(o.Install)
 	callMaintenance.Handle(o.Peers, r.onMaintenance)
 	callMaintenanceSelf.Handle(o.Peers, r.onMaintenanceSelf)
 	callRestartEngine.Handle(o.Peers, r.onRestartEngine)
@@ -158,7 +156,7 @@ func (r *Restarter) ask() { r.once.Do(func() { close(r.requested) }) }
 // RestartMember restarts a member. It can be called on any member.
 func (r *Restarter) RestartMember(ctx context.Context, req api.RestartRequest) (api.RestartResult, error) {
 	res := api.RestartResult{Member: req.Member}
-	id, err := r.o.Find(req.Member)
+	id, err := r.o.Planned.Find(req.Member)
 	switch {
 	case err != nil:
 		return res, err
@@ -171,37 +169,40 @@ func (r *Restarter) RestartMember(ctx context.Context, req api.RestartRequest) (
 // onRestart restarts a member, provided that the other members form a quorum and no other member is
 // restarting.
 func (r *Restarter) onRestart(ctx context.Context, _ paxos.NodeID, req restartRequest) (peers.Nothing, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	if req.ID == r.o.Self {
 		return peers.Nothing{}, api.Refused("leads", fmt.Sprintf("member %d is the leader", req.ID), "run 'phxsql switchover' first")
 	}
-	if err := r.checkAbsence(ctx, req.ID); err != nil {
-		return peers.Nothing{}, err
-	}
-	an, _, _ := r.o.Peers.Get(req.ID, time.Now())
-	if err := callRestartSelf.Call(ctx, r.o.Peers, req.ID, req, nil); err != nil {
-		return peers.Nothing{}, err
-	}
-	r.restarting = req.ID
-	r.boot = an.Boot
-	r.until = time.Now().Add(restartTimeout)
-	r.o.Logger.Info("member restarting", telemetry.KeyMember, uint64(req.ID))
-	return peers.Nothing{}, nil
+	return peers.Nothing{}, r.admitAbsence(ctx, req.ID, func() error {
+		an, _ := r.o.Peers.Alive(req.ID)
+		if err := callRestartSelf.Call(ctx, r.o.Peers, req.ID, req, nil); err != nil {
+			return err
+		}
+		r.last.Store(&restart{req.ID, an.Boot, time.Now().Add(restartTimeout)})
+		r.o.Logger.Info("member restarting", telemetry.KeyMember, uint64(req.ID))
+		return nil
+	})
 }
 
-// checkAbsence returns an error if the cluster cannot do without a member now. The caller holds mu.
-func (r *Restarter) checkAbsence(ctx context.Context, id paxos.NodeID) error {
-	ms := r.o.Group.Leader().Members
-	m, ok := ms.Find(id)
-	_, isAwaited := ms.Find(r.restarting) // a removed member does not come back
-	switch {
-	case !ok:
-		return api.NotFound("unknown_member", fmt.Sprintf("%d is not a member", id), "'phxsql member list' shows the members")
-	case isAwaited && r.restarting != id && !r.isBack(r.restarting, r.boot) && time.Now().Before(r.until):
-		return api.Refused("other_restart", fmt.Sprintf("member %d is restarting", r.restarting), "wait until it has restarted")
+// admitAbsence calls begin, which makes a member leave, if the cluster can do without that member now.
+func (r *Restarter) admitAbsence(ctx context.Context, id paxos.NodeID, begin func() error) error {
+	if err := r.checkOtherRestart(id); err != nil {
+		return err
 	}
-	return r.checkQuorumWithout(ctx, ms, m)
+	return r.o.Planned.Admit(ctx, capacity.Change{Absent: id}, func() error {
+		if err := r.checkOtherRestart(id); err != nil { // it may have been admitted while this request waited
+			return err
+		}
+		return begin()
+	})
+}
+
+func (r *Restarter) checkOtherRestart(id paxos.NodeID) error {
+	last := cmp.Or(r.last.Load(), &restart{})
+	_, isAwaited := r.o.Group.Leader().Members.Find(last.id) // a removed member does not come back
+	if isAwaited && last.id != id && !r.isBack(last.id, last.boot) && time.Now().Before(last.until) {
+		return api.Refused("other_restart", fmt.Sprintf("member %d is restarting", last.id), "wait until it has restarted")
+	}
+	return nil
 }
 
 // isBack reports whether a member has come up after a restart, even if it has failed since. The
@@ -211,34 +212,12 @@ func (r *Restarter) isBack(id paxos.NodeID, boot string) bool {
 	return known && said.Boot != boot
 }
 
-// checkQuorumWithout rejects the absence of a voter if the other live voters are not a majority. Those that are
-// leaving do not count, because they can stop at any time.
-func (r *Restarter) checkQuorumWithout(ctx context.Context, ms paxos.Members, away paxos.Member) error {
-	if !away.Votes() {
-		return nil
-	}
-	inService := map[paxos.NodeID]bool{}
-	var rest []paxos.Member
-	for _, m := range ms.List {
-		if !m.Votes() {
-			continue
-		}
-		inService[m.ID] = false
-		if m.ID != away.ID && !r.o.Leaving(m.ID) {
-			rest = append(rest, m)
-		}
-	}
-	for _, m := range r.o.Peers.Answering(ctx, rest) {
-		inService[m.ID] = true
-	}
-	return api.CheckQuorumWithout(away.ID, inService)
-}
-
 // onRestartSelf checks that this node can restart, and schedules the restart.
 func (r *Restarter) onRestartSelf(ctx context.Context, _ paxos.NodeID, req restartRequest) (peers.Nothing, error) {
 	if err := r.checkSelf(ctx); err != nil {
 		return peers.Nothing{}, err
 	}
+	r.o.Departure.ExpectStop()
 	r.drainWait.Store(req.DrainWait)
 	time.AfterFunc(restartDelay, r.ask)
 	return peers.Nothing{}, nil

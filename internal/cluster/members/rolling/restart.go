@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
@@ -147,13 +148,8 @@ func (r *restarter) restartAll(ctx context.Context, st api.Status, todo []api.Me
 	if r.hasEarlierRelease && (r.EngineOnly || r.DrainWait != nil) {
 		return res, api.Refused("old_release", "a member runs a release of PhxSQL that knows neither --drain-wait nor --engine-only", "omit the flag")
 	}
-	if st.Failover != nil && st.Failover.Cause == api.CausePaused && slices.ContainsFunc(todo, st.IsMaster) {
-		return res, api.RefusedByPause("no_target")
-	}
-	if !r.restartsOnlyEngines() || len(r.series) > 0 {
-		if err := checkQuorum(st, todo); err != nil {
-			return res, err
-		}
+	if err := checkCapacity(st, todo, r.restartsOnlyEngines() && len(r.series) == 0); err != nil {
+		return res, err
 	}
 	for _, m := range st.Members {
 		r.client.AddFallbacks(m.AdminAddr)
@@ -185,22 +181,15 @@ func (r *restarter) restartsOnlyEngines() bool {
 	return r.EngineOnly || (r.patches && !r.hasEarlierRelease)
 }
 
-// checkQuorum predicts whether the leader would refuse one of the restarts, so that no client is disturbed unnecessarily.
-func checkQuorum(st api.Status, todo []api.MemberStatus) error {
-	inService := map[paxos.NodeID]bool{} // has all voters
-	for _, m := range st.Members {
-		if (paxos.Member{Role: api.RoleOf(m.Role)}).Votes() {
-			inService[m.ID] = m.Alive && !m.Leaving()
-		}
-	}
+// checkCapacity predicts whether the leader would refuse one of the restarts, so that no client is disturbed unnecessarily.
+func checkCapacity(st api.Status, todo []api.MemberStatus, serverOnly bool) error {
+	c := capacity.FromStatus(st)
 	for _, away := range todo {
-		if _, votes := inService[away.ID]; !votes {
-			continue
-		}
-		if err := api.CheckQuorumWithout(away.ID, inService); err != nil {
+		if err := capacity.CanSpare(c, capacity.Change{Absent: away.ID, ServerOnly: serverOnly}); err != nil {
 			return err
 		}
-		inService[away.ID] = away.Maintenance == nil
+		i := slices.IndexFunc(c.Members, func(m capacity.Member) bool { return m.ID == away.ID })
+		c.Members[i].Leaving = away.Maintenance != nil
 	}
 	return nil
 }

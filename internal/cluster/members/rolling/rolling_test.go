@@ -189,7 +189,7 @@ func TestQuorumIsCheckedForAllRestartsBeforeTheFirst(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := checkQuorum(st, todo); (err != nil) != c.refused {
+		if err := checkCapacity(st, todo, false); (err != nil) != c.refused {
 			t.Errorf("the third member is %s: %v", name, err)
 		}
 	}
@@ -201,7 +201,7 @@ func TestRefusalNamesTheMemberInMaintenance(t *testing.T) {
 		st.Members[i].Role = "voter"
 	}
 	st.Members[1].Maintenance = &api.Maintenance{}
-	refusal, ok := errors.AsType[*api.Error](checkQuorum(st, st.Members[2:]))
+	refusal, ok := errors.AsType[*api.Error](checkCapacity(st, st.Members[2:], false))
 	if !ok || !strings.Contains(refusal.Hint, "in maintenance: member 2;") || strings.Contains(refusal.Hint, "two voters") {
 		t.Errorf("got %+v", refusal)
 	}

@@ -21,57 +21,25 @@ const UnverifiedName = "altered_table_unverified"
 
 const settlePoll = 10 * time.Millisecond
 
-// AwaitSwitchoverTarget waits until the target of a planned switchover is ready: it is not being
-// repaired, and it matches the master in all recently altered tables. This matters because the
-// target's rows count as correct after the switchover. The method returns the target, or an error
-// at the deadline.
-//
-// A target of 0 means any member. The method then returns 0 if all candidates are ready, and the ID
-// of a ready candidate if only some are.
-func (a *Checker) AwaitSwitchoverTarget(ctx context.Context, to paxos.NodeID, deadline time.Time) (paxos.NodeID, error) {
-	target, refusal := a.readyTarget(to)
-	if refusal == nil {
-		return target, nil
-	}
+// AwaitVerified waits until one of the candidates of a planned switchover is not being repaired, and matches the
+// master in all recently altered tables. This matters because the target's rows count as correct after the
+// switchover. The method returns the candidates that are still unverified, or an error at the deadline. A candidate
+// that fails meanwhile is left for the switchover to report.
+func (a *Checker) AwaitVerified(ctx context.Context, candidates []paxos.NodeID, deadline time.Time) (unverified []paxos.NodeID, err error) {
 	defer a.altered.prioritize()()
-	for refusal != nil && time.Now().Before(deadline) {
-		if err := retry.Sleep(ctx, settlePoll); err != nil {
-			return 0, err
-		}
-		target, refusal = a.readyTarget(to)
-	}
-	if refusal != nil {
-		return 0, refusal
-	}
-	return target, nil
-}
-
-// readyTarget checks, without waiting, that the target of a switchover is not being repaired and
-// matches the master in all recently altered tables. Other problems, such as a target that is down,
-// are left for the switchover itself to report.
-func (a *Checker) readyTarget(to paxos.NodeID) (paxos.NodeID, *api.Error) {
-	if !a.o.State().Master {
-		return to, nil
-	}
 	var refusal *api.Error
-	var ready []paxos.NodeID
-	for _, m := range a.o.Membership.Members().List {
-		if m.Role != paxos.Voter || m.ID == a.o.Self || !a.alive(m.ID) || (to != 0 && m.ID != to) {
-			continue
-		}
-		if r := cmp.Or(a.Unverified(m.ID), repairing(a.o.Peers, m.ID)); r != nil {
-			refusal = r
-		} else {
-			ready = append(ready, m.ID)
-		}
+	found, err := retry.Within(ctx, time.Until(deadline), settlePoll, func() (bool, error) {
+		alive := slices.DeleteFunc(slices.Clone(candidates), func(id paxos.NodeID) bool { return !a.alive(id) })
+		unverified = slices.DeleteFunc(alive, func(id paxos.NodeID) bool {
+			refusal = cmp.Or(a.Unverified(id), repairing(a.o.Peers, id))
+			return refusal == nil
+		})
+		return len(alive) == 0 || len(unverified) < len(alive) || !a.o.State().Master, nil
+	})
+	if err == nil && !found {
+		return nil, refusal
 	}
-	switch {
-	case refusal == nil:
-		return to, nil
-	case len(ready) > 0:
-		return slices.Min(ready), nil
-	}
-	return 0, refusal
+	return unverified, err
 }
 
 // Unverified is called on the master. It returns an error if a table was altered, and the given

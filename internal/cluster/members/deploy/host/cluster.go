@@ -97,12 +97,14 @@ func restart(ctx context.Context, c *api.Client, r Restarts, streams link.Stream
 
 func removeMember(ctx context.Context, c *api.Client, m api.MemberStatus, streams link.Streams) (None, error) {
 	id := fmt.Sprint(m.ID)
+	var notMoved error              // a cluster can afford to remove a voter whose absence it cannot afford, such as one of two
 	if m.Alive && m.Service != "" { // earlier releases have no maintenance
-		if _, err := rolling.BeginMaintenance(ctx, c, id, rolling.Options{Timeout: restartTimeout, Out: io.Discard}); err != nil {
-			fmt.Fprintf(streams.Progress, "the clients of %s were not moved first: %v\n", m.DisplayName(), err)
-		}
+		_, notMoved = rolling.BeginMaintenance(ctx, c, id, rolling.Options{Timeout: restartTimeout, Out: io.Discard})
 	}
 	_, err := api.RemoveMember.Call(ctx, c, api.RemoveRequest{Member: id})
+	if err == nil && notMoved != nil {
+		fmt.Fprintf(streams.Progress, "the clients of %s were not moved first: %v\n", m.DisplayName(), notMoved)
+	}
 	return None{}, err
 }
 

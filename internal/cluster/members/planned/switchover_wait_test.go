@@ -1,4 +1,4 @@
-package agent
+package planned
 
 import (
 	"testing"
@@ -16,12 +16,12 @@ func TestSwitchoverWaitsUntilStatusShowsNewMaster(t *testing.T) {
 	for target, want := range map[paxos.NodeID]time.Duration{0: 200 * time.Millisecond, 1: 0, 2: 200 * time.Millisecond, 3: peers.AnnouncedWithin} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			s := &switchovers{members: func() []api.MemberStatus {
+			s := &Coordinator{o: Options{Members: func() []api.MemberStatus {
 				return []api.MemberStatus{
 					{ID: 1, Alive: true, Master: time.Since(began) < 100*time.Millisecond},
 					{ID: 2, Alive: true, Master: time.Since(began) >= 200*time.Millisecond},
 				}
-			}}
+			}}}
 			s.awaitNewMaster(t.Context(), 1, target)
 			if time.Since(began) != want {
 				t.Errorf("target %d: waited for %v, want %v", target, time.Since(began), want)

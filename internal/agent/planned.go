@@ -1,0 +1,40 @@
+package agent
+
+import (
+	"context"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/failover/placement"
+	"github.com/phxsql/phxsql/internal/cluster/members/planned"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// buildPlanned builds the components that admit planned operations, and return the master role to a preferred member.
+func (a *Agent) buildPlanned() {
+	a.planned = planned.New(planned.Options{
+		Group: a.group, Peers: a.peers, Loop: a.loop, Settings: a.settings.Now, Paused: a.pauses.Paused, AwaitVerified: a.checker.AwaitVerified,
+		Pin: func(ctx context.Context, master paxos.NodeID) error { return a.preference.Pin(ctx, master) },
+		Members: func() []api.MemberStatus {
+			st, _ := a.Status(context.Background()) // never fails
+			return st.Members
+		},
+	})
+	a.pauses.Admit = a.planned.Admit
+	a.preference = placement.New(placement.Options{
+		Self: a.cfg.Node.ID, Engine: a.install.Version.Release(), Peers: a.peers, Last: a.loop.Last, Logger: a.log,
+		Config: a.settings.Now, Settings: a.journal.Settings, Change: a.settings.Change, Paused: a.pauses.Paused,
+		Members: func() paxos.Members { return a.group.Leader().Members }, Switchover: a.planned.MoveTo,
+	})
+}
+
+// switchOver serves api.Switchover.
+func (a *Agent) switchOver(ctx context.Context, r api.SwitchoverRequest) (res api.SwitchoverResult, err error) {
+	start := time.Now()
+	if err := a.planned.Switchover(ctx, r.To); err != nil {
+		return res, err
+	}
+	res.Took = api.Seconds(time.Since(start))
+	res.Harmed, res.Incomplete = a.sessions.Harmed(ctx, start)
+	return res, nil
+}

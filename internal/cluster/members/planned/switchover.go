@@ -1,0 +1,166 @@
+package planned
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/capacity"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// callSwitchover is the peer call that asks the master to transfer leadership.
+var callSwitchover = peers.Declare[switchoverRequest, peers.Nothing]("switchover")
+
+type switchoverRequest struct {
+	To paxos.NodeID `json:"to"` // 0 means any member
+	// For is the change for which the master makes way. Releases before 1.3 ignore it.
+	For capacity.Change `json:"for,omitzero"`
+}
+
+// Switchover makes a member the master. It can be called on any member. If the caller names the
+// target, the target stays the master afterward: the cluster does not switch back automatically to
+// the member that its settings prefer as the master.
+func (c *Coordinator) Switchover(ctx context.Context, to string) error {
+	target, err := c.Find(to)
+	if err != nil {
+		return err
+	}
+	former := c.o.Peers.Master()
+	// A master of release 1.2 would accept a target in maintenance.
+	if slices.ContainsFunc(c.o.Members(), func(m api.MemberStatus) bool { return m.ID == target && m.Alive && m.Leaving() }) {
+		return capacity.CanTakeOver(capacity.Member{Alive: true, Leaving: true}, capacity.Planned, false)
+	}
+	if err := callSwitchover.CallMaster(ctx, c.o.Peers, target, switchoverRequest{To: target}, nil); err != nil {
+		return err
+	}
+	c.awaitNewMaster(ctx, former, target)
+	if target == 0 {
+		return nil
+	}
+	return c.o.Pin(ctx, target)
+}
+
+// StepDown asks the master to hand its role to any other member, unless the cluster cannot afford the change that
+// is to follow.
+func (c *Coordinator) StepDown(ctx context.Context, master paxos.NodeID, change capacity.Change) error {
+	return callSwitchover.Call(ctx, c.o.Peers, master, switchoverRequest{For: change}, nil)
+}
+
+// MoveTo hands the master role from this node to a member, or to the best one if that is 0.
+func (c *Coordinator) MoveTo(ctx context.Context, to paxos.NodeID) error {
+	_, err := c.onSwitchover(ctx, 0, switchoverRequest{To: to})
+	return err
+}
+
+// HandOver makes another member the master because this node leaves, and waits until this node routes its clients
+// there. A node that is stopping needs no admission, because it stops in any case.
+func (c *Coordinator) HandOver(ctx context.Context, stopping bool) (err error) {
+	if stopping {
+		err = c.switchOver(ctx, control.SwitchRequest{Shutdown: true})
+	} else {
+		err = c.MoveTo(ctx, 0)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = retry.Within(ctx, time.Second, 5*time.Millisecond, func() (bool, error) {
+		return c.o.Loop.Last().View.Route.Kind == decide.RouteRemote, nil
+	})
+	return err
+}
+
+// AwaitSwitchover waits for the end of a switchover that this node has begun. A shutdown could not begin its own,
+// and would stop the server in the middle of that one.
+func (c *Coordinator) AwaitSwitchover(ctx context.Context) {
+	_, _ = retry.Within(ctx, c.o.Settings().Switchover.Limit.D(), 10*time.Millisecond, func() (bool, error) {
+		s := c.o.Loop.Last()
+		return s == nil || s.View.Switch == nil, nil
+	})
+}
+
+func (c *Coordinator) onSwitchover(ctx context.Context, _ paxos.NodeID, req switchoverRequest) (peers.Nothing, error) {
+	deadline := time.Now().Add(consistency.SettleLimit)
+	for {
+		unverified, err := c.o.AwaitVerified(ctx, c.candidates(req.To), deadline)
+		if err != nil {
+			return peers.Nothing{}, err
+		}
+		err = c.attempt(ctx, req, unverified)
+		if refusal, ok := errors.AsType[*api.Error](err); !ok || !c.retriable(refusal) || time.Now().After(deadline) {
+			return peers.Nothing{}, err
+		}
+		// The switchover was abandoned because the target's rows must first be compared or
+		// repaired. For example, an ALTER TABLE may have committed while sessions were being
+		// drained. This node remains the master, so wait until it serves clients again, and then
+		// retry.
+		serves := func() (bool, error) { return c.o.Loop.Last().Serves(), nil }
+		if _, err := retry.Within(ctx, time.Until(deadline), 10*time.Millisecond, serves); err != nil {
+			return peers.Nothing{}, err
+		}
+	}
+}
+
+// candidates returns the possible targets of a switchover, including those that can take over after a repair.
+func (c *Coordinator) candidates(to paxos.NodeID) (ids []paxos.NodeID) {
+	for _, m := range c.o.Group.Leader().Members.List {
+		an, alive := c.o.Peers.Alive(m.ID)
+		an.Electable = an.Electable || an.Repairing
+		if (to == 0 || m.ID == to) && capacity.CanTakeOver(an.Capacity(m, alive), capacity.Planned, c.o.Paused()) == nil {
+			ids = append(ids, m.ID)
+		}
+	}
+	return ids
+}
+
+func (c *Coordinator) attempt(ctx context.Context, req switchoverRequest, unverified []paxos.NodeID) error {
+	if c.switching.Swap(true) {
+		return control.SwitchoverInProgress()
+	}
+	defer c.switching.Store(false)
+	return c.Admit(ctx, req.For, func() error {
+		return c.switchOver(ctx, control.SwitchRequest{To: req.To, Excluded: append(c.unreachable(ctx), unverified...)})
+	})
+}
+
+func (c *Coordinator) switchOver(ctx context.Context, req control.SwitchRequest) error {
+	limits := c.o.Settings().Switchover
+	req.Limit, req.Drain = limits.Limit.D(), limits.Drain.D()
+	return c.o.Loop.Switchover(ctx, req)
+}
+
+// retriable reports whether a failed switchover is worth retrying. A retry can succeed if the
+// switchover failed only because the target's data must first be compared or repaired.
+func (c *Coordinator) retriable(refusal *api.Error) bool {
+	repairing := slices.ContainsFunc(c.o.Peers.All(peers.AliveFor), func(an peers.Announcement) bool { return an.Repairing })
+	return refusal.Name == consistency.UnverifiedName || (refusal.Name == "target_lost" && repairing)
+}
+
+// awaitNewMaster waits until this node's status shows the new master after a switchover. The wait
+// is needed because the former master's response can arrive before the new master's announcement. A
+// target of zero means any member other than the former master. The switchover has succeeded even
+// if the wait times out.
+func (c *Coordinator) awaitNewMaster(ctx context.Context, former, target paxos.NodeID) {
+	_, _ = retry.Within(ctx, peers.AnnouncedWithin, 10*time.Millisecond, func() (bool, error) {
+		st := api.Status{Members: c.o.Members()}
+		m, ok := st.CurrentMaster()
+		return ok && (m.ID == target || (target == 0 && m.ID != former)), nil
+	})
+}
+
+// Find returns the member that has the given ID, name or host name. For the empty string it returns
+// 0, which means any member.
+func (c *Coordinator) Find(who string) (paxos.NodeID, error) {
+	if who == "" {
+		return 0, nil
+	}
+	m, err := api.FindMember(c.o.Members(), who)
+	return m.ID, err
+}
