@@ -37,11 +37,11 @@ func Claim(dir string, node paxos.NodeID) error {
 		return err
 	}
 	owner, err := Owner(dir)
-	switch {
-	case err != nil || owner == node:
+	if err != nil || owner == node {
 		return err
-	case owner == 0:
-		return makeDir(dir, node)
+	}
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return fmt.Errorf("create data directory: %w", err)
 	}
 	return Mark(dir, node)
 }
@@ -75,13 +75,6 @@ func checkUnused(dir string) error {
 		return hint.Add(fmt.Errorf("open data directory %s: it is not empty and was not created by phxsql", dir), "set node.data_dir to a new directory")
 	}
 	return nil
-}
-
-func makeDir(dir string, node paxos.NodeID) error {
-	if err := os.MkdirAll(dir, 0o750); err != nil {
-		return fmt.Errorf("create data directory: %w", err)
-	}
-	return Mark(dir, node)
 }
 
 // Mark records the owner of a data directory.

@@ -106,6 +106,9 @@ func HasFormer(dir string) bool { return has(dir, formerName) }
 // RemoveFormer deletes the old content that Settle has moved aside.
 func RemoveFormer(dir string) error {
 	former := filepath.Join(dir, formerName)
+	if _, err := os.Readlink(former); err == nil { // Settle creates no link, so its target is not the node's
+		return os.Remove(former)
+	}
 	if err := RemoveLog(former); err != nil {
 		return err
 	}

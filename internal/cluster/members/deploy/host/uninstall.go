@@ -20,11 +20,12 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/identity"
 )
 
-// nodeFiles matches what a node creates in its data directory, apart from its log. Anything else is
-// kept. The file that marks the directory as the node's is the last.
+// nodeFiles matches what a node creates in its data directory, apart from its log and its former data.
+// Anything else is kept. The file that marks the directory as the node's is the last.
+// TestNodeFilesMatchSource compares the list with the packages that create the files.
 var nodeFiles = strings.Fields(`
-	mysqld mysqld.next mysqld.next.log activity repaired trial .former .creating .discard restoring passwords sync.probe node.key
-	mysql-series backup-target journal-index.json.gz events.jsonl events.jsonl.[0-9]
+	mysqld mysqld.next mysqld.next.log activity repaired trial .creating .discard restoring passwords sync.probe node.key node.key.new
+	mysql-series backup-target errant.gtid journal-index.json.gz events.jsonl events.jsonl.[0-9]
 	actions.log actions.log.[0-9]* clients.log clients.log.[0-9]* slow.log slow.log.[0-9]* access.log access.log.[0-9]*
 	access-periods.json address.json addresses.json alter.json audit.json backup-location.json fork.json join.json journal.json
 	lost-members.json maintenance.json mastery.json mysql-earlier.json readers.json rehearsal.json tokens.json trust.json verification.json
@@ -83,14 +84,15 @@ func deleteData(c *config.Config) error {
 	if c.Running() {
 		return fmt.Errorf("a node is still running in %s", dir)
 	}
-	if err := datadir.CheckClaim(dir, c.Node.ID, true); errors.Is(err, datadir.ErrOtherNode) {
+	if err := datadir.CheckClaim(dir, c.Node.ID, true); err != nil && owner != c.Node.ID {
 		return err
 	}
-	if err := errors.Join(datadir.RemoveLog(dir), os.RemoveAll(config.StagingDirOf(c))); err != nil {
+	if err := errors.Join(datadir.RemoveLog(dir), datadir.RemoveFormer(dir), os.RemoveAll(config.StagingDirOf(c))); err != nil {
 		return fmt.Errorf("delete the data: %w", err)
 	}
 	for _, pattern := range nodeFiles {
-		names, _ := fs.Glob(os.DirFS(dir), pattern) // the patterns are valid
+		_ = unix.Unlink(filepath.Join(dir, pattern+".tmp")) // exists after an interrupted datadir.WriteFile
+		names, _ := fs.Glob(os.DirFS(dir), pattern)         // the patterns are valid
 		for _, name := range names {
 			if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
 				return fmt.Errorf("delete the data: %w", err)
