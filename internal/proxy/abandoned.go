@@ -72,7 +72,8 @@ func holdsLock(i *state.Inventory, assumption bool) bool {
 
 // mayBeInTransaction reports whether a transaction is open, or the running statement may begin one.
 // A running statement counts even while it waits for a lock, because it would block other clients
-// as soon as the lock is granted.
+// as soon as the lock is granted. A failed statement counts too, because an ERR packet has no status flags.
 func mayBeInTransaction(c *protocol.Conversation) bool {
-	return !c.Streaming() && (c.Status()&wire.StatusInTransaction != 0 || (c.ClientBusy() && c.Status()&wire.StatusAutocommit == 0))
+	mayHaveBegun := c.Status()&wire.StatusAutocommit == 0 && (c.ClientBusy() || c.Summary().Code != 0)
+	return !c.Streaming() && (c.Status()&wire.StatusInTransaction != 0 || mayHaveBegun)
 }

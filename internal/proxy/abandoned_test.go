@@ -65,3 +65,31 @@ func TestIdleTransactionFromUnreachableMemberIsRolledBack(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+// With autocommit off, a failed statement can begin a transaction and keep its locks, although no status flag says so.
+func TestAbandonedTransactionThatBeganWithErrorIsRolledBack(t *testing.T) {
+	master, f := fakeMaster(t, nil)
+	follower := startNode(t, testOptions("/nowhere"))
+	follower.SetRoute(Remote(master.rw))
+	duplicate := wire.AppendError(nil, 1, wire.Error{Code: 1062, State: "23000", Message: "Duplicate entry"})
+	for _, status := range []uint16{0, wire.StatusAutocommit} {
+		client, server := f.logIn(t, follower.rw)
+		query := func(response []byte) {
+			write(t, client, command(wire.ComQuery, "DO 1"))
+			readPacket(t, server)
+			write(t, server, response)
+			readPacket(t, client)
+		}
+		query(okPacket(1, status))
+		query(duplicate)
+		finder := master.Abandoned()
+		for range 2 {
+			finder.Sweep(func(uint64) bool { return true })
+		}
+		if status == wire.StatusAutocommit {
+			query(okPacket(1, status))
+		} else {
+			readEnd(t, server)
+		}
+	}
+}

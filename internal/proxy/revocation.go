@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -32,10 +31,10 @@ type holding struct {
 
 // revocation is a connection that waits for its release.
 type revocation struct {
-	holding
-	epoch      uint64
-	connection uint32
-	release    func() // can be called repeatedly
+	serverClosed bool
+	epoch        uint64
+	connection   uint32
+	release      func() // can be called repeatedly
 }
 
 // revocations is the queue of a node. It has a goroutine while it is not empty.
@@ -82,7 +81,7 @@ func (s *session) postponeRelease(release func()) bool {
 	q := &p.revocations
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.pending = append(q.pending, revocation{h, p.epoch.Load(), s.handshake.Greeting.Connection, sync.OnceFunc(release)})
+	q.pending = append(q.pending, revocation{h.serverClosed, p.epoch.Load(), s.handshake.Greeting.Connection, sync.OnceFunc(release)})
 	if len(q.pending) == 1 {
 		go p.revokePending()
 	}
@@ -91,9 +90,7 @@ func (s *session) postponeRelease(release func()) bool {
 
 // mayHoldLocks reports whether the session may hold locks that it could claim. The caller holds mu.
 func (s *session) mayHoldLocks() bool {
-	c := &s.conversation
-	beganWithError := c.Summary().Code != 0 && c.Status()&wire.StatusAutocommit == 0 // an ERR packet has no status flags
-	return s.stages.holding.named || mayBeInTransaction(c) || beganWithError
+	return s.stages.holding.named || mayBeInTransaction(&s.conversation)
 }
 
 // closeServer ends the session's use of its server's connection. The caller holds mu.
