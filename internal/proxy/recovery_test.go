@@ -32,3 +32,32 @@ func TestPhaseWaitsLongerForLoginsThanForBlockedClaims(t *testing.T) {
 		})
 	}
 }
+
+// If a session has missed an epoch, rivals may have had its locks meanwhile.
+func TestClaimIsAcceptedOnlyInPhaseOfItsEpoch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const epoch = 20
+		p := &Proxy{opt: Options{Recovery: slowMembers{}, RecoveryTime: time.Second}, rw: new(port), log: slog.New(slog.DiscardHandler)}
+		s := &session{port: &port{proxy: p}}
+		p.BeginEpoch(epoch)
+		for _, step := range []struct {
+			name           string
+			epoch          uint64
+			finished, want bool
+		}{
+			{name: "earlier epoch", epoch: epoch - 1},
+			{name: "later epoch", epoch: epoch + 1},
+			{name: "end without a beginning", epoch: epoch, finished: true},
+			{name: "beginning", epoch: epoch, want: true},
+			{name: "end", epoch: epoch, finished: true, want: true},
+		} {
+			if got := s.stepClaim(step.epoch, step.finished); got != step.want {
+				t.Errorf("%s: accepted = %t", step.name, got)
+			}
+		}
+		p.AwaitRecovery(nil)
+		if s.stepClaim(epoch, false) {
+			t.Error("a claim was accepted after the phase")
+		}
+	})
+}

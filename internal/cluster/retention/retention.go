@@ -303,14 +303,7 @@ func (r *Retention) trim(u usage, b budget) {
 	keep := uint64(b.keep)
 	expired := r.expired(b)
 	readers := r.o.Readers(keep)
-	through := min(lowest(hs), r.o.Archived())
-	for _, needs := range readers {
-		through = min(through, needs)
-	}
-	if size > limit {
-		through = max(lowest(hs), forcedTrimPosition(hs))
-	}
-	through = min(through, r.o.Saved(), expired)
+	through := min(trimPosition(hs, r.o.Archived(), readers, size > limit), r.o.Saved(), expired)
 	base, ok := r.o.Journal.TrimPoint(through, keep)
 	most, more := r.o.Journal.TrimPoint(expired, keep)
 	r.holders.Store(heldBy(hs, readers, most.Next))
@@ -330,6 +323,19 @@ func (r *Retention) trim(u usage, b budget) {
 	}
 	r.o.Journal.Forget(base.Next)
 	r.o.Logger.Info("log trimmed", telemetry.KeyInstance, uint64(base.Next), telemetry.KeyBytes, r.o.WAL.Size())
+}
+
+// trimPosition returns the last position that no member, backup or reader needs. A log that exceeds
+// its limit is not retained for backups and readers.
+func trimPosition(hs []memberPosition, archived paxos.Instance, readers map[string]paxos.Instance, exceedsLimit bool) paxos.Instance {
+	if exceedsLimit {
+		return max(lowest(hs), forcedTrimPosition(hs))
+	}
+	through := min(lowest(hs), archived)
+	for _, needs := range readers {
+		through = min(through, needs)
+	}
+	return through
 }
 
 // shouldWarn reports whether to warn that the log is near its size limit and cannot be trimmed. Its

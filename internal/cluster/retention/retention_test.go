@@ -117,3 +117,24 @@ func TestMembersAndReadersThatPreventTrimmingAreListed(t *testing.T) {
 		t.Errorf("%+v", by)
 	}
 }
+
+func TestLogIsRetainedForMembersBackupsAndReadersUpToItsLimit(t *testing.T) {
+	members := []memberPosition{{engine: true, self: true, held: 90}, {engine: true, held: 80}, {engine: true, held: 50}}
+	for _, c := range []struct {
+		name                   string
+		archived, reader, want paxos.Instance
+	}{
+		{"a member lags", 100, 100, 50},
+		{"the backup lags", 20, 100, 20},
+		{"nothing is backed up", 0, 100, 0},
+		{"a reader lags", 100, 30, 30},
+	} {
+		readers := map[string]paxos.Instance{"current": 100, "other": c.reader}
+		if got := trimPosition(members, c.archived, readers, false); got != c.want {
+			t.Errorf("%s: trimmed through %d, want %d", c.name, got, c.want)
+		}
+		if got := trimPosition(members, c.archived, readers, true); got != 80 {
+			t.Errorf("%s: trimmed through %d at the limit, want the majority's 80", c.name, got)
+		}
+	}
+}

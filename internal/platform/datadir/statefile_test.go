@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"golang.org/x/sys/unix"
 )
 
 func TestLoadDistinguishesMissingCorruptAndUnreadableFiles(t *testing.T) {
@@ -33,5 +35,22 @@ func TestLoadDistinguishesMissingCorruptAndUnreadableFiles(t *testing.T) {
 	}
 	if _, _, err := Load[state](dir); err == nil || errors.Is(err, ErrCorrupt) {
 		t.Errorf("unreadable: %v", err)
+	}
+}
+
+func TestFileIsReplacedOnlyAfterSuccessfulSync(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "state")
+	must(t, WriteFile(path, []byte("old")))
+	r, w, err := os.Pipe()
+	must(t, err)
+	defer r.Close()
+	defer w.Close()
+	// A pipe takes the place of the written file: it can be closed, but not synced.
+	err = replaceFile(path, []byte("new"), 0o600, func(f *os.File) error { return unix.Dup2(int(w.Fd()), int(f.Fd())) })
+	if failed, ok := errors.AsType[*os.PathError](err); !ok || failed.Op != "sync" {
+		t.Errorf("got %v, want a failed sync", err)
+	}
+	if got, err := os.ReadFile(path); string(got) != "old" {
+		t.Errorf("the file contains %q, %v", got, err)
 	}
 }

@@ -126,7 +126,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 `, New: ``},
 	{Name: "older-record-of-the-batch", Seed: 1755443358114734, Why: "in one batch an older record counts where a newer one is damaged", File: walOpen,
 		Old: `for ; len(flaws) > 0 && flaws[0].off < rec.off; flaws`, New: `for ; len(flaws) > 0; flaws`},
-	{Name: "zeros-are-torn", Test: "TestCorruptionAmongZerosIsNotMistakenForTornWrite",
+	{Name: "zeros-are-torn", Guarantee: 7, Test: "TestCorruptionAmongZerosIsNotMistakenForTornWrite",
 		Why: "a damaged batch with zeros in its values is taken for a torn write", File: walScan,
 		Old: `return c.total() > blanks, nil`, New: `return c.total() > blanks*0, nil`},
 	{Name: "damage-blocks-snapshot", Seed: 1755443358160262, Why: "a damaged vote below a snapshot prevents its installation", File: recovery,
@@ -141,7 +141,7 @@ func trimBelowSnapshot(log Log, group wal.Group) {
 		Why: "a request for a damaged entry gets no response", File: replica,
 		Old: `				oldest = i + 1
 `, New: ``},
-	{Name: "repair-from-proposal", Test: "TestRepairUsesOnlyChosenEntries",
+	{Name: "repair-from-proposal", Guarantee: 7, Test: "TestRepairUsesOnlyChosenEntries",
 		Why: "a damaged entry is repaired from a proposal, which need not be chosen", File: repair,
 		Old: `ev.Message.Kind == paxos.MsgLearn && `, New: ``},
 

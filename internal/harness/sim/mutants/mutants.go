@@ -21,7 +21,7 @@ import (
 )
 
 // All lists the mutants of `make mutants`.
-var All = slices.Concat(consensus, safeguards)
+var All = slices.Concat(consensus, guarantees, safeguards)
 
 // Mutant is one injected bug.
 type Mutant struct {

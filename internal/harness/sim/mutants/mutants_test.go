@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -35,6 +36,26 @@ func TestMutationsApplyToCurrentSource(t *testing.T) {
 		}
 		if strings.HasPrefix(m.testPackage(), "test/") {
 			t.Errorf("mutant %s needs a package test, not an end-to-end test", m.Name)
+		}
+	}
+}
+
+func TestEachGuaranteeHasTwoMutants(t *testing.T) {
+	root, err := Root()
+	if err != nil {
+		t.Fatal(err)
+	}
+	documented := len(regexp.MustCompile(`(?m)^\d+\. \*\*`).FindAllString(readFile(t, filepath.Join(root, "docs/guarantees.md")), -1))
+	counts := map[int]int{}
+	for _, m := range All {
+		counts[m.Guarantee]++
+		if m.Guarantee > documented {
+			t.Errorf("mutant %s: there is no guarantee %d", m.Name, m.Guarantee)
+		}
+	}
+	for n := 1; n <= documented; n++ {
+		if counts[n] < 2 {
+			t.Errorf("guarantee %d has %d mutants, want at least 2", n, counts[n])
 		}
 	}
 }

@@ -1,0 +1,46 @@
+package claims
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/memlog"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+)
+
+func TestRevokedConnectionHasNoSuccessor(t *testing.T) {
+	log := memlog.New(t)
+	c := &Cluster{Journal: journal.New(log, journal.Base{}, slog.New(slog.DiscardHandler))}
+	c.Journal.Listen(c.Notice)
+	c.Append = func(_ context.Context, kind entry.Kind, text []byte) error {
+		log.Add(&entry.Value{Kind: kind, Epoch: 1, Node: 1, Events: text})
+		return nil
+	}
+	beginEpoch := func(n uint64) uint64 { return uint64(log.Add(&entry.Value{Kind: entry.Epoch, Epoch: n, Node: n})) }
+	check := func(name string, position uint64, connection uint32, want uint64, wantErr error) {
+		t.Helper()
+		if got, err := c.Successor(t.Context(), position, connection); got != want || !errors.Is(err, wantErr) {
+			t.Errorf("%s: epoch %d, %v; want %d, %v", name, got, err, want, wantErr)
+		}
+	}
+	const revoked, other = 7, 8
+
+	first := beginEpoch(1)
+	if err := c.Revoke(t.Context(), []uint32{revoked}); err != nil {
+		t.Fatal(err)
+	}
+	second := beginEpoch(2)
+	third := beginEpoch(3)
+	check("revoked", first, revoked, 0, errRevoked)
+	check("another connection", first, other, second, nil)
+	check("the same ID on the next master", second, revoked, third, nil)
+
+	if err := c.Append(t.Context(), entry.Revocation, []byte("{")); err != nil {
+		t.Fatal(err)
+	}
+	beginEpoch(4)
+	check("after an unreadable revocation", third, other, 0, errRevoked)
+}

@@ -1,0 +1,92 @@
+package mutants
+
+// guarantees lists mutants that each remove one safeguard of a guarantee. Those of guarantee 7 are
+// in the list consensus.
+var guarantees = []Mutant{
+	{Name: "ack-of-void-commit", Guarantee: 1, Why: "a commit is acknowledged although the next epoch has made it void",
+		File: "internal/replication/relay/tail/tail.go", Test: "TestCommitIsAcknowledgedOnlyIfChosenInItsEpoch",
+		Old: `if newest > 0 {`, New: `if false {`},
+	{Name: "segment-name-not-synced", Guarantee: 1, Why: "a new log segment is used before its directory is synced",
+		File: "wal/prepare.go", Test: "TestCrash",
+		Old: `p.fs.SyncDir(p.dir)`, New: `error(nil)`},
+	{Name: "trim-by-minority", Guarantee: 1, Why: "a full log is trimmed although only a minority has applied it",
+		File: "internal/cluster/retention/retention.go", Test: "TestForcedTrimRemovesOnlyEntriesDurableOnMajority",
+		Old: `engines[need-1]`, New: `engines[0]`},
+
+	{Name: "gate-without-lease", Guarantee: 2, Why: "the gate stays open after the lease has expired",
+		File: "internal/agent/gates.go", Test: "TestGateNeedsLeaseAndItsOwnTerm",
+		Old: ` && g.lease()`, New: ``},
+	{Name: "deposed-master-commits", Guarantee: 2, Why: "transactions of an earlier epoch take effect",
+		File: "internal/replication/journal/classifier.go", Test: "TestLogValuesAreClassifiedAsValidOrVoid",
+		Old: ` || v.Epoch != f.epoch.Number || v.Node != f.epoch.Node`, New: ``},
+
+	{Name: "promotion-with-backlog", Guarantee: 3, Why: "a leader is promoted before it has applied the log",
+		File: "internal/cluster/failover/decide/promote.go", Test: "TestFailoverDecisionScenarios",
+		Old: `!v.current() || !v.Engine.Applied ||`, New: `!v.current() ||`},
+	{Name: "differing-data-leads", Guarantee: 3, Why: "a member whose rows are known to differ can be promoted",
+		File: "internal/cluster/failover/decide/eligible.go", Test: "TestFailoverDecisionScenarios",
+		Old: `return r.Differs`, New: `return ""`},
+
+	{Name: "rename-before-sync", Guarantee: 4, Why: "a state file is replaced by one that is not synced",
+		File: "internal/platform/datadir/statefile.go", Test: "TestFileIsReplacedOnlyAfterSuccessfulSync",
+		Old: `finish(f), f.Sync(),`, New: `finish(f),`},
+	{Name: "crashed-server-stays-down", Guarantee: 4, Why: "a crashed mysqld is not started again",
+		File: "internal/cluster/failover/decide/decide.go", Test: "TestFailoverDecisionScenarios",
+		Old: `if e.Wait <= 0 {`, New: `if false {`},
+
+	{Name: "ack-without-quorum", Guarantee: 5, Why: "a commit is acknowledged although its proposal has failed",
+		File: "internal/replication/relay/tail/tail.go", Test: "TestCommitIsAcknowledgedOnlyIfChosenInItsEpoch",
+		Old: "ErrNotChosen, err))\n\t\treturn\n", New: "ErrNotChosen, err))\n"},
+	{Name: "semi-sync-configurable", Guarantee: 5, Why: "an operator can give semi-synchronous replication a timeout",
+		File: "internal/mysql/mysqld/config_options.go", Test: "TestReservedOptionsAreRejectedInEverySpelling",
+		Old: `, strings.HasPrefix(base, "rpl_semi_sync"):`, New: `:`},
+
+	{Name: "unverified-member-votes", Guarantee: 6, Why: "a new member becomes a voter before its rows are verified",
+		File: "internal/cluster/members/membership/join.go", Test: "TestNewMemberVotesOnlyWithVerifiedRows",
+		Old: `n.Near && n.Verified`, New: `n.Near`},
+	{Name: "unverified-member-serves", Guarantee: 6, Why: "a new member serves reads before its rows are verified",
+		File: "internal/cluster/failover/decide/decide.go", Test: "TestFailoverDecisionScenarios",
+		Old: `case v.Rebuild.Unverified:`, New: `case false:`},
+
+	{Name: "switchover-without-drain", Guarantee: 8, Why: "a switchover does not wait for open transactions",
+		File: "internal/cluster/failover/decide/promote.go", Test: "TestFailoverDecisionScenarios",
+		Old: `v.Gate == GateDraining && !v.Drained && s.DrainLeft > 0`, New: `false`},
+	{Name: "rotation-locks-out-replica", Guarantee: 8, Why: "the previous replication password is refused during a rotation",
+		File: "internal/replication/relay/source/source.go", Test: "TestSourceAcceptsBothPasswordsDuringRotation",
+		Old: `[]string{password, s.passwords[0]}`, New: `[]string{password}`},
+
+	{Name: "trim-before-backup", Guarantee: 9, Why: "log entries are trimmed before they are backed up",
+		File: "internal/cluster/retention/retention.go", Test: "TestLogIsRetainedForMembersBackupsAndReadersUpToItsLimit",
+		Old: `min(lowest(hs), archived)`, New: `lowest(hs)`},
+	{Name: "gap-ends-archive", Guarantee: 9, Why: "a gap in the archived log is taken for its end",
+		File: "internal/recovery/archive/log.go", Test: "TestRestoreRefusesGapsAndCorruption",
+		Old: `case l.gap != nil:`, New: `case false:`},
+
+	{Name: "outcome-of-earlier-command", Guarantee: 10, Why: "a session's previous commit counts for its interrupted command",
+		File: "internal/proxy/outcome/finder.go", Test: "TestCommitsAreFilteredByConnectionAndLogPosition",
+		Old: `c.Instance <= paxos.Instance(l.After)`, New: `c.Instance < paxos.Instance(l.After)`},
+	{Name: "outcome-of-other-session", Guarantee: 10, Why: "another session's commit counts for an interrupted command",
+		File: "internal/proxy/outcome/finder.go", Test: "TestCommitsAreFilteredByConnectionAndLogPosition",
+		Old: `c.Thread == l.Connection && `, New: ``},
+
+	{Name: "fresh-before-applied", Guarantee: 11, Why: "a fresh read does not wait for the applier",
+		File: "internal/proxy/freshness/freshness.go", Test: "TestReadIndexIsSharedByConcurrentReaders",
+		Old: `r.server.AwaitExecuted(ctx, r.journal.Executed().String())`, New: `error(nil)`},
+	{Name: "fresh-despite-error", Guarantee: 11, Why: "a fresh read runs although the leader has not confirmed its position",
+		File: "internal/proxy/freshness/freshness.go", Test: "TestFreshReadFailsOnLogErrorOrTimeout",
+		Old: `current.err = r.runRound()`, New: `_ = r.runRound()`},
+
+	{Name: "revocation-ignored", Guarantee: 12, Why: "a session claims locks that the previous master has released",
+		File: "internal/cluster/clients/claims/claims.go", Test: "TestRevokedConnectionHasNoSuccessor",
+		Old: `, c.revoked[connection])`, New: `)`},
+	{Name: "claim-of-other-epoch", Guarantee: 12, Why: "a session that has missed an epoch claims its locks",
+		File: "internal/proxy/recovery.go", Test: "TestClaimIsAcceptedOnlyInPhaseOfItsEpoch",
+		Old: ` || phase.epoch != epoch`, New: ``},
+
+	{Name: "split-read-without-lease", Guarantee: 13, Why: "a node without the lease tells a follower which position is fresh",
+		File: "internal/proxy/link.go", Test: "TestOnlyLeaseHolderSendsPositionWithSplitRead",
+		Old: ` && p.opt.Gate()`, New: ``},
+	{Name: "split-read-ahead-of-master", Guarantee: 13, Why: "a follower returns rows that the master has not committed yet",
+		File: "internal/proxy/freshness/confirm.go", Test: "TestConcurrentReadsShareOneRequestToMaster",
+		Old: `locked := last.Through >= through,`, New: `locked := true,`},
+}
