@@ -29,6 +29,25 @@ jobs:
       - run: mount -o remount,exec /dev/shm # test/run does not use a noexec RAM disk
       - run: make test-long LONG_PARTS=${{ matrix.part }}
 
+  conformance:
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm
+      options: --init --privileged --shm-size=8g
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        target: [mutants, test-deploy, test-systemd]
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: ./.github/actions/setup
+        with:
+          packages: systemd-container debootstrap
+      - run: make ${{ matrix.target }}
+
   list:
     runs-on: ubuntu-latest
     outputs:
