@@ -242,6 +242,7 @@ func (p *plan) memberName(m *machine) string {
 }
 
 // checkPrograms refuses to mix up a package manager's files, and to install an earlier release.
+// It warns of a skipped release.
 func (p *plan) checkPrograms() {
 	targets := p.programTargets()
 	hasPackage := func(m *machine) bool { return m.Packaged && m.Version == p.o.Version }
@@ -264,6 +265,9 @@ func (p *plan) checkPrograms() {
 			p.fault(nil, fmt.Sprintf("%s runs PhxSQL %s, which is later than this program, %s", member.DisplayName(), member.Version, p.o.Version),
 				"run the command with that version or a later one")
 			return
+		}
+		if skipsRelease(member.Version, p.o.Version) {
+			p.note("warning: going from PhxSQL %s to %s skips a release, which is not supported; upgrade to each release in turn", member.Version, p.o.Version)
 		}
 	}
 }
@@ -308,6 +312,13 @@ func isEarlier(a, b string) bool {
 	timeA, _, _ := strings.Cut(buildA, ".")
 	timeB, _, _ := strings.Cut(buildB, ".")
 	return timeA != "" && timeA < timeB
+}
+
+// skipsRelease reports whether version to is later than the minor release that follows version from.
+func skipsRelease(from, to string) bool {
+	var major, minor int
+	_, err := fmt.Sscanf(from, "%d.%d", &major, &minor)
+	return err == nil && install.NewerSeries(to, fmt.Sprintf("%d.%d", major, minor+1))
 }
 
 // memberWith returns the cluster's member that satisfies a condition, or nil.

@@ -153,6 +153,17 @@ func TestPlanDoesWhatIsMissingOrRefuses(t *testing.T) {
 	}
 }
 
+func TestPlanWarnsOfSkippedRelease(t *testing.T) {
+	for target, want := range map[string]bool{"1.1.9": false, "1.2.0+20270201000000.bbbbbbbb": false, "1.3.0": true, "1.10.0": true, "2.1.0": true} {
+		all := site()
+		all["db1"].Status.Members[2].Version = "" // a member that is down can have no known version
+		p := makePlan(&Options{Version: target, Upgrade: true, Replace: "db3"}, []*machine{all["db1"], all["db2"], all["db4"]})
+		if got := strings.Contains(fmt.Sprint(p.notes), "skips a release"); got != want {
+			t.Errorf("from %s to %s: the notes are %q", version, target, p.notes)
+		}
+	}
+}
+
 func TestNewHostInheritsOnlyWhatIsNotSpecificToAMachine(t *testing.T) {
 	text, err := config.SetKeys(config.Sample, config.Values{ // an earlier release wrote all keys
 		"node.zone": `"east"`, "advertise.host": `"db1"`, "listen.rw": `"10.0.0.1:3306"`, "listen.split": `":3305"`,
