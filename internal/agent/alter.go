@@ -29,7 +29,7 @@ func newAlterAnnouncer(a *Agent) *alter.Announcer {
 		Active: func() bool {
 			s := a.loop.Last()
 			return s != nil && s.View.Lead.Self && s.View.Engine.Writable && s.View.Engine.State == decide.EngineRunning &&
-				a.settings.Now().Replication.ConcurrentAlter && len(a.group.Leader().Members.List) > 1 && a.events.Readable()
+				a.settings.Now().Replication.ConcurrentAlter && len(a.group.Leader().Members.List) > 1
 		},
 		Place:  func(ctx context.Context, text []byte) error { return a.events.AppendNotice(ctx, entry.Alter, text) },
 		Logger: a.component("alter"),

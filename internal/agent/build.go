@@ -216,6 +216,10 @@ func (a *Agent) buildPeers(ctx context.Context) error {
 	a.peers = peers.New(peers.Options{
 		Self: a.cfg.Node.ID, Boot: a.boot, Transport: a.transport, Group: a.group, Known: a.roster.Known, Cluster: a.roster.Cluster,
 		Resolver: a.resolver, Describe: a.announcement, Serves: a.serves, Changed: func() { go a.loop.Wake() }, Logger: a.log,
+		Recorded: func(id paxos.NodeID) peers.FeatureRecord {
+			s, _ := a.journal.Settings()
+			return membership.FeaturesKey.Key(fmt.Sprint(id)).Get(s)
+		},
 	})
 	a.addresses = peers.NewAddressCheck(a.peers)
 	return a.checkMembership()

@@ -24,7 +24,7 @@ func (a *Agent) buildChecks(ctx context.Context) {
 	a.checker = consistency.New(ctx, consistency.Options{
 		Self: a.cfg.Node.ID, Server: a.db, Log: checkLog{a}, Membership: consensusAdapter{a.group}, Peers: a.peers,
 		State: a.checkState, Settings: func() config.Audit { return a.settings.Now().Audit },
-		Readable: a.events.Readable, Record: a.events.Record, Logger: a.log,
+		Record: a.events.Record, Logger: a.log,
 		Findings: a.db.Data.DifferencesFile(), Overwritten: filepath.Join(a.cfg.Node.DataDir, "repaired"),
 		Enforce: func(ctx context.Context) error { return a.loop.Enforce(ctx) }, Rebuild: func(reason string) { a.loop.RowsDiffer(reason) },
 		Checkpoint: filepath.Join(a.cfg.Node.DataDir, "audit.json"), CommitTime: func() time.Duration { return a.intake.CommitTime() },

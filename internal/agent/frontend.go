@@ -246,11 +246,11 @@ func (d *frontend) security() proxy.Security {
 func (d *frontend) peer(addr string) (v header.Version, passesTLS bool) {
 	switch _, an := d.peers.MemberAt(addr); {
 	case an == nil:
-	case an.DrainNotices:
+	case peers.DrainNotices.In(*an):
 		return header.Notices, !an.TerminatesTLS
 	case !an.TerminatesTLS:
 		return header.Plain, true
-	case an.ReportsPosition:
+	case peers.ReportsPosition.In(*an):
 		return header.Positions, false
 	}
 	return header.Markers, false

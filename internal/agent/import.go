@@ -33,7 +33,7 @@ func newReplicator(a *Agent) *replicator.Replicator {
 			rw := a.proxy.Stats().RW
 			return replicator.Clients{Sessions: rw.Open + rw.Waiting + rw.Deferred, Bytes: rw.FromClient}
 		},
-		Change: a.settings.Change, CheckSupport: o.checkMembersSupportImport, IsOwnAddr: o.isMemberAddr,
+		Change: a.settings.Change, IsOwnAddr: o.isMemberAddr,
 		Record: a.events.Record, Logger: a.component("follower"),
 	})
 	a.db.retries = f.Retries
@@ -81,15 +81,6 @@ func (n importNode) unfit() string {
 		return s.Problems[0].Reason
 	}
 	return "it is starting or stopping"
-}
-
-// checkMembersSupportImport returns an error unless every member is known to support imports. All
-// members need that support, because any member could become the master during the import. A member
-// that is down counts as lacking support, because it may run an older release.
-func (n importNode) checkMembersSupportImport(filtered bool) error {
-	return n.peers.Require(peers.Capability{
-		Name: "this import", Has: func(an peers.Announcement) bool { return an.ExternalReplication && (!filtered || an.Filters) }, IfDown: peers.AssumeLacking,
-	})
 }
 
 func (n importNode) leads() (uint64, bool) { return importEpoch(n.loop.Last()) }

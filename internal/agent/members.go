@@ -27,16 +27,12 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		Near: s.Lag <= peers.NearLag, CatchingUp: a.arriving(s), Counted: s.Counted, SwitchingOver: switchesOver(&s.View),
 		Draining: s.View.Gate == decide.GateDraining, Stopping: a.departure.Stopping(),
 		ReadsClosed: !s.View.Reads || a.withdrawn() || a.proxy.AvoidsLocalReads(),
-		Notices:     true, Leases: true, AnyOption: true, FileOptions: true, Pauses: true, RestrictsAccess: true,
-		ExternalReplication: true, Filters: true, KeepsReaders: true, RowLimit: true, AccessLog: true,
-		Readers: a.readers.kept.Known(), TerminatesTLS: a.frontend.ports != nil, ReportsPosition: true,
-		DrainNotices: true, Links: true, SingleReads: true, ReadHops: true, SplitPort: a.listeners.splitPort(),
-		Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(), BackupKey: &a.cfg.Backup.PublicKey,
-		ReadOnlyMode: true, Key: a.key.Public(), ElectableIn: new(a.group.ElectableIn()), Outage: s.AnnouncedOutage(time.Now()),
-		RetentionPeriods: true, ConvertsGrants: true, BackupMember: a.backups.named(), Globals: true, Placement: true,
-		Memory:         a.settings.Memory(),
-		SystemTimeZone: a.systemTimeZone(), Unresponsive: s.Unresponsive, RebuildsIndexes: a.fullText.active.Load(), Rules: true,
-		ExtendedRules: true, BackupLocation: new(peers.BackupLocation(a.backups.Used())), BackupAbility: a.backups.announcedAbility(),
+		Readers:     a.readers.kept.Known(), TerminatesTLS: a.frontend.ports != nil, SplitPort: a.listeners.splitPort(),
+		Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(), Memory: a.settings.Memory(),
+		Key: a.key.Public(), ElectableIn: new(a.group.ElectableIn()), Outage: s.AnnouncedOutage(time.Now()),
+		SystemTimeZone: a.systemTimeZone(), Unresponsive: s.Unresponsive, RebuildsIndexes: a.fullText.active.Load(),
+		BackupKey: &a.cfg.Backup.PublicKey, BackupMember: a.backups.named(),
+		BackupLocation: new(peers.BackupLocation(a.backups.Used())), BackupAbility: a.backups.announcedAbility(),
 	}, true
 }
 

@@ -89,7 +89,7 @@ func (c *splitCluster) Readers() (master uint64, followers []proxy.Follower) {
 //     follower is listed, so a hung follower must be removed from the list.
 func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.Follower) {
 	isMaster := func(s peers.ReadServer) bool { return s.Announcement.Member.State == api.StateMaster }
-	able := func(s peers.ReadServer) bool { return s.Announcement.Links && s.Announcement.TerminatesTLS }
+	able := func(s peers.ReadServer) bool { return peers.Links.In(*s.Announcement) && s.Announcement.TerminatesTLS }
 	i := slices.IndexFunc(servers, isMaster)
 	if i < 0 {
 		return 0, nil
@@ -100,7 +100,7 @@ func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.
 	}
 	for _, s := range servers {
 		if s.ID != m.ID && able(m) && able(s) && !s.Announcement.Unresponsive && s.Announcement.SystemTimeZone == m.Announcement.SystemTimeZone {
-			followers = append(followers, proxy.Follower{ID: uint64(s.ID), Addr: s.ROAddr, SingleReads: s.Announcement.SingleReads})
+			followers = append(followers, proxy.Follower{ID: uint64(s.ID), Addr: s.ROAddr, SingleReads: peers.SingleReads.In(*s.Announcement)})
 		}
 	}
 	return uint64(m.ID), followers

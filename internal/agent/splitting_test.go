@@ -11,7 +11,7 @@ import (
 
 func TestReadsAreSplitOnlyToFollowersCompatibleWithMaster(t *testing.T) {
 	master := func(zone string) peers.Announcement {
-		return peers.Announcement{Links: true, TerminatesTLS: true, SystemTimeZone: zone, Member: api.MemberStatus{State: api.StateMaster}}
+		return peers.Announcement{Features: peers.Features(), TerminatesTLS: true, SystemTimeZone: zone, Member: api.MemberStatus{State: api.StateMaster}}
 	}
 	follower := func(zone string) peers.Announcement {
 		a := master(zone)

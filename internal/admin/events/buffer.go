@@ -64,12 +64,3 @@ func (b *Buffer) Newest(n int) []Event {
 	}
 	return all
 }
-
-// LastInstance returns the log position of the latest event that came from the log, or 0 if there is
-// none.
-func (b *Buffer) LastInstance() paxos.Instance {
-	if len(b.list) == 0 {
-		return 0
-	}
-	return b.list[len(b.list)-1].Instance
-}

@@ -164,8 +164,8 @@ func TestBufferKeepsOnlyNewestEvents(t *testing.T) {
 		b.Add(Event{ID: fmt.Sprint("disk", n), Node: 1, Kind: MasterStarted})
 	}
 	all := b.Newest(0)
-	if len(all) != 2*MaxRetained || len(b.ids) != 2*MaxRetained || all[0].Instance != MaxRetained+1 || b.LastInstance() != 2*MaxRetained {
-		t.Errorf("%d events, the first at %d, %d ids, through %d", len(all), all[0].Instance, len(b.ids), b.LastInstance())
+	if len(all) != 2*MaxRetained || len(b.ids) != 2*MaxRetained || all[0].Instance != MaxRetained+1 || all[MaxRetained-1].Instance != 2*MaxRetained {
+		t.Errorf("%d events, the first at %d, %d ids", len(all), all[0].Instance, len(b.ids))
 	}
 	if last := b.Newest(3); len(last) != 3 || last[2].ID != fmt.Sprint("disk", 2*MaxRetained-1) {
 		t.Errorf("the newest are %+v", last)

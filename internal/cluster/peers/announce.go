@@ -76,82 +76,23 @@ type Announcement struct {
 	ClockLeads map[paxos.NodeID]time.Duration `json:"clock_leads_ns,omitempty"`
 	// Cluster is the ID of the sender's cluster.
 	Cluster string `json:"cluster"`
-	// Features lists what the sender supports. Add no more flags for that purpose; see DeclareFeature.
+	// Features lists what the sender supports; see DeclareFeature.
 	Features []Feature `json:"features,omitempty"`
-	// Notices is set if the sender supports notice entries in the log.
-	Notices bool `json:"notices,omitempty"`
-	// Leases is set if the sender can change the lease duration at run time.
-	Leases bool `json:"leases,omitempty"`
-	// AnyOption is set if the sender accepts any mysqld option as a cluster setting, and not only
-	// the options that must be equal on all members.
-	AnyOption bool `json:"any_option,omitempty"`
-	// FileOptions is set if the sender allows mysqld options such as innodb_open_files as cluster
-	// settings. The names of these options contain "_file" or "_dir", but their values are not
-	// paths.
-	FileOptions bool `json:"file_options,omitempty"`
-	// Globals is set if the sender applies the settings engine.max_connections and validate_password.
-	Globals bool `json:"globals,omitempty"`
 	// Memory is present if the sender applies the setting engine.buffer_pool_size.
 	Memory *Memory `json:"memory,omitempty"`
-	// RowLimit is set if the sender enforces the setting flow.max_transaction_rows.
-	RowLimit bool `json:"row_limit,omitempty"`
-	// AccessLog is set if the sender applies the settings of the access log.
-	AccessLog bool `json:"access_log,omitempty"`
-	// Pauses is set if the sender supports pausing failover: it does not take over while failover
-	// is paused.
-	Pauses bool `json:"pauses,omitempty"`
-	// ExternalReplication is set if the sender supports replication from an external server, during
-	// which no member accepts writes.
-	ExternalReplication bool `json:"follows,omitempty"`
-	// RestrictsAccess is set if the sender obeys the cluster settings that restrict access:
-	// admin.open_metrics and mysqld's require_secure_transport.
-	RestrictsAccess bool `json:"closes,omitempty"`
 	// TerminatesTLS is set if the sender terminates client TLS at its client ports.
 	TerminatesTLS bool `json:"ends_tls,omitempty"`
-	// KeepsReaders is set if the sender retains the log for registered binary log readers. Readers
-	// holds the positions of those readers, as known to the sender.
-	KeepsReaders bool             `json:"keeps_readers,omitempty"`
-	Readers      []api.KeptReader `json:"readers,omitempty"`
-	// ReportsPosition is set if the sender reports its log position to members that forward client
-	// sessions to it.
-	ReportsPosition bool `json:"tells_place,omitempty"`
-	// DrainNotices is set if the sender supports version 4 of the hop header. A member sends that
-	// header when it forwards a client session to another member. Version 4 lets the receiving
-	// member ask the forwarding member to migrate the session.
-	DrainNotices bool `json:"drain_notices,omitempty"`
-	// ReadHops is set if the sender's read-only port accepts client sessions that other members
-	// forward to it. The sender then also obeys the settings in the section read_port.
-	ReadHops bool `json:"read_hops,omitempty"`
-	// Links is set if the sender supports version 5 of the hop header. A member sends that header
-	// when it forwards a client session to another member. The flag also means that the sender, as
-	// the master, can confirm to other members that their data is recent enough for a read.
-	Links bool `json:"links,omitempty"`
-	// SingleReads is set if the sender's links accept a query with a single command of the proxy's own.
-	SingleReads bool `json:"single_reads,omitempty"`
+	// Readers holds the positions of the registered binary log readers, as known to the sender.
+	Readers []api.KeptReader `json:"readers,omitempty"`
 	// SplitPort is the TCP port of the sender's splitting port, unless its read-write port has the same number.
 	SplitPort uint16 `json:"split_port,omitempty"`
-	// Rules is set if the sender applies the rules that limit statements.
-	Rules bool `json:"rules,omitempty"`
-	// ExtendedRules is set if the sender applies rules for reads, writes and very long statements, and
-	// compares general fingerprints.
-	ExtendedRules bool `json:"extended_rules,omitempty"`
 	// Unresponsive is set while the sender's server does not answer the agent's polls.
 	Unresponsive bool `json:"unresponsive,omitempty"`
 	// SystemTimeZone is the SYSTEM time zone of the sender's server. After the cluster's setting
 	// has changed, the server keeps its previous zone until it restarts.
 	SystemTimeZone string `json:"system_time_zone,omitempty"`
-	// ConvertsGrants is set if the sender protects the mysql schema without using MySQL's partial
-	// revokes. The sender then also turns partial_revokes off when it reaches the log entry that
-	// requests this change.
-	ConvertsGrants bool `json:"converts_grants,omitempty"`
-	// Filters is set if the sender applies the include and exclude filters of an import.
-	Filters bool `json:"filters,omitempty"`
-	// ReadOnlyMode is set if the sender obeys the cluster's read-only mode.
-	ReadOnlyMode bool `json:"read_only_mode,omitempty"`
-	// RetentionPeriods is set if the sender supports log.keep_for, backup schedules and long-term
-	// retention of backups. BackupMember is set if the setting backup.member names the sender.
-	RetentionPeriods bool `json:"retention_periods,omitempty"`
-	BackupMember     bool `json:"backup_member,omitempty"`
+	// BackupMember is set if the setting backup.member names the sender.
+	BackupMember bool `json:"backup_member,omitempty"`
 	// BackupKey is backup.public_key in the sender's file or environment. Earlier releases omit it.
 	BackupKey *string `json:"backup_key,omitempty"`
 	// BackupLocation says where the sender knows the backups to be; it is empty if it knows of none.
@@ -159,9 +100,6 @@ type Announcement struct {
 	BackupLocation *BackupLocation `json:"backup_location,omitempty"`
 	// BackupAbility says which backup work the sender can do. Older releases omit it.
 	BackupAbility *BackupAbility `json:"backup_ability,omitempty"`
-	// Placement is set if the sender supports the virtual IP, the preferred zone, and automatic
-	// switchover back to a preferred member.
-	Placement bool `json:"placement,omitempty"`
 	// Connected are the nodes that the sender is connected to, with their IP addresses. Older
 	// releases omit it.
 	Connected map[paxos.NodeID]string `json:"connected,omitempty"`
@@ -209,7 +147,7 @@ func (a *Announcement) encode() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode announcement: %w", err)
 	}
-	return b, nil
+	return withFlags(b), nil
 }
 
 func decodeAnnouncement(b []byte) (Announcement, error) {
@@ -220,7 +158,8 @@ func decodeAnnouncement(b []byte) (Announcement, error) {
 	if err := json.Unmarshal(b, &a); err != nil {
 		return a, fmt.Errorf("decode announcement: %w", err)
 	}
-	return a, nil
+	err := a.readFlags(b)
+	return a, err
 }
 
 // Announce sends this node's status to the other nodes until ctx is canceled. It sends about once a

@@ -2,8 +2,8 @@ package peers
 
 import "slices"
 
-// Feature names something that a release supports and earlier releases lack. The features of 1.1.0
-// and earlier are flags of Announcement instead, because those releases read only the flags.
+// Feature names something that a release supports and earlier releases lack. A released feature must
+// remain declared, or an upgrade would be reported as a downgrade.
 type Feature string
 
 var features []Feature
@@ -22,5 +22,6 @@ func DeclareFeature(name string) Feature {
 // Features returns all declared features in alphabetical order.
 func Features() []Feature { return slices.Sorted(slices.Values(features)) }
 
-// In reports whether the sender of an announcement supports the feature. It can serve as Capability.Has.
+// In reports whether the sender of an announcement supports the feature. For the whole cluster,
+// use Peers.Require.
 func (f Feature) In(a Announcement) bool { return slices.Contains(a.Features, f) }

@@ -23,12 +23,13 @@ func TestDeclaredFeatureIsAnnounced(t *testing.T) {
 	members := memberList{{ID: 1}, {ID: 2}}
 	o := Options{
 		Self: 2, Boot: "upgraded", Transport: silent{}, Group: members, Changed: func() {},
+		Recorded: sharedLog{}.recorded,
 		Cluster:  func() string { return "c" },
 		Known:    func() []paxos.Member { return members },
 		Describe: func() (Announcement, bool) { return Announcement{}, true },
 	}
 	receiver := New(o)
-	needed := Capability{Name: "tests", Has: testFeature.In}
+	needed := Capability{Name: "tests", Feature: testFeature}
 	for _, lacking := range []string{`{"cluster":"c","seq":1}`, `{"cluster":"c","seq":2,"features":["other"]}`} {
 		receiver.HandleApp(1, []byte(lacking))
 		if receiver.Require(needed) == nil {

@@ -37,6 +37,8 @@ type Options struct {
 	Resolver  *resolver.Resolver // the one that the transport uses
 	// Known returns all nodes that this node communicates with: members and joining nodes.
 	Known func() []paxos.Member
+	// Recorded returns a member's record in the replicated log, which is zero if there is none.
+	Recorded func(paxos.NodeID) FeatureRecord
 	// Cluster returns the identity of the cluster that this node belongs to or is joining, or "".
 	Cluster func() string
 	// Describe returns this node's announcement, or false if it is not available yet. Peers fills

@@ -2,7 +2,6 @@ package settings
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -82,9 +81,6 @@ func (sh *Shared) recordForeignKeys(ctx context.Context) error {
 		return nil
 	}
 	_, err := NativeForeignKeysKey.Store(ctx, sh.Change, "", !sh.foreignKeys.keepLogged.Load())
-	if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Name == "old_release" {
-		return nil // a member cannot read settings yet; optionKeeper.agree tries again
-	}
 	return err
 }
 

@@ -181,7 +181,7 @@ func (ps *Pauses) store(ctx context.Context, req api.PauseRequest) (res api.Paus
 			pauseKey.Unset(&c, now)
 			return c, nil
 		}
-		if err := ps.Peers.Require(peers.Capability{Name: "pausing failover", Has: func(an peers.Announcement) bool { return an.Pauses }}); err != nil {
+		if err := ps.Peers.Require(peers.Capability{Name: "pausing failover", Feature: peers.Pauses}); err != nil {
 			return entry.Change{}, err
 		}
 		res = api.PauseResult{Master: ps.Self, Until: ps.clusterTime().Add(length).UTC().Truncate(time.Second)}

@@ -86,6 +86,4 @@ func (sh *Shared) ChangeReadOnly(ctx context.Context, req api.ReadOnlyRequest) e
 
 // obeysReadOnly is the capability to obey read-only mode. Every member that could become the master
 // must have it.
-var obeysReadOnly = peers.Capability{
-	Name: "read-only mode", Has: func(an peers.Announcement) bool { return an.ReadOnlyMode }, DataOnly: true, IfDown: peers.UseLastKnown,
-}
+var obeysReadOnly = peers.Capability{Name: "read-only mode", Feature: peers.ReadOnlyMode, DataOnly: true, Strict: true}

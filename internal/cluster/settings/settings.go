@@ -35,9 +35,6 @@ import (
 // callSettings is the peer call that asks the leader to change settings.
 var callSettings = peers.Declare[api.SettingsRequest, api.SettingsResult]("settings")
 
-// leaseKey is the setting for the lease duration. Changing it requires support from all members.
-const leaseKey = "consensus.lease"
-
 // changeTimeout is how long a change may take to be chosen.
 const changeTimeout = 30 * time.Second
 
@@ -447,9 +444,6 @@ func (sh *Shared) Change(ctx context.Context, change func(now *journal.Settings)
 		return nil, peers.LeaderMoved()
 	}
 	if err := sh.o.Journal.WaitThrough(ctx, sh.o.Group.Chosen()); err != nil {
-		return nil, err
-	}
-	if err := sh.o.Peers.Require(readsSettings); err != nil {
 		return nil, err
 	}
 	now, _ := sh.o.Journal.Settings()

@@ -10,21 +10,13 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 )
 
-// readsSettings is the capability that every change of settings requires. A member that lacks it
-// could not read the log beyond the entry that holds the change.
-var readsSettings = peers.Capability{Name: "cluster settings", Has: func(an peers.Announcement) bool { return an.Member.SettingsAt != nil }}
-
 // enforcesHosts is announced by the releases that know config.AccountHostsKey.
 var enforcesHosts = peers.DeclareFeature("account_hosts")
 
 // checkSupport rejects a change of settings if a member runs an earlier PhxSQL release that would
 // ignore the change.
 func (sh *Shared) checkSupport(req api.SettingsRequest) error {
-	keys := slices.Sorted(maps.Keys(req.Set))
-	if slices.Contains(req.Unset, leaseKey) {
-		keys = append(keys, leaseKey)
-	}
-	for _, key := range keys {
+	for _, key := range slices.Sorted(maps.Keys(req.Set)) {
 		for _, c := range capabilities(key, req.Set[key]) {
 			if err := sh.o.Peers.Require(c); err != nil {
 				return err
@@ -48,41 +40,39 @@ func capabilities(key, value string) (all []peers.Capability) {
 	c := peers.Capability{Name: "this value of " + key}
 	var limit config.Size
 	switch {
-	case key == leaseKey: // leases would still be safe, but would not have the configured duration
-		c.Has = func(an peers.Announcement) bool { return an.Leases }
 	case slices.Contains(retentionKeys, key), key == "log.limit" && limit.UnmarshalText([]byte(value)) == nil && limit == 0: // 0 means automatic
-		c.Has = func(an peers.Announcement) bool { return an.RetentionPeriods }
+		c.Feature = peers.RetentionPeriods
 	case key == config.AccountHostsKey && value == config.HostsEnforce:
-		c.Has, c.DataOnly = enforcesHosts.In, true
+		c.Feature, c.DataOnly = enforcesHosts, true
 	case key == "proxy.reads":
-		c.Has = func(an peers.Announcement) bool { return an.ReportsPosition }
+		c.Feature = peers.ReportsPosition
 	case key == config.VirtualIPKey, key == config.PreferZoneKey, key == config.ReturnAfterKey:
-		c.Has = func(an peers.Announcement) bool { return an.Placement }
+		c.Feature = peers.Placement
 	case key == config.ForwardKey, key == config.MaxStalenessKey:
-		c.Has = func(an peers.Announcement) bool { return an.ReadHops }
+		c.Feature = peers.ReadHops
 	case key == config.MaxTransactionRowsKey:
-		c.Has, c.DataOnly = func(an peers.Announcement) bool { return an.RowLimit }, true
+		c.Feature, c.DataOnly = peers.RowLimit, true
 	case key == config.AccessLogKey && value != "false": // the member's clients would leave no trace
-		c.Has = func(an peers.Announcement) bool { return an.AccessLog }
+		c.Feature = peers.AccessLog
 	case key == config.BufferPoolKey:
-		c.Has, c.DataOnly = func(an peers.Announcement) bool { return an.Memory != nil }, true
+		c.Feature, c.DataOnly = peers.BufferPool, true
 	case slices.Contains(accessRestrictionKeys, key):
-		c.Has = func(an peers.Announcement) bool { return an.RestrictsAccess }
+		c.Feature = peers.RestrictsAccess
 	case key == config.MaxConnectionsKey, strings.HasPrefix(key, config.ValidatePasswordPrefix):
-		c.Has, c.DataOnly = func(an peers.Announcement) bool { return an.Globals }, true
+		c.Feature, c.DataOnly = peers.Globals, true
 	}
-	if c.Has != nil {
+	if c.Feature != "" {
 		all = append(all, c)
 	}
 	if config.IsOption(key) && !config.IsCommon(key) {
 		// A PhxSQL release that does not announce FileOptions assumes that an option is a path if
 		// its name contains "_file" or "_dir". It ignores such a cluster setting, even
 		// innodb_open_files.
-		likePath := key != config.OptionKey("innodb_file_per_table") && (strings.Contains(key, "_file") || strings.Contains(key, "_dir"))
-		all = append(all, peers.Capability{
-			Name: key + " as a cluster setting", DataOnly: true,
-			Has: func(an peers.Announcement) bool { return an.AnyOption && (an.FileOptions || !likePath) },
-		})
+		option := peers.Capability{Name: key + " as a cluster setting", Feature: peers.AnyOption, DataOnly: true}
+		if key != config.OptionKey("innodb_file_per_table") && (strings.Contains(key, "_file") || strings.Contains(key, "_dir")) {
+			option.Feature = peers.FileOptions
+		}
+		all = append(all, option)
 	}
 	return all
 }

@@ -9,13 +9,13 @@ import (
 )
 
 func TestOptionIsRefusedIfMemberReleaseWouldIgnoreIt(t *testing.T) {
-	earlier, current := peers.Announcement{AnyOption: true}, peers.Announcement{AnyOption: true, FileOptions: true}
+	earlier, current := peers.Announcement{Features: []peers.Feature{peers.AnyOption}}, peers.Announcement{Features: peers.Features()}
 	for name, want := range map[string]bool{
 		"innodb_open_files": true, "open_files_limit": true, "innodb_max_dirty_pages_pct": true,
 		"innodb_file_per_table": false, "innodb_io_capacity": false, "sql_mode": false,
 	} {
 		refuses := func(an peers.Announcement) bool {
-			return slices.ContainsFunc(capabilities(config.OptionKey(name), "1"), func(c peers.Capability) bool { return !c.Has(an) })
+			return slices.ContainsFunc(capabilities(config.OptionKey(name), "1"), func(c peers.Capability) bool { return !c.Feature.In(an) })
 		}
 		if got := refuses(earlier); got != want {
 			t.Errorf("%s: refused is %v, want %v", name, got, want)

@@ -71,9 +71,6 @@ func (k *zoneKeeper) fill(ctx context.Context) error {
 	if s, _ := k.o.Journal.Settings(); some && zonesKey.Get(s) >= release {
 		return nil
 	}
-	if err := k.o.Peers.Require(readsSettings); err != nil {
-		return err // the release could not be recorded
-	}
 	if !some {
 		k.loaded = ""
 	}

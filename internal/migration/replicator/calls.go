@@ -116,7 +116,7 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 		if err := cmp.Or(checkNotReplicating(now), checkStored(now, st.GTIDs)); err != nil {
 			return entry.Change{}, err
 		}
-		if err := f.o.CheckSupport(!st.Filter.Empty()); err != nil {
+		if err := f.o.Peers.Require(supportsImports); err != nil {
 			return entry.Change{}, err
 		}
 		c := endImport(req.By, now)

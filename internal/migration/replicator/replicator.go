@@ -76,9 +76,6 @@ type Options struct {
 	WhyNotPromotable func() string
 	// Change changes the replicated settings. It succeeds only on the leader.
 	Change journal.ChangeFunc
-	// CheckSupport returns nil if all members are known to support replication from a source, and
-	// an error otherwise. If the argument is true, the members must also support filters.
-	CheckSupport func(filtered bool) error
 	// IsOwnAddr reports whether an address is a client port of a member of this cluster.
 	IsOwnAddr func(addr string) bool
 	// Clients returns the current use of this node's read-write port.

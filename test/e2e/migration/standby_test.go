@@ -189,7 +189,8 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 }
 
 // A standby cluster can replicate from any member of the primary cluster. If the member that it
-// reads from is lost, the standby switches to the next member.
+// reads from is lost, the standby switches to the next member. The primary can still enter read-only
+// mode for a switch of sites, even if no running process has heard from the lost member.
 func TestStandbySurvivesLossOfPrimaryMember(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
@@ -227,4 +228,14 @@ func TestStandbySurvivesLossOfPrimaryMember(t *testing.T) {
 	if err := drill.Eventually(ctx, func() error { _, err := db.ExecContext(ctx, "REPLACE INTO t VALUES (3)"); return err }); err != nil {
 		t.Errorf("the standby's read-write port no longer forwards to the primary: %v", err)
 	}
+	for _, n := range first.Nodes {
+		if n != master {
+			fixture.NoError(t, n.KillAll())
+			fixture.NoError(t, n.Start())
+		}
+	}
+	testenv.EventuallyNil(t, "read-only mode", func() error { // a master must be elected first
+		_, err := first.Run(ctx, "read-only", "on")
+		return err
+	})
 }

@@ -82,6 +82,10 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   clock_differs: ["该成员的时钟与多数成员不一致。", "用 NTP 校准该机器的时钟。"],
   clocks_disagree: ["各成员的时钟互不一致，无法确定正确的时间。", "用 NTP 校准所有机器的时钟。"],
   wrong_series: ["新节点的 MySQL 大版本与集群不一致。", "在该机器上重新执行 'phxsql setup'，并指定集群的 --series。"],
+  release_downgraded: [
+    "某个成员改用了较早的 PhxSQL 版本，缺少集群可能正在使用的功能。",
+    "在该机器上安装较新的版本并重启服务，或替换该成员。",
+  ],
   mixed_vendors: [
     "部分成员运行 MySQL，其他成员运行 Percona Server。",
     "在所有成员上安装同一厂商的版本，然后执行 'phxsql rolling-restart'。",

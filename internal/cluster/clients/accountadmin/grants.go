@@ -64,10 +64,9 @@ func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance)
 }
 
 // upgraded reports whether all members are known to run a release that supports turning
-// partial_revokes off; see converter. A member that is down does not count as upgraded, because it
-// could be running an earlier release.
+// partial_revokes off; see converter.
 func (a *Keeper) upgraded() bool {
-	return a.o.Peers.Require(peers.Capability{Has: func(an peers.Announcement) bool { return an.ConvertsGrants }, IfDown: peers.AssumeLacking}) == nil
+	return a.o.Peers.Require(peers.Capability{Feature: peers.ConvertsGrants, Strict: true}) == nil
 }
 
 func (a *Keeper) convert(ctx context.Context, upgraded bool) (done bool, err error) {

@@ -71,14 +71,9 @@ func (c *Cluster) Supported() bool { return c.allHave(feature) }
 // KeepsRowLocks implements proxy.Recovery.
 func (c *Cluster) KeepsRowLocks() bool { return c.allHave(featureRowLocks) }
 
-func (c *Cluster) allHave(feature peers.Feature) bool {
-	for _, id := range c.Peers.Nodes() {
-		// A member that this process has never heard of has not been the master of its sessions.
-		if a, _, known := c.Peers.Get(id, time.Now()); known && !feature.In(a) {
-			return false
-		}
-	}
-	return true
+// allHave ignores a member with unknown features, which has not been the master of this process's sessions.
+func (c *Cluster) allHave(f peers.Feature) bool {
+	return c.Peers.Require(peers.Capability{Feature: f}) == nil
 }
 
 // Received implements proxy.Recovery.

@@ -22,6 +22,8 @@ type changed struct {
 	At   paxos.Instance `json:"at"`
 }
 
+var appliesExtended = peers.Capability{Name: "rules for reads, writes or very long statements", Feature: peers.ExtendedRules, Strict: true}
+
 // Add creates or replaces a rule for the whole cluster. It serves api.AddRule.
 func (r *Rules) Add(ctx context.Context, req api.RuleRequest) (api.RuleResult, error) {
 	if err := r.normalize(ctx, &req.Rule); err != nil {
@@ -30,7 +32,7 @@ func (r *Rules) Add(ctx context.Context, req api.RuleRequest) (api.RuleResult, e
 	if !isExtended(&req.Rule) {
 		return request(ctx, r, callAdd, req)
 	}
-	if err := r.requireExtended(peers.UseLastKnown); err != nil {
+	if err := r.o.Peers.Require(appliesExtended); err != nil {
 		return api.RuleResult{}, err
 	}
 	return request(ctx, r, callAddExtended, req)
@@ -98,7 +100,7 @@ func checkKind(rule *api.Rule) error {
 }
 
 func (r *Rules) onAdd(ctx context.Context, _ paxos.NodeID, req api.RuleRequest) (changed, error) {
-	if err := r.o.Peers.Require(peers.Capability{Name: "rules", Has: func(an peers.Announcement) bool { return an.Rules }}); err != nil {
+	if err := r.o.Peers.Require(peers.Capability{Name: "rules", Feature: peers.Rules}); err != nil {
 		return changed{}, err
 	}
 	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*stored, error) {

@@ -44,18 +44,10 @@ func (r *Rules) allRules(s *journal.Settings) map[string]stored {
 	return all
 }
 
-// requireExtended returns an error unless all members can apply extended rules.
-func (r *Rules) requireExtended(ifDown peers.DownPolicy) error {
-	return r.o.Peers.Require(peers.Capability{
-		Name: "rules for reads, writes or very long statements", IfDown: ifDown,
-		Has: func(an peers.Announcement) bool { return an.ExtendedRules },
-	})
-}
-
 // olderMembers returns a line for RuleResult.Incomplete if members of an earlier release do not fully apply a rule.
 func (r *Rules) olderMembers(rule *api.Rule) []string {
 	switch {
-	case r.requireExtended(peers.IgnoreDown) == nil:
+	case r.o.Peers.Require(peers.Capability{Feature: peers.ExtendedRules}) == nil:
 	case isExtended(rule):
 		return []string{fmt.Sprintf("members that run an earlier release do not apply the rule %s; upgrade them", rule.Name)}
 	case fingerprint.Pattern(rule.Statement).Matcher().Generalizes():

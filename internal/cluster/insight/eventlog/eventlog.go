@@ -265,27 +265,13 @@ func (l *Log) store(list []events.Event) {
 	}
 }
 
-// Readable reports whether all members can read notices, the log entries that carry events. Older
-// releases cannot read them. Events are therefore written to the replicated log only once Readable
-// returns true.
-//
-// The result is true if all members have announced support for notices. It is also true if the log
-// already contains an event. A member with an older release cannot read past that first event
-// anyway, so further events do no harm.
-func (l *Log) Readable() bool {
-	l.mu.Lock()
-	known := l.history.LastInstance() != 0
-	l.mu.Unlock()
-	return known || l.o.Peers.Require(peers.Capability{Has: func(an peers.Announcement) bool { return an.Notices }, IfDown: peers.UseLastKnown}) == nil
-}
-
 // publish proposes the events that are not in the log yet, in order. If a proposal fails or has an
 // unknown outcome, the event is proposed again. Duplicates are recognized by the event ID.
 func (l *Log) publish(ctx context.Context) {
 	l.mu.Lock()
 	pending := l.history.Pending()
 	l.mu.Unlock()
-	if len(pending) == 0 || !l.Readable() {
+	if len(pending) == 0 {
 		return
 	}
 	for _, e := range pending {

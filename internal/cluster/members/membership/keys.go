@@ -197,8 +197,11 @@ func (k *Keys) VerifyClient(cs *tls.ConnectionState) error {
 // log.
 const keyCheckInterval = time.Second
 
-// RunRegistration records the keys of all members in the log while this node is the leader. It runs
-// until ctx ends.
+// FeaturesKey is the key prefix for what the members support. The node ID follows it.
+const FeaturesKey journal.Prefix[peers.FeatureRecord] = "member.features."
+
+// RunRegistration records the keys and features of all members in the log while this node is the leader.
+// It runs until ctx ends.
 func (k *Keys) RunRegistration(ctx context.Context) {
 	for range retry.Every(ctx, keyCheckInterval) {
 		v := k.o.Group.Leader()
@@ -212,7 +215,13 @@ func (k *Keys) RunRegistration(ctx context.Context) {
 			}
 		}
 		missing := func(now *journal.Settings) (entry.Change, error) {
-			return trustOf(now).missing(now, v.Members, announced, k.acceptedSecrets())
+			c, err := trustOf(now).missing(now, v.Members, announced, k.acceptedSecrets())
+			for _, m := range v.Members.List {
+				if r, changed := k.o.Peers.CurrentRecord(m.ID); changed {
+					err = errors.Join(err, FeaturesKey.Key(fmt.Sprint(m.ID)).Set(&c, r))
+				}
+			}
+			return c, err
 		}
 		now, _ := k.o.Settings()
 		c, err := missing(now)

@@ -32,13 +32,11 @@ func (r *Restarter) SetMaintenance(ctx context.Context, req api.MaintenanceReque
 	if req.End {
 		return res, callMaintenanceSelf.Call(ctx, r.o.Peers, id, call, nil)
 	}
-	if err := r.o.Peers.Require(peers.Capability{Name: "maintenance", Has: hasService, IfDown: peers.IgnoreDown}); err != nil {
+	if err := r.o.Peers.Require(peers.Capability{Name: "maintenance", Feature: peers.Maintenance}); err != nil {
 		return res, err
 	}
 	return res, callMaintenance.CallLeader(ctx, r.o.Peers, call, nil)
 }
-
-func hasService(an peers.Announcement) bool { return an.Member.Service != "" }
 
 func (r *Restarter) onMaintenance(ctx context.Context, _ paxos.NodeID, req maintenanceRequest) (peers.Nothing, error) {
 	return peers.Nothing{}, r.admitAbsence(ctx, req.ID, func() error {

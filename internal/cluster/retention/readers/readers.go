@@ -290,7 +290,7 @@ func (k *Registry) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderReq
 
 // retainsLog checks that a member's PhxSQL release can retain the log for registered readers. An
 // earlier release would ignore a reader's registration.
-var retainsLog = peers.Capability{Name: "retaining the log for readers", Has: func(an peers.Announcement) bool { return an.KeepsReaders }}
+var retainsLog = peers.Capability{Name: "retaining the log for readers", Feature: peers.KeepsReaders}
 
 func (k *Registry) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
 	was := k.lookup(req.Name)

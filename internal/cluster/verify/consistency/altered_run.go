@@ -51,7 +51,7 @@ func (c *comparison) finish() {
 // members.
 func (a *Checker) comparesAltered() bool {
 	s := a.o.State()
-	return s.Master && !s.Unverified && a.o.Settings().Enabled && a.o.Readable()
+	return s.Master && !s.Unverified && a.o.Settings().Enabled
 }
 
 // serveAltered compares altered tables in round-robin order, one step each, until ctx ends.

@@ -79,9 +79,6 @@ type Options struct {
 	Peers      *peers.Peers
 	State      func() State
 	Settings   func() config.Audit
-	// Readable reports whether all members run a release that understands the log entries that
-	// announce the rounds of a consistency check.
-	Readable func() bool
 	// Record publishes an event to all members.
 	Record func(events.Event)
 	// CommitTime is the present commit latency; 0 if it is unknown.
@@ -244,8 +241,4 @@ func (a *Checker) onNow(ctx context.Context, _ paxos.NodeID, req api.AuditReques
 	case <-a.running.Done():
 		return api.AuditResult{}, context.Cause(a.running)
 	}
-}
-
-func errOldMembers() *api.Error {
-	return api.Refused("old_members", "not all members are known to support audits", "start all members, with this release or a newer one")
 }

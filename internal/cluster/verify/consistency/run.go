@@ -82,9 +82,6 @@ func (a *Checker) newRun(n uint64) *checkRun {
 // runCheck runs a consistency check of all tables. If from is not nil, it resumes an interrupted
 // check at that checkpoint. The check ends early if the leader changes.
 func (a *Checker) runCheck(ctx context.Context, from *checkpoint, req api.AuditRequest) outcome {
-	if !a.o.Readable() {
-		return outcome{err: errOldMembers()}
-	}
 	if a.o.State().Unverified {
 		return outcome{err: api.Refused(problem.Unproved, "the master's own data is new and not verified yet",
 			"retry when 'phxsql status' no longer reports this")}

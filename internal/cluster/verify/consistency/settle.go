@@ -47,7 +47,7 @@ func (a *Checker) AwaitVerified(ctx context.Context, candidates []paxos.NodeID, 
 // a switchover.
 func (a *Checker) Unverified(node paxos.NodeID) *api.Error {
 	what := a.altered.unverified(node)
-	if what == "" || !a.o.Settings().Enabled || !a.o.Readable() || a.o.State().Unverified {
+	if what == "" || !a.o.Settings().Enabled || a.o.State().Unverified {
 		return nil
 	}
 	return api.Refused(UnverifiedName, fmt.Sprintf("node %d may have values that differ from the master's in the altered table %s", node, what),

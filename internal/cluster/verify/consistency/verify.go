@@ -101,8 +101,6 @@ func (a *Checker) onVerify(ctx context.Context, from paxos.NodeID, req VerifyReq
 		return ans, peers.NotMaster()
 	case from == a.o.Self:
 		return ans, api.BadRequest("prove_self", "a member's data cannot be compared with itself", "")
-	case !a.o.Readable():
-		return ans, errOldMembers()
 	}
 	ctx, cancel := context.WithTimeout(ctx, verifyLimit(req.From))
 	defer cancel()
