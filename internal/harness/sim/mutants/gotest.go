@@ -41,6 +41,7 @@ func (t goTest) run(ctx context.Context, flags ...string) (passed bool, output s
 	args := append([]string{"test", "./" + t.pkg, "-v", "-vet=off", "-timeout=5m", "-run", pattern}, flags...)
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = t.root
+	cmd.Env = append(cmd.Environ(), "RAPID_SEED=1", "RAPID_NOFAILFILE=true") // property tests must be repeatable, and leave no files
 	out, err := cmd.CombinedOutput()
 	output = string(out)
 	switch {
