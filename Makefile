@@ -92,6 +92,9 @@ $(GO_ENV) $(GO) -C packaging run ./image -program ../dist/phxsql -engine "$$engi
 rm dist/phxsql
 endef
 
+pin-mysql: ## pin the MySQL packages that Debian unstable has now; needs Debian
+	$(GO_ENV) $(GO) run ./internal/mysql/install/debian/renew
+
 clean: ## remove bin/ and dist/
 	rm -rf bin dist
 

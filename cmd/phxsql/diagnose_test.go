@@ -10,10 +10,12 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // The fake node lacks the route api.GetDiagnostics, like a node of an earlier release.
 func TestDiagnoseNamesWhatIsMissing(t *testing.T) {
+	testenv.NeedsPrograms(t, "tar", "gzip")
 	st := healthy()
 	st.Members[1].AdminAddr = "127.0.0.1:0" // nothing can listen there
 	why := apiserver.Handle(api.GetWhy, func(context.Context, api.WhyQuery) (api.WhyResult, error) { return api.WhyResult{}, nil })

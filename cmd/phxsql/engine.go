@@ -35,13 +35,15 @@ func engineCommand(io stdio) *cobra.Command {
 		Long: `Find a MySQL installation, or download one into a private directory of the current user. On a
 machine that is set up as a node, root acts as the service user. Nothing is installed system-wide.
 
-The default series, ` + install.DefaultSeries + `, comes from the system's Debian mirror. Series 8.4, the default on other
-distributions, and 9.6 come from conda-forge and need micromamba. --tarball installs a vendor's
-generic Linux tarball, or a file from 'phxsql engine pack', instead.
+The default series, ` + install.DefaultSeries + `, is Debian's build, which runs on any Linux. It comes from the mirror in
+PHXSQL_DEBIAN_MIRROR, from apt on Debian, or from Debian's snapshot archive. Series 8.4 and 9.6 come
+from conda-forge and need micromamba. --tarball installs a vendor's generic Linux tarball, or a
+file from 'phxsql engine pack', instead.
 
 With --update, download the latest release and libraries of the node's series, if the current
-build was also downloaded. The old build is kept. A node uses the new one from its next start: run
-this on all machines, then run 'phxsql engine upgrade' once.`,
+build was also downloaded. Without Debian's apt, that is the build that this release of PhxSQL
+names. The old build is kept. A node uses the new one from its next start: run this on all
+machines, then run 'phxsql engine upgrade' once.`,
 		Example: "  phxsql engine fetch --series 8.4\n  phxsql engine fetch --tarball mysql-8.4.7-linux-glibc2.28-x86_64.tar.xz",
 		Args:    noArgs,
 		RunE:    func(cmd *cobra.Command, _ []string) error { return o.fetch(cmd.Context(), io) },
@@ -145,9 +147,11 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 	if o.basedir == "" && o.tarball == "" {
 		options.Series = cmp.Or(o.series, node.Series())
 	}
+	options.Alternative = install.TarballHint
 	var in install.Install
 	switch {
 	case o.update:
+		options.Alternative = "omit --update and " + install.TarballHint
 		return updateEngine(ctx, options, io)
 	case o.tarball != "":
 		in, err = install.FetchTarball(ctx, options, tarball)

@@ -26,7 +26,11 @@ func refuseCommand(cmd *cobra.Command) {
 	cmd.Hidden = true
 	cmd.DisableFlagParsing = true
 	cmd.Args = func(cmd *cobra.Command, _ []string) error {
-		return hint.Usage("'"+cmd.CommandPath()+"' needs Linux", "run it on a host; 'phxsql deploy' manages hosts from this machine")
+		remedy := "run it on a host; 'phxsql deploy' manages hosts from this machine"
+		if strings.HasPrefix(cmd.CommandPath(), "phxsql demo") {
+			remedy = "run three nodes in containers with the Compose file; see docs/deploy/compose.md"
+		}
+		return hint.Usage("'"+cmd.CommandPath()+"' needs Linux", remedy)
 	}
 	for _, sub := range cmd.Commands() {
 		refuseCommand(sub)

@@ -9,6 +9,8 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func TestGitCommitIsDerivedFromBuildInfo(t *testing.T) {
@@ -57,11 +59,7 @@ func TestProgramPackagesAndChartHaveSameVersion(t *testing.T) {
 // Package versions must increase with each commit, because apt treats a version that sorts lower as
 // a downgrade. Commit hashes alone would sort randomly.
 func TestPackageVersionIncreasesWithEachCommit(t *testing.T) {
-	for _, program := range []string{"git", "dpkg"} {
-		if _, err := exec.LookPath(program); err != nil {
-			t.Skip(err)
-		}
-	}
+	testenv.NeedsPrograms(t, "git", "dpkg")
 	dir, last := t.TempDir(), "0.0.0+20261226134145.2aca8ef9" // a package from before 1.0
 	write := func(name, text string) {
 		t.Helper()

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
 	"testing"
@@ -68,6 +69,16 @@ func NotShort(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
 		RunBy(t, "test")
+	}
+}
+
+// NeedsPrograms skips the test unless all of the programs are installed.
+func NeedsPrograms(t testing.TB, names ...string) {
+	t.Helper()
+	for _, name := range names {
+		if _, err := exec.LookPath(name); err != nil {
+			t.Skipf("%s is not installed", name)
+		}
 	}
 }
 

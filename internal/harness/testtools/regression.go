@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 
 	"github.com/phxsql/phxsql/internal/mysql/install"
 )
@@ -25,14 +26,14 @@ var regressionTree = install.Tree{
 	Name:     "mysql-regression",
 	Packages: []string{"mysql-testsuite"},
 	SkipDeps: true,
-	Only: []string{
-		"--exclude=*/std_data/*/*", "--exclude=*.zip", "--exclude=*.result",
-		"*/mysql-test/bin/mysqltest", "*/mysql-test/t/*", "*/mysql-test/include/*", "*/mysql-test/std_data/*",
-		"*/mysql-test/suite/collations/*", "*/mysql-test/suite/gcol/*", "*/mysql-test/suite/gis/*", "*/mysql-test/suite/innodb/*",
-		"*/mysql-test/suite/innodb_fts/*", "*/mysql-test/suite/innodb_gis/*", "*/mysql-test/suite/jdv/*", "*/mysql-test/suite/json/*",
-		"*/mysql-test/suite/parts/*",
-	},
+	Only:     func(name string) bool { return regressionFiles.MatchString(name) && !unusedFiles.MatchString(name) },
 }
+
+var (
+	regressionFiles = regexp.MustCompile(`/mysql-test/(bin/mysqltest$|(t|include|std_data)/|` +
+		`suite/(collations|gcol|gis|innodb|innodb_fts|innodb_gis|jdv|json|parts)/)`)
+	unusedFiles = regexp.MustCompile(`/std_data/.*/|\.(zip|result)$`)
+)
 
 // FetchRegression returns the suite from the user's cache directory, and downloads it if necessary.
 func FetchRegression(ctx context.Context, o install.Options) (Regression, error) {

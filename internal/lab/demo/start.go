@@ -92,7 +92,11 @@ func prepare(ctx context.Context, o Options) error {
 	if err := l.checkMachine(); err != nil {
 		return err
 	}
-	in, err := install.Ensure(ctx, install.Options{Progress: func(line string) { o.Logf("%s", line) }})
+	engine := install.Options{Progress: func(line string) { o.Logf("%s", line) }}
+	if c, err := l.Config(1); err == nil && os.Getenv(install.EnvBasedir) == "" {
+		engine.Series = c.Series() // an existing demo keeps its series
+	}
+	in, err := install.Ensure(ctx, engine)
 	if err != nil {
 		return err
 	}

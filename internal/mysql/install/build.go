@@ -24,7 +24,7 @@ type Build struct {
 	Release string    // such as 9.7.4
 	Origin  string    // OriginDebian, OriginConda or OriginTarball
 	Digest  string    // a hash of all files, including the libraries
-	Fetched time.Time // when Debian's packages were downloaded; zero if that is unknown
+	Fetched time.Time // when Debian's packages were current; zero if that is unknown
 }
 
 func (b Build) String() string {

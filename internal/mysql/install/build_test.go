@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -99,10 +98,7 @@ func TestDefaultSeriesIgnoresOtherDownloads(t *testing.T) {
 }
 
 func TestUnusableTarballsAreRefused(t *testing.T) {
-	outer, err := exec.Command("tar", "-c", "-C", treeWith(t, map[string]string{"mysql-8.4.11.tar.xz": "x"}), "mysql-8.4.11.tar.xz").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	outer := archiveOf(t, "mysql-8.4.11.tar.xz", "x")
 	refusals := map[string]string{"<html>Log in</html>": "not a complete tar archive", string(outer): "further archives"}
 	good := tarballOf(t, "8.4.11")
 	for n := range good {
@@ -118,10 +114,10 @@ func TestUnusableTarballsAreRefused(t *testing.T) {
 func TestTarballNamesWhatItNeeds(t *testing.T) {
 	server := "\x7fELF" + strings.Repeat("\x00", 14) + "\xb7\x00libaio.so.1\x00libnuma.so.1\x00"
 	c, err := InspectTarball(t.Context(), packed(t, treeWith(t, map[string]string{"bin/mysqld": server, "lib/libnuma.so.1": ""})))
-	if got := fmt.Sprint(c.Arch, c.Tools, c.Libraries); err != nil || got != "arm64[tar gzip] [libaio.so.1]" {
+	if got := fmt.Sprint(c.Arch, c.Libraries); err != nil || got != "arm64[libaio.so.1]" {
 		t.Errorf("%s, %v", got, err)
 	}
-	for _, c := range []Contents{{Arch: "other"}, {Tools: []string{"no-such-tool"}}, {Libraries: []string{"libmissing.so.1"}}} {
+	for _, c := range []Contents{{Arch: "other"}, {Libraries: []string{"libmissing.so.1"}}} {
 		if c.CheckHost(t.Context()) == nil {
 			t.Errorf("%#v is accepted", c)
 		}

@@ -46,8 +46,8 @@ func Pinned(series string) string {
 // as migration sources.
 func FetchRelease(ctx context.Context, o Options, release string) (Install, error) {
 	m := manifest{Name: engineTree.Name, Version: release + "-conda", Suite: condaChannel}
-	t := Tree{Name: m.Name, fill: func(ctx context.Context, work, root string) (manifest, error) {
-		return m, createEnvironment(ctx, o, release, work, root, m.root(filepath.Dir(work)))
+	t := Tree{Name: m.Name, fill: func(ctx context.Context, w workspace) (manifest, error) {
+		return m, createEnvironment(ctx, o, release, w.dir, w.root, m.root(filepath.Dir(w.dir)))
 	}}
 	var in Install
 	_, err := FetchTree(ctx, o, t, func(root string) (err error) {
@@ -87,6 +87,12 @@ func createEnvironment(ctx context.Context, o Options, release, work, root, fina
 		return fmt.Errorf("run micromamba: %w: %s", err, lastLines(string(out), 5))
 	}
 	return nil
+}
+
+// lastLines joins the last n lines of text for use in an error.
+func lastLines(text string, n int) string {
+	lines := strings.Split(strings.TrimSpace(text), "\n")
+	return strings.Join(lines[max(0, len(lines)-n):], "; ")
 }
 
 func findMicromamba() (string, error) {

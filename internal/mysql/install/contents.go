@@ -2,10 +2,8 @@ package install
 
 import (
 	"archive/tar"
-	"bufio"
 	"bytes"
 	"cmp"
-	"compress/gzip"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -13,12 +11,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os/exec"
 	"path"
 	"runtime"
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/install/unpack"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -28,19 +26,13 @@ type Contents struct {
 	SHA256    string   // the checksum of the tarball
 	Arch      string   // the GOARCH of mysqld, or "" if that is unknown
 	Size      int64    // bytes after unpacking
-	Tools     []string // the programs that unpack it
 	Libraries []string // those of optionalLibraries that the system must provide
 }
 
 // optionalLibraries are used by vendors' builds, and are missing from minimal systems.
 var optionalLibraries = []string{"libaio.so.1", "libnuma.so.1"}
 
-// compressors maps the first bytes of a file to the program that tar runs for it.
-var compressors = map[string]string{"\x1f\x8b": "gzip", "\xfd7zXZ": "xz", "BZh": "bzip2", "\x28\xb5\x2f\xfd": "zstd"}
-
 const (
-	// maxFiles limits the entries of a tarball. One with MySQL's test suite has about 30,000.
-	maxFiles = 1 << 20
 	// serverHead is the length of the part of mysqld that is searched for the names of libraries.
 	serverHead  = 32 << 20
 	maxManifest = 1 << 20
@@ -50,9 +42,12 @@ const (
 // runs anything from it, so the tarball may be for another system.
 func InspectTarball(ctx context.Context, from Tarball) (Contents, error) {
 	hash := sha256.New()
-	in := bufio.NewReaderSize(io.TeeReader(io.LimitReader(from, maxTarball), hash), 1<<16)
-	c := Contents{Tools: []string{"tar"}}
+	in := io.TeeReader(io.LimitReader(from, maxTarball), hash)
+	var c Contents
 	invalid := c.decompress(ctx, in)
+	if err := ctx.Err(); err != nil {
+		return c, err
+	}
 	if _, err := io.Copy(io.Discard, in); err != nil {
 		return c, fmt.Errorf("read tarball: %w", err)
 	}
@@ -67,49 +62,13 @@ func InspectTarball(ctx context.Context, from Tarball) (Contents, error) {
 	return c, nil
 }
 
-func (c *Contents) decompress(ctx context.Context, in *bufio.Reader) error {
-	head, _ := in.Peek(8) // a shorter file is no archive
-	for magic, tool := range compressors {
-		if bytes.HasPrefix(head, []byte(magic)) {
-			c.Tools = append(c.Tools, tool)
-		}
-	}
-	tool := c.Tools[len(c.Tools)-1]
-	switch tool {
-	case "tar":
-		return c.read(in)
-	case "gzip":
-		plain, err := gzip.NewReader(in)
-		if err != nil {
-			return err
-		}
-		return c.read(plain)
-	}
-	if err := needTool(tool); err != nil {
-		return err
-	}
-	cmd := exec.CommandContext(ctx, tool, "-dc")
-	cmd.Stdin = in
-	plain, err := cmd.StdoutPipe()
+func (c *Contents) decompress(ctx context.Context, in io.Reader) error {
+	plain, err := unpack.Decompress(ctx, in)
 	if err != nil {
 		return err
 	}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	invalid := c.read(plain)
-	_ = plain.Close() // ends the program if the archive is invalid
-	if err := cmd.Wait(); err != nil && invalid == nil {
-		return fmt.Errorf("run %s: %w", tool, err)
-	}
-	return invalid
-}
-
-func needTool(name string) error {
-	if _, err := exec.LookPath(name); err != nil {
-		return hint.Add(fmt.Errorf("the tarball needs the program %s, which is not installed", name), "install it with the system's package manager")
-	}
-	return nil
+	defer plain.Close()
+	return c.read(plain)
 }
 
 // read examines an uncompressed archive.
@@ -117,7 +76,7 @@ func (c *Contents) read(plain io.Reader) error {
 	archive := tar.NewReader(plain)
 	files := listing{}
 	var inner []string
-	for range maxFiles {
+	for range unpack.MaxFiles {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
 			_, err = io.Copy(io.Discard, plain) // reaches the compressor's checksum
@@ -133,7 +92,7 @@ func (c *Contents) read(plain io.Reader) error {
 			inner = append(inner, h.Name)
 		}
 	}
-	return fmt.Errorf("it has more than %d files", maxFiles)
+	return fmt.Errorf("it has more than %d files", unpack.MaxFiles)
 }
 
 func (c *Contents) add(files listing, h *tar.Header, r io.Reader) error {
@@ -194,7 +153,7 @@ func (c *Contents) finish(files listing, inner []string) error {
 
 // CheckHost returns an error if this machine lacks something that the tarball is known to need.
 func (c Contents) CheckHost(ctx context.Context) error {
-	if err := c.checkUnpacking(); err != nil {
+	if err := c.checkArch(); err != nil {
 		return err
 	}
 	for _, name := range c.Libraries {
@@ -205,14 +164,9 @@ func (c Contents) CheckHost(ctx context.Context) error {
 	return nil
 }
 
-func (c Contents) checkUnpacking() error {
+func (c Contents) checkArch() error {
 	if c.Arch != "" && c.Arch != runtime.GOARCH {
 		return fmt.Errorf("the tarball is for %s, but the machine is %s", c.Arch, runtime.GOARCH)
-	}
-	for _, name := range c.Tools {
-		if err := needTool(name); err != nil {
-			return err
-		}
 	}
 	return nil
 }

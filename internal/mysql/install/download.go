@@ -5,18 +5,43 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"runtime"
 
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
-const (
-	// DefaultSeries is the MySQL series that is downloaded if none is specified.
-	DefaultSeries = "9.7"
-	// fallbackSeries is the latest LTS series of conda-forge. Ensure downloads it, with a note, on systems
-	// for which DefaultSeries has no download.
-	fallbackSeries = "8.4"
-)
+// DefaultSeries is the MySQL series that is downloaded if none is specified.
+const DefaultSeries = "9.7"
+
+// TarballHint is the Options.Alternative of the commands that have --tarball.
+const TarballHint = "use --tarball FILE, with a file that 'phxsql engine pack' has written on a machine with this MySQL, " +
+	"or with a \"Linux - Generic\" tarball from https://dev.mysql.com/downloads/mysql/"
+
+func (o Options) alternative() string {
+	return cmp.Or(o.Alternative, "set "+EnvBasedir+" to the directory of a MySQL installation, such as an extracted file from 'phxsql engine pack'")
+}
+
+func (o Options) arch() string { return cmp.Or(o.Arch, runtime.GOARCH) }
+
+// isForeign reports whether the installation is for machines whose programs this one cannot run.
+func (o Options) isForeign() bool {
+	return o.Arch != "" && (o.Arch != runtime.GOARCH || runtime.GOOS != "linux")
+}
+
+// inspectForeign is like inspect for a tree of Debian's packages, but runs nothing.
+func inspectForeign(root string) (Install, error) {
+	m, err := readManifest(root)
+	if err != nil {
+		return Install{}, err
+	}
+	in := Install{Root: root, Basedir: filepath.Join(root, "usr"), Server: filepath.Join(root, "usr/sbin/mysqld")}
+	if !isProgram(in.Server) {
+		return Install{}, fmt.Errorf("open engine %s: mysqld was not found", root)
+	}
+	in.Version, err = parseVersion("Ver " + m.release())
+	return in, err
+}
 
 // FindDownload returns the preferred installation of o.Series, or else of DefaultSeries, among those
 // that were downloaded. Only these can be copied to other machines.
@@ -52,56 +77,24 @@ func EnsureDownload(ctx context.Context, o Options) (Install, error) {
 	if in, err := FindDownload(ctx, o); err == nil {
 		return in, nil
 	}
-	return download(ctx, o, thisSystem())
+	return download(ctx, o)
 }
 
-// CheckDownload returns the error of EnsureDownload, as far as it is known without using the network.
-func CheckDownload(o Options) error {
-	o.Series = cmp.Or(o.Series, DefaultSeries)
-	if len(o.downloads()) > 0 {
-		return nil
-	}
-	return thisSystem().checkDownload(o.Series)
-}
-
-func (s system) checkDownload(series string) error {
+// download fetches a series from conda-forge if it is pinned there, and otherwise from Debian.
+func download(ctx context.Context, o Options) (Install, error) {
+	release := Pinned(o.Series)
 	switch {
-	case NewerSeries(fmt.Sprintf("%d.%d", minMajor, minMinor), series):
-		return fmt.Errorf("fetch MySQL %s: a node requires %d.%d or later", series, minMajor, minMinor)
-	case runtime.GOOS != "linux":
-		return hint.Add(errors.New("fetch MySQL: downloads require Linux"), tarballHint)
-	case Pinned(series) != "":
-		if _, err := findMicromamba(); err != nil {
-			return hint.Add(err, s.micromambaHint(runtime.GOARCH))
-		}
-	case s["ID"] != "debian":
-		return hint.Add(fmt.Errorf("fetch MySQL %s: this series can be downloaded only on Debian", series),
-			fmt.Sprintf("%s; for a trial, --series %s downloads the outdated %s", tarballHint, fallbackSeries, Pinned(fallbackSeries)))
+	case NewerSeries(fmt.Sprintf("%d.%d", minMajor, minMinor), o.Series):
+		return Install{}, fmt.Errorf("fetch MySQL %s: a node requires %d.%d or later", o.Series, minMajor, minMinor)
+	case runtime.GOOS != "linux" && !o.isForeign():
+		return Install{}, hint.Add(errors.New("fetch MySQL: the downloads run only on Linux"), o.alternative())
+	case release == "":
+		return FetchDebian(ctx, o)
+	case o.isForeign():
+		return Install{}, hint.Add(fmt.Errorf("fetch MySQL %s: this series can be downloaded only on Linux for %s", o.Series, o.Arch), o.alternative())
 	}
-	return nil
-}
-
-// download fetches a series from conda-forge if it is pinned, and otherwise from Debian.
-func download(ctx context.Context, o Options, s system) (Install, error) {
-	if o.Series == "" && s["ID"] != "debian" {
-		o.Series = fallbackSeries
-		o.progress("note: using MySQL %s, because the default series %s can be downloaded only on Debian; choose with --series or --tarball",
-			fallbackSeries, DefaultSeries)
+	if _, err := findMicromamba(); err != nil {
+		return Install{}, hint.Add(err, thisSystem().micromambaHint(runtime.GOARCH, o.alternative()))
 	}
-	o.Series = cmp.Or(o.Series, DefaultSeries)
-	if err := s.checkDownload(o.Series); err != nil {
-		return Install{}, err
-	}
-	if release := Pinned(o.Series); release != "" {
-		return FetchRelease(ctx, o, release)
-	}
-	return FetchDebian(ctx, o)
-}
-
-// checkOffer refuses Debian's packages if they are not of the wanted series. Debian has only one.
-func (o Options) checkOffer(m manifest) error {
-	if o.Series == "" || m.Name != engineTree.Name || Series(m.release()) == o.Series {
-		return nil
-	}
-	return hint.Add(fmt.Errorf("the mirror has MySQL %s, and no release of series %s", m.release(), o.Series), tarballHint)
+	return FetchRelease(ctx, o, release)
 }

@@ -28,10 +28,16 @@ func versionScript(release string) string {
 // tarballOf returns a fake vendor tarball whose mysqld only prints its version.
 func tarballOf(t *testing.T, release string) []byte {
 	t.Helper()
+	return archiveOf(t, "mysql-"+release+"-linux/bin/mysqld", versionScript(release))
+}
+
+// archiveOf returns a compressed archive with one executable file.
+func archiveOf(t *testing.T, name, script string) []byte {
+	t.Helper()
 	var b bytes.Buffer
 	z := gzip.NewWriter(&b)
-	w, script := tar.NewWriter(z), versionScript(release)
-	err := w.WriteHeader(&tar.Header{Name: "mysql-" + release + "-linux/bin/mysqld", Mode: 0o755, Size: int64(len(script))})
+	w := tar.NewWriter(z)
+	err := w.WriteHeader(&tar.Header{Name: name, Mode: 0o755, Size: int64(len(script))})
 	_, failed := io.WriteString(w, script)
 	if err := errors.Join(err, failed, w.Close(), z.Close()); err != nil {
 		t.Fatal(err)
@@ -43,6 +49,7 @@ func tarballOf(t *testing.T, release string) []byte {
 func cacheWith(t *testing.T, releases ...string) Options {
 	t.Helper()
 	t.Setenv(EnvBasedir, "")
+	t.Setenv(EnvSnapshot, "off")
 	o := Options{CacheDir: t.TempDir(), PrivateOnly: true}
 	for _, release := range releases {
 		if _, err := FetchTarball(t.Context(), o, Tarball{Reader: bytes.NewReader(tarballOf(t, release))}); err != nil {
@@ -153,10 +160,10 @@ func TestDownloadErrorExplainsWhatToInstall(t *testing.T) {
 	defer func(names []string) { micromambaNames = names }(micromambaNames)
 	micromambaNames = nil
 	const ubuntu, rocky = "ID=ubuntu\nID_LIKE=debian\n", "ID=\"rocky\"\nID_LIKE=\"rhel centos fedora\"\n"
-	for series, want := range map[string]string{"": "micromamba", "8.4": "micromamba", "9.7": "--tarball", "8.0": "requires 8.4"} {
+	for series, want := range map[string]string{"8.4": "micromamba", "8.0": "requires 8.4"} {
 		o := cacheWith(t)
 		o.Series = series
-		_, err := download(t.Context(), o, parseSystem(ubuntu))
+		_, err := download(t.Context(), o)
 		text := fmt.Sprint(err)
 		if remedy := hint.Of(err); remedy != "" {
 			text = remedy
@@ -166,7 +173,7 @@ func TestDownloadErrorExplainsWhatToInstall(t *testing.T) {
 		}
 	}
 	for release, want := range map[string]string{ubuntu: "sudo apt-get install", rocky: "sudo dnf install", "": "sha256sum -c"} {
-		if text := parseSystem(release).micromambaHint("amd64"); !strings.Contains(text, want) {
+		if text := parseSystem(release).micromambaHint("amd64", TarballHint); !strings.Contains(text, want) {
 			t.Errorf("%q: %s", release, text)
 		}
 	}

@@ -1,19 +1,20 @@
 package install
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/phxsql/phxsql/internal/mysql/install/debian"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -28,12 +29,17 @@ type Tree struct {
 	// SkipDeps omits the dependencies of the packages. The installation then lacks its own C
 	// library and dynamic loader.
 	SkipDeps bool
-	// Only restricts unpacking to the files that match these tar patterns. If it is nil, all files
-	// are unpacked.
-	Only []string
-	// fill, if set, is called instead of downloading Debian's packages. Its parameter root is the
-	// directory for the tree, and work is a directory for temporary files.
-	fill func(ctx context.Context, work, root string) (manifest, error)
+	// Only selects the files to unpack by their paths. If it is nil, all files are unpacked.
+	Only func(name string) bool
+	// fill, if set, is called instead of downloading Packages with apt.
+	fill func(ctx context.Context, w workspace) (manifest, error)
+}
+
+// workspace holds the directories of one download.
+type workspace struct {
+	dir   string       // for temporary files
+	root  string       // for the tree
+	store debian.Store // is kept after a failure, so that the next download resumes
 }
 
 // errOtherTree is returned if a downloaded installation is intact, but does not have the wanted
@@ -42,7 +48,7 @@ var errOtherTree = errors.New("the tree has other contents")
 
 var engineTree = Tree{
 	Name:     "engine",
-	Packages: []string{"mysql-server-core", "mysql-client-core"},
+	Packages: debian.MySQL,
 	Drop: []string{
 		"usr/share/man", "usr/share/locale", "usr/share/lintian", "usr/share/gdb",
 		"usr/share/perl*", "usr/share/gcc", "usr/lib/*/perl*", "etc/perl",
@@ -61,8 +67,10 @@ const lockPoll = 200 * time.Millisecond
 // FetchDebian returns the MySQL installation made from Debian's packages, and downloads it if
 // necessary.
 func FetchDebian(ctx context.Context, o Options) (Install, error) {
+	o.Series = cmp.Or(o.Series, DefaultSeries)
+	tree := o.engineFrom(func(ctx context.Context, s packageSources) (debian.List, error) { return s.fetch(ctx) })
 	var in Install
-	_, err := FetchTree(ctx, o, engineTree, func(root string) (err error) {
+	_, err := FetchTree(ctx, o, tree, func(root string) (err error) {
 		if in, err = o.open(ctx, root); err == nil && !in.Private() {
 			return errOtherTree
 		}
@@ -107,18 +115,32 @@ func FetchTree(ctx context.Context, o Options, t Tree, check func(root string) e
 
 // build downloads and unpacks an installation in a temporary directory, and then renames it to its
 // final path in the cache directory. The caller holds the file lock NAME.lock, where NAME is
-// t.name.
+// t.Name.
 func (t Tree) build(ctx context.Context, o Options, cache string, check func(root string) error) (string, error) {
-	work := filepath.Join(cache, ".tmp-"+t.Name)
-	if err := os.RemoveAll(work); err != nil { // remove the remains of an interrupted fetch
+	w := workspace{dir: filepath.Join(cache, ".tmp-"+t.Name)}
+	w.root = filepath.Join(w.dir, "root")
+	w.store = debian.Store{Dir: filepath.Join(cache, ".packages-"+t.Name), Printf: o.progress}
+	if err := os.RemoveAll(w.dir); err != nil { // remove the remains of an interrupted fetch
 		return "", fmt.Errorf("remove an unfinished fetch: %w", err)
 	}
-	root := filepath.Join(work, "root")
-	if err := os.MkdirAll(root, 0o755); err != nil {
+	defer os.RemoveAll(w.dir)    //nolint:errcheck // the next fetch removes any leftovers
+	defer os.Remove(w.store.Dir) // only if it is empty
+	final, err := t.buildIn(ctx, o, w, check)
+	switch {
+	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
+		return "", hint.Add(err, "free some space in "+cache+", and repeat the command")
+	case err != nil:
+		return "", err
+	}
+	return final, os.RemoveAll(w.store.Dir)
+}
+
+func (t Tree) buildIn(ctx context.Context, o Options, w workspace, check func(root string) error) (string, error) {
+	cache, root := filepath.Dir(w.dir), w.root
+	if err := cmp.Or(os.MkdirAll(root, 0o755), os.MkdirAll(w.store.Dir, 0o755)); err != nil {
 		return "", fmt.Errorf("create a working directory: %w", err)
 	}
-	defer os.RemoveAll(work) //nolint:errcheck // the next fetch removes any leftovers
-	m, err := t.populate(ctx, o, work, root)
+	m, err := t.populate(ctx, o, w)
 	if err != nil {
 		return "", err
 	}
@@ -166,27 +188,6 @@ func (m manifest) destination(cache, root string) (final string, exists bool, er
 	return m.root(cache), false, nil
 }
 
-func (t Tree) populate(ctx context.Context, o Options, work, root string) (manifest, error) {
-	if t.fill != nil {
-		return t.fill(ctx, work, root)
-	}
-	a, err := newApt(ctx, o, work)
-	if err != nil {
-		return manifest{}, err
-	}
-	debs, err := a.download(ctx, o, t)
-	if err != nil {
-		return manifest{}, err
-	}
-	m := t.manifest(debs)
-	if err := o.checkOffer(m); err != nil {
-		return m, err
-	}
-	m.Fetched = time.Now().UTC().Truncate(time.Second)
-	o.progress("unpacking %d packages", len(debs))
-	return m, t.unpack(ctx, root, debs)
-}
-
 // moveIntoPlace moves a completely downloaded installation to its final path, replacing any broken
 // installation there.
 func moveIntoPlace(root, final string) (string, error) {
@@ -201,77 +202,6 @@ func moveIntoPlace(root, final string) (string, error) {
 		return "", fmt.Errorf("move the tree into place: %w", err)
 	}
 	return final, nil
-}
-
-func (t Tree) unpack(ctx context.Context, root string, debs []string) error {
-	for _, deb := range debs {
-		cmd := t.extract(ctx, root, deb)
-		cmd.Dir = root // do not inherit the current directory, which this user may be unable to enter
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			return fmt.Errorf("unpack %s: %w: %s", filepath.Base(deb), err, FirstLine(out))
-		}
-		if err := os.Remove(deb); err != nil {
-			return fmt.Errorf("unpack %s: %w", filepath.Base(deb), err)
-		}
-	}
-	return t.trim(root)
-}
-
-// extract returns the command that unpacks one package.
-func (t Tree) extract(ctx context.Context, root, deb string) *exec.Cmd {
-	if t.Only == nil {
-		return exec.CommandContext(ctx, "dpkg-deb", "-x", deb, root)
-	}
-	script := `set -o pipefail; deb=$1 root=$2; shift 2; dpkg-deb --fsys-tarfile "$deb" | tar -x -C "$root" --wildcards "$@"`
-	return exec.CommandContext(ctx, "bash", append([]string{"-c", script, "bash", deb, root}, t.Only...)...)
-}
-
-// trim removes the unneeded files from a downloaded installation. It keeps the packages' copyright
-// files.
-func (t Tree) trim(root string) error {
-	var unneeded []string
-	for _, pattern := range append([]string{"usr/share/doc/*/[!c]*"}, t.Drop...) {
-		found, err := filepath.Glob(filepath.Join(root, pattern))
-		if err != nil {
-			return fmt.Errorf("trim tree: %w", err)
-		}
-		unneeded = append(unneeded, found...)
-	}
-	if t.keepBin != nil {
-		programs, _ := filepath.Glob(filepath.Join(root, "usr/bin/*")) // the pattern is well-formed
-		for _, p := range programs {
-			if !t.keepBin[filepath.Base(p)] {
-				unneeded = append(unneeded, p)
-			}
-		}
-	}
-	for _, path := range unneeded {
-		if err := os.RemoveAll(path); err != nil {
-			return fmt.Errorf("trim tree: %w", err)
-		}
-	}
-	return nil
-}
-
-// manifest returns the manifest of an installation that is made from the given .deb files. It takes
-// the version from the main package's file name, which is NAME_VERSION_ARCH.deb with ':' written as
-// %3a.
-func (t Tree) manifest(debs []string) manifest {
-	m := manifest{Name: t.Name, Version: "0", Suite: suite}
-	for _, deb := range debs {
-		base := strings.TrimSuffix(filepath.Base(deb), ".deb")
-		m.Packages = append(m.Packages, base)
-		if f := strings.Split(base, "_"); len(f) == 3 && f[0] == t.Packages[0] {
-			_, v, epoch := strings.Cut(f[1], "%3a")
-			if !epoch {
-				v = f[1]
-			}
-			m.Version = v
-		}
-	}
-	slices.Sort(m.Packages)
-	return m
 }
 
 // lock takes an exclusive lock on the file at path, and waits while another process holds it. The

@@ -2,7 +2,7 @@
 // directory without modifying the system.
 //
 // It searches an explicitly configured base directory, then PATH and the standard locations, then
-// earlier downloads in the user's cache directory. Downloads come from the system's Debian mirror,
+// earlier downloads in the user's cache directory. Downloads come from Debian's archive,
 // from conda-forge, or from a vendor's tarball. Package mysqld configures, starts and supervises the
 // server.
 //
@@ -55,6 +55,12 @@ type Options struct {
 	CacheDir string
 	// PrivateOnly, if true, makes the search ignore programs on PATH and in the standard locations.
 	PrivateOnly bool
+	// Arch, such as "arm64", makes EnsureDownload and UpdateDownload get MySQL for Linux machines of that
+	// architecture. If it is empty, the installation is for this machine.
+	Arch string
+	// Alternative tells the user how the running command works without a download. By default, errors
+	// suggest EnvBasedir.
+	Alternative string
 	// Progress receives one short line for each step of a fetch. It may be nil.
 	Progress func(line string)
 }
@@ -65,15 +71,20 @@ func (o Options) progress(format string, args ...any) {
 	}
 }
 
+// cacheDir keeps the downloads for other machines in a subdirectory, where no node finds them.
 func (o Options) cacheDir() (string, error) {
+	sub := ""
+	if o.isForeign() {
+		sub = "linux-" + o.Arch
+	}
 	if o.CacheDir != "" {
-		return filepath.Abs(o.CacheDir)
+		return filepath.Abs(filepath.Join(o.CacheDir, sub))
 	}
 	dir, err := os.UserCacheDir()
 	if err != nil {
 		return "", fmt.Errorf("find the user's cache directory: %w (hint: set HOME or XDG_CACHE_HOME)", err)
 	}
-	return filepath.Join(dir, "phxsql"), nil
+	return filepath.Join(dir, "phxsql", sub), nil
 }
 
 // Install is a usable MySQL installation: a server and the client programs of the same version.
@@ -203,7 +214,7 @@ func (o Options) candidates() ([]string, error) {
 func Ensure(ctx context.Context, o Options) (Install, error) {
 	in, err := Find(ctx, o)
 	if errors.Is(err, ErrNotFound) {
-		in, failed := download(ctx, o, thisSystem())
+		in, failed := download(ctx, o)
 		if failed != nil {
 			return Install{}, errors.Join(err, failed)
 		}
@@ -242,8 +253,12 @@ func installed() []string {
 
 // open returns the MySQL installation at path. It refuses an installation that a node cannot use,
 // or whose release series differs from o.Series.
-func (o Options) open(ctx context.Context, path string) (Install, error) {
-	in, err := inspect(ctx, path)
+func (o Options) open(ctx context.Context, path string) (in Install, err error) {
+	if o.isForeign() {
+		in, err = inspectForeign(path)
+	} else {
+		in, err = inspect(ctx, path)
+	}
 	if err != nil {
 		return Install{}, err
 	}

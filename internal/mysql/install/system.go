@@ -36,26 +36,15 @@ func (s system) like(ids ...string) bool {
 	return slices.ContainsFunc(strings.Fields(s["ID"]+" "+s["ID_LIKE"]), func(id string) bool { return slices.Contains(ids, id) })
 }
 
-// debianCodename returns the release name of Debian itself, and "" for any other distribution.
-func (s system) debianCodename() string {
-	if s["ID"] != "debian" {
-		return ""
-	}
-	return s["VERSION_CODENAME"]
-}
-
 const (
 	micromambaURL    = "https://github.com/mamba-org/micromamba-releases/releases/download/2.9.0-0/micromamba-linux-64.tar.bz2"
 	micromambaSHA256 = "8761c382127e6363bd9e0a2451aa3ef90d071a79133f736e2f759a3bf13040dd"
-
-	tarballHint = "use --tarball FILE, with a file that 'phxsql engine pack' has written on a machine with this MySQL, " +
-		"or with a \"Linux - Generic\" tarball from https://dev.mysql.com/downloads/mysql/"
 )
 
 // micromambaHint gives the commands that install micromamba.
-func (s system) micromambaHint(arch string) string {
+func (s system) micromambaHint(arch, alternative string) string {
 	if arch != "amd64" {
-		return "install micromamba and repeat the command, or " + tarballHint
+		return "install micromamba and repeat the command, or " + alternative
 	}
 	var commands []string
 	switch {
@@ -68,7 +57,7 @@ func (s system) micromambaHint(arch string) string {
 		"curl -fLo micromamba.tar.bz2 "+micromambaURL,
 		"echo '"+micromambaSHA256+"  micromamba.tar.bz2' | sha256sum -c &&",
 		"  sudo tar -xjf micromamba.tar.bz2 -C /usr/local bin/micromamba")
-	return fmt.Sprintf("run these commands, then repeat this one:\n  %s\nAlternatively, %s", strings.Join(commands, "\n  "), tarballHint)
+	return fmt.Sprintf("run these commands, then repeat this one:\n  %s\nAlternatively, %s", strings.Join(commands, "\n  "), alternative)
 }
 
 // hasLibrary reports whether a library is in the dynamic loader's default directories or in its cache.

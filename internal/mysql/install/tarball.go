@@ -8,10 +8,10 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/install/unpack"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -41,7 +41,7 @@ func OpenTarball(ctx context.Context, location, sum string) (io.ReadCloser, erro
 		return f, nil
 	}
 	if sum == "" {
-		return nil, hint.Add(errors.New("download tarball: no checksum is specified"), "add --sha256 with the tarball's SHA-256 checksum")
+		return nil, hint.Add(errors.New("download tarball: no checksum is specified"), "add --sha256 with the output of sha256sum for a copy whose signature you have verified")
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, location, nil)
 	if err != nil {
@@ -63,8 +63,8 @@ func OpenTarball(ctx context.Context, location, sum string) (io.ReadCloser, erro
 // to that series.
 func FetchTarball(ctx context.Context, o Options, from Tarball) (Install, error) {
 	var m manifest
-	t := Tree{Name: engineTree.Name, fill: func(ctx context.Context, work, root string) (manifest, error) {
-		file := filepath.Join(work, "archive")
+	t := Tree{Name: engineTree.Name, fill: func(ctx context.Context, w workspace) (manifest, error) {
+		file := filepath.Join(w.dir, "archive")
 		contents, err := from.save(ctx, file)
 		if err != nil {
 			return m, err
@@ -74,15 +74,13 @@ func FetchTarball(ctx context.Context, o Options, from Tarball) (Install, error)
 		} else {
 			o.progress("unpacking the tarball; its SHA-256 checksum is correct")
 		}
-		tar := exec.CommandContext(ctx, "tar", "-x", "-f", file, "-C", root, "--strip-components=1", "--no-same-owner", "--no-same-permissions")
-		tar.Dir = work
-		if out, err := tar.CombinedOutput(); err != nil {
-			return m, fmt.Errorf("unpack tarball: %w: %s", err, lastLines(string(out), 3))
+		if err := unpackTarball(ctx, file, w); err != nil {
+			return m, fmt.Errorf("unpack tarball: %w", err)
 		}
-		in, err := o.open(ctx, root)
+		in, err := o.open(ctx, w.root)
 		m = manifest{Name: engineTree.Name, Version: in.Version.Release() + "-" + contents.Digest[:12], Suite: tarballSuite}
 		m.Packages = []string{"sha256:" + contents.SHA256}
-		if packed, _ := readManifest(root); packed.release() == m.release() {
+		if packed, _ := readManifest(w.root); packed.release() == m.release() {
 			m.Packages, m.Fetched = packed.Packages, packed.Fetched
 		}
 		return m, err
@@ -98,6 +96,19 @@ func FetchTarball(ctx context.Context, o Options, from Tarball) (Install, error)
 	return in, err
 }
 
+func unpackTarball(ctx context.Context, path string, w workspace) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	root, err := os.OpenRoot(w.root)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unpack.Target{Root: root}.Tar(ctx, file), root.Close())
+}
+
 // CheckPreferred returns an error if a node would use another installation of the series than in.
 func CheckPreferred(ctx context.Context, o Options, in Install) error {
 	o.Series = ""
@@ -108,7 +119,7 @@ func CheckPreferred(ctx context.Context, o Options, in Install) error {
 	return hint.Add(cmp.Or(err, fmt.Errorf("a node on this machine uses %s instead", used)), "to use the tarball, set engine.basedir to "+in.Basedir)
 }
 
-// save copies the tarball to a file, and verifies that this machine can unpack it.
+// save copies the tarball to a file, and verifies that this machine can use it.
 func (t Tarball) save(ctx context.Context, path string) (Contents, error) {
 	f, err := os.Create(path)
 	if err != nil {
@@ -123,7 +134,7 @@ func (t Tarball) save(ctx context.Context, path string) (Contents, error) {
 		return Contents{}, fmt.Errorf("save tarball: it is larger than %d GiB", maxTarball>>30)
 	}
 	contents, err := InspectTarball(ctx, Tarball{io.NewSectionReader(f, 0, n), t.SHA256})
-	return contents, cmp.Or(err, contents.checkUnpacking())
+	return contents, cmp.Or(err, contents.checkArch())
 }
 
 func (t Tarball) verify(sum string) error {

@@ -43,7 +43,7 @@ type manifest struct {
 	Version  string   `json:"version"`  // the main package's version
 	Suite    string   `json:"suite"`    // the Debian suite or other source of the tree
 	Packages []string `json:"packages"` // file names of everything unpacked
-	// Fetched is when Debian's packages were downloaded, on whichever machine.
+	// Fetched is when Debian's packages were current: the date of the pinned list, or of a download of apt's build.
 	Fetched time.Time `json:"fetched,omitzero"`
 	// Serial orders the trees of one release on this machine. The highest was installed last.
 	Serial int `json:"serial,omitempty"`
@@ -55,15 +55,14 @@ func (m manifest) release() string { return releasePattern.FindString(m.Version)
 
 // platform holds the names that Debian and conda use for one CPU architecture.
 type platform struct {
-	debian string // dpkg's name for the architecture
 	triple string // library directory
 	loader string // file name of the dynamic loader
 	conda  string // conda's name for the platform
 }
 
 var platforms = map[string]platform{
-	"amd64": {"amd64", "x86_64-linux-gnu", "ld-linux-x86-64.so.2", "linux-64"},
-	"arm64": {"arm64", "aarch64-linux-gnu", "ld-linux-aarch64.so.1", "linux-aarch64"},
+	"amd64": {"x86_64-linux-gnu", "ld-linux-x86-64.so.2", "linux-64"},
+	"arm64": {"aarch64-linux-gnu", "ld-linux-aarch64.so.1", "linux-aarch64"},
 }
 
 // LoaderOf returns the path of the dynamic loader in the downloaded installation at root, or "" if

@@ -21,30 +21,6 @@ func TestCompareReleasesUsesNaturalOrder(t *testing.T) {
 	}
 }
 
-func TestAnyChangedPackageIsAnUpdate(t *testing.T) {
-	offer := func(mysql, ssl string) manifest {
-		m, err := parseOffer("Reading package lists...\n'https://mirror.example/a_1_amd64.deb' mysql-server-core_1%3a" + mysql + "_amd64.deb 20 SHA256:ab\n" +
-			"'https://mirror.example/b_1_amd64.deb' libssl3_" + ssl + "_amd64.deb 20 SHA256:ab\n")
-		if err != nil || m.Version != mysql || len(m.Packages) != 2 {
-			t.Fatalf("%+v, %v", m, err)
-		}
-		return m
-	}
-	for versions, want := range map[[2]string]bool{
-		{"9.7.4-2", "3.6.5"}: false, {"9.7.4-2", "3.6.6"}: true, {"9.7.5-1", "3.6.5"}: true, {"9.7.3-1", "3.6.6"}: false,
-	} {
-		if offer(versions[0], versions[1]).updates(offer("9.7.4-2", "3.6.5")) != want {
-			t.Errorf("%v: want %v", versions, want)
-		}
-	}
-	if err := (Options{Series: "9.7"}).checkOffer(offer("26.7.0-1", "3.6.5")); !strings.Contains(hint.Of(err), "engine pack") {
-		t.Errorf("another series: %v", err)
-	}
-	if m, err := parseOffer("E: nothing"); err == nil {
-		t.Errorf("%+v is read from an error", m)
-	}
-}
-
 // Update does not replace a MySQL installation that it did not download. The error explains how to
 // update that installation.
 func TestUpdateRejectsSystemInstalledMySQL(t *testing.T) {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 // policies counts the threads of a process by scheduling policy and nice value.
@@ -35,6 +37,7 @@ func TestBatchSchedulingPolicyAppliesToAllThreads(t *testing.T) {
 		_, _ = os.Stdin.Read(make([]byte, 1))
 		return
 	}
+	testenv.NeedsPrograms(t, "chrt")
 	for option, want := range map[string][2]int{"--other": {unix.SCHED_BATCH, unix.SCHED_NORMAL}, "--batch": {unix.SCHED_BATCH, unix.SCHED_BATCH}} {
 		child := exec.CommandContext(t.Context(), "nice", "-n", "39", "chrt", option, "0", os.Args[0], "-test.run", "^"+t.Name()+"$")
 		child.Env = append(os.Environ(), "PHXSQL_TEST_POLICY_CHILD=1")

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/harness/testtools"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -126,6 +128,9 @@ func dumpAndReload(t *testing.T, ctx context.Context, c *drill.Cluster) {
 
 func sysbench(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	tool, err := testtools.FetchTool(ctx, "sysbench")
+	if errors.Is(err, install.ErrNoApt) {
+		t.Skipf("sysbench is not installed: %v", err)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -34,7 +34,7 @@ var machineTypes = map[elf.Machine]string{elf.EM_X86_64: "Linux x86_64", elf.EM_
 func (o *Options) readProgram() (program []byte, machineType string, err error) {
 	if o.Program == "" && runtime.GOOS != "linux" {
 		return nil, "", hint.Usage("this program does not run on Linux, so it cannot be copied to the hosts",
-			"give the file phxsql from the Linux tar package of this version with --program; a new cluster also needs --tarball or --engine")
+			"give the file phxsql from the Linux tar package of this version with --program")
 	}
 	program, err = os.ReadFile(cmp.Or(o.Program, "/proc/self/exe"))
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"io"
 	"maps"
 	"os"
-	"runtime"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
@@ -62,7 +61,7 @@ func (r *run) findSource(ctx context.Context, series string) error {
 }
 
 func packed(build install.Build, name string, pack func(io.Writer) error) engineSource {
-	return engineSource{Contents: install.Contents{Build: build, Tools: []string{"tar", "gzip"}}, name: name, pack: pack}
+	return engineSource{Contents: install.Contents{Build: build}, name: name, pack: pack}
 }
 
 func (m *machine) packEngine(ctx context.Context, root string, w io.Writer) error {
@@ -83,15 +82,20 @@ func (m *machine) buildOf(series string) (root string) {
 	return root
 }
 
+// architectures maps the output of uname to the architecture of a download.
+var architectures = map[string]string{"Linux x86_64": "amd64", "Linux aarch64": "arm64"}
+
 func (r *run) download(ctx context.Context, series string) error {
-	if own := map[string]string{"amd64": "Linux x86_64", "arm64": "Linux aarch64"}[runtime.GOARCH]; runtime.GOOS != "linux" || own != r.machineType {
-		return hint.Add(errors.New("this machine cannot download MySQL for "+r.machineType), "use --tarball or --engine")
-	}
 	get := install.EnsureDownload
 	if r.UpdateMySQL {
 		get = install.UpdateDownload
 	}
-	in, err := get(ctx, install.Options{Series: series, Progress: func(line string) { r.printf("  %s", line) }})
+	in, err := get(ctx, install.Options{
+		Series:      series,
+		Arch:        architectures[r.machineType],
+		Alternative: install.TarballHint,
+		Progress:    func(line string) { r.printf("  %s", line) },
+	})
 	if err != nil {
 		return hint.Add(err, cmp.Or(hint.Of(err), "or give a binary tarball with --tarball"))
 	}

@@ -1,15 +1,19 @@
 package scratch
 
 import (
+	"path/filepath"
+	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/mysql/defects"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/mysql/install/debian"
 )
 
-// Each series has exactly the defects that the table lists, and each setting avoids its defect. The
-// verdict "fixed" on a new release means that the entry needs Defect.Fixed.
+// Each series has exactly the defects that the table lists, and each setting avoids its defect. Only a
+// build that this release does not name may have fixed one. Once it is pinned, the entry needs Defect.Fixed.
 func TestProbesAgreeWithTable(t *testing.T) {
 	for name, engine := range map[string]func(testing.TB) install.Install{
 		"default": mysqltest.Engine,
@@ -27,12 +31,21 @@ func TestProbesAgreeWithTable(t *testing.T) {
 				t.Fatal(results, err)
 			}
 			for _, r := range results {
-				if want := predicted(r.Defect, in.Version.Release()); r.Verdict != want {
+				switch want := predicted(r.Defect, in.Version.Release()); {
+				case r.Verdict == Fixed && !isPinned(in):
+					t.Logf("%s is fixed in %v", r.Name, in.Version)
+				case r.Verdict != want:
 					t.Errorf("%s is %s on %v, want %s; it answers %q", r.Name, r.Verdict, in.Version, want, r.Answer)
 				}
 			}
 		})
 	}
+}
+
+func isPinned(in install.Install) bool {
+	list, _ := debian.Pinned(runtime.GOARCH) // other architectures have no pinned build
+	names := []string{"engine-" + list.Version(debian.MySQL[0]), "engine-" + install.Pinned(in.Version.Series()) + "-conda"}
+	return slices.Contains(names, filepath.Base(install.TreeOf(in.Basedir)))
 }
 
 func predicted(d defects.Defect, release string) Verdict {

@@ -1,4 +1,4 @@
-package install
+package debian
 
 import (
 	"testing"
@@ -99,19 +99,6 @@ func TestPickMirrorSelectsMainArchive(t *testing.T) {
 	want := "deb [arch=amd64 signed-by=/k.gpg] http://a.example/debian unstable main\n"
 	if got := s.line("unstable", "amd64", "/k.gpg"); got != want {
 		t.Errorf("line %q, want %q", got, want)
-	}
-}
-
-func TestCodenameIsReturnedOnlyForDebian(t *testing.T) {
-	for text, want := range map[string]string{
-		"ID=debian\nVERSION_CODENAME=bookworm\n":              "bookworm",
-		"ID=\"debian\"\nVERSION_CODENAME='trixie'\n":          "trixie",
-		"ID=ubuntu\nID_LIKE=debian\nVERSION_CODENAME=noble\n": "",
-		"": "",
-	} {
-		if got := parseSystem(text).debianCodename(); got != want {
-			t.Errorf("%q: %q, want %q", text, got, want)
-		}
 	}
 }
 

@@ -1,4 +1,4 @@
-package install
+package debian
 
 import (
 	"errors"
@@ -18,8 +18,7 @@ type source struct {
 }
 
 // errNoMirror is returned if the system's apt sources list no Debian archive.
-var errNoMirror = errors.New("find a Debian mirror in the system's apt sources: there is none (hint: " +
-	"install MySQL or Percona Server >= 8.4 from your system's packages, or specify an installation with " + EnvBasedir + ")")
+var errNoMirror = errors.New("find a Debian mirror in the system's apt sources: there is none")
 
 // parseList reads the one-line format of sources.list(5):
 //
