@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -43,4 +44,13 @@ func (p *Peers) Require(c Capability) error {
 		return api.Refused("old_release", "these members are down, and may run "+lacks+strings.Join(down, ", "), "start or remove them first")
 	}
 	return nil
+}
+
+// ExplainOldRelease returns the error old_release if a call has failed because the member's release lacks the
+// method. It returns any other error unchanged.
+func ExplainOldRelease(err error) error {
+	if transport.IsUnknownMethod(err) {
+		return api.Refused("old_release", "a member runs a release that does not support this command: "+err.Error(), "upgrade PhxSQL on it first").Because(err)
+	}
+	return err
 }

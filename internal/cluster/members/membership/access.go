@@ -4,14 +4,12 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/subtle"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -44,21 +42,10 @@ func (t *TokenService) createAccess(ctx context.Context, req api.TokenRequest) (
 	err := callAddAccess.CallLeader(ctx, t.o.Peers,
 		addTokenRequest{Hash: hashToken(secret), Role: req.Role, Name: req.Name, Lifetime: req.Lifetime, By: req.By}, &r)
 	if err != nil {
-		return api.TokenResult{}, explainOldLeader(err)
+		return api.TokenResult{}, peers.ExplainOldRelease(err)
 	}
 	token := identity.Access{Secret: secret, Authority: t.o.Secret.AuthorityKey()}
 	return api.TokenResult{ID: tokenID(r.Hash), Token: token.String(), Role: r.Role, Access: api.AccessName(r.Role), Name: r.Name, Expires: r.Expires}, nil
-}
-
-// explainOldLeader adds an upgrade hint to the error if the leader runs a release that does not
-// support admin API tokens.
-func explainOldLeader(err error) error {
-	var answered *transport.CallError
-	if !errors.As(err, &answered) {
-		return err
-	}
-	return api.Refused("old_release", fmt.Sprintf("the leader, member %d, rejected the request: %s", answered.Peer, answered.Text),
-		"members of older releases do not support admin API tokens: upgrade it first").Because(err)
 }
 
 func (t *TokenService) onAddAccess(ctx context.Context, _ paxos.NodeID, req addTokenRequest) (tokenRecord, error) {

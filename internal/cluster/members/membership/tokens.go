@@ -109,7 +109,7 @@ func (t *TokenService) RevokeToken(ctx context.Context, req api.RevokeRequest) (
 	s, _ := t.o.Settings()
 	if AccessKey.Key(req.ID).IsSet(s) {
 		err := callRevokeAccess.CallLeader(ctx, t.o.Peers, req, &res)
-		return res, explainOldLeader(err)
+		return res, peers.ExplainOldRelease(err)
 	}
 	return res, callRevokeToken.CallLeader(ctx, t.o.Peers, req, &res)
 }

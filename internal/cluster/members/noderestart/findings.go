@@ -9,7 +9,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/defects"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
@@ -22,7 +21,7 @@ import (
 func (r *Restarter) CheckEngine(ctx context.Context, q api.EngineQuery) (api.EngineReport, error) {
 	var report api.EngineReport
 	if err := callFindings.AskMaster(ctx, r.o.Peers, q, &report); err != nil {
-		return report, explainOldRelease(err)
+		return report, peers.ExplainOldRelease(err)
 	}
 	if !install.NewerSeries(report.Release, report.Running) {
 		return report, nil
@@ -39,7 +38,7 @@ func (r *Restarter) CheckEngine(ctx context.Context, q api.EngineQuery) (api.Eng
 	}
 	for _, reply := range callTryOptions.CallEach(ctx, r.o.Peers, peers.IDs(r.o.Group.Leader().Members.List), q) {
 		if reply.Err != nil {
-			return report, fmt.Errorf("check the options of member %d: %w", reply.Node, explainOldRelease(reply.Err))
+			return report, fmt.Errorf("check the options of member %d: %w", reply.Node, peers.ExplainOldRelease(reply.Err))
 		}
 		if reply.Value != "" {
 			options.Affected = append(options.Affected, fmt.Sprintf("member %d: %s", reply.Node, reply.Value))
@@ -49,13 +48,6 @@ func (r *Restarter) CheckEngine(ctx context.Context, q api.EngineQuery) (api.Eng
 		report.Findings = append(report.Findings, options)
 	}
 	return report, nil
-}
-
-func explainOldRelease(err error) error {
-	if transport.IsUnknownMethod(err) {
-		return api.Refused("old_release", "a member runs a PhxSQL release that cannot check MySQL: "+err.Error(), "upgrade PhxSQL on all members first")
-	}
-	return err
 }
 
 func (r *Restarter) onFindings(ctx context.Context, _ paxos.NodeID, q api.EngineQuery) (api.EngineReport, error) {

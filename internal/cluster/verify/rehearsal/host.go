@@ -83,7 +83,7 @@ func (h *Host) Run(ctx context.Context) {
 // Start chooses a host and starts a rehearsal there. It can be called on any member.
 func (h *Host) Start(ctx context.Context, req api.RehearsalRequest) (res api.RehearsalStarted, err error) {
 	if h.o.Import.Active() {
-		return res, explainOldRelease(callStart.CallLeader(ctx, h.o.Peers, req, &res))
+		return res, peers.ExplainOldRelease(callStart.CallLeader(ctx, h.o.Peers, req, &res))
 	}
 	st, err := h.o.Status(ctx)
 	if err != nil {
@@ -95,7 +95,7 @@ func (h *Host) Start(ctx context.Context, req api.RehearsalRequest) (res api.Reh
 		return res, err
 	}
 	err = askInTurn(hosts, func(id paxos.NodeID) error { return callStart.Call(ctx, h.o.Peers, id, req, &res) })
-	return res, explainOldRelease(err)
+	return res, peers.ExplainOldRelease(err)
 }
 
 // askInTurn asks each host until one accepts, because another may have the space, the memory or the installation.
@@ -154,13 +154,6 @@ func drawback(m api.MemberStatus, failed paxos.NodeID) int {
 		return 1
 	}
 	return 0
-}
-
-func explainOldRelease(err error) error {
-	if transport.IsUnknownMethod(err) {
-		return api.Refused("old_release", "the host runs a release that does not support rehearsals", "upgrade PhxSQL on that member first")
-	}
-	return err
 }
 
 func (h *Host) onStart(ctx context.Context, _ paxos.NodeID, req api.RehearsalRequest) (api.RehearsalStarted, error) {
