@@ -25,7 +25,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 	return peers.Announcement{
 		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized() || a.withdrawn(), Unverified: s.Unverified, Repairing: s.Repairing(),
 		Near: s.Lag <= peers.NearLag, CatchingUp: a.arriving(s), Counted: s.Counted, SwitchingOver: switchesOver(&s.View),
-		Draining: s.View.Gate == decide.GateDraining, Stopping: a.departure.Stopping(),
+		Draining: s.View.Gate == decide.GateDraining, WillLeave: a.departure.Stopping() || a.planned.MakesWay(),
 		ReadsClosed: !s.View.Reads || a.withdrawn() || a.proxy.AvoidsLocalReads(),
 		Readers:     a.readers.kept.Known(), TerminatesTLS: a.frontend.ports != nil, SplitPort: a.listeners.splitPort(),
 		Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(), Memory: a.settings.Memory(),

@@ -99,6 +99,7 @@ func TestSmallAndDegradedClusters(t *testing.T) {
 		{"up maintenance witness witness witness", Change{Absent: 1}, "no_target"},
 		{"maintenance up witness witness witness", Change{Absent: 2}, "no_voter"},
 		{"up maintenance maintenance up down", Change{Absent: 2}, majority},
+		{"up maintenance maintenance up down", Change{Roles: Roles{2: 0}}, majority},
 		// These can be the remedy.
 		{"rebuilding rebuilding rebuilding", Change{Absent: 2}, "ok"},
 		{"up maintenance down", Change{Roles: Roles{3: 0}}, "ok"},

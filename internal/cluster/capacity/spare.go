@@ -29,7 +29,8 @@ type Change struct {
 // the running voters remain a quorum, because it can be the remedy.
 func CanSpare(c Cluster, change Change) error {
 	before, after := c.count(Change{}), c.count(change)
-	losesQuorum := after.margin() <= 0 && (after.lacksVoter || after.margin() < before.margin() || 2*after.running <= after.voters)
+	worsens := after.lacksVoter || after.margin() < before.margin() || after.running < before.running
+	losesQuorum := after.margin() <= 0 && (worsens || 2*after.running <= after.voters)
 	switch {
 	case change.Absent == 0 && change.Roles == nil:
 		return nil

@@ -54,8 +54,9 @@ type Announcement struct {
 	ReadsClosed bool `json:"reads_closed,omitempty"`
 	// SwitchingOver is set while the sender leads and carries out a planned switchover. Older releases omit it.
 	SwitchingOver bool `json:"switching_over,omitempty"`
-	// Stopping is set as soon as the sender knows that it will stop or restart. Releases before 1.3 omit it.
-	Stopping bool `json:"stopping,omitempty"`
+	// WillLeave is set as soon as the sender knows that it will stop, restart or lose its vote. Releases before 1.3
+	// omit it.
+	WillLeave bool `json:"will_leave,omitempty"`
 	// ElectableIn is the time until the sender takes part in elections again after a restart. Older
 	// releases omit it.
 	ElectableIn *time.Duration `json:"barred_ns,omitempty"`

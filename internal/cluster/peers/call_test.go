@@ -42,7 +42,7 @@ func TestRequestsToDisconnectedNodesTimeOutEarly(t *testing.T) {
 			p := New(Options{Self: 1, Transport: silent{connected: c.connected},
 				Known: func() []paxos.Member { return []paxos.Member{{ID: 1}, {ID: 2}, {ID: 3}} }})
 			began := time.Now()
-			if got, failed := callPing.AskOthers(t.Context(), p, pingRequest{}); len(got) != 0 || len(failed) != 2 || time.Since(began) != c.want {
+			if got, failed := callPing.AskOthers(t.Context(), p, ping{}); len(got) != 0 || len(failed) != 2 || time.Since(began) != c.want {
 				t.Errorf("%d answers and %d errors after %v, want 2 errors after %v", len(got), len(failed), time.Since(began), c.want)
 			}
 		})

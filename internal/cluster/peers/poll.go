@@ -13,35 +13,34 @@ import (
 const pingTimeout = 2 * time.Second
 
 // callPing is the liveness check. Releases before 1.3 ignore the request, and send an empty response.
-var callPing = Declare[pingRequest, pingResponse]("ping")
+var callPing = Declare[ping, ping]("ping")
 
-type pingRequest struct {
-	Announce bool `json:"announce,omitempty"`
-}
-
-type pingResponse struct {
+// ping is a request or a response. A node answers an announcement with its own.
+type ping struct {
 	Announcement *Announcement `json:"announcement,omitempty"`
 }
 
-func (p *Peers) onPing(_ context.Context, _ paxos.NodeID, req pingRequest) (res pingResponse, _ error) {
-	if req.Announce {
-		res.Announcement = p.NextAnnouncement()
+func (p *Peers) onPing(_ context.Context, from paxos.NodeID, req ping) (ping, error) {
+	if req.Announcement == nil || from == p.o.Self {
+		return req, nil
 	}
-	return res, nil
+	p.Receive(from, req.Announcement)
+	return ping{p.NextAnnouncement()}, nil
 }
 
 // Ping checks that a node responds.
 func (p *Peers) Ping(ctx context.Context, id paxos.NodeID) error {
-	return callPing.Call(ctx, p, id, pingRequest{}, nil)
+	return callPing.Call(ctx, p, id, ping{}, nil)
 }
 
-// Poll asks members for their current states, and stores their responses as announcements. A recent announcement is
-// not enough for a planned operation, because its sender may have failed or begun to leave since.
+// Poll exchanges announcements with members, and returns their current states. A recent announcement is not enough
+// for a planned operation, because its sender may have failed or begun to leave since. A former master also learns
+// from the exchange that its switchover has succeeded, before the role moves again.
 func (p *Peers) Poll(ctx context.Context, list []paxos.Member) []capacity.Member {
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	states := make([]capacity.Member, len(list))
-	for i, r := range callPing.CallEach(ctx, p, IDs(list), pingRequest{Announce: true}) {
+	for i, r := range callPing.CallEach(ctx, p, IDs(list), ping{p.NextAnnouncement()}) {
 		a, alive := r.Value.Announcement, r.Err == nil
 		if r.Node != p.o.Self || a == nil {
 			p.Receive(r.Node, a)
@@ -54,7 +53,7 @@ func (p *Peers) Poll(ctx context.Context, list []paxos.Member) []capacity.Member
 }
 
 // Leaving reports whether the sender is stopping, restarting or in maintenance.
-func (a *Announcement) Leaving() bool { return a.Stopping || a.Member.Leaving() }
+func (a *Announcement) Leaving() bool { return a.WillLeave || a.Member.Leaving() }
 
 // Capacity returns the state of the member that has sent the announcement.
 func (a *Announcement) Capacity(m paxos.Member, alive bool) capacity.Member {

@@ -317,10 +317,13 @@ func (p *plan) replicate() {
 	}
 }
 
-// stop plans the shutdown of the server. By this point, the node has already tried to transfer
-// leadership.
+// stop plans the shutdown of the server. A master has already tried a switchover. If that has failed, or the
+// node has been elected since, it transfers leadership now, so that the others need not wait for its lease.
 func (p *plan) stop() {
 	v := p.v
+	if to := v.best(); to != 0 && v.Lead.Self && v.Lead.HandingOver == 0 && !v.Engine.Dirty {
+		p.do(HandOver{To: to, Reason: "this node is stopping"})
+	}
 	if v.Engine.State == EngineStarting {
 		p.kill("this node is stopping")
 		return

@@ -237,7 +237,7 @@ func (v *View) switchOutcome() (bool, Problem) {
 		return false, Problem{} // the transfer is in progress
 	case s.TooFarBehind && v.Gate == GateOpen:
 		return true, targetBehind
-	case v.refuseTarget(t).Name != "":
+	case v.refuseTarget(t).Name != "", v.Epoch.Node == s.Target: // in the second case, the target has given the role back
 		return true, Problem{Name: "target_lost", Reason: "the target has become unable to lead", Hint: "see its problems in 'phxsql status'"}
 	case t.Declined:
 		return true, Problem{Name: "target_declined", Reason: "the target did not take leadership", Hint: "check its log, then retry"}

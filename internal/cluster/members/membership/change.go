@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/platform/problem"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -75,22 +76,19 @@ func (s *Service) transferLeadershipFrom(ctx context.Context, id paxos.NodeID, c
 	if s.o.Group.Leader().Leader != id {
 		return nil
 	}
-	if s.o.Peers.Master() == id && s.o.Peers.Reaches(id) {
-		if err := s.o.Planned.StepDown(ctx, id, change); err != nil {
-			return err
+	asked := false
+	_, err := retry.Within(ctx, changeTimeout, 10*time.Millisecond, func() (bool, error) {
+		leader := s.o.Group.Leader().Leader
+		if asked || leader != id || s.o.Peers.Master() != id || !s.o.Peers.Reaches(id) { // it may still be promoting its server
+			return leader != id && leader != 0, nil
 		}
+		asked = true
+		return false, s.o.Planned.StepDown(ctx, id, change)
+	})
+	if ctx.Err() != nil {
+		return api.Unavailable("still_leads", fmt.Sprintf("member %d is still the leader", id), "run 'phxsql switchover' first")
 	}
-	for {
-		changed := s.o.Group.Changed()
-		if ld := s.o.Group.Leader().Leader; ld != id && ld != 0 {
-			return nil
-		}
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return api.Unavailable("still_leads", fmt.Sprintf("member %d is still the leader", id), "run 'phxsql switchover' first")
-		}
-	}
+	return err
 }
 
 // onAdd runs on the leader, and adds a new, running node as a learner. The node then obtains the

@@ -26,6 +26,7 @@ type Loop interface {
 
 // Options connects a Coordinator to the other components.
 type Options struct {
+	Self     paxos.NodeID
 	Group    peers.Group
 	Peers    *peers.Peers
 	Loop     Loop
@@ -42,8 +43,9 @@ type Options struct {
 // Coordinator admits planned operations. It is safe for concurrent use.
 type Coordinator struct {
 	o         Options
-	busy      chan struct{} // full during an operation
-	switching atomic.Bool   // a switchover runs, or waits for its turn
+	busy      chan struct{}             // full during an operation
+	switching atomic.Bool               // a switchover runs, or waits for its turn
+	makesWay  atomic.Pointer[time.Time] // until when; see MakesWay
 }
 
 // New returns the Coordinator of a node, and registers its peer call.

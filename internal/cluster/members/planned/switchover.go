@@ -54,6 +54,19 @@ func (c *Coordinator) StepDown(ctx context.Context, master paxos.NodeID, change 
 	return callSwitchover.Call(ctx, c.o.Peers, master, switchoverRequest{For: change}, nil)
 }
 
+// makeWayTime is how long a change may take to reach the next leader after StepDown.
+const makeWayTime = 10 * time.Second
+
+// MakesWay reports whether this node has stepped down for a change that takes its vote. It counts as leaving until
+// then, so that the next leader admits nothing that would make the change unaffordable.
+func (c *Coordinator) MakesWay() bool {
+	if own, _ := c.o.Group.Leader().Members.Find(c.o.Self); !own.Votes() {
+		c.makesWay.Store(nil)
+	}
+	until := c.makesWay.Load()
+	return until != nil && time.Now().Before(*until)
+}
+
 // MoveTo hands the master role from this node to a member, or to the best one if that is 0.
 func (c *Coordinator) MoveTo(ctx context.Context, to paxos.NodeID) error {
 	_, err := c.onSwitchover(ctx, 0, switchoverRequest{To: to})
@@ -61,14 +74,19 @@ func (c *Coordinator) MoveTo(ctx context.Context, to paxos.NodeID) error {
 }
 
 // HandOver makes another member the master because this node leaves, and waits until this node routes its clients
-// there. A node that is stopping needs no admission, because it stops in any case.
+// there. A node that is stopping waits for its turn only for a while, because it stops in any case.
 func (c *Coordinator) HandOver(ctx context.Context, stopping bool) (err error) {
 	if stopping {
+		select {
+		case c.busy <- struct{}{}:
+			defer func() { <-c.busy }()
+		case <-time.After(c.o.Settings().Switchover.Limit.D()):
+		}
 		err = c.switchOver(ctx, control.SwitchRequest{Shutdown: true})
 	} else {
 		err = c.MoveTo(ctx, 0)
 	}
-	if err != nil {
+	if err != nil && c.o.Loop.Last().View.Lead.Self { // otherwise the role has moved in another way
 		return err
 	}
 	_, err = retry.Within(ctx, time.Second, 5*time.Millisecond, func() (bool, error) {
@@ -126,13 +144,21 @@ func (c *Coordinator) attempt(ctx context.Context, req switchoverRequest, unveri
 	}
 	defer c.switching.Store(false)
 	return c.Admit(ctx, req.For, func() error {
-		return c.switchOver(ctx, control.SwitchRequest{To: req.To, Excluded: append(c.unreachable(ctx), unverified...)})
+		if req.For.Roles != nil {
+			c.makesWay.Store(new(time.Now().Add(c.o.Settings().Switchover.Limit.D() + makeWayTime)))
+		}
+		err := c.switchOver(ctx, control.SwitchRequest{To: req.To, Excluded: unverified})
+		if err != nil {
+			c.makesWay.Store(nil)
+		}
+		return err
 	})
 }
 
 func (c *Coordinator) switchOver(ctx context.Context, req control.SwitchRequest) error {
 	limits := c.o.Settings().Switchover
 	req.Limit, req.Drain = limits.Limit.D(), limits.Drain.D()
+	req.Excluded = append(req.Excluded, c.unreachable(ctx)...)
 	return c.o.Loop.Switchover(ctx, req)
 }
 
