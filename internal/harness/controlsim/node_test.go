@@ -1,0 +1,246 @@
+package controlsim
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/admin/events"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/placement"
+	"github.com/phxsql/phxsql/internal/cluster/members/departure"
+	"github.com/phxsql/phxsql/internal/cluster/members/membership"
+	"github.com/phxsql/phxsql/internal/cluster/members/noderestart"
+	"github.com/phxsql/phxsql/internal/cluster/members/planned"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/listener"
+	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/replication/entry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/paxos"
+)
+
+var discard = slog.New(slog.DiscardHandler)
+
+// node is one process of a member. It connects the real components as package agent does.
+type node struct {
+	*machine
+	w           *world
+	ctx         context.Context
+	cancel      context.CancelFunc
+	boot        string
+	barred      time.Time // it takes no part in elections until then
+	handlers    map[string]transport.CallHandler
+	announceNow notify.Wakeup
+	terminate   notify.Wakeup
+
+	peers      *peers.Peers
+	loop       *control.Control
+	pauses     *settings.Pauses
+	planned    *planned.Coordinator
+	preference *placement.Preference
+	departure  *departure.Node
+	restarter  *noderestart.Restarter
+	members    *membership.Service
+
+	// The state of the models is guarded by the world's mutex.
+	lead                 paxos.Leadership
+	learned              int
+	changed              chan struct{}
+	candidacy            decide.Candidacy
+	mysqld               serverState
+	uuid                 gtid.UUID
+	gate                 decide.Gate
+	mode                 listener.Mode
+	drains               int
+	drainBegan, drainEnd time.Time
+	stopping             time.Time // when its shutdown began, or zero
+}
+
+func (n *node) runs() bool { return n != nil && n.machine.node == n }
+
+func (n *node) whileRunning(ctx context.Context) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	stop := context.AfterFunc(n.ctx, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+// boot starts the node of a machine that is down.
+func (w *world) boot(m *machine) {
+	n := &node{
+		machine: m, w: w, handlers: map[string]transport.CallHandler{}, changed: make(chan struct{}),
+		announceNow: notify.NewWakeup(), terminate: notify.NewWakeup(),
+	}
+	n.ctx, n.cancel = context.WithCancel(w.ctx)
+	w.do(func() {
+		if m.boots > 0 {
+			n.barred = time.Now().Add(lease)
+			w.note("node %d starts", m.id)
+		}
+		m.boots++
+		n.boot = fmt.Sprint(m.boots)
+	})
+	n.buildControl()
+	n.buildOperations()
+	w.do(func() { m.node = n })
+	leaveLowDisk := func(ctx context.Context) { n.preference.LeaveLowDisk(ctx, func() []events.Event { return nil }) }
+	for _, task := range []func(context.Context){n.loop.Run, n.announce, n.departure.Run, n.preference.Run, leaveLowDisk, n.awaitShutdown} {
+		w.tasks.Go(func() { task(n.ctx) })
+	}
+}
+
+// exit ends the process, and starts another one later. The caller holds the world's mutex.
+func (n *node) exit(downtime time.Duration) {
+	if !n.runs() {
+		return
+	}
+	n.w.note("node %d is down", n.id)
+	n.machine.node = nil
+	n.cancel()
+	n.w.after(time.Until(n.w.condition(downtime+time.Millisecond)), func() { n.w.boot(n.machine) })
+}
+
+func (n *node) awaitShutdown(ctx context.Context) {
+	select {
+	case <-n.terminate:
+	case <-n.restarter.Asked():
+		n.w.do(func() { n.w.checkAbsence(n.machine, "restarts") })
+	case <-ctx.Done():
+		return
+	}
+	n.w.do(func() { n.stopping = time.Now() })
+	n.planned.AwaitSwitchover(ctx)
+	n.departure.Stop(ctx, nil, nil)
+	n.loop.Stop(20 * time.Second)
+	n.w.do(func() {
+		n.w.checkShutdown(n)
+		n.exit(n.w.delay(2*time.Second, n.id, 0))
+	})
+}
+
+func (n *node) settings() *config.Config { return &n.w.config }
+func (n *node) serves() bool             { return n.loop.Last().Serves() }
+
+func (n *node) buildControl() {
+	g, s := group{n}, server{n}
+	n.peers = peers.New(peers.Options{
+		Self: n.id, Boot: n.boot, Transport: network{n}, Group: g, Describe: n.describe, Serves: n.serves, Logger: discard,
+		Known:   func() []paxos.Member { return g.Members().List },
+		Cluster: func() string { return g.Members().Cluster },
+		Changed: func() { n.loop.Wake() },
+	})
+	n.pauses = &settings.Pauses{Self: n.id, Group: g, Peers: n.peers, Journal: g, Change: g.changeSettings, Logger: discard}
+	n.pauses.Register()
+	n.loop = control.New(control.Options{
+		Self: n.id, Consensus: g, Journal: g, Server: s, Tail: s, HealthChecks: s, Gate: ports{n}, Peers: n.peers.Table, Logger: discard,
+		HasData: true, Rank: n.rank, FailoverBlocked: n.pauses.FailoverBlocked, Paused: n.pauses.Paused, AwaitApplied: n.awaitApplied,
+		AwaitCatchUp:    func(ctx context.Context, to paxos.NodeID) bool { return n.awaitApplied(ctx, to, 0) == nil },
+		StartupPosition: func() (paxos.Instance, bool) { return 0, true },
+	})
+}
+
+func (n *node) buildOperations() {
+	g := group{n}
+	n.planned = planned.New(planned.Options{
+		Self: n.id, Group: g, Peers: n.peers, Loop: watchedLoop{n.loop, n}, Settings: n.settings, Paused: n.pauses.Paused,
+		Members: n.status, AwaitVerified: n.awaitVerified,
+		Pin: func(ctx context.Context, master paxos.NodeID) error { return n.preference.Pin(ctx, master) },
+	})
+	n.pauses.Admit = n.planned.Admit
+	n.preference = placement.New(placement.Options{
+		Self: n.id, Config: n.settings, Settings: g.Settings, Change: g.changeSettings, Paused: n.pauses.Paused, Peers: n.peers,
+		Members: g.Members, Last: n.loop.Last, Switchover: n.moveAutomatically, Logger: discard,
+	})
+	n.departure = must(departure.Open(departure.Options{
+		Dir: n.dir, Ports: ports{n}, Settings: n.settings, IsMaster: n.serves, HandOver: n.planned.HandOver,
+		Dismiss: ports{n}.dismiss, Changed: n.announceNow.Send, Logger: discard,
+		VirtualIP:        func() (netip.Addr, bool) { return netip.Addr{}, false },
+		ReleaseVirtualIP: func() {},
+		HasClients:       func() bool { return true },
+	}))
+	n.restarter = noderestart.New(noderestart.Options{
+		Self: n.id, Group: g, Peers: n.peers, Planned: n.planned, Departure: n.departure, Serves: n.serves, Logger: discard,
+		Check: func(ctx context.Context) error { return server{n}.act(ctx, func() {}) },
+	})
+	join := must(membership.ReadPendingJoin(n.dir))
+	n.members = membership.New(membership.Options{
+		Self: n.id, Group: g, Transport: network{n}, PendingJoin: join, Peers: n.peers, Planned: n.planned, AwaitApplied: n.awaitApplied, Logger: discard,
+		Roster: membership.NewRoster(membership.RosterOptions{Self: n.id, Group: g, Transport: network{n}, PendingJoin: join, Logger: discard}),
+		Change: func(context.Context, func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error) {
+			return g.state().settings, nil // the keys of former members are not simulated
+		},
+	})
+}
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+func (n *node) describe() (peers.Announcement, bool) {
+	s := n.loop.Last()
+	if s == nil {
+		return peers.Announcement{}, false
+	}
+	a := peers.Announcement{
+		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized() || n.departure.State().Withdrawn(), Near: true, Pauses: true,
+		Draining: s.View.Gate == decide.GateDraining, WillLeave: n.departure.Stopping() || n.planned.MakesWay(),
+		ElectableIn: new(max(0, time.Until(n.barred))),
+		Member:      api.MemberStatus{ID: n.id, Boot: n.boot, State: s.State(), Master: s.Serves(), Epoch: s.View.Epoch.Newest},
+	}
+	n.departure.Describe(&a.Member)
+	return a, true
+}
+
+func (n *node) status() (list []api.MemberStatus) {
+	for _, m := range (group{n}).Members().List {
+		a, alive := n.peers.Alive(m.ID)
+		if m.ID == n.id {
+			a, alive = n.describe()
+		}
+		a.Member.ID, a.Member.Alive = m.ID, alive
+		list = append(list, a.Member)
+	}
+	return list
+}
+
+func (n *node) rank(id paxos.NodeID) int {
+	if a, alive := n.peers.Alive(id); (alive && a.Leaving()) || (id == n.id && n.departure.Leaving()) {
+		return n.preference.Rank(id) + 2*(len(n.w.machines)+1)
+	}
+	return n.preference.Rank(id)
+}
+
+func (n *node) awaitApplied(ctx context.Context, id paxos.NodeID, _ paxos.Instance) error {
+	to, err := network{n}.reach(ctx, id)
+	if err != nil {
+		return err
+	}
+	return server{to}.WaitExecuted(ctx, nil)
+}
+
+// awaitVerified models the comparison of altered tables.
+func (n *node) awaitVerified(ctx context.Context, candidates []paxos.NodeID, _ time.Time) (unverified []paxos.NodeID, err error) {
+	err = retry.Until(ctx, heartbeat, func() bool {
+		n.w.do(func() {
+			unverified = slices.DeleteFunc(slices.Clone(candidates), func(id paxos.NodeID) bool { return !holds(n.w.machine(id).unverified) })
+		})
+		return len(candidates) == 0 || len(unverified) < len(candidates)
+	})
+	return unverified, err
+}

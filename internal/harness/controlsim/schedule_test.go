@@ -1,0 +1,96 @@
+package controlsim
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"time"
+
+	"github.com/phxsql/phxsql/paxos"
+)
+
+// schedule is everything that a seed determines, except for the delays.
+type schedule struct {
+	roles     []paxos.Role
+	preferred paxos.NodeID // the member to which the master role returns, or zero
+	scripts   [][]step     // they run concurrently
+}
+
+// step is a command or a fault. It begins a pause after the end of the step before it.
+type step struct {
+	pause  time.Duration
+	kind   string
+	member paxos.NodeID // zero means the leader at that time
+	via    int          // selects the node that receives a command
+	lasts  time.Duration
+}
+
+const (
+	voter   = paxos.Voter
+	witness = paxos.Witness
+	learner = paxos.Learner
+)
+
+var topologies = [][]paxos.Role{
+	{voter, voter, voter},
+	{voter, voter, voter},
+	{voter, voter, witness},
+	{voter, voter, witness},
+	{voter, voter, voter, learner},
+	{voter, voter, voter, witness},
+	{voter, voter, voter, voter, voter},
+	{voter, voter, voter, witness, witness},
+	{voter, voter, witness, witness, witness},
+}
+
+// These are the kinds of steps. A repeated one is more likely.
+var (
+	commandKinds = []string{
+		"switchover", "switchover", "switchover to", "begin maintenance", "begin maintenance", "begin maintenance", "end maintenance",
+		"stop if safe", "restart", "restart", "remove", "make learner", "make voter", "pause", "resume", "resume",
+	}
+	conditionKinds = []string{"delay announcements", "delay announcements", "alter table", "fill disk"}
+	faultKinds     = []string{"crash", "crash mysqld", "isolate", "terminate", "terminate", "stall"}
+)
+
+func generate(seed uint64) schedule {
+	r := rand.New(rand.NewPCG(seed, 0))
+	s := schedule{roles: topologies[r.IntN(len(topologies))]}
+	if r.IntN(3) == 0 {
+		s.preferred = paxos.NodeID(1 + r.IntN(2))
+	}
+	upTo := func(limit time.Duration) time.Duration {
+		return time.Duration(r.Int64N(int64(limit))).Round(time.Microsecond)
+	}
+	pauses := []time.Duration{time.Millisecond, 50 * time.Millisecond, time.Second, 2 * time.Second}
+	add := func(kinds []string, steps int) {
+		var script []step
+		for range steps {
+			script = append(script, step{
+				pause: upTo(pauses[r.IntN(len(pauses))]), kind: kinds[r.IntN(len(kinds))],
+				member: paxos.NodeID(r.IntN(len(s.roles) + 1)), via: r.IntN(60), lasts: upTo(5 * time.Second),
+			})
+		}
+		s.scripts = append(s.scripts, script)
+	}
+	operators := 1 + r.IntN(3)
+	for range operators {
+		add(commandKinds, 2+r.IntN(9/operators))
+	}
+	add(conditionKinds, r.IntN(3))
+	if r.IntN(3) > 0 {
+		add(faultKinds, 1+r.IntN(4))
+	}
+	return s
+}
+
+func (s schedule) String() string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "roles %v, preferred member %d\n", s.roles, s.preferred)
+	for i, script := range s.scripts {
+		for _, st := range script {
+			fmt.Fprintf(&b, "script %d: after %v, %s %d\n", i+1, st.pause, st.kind, st.member)
+		}
+	}
+	return b.String()
+}
