@@ -79,6 +79,10 @@ func TestSessionsCanBeListedAndKilled(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		// The server confirms a login before its process list stops showing it as one in progress.
+		if err := conn.PingContext(sqltest.Context(t)); err != nil {
+			t.Fatal(err)
+		}
 		all = append(all, conn)
 	}
 	sqltest.Exec(t, s, "SET GLOBAL event_scheduler = ON")
