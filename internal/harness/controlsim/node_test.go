@@ -138,9 +138,10 @@ func (n *node) buildControl() {
 	g, s := group{n}, server{n}
 	n.peers = peers.New(peers.Options{
 		Self: n.id, Boot: n.boot, Transport: network{n}, Group: g, Describe: n.describe, Serves: n.serves, Logger: discard,
-		Known:   func() []paxos.Member { return g.Members().List },
-		Cluster: func() string { return g.Members().Cluster },
-		Changed: func() { n.loop.Wake() },
+		Known:    func() []paxos.Member { return g.Members().List },
+		Cluster:  func() string { return g.Members().Cluster },
+		Changed:  func() { n.loop.Wake() },
+		Recorded: func(paxos.NodeID) peers.FeatureRecord { return peers.FeatureRecord{} },
 	})
 	n.pauses = &settings.Pauses{Self: n.id, Group: g, Peers: n.peers, Journal: g, Change: g.changeSettings, Logger: discard}
 	n.pauses.Register()
@@ -198,7 +199,7 @@ func (n *node) describe() (peers.Announcement, bool) {
 		return peers.Announcement{}, false
 	}
 	a := peers.Announcement{
-		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized() || n.departure.State().Withdrawn(), Near: true, Pauses: true,
+		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized() || n.departure.State().Withdrawn(), Near: true,
 		Draining: s.View.Gate == decide.GateDraining, WillLeave: n.departure.Stopping() || n.planned.MakesWay(),
 		ElectableIn: new(max(0, time.Until(n.barred))),
 		Member:      api.MemberStatus{ID: n.id, Boot: n.boot, State: s.State(), Master: s.Serves(), Epoch: s.View.Epoch.Newest},
