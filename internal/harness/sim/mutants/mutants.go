@@ -41,9 +41,6 @@ type Mutant struct {
 	// multiples of Every. A seed's divisors determine which kind of fault the simulation
 	// concentrates on. For example, set Every to sim.Disk for a bug that needs disk faults.
 	Every uint64
-	// Seed is set for a bug that few simulator seeds trigger. It is a seed that is known to trigger
-	// the bug, and the search starts with it.
-	Seed uint64
 	// Scenario names the script of package sim that exposes the bug.
 	Scenario string
 	// Story names a scripted test in paxos/testdata, for a bug that random simulations do not trigger
@@ -139,8 +136,6 @@ func (m Mutant) By() string {
 		return "story " + m.Story
 	case m.Test != "":
 		return path.Base(m.testPackage()) + ": " + m.Test
-	case m.Seed != 0:
-		return "a fixed seed"
 	case m.Every == sim.Reshuffle:
 		return "seeds of changing members"
 	case m.Every == sim.Snapshots:
@@ -173,9 +168,6 @@ var failLine = regexp.MustCompile(`FAIL rule=(\S+) seed=(\d+) after=(\S+)`)
 func (m Mutant) Search(ctx context.Context, program string, seed uint64, limit time.Duration) (Result, error) {
 	step := max(1, m.Every)
 	seed *= step
-	if m.Seed != 0 {
-		seed, step = m.Seed, 1
-	}
 	args := []string{"-quiet", "-seed", strconv.FormatUint(seed, 10), "-step", strconv.FormatUint(step, 10), "-for", limit.String()}
 	if m.Scenario != "" {
 		args = []string{"-quiet", "-blind", "-scenario", m.Scenario}
