@@ -21,7 +21,7 @@ import (
 )
 
 // All lists the mutants of `make mutants`.
-var All = slices.Concat(consensus, guarantees, safeguards, planned)
+var All = slices.Concat(consensus, guarantees, planned)
 
 // Mutant is one injected bug.
 type Mutant struct {

@@ -1,5 +1,0 @@
-package mutants
-
-// safeguards lists the mutants above the consensus layer. Each removes one safeguard, and names the
-// package test that detects this.
-var safeguards = []Mutant{}
