@@ -18,6 +18,7 @@ func openDeparture(a *Agent) (*departure.Node, error) {
 		Dir: a.cfg.Node.DataDir, Ports: &a.listeners.clients, IsMaster: a.gateOpen, Dismiss: a.dismiss, Logger: a.log,
 		Settings:         func() *config.Config { return a.settings.Now() },
 		HandOver:         func(ctx context.Context, stopping bool) error { return a.planned.HandOver(ctx, stopping) },
+		AwaitSwitchover:  func(ctx context.Context) { a.planned.AwaitSwitchover(ctx) },
 		VirtualIP:        func() (netip.Addr, bool) { return a.virtualIP.Held() },
 		ReleaseVirtualIP: func() { a.virtualIP.Leave() },
 		HasClients:       func() bool { return a.proxy.HasClients() },

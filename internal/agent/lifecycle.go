@@ -180,7 +180,6 @@ func (a *Agent) shutdown(wait *api.Seconds, hurry <-chan struct{}) {
 	if a.opt.Stopping != nil {
 		a.tasks.startDetached(a.opt.Stopping)
 	}
-	a.planned.AwaitSwitchover(a.tasks.ctx)
 	a.departure.Stop(a.tasks.ctx, wait, hurry)
 	a.loop.Stop(stopTimeout)
 	a.tasks.cancel(control.ErrStopped)

@@ -100,6 +100,7 @@ func TestSmallAndDegradedClusters(t *testing.T) {
 		{"maintenance up witness witness witness", Change{Absent: 2}, "no_voter"},
 		{"up maintenance maintenance up down", Change{Absent: 2}, majority},
 		{"up maintenance maintenance up down", Change{Roles: Roles{2: 0}}, majority},
+		{"maintenance rebuilding witness witness witness", Change{Roles: Roles{2: 0}}, "no_voter"},
 		// These can be the remedy.
 		{"rebuilding rebuilding rebuilding", Change{Absent: 2}, "ok"},
 		{"up maintenance down", Change{Roles: Roles{3: 0}}, "ok"},

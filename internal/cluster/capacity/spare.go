@@ -42,7 +42,7 @@ func CanSpare(c Cluster, change Change) error {
 		return api.Refused("would_lose_majority",
 			fmt.Sprintf("of the %d remaining voters only %d are up and in service: the cluster would lose its quorum", after.voters, after.inService),
 			after.remedy()+", or remove a member that is down; 'member remove --accept quorum_loss' overrides this check")
-	case after.lacksCandidate && after.candidates == 0:
+	case !change.ServerOnly && ((after.lacksCandidate && after.candidates == 0) || (after.lacksData && after.withData == 0)):
 		return api.Refused("no_voter", "no voter that is in service and able to lead would remain",
 			"see which members are in maintenance or have problems in 'phxsql status'")
 	}
@@ -52,23 +52,29 @@ func CanSpare(c Cluster, change Change) error {
 // tally counts the voters, including witnesses, after a change.
 type tally struct {
 	voters, running, inService int
-	candidates                 int      // those in service that can be the master
+	withData, candidates       int      // those in service that are not witnesses, and those that can be the master now
 	unavailable                []string // the others that are down or leaving
-	// These are set if the change takes away the vote of the absent member, the leader, or a member that can lead.
-	lacksVoter, lacksLeader, lacksCandidate bool
+	// These are set if the change takes away the vote of the absent member, the leader, a running voter with data, or
+	// a member that can lead.
+	lacksVoter, lacksLeader, lacksData, lacksCandidate bool
 }
 
 func (c Cluster) count(change Change) (t tally) {
 	for _, m := range c.Members {
-		couldLead := CanTakeOver(m, Failover, false) == nil
+		was := m
 		if role, changes := change.Roles[m.ID]; changes {
 			m.Role = role
 		}
-		if m.ID == change.Absent || m.Role != paxos.Voter {
+		switch {
+		case m.ID == change.Absent || m.Role != paxos.Voter:
 			t.lacksLeader = t.lacksLeader || m.ID == c.Leader
-			t.lacksCandidate = t.lacksCandidate || couldLead
-		} else if CanTakeOver(m, Planned, false) == nil {
+			t.lacksData = t.lacksData || (was.Alive && was.Role == paxos.Voter)
+			t.lacksCandidate = t.lacksCandidate || CanTakeOver(was, Failover, false) == nil
+		case CanTakeOver(m, Planned, false) == nil:
 			t.candidates++
+			t.withData++
+		case m.Alive && !m.Leaving:
+			t.withData++
 		}
 		if m.Role == paxos.Voter || m.Role == paxos.Witness {
 			t.addVoter(m, m.ID == change.Absent && !change.ServerOnly)

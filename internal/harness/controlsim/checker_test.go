@@ -24,9 +24,9 @@ import (
 // No admission can foresee a fault, so all but the first two are suspended just after one. Delays, low disk space
 // and other commands are not faults.
 
-// These are the times for which a fault can go unnoticed. A poll waits two seconds for a member, and another
-// member can fail after its response.
 const (
+	// admissionTime is how long a fault can go unnoticed. A poll waits two seconds for one member, and another can
+	// fail after its response.
 	admissionTime = 2500 * time.Millisecond
 	settleLimit   = 2 * time.Minute
 	stableFor     = 2500 * time.Millisecond
@@ -154,10 +154,10 @@ func (w *world) checkLeaseExpiry() {
 	}
 }
 
-func (w *world) checkAbsence(m *machine, what string) {
+func (w *world) checkAbsence(m *machine, what string, admitted time.Time) {
 	w.note("node %d %s", m.id, what)
 	role, r := w.role(m.id), w.reserve(m)
-	if w.foreseeable(time.Now()) && (role == voter || role == witness) && (r.lead <= 0 || (r.data == 0 && role == voter)) {
+	if w.foreseeable(admitted) && (role == voter || role == witness) && (r.lead <= 0 || (r.data == 0 && role == voter)) {
 		w.violate("node %d %s, but the cluster needs it", m.id, what)
 	}
 }

@@ -2,6 +2,7 @@ package controlsim
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/netip"
@@ -117,12 +118,11 @@ func (n *node) awaitShutdown(ctx context.Context) {
 	select {
 	case <-n.terminate:
 	case <-n.restarter.Asked():
-		n.w.do(func() { n.w.checkAbsence(n.machine, "restarts") })
+		n.w.do(func() { n.w.checkAbsence(n.machine, "restarts", n.restartAdmitted) })
 	case <-ctx.Done():
 		return
 	}
 	n.w.do(func() { n.stopping = time.Now() })
-	n.planned.AwaitSwitchover(ctx)
 	n.departure.Stop(ctx, nil, nil)
 	n.loop.Stop(20 * time.Second)
 	n.w.do(func() {
@@ -166,7 +166,7 @@ func (n *node) buildOperations() {
 		Members: g.Members, Last: n.loop.Last, Switchover: n.moveAutomatically, Logger: discard,
 	})
 	n.departure = must(departure.Open(departure.Options{
-		Dir: n.dir, Ports: ports{n}, Settings: n.settings, IsMaster: n.serves, HandOver: n.planned.HandOver,
+		Dir: n.dir, Ports: ports{n}, Settings: n.settings, IsMaster: n.serves, HandOver: n.planned.HandOver, AwaitSwitchover: n.planned.AwaitSwitchover,
 		Dismiss: ports{n}.dismiss, Changed: n.announceNow.Send, Logger: discard,
 		VirtualIP:        func() (netip.Addr, bool) { return netip.Addr{}, false },
 		ReleaseVirtualIP: func() {},
@@ -231,6 +231,9 @@ func (n *node) awaitApplied(ctx context.Context, id paxos.NodeID, _ paxos.Instan
 	to, err := network{n}.reach(ctx, id)
 	if err != nil {
 		return err
+	}
+	if read(n.w, func() bool { return to.mysqld.exited == nil }) {
+		return errors.New("mysqld is not running")
 	}
 	return server{to}.WaitExecuted(ctx, nil)
 }

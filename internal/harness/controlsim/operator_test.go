@@ -202,7 +202,7 @@ func (n *node) beginMaintenance(ctx context.Context, m *machine) error {
 	}
 	w.do(func() {
 		if m.ends == ends && m.ending == 0 { // otherwise another operator has revoked the promise
-			w.checkAbsence(m, "is safe to stop")
+			w.checkAbsence(m, "is safe to stop", time.Now())
 			m.safe = true
 		}
 	})

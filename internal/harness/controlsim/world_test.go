@@ -38,6 +38,8 @@ type machine struct {
 	log   logState // as far as it has learned
 	// These conditions hold until the given times.
 	isolated, stalled, lowDisk, unverified, slowAnnouncements time.Time
+	// restartAdmitted is when a leader last sent it the request to restart.
+	restartAdmitted time.Time
 	// safe is set from "it is safe to stop its machine" until an operator begins to end the maintenance.
 	safe   bool
 	ends   int // counts the starts and the results of commands that end its maintenance

@@ -42,6 +42,8 @@ type Options struct {
 	IsMaster func() bool
 	// HandOver makes another member the master.
 	HandOver func(ctx context.Context, stopping bool) error
+	// AwaitSwitchover waits for the end of a switchover in progress.
+	AwaitSwitchover func(context.Context)
 	// VirtualIP returns the virtual IP if this node holds it, and whether another member could.
 	VirtualIP        func() (held netip.Addr, movable bool)
 	ReleaseVirtualIP func()
@@ -201,6 +203,7 @@ func (n *Node) reconcile(ctx context.Context) error {
 // proxy.drain_wait. Closing hurry ends that wait.
 func (n *Node) Stop(ctx context.Context, wait *api.Seconds, hurry <-chan struct{}) {
 	n.ExpectStop()
+	n.o.AwaitSwitchover(ctx)
 	n.running <- struct{}{}
 	defer func() { <-n.running }()
 	p := n.waitTimes(wait)

@@ -52,7 +52,8 @@ func boot(t *testing.T, dir string) *machine {
 	var err error
 	m.Node, err = Open(Options{
 		Dir: dir, Ports: m, IsMaster: m.master.Load, HasClients: m.clients.Load, Changed: func() {}, Logger: slog.New(slog.DiscardHandler),
-		Settings: func() *config.Config { return new(config.Default()) },
+		Settings:        func() *config.Config { return new(config.Default()) },
+		AwaitSwitchover: func(context.Context) {},
 		HandOver: func(context.Context, bool) error {
 			if m.alone.Load() {
 				return errors.New("no target")

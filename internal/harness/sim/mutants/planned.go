@@ -16,7 +16,7 @@ var planned = []Mutant{
 	{
 		Name: "maintenance-counts-for-quorum", Why: "a member in maintenance counts as available",
 		File: spareFile, In: controlSim, Test: controlSimTest,
-		Old: "case m.Alive && !m.Leaving:", New: "case m.Alive:",
+		Old: "case m.Alive && !m.Leaving:\n\t\tt.inService++", New: "case m.Alive:\n\t\tt.inService++",
 	},
 	{
 		Name: "maintenance-during-pause", Why: "the master's maintenance is accepted while nobody can take over",
