@@ -172,7 +172,8 @@ test-mysql84: ## 'test-e2e' with MySQL 8.4 as the engine; needs micromamba
 test-mixed: ## MIXED_TESTS on clusters that mix this release with the previous one from the git history
 	previous=$$(test/previous $(PREVIOUS)); test/run e2e -run '$(MIXED_TESTS)' -previous "$$previous" $(TEST_FLAGS)
 
-test-mixed-old: ## the same with 1.0 and with a build before it
+test-mixed-old: ## the same with 1.1, 1.0 and a build before it
+	$(MAKE) test-mixed PREVIOUS=027c4827
 	$(MAKE) test-mixed PREVIOUS=89c43c2e
 	$(MAKE) test-mixed PREVIOUS=2aca8ef9
 
@@ -230,7 +231,7 @@ test-systemd: ## the manual's commands on the deb, in containers; needs root, sy
 
 test-deploy: ## a deployment's whole life, and interruptions, in containers; needs Debian, root, systemd-nspawn, debootstrap, micromamba
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
-	previous=$$(test/previous); \
+	previous=$$(test/previous 027c4827); \
 	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 90m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb -previous "$$previous" $(TEST_FLAGS)
 
 test-tunnel: ## the admin API through SSH; needs OpenSSH's client, and its server at SSHD
