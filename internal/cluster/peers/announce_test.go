@@ -10,7 +10,8 @@ import (
 )
 
 func TestAnnouncementRoundTrip(t *testing.T) {
-	a := Announcement{Boot: "b", Seq: 7, Electable: true, Cluster: "c", Features: Features(), Log: "l", Member: api.MemberStatus{ID: 2, Master: true, RWAddr: "x:1"}}
+	a := Announcement{Boot: "b", Seq: 7, Electable: true, Cluster: "c", Features: Features(), Log: "l",
+		Member: api.MemberStatus{ID: 2, Master: true, RWAddr: "x:1"}}
 	b, err := a.encode()
 	if err != nil {
 		t.Fatal(err)

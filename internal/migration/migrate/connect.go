@@ -69,8 +69,9 @@ func (s Source) checkFromLeader(ctx context.Context, c *api.Client) ([]importer.
 	case refused && refusal.Name == "old_release":
 		return nil, err
 	case err != nil:
-		return []importer.Finding{{Name: "leader_unchecked", Severity: importer.Note,
-			What: "the leader's connection to the source server was not tested: " + err.Error(), Do: "make sure that every member reaches the source server"}}, nil
+		return []importer.Finding{{Name: "leader_unchecked", Severity: importer.Note, //nolint:nilerr // the finding reports it
+			What: "the leader's connection to the source server was not tested: " + err.Error(),
+			Do:   "make sure that every member reaches the source server"}}, nil
 	case st.Problem != nil:
 		return []importer.Finding{{Name: st.Problem.Name, Severity: importer.Blocker,
 			What: "the cluster's leader cannot replicate from the source server: " + st.Problem.Reason, Do: st.Problem.Hint}}, nil
