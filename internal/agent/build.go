@@ -143,7 +143,7 @@ func (a *Agent) buildDatabase() error {
 	if err != nil {
 		return err
 	}
-	a.db = &localServer{Server: s, log: a.component("mysqld")}
+	a.db = &localServer{Server: s, log: a.component("mysqld"), observed: make(chan control.Observation)}
 	return nil
 }
 
@@ -270,7 +270,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Interceptor, po.Binder = proxy.Interceptors{a.readers, proxy.Killer{}, reloader}, a.readers
 	po.ShownTables = proxy.RowEditor{Edit: applier.Unhidden, Warning: applier.UnhiddenWarning}
 	members := &sessions.Members{Peers: a.peers}
-	po.Members, po.Evicting = members, a.db.evicting.Load
+	po.Members = members
 	a.frontend.configureProxy(&po)
 	a.clientLogs = clientlog.New(clientlog.Options{
 		Dir: a.cfg.Node.DataDir, Self: a.cfg.Node.ID, Peers: a.peers, Journal: a.journal.Journal, Logger: a.component("proxy"),
@@ -308,6 +308,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	a.claims.Serve(p)
 	g.epoch = func() uint64 { return uint64(a.journal.Epoch().Instance) }
 	a.db.harmlessReaders, a.db.lockHolders = p.HarmlessReaders, p.LockHolders
+	a.db.Sessions.Disconnect = p.DisconnectBlocker
 	p.SetLogging(a.clientLogs.Configure(a.settings.At(), a.settings.Now())) // before the first client
 	rehearsal.ServeSamples(a.peers, p)
 	a.forwarder = newReadForwarder(a)

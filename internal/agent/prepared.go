@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -22,10 +23,7 @@ type preparedCheck struct {
 	// transactions. exitCause then reports the exit as harmless. The flag is set before any call
 	// that might kill mysqld for that reason, because exitCause can run before that call returns.
 	killing atomic.Bool
-
-	// Only unblockReplication uses these fields.
-	executed *gtid.Set
-	since    time.Time // time of the applier's last progress, or of the last check
+	stall   applierStall // used only by unblockReplication
 }
 
 // blockedAfter is how long the applier may be stalled before the node checks which locks the
@@ -36,14 +34,9 @@ const blockedAfter = time.Second
 // transaction holds. If so, it releases the lock by rolling back the prepared XA transactions on
 // this replica only; see sqladmin.Admin.EvictPrepared.
 func (d *localServer) unblockReplication(ctx context.Context, executed *gtid.Set) error {
-	x := &d.xa
-	if x.executed == nil || !x.executed.Equal(executed) {
-		x.executed, x.since = executed, time.Now()
-	}
-	if time.Since(x.since) < blockedAfter {
+	if !d.xa.stall.due(executed, time.Now(), blockedAfter) {
 		return nil
 	}
-	x.since = time.Now()
 	blocked, err := d.WaitsForPrepared(ctx)
 	if err != nil || !blocked {
 		return err
@@ -77,31 +70,24 @@ func (d *localServer) reconcilePrepared(ctx context.Context) error {
 	return err
 }
 
-// reconcilePreparedLater calls reconcilePrepared on a server that is already replicating.
-// StartReplica normally makes that call, but cannot while the local log lacks some of the server's
-// transactions. reconcilePreparedLater does nothing until the log has all of them. The caller must
-// not hold d.role.
-func (d *localServer) reconcilePreparedLater(ctx context.Context) error {
-	if d.xa.done.Load() || d.xa.log == nil || d.Alters.Holding() || !d.role.TryLock() {
-		return nil
-	}
-	defer d.role.Unlock()
-	// The checks below avoid stopping the applier if no XA transaction is prepared. Stopping the
-	// applier is slow, because it waits for the transactions that are being applied.
-	executed, err := d.executed(ctx)
-	if err != nil || !d.xa.log.Contains(executed) {
-		return err
+// mustReconcilePrepared is the dueCheck of reconcilePrepared. If no XA transaction is prepared, it records
+// that there is nothing to do, so that the applier need not stop.
+func (d *localServer) mustReconcilePrepared(ctx context.Context, executed *gtid.Set) (bool, error) {
+	if !d.xa.log.Contains(executed) {
+		return false, nil
 	}
 	prepared, err := d.Prepared(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	logged, err := journal.Prepared(ctx, d.xa.log, executed)
-	if err != nil || len(logged)+len(prepared) == 0 {
-		d.xa.done.Store(err == nil)
-		return err
-	}
-	d.renewal.Lock()
-	defer d.renewal.Unlock()
-	return d.Replica.WithoutApplier(ctx, d.reconcilePrepared)
+	none := err == nil && len(logged)+len(prepared) == 0
+	d.xa.done.Store(none)
+	return !none, err
+}
+
+// needsEvicted reports whether the applier has failed after unblockReplication rolled back prepared XA transactions.
+// The server must restart to receive them again.
+func (d *localServer) needsEvicted(o control.Observation) bool {
+	return o.ReplicaErrno != 0 && d.Evicted()
 }

@@ -55,28 +55,11 @@ func (d *localServer) removeLeftoverGrants(ctx context.Context) error {
 	return d.Repairs.CompleteDrops(ctx, list)
 }
 
-// finishDropsLater cleans up after interrupted DROP statements for stored routines (see
-// finishDrops) on a server that is already replicating. StartReplica normally does this cleanup,
-// but cannot while the local log lacks some of the server's transactions. Once the log has all of
-// them, finishDropsLater stops the applier briefly for the cleanup. The caller must not hold
-// d.role.
-func (d *localServer) finishDropsLater(ctx context.Context) error {
-	// Skip the cleanup during a role change, which calls finishDrops itself.
-	if d.dropsFinished.Load() || d.dropped == nil || d.Alters.Holding() || !d.role.TryLock() {
-		return nil
+// canFinishDrops is the dueCheck of finishDrops.
+func (d *localServer) canFinishDrops(ctx context.Context, executed *gtid.Set) (bool, error) {
+	_, err := d.dropped(ctx, executed)
+	if errors.Is(err, journal.ErrLogBehind) {
+		return false, nil
 	}
-	defer d.role.Unlock()
-	executed, err := d.executed(ctx)
-	if err != nil {
-		return err
-	}
-	switch _, err := d.dropped(ctx, executed); {
-	case errors.Is(err, journal.ErrLogBehind):
-		return nil
-	case err != nil:
-		return err
-	}
-	d.renewal.Lock()
-	defer d.renewal.Unlock()
-	return d.Replica.WithoutApplier(ctx, d.finishDrops)
+	return true, err
 }

@@ -41,19 +41,36 @@ func TestReplicaCompletesInterruptedDropOfStoredRoutine(t *testing.T) {
 	if err := d.StartReplica(ctx); err != nil {
 		t.Fatal(err)
 	}
-	follows := func(when string, grants int) {
+	follows := func(when string, grants int, remedyFails bool) {
 		t.Helper()
-		if o, err := d.Observe(ctx); err != nil || o.Replica != decide.ReplicaRunning {
-			t.Errorf("%s: not replicating: %+v, %v", when, o, err)
+		o, err := d.Observe(ctx)
+		if err != nil || o.Replica != decide.ReplicaRunning {
+			t.Fatalf("%s: not replicating: %+v, %v", when, o, err)
+		}
+		if err := d.remedy(ctx, o); (err != nil) != remedyFails {
+			t.Errorf("%s: the remedy has returned %v", when, err)
 		}
 		if left, err := s.Repairs.OrphanedGrants(ctx); err != nil || len(left) != grants {
 			t.Errorf("%s: remaining grants %v, %v, want %d", when, left, err, grants)
 		}
 	}
-	follows("while the log is too short", 2)
+	follows("while the log is too short", 2, false)
 	refusal = nil
-	follows("when the log is long enough", 1)
-	follows("afterwards", 1)
+	// The backup lock makes the cleanup fail, but the server still responds.
+	holder, end, err := s.Session(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer end()
+	if _, err := holder.ExecContext(ctx, "LOCK INSTANCE FOR BACKUP"); err != nil {
+		t.Fatal(err)
+	}
+	follows("under the backup lock", 2, true)
+	if _, err := holder.ExecContext(ctx, "UNLOCK INSTANCE"); err != nil {
+		t.Fatal(err)
+	}
+	follows("when the log is long enough", 1, false)
+	follows("afterwards", 1, false)
 	left, err := s.Repairs.OrphanedGrants(ctx)
 	if want := []applier.Routine{{Type: "FUNCTION", Schema: "d", Name: "p"}}; err != nil || !slices.Equal(left, want) {
 		t.Errorf("remaining grants %v, %v, want %v", left, err, want)

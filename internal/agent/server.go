@@ -55,8 +55,7 @@ type localServer struct {
 	// fenced is true while the master is in the cluster's read-only mode: from the call of Fence
 	// until the server becomes writable, becomes a replica or restarts. It changes only while the
 	// role mutex is held.
-	fenced   atomic.Bool
-	evicting atomic.Bool // Fence has killed the client sessions
+	fenced atomic.Bool
 	// unfencings counts the calls of unfence and refence. It is odd between the two.
 	unfencings atomic.Uint64
 	// dropsFinished is set once any interrupted DROP statements for stored routines have been
@@ -66,12 +65,9 @@ type localServer struct {
 	xa            preparedCheck
 
 	role sync.Mutex // held while the server's role or its accounts change
-	// renewal is held while the node briefly stops replication, for example to change the
-	// replication password. Observe takes it too, so that it does not report such a pause as
-	// stopped replication.
-	renewal sync.Mutex
-	// stall is used only by Observe, which never runs concurrently.
-	stall applierStall
+	// observed passes the state of a replica from Observe to runRemedies, unless that is busy.
+	observed chan control.Observation
+	stall    applierStall // used only by runRemedies
 }
 
 // serverProcess represents one run of mysqld.
@@ -317,7 +313,6 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 		return err
 	}
 	d.fenced.Store(false)
-	d.evicting.Store(false)
 	return d.Binlog.CheckSemiSync(ctx)
 }
 
@@ -335,7 +330,7 @@ func (d *localServer) applyOptions(ctx context.Context) {
 // fenceGrace is how long running statements and table locks may delay Fence.
 const fenceGrace = 3 * time.Second
 
-// Fence makes the master read-only. It kills client sessions only if a session blocks the change.
+// Fence makes the master read-only. It ends only the client sessions that block the change.
 func (d *localServer) Fence(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
@@ -343,19 +338,13 @@ func (d *localServer) Fence(ctx context.Context) error {
 	if err := d.Binlog.EnableSemiSync(ctx); err != nil {
 		return err
 	}
-	kill := time.AfterFunc(fenceGrace, func() {
-		d.evicting.Store(true)
-		n, err := d.Sessions.KillClients(ctx)
-		d.log.Warn("sessions terminated: one of them delays read-only mode", telemetry.KeyCount, n, telemetry.KeyError, err)
-	})
-	defer kill.Stop()
+	tolerance := applier.Tolerate(fenceGrace, "its statement or table lock has delayed read-only mode for "+fenceGrace.String())
+	defer d.Blockers.Watch(ctx, sqladmin.IsAgentSession+" AND info LIKE 'SET GLOBAL super_read_only%'", tolerance)()
 	return d.endWrites(ctx)
 }
 
 // renewSource changes the password with which the server replicates. The caller holds d.role.
 func (d *localServer) renewSource(ctx context.Context, password string) error {
-	d.renewal.Lock()
-	defer d.renewal.Unlock()
 	d.source.Password = password
 	if d.PID() == 0 {
 		return nil
@@ -407,7 +396,8 @@ func (d *localServer) endReuseChecks(ctx context.Context) error {
 	return err
 }
 
-// Observe queries the server's GTID set, read-only mode and replication status.
+// Observe queries the server's GTID set, read-only mode and replication status. It changes nothing on the
+// server, so an error means that the server does not respond.
 func (d *localServer) Observe(ctx context.Context) (control.Observation, error) {
 	var o control.Observation
 	var err error
@@ -417,9 +407,7 @@ func (d *localServer) Observe(ctx context.Context) (control.Observation, error) 
 	if o.ReadOnly, err = d.observeReadOnly(ctx); err != nil {
 		return o, err
 	}
-	d.renewal.Lock()
 	st, err := d.Replica.Status(ctx)
-	d.renewal.Unlock()
 	if err != nil {
 		return o, err
 	}
@@ -429,14 +417,14 @@ func (d *localServer) Observe(ctx context.Context) (control.Observation, error) 
 	switch broken := st.Err(); {
 	case !st.Configured:
 		o.Replica = decide.ReplicaOff
-	case broken != nil && st.SQLErrno != 0 && d.Evicted():
-		d.xa.killing.Store(true)
-		return o, errors.Join(applier.ErrPreparedLost, d.Server.Kill())
-	case broken != nil:
+	case broken != nil && !d.needsEvicted(o): // that error has a remedy, and is no sign of different data
 		o.Replica, o.ReplicaError = decide.ReplicaBroken, broken.Error()
 	default:
 		o.Replica = decide.ReplicaRunning
-		return o, errors.Join(d.resolveStall(ctx, o.Executed), d.unblockReplication(ctx, o.Executed), d.finishDropsLater(ctx), d.reconcilePreparedLater(ctx))
+		select {
+		case d.observed <- control.Observation{Executed: o.Executed.Clone(), ReplicaErrno: o.ReplicaErrno}:
+		default:
+		}
 	}
 	return o, nil
 }

@@ -94,12 +94,10 @@ func (s *session) endIfKilled() {
 	switch {
 	case announced:
 		s.finish(ending{kind: endClosed})
-	case suspected && !s.port.proxy.evicting() && s.port.proxy.serverResponds():
+	case suspected && s.port.proxy.serverResponds():
 		s.finish(ending{kind: endClosed, failure: outcomeUnknown("the server has closed the connection")})
 	}
 }
-
-func (p *Proxy) evicting() bool { return p.opt.Evicting != nil && p.opt.Evicting() }
 
 // serverResponds reports whether the local server accepts a connection.
 func (p *Proxy) serverResponds() bool {

@@ -128,10 +128,6 @@ type Options struct {
 	OnCommand func(CommandEvent)
 	// Members, if set, lets KILL find the sessions of other members.
 	Members Members
-	// Evicting, if set, reports whether this node is currently killing the local server's sessions
-	// to complete a switchover. A session that is killed for that reason continues on the next
-	// master.
-	Evicting func() bool
 	// Interceptor, if set, responds to some commands in place of the local server.
 	Interceptor Interceptor
 	// Binder, if set, supplies values to some prepared statements of the local server.

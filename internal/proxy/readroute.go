@@ -22,7 +22,7 @@ type readRoute struct {
 	mu          sync.Mutex
 	local       Route     // Local, or None with the reason why the local server is unavailable
 	opened      time.Time // when the local server last became available
-	pausedUntil time.Time // new sessions on the local server wait until then; see DisconnectReader
+	pausedUntil time.Time // new sessions on the local server wait until then; see DisconnectBlocker
 	forward     string    // the read-only port to which new sessions go; "" for the local server
 }
 

@@ -19,7 +19,7 @@ import (
 // HeldAlter.Close.
 const AlterChannel = "phxsql_alter"
 
-// ErrNotReplicating is returned by Hold if the server's applier is not running.
+// ErrNotReplicating means that the server's applier is not running.
 var ErrNotReplicating = errors.New("the server is not replicating")
 
 // HeldAlter is an ALTER TABLE that a follower executes while the master is still executing it. It
@@ -44,7 +44,10 @@ type HeldAlter struct {
 // Hold returns ErrBusy while the agent is changing accounts or rows on this server, while other
 // nodes may clone the server, and while another HeldAlter or a call of Exclude is in effect.
 func (a *Alters) Hold(ctx context.Context, schema, table string, src Source) (*HeldAlter, error) {
-	if st, err := a.replica.Status(ctx); err != nil || !st.SQL {
+	a.replica.mu.Lock() // wait for a restart of the applier, which can change the global variables
+	st, err := a.replica.Status(ctx)
+	a.replica.mu.Unlock()
+	if err != nil || !st.SQL {
 		return nil, cmp.Or(err, ErrNotReplicating)
 	}
 	p, err := a.reserve()

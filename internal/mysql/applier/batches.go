@@ -144,7 +144,8 @@ func (b *Batches) ResetRetrievedSet(ctx context.Context, executed string) error 
 			return err
 		}
 	}
-	return b.replica.restart(ctx, func(st ReplicaStatus) bool { return st.IO && st.SQL && b.Ledger().Stream() == stream }, nil)
+	wanted := func(st ReplicaStatus) bool { return st.IO && st.SQL && b.Ledger().Stream() == stream }
+	return b.replica.suspend(ctx, suspension{threads: allThreads, wanted: wanted, work: b.replica.discardRelayLogs})
 }
 
 // Settle closes the temporary gaps that batches leave in gtid_executed, before a client queries

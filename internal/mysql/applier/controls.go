@@ -18,6 +18,7 @@ type Controls struct {
 	evicted atomic.Bool
 
 	Replica   *Replica         // replication, whose source is the node's own agent
+	Blockers  Blockers         // the clients whose locks delay the node
 	Batches   *Batches         // batches: groups of transactions that are applied as one
 	Variables *Variables       // the session variables of the replication applier
 	Spatial   *SpatialIndexes  // indexes that are hidden from the applier
@@ -31,8 +32,8 @@ func New(admin *sqladmin.Admin) *Controls {
 	c := admin.Client
 	s := &Controls{Admin: admin}
 	s.Spatial = &SpatialIndexes{server: s}
-	sessions := clientSessions{Queries: diagnostics.Queries{Sessions: s.Sessions}, stopRefused: new(atomic.Bool)}
-	s.Replica = &Replica{Client: c, sessions: sessions, spatial: s.Spatial}
+	s.Blockers = Blockers{diagnostics.Queries{Sessions: s.Sessions}}
+	s.Replica = &Replica{Client: c, blockers: s.Blockers, spatial: s.Spatial}
 	s.Variables = &Variables{replica: s.Replica}
 	s.Batches = &Batches{replica: s.Replica, life: s.Life, evicted: &s.evicted}
 	s.Replica.variables = s.Variables

@@ -1,11 +1,11 @@
 package applier
 
 import (
-	"database/sql"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 func TestPromotionEndsOnlyBlockingSessions(t *testing.T) {
@@ -25,43 +25,13 @@ func TestPromotionEndsOnlyBlockingSessions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if ended, err := replica.Replica.sessions.endBlockers(t.Context()); ended != 0 || err != nil {
-		t.Errorf("%d sessions were ended although the applier is not blocked: %v", ended, err)
+	must(t, replica.Blockers.clear(t.Context(), sqladmin.IsApplierSession, "of a test", true))
+	if _, err := reader.ExecContext(t.Context(), "DO 1"); err != nil {
+		t.Errorf("a session was ended although the applier is not blocked: %v", err)
 	}
 	sqltest.Exec(t, source, "ALTER TABLE d.t ADD n INT")
 	caughtUp(t, source, replica)
 	if reader.Commit() == nil {
 		t.Error("the blocking session has survived")
-	}
-}
-
-func TestStopEndsOnlyHoldersOfBackupLock(t *testing.T) {
-	testenv.OnlyFull(t)
-	t.Parallel()
-	source, replica := pairWith(t, sqltest.Config{LeanPerformanceSchema: true}) // without it, any client may be a holder
-	for _, text := range []string{"CREATE USER reader IDENTIFIED BY 'Secret-1'", "GRANT BACKUP_ADMIN ON *.* TO reader"} {
-		sqltest.Exec(t, source, text)
-	}
-	caughtUp(t, source, replica)
-	session := func(text string) *sql.Conn {
-		conn, err := sqltest.Connect(t, replica, "reader", "Secret-1").Conn(t.Context())
-		if err == nil {
-			t.Cleanup(func() { conn.Close() })
-			_, err = conn.ExecContext(t.Context(), text)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		return conn
-	}
-	holder, bystander := session("LOCK INSTANCE FOR BACKUP"), session("BEGIN")
-	if err := replica.Replica.Stop(sqltest.Context(t), false); err != nil {
-		t.Fatal(err)
-	}
-	if holder.PingContext(t.Context()) == nil {
-		t.Error("the holder of the lock has survived")
-	}
-	if err := bystander.PingContext(t.Context()); err != nil {
-		t.Errorf("a session without the lock was ended: %v", err)
 	}
 }

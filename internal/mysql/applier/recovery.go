@@ -60,25 +60,28 @@ func (b *Batches) recoverApplier(ctx context.Context) error {
 
 func (b *Batches) resumeAfterError(ctx context.Context) error {
 	var chosen remedy
+	var errno int
 	wanted := func(st ReplicaStatus) bool {
-		chosen = b.remedyFor(ctx, st)
+		chosen, errno = b.remedyFor(ctx, st), st.SQLErrno
 		return chosen != noRemedy
 	}
-	return b.replica.restart(ctx, wanted, func(st ReplicaStatus) {
+	work := func(ctx context.Context) error {
 		if waits, err := b.countLockWaits(ctx); err == nil {
 			b.lockWaits.Store(waits)
 		}
 		if chosen == applyAgain {
-			b.replica.Logger().Warn("replication has stopped after a lock conflict; its transactions are applied again", "errno", st.SQLErrno)
+			b.replica.Logger().Warn("replication has stopped after a lock conflict; its transactions are applied again", "errno", errno)
 			b.Ledger().Serialize(serialFor)
 		} else {
-			b.replica.Logger().Warn("replication has stopped; the transactions of its batches are applied separately", "errno", st.SQLErrno)
+			b.replica.Logger().Warn("replication has stopped; the transactions of its batches are applied separately", "errno", errno)
 			b.Ledger().Fail()
 		}
 		if interrupt := b.replica.variables.Interrupt; interrupt != nil {
 			interrupt() // end any running ALTER TABLE, because it relies on the relay logs that are about to be discarded
 		}
-	})
+		return b.replica.discardRelayLogs(ctx)
+	}
+	return b.replica.suspend(ctx, suspension{threads: allThreads, tolerance: b.replica.tolerateReaders, wanted: wanted, work: work})
 }
 
 // replanAfterDeadlock checks whether the applier has retried a transaction, which indicates a deadlock
@@ -96,15 +99,15 @@ func (b *Batches) replanAfterDeadlock(ctx context.Context) error {
 	if b.life.Altering() {
 		return nil
 	}
-	if readers, err := b.replica.sessions.rowLockHolders(ctx); err != nil || len(readers) > 0 {
+	if readers, err := b.replica.blockers.RowLockHolders(ctx); err != nil || len(readers) > 0 {
 		return err
 	}
 	if workers, err := b.replica.Appliers(ctx); err != nil || slices.ContainsFunc(workers, func(a Thread) bool { return a.WaitsForLock }) {
 		return err
 	}
-	err := b.replica.restart(ctx, func(st ReplicaStatus) bool { return st.IO && st.SQL }, func(ReplicaStatus) {
-		b.replica.Logger().Info("replication workers have deadlocked; transactions are applied one at a time", "for", serialFor)
-	})
+	b.replica.Logger().Info("replication workers have deadlocked; transactions are applied one at a time", "for", serialFor)
+	running := func(st ReplicaStatus) bool { return st.IO && st.SQL }
+	err := b.replica.suspend(ctx, suspension{threads: allThreads, wanted: running, work: b.replica.discardRelayLogs})
 	return errors.Join(err, b.countRetries(ctx))
 }
 

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/display"
-	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
 const (
@@ -41,12 +42,19 @@ type Source struct {
 // keeps them only in memory, so they appear in no table and in no clone.
 type Replica struct {
 	*sqladmin.Client
-	sessions  clientSessions
+	blockers  Blockers
 	spatial   *SpatialIndexes
 	variables *Variables
 	batched   *Batches
 	detection deadlockDetection
-	source    Source // as last passed to Start or SetCredentials; guarded by variables.mu
+	maxDelay  atomic.Pointer[func() time.Duration] // see EndBlockingReaders
+
+	// mu is held for each stop and start of replication threads. It guards source and the state of variables.
+	mu     sync.Mutex
+	source Source // as last passed to Start or SetCredentials
+
+	reading sync.RWMutex   // keeps a suspension from beginning while Status queries the server
+	frozen  *ReplicaStatus // the result of Status during a suspension; guarded by reading
 }
 
 // Start configures GTID-based replication from the source, and starts the receiver and the applier.
@@ -64,35 +72,22 @@ func (r *Replica) Start(ctx context.Context, src Source) error {
 		return err
 	}
 	r.detection.allow()
-	return r.variables.start(ctx, func(ctx context.Context) error {
-		r.source = src
-		return startChannel(ctx, r.Client, "", src)
-	})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.source = src
+	return r.variables.startWith(ctx, nil, func(ctx context.Context) error { return startChannel(ctx, r.Client, "", src) })
 }
 
-// restart discards the relay logs and restarts replication, if the callback "wanted" returns true
-// for the current status. The optional callback "before" is called just before replication stops.
-// Status never reports replication as stopped because of this restart.
-func (r *Replica) restart(ctx context.Context, wanted func(ReplicaStatus) bool, before func(ReplicaStatus)) error {
-	v := r.variables
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	st, err := r.status(ctx)
-	if err != nil || !wanted(st) {
-		return err
-	}
-	v.restarting.Lock()
-	defer v.restarting.Unlock()
-	if before != nil {
-		before(st)
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sqladmin.CleanupTimeout)
+// discardRelayLogs is work for a suspension of all threads. The source sends the transactions again, and
+// requests their variables again.
+func (r *Replica) discardRelayLogs(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sqladmin.CleanupTimeout) // stopping the receiver may have ended ctx
 	defer cancel()
-	err = r.Exec(ctx, "stop replication", "STOP REPLICA FOR CHANNEL ''")
+	err := r.Exec(ctx, "discard the relay logs", "RESET REPLICA FOR CHANNEL ''")
 	if err == nil {
-		err = r.Exec(ctx, "discard the relay logs", "RESET REPLICA FOR CHANNEL ''")
+		r.variables.requested = nil
 	}
-	return errors.Join(err, v.startLocked(ctx, nil, func(ctx context.Context) error { return startThreads(ctx, r.Client, "", r.source) }))
+	return err
 }
 
 // startChannel configures and starts a replication channel. Every replication statement must name
@@ -106,11 +101,7 @@ func startChannel(ctx context.Context, c *sqladmin.Client, channel string, src S
 	if err != nil {
 		return err
 	}
-	return startThreads(ctx, c, channel, src)
-}
-
-func startThreads(ctx context.Context, c *sqladmin.Client, channel string, src Source) error {
-	return c.Exec(ctx, "start replication", "START REPLICA USER = ? PASSWORD = ? FOR CHANNEL ?", src.User, src.Password, channel)
+	return allThreads.start(ctx, c, channel, src)
 }
 
 // SetCredentials changes the user name and password that the replica uses for its source. It
@@ -118,19 +109,11 @@ func startThreads(ctx context.Context, c *sqladmin.Client, channel string, src S
 // restart, so the receiver is not left stopped. Nothing is restarted if the server is not a
 // replica, or if its receiver is not running.
 func (r *Replica) SetCredentials(ctx context.Context, src Source) error {
-	r.variables.mu.Lock()
-	defer r.variables.mu.Unlock()
+	r.mu.Lock()
 	r.source = src
-	st, err := r.Status(ctx)
-	if err != nil || !st.Configured || st.IOState == "No" {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sqladmin.CleanupTimeout)
-	defer cancel()
-	if err := r.Exec(ctx, "stop the receiver", "STOP REPLICA IO_THREAD FOR CHANNEL ''"); err != nil {
-		return err
-	}
-	return r.Exec(ctx, "start the receiver", "START REPLICA IO_THREAD USER = ? PASSWORD = ? FOR CHANNEL ''", src.User, src.Password)
+	r.mu.Unlock()
+	receives := func(st ReplicaStatus) bool { return st.Configured && st.IOState != "No" }
+	return r.suspend(ctx, suspension{threads: receiverOnly, wanted: receives, work: noWork})
 }
 
 // removeLeftovers runs RESET REPLICA ALL on a newly started server in two cases. Either an
@@ -146,37 +129,19 @@ func (r *Replica) removeLeftovers(ctx context.Context) error {
 	return r.Exec(ctx, "reset the replication channels", "RESET REPLICA ALL")
 }
 
-// WithoutApplier calls f while the applier is stopped between two transactions.
-func (r *Replica) WithoutApplier(ctx context.Context, f func(context.Context) error) error {
-	r.variables.mu.Lock()
-	err := r.stopApplier(ctx)
-	r.variables.mu.Unlock()
-	if err == nil {
-		err = f(ctx)
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), sqladmin.CleanupTimeout)
-	defer cancel()
-	return errors.Join(err, r.variables.resume(ctx))
-}
-
-// stopApplier stops the applier. The caller must start the applier again even after an error,
-// because the server completes STOP REPLICA even if the client has stopped waiting.
-func (r *Replica) stopApplier(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, sqladmin.CleanupTimeout)
-	defer cancel()
-	return r.Exec(ctx, "stop the applier", "STOP REPLICA SQL_THREAD FOR CHANNEL ''")
-}
-
 // Stop stops replication after the applier has finished its current transactions. If reset is true,
-// it also removes the source configuration and the relay logs. It ends clients that hold the backup lock.
+// it also removes the source configuration and the relay logs. It ends the clients that delay it for LockTolerance.
 func (r *Replica) Stop(ctx context.Context, reset bool) error {
-	if err := r.variables.stop(ctx, func() error { return r.stopDespiteBackupLock(ctx) }); err != nil {
-		return err
-	}
-	if err := errors.Join(r.batched.store(ctx), r.spatial.showAtStop(ctx), r.detection.restore(ctx, r.Client)); err != nil || !reset {
-		return err
-	}
-	return r.Reset(ctx)
+	return r.exclusively(ctx, Tolerate(LockTolerance, "its locks have kept replication from stopping, as for a change of master"), func() error {
+		if err := r.stopThreads(ctx, allThreads); err != nil {
+			return err
+		}
+		err := errors.Join(r.variables.restoreGlobals(ctx), r.batched.store(ctx), r.spatial.showAtStop(ctx), r.detection.restore(ctx, r.Client))
+		if err != nil || !reset {
+			return err
+		}
+		return r.Reset(ctx)
+	})
 }
 
 // Reset removes the configuration and the relay logs of stopped replication. SHOW REPLICA STATUS is
@@ -224,11 +189,19 @@ func (r ReplicaStatus) Err() error {
 	return errors.New("replication is stopped")
 }
 
-// Status reads the state of replication.
+// Status reads the state of replication. It neither waits for a suspension, nor reports one as stopped replication.
 func (r *Replica) Status(ctx context.Context) (ReplicaStatus, error) {
-	r.variables.restarting.RLock()
-	defer r.variables.restarting.RUnlock()
+	r.reading.RLock()
+	defer r.reading.RUnlock()
+	if r.frozen != nil {
+		return *r.frozen, nil
+	}
 	st, err := r.status(ctx)
+	return r.reported(ctx, st), err
+}
+
+// reported adds the result of the latest start to the server's state, and hides an error that has a remedy.
+func (r *Replica) reported(ctx context.Context, st ReplicaStatus) ReplicaStatus {
 	if failure := r.variables.startFailure.Load(); failure != nil {
 		st.startFailure = *failure
 	}
@@ -237,7 +210,7 @@ func (r *Replica) Status(ctx context.Context) (ReplicaStatus, error) {
 		st.SQLErrno = 0
 		st.SQLError = ""
 	}
-	return st, err
+	return st
 }
 
 func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
@@ -296,12 +269,9 @@ func (r *Replica) WaitForExecutedKillingClients(ctx context.Context, set string)
 			return err
 		}
 		if now == before {
-			ended, err := r.sessions.endBlockers(ctx)
-			if err != nil {
+			const reason = "its locks have blocked replication on a member that must catch up, as for a change of master"
+			if err := r.blockers.clear(ctx, sqladmin.IsApplierSession, reason, true); err != nil {
 				return err
-			}
-			if ended > 0 {
-				r.Logger().Warn("sessions terminated: they blocked replication", telemetry.KeyCount, ended)
 			}
 		}
 		before = now

@@ -84,8 +84,7 @@ func (s *SpatialIndexes) Show(ctx context.Context, executed string) error {
 	return s.retryChange(ctx, func() error { return s.show(ctx) }, nil)
 }
 
-// showAtStop makes all hidden indexes visible once replication has stopped. It disconnects clients
-// that block the change, because a promotion may be waiting.
+// showAtStop makes all hidden indexes visible once replication has stopped.
 func (s *SpatialIndexes) showAtStop(ctx context.Context) error {
 	s.mu.Lock() // wait for any index change; later attempts see that replication has stopped
 	none := len(s.tables) == 0
@@ -93,11 +92,7 @@ func (s *SpatialIndexes) showAtStop(ctx context.Context) error {
 	if none {
 		return nil
 	}
-	return s.retryChange(ctx, func() error { return s.show(ctx) }, func(ctx context.Context) error {
-		ended, err := s.server.Sessions.KillClients(ctx)
-		s.server.Logger().Warn("sessions terminated: they blocked replication", telemetry.KeyCount, ended)
-		return err
-	})
+	return s.retryChange(ctx, func() error { return s.show(ctx) }, nil)
 }
 
 // showAtStart makes all hidden indexes visible when the server starts. Indexes may have been hidden

@@ -9,8 +9,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// LockTolerance is how long WaitForExecutedKillingClients lets clients block replication before it
-// kills their sessions.
+// LockTolerance is how long Stop and WaitForExecutedKillingClients let clients block replication before they
+// end their sessions.
 const LockTolerance = waitStep
 
 // coordinators is the Performance Schema table that lists the coordinator thread of each

@@ -1,7 +1,6 @@
 package applier
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,13 +8,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // DDLVariables are the session variables that can change the result of DDL, and that MySQL does not log.
@@ -45,27 +42,27 @@ type Variables struct {
 
 	replica *Replica
 
-	restarting sync.RWMutex // held during a restart, so that Replica.Status waits
-	mu         sync.Mutex   // serializes restarts with other starts and stops, and guards the fields below
+	// Replica.mu guards these maps.
 	requested  map[string]string
 	current    map[string]string // the running applier's value of each variable
 	displaced  map[string]string // the original global values of the overridden variables
 	overridden atomic.Bool       // the applier's values differ from the global ones
+	unknown    atomic.Bool       // a stop or start has failed, so the applier may have other values than current
 
 	startFailure atomic.Pointer[error] // the result of the latest start; the server does not report it
 }
 
-// Overridden reports whether the applier uses values that differ from the global ones.
-func (v *Variables) Overridden() bool { return v.overridden.Load() }
+// Overridden reports whether the applier may use values that differ from the global ones.
+func (v *Variables) Overridden() bool { return v.overridden.Load() || v.unknown.Load() }
 
 // Use sets the applier's session variables to the given values, where an empty value stands for
 // NULL. All other variables get their global values. A change requires a restart of the applier.
 // Before that restart, Use waits until the server has executed the given GTID set.
 func (v *Variables) Use(ctx context.Context, executed string, values map[string]string) error {
-	v.mu.Lock()
+	v.replica.mu.Lock()
 	global, wanted, err := v.resolve(ctx, values)
-	unchanged := maps.Equal(wanted, v.current)
-	v.mu.Unlock()
+	unchanged := maps.Equal(wanted, v.current) && !v.unknown.Load()
+	v.replica.mu.Unlock()
 	if err != nil {
 		return err
 	}
@@ -75,7 +72,10 @@ func (v *Variables) Use(ctx context.Context, executed string, values map[string]
 	if unchanged {
 		return nil
 	}
-	return v.restartAfter(ctx, executed, values)
+	return v.restartAfter(ctx, executed, func(context.Context) error {
+		v.requested = values
+		return nil
+	})
 }
 
 // Restart replaces the applier's threads with new ones that have the same variables. It first waits
@@ -84,86 +84,23 @@ func (v *Variables) Restart(ctx context.Context, executed string) error {
 	if v.Interrupt != nil { // a HeldAlter can block the applier until later transactions are sent
 		v.Interrupt()
 	}
-	v.mu.Lock()
-	values := v.requested
-	v.mu.Unlock()
-	return v.restartAfter(ctx, executed, values)
+	return v.restartAfter(ctx, executed, noWork)
 }
 
-// restartAfter restarts the applier once the server has executed a GTID set. The server refuses that while a
-// session holds the backup lock, so such a session then counts as blocking the applier.
-func (v *Variables) restartAfter(ctx context.Context, executed string, values map[string]string) error {
+// restartAfter suspends the applier once the server has executed a GTID set.
+func (v *Variables) restartAfter(ctx context.Context, executed string, work func(context.Context) error) error {
 	if err := v.replica.AwaitExecuted(ctx, executed); err != nil {
 		return err
 	}
-	defer v.replica.sessions.stopRefused.Store(false)
-	for {
-		err := v.restart(ctx, values)
-		if !wire.HasCode(err, wire.CodeStopWhileLockedForBackup) {
-			return err
-		}
-		v.replica.sessions.stopRefused.Store(true)
-		if retry.Sleep(ctx, backupLockPause) != nil {
-			return err
-		}
-	}
+	return v.replica.suspend(ctx, suspension{threads: applierOnly, tolerance: v.replica.tolerateReaders, work: work})
 }
 
-func (v *Variables) restart(ctx context.Context, values map[string]string) error {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if st, err := v.replica.Status(ctx); err != nil || !st.SQL {
-		return cmp.Or(err, ErrNotReplicating)
-	}
-	v.restarting.Lock()
-	defer v.restarting.Unlock()
-	ctx = context.WithoutCancel(ctx)
-	err := v.replica.stopApplier(ctx)
-	if wire.HasCode(err, wire.CodeStopWhileLockedForBackup) {
-		return err // the applier is still running
-	}
-	// If the stop has failed, the applier may still be running with its former values. Restart it
-	// with those values.
-	if err != nil {
-		values = v.requested
-	}
-	start := func() error {
-		ctx, cancel := context.WithTimeout(ctx, sqladmin.CleanupTimeout)
-		defer cancel()
-		return v.startLocked(ctx, values, v.startApplier)
-	}
-	failed := start()
-	// A timeout means that the node has stalled. Retry once, so that the applier does not stay
-	// stopped.
-	if errors.Is(failed, context.DeadlineExceeded) {
-		if failed = v.replica.stopApplier(ctx); failed == nil {
-			failed = start()
-		}
-	}
-	return errors.Join(err, failed)
-}
-
-func (v *Variables) startApplier(ctx context.Context) error {
-	return v.replica.Exec(ctx, "start the applier", "START REPLICA SQL_THREAD FOR CHANNEL ''")
-}
-
-// resume starts a stopped applier with the session variables that it had before it stopped.
-func (v *Variables) resume(ctx context.Context) error {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.startLocked(ctx, v.requested, v.startApplier)
-}
-
-// start calls f to start the applier. The applier's session variables get the server's global
-// values.
-func (v *Variables) start(ctx context.Context, f func(context.Context) error) error {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.startLocked(ctx, nil, f)
-}
-
-func (v *Variables) startLocked(ctx context.Context, values map[string]string, f func(context.Context) error) (err error) {
-	defer func() { v.startFailure.Store(new(err)) }()
+// startWith calls f to start the applier with the given values. The caller holds Replica.mu.
+func (v *Variables) startWith(ctx context.Context, values map[string]string, f func(context.Context) error) (err error) {
+	defer func() {
+		v.startFailure.Store(new(err))
+		v.unknown.Store(err != nil)
+	}()
 	if err := v.restoreGlobals(ctx); err != nil {
 		return err
 	}
@@ -173,7 +110,7 @@ func (v *Variables) startLocked(ctx context.Context, values map[string]string, f
 	}
 	v.requested, v.current = values, wanted
 	v.overridden.Store(!maps.Equal(global, wanted))
-	if !v.Overridden() {
+	if !v.overridden.Load() {
 		return f(ctx)
 	}
 	var newest uint64
@@ -217,8 +154,8 @@ func (v *Variables) startLocked(ctx context.Context, values map[string]string, f
 // values.
 func (v *Variables) endClientsAfter(ctx context.Context, newest uint64) error {
 	newer := sqladmin.IsClientSession + " AND id > " + strconv.FormatUint(newest, 10)
-	ids, err := v.replica.sessions.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+newer)
-	return errors.Join(err, v.replica.sessions.EndAll(ctx, ids))
+	ids, err := v.replica.blockers.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+newer)
+	return errors.Join(err, v.replica.blockers.EndAll(ctx, ids))
 }
 
 // closeTables runs FLUSH TABLES, so that generated columns are not computed with stale session
@@ -239,16 +176,6 @@ func (v *Variables) closeTables(ctx context.Context) error {
 	return nil
 }
 
-// stop calls f to stop the applier, and then restores the global variables.
-func (v *Variables) stop(ctx context.Context, f func() error) error {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if err := f(); err != nil {
-		return err
-	}
-	return v.restoreGlobals(ctx)
-}
-
 func (v *Variables) restoreGlobals(ctx context.Context) error {
 	if len(v.displaced) == 0 {
 		return nil
@@ -267,7 +194,7 @@ func (v *Variables) restoreGlobals(ctx context.Context) error {
 
 // resolve computes the variables with which the applier should start. The first result holds the
 // server's global values. The second holds the same variables, overridden by the given values.
-// Variables that this server lacks are omitted. The caller holds v.mu.
+// Variables that this server lacks are omitted. The caller holds Replica.mu.
 func (v *Variables) resolve(ctx context.Context, values map[string]string) (global, wanted map[string]string, err error) {
 	names := append(slices.Clone(DDLVariables), ReadThreads)
 	for name := range values {

@@ -32,7 +32,7 @@ func TestApplierVariablesDoNotLeakToOtherSessions(t *testing.T) {
 	defer other.Close()
 	var during, after string
 	var precision int
-	err = s.Variables.startLocked(sqltest.Context(t), map[string]string{"div_precision_increment": "0"}, func(ctx context.Context) error {
+	err = s.Variables.startWith(sqltest.Context(t), map[string]string{"div_precision_increment": "0"}, func(ctx context.Context) error {
 		return errors.Join(agent.PingContext(ctx), other.QueryRowContext(ctx, "SELECT b FROM d.t").Scan(&during))
 	})
 	err = errors.Join(err, agent.QueryRow("SELECT @@div_precision_increment").Scan(&precision),

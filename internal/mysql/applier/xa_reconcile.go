@@ -98,7 +98,7 @@ func (s *Controls) WaitsForPrepared(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	c, err := s.Replica.sessions.Contention(ctx, processes)
+	c, err := s.Blockers.Contention(ctx, processes)
 	isApplier := func(id uint32) bool { return processes[id].User == "system user" }
 	isSession := func(id uint32) bool { return id != 0 && !isApplier(id) }
 	for id, w := range c.Waits {

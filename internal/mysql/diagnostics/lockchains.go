@@ -53,7 +53,7 @@ func lockOfState(state string) string {
 	switch state {
 	case "User lock", "Waiting for locking service lock":
 		return UserLock
-	case "Waiting for table flush":
+	case sqladmin.StateFlush:
 		return FlushLock
 	case "Waiting for global read lock", "Waiting for commit lock", "Waiting for backup lock":
 		return GlobalLock
@@ -66,7 +66,7 @@ func lockOfState(state string) string {
 
 // addFlushBlockers finds who keeps a flushed table open. MySQL does not record that, but it must be a statement that
 // is older than the wait, or LOCK TABLES. A waiter has a metadata lock on its table, unless it is the FLUSH itself.
-func addFlushBlockers(waits map[uint32]LockWait, processes map[uint32]sqladmin.Process, queues map[lockedObject]lockQueue) {
+func addFlushBlockers(waits map[uint32]LockWait, processes map[uint32]sqladmin.Process, queues map[lockedObject]lockQueue, limit int) {
 	longest := int64(-1)
 	for id, w := range waits {
 		if w.Lock == FlushLock {
@@ -96,7 +96,7 @@ func addFlushBlockers(waits map[uint32]LockWait, processes map[uint32]sqladmin.P
 		if !hasTables {
 			users = ofAnyTable
 		}
-		waits[id] = LockWait{Lock: FlushLock, Blockers: firstBlockers(users, id)}
+		waits[id] = LockWait{Lock: FlushLock, Blockers: firstBlockers(users, id, limit)}
 	}
 }
 

@@ -71,25 +71,30 @@ func (s Queries) LastingContention(ctx context.Context, processes map[uint32]sql
 	c := Contention{Transactions: map[uint32]int64{}, TransactionIDs: map[uint32]uint64{}, Waits: map[uint32]LockWait{}}
 	err := s.rowWaits(ctx, &c, int64(minAge.Seconds()))
 	if c.Approximate = wire.HasCode(err, wire.CodeCannotConvert); c.Approximate {
-		err = s.RowWaitsByThread(ctx, processes, c.Waits)
+		err = s.rowWaitsByThread(ctx, processes, c.Waits)
 	}
 	if err != nil {
 		return c, err
 	}
+	return c, s.tableWaits(ctx, processes, c.Waits, maxBlockers)
+}
+
+// tableWaits adds the waits for everything but row locks, each with at most limit blockers.
+func (s Queries) tableWaits(ctx context.Context, processes map[uint32]sqladmin.Process, waits map[uint32]LockWait, limit int) error {
 	onlyRows := true
 	for id, p := range processes {
 		if lock := lockOfState(p.State); lock != "" {
-			c.Waits[id], onlyRows = LockWait{Lock: lock}, false
+			waits[id], onlyRows = LockWait{Lock: lock}, false
 		}
 	}
 	if onlyRows {
-		return c, nil
+		return nil
 	}
 	queues, err := s.metadataLocks(ctx)
-	addMetadataWaits(c.Waits, queues)
-	delete(c.Waits, 0) // a background thread of InnoDB, which is no session
-	addFlushBlockers(c.Waits, processes, queues)
-	return c, err
+	addMetadataWaits(waits, queues, limit)
+	delete(waits, 0) // a background thread of InnoDB, which is no session
+	addFlushBlockers(waits, processes, queues, limit)
+	return err
 }
 
 // rowWaits adds the open transactions and their row lock waits to c. It finds the owner of a lock
@@ -128,10 +133,10 @@ func (s Queries) rowWaits(ctx context.Context, c *Contention, minAge int64) erro
 	return s.rowBlockers(ctx, "requesting_engine_transaction_id, blocking_engine_transaction_id", sessionOf, c.Waits)
 }
 
-// RowWaitsByThread is the fallback for rowWaits, and matches locks to sessions by thread ID. It
+// rowWaitsByThread is the fallback for rowWaits, and matches locks to sessions by thread ID. It
 // avoids INNODB_TRX, which cannot be read while any transaction runs a statement with a character
 // outside utf8mb3.
-func (s Queries) RowWaitsByThread(ctx context.Context, processes map[uint32]sqladmin.Process, waits map[uint32]LockWait) error {
+func (s Queries) rowWaitsByThread(ctx context.Context, processes map[uint32]sqladmin.Process, waits map[uint32]LockWait) error {
 	mayWait := 0
 	for _, p := range processes {
 		if p.Statement != "" {
@@ -166,7 +171,7 @@ func (s Queries) rowBlockers(ctx context.Context, columns string, sessionOf map[
 		if len(holders) == 0 {
 			holders = all
 		}
-		waits[id] = LockWait{Lock: RowLock, Blockers: firstBlockers(holders, id)}
+		waits[id] = LockWait{Lock: RowLock, Blockers: firstBlockers(holders, id, maxBlockers)}
 	}
 	return err
 }
@@ -186,9 +191,9 @@ func (s Queries) threads(ctx context.Context) (map[uint64]uint32, error) {
 	return sessionOf, err
 }
 
-func firstBlockers(all []uint32, waiter uint32) []uint32 {
+func firstBlockers(all []uint32, waiter uint32, limit int) []uint32 {
 	all = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(all))), func(id uint32) bool { return id == waiter })
-	return all[:min(len(all), maxBlockers)]
+	return all[:min(len(all), limit)]
 }
 
 // lockedObject is what a metadata lock protects.
@@ -207,13 +212,6 @@ func (o lockedObject) wait() LockWait {
 // lockQueue holds the sessions that have been granted, or are waiting for, a lock on one object.
 // The maps are keyed by lock type.
 type lockQueue struct{ granted, pending map[string][]uint32 }
-
-// MetadataWaits adds the waits for metadata locks to the given map.
-func (s Queries) MetadataWaits(ctx context.Context, waits map[uint32]LockWait) error {
-	queues, err := s.metadataLocks(ctx)
-	addMetadataWaits(waits, queues)
-	return err
-}
 
 func (s Queries) metadataLocks(ctx context.Context) (map[lockedObject]lockQueue, error) {
 	sessionOf, err := s.threads(ctx)
@@ -244,13 +242,13 @@ func (s Queries) metadataLocks(ctx context.Context) (map[lockedObject]lockQueue,
 	return queues, err
 }
 
-func addMetadataWaits(waits map[uint32]LockWait, queues map[lockedObject]lockQueue) {
+func addMetadataWaits(waits map[uint32]LockWait, queues map[lockedObject]lockQueue, limit int) {
 	for o, q := range queues {
 		for lockType, waiters := range q.pending {
 			for _, id := range waiters {
 				w := o.wait()
-				if w.Blockers = conflicting(q.granted, lockType, id); len(w.Blockers) == 0 {
-					w.Blockers = conflicting(q.pending, lockType, id)
+				if w.Blockers = conflicting(q.granted, lockType, id, limit); len(w.Blockers) == 0 {
+					w.Blockers = conflicting(q.pending, lockType, id, limit)
 				}
 				waits[id] = w
 			}
@@ -259,16 +257,16 @@ func addMetadataWaits(waits map[uint32]LockWait, queues map[lockedObject]lockQue
 }
 
 // conflicting returns the sessions whose lock type is incompatible with the type that the waiter
-// has requested. It returns at most maxBlockers sessions, and never the waiter itself.
-func conflicting(byType map[string][]uint32, wanted string, waiter uint32) []uint32 {
+// has requested. It returns at most limit sessions, and never the waiter itself.
+func conflicting(byType map[string][]uint32, wanted string, waiter uint32, limit int) []uint32 {
 	var all []uint32
 	for lockType, ids := range byType {
 		if lockType == "EXCLUSIVE" || wanted == "EXCLUSIVE" ||
 			slices.Contains(incompatible[lockType], wanted) || slices.Contains(incompatible[wanted], lockType) {
-			all = append(all, ids[:min(len(ids), maxBlockers+1)]...)
+			all = append(all, ids[:min(len(ids), limit+1)]...)
 		}
 	}
-	return firstBlockers(all, waiter)
+	return firstBlockers(all, waiter, limit)
 }
 
 // incompatible maps a metadata lock type to the types that conflict with it. Each pair appears only

@@ -131,7 +131,7 @@ func Open(cfg Config, supervisor Supervisor) (*Admin, error) {
 	binlog := &Binlog{Client: c}
 	s := &Admin{
 		Client: c, Life: life, Local: &LocalWriter{Client: c, life: life, binlog: binlog},
-		Binlog: binlog, Sessions: &Sessions{c}, Events: &Events{c}, Zones: &TimeZones{Client: c}, Keyring: &Keyring{Client: c},
+		Binlog: binlog, Sessions: &Sessions{Client: c}, Events: &Events{c}, Zones: &TimeZones{Client: c}, Keyring: &Keyring{Client: c},
 	}
 	s.GTIDTable = &GTIDTable{Client: c, life: life, local: s.Local}
 	return s, nil

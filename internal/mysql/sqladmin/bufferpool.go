@@ -68,14 +68,14 @@ func (b BufferPool) loading(ctx context.Context) (bool, error) {
 
 // PagesLoaded returns a counter that changes whenever a page enters the buffer pool.
 func (b BufferPool) PagesLoaded(ctx context.Context) (uint64, error) {
-	counters, err := (&Sessions{b.Client}).Counters(ctx, "Innodb_pages_read", "Innodb_pages_created")
+	counters, err := (&Sessions{Client: b.Client}).Counters(ctx, "Innodb_pages_read", "Innodb_pages_created")
 	return uint64(counters["Innodb_pages_read"] + counters["Innodb_pages_created"]), err
 }
 
 // Size returns the number of pages in the buffer pool.
 func (b BufferPool) Size(ctx context.Context) (uint64, error) {
 	const name = "Innodb_buffer_pool_pages_data"
-	counters, err := (&Sessions{b.Client}).Counters(ctx, name)
+	counters, err := (&Sessions{Client: b.Client}).Counters(ctx, name)
 	return uint64(counters[name]), err
 }
 

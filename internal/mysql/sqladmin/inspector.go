@@ -194,13 +194,13 @@ func (i *Inspector) Written(ctx context.Context, connection uint32) ([]table.Nam
 
 // Interrupt ends the current statement of a connection.
 func (i *Inspector) Interrupt(ctx context.Context, connection uint32) error {
-	return (&Sessions{i.Client}).Interrupt(ctx, connection)
+	return (&Sessions{Client: i.Client}).Interrupt(ctx, connection)
 }
 
 // Disconnect kills a connection. If the connection is in a commit that waits for a semi-sync
 // acknowledgement, that commit continues to wait.
 func (i *Inspector) Disconnect(ctx context.Context, connection uint32) error {
-	return (&Sessions{i.Client}).EndAll(ctx, []uint64{uint64(connection)})
+	return (&Sessions{Client: i.Client}).EndAll(ctx, []uint64{uint64(connection)})
 }
 
 // StoredName returns a table's name as the server stores it, according to lower_case_table_names.

@@ -136,7 +136,7 @@ func (h *TableHold) Failed() bool { return h.ended() && h.err != nil }
 
 // Close releases the lock, and aborts any statement that the session is still executing.
 func (h *TableHold) Close() {
-	_ = (&Sessions{h.Client}).EndAll(context.Background(), []uint64{h.connection}) // if KILL fails, closing the socket ends the session
+	_ = (&Sessions{Client: h.Client}).EndAll(context.Background(), []uint64{h.connection}) // if KILL fails, closing the socket ends the session
 	h.Holder.Close()
 }
 

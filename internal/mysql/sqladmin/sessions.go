@@ -16,11 +16,15 @@ import (
 )
 
 // Sessions inspects and kills client sessions.
-type Sessions struct{ *Client }
+type Sessions struct {
+	*Client
+	// Disconnect, if set, tells a client why EndBlockers is about to kill its session.
+	Disconnect func(connection uint32, reason string)
+}
 
 // SessionsOf returns a Sessions for a server that this process does not manage.
 func SessionsOf(db *sql.DB) *Sessions {
-	return &Sessions{&Client{db: db, cfg: Config{Logger: slog.New(slog.DiscardHandler)}}}
+	return &Sessions{Client: &Client{db: db, cfg: Config{Logger: slog.New(slog.DiscardHandler)}}}
 }
 
 // InTransaction returns the connection IDs of the sessions with an open InnoDB transaction. A
@@ -51,15 +55,51 @@ const (
 	IsApplierSession     = "(user = 'system user' AND COALESCE(host, '') = '')"
 	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"
 	isReplicationSession = "(" + IsApplierSession + " OR " + isReceiverSession + ")"
-	isAgentSession       = "(user = '" + AgentUser + "' AND host = '" + AgentHost + "')"
-	IsClientSession      = "NOT (" + isReplicationSession + " OR " + isAgentSession + " OR command = 'Daemon')"
+	IsAgentSession       = "(user = '" + AgentUser + "' AND host = '" + AgentHost + "')"
+	IsClientSession      = "NOT (" + isReplicationSession + " OR " + IsAgentSession + " OR command = 'Daemon')"
 )
 
-// Clients returns the IDs of the client sessions. It omits connections that have not logged in yet, because those
-// may be the agent's own.
+// isLoggedInClient omits connections that have not logged in yet, because those may be the agent's own.
+const isLoggedInClient = IsClientSession + " AND NOT (user = 'unauthenticated user' AND command = 'Connect')"
+
+// Clients returns the IDs of the client sessions.
 func (s *Sessions) Clients(ctx context.Context) ([]uint64, error) {
-	return s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+IsClientSession+
-		" AND NOT (user = 'unauthenticated user' AND command = 'Connect')")
+	return s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+isLoggedInClient)
+}
+
+// Where returns the sessions whose rows in the process list meet an SQL condition.
+func (s *Sessions) Where(ctx context.Context, condition string) ([]uint32, error) {
+	return CollectRows(ctx, s.db, "SELECT id FROM information_schema.processlist WHERE "+condition, nil, func(id *uint32) []any { return []any{id} })
+}
+
+// ClientsWhere is like Where, but returns only clients. The donor's session of a clone is not one.
+func (s *Sessions) ClientsWhere(ctx context.Context, condition string) ([]uint32, error) {
+	return s.Where(ctx, isLoggedInClient+" AND user <> '"+CopyUser+"' AND ("+condition+")")
+}
+
+// EndBlockers ends client sessions that are in the way of other work. Each client gets the reason, which completes
+// the sentence "this session was ended because". The log also gets the session's user and statement, and attrs.
+// Sessions that have already been killed are skipped.
+func (s *Sessions) EndBlockers(ctx context.Context, ids []uint32, reason string, attrs ...any) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	all, unlisted := s.Processes(ctx) // a session must end even if it cannot be described
+	for _, id := range ids {
+		p, exists := all[id]
+		if p.Command == "Killed" || (!exists && unlisted == nil) {
+			continue
+		}
+		s.cfg.Logger.With(attrs...).Warn("session terminated: it blocks other work", "connection", id, telemetry.KeyUser, p.User,
+			telemetry.KeyStatement, logtext.Line(p.Statement, logtext.UnknownMode, logtext.Aborted, logtext.MaxLength), telemetry.KeyReason, reason)
+		if s.Disconnect != nil {
+			s.Disconnect(id, reason)
+		}
+		if err := s.End(context.WithoutCancel(ctx), uint64(id)); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // KillClients kills all client sessions, and returns their number. It spares the agent's sessions
@@ -77,28 +117,27 @@ func (s *Sessions) KillClients(ctx context.Context) (int, error) {
 // but not for a row lock.
 const WaitsForLock = "state LIKE 'Waiting for %lock'"
 
+// StateFlush is the state of FLUSH TABLES while a table is in use, and of all sessions that then need that table.
+const StateFlush = "Waiting for table flush"
+
 // EndLockWaiters kills the client sessions that have waited at least the given time for a table,
-// metadata or global lock, and returns their number. It acts only if replication is also waiting
+// metadata or global lock. It acts only if replication is also waiting
 // for a lock of these kinds. A waiting session can block replication, because it keeps the locks
 // that it already has. It keeps them even after its client disconnects, because the server does not
 // notice a disconnect during the wait. Sessions that hold locks without waiting are not killed.
-func (s *Sessions) EndLockWaiters(ctx context.Context, longer time.Duration) (int, error) {
+func (s *Sessions) EndLockWaiters(ctx context.Context, longer time.Duration) error {
 	return s.endLockWaiters(ctx, longer, isReplicationSession)
 }
 
 // endLockWaiters implements EndLockWaiters. The last parameter is the SQL condition that selects
 // the replication threads.
-func (s *Sessions) endLockWaiters(ctx context.Context, longer time.Duration, replication string) (int, error) {
-	ids, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+IsClientSession+" AND "+WaitsForLock+" AND time >= "+
-		strconv.Itoa(int(longer.Seconds()))+
+func (s *Sessions) endLockWaiters(ctx context.Context, longer time.Duration, replication string) error {
+	ids, err := s.ClientsWhere(ctx, WaitsForLock+" AND time >= "+strconv.Itoa(int(longer.Seconds()))+
 		" AND EXISTS (SELECT 1 FROM information_schema.processlist WHERE "+replication+" AND "+WaitsForLock+")")
 	if err != nil {
-		return 0, fmt.Errorf("list sessions that wait for locks: %w", err)
+		return fmt.Errorf("list sessions that wait for locks: %w", err)
 	}
-	if len(ids) > 0 {
-		s.cfg.Logger.Warn("sessions terminated: they were deadlocked with replication", telemetry.KeyCount, len(ids))
-	}
-	return len(ids), s.EndAll(ctx, ids)
+	return s.EndBlockers(ctx, ids, "it was deadlocked with replication")
 }
 
 // EndAll kills sessions, and ignores those that have already ended.

@@ -30,13 +30,15 @@ func TestLockWaitersAreKilledOnlyWhileReplicationIsBlocked(t *testing.T) {
 		ids, err := s.IDs(sqltest.Context(t), "SELECT id FROM information_schema.processlist WHERE "+WaitsForLock)
 		return err == nil && len(ids) == 1
 	})
-	if n, err := s.Sessions.EndLockWaiters(sqltest.Context(t), 0); err != nil || n != 0 {
+	var n int
+	s.Sessions.Disconnect = func(uint32, string) { n++ }
+	if err := s.Sessions.EndLockWaiters(sqltest.Context(t), 0); err != nil || n != 0 {
 		t.Errorf("%d sessions were killed without replication: %v", n, err)
 	}
-	if n, err := s.Sessions.endLockWaiters(sqltest.Context(t), time.Hour, "user = 'app'"); err != nil || n != 0 {
+	if err := s.Sessions.endLockWaiters(sqltest.Context(t), time.Hour, "user = 'app'"); err != nil || n != 0 {
 		t.Errorf("%d sessions that have waited for an hour were ended: %v", n, err)
 	}
-	if n, err := s.Sessions.endLockWaiters(sqltest.Context(t), 0, "user = 'app'"); err != nil || n != 1 {
+	if err := s.Sessions.endLockWaiters(sqltest.Context(t), 0, "user = 'app'"); err != nil || n != 1 {
 		t.Errorf("%d sessions were ended: %v", n, err)
 	}
 	if err := <-ended; err == nil {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -21,8 +23,37 @@ func TestClientLocksDoNotBlockFailover(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{})
 	s.Run("blocking readers are ended", blockingReadersAreToldWhy)
+	s.Run("read-only mode ends only its blockers", readOnlyModeEndsOnlyBlockers)
 	s.Run("failover with locks of readers", readersAndFailover)
 	s.Run("switchover with locks of clients", clientsAndSwitchover)
+}
+
+// readOnlyModeEndsOnlyBlockers delays read-only mode with an idle session and with a running write.
+func readOnlyModeEndsOnlyBlockers(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE f", "CREATE TABLE f.a (id INT PRIMARY KEY)", "CREATE TABLE f.b LIKE f.a"))
+	m := fixture.Master(t, c, ctx)
+	forwarded := fixture.OtherNode(c, m).RW
+	var bystanders []*sql.Conn
+	for _, addr := range []string{m.RW, m.RO, forwarded} {
+		bystanders = append(bystanders, holdSession(t, ctx, c, addr, "BEGIN", "SELECT * FROM f.b FOR SHARE"))
+	}
+	idle := holdSession(t, ctx, c, forwarded, "LOCK TABLES f.a WRITE")
+	writer := holdSession(t, ctx, c, m.RW)
+	written := make(chan error, 1)
+	go func() { written <- table.Exec(ctx, writer, "INSERT INTO f.b VALUES (1)") }()
+	awaitRows(t, ctx, c, m.RW, "information_schema.processlist WHERE info LIKE 'INSERT INTO f.b%' AND state = 'update'", "the write does not wait")
+
+	fixture.MustRun(t, ctx, c, "read-only", "on")
+	defer fixture.MustRun(t, ctx, c, "read-only", "off")
+	for _, err := range []error{<-written, table.Exec(ctx, idle, "UNLOCK TABLES")} {
+		if err == nil || !strings.Contains(err.Error(), "has delayed read-only mode") {
+			t.Errorf("a blocker has got %v", err)
+		}
+	}
+	for _, conn := range bystanders {
+		fixture.NoError(t, table.Exec(ctx, conn, "COMMIT"))
+	}
 }
 
 func readersAndFailover(t *testing.T, c *drill.Cluster) {

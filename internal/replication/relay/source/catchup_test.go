@@ -18,7 +18,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -269,15 +268,11 @@ func (b *batchRig) endReaders() (ended *atomic.Int64, stop func()) {
 	ended = new(atomic.Int64)
 	ctx, cancel := context.WithCancel(b.ctx)
 	var running sync.WaitGroup
-	running.Go(func() {
-		b.follower.Replica.EndBlockingReaders(ctx, applier.ReaderPolicy{
-			MaxDelay: func() time.Duration { return readerDelay },
-			Disconnect: func(_ uint32, _, pause time.Duration, _ bool) {
-				ended.Add(1)
-				b.readersPaused.Store(time.Now().Add(pause).UnixNano())
-			},
-		})
-	})
+	b.follower.Sessions.Disconnect = func(uint32, string) {
+		ended.Add(1)
+		b.readersPaused.Store(time.Now().Add(time.Second).UnixNano()) // as the proxy does
+	}
+	running.Go(func() { b.follower.Replica.EndBlockingReaders(ctx, func() time.Duration { return readerDelay }) })
 	return ended, func() {
 		testenv.Eventually(b.t, "deadlocks are detected again", func() bool { return b.one("SELECT @@GLOBAL.innodb_deadlock_detect") == "1" })
 		cancel()

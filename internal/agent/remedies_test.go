@@ -17,6 +17,7 @@ func TestStalledApplierIsCheckedPeriodically(t *testing.T) {
 	}
 	const server = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
 	one, two := server+":1", server+":1-2"
+	const period = time.Second
 	var h applierStall
 	begin := time.Unix(1000, 0)
 	for _, c := range []struct {
@@ -25,15 +26,15 @@ func TestStalledApplierIsCheckedPeriodically(t *testing.T) {
 		want     bool
 	}{
 		{0, one, false},
-		{stallTimeout - 1, one, false},
-		{stallTimeout, one, true},
-		{stallTimeout + stallCheckInterval - 1, one, false},
-		{stallTimeout + stallCheckInterval, one, true},
-		{stallTimeout + 2*stallCheckInterval, two, false}, // the applier makes progress
-		{2*stallTimeout + 2*stallCheckInterval - 1, two, false},
-		{2*stallTimeout + 2*stallCheckInterval, two, true},
+		{period - 1, one, false},
+		{period, one, true},
+		{2*period - 1, one, false},
+		{2 * period, one, true},
+		{3 * period, two, false}, // the applier makes progress
+		{4*period - 1, two, false},
+		{4 * period, two, true},
 	} {
-		if got := h.due(set(c.executed), begin.Add(c.after)); got != c.want {
+		if got := h.due(set(c.executed), begin.Add(c.after), period); got != c.want {
 			t.Errorf("after %v: %v", c.after, got)
 		}
 	}

@@ -1,0 +1,96 @@
+package diagnostics
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+)
+
+// blockersPerLookup is how many holders of one metadata lock Blockers returns. The next call finds the others.
+const blockersPerLookup = 200
+
+// Blockers returns the clients for whose locks some sessions wait, directly or behind sessions that are not clients.
+// The result others is set if there is such a session. The parameter waiters is a condition on the process list.
+// A statement that has run for the time long counts as blocking FLUSH TABLES.
+//
+// Row locks are matched to sessions by thread ID, which is exact for the shared locks of readers. Without the
+// Performance Schema, Blockers returns the PossibleBlockers.
+func (s Queries) Blockers(ctx context.Context, waiters string, long time.Duration) (blockers []uint32, others bool, err error) {
+	if !s.Config().PerformanceSchema {
+		blockers, err = s.PossibleBlockers(ctx, waiters)
+		return blockers, false, err
+	}
+	waits, err := s.currentWaits(ctx, long)
+	if err != nil || len(waits) == 0 {
+		return nil, false, err
+	}
+	clients, err := s.ClientsWhere(ctx, "TRUE")
+	if err != nil {
+		return nil, false, err
+	}
+	chain, err := s.Where(ctx, waiters)
+	for i := 0; i < len(chain); i++ {
+		for _, id := range waits[chain[i]].Blockers {
+			if slices.Contains(clients, id) {
+				blockers = append(blockers, id)
+				continue
+			}
+			others = true
+			if !slices.Contains(chain, id) {
+				chain = append(chain, id)
+			}
+		}
+	}
+	slices.Sort(blockers)
+	return slices.Compact(blockers), others, err
+}
+
+// currentWaits returns all lock waits. Unlike Contention, it avoids INNODB_TRX, whose content does not
+// change while it is read more often than every 100 ms.
+func (s Queries) currentWaits(ctx context.Context, long time.Duration) (map[uint32]LockWait, error) {
+	waits := map[uint32]LockWait{}
+	if err := s.rowWaitsByThread(ctx, nil, waits); err != nil {
+		return nil, err
+	}
+	processes, err := s.States(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for id, p := range processes {
+		if p.State == sqladmin.StateFlush {
+			p.Seconds = min(p.Seconds, int64(long.Seconds())) // the time of a replication worker includes its lag
+			processes[id] = p
+		}
+	}
+	return waits, s.tableWaits(ctx, processes, waits, blockersPerLookup)
+}
+
+// PossibleBlockers returns the clients that may block the sessions that meet a condition: all clients if one of those
+// sessions waits for a table or a global lock, and the RowLockHolders if one waits for a row.
+func (s Queries) PossibleBlockers(ctx context.Context, waiters string) ([]uint32, error) {
+	waiting, err := s.Where(ctx, waiters+" AND ("+sqladmin.WaitsForLock+" OR state = '"+sqladmin.StateFlush+"')")
+	if err == nil && len(waiting) > 0 {
+		return s.ClientsWhere(ctx, "TRUE")
+	}
+	if err == nil {
+		waiting, err = s.Where(ctx, waiters+" AND id IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT')")
+	}
+	if err != nil || len(waiting) == 0 {
+		return nil, err
+	}
+	return s.RowLockHolders(ctx)
+}
+
+// RowLockHolders returns the clients that hold row locks.
+func (s Queries) RowLockHolders(ctx context.Context) ([]uint32, error) {
+	return s.ClientsWhere(ctx, "id IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_rows_locked > 0)")
+}
+
+// BackupLockHolders returns the clients that hold the backup lock. Without the Performance Schema, it returns all clients.
+func (s Queries) BackupLockHolders(ctx context.Context) ([]uint32, error) {
+	return s.ClientsWhere(ctx, `NOT @@performance_schema OR id IN (SELECT t.processlist_id FROM performance_schema.metadata_locks l
+		JOIN performance_schema.threads t ON t.thread_id = l.owner_thread_id
+		WHERE l.object_type = 'BACKUP LOCK' AND l.lock_type = 'SHARED' AND l.lock_status = 'GRANTED')`)
+}
