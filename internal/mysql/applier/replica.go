@@ -263,6 +263,7 @@ func workerError(ctx context.Context, c *sqladmin.Client, channel, coordinator s
 // without any progress.
 func (r *Replica) WaitForExecutedKillingClients(ctx context.Context, set string) error {
 	before := "none" // differs from every GTID set
+	stalled := false // the previous step made no progress either
 	for {
 		now, err := r.GTIDExecuted(ctx)
 		if err != nil {
@@ -270,10 +271,11 @@ func (r *Replica) WaitForExecutedKillingClients(ctx context.Context, set string)
 		}
 		if now == before {
 			const reason = "its locks have blocked replication on a member that must catch up, as for a change of master"
-			if err := r.blockers.clear(ctx, sqladmin.IsApplierSession, reason, true); err != nil {
+			if err := r.blockers.clear(ctx, replicating, reason, stalled); err != nil {
 				return err
 			}
 		}
+		stalled = now == before
 		before = now
 		if late, err := r.waitFor(ctx, set); err != nil || !late {
 			return err

@@ -13,8 +13,9 @@ import (
 // backupLockPause is the time between two attempts to stop the applier while a session holds the backup lock.
 const backupLockPause = 50 * time.Millisecond
 
-// stoppers is the SQL condition for the sessions that must proceed before replication can stop or start.
-const stoppers = "(" + sqladmin.IsApplierSession + " OR (" + sqladmin.IsAgentSession +
+// replicating is the SQL condition for the sessions on which replication depends: the workers, and the agent's
+// sessions that stop or start them, or that hide or show indexes.
+const replicating = "(" + sqladmin.IsApplierSession + " OR (" + sqladmin.IsAgentSession +
 	" AND (info LIKE 'ST% REPLICA %' OR info LIKE 'RESET REPLICA %' OR info LIKE 'ALTER TABLE %')))"
 
 // threads selects the replication threads in STOP REPLICA and START REPLICA.
@@ -94,7 +95,7 @@ func toCompletion(ctx context.Context, t threads, step func(context.Context, thr
 // makes STOP REPLICA fail instead of wait, so the call is then repeated. The mutex is free between two calls, so
 // that a tolerant caller does not delay a promotion.
 func (r *Replica) exclusively(ctx context.Context, tolerance Tolerance, stop func() error) error {
-	defer r.blockers.Watch(ctx, stoppers, tolerance)()
+	defer r.blockers.Watch(ctx, replicating, tolerance)()
 	for began := time.Now(); ; {
 		r.mu.Lock()
 		refusal := stop()

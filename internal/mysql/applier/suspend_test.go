@@ -199,8 +199,17 @@ func (g *lockRig) restartBehindFlush(t *testing.T) {
 func (g *lockRig) stopWithHiddenIndex(t *testing.T) {
 	ctx, r := sqltest.Context(t), g.replica
 	g.replicate(t, "CREATE TABLE d.places (g POINT NOT NULL SRID 0, SPATIAL (g))")
+	holder, bystander := g.client(t, "SELECT * FROM d.places"), g.client(t, "DO 1")
+	// Like the node's source, provide the awaited GTID only after the index is hidden.
+	const awaited = "3e11fa47-71ca-11e1-9e33-c80aa9429562:1"
+	caughtUp := make(chan error, 1)
+	go func() { caughtUp <- r.Replica.WaitForExecutedKillingClients(ctx, awaited) }()
 	must(t, r.Spatial.Hide(ctx, "", []table.Name{{Schema: "d", Name: "places"}}))
-	holder, bystander := g.client(t, "SELECT * FROM d.places"), g.client(t, rowLock)
+	sqltest.Exec(t, r, "SET GLOBAL gtid_purged = ?", "+"+awaited)
+	must(t, <-caughtUp)
+	g.checkSessions(t, holder, bystander, true)
+
+	holder, bystander = g.client(t, "SELECT * FROM d.places"), g.client(t, rowLock)
 	must(t, r.Replica.Stop(ctx, false))
 	g.checkSessions(t, holder, bystander, true)
 }
