@@ -13,8 +13,9 @@ import (
 // buildPlanned builds the components that admit planned operations, and return the master role to a preferred member.
 func (a *Agent) buildPlanned() {
 	a.planned = planned.New(planned.Options{
-		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Loop: a.loop, Settings: a.settings.Now, Paused: a.pauses.Paused, AwaitVerified: a.checker.AwaitVerified,
-		Pin: func(ctx context.Context, master paxos.NodeID) error { return a.preference.Pin(ctx, master) },
+		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Loop: a.loop, Settings: a.settings.Now, Paused: a.pauses.Paused,
+		AwaitVerified: a.checker.AwaitVerified,
+		Pin:           func(ctx context.Context, master paxos.NodeID) error { return a.preference.Pin(ctx, master) },
 		Members: func() []api.MemberStatus {
 			st, _ := a.Status(context.Background()) // never fails
 			return st.Members

@@ -41,6 +41,7 @@ type checker struct {
 	commands      []*command
 	openedAt      time.Time // when a gate was last opened
 	pausedSince   time.Time // zero unless a pause is certainly in effect
+	reserved      time.Time // until then, a master that has stepped down for an interrupted command counts as leaving
 	resumedAt     time.Time // when the last 'resume' returned
 }
 
@@ -126,7 +127,7 @@ func (w *world) checkOpen(n *node) {
 	if s := n.mysqld; !s.writable || !s.attached || s.replicates || w.log.epoch.Node != uint64(n.id) {
 		w.violate("node %d admits clients before it is the master", n.id)
 	}
-	if !n.drainBegan.IsZero() && w.foreseeable(n.drainBegan) {
+	if !n.drainBegan.IsZero() && w.foreseeable(n.drainBegan) && (n.stopping.IsZero() || w.hasSuccessor(n)) {
 		w.violate("node %d has drained its sessions, and remains the master", n.id)
 	}
 }
@@ -165,6 +166,12 @@ func (w *world) checkAbsence(m *machine, what string, admitted time.Time) {
 func (w *world) checkMembershipChange(before reserve) {
 	after := w.reserve(nil)
 	w.note("the membership changes")
+	hasJustReturned := func(m *machine) bool { // the poll may have found it down
+		return time.Since(m.isolated) < admissionTime || (m.node != nil && time.Since(m.node.barred.Add(-lease)) < admissionTime)
+	}
+	if len(w.faults) > 0 && slices.ContainsFunc(w.machines, hasJustReturned) {
+		return
+	}
 	if w.foreseeable(time.Now()) && ((after.lead <= 0 && after.lead < before.lead) || (after.data == 0 && before.data > 0)) {
 		w.violate("after a membership change, the cluster needs a member that is down or safe to stop")
 	}
@@ -205,7 +212,7 @@ func (w *world) beginCommand(c *command) {
 		c.target.ending++
 	}
 	master := w.master()
-	if master == nil || !w.isWhole() || w.mayBePaused() || !w.hasSuccessor(master) {
+	if master == nil || !w.isWhole() || w.mayBePaused() || !w.hasSuccessor(master) || holds(w.reserved) {
 		return
 	}
 	spare := w.role(c.target.id) != 0 && w.reserve(c.target).lead > 0
@@ -226,6 +233,8 @@ func (w *world) checkResult(c *command, err error) {
 	case c.kind == "end maintenance":
 		c.target.ends++
 		c.target.ending--
+	case (c.kind == "remove" || c.kind == "make learner") && c.drained && err != nil:
+		w.reserved = time.Now().Add(10 * time.Second)
 	case c.kind == "resume":
 		w.resumedAt = time.Now()
 	case c.kind == "pause" && err == nil && w.resumedAt.Before(c.began) && !w.isRunning("resume"):

@@ -20,6 +20,8 @@ type command struct {
 	kind   string
 	target *machine
 	began  time.Time
+	// admitted is when the leader last passed the command to the member whose maintenance it begins.
+	admitted time.Time
 	// affordable is set if nothing stood in the command's way when it began, and contested if another command
 	// or an automatic switchover overlapped it.
 	affordable, contested bool
@@ -164,9 +166,10 @@ func (n *node) serve(ctx context.Context, c *command) (err error) {
 	case "automatic move to":
 		err = n.planned.MoveTo(ctx, c.target.id)
 	case "begin maintenance":
-		err = n.beginMaintenance(ctx, c.target)
+		err = n.beginMaintenance(ctx, c)
 	case "end maintenance":
 		_, err = n.restarter.SetMaintenance(ctx, api.MaintenanceRequest{Member: who, End: true})
+		n.w.await(heartbeat, func() bool { return c.target.node == nil || c.target.node.departure.State() == api.ServiceServing })
 	case "restart":
 		_, err = n.restarter.RestartMember(ctx, api.RestartRequest{Member: who})
 	case "remove":
@@ -182,14 +185,14 @@ func (n *node) serve(ctx context.Context, c *command) (err error) {
 }
 
 // beginMaintenance sends the requests of rolling.BeginMaintenance.
-func (n *node) beginMaintenance(ctx context.Context, m *machine) error {
-	w, began := n.w, time.Now()
+func (n *node) beginMaintenance(ctx context.Context, c *command) error {
+	w, m := n.w, c.target
 	req := api.MaintenanceRequest{Member: fmt.Sprint(m.id)}
 	ends := read(w, func() int { return m.ends })
 	if _, err := n.restarter.SetMaintenance(ctx, req); err != nil {
 		return err
 	}
-	w.do(func() { w.checkMaintenanceAccepted(m, began) })
+	w.do(func() { w.checkMaintenanceAccepted(m, c.began) })
 	drained, _ := retry.Within(ctx, 3*time.Second, 200*time.Millisecond, func() (bool, error) {
 		s, _ := api.FindMember(n.status(), req.Member)
 		return s.Maintenance != nil && s.Service == api.ServiceDrained && !s.Master, nil
@@ -202,7 +205,7 @@ func (n *node) beginMaintenance(ctx context.Context, m *machine) error {
 	}
 	w.do(func() {
 		if m.ends == ends && m.ending == 0 { // otherwise another operator has revoked the promise
-			w.checkAbsence(m, "is safe to stop", time.Now())
+			w.checkAbsence(m, "is safe to stop", c.admitted)
 			m.safe = true
 		}
 	})

@@ -14,17 +14,24 @@ import (
 
 // electableIn returns how long it will be until the target of a switchover can be elected. A member
 // that has restarted takes no part in elections for a while (Peer.ElectableIn). The target can be
-// elected once it and a majority of the voters take part again.
+// elected once it and a majority of the voters take part again. Those that are leaving count only
+// if the others are too few.
 func (v *View) electableIn(target Peer) time.Duration {
 	voters, waits := 1, []time.Duration{0} // the leader itself
+	var leaving []time.Duration
 	for _, p := range v.Peers {
 		if p.ID == v.Self || p.Role == paxos.Learner {
 			continue
 		}
 		voters++
-		if p.Alive {
+		if p.Alive && p.Leaving {
+			leaving = append(leaving, p.ElectableIn)
+		} else if p.Alive {
 			waits = append(waits, p.ElectableIn)
 		}
+	}
+	if len(waits) <= voters/2 {
+		waits = append(waits, leaving...)
 	}
 	slices.Sort(waits)
 	return max(target.ElectableIn, waits[min(voters/2, len(waits)-1)])

@@ -190,12 +190,14 @@ func (n *Node) reconcile(ctx context.Context) error {
 		n.obstacle.Store(nil)
 		return n.serve(api.ServiceServing)
 	}
+	ctx, cancel := cancelWhen(ctx, func() bool { return n.maintenance.Load() != m || n.Stopping() })
+	defer cancel()
 	if err := n.handOver(ctx); err != nil {
 		n.obstacle.Store(new(err.Error()))
 		return err
 	}
 	n.obstacle.Store(nil)
-	n.withdraw(ctx, n.waitTimes(m.wait), func() bool { return n.maintenance.Load() != m || n.Stopping() || n.o.IsMaster() })
+	n.withdraw(ctx, n.waitTimes(m.wait), n.o.IsMaster)
 	return nil
 }
 

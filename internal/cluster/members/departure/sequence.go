@@ -54,12 +54,8 @@ func (n *Node) withdraw(ctx context.Context, p waitTimes, canceled func() bool) 
 	if n.State() == api.ServiceDrained {
 		return
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := cancelWhen(ctx, canceled)
 	defer cancel()
-	go func() {
-		defer cancel()
-		_ = retry.Until(ctx, watchInterval, canceled)
-	}()
 	if n.State() != api.ServiceDraining {
 		n.enter(api.ServiceWithdrawn)
 		if n.polls.regular() && n.o.HasClients() {
@@ -78,6 +74,16 @@ func (n *Node) withdraw(ctx context.Context, p waitTimes, canceled func() bool) 
 	if ctx.Err() == nil {
 		n.enter(api.ServiceDrained)
 	}
+}
+
+// cancelWhen returns a context that ends soon after a condition has become true.
+func cancelWhen(ctx context.Context, condition func() bool) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		_ = retry.Until(ctx, watchInterval, condition)
+	}()
+	return ctx, cancel
 }
 
 // closePorts gives up the virtual IP, and makes the ports refuse connections, so that load balancers and drivers

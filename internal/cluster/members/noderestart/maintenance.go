@@ -40,6 +40,8 @@ func (r *Restarter) SetMaintenance(ctx context.Context, req api.MaintenanceReque
 
 func (r *Restarter) onMaintenance(ctx context.Context, _ paxos.NodeID, req maintenanceRequest) (peers.Nothing, error) {
 	return peers.Nothing{}, r.admitAbsence(ctx, req.ID, func() error {
+		ctx, cancel := context.WithTimeout(ctx, peers.AskLimit+peers.AnnouncedWithin) // other operations wait meanwhile
+		defer cancel()
 		if err := callMaintenanceSelf.Call(ctx, r.o.Peers, req.ID, req, nil); err != nil || req.ID == r.o.Self {
 			return err
 		}

@@ -4,6 +4,7 @@
 package planned
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -75,7 +76,7 @@ func (c *Coordinator) Admit(ctx context.Context, change capacity.Change, operati
 	if !view.Ready || c.o.Group.Leader().Term != view.Term {
 		return peers.LeaderMoved()
 	}
-	if err := capacity.CanSpare(cluster, change); err != nil {
+	if err := cmp.Or(ctx.Err(), capacity.CanSpare(cluster, change)); err != nil { // a canceled poll finds running members down
 		return err
 	}
 	return operation()

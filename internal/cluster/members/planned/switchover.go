@@ -148,7 +148,9 @@ func (c *Coordinator) attempt(ctx context.Context, req switchoverRequest, unveri
 			c.makesWay.Store(new(time.Now().Add(c.o.Settings().Switchover.Limit.D() + makeWayTime)))
 		}
 		err := c.switchOver(ctx, control.SwitchRequest{To: req.To, Excluded: unverified})
-		if err != nil {
+		if err == nil && req.For.Roles != nil {
+			c.makesWay.Store(new(time.Now().Add(makeWayTime)))
+		} else {
 			c.makesWay.Store(nil)
 		}
 		return err
