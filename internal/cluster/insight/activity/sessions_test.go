@@ -164,7 +164,9 @@ func TestBlockingSessionsAreIdentifiedOnRealServer(t *testing.T) {
 	if all, err := c.cache.server.Processes(t.Context()); err != nil || all[waiter].State != "User lock" || all[waiter].User != "root" {
 		t.Errorf("%+v, %v", all[waiter], err)
 	}
-	if n, err := c.cache.server.EndLockWaiters(t.Context(), 0); n != 0 || err != nil {
+	var n int
+	c.cache.server.Disconnect = func(uint32, string) { n++ }
+	if err := c.cache.server.EndLockWaiters(t.Context(), 0); n != 0 || err != nil {
 		t.Errorf("%d sessions were ended without replication: %v", n, err)
 	}
 	c.end()
