@@ -41,7 +41,8 @@ func OpenTarball(ctx context.Context, location, sum string) (io.ReadCloser, erro
 		return f, nil
 	}
 	if sum == "" {
-		return nil, hint.Add(errors.New("download tarball: no checksum is specified"), "add --sha256 with the output of sha256sum for a copy whose signature you have verified")
+		return nil, hint.Add(errors.New("download tarball: no checksum is specified"),
+			"add --sha256 with the output of sha256sum for a copy whose signature you have verified")
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, location, nil)
 	if err != nil {

@@ -18,11 +18,12 @@ import (
 // isNew reports whether a newer build was available.
 func Update(ctx context.Context, o Options) (in Install, isNew bool, err error) {
 	old, err := Find(ctx, o)
-	isFirst := err != nil
+	isFirst := errors.Is(err, ErrNotFound)
 	if isFirst { // the pinned build may need an update too
-		if old, err = Ensure(ctx, o); err != nil {
-			return old, false, err
-		}
+		old, err = Ensure(ctx, o)
+	}
+	if err != nil {
+		return old, false, err
 	}
 	if in, err = update(ctx, o, old); err != nil {
 		return old, false, err
