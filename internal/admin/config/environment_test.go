@@ -8,6 +8,8 @@ import (
 
 	"github.com/BurntSushi/toml"
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/phxsql/phxsql/internal/mysql/install"
 )
 
 // The test converts the sample file, which has every key, to environment variables. The variables
@@ -97,5 +99,11 @@ func TestNodeAdvertisesHostListedForBootstrap(t *testing.T) {
 		if got, err := c.Advertised(); err != nil || got != (Addresses{RO: "127.0.0.1:2", Peer: want + ":3", Admin: want + ":4"}) {
 			t.Errorf("members %q: %+v, %v", members, got, err)
 		}
+	}
+}
+
+func TestDownloadVariablesAreNotReportedAsIgnored(t *testing.T) {
+	if faults := ignoredVariables([]string{install.EnvMirror + "=http://mirror.example", install.EnvSnapshot + "=off"}); len(faults) > 0 {
+		t.Error(faults)
 	}
 }

@@ -79,7 +79,7 @@ func Discouraged(values map[string]string) (faults Faults) {
 
 // otherVariables lists the PHXSQL_ environment variables that the program or its tests use for
 // purposes other than configuration keys.
-var otherVariables = []string{"CONFIG", "ENGINE", "IMPORT_PASSWORD", "DEMO_DIR", "DRILL_CLOCK", "OLD_MYSQLD"}
+var otherVariables = []string{"CONFIG", "ENGINE", "DEBIAN_MIRROR", "DEBIAN_SNAPSHOT", "IMPORT_PASSWORD", "DEMO_DIR", "DRILL_CLOCK", "OLD_MYSQLD"}
 
 // ignoredVariables returns a fault for each PhxSQL environment variable that is ignored because its
 // name matches no configuration section. An unknown key within a known section is not reported
