@@ -42,6 +42,15 @@ func serve(t *testing.T, g *Group) (addr string) {
 	return l.Addr().String()
 }
 
+func needsDelay(t *testing.T) {
+	t.Helper()
+	var g Group
+	serve(t, &g)
+	if errors.Is(g.Set(Delay), syscall.EPERM) {
+		t.Skip("on this kernel, filters on TCP sockets need privileges")
+	}
+}
+
 func visit(addr string, limit time.Duration) error {
 	c, err := net.DialTimeout("tcp", addr, limit)
 	if err != nil {
@@ -53,6 +62,7 @@ func visit(addr string, limit time.Duration) error {
 }
 
 func TestEachModeCanFollowEachOther(t *testing.T) {
+	needsDelay(t)
 	var g Group
 	g.Set(Refuse)
 	addr := serve(t, &g)
@@ -72,6 +82,7 @@ func TestEachModeCanFollowEachOther(t *testing.T) {
 }
 
 func TestConnectionIsServedOrRefused(t *testing.T) {
+	needsDelay(t)
 	var g Group
 	var clients sync.WaitGroup
 	var served atomic.Int64
