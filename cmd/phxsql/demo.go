@@ -17,6 +17,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/lab/demo"
+	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
 // demoStopTimeout is how long 'demo stop' waits for the demo to stop.
@@ -129,12 +130,12 @@ func runDemo(ctx context.Context, o demoOptions, io stdio) error {
 
 // printDemoIntro prints the running nodes, how to connect to them, and commands to try.
 func printDemoIntro(w io.Writer, o demoOptions, l demo.Layout, st api.Status, link string) {
-	me, dir := displayName(os.Args[0]), relative(l.Dir)
+	me, dir := display.ShellWord(displayName(os.Args[0])), display.ShellWord(relative(l.Dir))
 	at := "" // the flag that points other commands at this demo
 	if dir != "./.demo" {
 		at = " --config " + dir
 	}
-	fmt.Fprintf(w, "\nThe cluster is ready: %d nodes on this machine.\n\n", l.Nodes)
+	fmt.Fprintf(w, "\nThe cluster is ready: %s on this machine.\n\n", display.Count(l.Nodes, "node"))
 	master, other := printDemoNodes(w, l, st)
 	pid, _ := l.PID(master) // 0 if the process has just exited
 	fmt.Fprintf(w, "\nOpen the web console (the link signs in once; '%s console%s' prints another):\n  %s\n", me, at, link)

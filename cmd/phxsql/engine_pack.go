@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -52,7 +53,7 @@ func (o *engineOptions) pack(ctx context.Context, path string, std stdio) error 
 		report = std.err
 		err = install.Pack(io.MultiWriter(unescaped(std.out), hash), root)
 	} else {
-		err = packToFile(path, root, hash)
+		err = packToFile(ctx, path, root, hash)
 	}
 	if err == nil {
 		fmt.Fprintf(report, "%x  %s\n", hash.Sum(nil), path)
@@ -60,15 +61,22 @@ func (o *engineOptions) pack(ctx context.Context, path string, std stdio) error 
 	return err
 }
 
-func packToFile(path, root string, hash io.Writer) error {
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+// packToFile gives the file its name only when it is complete.
+func packToFile(ctx context.Context, path, root string, hash io.Writer) error {
+	if _, err := os.Lstat(path); err == nil {
+		return hint.Add(fmt.Errorf("create tarball %s: %w", path, os.ErrExist), "remove it, or choose another name")
+	}
+	f, err := os.OpenFile(fmt.Sprintf("%s.%d.partial", path, os.Getpid()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return fmt.Errorf("create tarball: %w", err)
 	}
-	if err = errors.Join(install.Pack(io.MultiWriter(f, hash), root), f.Sync(), f.Close()); err != nil {
-		os.Remove(path)
+	defer os.Remove(f.Name())
+	defer context.AfterFunc(ctx, func() { _ = f.Close() })() // makes the next write fail
+	err = cmp.Or(install.Pack(io.MultiWriter(f, hash), root), f.Sync(), f.Close())
+	if err := cmp.Or(ctx.Err(), err); err != nil {
+		return err
 	}
-	return err
+	return os.Rename(f.Name(), path)
 }
 
 // downloadRoot returns the directory to pack. Root leaves the search to a child process, which becomes the

@@ -62,6 +62,7 @@ func cacheWith(t *testing.T, releases ...string) Options {
 func TestTarballIsVerifiedBeforeItIsKept(t *testing.T) {
 	files := map[string][]byte{"/good": tarballOf(t, "8.4.6"), "/old": tarballOf(t, "8.0.40"), "/text": []byte("not a tarball")}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Encoding", "gzip") // as object stores often say of a .tar.gz file
 		if files[r.URL.Path] == nil {
 			w.WriteHeader(http.StatusNotFound)
 		}
@@ -221,5 +222,12 @@ func TestMySQLInstalledFromCondaWorks(t *testing.T) {
 	}
 	if again, isNew, err := Update(t.Context(), o); again != in || isNew || err != nil {
 		t.Errorf("update: %v, %v, %v", again, isNew, err)
+	}
+}
+
+func TestUnusableCacheIsRefusedBeforeTheDownload(t *testing.T) {
+	o := Options{CacheDir: filepath.Join(t.TempDir(), "a:b")}
+	if _, err := FetchTarball(t.Context(), o, Tarball{Reader: bytes.NewReader(nil)}); !strings.Contains(fmt.Sprint(err), "colon") {
+		t.Error(err)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -89,7 +90,7 @@ func FetchTree(ctx context.Context, o Options, t Tree, check func(root string) e
 		return "", err
 	}
 	if err := os.MkdirAll(cache, 0o755); err != nil {
-		return "", fmt.Errorf("create the cache directory: %w", err)
+		return "", hint.Add(fmt.Errorf("create the cache directory: %w", err), otherCacheHint)
 	}
 	unlock, err := lock(ctx, o, filepath.Join(cache, t.Name+".lock"))
 	if err != nil {
@@ -128,7 +129,9 @@ func (t Tree) build(ctx context.Context, o Options, cache string, check func(roo
 	final, err := t.buildIn(ctx, o, w, check)
 	switch {
 	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
-		return "", hint.Add(err, "free some space in "+cache+", and repeat the command")
+		return "", hint.Add(err, "free some space in "+cache+" (the default build needs 400 MiB), and repeat the command")
+	case errors.Is(err, context.Canceled):
+		return "", hint.Add(err, "repeat the command to resume")
 	case err != nil:
 		return "", err
 	}
@@ -139,6 +142,9 @@ func (t Tree) buildIn(ctx context.Context, o Options, w workspace, check func(ro
 	cache, root := filepath.Dir(w.dir), w.root
 	if err := cmp.Or(os.MkdirAll(root, 0o755), os.MkdirAll(w.store.Dir, 0o755)); err != nil {
 		return "", fmt.Errorf("create a working directory: %w", err)
+	}
+	if err := checkCache(w.dir); err != nil && !o.isForeign() {
+		return "", hint.Add(fmt.Errorf("use the directory %s: %w", cache, err), otherCacheHint)
 	}
 	m, err := t.populate(ctx, o, w)
 	if err != nil {
@@ -186,6 +192,20 @@ func (m manifest) destination(cache, root string) (final string, exists bool, er
 		return fmt.Sprintf("%s+%d", m.root(cache), m.Serial), false, nil
 	}
 	return m.root(cache), false, nil
+}
+
+const otherCacheHint = "choose another directory; XDG_CACHE_HOME moves the user's cache"
+
+// checkCache returns an error if MySQL could not run from a directory, so that no download is wasted.
+func checkCache(dir string) error {
+	if strings.ContainsAny(dir, ":;") {
+		return errors.New("the dynamic loader cannot use a path with a colon or a semicolon")
+	}
+	probe := filepath.Join(dir, "probe")
+	if os.WriteFile(probe, nil, 0o700) == nil && unix.Access(probe, unix.X_OK) != nil {
+		return errors.New("its file system does not allow running programs (noexec)")
+	}
+	return nil
 }
 
 // moveIntoPlace moves a completely downloaded installation to its final path, replacing any broken

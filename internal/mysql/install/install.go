@@ -216,7 +216,7 @@ func Ensure(ctx context.Context, o Options) (Install, error) {
 	if errors.Is(err, ErrNotFound) {
 		in, failed := download(ctx, o)
 		if failed != nil {
-			return Install{}, errors.Join(err, failed)
+			return Install{}, errors.Join(failed, err)
 		}
 		return in, nil
 	}

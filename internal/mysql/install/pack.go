@@ -2,8 +2,8 @@ package install
 
 import (
 	"archive/tar"
+	"cmp"
 	"compress/gzip"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -29,7 +29,7 @@ func Pack(w io.Writer, root string) error {
 	compressed, _ := gzip.NewWriterLevel(w, gzip.BestSpeed) // the level is valid
 	archive := tar.NewWriter(compressed)
 	err := walkTree(root, func(dir *os.Root, name string, d fs.DirEntry) error { return packFile(archive, dir, name, d) })
-	if err := errors.Join(err, archive.Close(), compressed.Close()); err != nil {
+	if err := cmp.Or(err, archive.Close(), compressed.Close()); err != nil {
 		return fmt.Errorf("pack MySQL: %w", err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/install/debian"
@@ -59,7 +60,7 @@ func (o Options) packageSources(w workspace) (packageSources, error) {
 			return s, fmt.Errorf("read %s: %w", EnvMirror, err)
 		}
 	}
-	if address := cmp.Or(os.Getenv(EnvSnapshot), debian.SnapshotArchive); address != "off" {
+	if address := cmp.Or(os.Getenv(EnvSnapshot), debian.SnapshotArchive); !strings.EqualFold(address, "off") {
 		archive, err := debian.NewMirror(address)
 		if err != nil {
 			return s, fmt.Errorf("read %s: %w", EnvSnapshot, err)
@@ -87,11 +88,14 @@ func (s packageSources) fetch(ctx context.Context) (debian.List, error) {
 		case err == nil, isLocal, ctx.Err() != nil:
 			return list, err
 		case !errors.Is(err, errNoSource) && !errors.Is(err, ErrNoApt):
+			s.o.progress("  failed: %v", err)
 			failures = append(failures, err)
 		}
 	}
 	remedy := s.o.alternative()
-	if len(s.pinned.Packages) > 0 {
+	if len(s.pinned.Packages) > 0 && len(failures) == 1 {
+		remedy = fmt.Sprintf("no source is enabled: set %s or unset %s; without a network, %s", EnvMirror, EnvSnapshot, remedy)
+	} else if len(s.pinned.Packages) > 0 {
 		remedy = fmt.Sprintf("repeat the command to resume, if necessary with HTTPS_PROXY or %s set to a URL; without a network, %s", EnvMirror, remedy)
 	}
 	return debian.List{}, hint.Add(errors.Join(failures...), remedy)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/install/unpack"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -20,6 +21,9 @@ const (
 	// maxTarball limits the size of a tarball. It is well above the size of vendors' archives with
 	// debug symbols.
 	maxTarball = 8 << 30
+
+	stallTimeout    = time.Minute
+	ownDownloadHint = "repeat the command, or download the file with a program that can resume, and give its path"
 )
 
 // Tarball is a vendor's generic binary distribution, or the output of Pack: a tar archive with one
@@ -44,19 +48,40 @@ func OpenTarball(ctx context.Context, location, sum string) (io.ReadCloser, erro
 		return nil, hint.Add(errors.New("download tarball: no checksum is specified"),
 			"add --sha256 with the output of sha256sum for a copy whose signature you have verified")
 	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	d := &tarballDownload{stall: time.AfterFunc(stallTimeout, func() { cancel(errors.New("the server sends nothing")) })}
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, location, nil)
 	if err != nil {
 		return nil, fmt.Errorf("download tarball: %w", err)
 	}
-	res, err := http.DefaultClient.Do(req) //nolint:bodyclose // the caller closes it
+	req.Header.Set("Accept-Encoding", "identity") // otherwise a .tar.gz file can arrive decompressed
+	res, err := http.DefaultClient.Do(req)        //nolint:bodyclose // the caller closes it
+	d.stall.Stop()
 	if err != nil {
 		return nil, fmt.Errorf("download tarball: %w", err)
 	}
 	if res.StatusCode != http.StatusOK {
 		_ = res.Body.Close()
-		return nil, fmt.Errorf("download tarball: the server responded with %s", res.Status)
+		return nil, hint.Add(fmt.Errorf("download tarball: the server responded with %s", res.Status), ownDownloadHint)
 	}
-	return res.Body, nil
+	d.ReadCloser = res.Body
+	return d, nil
+}
+
+// tarballDownload is a response that fails if a read waits for stallTimeout.
+type tarballDownload struct {
+	io.ReadCloser
+	stall *time.Timer
+}
+
+func (d *tarballDownload) Read(p []byte) (int, error) {
+	d.stall.Reset(stallTimeout)
+	defer d.stall.Stop()
+	n, err := d.ReadCloser.Read(p)
+	if err != nil && !errors.Is(err, io.EOF) {
+		err = hint.Add(err, ownDownloadHint)
+	}
+	return n, err
 }
 
 // FetchTarball unpacks a tarball into the cache directory. It verifies the checksum before it

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 	"time"
@@ -39,6 +40,7 @@ const (
 var (
 	errChecksum = errors.New("its SHA-256 checksum is wrong")
 	errRefused  = errors.New("the server does not provide it")
+	errDenied   = errors.New("the server, a proxy or the network asks for a login")
 	errStalled  = errors.New("the server sends nothing")
 )
 
@@ -55,6 +57,9 @@ func NewMirror(address string) (*Mirror, error) {
 	u, err := url.Parse(strings.TrimRight(address, "/"))
 	if err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
 		return nil, errors.New("it is not an HTTP or HTTPS URL")
+	}
+	if u.RawQuery != "" || u.Fragment != "" {
+		return nil, errors.New("the URL of a directory cannot have a query or a fragment")
 	}
 	return &Mirror{url: u, client: http.DefaultClient}, nil
 }
@@ -73,6 +78,9 @@ func (m *Mirror) Download(ctx context.Context, s Store, packages []Package) erro
 	packages = s.Missing(packages)
 	if len(packages) == 0 {
 		return nil
+	}
+	if err := checkProxy(m.url.Scheme); err != nil {
+		return err
 	}
 	progress := s.begin(packages, m.String())
 	var lacking []error
@@ -97,6 +105,20 @@ func (m *Mirror) Download(ctx context.Context, s Store, packages []Package) erro
 	return nil
 }
 
+// checkProxy refuses a malformed proxy variable, which package http would ignore. The error omits the value,
+// which may have a password.
+func checkProxy(scheme string) error {
+	name := strings.ToUpper(scheme) + "_PROXY"
+	address := cmp.Or(os.Getenv(name), os.Getenv(strings.ToLower(name)))
+	if !strings.Contains(address, "://") {
+		address = "http://" + address
+	}
+	if _, err := url.Parse(address); err != nil {
+		return fmt.Errorf("read %s: it is not a URL; special characters in a password must be percent-encoded", name)
+	}
+	return nil
+}
+
 // complete repeats requests until a file has its full size, and verifies it.
 func (m *Mirror) complete(ctx context.Context, s Store, p Package, progress func()) error {
 	backoff := retry.Backoff{Min: time.Second, Max: time.Minute}
@@ -111,7 +133,7 @@ func (m *Mirror) complete(ctx context.Context, s Store, p Package, progress func
 		}
 		_, isLocal := errors.AsType[StoreError](err)
 		switch {
-		case isLocal, ctx.Err() != nil, errors.Is(err, errRefused):
+		case isLocal, ctx.Err() != nil, errors.Is(err, errRefused), errors.Is(err, errDenied):
 			return err
 		case failures >= maxFailures, !m.answered && failures >= maxUnanswered:
 			return err
@@ -149,8 +171,13 @@ func (m *Mirror) request(ctx context.Context, s Store, p Package, progress func(
 		offset = 0
 	case code == http.StatusTooManyRequests, code == http.StatusRequestTimeout, code >= http.StatusInternalServerError:
 		return retryAfter(res.Header.Get("Retry-After")), fmt.Errorf("the server responded with status %d", code)
+	case code == http.StatusUnauthorized, code == http.StatusProxyAuthRequired:
+		return 0, fmt.Errorf("%w (status %d)", errDenied, code)
 	default:
 		return 0, fmt.Errorf("%w (status %d)", errRefused, code)
+	}
+	if offset+res.ContentLength != p.Size && strings.HasPrefix(res.Header.Get("Content-Type"), "text/html") {
+		return 0, fmt.Errorf("%w (the response is a web page)", errDenied)
 	}
 	if res.ContentLength >= 0 && offset+res.ContentLength != p.Size {
 		return 0, fmt.Errorf("%w (its file has %d bytes, not %d)", errRefused, offset+res.ContentLength, p.Size)

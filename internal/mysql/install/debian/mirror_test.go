@@ -115,7 +115,9 @@ func TestMirrorFaults(t *testing.T) {
 		"limited to date": {script{status(429, "Sat, 01 Jan 2000 00:02:00 GMT"), serve}, 120, ""},
 		"corrupt once":    {script{corrupt, serve}, 0, ""},
 		"corrupt":         {script{corrupt}, 0, "checksum"},
-		"login page":      {script{send("<html>")}, 0, "6 bytes"},
+		"login page":      {script{send("<html>")}, 0, "web page"},
+		"other file":      {script{send("abcdef")}, 0, "6 bytes"},
+		"proxy login":     {script{status(407, "")}, 0, "login"},
 		"missing":         {script{status(404, "")}, 0, "404"},
 		"always limited":  {script{status(429, "")}, 243, "429"},
 		"limited for day": {script{status(429, "86400")}, 0, "24h"},
@@ -163,5 +165,13 @@ func TestFullDiskIsNotRetried(t *testing.T) {
 	}
 	if err := m.Download(t.Context(), s, []Package{library}); !errors.As(err, new(StoreError)) {
 		t.Error(err)
+	}
+}
+
+func TestMalformedProxyIsNotBypassed(t *testing.T) {
+	t.Setenv("HTTP_PROXY", "http://user:secret%x@127.0.0.1:1")
+	m, s := script{serve}.start(t)
+	if text := fmt.Sprint(m.Download(t.Context(), s, []Package{library})); !strings.Contains(text, "HTTP_PROXY") || strings.Contains(text, "secret") {
+		t.Error(text)
 	}
 }
