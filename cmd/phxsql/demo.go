@@ -131,6 +131,7 @@ func runDemo(ctx context.Context, o demoOptions, io stdio) error {
 // printDemoIntro prints the running nodes, how to connect to them, and commands to try.
 func printDemoIntro(w io.Writer, o demoOptions, l demo.Layout, st api.Status, link string) {
 	me, dir := display.ShellWord(displayName(os.Args[0])), display.ShellWord(relative(l.Dir))
+	client := display.ShellWord(join(relative(l.Dir), "mysql"))
 	at := "" // the flag that points other commands at this demo
 	if dir != "./.demo" {
 		at = " --config " + dir
@@ -144,9 +145,9 @@ Connect through the read-write port of any node; it always leads to the master:
   %[1]s
   %[1]s -P %[2]d
 Other clients: use 127.0.0.1, a read-write port, and the user and password in %[3]s.
-`, join(dir, "mysql"), l.RWPort(other), join(dir, "client.cnf"))
+`, client, l.RWPort(other), join(relative(l.Dir), "client.cnf"))
 	if host, port, err := net.SplitHostPort(l.ListenAddresses(other).Split); err == nil {
-		fmt.Fprintf(w, "A splitting port works the same way, but also uses the followers for reads:\n  %s -h %s -P %s\n", join(dir, "mysql"), host, port)
+		fmt.Fprintf(w, "A splitting port works the same way, but also uses the followers for reads:\n  %s -h %s -P %s\n", client, host, port)
 	}
 	fmt.Fprintln(w, "\nTry next, in another terminal:")
 	t := tabwriter.NewWriter(w, 0, 0, 3, ' ', 0)
@@ -162,7 +163,7 @@ Other clients: use 127.0.0.1, a read-write port, and the user and password in %[
 			me, dir, me, dir)
 		return
 	}
-	fmt.Fprintf(w, "\nCtrl-C stops all nodes; the data is kept in %s. Logs: %s\n\n", dir, join(dir, "node*.log"))
+	fmt.Fprintf(w, "\nCtrl-C stops all nodes; the data is kept in %s. Logs: %s\n\n", dir, join(relative(l.Dir), "node*.log"))
 }
 
 // printDemoNodes prints the table of nodes, and returns the IDs of the master and of one other

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 
@@ -30,6 +31,9 @@ func listMembers(ctx context.Context, c *api.Client) (api.MembersResult, error) 
 	st, err := c.Status(ctx)
 	res := api.MembersResult{Cluster: st.Cluster, Members: []api.Member{}}
 	for _, m := range st.Members {
+		if m.ID == st.Self && m.State == api.StateRemoved {
+			return res, hint.Add(errors.New(headline(st)), "ask a member, for example with --config and the file of another node")
+		}
 		res.Members = append(res.Members, api.Member{ID: m.ID, Role: m.Role, Peer: m.PeerAddr, Name: m.Name})
 	}
 	return res, err

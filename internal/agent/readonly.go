@@ -101,6 +101,8 @@ func (m *readOnlyMode) await(ctx context.Context, on bool) error {
 		switch s := m.loop.Last(); {
 		case s != nil && s.InMode(on):
 			return nil
+		case m.settings.ReadOnly() != on:
+			return api.Refused("canceled", "a later command has changed the mode again", "'phxsql status' shows the mode")
 		case s != nil && !s.View.Lead.Self:
 			return peers.LeaderMoved()
 		case time.Now().After(until):

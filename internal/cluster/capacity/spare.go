@@ -108,7 +108,7 @@ func (t *tally) remedy() string {
 func (t *tally) refuseAbsence(id paxos.NodeID) error {
 	remedy := t.remedy()
 	if t.voters <= 2 {
-		remedy = "a cluster of one or two voters cannot be restarted without downtime: stop and start its nodes manually"
+		remedy = "a cluster of one or two voters cannot be restarted without downtime: add or promote a third voter, or stop and start its nodes manually"
 	}
 	return api.Refused("would_lose_majority",
 		fmt.Sprintf("without member %d only %d of the %d voters are up and in service: the cluster would lose its quorum", id, t.inService, t.voters), remedy)

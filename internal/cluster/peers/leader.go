@@ -72,8 +72,12 @@ func (m Method[Req, Res]) AskMaster(ctx context.Context, p *Peers, req Req, res 
 // retryUntilLeader runs a request to the leader or the master. Shortly after a failure or an
 // election, no member may be ready, so it retries for up to leaderWait.
 func retryUntilLeader(ctx context.Context, ask func() error) error {
-	err := ask() // this can wait for a switchover, and then find that the leader has changed
-	for until := time.Now().Add(leaderWait); ; err = ask() {
+	until := time.Now().Add(leaderWait)
+	err := ask()
+	if err != nil && api.ToError(err).Name == leaderMoved { // the request may have waited for a switchover
+		until = time.Now().Add(leaderWait)
+	}
+	for ; ; err = ask() {
 		var named *api.Error
 		if !errors.As(err, &named) || !slices.Contains([]string{noLeader, leaderMoved, noMaster}, named.Name) || !time.Now().Before(until) {
 			return err

@@ -51,13 +51,16 @@ func (b Blockers) Watch(ctx context.Context, waiters string, tolerance Tolerance
 }
 
 // clear ends the clients that block the waiters now. If guess is set and the server does not show whom they wait
-// for, it ends all clients that may be in the way.
+// for, it ends all clients that may be in the way. Without guess, it spares those that wait for another blocker.
 func (b Blockers) clear(ctx context.Context, waiters, reason string, guess bool) error {
 	if guess { // only about a wait that is seen both before and after the exact lookup
 		possible, err := b.PossibleBlockers(ctx, waiters)
 		guess = err != nil || len(possible) > 0
 	}
 	clients, others, err := b.Blockers(ctx, waiters, 0)
+	if !guess && len(clients) > 1 && b.Config().PerformanceSchema {
+		clients, err = b.Unblocked(ctx, clients)
+	}
 	if guess && len(clients) == 0 && !others {
 		clients, err = b.PossibleBlockers(ctx, waiters)
 	}

@@ -47,6 +47,13 @@ func (s Queries) Blockers(ctx context.Context, waiters string, long time.Duratio
 	return slices.Compact(blockers), others, err
 }
 
+// Unblocked returns those of some sessions that wait for none of the others. The others may finish once they have ended.
+func (s Queries) Unblocked(ctx context.Context, ids []uint32) ([]uint32, error) {
+	waits, err := s.currentWaits(ctx, 0)
+	isListed := func(id uint32) bool { return slices.Contains(ids, id) }
+	return slices.DeleteFunc(slices.Clone(ids), func(id uint32) bool { return slices.ContainsFunc(waits[id].Blockers, isListed) }), err
+}
+
 // currentWaits returns all lock waits. Unlike Contention, it avoids INNODB_TRX, whose content does not
 // change while it is read more often than every 100 ms.
 func (s Queries) currentWaits(ctx context.Context, long time.Duration) (map[uint32]LockWait, error) {

@@ -24,6 +24,7 @@ func TestClientLocksDoNotBlockFailover(t *testing.T) {
 	s := fixture.Share(t, drill.Options{})
 	s.Run("blocking readers are ended", blockingReadersAreToldWhy)
 	s.Run("read-only mode ends only its blockers", readOnlyModeEndsOnlyBlockers)
+	s.Run("read-only mode is canceled", laterCommandCancelsReadOnlyMode)
 	s.Run("failover with locks of readers", readersAndFailover)
 	s.Run("switchover with locks of clients", clientsAndSwitchover)
 }
@@ -54,6 +55,30 @@ func readOnlyModeEndsOnlyBlockers(t *testing.T, c *drill.Cluster) {
 	for _, conn := range bystanders {
 		fixture.NoError(t, table.Exec(ctx, conn, "COMMIT"))
 	}
+}
+
+// laterCommandCancelsReadOnlyMode turns the mode off while the command that turns it on waits for a table lock.
+// A write that waits for the same lock must survive.
+func laterCommandCancelsReadOnlyMode(t *testing.T, c *drill.Cluster) {
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE canceled", "CREATE TABLE canceled.t (id INT PRIMARY KEY)"))
+	m := fixture.Master(t, c, ctx)
+	holdSession(t, ctx, c, m.RW, "LOCK TABLES canceled.t WRITE")
+	writer := holdSession(t, ctx, c, m.RW, "BEGIN")
+	written, turnedOn := make(chan error, 1), make(chan error, 1)
+	go func() { written <- table.Exec(ctx, writer, "INSERT INTO canceled.t VALUES (1)") }()
+	awaitRows(t, ctx, c, m.RW, "information_schema.processlist WHERE info LIKE 'INSERT INTO canceled%' AND state LIKE 'Waiting%'", "the write does not wait")
+	go func() {
+		_, err := c.Run(ctx, "read-only", "on")
+		turnedOn <- err
+	}()
+	awaitRows(t, ctx, c, m.RW, "information_schema.processlist WHERE info LIKE 'SET GLOBAL super_read_only%' OR @@super_read_only", "the mode does not change")
+	fixture.MustRun(t, ctx, c, "read-only", "off")
+	if err := <-turnedOn; err != nil && !strings.Contains(err.Error(), "a later command") { // on a slow machine, it has finished first
+		t.Errorf("the earlier command has got %v", err)
+	}
+	fixture.NoError(t, <-written)
+	fixture.NoError(t, table.Exec(ctx, writer, "COMMIT"))
 }
 
 func readersAndFailover(t *testing.T, c *drill.Cluster) {
