@@ -84,6 +84,7 @@ func TestRareInterleavings(t *testing.T) {
 		104123: "a switchover needs the vote of a member that is stopping, or of one that has just started",
 		105648: "a command is canceled during its poll",
 		107255: "the master's maintenance ends while its switchover waits",
+		263371: "the master's maintenance directly follows the promotion of its only successor",
 	} {
 		if w := simulate(t, seed, t.TempDir()); len(w.violations) > 0 {
 			t.Errorf("%s (seed %d):\n%s", situation, seed, strings.Join(w.trace, "\n"))

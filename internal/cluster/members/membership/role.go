@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -33,7 +35,8 @@ func (s *Service) ChangeRole(ctx context.Context, who, role string) (api.Members
 func (s *Service) onRole(ctx context.Context, _ paxos.NodeID, req roleRequest) (api.MembersResult, error) {
 	current := s.o.Group.Leader().Members.List
 	list, err := withRole(current, req, s.o.Self)
-	if err == nil && req.Role == api.RoleName(paxos.Voter) && !slices.Equal(list, current) {
+	promotes := err == nil && req.Role == api.RoleName(paxos.Voter) && !slices.Equal(list, current)
+	if promotes {
 		announced, alive := s.o.Peers.Alive(req.ID)
 		if err = checkCanVote(req.ID, announced.Member, alive); err == nil {
 			err = s.checkCaughtUp(ctx, req.ID)
@@ -43,7 +46,14 @@ func (s *Service) onRole(ctx context.Context, _ paxos.NodeID, req roleRequest) (
 		return api.MembersResult{}, err
 	}
 	change := capacity.Change{Roles: capacity.Roles{req.ID: api.RoleOf(req.Role)}}
-	return s.changeMembers(ctx, change, func(ms paxos.Members) ([]paxos.Member, error) { return withRole(ms.List, req, s.o.Self) })
+	res, err := s.changeMembers(ctx, change, func(ms paxos.Members) ([]paxos.Member, error) { return withRole(ms.List, req, s.o.Self) })
+	if err == nil && promotes { // the operator's next command may need the member to take over
+		_, _ = retry.Within(ctx, peers.AnnouncedWithin, 10*time.Millisecond, func() (bool, error) {
+			announced, _ := s.o.Peers.Alive(req.ID)
+			return announced.Electable, nil
+		})
+	}
+	return res, err
 }
 
 // withRole returns the member list after a role change. The parameter self is this node, which is
