@@ -99,6 +99,7 @@ func (w *world) elect(n *node, given bool) {
 	w.leader, w.leaseEnd = n, time.Now().Add(lease)
 	n.lead = paxos.Leadership{Leader: n.id, Term: paxos.Ballot{Round: w.round, Node: n.id}, Ready: true, Given: given}
 	w.publish()
+	w.broadcast()
 }
 
 // publish tells the leader of a change at once, and the others with a delay.
@@ -106,7 +107,9 @@ func (w *world) publish() {
 	w.version++
 	w.leader.learned = w.version
 	w.leader.learn(w.leader.lead, w.log)
-	w.broadcast()
+	if !w.idle {
+		w.broadcast()
+	}
 }
 
 func (w *world) broadcast() {

@@ -202,7 +202,7 @@ func (n *node) describe() (peers.Announcement, bool) {
 		Electable: s.View.Candidacy.Electable, Deprioritized: s.Deprioritized() || n.departure.State().Withdrawn(), Near: true,
 		Draining: s.View.Gate == decide.GateDraining, WillLeave: n.departure.Stopping() || n.planned.MakesWay(),
 		ElectableIn: new(max(0, time.Until(n.barred))),
-		Member:      api.MemberStatus{ID: n.id, Boot: n.boot, State: s.State(), Master: s.Serves(), Epoch: s.View.Epoch.Newest},
+		Member:      api.MemberStatus{Role: api.RoleName(s.View.Role), Boot: n.boot, State: s.State(), Master: s.Serves(), Epoch: s.View.Epoch.Newest},
 	}
 	n.departure.Describe(&a.Member)
 	return a, true

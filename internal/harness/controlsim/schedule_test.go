@@ -3,6 +3,7 @@ package controlsim
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,8 @@ import (
 type schedule struct {
 	roles     []paxos.Role
 	preferred paxos.NodeID // the member to which the master role returns, or zero
+	idle      bool         // without writes, followers learn of a commit only from the next heartbeat
+	opening   []step       // it runs first, without pauses
 	scripts   [][]step     // they run concurrently
 }
 
@@ -53,6 +56,13 @@ var (
 	faultKinds     = []string{"crash", "crash mysqld", "isolate", "terminate", "terminate", "stall"}
 )
 
+// openings are commands as a shell script has them, where each must have taken effect for the next.
+var openings = [][]string{
+	{"pause", "resume", "switchover"},
+	{"pause", "switchover", "resume", "begin maintenance"},
+	{"make learner", "make voter", "switchover"},
+}
+
 func generate(seed uint64) schedule {
 	r := rand.New(rand.NewPCG(seed, 0))
 	s := schedule{roles: topologies[r.IntN(len(topologies))]}
@@ -81,15 +91,22 @@ func generate(seed uint64) schedule {
 	if r.IntN(3) > 0 {
 		add(faultKinds, 1+r.IntN(4))
 	}
+	if seed%10 == 6 || seed%10 == 9 {
+		s.idle = true
+		member := paxos.NodeID(1 + r.IntN(2))
+		for _, kind := range openings[r.IntN(len(openings))] {
+			s.opening = append(s.opening, step{kind: kind, member: member, via: r.IntN(60)})
+		}
+	}
 	return s
 }
 
 func (s schedule) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "roles %v, preferred member %d\n", s.roles, s.preferred)
-	for i, script := range s.scripts {
+	for i, script := range slices.Concat([][]step{s.opening}, s.scripts) {
 		for _, st := range script {
-			fmt.Fprintf(&b, "script %d: after %v, %s %d\n", i+1, st.pause, st.kind, st.member)
+			fmt.Fprintf(&b, "script %d: after %v, %s %d\n", i, st.pause, st.kind, st.member)
 		}
 	}
 	return b.String()

@@ -18,6 +18,7 @@ import (
 type world struct {
 	ctx      context.Context
 	seed     uint64
+	idle     bool
 	began    time.Time
 	config   config.Config
 	machines []*machine
@@ -49,7 +50,7 @@ type machine struct {
 func holds(until time.Time) bool { return time.Now().Before(until) }
 
 func newWorld(ctx context.Context, seed uint64, s schedule, dir string) *world {
-	w := &world{ctx: ctx, seed: seed, began: time.Now(), config: config.Default()}
+	w := &world{ctx: ctx, seed: seed, idle: s.idle, began: time.Now(), config: config.Default()}
 	w.outcomes = map[string]int{}
 	if s.preferred != 0 {
 		w.config.Switchover.Prefer = fmt.Sprint(s.preferred)
@@ -121,6 +122,9 @@ func (w *world) run(s schedule) {
 	}
 	w.tasks.Go(w.runElections)
 	w.await(time.Minute, func() bool { return w.master() != nil && w.isWhole() })
+	for _, st := range s.opening {
+		w.execute(st)
+	}
 	var scripts sync.WaitGroup
 	for _, script := range s.scripts {
 		scripts.Go(func() {

@@ -35,8 +35,7 @@ func (s *Service) ChangeRole(ctx context.Context, who, role string) (api.Members
 func (s *Service) onRole(ctx context.Context, _ paxos.NodeID, req roleRequest) (api.MembersResult, error) {
 	current := s.o.Group.Leader().Members.List
 	list, err := withRole(current, req, s.o.Self)
-	promotes := err == nil && req.Role == api.RoleName(paxos.Voter) && !slices.Equal(list, current)
-	if promotes {
+	if err == nil && req.Role == api.RoleName(paxos.Voter) && !slices.Equal(list, current) {
 		announced, alive := s.o.Peers.Alive(req.ID)
 		if err = checkCanVote(req.ID, announced.Member, alive); err == nil {
 			err = s.checkCaughtUp(ctx, req.ID)
@@ -47,10 +46,10 @@ func (s *Service) onRole(ctx context.Context, _ paxos.NodeID, req roleRequest) (
 	}
 	change := capacity.Change{Roles: capacity.Roles{req.ID: api.RoleOf(req.Role)}}
 	res, err := s.changeMembers(ctx, change, func(ms paxos.Members) ([]paxos.Member, error) { return withRole(ms.List, req, s.o.Self) })
-	if err == nil && promotes { // the operator's next command may need the member to take over
+	if err == nil { // the operator's next command relies on the member's announcement
 		_, _ = retry.Within(ctx, peers.AnnouncedWithin, 10*time.Millisecond, func() (bool, error) {
-			announced, _ := s.o.Peers.Alive(req.ID)
-			return announced.Electable, nil
+			announced, alive := s.o.Peers.Alive(req.ID)
+			return !alive || announced.Member.Role == req.Role, nil
 		})
 	}
 	return res, err

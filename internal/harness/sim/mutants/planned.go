@@ -46,7 +46,7 @@ var planned = []Mutant{
 	},
 	{
 		Name: "stopping-leader-keeps-lease", Why: "a node that is elected while it stops lets its lease expire",
-		File: "internal/cluster/failover/decide/decide.go", In: controlSim, Test: controlSimTest,
+		File: "internal/cluster/failover/decide/decide.go", Test: "TestStoppingLeaderTransfersLeadership",
 		Old: "if to := v.best(); to != 0 && v.Lead.Self &&", New: "if to := v.best(); false &&",
 	},
 }
