@@ -30,7 +30,7 @@ var safeguards = []struct {
 	{noComparison, byWorkloads, "kill-mysqld", wrongValue},
 	{noComparison, bySchedules, "kill-mysqld", "wrong"},
 	{mutants.Mutant{Name: "row-locks", File: "internal/proxy/revocation.go",
-		Old: "return s.stages.holding.named || mayBeInTransaction(c) || beganWithError", New: "return s.stages.holding.named"},
+		Old: "return s.stages.holding.named || mayBeInTransaction(&s.conversation)", New: "return s.stages.holding.named"},
 		bySchedules, "switchover", "wrong"},
 	{mutants.Mutant{Name: "inputs", File: stateFolder + "replay_inputs.go",
 		Old: "return len(names) == 0 || changes.Unchanged(names, after)", New: "return true"}, bySchedules, "kill-mysqld", "wrong"},
