@@ -39,7 +39,8 @@ func NoTarget(paused bool) *api.Error {
 	if paused {
 		return refusedByPause("no_target")
 	}
-	return api.Refused("no_target", "no other member is in service and able to lead", "see which members are in maintenance or have problems in 'phxsql status'")
+	return api.Refused("no_target", "no other member is in service and able to lead",
+		"see which members are in maintenance or have problems in 'phxsql status'")
 }
 
 func refusedByPause(name string) *api.Error {
