@@ -183,10 +183,11 @@ func (w *world) checkMaintenanceAccepted(m *machine, requested time.Time) {
 	}
 }
 
-// checkShutdown applies if the signal that has stopped a node is the only fault so far.
+// checkShutdown applies after a single fault, such as the signal. A successor that has had the fault itself may not
+// have announced its recovery yet.
 func (w *world) checkShutdown(n *node) {
 	isReady := func(other *node) bool {
-		return other != n && w.role(other.id) == voter && other.candidacy.Electable && other.boots == 1 && other.stopping.IsZero()
+		return other != n && w.role(other.id) == voter && other.candidacy.Electable && other.boots == 1 && !other.faulty && other.stopping.IsZero()
 	}
 	if n.runs() && w.leader == n && len(w.faults) == 1 && w.resumedAt.Before(n.stopping) && !w.mayBePaused() && !w.isRunning("resume") &&
 		w.reserve(n.machine).lead > 0 && slices.ContainsFunc(w.runningMembers(), isReady) {

@@ -107,6 +107,7 @@ func (w *world) disturb(st step, m *machine) {
 	}
 	w.note("%s %d (%v)", st.kind, m.id, st.lasts)
 	if slices.Contains(faultKinds, st.kind) {
+		m.faulty = true
 		w.faults = append(w.faults, time.Now())
 	}
 	switch st.kind {

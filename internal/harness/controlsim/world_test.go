@@ -41,6 +41,7 @@ type machine struct {
 	isolated, stalled, lowDisk, unverified, slowAnnouncements time.Time
 	// restartAdmitted is when a leader last sent it the request to restart.
 	restartAdmitted time.Time
+	faulty          bool // it has had a fault
 	// safe is set from "it is safe to stop its machine" until an operator begins to end the maintenance.
 	safe   bool
 	ends   int // counts the starts and the results of commands that end its maintenance
