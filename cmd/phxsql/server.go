@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/systemd"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -69,7 +70,7 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	}
 	sd := systemd.Find()
 	defer context.AfterFunc(ctx, func() { sd.Notify(log, "STOPPING=1") })()
-	go proc.AdaptGOMAXPROCS(ctx)
+	retry.SpreadPhases()
 	go proc.LimitHeapGrowth(ctx)
 	starting, started := context.WithCancel(ctx)
 	defer started()

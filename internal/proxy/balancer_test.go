@@ -52,7 +52,7 @@ type twoFollowers struct{ Cluster }
 func (twoFollowers) Readers() (uint64, []Follower) { return 1, []Follower{{ID: 2}, {ID: 3}} }
 
 func TestBalancerPrefersIdleFollowerToMaster(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in a node with little load, which must not matter
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // as in a node with one CPU, which must not matter
 	b := &balancer{cluster: twoFollowers{}}
 	current := &link{member: 2, opened: time.Now().Add(-minLinkAge)}
 	b.addLinks(2, 1)

@@ -214,7 +214,7 @@ func (a *applier) askMembers(ctx context.Context, g gtid.GTID, failingFor time.D
 // watchFailures periodically calls resolve while this node's server fails to apply a transaction.
 // It returns when ctx ends.
 func (a *applier) watchFailures(ctx context.Context) {
-	for retry.Sleep(ctx, checkInterval) == nil {
+	for range retry.Every(ctx, checkInterval) {
 		if cur := a.failure.get(); cur.executed != nil {
 			if err := a.resolve(ctx, cur); err != nil && ctx.Err() == nil {
 				a.o.Logger.Warn("failed transaction of the source not voided yet", telemetry.KeyError, err)

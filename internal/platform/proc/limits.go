@@ -12,8 +12,7 @@ import (
 )
 
 // cpus is the number of usable CPUs. It is based on the initial GOMAXPROCS, which the runtime
-// derives from the CPU limit of the cgroup. It is read at startup, because AdaptGOMAXPROCS later
-// changes GOMAXPROCS.
+// derives from the CPU limit of the cgroup.
 var cpus = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
 
 // CPUs returns how many processors this process and its children can keep busy.

@@ -27,7 +27,33 @@ func TestTickerFiresOncePerPeriodUntilCanceled(t *testing.T) {
 	})
 }
 
-// Tickers that start at different times tick at the same instants.
+// Tasks with different phases keep their period, and share a limited number of wake-ups.
+func TestSpreadTasksDoNotFireTogether(t *testing.T) {
+	SpreadPhases()
+	defer processPhase.Store(nil)
+	synctest.Test(t, func(t *testing.T) {
+		instants := map[int]bool{}
+		for range 1000 {
+			began, ticker := time.Now(), NewTicker(time.Second)
+			first := <-ticker.C
+			ticker.Again()
+			second := <-ticker.C
+			if first.Sub(began) > time.Second+time.Second/early || second.Sub(first) != time.Second {
+				t.Fatalf("ticks after %v and %v", first.Sub(began), second.Sub(began))
+			}
+			instants[first.Nanosecond()] = true
+			due := second.Add(NewPhase().Below(time.Second).UntilTick(time.Minute))
+			if due.Second() != 0 {
+				t.Fatalf("a task for the first second of a minute is due at %v", due)
+			}
+		}
+		if len(instants) != int(time.Second/phaseStep) {
+			t.Errorf("the tasks fire at %d instants of a second", len(instants))
+		}
+	})
+}
+
+// Without SpreadPhases, tickers that start at different times tick at the same instants.
 func TestTickersWithSamePeriodTickTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()

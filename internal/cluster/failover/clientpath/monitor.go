@@ -107,6 +107,7 @@ func (m *Monitor) Run(ctx context.Context) {
 // WatchCertificates reads the certificates until ctx ends. A stalled disk can block it indefinitely.
 func (m *Monitor) WatchCertificates(ctx context.Context) {
 	var logged []finding
+	phase := retry.NewPhase()
 	for {
 		list := m.o.Certificates(ctx)
 		found := certificateFindings(list, time.Now())
@@ -119,7 +120,7 @@ func (m *Monitor) WatchCertificates(ctx context.Context) {
 		m.mu.Lock()
 		m.certificates = list
 		m.mu.Unlock()
-		if retry.Sleep(ctx, retry.UntilTick(certificatesEvery)) != nil {
+		if retry.Sleep(ctx, phase.UntilTick(certificatesEvery)) != nil {
 			return
 		}
 	}
@@ -181,6 +182,7 @@ func (m *Monitor) probePort(ctx context.Context, i int) {
 func (m *Monitor) probeRoute(ctx context.Context, i int, prober *proxy.Prober) {
 	name := m.o.Ports[i].Name
 	logins := m.logins(name)
+	phase := retry.NewPhase()
 	for {
 		began, loginsAtStart := time.Now(), m.logins(name)
 		f := m.probe(ctx, prober)
@@ -200,7 +202,7 @@ func (m *Monitor) probeRoute(ctx context.Context, i int, prober *proxy.Prober) {
 			}
 			return s.after(f, began, time.Now())
 		})
-		pause := retry.UntilTick(probeEvery)
+		pause := phase.UntilTick(probeEvery)
 		if f != nil && f.Cause != proxy.CauseNoRoute {
 			pause = retryAfter
 		}

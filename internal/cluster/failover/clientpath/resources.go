@@ -75,13 +75,14 @@ func (m *Monitor) serverFilesFault() *proxy.PathFault {
 // testServer logs in to mysqld periodically until ctx ends, and gives the result to the probes. The login
 // uses a connection that is reserved for the agent, and is skipped while clients have used up theirs.
 func (m *Monitor) testServer(ctx context.Context) {
+	phase := retry.NewPhase()
 	for {
 		var f *proxy.PathFault
 		if c := m.o.Proxy.Connections().Server; m.o.Proxy.UsesServer() && c.Used < c.Limit {
 			f = m.logIn(ctx)
 		}
 		m.o.Proxy.SetServerFault(f)
-		pause := retry.UntilTick(logInEvery)
+		pause := phase.UntilTick(logInEvery)
 		if f != nil {
 			pause = retryAfter
 		}

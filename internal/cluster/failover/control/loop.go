@@ -70,6 +70,7 @@ func (l *loop) serve(ctx context.Context) {
 	defer close(l.done)
 	l.ctx = ctx
 	l.takeAll() // run the functions that were queued before the first decision
+	phase := retry.NewPhase()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -78,7 +79,7 @@ func (l *loop) serve(ctx context.Context) {
 		if l.requests.stopped(l.work.busy, l.server.view.State) {
 			return
 		}
-		timer.Reset(retry.UntilTick(l.pace()))
+		timer.Reset(phase.UntilTick(l.pace()))
 		select {
 		case <-ctx.Done():
 			return

@@ -104,8 +104,9 @@ func (g *Guard) Run(ctx context.Context) {
 	g.ending, g.reported = map[uint32]bool{}, map[string]time.Time{}
 	var last sample
 	var peak int64 // the highest level since the last sample
+	phase := retry.NewPhase()
 	for pause := minPause; retry.Sleep(ctx, pause) == nil; {
-		pause = retry.UntilTick(maxPause)
+		pause = phase.UntilTick(maxPause)
 		pid := g.o.PID()
 		if pid == 0 {
 			continue

@@ -78,12 +78,20 @@ func (r *Recorder) copyMaster(ctx context.Context) {
 	}
 }
 
+// maxStepPhase limits how long after the beginning of a time step its sample is due.
+const maxStepPhase = 500 * time.Millisecond
+
+// everyStep yields just after the beginning of each time step, so that the samples of all members line up.
+func everyStep(ctx context.Context, step time.Duration) iter.Seq[time.Time] {
+	return retry.NewPhase().Below(maxStepPhase).Every(ctx, step)
+}
+
 // finishedSteps yields the end time of each 10-second interval of the statement statistics. Each
 // value is yielded after a short delay, so that the statistics for that interval have already been
 // read from the server.
 func finishedSteps(ctx context.Context) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
-		for now := range retry.Every(ctx, digestsEvery) {
+		for now := range everyStep(ctx, digestsEvery) {
 			if retry.Sleep(ctx, sampleEvery) != nil || !yield(now.Add(sampleEvery/2).Truncate(digestsEvery)) {
 				return
 			}

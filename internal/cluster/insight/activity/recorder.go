@@ -149,7 +149,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	if r.o.Server != nil {
 		wg.Go(func() { r.locks.run(ctx) })
 		wg.Go(func() {
-			for range retry.Every(ctx, digestsEvery) {
+			for range everyStep(ctx, digestsEvery) {
 				r.digestsMu.Lock()
 				_ = r.sampleDigests(ctx) // ignore the error; if it persists, TopSQL reports it
 				r.digestsMu.Unlock()
@@ -161,7 +161,7 @@ func (r *Recorder) Run(ctx context.Context) {
 	var reads readWindow
 	finished := statementWindow{{Start: r.started}}
 	last := r.started
-	for range retry.Every(ctx, sampleEvery) {
+	for range everyStep(ctx, sampleEvery) {
 		now, stats := time.Now(), r.o.Proxy.Stats()
 		total := stats.RW.Queries + stats.RO.Queries
 		clients := slices.DeleteFunc(r.o.Proxy.Clients(), func(c proxy.Client) bool { return c.Link })

@@ -119,7 +119,8 @@ func (p *verifier) status(c *api.RebuildProgress) *api.RebuildProgress {
 
 // runVerification verifies new data until ctx ends.
 func (s *Rebuilder) runVerification(ctx context.Context) {
-	t := time.NewTimer(retry.UntilTick(verifyInterval))
+	phase := retry.NewPhase()
+	t := time.NewTimer(phase.UntilTick(verifyInterval))
 	defer t.Stop()
 	for {
 		select {
@@ -145,7 +146,7 @@ func (s *Rebuilder) runVerification(ctx context.Context) {
 				pause = 0
 			}
 		}
-		t.Reset(retry.UntilTick(pause))
+		t.Reset(phase.UntilTick(pause))
 	}
 }
 

@@ -44,6 +44,7 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 	var r *recheck
 	var budget recheckBudget
 	backoff := retry.Backoff{Min: recheckPoll, Max: recheckRetryMax}
+	phase := retry.NewPhase()
 	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
 		pause = recheckPoll
 		e.resolveDisputes(ctx)
@@ -52,7 +53,7 @@ func (e *Eligibility) serveRechecks(ctx context.Context) {
 		}
 		list, s := e.findings.where(differs), e.a.o.State()
 		if len(list) == 0 {
-			r, pause = nil, 2*recheckPoll
+			r, pause = nil, phase.UntilTick(2*recheckPoll)
 			budget = recheckBudget{}
 			e.recheckWaits.Store(nil)
 		}
