@@ -23,6 +23,9 @@ import (
 //	prober: header.AppendProbe
 //	port:   probeAnswer, as JSON
 //	both:   a TLS handshake between members, if the answer offers it; then the port sends one byte
+//
+// A handshake takes milliseconds of CPU time. The prober therefore omits it if the previous probe has
+// succeeded, and Security.MemberState is unchanged on both sides.
 
 // PathFault is why a new client would not reach a server.
 type PathFault struct {
@@ -38,6 +41,8 @@ type PathFault struct {
 type probeAnswer struct {
 	Fault *PathFault `json:"fault,omitempty"`
 	TLS   bool       `json:"tls,omitempty"`
+	// TLSState is the port's Security.MemberState. Earlier releases do not send it.
+	TLSState string `json:"tls_state,omitempty"`
 }
 
 const (
@@ -59,15 +64,21 @@ type Prober struct {
 	addr string
 	// answersProbes reports whether the member at an address runs a release that knows probes.
 	answersProbes func(addr string) bool
-	own, member   unrecognized
+	own, member   probed
 }
 
-// unrecognized counts the consecutive probes that the port at addr has taken for clients.
-type unrecognized struct {
-	addr  string
-	count int
-	last  time.Time
+// probed holds what earlier probes have shown about the port at addr.
+type probed struct {
+	addr string
+	// unrecognized counts the consecutive probes that the port has taken for clients.
+	unrecognized     int
+	lastUnrecognized time.Time
+	// verified is zero unless TLS worked at the previous probe.
+	verified tlsStates
 }
+
+// tlsStates holds the Security.MemberState of both sides.
+type tlsStates struct{ prober, port string }
 
 // NewProber returns a Prober for the port that listens at addr. The splitting port is a read-write port.
 func (p *Proxy) NewProber(readWrite bool, addr string, answersProbes func(addr string) bool) *Prober {
@@ -163,11 +174,13 @@ func (p *Proxy) dialProbe(ctx context.Context, to Route) (net.Conn, error) {
 }
 
 // ask sends a probe to the port at addr, and returns the fault that the port reports.
-func (r *Prober) ask(ctx context.Context, addr string, u *unrecognized) (*PathFault, error) {
+func (r *Prober) ask(ctx context.Context, addr string, known *probed) (*PathFault, error) {
 	p := r.port.proxy
-	if u.addr != addr || time.Since(u.last) > unrecognizedPause {
-		*u = unrecognized{addr: addr}
+	if known.addr != addr || (known.unrecognized > 0 && time.Since(known.lastUnrecognized) > unrecognizedPause) {
+		*known = probed{addr: addr}
 	}
+	verified := known.verified
+	known.verified = tlsStates{}
 	if !socket.DefersAck() {
 		return nil, nil
 	}
@@ -177,45 +190,57 @@ func (r *Prober) ask(ctx context.Context, addr string, u *unrecognized) (*PathFa
 		return nil, err
 	}
 	defer socket.Reset(c) // leaves no socket in TIME_WAIT
-	if u.count >= maxUnrecognized {
+	if known.unrecognized >= maxUnrecognized {
 		return nil, nil
 	}
 	_ = c.SetDeadline(time.Now().Add(p.opt.DialLimit))
 	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(past) })()
-	f, err := p.exchangeProbe(c, probe)
+	answer, err := exchangeProbe(c, probe)
 	if errors.Is(err, errUnrecognized) {
-		u.count++
-		u.last = time.Now()
+		known.unrecognized++
+		known.lastUnrecognized = time.Now()
 		return nil, nil
 	}
-	u.count = 0
-	return f, err
+	known.unrecognized = 0
+	if err != nil || !answer.TLS || p.opt.TLS == nil {
+		return answer.Fault, err
+	}
+	states := tlsStates{p.opt.TLS.MemberState(), answer.TLSState}
+	if states != verified || states.port == "" {
+		if err := p.probeTLS(c); err != nil {
+			return nil, err
+		}
+	}
+	known.verified = states
+	return nil, nil
 }
 
-func (p *Proxy) exchangeProbe(c net.Conn, probe []byte) (*PathFault, error) {
+func exchangeProbe(c net.Conn, probe []byte) (probeAnswer, error) {
 	if _, err := c.Write(probe); err != nil {
-		return nil, err
+		return probeAnswer{}, err
 	}
 	var answer probeAnswer
 	var syntax *json.SyntaxError
 	var mismatch *json.UnmarshalTypeError
 	switch err := json.NewDecoder(io.LimitReader(c, maxProbeAnswer)).Decode(&answer); {
 	case errors.As(err, &syntax), errors.As(err, &mismatch):
-		return nil, errUnrecognized
+		return probeAnswer{}, errUnrecognized
 	case err != nil:
-		return nil, fmt.Errorf("wait for a response: %w", err)
-	case !answer.TLS || p.opt.TLS == nil:
-		return answer.Fault, nil
+		return probeAnswer{}, fmt.Errorf("wait for a response: %w", err)
 	}
+	return answer, nil
+}
+
+func (p *Proxy) probeTLS(c net.Conn) error {
 	conf, err := p.opt.TLS.ToMember(nil)
 	if err == nil {
 		_, err = tls.Client(c, conf).Read(make([]byte, 1))
 	}
 	var network net.Error
 	if err != nil && (!errors.As(err, &network) || !network.Timeout()) {
-		return nil, fmt.Errorf("%w: %w", errServerTLS, err)
+		return fmt.Errorf("%w: %w", errServerTLS, err)
 	}
-	return nil, err
+	return err
 }
 
 // answerProbe tells a prober whether this node would accept a forwarded session. It takes at most
@@ -232,6 +257,9 @@ func (pt *port) answerProbe(c net.Conn, probe []byte) {
 	case hop.Node != opt.Node:
 		answer.Fault = pt.localFault(pt.routeFor(true).route)
 		answer.TLS = answer.Fault == nil && opt.TLS != nil
+	}
+	if answer.TLS {
+		answer.TLSState = opt.TLS.MemberState()
 	}
 	text, _ := json.Marshal(answer) // never fails
 	if _, err := c.Write(text); err == nil && answer.TLS {

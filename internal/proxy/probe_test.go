@@ -1,10 +1,13 @@
 package proxy
 
 import (
+	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"net/netip"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,7 +23,7 @@ import (
 
 // probeNodes starts a master and a member that forwards to it. Both require TLS, and a PROXY protocol
 // header from this machine. Their server never responds.
-func probeNodes(t *testing.T, changeMember func(*Options, *pki.Options)) (master, member *node) {
+func probeNodes(t *testing.T, changeMaster, changeMember func(*Options, *pki.Options)) (master, member *node) {
 	t.Helper()
 	if !socket.DefersAck() {
 		t.Skip("the system does not defer the TCP handshake")
@@ -34,24 +37,36 @@ func probeNodes(t *testing.T, changeMember func(*Options, *pki.Options)) (master
 		if change != nil {
 			change(&opt, &certificates)
 		}
-		var err error
-		if opt.TLS, err = pki.New(certificates); err != nil {
+		ports, err := pki.New(certificates)
+		if err != nil {
 			t.Fatal(err)
 		}
+		opt.TLS = &countedTLS{Security: ports}
 		n := startNode(t, opt)
 		n.SetRequireTLS(true)
 		return n
 	}
-	master, member = start(1, nil), start(2, changeMember)
+	master, member = start(1, changeMaster), start(2, changeMember)
 	master.SetRoute(Local())
 	member.SetRoute(Remote(master.rw))
 	return master, member
 }
 
+// countedTLS counts the handshakes with other members that a node begins.
+type countedTLS struct {
+	Security
+	handshakes atomic.Int32
+}
+
+func (c *countedTLS) ToMember(client *x509.Certificate) (*tls.Config, error) {
+	c.handshakes.Add(1)
+	return c.Security.ToMember(client)
+}
+
 func always(string) bool { return true }
 
 func TestProbesLeaveNoTrace(t *testing.T) {
-	master, member := probeNodes(t, nil)
+	master, member := probeNodes(t, nil, nil)
 	for _, n := range []*node{master, member} {
 		n.SetLocal(true, "")
 		for _, prober := range []*Prober{
@@ -107,7 +122,7 @@ func TestProbeNamesTheCause(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			master, member := probeNodes(t, c.member)
+			master, member := probeNodes(t, nil, c.member)
 			if c.fault != nil {
 				c.fault(master, member)
 			}
@@ -119,9 +134,38 @@ func TestProbeNamesTheCause(t *testing.T) {
 	}
 }
 
+// Probes repeat no handshake, but the first one after a change on either side finds the fault.
+func TestProbesRepeatHandshakeOnlyAfterChange(t *testing.T) {
+	for side := range 2 {
+		var monthsAhead [2]atomic.Int32
+		began := time.Now()
+		clock := func(i int) func(*Options, *pki.Options) {
+			return func(_ *Options, o *pki.Options) {
+				o.Now = func() time.Time { return began.AddDate(0, int(monthsAhead[i].Load()), 0) }
+			}
+		}
+		_, member := probeNodes(t, clock(0), clock(1))
+		prober := member.NewProber(true, member.rw, always)
+		for range 5 {
+			if f := prober.Probe(t.Context()); f != nil {
+				t.Fatalf("%+v", f)
+			}
+		}
+		if n := member.opt.TLS.(*countedTLS).handshakes.Load(); n != 1 {
+			t.Errorf("%d handshakes", n)
+		}
+		monthsAhead[side].Store(24)
+		for range 2 {
+			if f := prober.Probe(t.Context()); f == nil || f.Cause != CauseMemberTLS {
+				t.Errorf("after a jump of clock %d: %+v", side, f)
+			}
+		}
+	}
+}
+
 // A port that takes probes for clients, as it does behind a TCP proxy, soon sees no more of them.
 func TestUnrecognizedProbesStop(t *testing.T) {
-	_, member := probeNodes(t, nil)
+	_, member := probeNodes(t, nil, nil)
 	ln, accepted := listen(t, "tcp", "127.0.0.1:0"), make(chan net.Conn, 32)
 	go func() {
 		for c, err := ln.Accept(); err == nil; c, err = ln.Accept() {

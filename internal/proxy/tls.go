@@ -32,6 +32,8 @@ type Security interface {
 	ToServer(client *x509.Certificate) (*tls.Config, error)
 	// ToMember returns the configuration for TLS to another member's read-write port.
 	ToMember(client *x509.Certificate) (*tls.Config, error)
+	// MemberState summarizes everything on this node that decides whether TLS between members succeeds.
+	MemberState() string
 }
 
 // needsTLSTimeout limits a call of Options.NeedsTLS.

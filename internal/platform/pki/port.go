@@ -2,6 +2,7 @@ package pki
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
@@ -377,6 +378,13 @@ func (p *Ports) ToMember(client *x509.Certificate) (*tls.Config, error) {
 		})
 	}
 	return cfg, nil
+}
+
+// MemberState summarizes everything on this node that decides whether TLS between members succeeds: the
+// CA, the allowed versions, and the clock to the minute. It contains no secret.
+func (p *Ports) MemberState() string {
+	ca := sha256.Sum256(p.current().inner.cert.RawSubjectPublicKeyInfo)
+	return fmt.Sprintf("%x %d-%d %d", ca[:8], p.opt.Lowest, p.opt.Highest, p.opt.Now().Truncate(time.Minute).Unix())
 }
 
 // issueProxyCert issues a certificate that a member presents on behalf of a client. It has the same
