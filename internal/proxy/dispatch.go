@@ -120,6 +120,7 @@ func (d *dispatcher) submit(packet []byte) bool {
 		s.beginCompressedResponse()
 		if len(packet) > chunkSize { // a packet this large already has its own buffer, so it need not be copied
 			d.packet = packet
+			socket.HandOff(s.socket) // other sessions must not wait while it is examined
 		} else {
 			d.packet = append(d.packet[:0], packet...)
 		}

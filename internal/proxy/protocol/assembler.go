@@ -13,12 +13,24 @@ func (a *Assembler) Next(b []byte) (packet, rest []byte) {
 	}
 	for len(b) > 0 {
 		n := min(packetSize(a.partial)-len(a.partial), len(b))
+		a.reserve(n)
 		a.partial, b = append(a.partial, b[:n]...), b[n:]
 		if len(a.partial) == packetSize(a.partial) {
 			return a.Flush(), b
 		}
 	}
 	return nil, nil
+}
+
+// growthFactor limits the buffer of a packet to a multiple of the bytes that have arrived, because the
+// size in its header is only a claim. The small steps of append would copy a large packet five times.
+const growthFactor = 8
+
+// reserve makes room for n more bytes of the packet.
+func (a *Assembler) reserve(n int) {
+	if needed := len(a.partial) + n; needed > cap(a.partial) {
+		a.partial = append(make([]byte, 0, min(growthFactor*needed, packetSize(a.partial))), a.partial...)
+	}
 }
 
 // Expected returns the total size of the partly received packet, or 0 if no packet is partly
