@@ -198,7 +198,7 @@ func (s *stream) advance(n int) error {
 			return err
 		}
 		if first, ok := queryevent.First(binlog.AfterGTID(s.bl.Open())); ok {
-			s.group.writers.note(queryevent.Connection(first))
+			s.group.note(queryevent.Connection(first))
 		}
 		s.bl.EndTxn(s.txn)
 		s.end = end

@@ -22,6 +22,9 @@ const (
 	// only if it commits within the period, so the period must exceed the latency of a transaction
 	// under load.
 	groupSample = 400 * time.Millisecond
+	// minContended is the number of commits per CPU and groupSample that must find the CPUs saturated
+	// before any commit waits. The rounds of fewer commits take only a few percent of the CPU time.
+	minContended = 20
 	// largeGroup is the group size at which the cost of a consensus round per commit becomes small.
 	largeGroup = 32
 	// These limits suspend the group commit delay while it brings no benefit. A miss is a wait
@@ -43,13 +46,14 @@ const (
 // log group commit, a few delayed commits can block nearly all sessions. The CPUs then become idle
 // long before the average load shows it.
 //
-// The CPUs can also be busy because of other processes. Commits therefore wait only if two more
+// The CPUs can also be busy because of other work. Commits therefore wait only if three more
 // conditions hold. First, fewer than half of the writing sessions may be waiting. Second, further
 // commits must have arrived during recent waits. The second condition fails if all sessions need
-// the same lock.
+// the same lock. Third, saturation must be frequent; see minContended. Otherwise each brief burst of
+// work would delay the commits of a mostly idle connection pool.
 type groupCommit struct {
 	saturated func() bool // nil disables waiting
-	spacing   time.Duration
+	cpus      int
 
 	writers  writerCount
 	proposed time.Time // when the previous group was proposed
@@ -59,14 +63,26 @@ type groupCommit struct {
 }
 
 func newGroupCommit(saturated func() bool) groupCommit {
-	return groupCommit{saturated: saturated, spacing: groupSpacing / time.Duration(runtime.NumCPU())}
+	return groupCommit{saturated: saturated, cpus: runtime.NumCPU()}
+}
+
+// note records a commit of the session with the given connection ID.
+func (g *groupCommit) note(connection uint32) {
+	g.writers.note(connection)
+	if g.fullSize() > 1 && g.writers.contended < minContended*g.cpus && g.saturated != nil && g.saturated() {
+		g.writers.contended++
+	}
+}
+
+func (g *groupCommit) oftenSaturated() bool {
+	return max(g.writers.contended, g.writers.previousContended) >= minContended*g.cpus
 }
 
 // waits reports whether the commits collected so far should wait for another transaction before
 // they are proposed. The size is the number of those commits. The caller must call waits again when
 // a transaction has arrived, or after groupRecheck.
 func (g *groupCommit) waits(now time.Time, size int) bool {
-	if size >= g.fullSize() || g.skip > 0 || g.timedOut(now) || g.saturated == nil || !g.saturated() {
+	if size >= g.fullSize() || g.skip > 0 || g.timedOut(now) || !g.oftenSaturated() || !g.saturated() {
 		return false
 	}
 	if g.waiting == 0 {
@@ -85,7 +101,8 @@ func (g *groupCommit) fullSize() int {
 }
 
 func (g *groupCommit) timedOut(now time.Time) bool {
-	return now.Sub(g.proposed) >= g.spacing*time.Duration(max(g.writers.estimate(), manyWriters))/manyWriters
+	spacing := groupSpacing / time.Duration(g.cpus)
+	return now.Sub(g.proposed) >= spacing*time.Duration(max(g.writers.estimate(), manyWriters))/manyWriters
 }
 
 // propose records that a group of size transactions is being proposed, and adjusts how often later
@@ -125,6 +142,8 @@ type writerCount struct {
 	began             time.Time               // the start of the current sampling period
 	seen              [maxWriters / 64]uint64 // bitmap of the connection IDs, modulo maxWriters, seen in this period
 	current, previous int                     // the numbers of sessions seen in this period and in the previous one
+
+	contended, previousContended int // the numbers of commits in those periods that found the CPUs saturated
 }
 
 func (c *writerCount) note(connection uint32) {
@@ -143,6 +162,6 @@ func (c *writerCount) advance(now time.Time) {
 	case age > 2*groupSample: // writes have paused, so the count is outdated
 		*c = writerCount{began: now}
 	case age >= groupSample:
-		*c = writerCount{began: now, previous: c.current}
+		*c = writerCount{began: now, previous: c.current, previousContended: c.contended}
 	}
 }

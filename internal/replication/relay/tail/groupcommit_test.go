@@ -22,11 +22,11 @@ type groupLoad struct {
 func (l groupLoad) simulate() (size float64, wait, idle time.Duration) {
 	const work, commits = 500 * time.Microsecond, 200_000
 	var group []time.Time
-	g := groupCommit{saturated: func() bool { return l.busy(l.working - len(group)) }, spacing: groupSpacing / 2}
+	g := groupCommit{saturated: func() bool { return l.busy(l.working - len(group)) }, cpus: 2}
 	now, groups := time.Unix(1, 0), 0
 	for i := range commits {
 		now = now.Add(work)
-		g.writers.note(uint32(i % l.writers))
+		g.note(uint32(i % l.writers))
 		group = append(group, now)
 		if len(group) < l.working && g.waits(now, len(group)) {
 			continue
@@ -41,6 +41,20 @@ func (l groupLoad) simulate() (size float64, wait, idle time.Duration) {
 		group, groups = group[:0], groups+1
 	}
 	return commits / float64(groups), wait / commits, idle / commits
+}
+
+// Sixteen sessions take turns with 200 commits per second. Other work saturates the CPUs for a tenth of each second.
+func TestBurstsOfOtherWorkDelayNoCommit(t *testing.T) {
+	now := time.Unix(1, 0)
+	g := groupCommit{saturated: func() bool { return now.UnixMilli()%1000 < 100 }, cpus: 2}
+	for i := range uint32(2000) {
+		now = now.Add(5 * time.Millisecond)
+		g.note(i % 16)
+		if g.waits(now, 1) {
+			t.Fatalf("commit %d waits", i)
+		}
+		g.propose(now, 1)
+	}
 }
 
 func TestGroupCommitWaitsOnlyToSaveCPUTime(t *testing.T) {
