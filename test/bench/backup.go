@@ -96,10 +96,8 @@ func (b *backups) fill(ctx context.Context) error {
 	return errors.Join(err, b.s.drain(ctx))
 }
 
-// backUp enables backups, and measures the duration of an unthrottled full backup. It times the
-// second backup, because the first one also has to wait until the whole replicated log is backed
-// up.
-func (b *backups) backUp(ctx context.Context) error {
+// enable turns backups on, and waits for the first one.
+func (b *backups) enable(ctx context.Context) error {
 	target := b.target()
 	if err := os.Mkdir(target, 0o700); err != nil {
 		return err
@@ -111,14 +109,23 @@ func (b *backups) backUp(ctx context.Context) error {
 	}
 	_, public, _ := strings.Cut(out, "backup.public_key ")
 	public, _, _ = strings.Cut(public, " ")
-	if _, err := b.s.c.Run(ctx, "config", "set", "audit.enabled", "false", "copy.rate", "10GiB", "backup.verify", "0s",
-		"backup.public_key", public, "backup.target", target); err != nil {
+	if _, err := b.s.c.Run(ctx, "config", "set", "backup.verify", "0s", "backup.public_key", public, "backup.target", target); err != nil {
 		return err
 	}
-	if err := b.awaitCopy(ctx, time.Time{}); err != nil {
+	return b.awaitCopy(ctx, time.Time{})
+}
+
+// backUp enables backups, and measures the duration of an unthrottled full backup. It times the
+// second backup, because the first one also has to wait until the whole replicated log is backed
+// up.
+func (b *backups) backUp(ctx context.Context) error {
+	if _, err := b.s.c.Run(ctx, "config", "set", "copy.rate", "10GiB"); err != nil {
 		return err
 	}
-	first, err := sizeOf(target)
+	if err := b.enable(ctx); err != nil {
+		return err
+	}
+	first, err := sizeOf(b.target())
 	if err != nil {
 		return err
 	}
@@ -126,7 +133,7 @@ func (b *backups) backUp(ctx context.Context) error {
 	if err != nil || b.times[phxsqlTool].backup != 0 {
 		return err
 	}
-	both, err := sizeOf(target)
+	both, err := sizeOf(b.target())
 	*b.times[phxsqlTool] = toolResult{backup: took, bytes: both - first}
 	return err
 }

@@ -74,27 +74,8 @@ type bench struct {
 func runComparison(ctx context.Context, e *environment) error {
 	b := &bench{environment: e, samples: map[cell][]sample{}, acknowledged: map[system]tpcc.Counts{}}
 	defer b.close()
-	for _, name := range e.names {
-		fmt.Printf("starting %s\n", name)
-		sys, err := e.start(ctx, name)
-		if err != nil {
-			return err
-		}
-		b.systems = append(b.systems, sys)
-		if e.memory == 0 {
-			if err := preload(ctx, sys); err != nil {
-				return err
-			}
-		}
-		if err := e.limitCPU(sys); err != nil {
-			return err
-		}
-		if _, own := sys.(*phxsql); strings.HasSuffix(name, viaHAProxy) || (e.haproxy && !own) {
-			if sys, err = behindHAProxy(ctx, sys, e.dir); err != nil {
-				return err
-			}
-			b.systems[len(b.systems)-1] = sys
-		}
+	if err := b.startSystems(ctx); err != nil {
+		return err
 	}
 	for _, test := range b.tests {
 		if err := b.measure(ctx, test); err != nil {
@@ -103,6 +84,32 @@ func runComparison(ctx context.Context, e *environment) error {
 	}
 	b.report(os.Stdout)
 	return b.checkTPCC(ctx)
+}
+
+func (b *bench) startSystems(ctx context.Context) error {
+	for _, name := range b.names {
+		fmt.Printf("starting %s\n", name)
+		sys, err := b.start(ctx, name)
+		if err != nil {
+			return err
+		}
+		b.systems = append(b.systems, sys)
+		if b.memory == 0 {
+			if err := preload(ctx, sys); err != nil {
+				return err
+			}
+		}
+		if err := b.limitCPU(sys); err != nil {
+			return err
+		}
+		if _, own := sys.(*phxsql); strings.HasSuffix(name, viaHAProxy) || (b.haproxy && !own) {
+			if sys, err = behindHAProxy(ctx, sys, b.dir); err != nil {
+				return err
+			}
+			b.systems[len(b.systems)-1] = sys
+		}
+	}
+	return nil
 }
 
 func (b *bench) close() {

@@ -7,11 +7,12 @@
 //	make bench BENCH_FLAGS="-preset distant"
 //	make bench BENCH_FLAGS="-tests tpcc -systems phxsql,witness,semisync-lax,galera"
 //
-// Six flags select other benchmarks. -paired compares programs, or the proxy and HAProxy, in
+// Seven flags select other benchmarks. -paired compares programs, or the proxy and HAProxy, in
 // alternating slices, which resolves differences of a few percent. -takeover measures the throughput
 // after a switchover. -backup compares backup and restore with mysqldump and mydumper. -door
 // compares the proxy with HAProxy. -split compares reads on the splitting port with reads on the
 // read-write port. -overload measures a normal workload while an expensive query floods the cluster.
+// -latency measures the slowest statements at a fixed rate.
 package main
 
 import (
@@ -59,6 +60,9 @@ type settings struct {
 	backlog    int
 	pairedRows []row
 	slice      time.Duration
+
+	latencyCells []latencyCell
+	statements   int
 }
 
 // environment holds the state that all systems of a run share.
@@ -106,6 +110,8 @@ func run(ctx context.Context) (err error) {
 	switch {
 	case e.pairedRows != nil:
 		benchmark, e.tests = runPaired, dataSetsOf(e.pairedRows)
+	case e.latencyCells != nil:
+		benchmark, e.tests = runLatency, []string{writeTest}
 	case e.backup > 0:
 		benchmark, e.tests = runBackups, nil
 	case e.sessions > 0:
@@ -166,7 +172,9 @@ func readFlags() (settings, error) {
 	flag.Float64Var(&s.cores, "cores", 0, "limit each node to this much CPU time, in cores; needs root and cgroup v1")
 	flag.IntVar(&s.backlog, "backlog", 0, "stop one follower during this many transactions; the drained rate is then that of its catch-up")
 	pairedRows := flag.String("paired", "", pairedHelp)
-	flag.DurationVar(&s.slice, "slice", 400*time.Millisecond, "measured length of one slice of -paired, which has -rounds of them for each target")
+	flag.DurationVar(&s.slice, "slice", 400*time.Millisecond, "measured length of one slice of -latency, or of -paired, which has -rounds of them for each target")
+	latencyCells := flag.String("latency", "", latencyHelp)
+	flag.IntVar(&s.statements, "statements", 10_000, "statements for each target in a cell of -latency; in a mixed load, point selects")
 	preset := flag.String("preset", "", presetHelp)
 	flag.Parse()
 	if *preset != "" {
@@ -181,6 +189,13 @@ func readFlags() (settings, error) {
 			return s, err
 		}
 	}
+	if *latencyCells != "" {
+		var err error
+		s.latencyCells, err = parseLatencyCells(*latencyCells)
+		if err := errors.Join(err, setDefaults(latencyDefaults)); err != nil {
+			return s, err
+		}
+	}
 	for t := range strings.SplitSeq(*threads, ",") {
 		n, err := strconv.Atoi(t)
 		if err != nil || n < 1 {
@@ -188,8 +203,8 @@ func readFlags() (settings, error) {
 		}
 		s.threads = append(s.threads, n)
 	}
-	if min(s.rounds, s.tables, s.rows, s.warehouses) < 1 || s.time < time.Second {
-		return s, errors.New("read flags: -rounds, -tables, -rows and -warehouses must be at least 1, and -time at least 1s")
+	if min(s.rounds, s.tables, s.rows, s.warehouses, s.statements) < 1 || s.slice <= 0 || s.time < time.Second {
+		return s, errors.New("read flags: -rounds, -tables, -rows, -warehouses, -statements and -slice must be positive, and -time at least 1s")
 	}
 	s.tests, s.names = strings.Split(*tests, ","), strings.Split(*systems, ",")
 	return s, nil

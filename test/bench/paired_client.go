@@ -68,14 +68,18 @@ type tableStatement struct {
 	table int
 }
 
-// newConnector returns a connector for a target. On loopback, the connections come from an address
-// that no member has, as those of applications do.
-func newConnector(t target) (driver.Connector, error) {
+func newClient(connector driver.Connector, s settings, number, stride int) *client {
+	random := rand.New(rand.NewPCG(1, uint64(number)))
+	return &client{connector: connector, random: random, tables: s.tables, rows: s.rows, number: number, stride: stride}
+}
+
+// clientConfig returns the driver's settings for an address of a system. On loopback, the connections come
+// from an address that no member has, as those of applications do.
+func clientConfig(sys system, addr string) *mysql.Config {
 	cfg := mysql.NewConfig()
-	cfg.User = t.cluster.c.User
-	cfg.Passwd = t.cluster.c.Password
+	_, _, cfg.User, cfg.Passwd = sys.address()
 	cfg.Net = "tcp"
-	cfg.Addr = strings.Replace(t.addr, memberHostName, loopback, 1)
+	cfg.Addr = strings.Replace(addr, memberHostName, loopback, 1)
 	cfg.DBName = database
 	cfg.CheckConnLiveness = false
 	var dialer net.Dialer
@@ -84,7 +88,7 @@ func newConnector(t target) (driver.Connector, error) {
 		dialer.Control = choosePortAtConnect
 	}
 	cfg.DialFunc = dialer.DialContext
-	return mysql.NewConnector(cfg)
+	return cfg
 }
 
 // choosePortAtConnect lets a socket with a source address reuse ports that are in TIME_WAIT.

@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
 // counters are costs of the proxy's process that depend less on the machine than times do.
@@ -76,20 +78,29 @@ func (l *load) readAllocations(ctx context.Context) (float64, error) {
 	if l.proxy != master.PID() {
 		return math.NaN(), nil
 	}
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+master.Admin+"/metrics", http.NoBody)
+	text, err := scrape(ctx, master)
 	if err != nil {
 		return 0, err
 	}
+	return numberAfter(text, "go_memstats_mallocs_total ")
+}
+
+// scrape returns the metrics of a node.
+func scrape(ctx context.Context, n *drill.Node) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+n.Admin+"/metrics", http.NoBody)
+	if err != nil {
+		return "", err
+	}
 	response, err := metricsClient.Do(request)
 	if err != nil {
-		return 0, fmt.Errorf("request metrics: %w", err)
+		return "", fmt.Errorf("request metrics: %w", err)
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
 	if err != nil {
-		return 0, fmt.Errorf("read metrics: %w", err)
+		return "", fmt.Errorf("read metrics: %w", err)
 	}
-	return numberAfter(string(text), "go_memstats_mallocs_total ")
+	return string(text), nil
 }
 
 // numberAfter returns the number in the line that begins with the prefix.

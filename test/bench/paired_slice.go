@@ -5,12 +5,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -58,18 +58,15 @@ func (l *load) open(ctx context.Context, s settings) error {
 		return err
 	}
 	l.pids = [3][]int{{l.proxy}, nodes[0][1:], slices.Concat(nodes[1:]...)}
-	connector, err := newConnector(l.target)
+	connector, err := mysql.NewConnector(clientConfig(l.cluster, l.addr))
 	if err != nil {
 		return err
 	}
-	newClient := func(n int) *client {
-		return &client{connector: connector, random: rand.New(rand.NewPCG(1, uint64(n))), tables: s.tables, rows: s.rows, number: n, stride: l.threads}
-	}
 	for n := range l.threads {
-		l.clients = append(l.clients, newClient(n))
+		l.clients = append(l.clients, newClient(connector, s, n, l.threads))
 	}
 	if l.reconnects {
-		l.bystander = newClient(0)
+		l.bystander = newClient(connector, s, 0, l.threads)
 		return l.bystander.connect()
 	}
 	if l.name == tpccTest {
@@ -188,17 +185,24 @@ func (l *load) observe(ctx context.Context, length time.Duration) (elapsed time.
 	return elapsed, used, errors.Join(err, firstErr, secondErr)
 }
 
-// cpuTimes reads the CPU clocks of the processes. The times in /proc are too coarse for a slice.
 func (l *load) cpuTimes() (used [3]time.Duration, err error) {
 	for i, group := range l.pids {
-		for _, pid := range group {
-			var t unix.Timespec
-			clock := int32(^pid<<3 | 2) // as clock_getcpuclockid(3) computes it
-			if err := unix.ClockGettime(clock, &t); err != nil {
-				return used, fmt.Errorf("read CPU time of process %d: %w", pid, err)
-			}
-			used[i] += time.Duration(t.Nano())
+		if used[i], err = cpuTime(group); err != nil {
+			break
 		}
+	}
+	return used, err
+}
+
+// cpuTime adds up the CPU clocks of processes. The times in /proc are too coarse for a slice.
+func cpuTime(pids []int) (used time.Duration, err error) {
+	for _, pid := range pids {
+		var t unix.Timespec
+		clock := int32(^pid<<3 | 2) // as clock_getcpuclockid(3) computes it
+		if err := unix.ClockGettime(clock, &t); err != nil {
+			return used, fmt.Errorf("read CPU time of process %d: %w", pid, err)
+		}
+		used += time.Duration(t.Nano())
 	}
 	return used, nil
 }
