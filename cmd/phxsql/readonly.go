@@ -36,7 +36,7 @@ standby has taken over, and after a failback, 'off' is refused: both sides would
 		if res.Enabled {
 			text = fmt.Sprintf("the cluster is read-only; its binary log ends at %s:%d", res.File, res.Position)
 		}
-		_, err := fmt.Fprintln(w, text)
+		_, err := fmt.Fprint(w, text, "\n", res.DescribeHarm())
 		return err
 	})
 	acceptFlag(cmd, &force, "split_brain", "resume writes although another server has taken over from this cluster")

@@ -298,6 +298,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	a.claims.Group, a.claims.Sessions = a.group, a.db.Sessions
 	po.Recovery = a.claims
 	po.Guard = a.inputs
+	po.EndSession = a.db.Sessions.EndAndWait
 	po.Split = splitOptions(a, reads)
 	po.RecordedVariables = determinism.DDLVariables
 	p, err := proxy.New(po)
@@ -340,7 +341,7 @@ func (a *Agent) buildControlLoop(g *gates) {
 		AwaitApplied: a.progress.await, StartupPosition: a.caughtUp, DiskFull: a.logDiskFull, Removed: a.peers.Removed, Wanted: a.pendingJoin.Role,
 		Rank:            a.rank,
 		FailoverBlocked: a.pauses.FailoverBlocked, Paused: a.pauses.Paused,
-		ReadOnly:    func() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() },
+		ReadOnly:    a.wantsReadOnly,
 		ImportState: func() decide.ImportState { return replicator.ImportState(a.journal.Journal) },
 		Busy: func() (time.Duration, bool) {
 			s, err := proc.StatOf(a.db.PID())

@@ -134,6 +134,7 @@ func (a *Agent) start() {
 			a.memoryGuard.Run,
 			a.warmer.Run,
 			a.endBlockingReaders,
+			a.protectWriters,
 			a.db.runRemedies,
 			func(ctx context.Context) { a.fullText.run(ctx, a) },
 			a.resources.Run,

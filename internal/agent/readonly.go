@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -40,16 +42,24 @@ type readOnlyMode struct {
 	loop     *control.Control
 	journal  *journal.Journal
 	chosen   func() paxos.Instance
+	fencing  *fencing
+	sessions *sessions.Clients
 }
 
 func newReadOnlyMode(a *Agent) *readOnlyMode {
 	m := &readOnlyMode{peers: a.peers, settings: a.settings, loop: a.loop, journal: a.journal.Journal, chosen: a.group.Chosen}
+	m.fencing, m.sessions = &a.db.fencing, a.sessions
+	m.fencing.wanted = a.wantsReadOnly
+	m.fencing.drain = func() time.Duration { return a.settings.Now().Switchover.Drain.D() }
 	callReadOnly.Handle(a.peers, m.onRequest)
 	callSupersede.Handle(a.peers, func(ctx context.Context, _ paxos.NodeID, by string) (peers.Nothing, error) {
 		return peers.Nothing{}, m.settings.Supersede(ctx, by)
 	})
 	return m
 }
+
+// wantsReadOnly reports whether the master must refuse writes.
+func (a *Agent) wantsReadOnly() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() }
 
 // supersede records that an external server has replaced this cluster as the primary.
 func (m *readOnlyMode) supersede(ctx context.Context, by string) error {
@@ -71,17 +81,18 @@ func (m *readOnlyMode) onRequest(ctx context.Context, _ paxos.NodeID, req api.Re
 		return api.ReadOnlyResult{}, api.Refused("is_replica", "the cluster replicates from another server, and its read-write ports forward to it",
 			"stop the writes on that server, or make this cluster the primary with 'phxsql import finish'")
 	}
+	began := time.Now()
 	on := req.Enabled == nil || *req.Enabled
 	if err := m.settings.ChangeReadOnly(ctx, req); err != nil {
 		return api.ReadOnlyResult{}, err
 	}
-	if err := m.await(ctx, on); err != nil || !on {
+	if err := m.await(ctx, on, began); err != nil || !on {
 		return api.ReadOnlyResult{}, err
 	}
 	if err := m.journal.WaitThrough(ctx, m.chosen()); err != nil {
 		return api.ReadOnlyResult{}, err
 	}
-	res := api.ReadOnlyResult{Enabled: true}
+	res := api.ReadOnlyResult{Enabled: true, Harm: m.sessions.HarmedHere(began)}
 	if files := m.journal.Binlog().Files; len(files) > 0 {
 		last := files[len(files)-1]
 		res.File, res.Position = journal.FileName(last.Number), last.Size
@@ -95,7 +106,7 @@ func (m *readOnlyMode) onRequest(ctx context.Context, _ paxos.NodeID, req api.Re
 }
 
 // await returns when this node is serving in the requested mode.
-func (m *readOnlyMode) await(ctx context.Context, on bool) error {
+func (m *readOnlyMode) await(ctx context.Context, on bool, began time.Time) error {
 	m.loop.Wake()
 	for until := time.Now().Add(modeLimit); ; {
 		switch s := m.loop.Last(); {
@@ -105,6 +116,9 @@ func (m *readOnlyMode) await(ctx context.Context, on bool) error {
 			return api.Refused("canceled", "a later command has changed the mode again", "'phxsql status' shows the mode")
 		case s != nil && !s.View.Lead.Self:
 			return peers.LeaderMoved()
+		case time.Now().After(until) && on && m.fencing.awaitsRollback.Load():
+			return api.Unavailable(problem.NoMaster, strings.TrimSpace("the mode is stored, but writes continue until an ended statement is rolled back\n"+
+				m.sessions.HarmedHere(began).DescribeHarm()), "repeat the command to wait for the rollback")
 		case time.Now().After(until):
 			return api.Unavailable(problem.NoMaster, "the mode is stored, but no master has applied it yet",
 				"see the problems in 'phxsql status', and repeat the command")

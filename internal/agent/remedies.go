@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -24,6 +25,13 @@ const (
 // endBlockingReaders enforces replication.max_reader_delay until ctx ends.
 func (a *Agent) endBlockingReaders(ctx context.Context) {
 	a.db.Replica.EndBlockingReaders(ctx, func() time.Duration { return a.settings.Now().Replication.MaxReaderDelay.D() })
+}
+
+// protectWriters gives writers precedence over the read-only port's sessions on the master, until ctx ends.
+func (a *Agent) protectWriters(ctx context.Context) {
+	a.db.Blockers.ProtectWriters(ctx, applier.Master{
+		Leads: a.group.LeaseValid, Serves: a.gateOpen, Readers: a.proxy.Readers, WriterWaits: a.proxy.WriterWaits,
+	})
 }
 
 // runRemedies acts on what Observe sees of a replica, until ctx ends. It runs apart from Observe, because

@@ -55,7 +55,8 @@ type localServer struct {
 	// fenced is true while the master is in the cluster's read-only mode: from the call of Fence
 	// until the server becomes writable, becomes a replica or restarts. It changes only while the
 	// role mutex is held.
-	fenced atomic.Bool
+	fenced  atomic.Bool
+	fencing fencing
 	// unfencings counts the calls of unfence and refence. It is odd between the two.
 	unfencings atomic.Uint64
 	// dropsFinished is set once any interrupted DROP statements for stored routines have been
@@ -325,22 +326,6 @@ func (d *localServer) applyOptions(ctx context.Context) {
 	if _, _, err := d.Options.Apply(ctx); err != nil {
 		d.log.Warn("options not changed before the promotion", telemetry.KeyError, err)
 	}
-}
-
-// fenceGrace is how long running statements and table locks may delay Fence.
-const fenceGrace = 3 * time.Second
-
-// Fence makes the master read-only. It ends only the client sessions that block the change.
-func (d *localServer) Fence(ctx context.Context) error {
-	d.role.Lock()
-	defer d.role.Unlock()
-	d.fenced.Store(true)
-	if err := d.Binlog.EnableSemiSync(ctx); err != nil {
-		return err
-	}
-	tolerance := applier.Tolerate(fenceGrace, "its statement or table lock has delayed read-only mode for "+fenceGrace.String())
-	defer d.Blockers.Watch(ctx, sqladmin.IsAgentSession+" AND info LIKE 'SET GLOBAL super_read_only%'", tolerance)()
-	return d.endWrites(ctx)
 }
 
 // renewSource changes the password with which the server replicates. The caller holds d.role.

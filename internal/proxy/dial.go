@@ -72,8 +72,7 @@ func (s *session) dialServer(ctx context.Context, from netip.AddrPort) (net.Conn
 	if p.opt.ServerSessions != nil {
 		limit = p.opt.ServerSessions()
 	}
-	reserved, entitled := s.reservedSessions(limit)
-	spare, ok := p.served.take(limit-reserved, p.spareSessions(), entitled)
+	taken, ok := s.takePlace(ctx, limit)
 	if !ok {
 		return nil, fmt.Errorf("%w: limit %d", errServerFull, limit)
 	}
@@ -86,41 +85,57 @@ func (s *session) dialServer(ctx context.Context, from netip.AddrPort) (net.Conn
 		c, err = d.DialContext(ctx, "unix", p.opt.Socket)
 	}
 	if err != nil {
-		p.served.release(spare)
+		p.served.release(taken)
 		return nil, fmt.Errorf("connect to the local server: %w", err)
 	}
-	return &serverConn{Stream: p.loops.Watch(c).(socket.Stream), spare: spare, closed: sync.OnceFunc(func() { p.served.release(spare) })}, nil
+	return &serverConn{Stream: p.loops.Watch(c).(socket.Stream), spare: taken.spare, closed: sync.OnceFunc(func() { p.served.release(taken) })}, nil
 }
 
 // servedCount counts the open connections to the local server.
 type servedCount struct {
-	mu         sync.Mutex
-	all, spare int
+	mu                  sync.Mutex
+	all, spare, readers int
 }
+
+// place says how servedCount counts a connection.
+type place struct{ spare, reader bool }
 
 // take counts a new connection, unless it exceeds the limit by more than the given number of spare ones. For a
 // session that is entitled to a place, other spare connections do not count: most are about to be refused.
-func (c *servedCount) take(limit, spares int, entitled bool) (spare, ok bool) {
+func (c *servedCount) take(limit, spares int, entitled, reader bool) (place, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.all >= limit+spares {
-		return false, false
+		return place{}, false
 	}
-	spare = c.all >= limit && (!entitled || c.all-c.spare >= limit)
+	spare := c.all >= limit && (!entitled || c.all-c.spare >= limit)
 	c.all++
 	if spare {
 		c.spare++
 	}
-	return spare, true
+	if reader {
+		c.readers++
+	}
+	return place{spare, reader}, true
 }
 
-func (c *servedCount) release(spare bool) {
+func (c *servedCount) release(p place) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.all--
-	if spare {
+	if p.spare {
 		c.spare--
 	}
+	if p.reader {
+		c.readers--
+	}
+}
+
+// readersFill reports whether a limit has been reached only because of the read-only port's sessions.
+func (c *servedCount) readersFill(limit int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.all >= limit && c.all-c.readers < limit
 }
 
 // Load returns the number of connections.

@@ -45,13 +45,18 @@ func (p *Proxy) Clients() []Client {
 	for _, pt := range []*port{p.rw, p.ro} {
 		for _, s := range pt.all() {
 			s.mu.Lock()
-			if s.server != nil && s.ending == nil && s.target.Kind == RouteLocal && s.handshake.Greeting.Connection != 0 {
+			if s.onLocalServer() {
 				all = append(all, s.describeClient())
 			}
 			s.mu.Unlock()
 		}
 	}
 	return all
+}
+
+// onLocalServer reports whether the session is open on the local server. The caller holds mu.
+func (s *session) onLocalServer() bool {
+	return s.server != nil && s.ending == nil && s.target.Kind == RouteLocal && s.handshake.Greeting.Connection != 0
 }
 
 // describeClient returns the session's Client. The caller holds mu.

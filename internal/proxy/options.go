@@ -173,6 +173,8 @@ type Options struct {
 	MayUseSpare   func(ctx context.Context, user string) bool
 	// UserSessions returns the server's limit on the sessions of a user name, or 0 if there is none. It may be nil.
 	UserSessions func(ctx context.Context, user string) int
+	// EndSession kills a session of the local server, and returns when it has ended. It may be nil.
+	EndSession func(ctx context.Context, connection uint32) error
 	// Logger receives route changes, forced closes and drains at level Info, refusals at Warn, and
 	// events of individual sessions at Debug. If it is nil, nothing is logged.
 	Logger *slog.Logger

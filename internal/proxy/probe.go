@@ -274,7 +274,7 @@ func (pt *port) localFault(r Route) *PathFault {
 	}
 	f := pt.limitFault()
 	if f == nil {
-		f = pt.proxy.serverFault()
+		f = pt.serverFault()
 	}
 	if f != nil {
 		f.Shared = pt.rw
@@ -289,8 +289,11 @@ func (pt *port) limitFault() *PathFault {
 	return pt.proxy.filesFault()
 }
 
-func (p *Proxy) serverFault() *PathFault {
-	if u := p.Connections().Server; u.Limit > 0 && u.Used >= u.Limit {
+func (pt *port) serverFault() *PathFault {
+	p := pt.proxy
+	u := p.Connections().Server
+	displaces := pt.rw && p.served.readersFill(u.Limit)
+	if u.Limit > 0 && u.Used >= u.Limit && !displaces {
 		return &PathFault{Cause: CauseConnections, Reason: fmt.Sprintf("all %d connections of mysqld are in use (engine.max_connections)", u.Limit)}
 	}
 	if f := p.lastServerTest.Load(); f != nil {

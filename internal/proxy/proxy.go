@@ -40,6 +40,7 @@ type Proxy struct {
 	loops       *socket.Loops
 
 	plan         atomic.Pointer[switchoverPlan]
+	displacement displacement
 	reservations reservations
 	harms        harms
 

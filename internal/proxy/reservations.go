@@ -221,11 +221,7 @@ func (s *session) checkUserLimit(user string) *wire.Error {
 		return nil
 	}
 	socket.HandOff(s.socket)
-	limit := p.reservations.limits.Get(user, func() int {
-		ctx, cancel := context.WithTimeout(context.Background(), spareLookupTimeout)
-		defer cancel()
-		return p.opt.UserSessions(ctx, user)
-	})
+	limit := p.userLimit(user)
 	if limit == 0 {
 		return nil
 	}
@@ -238,4 +234,13 @@ func (s *session) checkUserLimit(user string) *wire.Error {
 	}
 	return &wire.Error{Code: wire.CodeUserLimit, State: stateInvalid,
 		Message: fmt.Sprintf("User '%s' has exceeded the 'max_user_connections' resource (current value: %d)", user, limit)}
+}
+
+// userLimit returns the result of Options.UserSessions.
+func (p *Proxy) userLimit(user string) int {
+	return p.reservations.limits.Get(user, func() int {
+		ctx, cancel := context.WithTimeout(context.Background(), spareLookupTimeout)
+		defer cancel()
+		return p.opt.UserSessions(ctx, user)
+	})
 }

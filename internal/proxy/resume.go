@@ -126,6 +126,7 @@ func (m *migration) logIn(greeting []byte) error {
 	}
 	_ = server.SetDeadline(time.Now().Add(s.port.proxy.opt.LoginLimit))
 	s.mu.Unlock()
+	s.freeUserPlace(login.User)
 	g, secured, ok, err := s.logInAt(s.target, server, greeting, login, password)
 	if err != nil {
 		return err

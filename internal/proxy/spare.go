@@ -58,6 +58,7 @@ func (s *session) admitLogin(user string, seq byte) error {
 		socket.HandOff(s.socket)
 	}
 	if excess == nil || s.port.proxy.mayUseSpare(user) {
+		s.freeUserPlace(user)
 		excess = s.checkUserLimit(user)
 	}
 	if excess == nil {

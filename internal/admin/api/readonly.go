@@ -39,6 +39,7 @@ type ReadOnlyResult struct {
 	// all other scheduled events on the former source server. That server cannot tell by itself
 	// which ones to enable, because MySQL disables every replicated event on a replica.
 	DisabledEvents []EventName `json:"disabled_events,omitempty"`
+	Harm
 }
 
 // EventName names a scheduled event.

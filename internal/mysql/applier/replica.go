@@ -130,9 +130,14 @@ func (r *Replica) removeLeftovers(ctx context.Context) error {
 }
 
 // Stop stops replication after the applier has finished its current transactions. If reset is true,
-// it also removes the source configuration and the relay logs. It ends the clients that delay it for LockTolerance.
+// it also removes the source configuration and the relay logs. It ends the clients that delay it for LockTolerance,
+// or only for writerTolerance without a reset, as in a promotion.
 func (r *Replica) Stop(ctx context.Context, reset bool) error {
-	return r.exclusively(ctx, Tolerate(LockTolerance, "its locks have kept replication from stopping, as for a change of master"), func() error {
+	limit := writerTolerance
+	if reset {
+		limit = LockTolerance
+	}
+	return r.exclusively(ctx, Tolerate(limit, "its locks have kept replication from stopping, as for a change of master"), func() error {
 		if err := r.stopThreads(ctx, allThreads); err != nil {
 			return err
 		}

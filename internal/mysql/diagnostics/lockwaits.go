@@ -3,6 +3,7 @@ package diagnostics
 import (
 	"context"
 	"database/sql"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -60,6 +61,10 @@ type Contention struct {
 	Approximate bool
 }
 
+func newContention() Contention {
+	return Contention{Transactions: map[uint32]int64{}, TransactionIDs: map[uint32]uint64{}, Waits: map[uint32]LockWait{}}
+}
+
 // Contention returns the lock waits and their blockers. Without the Performance Schema, it finds no blockers.
 func (s Queries) Contention(ctx context.Context, processes map[uint32]sqladmin.Process) (Contention, error) {
 	return s.LastingContention(ctx, processes, 0)
@@ -68,10 +73,10 @@ func (s Queries) Contention(ctx context.Context, processes map[uint32]sqladmin.P
 // LastingContention is like Contention, but cheaper while transactions are short. It looks up the blockers of
 // row lock waits only if one of the Holders has the given age.
 func (s Queries) LastingContention(ctx context.Context, processes map[uint32]sqladmin.Process, minAge time.Duration) (Contention, error) {
-	c := Contention{Transactions: map[uint32]int64{}, TransactionIDs: map[uint32]uint64{}, Waits: map[uint32]LockWait{}}
-	err := s.rowWaits(ctx, &c, int64(minAge.Seconds()))
+	c := newContention()
+	err := s.rowWaits(ctx, &c, int64(minAge.Seconds()), maxBlockers)
 	if c.Approximate = wire.HasCode(err, wire.CodeCannotConvert); c.Approximate {
-		err = s.rowWaitsByThread(ctx, processes, c.Waits)
+		err = s.rowWaitsByThread(ctx, processes, c.Waits, maxBlockers)
 	}
 	if err != nil {
 		return c, err
@@ -101,7 +106,7 @@ func (s Queries) tableWaits(ctx context.Context, processes map[uint32]sqladmin.P
 // by transaction ID, because the lock's thread ID can be wrong. When a waiting session converts the
 // owner's implicit lock to an explicit one, InnoDB labels the lock with the waiting session's
 // thread ID.
-func (s Queries) rowWaits(ctx context.Context, c *Contention, minAge int64) error {
+func (s Queries) rowWaits(ctx context.Context, c *Contention, minAge int64, limit int) error {
 	sessionOf := map[uint64]uint32{}
 	err := s.QueryRows(ctx, "list transactions", `SELECT trx_id, trx_mysql_thread_id, trx_state = 'LOCK WAIT', trx_lock_structs > 0,
 		GREATEST(0, TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(NOW(), @@time_zone, 'SYSTEM'))) FROM information_schema.innodb_trx`,
@@ -130,13 +135,13 @@ func (s Queries) rowWaits(ctx context.Context, c *Contention, minAge int64) erro
 	if minAge > 0 && !slices.ContainsFunc(c.Holders, func(id uint32) bool { return c.Transactions[id] >= minAge }) {
 		return nil
 	}
-	return s.rowBlockers(ctx, "requesting_engine_transaction_id, blocking_engine_transaction_id", sessionOf, c.Waits)
+	return s.rowBlockers(ctx, "requesting_engine_transaction_id, blocking_engine_transaction_id", sessionOf, c.Waits, limit)
 }
 
 // rowWaitsByThread is the fallback for rowWaits, and matches locks to sessions by thread ID. It
 // avoids INNODB_TRX, which cannot be read while any transaction runs a statement with a character
 // outside utf8mb3.
-func (s Queries) rowWaitsByThread(ctx context.Context, processes map[uint32]sqladmin.Process, waits map[uint32]LockWait) error {
+func (s Queries) rowWaitsByThread(ctx context.Context, processes map[uint32]sqladmin.Process, waits map[uint32]LockWait, limit int) error {
 	mayWait := 0
 	for _, p := range processes {
 		if p.Statement != "" {
@@ -150,13 +155,13 @@ func (s Queries) rowWaitsByThread(ctx context.Context, processes map[uint32]sqla
 	if err != nil {
 		return err
 	}
-	return s.rowBlockers(ctx, "COALESCE(requesting_thread_id, 0), COALESCE(blocking_thread_id, 0)", sessionOf, waits)
+	return s.rowBlockers(ctx, "COALESCE(requesting_thread_id, 0), COALESCE(blocking_thread_id, 0)", sessionOf, waits, limit)
 }
 
 // rowBlockers reads the row lock waits from performance_schema.data_lock_waits, and adds them to
 // the given map. The two given columns identify the waiter and the blocker, and sessionOf maps
 // their values to connection IDs.
-func (s Queries) rowBlockers(ctx context.Context, columns string, sessionOf map[uint64]uint32, waits map[uint32]LockWait) error {
+func (s Queries) rowBlockers(ctx context.Context, columns string, sessionOf map[uint64]uint32, waits map[uint32]LockWait, limit int) error {
 	ahead := map[uint32][]uint32{}
 	err := s.QueryRows(ctx, "list row lock waits", "SELECT "+columns+" FROM performance_schema.data_lock_waits", nil, func(row *sql.Rows) error {
 		var waiter, blocker uint64
@@ -171,7 +176,7 @@ func (s Queries) rowBlockers(ctx context.Context, columns string, sessionOf map[
 		if len(holders) == 0 {
 			holders = all
 		}
-		waits[id] = LockWait{Lock: RowLock, Blockers: firstBlockers(holders, id, maxBlockers)}
+		waits[id] = LockWait{Lock: RowLock, Blockers: firstBlockers(holders, id, limit)}
 	}
 	return err
 }
@@ -248,12 +253,26 @@ func addMetadataWaits(waits map[uint32]LockWait, queues map[lockedObject]lockQue
 			for _, id := range waiters {
 				w := o.wait()
 				if w.Blockers = conflicting(q.granted, lockType, id, limit); len(w.Blockers) == 0 {
-					w.Blockers = conflicting(q.pending, lockType, id, limit)
+					w.Blockers = conflicting(q.ahead(lockType), lockType, id, limit)
 				}
 				waits[id] = w
 			}
 		}
 	}
+}
+
+// ahead returns the pending requests that go before one of the given type.
+func (q lockQueue) ahead(wanted string) map[string][]uint32 {
+	ahead := maps.Clone(q.pending)
+	maps.DeleteFunc(ahead, func(lockType string, _ []uint32) bool { return priority[lockType] <= priority[wanted] })
+	return ahead
+}
+
+// priority orders conflicting requests for a metadata lock: one waits for another only if that has a higher
+// priority. The types that are not listed have the lowest.
+var priority = map[string]int{
+	"SHARED": 1, "SHARED_READ_ONLY": 1, "SHARED_WRITE": 2,
+	"SHARED_UPGRADABLE": 3, "SHARED_NO_WRITE": 3, "SHARED_NO_READ_WRITE": 3, "EXCLUSIVE": 4,
 }
 
 // conflicting returns the sessions whose lock type is incompatible with the type that the waiter

@@ -198,6 +198,16 @@ func (s *Sessions) End(ctx context.Context, id uint64) error {
 	return s.EndAll(ctx, []uint64{id})
 }
 
+// EndAndWait kills a session, and returns when it no longer counts toward the server's limits.
+func (s *Sessions) EndAndWait(ctx context.Context, id uint32) (err error) {
+	for backoff := (retry.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}); err == nil; {
+		if err = s.Exec(ctx, "kill session", "KILL CONNECTION ?", id); err == nil {
+			err = retry.Sleep(ctx, backoff.Next())
+		}
+	}
+	return IgnoreCode(err, wire.CodeNoSuchThread)
+}
+
 // InterruptWork ends the statements of the given sessions, except those that wait in GET_LOCK() or SLEEP(). These
 // functions would return early, and the rest of the command would run.
 func (s *Sessions) InterruptWork(ctx context.Context, ids []uint32) error {

@@ -23,6 +23,7 @@ func TestClientLocksDoNotBlockFailover(t *testing.T) {
 	fixture.Parallel(t)
 	s := fixture.Share(t, drill.Options{})
 	s.Run("blocking readers are ended", blockingReadersAreToldWhy)
+	s.Run("writers go before readers", writersGoBeforeReaders)
 	s.Run("read-only mode ends only its blockers", readOnlyModeEndsOnlyBlockers)
 	s.Run("read-only mode is canceled", laterCommandCancelsReadOnlyMode)
 	s.Run("failover with locks of readers", readersAndFailover)
@@ -35,8 +36,8 @@ func readOnlyModeEndsOnlyBlockers(t *testing.T, c *drill.Cluster) {
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE f", "CREATE TABLE f.a (id INT PRIMARY KEY)", "CREATE TABLE f.b LIKE f.a"))
 	m := fixture.Master(t, c, ctx)
 	forwarded := fixture.OtherNode(c, m).RW
-	var bystanders []*sql.Conn
-	for _, addr := range []string{m.RW, m.RO, forwarded} {
+	bystanders := []*sql.Conn{holdSession(t, ctx, c, m.RO, "BEGIN", "SELECT * FROM f.b")}
+	for _, addr := range []string{m.RW, forwarded} {
 		bystanders = append(bystanders, holdSession(t, ctx, c, addr, "BEGIN", "SELECT * FROM f.b FOR SHARE"))
 	}
 	idle := holdSession(t, ctx, c, forwarded, "LOCK TABLES f.a WRITE")
@@ -45,7 +46,9 @@ func readOnlyModeEndsOnlyBlockers(t *testing.T, c *drill.Cluster) {
 	go func() { written <- table.Exec(ctx, writer, "INSERT INTO f.b VALUES (1)") }()
 	awaitRows(t, ctx, c, m.RW, "information_schema.processlist WHERE info LIKE 'INSERT INTO f.b%' AND state = 'update'", "the write does not wait")
 
-	fixture.MustRun(t, ctx, c, "read-only", "on")
+	if out := fixture.MustRun(t, ctx, c, "read-only", "on"); strings.Count(out, "closed: session of") != 2 {
+		t.Errorf("the report does not name the two blockers:\n%s", out)
+	}
 	defer fixture.MustRun(t, ctx, c, "read-only", "off")
 	for _, err := range []error{<-written, table.Exec(ctx, idle, "UNLOCK TABLES")} {
 		if err == nil || !strings.Contains(err.Error(), "has delayed read-only mode") {
@@ -58,24 +61,30 @@ func readOnlyModeEndsOnlyBlockers(t *testing.T, c *drill.Cluster) {
 }
 
 // laterCommandCancelsReadOnlyMode turns the mode off while the command that turns it on waits for a table lock.
-// A write that waits for the same lock must survive.
+// The holder, and a write that waits for the same lock, must survive.
 func laterCommandCancelsReadOnlyMode(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 2*time.Minute)
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE canceled", "CREATE TABLE canceled.t (id INT PRIMARY KEY)"))
 	m := fixture.Master(t, c, ctx)
-	holdSession(t, ctx, c, m.RW, "LOCK TABLES canceled.t WRITE")
+	holder := holdSession(t, ctx, c, m.RW, "LOCK TABLES canceled.t WRITE")
 	writer := holdSession(t, ctx, c, m.RW, "BEGIN")
 	written, turnedOn := make(chan error, 1), make(chan error, 1)
 	go func() { written <- table.Exec(ctx, writer, "INSERT INTO canceled.t VALUES (1)") }()
 	awaitRows(t, ctx, c, m.RW, "information_schema.processlist WHERE info LIKE 'INSERT INTO canceled%' AND state LIKE 'Waiting%'", "the write does not wait")
+	var canceledAfter time.Duration
 	go func() {
+		began := time.Now()
 		_, err := c.Run(ctx, "read-only", "on")
+		canceledAfter = time.Since(began)
 		turnedOn <- err
 	}()
 	awaitRows(t, ctx, c, m.RW, "information_schema.processlist WHERE info LIKE 'SET GLOBAL super_read_only%' OR @@super_read_only", "the mode does not change")
 	fixture.MustRun(t, ctx, c, "read-only", "off")
 	if err := <-turnedOn; err != nil && !strings.Contains(err.Error(), "a later command") { // on a slow machine, it has finished first
 		t.Errorf("the earlier command has got %v", err)
+	}
+	if err := table.Exec(ctx, holder, "UNLOCK TABLES"); err != nil && canceledAfter < 2*time.Second { // within switchover.drain
+		t.Errorf("the holder of the lock has got %v", err)
 	}
 	fixture.NoError(t, <-written)
 	fixture.NoError(t, table.Exec(ctx, writer, "COMMIT"))

@@ -64,12 +64,19 @@ func (c *Clients) onHarmed(ctx context.Context, _ paxos.NodeID, period time.Dura
 	if migrating > 0 {
 		r.Incomplete = append(r.Incomplete, fmt.Sprintf("member %d: %d sessions have not migrated yet", c.self, migrating))
 	}
+	here := c.HarmedHere(since)
+	r.Sessions, r.Incomplete = here.Harmed, append(r.Incomplete, here.Incomplete...)
+	return r, nil
+}
+
+// HarmedHere returns the sessions that this node has harmed since the given time.
+func (c *Clients) HarmedHere(since time.Time) (r api.Harm) {
 	list, complete := c.proxy.Harmed(since)
 	if !complete {
 		r.Incomplete = append(r.Incomplete, fmt.Sprintf("member %d: only the last %d sessions are listed", c.self, len(list)))
 	}
 	for _, h := range list {
-		r.Sessions = append(r.Sessions, api.HarmedSession{Via: paxos.NodeID(h.Via), Client: h.Addr.String(), User: h.User, Closed: h.Closed, Reason: h.Reason})
+		r.Harmed = append(r.Harmed, api.HarmedSession{Via: paxos.NodeID(h.Via), Client: h.Addr.String(), User: h.User, Closed: h.Closed, Reason: h.Reason})
 	}
-	return r, nil
+	return r
 }

@@ -271,6 +271,10 @@ func (l *loop) attach(epoch uint64) func(context.Context) error {
 	}
 }
 
+// ErrPostponed is the result of a slow action that has changed nothing, and has not failed. If the action is still
+// needed, it begins again at once, so it must wait before it returns this error.
+var ErrPostponed = errors.New("the step is postponed")
+
 // finished handles the completion of a slow action.
 func (l *loop) finished(k decide.Kind, run int, err error) {
 	l.work.end()
@@ -282,6 +286,9 @@ func (l *loop) finished(k decide.Kind, run int, err error) {
 		if k == decide.KindStartEngine && err != nil {
 			l.server.killedAtStart()
 		}
+		return
+	}
+	if errors.Is(err, ErrPostponed) {
 		return
 	}
 	if err != nil {
