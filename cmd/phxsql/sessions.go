@@ -24,7 +24,8 @@ member whose mysqld runs the session and its CONNECTION_ID() there. VIA is the m
 the client is connected. A client of the splitting port has one session, on the master; STATE names
 the follower that is running its query. A session that has not migrated yet after a change of
 master has a substitute ID of at least 4000000000. STATE also shows an open transaction, and how
-many sessions wait behind the session's locks, directly or indirectly.`,
+many sessions wait behind the session's locks, directly or indirectly. It says "cannot migrate" if
+the session could not log in to another master.`,
 		Example: `  phxsql session list
   phxsql session end 1:4711`,
 		Args: noArgs,
@@ -69,6 +70,14 @@ func heldLocks(s api.Session) (text string) {
 	return text
 }
 
+// loginObstacle returns the words that follow the state of a session that could not log in to another master.
+func loginObstacle(s api.Session) string {
+	if s.Obstacle == "" {
+		return ""
+	}
+	return ", cannot migrate: " + s.Obstacle
+}
+
 // portName returns the name of a client's port. For the API, the splitting port is a kind of read-write port.
 func portName(port string, split bool) string {
 	if split {
@@ -101,7 +110,7 @@ func renderSessions(w io.Writer, list api.SessionList) error {
 		}
 		fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", s.Name(), s.Client, s.Via, portName(s.Port, s.Split), tls,
 			orDash(tableCell(s.User)), orDash(tableCell(s.Schema)),
-			shortTime(time.Duration(s.Seconds)*time.Second), tableCell(state)+onFollower(s)+heldLocks(s),
+			shortTime(time.Duration(s.Seconds)*time.Second), tableCell(state)+onFollower(s)+heldLocks(s)+loginObstacle(s),
 			statementCell(string(s.Summary), string(s.Statement)))
 	}
 	if err := t.Flush(); err != nil {

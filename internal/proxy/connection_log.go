@@ -48,10 +48,13 @@ const (
 // loginState tracks whether a session has had a successful login, and whether it has had a refused
 // login. It is guarded by session.mu.
 type loginState struct {
-	loggedIn, refused bool
+	last    time.Time // of the last successful login
+	refused bool
 	// early is the refusal of a peer that had sent nothing yet; see session.reportEarlyRefusal.
 	early *ConnectionEvent
 }
+
+func (l *loginState) loggedIn() bool { return !l.last.IsZero() }
 
 // reportEvent counts a connection event and passes it to Options.OnConnection. The caller holds mu.
 func reportEvent(s *session, k ConnectionEventKind, f wire.Error) {
@@ -113,7 +116,7 @@ func reportEnd(s *session, why ending) {
 	}
 	v := &s.loginState
 	switch {
-	case v.loggedIn || (s.handshake.Phase == protocol.PhaseOpaque && !v.refused):
+	case v.loggedIn() || (s.handshake.Phase == protocol.PhaseOpaque && !v.refused):
 		reportEvent(s, SessionEnded, why.failure)
 	case v.refused || why.kind != endRefused:
 	case why.failure.Message != "":

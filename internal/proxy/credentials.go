@@ -95,31 +95,3 @@ func (p *Proxy) accountsOf(user string) accountList {
 		return l
 	})
 }
-
-// passwordSharing is the time that the proxy allows, after a login, for the master to copy the
-// client's password to this node's password cache.
-const passwordSharing = 3 * time.Second
-
-// passwordDelay returns how much longer the session may have to wait for the master to copy its
-// password to this node's cache; see passwordSharing.
-func (m *migration) passwordDelay() time.Duration {
-	if m.s.port.proxy.opt.Passwords == nil {
-		return 0
-	}
-	return passwordSharing - time.Since(m.s.accepted)
-}
-
-// awaitPassword waits until the master has shared the session's password with this node's password
-// cache. It gives up when the session is older than passwordSharing.
-func (m *migration) awaitPassword() {
-	s := m.s
-	for m.passwordDelay() > 0 {
-		changed := s.port.proxy.opt.Passwords.Changed()
-		s.mu.Lock()
-		_, err := m.password()
-		s.mu.Unlock()
-		if err == nil || !await(changed, s.done, m.passwordDelay()) {
-			return
-		}
-	}
-}

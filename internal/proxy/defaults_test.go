@@ -18,7 +18,7 @@ import (
 // otherValues has a second value for the variables that accept no number.
 var otherValues = map[string]string{
 	"time_zone": "'+07:45'", "default_tmp_storage_engine": "MEMORY", "default_storage_engine": "MEMORY",
-	"default_collation_for_utf8mb4": "utf8mb4_general_ci", "innodb_ft_user_stopword_table": "'t/stopwords'",
+	"default_collation_for_utf8mb4": "utf8mb4_general_ci", "innodb_ft_user_stopword_table": "'t/stopwords'", "max_execution_time": "600000",
 }
 
 // unvaried lists the variables that the test leaves alone.

@@ -121,7 +121,7 @@ func (s *session) mayCloseIdle(unused bool) bool {
 func (s *session) requiredSilence(unused bool) time.Duration {
 	l := &s.leaving
 	switch {
-	case !s.loginState.loggedIn:
+	case !s.loginState.loggedIn():
 		return restingAfter
 	case s.detectsClose() && unused && !s.drainer.expectsCommand():
 		return unusedAfter
@@ -189,5 +189,5 @@ func (s *session) isOpaqueAndIdle() bool {
 
 // hasOwnClient reports whether a client has connected to this node and is past the login, unlike a probe.
 func (s *session) hasOwnClient() bool {
-	return !s.isForwarded() && (s.loginState.loggedIn || s.handshake.Phase == protocol.PhaseOpaque)
+	return !s.isForwarded() && (s.loginState.loggedIn() || s.handshake.Phase == protocol.PhaseOpaque)
 }

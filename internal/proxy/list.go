@@ -26,6 +26,8 @@ type Client struct {
 	Split bool
 	// Busy is set while a command of the client is in progress.
 	Busy bool
+	// Obstacle says why the session could not log in to another master. Only Proxy.Clients sets it.
+	Obstacle string `json:"-"`
 }
 
 // ClientKey identifies a client's connection in the cluster.
@@ -46,7 +48,9 @@ func (p *Proxy) Clients() []Client {
 		for _, s := range pt.all() {
 			s.mu.Lock()
 			if s.onLocalServer() {
-				all = append(all, s.describeClient())
+				c := s.describeClient()
+				c.Obstacle = s.loginObstacle()
+				all = append(all, c)
 			}
 			s.mu.Unlock()
 		}

@@ -119,6 +119,7 @@ func (m *migration) handOff() error {
 		return err
 	}
 	m.enter(capturing)
+	m.claim.transaction = false // an empty transaction needs no replay
 	s.mu.Unlock()
 	err = s.confine(func() error { return d.state.Capture(d, inventory) })
 	s.mu.Lock()
@@ -279,17 +280,4 @@ func (m *migration) failure(kind endKind, err error) ending {
 		return ending{kind: kind, failure: outcomeUnknown(o.Error())}
 	}
 	return ending{kind: kind, failure: notExecuted(o.Error()), always: true, reported: m.s.errorDefeatsPoolCheck()}
-}
-
-// password returns the password with which the proxy logs in to the next server on behalf of the
-// client. The caller holds mu.
-func (m *migration) password() (string, error) {
-	password, ok := m.s.handshake.Password(m.s.port.proxy.opt.Passwords)
-	if !ok {
-		return "", &state.Obstacle{
-			Reason: state.Authentication,
-			Detail: "the proxy cannot log in to its account (see proxy.keep_passwords, and the account's plugin)",
-		}
-	}
-	return password, nil
 }

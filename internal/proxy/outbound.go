@@ -223,7 +223,8 @@ func (s *session) authenticated(step protocol.Step) {
 	if c, ok := s.client.(*wire.Compressed); ok {
 		c.LoggedIn()
 	}
-	s.loginState.loggedIn = true
+	s.loginState.last = time.Now()
+	s.fetchPassword()
 	reportEvent(s, LoggedIn, wire.Error{})
 	s.changed.Broadcast()
 }

@@ -51,6 +51,7 @@ var trackedStages = []stage{
 	{on: anyOrigin, run: (*dispatcher).checkSession},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).awaitDefinitions},
 	{on: anyOrigin, run: (*dispatcher).refuseLostValues},
+	{on: ofClient, run: (*dispatcher).saveVariables},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).refuseUnreplicable},
 	{on: anyOrigin, run: (*dispatcher).restoreMigratedValues},
 	{on: anyOrigin, run: (*dispatcher).awaitFreshData},
@@ -127,8 +128,7 @@ func init() {
 		{on: responded | needsNoResponse, ended: func(s *session, e commandEnd) { s.stages.replay.end(s, e) }},
 		{on: responded, ended: (*session).settleRelease},
 		{on: serverResponded, ended: (*session).settleTableLocks},
-		{on: serverResponded, ended: (*session).noteFailedCall},
-		{on: serverResponded | loginSucceeded, ended: (*session).noteUnknownDefaults},
+		{on: serverResponded | loginSucceeded, ended: (*session).noteUnknownState},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.stages.guard.commandEnded() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.settleRollback() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.endMasterRead() }},
@@ -163,8 +163,7 @@ type stageStates struct {
 	link         linkState
 	replay       replayState
 	holding      holding
-	doubt        *time.Timer
-	unused       *time.Timer                   // see noteUnknownDefaults
+	idle         *time.Timer                   // see askIfIdle
 	claiming     atomic.Pointer[recoveryPhase] // set on the master while the session makes a claim
 }
 

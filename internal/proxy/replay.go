@@ -138,8 +138,12 @@ func (r *replayState) discard(s *session, why state.ReplayFailure) {
 	s.migration.claim.transaction = false
 }
 
-// giveUp decides that the lost transaction is rolled back.
+// giveUp decides that the lost transaction is not replayed. It is rolled back, unless it is empty.
 func (r *replayState) giveUp(s *session, why state.ReplayFailure) {
+	if s.dispatcher.state.HasEmptyTransaction() {
+		r.discard(s, "")
+		return
+	}
 	r.discard(s, why)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -159,6 +163,7 @@ func (r *replayState) plan(s *session) *state.Replay {
 	case i != nil && d.command.Analysis.Kind() == statement.Rollback: // the client loses nothing
 		r.discard(s, why)
 		return nil
+	case s.migration.handedOff: // the transaction is empty
 	case p.replays.off.Load() || !p.supportsClaims() || (!r.transcript.Empty() && !p.opt.Recovery.KeepsRowLocks()):
 		why = state.ReplayOff
 	case i == nil || (!i.killed(s) && repeatable(d) && !i.causedLoss(p)):

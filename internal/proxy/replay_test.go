@@ -207,6 +207,8 @@ func TestReplayedTransactionStoresWhatItsClientHasSeen(t *testing.T) {
 		{"BEGIN", "INSERT INTO r (u) VALUES (?) <- 2", "SELECT at FROM r WHERE u = ? <- 2"},
 		{"BEGIN", "SHOW TABLES LIKE 'r'", "INSERT INTO r (u, id) VALUES (?, ?) <- 2 NULL", "INSERT INTO r (u, id) VALUES (?, ?) <- NULL 3", allRows},
 		{"BEGIN", "INSERT INTO r (u) VALUES (2), (3)", "SELECT at FROM r WHERE u IN (2, 3)"},
+		{"BEGIN", "UPDATE r SET n = n + 1; COMMIT; BEGIN", "UPDATE r SET n = n + 2", allRows},
+		{"BEGIN", "UPDATE r SET n = n + 1", "COMMIT AND CHAIN", "UPDATE r SET n = n + 2", allRows},
 		{"BEGIN", "INSERT INTO r (u) VALUES (2);", "SELECT LAST_INSERT_ID()"},
 		{"SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", "START TRANSACTION READ ONLY", "SELECT REPEAT('x', 300000)", allRows},
 		{"BEGIN", "INSERT INTO r (u) VALUES (?), (?) ON DUPLICATE KEY UPDATE u = VALUES(u) <- 2 3", "INSERT IGNORE INTO r (u) VALUES (4)", allRows},
@@ -258,12 +260,12 @@ func TestDoubtfulTransactionIsRolledBack(t *testing.T) {
 		{state.ReplayStatement, "UPDATE r SET n = LAST_INSERT_ID()", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET n = ROW_COUNT()", "DO 0"},
 		{state.ReplayStatement, "DO 1; DO 2", "DO 0"},
-		{state.ReplayStatement, "COMMIT AND CHAIN", "DO 0"},
 		{state.ReplayStatement, "START TRANSACTION WITH CONSISTENT SNAPSHOT", "DO 0"},
 		{state.ReplayLimit, "SELECT REPEAT('x', 2000000)", "DO 0"},
 		{state.ReplayError, "!SELECT (SELECT 1 UNION SELECT 2)", "DO 0"},
 	} {
-		conn, _ := n.connect(n.master+i, "DELETE FROM r", "INSERT INTO r (id, u, n) VALUES (1, 1, 0)", "BEGIN", c.statement, "INSERT INTO r (id) VALUES (-1)")
+		conn, _ := n.connect(n.master+i, "DELETE FROM r", "INSERT INTO r (id, u, n) VALUES (1, 1, 0)",
+			"BEGIN", "SELECT v FROM k LIMIT 1", c.statement, "INSERT INTO r (id) VALUES (-1)")
 		before := n.rolledBack(c.why)
 		n.failOver(c.meanwhile)
 		if _, err := conn.ExecContext(t.Context(), "COMMIT"); !wire.HasCode(err, state.RolledBack.Code) || n.rolledBack(c.why) != before+1 {
@@ -390,5 +392,39 @@ func TestFailedStatementCostsNoSession(t *testing.T) {
 		if !n.continues(conn) {
 			t.Errorf("%q: the session has got error 1213", statements)
 		}
+	}
+}
+
+// The trigger assigns its variable once. A session that never pauses must keep that value too.
+func TestVariableOfTriggerSurvivesFailover(t *testing.T) {
+	s := realMysqld(t)
+	s.exec(t, "CREATE TABLE t.leases (id INT PRIMARY KEY, n INT)")
+	t.Cleanup(func() { s.exec(t, "DROP TABLE t.leases") })
+	s.exec(t, "CREATE TRIGGER t.first BEFORE INSERT ON t.leases FOR EACH ROW IF (@first IS NULL) THEN SET @first = NEW.n; ELSE SET NEW.n = @first; END IF")
+	n := startClaimingNodes(t)
+	s.exec(t, "SET GLOBAL log_output = 'TABLE', GLOBAL general_log = ON")
+	defer s.exec(t, "SET GLOBAL general_log = OFF")
+	saves := func() (count int) {
+		if err := s.DB.QueryRow("SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE CONCAT('%NULLIF', '(@%')").Scan(&count); err != nil {
+			t.Fatal(err)
+		}
+		return count
+	}
+	for _, busy := range []bool{false, true} {
+		conn, _ := n.connect(2, "DELETE FROM leases")
+		before := saves()
+		n.ask(conn, "INSERT INTO leases VALUES (1, 7)")
+		testenv.Eventually(t, "the variable is saved", func() bool {
+			if busy {
+				n.ask(conn, "REPLACE INTO leases VALUES (1, 8), (2, 8)") // its count prevents a save while the session is idle
+			}
+			return saves() > before
+		})
+		n.ask(conn, "INSERT INTO leases VALUES (4, 8)")
+		n.failOver()
+		if got := n.ask(conn, "INSERT INTO leases VALUES (3, 9)") + n.ask(conn, "SELECT MAX(n) FROM leases"); got != "7" {
+			t.Errorf("busy %v: got %s", busy, got)
+		}
+		conn.Close()
 	}
 }

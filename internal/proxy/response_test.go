@@ -137,7 +137,7 @@ func TestObserverSeesEachCommandEndOnceWithTheClientsBytes(t *testing.T) {
 	loseMaster := func() { own.Cut("the master is lost") }
 	expect(run(wire.ComQuery, "DO SLEEP(4), 'repeated'", loseMaster), serverResponded, 0)
 	expect(run(wire.ComQuery, "BEGIN", nil), serverResponded, 0)
-	expect(run(wire.ComQuery, "DO 0", nil), serverResponded, 0)
+	expect(run(wire.ComQuery, "SAVEPOINT s", nil), serverResponded, 0)
 	expect(run(wire.ComQuery, "DO SLEEP(9), 'rolled back'", loseMaster), proxyResponded, state.RolledBack.Code)
 	expect(run(wire.ComQuery, "DO SLEEP(9), 'ended'", func() { own.Close() }), sessionEnded, 0)
 	if len(w.ends) > 0 {

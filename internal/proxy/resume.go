@@ -28,6 +28,10 @@ func (m *migration) review() bool {
 	for s.dispatcher.busy {
 		s.changed.Wait()
 	}
+	if s.handshake.Resumable() { // COM_CHANGE_USER has given up the session's state
+		s.dispatcher.loggedIn()
+		m.claim = claim{}
+	}
 	_, err := m.password()
 	closedByServer, version := m.closedByServer && m.interrupted != nil, m.version
 	s.mu.Unlock()
@@ -142,6 +146,9 @@ func (m *migration) logIn(greeting []byte) error {
 	s.dispatcher.resetVariables()
 	step := h.Moved(g, secured != server, ok)
 	s.authenticated(step)
+	if step.LoggedIn {
+		s.endCommand(proxyResponded) // a COM_CHANGE_USER, if there is one
+	}
 	m.enter(restoring)
 	s.dispatcher.acquire()
 	go func() { s.dispatcher.release(s.confine(func() error { return m.restore(step) })) }()
@@ -193,13 +200,13 @@ func (s *session) secure(r Route, conn *client.Conn, server net.Conn, login *wir
 	return conn.NetConn(), err
 }
 
-// restore recreates the session's state on the new server. If the client's first login was
+// restore recreates the session's state on the new server. If the client's login was
 // interrupted, restore completes that login instead. Afterward, restore dispatches any interrupted
 // command. It runs concurrently with the goroutine that reads from the server.
 func (m *migration) restore(login protocol.Step) (err error) {
 	s, d := m.s, &m.s.dispatcher
 	if login.LoggedIn {
-		err = s.write(login.ToClient)
+		err = cmp.Or(s.write(login.ToClient), d.state.RestoreOptions(d))
 	} else {
 		err = m.restoreAndClaim()
 	}

@@ -360,6 +360,7 @@ func (s *session) end() {
 	s.port.remove(s)
 	close(s.gone)
 	s.reportEarlyRefusal()
+	s.keepUnconfirmedPassword()
 	s.inbound.linger(returns)
 	_ = s.client.Close()
 }

@@ -78,7 +78,7 @@ func (d *drainer) working() bool { return d.inTransaction() || d.s.conversation.
 
 // noteResponse is called at the end of each response to the client. The caller holds mu.
 func (d *drainer) noteResponse() {
-	if d.inTransaction() {
+	if d.inTransaction() && !d.s.conversation.TransactionUntouched() {
 		d.admitted = false
 	} else {
 		d.unfinished = false

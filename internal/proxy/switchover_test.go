@@ -89,7 +89,7 @@ func TestAdmittedSessionLeavesBeforeTheDrainEnds(t *testing.T) {
 	n := startNodes(t)
 	pool := openPool(t, n.all[0], 2)
 	finish := n.prepareSwitchover(t, 2*time.Second)
-	execEach(t, pool[0], "BEGIN")
+	execEach(t, pool[0], "BEGIN", "SELECT v FROM k LIMIT 1")
 	var switchover sync.WaitGroup
 	switchover.Go(finish)
 	port := n.all[0].Proxy.rw

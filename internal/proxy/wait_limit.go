@@ -1,6 +1,10 @@
 package proxy
 
-import "time"
+import (
+	"time"
+
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+)
 
 // A detached session waits for a master without a limit while its client is idle. A command waits for
 // Options.HoldLimit, which is reset while an elected node prepares to become the master.
@@ -26,7 +30,7 @@ type migrationWait struct {
 
 // clientWaits reports whether a command or a login needs a server. The caller holds mu.
 func (m *migration) clientWaits() bool {
-	return m.s.dispatcher.waiting || m.interrupted != nil || m.s.handshake.Connecting()
+	return m.s.dispatcher.waiting || m.interrupted != nil || m.s.handshake.Phase < protocol.PhaseCommand
 }
 
 // noteCommand is called before the session accepts a command of its client. The caller holds mu.

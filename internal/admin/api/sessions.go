@@ -36,6 +36,8 @@ type Session struct {
 	Transaction *int64 `json:"transaction_seconds,omitempty"`
 	// Blocks is the number of sessions that wait for this session's locks, directly or behind other waiters.
 	Blocks int `json:"blocks,omitempty"`
+	// Obstacle says why the session could not log in to another master. A change of master closes it.
+	Obstacle string `json:"obstacle,omitempty"`
 }
 
 // SessionList lists the sessions on all running members.

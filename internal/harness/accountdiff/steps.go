@@ -31,11 +31,8 @@ func (st statement) run(r *runner) error {
 	s.usedRoutine = s.usedRoutine || st.form >= inDynamicRoutine
 	got := s.cluster.send(r.ctx, st.form, st.text, r.seed)
 	switch refused := got.err != nil && !got.disconnected(); {
-	case got.says(errUnknown, "[lost_value]") && st.form == inDynamicRoutine && s.migrated && !r.fault.Planned:
+	case got.says(errShutdown, "[lost_value]") && st.form == inDynamicRoutine && s.migrated && !r.fault.Planned:
 		r.allow(exception.LostValueInRoutine)
-		if after := s.cluster.query(r.ctx, "DO 0"); after.err != nil {
-			return fmt.Errorf("%s\n\tcluster: %v, and then %v\n\twant the session to continue", st.describe(s), got, after)
-		}
 		r.end(st.user)
 		return st.run(r)
 	case st.forbidden && !refused:

@@ -64,7 +64,7 @@ var (
 	LostState = product("lost_state", 50, Sequence)
 	// LostValueInRoutine is a call of a routine with dynamic SQL, in a session that has survived a failover.
 	// The session's LAST_INSERT_ID() was lost in the failover, and the dynamic SQL might read that value. The
-	// proxy may therefore refuse the call.
+	// proxy may therefore refuse the call, and close the session.
 	LostValueInRoutine = product("lost_value_in_routine", 10, Sequence)
 	// PossibleTransaction is a session in which a CALL or EXECUTE has failed, and no statement has succeeded
 	// since. An ERR packet has no status flags, so the proxy cannot tell whether the failed statement began a

@@ -41,6 +41,7 @@ type Cache struct {
 	mu      sync.Mutex
 	byUser  map[string][]Record // newest first
 	changed notify.Broadcast    // signaled when a record is added
+	missed  notify.Wakeup
 }
 
 // Record holds one encrypted password for a user name.
@@ -56,17 +57,28 @@ const (
 	// several passwords: one for each host, or two for a host whose password is being rotated.
 	maxPasswordUsers    = 10_000
 	maxPasswordsPerUser = 8
-	maxPassword         = 256 // maximum password length in bytes, as in caching_sha2_password
+	// MaxPassword is the maximum length of a password in bytes, as in caching_sha2_password.
+	MaxPassword = 256
 )
 
 // New returns an empty cache.
 func New() *Cache {
-	return &Cache{byUser: map[string][]Record{}}
+	return &Cache{byUser: map[string][]Record{}, missed: notify.NewWakeup()}
 }
 
-// Learn stores a password after a successful login.
+// Miss records that an accepted session's password is not in the cache. Another member may have it.
+func (p *Cache) Miss() {
+	if p != nil {
+		p.missed.Send()
+	}
+}
+
+// Missed returns a channel that receives a value after Miss.
+func (p *Cache) Missed() <-chan struct{} { return p.missed }
+
+// Learn stores a password that is known to be valid.
 func (p *Cache) Learn(user string, password []byte) {
-	if p == nil || len(password) == 0 || len(password) > maxPassword {
+	if p == nil || len(password) == 0 || len(password) > MaxPassword {
 		return
 	}
 	hash := sha256.Sum256(password)
@@ -126,7 +138,7 @@ func (p *Cache) Merge(records []Record) bool {
 	added := false
 	for _, r := range records {
 		known := p.byUser[r.User]
-		if len(r.Verifier) != sha256.Size || len(r.Sealed) > 2*maxPassword || (len(known) == 0 && len(p.byUser) >= maxPasswordUsers) ||
+		if len(r.Verifier) != sha256.Size || len(r.Sealed) > 2*MaxPassword || (len(known) == 0 && len(p.byUser) >= maxPasswordUsers) ||
 			slices.ContainsFunc(known, func(k Record) bool { return bytes.Equal(k.Verifier, r.Verifier) }) {
 			continue
 		}

@@ -38,17 +38,17 @@ type Catalog struct {
 	source Source
 	reload notify.Wakeup
 
-	mu       sync.Mutex
-	loaded   []definition
-	observed []definition                     // definitions seen in the log since the last load began
-	effects  effectsByName                    // combined effects of the loaded and observed definitions; nil if they must be recomputed
-	bits     uint64                           // the union of bitOf for the names in effects; it saves most lookups there
-	byName   map[statement.Name][]*definition // computed together with effects, and immutable
-	assigned map[string]bool                  // see AssignedVariables
-	retired  map[object]retirement
-	evicted  retirement // the combined entries that were removed from retired; it applies to every name
-	gaps     int        // number of times that statements may have been missed; see Invalidate
-	complete bool       // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
+	mu        sync.Mutex
+	loaded    []definition
+	observed  []definition                     // definitions seen in the log since the last load began
+	effects   effectsByName                    // combined effects of the loaded and observed definitions; nil if they must be recomputed
+	bits      uint64                           // the union of bitOf for the names in effects; it saves most lookups there
+	byName    map[statement.Name][]*definition // computed together with effects, and immutable
+	variables variables
+	retired   map[object]retirement
+	evicted   retirement // the combined entries that were removed from retired; it applies to every name
+	gaps      int        // number of times that statements may have been missed; see Invalidate
+	complete  bool       // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
 }
 
 // retirement records the effects that a stored program had before it was dropped or redefined. The
@@ -75,7 +75,7 @@ const (
 
 // New returns a catalog that is incomplete until Run has loaded it.
 func New(source Source) *Catalog {
-	return &Catalog{source: source, reload: notify.NewWakeup(), retired: map[object]retirement{}, assigned: map[string]bool{}}
+	return &Catalog{source: source, reload: notify.NewWakeup(), retired: map[object]retirement{}, variables: variables{overwritten: map[string]bool{}}}
 }
 
 // Observe updates the catalog for a committed statement.
@@ -92,7 +92,7 @@ func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 		defined = nil
 	}
 	for _, p := range defined {
-		c.noteAssigned(p)
+		c.variables.add(p)
 		c.observed, c.effects = append(c.observed, definition{Program: p}), nil
 	}
 	c.reload.Send()
@@ -147,9 +147,10 @@ func (c *Catalog) load(ctx context.Context, began time.Time) error {
 	defer c.mu.Unlock()
 	before := c.current()
 	for _, d := range loaded {
-		c.noteAssigned(d.Program)
+		c.variables.add(d.Program)
 	}
 	c.loaded = loaded
+	c.variables.loaded = began
 	c.observed = slices.Clone(c.observed[observed:])
 	c.effects = nil
 	c.complete = gaps == c.gaps

@@ -1,31 +1,10 @@
 package programs
 
 import (
-	"maps"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
-
-// maxAssigned limits the names that AssignedVariables remembers.
-const maxAssigned = 1000
-
-// noteAssigned records the user variables that programs assign. The caller holds mu.
-func (c *Catalog) noteAssigned(p statement.Program) {
-	for _, name := range p.Assigned {
-		if len(c.assigned) <= maxAssigned {
-			c.assigned[name] = true
-		}
-	}
-}
-
-// AssignedVariables returns the user variables that any program assigns by name, including the dropped programs.
-// The second result is false if there are too many.
-func (c *Catalog) AssignedVariables() (names []string, complete bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Collect(maps.Keys(c.assigned)), len(c.assigned) <= maxAssigned
-}
 
 // Inputs returns the inputs of the programs that a statement may run, directly or through others. The names must
 // include the default schema. The results must not be changed.
@@ -35,22 +14,29 @@ func (c *Catalog) Inputs(names []statement.Name) (inputs []*statement.Inputs) {
 	byName := c.byName
 	c.mu.Unlock()
 	caller := &definition{Program: statement.Program{Uses: slices.Sorted(slices.Values(names))}, schema: statement.NameOf("")}
-	seen := map[*definition]bool{}
-	for queue := []*definition{caller}; len(queue) > 0; queue = queue[1:] {
-		d := queue[0]
+	for _, d := range reachable([]*definition{caller}, byName) {
 		if d.Inputs != nil {
 			inputs = append(inputs, d.Inputs)
 		}
+	}
+	return inputs
+}
+
+// reachable appends to the programs those that they use, directly or through others.
+func reachable(all []*definition, byName map[statement.Name][]*definition) []*definition {
+	seen := map[*definition]bool{}
+	for i := 0; i < len(all); i++ {
+		d := all[i]
 		for _, name := range d.Uses {
 			for _, used := range byName[name] {
 				if !seen[used] && d.sees(used.schema) {
 					seen[used] = true
-					queue = append(queue, used)
+					all = append(all, used)
 				}
 			}
 		}
 	}
-	return inputs
+	return all
 }
 
 func indexByName(all []definition) map[statement.Name][]*definition {

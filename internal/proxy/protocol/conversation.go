@@ -262,6 +262,9 @@ func (c *Conversation) Ending() bool { return c.unsolicited || c.parser.command 
 // Failed reports whether the last complete response has ended with an error.
 func (c *Conversation) Failed() bool { return c.parser.failed }
 
+// TransactionUntouched reports whether the server's tracker has last shown a transaction that has used no table.
+func (c *Conversation) TransactionUntouched() bool { return c.parser.untouched }
+
 // Status returns the status flags of the last result.
 func (c *Conversation) Status() uint16 { return c.parser.result.Status }
 

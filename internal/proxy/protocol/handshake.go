@@ -204,6 +204,7 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 		h.Compression, h.Caps = h.Caps&capsCompress, h.Caps&^capsCompress
 	}
 	h.adjust(step.ToServer, h.serverTLS)
+	h.requestPassword(step.ToServer)
 	return step, nil
 }
 
@@ -241,26 +242,27 @@ func (h *Handshake) TLSStarted(toServer bool) {
 	}
 }
 
-// ChangeUser begins the authentication for a COM_CHANGE_USER.
+// ChangeUser begins the authentication for a COM_CHANGE_USER. It may modify the payload.
 func (h *Handshake) ChangeUser(payload []byte) {
 	h.Login = wire.ParseChangeUser(payload, h.Caps)
 	h.Phase = PhaseAuth
 	h.seq = 0
 	h.clientWaiting = true
 	h.auth = authentication{change: true, nonce: h.auth.nonce, plugin: h.Login.Plugin, response: h.Login.AuthResponse}
+	h.requestPassword(payload)
 }
 
 // Connecting reports whether the first login is incomplete.
 func (h *Handshake) Connecting() bool { return h.Phase < PhaseCommand && !h.auth.change }
 
-// Resumable reports whether another server can complete the session's first login. That is possible
-// if the client has sent its credentials and is waiting for the result.
+// Resumable reports whether another server can complete the session's login or COM_CHANGE_USER. That is
+// possible if the client has sent its credentials and is waiting for the result.
 func (h *Handshake) Resumable() bool {
-	return h.Phase == PhaseAuth && !h.auth.change && (h.clientWaiting || h.auth.fast)
+	return h.Phase == PhaseAuth && (h.clientWaiting || h.auth.fast)
 }
 
 // Relogin returns the handshake response with which the proxy logs in to another server. The caller
-// must add the scramble. If the client has already completed its first login, the response names no
+// must add the scramble. If the client has already completed its login, the response names no
 // default schema, because the proxy restores the session's current schema afterward.
 func (h *Handshake) Relogin() wire.Login {
 	l := h.Login
@@ -271,11 +273,14 @@ func (h *Handshake) Relogin() wire.Login {
 	if !h.Resumable() {
 		l.Database = ""
 	}
+	if l.Database != "" { // COM_CHANGE_USER does not need the capability
+		l.Capabilities |= wire.CapConnectWithDB
+	}
 	return l
 }
 
 // Moved records that the proxy has logged in to another server. The parameter ok is that server's
-// OK packet. If the client is still waiting for the result of its first login (see Resumable), the
+// OK packet. If the client is still waiting for the result of its login (see Resumable), the
 // returned step completes that login.
 func (h *Handshake) Moved(g wire.Greeting, serverTLS bool, ok []byte) (step Step) {
 	h.Greeting = g
@@ -297,7 +302,7 @@ func (h *Handshake) ErrorSeq() (byte, bool) {
 	if h.Phase == PhaseGreeting {
 		return 0, true
 	}
-	return h.seq + 1, h.Phase == PhaseAuth && (h.clientWaiting || h.auth.fast)
+	return h.seq + 1, h.Resumable()
 }
 
 // forward passes a client packet on, with the server's sequence number.

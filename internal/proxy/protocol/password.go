@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
@@ -48,6 +49,27 @@ func (h *Handshake) Password(cache *authcache.Cache) (string, bool) {
 	return string(password), a.plugin == wire.CachingSHA2 && (ok || len(wire.TrimNUL(a.response)) == 0)
 }
 
+// Plugin returns the authentication plugin of the last login.
+func (h *Handshake) Plugin() string { return h.auth.plugin }
+
+// UnconfirmedPassword returns the password of a full authentication that has not ended with OK, or nil.
+func (h *Handshake) UnconfirmedPassword() []byte { return h.auth.password }
+
+// requestPassword makes the server ask for a password that the cache lacks, by invalidating the scramble in a packet
+// for the server. That does not count as a failed login. A client without TLS may be unable to send its password, so
+// it is not asked.
+func (h *Handshake) requestPassword(packet []byte) {
+	if !h.Secure || h.Passwords == nil || h.auth.plugin != wire.CachingSHA2 || len(h.auth.response) != sha256.Size {
+		return
+	}
+	if _, known := h.Password(h.Passwords); known {
+		return
+	}
+	if at := bytes.Index(packet, h.auth.response); at >= 0 {
+		packet[at+1] ^= 0xff
+	}
+}
+
 // NativeScramble returns the nonce and the client's response, if the session has logged in with
 // mysql_native_password. With these two values and the account's password hash, the proxy can log
 // in again.
@@ -85,6 +107,7 @@ func (h *Handshake) authenticate(packet []byte) (Step, error) {
 	case !a.full:
 		if len(payload) < minCiphertext { // record only a scramble; a longer payload is a password that the client has encrypted for another member's server
 			a.response = bytes.Clone(payload)
+			h.requestPassword(payload)
 		}
 	case h.Key == nil:
 	case h.Secure:

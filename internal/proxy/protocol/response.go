@@ -38,15 +38,16 @@ const maxColumns = 1 << 20
 
 // parser parses the response to one command.
 type parser struct {
-	command  byte
-	caps     uint32
-	observer Observer  // can be nil
-	capture  *Response // if set, the response is stored here instead of being sent to the client
-	stage    stage
-	left     int // number of packets that remain in stageColumns or stageDefinitions
-	result   Result
-	summary  Summary
-	failed   bool // the last response has ended with an error
+	command   byte
+	caps      uint32
+	observer  Observer  // can be nil
+	capture   *Response // if set, the response is stored here instead of being sent to the client
+	stage     stage
+	left      int // number of packets that remain in stageColumns or stageDefinitions
+	result    Result
+	summary   Summary
+	failed    bool // the last response has ended with an error
+	untouched bool // see Conversation.TransactionUntouched
 	// wantsCursor is set if the command is a COM_STMT_EXECUTE that requests a cursor.
 	wantsCursor bool
 	// outParameters is set during a result that holds the OUT parameters of a prepared CALL, if the
@@ -241,9 +242,8 @@ func (p *parser) endResult(payload []byte) []byte {
 	}
 	r.Status |= implied
 	r.CursorOpen = p.leavesCursorOpen(r)
-	if r.Changes != nil && p.recorded != nil {
-		r.eachChange(p.record)
-	}
+	p.untouched = p.untouched && !r.EOF // such a packet has no room for the report
+	r.eachChange(p.record)
 	if p.observer != nil {
 		p.observer.Result(r)
 		if p.failsAnyway && r.Failure == nil {
@@ -269,8 +269,12 @@ func (p *parser) endResult(payload []byte) []byte {
 	return payload
 }
 
-// record stores the new value of a system variable, if the variable is one of p.recorded.
+// record stores the new value of a system variable, if the variable is one of p.recorded. It also follows the
+// transaction's state.
 func (p *parser) record(change Change, _ []byte) {
+	if change.Tracker == TrackTransaction {
+		p.untouched = !UsesTables(change.Value)
+	}
 	for _, name := range p.recorded {
 		if name == string(change.Name) {
 			if p.variables == nil {
@@ -283,6 +287,7 @@ func (p *parser) record(change Change, _ []byte) {
 
 func (p *parser) finish(code uint16) {
 	p.stage, p.failed = stageDone, code != 0
+	p.untouched = p.untouched && !p.failed
 	p.summary.Code = code
 	if p.observer != nil {
 		p.observer.Done(code)

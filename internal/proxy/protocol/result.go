@@ -226,3 +226,6 @@ func EditFields(row []byte, edit func(string) string) (edited []byte) {
 	}
 	return edited
 }
+
+// UsesTables reports whether the value of a TrackTransaction report shows a read or a write of a table.
+func UsesTables(flags []byte) bool { return bytes.ContainsAny(flags, "rRwW") }

@@ -384,7 +384,7 @@ func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 	}
 	tx := s.tx
 	if e == &RolledBack && (tx.aborted || tx.open()) {
-		r, err := server.query("ROLLBACK AND NO CHAIN NO RELEASE")
+		r, err := server.query(rollback)
 		if err != nil {
 			return restoreFailed(err)
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -239,6 +240,22 @@ func (l *lastResult) reinstate(server server) error {
 		return err
 	}
 	return l.restoreRowCount(server)
+}
+
+// reinstateWith is like reinstate, but also restores a ROW_COUNT() of 1, by selecting a user variable into itself.
+// FOUND_ROWS() cannot be 0 after that query.
+func (l *lastResult) reinstateWith(server server, variable string) error {
+	if l.rowCount != 1 {
+		return l.reinstate(server)
+	}
+	rows := l.foundRows
+	if rows == 0 || rows > maxFoundRows {
+		rows = 1
+		l.lost |= statement.ReadsFoundRows
+	}
+	v := "@" + sqltext.Name(variable)
+	query := fmt.Sprintf("%s%s FROM %s LIMIT %d, 1 INTO %s", SelectClause, v, rowSource(rows), rows-1, v)
+	return l.exec(server, query, statement.ReadsRowCount|statement.ReadsFoundRows)
 }
 
 // admit returns an Obstacle if a command reads a value, such as FOUND_ROWS(), that was lost in a

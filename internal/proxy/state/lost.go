@@ -24,10 +24,17 @@ func lostValue(name string) error {
 
 var errLostStatement = lostValue("a prepared statement")
 
+// irreparableError wraps the Obstacle for a lost value that only a stored program reads. The client does not know that
+// value, and cannot set it again, so the session ends at once.
+type irreparableError struct{ error }
+
 // refuseOnlyCommand converts the Obstacle for a lost value into the command's error. It returns any other error
 // unchanged.
 func (c *Command) refuseOnlyCommand(err error) error {
 	s := c.session
+	if e, ok := errors.AsType[irreparableError](err); ok {
+		return e.error
+	}
 	err = s.tx.explainLostValue(err)
 	o, ok := errors.AsType[*Obstacle](err)
 	if !ok || o.Reason != LostValue || s.refusals[o.Detail] == maxRefusals || len(s.refusals) == maxResources || len(c.payload) == wire.MaxPayload {
@@ -76,7 +83,11 @@ func (c *Command) checkValues(server server, programs Programs) error {
 		return err
 	}
 	err := s.last.admit(server, c.Analysis.Kind(), reads)
-	if _, lost := errors.AsType[*Obstacle](err); !lost || testsID || reads&(lastValues|statement.RunsDynamicSQL) != 0 {
+	_, lost := errors.AsType[*Obstacle](err)
+	if lost && indirect&statement.RunsDynamicSQL != 0 && s.last.lost&c.Analysis.Effects == 0 && s.prepared.moved {
+		return irreparableError{err}
+	}
+	if !lost || testsID || reads&(lastValues|statement.RunsDynamicSQL) != 0 {
 		return err
 	}
 	inputs, _ := c.inputs(programs)

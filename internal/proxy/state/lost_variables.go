@@ -13,8 +13,9 @@ import (
 // lostVariables is the set of user variables whose values were lost with a server. They are NULL on the current
 // server, so any other value there is newer, and valid.
 type lostVariables struct {
-	all    bool
-	except map[string]bool // the names for which the opposite holds
+	all      bool
+	except   map[string]bool // the names for which the opposite holds
+	byClient map[string]bool // the lost variables that the client knows, and so can set again
 }
 
 func (l *lostVariables) any() bool            { return l.all || len(l.except) > 0 }
@@ -36,6 +37,17 @@ func (l *lostVariables) set(lost bool, names ...string) {
 	}
 }
 
+// add records the loss of a variable that the session is known to have had.
+func (l *lostVariables) add(name string, v value) {
+	l.set(true, name)
+	if l.byClient == nil {
+		l.byClient = map[string]bool{}
+	}
+	if v.byClient && len(l.byClient) < maxFoundVariables {
+		l.byClient[name] = true
+	}
+}
+
 // implicitVariable matches the user variables that act without being mentioned: the settings of the proxy, of the
 // sys schema, and of a binary log dump. A session cannot continue without them.
 var implicitVariable = regexp.MustCompile(`^(phxsql_|sys\.|rpl_semi_sync_|(source|master)_(binlog_checksum|heartbeat_period)$|(replica|slave)_uuid$)`)
@@ -43,14 +55,18 @@ var implicitVariable = regexp.MustCompile(`^(phxsql_|sys\.|rpl_semi_sync_|(sourc
 // loseVariables gives up the user variables whose values are not known, given the effects of the session's programs.
 func (s *Session) loseVariables(programs Programs, effects statement.Effects) error {
 	if effects&statement.SetsUserVariables != 0 {
-		names, complete := programs.AssignedVariables()
-		s.lost.set(true, names...)
+		uses, complete := programs.AssignedVariables(&s.used, s.since)
+		for name, use := range uses {
+			if !s.user.withstands(name, use) {
+				s.lost.set(true, name)
+			}
+		}
 		if !complete {
 			effects |= statement.SetsAnyVariable
 		}
 	}
 	if s.unknown&statement.SetsUserVariables != 0 || effects&statement.SetsAnyVariable != 0 {
-		s.lost = lostVariables{all: true}
+		s.lost = lostVariables{all: true, byClient: s.lost.byClient}
 	}
 	if effects&statement.SetsReadPolicy != 0 {
 		return unknownVariable(statement.ReadPolicyVariable)
@@ -64,7 +80,7 @@ func (s *Session) loseVariables(programs Programs, effects statement.Effects) er
 		case implicitVariable.MatchString(name):
 			return unknownVariable(name)
 		default:
-			s.lost.set(true, name)
+			s.lost.add(name, v)
 			s.user.remove(name)
 		}
 	}
@@ -80,17 +96,33 @@ func (c *Command) checkVariables(server server, programs Programs, indirect stat
 	mentions := c.Text == "" || strings.Contains(c.Text, "@") || c.Analysis.Has(statement.Execute) ||
 		c.Analysis.Effects&statement.ReadsPrepared != 0 || slices.Contains(c.Analysis.Names, statement.UserVariablesTable)
 	switch {
-	case indirect&statement.RunsDynamicSQL != 0, c.Analysis == statement.Unknown, mentions && c.Analysis.Effects&statement.RunsDynamicSQL != 0:
+	case indirect&statement.RunsDynamicSQL != 0:
+		return irreparableError{errLostVariable}
+	case c.Analysis == statement.Unknown, mentions && c.Analysis.Effects&statement.RunsDynamicSQL != 0:
 		return errLostVariable
 	case !mentions && indirect&statement.ReadsUserVariables == 0:
 		return nil
 	}
 	inputs, assigned := c.inputs(programs)
-	if slices.ContainsFunc(inputs, func(in *statement.Inputs) bool { return in.AnyVariable }) {
+	switch i := slices.IndexFunc(inputs, func(in *statement.Inputs) bool { return in.AnyVariable }); {
+	case i < 0:
+	case inputs[i].Stored:
+		return irreparableError{errLostVariable}
+	default:
 		return errLostVariable
 	}
 	c.assigned = assigned
-	return s.findVariables(server, slices.DeleteFunc(variablesOf(inputs), func(name string) bool { return !s.lost.has(name) }))
+	missing, err := s.findVariables(server, slices.DeleteFunc(variablesOf(inputs), func(name string) bool { return !s.lost.has(name) }))
+	if len(missing) == 0 {
+		return err
+	}
+	own := variablesOf(slices.DeleteFunc(inputs, func(in *statement.Inputs) bool { return in.Stored }))
+	for _, name := range missing {
+		if !s.lost.byClient[name] && !slices.Contains(own, name) {
+			return irreparableError{lostValue("@" + name)}
+		}
+	}
+	return lostValue("@" + missing[0])
 }
 
 var errLostVariable = lostValue("a user variable")
@@ -124,30 +156,31 @@ func isOutput(a statement.Argument, programs []*statement.Inputs) (out bool) {
 	return out
 }
 
-// findVariables returns an Obstacle unless the server has new values for the given lost variables.
-func (s *Session) findVariables(server server, names []string) error {
+// findVariables returns those of the given lost variables for which the server has no new value.
+func (s *Session) findVariables(server server, names []string) (missing []string, err error) {
 	if len(names) == 0 {
-		return nil
+		return nil, nil
 	}
 	var tests []string
 	for _, name := range names {
 		tests = append(tests, "ISNULL(@"+sqltext.Name(name)+")")
 	}
 	if err := s.flush(server); err != nil {
-		return err
+		return nil, err
 	}
 	null, err := s.last.captureWith(server, tests...)
 	if err == nil {
 		err = s.last.reinstate(server)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 	for i, name := range names {
 		if null[i] != "0" {
-			return lostValue("@" + name)
+			missing = append(missing, name)
+		} else {
+			s.lost.set(false, name)
 		}
-		s.lost.set(false, name)
 	}
-	return nil
+	return missing, nil
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
@@ -20,8 +19,8 @@ type Inventory = sqladmin.Inventory
 
 var errInTransaction = &Obstacle{Transaction, "it had an open transaction"}
 
-// Settle returns an Obstacle if the session is in a transaction. If an error response has left the
-// transaction state unknown, Settle first asks the server.
+// Settle returns an Obstacle if the session is in a transaction that is not empty. If an error response
+// has left the transaction state unknown, Settle first asks the server.
 func (s *Session) Settle(conn Conn) error {
 	t := &s.tx
 	if err := s.CatchUp(conn); err != nil {
@@ -45,7 +44,7 @@ func (s *Session) Settle(conn Conn) error {
 // reveal all that an inventory would list. Capture then needs neither an inventory nor Review. Call it after
 // Settle has succeeded.
 func (s *Session) KnowsResources(ctx context.Context, programs Programs) bool {
-	if s.unknown != 0 || len(s.prepared.byName) > 0 || s.tx.savepoints.called || s.Check() != nil || s.user.check() != nil {
+	if s.unknown != 0 || len(s.prepared.byName) > 0 || s.tx.dependsOnPrograms() || s.Check() != nil || s.user.check() != nil {
 		return false
 	}
 	if _, complete := programs.Effects(nil); !complete { // an inventory is available sooner
@@ -79,7 +78,7 @@ func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Pro
 		if err := cmp.Or(s.checkUnobserved(s.unknown, "a statement"), err, s.checkUnobserved(effects, byProgram)); err != nil {
 			return err
 		}
-	case s.tx.savepoints.called:
+	case s.tx.dependsOnPrograms():
 		effects, err := s.programEffects(ctx, programs)
 		if err != nil {
 			effects = statement.All
@@ -113,6 +112,9 @@ func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 	if err == nil {
 		err = s.tx.savepoints.capture(server)
 	}
+	if err == nil && s.tx.empty() { // otherwise the master would keep the connection, as if it held locks
+		err = server.exec(rollback)
+	}
 	if err != nil {
 		return restoreFailed(err)
 	}
@@ -126,8 +128,7 @@ func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 		}
 	}
 	s.unknown = 0
-	s.used, s.failed = statement.NameSet{}, statement.NameSet{}
-	s.since = time.Now()
+	s.forgetPrograms()
 	s.trackers.pending = false
 	return nil
 }
@@ -175,8 +176,7 @@ func (s *Session) restore(conn Conn, replays bool) error {
 		}
 	}
 	s.unknown = 0
-	s.used, s.failed = statement.NameSet{}, statement.NameSet{}
-	s.since = time.Now()
+	s.forgetPrograms()
 	s.trackers.pending = false
 	return nil
 }
@@ -207,9 +207,10 @@ func (s *Session) restoreResetSchema(e *environment) error {
 	return e.command(wire.ComInitDB, e.schema)
 }
 
-// restoreConnection repeats the commands, such as COM_RESET_CONNECTION and COM_SET_OPTION, that
-// changed connection settings after the login. It then gives the connection the session's defaults.
-func (s *Session) restoreConnection(server server) (err error) {
+// RestoreOptions sets what a login cannot: the effects of COM_RESET_CONNECTION and COM_SET_OPTION, and the
+// collation of COM_CHANGE_USER. Restore includes it.
+func (s *Session) RestoreOptions(conn Conn) (err error) {
+	server := server{conn, s.caps}
 	switch {
 	case s.wasReset:
 		err = server.command(wire.ComReset, "")
@@ -223,7 +224,12 @@ func (s *Session) restoreConnection(server server) (err error) {
 		}
 		err = server.command(wire.ComSetOption, option)
 	}
-	if err != nil {
+	return err
+}
+
+// restoreConnection gives the connection the session's options and defaults.
+func (s *Session) restoreConnection(server server) error {
+	if err := s.RestoreOptions(server.conn); err != nil {
 		return err
 	}
 	if !s.trackers.enabled {

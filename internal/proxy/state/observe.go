@@ -289,6 +289,7 @@ func (c *Command) record(st *statement.Statement, result outcome, in *settings) 
 	}
 	s.definedProgram = s.definedProgram || st.Tokens.DefinesProgram()
 	s.tx.apply(st, result)
+	c.recordWork(st, result)
 	s.split.snapshot.apply(st, result, s.tx.active())
 	s.last.apply(st, result)
 	for _, a := range st.Assigned {

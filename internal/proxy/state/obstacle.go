@@ -61,7 +61,7 @@ type Programs interface {
 	EffectsSince(ctx context.Context, used *statement.NameSet, since time.Time) (statement.Effects, error)
 	LeavesSchema(used *statement.NameSet, schema statement.Name, since time.Time) bool
 	Inputs(names []statement.Name) []*statement.Inputs
-	AssignedVariables() (names []string, complete bool)
+	AssignedVariables(used *statement.NameSet, since time.Time) (uses map[string]statement.VariableUse, complete bool)
 }
 
 // Holds returns an Obstacle if the session may hold a resource that cannot migrate, such as a lock
@@ -163,7 +163,11 @@ func (s *Session) checkUnobserved(effects statement.Effects, cause string) error
 		{statement.SetsRole, "changed the active roles"},
 		{statement.SetsSystemVariables, "set a system variable"},
 	} {
-		if effects&e.effect != 0 {
+		switch {
+		case effects&e.effect == 0:
+		case effects&statement.RunsDynamicSQL != 0:
+			return &Obstacle{UnknownState, cause + " may have run dynamic SQL, whose effect on the session is not known"}
+		default:
 			return &Obstacle{UnknownState, cause + " may have " + e.text}
 		}
 	}

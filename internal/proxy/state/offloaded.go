@@ -168,6 +168,9 @@ func (o *Offload) Finish(a Answer) []byte {
 			p.types, p.unbound = slices.Clone(o.types), true
 		}
 	}
+	if o.command.mayNameTable() {
+		s.tx.work = someWork
+	}
 	l.setRowCount(-1)
 	l.setDiagnostics(a.Result.Warnings, nil)
 	if a.Result.Warnings > 0 {

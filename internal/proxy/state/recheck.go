@@ -2,6 +2,7 @@ package state
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -36,13 +37,28 @@ func (c *Command) Recheck(conn Conn, inventory *Inventory) error {
 	s.held = held
 	s.unknown &^= rechecked // the inspection has begun with a flush, so all variables are reported
 	s.split.sinceInspection, s.split.calledNames = new(statement.NameSet), -1
+	s.useSchemas()
+	return nil
+}
+
+// forgetPrograms is called when the recorded state includes all that the session's stored programs have done.
+func (s *Session) forgetPrograms() {
+	s.used, s.failed = statement.NameSet{}, statement.NameSet{}
+	s.since = time.Now()
+	s.split.calledNames = -1
+	if len(s.prepared.byName) > 0 {
+		s.useSchemas()
+	}
+}
+
+// useSchemas records the schemas in which a statement can run without naming them.
+func (s *Session) useSchemas() {
 	s.use(statement.NameOf(s.settings.schema))
 	for _, p := range s.prepared.byName {
 		if p.settings != nil {
 			s.use(statement.NameOf(p.settings.schema))
 		}
 	}
-	return nil
 }
 
 func (r *resources) any() bool { return r.check() != nil }

@@ -99,7 +99,6 @@ func (r *Replay) Run(conn Replayer, claim Claim) error {
 // false if that is not possible.
 func (r *Replay) RollBack(conn Conn) bool {
 	s, server := r.session, server{conn, r.session.caps}
-	const rollback = "ROLLBACK AND NO CHAIN NO RELEASE"
 	err := server.exec(rollback)
 	if refused(err) { // the master ends a late claim by refusing or killing one command
 		err = server.exec(rollback)

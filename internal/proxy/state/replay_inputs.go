@@ -57,7 +57,8 @@ func (r *Replay) CheckInputs(changes Changes, interrupted *Command, programs Pro
 		}
 	}
 	// The lost response may have been the error of a deadlock, which has given the transaction's locks to a rival.
-	if interrupted != nil && r.mayWait(interrupted, programs) && !unchanged(r.lockedTables(), r.transcript.received) {
+	received := max(r.transcript.log.Chosen, r.transcript.log.Received)
+	if interrupted != nil && r.mayWait(interrupted, programs) && !unchanged(r.lockedTables(), received) {
 		return ReplayChanged
 	}
 	return nil

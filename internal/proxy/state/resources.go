@@ -1,10 +1,10 @@
 package state
 
 import (
-	"bytes"
 	"cmp"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -60,7 +60,7 @@ func (r *resources) apply(s *statement.Statement, result outcome, in *settings) 
 // transaction. Starting an explicit transaction unlocks all tables.
 func (r *resources) tracked(flags []byte) {
 	locked := slices.Contains(flags, 'L')
-	r.untouched = !bytes.ContainsAny(flags, "rRwW")
+	r.untouched = !protocol.UsesTables(flags)
 	r.lockedTables, r.unconfirmed = locked, (r.lockedTables || r.unconfirmed) && !locked && !slices.Contains(flags, 'T')
 }
 
@@ -87,7 +87,8 @@ func qualify(t statement.Table, in *settings) statement.Table {
 // whose table has been flushed.
 func (r *resources) inspected(i *Inventory) {
 	locks, known := r.locks.inspected(i.UserLocks)
-	*r = resources{handlers: r.handlers, lockedTables: r.lockedTables, flushed: r.flushed, unconfirmed: r.unconfirmed && i.Handler}
+	*r = resources{handlers: r.handlers, lockedTables: r.lockedTables, flushed: r.flushed, unconfirmed: r.unconfirmed && i.Handler,
+		untouched: r.untouched}
 	if i.UserLock != "" {
 		r.locks = locks
 	}

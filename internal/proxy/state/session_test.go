@@ -39,6 +39,7 @@ type session struct {
 //	blind-switchover    the same without the Performance Schema
 //	crash               the loss of the server: "moved" or "ends OBSTACLE"
 //	crash-after SQL     the same after the server has committed the statement, but before it has responded
+//	idle                the client pauses: "saved" if the variables of its programs are read
 //	ddl SQL             a statement of another session
 //	variable NAME       the value that the package knows
 //	classify SQL        what the package tells the proxy's stages about a query that has not run yet
@@ -56,6 +57,11 @@ func (s *session) step(line string) string {
 		return s.resume()
 	case "crash-after":
 		return s.crashAfter(commandOf("query", argument))
+	case "idle":
+		if s.state.SavesVariablesWhenIdle(s.catalog) {
+			s.recording.check(s.state.SaveVariables(s.master, s.catalog))
+			return "saved"
+		}
 	case "ddl":
 		s.recording.administer(argument)
 		s.generation++
@@ -144,6 +150,9 @@ func (s *session) admit() ([]byte, error) {
 	err := c.CheckSession(s.master)
 	if err == nil {
 		err = c.CheckValues(s.master, s.catalog)
+	}
+	if err == nil && c.SetsVariablesIndirectly(s.catalog) {
+		c.SavesVariablesFirst(s.catalog) // its result depends on the clock, so stories save only when idle
 	}
 	if err == nil {
 		err = c.RestoreValues(s.master)

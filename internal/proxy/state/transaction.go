@@ -17,6 +17,7 @@ type transaction struct {
 	// through session_track_transaction_info.
 	characteristics string
 	savepoints      savepoints
+	work            work
 	// These fields record what a failed statement may have done to the transaction. The proxy
 	// cannot be sure, because an ERR packet has no status flags.
 	mayHaveBegun, mayHaveEnded, mayBeRolledBack bool
@@ -45,14 +46,19 @@ var RolledBack = wire.Error{
 	Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: the master has changed; it was rolled back)",
 }
 
+// rollback ends a transaction, whatever completion_type says.
+const rollback = "ROLLBACK AND NO CHAIN NO RELEASE"
+
 func (t *transaction) active() bool     { return t.status&wire.StatusInTransaction != 0 }
 func (t *transaction) autocommit() bool { return t.status&wire.StatusAutocommit != 0 }
-func (t *transaction) open() bool       { return t.pinned() || t.savepoints.mayBeLost() }
+func (t *transaction) open() bool       { return t.active() || t.mayHaveBegun || t.savepoints.mayBeLost() }
 
 // pinned reports whether the session must stay on its server, because it may have an open
-// transaction. A transaction that consists only of savepoints with known names does not count,
+// transaction. A transaction that is empty, or consists only of savepoints with known names, does not count,
 // because a migration can recreate it.
-func (t *transaction) pinned() bool { return t.active() || t.mayHaveBegun || t.savepoints.unknown }
+func (t *transaction) pinned() bool {
+	return (t.active() && !t.empty()) || t.mayHaveBegun || t.savepoints.unknown
+}
 
 func isCharacteristic(variable string) bool {
 	return variable == "transaction_isolation" || variable == "transaction_read_only"
@@ -97,10 +103,17 @@ func (t *transaction) apply(s *statement.Statement, result outcome) {
 func (t *transaction) mayHaveSavepoint(effects statement.Effects) {
 	p := &t.savepoints
 	p.unknown = p.unknown || (p.called && effects&statement.SetsSavepoint != 0)
+	if t.work == calledOnly && effects&(statement.SetsSavepoint|statement.SetsSystemVariables) != 0 { // it may also have disabled the tracker
+		t.work = someWork
+	}
 }
+
+// dependsOnPrograms reports whether mayHaveSavepoint can change anything.
+func (t *transaction) dependsOnPrograms() bool { return t.savepoints.called || t.work == calledOnly }
 
 // failed records how a command that ended with an error may have affected the transaction.
 func (t *transaction) failed(c *Command, code uint16) {
+	t.work = someWork
 	a := c.Analysis
 	if p := c.prepared; a.Kind() == statement.Execute && p != nil && p.analysis.Has(statement.Select, statement.Insert, statement.Update) {
 		a = p.analysis
@@ -151,7 +164,7 @@ func (t *transaction) retrack(server server, before transaction) error {
 // restore sets the characteristics of the next transaction on a new server. If an open transaction
 // was lost, restore opens an empty transaction as a placeholder. One that a statement has begun is left to its replay.
 func (t *transaction) restore(server server, replays bool) error {
-	t.aborted = t.aborted || t.open()
+	t.aborted = t.aborted || (t.open() && !t.empty())
 	statements := t.statements()
 	if t.active() && !t.explicit() && !replays {
 		statements = append(statements, "START TRANSACTION")

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -57,10 +56,11 @@ type Transcript struct {
 	took             time.Duration
 
 	// These fields belong to the current command.
-	class    commandClass
-	current  step
-	digest   protocol.Digest
-	received uint64 // see LogPositions
+	class   commandClass
+	payload span
+	began   time.Time
+	digest  protocol.Digest
+	log     LogPositions
 }
 
 // LogPositions says which part of the replicated log certainly precedes a command.
@@ -83,7 +83,6 @@ type step struct {
 	position           uint64 // see LogPositions.Chosen
 	affected           uint64
 	failed, duplicates bool
-	partial            bool // an error would not undo all of its effects
 }
 
 type commandClass uint8
@@ -91,14 +90,15 @@ type commandClass uint8
 const (
 	classIgnored commandClass = iota // it does not affect the transaction
 	classLock                        // the same, but its result says whether the session holds a named lock
-	classBegin
 	classRecorded
+	classNotAtomic // recorded, but an error would not undo all of its effects
 	classUnsafe
 	classTooLarge
 )
 
+func (c commandClass) recorded() bool { return c == classRecorded || c == classNotAtomic }
+
 var (
-	wordSnapshot  = statement.NameOf("snapshot")
 	wordSavepoint = statement.NameOf("savepoint")
 	wordRollback  = statement.NameOf("rollback")
 	wordRelease   = statement.NameOf("release")
@@ -134,18 +134,16 @@ func classifyStatement(s *statement.Statement, words []statement.Name) commandCl
 	case s.Effects&unsafeEffects != 0:
 	case len(s.Assigned) > 0:
 		if (s.Kind == statement.Set || s.Kind == statement.Call) && s.Lock == nil && len(s.Variables) == 0 && s.Effects&statement.SetsReadPolicy == 0 {
-			return classRecorded
+			return classNotAtomic
 		}
 	case s.Lock != nil:
 		if s.Lock.Certain && (s.Lock.Name != nil || s.Lock.Action == statement.ReleaseAll) {
 			return classLock
 		}
-	case s.Begins:
-		if !slices.Contains(words, wordSnapshot) {
-			return classBegin
-		}
+	case s.Kind == statement.Call:
+		return classNotAtomic
 	case s.Kind == statement.Select, s.Kind == statement.Update, s.Kind == statement.Insert && first != wordLoad,
-		s.Kind == statement.Call, s.Kind == statement.ShowWarnings,
+		s.Kind == statement.ShowWarnings,
 		s.Kind == statement.Show && (first == wordShow || first == wordSavepoint || first == wordRollback || first == wordRelease):
 		return classRecorded
 	}
@@ -166,11 +164,11 @@ func (t *Transcript) Begin(c *Command, payload []byte, log LogPositions) (wantsP
 		t.Discard("")
 	}
 	t.class = c.classify()
-	t.received = max(log.Chosen, log.Received)
+	t.log = log
 	switch {
 	case t.class == classLock && !t.Empty() && c.Analysis.Statements[0].Lock.Action != statement.Acquire:
 		t.Discard(ReplayStatement) // the statements that the lock has protected would run again without it
-	case t.class != classRecorded:
+	case !t.class.recorded():
 	case t.failure != "":
 		t.class = classIgnored
 	case c.settings == nil, !tx.active() && tx.autocommit():
@@ -178,11 +176,10 @@ func (t *Transcript) Begin(c *Command, payload []byte, log LogPositions) (wantsP
 	case t.Size()+len(payload) > maxTranscript:
 		t.class = classTooLarge
 	default:
-		t.current = step{payload: t.keep(payload), prepared: c.prepared, began: time.Now(), position: log.Chosen}
-		t.current.partial = c.Analysis.Has(statement.Call, statement.Set)
+		t.payload, t.began = t.keep(payload), time.Now()
 	}
 	t.digest.Reset()
-	return t.class == classRecorded || c.returnedLockCall() != nil
+	return t.class.recorded() || c.returnedLockCall() != nil
 }
 
 func (t *Transcript) keep(b []byte) span {
@@ -205,23 +202,23 @@ func (t *Transcript) End(c *Command, response protocol.Summary) {
 		c.lockAnswered(t.digest.LastRow)
 	}
 	switch tx := &c.session.tx; {
-	case !tx.open(), t.class == classBegin && response.Code == 0:
+	case !tx.open(), t.class == classUnsafe && tx.work == noWork && tx.empty():
 		t.Discard("")
 	case t.failure != "", t.class == classIgnored && response.Code == 0:
-	case response.Code != 0 && (!keepsTransaction(response.Code) || t.current.partial):
+	case response.Code != 0 && (!keepsTransaction(response.Code) || t.class == classNotAtomic):
 		t.Discard(ReplayError)
-	case t.class == classRecorded:
-		t.add(response)
+	case t.class.recorded():
+		t.add(c, response)
 	case t.class == classTooLarge:
 		t.Discard(ReplayLimit)
 	case t.class != classIgnored && t.class != classLock:
 		t.Discard(ReplayStatement)
 	}
-	t.class, t.current = classUnsafe, step{}
+	t.class = classUnsafe
 }
 
-func (t *Transcript) add(response protocol.Summary) {
-	s := t.current
+func (t *Transcript) add(c *Command, response protocol.Summary) {
+	s := step{payload: t.payload, prepared: c.prepared, began: t.began, position: t.log.Chosen}
 	s.took = time.Since(s.began)
 	s.sum, s.insertID = t.digest.Sum(), t.digest.InsertID
 	s.affected = response.RowsAffected

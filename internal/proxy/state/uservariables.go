@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
@@ -20,7 +21,8 @@ import (
 type userVariables struct {
 	values   map[string]value
 	size     int
-	overflow bool // some assignments were not recorded, because they exceeded maxSize
+	overflow bool      // some assignments were not recorded, because they exceeded maxSize
+	checked  time.Time // see Command.SavesVariablesFirst
 }
 
 type value struct {
@@ -34,8 +36,9 @@ type value struct {
 	collation string
 	// text is the literal that a statement assigned to the variable. It is valid only if the field
 	// literal is true.
-	text    string
-	literal bool
+	text     string
+	literal  bool
+	byClient bool // a statement of the client has assigned the variable at some time
 }
 
 // entrySize is the approximate memory use of a map entry, in bytes.
@@ -65,7 +68,7 @@ func (u *userVariables) put(name string, v value) {
 // which the assigning statement ran, and is nil if they are unknown. For a prepared statement,
 // those settings can differ from the session's current settings.
 func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
-	v := value{text: a.Value, literal: a.Kind != sqltext.End}
+	v := value{text: a.Value, literal: a.Kind != sqltext.End, byClient: true}
 	if current.connection != "" {
 		v.collation = current.connectionCollation()
 	}
@@ -186,6 +189,7 @@ func (u *userVariables) read(server server, names []string) error {
 func (u *userVariables) inherit(from userVariables, current *settings) {
 	for name, v := range u.values {
 		v.collation = cmp.Or(from.values[name].collation, current.connectionCollation())
+		v.byClient = from.values[name].byClient
 		u.values[name] = v
 	}
 }

@@ -26,7 +26,8 @@ type Inputs struct {
 	Out       []bool
 	// NewColumns are the columns of the new row that a BEFORE INSERT trigger mentions.
 	NewColumns []string
-	// Access is set for a stored program.
+	// Stored and Access are set for a stored program.
+	Stored bool
 	Access Access
 }
 
@@ -194,4 +195,10 @@ func returnsOneRow(s sqltext.Tokens) bool {
 	aggregates := s.Is(1, "count", "sum", "min", "max", "avg") && s.Is(2, "(")
 	return s.Is(0, "select") && s.Find(1, "group", "having", "limit", "over", "except", "intersect") < 0 &&
 		(aggregates || s.Find(1, "from", "where") < 0)
+}
+
+// VariableUse says what stored programs may do with a user variable that they assign.
+type VariableUse struct {
+	Overwritten bool // see Program.Overwritten
+	Read        bool // it is among the inputs of a program
 }

@@ -1,6 +1,8 @@
 package statement
 
 import (
+	"slices"
+
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -12,7 +14,9 @@ type Program struct {
 	Effects  Effects
 	Uses     []Name
 	Assigned []string // the user variables that it may set
-	Inputs   *Inputs  // can be nil
+	// Overwritten is the part of Assigned that it may set although the variable is not NULL.
+	Overwritten []string
+	Inputs      *Inputs // can be nil
 }
 
 func (p Program) named(name Name) Program {
@@ -100,6 +104,7 @@ func (p *Program) follow(t sqltext.Tokens, d ddl.Statement) {
 	} else {
 		f.program(body)
 	}
+	f.Stored = true
 	f.Access = accessOfProgram(body, d.Kind == ddl.Procedure)
 	if d.Kind == ddl.Procedure {
 		f.Procedure = t.At(d.Next - 1).Lower()
@@ -147,6 +152,7 @@ type body struct {
 	declares bool    // the scanner is inside a DECLARE statement or a parameter list
 	sets     bool    // the scanner is inside a SET statement
 	prepares bool
+	null     string // the user variable that was NULL when the current branch began
 }
 
 // scanBody scans the rest of a text as the body of a stored program. The parameter head holds the tokens
@@ -160,6 +166,7 @@ func scanBody(l sqltext.Lexer, head sqltext.Tokens) (p Program) {
 		b.current = Statement{}
 		b.inspect()
 		b.keyword()
+		b.branch()
 		if b.sets && b.previous.Is("set", ",") {
 			b.assignment()
 		}
@@ -173,6 +180,9 @@ func scanBody(l sqltext.Lexer, head sqltext.Tokens) (p Program) {
 		for _, a := range b.current.Assigned {
 			b.effects |= SetsUserVariables
 			p.Assigned = append(p.Assigned, a.Name)
+			if b.null == "" || a.Name != b.null {
+				p.Overwritten = append(p.Overwritten, a.Name)
+			}
 		}
 	}
 	if b.unsure {
@@ -180,6 +190,24 @@ func scanBody(l sqltext.Lexer, head sqltext.Tokens) (p Program) {
 	}
 	p.Effects, p.Uses = b.effects, sortedNames(b.names)
 	return p
+}
+
+// branch follows IF @v IS NULL THEN, up to the first word that may end that branch.
+func (b *body) branch() {
+	if b.token.Is("end", "else", "elseif") {
+		b.null = ""
+	}
+	if !b.token.Is("if", "elseif") || b.previous.Is(".", "@") {
+		return
+	}
+	const longest = 8 // the number of tokens in (ISNULL(@v)) THEN
+	ahead := b.lexer
+	switch t := slices.DeleteFunc(ahead.Take(longest), func(t sqltext.Token) bool { return t.Is("(", ")") }); {
+	case t.Is(0, "@") && t.Match(2, "is", "null", "then"):
+		b.null = t[1].Lower()
+	case t.Match(0, "isnull", "@") && t.Is(3, "then"):
+		b.null = t[2].Lower()
+	}
 }
 
 func (b *body) keyword() {

@@ -2,6 +2,7 @@ package sessions
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -24,7 +25,7 @@ func switchOverDuringCommands(ctx context.Context, c *drill.Cluster, nodes drill
 	}
 	defer db.Close()
 	// This transaction makes the wait before the drain take its whole time.
-	overdue, err := db.BeginTx(ctx, nil)
+	overdue, err := beginAndRead(ctx, db)
 	if err != nil {
 		return err
 	}
@@ -40,7 +41,7 @@ func switchOverDuringCommands(ctx context.Context, c *drill.Cluster, nodes drill
 	if err := drill.Eventually(running, waiting); err != nil {
 		return errors.Join(<-result, err)
 	}
-	awaited, err := db.BeginTx(ctx, nil)
+	awaited, err := beginAndRead(ctx, db)
 	if err != nil {
 		return errors.Join(<-result, err)
 	}
@@ -68,7 +69,7 @@ func checkSecondConnection(t *testing.T, c *drill.Cluster) {
 	second, err := c.Open(nodes[2].RW, "")
 	fixture.NoError(t, err)
 	defer second.Close()
-	earlier, err := first.BeginTx(ctx, nil) // delays the drain until the next transaction has begun
+	earlier, err := beginAndRead(ctx, first) // delays the drain until the next transaction has begun
 	fixture.NoError(t, err)
 	waiting := fixture.WatchLog(nodes[0], "waiting for sessions before the drain")
 	result := make(chan error, 1)
@@ -77,7 +78,7 @@ func checkSecondConnection(t *testing.T, c *drill.Cluster) {
 		result <- err
 	}()
 	testenv.EventuallyNil(t, "the switchover waits", waiting)
-	tx, err := first.BeginTx(ctx, nil)
+	tx, err := beginAndRead(ctx, first)
 	fixture.NoError(t, errors.Join(err, earlier.Commit()))
 	for draining := false; !draining; {
 		_, err := tx.ExecContext(ctx, "DO SLEEP(0.02)")
@@ -86,4 +87,13 @@ func checkSecondConnection(t *testing.T, c *drill.Cluster) {
 		draining = strings.Contains(out, string(api.StateDemoting))
 	}
 	fixture.NoError(t, errors.Join(second.PingContext(ctx), tx.Commit(), <-result))
+}
+
+// beginAndRead opens a transaction that a switchover must wait for. An empty one would move.
+func beginAndRead(ctx context.Context, db *sql.DB) (*sql.Tx, error) {
+	tx, err := db.BeginTx(ctx, nil)
+	if err == nil {
+		_, err = tx.ExecContext(ctx, "SELECT 1 FROM information_schema.schemata LIMIT 1")
+	}
+	return tx, err
 }

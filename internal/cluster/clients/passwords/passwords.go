@@ -19,15 +19,16 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // The password cache (see authcache.Cache) is the same on all members. Each member sends its new
-// records to the other members, and also polls those members periodically. The cache is stored in a
-// file encrypted with the cluster's secret, so that clients can still log in after all members have
-// restarted.
+// records to the other members, and also polls those members periodically, and when it misses a password.
+// The cache is stored in a file encrypted with the cluster's secret, so that clients can still log in after
+// all members have restarted.
 
 // callPasswords is the peer call with which members exchange cached passwords.
 var callPasswords = peers.Declare[passwordsMessage, passwordsMessage]("client_passwords")
@@ -36,7 +37,8 @@ const (
 	passwordsFile       = "passwords"
 	passwordsLabel      = "client passwords file"
 	passwordsInterval   = time.Minute
-	passwordsRetryDelay = 2 * time.Second // the delay after startup, and after an exchange in which no peer responded
+	passwordsRetryDelay = 2 * time.Second        // the delay after startup, and after an exchange in which no peer responded
+	passwordsMissDelay  = 250 * time.Millisecond // limits the rate of exchanges for a password that no member has
 	passwordsTimeout    = 5 * time.Second
 )
 
@@ -118,6 +120,8 @@ func (p *Shared) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
+		case <-p.cache.Missed():
+			_ = retry.Sleep(ctx, passwordsMissDelay) // the next round checks the context
 		case <-p.reseal:
 			p.stored = ""
 		case <-time.After(pause):
@@ -125,16 +129,16 @@ func (p *Shared) Run(ctx context.Context) {
 	}
 }
 
-// exchange sends m to the peers. It returns true if at least one peer has responded, or if there
-// are no peers.
+// exchange sends m to the peers. It returns true if at least one peer has responded. A new member
+// does not know its peers at first.
 func (p *Shared) exchange(ctx context.Context, m passwordsMessage) bool {
 	ctx, cancel := context.WithTimeout(ctx, passwordsTimeout)
 	defer cancel()
-	answers, failed := callPasswords.AskOthers(ctx, p.peers, m)
+	answers, _ := callPasswords.AskOthers(ctx, p.peers, m)
 	for _, x := range answers {
 		p.cache.Merge(x.Records)
 	}
-	return len(answers) > 0 || len(failed) == 0
+	return len(answers) > 0
 }
 
 // storeIfChanged writes the records to the file, unless the file already has the records with the

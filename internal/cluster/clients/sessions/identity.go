@@ -83,7 +83,7 @@ func (x Connection) Describe(p sqladmin.Process) api.Session {
 	s := api.Session{
 		Server: x.Server, ID: x.ID, RunsOn: x.RunsOn, Via: paxos.NodeID(x.Via), Port: x.Port, Split: x.Split, TLS: x.TLS,
 		User: p.User, Schema: p.Schema, Command: p.Command, State: p.State, Seconds: p.Seconds, Statement: rowdata.Value(p.Statement),
-		Summary: rowdata.Value(p.Summary),
+		Summary: rowdata.Value(p.Summary), Obstacle: x.Obstacle,
 	}
 	if x.User != "" && p.Command != "Connect" { // in a stored program, the process list shows the definer
 		s.User = x.User

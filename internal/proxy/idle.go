@@ -1,0 +1,101 @@
+package proxy
+
+import (
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+)
+
+// Some state is not in any response. If the client stays idle, the proxy asks the server, so that a failover finds it known:
+//
+//   - The defaults of a new or reset connection, which a pool can leave unused for hours.
+//   - Whether a failed CALL has begun or ended a transaction, because an ERR packet has no status flags.
+//   - The user variables that stored programs have assigned.
+
+const (
+	// unusedDelay is how long the proxy waits for the first statement.
+	unusedDelay = 100 * time.Millisecond
+	// idleDelay is how long it waits after any other statement.
+	idleDelay = 250 * time.Millisecond
+)
+
+// noteUnknownState is the observer that schedules the first two questions. The caller holds mu.
+func (s *session) noteUnknownState(e commandEnd) {
+	switch d := &s.dispatcher; {
+	case d.state.LacksDefaults():
+		if s.stages.idle == nil { // pings must not postpone it
+			s.askAfter(unusedDelay)
+		}
+	case e.response.Code != 0 && d.command.LeavesTransactionInDoubt():
+		s.askAfter(idleDelay)
+	}
+}
+
+// saveVariables is the stage that schedules the third question. It also asks it for a session that is never idle.
+func (d *dispatcher) saveVariables() result {
+	s, programs := d.s, d.s.port.proxy.opt.Programs
+	if !d.command.SetsVariablesIndirectly(programs) {
+		return next()
+	}
+	s.mu.Lock()
+	s.askAfter(idleDelay)
+	s.mu.Unlock()
+	if !d.command.SavesVariablesFirst(programs) {
+		return next()
+	}
+	socket.HandOff(s.socket)
+	return nextUnless(d.state.SaveVariables(d, programs))
+}
+
+// askAfter schedules askIfIdle. The caller holds mu.
+func (s *session) askAfter(delay time.Duration) {
+	switch {
+	case !s.migration.applies():
+	case s.stages.idle == nil:
+		s.stages.idle = time.AfterFunc(delay, s.askIfIdle)
+	default:
+		s.stages.idle.Reset(delay)
+	}
+}
+
+func (s *session) askIfIdle() {
+	d := &s.dispatcher
+	s.mu.Lock()
+	s.stages.idle = nil
+	if !s.migration.applies() || !d.ready() || d.waiting {
+		s.askAfter(idleDelay)
+		s.mu.Unlock()
+		return
+	}
+	d.acquire()
+	s.mu.Unlock()
+	err := s.confine(d.askForUnknownState)
+	s.mu.Lock()
+	s.stages.replay.open = s.stages.replay.open && d.state.HasLiveTransaction()
+	s.mu.Unlock()
+	d.release(err)
+}
+
+func (d *dispatcher) askForUnknownState() error {
+	switch programs := d.s.port.proxy.opt.Programs; {
+	case d.state.LacksDefaults():
+		return d.state.Track(d)
+	case d.command.LeavesTransactionInDoubt():
+		return state.UnlessRefused(d.state.Refresh(d))
+	case d.state.SavesVariablesWhenIdle(programs) && !d.postponeIfActive():
+		return d.state.SaveVariables(d, programs)
+	}
+	return nil
+}
+
+// postponeIfActive schedules another attempt if the session is only between two commands, and reports that.
+func (d *dispatcher) postponeIfActive() bool {
+	d.s.mu.Lock()
+	defer d.s.mu.Unlock()
+	active := time.Since(started)-d.sentTime < idleDelay/2
+	if active {
+		d.s.askAfter(idleDelay)
+	}
+	return active
+}

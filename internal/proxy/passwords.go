@@ -1,0 +1,97 @@
+package proxy
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/credential"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/authcache"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+)
+
+// A migration is a new login. This file makes sure that the client's node has the password; see authcache.Cache.
+
+// passwordSharing is the time that the proxy allows, after a login, for the password to reach this node's cache.
+const passwordSharing = 3 * time.Second
+
+// password returns the password with which the proxy logs in to the next server on behalf of the
+// client. The caller holds mu.
+func (m *migration) password() (string, error) {
+	h, cache := &m.s.handshake, m.s.port.proxy.opt.Passwords
+	password, ok := h.Password(cache)
+	detail := "its password is not cached; log in to the account once with TLS"
+	switch {
+	case h.Phase == protocol.PhaseOpaque:
+		detail = "the proxy cannot read its login or its commands"
+	case ok:
+		return password, nil
+	case h.Plugin() != wire.CachingSHA2:
+		detail = "its account uses neither caching_sha2_password nor mysql_native_password"
+	case cache == nil:
+		detail = "proxy.keep_passwords is false"
+	}
+	return "", &state.Obstacle{Reason: state.Authentication, Detail: detail}
+}
+
+// loginObstacle returns why a session of the read-write port could not log in to another master, or "". The caller
+// holds mu.
+func (s *session) loginObstacle() string {
+	if !s.port.rw || s.role == roleLink || s.handshake.Phase < protocol.PhaseCommand {
+		return ""
+	}
+	if _, err := s.migration.password(); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// fetchPassword asks the other members for the password of an accepted session, if this node lacks it. The caller
+// holds mu.
+func (s *session) fetchPassword() {
+	if s.handshake.Plugin() == wire.CachingSHA2 && s.loginObstacle() != "" {
+		s.port.proxy.opt.Passwords.Miss()
+	}
+}
+
+// keepUnconfirmedPassword caches the password of a refused or abandoned login, if it is valid. The server has then
+// cached it too, and does not ask the account's later logins for it.
+func (s *session) keepUnconfirmedPassword() {
+	p := s.port.proxy
+	s.mu.Lock()
+	user, password := s.handshake.Login.User, s.handshake.UnconfirmedPassword()
+	s.mu.Unlock()
+	if len(password) == 0 || len(password) > authcache.MaxPassword || p.opt.Passwords == nil {
+		return
+	}
+	for _, a := range p.accountsOf(user).accounts {
+		if slices.ContainsFunc(a.Hashes, func(hash []byte) bool { return credential.Matches(a.Plugin, string(hash), string(password)) }) {
+			p.opt.Passwords.Learn(user, password)
+		}
+	}
+}
+
+// passwordDelay returns how much of passwordSharing is left. The caller holds mu.
+func (m *migration) passwordDelay() time.Duration {
+	if m.s.port.proxy.opt.Passwords == nil {
+		return 0
+	}
+	return passwordSharing - time.Since(cmp.Or(m.s.loginState.last, m.s.accepted))
+}
+
+// awaitPassword waits until this node's cache has the session's password, or until passwordSharing has passed.
+func (m *migration) awaitPassword() {
+	s, cache := m.s, m.s.port.proxy.opt.Passwords
+	for cache != nil {
+		changed := cache.Changed()
+		s.mu.Lock()
+		_, err := m.password()
+		delay := m.passwordDelay()
+		s.mu.Unlock()
+		if err == nil || delay <= 0 || !await(changed, s.done, delay) {
+			return
+		}
+	}
+}
