@@ -2,6 +2,7 @@ package replaydiff
 
 import (
 	"cmp"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -22,14 +23,14 @@ type generator struct {
 }
 
 // features are chosen for each schedule, so that they occur often within it and cost no DDL in the others.
-type features struct{ times, variables, locks, log, view, reader, writer, procedure bool }
+type features struct{ times, variables, locks, log, view, reader, writer, procedure, cache bool }
 
 // Generate returns a schedule for sessions that log in under the given defaults.
 func Generate(random *rand.Rand, defaults Defaults) *Schedule {
 	g := &generator{Rand: random, Schedule: Schedule{defaults: defaults}}
 	g.features = features{
 		times: g.chance(35), variables: g.chance(20), locks: g.chance(12), log: g.chance(14),
-		view: g.chance(12), reader: g.chance(15), writer: g.chance(10), procedure: g.chance(12),
+		view: g.chance(12), reader: g.chance(15), writer: g.chance(10), procedure: g.chance(12), cache: g.chance(8),
 	}
 	g.divided = g.chance(25)
 	g.hot = pick(g, initialRows...)
@@ -68,6 +69,9 @@ func (g *generator) session(index int) (script []step) {
 	if g.variables {
 		plan.settings = append(plan.settings, "SET @v = 5")
 	}
+	if g.cache {
+		plan.settings = append(plan.settings, fmt.Sprintf("CALL $_remember(%d)", index))
+	}
 	implicit := g.chance(15)
 	if implicit {
 		plan.settings = append(plan.settings, "SET autocommit = 0")
@@ -79,9 +83,13 @@ func (g *generator) session(index int) (script []step) {
 			script = append(script, g.withLock(g.autocommitted())...)
 		}
 	}
+	if last := &script[len(script)-1]; last.ends && last.sql == "COMMIT" && g.chance(30) {
+		last.sql = pick(g, "COMMIT; BEGIN", "COMMIT AND CHAIN")
+	}
 	script = append(script, g.sessionState())
 	usual := pick(g, plainText, plainText, plainText, preparedAtUse, preparedAtLogin)
 	for i, s := range script {
+		plan.Batches = plan.Batches || strings.Contains(s.sql, ";")
 		script[i].session = index
 		script[i].isolation = cmp.Or(s.isolation, level)
 		switch {
@@ -118,7 +126,9 @@ func (g *generator) transaction(level string, implicit bool) (steps []step) {
 		level = g.isolation()
 		steps = append(steps, step{sql: "SET " + isolationClause(level)})
 	}
-	if !implicit {
+	if g.chance(25) {
+		steps = append(steps, step{sql: g.chainedBegin(level)})
+	} else if !implicit {
 		steps = append(steps, step{sql: pick(g, "BEGIN", "START TRANSACTION")})
 	}
 	steps = append(steps, body...)
@@ -139,6 +149,16 @@ func (g *generator) transaction(level string, implicit bool) (steps []step) {
 		steps[i].isolation = level
 	}
 	return steps
+}
+
+// chainedBegin returns a text that ends a transaction and begins the next, as writers of batches do.
+func (g *generator) chainedBegin(level string) string {
+	first := pick(g, "", "BEGIN; ", "BEGIN; DO (SELECT 1 FROM $_a LIMIT 0); ", "START TRANSACTION READ WRITE; ")
+	if g.chance(10) {
+		first = "START TRANSACTION READ ONLY; "
+	}
+	return first + pick(g, "COMMIT AND CHAIN", "ROLLBACK AND CHAIN", "COMMIT; SET "+isolationClause(level)+"; BEGIN",
+		"SET completion_type = CHAIN; COMMIT; SET completion_type = NO_CHAIN")
 }
 
 func (g *generator) writeThenRead() (steps []step) {

@@ -96,6 +96,10 @@ func (g *generator) defineTriggers() {
 			"UPDATE $_b SET v = v + 1 WHERE id = %d")
 		g.define("CREATE TRIGGER $_derive BEFORE %s ON $_a FOR EACH ROW "+body, pick(g, "INSERT", "INSERT", "UPDATE"), g.source.base+g.hot)
 	}
+	if g.cache { // the client does not know this variable
+		g.define("CREATE PROCEDURE $_remember(n INT) IF @cached IS NULL THEN SET @cached = n; END IF")
+		g.define("CREATE TRIGGER $_cache BEFORE %s ON $_a FOR EACH ROW BEGIN CALL $_remember(500); SET NEW.v = NEW.v + @cached; END", pick(g, "INSERT", "UPDATE"))
+	}
 	if g.log {
 		g.define("CREATE TABLE $_log (id INT AUTO_INCREMENT, v INT, tag INT, PRIMARY KEY (%s))%s", pick(g, "id", "id, tag"), tableOptions)
 		g.define("INSERT INTO $_log VALUES (%d, 0, 0)", 3*idRange+lastChosenID)

@@ -89,7 +89,9 @@ func (r *Result) refusals() (victims map[int]bool, refusals map[int]response) {
 		first := e == r.next(st.session) && !e.probed
 		switch {
 		case e.committedWithoutResult():
-		case first && (e.closed() || (e.rolledBack() && (p.open || p.waiting || p.deadlocked))):
+		case e.ended >= r.fault && e.lostCache():
+			refusals[e.step] = e.response
+		case first && (e.closed() || (e.rolledBack() && ((p.open && !p.empty) || p.waiting || p.deadlocked))):
 			victims[st.session] = true
 			refusals[e.step] = e.response
 		case e.ended >= r.fault && st.readsLastInsertID() && (e.lostValue() || e.rolledBack()):
@@ -136,6 +138,9 @@ func (m *imitation) executeStep(ctx context.Context, s *session, e *event) respo
 	}
 	if refused && refusal.rolledBack() {
 		before = append(before, "ROLLBACK")
+	}
+	if refused && refusal.lostCache() {
+		before = append(before, "ROLLBACK", releaseLocks)
 	}
 	if err := s.exec(ctx, before...); err != nil {
 		return failure(err)

@@ -51,6 +51,7 @@ type Result struct {
 // position is the state of a session at the fault.
 type position struct {
 	open, wrote, waiting bool
+	empty                bool // the open transaction has done nothing, so it must continue
 	// deadlocked means that the last response has rolled a transaction back. An error has no status flags, so the
 	// proxy may report that rollback again.
 	deadlocked bool
@@ -137,6 +138,11 @@ func (r response) rolledBack() bool { return r.code == codeDeadlock && !r.deadlo
 
 func (r response) lostValue() bool {
 	return r.code == codeUnknown && strings.Contains(r.message, "[lost_value]")
+}
+
+// lostCache reports whether the session has ended because the fault has preceded the saving of a trigger's variable.
+func (r response) lostCache() bool {
+	return r.code == codeShutdown && strings.Contains(r.message, "[lost_value] the statement may read @cached")
 }
 
 // committedWithoutResult reports whether the proxy knows only that the statement has committed.

@@ -111,7 +111,8 @@ func (r *Run) RunToFault(ctx context.Context, server *sql.DB) error {
 	r.fault = r.clock
 	for _, s := range r.sessions {
 		wrote := slices.ContainsFunc(s.transaction, func(e *event) bool { return r.schedule.steps[e.step].effect == write })
-		r.atFault = append(r.atFault, position{open: len(s.transaction) > 0, wrote: wrote, waiting: s.running != nil, deadlocked: s.deadlocked})
+		empty := !slices.ContainsFunc(s.transaction, func(e *event) bool { return !r.schedule.steps[e.step].leavesEmpty() })
+		r.atFault = append(r.atFault, position{open: len(s.transaction) > 0, wrote: wrote, empty: empty, waiting: s.running != nil, deadlocked: s.deadlocked})
 	}
 	return nil
 }

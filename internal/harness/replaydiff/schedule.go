@@ -27,6 +27,7 @@ type Client struct {
 	Node      int  // 0 is the master before the fault, and 1 and 2 are the other nodes
 	Split     bool // the session uses the splitting port
 	FoundRows bool // the session sets CLIENT_FOUND_ROWS
+	Batches   bool // the session sets CLIENT_MULTI_STATEMENTS
 }
 
 type sessionPlan struct {
@@ -74,6 +75,9 @@ type step struct {
 	upsert      bool // the insert ID can be that of an existing row
 	consecutive int  // the number of IDs that a client derives from the insert ID
 }
+
+// leavesEmpty reports whether a transaction has still done nothing after the step.
+func (s step) leavesEmpty() bool { return s.effect == control && !strings.Contains(s.sql, "SAVEPOINT") }
 
 func (s step) readsLastInsertID() bool { return strings.Contains(s.sql, "LAST_INSERT_ID()") }
 

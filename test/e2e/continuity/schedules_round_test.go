@@ -151,7 +151,7 @@ func (r *round) connect(c replaydiff.Client, schema string) (*sql.DB, error) {
 	if c.Split {
 		addr = r.nodes[c.Node].Split
 	}
-	return r.Open(addr, schema, func(cfg *mysql.Config) { cfg.ClientFoundRows = c.FoundRows })
+	return r.Open(addr, schema, func(cfg *mysql.Config) { cfg.ClientFoundRows, cfg.MultiStatements = c.FoundRows, c.Batches })
 }
 
 func (o *oracle) setDefaults(ctx context.Context, d replaydiff.Defaults, servers map[*drill.Node]*sql.DB) {

@@ -82,7 +82,7 @@ func startReference(t *testing.T) *replaydiff.Reference {
 	stock := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}, Args: args})
 	stock.DB.SetMaxIdleConns(2 * workers)
 	return &replaydiff.Reference{Server: stock.DB, Connect: func(c replaydiff.Client, schema string) (*sql.DB, error) {
-		return sql.Open("mysql", fmt.Sprintf("root@unix(%s)/%s?clientFoundRows=%t", stock.Socket, schema, c.FoundRows))
+		return sql.Open("mysql", fmt.Sprintf("root@unix(%s)/%s?clientFoundRows=%t&multiStatements=%t", stock.Socket, schema, c.FoundRows, c.Batches))
 	}}
 }
 
