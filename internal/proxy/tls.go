@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
@@ -49,7 +50,7 @@ func (in *inbound) startTLS(early []byte) ([]byte, error) {
 	sec, forwarded := s.port.proxy.opt.TLS, s.forwarded()
 	below := newTLSTransport(s.socket, early)
 	c := tls.Server(below, sec.Config(forwarded))
-	if err := c.Handshake(); err != nil {
+	if err := below.handshake(c); err != nil {
 		return nil, fmt.Errorf("%w: %w", errClientTLS, err)
 	}
 	cert, err := sec.Client(c.ConnectionState(), forwarded)
@@ -94,7 +95,7 @@ func (in *inbound) startTLS(early []byte) ([]byte, error) {
 func tlsToServer(c net.Conn, conf *tls.Config) (tlsConn, error) {
 	below := newTLSTransport(c, nil)
 	up := tls.Client(below, conf)
-	if err := up.Handshake(); err != nil {
+	if err := below.handshake(up); err != nil {
 		return tlsConn{}, fmt.Errorf("%w: %w", errServerTLS, err)
 	}
 	return tlsConn{up, below}, nil
@@ -185,13 +186,49 @@ type tlsTransport struct {
 	raw      syscall.RawConn // nil if the connection is not a socket
 	fd       uintptr
 	blocking bool
+	// computing is set while a handshake holds one of the handshakeTurns.
+	computing bool
 }
 
 func newTLSTransport(c net.Conn, early []byte) *tlsTransport {
 	return &tlsTransport{readAhead: readAhead{c, early}, raw: socket.Raw(c), blocking: true}
 }
 
+// handshakeTurns limits the number of handshakes that compute at the same time, so that one processor remains
+// for established sessions. Go looks for network events only when a processor has nothing else to run, or
+// after 10 ms. A handshake has no turn while it waits for its peer.
+var handshakeTurns = make(chan struct{}, max(1, proc.CPUs()-1))
+
+// handshake runs the handshake of c, which uses this transport.
+func (b *tlsTransport) handshake(c *tls.Conn) error {
+	b.beginTurn()
+	defer b.endTurn()
+	return c.Handshake()
+}
+
+func (b *tlsTransport) beginTurn() {
+	handshakeTurns <- struct{}{}
+	b.computing = true
+}
+
+func (b *tlsTransport) endTurn() {
+	b.computing = false
+	<-handshakeTurns
+}
+
+func (b *tlsTransport) Write(p []byte) (int, error) {
+	if b.computing {
+		b.endTurn()
+		defer b.beginTurn()
+	}
+	return b.readAhead.Write(p)
+}
+
 func (b *tlsTransport) Read(p []byte) (int, error) {
+	if b.computing {
+		b.endTurn()
+		defer b.beginTurn()
+	}
 	if b.blocking || len(b.early) > 0 {
 		return b.readAhead.Read(p)
 	}

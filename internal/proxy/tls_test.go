@@ -10,6 +10,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"math/big"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -254,5 +255,47 @@ func TestTLSConnectionCloseIsDetectedRightAfterLastResponse(t *testing.T) {
 	src := newConnReader(tlsConn{client, below})
 	if b, err := src.next(); err != nil || string(b) != string(answer) || !src.ended() {
 		t.Errorf("got %q, %v, the end: %v", b, err, src.ended())
+	}
+}
+
+// A handshake computes only in its turn. Peers that neither send nor receive occupy no turn.
+func TestHandshakesTakeTurnsOnlyToCompute(t *testing.T) {
+	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	serving := ports.Config(true).Clone()
+	serving.VerifyConnection = func(tls.ConnectionState) error {
+		if len(handshakeTurns) == 0 {
+			t.Error("a handshake computes without a turn")
+		}
+		return nil
+	}
+	calling, err := ports.ToMember(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	begin := func(side func(net.Conn, *tls.Config) *tls.Conn, cfg *tls.Config) (peer net.Conn, done chan error) {
+		own, peer := net.Pipe()
+		t.Cleanup(func() { _ = peer.Close() })
+		_ = peer.SetDeadline(time.Now().Add(time.Minute))
+		below, done := newTLSTransport(own, nil), make(chan error, 1)
+		go func() { done <- below.handshake(side(below, cfg)) }()
+		return peer, done
+	}
+	for range cap(handshakeTurns) {
+		silent, _ := begin(tls.Server, serving)
+		write(t, silent, []byte{22})
+		deaf, _ := begin(tls.Client, calling)
+		if _, err := deaf.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	peer, done := begin(tls.Server, serving)
+	if err := tls.Client(peer, calling).Handshake(); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-done; err != nil {
+		t.Fatal(err)
 	}
 }
