@@ -32,6 +32,9 @@ const (
 	// master's pool may be filling up too, and the master's next list may have more pages. The
 	// extra load is cheap, because pages that are already cached are not read again.
 	fillingPercent = 1
+	// stalePercent is the share of the buffer pool that may be new before its pages are listed again. Any
+	// load brings in a few pages, and a new list costs time on all members.
+	stalePercent = 1
 )
 
 // Pool is the local server's buffer pool; see sqladmin.BufferPool.
@@ -64,7 +67,7 @@ type Warmer struct {
 
 	latest   sqladmin.PageSet // the pages listed by the last save; nil before the first save
 	turnover uint64           // Pool.PagesLoaded at the last save; it changes whenever a page enters the pool
-	settled  bool             // no page entered the pool between the last two saves
+	settled  bool             // at most stalePercent of the pool was loaded between the last two saves
 	loaded   string           // version of the master's snapshot that was loaded last
 	filling  bool             // the last refresh made the local pool grow
 }
@@ -112,6 +115,11 @@ func (w *Warmer) save(ctx context.Context) error {
 	if err != nil || (w.settled && turnover == w.turnover) {
 		return err
 	}
+	size, err := w.o.Pool.Size(ctx)
+	similar := turnover >= w.turnover && 100*(turnover-w.turnover) <= stalePercent*size
+	if err != nil || (w.settled && similar) {
+		return err
+	}
 	pages, err := w.o.Pool.Save(ctx)
 	if err != nil {
 		return err
@@ -126,7 +134,7 @@ func (w *Warmer) save(ctx context.Context) error {
 			return err
 		}
 		w.saved.Store(s)
-		w.settled = turnover == w.turnover
+		w.settled = similar
 	}
 	w.latest, w.turnover = pages, turnover
 	return nil

@@ -129,6 +129,19 @@ func TestFollowersLoadMasterPagesAndPauseAfterSlowLoad(t *testing.T) {
 	})
 }
 
+func TestPagesAreListedAgainOnceEnoughAreNew(t *testing.T) {
+	pool := &fakePool{size: 1000}
+	master := warmer(pool, nil)
+	for i, want := range []int{1, 2, 2, 2, 3, 4, 4} {
+		for range 4 {
+			pool.set(sqladmin.PageSet{"shop/orders": {1}})
+		}
+		if err := master.refresh(t.Context()); err != nil || pool.saves != want {
+			t.Fatalf("refresh %d: %d lists, want %d: %v", i, pool.saves, want, err)
+		}
+	}
+}
+
 func TestWarmupDoesNotPauseWhileBufferPoolFills(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		source := &fakePool{}

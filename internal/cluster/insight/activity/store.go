@@ -118,7 +118,8 @@ func writeFiles(dir string, files map[string][]byte) (failure error) {
 		return err
 	}
 	var b bytes.Buffer
-	z, temporary := gzip.NewWriter(&b), filepath.Join(dir, "next.tmp")
+	z, _ := gzip.NewWriterLevel(&b, gzip.BestSpeed) // the level is valid
+	temporary := filepath.Join(dir, "next.tmp")
 	for name, content := range files {
 		b.Reset()
 		z.Reset(&b)
