@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/clients/accountadmin"
 	"github.com/phxsql/phxsql/internal/cluster/clients/claims"
 	"github.com/phxsql/phxsql/internal/cluster/clients/clientlog"
+	"github.com/phxsql/phxsql/internal/cluster/clients/dictionary"
 	"github.com/phxsql/phxsql/internal/cluster/clients/readforward"
 	"github.com/phxsql/phxsql/internal/cluster/clients/rules"
 	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
@@ -127,6 +128,7 @@ type Agent struct {
 	frontend   frontend
 	clientLogs *clientlog.Logs
 	proxy      *proxy.Proxy
+	dictionary *dictionary.Reader
 	programs   *programs.Catalog
 	sessions   *sessions.Clients
 	readers    *binlogReaders

@@ -291,7 +291,8 @@ func (a *Agent) buildProxy() (*gates, error) {
 		return a.staleness.Staleness()
 	}
 	po.PublishGTIDsEagerly = a.db.Batches.Ledger().AddWaiter
-	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.db.Tables, a.db.AwaitExecuted)
+	a.dictionary = newDictionary(a)
+	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.traitsAt)
 	a.programs = newPrograms(a)
 	po.Programs = a.programs
 	a.claims.Index = newChangeIndex(a)

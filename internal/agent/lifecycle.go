@@ -142,8 +142,6 @@ func (a *Agent) start() {
 			logRotator{a.db, int64(a.cfg.Engine.MaxLogSize)}.Run,
 		)
 		t.start(
-			a.programs.Run,
-			a.claims.Run,
 			a.staleness.Run,
 			func(ctx context.Context) { a.sessions.SkipHeldIDs(ctx, a.isFollower) },
 			a.refuseOversizedTransactions,
@@ -165,6 +163,7 @@ func (a *Agent) start() {
 	// Start serving clients, and then the admin API. The client ports stay open until Agent.close
 	// stops the proxy.
 	a.admin = a.newAdminServer()
+	t.start(a.programs.Run, a.claims.Run)
 	t.start(a.frontend.passwords.Run, a.clientLogs.Run, a.readers.ensureFilesKnown, a.readers.kept.Run)
 	for _, port := range a.clientPorts() {
 		t.startCritical(func(context.Context) error { return port.serve(port.listener) })

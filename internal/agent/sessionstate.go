@@ -2,47 +2,55 @@ package agent
 
 import (
 	"context"
-	"errors"
+	"fmt"
 
+	"github.com/phxsql/phxsql/internal/cluster/clients/dictionary"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
-	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/proxy/changes"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-var errNoServer = errors.New("a witness has no server")
+// newDictionary returns the proxy's source of definitions.
+func newDictionary(a *Agent) *dictionary.Reader {
+	var local *mysqld.Server
+	if !a.witness() {
+		local = a.db.Server
+	}
+	return dictionary.New(a.peers, a.journal.Journal, local)
+}
 
 // newPrograms returns the proxy's catalog of stored programs.
 func newPrograms(a *Agent) *programs.Catalog {
-	c := programs.New(programs.Source{
-		Load: func(ctx context.Context) ([]sqladmin.Program, error) {
-			if err := a.db.AwaitExecuted(ctx, a.journal.Executed().String()); err != nil {
-				return nil, err
-			}
-			return a.db.Sessions.Programs(ctx)
-		},
-		CatchUp: func(ctx context.Context) error {
-			if a.witness() {
-				return errNoServer
-			}
-			return a.awaitAcknowledged(ctx)
-		},
-	})
+	c := programs.New(programs.Source{Load: a.dictionary.Programs, CatchUp: a.awaitAcknowledged})
 	a.journal.Statements.Subscribe(c)
 	return c
 }
 
 // newChangeIndex returns the proxy's index of changed tables.
 func newChangeIndex(a *Agent) *changes.Index {
-	index := changes.New(func(ctx context.Context) (map[string][]string, error) {
-		if err := a.db.AwaitExecuted(ctx, a.journal.Executed().String()); err != nil {
-			return nil, err
-		}
-		return a.db.Tables.Cascades(ctx) // whether the master logs them can differ from this server's setting
-	})
+	index := changes.New(a.dictionary.Cascades)
 	a.journal.OnTransaction(index.Record)
 	return index
+}
+
+// traitsAt implements outcome.Tables.
+func (a *Agent) traitsAt(ctx context.Context, name table.Name, position uint64) (diagnostics.Traits, error) {
+	traits, err := a.dictionary.Traits(ctx, name)
+	if err != nil {
+		return traits, err
+	}
+	if err := a.awaitAcknowledged(ctx); err != nil { // the server may have been ahead of this node's journal
+		return traits, err
+	}
+	names := []statement.Name{statement.NameOf(name.Schema), statement.NameOf(name.Name)}
+	if !traits.Exists || a.claims.RedefinedAfter(names, position) {
+		return traits, fmt.Errorf("describe %v: its definition may have changed", name)
+	}
+	return traits, nil
 }
 
 // awaitAcknowledged waits until the journal has all transactions that were acknowledged before the call.

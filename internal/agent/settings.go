@@ -112,7 +112,7 @@ func (a *Agent) setGlobals(ctx context.Context, c proxy.GlobalChange) *wire.Erro
 // mayUseSpare reports whether a user can log in after the connection limit has been reached. It
 // implements proxy.Options.MayUseSpare.
 func (a *Agent) mayUseSpare(ctx context.Context, user string) bool {
-	is, err := a.db.Accounts.IsConnectionAdmin(ctx, user)
+	is, err := a.dictionary.IsConnectionAdmin(ctx, user)
 	if err != nil {
 		a.log.Debug("cannot determine whether an account has CONNECTION_ADMIN", telemetry.KeyError, err)
 	}

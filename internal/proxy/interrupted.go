@@ -18,8 +18,8 @@ type Outcomes interface {
 	Chosen() uint64
 	// Find returns what a command has committed. The outcome is final only when the master that
 	// received the command is no longer the master, so Find first waits until that master's epoch
-	// has ended.
-	Find(ctx context.Context, l outcome.Lost) (outcome.Done, error)
+	// has ended. The statement can be nil if l.After is beyond that epoch.
+	Find(ctx context.Context, l outcome.Lost, s *outcome.Statement) (outcome.Done, error)
 }
 
 // interruption is a command whose response was lost. The dispatcher still holds the command.
@@ -49,19 +49,14 @@ func (m *migration) resolve() error {
 	}
 	ctx, cancel := s.context(m.lookupTime())
 	defer cancel()
-	i.lost.Rows = c.Analysis.Has(statement.Insert, statement.Update)
-	done, err := s.port.proxy.opt.Outcomes.Find(ctx, i.lost)
+	described := d.describeInterrupted()
+	done, err := s.port.proxy.opt.Outcomes.Find(ctx, i.lost, described)
 	if err != nil {
 		return &state.Obstacle{Reason: state.UnknownOutcome, Detail: err.Error()}
 	}
-	completion, _ := d.state.Variable("completion_type")
-	verdict, result := outcome.Decide(outcome.Statement{
-		Text: c.Text, Mode: c.Mode, Schema: c.Schema, Analysis: c.Analysis, InTransaction: d.state.InTransaction(),
-		FoundRows: s.handshake.Caps&wire.CapFoundRows != 0, Chains: completion != "NO_CHAIN",
-	}, done)
-	switch verdict {
-	case outcome.Rebuilt:
-		c.Committed(result.AffectedRows, true)
+	switch verdict, result := outcome.Decide(described, done); verdict {
+	case outcome.Rebuilt, outcome.Succeeded:
+		c.Committed(result.AffectedRows, verdict == outcome.Rebuilt)
 		result.Status = d.state.Status()
 		return d.respond(wire.AppendPacket(nil, i.seq, result.Append(nil)))
 	case outcome.Executed:
@@ -77,6 +72,16 @@ func (m *migration) resolve() error {
 		return &state.Obstacle{Reason: state.Transaction, Detail: "an XA statement is not repeated"}
 	}
 	return nil
+}
+
+func (d *dispatcher) describeInterrupted() *outcome.Statement {
+	c := &d.command
+	completion, _ := d.state.Variable("completion_type")
+	return &outcome.Statement{
+		Text: c.Executed(), Parameters: c.Parameters(), Mode: c.Mode, Schema: c.Schema,
+		Analysis: c.Analysis, InTransaction: d.state.InTransaction(),
+		FoundRows: d.s.handshake.Caps&wire.CapFoundRows != 0, Chains: completion != "NO_CHAIN",
+	}
 }
 
 // retry dispatches the interrupted command again on the new server. The client gets an error

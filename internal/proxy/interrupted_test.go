@@ -31,7 +31,7 @@ type fakeOutcomes struct {
 
 func (b *fakeOutcomes) Chosen() uint64 { return b.chosen.Add(1) }
 
-func (b *fakeOutcomes) Find(ctx context.Context, l outcome.Lost) (outcome.Done, error) {
+func (b *fakeOutcomes) Find(ctx context.Context, l outcome.Lost, _ *outcome.Statement) (outcome.Done, error) {
 	b.asked.Store(&l)
 	if b.undecided.Load() {
 		<-ctx.Done()

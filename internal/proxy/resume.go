@@ -68,7 +68,7 @@ func (m *migration) checkEpoch(w resolvedRoute) {
 	}
 	ctx, cancel := s.context(epochTimeout)
 	defer cancel()
-	if _, err := s.port.proxy.opt.Outcomes.Find(ctx, outcome.Lost{Epoch: epoch, After: math.MaxUint64}); err == nil {
+	if _, err := s.port.proxy.opt.Outcomes.Find(ctx, outcome.Lost{Epoch: epoch, After: math.MaxUint64}, nil); err == nil {
 		s.mu.Lock()
 		m.closedByServer = false
 		s.mu.Unlock()

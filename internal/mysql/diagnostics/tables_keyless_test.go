@@ -2,7 +2,7 @@ package diagnostics
 
 import (
 	"database/sql"
-	"errors"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -27,8 +27,8 @@ func TestKeylessTablesAreFoundWithoutOpeningThem(t *testing.T) {
 	} {
 		statements = append(statements, "CREATE TABLE "+name+definition, "INSERT INTO "+name+" VALUES (1), (2), (3), (4)", "ANALYZE TABLE "+name)
 	}
-	statements = append(statements, "CREATE DATABASE e", "CREATE TABLE e.tree (a INT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a))",
-		"CREATE TABLE tree (a INT AUTO_INCREMENT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a))")
+	statements = append(statements, "CREATE DATABASE e", "CREATE TABLE e.tree (a INT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a) ON DELETE CASCADE)",
+		"CREATE TABLE tree (a INT AUTO_INCREMENT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a) ON UPDATE SET NULL)")
 	statements = append(statements, "CREATE TABLE small (a INT)", "LOCK TABLES nullable WRITE, partitioned WRITE")
 	if err := table.Exec(t.Context(), client, statements...); err != nil {
 		t.Fatal(err)
@@ -41,10 +41,11 @@ func TestKeylessTablesAreFoundWithoutOpeningThem(t *testing.T) {
 	if got, err := tables.Keyless(t.Context(), 3); err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
-	if _, err := tables.AutoIncrementColumn(t.Context(), "e", "tree"); !errors.Is(err, ErrCascades) {
-		t.Errorf("self-referencing foreign key: %v", err)
+	if got, err := tables.Traits(t.Context(), table.Name{Schema: "e", Name: "tree"}); err != nil || !got.SelfCascades {
+		t.Errorf("self-referencing foreign key: %+v, %v", got, err)
 	}
-	if column, err := tables.AutoIncrementColumn(t.Context(), "d-é", "tree"); err != nil || column != "a" {
-		t.Errorf("foreign key to a table of the same name in another schema: %q, %v", column, err)
+	traits := Traits{Exists: true, AutoIncrement: "a", Keys: []map[string]string{{"a": "int"}}, Cascades: true}
+	if got, err := tables.Traits(t.Context(), table.Name{Schema: "d-é", Name: "tree"}); err != nil || !reflect.DeepEqual(got, traits) {
+		t.Errorf("foreign key to a table of the same name in another schema: %+v, %v", got, err)
 	}
 }

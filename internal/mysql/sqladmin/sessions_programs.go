@@ -11,9 +11,9 @@ import (
 
 // Program is a stored routine, a trigger or a view.
 type Program struct {
-	Schema     string
-	Definition string // a CREATE statement
-	SQLMode    string
+	Schema     string `json:"schema"`
+	Definition string `json:"definition"` // a CREATE statement
+	SQLMode    string `json:"sql_mode"`
 
 	kind, name string
 }

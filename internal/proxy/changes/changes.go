@@ -126,7 +126,7 @@ func (x *Index) changedSince(names []statement.Name, after uint64) bool {
 	return false
 }
 
-// Run keeps the foreign keys current until the context ends. They are needed when the local server may be down.
+// Run keeps the foreign keys current until the context ends. They are needed when no server may be available.
 func (x *Index) Run(ctx context.Context) {
 	for {
 		select {
@@ -135,7 +135,7 @@ func (x *Index) Run(ctx context.Context) {
 			return
 		}
 		began := time.Now()
-		if x.listParents(ctx) != nil { // the server is presumably not running
+		if x.listParents(ctx) != nil { // no server is available
 			x.redefined.Send()
 		}
 		select {

@@ -81,13 +81,16 @@ func TestStatementAffectsOnlyItsObjects(t *testing.T) {
 			if x.Redefined(names, before) != want.redefined || x.Unchanged(names, 1) == want.redefined || x.LoginsChanged(before, 2) != want.logins {
 				t.Errorf("%s: redefined %v, logins %v", text, x.Redefined(names, before), x.LoginsChanged(before, 2))
 			}
-			if x.LoginsChanged(before, 1) || x.Redefined(names, x.Generation()) {
+			if got := x.RedefinedAfter(names, 1); got != want.redefined {
+				t.Errorf("%s: redefined after the previous position: %v", text, got)
+			}
+			if x.LoginsChanged(before, 1) || x.RedefinedAfter(names, 2) || x.Redefined(names, x.Generation()) {
 				t.Errorf("%s counts outside its position", text)
 			}
 			for range maxDefinitions {
 				x.Record(3, logged("TRUNCATE other"), true)
 			}
-			if !x.Redefined(names, before) || !x.LoginsChanged(before, 2) {
+			if !x.Redefined(names, before) || !x.RedefinedAfter(names, 1) || !x.LoginsChanged(before, 2) {
 				t.Errorf("%s is forgotten", text)
 			}
 		})

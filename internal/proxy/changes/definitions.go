@@ -68,9 +68,20 @@ func (x *Index) Redefined(names []statement.Name, generation uint64) bool {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return x.anySince(generation, func(d *definition) bool {
-		return d.unknown || slices.ContainsFunc(d.names, func(n statement.Name) bool { return slices.Contains(names, n) })
-	})
+	return x.anySince(generation, func(d *definition) bool { return d.affects(names) })
+}
+
+// RedefinedAfter is like Redefined, for the statements after a log position.
+func (x *Index) RedefinedAfter(names []statement.Name, position uint64) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	oldest := x.Generation() - min(x.Generation(), maxDefinitions)
+	return x.definitions[oldest%maxDefinitions].position > position ||
+		x.anySince(oldest, func(d *definition) bool { return d.position > position && d.affects(names) })
+}
+
+func (d *definition) affects(names []statement.Name) bool {
+	return d.unknown || slices.ContainsFunc(d.names, func(n statement.Name) bool { return slices.Contains(names, n) })
 }
 
 // LoginsChanged reports whether a statement after the given generation, and at or before a log position, may have

@@ -22,8 +22,8 @@ func TestCommitsAreFilteredByConnectionAndLogPosition(t *testing.T) {
 	for after, want := range map[uint64]string{4: "[1 3 4]", 5: "[3 4]", 8: "[4]", 9: "[]"} {
 		own, err := committedBy(Lost{After: after, Connection: 7}, log)
 		got := []int64{}
-		for _, g := range own {
-			got = append(got, g.GNO)
+		for _, c := range own {
+			got = append(got, c.GTID.GNO)
 		}
 		if fmt.Sprint(got) != want || err != nil {
 			t.Errorf("after instance %d: %v, %v, want %s", after, got, err, want)
@@ -49,28 +49,6 @@ func TestAutoIncrementValueIsReadFromRow(t *testing.T) {
 	for _, column := range []string{"a", "gone"} {
 		if n, err := generated(row, column); err == nil {
 			t.Errorf("column %s: %d", column, n)
-		}
-	}
-}
-
-func TestAutoIncrementValueIdentifiesRowOnlyIfColumnIsWholePrimaryKey(t *testing.T) {
-	row := func(id string, key ...string) rowevent.Change {
-		return rowevent.Change{Key: key, Before: rowevent.Row{{Column: "Id", Text: id}}}
-	}
-	for _, c := range []struct {
-		change rowevent.Change
-		column string
-		want   bool
-	}{
-		{row("5", "Id"), "id", true},
-		{row("5"), "id", false}, // an AUTO_INCREMENT column must be indexed, but need not be unique
-		{row("5", "Id", "part"), "id", false},
-		{row("5", "uuid"), "id", false},
-		{row("5", "Id"), "", false},
-		{row("9007199254740992", "Id"), "id", false}, // as a floating-point number, 9007199254740993 would compare equal
-	} {
-		if got := identifiesRow(c.change, c.column); got != c.want {
-			t.Errorf("%+v, column %q: %v", c.change, c.column, got)
 		}
 	}
 }

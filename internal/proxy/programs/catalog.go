@@ -2,14 +2,15 @@
 // change or read session state. After a server crash, the proxy uses this catalog to decide whether
 // a session may have state that the session's own statements do not reveal.
 //
-// The catalog loads the definitions from the local server. It also reads statements such as CREATE
-// PROCEDURE from the replicated log, where they appear before the local server applies them. The
+// The catalog loads the definitions from a server. It also reads statements such as CREATE
+// PROCEDURE from the replicated log, where they appear before that server applies them. The
 // catalog remembers how a dropped program changed session state, because a session may have run it
 // before it was dropped.
 package programs
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -25,8 +26,8 @@ import (
 
 // Source connects a Catalog to the node.
 type Source struct {
-	// Load returns the stored programs of the local server, after that server has executed all
-	// statements that were passed to Catalog.Observe.
+	// Load returns the stored programs of a server, after that server has executed all
+	// statements that were passed to Catalog.Observe. It returns errors.ErrUnsupported if waiting for a server is futile.
 	Load func(context.Context) ([]sqladmin.Program, error)
 	// CatchUp returns when all statements that were committed before the call have been passed to
 	// Catalog.Observe.
@@ -49,6 +50,8 @@ type Catalog struct {
 	evicted   retirement // the combined entries that were removed from retired; it applies to every name
 	gaps      int        // number of times that statements may have been missed; see Invalidate
 	complete  bool       // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
+	// unavailable is set if the catalog is incomplete, and a load has since returned errors.ErrUnsupported.
+	unavailable bool
 }
 
 // retirement records the effects that a stored program had before it was dropped or redefined. The
@@ -86,6 +89,9 @@ func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.unavailable { // the statement may drop a program that the catalog will never see
+		c.evicted = retirement{lastingEffects, time.Now()}
+	}
 	if len(c.observed) >= maxObserved {
 		c.gaps = c.gaps + 1
 		c.complete = false
@@ -116,7 +122,7 @@ func (c *Catalog) Run(ctx context.Context) {
 			return
 		}
 		began, pause := time.Now(), minPause
-		if err := c.load(ctx, began); err != nil { // the server is presumably not running, so schedule another load
+		if err := c.load(ctx, began); err != nil { // no server is available, so schedule another load
 			c.reload.Send()
 		} else {
 			pause = min(max(pause, pauseFactor*time.Since(began)), maxPause)
@@ -130,6 +136,11 @@ func (c *Catalog) load(ctx context.Context, began time.Time) error {
 	observed, gaps := len(c.observed), c.gaps
 	c.mu.Unlock()
 	stored, err := c.source.Load(ctx)
+	if errors.Is(err, errors.ErrUnsupported) {
+		c.mu.Lock()
+		c.unavailable = !c.complete
+		c.mu.Unlock()
+	}
 	if err != nil {
 		return err
 	}
@@ -154,6 +165,7 @@ func (c *Catalog) load(ctx context.Context, began time.Time) error {
 	c.observed = slices.Clone(c.observed[observed:])
 	c.effects = nil
 	c.complete = gaps == c.gaps
+	c.unavailable = false
 	for name, schemas := range before {
 		for schema, effects := range schemas {
 			if o, gone := (object{schema, name}), effects&lastingEffects&^c.current()[name][schema]; gone != 0 {
@@ -225,9 +237,18 @@ func (c *Catalog) EffectsSince(ctx context.Context, used *statement.NameSet, sin
 		if effects, complete := c.KnownEffectsSince(used, since); complete {
 			return effects, nil
 		}
+		if c.isUnavailable() {
+			return 0, errors.New("load stored programs: the master's release does not provide them")
+		}
 		_ = retry.Sleep(ctx, minPause) // ignore the error, because the loop checks the context
 	}
 	return 0, fmt.Errorf("load stored programs: %w", ctx.Err())
+}
+
+func (c *Catalog) isUnavailable() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.unavailable
 }
 
 // KnownEffectsSince returns the effects that a session may have had through stored programs since

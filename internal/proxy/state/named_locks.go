@@ -194,8 +194,8 @@ func (c *Command) lockName(call *statement.LockCall, in *settings) lockName {
 	return lockName{expression: expression.String(), charset: in.connection}
 }
 
-// parameters returns the parameters of a COM_STMT_EXECUTE, or nil if they are not known.
-func (c *Command) parameters() []wire.Parameter {
+// Parameters returns the parameters of a COM_STMT_EXECUTE, or nil if they are not known.
+func (c *Command) Parameters() []wire.Parameter {
 	p := c.prepared
 	if c.Code() != wire.ComStmtExecute || p == nil || p.parameters == 0 || p.longData != nil || p.overflow {
 		return nil
@@ -211,7 +211,7 @@ func (c *Command) textParameters() (texts []string) {
 		varString   = 0xfd
 		fixedString = 0xfe
 	)
-	for _, x := range c.parameters() {
+	for _, x := range c.Parameters() {
 		if x.Null || (x.Type != varchar && x.Type != varString && x.Type != fixedString) {
 			break
 		}

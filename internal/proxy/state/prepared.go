@@ -24,7 +24,7 @@ type prepared struct {
 	analysis *statement.Analysis
 	notices  []string // the warnings about rewrites, which each execution repeats
 	// likelyText is the probable text of a statement whose exact text is unknown. It is used only
-	// to match the operator's statement rules (see package limit). It is not reliable enough to
+	// to match the operator's statement rules (see package limit), and to recognize DDL that the log confirms. It is not reliable enough to
 	// prepare the statement again after a migration.
 	likelyText string
 	// show holds the first words of a SHOW statement whose text was not recorded.

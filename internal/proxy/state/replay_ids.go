@@ -1,8 +1,6 @@
 package state
 
 import (
-	"slices"
-
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -19,7 +17,7 @@ func (c *Command) planInsert(p *plannedStep, tokens sqltext.Tokens, indirect sta
 		return
 	}
 	plain := statement.WithoutConflictHandling(tokens)
-	insert := statement.ParsePlainInsert(withNulls(plain, c.parameters()))
+	insert := statement.ParsePlainInsert(statement.WithParameterTypes(plain, c.Parameters()))
 	insertedAll := insert != nil && (len(plain) == len(tokens) || (p.affected > 0 && p.affected == uint64(insert.Rows()) && !p.duplicates))
 	if !insertedAll && statement.IsUpsert(tokens) { // a newer row can conflict in another unique key
 		p.access.NeedGaps = append(p.access.NeedGaps, p.access.Names...)
@@ -30,21 +28,6 @@ func (c *Command) planInsert(p *plannedStep, tokens sqltext.Tokens, indirect sta
 	if insertedAll && !takesID && (len(plain) == len(tokens) || p.insertID != 0) {
 		p.insert = insert
 	}
-}
-
-// withNulls returns the tokens of a statement with NULL in place of the parameters that have that value.
-func withNulls(tokens sqltext.Tokens, parameters []wire.Parameter) sqltext.Tokens {
-	tokens = slices.Clone(tokens)
-	for i, t := range tokens {
-		if !t.Is("?") || len(parameters) == 0 {
-			continue
-		}
-		if parameters[0].Null {
-			tokens[i] = sqltext.Token{Kind: sqltext.Word, Text: "NULL"}
-		}
-		parameters = parameters[1:]
-	}
-	return tokens
 }
 
 // examineTargets reads the definitions of the targets, and decides which steps get their IDs.
