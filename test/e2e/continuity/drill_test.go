@@ -72,6 +72,13 @@ func startRun(t *testing.T, opt drill.Options) *run {
 	return &run{Cluster: c, t: t, seed: seed, random: rand.New(rand.NewPCG(seed, 0)), logRead: map[*drill.Node]int64{}}
 }
 
+func (r *run) addWitness() *drill.Node {
+	n := fixture.JoinNode(r.t, r.Cluster, 4, "1 voter, 2 voter, 3 voter, 4 witness", "--role", "witness")
+	n.Witness = true
+	fixture.AwaitServing(r.t, r.Cluster)
+	return n
+}
+
 func (r *run) violate(format string, args ...any) { r.violations.add(fmt.Sprintf(format, args...)) }
 
 func (r *run) require(violations []string) {

@@ -57,6 +57,9 @@ func (o *oracle) playRound(index int) []replaydiff.Verdict {
 	master := fixture.Master(o.t, o.Cluster, ctx)
 	for i := range o.Nodes {
 		n := o.Nodes[(master.ID-1+i)%len(o.Nodes)]
+		if n.Witness {
+			continue
+		}
 		r.nodes = append(r.nodes, n)
 		r.servers[n] = fixture.OpenSocket(o.t, n)
 		r.servers[n].SetMaxOpenConns(workers + 1)
@@ -147,9 +150,13 @@ func (r *round) drop() {
 }
 
 func (r *round) connect(c replaydiff.Client, schema string) (*sql.DB, error) {
-	addr := r.nodes[c.Node].RW
+	n := r.nodes[c.Node]
+	if r.witness != nil && c.Node != 0 {
+		n = r.witness
+	}
+	addr := n.RW
 	if c.Split {
-		addr = r.nodes[c.Node].Split
+		addr = n.Split
 	}
 	return r.Open(addr, schema, func(cfg *mysql.Config) { cfg.ClientFoundRows, cfg.MultiStatements = c.FoundRows, c.Batches })
 }
@@ -175,8 +182,10 @@ func (r *round) execute() {
 		r.setDefaults(r.ctx, r.atFault, r.servers)
 	})
 	before := map[*drill.Node]replaydiff.Counts{}
-	for n, server := range r.servers {
+	for _, n := range r.Nodes {
 		before[n] = r.rollbackReasons(n)
+	}
+	for _, server := range r.servers {
 		resume, err := replaydiff.SuspendPurge(r.ctx, server)
 		fixture.NoError(r.t, err)
 		defer resume()
@@ -186,8 +195,8 @@ func (r *round) execute() {
 	})
 	r.timed("fault", r.changeMaster)
 	r.timed("after", r.finish)
-	for i, n := range r.nodes {
-		if i == 0 && r.nodeLost {
+	for _, n := range r.Nodes {
+		if n == r.nodes[0] && r.nodeLost {
 			continue
 		}
 		for reason, count := range r.rollbackReasons(n) {
@@ -252,6 +261,9 @@ func (r *round) verdicts() (list []replaydiff.Verdict) {
 		flags := fmt.Sprintf("-schedules-kinds %s -schedules-only %d", r.fault.name, c.number)
 		if !*setGlobals {
 			flags += " -schedules-globals=false"
+		}
+		if *viaWitness {
+			flags += " -schedules-witness"
 		}
 		if !*replayOn {
 			flags += " -schedules-replay=false"

@@ -24,6 +24,7 @@ var (
 	onlySchedule = flag.Int("schedules-only", -1, "run only the schedule with this number in each round")
 	replayOn     = flag.Bool("schedules-replay", true, "the value of proxy.replay_transactions")
 	setGlobals   = flag.Bool("schedules-globals", true, "change global defaults after the logins of every fourth round")
+	viaWitness   = flag.Bool("schedules-witness", false, "add a witness, which gets the clients of both followers")
 	clockError   = flag.Duration("schedules-clock-error", 0, "how far a stored time may lie outside the execution of its statement")
 	reportLimit  = flag.Int("schedules-reports", 5, "number of schedules that are printed in full for each kind of difference")
 )
@@ -51,6 +52,7 @@ func TestSchedulesDrill(t *testing.T) {
 type oracle struct {
 	*run
 	kinds     []string
+	witness   *drill.Node // nil without -schedules-witness
 	reference *replaydiff.Reference
 	defaults  replaydiff.Defaults // the cluster's current ones
 
@@ -63,6 +65,9 @@ func startOracle(t *testing.T, opt drill.Options, kinds string) *oracle {
 	opt.MaxConnections = 100 + 8**roundSize
 	o := &oracle{run: startRun(t, opt), kinds: strings.Split(kinds, ","), tally: replaydiff.NewTally(), reasons: replaydiff.Counts{}}
 	o.reference = startReference(t)
+	if *viaWitness {
+		o.witness = o.addWitness()
+	}
 	if !*replayOn {
 		fixture.MustRun(t, t.Context(), o.Cluster, "config", "set", "proxy.replay_transactions", "false")
 	}

@@ -1,0 +1,44 @@
+package continuity
+
+// committedCase is a statement whose response a failover loses. In its texts, # stands for the name of a new table
+// with the definition committedTable.
+type committedCase struct {
+	before string // statements of the same session
+	text   string
+	args   []any
+}
+
+const (
+	committedTable = "CREATE TABLE # (id BIGINT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(9) UNIQUE, v INT); " +
+		"INSERT # VALUES (1, 'a', 0), (2, 'b', 0), (3, 'c', 0)"
+	// withTriggers makes each write to the table change another, and set LAST_INSERT_ID() in both ways.
+	withTriggers = "CREATE TABLE #_log (id INT AUTO_INCREMENT PRIMARY KEY, v INT) AUTO_INCREMENT = 50; " +
+		"CREATE TRIGGER #_i AFTER INSERT ON # FOR EACH ROW INSERT #_log (v) VALUES (LAST_INSERT_ID(70)); " +
+		"CREATE TRIGGER #_u AFTER UPDATE ON # FOR EACH ROW INSERT #_log (v) VALUES (LAST_INSERT_ID(70))"
+	withoutIDs = "ALTER TABLE # MODIFY id BIGINT"
+)
+
+var committedCases = []committedCase{
+	{text: "UPDATE # SET v = 1 WHERE id = 1"},
+	{text: "UPDATE # SET v = ? WHERE (name = ? AND v < 5)", args: []any{1, "A"}},
+	{text: "UPDATE # SET v = 1 WHERE id IN (1, 2)", before: withoutIDs},
+	{text: "UPDATE # SET v = 1 ORDER BY id LIMIT 2", before: withTriggers},
+	{text: "DELETE FROM # WHERE id > 1"},
+	{text: "INSERT # (id) VALUES (8)", before: withTriggers},
+	{text: "INSERT # (id, v) VALUES (?, 1), (DEFAULT, 2)", args: []any{nil}},
+	{text: "INSERT # (v) SELECT 1 UNION SELECT 2"},
+	{text: "INSERT IGNORE # (name) VALUES ('a'), ('x'), ('b')"},
+	{text: "INSERT # (name) VALUES ('b') ON DUPLICATE KEY UPDATE v = 1"},
+	{text: "INSERT # (id) VALUES (1), (7) ON DUPLICATE KEY UPDATE v = 1", before: withoutIDs},
+	{text: "REPLACE # VALUES (1, 'b', 5)"},
+	{text: "REPLACE # (name) VALUES ('b')"},
+	{text: "ALTER TABLE # ADD due DATE"},
+	{text: "CREATE INDEX by_v ON # (v)", before: "SET autocommit = 0; SELECT * FROM #"},
+	{text: "EXECUTE step", before: "PREPARE step FROM 'ALTER TABLE # DROP v'"},
+	{text: "DROP TABLE IF EXISTS #, #_missing"},
+	{text: "CREATE TABLE #_copy (PRIMARY KEY (id)) SELECT * FROM #"},
+	{text: "CREATE TRIGGER #_d BEFORE DELETE ON # FOR EACH ROW BEGIN DO 1; DO 2; END"},
+	{text: "CREATE DATABASE IF NOT EXISTS #"},
+	{text: "ANALYZE TABLE #"},
+	{text: "SET PASSWORD FOR # = 'secret'", before: "CREATE USER #; BEGIN"}, // the last, because it blocks privilege checks
+}
