@@ -3,6 +3,7 @@ package failover
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"strconv"
 	"strings"
 	"testing"
@@ -29,7 +30,8 @@ func writersGoBeforeReaders(t *testing.T, c *drill.Cluster) {
 		"INSERT INTO p.t VALUES (1, 0)"))
 	fixture.RequireConverged(t, c)
 	old := fixture.Master(t, c, ctx)
-	m := fixture.OtherNode(c, old)
+	relayed, m := relayedReader(t, ctx, c, old)
+	fixture.NoError(t, table.Exec(ctx, relayed, "LOCK TABLES p.t READ"))
 	p := precedence{t, ctx, c, m.RO, old.RW}
 	const (
 		update = "UPDATE p.t SET v = v + 1"
@@ -50,6 +52,7 @@ func writersGoBeforeReaders(t *testing.T, c *drill.Cluster) {
 	fixture.MustRun(t, ctx, c, "switchover", "--to", strconv.Itoa(m.ID))
 	p.write(update)
 	p.requireEnded(table.Exec(ctx, dump, "DO 1"))
+	p.requireEnded(table.Exec(ctx, relayed, "DO 1"))
 
 	for _, x := range []struct{ lock, write string }{
 		{"FLUSH TABLES WITH READ LOCK", update},
@@ -83,6 +86,24 @@ func writersGoBeforeReaders(t *testing.T, c *drill.Cluster) {
 	fixture.NoError(t, <-queued)
 	fixture.NoError(t, table.Exec(ctx, bystander, "COMMIT"))
 	p.displaceWithinAccount()
+}
+
+// relayedReader returns a session that the master's read-only port has forwarded, and the follower that serves it.
+func relayedReader(t *testing.T, ctx context.Context, c *drill.Cluster, master *drill.Node) (conn *sql.Conn, follower *drill.Node) {
+	fixture.MustRun(t, ctx, c, "config", "set", "read_port.forward", "master")
+	defer fixture.MustRun(t, ctx, c, "config", "unset", "read_port.forward")
+	fixture.NoError(t, drill.Eventually(ctx, func() error {
+		conn = holdSession(t, ctx, c, master.RO)
+		var dir string
+		fixture.NoError(t, conn.QueryRowContext(ctx, "SELECT @@datadir").Scan(&dir))
+		for _, follower = range c.Nodes {
+			if follower != master && strings.HasPrefix(dir, follower.DataDir) {
+				return nil
+			}
+		}
+		return errors.Join(errors.New("the session is not forwarded"), conn.Close())
+	}))
+	return conn, follower
 }
 
 // displaceWithinAccount uses up an account's connections. The idle reader must yield, although it is the newer one.
