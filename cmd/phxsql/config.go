@@ -115,7 +115,7 @@ func checkBinding(ctx context.Context, c config.Config) config.Faults {
 	binding, _ := membership.ReadBinding(c.Node.DataDir)
 	at, err := c.Advertised()
 	machine, _ := os.Hostname()
-	isUnchanged := binding.Peer == at.Peer && !binding.IsOtherMachine(machine)
+	isUnchanged := binding.Peer == at.Peer && binding.CheckOwnership(ctx, machine) == nil
 	if err != nil || binding.Peer == "" || isUnchanged { // return early in the usual case, to avoid scanning the log
 		return nil //nolint:nilerr // another check reports the error
 	}
@@ -127,7 +127,7 @@ func checkBinding(ctx context.Context, c config.Config) config.Faults {
 		return config.Faults{{Key: "node.data_dir", Reason: "the address or the machine has changed, and the membership cannot be read: " + err.Error()}}
 	}
 	if binding.Peer == at.Peer {
-		if err := binding.CheckMachine(ctx, st.Members.Cluster, machine); err != nil {
+		if err := binding.CheckMachine(ctx, st.Members, machine); err != nil {
 			return config.Faults{{Key: "node.data_dir", Reason: err.Error(), Hint: hint.Of(err)}}
 		}
 	}

@@ -206,8 +206,12 @@ func (a *Agent) buildPeers(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the machine's name: %w", err)
 	}
-	if err := binding.BindMachine(ctx, a.cfg.Node.DataDir, a.group.Leader().Members.Cluster, machine); err != nil {
+	members := a.group.Leader().Members
+	if err := binding.BindMachine(ctx, a.cfg.Node.DataDir, members, machine); err != nil {
 		return err
+	}
+	if membership.NeedsConfirmation(members, a.listeners.peer.Addr()) {
+		a.transport.RequireConfirmation()
 	}
 	a.roster = membership.NewRoster(membership.RosterOptions{
 		Self: a.cfg.Node.ID, Binding: binding, Log: a.wal.Identity(), Group: a.group,

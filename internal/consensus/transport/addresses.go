@@ -44,8 +44,8 @@ func (p *peer) connectAny() (time.Duration, error) {
 // candidates returns the addresses to try for a peer that has a host name. The resolver's come
 // first. After a machine has moved, DNS caches keep its old address for a while, so they are
 // followed by the address from which the peer has connected to this node, and by the one from
-// Options.Locate. Any address is safe to try, because TLS verifies the node's identity. The error
-// tells why the resolver has no address.
+// Options.Locate. Any address is safe to try, because TLS verifies the node's identity, and a
+// clone's address never becomes known; see checkConfirmed. The error tells why the resolver has no address.
 func (p *peer) candidates(host string) ([]netip.Addr, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, p.t.opt.DialTimeout)
 	defer cancel()

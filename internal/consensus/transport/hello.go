@@ -31,6 +31,9 @@ type Hello struct {
 	// Boot is a random ID generated when the transport is created, which distinguishes two
 	// processes with the same node ID. The transport fills it in.
 	Boot string `json:"boot"`
+	// Unconfirmed is set until another node has connected to the sender; see Transport.RequireConfirmation. The
+	// transport fills it in. Releases before 1.3 omit and ignore it.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// TLS is the state of the connection on which the sender authenticated, or nil without TLS. The
 	// transport fills it in.
 	TLS *tls.ConnectionState `json:"-"`

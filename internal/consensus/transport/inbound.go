@@ -89,7 +89,7 @@ func (t *Transport) receive(raw net.Conn, g *pendingConn) {
 		err = fmt.Errorf("accept: %d handshakes are in progress: %w", maxPending, ErrBusy)
 	}
 	if err != nil {
-		if t.ctx.Err() == nil {
+		if t.ctx.Err() == nil && !errors.Is(err, errUnconfirmed) { // that is usual after a start
 			t.refuse(raw.RemoteAddr(), node, err)
 		}
 		return
@@ -122,6 +122,7 @@ func (t *Transport) acceptHandshake(raw net.Conn) (*inbound, paxos.NodeID, error
 	}
 	var in *inbound
 	if err == nil {
+		t.unconfirmed.Store(false)
 		in, err = t.admit(c, h)
 	}
 	if err != nil {
@@ -141,17 +142,22 @@ func (t *Transport) admit(c *conn, h Hello) (*inbound, error) {
 		out: newOutbox(responseLimit, c.encrypted()), done: make(chan struct{}), slots: make(chan struct{}, maxHandled),
 	}
 	in.ctx, in.cancel = context.WithCancelCause(t.ctx)
+	unconfirmed := t.checkConfirmed(h)
 	for {
 		t.mu.Lock()
 		old := t.inbound[h.Node]
-		if old == nil {
+		if old == nil && unconfirmed == nil {
 			in.stats = t.statsOf(h.Node)
 			t.inbound[h.Node] = in
 			t.mu.Unlock()
 			return in, nil
 		}
 		t.mu.Unlock()
-		if err := t.displace(old, h); err != nil {
+		err := unconfirmed
+		if old != nil { // first, so that a clone beside its original is reported as a duplicate
+			err = t.displace(old, h)
+		}
+		if err != nil {
 			in.cancel(err)
 			return nil, err
 		}

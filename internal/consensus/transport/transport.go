@@ -134,6 +134,8 @@ type Transport struct {
 	peers    atomic.Pointer[map[paxos.NodeID]*peer]
 	handlers sync.Map // method -> CallHandler
 
+	unconfirmed atomic.Bool // see Hello.Unconfirmed
+
 	mu      sync.Mutex
 	started bool
 	closed  bool
@@ -342,6 +344,7 @@ func (t *Transport) self() Hello {
 	h.Version = Version
 	h.Node = t.opt.Node
 	h.Boot = t.boot
+	h.Unconfirmed = t.unconfirmed.Load()
 	return h
 }
 

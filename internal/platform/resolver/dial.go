@@ -2,6 +2,7 @@ package resolver
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -76,6 +77,9 @@ func (r *Resolver) Local(ctx context.Context, addr string) string {
 	return addr
 }
 
+// ErrNotLocal means that all addresses of a host belong to other machines.
+var ErrNotLocal = errors.New("not an address of this machine")
+
 // CheckLocal fails unless a current address of the host belongs to this machine.
 func CheckLocal(ctx context.Context, host string) error {
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
@@ -83,7 +87,7 @@ func CheckLocal(ctx context.Context, host string) error {
 		return lookupError(host, err)
 	}
 	if !slices.ContainsFunc(normalize(ips), isLocal) {
-		return fmt.Errorf("%s is not an address of this machine", host)
+		return fmt.Errorf("%s is %w", host, ErrNotLocal)
 	}
 	return nil
 }
