@@ -296,6 +296,30 @@ tests:
             exp_annotations:
               summary: The certificate for clients of db1 expires within 20 days
               description: Replace the file that 'phxsql status' names.
+  # Sessions pile up on db1. One session waits on db2 while others commit, and the only writer waits on db3.
+  - interval: 1m
+    input_series:
+      - {series: 'phxsql_lock_blockers{job="phxsql",instance="db1"}', values: 1x10}
+      - {series: 'phxsql_lock_blockers{job="phxsql",instance="db2"}', values: 1x10}
+      - {series: 'phxsql_lock_blockers{job="phxsql",instance="db3"}', values: 1x10}
+      - {series: 'phxsql_mysql_lock_waiting_sessions{job="phxsql",instance="db1"}', values: 3x10}
+      - {series: 'phxsql_mysql_lock_waiting_sessions{job="phxsql",instance="db2"}', values: 1x10}
+      - {series: 'phxsql_mysql_lock_waiting_sessions{job="phxsql",instance="db3"}', values: 1x10}
+      - {series: 'phxsql_log_chosen_instance{job="phxsql",instance="db1"}', values: 0+9x10}
+      - {series: 'phxsql_log_chosen_instance{job="phxsql",instance="db2"}', values: 0+9x10}
+      - {series: 'phxsql_log_chosen_instance{job="phxsql",instance="db3"}', values: 9x10}
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: PhxSQLWritesBlocked
+        exp_alerts:
+          - exp_labels: {severity: critical, job: phxsql, instance: db1}
+            exp_annotations:
+              summary: Sessions on db1 wait behind a lock
+              description: "'phxsql status' names the blocker and the command that ends it."
+          - exp_labels: {severity: critical, job: phxsql, instance: db3}
+            exp_annotations:
+              summary: Sessions on db3 wait behind a lock
+              description: "'phxsql status' names the blocker and the command that ends it."
   # Statements do not finish on db1, while db2 has an ordinary workload.
   - interval: 1m
     input_series:

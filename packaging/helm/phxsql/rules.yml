@@ -156,7 +156,11 @@ groups:
           summary: The certificate for {{ $labels.use }} of {{ $labels.instance }} expires within 20 days
           description: Replace the file that 'phxsql status' names.
       - alert: PhxSQLWritesBlocked
-        expr: phxsql_lock_blockers{job="phxsql"} > 0
+        expr: >-
+          phxsql_lock_blockers{job="phxsql"} > 0 unless (
+          phxsql_mysql_lock_waiting_sessions{job="phxsql"} < 3
+          unless changes(phxsql_log_chosen_instance{job="phxsql"}[2m]) == 0
+          )
         for: 30s
         labels: {severity: critical}
         annotations:
