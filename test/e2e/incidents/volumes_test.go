@@ -44,13 +44,21 @@ func TestSeparateVolumesAreGuarded(t *testing.T) {
 func TestCommitsThatCannotFitAreRefused(t *testing.T) {
 	testenv.OnlyLong(t)
 	l := newLab(t, false)
-	t.Run("only the master has room", func(t *testing.T) {
+	t.Run("only the cache has room", func(t *testing.T) {
 		f := newFault(0, kindsNamed("transaction"))
 		f.retries = false
-		f.room, f.cache = 400<<20, 140<<20
+		f.room, f.cache = 260<<20, 140<<20
 		l.run(t, f)
 	})
 	t.Run("the room is lost while the session is idle", l.checkIdleTransactionEnds)
+	t.Run("twice the cache is enough", func(t *testing.T) {
+		f := newFault(1, kindsNamed("transaction"))
+		f.room, f.cache = 400<<20, 140<<20
+		defer l.release(t)
+		l.restrict(t, f)
+		must(t, f.submit(t.Context(), fixture.OpenAs(t, l.cluster.ports[0], offender, password)))
+		fixture.AwaitServing(t, l.Cluster)
+	})
 }
 
 func (l *lab) checkIdleTransactionEnds(t *testing.T) {

@@ -1,14 +1,8 @@
 package runaway
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
-	"encoding/binary"
-	"fmt"
-	"maps"
-	"os"
-	"strings"
 	"sync/atomic"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -24,6 +18,16 @@ type disk struct {
 	layout          atomic.Pointer[layout]
 }
 
+// diskUsage is the part of a session that only a disk has. Its amounts are in bytes.
+type diskUsage struct {
+	written     int64 // since the previous sample; an upper bound for a new statement
+	tablespaces int64 // the session temporary tablespaces, which shrink only when the connection ends
+	binlog      int64 // the size of the transaction in the binary log
+	cache       int64 // the file of the binary log cache, if it is on this volume
+	copied      int64 // what the running commit has written
+	commit      int64 // what the commit still needs at its peak
+}
+
 func (d *disk) free(ctx context.Context, pid int) (free, level int64, known bool) {
 	if !d.locate(ctx, pid) {
 		return 0, 0, false
@@ -36,15 +40,22 @@ func (d *disk) free(ctx context.Context, pid int) (free, level int64, known bool
 
 func (d *disk) measure(ctx context.Context, before, now *sample) error {
 	l := d.layout.Load()
-	if err := d.measureCaches(ctx, l, now); err != nil || len(now.sessions) == 0 {
+	caches, files := unnamedFiles(now.pid, device(l.dirs[d.content]))
+	now.files = files
+	countWrites(before, now) // at once, so that the writes match the sizes
+	if err := d.measureCaches(ctx, l, caches, now); err != nil {
 		return err
 	}
-	if l.has[dataFiles] || l.has[tempFiles] {
-		estimateFiles(before, now)
+	if l.has[dataFiles] {
+		if err := d.measureTablespaces(ctx, now); err != nil {
+			return err
+		}
 	}
-	if !l.has[dataFiles] {
-		return nil
-	}
+	now.attributeDisk(before, l)
+	return nil
+}
+
+func (d *disk) measureTablespaces(ctx context.Context, now *sample) error {
 	now.tablespaces = map[uint32]int64{}
 	const query = "SELECT id, size FROM information_schema.innodb_session_temp_tablespaces WHERE state = 'ACTIVE'"
 	return d.server.QueryRows(ctx, "list temporary tablespaces", query, nil, func(row *sql.Rows) error {
@@ -59,116 +70,69 @@ func (d *disk) measure(ctx context.Context, before, now *sample) error {
 	})
 }
 
-// estimateFiles attributes the loss of free space to the statements whose threads have written meanwhile.
-// MySQL does not tell who owns the files of sorts, joins and DDL. InnoDB builds indexes in threads of its own, so
-// the server's remaining writes are attributed to the statements that do that.
-func estimateFiles(before, now *sample) {
+// countWrites sets session.written. InnoDB builds indexes in threads of its own, so the server's remaining writes
+// are attributed to the statements that do that.
+func countWrites(before, now *sample) {
 	_, written := proc.IO(now.pid) // without what mysqld sends to sockets
 	now.counter = int64(written)
-	lost := max(0, before.free-now.free)
-	remaining := min(lost, now.counter-before.counter)
+	remaining := now.counter - before.counter
 	var builders []*session
 	for id, s := range now.sessions {
-		if s.running {
-			_, written = proc.ThreadIO(now.pid, s.thread)
-			s.counter = int64(written)
+		if !s.running {
+			continue
 		}
-		if old := before.sessions[id]; s.continues(old) {
-			taken := max(0, min(lost, s.counter-old.counter))
-			s.estimate = old.estimate + taken
-			remaining -= taken
-			if s.state == "altering table" {
-				builders = append(builders, s)
-			}
+		_, written = proc.ThreadIO(now.pid, s.thread)
+		s.counter = int64(written)
+		s.written = s.counter
+		if old := before.sessions[id]; old != nil && old.running {
+			s.written = max(0, s.counter-old.counter)
+			remaining -= s.written
+		}
+		if s.state == stateAltering {
+			builders = append(builders, s)
 		}
 	}
 	for _, s := range builders {
-		s.estimate += max(0, remaining) / int64(len(builders))
+		s.written += max(0, remaining) / int64(len(builders))
 	}
 }
 
-// measureCaches accounts for all binary log caches. It adds their idle owners to the sample, because those can
-// commit at any time.
-func (d *disk) measureCaches(ctx context.Context, l *layout, now *sample) error {
-	for _, c := range openCaches(now.pid) {
-		local := c.server == l.serverID // a replicated transaction has the connection ID of its origin
-		if local && now.sessions[c.connection] == nil {
-			idle, err := listSessions(ctx, d.server, fmt.Sprint("id = ", c.connection))
-			if err != nil {
-				return err
-			}
-			maps.Copy(now.sessions, idle)
-		}
-		s := now.sessions[c.connection]
-		if !local || s == nil {
-			if l.has[dataFiles] {
-				now.applying += c.size
-			}
-			continue
-		}
-		if l.has[tempFiles] {
-			s.cache = c.size
-		}
-		s.commit = l.copies() * c.size
-		if s.committing() { // the free space already reflects a part of the copies
-			s.commit = min(s.commit, c.size)
-		}
+// attributeDisk derives the usage of the sessions from the measurements.
+func (now *sample) attributeDisk(before *sample, l *layout) {
+	now.matchFiles(before)
+	now.chargeFiles(before)
+	lasting := max(0, before.free+before.temporary()-now.free-now.temporary())
+	lasting = now.chargeCommits(before, l, lasting)
+	if l.has[dataFiles] {
+		now.chargeTables(before, lasting)
 	}
-	return nil
 }
 
-// cache is the file of a binary log cache.
-type cache struct {
-	server, connection uint32
-	size               int64
+// temporary returns the size of all temporary files, binary log caches and temporary tablespaces.
+func (now *sample) temporary() (size int64) {
+	for _, f := range now.files {
+		size += f.size
+	}
+	for _, s := range now.sessions {
+		size += s.cache
+	}
+	for _, tablespace := range now.tablespaces {
+		size += tablespace
+	}
+	return size
 }
 
-// openCaches finds the large binary log caches among the server's open files without a name. Files
-// that are closed meanwhile are skipped.
-func openCaches(pid int) (caches []cache) {
-	dir := fmt.Sprintf("/proc/%d/fd/", pid)
-	entries, _ := os.ReadDir(dir)
-	head := make([]byte, 2048)
-	for _, e := range entries {
-		path := dir + e.Name()
-		if target, _ := os.Readlink(path); !strings.HasSuffix(target, " (deleted)") {
+// chargeTables attributes the growth of tables and logs to the statements that have written meanwhile. Only DDL
+// gives that space back when it is ended.
+func (now *sample) chargeTables(before *sample, growth int64) {
+	for id, s := range now.sessions {
+		old := before.sessions[id]
+		if !s.continues(old) {
 			continue
 		}
-		info, err := os.Stat(path)
-		if err != nil || !info.Mode().IsRegular() || info.Size() < 1<<20 {
-			continue
-		}
-		f, err := os.Open(path)
-		if err != nil {
-			continue
-		}
-		n, _ := f.Read(head)
-		f.Close()
-		if c, ok := parseCache(head[:n]); ok {
-			c.size = info.Size()
-			caches = append(caches, c)
+		s.stored = old.stored + min(growth, s.written)
+		if s.state == stateAltering || s.state == stateCopying {
+			s.estimate += s.stored
 		}
 	}
-	return caches
-}
-
-// parseCache reads the Query event that begins a binary log cache. It returns false for another file.
-//
-//	| time: 4 | type: 1 | server: 4 | length: 4 | position: 4 | flags: 2 | connection: 4 | ... | 0 | statement |
-func parseCache(head []byte) (cache, bool) {
-	const (
-		queryEvent   = 2
-		typeAt       = 4
-		serverAt     = 5
-		lengthAt     = 9
-		connectionAt = 19
-	)
-	if len(head) < connectionAt+4 || head[typeAt] != queryEvent {
-		return cache{}, false
-	}
-	length := binary.LittleEndian.Uint32(head[lengthAt:])
-	if length > uint32(len(head)) || (!bytes.HasSuffix(head[:length], []byte("\x00BEGIN")) && !bytes.Contains(head[:length], []byte("\x00XA START "))) {
-		return cache{}, false
-	}
-	return cache{server: binary.LittleEndian.Uint32(head[serverAt:]), connection: binary.LittleEndian.Uint32(head[connectionAt:])}, true
 }

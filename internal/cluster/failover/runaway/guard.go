@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -31,6 +32,8 @@ const (
 	reliefTime = 5 * time.Second
 	// releaseTimeout is how long a session has to leave its connection before that is killed.
 	releaseTimeout = 500 * time.Millisecond
+	// settleTime is how long mysqld has to free what an ended statement held.
+	settleTime = time.Second
 	// repeatAfter is the least time between two events about the same statement and user, so that a client that
 	// retries does not displace the cluster's history.
 	repeatAfter = 5 * time.Minute
@@ -74,6 +77,7 @@ type Guard struct {
 	reported   map[string]time.Time // by user and statement
 	grownAt    time.Time            // when a session with considerable usage last grew
 	sufficedAt time.Time            // when the reserve was last free
+	endedAt    time.Time            // when a statement was last ended
 	culprit    uint32               // see sample.culprit; as of grownAt
 }
 
@@ -122,7 +126,7 @@ func (g *Guard) Run(ctx context.Context) {
 		}
 		peak = max(peak, level)
 		margin := g.limits.margin(free, &last)
-		if peak-level >= max(margin/4, 1<<20) || (last.growing(g.limits) && time.Since(last.at) >= maxPause) {
+		if peak-level >= max(margin/g.limits.samples, 1<<20) || (last.growing(g.limits) && time.Since(last.at) >= maxPause) {
 			if err := g.examine(ctx, pid, &last); err != nil {
 				g.o.Logger.Debug("usage of sessions not measured", telemetry.KeyError, err)
 				pause = maxPause / 10
@@ -141,6 +145,7 @@ func (g *Guard) examine(ctx context.Context, pid int, last *sample) error {
 	if last.pid != pid {
 		*last = sample{}
 	}
+	pending := g.pendingRelief() // first, because the sample may miss a release that completes meanwhile
 	now, err := g.sample(ctx, pid, last)
 	if err != nil {
 		return err
@@ -149,19 +154,39 @@ func (g *Guard) examine(ctx context.Context, pid int, last *sample) error {
 	defer g.mu.Unlock()
 	g.noteGrowth(last, now)
 	*last = *now
-	for _, s := range g.limits.victims(now, g.ending) {
+	for s := g.limits.victim(now, pending); s != nil; s = g.limits.victim(now, pending) {
+		pending.ending[s.id] = true
 		g.ending[s.id] = true
 		g.report(s, now.free)
 		go func() {
-			if err := g.end(ctx, pid, s); err != nil && ctx.Err() == nil {
+			if err := g.end(ctx, pid, s, g.cause(s, now)); err != nil && ctx.Err() == nil {
 				g.o.Logger.Warn("statement not ended", telemetry.KeyConn, s.id, telemetry.KeyError, err)
 			}
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			delete(g.ending, s.id)
+			g.endedAt = time.Now()
 		}()
 	}
 	return nil
+}
+
+func (g *Guard) pendingRelief() relief {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return relief{ending: maps.Clone(g.ending), settling: g.sufficedAt.Before(g.endedAt) && time.Since(g.endedAt) < settleTime}
+}
+
+// cause returns the part of a client's error that explains why its statement is ended.
+func (g *Guard) cause(s *session, now *sample) string {
+	needs := "it uses about " + display.Size(s.taken())
+	advice := "see 'phxsql why'"
+	if s.binlog > 0 {
+		needs = fmt.Sprintf("it has %s of binary log events so far, and its commit needs %s more", display.Size(s.binlog), display.Size(s.commit))
+		advice = "change the rows in smaller batches, or add space; " + advice
+	}
+	return fmt.Sprintf("because the server is running out of %s: %s; %s are free, and %s are reserved (hint: %s)",
+		g.name, needs, display.Size(max(now.free, 0)), display.Size(g.limits.reserve+now.promised()-s.commit), advice)
 }
 
 // noteGrowth updates the culprit. A connection's later statements do not inherit the blame. The caller holds mu.
@@ -194,8 +219,7 @@ func (g *Guard) sample(ctx context.Context, pid int, before *sample) (*sample, e
 // end interrupts a session's statement, and waits until it has ended. If the connection then still holds
 // much of the resource, end closes it. A large transaction cannot commit from the start, because an interruption
 // can fall between two of its statements.
-func (g *Guard) end(ctx context.Context, pid int, victim *session) error {
-	cause := "because the server is running out of " + g.name + " (hint: see 'phxsql why')"
+func (g *Guard) end(ctx context.Context, pid int, victim *session, cause string) error {
 	if victim.cache+victim.commit > 0 && !g.o.Clients.RefuseCommit(victim.id, g.code, "the transaction is refused, "+cause) {
 		return g.o.Server.End(ctx, uint64(victim.id))
 	}
@@ -245,7 +269,7 @@ func (g *Guard) report(s *session, free int64) {
 		return nil
 	})
 	reason := fmt.Sprintf("connection %d of user %q needed about %s of %s, and %s were left: %s",
-		s.id, s.user, display.Size(s.usage()), g.name, display.Size(max(free, 0)), statement)
+		s.id, s.user, display.Size(s.taken()), g.name, display.Size(max(free, 0)), statement)
 	g.o.Logger.Warn("runaway statement ended", telemetry.KeyConn, s.id, telemetry.KeyUser, s.user, telemetry.KeyReason, reason)
 	for key, at := range g.reported {
 		if time.Since(at) > repeatAfter {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/logtext"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -12,6 +13,12 @@ import (
 
 // maxReported is the length in bytes at which a reported statement is truncated.
 const maxReported = 700
+
+// The states of an ALTER TABLE with the algorithms INPLACE and COPY.
+const (
+	stateAltering = "altering table"
+	stateCopying  = "copy to tmp table"
+)
 
 // session is a client's connection to mysqld. Its amounts are in bytes.
 type session struct {
@@ -22,20 +29,26 @@ type session struct {
 	// zero without the Performance Schema.
 	thread int
 	event  uint64
+	step   uint64 // like event, for the innermost statement of a stored program
 
-	counter     int64 // the kernel's counter for the thread, from which estimate is derived
-	estimate    int64 // what the running statement has taken since it was first seen
-	tablespaces int64 // the session temporary tablespaces, which shrink only when the connection ends
-	cache       int64 // the file of the binary log cache, if it is on this volume
-	commit      int64 // what the commit of that cache will add
-	growth      int64 // since the previous sample
-	ahead       int64 // the expected growth within reactionTime
+	counter  int64 // the thread's bytes written or page faults, from which estimate is derived
+	estimate int64 // the memory or the temporary files that the running statement holds
+	stored   int64 // what the running statement has added to tables and logs, or to the buffer pool
+	diskUsage
+	memoryUsage
+
+	growth  int64     // since the previous sample
+	ahead   int64     // the expected growth within reactionTime
+	grownAt time.Time // when the statement or its transaction last grew
 }
 
-// held returns what the session occupies now.
-func (s *session) held() int64 { return max(s.estimate, s.tablespaces+s.cache) }
+// held returns what the end of the session would release.
+func (s *session) held() int64 { return s.estimate + s.tablespaces + s.cache }
 
 func (s *session) usage() int64 { return s.held() + s.commit }
+
+// taken is like usage, but considers what the end of the session would not release.
+func (s *session) taken() int64 { return max(s.usage(), s.stored) }
 
 // continues reports whether the session still runs the statement that it ran in an earlier sample.
 func (s *session) continues(old *session) bool {
@@ -64,13 +77,19 @@ func listSessions(ctx context.Context, server *sqladmin.Sessions, condition stri
 	if err != nil || len(sessions) == 0 {
 		return sessions, err
 	}
-	err = server.QueryRows(ctx, "list threads", `SELECT t.processlist_id, COALESCE(t.thread_os_id, 0), e.event_id, COALESCE(e.sql_text, '')
+	err = server.QueryRows(ctx, "list threads", `SELECT t.processlist_id, COALESCE(t.thread_os_id, 0), e.event_id, COALESCE(e.sql_text, ''),
+		e.nesting_event_level > 0
 		FROM performance_schema.threads t STRAIGHT_JOIN performance_schema.events_statements_current e ON e.thread_id = t.thread_id
-		WHERE t.processlist_id IS NOT NULL AND (t.processlist_command <> 'Sleep' OR t.processlist_time <= 2) AND e.nesting_event_level = 0`,
+		WHERE t.processlist_id IS NOT NULL AND (t.processlist_command <> 'Sleep' OR t.processlist_time <= 2)`,
 		nil, func(row *sql.Rows) error {
 			var t session
-			err := row.Scan(&t.id, &t.thread, &t.event, &t.text)
-			if s := sessions[t.id]; s != nil {
+			var nested bool
+			err := row.Scan(&t.id, &t.thread, &t.event, &t.text, &nested)
+			switch s := sessions[t.id]; {
+			case s == nil:
+			case nested:
+				s.step = max(s.step, t.event)
+			default:
 				s.thread, s.event = t.thread, t.event
 				s.text = cmp.Or(s.text, t.text)
 			}

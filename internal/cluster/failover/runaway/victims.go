@@ -10,6 +10,8 @@ import (
 const (
 	// reactionTime is how long a statement may keep growing until it has been found and interrupted.
 	reactionTime = 150 * time.Millisecond
+	// growthMemory is how long a statement counts as growing. Files grow in steps, and statements pause.
+	growthMemory = 30 * time.Second
 	// maxFloor bounds limits.floor.
 	maxFloor = 32 << 20
 )
@@ -18,6 +20,9 @@ const (
 type limits struct {
 	reserve int64 // statements must leave this much free
 	least   int64 // a session that uses less is never ended
+	// lastResort replaces the reserve for a statement whose end would stop its growth, but release little.
+	lastResort int64
+	samples    int64 // the sessions are examined whenever the margin has fallen by one part in this many
 }
 
 // floor replaces the reserve if something other than statements has already used a part of that.
@@ -34,14 +39,16 @@ func (l limits) margin(free int64, last *sample) int64 {
 
 // sample is the usage of a resource at one time.
 type sample struct {
-	at       time.Time
-	pid      int
-	free     int64
-	level    int64 // see resource.free
-	applying int64 // like session.commit, for replication and the other sessions that are never ended
-	counter  int64 // like session.counter, for the whole process
-	resident int64
-	sessions map[uint32]*session
+	at         time.Time
+	pid        int
+	free       int64
+	level      int64 // see resource.free
+	applying   int64 // like session.commit, for replication and the other sessions that are never ended
+	counter    int64 // like session.counter, for the whole process
+	resident   int64
+	bufferPool int64                // the most that has been in use
+	files      map[uint64]*tempFile // by inode
+	sessions   map[uint32]*session
 	// tablespaces has session.tablespaces for all connections, including the idle ones that sessions omits.
 	tablespaces map[uint32]int64
 }
@@ -58,13 +65,20 @@ func (now *sample) promised() int64 {
 // compare derives each session's growth from the previous sample.
 func (now *sample) compare(before *sample) {
 	for id, s := range now.sessions {
-		s.growth = s.usage()
+		s.growth = s.taken()
 		if old := before.sessions[id]; old != nil {
-			s.growth -= old.usage()
+			s.growth -= old.taken()
 			s.text = cmp.Or(s.text, old.text)
-			s.ahead = min(s.usage(), int64(float64(s.growth)*reactionTime.Seconds()/max(now.at.Sub(before.at), minPause).Seconds()))
+			recent := min(s.growth, before.level-now.level) // an estimate can catch up with earlier growth
+			s.ahead = min(s.taken(), int64(float64(recent)*reactionTime.Seconds()/max(now.at.Sub(before.at), minPause).Seconds()))
+			if s.continues(old) || (s.running && s.binlog > 0) {
+				s.grownAt = old.grownAt
+			}
 		} else {
 			s.growth -= before.tablespaces[id]
+		}
+		if s.growth > 0 {
+			s.grownAt = now.at
 		}
 	}
 }
@@ -88,40 +102,59 @@ func (now *sample) culprit() uint32 {
 	return 0
 }
 
-func (l limits) grows(s *session) bool { return s.growth > 0 && s.usage() >= l.least }
+func (l limits) grows(s *session) bool { return s.growth > 0 && s.taken() >= l.least }
 
-// victims returns the sessions whose statements must be ended, the largest first. It spares the others if what
-// these and the connections in ending will release is enough.
-func (l limits) victims(now *sample, ending map[uint32]bool) (victims []*session) {
-	var used, released int64
+// relief is what earlier decisions have yet to release.
+type relief struct {
+	ending   map[uint32]bool // the connections whose statements are being ended
+	settling bool            // a statement has just ended, and mysqld may still be freeing what it held
+}
+
+// isPending disregards a transaction that was refused too late, because that releases nothing.
+func (r relief) isPending(now *sample) bool {
+	for id := range r.ending {
+		if s := now.sessions[id]; s == nil || !s.committing() {
+			return true
+		}
+	}
+	return r.settling
+}
+
+// victim returns the session whose statement must be ended next, or nil. That is the largest growing one, even if
+// another has caused the latest growth. While relief is pending, only a statement that cannot wait for it is ended.
+func (l limits) victim(now *sample, r relief) *session {
+	var used, released, ahead int64
+	var candidates []*session
 	left := now.free - now.promised()
-	release := func(s *session) {
-		left += s.commit     // at once, because the commit is refused
-		released += s.held() // only after the rollback
-	}
 	for _, s := range now.sessions {
-		used += s.held()
-		if ending[s.id] && !s.committing() {
-			release(s)
+		used += max(s.held(), s.stored)
+		switch {
+		case s.committing():
+		case r.ending[s.id]:
+			left += s.commit     // at once, because the commit is refused
+			released += s.held() // only after the rollback
+		case s.usage() >= l.least, s.stored >= l.least && now.free < l.lastResort:
+			candidates = append(candidates, s)
+			ahead = max(ahead, s.ahead)
 		}
 	}
-	reserve := l.reserve
-	if now.free+used < reserve {
-		reserve = l.floor()
+	needed := l.floor() + ahead
+	switch {
+	case r.isPending(now):
+		needed = l.floor() / 2
+	case now.free+used >= l.reserve:
+		needed = max(needed, l.reserve)
 	}
-	largestFirst := func(a, b *session) int { return cmp.Or(cmp.Compare(b.usage(), a.usage()), cmp.Compare(a.id, b.id)) }
-	for _, s := range slices.SortedFunc(maps.Values(now.sessions), largestFirst) {
-		if ending[s.id] || s.committing() {
-			continue
-		}
-		short := left+released < max(reserve, l.floor()+s.ahead)
-		// Neither a session that would use up the rest by itself nor a commit waits for the others to release theirs.
+	short := left+released < needed && now.growing(l)
+	slices.SortFunc(candidates, func(a, b *session) int {
+		return cmp.Or(cmp.Compare(b.usage(), a.usage()), cmp.Compare(b.stored, a.stored), cmp.Compare(a.id, b.id))
+	})
+	for _, s := range candidates {
 		tooFast := s.ahead >= l.least && left < s.ahead
-		cannotCommit := s.commit > 0 && s.usage() >= l.least && left < 0
-		if cannotCommit || (l.grows(s) && (short || tooFast)) {
-			victims = append(victims, s)
-			release(s)
+		cannotCommit := s.commit > 0 && left < 0
+		if tooFast || cannotCommit || (short && now.at.Sub(s.grownAt) < growthMemory) {
+			return s
 		}
 	}
-	return victims
+	return nil
 }

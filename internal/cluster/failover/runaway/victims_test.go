@@ -1,7 +1,6 @@
 package runaway
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,11 +8,16 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/logtext"
 )
 
+const mib = 1 << 20
+
+var diskLimits = limits{reserve: 64 * mib, least: 4 * mib, lastResort: 50 * mib}
+
 func TestVictims(t *testing.T) {
-	const mib = 1 << 20
 	large, small := session{estimate: 500 * mib, growth: mib}, session{estimate: 10 * mib, growth: mib}
 	fast := session{estimate: 400 * mib, growth: mib, ahead: 100 * mib}
-	idle := session{cache: 200 * mib, commit: 200 * mib}
+	idle := session{diskUsage: diskUsage{cache: 200 * mib, commit: 200 * mib}}
+	job := session{stored: 900 * mib, growth: mib}
+	at := time.Now()
 	writing, committing := idle, idle
 	writing.growth = mib
 	committing.state = "waiting for handler commit"
@@ -22,37 +26,51 @@ func TestVictims(t *testing.T) {
 		free     int64
 		sessions []session // with IDs from 1
 		ending   uint32
-		want     []uint32
+		want     uint32
 	}{
-		{"enough is free", 65, []session{large}, 0, nil},
-		{"only the largest", 63, []session{small, large}, 0, []uint32{2}},
-		{"the largest is being ended", 20, []session{small, large}, 2, nil},
-		{"fast growth", 120, []session{fast}, 0, []uint32{1}},
-		{"fast growth beside a rollback", 60, []session{fast, large}, 2, []uint32{1}},
-		{"no growth", 10, []session{{tablespaces: 500 * mib}}, 0, nil},
-		{"little usage", 0, []session{{estimate: mib, growth: mib}}, 0, nil},
-		{"the shortage has another cause", 40, []session{small}, 0, nil},
-		{"the last bytes", 30, []session{small}, 0, []uint32{1}},
-		{"the commit would not fit", 260, []session{small, writing}, 0, []uint32{2}},
-		{"the commit fits", 270, []session{writing}, 0, nil},
-		{"the commit has begun", 70, []session{committing}, 0, nil},
-		{"growth beside a commit", 260, []session{committing, small}, 0, []uint32{2}},
-		{"growth beside a commit that was refused too late", 260, []session{committing, small}, 1, []uint32{2}},
-		{"growth beside an idle transaction", 260, []session{idle, small}, 0, []uint32{2}},
-		{"only one of two commits fits", 300, []session{writing, writing}, 0, []uint32{1}},
-		{"the commit fits only after a rollback", 190, []session{writing, large}, 2, []uint32{1}},
-		{"an idle transaction no longer fits", 190, []session{idle}, 0, []uint32{1}},
+		{"enough is free", 65, []session{large}, 0, 0},
+		{"only the largest", 63, []session{small, large}, 0, 2},
+		{"the largest is being ended", 20, []session{small, large}, 2, 0},
+		{"the largest pauses", 63, []session{small, {estimate: 500 * mib, grownAt: at.Add(-time.Second)}}, 0, 2},
+		{"the largest has stopped growing", 63, []session{small, {estimate: 500 * mib, grownAt: at.Add(-time.Hour)}}, 0, 1},
+		{"the largest has left the sample, but not freed its space", 20, []session{small}, 2, 0},
+		{"one at a time", 45, []session{small, small, small}, 1, 0},
+		{"a job that has committed more", 49, []session{job, large}, 0, 2},
+		{"a job that would release nothing", 50, []session{job}, 0, 0},
+		{"the last resort", 49, []session{job}, 0, 1},
+		{"fast growth", 120, []session{fast}, 0, 1},
+		{"fast growth beside a rollback", 60, []session{fast, large}, 2, 1},
+		{"no growth", 10, []session{{diskUsage: diskUsage{tablespaces: 500 * mib}}}, 0, 0},
+		{"little usage", 0, []session{{estimate: mib, growth: mib}}, 0, 0},
+		{"the shortage has another cause", 40, []session{small}, 0, 0},
+		{"the last bytes", 30, []session{small}, 0, 1},
+		{"the commit would not fit", 260, []session{small, writing}, 0, 2},
+		{"the commit fits", 270, []session{writing}, 0, 0},
+		{"the commit has begun", 70, []session{committing}, 0, 0},
+		{"growth beside a commit", 260, []session{committing, small}, 0, 2},
+		{"growth beside a commit that was refused too late", 260, []session{committing, small}, 1, 2},
+		{"growth beside an idle transaction", 260, []session{idle, small}, 0, 2},
+		{"only one of two commits fits", 300, []session{writing, writing}, 0, 1},
+		{"the commit fits only after a rollback", 190, []session{writing, large}, 2, 1},
+		{"an idle transaction no longer fits", 190, []session{idle}, 0, 1},
 	} {
-		now := &sample{free: c.free * mib, sessions: map[uint32]*session{}}
+		now := &sample{at: at, free: c.free * mib, sessions: map[uint32]*session{}}
 		for i, s := range c.sessions {
 			s.id = uint32(i + 1)
+			if s.growth > 0 {
+				s.grownAt = at
+			}
 			now.sessions[s.id] = &s
 		}
-		var got []uint32
-		for _, s := range (limits{reserve: 64 * mib, least: 4 * mib}).victims(now, map[uint32]bool{c.ending: true}) {
-			got = append(got, s.id)
+		var pending relief
+		if c.ending != 0 {
+			pending.ending = map[uint32]bool{c.ending: true}
 		}
-		if !slices.Equal(got, c.want) {
+		var got uint32
+		if s := diskLimits.victim(now, pending); s != nil {
+			got = s.id
+		}
+		if got != c.want {
 			t.Errorf("%s: ended %v, want %v", c.name, got, c.want)
 		}
 	}
@@ -97,10 +115,13 @@ func TestReportedStatementHasNoValues(t *testing.T) {
 
 // A pooled connection keeps the temporary tablespace of a report that has long finished.
 func TestOldTablespaceIsNoGrowth(t *testing.T) {
-	before := &sample{sessions: map[uint32]*session{2: {tablespaces: 90}}, tablespaces: map[uint32]int64{1: 500, 2: 90}}
-	now := &sample{at: time.Now(), free: 60, sessions: map[uint32]*session{1: {id: 1, tablespaces: 500}, 2: {id: 2, tablespaces: 100}}}
+	before := &sample{sessions: map[uint32]*session{2: {diskUsage: diskUsage{tablespaces: 90}}}, tablespaces: map[uint32]int64{1: 500, 2: 90}}
+	now := &sample{at: time.Now(), free: 60, sessions: map[uint32]*session{
+		1: {id: 1, diskUsage: diskUsage{tablespaces: 500}},
+		2: {id: 2, diskUsage: diskUsage{tablespaces: 100}},
+	}}
 	now.compare(before)
-	if got := (limits{reserve: 64, least: 4}).victims(now, nil); len(got) != 1 || got[0].id != 2 {
+	if got := (limits{reserve: 64, least: 4}).victim(now, relief{}); got == nil || got.id != 2 {
 		t.Error("the growing statement is not the only one that is ended")
 	}
 }

@@ -32,9 +32,10 @@ type Disks [contents]*Guard
 // server's tmpdir. A reserve of 0 disables it.
 func ForDisks(o Options, dataDir, logDir string, reserve int64) *Disks {
 	var all Disks
+	l := limits{reserve: reserve, least: 4 << 20, lastResort: reserve, samples: 4}
 	for c := range contents {
 		d := &disk{server: o.Server, content: c, dataDir: dataDir, logDir: logDir}
-		all[c] = &Guard{o: o, resource: d, limits: limits{reserve: reserve, least: 4 << 20}, name: "disk space", code: wire.CodeTableFull}
+		all[c] = &Guard{o: o, resource: d, limits: l, name: "disk space", code: wire.CodeTableFull}
 	}
 	all[logFiles].name += " for the log"
 	all[tempFiles].name += " in tmpdir"
@@ -62,11 +63,11 @@ type layout struct {
 	has      [contents]bool
 }
 
-// copies returns how often a committed transaction is stored on the volume. That includes a follower's relay log:
-// if the followers' disks are like the master's, a commit that only just fits would fill them all at once.
+// copies returns how often a committed transaction is stored on the volume. A follower needs as much as the
+// master, with its relay log in place of the binary log.
 func (l *layout) copies() (n int64) {
 	if l.has[dataFiles] {
-		n += 2
+		n++
 	}
 	if l.has[logFiles] {
 		n++
