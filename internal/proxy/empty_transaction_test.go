@@ -79,8 +79,16 @@ func (n *claimingNodes) drainAndFailOver() {
 
 func TestUsedTransactionIsNotTakenForEmpty(t *testing.T) {
 	s := realMysqld(t)
-	s.exec(t, "CREATE PROCEDURE t.mark() SAVEPOINT s")
-	t.Cleanup(func() { s.exec(t, "DROP PROCEDURE t.mark") })
+	for name, body := range map[string]string{
+		"mark":    "SAVEPOINT s",
+		"peek":    "DECLARE x INT DEFAULT (SELECT MIN(id) FROM k)",
+		"scratch": "INSERT INTO composite VALUES (); DROP TEMPORARY TABLE IF EXISTS absent",
+		"again":   "COMMIT; START TRANSACTION; INSERT INTO composite VALUES (); SELECT 1",
+		"blind":   "SET session_track_transaction_info = OFF; INSERT INTO composite VALUES ()",
+	} {
+		s.exec(t, "CREATE PROCEDURE t."+name+"() BEGIN "+body+"; END")
+		t.Cleanup(func() { s.exec(t, "DROP PROCEDURE t."+name) })
+	}
 	n := startClaimingNodes(t)
 	n.all[2].SetReplay(false)
 	sessions := map[string]*sql.Conn{}
@@ -88,6 +96,7 @@ func TestUsedTransactionIsNotTakenForEmpty(t *testing.T) {
 		"SAVEPOINT s", "CALL mark()", "SELECT v FROM k", "DO lowest()", "SET @p = lowest()", "CALL raise(1)", "SHOW TABLES",
 		"COMMIT; BEGIN; DELETE FROM r", "CALL finish(); DO lowest()", "START TRANSACTION WITH CONSISTENT SNAPSHOT",
 		"SET transaction_read_only = ON; COMMIT AND CHAIN", "!INSERT INTO k (id) VALUES (1)",
+		"CALL peek()", "CALL scratch()", "CALL again()", "CALL blind()", "CALL blind(); BEGIN; DO lowest()",
 	} {
 		sessions[text], _ = n.connect(2, "BEGIN", text, "DO 0")
 		defer sessions[text].Close()
@@ -97,5 +106,24 @@ func TestUsedTransactionIsNotTakenForEmpty(t *testing.T) {
 		if n.continues(conn) {
 			t.Errorf("%s: the transaction has continued", text)
 		}
+	}
+}
+
+func TestInterruptedChainedCommitGetsOK(t *testing.T) {
+	n := startClaimingNodes(t)
+	conn, _ := n.connect(2, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "BEGIN", "INSERT INTO r (id) VALUES (5)")
+	n.outcomes.has.Store(1)
+	n.serving.Store(0) // the master withholds its responses
+	answer := make(chan string)
+	go func() { answer <- n.ask(conn, "COMMIT AND CHAIN") }()
+	n.exec(t, "SELECT 1 FROM t.r FOR UPDATE")
+	n.failOver()
+	if got := <-answer; got != "" {
+		t.Fatal(got)
+	}
+	rival, _ := n.connect(0)
+	undisturbed, _ := n.connect(2, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", "BEGIN")
+	if got, want := n.behavior(conn, rival), n.behavior(undisturbed, rival); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

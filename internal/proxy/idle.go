@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/socket"
@@ -38,20 +39,18 @@ func (d *dispatcher) saveVariables() result {
 	if !d.command.SetsVariablesIndirectly(programs) {
 		return next()
 	}
-	s.mu.Lock()
-	s.askAfter(idleDelay)
-	s.mu.Unlock()
+	d.askLater()
 	if !d.command.SavesVariablesFirst(programs) {
 		return next()
 	}
 	socket.HandOff(s.socket)
-	return nextUnless(d.state.SaveVariables(d, programs))
+	return nextUnless(d.saveOrAskLater())
 }
 
 // askAfter schedules askIfIdle. The caller holds mu.
 func (s *session) askAfter(delay time.Duration) {
 	switch {
-	case !s.migration.applies():
+	case !s.migration.applies(), s.migration.stage == detached:
 	case s.stages.idle == nil:
 		s.stages.idle = time.AfterFunc(delay, s.askIfIdle)
 	default:
@@ -69,33 +68,42 @@ func (s *session) askIfIdle() {
 		return
 	}
 	d.acquire()
+	quiet := time.Since(started) - d.sentTime
 	s.mu.Unlock()
-	err := s.confine(d.askForUnknownState)
+	err := s.confine(func() error { return d.askForUnknownState(quiet) })
 	s.mu.Lock()
 	s.stages.replay.open = s.stages.replay.open && d.state.HasLiveTransaction()
 	s.mu.Unlock()
 	d.release(err)
 }
 
-func (d *dispatcher) askForUnknownState() error {
-	switch programs := d.s.port.proxy.opt.Programs; {
+// askForUnknownState gets the time since the last command was sent.
+func (d *dispatcher) askForUnknownState(quiet time.Duration) error {
+	switch {
 	case d.state.LacksDefaults():
 		return d.state.Track(d)
 	case d.command.LeavesTransactionInDoubt():
 		return state.UnlessRefused(d.state.Refresh(d))
-	case d.state.SavesVariablesWhenIdle(programs) && !d.postponeIfActive():
-		return d.state.SaveVariables(d, programs)
+	case !d.state.SavesVariablesWhenIdle(d.s.port.proxy.opt.Programs):
+	case quiet < idleDelay/2:
+		d.askLater()
+	default:
+		return d.saveOrAskLater()
 	}
 	return nil
 }
 
-// postponeIfActive schedules another attempt if the session is only between two commands, and reports that.
-func (d *dispatcher) postponeIfActive() bool {
+func (d *dispatcher) saveOrAskLater() error {
+	err := d.state.SaveVariables(d, d.s.port.proxy.opt.Programs)
+	if errors.Is(err, state.ErrCatalogLate) {
+		d.askLater()
+		return nil
+	}
+	return err
+}
+
+func (d *dispatcher) askLater() {
 	d.s.mu.Lock()
 	defer d.s.mu.Unlock()
-	active := time.Since(started)-d.sentTime < idleDelay/2
-	if active {
-		d.s.askAfter(idleDelay)
-	}
-	return active
+	d.s.askAfter(idleDelay)
 }

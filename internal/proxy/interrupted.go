@@ -80,7 +80,7 @@ func (d *dispatcher) describeInterrupted() *outcome.Statement {
 	return &outcome.Statement{
 		Text: c.Executed(), Parameters: c.Parameters(), Mode: c.Mode, Schema: c.Schema,
 		Analysis: c.Analysis, InTransaction: d.state.InTransaction(),
-		FoundRows: d.s.handshake.Caps&wire.CapFoundRows != 0, Chains: completion != "NO_CHAIN",
+		FoundRows: d.s.handshake.Caps&wire.CapFoundRows != 0, Chains: completion != "NO_CHAIN", ChainMoves: c.Chains(),
 	}
 }
 

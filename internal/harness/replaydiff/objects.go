@@ -98,7 +98,8 @@ func (g *generator) defineTriggers() {
 	}
 	if g.cache { // the client does not know this variable
 		g.define("CREATE PROCEDURE $_remember(n INT) IF @cached IS NULL THEN SET @cached = n; END IF")
-		g.define("CREATE TRIGGER $_cache BEFORE %s ON $_a FOR EACH ROW BEGIN CALL $_remember(500); SET NEW.v = NEW.v + @cached; END", pick(g, "INSERT", "UPDATE"))
+		g.define("CREATE TRIGGER $_cache BEFORE %s ON $_a FOR EACH ROW BEGIN CALL $_remember(500); SET NEW.v = NEW.v + @cached; END",
+			pick(g, "INSERT", "UPDATE"))
 	}
 	if g.log {
 		g.define("CREATE TABLE $_log (id INT AUTO_INCREMENT, v INT, tag INT, PRIMARY KEY (%s))%s", pick(g, "id", "id, tag"), tableOptions)

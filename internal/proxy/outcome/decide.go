@@ -18,6 +18,7 @@ type Statement struct {
 	InTransaction bool
 	FoundRows     bool // UPDATE reports matched rows instead of changed rows (CLIENT_FOUND_ROWS)
 	Chains        bool // completion_type may differ from NO_CHAIN, so COMMIT may do more than commit
+	ChainMoves    bool // it is a COMMIT that begins a transaction, which the next master can begin too
 }
 
 // Verdict is what the log proves about an interrupted command.
@@ -56,7 +57,7 @@ func Decide(s *Statement, d Done) (Verdict, protocol.Result) {
 	case isDDL(t):
 		return s.decideDDL(t, d)
 	case d.Transactions > 1:
-	case kind == statement.Commit && s.onlyCommits(t), kind == statement.XA:
+	case kind == statement.Commit && (s.ChainMoves || s.onlyCommits(t)), kind == statement.XA:
 		return Rebuilt, none
 	case s.InTransaction: // the statement may have committed the open transaction implicitly, and then failed
 	case kind == statement.Insert, kind == statement.Update:

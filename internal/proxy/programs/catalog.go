@@ -161,7 +161,7 @@ func (c *Catalog) load(ctx context.Context, began time.Time) error {
 		c.variables.add(d.Program)
 	}
 	c.loaded = loaded
-	c.variables.loaded = began
+	c.variables.loaded = time.Now()
 	c.observed = slices.Clone(c.observed[observed:])
 	c.effects = nil
 	c.complete = gaps == c.gaps

@@ -14,7 +14,7 @@ const maxVariables = 1000
 type variables struct {
 	overwritten map[string]bool // has a key for each assigned variable
 	read        statement.NameSet
-	loaded      time.Time // when the last load began; only a load removes definitions
+	loaded      time.Time // when the last load ended; only a load removes definitions
 }
 
 func (v *variables) add(p statement.Program) {

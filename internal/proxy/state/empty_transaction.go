@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -15,8 +16,8 @@ type work uint8
 
 const (
 	noWork work = iota
-	// calledOnly means that procedures have run without using a table. Only the catalog shows whether they can set
-	// a savepoint; see transaction.mayHaveSavepoint.
+	// calledOnly means that stored routines may have run, but no table was reported. Only the catalog shows whether
+	// they can set a savepoint or disable the tracker; see transaction.mayHaveSavepoint.
 	calledOnly
 	someWork
 )
@@ -32,9 +33,45 @@ func (t *transaction) empty() bool {
 		!t.aborted && !t.redefined && !t.untracked
 }
 
-// HasEmptyTransaction reports whether the session has an open transaction that has done nothing. After a CALL, the
-// result is final only when CheckPrograms or Review has run.
+// HasEmptyTransaction reports whether the session has an open transaction that has done nothing. After a stored
+// routine, the result is final only when CheckPrograms or Review has run.
 func (s *Session) HasEmptyTransaction() bool { return s.tx.empty() }
+
+// tracked follows a report of the transaction's state.
+func (t *transaction) tracked(flags []byte, byCall bool) {
+	switch {
+	case byCall && string(flags) == newTransaction:
+		t.work = calledOnly
+	case !slices.Contains(flags, 'T'): // the tracker can lose an open transaction; see resources.unconfirmed
+		t.work = someWork
+	}
+}
+
+// Chains reports whether the command is a COMMIT that begins an empty transaction with known characteristics.
+func (c *Command) Chains() bool {
+	if c.Analysis.Kind() != statement.Commit {
+		return false
+	}
+	t := sqltext.Tokenize(c.Text, c.Mode)
+	completion, _ := c.session.Variable("completion_type")
+	option := func(word string, byDefault bool) bool {
+		if at := t.Find(1, word); at > 0 {
+			return !t.Is(at-1, "no")
+		}
+		return byDefault
+	}
+	next := c.session.tx.chained()
+	return len(t) > 0 && completion != "" && option("chain", completion == "CHAIN") && !option("release", completion == "RELEASE") && next.empty()
+}
+
+// chained returns the state after COMMIT AND CHAIN.
+func (t *transaction) chained() transaction {
+	next := transaction{status: t.status & sessionStatus, characteristics: t.characteristics, redefined: t.redefined, untracked: t.untracked}
+	if !t.explicit() {
+		next.characteristics += "START TRANSACTION;"
+	}
+	return next
+}
 
 // recordWork follows an executed statement, whose result has been absorbed.
 func (c *Command) recordWork(st *statement.Statement, result outcome) {
@@ -49,10 +86,10 @@ func (c *Command) recordWork(st *statement.Statement, result outcome) {
 		t.replayed = false
 	case s.trackers.pending, !s.held.untouched, c.mayNameTable():
 		t.work = someWork
-	case st.Kind == statement.Call:
-		t.work = max(t.work, calledOnly)
-	case st.Kind != statement.Select && st.Kind != statement.Set && st.Schema == "":
+	case st.Kind != statement.Select && st.Kind != statement.Set && st.Kind != statement.Call && st.Schema == "":
 		t.work = someWork
+	case st.Effects&statement.ReadsData != 0 && st.Schema == "":
+		t.work = max(t.work, calledOnly)
 	}
 }
 

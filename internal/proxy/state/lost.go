@@ -28,6 +28,13 @@ var errLostStatement = lostValue("a prepared statement")
 // value, and cannot set it again, so the session ends at once.
 type irreparableError struct{ error }
 
+// hasDynamicProgram reports whether the effects come from a program with dynamic SQL, and are not just assumed while
+// the catalog is unavailable.
+func hasDynamicProgram(indirect statement.Effects) bool {
+	const both = statement.RunsDynamicSQL | statement.SetsAnyVariable
+	return indirect&both == both
+}
+
 // refuseOnlyCommand converts the Obstacle for a lost value into the command's error. It returns any other error
 // unchanged.
 func (c *Command) refuseOnlyCommand(err error) error {
@@ -84,7 +91,7 @@ func (c *Command) checkValues(server server, programs Programs) error {
 	}
 	err := s.last.admit(server, c.Analysis.Kind(), reads)
 	_, lost := errors.AsType[*Obstacle](err)
-	if lost && indirect&statement.RunsDynamicSQL != 0 && s.last.lost&c.Analysis.Effects == 0 && s.prepared.moved {
+	if lost && hasDynamicProgram(indirect) && s.last.lost&c.Analysis.Effects == 0 && s.prepared.moved {
 		return irreparableError{err}
 	}
 	if !lost || testsID || reads&(lastValues|statement.RunsDynamicSQL) != 0 {

@@ -96,9 +96,9 @@ func (c *Command) checkVariables(server server, programs Programs, indirect stat
 	mentions := c.Text == "" || strings.Contains(c.Text, "@") || c.Analysis.Has(statement.Execute) ||
 		c.Analysis.Effects&statement.ReadsPrepared != 0 || slices.Contains(c.Analysis.Names, statement.UserVariablesTable)
 	switch {
-	case indirect&statement.RunsDynamicSQL != 0:
+	case hasDynamicProgram(indirect):
 		return irreparableError{errLostVariable}
-	case c.Analysis == statement.Unknown, mentions && c.Analysis.Effects&statement.RunsDynamicSQL != 0:
+	case indirect&statement.RunsDynamicSQL != 0, c.Analysis == statement.Unknown, mentions && c.Analysis.Effects&statement.RunsDynamicSQL != 0:
 		return errLostVariable
 	case !mentions && indirect&statement.ReadsUserVariables == 0:
 		return nil

@@ -163,7 +163,12 @@ func (c *Command) Done(code uint16) {
 // before it could respond.
 func (c *Command) Committed(affectedRows uint64, exact bool) {
 	s, inserts := c.session, c.Analysis.Has(statement.Insert)
-	s.tx = transaction{status: s.Status() &^ (wire.StatusInTransaction | wire.StatusReadOnlyTransaction)}
+	if c.Chains() {
+		s.tx = s.tx.chained()
+		s.held.untouched = true
+	} else {
+		s.tx = transaction{status: s.Status() &^ inTransaction}
+	}
 	s.trackers.pending = true
 	if c.Analysis.Has(statement.Set) {
 		s.unknown |= statement.SetsSystemVariables

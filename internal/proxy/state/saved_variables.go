@@ -3,6 +3,7 @@ package state
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"regexp"
@@ -20,11 +21,14 @@ import (
 const (
 	// saveInterval limits how often a busy session's variables are saved.
 	saveInterval = 250 * time.Millisecond
-	// saveLimit bounds the wait for the catalog. The variables are then not saved.
+	// saveLimit bounds the wait for the catalog.
 	saveLimit = 500 * time.Millisecond
 	// maxSavedValue is the length in bytes from which a value stays unknown.
 	maxSavedValue = 4 << 10
 )
+
+// ErrCatalogLate means that SaveVariables has done nothing, because saveLimit has passed.
+var ErrCatalogLate = errors.New("the catalog of stored programs is not current")
 
 // withstands reports whether a variable's recorded value stays valid, although programs with the given use run.
 func (u *userVariables) withstands(name string, use statement.VariableUse) bool {
@@ -75,9 +79,9 @@ func (s *Session) SavesVariablesWhenIdle(programs Programs) bool {
 // SaveVariables reads the user variables that the session's programs may have assigned, unless those programs may
 // have changed other state too.
 func (s *Session) SaveVariables(conn Conn, programs Programs) error {
-	names := s.variablesToSave(programs)
+	names, err := s.variablesToSave(programs)
 	if len(names) == 0 {
-		return nil
+		return err
 	}
 	server := server{conn, s.caps}
 	if err := s.Refresh(conn); err != nil {
@@ -86,30 +90,33 @@ func (s *Session) SaveVariables(conn Conn, programs Programs) error {
 	if err := s.last.capture(server); err != nil {
 		return UnlessRefused(err)
 	}
-	err := cmp.Or(s.readDatabaseCollation(server), s.saveValues(server, names))
+	err = cmp.Or(s.readDatabaseCollation(server), s.saveValues(server, names))
 	if err == nil {
 		s.forgetPrograms()
 	}
 	return cmp.Or(UnlessRefused(err), s.last.reinstateWith(server, names[0]))
 }
 
-func (s *Session) variablesToSave(programs Programs) []string {
+func (s *Session) variablesToSave(programs Programs) ([]string, error) {
 	metadata, _ := s.Variable("resultset_metadata")
 	announced := s.tx.characteristics != "" && !s.tx.active() // a query could consume them
 	if announced || metadata == "NONE" || s.tx.aborted || s.trackers.outdated() {
-		return nil
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), saveLimit)
 	defer cancel()
 	effects, err := s.lastingEffects(ctx, programs)
-	if err != nil || effects&(statement.SetsUserVariables|statement.SetsAnyVariable|statement.SetsReadPolicy) != statement.SetsUserVariables {
-		return nil
+	if err != nil {
+		return nil, ErrCatalogLate
+	}
+	if effects&(statement.SetsUserVariables|statement.SetsAnyVariable|statement.SetsReadPolicy) != statement.SetsUserVariables {
+		return nil, nil
 	}
 	uses, complete := programs.AssignedVariables(&s.used, s.since)
 	if !complete || len(uses) > batchSize || s.checkUnobserved(effects&^statement.SetsUserVariables, byProgram) != nil {
-		return nil
+		return nil, nil
 	}
-	return slices.Sorted(maps.Keys(uses))
+	return slices.Sorted(maps.Keys(uses)), nil
 }
 
 // exactNumber matches a number whose text certainly has all of its digits.

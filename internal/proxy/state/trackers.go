@@ -203,9 +203,7 @@ func (s *Session) absorb(r *protocol.Result, c *Command) {
 			s.tx.characteristics = string(change.Value)
 		case protocol.TrackTransaction:
 			s.held.tracked(change.Value)
-			if c != nil && c.current() == statement.Call && string(change.Value) == newTransaction {
-				s.tx.work = calledOnly
-			}
+			s.tx.tracked(change.Value, c != nil && c.current() == statement.Call)
 		}
 		return c != nil && s.caps&wire.CapSessionTrack != 0 && (!s.trackers.enabled || s.trackers.expected(change, c))
 	})
