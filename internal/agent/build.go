@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/clients/accountadmin"
 	"github.com/phxsql/phxsql/internal/cluster/clients/clientlog"
+	"github.com/phxsql/phxsql/internal/cluster/clients/dictionary"
 	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
@@ -295,7 +296,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 		return a.staleness.Staleness()
 	}
 	po.PublishGTIDsEagerly = a.db.Batches.Ledger().AddWaiter
-	a.dictionary = newDictionary(a)
+	a.dictionary = dictionary.New(a.peers, a.journal.Journal, a.db.Server, a.witness)
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.traitsAt)
 	a.programs = newPrograms(a)
 	po.Programs = a.programs

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/phxsql/phxsql/internal/cluster/clients/dictionary"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -13,15 +12,6 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
-
-// newDictionary returns the proxy's source of definitions.
-func newDictionary(a *Agent) *dictionary.Reader {
-	var local *mysqld.Server
-	if !a.witness() {
-		local = a.db.Server
-	}
-	return dictionary.New(a.peers, a.journal.Journal, local)
-}
 
 // newPrograms returns the proxy's catalog of stored programs.
 func newPrograms(a *Agent) *programs.Catalog {

@@ -27,7 +27,8 @@ func TestKeylessTablesAreFoundWithoutOpeningThem(t *testing.T) {
 	} {
 		statements = append(statements, "CREATE TABLE "+name+definition, "INSERT INTO "+name+" VALUES (1), (2), (3), (4)", "ANALYZE TABLE "+name)
 	}
-	statements = append(statements, "CREATE DATABASE e", "CREATE TABLE e.tree (a INT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a) ON DELETE CASCADE)",
+	statements = append(statements, "CREATE DATABASE e",
+		"CREATE TABLE e.tree (a INT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a) ON DELETE CASCADE)",
 		"CREATE TABLE tree (a INT AUTO_INCREMENT PRIMARY KEY, b INT, FOREIGN KEY (b) REFERENCES e.tree (a) ON UPDATE SET NULL)")
 	statements = append(statements, "CREATE TABLE small (a INT)", "LOCK TABLES nullable WRITE, partitioned WRITE")
 	if err := table.Exec(t.Context(), client, statements...); err != nil {

@@ -45,6 +45,7 @@ type Reader struct {
 	peers   *peers.Peers
 	journal *journal.Journal
 	local   *mysqld.Server
+	witness func() bool // a running node can become one
 
 	programs *list[sqladmin.Program]
 	cascades *list[cascade]
@@ -67,10 +68,9 @@ type traitsResult struct {
 	err    error
 }
 
-// New returns a Reader that also answers the other members. It must be called before the transport starts. The server
-// is nil on a witness.
-func New(p *peers.Peers, j *journal.Journal, local *mysqld.Server) *Reader {
-	r := &Reader{peers: p, journal: j, local: local}
+// New returns a Reader that also answers the other members. It must be called before the transport starts.
+func New(p *peers.Peers, j *journal.Journal, local *mysqld.Server, witness func() bool) *Reader {
+	r := &Reader{peers: p, journal: j, local: local, witness: witness}
 	r.programs = newList(r, callPrograms, r.localPrograms)
 	r.cascades = newList(r, callCascades, r.localCascades)
 	callTraits.Handle(p, func(ctx context.Context, _ paxos.NodeID, req traitsRequest) (diagnostics.Traits, error) {
@@ -84,7 +84,7 @@ func New(p *peers.Peers, j *journal.Journal, local *mysqld.Server) *Reader {
 
 // await waits until the local server has executed a GTID set.
 func (r *Reader) await(ctx context.Context, executed string) error {
-	if r.local == nil {
+	if r.witness() {
 		return errNoServer
 	}
 	if executed == "" {
@@ -96,7 +96,7 @@ func (r *Reader) await(ctx context.Context, executed string) error {
 }
 
 // unsupported reports whether an error of the leader means that this node has no server to ask.
-func (r *Reader) unsupported(err error) bool { return r.local == nil && transport.IsUnknownMethod(err) }
+func (r *Reader) unsupported(err error) bool { return r.witness() && transport.IsUnknownMethod(err) }
 
 // Programs returns the stored programs and views.
 func (r *Reader) Programs(ctx context.Context) ([]sqladmin.Program, error) {
@@ -168,7 +168,7 @@ func (r *Reader) IsConnectionAdmin(ctx context.Context, user string) (bool, erro
 }
 
 func (r *Reader) localIsAdmin(ctx context.Context, user string) (bool, error) {
-	if r.local == nil {
+	if r.witness() {
 		return false, errNoServer
 	}
 	return r.local.Accounts.IsConnectionAdmin(ctx, user)
