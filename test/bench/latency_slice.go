@@ -169,7 +169,7 @@ var responseLimit = unix.Timeval{Sec: 60}
 
 // newBlockingConn takes over the socket of c.
 func newBlockingConn(c *net.TCPConn) (net.Conn, error) {
-	defer c.Close()
+	defer c.Close() //nolint:errcheck // the duplicate keeps the socket open
 	polled, err := c.File()
 	if err != nil {
 		return nil, err

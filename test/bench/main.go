@@ -172,7 +172,7 @@ func readFlags() (settings, error) {
 	flag.Float64Var(&s.cores, "cores", 0, "limit each node to this much CPU time, in cores; needs root and cgroup v1")
 	flag.IntVar(&s.backlog, "backlog", 0, "stop one follower during this many transactions; the drained rate is then that of its catch-up")
 	pairedRows := flag.String("paired", "", pairedHelp)
-	flag.DurationVar(&s.slice, "slice", 400*time.Millisecond, "measured length of one slice of -latency, or of -paired, which has -rounds of them for each target")
+	flag.DurationVar(&s.slice, "slice", 400*time.Millisecond, "measured length of one slice of -latency or -paired; the latter has -rounds of them")
 	latencyCells := flag.String("latency", "", latencyHelp)
 	flag.IntVar(&s.statements, "statements", 10_000, "statements for each target in a cell of -latency; in a mixed load, point selects")
 	preset := flag.String("preset", "", presetHelp)

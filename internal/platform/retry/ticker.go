@@ -15,8 +15,8 @@ type Phase time.Duration
 const (
 	// The phases within a process differ by multiples of phaseStep, so that an idle process wakes up for
 	// several small tasks at a time.
-	phaseStep  = 50 * time.Millisecond
-	phaseSteps = time.Hour / phaseStep
+	phaseStep = 50 * time.Millisecond
+	maxPhase  = time.Hour
 )
 
 // processPhase is the part that all phases of this process share, or nil before SpreadPhases.
@@ -32,7 +32,7 @@ func NewPhase() Phase {
 	if shared == nil {
 		return 0
 	}
-	return Phase(*shared + rand.N(phaseSteps)*phaseStep)
+	return Phase(*shared + rand.N(maxPhase).Truncate(phaseStep))
 }
 
 // Below returns a phase that is less than limit, for a task that must run early in its period.

@@ -16,7 +16,7 @@ import (
 // ib_buffer_pool. It creates a table, and waits until that file lists the table's pages on every
 // node. A follower's mysqld never writes the file itself, so it must have come from the master.
 func warmFollowers(t *testing.T, c *drill.Cluster) {
-	fillTable(t, c, "cached", "id INT PRIMARY KEY, k INT, c VARCHAR(200)", 2000)
+	fillTable(t, c, "cached", "id INT PRIMARY KEY, k INT, c VARCHAR(200)", 12_000) // well above 1% of the buffer pool
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	for _, n := range c.Nodes {
 		db, err := c.Open(n.RO, "")
@@ -30,7 +30,7 @@ func warmFollowers(t *testing.T, c *drill.Cluster) {
 		}
 		if err := drill.Eventually(ctx, func() error {
 			list, err := os.ReadFile(filepath.Join(n.Dir(), drill.DataPart, "data", "ib_buffer_pool"))
-			if pages := strings.Count("\n"+string(list), fmt.Sprintf("\n%d,", space)); err == nil && pages < 25 {
+			if pages := strings.Count("\n"+string(list), fmt.Sprintf("\n%d,", space)); err == nil && pages < 110 {
 				return fmt.Errorf("node %d lists %d pages of the table", n.ID, pages)
 			}
 			return err

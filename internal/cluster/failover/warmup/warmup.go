@@ -32,9 +32,10 @@ const (
 	// master's pool may be filling up too, and the master's next list may have more pages. The
 	// extra load is cheap, because pages that are already cached are not read again.
 	fillingPercent = 1
-	// stalePercent is the share of the buffer pool that may be new before its pages are listed again. Any
-	// load brings in a few pages, and a new list costs time on all members.
-	stalePercent = 1
+	// While at most minorPercent of the buffer pool is new, its pages are listed only once per minorPeriod.
+	// Any load brings in a few pages, and a new list costs time on all members.
+	minorPercent = 1
+	minorPeriod  = time.Minute
 )
 
 // Pool is the local server's buffer pool; see sqladmin.BufferPool.
@@ -67,7 +68,8 @@ type Warmer struct {
 
 	latest   sqladmin.PageSet // the pages listed by the last save; nil before the first save
 	turnover uint64           // Pool.PagesLoaded at the last save; it changes whenever a page enters the pool
-	settled  bool             // at most stalePercent of the pool was loaded between the last two saves
+	settled  bool             // no page entered the pool between the last two saves
+	minorAt  time.Time        // the time of the last save if few pages were new then, and otherwise zero
 	loaded   string           // version of the master's snapshot that was loaded last
 	filling  bool             // the last refresh made the local pool grow
 }
@@ -100,6 +102,7 @@ func (w *Warmer) refresh(ctx context.Context) error {
 	if w.o.Candidate() {
 		w.saved.Store(nil)
 		w.latest, w.settled = nil, false
+		w.minorAt = time.Time{}
 		return w.follow(ctx)
 	}
 	w.loaded = ""
@@ -116,14 +119,15 @@ func (w *Warmer) save(ctx context.Context) error {
 		return err
 	}
 	size, err := w.o.Pool.Size(ctx)
-	similar := turnover >= w.turnover && 100*(turnover-w.turnover) <= stalePercent*size
-	if err != nil || (w.settled && similar) {
+	minor := turnover >= w.turnover && 100*(turnover-w.turnover) <= minorPercent*size
+	if err != nil || (minor && time.Since(w.minorAt) < minorPeriod) {
 		return err
 	}
 	pages, err := w.o.Pool.Save(ctx)
 	if err != nil {
 		return err
 	}
+	w.minorAt = time.Time{}
 	if w.latest != nil {
 		set, err := w.o.Pool.Describe(ctx, intersect(w.latest, pages))
 		if err != nil {
@@ -134,7 +138,10 @@ func (w *Warmer) save(ctx context.Context) error {
 			return err
 		}
 		w.saved.Store(s)
-		w.settled = similar
+		w.settled = turnover == w.turnover
+		if minor {
+			w.minorAt = time.Now()
+		}
 	}
 	w.latest, w.turnover = pages, turnover
 	return nil

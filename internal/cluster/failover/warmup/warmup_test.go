@@ -129,17 +129,26 @@ func TestFollowersLoadMasterPagesAndPauseAfterSlowLoad(t *testing.T) {
 	})
 }
 
-func TestPagesAreListedAgainOnceEnoughAreNew(t *testing.T) {
-	pool := &fakePool{size: 1000}
-	master := warmer(pool, nil)
-	for i, want := range []int{1, 2, 2, 2, 3, 4, 4} {
-		for range 4 {
-			pool.set(sqladmin.PageSet{"shop/orders": {1}})
+func TestFewNewPagesAreListedLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		pool := &fakePool{size: 1000}
+		master := warmer(pool, nil)
+		for i, step := range []struct {
+			after time.Duration
+			pages uint64
+			saves int
+		}{
+			{period, 4, 1}, {period, 4, 2}, {period, 4, 2}, {period, 4, 2}, {period, 4, 3}, {period, 4, 4},
+			{period, 1, 4}, {minorPeriod, 0, 5}, {minorPeriod, 0, 6}, {minorPeriod, 0, 6},
+		} {
+			<-time.After(step.after)
+			pool.pages = sqladmin.PageSet{"shop/orders": {1}}
+			pool.turnover += step.pages
+			if err := master.refresh(t.Context()); err != nil || pool.saves != step.saves {
+				t.Fatalf("refresh %d: %d lists, want %d: %v", i, pool.saves, step.saves, err)
+			}
 		}
-		if err := master.refresh(t.Context()); err != nil || pool.saves != want {
-			t.Fatalf("refresh %d: %d lists, want %d: %v", i, pool.saves, want, err)
-		}
-	}
+	})
 }
 
 func TestWarmupDoesNotPauseWhileBufferPoolFills(t *testing.T) {
