@@ -312,6 +312,10 @@ func (c *Command) record(st *statement.Statement, result outcome, in *settings) 
 		c.recordSet(st, result)
 	case st.Schema != "" && result == succeeded && !s.tracked:
 		s.schemaSelected(st.Schema)
+	case st.Kind == statement.LockTables && result != failed && !s.tracked:
+		s.held.flushed = true
+	case st.LocksInstance && result != failed && !s.tracked:
+		s.held.backup = true
 	case st.Kind == statement.Prepare, st.Kind == statement.Deallocate:
 		c.recordPrepare(st, result, in)
 	case st.Kind == statement.Execute:

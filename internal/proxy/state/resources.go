@@ -17,6 +17,7 @@ type resources struct {
 	handlers     int
 	lockedTables bool // tables are locked by LOCK TABLES, according to the transaction tracker
 	flushed      bool // tables are locked by FLUSH TABLES, or by a LOCK TABLES that the tracker may have missed
+	backup       bool // the backup lock, in a session that is never inspected
 	// unconfirmed is set if tables may still be locked, although the transaction tracker
 	// (session_track_transaction_info) has stopped reporting the locks. For example, the tracker
 	// stops reporting them after DROP TEMPORARY TABLE, which does not unlock tables.
@@ -70,6 +71,8 @@ func (r *resources) release(s *statement.Statement, in *settings) {
 		r.handlers = max(r.handlers-1, 0)
 	case s.Kind == statement.UnlockTables:
 		r.flushed, r.unconfirmed = false, false
+	case s.UnlocksInstance:
+		r.backup = false
 	case s.Kind == statement.DropTable && in != nil:
 		for _, dropped := range s.Tables {
 			r.temporary = slices.DeleteFunc(r.temporary, func(t statement.Table) bool { return t == qualify(dropped, in) })
@@ -120,6 +123,8 @@ func (r *resources) check() error {
 	switch {
 	case r.lockedTables, r.flushed, r.unconfirmed:
 		return &Obstacle{Lock, "it held locked tables"}
+	case r.backup:
+		return &Obstacle{Lock, "it held the backup lock"}
 	case len(r.locks) > 0:
 		return userLock(r.locks[0].plain)
 	case len(r.temporary) > 0:

@@ -127,9 +127,12 @@ func (s *Statement) describeTableLock(t sqltext.Tokens) {
 		s.Kind = FlushWithLock
 	case t.Is(0, "lock") && t.Is(1, "instance"):
 		s.Effects |= TakesLocks
+		s.LocksInstance = true
+	case t.Is(0, "unlock") && t.Is(1, "instance"):
+		s.UnlocksInstance = true
 	case t.Is(0, "lock"):
 		s.Kind = LockTables
-	case t.Is(0, "unlock") && !t.Is(1, "instance"):
+	case t.Is(0, "unlock"):
 		s.Kind = UnlockTables
 	}
 }

@@ -153,6 +153,8 @@ type Statement struct {
 	Begins bool
 	// Joins is set for an UPDATE or DELETE that may name several tables.
 	Joins bool
+	// LocksInstance and UnlocksInstance are set for the statements that acquire and release the backup lock.
+	LocksInstance, UnlocksInstance bool
 	// Tokens holds the tokens of a CREATE, ALTER, RENAME, GRANT, REVOKE or XA statement. For a
 	// stored program, they end at the first semicolon.
 	Tokens sqltext.Tokens

@@ -1,10 +1,14 @@
 package operations
 
 import (
+	"database/sql"
 	"errors"
 	"io"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -142,11 +146,21 @@ func (x *cell) inBackground(args ...string) {
 
 // fillConnections leaves each follower fewer connections than the writers need.
 func (x *cell) fillConnections() {
-	idle := func(x *cell, addr string) { x.hold(addr, "DO 1") }
 	for range overlapConnections * 3 / 4 {
-		onReadOnlyPorts(idle)(x)
+		onReadOnlyPorts((*cell).openPooled)(x)
 	}
 	for range overlapConnections / 2 {
-		idle(x, x.follower.RW)
+		x.hold(x.follower.RW, "DO 1")
 	}
+}
+
+// openPooled adds an idle session without state. A server that stops closes it without an error, and a pool replaces it.
+func (x *cell) openPooled(addr string) {
+	x.open(addr, func(conn *sql.Conn) error {
+		err := table.Exec(x.ctx, conn, "DO 1")
+		if x.operation.stopsFollowers && errors.Is(err, mysql.ErrInvalidConn) {
+			return nil
+		}
+		return err
+	})
 }

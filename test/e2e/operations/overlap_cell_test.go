@@ -51,8 +51,9 @@ func createOverlapSchema(t testing.TB, c *drill.Cluster) {
 // cell is one run of a pairing.
 type cell struct {
 	*testing.T
-	ctx     context.Context
-	cluster *drill.Cluster
+	operation operation
+	ctx       context.Context
+	cluster   *drill.Cluster
 	// master is the one before the operation. Writers connect to the follower, which stays in service.
 	master, follower *drill.Node
 	// sessions holds a function for each overlapUser, which ends its work and returns how it was interrupted.
@@ -63,7 +64,7 @@ type cell struct {
 }
 
 func runCell(t *testing.T, c *drill.Cluster, p pairing) *cellResult {
-	x := &cell{T: t, ctx: fixture.Timeout(t, 3*time.Minute), cluster: c}
+	x := &cell{T: t, operation: p.operation, ctx: fixture.Timeout(t, 3*time.Minute), cluster: c}
 	fixture.NoError(t, c.WaitHealthy(x.ctx))
 	x.master = fixture.Master(t, c, x.ctx)
 	x.follower = fixture.OtherNode(c, x.master)

@@ -12,11 +12,12 @@ import (
 
 // operation changes the master or its mode.
 type operation struct {
-	name          string
-	run           func(*cell) (output string, refusal error)
-	unattended    bool // no command reports on it
-	crash         bool
-	refusesWrites bool
+	name           string
+	run            func(*cell) (output string, refusal error)
+	unattended     bool // no command reports on it
+	crash          bool
+	refusesWrites  bool
+	stopsFollowers bool
 }
 
 var overlapOperations = []operation{
@@ -24,7 +25,7 @@ var overlapOperations = []operation{
 	{name: "return", run: (*cell).returnToPreferred, unattended: true},
 	{name: "maintenance", run: (*cell).maintainMaster},
 	// A restart of the nodes themselves would close the writer's connection.
-	{name: "rolling-restart", run: func(x *cell) (string, error) { return x.command("rolling-restart", "--engine-only") }},
+	{name: "rolling-restart", run: func(x *cell) (string, error) { return x.command("rolling-restart", "--engine-only") }, stopsFollowers: true},
 	{name: "removal", run: (*cell).removeMaster},
 	{name: "read-only", run: (*cell).stopWrites, refusesWrites: true},
 	{name: "failover", run: (*cell).killMaster, unattended: true, crash: true},
