@@ -102,7 +102,8 @@ type cellResult struct {
 
 var harmLine = regexp.MustCompile(`(?:closed|rolled back): session of (\S+) from`)
 
-// report compares the sessions in the command's output with the interrupted ones. It returns "-" without a command.
+// report compares the sessions in the command's output with the interrupted ones. It returns "-" without a command,
+// and "early" if the command says that it has not waited for all sessions.
 func (r *cellResult) report() string {
 	if r.operation.unattended {
 		return "-"
@@ -114,10 +115,13 @@ func (r *cellResult) report() string {
 		}
 		delete(unnamed, match[1])
 	}
-	if len(unnamed) > 0 && !strings.Contains(r.output, fmt.Sprintf("and %d more", len(unnamed))) {
-		return "wrong"
+	switch {
+	case len(unnamed) == 0, strings.Contains(r.output, fmt.Sprintf("and %d more", len(unnamed))):
+		return "exact"
+	case strings.Contains(r.output, "have not migrated yet"):
+		return "early"
 	}
-	return "exact"
+	return "wrong"
 }
 
 func (r *cellResult) misses(timed bool) (all []string) {
@@ -129,7 +133,7 @@ func (r *cellResult) misses(timed bool) (all []string) {
 	planned := !r.operation.crash
 	check(planned && len(r.errors) > 0, "errors")
 	check(planned && timed && !r.activity.blocksWriters && r.wait > overlapWait, "wait")
-	check(r.report() == "wrong", "report")
+	check(r.report() == "wrong" || (timed && r.report() == "early"), "report")
 	excused := r.activity.long && len(r.interrupted) == 0 && strings.Contains(r.output, overlapUser(0))
 	check(r.refusal != nil && !excused, "refusal")
 	return all

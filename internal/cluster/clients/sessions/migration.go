@@ -46,6 +46,13 @@ func (m *Members) Detached(ctx context.Context, add func(proxy.Detached)) {
 // Harmed returns the sessions of all members that a change of master has harmed since the given time, and the
 // reasons why there may be more.
 func (c *Clients) Harmed(ctx context.Context, since time.Time) (all []api.HarmedSession, incomplete []string) {
+	if all, incomplete = c.collectHarmed(ctx, since); len(incomplete) > 0 {
+		return all, incomplete
+	}
+	return c.collectHarmed(ctx, since) // one member's last sessions may have displaced readers after the master had answered
+}
+
+func (c *Clients) collectHarmed(ctx context.Context, since time.Time) (all []api.HarmedSession, incomplete []string) {
 	reports, incomplete := callHarmed.AskAll(ctx, c.peers, time.Since(since))
 	for _, r := range reports {
 		all = append(all, r.Sessions...)
