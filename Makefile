@@ -234,6 +234,9 @@ test-deploy: ## a deployment's whole life, and interruptions, in containers; nee
 	previous=$$(test/previous 027c4827); \
 	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 90m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb -previous "$$previous" $(TEST_FLAGS)
 
+test-software: build ## eight programs from Debian 12 through switchovers and kills; needs root, debootstrap, iproute2
+	$(GO_ENV) GO=$(GO) test/software/run $(TEST_FLAGS)
+
 test-tunnel: ## the admin API through SSH; needs OpenSSH's client, and its server at SSHD
 	$(GO_ENV) $(GO) test ./internal/admin/access -count=1 -run TestTunnel -sshd $(or $(SSHD),/usr/sbin/sshd)
 
