@@ -6,6 +6,7 @@ package software
 import (
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -30,6 +31,8 @@ var (
 const (
 	setupTimeout = 15 * time.Minute
 	stepTimeout  = 2 * time.Minute
+	// maxEventDelay limits a random delay, without which each event would find the slowest program between two tasks.
+	maxEventDelay = 3 * time.Second
 )
 
 func TestMain(m *testing.M) {
@@ -69,6 +72,7 @@ func TestSoftware(t *testing.T) {
 	s.beginWork()
 	for _, kind := range []eventKind{switchover, kill} {
 		for run := 1; run <= *runs; run++ {
+			time.Sleep(rand.N(maxEventDelay))
 			s.changeMaster(event{kind: kind, run: run})
 			s.awaitWork()
 		}
@@ -79,6 +83,7 @@ func TestSoftware(t *testing.T) {
 	for _, p := range s.programs {
 		p.await(fixture.Timeout(t, stepTimeout), "the check of the data", func(r record) bool { return r.checked })
 	}
+	t.Log(fixture.MustRun(t, t.Context(), s.Cluster, "why", "--limit", fmt.Sprint(max(*runs, 1))))
 	fixture.AwaitEqualData(t, s.Cluster, fixture.Timeout(t, stepTimeout))
 }
 
