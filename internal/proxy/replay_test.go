@@ -307,6 +307,7 @@ func TestTransactionIsReplayedOnce(t *testing.T) {
 func TestNamedLocksMoveWithTheirLevels(t *testing.T) {
 	n := startClaimingNodes(t)
 	const symfonyLock = "SELECT IF(IS_USED_LOCK(?) = CONNECTION_ID(), -1, GET_LOCK(?, 9)) <- job job"
+	const mediaWikiLock = "SELECT IF(GET_LOCK(%s,0),UNIX_TIMESTAMP(SYSDATE(6)),NULL) AS acquired"
 	n.connect(0, "SELECT GET_LOCK('taken', 0)")
 	for i, c := range []struct {
 		levels     int // -1 if the session must be closed
@@ -321,6 +322,9 @@ func TestNamedLocksMoveWithTheirLevels(t *testing.T) {
 		{0, []string{symfonyLock, "DO RELEASE_LOCK(?) <- job"}},
 		{1, []string{"SELECT COALESCE(GET_LOCK('job', 9), 0) AS x", "SELECT COALESCE(GET_LOCK('taken', 0), 0)"}},
 		{1, []string{`SELECT GET_LOCK(SUBSTRING(CONCAT(DATABASE(), "job"), 2, 64), 9)`, "SET sql_mode = ANSI", "USE information_schema"}},
+		{1, []string{fmt.Sprintf(mediaWikiLock, "'job'"), fmt.Sprintf(mediaWikiLock, "'taken'")}},
+		{1, []string{fmt.Sprintf(mediaWikiLock, "?") + " <- job", fmt.Sprintf(mediaWikiLock, "?") + " <- taken"}},
+		{-1, []string{"SELECT IF(GET_LOCK('job', 9), UNIX_TIMESTAMP(NULL), NULL)"}},
 		{-1, []string{"SELECT IF(TRUE, 1, GET_LOCK('job', 9))"}},
 		{-1, []string{"DO GET_LOCK('job', 9)"}},
 		{-1, []string{"SELECT GET_LOCK('job', 9)", "DO RELEASE_LOCK(CONCAT('j', 'ob'))"}},
@@ -338,6 +342,16 @@ func TestNamedLocksMoveWithTheirLevels(t *testing.T) {
 		}
 		rival.Close()
 		holder.Close()
+	}
+}
+
+func TestTransactionContinuesAfterWrappedLockCall(t *testing.T) {
+	n := startClaimingNodes(t)
+	holder, _ := n.connect(2, "BEGIN", "INSERT INTO t.r (id) VALUES (1)", "SELECT COALESCE(GET_LOCK('first', 0), 0)",
+		"SELECT IF(GET_LOCK('second', 0), UNIX_TIMESTAMP(SYSDATE(6)), NULL)")
+	n.failOver()
+	if got := n.ask(holder, "COMMIT") + n.ask(holder, "SELECT RELEASE_ALL_LOCKS()"); got != "2" {
+		t.Errorf("got %s, want a commit and 2 locks", got)
 	}
 }
 

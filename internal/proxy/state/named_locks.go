@@ -154,6 +154,10 @@ func (c *Command) lockAnswered(row []byte) {
 		c.lock.result = resultOne
 	case "\x010", "\xfb", "\x00\x04", strings.Repeat("\x00", 10), "\x02-1", "\x00\x00" + strings.Repeat("\xff", 8):
 		c.lock.result = resultOther
+	default:
+		if c.returnedLockCall().Timestamped {
+			c.lock.result = resultOne
+		}
 	}
 	c.session.held.locks = c.lock.before.after(c.lock.lockUse)
 }

@@ -22,6 +22,8 @@ type LockCall struct {
 	// Certain is set if the statement consists of the call, which is then evaluated exactly once. Returned is set
 	// if the only field of the result is 1 exactly if the call has succeeded.
 	Certain, Returned bool
+	// Timestamped modifies Returned: the field is a time if the call has succeeded, and otherwise NULL.
+	Timestamped bool
 }
 
 // describeLocks describes a statement that has the given number of calls of locking functions. The effect
@@ -72,7 +74,10 @@ func lockCallAt(t sqltext.Tokens, at int) *LockCall {
 	rest := t.From(t.Skip(end, "as"))
 	switch {
 	case c.Action == Acquire && wrapsCall(t, at, end):
-		c.Returned = true
+		c.Certain, c.Returned = !t.Is(1, "if"), true
+	case c.Action == Acquire && timestampsCall(t, at, end):
+		c.Certain, c.Returned = true, true
+		c.Timestamped = true
 	case t.Match(0, "set", "@") && t.Is(3, "=", ":="):
 		c.Certain = at == 4 && len(rest) == 0
 	case at == 1 && endsWithAlias(t, end):
@@ -107,6 +112,16 @@ func wrapsCall(t sqltext.Tokens, at, end int) bool {
 		return at == 3 && after == end+3 && t.Is(end, ",") && t.At(end+1).Text == "0"
 	}
 	return t.Is(1, "if") && after == end+1 && t.Match(at-4, ",", "-") && t.At(at-2).Text == "1" && t.Is(at-1, ",")
+}
+
+// timestampsCall recognizes SELECT IF(call, UNIX_TIMESTAMP(SYSDATE(6)), NULL), which MediaWiki uses. Another
+// expression could be NULL although the call has succeeded.
+func timestampsCall(t sqltext.Tokens, at, end int) bool {
+	if at != 3 || !t.Match(0, "select", "if", "(") || !t.Match(end, ",", "unix_timestamp", "(", "sysdate", "(") {
+		return false
+	}
+	after := t.SkipParentheses(end + 4)
+	return t.Match(after, ")", ",", "null", ")") && endsWithAlias(t, after+4)
 }
 
 // nameFunctions are those with which applications derive the name of a lock.
