@@ -185,6 +185,7 @@ func (s *site) beginWork() {
 	for _, p := range s.programs {
 		p.await(ctx, "the setup", func(r record) bool { return r.installed })
 	}
+	fixture.NoError(s.t, s.WaitHealthy(ctx)) // a switchover is refused while the followers apply Zabbix's data
 	for _, p := range s.programs {
 		fmt.Fprintln(p.stdin)
 	}
