@@ -31,6 +31,7 @@ reboot, until 'phxsql maintenance end'. The command is safe to interrupt and rep
 		return rolling.BeginMaintenance(ctx, c, args[0], o)
 	})
 	drainWaitFlag(cmd, &o)
+	interruptionFlags(cmd, &o)
 	return cmd
 }
 

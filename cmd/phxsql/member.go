@@ -45,6 +45,7 @@ func renderMembers(w io.Writer, res api.MembersResult) error {
 	for _, m := range res.Members {
 		fmt.Fprintf(t, "%d\t%s\t%s\t%s\n", m.ID, orDash(m.Name), m.Role, m.Peer)
 	}
+	fmt.Fprint(t, res.DescribeHarm())
 	return t.Flush()
 }
 

@@ -59,7 +59,9 @@ but need not be healthy. The command is refused if the cluster would lose its qu
 func restartFlags(cmd *cobra.Command, o *rolling.Options) {
 	drainWaitFlag(cmd, o)
 	cmd.Flags().BoolVar(&o.EngineOnly, "engine-only", false, "restart only mysqld, with engine.basedir and engine.options of the node's file")
+	interruptionFlags(cmd, o)
 	cmd.MarkFlagsMutuallyExclusive("drain-wait", "engine-only")
+	cmd.MarkFlagsMutuallyExclusive("no-interrupt", "engine-only")
 }
 
 func drainWaitFlag(cmd *cobra.Command, o *rolling.Options) {

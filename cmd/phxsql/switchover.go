@@ -1,47 +1,123 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/members/rolling"
 )
+
+// switchoverOptions holds the flags of 'phxsql switchover'.
+type switchoverOptions struct {
+	rolling.Options
+	to     string
+	dryRun bool
+	output format
+}
 
 func switchoverCommand(io stdio) *cobra.Command {
 	var t target
-	var to string
-	var output format
+	o := switchoverOptions{Options: rolling.Options{Out: io.err}}
 	cmd := &cobra.Command{
 		Use:   "switchover [--to MEMBER]",
 		Short: "Hand the master role over to another member (planned switchover)",
-		Args:  noArgs,
+		Long: `Make another member the master. The switchover first waits for large writes and DDL, while other
+clients work. If they have not finished after switchover.limit, it is refused, and has interrupted
+nothing. Other transactions get switchover.drain to finish. The command names each session that it
+has interrupted.`,
+		Example: "  phxsql switchover --dry-run\n  phxsql switchover --to db2 --no-interrupt --max-wait 10m",
+		Args:    noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return t.use(func(c *api.Client) error {
-				res, err := api.Switchover.Call(cmd.Context(), c, api.SwitchoverRequest{To: to})
-				if err != nil {
-					return err
+				if o.dryRun {
+					return o.preview(cmd.Context(), c, io.out)
 				}
-				return output.print(io.out, res, func() {
-					who := to
-					if st, err := c.Status(cmd.Context()); err == nil {
-						if m, ok := st.CurrentMaster(); ok {
-							who = m.DisplayName()
-						}
-					}
-					outcome := "the master is " + who
-					if who == "" {
-						outcome = "the switchover is complete, but this node does not know the new master yet"
-					}
-					fmt.Fprintf(io.out, "%s (took %v)\n", outcome, time.Duration(res.Took).Round(time.Millisecond))
-					fmt.Fprint(io.out, res.DescribeHarm())
-				})
+				return o.run(cmd.Context(), c, io.out)
 			})
 		},
 	}
 	t.flags(cmd)
-	outputFlag(cmd, &output)
-	cmd.Flags().StringVar(&to, "to", "", "name, ID or host of the new master (default: chosen by the cluster)")
+	outputFlag(cmd, &o.output)
+	interruptionFlags(cmd, &o.Options)
+	cmd.Flags().StringVar(&o.to, "to", "", "name, ID or host of the new master (default: chosen by the cluster)")
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "show the target and the sessions that would be interrupted, without changing anything")
 	return cmd
+}
+
+// interruptionFlags adds the flags that say what a command may cost the clients.
+func interruptionFlags(cmd *cobra.Command, o *rolling.Options) {
+	acceptFlag(cmd, &o.AcceptLongOperation, api.LongOperationName, "end large writes and DDL on the master instead of waiting for them")
+	cmd.Flags().BoolVar(&o.NoInterrupt, "no-interrupt", false, "refuse instead of interrupting a statement, a transaction or a lock")
+	cmd.Flags().DurationVar(&o.MaxWait, "max-wait", 0, "how long to keep trying while the work of clients is in the way (default: one attempt)")
+	cmd.MarkFlagsMutuallyExclusive("accept", "no-interrupt")
+}
+
+func (o *switchoverOptions) run(ctx context.Context, c *api.Client, out io.Writer) error {
+	res, err := rolling.Switchover(ctx, c, o.to, o.Options)
+	if err != nil {
+		return err
+	}
+	return o.output.print(out, res, func() {
+		who := o.to
+		if st, err := c.Status(ctx); err == nil {
+			if m, ok := st.CurrentMaster(); ok {
+				who = m.DisplayName()
+			}
+		}
+		outcome := "the master is " + who
+		if who == "" {
+			outcome = "the switchover is complete, but this node does not know the new master yet"
+		}
+		fmt.Fprintf(out, "%s (took %v)\n", outcome, time.Duration(res.Took).Round(time.Millisecond))
+		fmt.Fprint(out, res.DescribeHarm())
+	})
+}
+
+// preview prints what the switchover would do. With --no-interrupt, it fails if any work is in the way.
+func (o *switchoverOptions) preview(ctx context.Context, c *api.Client, out io.Writer) error {
+	res, err := api.PreviewSwitchover.Call(ctx, c, api.SwitchoverQuery{To: o.to})
+	if err != nil {
+		return err
+	}
+	st, err := c.Status(ctx)
+	if err != nil {
+		return err
+	}
+	next, err := api.FindMember(st.Members, fmt.Sprint(res.Target))
+	if err != nil {
+		return err
+	}
+	if err := o.output.print(out, res, func() { o.renderPreview(out, res, next.DisplayName()) }); err != nil || !o.NoInterrupt {
+		return err
+	}
+	return cmp.Or(api.RefuseLongOperations(res.LongOperations), res.Refusal())
+}
+
+func (o *switchoverOptions) renderPreview(out io.Writer, res api.SwitchoverPreview, next string) {
+	if res.Target == res.Master {
+		fmt.Fprintln(out, next, "is already the master")
+		return
+	}
+	fmt.Fprintln(out, next, "would become the master")
+	action := "would wait for:"
+	if o.AcceptLongOperation {
+		action = "would end:"
+	}
+	for _, operation := range res.LongOperations {
+		fmt.Fprintln(out, action, operation)
+	}
+	if res.Unverified != "" {
+		fmt.Fprintln(out, "would wait for a comparison:", api.OneLine(res.Unverified))
+	}
+	none := "no session would be interrupted\n"
+	if len(res.LongOperations) > 0 {
+		none = "no other session would be interrupted\n"
+	}
+	fmt.Fprint(out, cmp.Or(res.DescribeForecast(), none))
 }

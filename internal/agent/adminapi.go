@@ -57,6 +57,8 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.Handle(api.RemoveRule, a.rules.Remove),
 
 		apiserver.Handle(api.Switchover, a.switchOver),
+		apiserver.Handle(api.PreviewSwitchover, a.planned.Preview),
+		apiserver.Handle(api.ListInterruptedSessions, a.interruptedSessions),
 		apiserver.Handle(api.Promote, a.promote),
 		apiserver.Handle(api.Pause, a.pauses.Pause),
 		apiserver.Handle(api.SetReadOnly, a.readOnly.SetReadOnly),

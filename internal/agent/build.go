@@ -343,7 +343,6 @@ func (a *Agent) buildControlLoop(g *gates) {
 			return a.intake.AwaitCatchUp(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })
 		},
 		PrepareDrain: func(ctx context.Context, wait time.Duration) bool { return a.proxy.PrepareSwitchover(ctx, wait) },
-		Veto:         a.checker.Unverified,
 		AwaitApplied: a.progress.await, StartupPosition: a.caughtUp, DiskFull: a.logDiskFull, Removed: a.peers.Removed, Wanted: a.pendingJoin.Role,
 		Rank:            a.rank,
 		FailoverBlocked: a.pauses.FailoverBlocked, Paused: a.pauses.Paused,

@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/departure"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -16,8 +17,13 @@ import (
 func openDeparture(a *Agent) (*departure.Node, error) {
 	return departure.Open(departure.Options{
 		Dir: a.cfg.Node.DataDir, Ports: &a.listeners.clients, IsMaster: a.gateOpen, Dismiss: a.dismiss, Logger: a.log,
-		Settings:         func() *config.Config { return a.settings.Now() },
-		HandOver:         func(ctx context.Context, stopping bool) error { return a.planned.HandOver(ctx, stopping) },
+		Settings: func() *config.Config { return a.settings.Now() },
+		HandOver: func(ctx context.Context, stopping bool, i api.Interruption) error {
+			return a.planned.HandOver(ctx, stopping, i)
+		},
+		Foresee: func(ctx context.Context, f proxy.Forecast) ([]api.HarmedSession, error) {
+			return a.sessions.ForeseeLocal(ctx, f)
+		},
 		AwaitSwitchover:  func(ctx context.Context) { a.planned.AwaitSwitchover(ctx) },
 		VirtualIP:        func() (netip.Addr, bool) { return a.virtualIP.Held() },
 		ReleaseVirtualIP: func() { a.virtualIP.Leave() },
@@ -41,7 +47,14 @@ func (a *Agent) setMaintenance(ctx context.Context, req api.MaintenanceRequest) 
 
 func (a *Agent) dismiss(ctx context.Context, d proxy.Dismissal) int {
 	d.Busy = busySessions(a.db.Server)
-	return a.proxy.Dismiss(ctx, d)
+	began := time.Now()
+	interrupted := a.proxy.Dismiss(ctx, d)
+	if a.departure.Stopping() {
+		if err := a.sessions.PassOnHarm(ctx, began); err != nil {
+			a.log.Info("interrupted sessions not reported to the master", telemetry.KeyError, err)
+		}
+	}
+	return interrupted
 }
 
 // withdrawn reports whether this node wants no new clients.

@@ -43,6 +43,7 @@ func (a *Agent) buildEvents() error {
 func (a *Agent) reporter() control.Reporter {
 	return control.Reporter{
 		Record: a.incidents.Record, Loss: a.peers.Loss, Lease: func() time.Duration { return a.settings.Now().Consensus.Lease.D() },
-		Commit: a.journal.AwaitTransaction, SetMaster: a.events.SetMaster, ResolveInDoubt: a.salvage.Check,
+		Recovery: func() time.Duration { return a.proxy.RecoveryTook() },
+		Commit:   a.journal.AwaitTransaction, SetMaster: a.events.SetMaster, ResolveInDoubt: a.salvage.Check,
 	}
 }

@@ -14,8 +14,8 @@ import (
 func (a *Agent) buildPlanned() {
 	a.planned = planned.New(planned.Options{
 		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Loop: a.loop, Settings: a.settings.Now, Paused: a.pauses.Paused,
-		AwaitVerified: a.checker.AwaitVerified,
-		Pin:           func(ctx context.Context, master paxos.NodeID) error { return a.preference.Pin(ctx, master) },
+		AwaitVerified: a.checker.AwaitVerified, Unverified: a.checker.Unverified, Clients: a.sessions, Chosen: a.group.Chosen, Logger: a.log,
+		Pin: func(ctx context.Context, master paxos.NodeID) error { return a.preference.Pin(ctx, master) },
 		Members: func() []api.MemberStatus {
 			st, _ := a.Status(context.Background()) // never fails
 			return st.Members
@@ -29,13 +29,16 @@ func (a *Agent) buildPlanned() {
 	})
 }
 
-// switchOver serves api.Switchover.
-func (a *Agent) switchOver(ctx context.Context, r api.SwitchoverRequest) (res api.SwitchoverResult, err error) {
-	start := time.Now()
-	if err := a.planned.Switchover(ctx, r.To); err != nil {
-		return res, err
-	}
-	res.Took = api.Seconds(time.Since(start))
-	res.Harmed, res.Incomplete = a.sessions.Harmed(ctx, start)
-	return res, nil
+// switchOver serves api.Switchover. The switchover continues if its caller goes away.
+func (a *Agent) switchOver(ctx context.Context, r api.SwitchoverRequest) (api.SwitchoverResult, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), api.Switchover.Timeout)
+	defer cancel()
+	defer context.AfterFunc(a.tasks.ctx, cancel)()
+	return a.planned.Switchover(ctx, r)
+}
+
+// interruptedSessions serves api.ListInterruptedSessions.
+func (a *Agent) interruptedSessions(ctx context.Context, q api.HarmQuery) (harm api.Harm, err error) {
+	harm.Harmed, harm.Incomplete = a.sessions.Harmed(ctx, time.Now().Add(-q.Last))
+	return harm, nil
 }

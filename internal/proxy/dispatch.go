@@ -129,6 +129,9 @@ func (d *dispatcher) submit(packet []byte) bool {
 		if err == nil {
 			return true
 		}
+		if errors.Is(err, errPostponed) {
+			s.awaitPostponement()
+		}
 	}
 }
 

@@ -157,8 +157,8 @@ func (pt *port) sweep(ctx context.Context, busy Busy, asked *time.Time) (left in
 	}
 	for _, s := range opaque {
 		s.mu.Lock()
-		if s.activity == s.drainer.activity && !ids[s.handshake.Greeting.Connection] && !unread(s.socket) {
-			s.stop(ending{kind: endDrained})
+		if s.activity == s.drainer.activity && !ids[s.handshake.Greeting.Connection] && !unread(s.socket) && s.stop(ending{kind: endDrained}) {
+			s.recordHarm(true, whyOpaque)
 		}
 		s.mu.Unlock()
 	}

@@ -22,9 +22,8 @@ type drainer struct {
 	notified   bool      // the member that forwards the session has been told of the drain
 	polling    bool      // the master is being drained, and the goroutine of watchUpstream is running
 
-	// These fields say why a switchover waits for the session before its drain, and not during it.
-	unfinished bool // the transaction or command is still the one that PrepareSwitchover has found
-	holding    bool // PrepareSwitchover has found a lock or a temporary table
+	finished uint32 // counts the ends of transactions, and of commands outside them
+	holding  bool   // PrepareSwitchover has found a lock or a temporary table
 	// admitted exempts the session from the drain until it begins a transaction; see stragglers.
 	admitted bool
 
@@ -35,7 +34,7 @@ type drainer struct {
 func (d *drainer) detached() {
 	d.closing = nil
 	d.early = false
-	d.unfinished = false
+	d.finished++
 	d.holding = false
 	d.admitted = false
 }

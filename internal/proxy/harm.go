@@ -14,8 +14,10 @@ type Harm struct {
 	Client
 	// Closed is false if the session continues without its transaction or statement.
 	Closed bool
-	Reason string
-	at     time.Time
+	// Uncertain is set by Foresee if the session may also stay intact.
+	Uncertain bool
+	Reason    string
+	at        time.Time
 }
 
 // harms lists the latest harm of each session, oldest first.
@@ -27,16 +29,21 @@ type harms struct {
 
 // recordHarm adds the session to the result of Harmed. The caller holds mu.
 func (s *session) recordHarm(closed bool, reason string) {
-	c := s.describeClient()
-	h := &s.port.proxy.harms
+	s.port.proxy.AddHarm(Harm{Client: s.describeClient(), Closed: closed, Reason: reason})
+}
+
+// AddHarm adds a session to the result of Harmed.
+func (p *Proxy) AddHarm(harm Harm) {
+	harm.at = time.Now()
+	h := &p.harms
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.list = slices.DeleteFunc(h.list, func(x Harm) bool { return x.Key() == c.Key() })
+	h.list = slices.DeleteFunc(h.list, func(x Harm) bool { return x.Key() == harm.Key() })
 	if len(h.list) == maxHarms {
 		h.dropped = h.list[0].at
 		h.list = h.list[1:]
 	}
-	h.list = append(h.list, Harm{Client: c, Closed: closed, Reason: reason, at: time.Now()})
+	h.list = append(h.list, harm)
 }
 
 // recordRollback records that the session's transaction or statement was lost. The caller holds mu.

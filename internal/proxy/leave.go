@@ -21,7 +21,8 @@ const (
 	atPing                // instead of answering COM_PING, with which pools check a connection
 	whenIdle              // when the session seems to rest in its pool
 	atBegin               // instead of beginning a transaction: the request fails, but has changed nothing
-	afterResponse         // together with a response, and even if the session holds a lock
+	afterResponse         // together with a response
+	despiteLocks          // even if the session holds a lock
 	overdue               // within a transaction, between two commands
 )
 
@@ -48,6 +49,8 @@ type Dismissal struct {
 	Idle time.Duration
 	// Finish is the remaining time, in which open transactions can end, but none can begin.
 	Finish time.Duration
+	// NoInterrupt leaves those sessions open that would lose something. Dismiss then returns their number.
+	NoInterrupt bool
 	// Busy may be nil.
 	Busy Busy
 	// Reason is given to the clients whose commands are interrupted in the end.
@@ -75,7 +78,11 @@ func (p *Proxy) Dismiss(ctx context.Context, d Dismissal) (interrupted int) {
 	r.step(ctx, atPing, d.Wait)
 	r.step(ctx, whenIdle, d.Idle)
 	r.step(ctx, atBegin, d.Finish/2)
-	r.step(ctx, afterResponse, d.Finish/2)
+	if d.NoInterrupt {
+		r.step(ctx, afterResponse, max(d.Finish/2, restingAfter))
+		return r.remaining()
+	}
+	r.step(ctx, despiteLocks, d.Finish/2)
 	r.step(ctx, overdue, nextCommandGrace)
 	if ctx.Err() != nil {
 		return r.interrupted
@@ -105,6 +112,15 @@ func (r *dismissalRun) each(f func(*session)) {
 		}
 		s.mu.Unlock()
 	}
+}
+
+func (r *dismissalRun) remaining() (n int) {
+	r.each(func(s *session) {
+		if s.ending == nil {
+			n++
+		}
+	})
+	return n
 }
 
 // step applies a level until its time is over, or no session is worth waiting for.
@@ -205,13 +221,12 @@ func (p *Proxy) AvoidLocalReads(on bool) { p.avoidsLocalReads.Store(on) }
 func (p *Proxy) AvoidsLocalReads() bool { return p.avoidsLocalReads.Load() }
 
 // HarmlessReaders returns the local server's connections that can outlast its demotion: those of the read-only
-// port's clients that cannot write and are not known to hold a lock.
+// port's clients that cannot write.
 func (p *Proxy) HarmlessReaders() map[uint64]bool {
 	ids := map[uint64]bool{}
 	for _, s := range p.ro.all() {
 		s.mu.Lock()
-		checked := s.ending == nil && s.target.Kind == RouteLocal && s.role.tracksState() && s.handshake.Phase != protocol.PhaseOpaque
-		if checked && (s.dispatcher.busy || s.handshake.Phase != protocol.PhaseCommand || s.dispatcher.state.Holds() == nil) {
+		if s.ending == nil && s.target.Kind == RouteLocal && s.role.tracksState() && s.handshake.Phase != protocol.PhaseOpaque {
 			ids[uint64(s.handshake.Greeting.Connection)] = true
 		}
 		s.mu.Unlock()

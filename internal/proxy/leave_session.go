@@ -163,7 +163,7 @@ func (s *session) hasNothingToLose() bool {
 	if s.handshake.Phase != protocol.PhaseCommand || !s.role.drainsItself() || s.hasOpenTransaction() {
 		return false
 	}
-	return s.leaving.level >= afterResponse || !s.role.tracksState() || s.dispatcher.state.Holds() == nil
+	return s.leaving.level >= despiteLocks || !s.role.tracksState() || s.dispatcher.state.Holds() == nil
 }
 
 func (s *session) hasOpenTransaction() bool {

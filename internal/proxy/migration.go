@@ -206,7 +206,7 @@ func (m *migration) evict(reason string) bool {
 		m.fail(&state.Obstacle{Reason: state.UnknownOutcome, Detail: reason})
 	default:
 		if m.s.port.rw && m.s.handshake.Phase == protocol.PhaseOpaque {
-			m.s.recordHarm(true, "the proxy cannot read its commands")
+			m.s.recordHarm(true, whyOpaque)
 		}
 		m.s.stop(ending{kind: endCut, failure: outcomeUnknown(reason)})
 	}

@@ -224,8 +224,8 @@ const (
 	// the login.
 	minDrainAge = 50 * time.Millisecond
 	// loginGrace is how long a drain waits for a session that is idle during its login. The wait is
-	// limited because some health checks connect and never log in.
-	loginGrace = 250 * time.Millisecond
+	// limited because some health checks connect and never log in. A busy client can need most of it to set up TLS.
+	loginGrace = time.Second
 	// nextCommandGrace is how long a drain waits for an idle client that is expected to send
 	// another command. After this time, the session is closed. The wait is needed because a busy
 	// machine can delay the command.

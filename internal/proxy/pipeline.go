@@ -46,6 +46,7 @@ var trackedStages = []stage{
 	{on: fromRetry, run: (*dispatcher).limitAttempts},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).executeAsText},
 	{on: ofClient, run: (*dispatcher).migrateIfDraining},
+	{on: ofClient, exceptSelect: true, run: (*dispatcher).postponeLongOperation},
 	{on: ofClient, run: func(d *dispatcher) result { return nextOrRefuse(d.s.stages.rules.admit(d)) }},
 	{on: ofClient, run: (*dispatcher).runOnFollower},
 	{on: anyOrigin, run: (*dispatcher).checkSession},

@@ -41,13 +41,15 @@ type Proxy struct {
 
 	plan         atomic.Pointer[switchoverPlan]
 	displacement displacement
+	postponement atomic.Pointer[postponement]
 	reservations reservations
 	harms        harms
 
-	epoch       atomic.Uint64                 // see BeginEpoch
-	phase       atomic.Pointer[recoveryPhase] // nil outside a recovery phase
-	revocations revocations
-	replays     replays
+	epoch        atomic.Uint64                 // see BeginEpoch
+	phase        atomic.Pointer[recoveryPhase] // nil outside a recovery phase
+	recoveryTook atomic.Int64
+	revocations  revocations
+	replays      replays
 
 	reads           atomic.Pointer[Reads]
 	maxStaleness    atomic.Int64 // a time.Duration; see SetMaxStaleness

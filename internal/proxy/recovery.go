@@ -64,9 +64,13 @@ func (p *Proxy) BeginEpoch(epoch uint64) {
 		return
 	}
 	phase := &recoveryPhase{epoch: epoch, over: make(chan struct{}), claimants: map[*session]time.Time{}}
+	p.recoveryTook.Store(0)
 	p.phase.Store(phase)
 	go p.runPhase(phase)
 }
+
+// RecoveryTook returns how long the latest recovery phase has held the clients, or 0 if it has not ended.
+func (p *Proxy) RecoveryTook() time.Duration { return time.Duration(p.recoveryTook.Load()) }
 
 func (p *Proxy) runPhase(phase *recoveryPhase) {
 	began := time.Now()
@@ -87,6 +91,7 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 	late := phase.claimants
 	phase.claimants = nil
 	phase.mu.Unlock()
+	p.recoveryTook.Store(int64(time.Since(began)))
 	p.phase.CompareAndSwap(phase, nil)
 	close(phase.over)
 	for s := range late { // they may be waiting for a lock, while they hold others

@@ -152,27 +152,32 @@ func (r *replayState) giveUp(s *session, why state.ReplayFailure) {
 
 // plan returns nil unless the session has lost a transaction that can be replayed.
 func (r *replayState) plan(s *session) *state.Replay {
-	d, p := &s.dispatcher, s.port.proxy
-	i := s.migration.interrupted
+	d := &s.dispatcher
 	if !d.state.HasLiveTransaction() {
 		return nil
 	}
-	var replay *state.Replay
-	why := state.ReplayInterrupted
-	switch {
-	case i != nil && d.command.Analysis.Kind() == statement.Rollback: // the client loses nothing
-		r.discard(s, why)
+	if s.migration.interrupted != nil && d.command.Analysis.Kind() == statement.Rollback { // the client loses nothing
+		r.discard(s, state.ReplayInterrupted)
 		return nil
-	case s.migration.handedOff: // the transaction is empty
-	case p.replays.off.Load() || !p.supportsClaims() || (!r.transcript.Empty() && !p.opt.Recovery.KeepsRowLocks()):
-		why = state.ReplayOff
-	case i == nil || (!i.killed(s) && repeatable(d) && !i.causedLoss(p)):
-		replay, why = d.state.PlanReplay(&r.transcript, p.opt.Programs)
 	}
+	replay, why := r.consider(s)
 	if replay == nil {
 		r.giveUp(s, why)
 	}
 	return replay
+}
+
+// consider returns the replay of the open transaction, or why there can be none.
+func (r *replayState) consider(s *session) (*state.Replay, state.ReplayFailure) {
+	d, p := &s.dispatcher, s.port.proxy
+	switch i := s.migration.interrupted; {
+	case s.migration.handedOff && s.migration.stage != attached: // the transaction is empty
+	case p.replays.off.Load() || !p.supportsClaims() || (!r.transcript.Empty() && !p.opt.Recovery.KeepsRowLocks()):
+		return nil, state.ReplayOff
+	case i == nil || (!i.killed(s) && repeatable(d) && !i.causedLoss(p)):
+		return d.state.PlanReplay(&r.transcript, p.opt.Programs)
+	}
+	return nil, state.ReplayInterrupted
 }
 
 // run replays the transaction in the restored session, and ends the claim. It returns errClaimFailed if the

@@ -109,7 +109,7 @@ func (w *stragglers) census() (list []*straggler) {
 	w.sessions = map[*session]*straggler{}
 	for _, s := range w.port.all() {
 		s.mu.Lock()
-		if d := &s.drainer; d.counts() && !d.unfinished {
+		if d := &s.drainer; d.counts() && !w.plan.unfinished(s) {
 			x := w.observe(s, before[s])
 			w.sessions[s] = x
 			if !x.overdue && !d.admitted {

@@ -19,6 +19,15 @@ type switchoverPlan struct {
 	longest time.Duration // how long the slowest session has taken that did finish
 	// lastAdmission is the time after which a new transaction may not finish before the drain is ended.
 	lastAdmission time.Time
+	// working holds drainer.finished of the sessions that were in a transaction or command at the beginning.
+	working map[*session]uint32
+}
+
+// unfinished reports whether a session is still in the transaction or command that PrepareSwitchover has found.
+// The caller holds mu.
+func (p *switchoverPlan) unfinished(s *session) bool {
+	finished, found := p.working[s]
+	return found && finished == s.drainer.finished
 }
 
 // PrepareSwitchover is the part of a switchover that stops no client. It waits up to the given time for the
@@ -26,18 +35,18 @@ type switchoverPlan struct {
 // lets idle sessions leave, and reports whether there was anything to do. The deadline of ctx must not be
 // later than that of the drain.
 func (p *Proxy) PrepareSwitchover(ctx context.Context, wait time.Duration) bool {
-	plan := &switchoverPlan{wait: wait}
+	plan := &switchoverPlan{wait: wait, working: map[*session]uint32{}}
 	if deadline, ok := ctx.Deadline(); ok {
 		plan.lastAdmission = deadline.Add(-wait / 2)
 	}
-	marked := p.rw.markUnfinished()
+	marked := p.rw.markUnfinished(plan)
 	if len(marked) > 0 {
 		p.log.Info("waiting for sessions before the drain", "sessions", len(marked))
 	}
 	pending := slices.Clone(marked)
 	for began := time.Now(); len(pending) > 0 && time.Since(began) < wait && await(nil, ctx.Done(), sweepInterval); {
 		before := len(pending)
-		pending = slices.DeleteFunc(pending, func(s *session) bool { return s.drainer.hasFinished(time.Since(began) > wait/2) })
+		pending = slices.DeleteFunc(pending, func(s *session) bool { return s.drainer.hasFinished(plan, time.Since(began) > wait/2) })
 		if len(pending) < before {
 			plan.longest = time.Since(began)
 		}
@@ -50,7 +59,7 @@ func (p *Proxy) PrepareSwitchover(ctx context.Context, wait time.Duration) bool 
 }
 
 // markUnfinished marks and returns the sessions that could not leave the local server now.
-func (pt *port) markUnfinished() (pending []*session) {
+func (pt *port) markUnfinished(plan *switchoverPlan) (pending []*session) {
 	inventories := pt.proxy.inspections.all()
 	for _, s := range pt.all() {
 		s.mu.Lock()
@@ -59,9 +68,11 @@ func (pt *port) markUnfinished() (pending []*session) {
 		if parsed && time.Since(s.accepted) > departureTime { // a login that is under way must not get its place
 			pt.proxy.reserve(s.describeClient())
 		}
-		d.unfinished = parsed && d.working()
+		if parsed && d.working() {
+			plan.working[s] = d.finished
+		}
 		d.holding = parsed && inventories[s.handshake.Greeting.Connection].HoldsResources()
-		if d.unfinished || d.holding {
+		if plan.unfinished(s) || d.holding {
 			pending = append(pending, s)
 		}
 		s.mu.Unlock()
@@ -81,18 +92,18 @@ func (d *drainer) noteResponse() {
 	if d.inTransaction() && !d.s.conversation.TransactionUntouched() {
 		d.admitted = false
 	} else {
-		d.unfinished = false
+		d.finished++
 	}
 }
 
 // hasFinished reports whether the reason for which markUnfinished has marked the session is gone. A session that
 // holds resources, or is late, tries to leave. Only that notices a brief release, or a transaction that an
 // error has ended.
-func (d *drainer) hasFinished(late bool) bool {
+func (d *drainer) hasFinished(plan *switchoverPlan, late bool) bool {
 	s := d.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !d.counts() || (!d.unfinished && !d.holding) {
+	if !d.counts() || (!plan.unfinished(s) && !d.holding) {
 		return true
 	}
 	if d.holding || late {

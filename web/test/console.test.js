@@ -501,6 +501,7 @@ describe("console", { timeout: 600_000 }, () => {
     await visit("Cluster");
     await press(region("Members").getByRole("row", { name: next.name }), "Make master…");
     await page.getByText("Writes pause while").waitFor();
+    await page.getByRole("dialog").locator(".live").waitFor();
     assert.notEqual((await master()).id, next.id);
     await press(page, "Switch over");
     await page.getByText(`${next.name} is the master`).waitFor();

@@ -1,14 +1,16 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Harm is what a switchover or the beginning of maintenance has cost the clients.
+// Harm is what a planned operation has cost, or would cost, the clients.
 type Harm struct {
 	// Harmed lists the sessions that were closed or lost their transaction.
 	Harmed []HarmedSession `json:"harmed,omitempty"`
@@ -23,8 +25,41 @@ type HarmedSession struct {
 	Client string       `json:"client"` // address and port
 	User   string       `json:"user"`
 	// Closed is false if the session continues, and only its transaction or statement was rolled back.
-	Closed bool   `json:"closed"`
-	Reason string `json:"reason"`
+	Closed bool `json:"closed"`
+	// Uncertain is set in a preview if the session may also stay intact.
+	Uncertain bool   `json:"uncertain,omitempty"`
+	Reason    string `json:"reason"`
+}
+
+// String returns one line for a terminal.
+func (s HarmedSession) String() string {
+	return printable(fmt.Sprintf("session of %s from %s through member %d: %s", s.User, s.Client, s.Via, s.Reason))
+}
+
+func (s HarmedSession) effect() string {
+	if s.Closed {
+		return "closed"
+	}
+	return "rolled back"
+}
+
+// printable escapes the control characters in a client's text.
+func printable(text string) string {
+	quoted := strconv.Quote(text)
+	return quoted[1 : len(quoted)-1]
+}
+
+// HarmQuery asks for the sessions that were interrupted recently.
+type HarmQuery struct {
+	// Last is the period before the request. The default is one hour.
+	Last time.Duration
+}
+
+func (q *HarmQuery) params() []param { return []param{{"last", &q.Last}} }
+
+func (q *HarmQuery) check() error { //nolint:unparam // implements queryRequest
+	q.Last = cmp.Or(q.Last, time.Hour)
+	return nil
 }
 
 // maxHarmLines is the number of sessions that DescribeHarm names.
@@ -38,13 +73,26 @@ func (r Harm) DescribeHarm() string {
 			fmt.Fprintf(&b, "and %d more\n", len(r.Harmed)-i)
 			break
 		}
-		effect := "rolled back"
-		if s.Closed {
-			effect = "closed"
-		}
-		quoted := strconv.Quote(fmt.Sprintf("%s: session of %s from %s through member %d: %s", effect, s.User, s.Client, s.Via, s.Reason))
-		fmt.Fprintln(&b, quoted[1:len(quoted)-1])
+		fmt.Fprintf(&b, "%s: %v\n", s.effect(), s)
 	}
+	return b.String() + r.describeIncomplete()
+}
+
+// DescribeForecast is like DescribeHarm, but names all sessions that would be harmed.
+func (r Harm) DescribeForecast() string {
+	var b strings.Builder
+	for _, s := range r.Harmed {
+		verb := "would"
+		if s.Uncertain {
+			verb = "might"
+		}
+		fmt.Fprintf(&b, "%s be %s: %v\n", verb, s.effect(), s)
+	}
+	return b.String() + r.describeIncomplete()
+}
+
+func (r Harm) describeIncomplete() string {
+	var b strings.Builder
 	for _, reason := range r.Incomplete {
 		fmt.Fprintln(&b, "not checked for harmed sessions:", reason)
 	}

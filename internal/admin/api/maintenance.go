@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -49,8 +50,10 @@ type Maintenance struct {
 	Since time.Time `json:"since"`
 	// Interrupted is the number of sessions that were still in a transaction or statement when their time was over.
 	Interrupted int `json:"interrupted,omitempty"`
-	// Obstacle is why the member is still the master.
+	// Obstacle is why the member is still the master, or still serves clients.
 	Obstacle string `json:"obstacle,omitempty"`
+	// Refusal is the same obstacle, with its name and hint.
+	Refusal *Problem `json:"refusal,omitempty"`
 }
 
 // MaintenanceRequest begins or ends the maintenance of a member.
@@ -62,6 +65,7 @@ type MaintenanceRequest struct {
 	DrainWait *Seconds `json:"drain_wait_seconds,omitempty"`
 	// HarmedWithin, if positive, asks for the sessions that were harmed in this period before the request.
 	HarmedWithin Seconds `json:"harmed_within_seconds,omitempty"`
+	Interruption
 }
 
 // MaintenanceResult confirms that the member has recorded the request. Its status shows the progress.
@@ -74,7 +78,7 @@ func (r *MaintenanceRequest) check() error {
 	if err := requireMember(r.Member); err != nil {
 		return err
 	}
-	return CheckDrainWait(r.DrainWait)
+	return cmp.Or(r.Check(), CheckDrainWait(r.DrainWait))
 }
 
 func (r *MaintenanceRequest) logAttrs() []any {

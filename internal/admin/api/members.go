@@ -88,6 +88,7 @@ type Member struct {
 type MembersResult struct {
 	Cluster string   `json:"cluster"`
 	Members []Member `json:"members"`
+	Harm
 }
 
 // requireMember rejects a request that names no member.

@@ -84,6 +84,9 @@ var (
 	// in statements are hidden from callers with the role "viewer".
 	ListActiveSessions = get[SessionQuery, ActiveSessions]("/v1/sessions/active", AccessViewer, noTimeout,
 		Route{Summary: "Sessions with their transactions and lock waits", Console: true})
+	// ListInterruptedSessions lists the sessions that the running members have recently closed or rolled back.
+	ListInterruptedSessions = get[HarmQuery, Harm]("/v1/sessions/interrupted", AccessOperator, commitTimeout,
+		Route{Summary: "Recently interrupted sessions"})
 	// EndSession terminates a session on any member.
 	EndSession = post[EndSessionRequest, EndSessionResult]("/v1/sessions/end", AccessOperator, commitTimeout,
 		Route{Summary: "End a session", LogMessage: "session termination requested", Console: true})
@@ -152,6 +155,10 @@ var (
 	// It also succeeds if the target is already the master.
 	Switchover = post[SwitchoverRequest, SwitchoverResult]("/v1/switchover", AccessOperator, changeTimeout,
 		Route{Summary: "Switch over to another master", LogMessage: "switchover requested", Console: true})
+	// PreviewSwitchover returns the target of a switchover, and the sessions that it would wait for or interrupt.
+	// It observes the sessions for up to switchover.drain.
+	PreviewSwitchover = get[SwitchoverQuery, SwitchoverPreview]("/v1/switchover/preview", AccessOperator, changeTimeout,
+		Route{Summary: "What a switchover would do", Console: true})
 	// Promote makes a member the master although its data differs or is unverified. It applies only
 	// if no other member can be the master.
 	Promote = post[PromoteRequest, PromoteResult]("/v1/promote", AccessAdmin, changeTimeout,

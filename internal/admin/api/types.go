@@ -8,7 +8,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
-	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -326,23 +325,6 @@ type InitResult struct {
 	User    string       `json:"user,omitempty"`
 	// Password is present only if it was generated. It is not stored.
 	Password string `json:"password,omitempty"`
-}
-
-// SwitchoverRequest asks for a new master.
-type SwitchoverRequest struct {
-	// To is the name or ID of the new master. If it is empty, the cluster chooses.
-	To string `json:"to"`
-}
-
-func (r *SwitchoverRequest) check() error { return nil }
-
-func (r *SwitchoverRequest) logAttrs() []any { return []any{telemetry.KeyTo, r.To} }
-
-// SwitchoverResult describes a completed switchover.
-type SwitchoverResult struct {
-	// Took is the time from the request until the new master served clients.
-	Took Seconds `json:"took_seconds"`
-	Harm
 }
 
 // LogRange is an inclusive range of entries of the replicated log.

@@ -98,12 +98,14 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 	}
 	used[began.ID] = true
 	var oldReport Event // the old master's own report of the change: preferably its MasterEnded event, otherwise its MasterRestarted event
+	var recovery time.Duration
 	for _, e := range list {
 		own := e.Epoch == began.Epoch && e.Node == began.Node
 		past := e.Epoch >= previous.Epoch && e.Epoch < began.Epoch && e.Epoch > 0
 		switch {
 		case own && e.Kind == FirstCommit:
 			a.FirstCommit = max(e.Took, 1)
+			recovery = total(e.Phases)
 		case e.Epoch == began.Epoch && e.Sessions != nil:
 			a.Sessions = a.Sessions.plus(*e.Sessions)
 		case !past, (e.Kind == MasterEnded || e.Kind == FailureExamined) && resumed(e, list):
@@ -130,7 +132,21 @@ func buildReport(began, previous Event, list []Event, used map[string]bool) Fail
 	} else {
 		a.inferOutage(oldReport)
 	}
+	if recovery > phaseTolerance {
+		a.addRecovery(recovery)
+	}
 	return a
+}
+
+// PhaseRecovery is the phase of a FirstCommit event in which clients have waited for the replay of other sessions.
+const PhaseRecovery = "recovery"
+
+// addRecovery extends the outage by the recovery phase.
+func (a *FailoverReport) addRecovery(took time.Duration) {
+	a.At = a.At.Add(took)
+	a.Took += took
+	a.Phases = slices.Concat(a.Phases, []Phase{{PhaseRecovery, took}})
+	a.FirstCommit = max(a.FirstCommit-took, 1)
 }
 
 // correctPreviousMaster returns began, the new master's MasterStarted event, with the correct
@@ -365,7 +381,7 @@ func (e *Event) Line() string {
 	if e.Epoch != 0 {
 		s += fmt.Sprintf(" (epoch %d)", e.Epoch)
 	}
-	if e.Kind == MasterResumed {
+	if e.Kind == MasterResumed || (e.Kind == SwitchoverFailed && e.Took > 0) {
 		s += " after " + round(e.Took) + " without writes"
 	}
 	if cause != "" {

@@ -27,3 +27,15 @@ func TestFirstJoinIsNotReportedAsRebuild(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestOutageIncludesRecoveryPhase(t *testing.T) {
+	at := time.Unix(1000, 0)
+	reports, _ := FailoverReports([]Event{
+		{ID: "a", Kind: MasterStarted, Node: 2, Peer: 1, Epoch: 2, LastEpoch: 1, At: at, Took: time.Second, Phases: []Phase{{"elected", time.Second}}},
+		{ID: "b", Kind: FirstCommit, Node: 2, Epoch: 2, Took: 5 * time.Second, Phases: []Phase{{PhaseRecovery, 2 * time.Second}}},
+	})
+	r := reports[0]
+	if r.Took != 3*time.Second || total(r.Phases) != r.Took || r.At.Sub(r.OutageStart) != r.Took || r.FirstCommit != 3*time.Second {
+		t.Errorf("%+v", r)
+	}
+}

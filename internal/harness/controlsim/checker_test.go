@@ -17,7 +17,7 @@ import (
 //   - When the faults end, a master emerges and stays. It is in maintenance only if all others are.
 //   - A refused command has drained nobody, and a drain ends in a change of master.
 //   - The cluster keeps a quorum and a voter with data if all machines stop that are "safe to stop".
-//   - No planned move of the master goes to a member that is leaving, or happens during a pause.
+//   - No planned move of the master goes to a member that is leaving, or happens during a pause or a long operation.
 //   - A master that is told to stop hands its role over.
 //   - A command is accepted if nothing stands in its way.
 //
@@ -134,6 +134,9 @@ func (w *world) checkOpen(n *node) {
 
 func (w *world) checkDrain(n *node) {
 	w.note("node %d drains", n.id)
+	if holds(n.operation) && n.stopping.IsZero() {
+		w.violate("node %d drains its sessions during a long operation", n.id)
+	}
 	if !w.pausedSince.IsZero() && n.stopping.IsZero() {
 		w.violate("node %d drains its sessions during a pause", n.id)
 	}

@@ -45,14 +45,15 @@ type node struct {
 	announceNow notify.Wakeup
 	terminate   notify.Wakeup
 
-	peers      *peers.Peers
-	loop       *control.Control
-	pauses     *settings.Pauses
-	planned    *planned.Coordinator
-	preference *placement.Preference
-	departure  *departure.Node
-	restarter  *noderestart.Restarter
-	members    *membership.Service
+	peers                *peers.Peers
+	loop                 *control.Control
+	pauses               *settings.Pauses
+	operation, postponed time.Time // until when a long operation runs, and new ones wait
+	planned              *planned.Coordinator
+	preference           *placement.Preference
+	departure            *departure.Node
+	restarter            *noderestart.Restarter
+	members              *membership.Service
 
 	// The state of the models is guarded by the world's mutex.
 	lead                 paxos.Leadership
@@ -157,8 +158,10 @@ func (n *node) buildOperations() {
 	g := group{n}
 	n.planned = planned.New(planned.Options{
 		Self: n.id, Group: g, Peers: n.peers, Loop: watchedLoop{n.loop, n}, Settings: n.settings, Paused: n.pauses.Paused,
-		Members: n.status, AwaitVerified: n.awaitVerified,
-		Pin: func(ctx context.Context, master paxos.NodeID) error { return n.preference.Pin(ctx, master) },
+		Members: n.status, AwaitVerified: n.awaitVerified, Clients: ports{n}, Logger: discard,
+		Chosen:     func() paxos.Instance { return 0 },
+		Unverified: func(paxos.NodeID) *api.Error { return nil },
+		Pin:        func(ctx context.Context, master paxos.NodeID) error { return n.preference.Pin(ctx, master) },
 	})
 	n.pauses.Admit = n.planned.Admit
 	n.preference = placement.New(placement.Options{

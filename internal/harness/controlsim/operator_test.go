@@ -125,6 +125,10 @@ func (w *world) disturb(st step, m *machine) {
 		m.lowDisk = w.condition(st.lasts)
 	case "alter table":
 		m.unverified = w.condition(st.lasts)
+	case "long operation":
+		if n := w.master(); n != nil && !holds(n.postponed) {
+			n.operation = w.condition(st.lasts)
+		}
 	case "delay announcements":
 		m.slowAnnouncements = w.condition(st.lasts)
 	}
@@ -161,9 +165,9 @@ func (n *node) serve(ctx context.Context, c *command) (err error) {
 	who := fmt.Sprint(c.target.id)
 	switch c.kind {
 	case "switchover":
-		err = n.planned.Switchover(ctx, "")
+		_, err = n.planned.Switchover(ctx, api.SwitchoverRequest{})
 	case "switchover to":
-		err = n.planned.Switchover(ctx, who)
+		_, err = n.planned.Switchover(ctx, api.SwitchoverRequest{To: who})
 	case "automatic move to":
 		err = n.planned.MoveTo(ctx, c.target.id)
 	case "begin maintenance":

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/platform/listener"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -24,7 +25,7 @@ func (p ports) Open(paxos.Ballot) {
 func (p ports) Close(reason string) {
 	p.w.do(func() {
 		p.w.note("node %d closes its gate: %s", p.id, reason)
-		p.gate = decide.GateClosed
+		p.gate, p.operation = decide.GateClosed, time.Time{}
 	})
 }
 
@@ -56,3 +57,18 @@ func (ports) OpenReads()               {}
 func (ports) CloseReads(string)        {}
 func (ports) RouteTo(decide.Route)     {}
 func (ports) Settle(context.Context)   {}
+
+func (p ports) LongOperations(context.Context) ([]api.LongOperation, error) {
+	if read(p.w, func() bool { return holds(p.operation) }) {
+		return []api.LongOperation{{ID: 1}}, nil
+	}
+	return nil, nil
+}
+
+func (p ports) Postpone(_ context.Context, req proxy.Postponement) {
+	p.w.do(func() { p.postponed = time.Now().Add(req.For) })
+}
+
+func (ports) Foresee(context.Context, proxy.Forecast) api.Harm                  { return api.Harm{} }
+func (ports) AnyHarmed(context.Context, time.Time) bool                         { return false }
+func (ports) Harmed(context.Context, time.Time) ([]api.HarmedSession, []string) { return nil, nil }

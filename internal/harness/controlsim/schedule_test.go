@@ -98,6 +98,7 @@ func generate(seed uint64) schedule {
 			s.opening = append(s.opening, step{kind: kind, member: member, via: r.IntN(60)})
 		}
 	}
+	add([]string{"long operation"}, r.IntN(2))
 	return s
 }
 

@@ -317,3 +317,8 @@ func (d *Statement) readClauses(s sqltext.Tokens) bool {
 	}
 	return complete
 }
+
+// MayRebuild reports whether the statement may read or rewrite all rows of a table.
+func (d Statement) MayRebuild() bool {
+	return d.Is(Alter, Table) || d.Is(Create, Index) || d.Is(Drop, Index) || d.Is(Optimize, Table)
+}

@@ -35,8 +35,7 @@ func (b *Binlog) Rotate(ctx context.Context) error {
 }
 
 // SetReadOnly sets or clears both super_read_only and read_only. Setting them blocks new writers,
-// and waits until all pending commits have been acknowledged. If ctx ends first, the server may
-// still execute the statement later.
+// and waits until all pending commits have been acknowledged.
 func (b *Binlog) SetReadOnly(ctx context.Context, on bool) error {
 	if on {
 		if err := b.Exec(ctx, "set super_read_only", "SET GLOBAL super_read_only = ON"); err != nil {

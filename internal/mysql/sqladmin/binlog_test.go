@@ -1,12 +1,15 @@
 package sqladmin
 
 import (
+	"context"
+	"errors"
 	"strings"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 func harmlessFlush(q string) bool { return strings.HasPrefix(q, "FLUSH") }
@@ -106,4 +109,29 @@ func TestLeadingUseStatementIsStripped(t *testing.T) {
 			t.Errorf("%q: %q", info, got)
 		}
 	}
+}
+
+func TestAbandonedStatementDoesNotStayQueued(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, sqltest.Config{})
+	ctx := sqltest.Context(t)
+	holder, end, err := s.Session(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer end()
+	if err := errors.Join(s.Binlog.SetReadOnly(ctx, false), table.Exec(ctx, holder, "LOCK TABLES mysql.time_zone WRITE")); err != nil {
+		t.Fatal(err)
+	}
+	queued := func(n int) func() bool {
+		return func() bool {
+			ids, err := s.Sessions.Where(ctx, "state = 'Waiting for global read lock'")
+			return err == nil && len(ids) == n
+		}
+	}
+	setting, abandon := context.WithCancel(ctx)
+	go s.Binlog.SetReadOnly(setting, true)
+	testenv.Eventually(t, "the statement waits", queued(1))
+	abandon()
+	testenv.Eventually(t, "the statement has ended", queued(0))
 }

@@ -151,12 +151,41 @@ func (c *Client) TestLogin(ctx context.Context, user, password string) error {
 	return conn.Close()
 }
 
-// Exec runs a statement. Only ctx limits its duration.
+// Exec runs a statement. Only ctx limits its duration. If the statement is then waiting for a lock, Exec kills it:
+// it would otherwise block the sessions behind it, and take effect at an arbitrary time.
 func (c *Client) Exec(ctx context.Context, what, query string, args ...any) error {
-	if _, err := c.db.ExecContext(ctx, query, args...); err != nil {
-		return fmt.Errorf("%s: %w", what, err)
+	id, err := c.execIdentified(ctx, query, args)
+	if err == nil {
+		return nil
 	}
-	return nil
+	if id != 0 && ctx.Err() != nil {
+		c.endIfQueued(context.WithoutCancel(ctx), id)
+	}
+	return fmt.Errorf("%s: %w", what, err)
+}
+
+// execIdentified runs a statement, and returns the ID of its connection, or 0 if the statement was not sent.
+func (c *Client) execIdentified(ctx context.Context, query string, args []any) (id uint32, err error) {
+	conn, err := c.db.Conn(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close() //nolint:errcheck // it only returns the connection to the pool
+	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
+		return 0, err
+	}
+	_, err = conn.ExecContext(ctx, query, args...)
+	return id, err
+}
+
+// endIfQueued kills a session of the agent if it waits for a lock. That fails only if the server is down or hangs.
+func (c *Client) endIfQueued(ctx context.Context, id uint32) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	sessions := Sessions{Client: c}
+	if queued, _ := sessions.Where(ctx, fmt.Sprintf("id = %d AND %s AND %s", id, IsAgentSession, WaitsForLock)); len(queued) > 0 {
+		_ = sessions.End(ctx, uint64(id))
+	}
 }
 
 // QueryRow scans the single row of a query, which must finish within QueryTimeout. It uses

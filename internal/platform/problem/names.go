@@ -70,6 +70,7 @@ var (
 	ZoneMajority           = declare("zone_majority", Fault, public)
 	ZoneUnknown            = declare("zone_unknown", Fault, public)
 	PreferredMemberUnknown = declare("preferred_member_unknown", Fault, public)
+	SwitchoverWaiting      = declare("switchover_waiting", Notice, redacted)
 	MasterPinned           = declare("master_pinned", Notice, public)
 	InMaintenance          = declare("in_maintenance", Notice, public)
 )

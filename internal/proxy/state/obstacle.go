@@ -113,6 +113,13 @@ func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
 	return cmp.Or(s.checkUnobserved(effects&^statement.SetsUserVariables, byProgram), s.checkDatabaseCollation(p), s.loseVariables(p, effects))
 }
 
+// ForeseePrograms returns the Obstacle that CheckPrograms would find in the programs' effects, and changes nothing.
+func (s *Session) ForeseePrograms(ctx context.Context, p Programs) error {
+	defer func(before transaction) { s.tx = before }(s.tx)
+	effects, err := s.lastingEffects(ctx, p)
+	return cmp.Or(err, s.checkUnobserved(effects&^statement.SetsUserVariables, byProgram))
+}
+
 const byProgram = "a stored routine, trigger or view"
 
 // lastingEffects returns the effects of the session's programs, except for temporary tables that they have

@@ -26,7 +26,7 @@ type resources struct {
 	// transaction has not used any table.
 	untouched bool
 	// reported is the Obstacle for a lock, temporary table or HANDLER that the session held when
-	// the server was last asked (see Inventory). It is nil if the session held none.
+	// the server was last asked (see Inventory). It is nil if the session held none, or has run a statement since.
 	reported error
 }
 
@@ -38,6 +38,7 @@ const maxResources = 256
 // effects that could not be recorded exactly. The parameter "in" holds the default schema and
 // system variables under which the statement ran, or nil if those settings are unknown.
 func (r *resources) apply(s *statement.Statement, result outcome, in *settings) (unknown statement.Effects) {
+	r.reported = nil
 	switch {
 	case result == failed:
 	case s.Kind == statement.OpenHandler:
@@ -90,8 +91,12 @@ func qualify(t statement.Table, in *settings) statement.Table {
 // whose table has been flushed.
 func (r *resources) inspected(i *Inventory) {
 	locks, known := r.locks.inspected(i.UserLocks)
+	temporary := r.temporary
 	*r = resources{handlers: r.handlers, lockedTables: r.lockedTables, flushed: r.flushed, unconfirmed: r.unconfirmed && i.Handler,
 		untouched: r.untouched}
+	if i.TemporaryTable {
+		r.temporary = temporary
+	}
 	if i.UserLock != "" {
 		r.locks = locks
 	}
@@ -119,9 +124,14 @@ func userLock(name string) *Obstacle {
 	return &Obstacle{Lock, "it held the lock '" + name + "' of GET_LOCK"}
 }
 
+// LocksTables reports whether LOCK TABLES or FLUSH TABLES may be in effect.
+func (s *Session) LocksTables() bool { return s.held.locksTables() }
+
+func (r *resources) locksTables() bool { return r.lockedTables || r.flushed || r.unconfirmed }
+
 func (r *resources) check() error {
 	switch {
-	case r.lockedTables, r.flushed, r.unconfirmed:
+	case r.locksTables():
 		return &Obstacle{Lock, "it held locked tables"}
 	case r.backup:
 		return &Obstacle{Lock, "it held the backup lock"}

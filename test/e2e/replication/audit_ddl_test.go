@@ -57,7 +57,7 @@ func TestAuditWithDDL(t *testing.T) {
 	testenv.Eventually(t, "the ALTER TABLE waits", func() bool {
 		return queryIsTrue(ctx, blocker, "SELECT COUNT(*) FROM performance_schema.metadata_locks WHERE lock_status = 'PENDING' AND lock_type = 'EXCLUSIVE'")
 	})
-	waiting := fixture.WatchLog(m, "waiting for sessions before the drain")
+	waiting := fixture.WatchLog(m, "switchover waits for long operations")
 	go func() {
 		_, err := c.Run(ctx, "switchover")
 		done <- err

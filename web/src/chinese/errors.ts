@@ -39,6 +39,8 @@ export const errors: Record<string, string> = {
   target_declined: "目标成员没有接任 leader。",
   other_leader: "另一个成员已经接管。",
   cannot_quiesce: "进行中的提交未能及时完成。",
+  long_operation: "大事务或 DDL 尚未完成，切换未执行。",
+  would_interrupt: "有会话可能被中断，操作未执行。",
   not_pinned: "切换已成功，但主库可能自动切回首选成员。",
 
   // Statements, sessions, rules and tables

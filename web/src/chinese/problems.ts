@@ -121,6 +121,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   zone_majority: ["失去某个可用区，集群就会停止服务。", "把投票成员分布到至少三个可用区，第三个可以只有见证节点。"],
   zone_unknown: ["首选可用区中没有保存数据的投票成员。", "修正 switchover.prefer_zone，或各成员的 node.zone。"],
   preferred_member_unknown: ["首选成员中没有保存数据的投票成员。", "在“集群管理”中修正 switchover.prefer。"],
+  switchover_waiting: ["计划切换正在等待客户端的工作或数据比对完成。", "无需处理。其间新的 DDL 会一同等待。"],
   master_pinned: ["当前主库由运维人员指定，不会自动切回首选成员。", "如需切回，在“集群管理”中把首选成员设为主库。"],
   in_maintenance: ["运维人员已让该成员进入维护状态。", "执行 'phxsql maintenance end' 使其恢复服务。"],
 

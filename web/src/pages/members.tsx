@@ -1,12 +1,13 @@
 import { useState } from "preact/hooks";
-import { get, type Member, post, type Schema, type Status } from "../api";
-import { lagOf, masterOf, membersOf, nameOf, type PageProps, toneOf } from "../cluster";
+import { get, type Member, type Schema, type Status } from "../api";
+import { lagOf, membersOf, nameOf, type PageProps, toneOf } from "../cluster";
 import { Badge, Empty, Incomplete, Live, Panel, Progress, Table } from "../components/basics";
-import { Dialog, Guarded } from "../components/dialog";
+import { Guarded } from "../components/dialog";
 import { ago, bytes, count, duration } from "../format";
 import { t, term } from "../i18n";
 import { usePoll } from "../poll";
 import { Settings } from "./settings";
+import { Switchover } from "./switchover";
 
 export function Cluster(props: PageProps) {
   return (
@@ -55,47 +56,6 @@ function Members({ status, may }: PageProps) {
       />
       {target && <Switchover status={status} target={target} onClose={() => setTarget(undefined)} />}
     </Panel>
-  );
-}
-
-function Switchover({ status, target, onClose }: { status: Status; target: Member; onClose: () => void }) {
-  const [result, setResult] = useState<Schema["SwitchoverResult"]>();
-  async function run() {
-    const done = await post("/v1/switchover", { to: String(target.id) });
-    setResult(done);
-    return t("switched", target.name, duration(done.took_seconds));
-  }
-  return (
-    <Dialog
-      title={t("switchTitle", target.name)}
-      onClose={onClose}
-      action={{ label: t("switchOver"), run }}
-      details={result && <HarmedSessions status={status} result={result} />}
-    >
-      <p>{t("switchEffect", masterOf(status)?.name ?? "–", target.name, duration(target.lag_seconds))}</p>
-    </Dialog>
-  );
-}
-
-function HarmedSessions({ status, result }: { status: Status; result: Schema["SwitchoverResult"] }) {
-  return (
-    <>
-      {result.harmed && (
-        <Table
-          cards
-          rows={result.harmed}
-          keyOf={(s) => `${s.via} ${s.client}`}
-          columns={[
-            { title: t("harmedSession"), heads: true, cell: (s) => t(s.closed ? "harmClosed" : "harmRolledBack") },
-            { title: t("user"), cell: (s) => s.user },
-            { title: t("client"), cell: (s) => s.client },
-            { title: t("member"), cell: (s) => nameOf(status, s.via) },
-            { title: t("harmReason"), kind: "grow", cell: (s) => s.reason },
-          ]}
-        />
-      )}
-      <Incomplete reasons={result.incomplete} serious />
-    </>
   );
 }
 

@@ -3,6 +3,8 @@ package sessions
 import (
 	"context"
 	"fmt"
+	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -14,8 +16,10 @@ import (
 
 // The peer calls about sessions that migrate.
 var (
-	callDetached = peers.Declare[peers.Nothing, proxy.Detached]("client_detached")
-	callHarmed   = peers.Declare[time.Duration, harmReport]("client_harmed") // takes the time to look back
+	callDetached  = peers.Declare[peers.Nothing, proxy.Detached]("client_detached")
+	callHarmed    = peers.Declare[time.Duration, harmReport]("client_harmed") // takes the time to look back
+	callAnyHarmed = peers.Declare[time.Duration, bool]("client_any_harmed")
+	callKeepHarm  = peers.Declare[[]api.HarmedSession, peers.Nothing]("client_keep_harm")
 )
 
 // migrationWait is how long a member waits for its sessions to migrate before it reports the harmed ones.
@@ -31,6 +35,11 @@ func (c *Clients) handleMigrations() {
 		return c.proxy.Detached(), nil
 	})
 	callHarmed.Handle(c.peers, c.onHarmed)
+	callKeepHarm.Handle(c.peers, c.onKeepHarm)
+	callAnyHarmed.Handle(c.peers, func(_ context.Context, _ paxos.NodeID, period time.Duration) (bool, error) {
+		list, _ := c.proxy.Harmed(time.Now().Add(-period))
+		return len(list) > 0, nil
+	})
 }
 
 // Detached implements proxy.Members. A member of an earlier release reports nothing.
@@ -82,8 +91,42 @@ func (c *Clients) HarmedHere(since time.Time) (r api.Harm) {
 	if !complete {
 		r.Incomplete = append(r.Incomplete, fmt.Sprintf("member %d: only the last %d sessions are listed", c.self, len(list)))
 	}
-	for _, h := range list {
-		r.Harmed = append(r.Harmed, api.HarmedSession{Via: paxos.NodeID(h.Via), Client: h.Addr.String(), User: h.User, Closed: h.Closed, Reason: h.Reason})
-	}
+	r.Harmed = describeHarms(list)
 	return r
+}
+
+func describeHarms(list []proxy.Harm) (described []api.HarmedSession) {
+	for _, h := range list {
+		described = append(described, api.HarmedSession{
+			Via: paxos.NodeID(h.Via), Client: h.Addr.String(), User: h.User, Closed: h.Closed, Uncertain: h.Uncertain, Reason: h.Reason,
+		})
+	}
+	return described
+}
+
+// AnyHarmed reports whether a session has been harmed since the given time. Unlike Harmed, it waits for no migration.
+func (c *Clients) AnyHarmed(ctx context.Context, since time.Time) bool {
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	defer cancel()
+	answers, _ := peers.Split(callAnyHarmed.CallEach(ctx, c.peers, c.running(), time.Since(since)))
+	return slices.Contains(answers, true)
+}
+
+// PassOnHarm lets the master report the sessions that this stopping node has harmed since the given time.
+func (c *Clients) PassOnHarm(ctx context.Context, since time.Time) error {
+	list, _ := c.proxy.Harmed(since)
+	if len(list) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
+	defer cancel()
+	return callKeepHarm.AskMaster(ctx, c.peers, describeHarms(list), nil)
+}
+
+func (c *Clients) onKeepHarm(_ context.Context, _ paxos.NodeID, list []api.HarmedSession) (peers.Nothing, error) {
+	for _, s := range list {
+		addr, _ := netip.ParseAddrPort(s.Client) // a client on a Unix socket has none
+		c.proxy.AddHarm(proxy.Harm{Client: proxy.Client{Via: uint64(s.Via), Addr: addr, User: s.User}, Closed: s.Closed, Reason: s.Reason})
+	}
+	return peers.Nothing{}, nil
 }

@@ -44,6 +44,7 @@ func New(self paxos.NodeID, p *proxy.Proxy, db *mysqld.Server, members *Members)
 	callOwners.Handle(others, c.onOwners)
 	c.handleKills()
 	c.handleMigrations()
+	c.handleSwitchovers()
 	return c
 }
 

@@ -83,11 +83,9 @@ func (l *loop) execute(a decide.Action) {
 	case decide.HandOver:
 		l.handOver(a)
 	case decide.AcceptSwitchover:
-		l.log.Info("planned switchover started", telemetry.KeyTo, uint64(a.Target))
-		l.report.switchoverStarted(l.lead.epoch.Own, a.Target)
-		l.requests.accept(a.Target)
-		l.requests.switchover.begin(l.ctx, &l.o, l.inbox, l.now)
-		l.work.clearFailure()
+		l.acceptSwitchover(a.Target)
+	case decide.ConfirmSwitchover:
+		l.confirmSwitchover()
 	case decide.EndSwitchover:
 		l.endSwitchover(a.Problem)
 	default:

@@ -5,7 +5,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -189,9 +188,6 @@ type Options struct {
 	// PrepareDrain, if set, runs before a switchover stops the writes. It waits up to the given time for
 	// open transactions, and lets idle sessions leave. It reports whether there was anything to do.
 	PrepareDrain func(ctx context.Context, wait time.Duration) bool
-	// Veto is called during a planned switchover, once the server is read-only. It returns a
-	// reason to abandon the switchover, or nil. It must not block. May be nil.
-	Veto func(to paxos.NodeID) *api.Error
 	// AwaitApplied blocks until a member has applied the log through the given position.
 	AwaitApplied func(ctx context.Context, to paxos.NodeID, through paxos.Instance) error
 	// StartupPosition returns a log position that covers all transactions committed before this

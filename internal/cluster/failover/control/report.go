@@ -23,6 +23,8 @@ type Reporter struct {
 	// Commit registers f to be called once, with the GTID of the next committed transaction. A nil
 	// f cancels the registration.
 	Commit func(f func(gtid.GTID))
+	// Recovery returns how long the recovery phase of this epoch has held the clients.
+	Recovery func() time.Duration
 	// SetMaster records that this node has become, or has ceased to be, the master of an epoch.
 	SetMaster func(epoch uint64, open bool)
 	// ResolveInDoubt determines which in-doubt transactions of a crashed or killed mysqld were
@@ -136,10 +138,14 @@ func (r *reports) opened(epoch uint64, last Service, now time.Time) {
 		e.Cause, e.Reason = events.CauseFirst, "the cluster is new"
 	}
 	r.record(e)
-	record := r.to.Record
+	to := r.to
 	r.to.Commit(func(g gtid.GTID) {
 		at := time.Now()
-		record(events.Event{At: at, Kind: events.FirstCommit, Epoch: epoch, Took: at.Sub(now), GTID: g.String()})
+		first := events.Event{At: at, Kind: events.FirstCommit, Epoch: epoch, Took: at.Sub(now), GTID: g.String()}
+		if to.Recovery != nil {
+			first.Phases = []events.Phase{{Name: events.PhaseRecovery, Took: min(to.Recovery(), first.Took)}}
+		}
+		to.Record(first)
 	})
 }
 

@@ -15,6 +15,9 @@ import (
 // stopGrace is how long Stop waits beyond the shutdown deadline, so that the loop can act on the deadline first.
 const stopGrace = 2 * time.Second
 
+// handOverTime is the least time that a switchover has once it is confirmed.
+const handOverTime = 5 * time.Second
+
 // ErrStopped is returned for requests to a node that is shutting down.
 var ErrStopped = errors.New("this node is shutting down")
 
@@ -29,18 +32,19 @@ type requests struct {
 
 // switchover is a switchover request in progress.
 type switchover struct {
-	target     paxos.NodeID // zero means the best follower
-	request    SwitchRequest
-	accepted   bool
-	deadline   time.Time
-	drain      time.Duration // how long transactions may stay open once the target has caught up
-	drainUntil time.Time     // zero until the target has caught up
-	drainLimit time.Time     // the latest time to which drainUntil may be extended
-	begun      time.Time
-	approach   context.CancelFunc // non-nil while the target is catching up
-	far        bool               // the target did not catch up in time
-	appliedBy  paxos.NodeID       // the target's ID once the target has applied the whole log; zero until then
-	answer     chan error         // capacity 1
+	target                paxos.NodeID // zero means the best follower
+	request               SwitchRequest
+	accepted              bool
+	deadline              time.Time
+	drain                 time.Duration // how long transactions may stay open once the target has caught up
+	drainUntil            time.Time     // zero until the target has caught up
+	drainLimit            time.Time     // the latest time to which drainUntil may be extended
+	begun                 time.Time
+	approach              context.CancelFunc // non-nil while the target is catching up
+	far                   bool               // the target did not catch up in time
+	appliedBy             paxos.NodeID       // the target's ID once the target has applied the whole log; zero until then
+	confirming, confirmed bool               // see decide.Switchover
+	answer                chan error         // capacity 1
 }
 
 func (p *requests) ask(s *switchover)       { p.switchover = s }
@@ -48,32 +52,42 @@ func (p *requests) quiet(at paxos.Instance) { p.quietAt = at }
 func (p *requests) stop(at time.Time)       { p.stopping, p.stopAt = true, at }
 func (p *requests) accepted() bool          { return p.switchover != nil && p.switchover.accepted }
 
-func (p *requests) accept(target paxos.NodeID) {
-	p.switchover.accepted = true
-	p.switchover.target = target
-	p.quietAt = 0
-}
-
-// begin starts the first phase of a switchover, in which the target applies most of its backlog, long
-// transactions end and idle sessions leave, while clients continue to write. That shortens the later pause in writes. A
-// target that has not caught up after half of the timeout counts as too far behind.
-func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time.Time) {
-	if o.AwaitCatchUp == nil {
-		s.approached(false, now)
+func (l *loop) acceptSwitchover(target paxos.NodeID) {
+	s := l.requests.switchover
+	l.log.Info("planned switchover started", telemetry.KeyTo, uint64(target))
+	s.target = target
+	if s.accepted {
+		l.awaitTarget(s)
 		return
 	}
-	ctx, cancel := context.WithCancel(ctx)
+	s.accepted = true
+	l.report.switchoverStarted(l.lead.epoch.Own, target)
+	l.requests.quiet(0)
+	l.work.clearFailure()
+	l.approach(s)
+}
+
+// approach starts the first phase of a switchover, in which the target applies most of its backlog, long
+// transactions end and idle sessions leave, while clients continue to write. That shortens the later pause in writes. A
+// target that has not caught up after half of the timeout counts as too far behind.
+func (l *loop) approach(s *switchover) {
+	if l.o.AwaitCatchUp == nil {
+		s.approached(false, l.now)
+		return
+	}
+	ctx, cancel := context.WithDeadline(l.ctx, s.deadline)
 	s.approach = cancel
-	catchUp := func(ctx context.Context) bool { return o.AwaitCatchUp(ctx, s.target) }
-	prepare := func(ctx context.Context) bool { return o.PrepareDrain(ctx, s.drain) }
+	target := s.target
+	catchUp := func(ctx context.Context) bool { return l.o.AwaitCatchUp(ctx, target) }
+	prepare := func(ctx context.Context) bool { return l.o.PrepareDrain(ctx, s.drain) }
 	go func() {
 		defer cancel()
-		near := s.inHalfTheTime(ctx, catchUp)
-		prepared := near && o.PrepareDrain != nil && s.inHalfTheTime(ctx, prepare)
+		near := inHalfTheTime(ctx, catchUp)
+		prepared := near && l.o.PrepareDrain != nil && inHalfTheTime(ctx, prepare)
 		if prepared {
-			near = s.inHalfTheTime(ctx, catchUp)
+			near = inHalfTheTime(ctx, catchUp)
 		}
-		loop.post(func() {
+		l.unlessVetoed(s, s.request.veto(ctx, target, false), func() {
 			if prepared {
 				s.drain = min(s.drain, time.Until(s.deadline)/2)
 			}
@@ -82,9 +96,48 @@ func (s *switchover) begin(ctx context.Context, o *Options, loop inbox, now time
 	}()
 }
 
+// confirmSwitchover makes the last checks, while the clients wait with their sessions intact.
+func (l *loop) confirmSwitchover() {
+	s := l.requests.switchover
+	s.confirming = true
+	target, through := s.target, l.o.Consensus.Chosen()
+	ctx, cancel := context.WithDeadline(l.ctx, s.deadline)
+	go func() {
+		defer cancel()
+		var veto error
+		if err := l.o.AwaitApplied(ctx, target, through); err != nil && !s.request.Shutdown {
+			veto = api.Refused("target_lost", "the target has not confirmed that it can take over: "+err.Error(), "see its problems in 'phxsql status'")
+		} else {
+			veto = s.request.veto(ctx, target, true)
+		}
+		if ctx.Err() != nil {
+			return // the loop reports the timeout
+		}
+		l.unlessVetoed(s, veto, func() {
+			s.confirmed = true
+			s.deadline = time.Now().Add(max(time.Until(s.deadline), handOverTime))
+		})
+	}()
+}
+
+// unlessVetoed lets the loop end a switchover if there is a veto, and otherwise call proceed.
+func (l *loop) unlessVetoed(s *switchover, veto error, proceed func()) {
+	l.post(func() {
+		switch {
+		case l.requests.switchover != s || s.confirmed:
+		case veto != nil:
+			e := api.ToError(veto)
+			l.endSwitchover(decide.Problem{Name: e.Name, Reason: e.Reason, Hint: e.Hint})
+		default:
+			proceed()
+		}
+	})
+}
+
 // inHalfTheTime runs a step of the first phase, and cancels it after half of the switchover's remaining time.
-func (s *switchover) inHalfTheTime(ctx context.Context, step func(context.Context) bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Until(s.deadline)/2)
+func inHalfTheTime(ctx context.Context, step func(context.Context) bool) bool {
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 	defer cancel()
 	return step(ctx)
 }
@@ -133,7 +186,8 @@ func (p *requests) at(now time.Time) *decide.Switchover {
 		return nil
 	}
 	v := &decide.Switchover{Target: s.target, Accepted: s.accepted, Shutdown: s.request.Shutdown, Excluded: s.request.Excluded,
-		CatchingUp: s.approach != nil, TooFarBehind: s.far, Left: until(s.deadline, now), DrainLeft: s.drain}
+		CatchingUp: s.approach != nil, TooFarBehind: s.far, Confirming: s.confirming, Confirmed: s.confirmed,
+		Left: until(s.deadline, now), DrainLeft: s.drain}
 	if !s.drainUntil.IsZero() {
 		v.DrainLeft = until(s.drainUntil, now)
 	}
@@ -156,7 +210,7 @@ func (p *requests) timeout(k decide.Kind, now time.Time) time.Duration {
 	case p.stopping && k != decide.KindStopEngine: // the shutdown deadline does not apply to stopping the server; see Control.Stop
 		return min(limit, max(time.Second, until(p.stopAt, now)))
 	case k == decide.KindMakeReadOnly && p.switchover != nil:
-		return min(limit, max(100*time.Millisecond, until(p.switchover.deadline, now)))
+		return min(limit, max(100*time.Millisecond, until(p.switchover.deadline, now)/2)) // a kill must still fit
 	}
 	return limit
 }
@@ -168,6 +222,16 @@ type SwitchRequest struct {
 	Shutdown bool
 	// Limit is the timeout of the whole switchover. Drain is how long open transactions may continue.
 	Limit, Drain time.Duration
+	// Veto, if set, returns a reason to refuse the switchover. It is called before clients begin to wait, and for
+	// the last time before the remaining sessions are disconnected.
+	Veto func(ctx context.Context, target paxos.NodeID, last bool) error
+}
+
+func (r *SwitchRequest) veto(ctx context.Context, target paxos.NodeID, last bool) error {
+	if r.Veto == nil {
+		return nil
+	}
+	return r.Veto(ctx, target, last)
 }
 
 // SwitchoverInProgress returns the refusal of a second switchover.
@@ -178,7 +242,7 @@ func SwitchoverInProgress() error {
 // Switchover makes another member the master, and returns when the switchover has finished. It cannot be canceled,
 // because the next planned operation must not begin before then.
 func (c *Control) Switchover(ctx context.Context, req SwitchRequest) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), req.Limit+stopGrace)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), req.Limit+handOverTime+stopGrace)
 	defer cancel()
 	l := c.l
 	answer := make(chan error, 1)
@@ -208,6 +272,9 @@ func (l *loop) endSwitchover(p decide.Problem) {
 	sw := l.requests.end()
 	l.work.clearFailure()
 	took := time.Since(sw.begun)
+	if p.Name == "" && sw.request.To != 0 && sw.request.To != sw.target {
+		p = decide.Problem{Name: "other_leader", Reason: "the target has failed, and another member has taken over", Hint: "see 'phxsql status'"}
+	}
 	if p.Name == "" {
 		l.log.Info("planned switchover done", telemetry.KeyTo, uint64(sw.target), telemetry.KeyDuration, took)
 		sw.answer <- nil
@@ -215,7 +282,11 @@ func (l *loop) endSwitchover(p decide.Problem) {
 	}
 	l.log.Warn("planned switchover failed", telemetry.KeyTo, uint64(sw.target), telemetry.KeyProblem, p.Name,
 		telemetry.KeyReason, p.Reason, telemetry.KeyDuration, took)
-	l.report.record(events.Event{Kind: events.SwitchoverFailed, Epoch: l.lead.epoch.Newest, Peer: sw.target, Reason: p.Name + ": " + p.Reason})
+	failed := events.Event{Kind: events.SwitchoverFailed, Epoch: l.lead.epoch.Newest, Peer: sw.target, Reason: p.Name + ": " + p.Reason}
+	if l.clients.gate == decide.GateDraining { // a closed gate has its own events
+		failed.Took = time.Since(l.outage.own.Until)
+	}
+	l.report.record(failed)
 	sw.answer <- api.Refused(p.Name, p.Reason, p.Hint)
 }
 
@@ -228,22 +299,25 @@ func (l *loop) writesDrained() {
 	if !l.requests.accepted() {
 		return
 	}
-	sw := l.requests.switchover
-	if l.o.Veto != nil {
-		if r := l.o.Veto(sw.target); r != nil {
-			l.endSwitchover(decide.Problem{Name: r.Name, Reason: r.Reason, Hint: r.Hint})
-			return
-		}
+	s := l.requests.switchover
+	l.log.Info("writes drained", telemetry.KeyInstance, uint64(at), telemetry.KeyDuration, l.now.Sub(s.begun))
+	l.awaitTarget(s)
+}
+
+// awaitTarget asks the target to confirm that it has applied all writes, if this master has stopped writing.
+func (l *loop) awaitTarget(s *switchover) {
+	target, at := s.target, l.requests.quietAt
+	if at == 0 {
+		return
 	}
-	l.log.Info("writes drained", telemetry.KeyInstance, uint64(at), telemetry.KeyDuration, l.now.Sub(sw.begun))
+	ctx, cancel := context.WithDeadline(l.ctx, s.deadline)
 	go func() {
-		ctx, cancel := context.WithDeadline(l.ctx, sw.deadline)
 		defer cancel()
-		if err := l.o.AwaitApplied(ctx, sw.target, at); err != nil {
-			l.log.Debug("target did not confirm the switchover", telemetry.KeyTo, uint64(sw.target), telemetry.KeyError, err)
+		if err := l.o.AwaitApplied(ctx, target, at); err != nil {
+			l.log.Debug("target did not confirm the switchover", telemetry.KeyTo, uint64(target), telemetry.KeyError, err)
 			return // ignore the failure: the target also reports its position in its periodic announcements
 		}
-		l.post(func() { sw.appliedBy = sw.target })
+		l.post(func() { s.appliedBy = target })
 	}()
 }
 

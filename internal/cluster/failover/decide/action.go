@@ -34,6 +34,7 @@ const (
 	KindHandOver      Kind = "hand_over"
 	KindSetCandidacy  Kind = "set_candidacy"
 	KindRouteTo       Kind = "route_to"
+	KindConfirmSwitch Kind = "confirm_switchover"
 	KindAcceptSwitch  Kind = "accept_switchover"
 	KindEndSwitch     Kind = "end_switchover"
 	KindReport        Kind = "report"
@@ -119,8 +120,10 @@ type (
 	SetCandidacy struct{ Candidacy Candidacy }
 	// RouteTo sets the destination of new sessions of the read-write port.
 	RouteTo struct{ Route Route }
-	// AcceptSwitchover starts a requested switchover to a validated target.
+	// AcceptSwitchover starts a requested switchover to a validated target, or gives a confirmed one another target.
 	AcceptSwitchover struct{ Target paxos.NodeID }
+	// ConfirmSwitchover asks for the last time whether the switchover may end the remaining sessions.
+	ConfirmSwitchover struct{}
 	// EndSwitchover finishes a switchover. A Problem with an empty name means success.
 	EndSwitchover struct{ Problem Problem }
 	// RepositionLog repositions the node's log so that it starts after the server's transactions.
@@ -203,6 +206,9 @@ func (SetCandidacy) Kind() Kind { return KindSetCandidacy }
 // Kind returns KindRouteTo.
 func (RouteTo) Kind() Kind { return KindRouteTo }
 
+// Kind returns KindConfirmSwitch.
+func (ConfirmSwitchover) Kind() Kind { return KindConfirmSwitch }
+
 // Kind returns KindAcceptSwitch.
 func (AcceptSwitchover) Kind() Kind { return KindAcceptSwitch }
 
@@ -253,7 +259,9 @@ func (a HandOver) String() string {
 func (a SetCandidacy) String() string {
 	return fmt.Sprintf("%s able=%v delay=%v", a.Kind(), a.Candidacy.Electable, a.Candidacy.Delay.Round(time.Millisecond))
 }
-func (a RouteTo) String() string          { return fmt.Sprintf("%s %s", a.Kind(), a.Route) }
+func (a RouteTo) String() string           { return fmt.Sprintf("%s %s", a.Kind(), a.Route) }
+func (a ConfirmSwitchover) String() string { return string(a.Kind()) }
+
 func (a AcceptSwitchover) String() string { return fmt.Sprintf("%s target=%d", a.Kind(), a.Target) }
 func (a EndSwitchover) String() string {
 	if a.Problem.Name == "" {

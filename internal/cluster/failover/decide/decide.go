@@ -332,6 +332,8 @@ func (p *plan) stop() {
 		return
 	}
 	switch {
+	case v.demotionFailed():
+		p.kill("this node is stopping: " + v.Failed.Reason)
 	case v.Engine.Dirty && v.StopLeft > 0:
 		p.doSlow(MakeReadOnly{})
 	case v.Engine.Dirty: // nothing to do here, because plan.guard kills a dirty server

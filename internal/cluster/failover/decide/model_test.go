@@ -47,6 +47,8 @@ func (m *model) apply(a Action) {
 	case AcceptSwitchover:
 		v.Switch.Accepted, v.Switch.Target = true, a.Target
 		v.Failed = Failure{}
+	case ConfirmSwitchover:
+		v.Switch.Confirming, v.Switch.Confirmed = true, true
 	case EndSwitchover:
 		v.Switch, v.Failed = nil, Failure{}
 	}

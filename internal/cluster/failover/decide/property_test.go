@@ -55,6 +55,7 @@ func anyView(t *rapid.T) View {
 	if yes(t, "switch") {
 		v.Switch = &Switchover{
 			Target: paxos.NodeID(rapid.IntRange(0, 4).Draw(t, "target")), Accepted: yes(t, "accepted"),
+			Confirming: yes(t, "confirming"), Confirmed: yes(t, "confirmed"),
 			CatchingUp: yes(t, "approaching"), TooFarBehind: yes(t, "far"),
 			Left: left(t, "left"), DrainLeft: left(t, "drain-left"),
 		}

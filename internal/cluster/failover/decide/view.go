@@ -364,6 +364,9 @@ type Switchover struct {
 	// its backlog while clients continue to write. TooFarBehind is set if the target did not catch
 	// up in time.
 	CatchingUp, TooFarBehind bool
+	// Confirming is set from ConfirmSwitchover on. Confirmed is set if nothing has spoken against the switchover
+	// then. It has ended no work before, and completes afterward unless no member can take over.
+	Confirming, Confirmed bool
 	// Left is the time until the request times out. DrainLeft is the time until open transactions
 	// are aborted.
 	Left      time.Duration

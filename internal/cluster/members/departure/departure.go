@@ -6,6 +6,7 @@
 package departure
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net/netip"
@@ -41,7 +42,7 @@ type Options struct {
 	Settings func() *config.Config
 	IsMaster func() bool
 	// HandOver makes another member the master.
-	HandOver func(ctx context.Context, stopping bool) error
+	HandOver func(ctx context.Context, stopping bool, i api.Interruption) error
 	// AwaitSwitchover waits for the end of a switchover in progress.
 	AwaitSwitchover func(context.Context)
 	// VirtualIP returns the virtual IP if this node holds it, and whether another member could.
@@ -50,6 +51,8 @@ type Options struct {
 	HasClients       func() bool
 	// Dismiss closes sessions; see proxy.Proxy.Dismiss.
 	Dismiss func(context.Context, proxy.Dismissal) (interrupted int)
+	// Foresee returns the sessions that Dismiss would interrupt; see proxy.Proxy.Foresee.
+	Foresee func(context.Context, proxy.Forecast) ([]api.HarmedSession, error)
 	// Changed is called after a change of the state.
 	Changed func()
 	Logger  *slog.Logger
@@ -61,8 +64,8 @@ type Node struct {
 	state       atomic.Value // an api.Service
 	maintenance atomic.Pointer[maintenance]
 	stopping    atomic.Bool
-	interrupted atomic.Int64           // the number of sessions that the sequence has interrupted
-	obstacle    atomic.Pointer[string] // why the master role was not handed over
+	interrupted atomic.Int64                // the number of sessions that the sequence has interrupted
+	obstacle    atomic.Pointer[api.Problem] // why the node has not left
 	polls       polls
 	wake        notify.Wakeup
 	saving      sync.Mutex    // orders the changes of the file
@@ -71,8 +74,9 @@ type Node struct {
 
 // maintenance is an operator's request.
 type maintenance struct {
-	Since time.Time `json:"since"`
-	wait  *api.Seconds
+	Since        time.Time `json:"since"`
+	wait         *api.Seconds
+	interruption api.Interruption
 }
 
 // Open returns the state of a starting node. If it is in maintenance, its ports refuse connections from the
@@ -120,7 +124,7 @@ func (n *Node) Describe(status *api.MemberStatus) {
 	}
 	status.Maintenance = &api.Maintenance{Since: m.Since, Interrupted: int(n.interrupted.Load())}
 	if why := n.obstacle.Load(); why != nil {
-		status.Maintenance.Obstacle = *why
+		status.Maintenance.Obstacle, status.Maintenance.Refusal = why.Reason, why
 	}
 	status.Report(api.Problem{
 		Name: problem.InMaintenance, Reason: "an operator has taken it out for maintenance, and it " + status.Service.Describe(),
@@ -129,7 +133,7 @@ func (n *Node) Describe(status *api.MemberStatus) {
 }
 
 // SetMaintenance durably begins or ends maintenance. Run then acts on it. A nil wait means proxy.drain_wait.
-func (n *Node) SetMaintenance(on bool, wait *api.Seconds) error {
+func (n *Node) SetMaintenance(on bool, wait *api.Seconds, i api.Interruption) error {
 	n.saving.Lock()
 	defer n.saving.Unlock()
 	defer n.o.Changed()
@@ -141,18 +145,19 @@ func (n *Node) SetMaintenance(on bool, wait *api.Seconds) error {
 		}
 		return err
 	}
-	m := &maintenance{Since: time.Now().UTC(), wait: wait}
+	m := &maintenance{Since: time.Now().UTC(), wait: wait, interruption: i}
 	if earlier := n.maintenance.Load(); earlier != nil {
-		if wait == nil {
+		if wait == nil && i == earlier.interruption {
 			return nil
 		}
-		m.Since = earlier.Since
+		m.Since, m.wait = earlier.Since, cmp.Or(wait, earlier.wait)
 	}
 	if held, movable := n.o.VirtualIP(); held.IsValid() && !movable {
 		return api.Refused("would_lose_virtual_ip", "no other member can take over the virtual IP", "see the problems in 'phxsql status'")
 	}
 	err := datadir.Save(n.path(), m)
 	if err == nil {
+		n.obstacle.Store(nil)
 		n.maintenance.Store(m)
 	}
 	return err
@@ -192,12 +197,29 @@ func (n *Node) reconcile(ctx context.Context) error {
 	}
 	ctx, cancel := cancelWhen(ctx, func() bool { return n.maintenance.Load() != m || n.Stopping() })
 	defer cancel()
-	if err := n.handOver(ctx); err != nil {
-		n.obstacle.Store(new(err.Error()))
+	err := n.leave(ctx, m)
+	if err != nil && ctx.Err() == nil {
+		n.obstacle.Store(&api.ToError(err).Problem)
+	}
+	return err
+}
+
+// leave runs the sequence for maintenance. If that is refused, the node serves as before.
+func (n *Node) leave(ctx context.Context, m *maintenance) error {
+	p := n.waitTimes(m.wait)
+	p.noInterrupt = m.interruption.NoInterrupt
+	if p.noInterrupt && !n.State().Withdrawn() {
+		if err := n.checkSessions(ctx, proxy.Forecast{Wait: p.idle + n.o.Settings().Switchover.Drain.D()}); err != nil {
+			return err
+		}
+	}
+	if err := n.handOver(ctx, m.interruption); err != nil {
 		return err
 	}
 	n.obstacle.Store(nil)
-	n.withdraw(ctx, n.waitTimes(m.wait), n.o.IsMaster)
+	if err := n.withdraw(ctx, p, n.o.IsMaster); err != nil {
+		return cmp.Or(n.serve(api.ServiceServing), err)
+	}
 	return nil
 }
 
@@ -211,14 +233,14 @@ func (n *Node) Stop(ctx context.Context, wait *api.Seconds, hurry <-chan struct{
 	p := n.waitTimes(wait)
 	p.hurry = hurry
 	for range maxHandOvers {
-		if err := n.handOver(ctx); err != nil {
+		if err := n.handOver(ctx, api.Interruption{}); err != nil {
 			n.o.Logger.Info("leadership not transferred before shutdown", telemetry.KeyReason, err.Error())
 			break
 		}
-		n.withdraw(ctx, p, n.o.IsMaster)
+		_ = n.withdraw(ctx, p, n.o.IsMaster) // it may interrupt sessions, so it is not refused
 		if n.State() == api.ServiceDrained && !n.o.IsMaster() {
 			return
 		}
 	}
-	n.withdraw(ctx, waitTimes{}, func() bool { return false }) // waiting would only prolong the outage
+	_ = n.withdraw(ctx, waitTimes{}, func() bool { return false }) // waiting would only prolong the outage
 }

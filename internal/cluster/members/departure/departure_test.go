@@ -23,8 +23,8 @@ import (
 // machine records what a Node does, in simulated time. Its clients use the whole wait.
 type machine struct {
 	*Node
-	t                              *testing.T
-	master, holder, alone, clients atomic.Bool
+	t                                    *testing.T
+	master, holder, alone, clients, busy atomic.Bool
 
 	mu    sync.Mutex
 	mode  listener.Mode
@@ -47,6 +47,13 @@ func (m *machine) Set(mode listener.Mode) error {
 
 func (m *machine) Settle(context.Context) {}
 
+func (m *machine) busySessions() []api.HarmedSession {
+	if m.busy.Load() {
+		return []api.HarmedSession{{User: "job"}}
+	}
+	return nil
+}
+
 func boot(t *testing.T, dir string) *machine {
 	m := &machine{t: t}
 	var err error
@@ -54,7 +61,7 @@ func boot(t *testing.T, dir string) *machine {
 		Dir: dir, Ports: m, IsMaster: m.master.Load, HasClients: m.clients.Load, Changed: func() {}, Logger: slog.New(slog.DiscardHandler),
 		Settings:        func() *config.Config { return new(config.Default()) },
 		AwaitSwitchover: func(context.Context) {},
-		HandOver: func(context.Context, bool) error {
+		HandOver: func(context.Context, bool, api.Interruption) error {
 			if m.alone.Load() {
 				return errors.New("no target")
 			}
@@ -76,8 +83,9 @@ func boot(t *testing.T, dir string) *machine {
 		Dismiss: func(ctx context.Context, d proxy.Dismissal) int {
 			m.note(fmt.Sprint("dismiss:", d.Wait))
 			retry.Sleep(ctx, d.Wait)
-			return 0
+			return len(m.busySessions())
 		},
+		Foresee: func(context.Context, proxy.Forecast) ([]api.HarmedSession, error) { return m.busySessions(), nil },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -126,20 +134,20 @@ func TestMaintenanceCanBeCanceledAndSurvivesRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, hour := t.TempDir(), new(api.Seconds(time.Hour))
 		m := boot(t, dir)
-		m.SetMaintenance(true, hour)
+		m.SetMaintenance(true, hour, api.Interruption{})
 		m.expect(api.ServiceDraining, "delay refuse dismiss:1h0m0s")
-		m.SetMaintenance(true, nil)
+		m.SetMaintenance(true, nil, api.Interruption{})
 		m.expect(api.ServiceDraining, "")
-		m.SetMaintenance(false, nil)
+		m.SetMaintenance(false, nil, api.Interruption{})
 		m.expect(api.ServiceServing, "accept")
-		m.SetMaintenance(true, hour)
+		m.SetMaintenance(true, hour, api.Interruption{})
 		m.expect(api.ServiceDraining, "delay refuse dismiss:1h0m0s")
 		m.Stop(t.Context(), nil, nil)
 		m.expect(api.ServiceDrained, "dismiss:0s")
 
 		m = boot(t, dir)
 		m.expect(api.ServiceDrained, "refuse")
-		m.SetMaintenance(false, nil)
+		m.SetMaintenance(false, nil, api.Interruption{})
 		m.expect(api.ServiceServing, "accept")
 		boot(t, dir).expect(api.ServiceServing, "")
 	})
@@ -149,7 +157,7 @@ func TestElectedNodeServesUntilItCanHandOver(t *testing.T) {
 	for wait, state := range map[time.Duration]api.Service{0: api.ServiceDrained, time.Hour: api.ServiceDraining} {
 		synctest.Test(t, func(t *testing.T) {
 			m, steps := boot(t, t.TempDir()), fmt.Sprint("delay refuse dismiss:", wait)
-			m.SetMaintenance(true, new(api.Seconds(wait)))
+			m.SetMaintenance(true, new(api.Seconds(wait)), api.Interruption{})
 			m.expect(state, steps)
 			m.alone.Store(true)
 			m.master.Store(true)
@@ -166,10 +174,27 @@ func TestLastNodeRefusesMaintenanceAndStopsWithoutWaiting(t *testing.T) {
 		m.alone.Store(true)
 		m.master.Store(true)
 		m.holder.Store(true)
-		if m.SetMaintenance(true, nil) == nil {
+		if m.SetMaintenance(true, nil, api.Interruption{}) == nil {
 			t.Error("the only possible holder of the virtual IP has begun maintenance")
 		}
 		m.Stop(t.Context(), new(api.Seconds(time.Hour)), nil)
 		m.expect(api.ServiceDrained, "delay dismiss:0s release refuse dismiss:0s")
+	})
+}
+
+func TestMaintenanceWithoutInterruptionReturnsToService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := boot(t, t.TempDir())
+		m.SetMaintenance(true, new(api.Seconds(90*time.Second)), api.Interruption{NoInterrupt: true})
+		m.expect(api.ServiceDraining, "delay refuse dismiss:1m30s")
+		m.busy.Store(true)
+		m.expect(api.ServiceServing, "accept")
+		var status api.MemberStatus
+		m.Describe(&status)
+		if got := status.Maintenance; got.Refusal.Name != api.WouldInterruptName || !strings.Contains(got.Obstacle, "job") || got.Interrupted != 0 {
+			t.Errorf("%+v", got)
+		}
+		m.SetMaintenance(true, new(api.Seconds(0)), api.Interruption{})
+		m.expect(api.ServiceDrained, "delay refuse dismiss:0s")
 	})
 }

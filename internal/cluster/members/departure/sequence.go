@@ -1,7 +1,9 @@
 package departure
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -26,6 +28,7 @@ const (
 type waitTimes struct {
 	unready, drain, idle time.Duration
 	hurry                <-chan struct{}
+	noInterrupt          bool // the sequence is refused if sessions remain after the waits
 }
 
 func (n *Node) waitTimes(wait *api.Seconds) waitTimes {
@@ -38,21 +41,21 @@ func (n *Node) waitTimes(wait *api.Seconds) waitTimes {
 }
 
 // handOver is the first step: a master passes on its role, while it serves as usual.
-func (n *Node) handOver(ctx context.Context) error {
+func (n *Node) handOver(ctx context.Context, i api.Interruption) error {
 	if !n.o.IsMaster() {
 		return nil
 	}
 	if err := n.serve(api.ServiceHandingOver); err != nil {
 		return err
 	}
-	return n.o.HandOver(ctx, n.Stopping())
+	return n.o.HandOver(ctx, n.Stopping(), i)
 }
 
 // withdraw runs the other steps, except those that an earlier call has completed. It returns early when
 // canceled becomes true.
-func (n *Node) withdraw(ctx context.Context, p waitTimes, canceled func() bool) {
+func (n *Node) withdraw(ctx context.Context, p waitTimes, canceled func() bool) error {
 	if n.State() == api.ServiceDrained {
-		return
+		return nil
 	}
 	ctx, cancel := cancelWhen(ctx, canceled)
 	defer cancel()
@@ -61,8 +64,8 @@ func (n *Node) withdraw(ctx context.Context, p waitTimes, canceled func() bool) 
 		if n.polls.regular() && n.o.HasClients() {
 			_ = retry.Sleep(ctx, p.unready)
 		}
-		if !n.closePorts(ctx) {
-			return
+		if closed, err := n.closePorts(ctx, p); !closed {
+			return err
 		}
 		n.enter(api.ServiceDraining)
 	}
@@ -70,10 +73,12 @@ func (n *Node) withdraw(ctx context.Context, p waitTimes, canceled func() bool) 
 	if n.Stopping() {
 		reason = "this node is shutting down"
 	}
-	n.dismiss(ctx, proxy.Dismissal{Wait: p.drain, Hurry: p.hurry, Idle: p.idle, Finish: n.o.Settings().Switchover.Drain.D(), Reason: reason})
-	if ctx.Err() == nil {
+	finish := n.o.Settings().Switchover.Drain.D()
+	err := n.dismiss(ctx, proxy.Dismissal{Wait: p.drain, Hurry: p.hurry, Idle: p.idle, Finish: finish, NoInterrupt: p.noInterrupt, Reason: reason})
+	if err == nil && ctx.Err() == nil {
 		n.enter(api.ServiceDrained)
 	}
+	return err
 }
 
 // cancelWhen returns a context that ends soon after a condition has become true.
@@ -87,11 +92,11 @@ func cancelWhen(ctx context.Context, condition func() bool) (context.Context, co
 }
 
 // closePorts gives up the virtual IP, and makes the ports refuse connections, so that load balancers and drivers
-// try another node. It returns false if it was canceled.
+// try another node. It returns false if it was canceled or refused.
 //
 // The sessions on the virtual IP must end before it moves. Its clients have no other address, so their new
 // connections are delayed meanwhile, and then reach the next holder.
-func (n *Node) closePorts(ctx context.Context) bool {
+func (n *Node) closePorts(ctx context.Context, p waitTimes) (closed bool, err error) {
 	n.setPorts(listener.Delay)
 	if n.o.HasClients() {
 		n.o.Ports.Settle(ctx)
@@ -99,19 +104,36 @@ func (n *Node) closePorts(ctx context.Context) bool {
 	if held, _ := n.o.VirtualIP(); held.IsValid() {
 		limit := n.o.Settings().Switchover.Drain.D()
 		idle := min(virtualIPIdleTime, limit/2)
-		n.dismiss(ctx, proxy.Dismissal{Address: held, Idle: idle, Finish: limit - idle, Reason: "this node has given up the virtual IP"})
+		err = n.dismiss(ctx, proxy.Dismissal{
+			Address: held, Idle: idle, Finish: limit - idle, NoInterrupt: p.noInterrupt, Reason: "this node has given up the virtual IP",
+		})
 	}
-	if ctx.Err() != nil {
+	if err != nil || ctx.Err() != nil {
 		n.setPorts(listener.Accept)
-		return false
+		return false, err
 	}
 	n.o.ReleaseVirtualIP()
 	n.setPorts(listener.Refuse)
-	return true
+	return true, nil
 }
 
-func (n *Node) dismiss(ctx context.Context, d proxy.Dismissal) {
-	n.interrupted.Add(int64(n.o.Dismiss(ctx, d)))
+// dismiss closes sessions. It returns a refusal if it must not interrupt those that remain.
+func (n *Node) dismiss(ctx context.Context, d proxy.Dismissal) error {
+	count := n.o.Dismiss(ctx, d)
+	if !d.NoInterrupt {
+		n.interrupted.Add(int64(count))
+	}
+	if !d.NoInterrupt || count == 0 || ctx.Err() != nil {
+		return nil
+	}
+	unnamed := api.Harm{Incomplete: []string{fmt.Sprintf("%d have offered no safe point to close them", count)}}
+	return cmp.Or(n.checkSessions(ctx, proxy.Forecast{Final: true}), unnamed.Refusal())
+}
+
+// checkSessions returns a refusal if leaving would interrupt a session.
+func (n *Node) checkSessions(ctx context.Context, f proxy.Forecast) error {
+	list, err := n.o.Foresee(ctx, f)
+	return cmp.Or(err, api.Harm{Harmed: list}.Refusal())
 }
 
 func (n *Node) setPorts(mode listener.Mode) {

@@ -64,31 +64,35 @@ func (s *Service) RemoveMember(ctx context.Context, who string, force bool) (api
 		return res, err
 	}
 	req := removeRequest{id, force}
-	if err := s.transferLeadershipFrom(ctx, id, req.change()); err != nil {
+	harm, err := s.transferLeadershipFrom(ctx, id, req.change())
+	if err != nil {
 		return res, err
 	}
-	return res, callRemove.CallLeader(ctx, s.o.Peers, req, &res)
+	err = callRemove.CallLeader(ctx, s.o.Peers, req, &res)
+	res.Harm = harm
+	return res, harm.AddTo(err)
 }
 
 // transferLeadershipFrom moves the master role and leadership away from the given member, if that
 // member is the leader, and the cluster can afford the change that is to follow.
-func (s *Service) transferLeadershipFrom(ctx context.Context, id paxos.NodeID, change capacity.Change) error {
+func (s *Service) transferLeadershipFrom(ctx context.Context, id paxos.NodeID, change capacity.Change) (harm api.Harm, err error) {
 	if s.o.Group.Leader().Leader != id {
-		return nil
+		return harm, nil
 	}
 	asked := false
-	_, err := retry.Within(ctx, changeTimeout, 10*time.Millisecond, func() (bool, error) {
+	_, err = retry.Within(ctx, changeTimeout, 10*time.Millisecond, func() (bool, error) {
 		leader := s.o.Group.Leader().Leader
 		if asked || leader != id || s.o.Peers.Master() != id || !s.o.Peers.Reaches(id) { // it may still be promoting its server
 			return leader != id && leader != 0, nil
 		}
 		asked = true
-		return false, s.o.Planned.StepDown(ctx, id, change)
+		harm, err = s.o.Planned.StepDown(ctx, id, change)
+		return false, err
 	})
 	if ctx.Err() != nil {
-		return api.Unavailable("still_leads", fmt.Sprintf("member %d is still the leader", id), "run 'phxsql switchover' first")
+		return harm, api.Unavailable("still_leads", fmt.Sprintf("member %d is still the leader", id), "run 'phxsql switchover' first")
 	}
-	return err
+	return harm, err
 }
 
 // onAdd runs on the leader, and adds a new, running node as a learner. The node then obtains the
@@ -165,7 +169,7 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 func (s *Service) onPromote(ctx context.Context, _ paxos.NodeID, req promoteRequest) (peers.Nothing, error) {
 	change := capacity.Change{Roles: capacity.Roles{req.ID: api.RoleOf(req.Role), req.Replace: 0}}
 	if req.Replace == s.o.Self {
-		if err := s.o.Planned.StepDown(ctx, s.o.Self, change); err != nil {
+		if _, err := s.o.Planned.StepDown(ctx, s.o.Self, change); err != nil {
 			return peers.Nothing{}, err
 		}
 		return peers.Nothing{}, api.Unavailable("leader_moves",

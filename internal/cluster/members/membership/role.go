@@ -24,12 +24,15 @@ func (s *Service) ChangeRole(ctx context.Context, who, role string) (api.Members
 	if err != nil {
 		return res, err
 	}
+	var harm api.Harm
 	if role == api.RoleName(paxos.Learner) {
-		if err := s.transferLeadershipFrom(ctx, id, capacity.Change{Roles: capacity.Roles{id: paxos.Learner}}); err != nil {
+		if harm, err = s.transferLeadershipFrom(ctx, id, capacity.Change{Roles: capacity.Roles{id: paxos.Learner}}); err != nil {
 			return res, err
 		}
 	}
-	return res, callRole.CallLeader(ctx, s.o.Peers, roleRequest{id, role}, &res)
+	err = callRole.CallLeader(ctx, s.o.Peers, roleRequest{id, role}, &res)
+	res.Harm = harm
+	return res, harm.AddTo(err)
 }
 
 func (s *Service) onRole(ctx context.Context, _ paxos.NodeID, req roleRequest) (api.MembersResult, error) {

@@ -42,7 +42,7 @@ type Node interface {
 // Coordinator admits planned operations; see planned.Coordinator.
 type Coordinator interface {
 	Admit(ctx context.Context, change capacity.Change, operation func() error) error
-	StepDown(ctx context.Context, master paxos.NodeID, change capacity.Change) error
+	StepDown(ctx context.Context, master paxos.NodeID, change capacity.Change) (api.Harm, error)
 	Find(who string) (paxos.NodeID, error)
 }
 

@@ -19,6 +19,7 @@ var (
 type maintenanceRequest struct {
 	restartRequest
 	End bool `json:"end,omitempty"`
+	api.Interruption
 }
 
 // SetMaintenance begins or ends the maintenance of a member. It can be called on any member. Ending needs no leader.
@@ -28,11 +29,14 @@ func (r *Restarter) SetMaintenance(ctx context.Context, req api.MaintenanceReque
 	if err != nil {
 		return res, err
 	}
-	call := maintenanceRequest{restartRequest{id, req.DrainWait}, req.End}
+	call := maintenanceRequest{restartRequest{id, req.DrainWait}, req.End, req.Interruption}
 	if req.End {
 		return res, callMaintenanceSelf.Call(ctx, r.o.Peers, id, call, nil)
 	}
 	if err := r.o.Peers.Require(peers.Capability{Name: "maintenance", Feature: peers.Maintenance}); err != nil {
+		return res, err
+	}
+	if err := r.o.Planned.CheckInterruption(req.Interruption); err != nil {
 		return res, err
 	}
 	return res, callMaintenance.CallLeader(ctx, r.o.Peers, call, nil)
@@ -55,5 +59,5 @@ func (r *Restarter) onMaintenance(ctx context.Context, _ paxos.NodeID, req maint
 }
 
 func (r *Restarter) onMaintenanceSelf(_ context.Context, _ paxos.NodeID, req maintenanceRequest) (peers.Nothing, error) {
-	return peers.Nothing{}, r.o.Departure.SetMaintenance(!req.End, req.DrainWait)
+	return peers.Nothing{}, r.o.Departure.SetMaintenance(!req.End, req.DrainWait, req.Interruption)
 }

@@ -7,6 +7,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -25,20 +27,34 @@ type Loop interface {
 	Switchover(context.Context, control.SwitchRequest) error
 }
 
+// Clients gives access to the client sessions of all members; see sessions.Clients.
+type Clients interface {
+	LongOperations(context.Context) ([]api.LongOperation, error)
+	Postpone(context.Context, proxy.Postponement)
+	Foresee(context.Context, proxy.Forecast) api.Harm
+	AnyHarmed(ctx context.Context, since time.Time) bool
+	Harmed(ctx context.Context, since time.Time) (all []api.HarmedSession, incomplete []string)
+}
+
 // Options connects a Coordinator to the other components.
 type Options struct {
 	Self     paxos.NodeID
 	Group    peers.Group
 	Peers    *peers.Peers
 	Loop     Loop
+	Clients  Clients
+	Chosen   func() paxos.Instance
 	Settings func() *config.Config
 	Paused   func() bool
 	// Members returns the members as this node's status shows them.
 	Members func() []api.MemberStatus
 	// AwaitVerified waits until the data of one candidate is verified; see consistency.Checker.AwaitVerified.
 	AwaitVerified func(ctx context.Context, candidates []paxos.NodeID, deadline time.Time) (unverified []paxos.NodeID, err error)
+	// Unverified returns a refusal if a member's rows must first be compared; see consistency.Checker.Unverified.
+	Unverified func(paxos.NodeID) *api.Error
 	// Pin keeps the master role on a member that an operator has chosen.
-	Pin func(ctx context.Context, master paxos.NodeID) error
+	Pin    func(ctx context.Context, master paxos.NodeID) error
+	Logger *slog.Logger
 }
 
 // Coordinator admits planned operations. It is safe for concurrent use.
@@ -47,12 +63,14 @@ type Coordinator struct {
 	busy      chan struct{}             // full during an operation
 	switching atomic.Bool               // a switchover runs, or waits for its turn
 	makesWay  atomic.Pointer[time.Time] // until when; see MakesWay
+	waitsFor  atomic.Pointer[string]    // see Notices
 }
 
-// New returns the Coordinator of a node, and registers its peer call.
+// New returns the Coordinator of a node, and registers its peer calls.
 func New(o Options) *Coordinator {
 	c := &Coordinator{o: o, busy: make(chan struct{}, 1)}
 	callSwitchover.Handle(o.Peers, c.onSwitchover)
+	callPreview.Handle(o.Peers, c.onPreview)
 	return c
 }
 

@@ -1,8 +1,8 @@
 package planned
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -11,7 +11,6 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -23,22 +22,31 @@ type switchoverRequest struct {
 	To paxos.NodeID `json:"to"` // 0 means any member
 	// For is the change for which the master makes way. Releases before 1.3 ignore it.
 	For capacity.Change `json:"for,omitzero"`
+	api.Interruption
 }
 
 // Switchover makes a member the master. It can be called on any member. If the caller names the
 // target, the target stays the master afterward: the cluster does not switch back automatically to
 // the member that its settings prefer as the master.
-func (c *Coordinator) Switchover(ctx context.Context, to string) error {
-	target, err := c.Find(to)
-	if err != nil {
-		return err
+func (c *Coordinator) Switchover(ctx context.Context, req api.SwitchoverRequest) (res api.SwitchoverResult, err error) {
+	target, err := c.Find(req.To)
+	if err = cmp.Or(err, c.CheckInterruption(req.Interruption)); err != nil {
+		return res, err
 	}
+	began := time.Now()
+	err = c.request(ctx, target, req.Interruption)
+	res.Took = api.Seconds(time.Since(began))
+	res.Harmed, res.Incomplete = c.o.Clients.Harmed(ctx, began)
+	return res, res.AddTo(err)
+}
+
+func (c *Coordinator) request(ctx context.Context, target paxos.NodeID, i api.Interruption) error {
 	former := c.o.Peers.Master()
 	// A master of release 1.2 would accept a target in maintenance.
 	if slices.ContainsFunc(c.o.Members(), func(m api.MemberStatus) bool { return m.ID == target && m.Alive && m.Leaving() }) {
 		return capacity.CanTakeOver(capacity.Member{Alive: true, Leaving: true}, capacity.Planned, false)
 	}
-	if err := callSwitchover.CallMaster(ctx, c.o.Peers, target, switchoverRequest{To: target}, nil); err != nil {
+	if err := callSwitchover.CallMaster(ctx, c.o.Peers, target, switchoverRequest{To: target, Interruption: i}, nil); err != nil {
 		return err
 	}
 	c.awaitNewMaster(ctx, former, target)
@@ -50,8 +58,11 @@ func (c *Coordinator) Switchover(ctx context.Context, to string) error {
 
 // StepDown asks the master to hand its role to any other member, unless the cluster cannot afford the change that
 // is to follow.
-func (c *Coordinator) StepDown(ctx context.Context, master paxos.NodeID, change capacity.Change) error {
-	return callSwitchover.Call(ctx, c.o.Peers, master, switchoverRequest{For: change}, nil)
+func (c *Coordinator) StepDown(ctx context.Context, master paxos.NodeID, change capacity.Change) (harm api.Harm, err error) {
+	began := time.Now()
+	err = callSwitchover.Call(ctx, c.o.Peers, master, switchoverRequest{For: change}, nil)
+	harm.Harmed, harm.Incomplete = c.o.Clients.Harmed(ctx, began)
+	return harm, harm.AddTo(err)
 }
 
 // makeWayTime is how long a change may take to reach the next leader after StepDown.
@@ -74,17 +85,12 @@ func (c *Coordinator) MoveTo(ctx context.Context, to paxos.NodeID) error {
 }
 
 // HandOver makes another member the master because this node leaves, and waits until this node routes its clients
-// there. A node that is stopping waits for its turn only for a while, because it stops in any case.
-func (c *Coordinator) HandOver(ctx context.Context, stopping bool) (err error) {
+// there.
+func (c *Coordinator) HandOver(ctx context.Context, stopping bool, i api.Interruption) (err error) {
 	if stopping {
-		select {
-		case c.busy <- struct{}{}:
-			defer func() { <-c.busy }()
-		case <-time.After(c.o.Settings().Switchover.Limit.D()):
-		}
-		err = c.switchOver(ctx, control.SwitchRequest{Shutdown: true})
+		err = c.switchOverToStop(ctx)
 	} else {
-		err = c.MoveTo(ctx, 0)
+		_, err = c.onSwitchover(ctx, 0, switchoverRequest{Interruption: i})
 	}
 	if err != nil && c.o.Loop.Last().View.Lead.Self { // otherwise the role has moved in another way
 		return err
@@ -93,6 +99,21 @@ func (c *Coordinator) HandOver(ctx context.Context, stopping bool) (err error) {
 		return c.o.Loop.Last().View.Route.Kind == decide.RouteRemote, nil
 	})
 	return err
+}
+
+// switchOverToStop waits only for a while for long operations and for its turn, because the node stops in any case.
+func (c *Coordinator) switchOverToStop(ctx context.Context) error {
+	limit := c.o.Settings().Switchover.Limit.D()
+	overdue := time.After(limit)
+	p, end := c.prepare(ctx, switchoverRequest{}, limit/2)
+	defer end()
+	_ = p.awaitConsent(ctx, p.checkOperations)
+	select {
+	case c.busy <- struct{}{}:
+		defer func() { <-c.busy }()
+	case <-overdue:
+	}
+	return c.switchOver(ctx, control.SwitchRequest{Shutdown: true})
 }
 
 // AwaitSwitchover waits for the end of a switchover that this node has begun. A shutdown could not begin its own,
@@ -105,22 +126,23 @@ func (c *Coordinator) AwaitSwitchover(ctx context.Context) {
 }
 
 func (c *Coordinator) onSwitchover(ctx context.Context, _ paxos.NodeID, req switchoverRequest) (peers.Nothing, error) {
-	deadline := time.Now().Add(consistency.SettleLimit)
+	if c.switching.Swap(true) {
+		return peers.Nothing{}, control.SwitchoverInProgress()
+	}
+	defer c.switching.Store(false)
+	limit := c.o.Settings().Switchover.Limit.D()
+	p, end := c.prepare(ctx, req, limit)
+	defer end()
 	for {
-		unverified, err := c.o.AwaitVerified(ctx, c.candidates(req.To), deadline)
+		unverified, err := p.await(ctx)
 		if err != nil {
 			return peers.Nothing{}, err
 		}
-		err = c.attempt(ctx, req, unverified)
-		if refusal, ok := errors.AsType[*api.Error](err); !ok || !c.retriable(refusal) || time.Now().After(deadline) {
+		if err := c.attempt(ctx, p, unverified); err == nil || !p.retries(err) {
 			return peers.Nothing{}, err
 		}
-		// The switchover was abandoned because the target's rows must first be compared or
-		// repaired. For example, an ALTER TABLE may have committed while sessions were being
-		// drained. This node remains the master, so wait until it serves clients again, and then
-		// retry.
 		serves := func() (bool, error) { return c.o.Loop.Last().Serves(), nil }
-		if _, err := retry.Within(ctx, time.Until(deadline), 10*time.Millisecond, serves); err != nil {
+		if _, err := retry.Within(ctx, limit, 10*time.Millisecond, serves); err != nil {
 			return peers.Nothing{}, err
 		}
 	}
@@ -138,16 +160,13 @@ func (c *Coordinator) candidates(to paxos.NodeID) (ids []paxos.NodeID) {
 	return ids
 }
 
-func (c *Coordinator) attempt(ctx context.Context, req switchoverRequest, unverified []paxos.NodeID) error {
-	if c.switching.Swap(true) {
-		return control.SwitchoverInProgress()
-	}
-	defer c.switching.Store(false)
+func (c *Coordinator) attempt(ctx context.Context, p *preparation, unverified []paxos.NodeID) error {
+	req := p.switchoverRequest
 	return c.Admit(ctx, req.For, func() error {
 		if req.For.Roles != nil {
 			c.makesWay.Store(new(time.Now().Add(c.o.Settings().Switchover.Limit.D() + makeWayTime)))
 		}
-		err := c.switchOver(ctx, control.SwitchRequest{To: req.To, Excluded: unverified})
+		err := c.switchOver(ctx, control.SwitchRequest{To: req.To, Excluded: unverified, Veto: p.veto()})
 		if err == nil && req.For.Roles != nil {
 			c.makesWay.Store(new(time.Now().Add(makeWayTime)))
 		} else {
@@ -162,13 +181,6 @@ func (c *Coordinator) switchOver(ctx context.Context, req control.SwitchRequest)
 	req.Limit, req.Drain = limits.Limit.D(), limits.Drain.D()
 	req.Excluded = append(req.Excluded, c.unreachable(ctx)...)
 	return c.o.Loop.Switchover(ctx, req)
-}
-
-// retriable reports whether a failed switchover is worth retrying. A retry can succeed if the
-// switchover failed only because the target's data must first be compared or repaired.
-func (c *Coordinator) retriable(refusal *api.Error) bool {
-	repairing := slices.ContainsFunc(c.o.Peers.All(peers.AliveFor), func(an peers.Announcement) bool { return an.Repairing })
-	return refusal.Name == consistency.UnverifiedName || (refusal.Name == "target_lost" && repairing)
 }
 
 // awaitNewMaster waits until this node's status shows the new master after a switchover. The wait

@@ -11,6 +11,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
+// statusDelay is how long the status may take to show the effect of a request.
+const statusDelay = 3 * time.Second
+
 // Drained is a member whose machine can be stopped.
 type Drained struct {
 	api.MemberStatus
@@ -24,14 +27,11 @@ func BeginMaintenance(ctx context.Context, c *api.Client, who string, o Options)
 	if _, m.MemberStatus, err = r.findRunning(ctx, who); err != nil {
 		return m, err
 	}
-	id := fmt.Sprint(m.ID)
-	if _, err := api.SetMaintenance.Call(ctx, c, api.MaintenanceRequest{Member: id, DrainWait: o.DrainWait}); err != nil {
+	if m.MemberStatus, err = r.drain(ctx, m.MemberStatus); err != nil {
 		return m, err
 	}
-	if m.MemberStatus, err = r.awaitDrained(ctx, m.MemberStatus); err != nil {
-		return m, err
-	}
-	res, err := api.SetMaintenance.Call(ctx, c, api.MaintenanceRequest{Member: id, HarmedWithin: api.Seconds(time.Since(began))})
+	again := api.MaintenanceRequest{Member: fmt.Sprint(m.ID), HarmedWithin: api.Seconds(time.Since(began)), Interruption: o.Interruption}
+	res, err := api.SetMaintenance.Call(ctx, c, again)
 	if err != nil { // another member may have failed meanwhile
 		return m, fmt.Errorf("%s has no clients, but do not stop it: %w", m.DisplayName(), err)
 	}
@@ -44,9 +44,47 @@ func BeginMaintenance(ctx context.Context, c *api.Client, who string, o Options)
 	return m, nil
 }
 
+// drain begins the maintenance of a member, and waits until it has no clients. If their work prevents that, the
+// member stays in service.
+func (r *restarter) drain(ctx context.Context, m api.MemberStatus) (api.MemberStatus, error) {
+	begin := api.MaintenanceRequest{Member: fmt.Sprint(m.ID), DrainWait: r.DrainWait, Interruption: r.Interruption}
+	for began := time.Now(); ; {
+		if _, err := api.SetMaintenance.Call(ctx, r.client, begin); err != nil {
+			return m, err
+		}
+		drained, refusal := r.awaitDrained(ctx, m)
+		if refusal == nil || !protectsClients(api.ToError(refusal).Name) {
+			return drained, refusal
+		}
+		var err error
+		if m, err = r.returnToService(ctx, drained); err != nil {
+			return m, fmt.Errorf("%w; end the maintenance: %w", refusal, err)
+		}
+		if time.Since(began) >= r.MaxWait {
+			return m, refusal
+		}
+	}
+}
+
+// refusalOf returns an error if the work of clients keeps a member from beginning its maintenance.
+func refusalOf(m api.MemberStatus) error {
+	if m.Maintenance == nil || m.Maintenance.Refusal == nil || !protectsClients(m.Maintenance.Refusal.Name) {
+		return nil
+	}
+	p := m.Maintenance.Refusal
+	return api.Refused(p.Name, p.Reason, p.Hint)
+}
+
 func (r *restarter) awaitDrained(ctx context.Context, m api.MemberStatus) (api.MemberStatus, error) {
 	shown, begun := m.Service, false
-	m, ok := r.awaitMember(ctx, m, func(_ api.Status, m api.MemberStatus) bool {
+	began := time.Now()
+	waits := waitReport{out: r.Out}
+	isOutdated := refusalOf(m) != nil // the status may still show the refusal of an earlier request
+	m, ok := r.awaitMember(ctx, m, func(st api.Status, m api.MemberStatus) bool {
+		waits.update(st)
+		if refusalOf(m) != nil && (!isOutdated || time.Since(began) > statusDelay) {
+			return true
+		}
 		if m.Service != shown {
 			shown = m.Service
 			fmt.Fprintf(r.Out, "%s %s\n", m.DisplayName(), shown.Describe())
@@ -59,7 +97,7 @@ func (r *restarter) awaitDrained(ctx context.Context, m api.MemberStatus) (api.M
 	case ok && m.Maintenance == nil:
 		return m, api.Refused("canceled", "the maintenance of "+m.DisplayName()+" was ended", "do not stop its machine")
 	case ok:
-		return m, nil
+		return m, refusalOf(m)
 	case !m.Alive:
 		state = "is unreachable"
 	case m.Maintenance != nil && m.Maintenance.Obstacle != "":
@@ -83,15 +121,20 @@ func EndMaintenance(ctx context.Context, c *api.Client, who string, o Options) (
 	if !ok {
 		return m, notBack(ctx, m)
 	}
+	return r.returnToService(ctx, m)
+}
+
+func (r *restarter) returnToService(ctx context.Context, m api.MemberStatus) (api.MemberStatus, error) {
 	if m.Service != "" { // an earlier release knows no maintenance
-		if _, err := api.SetMaintenance.Call(ctx, c, api.MaintenanceRequest{Member: fmt.Sprint(m.ID), End: true}); err != nil {
+		if _, err := api.SetMaintenance.Call(ctx, r.client, api.MaintenanceRequest{Member: fmt.Sprint(m.ID), End: true}); err != nil {
 			return m, err
 		}
 	}
-	if m, ok = r.awaitMember(ctx, m, func(_ api.Status, m api.MemberStatus) bool { return m.Alive && !m.Leaving() }); !ok {
+	m, ok := r.awaitMember(ctx, m, func(_ api.Status, m api.MemberStatus) bool { return m.Alive && !m.Leaving() })
+	if !ok {
 		return m, notBack(ctx, m)
 	}
-	fmt.Fprintf(o.Out, "%s serves clients\n", m.DisplayName())
+	fmt.Fprintf(r.Out, "%s serves clients\n", m.DisplayName())
 	return m, nil
 }
 

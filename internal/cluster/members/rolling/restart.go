@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -46,6 +47,7 @@ type Result struct {
 	Restarted []Restarted  `json:"restarted"`
 	Master    paxos.NodeID `json:"master"`
 	Took      api.Seconds  `json:"took_seconds"`
+	api.Harm
 }
 
 // Options are the settings of a rolling restart.
@@ -58,6 +60,9 @@ type Options struct {
 	EngineOnly bool
 	// SkipVersion, if set, omits the members that run this release of PhxSQL.
 	SkipVersion string
+	api.Interruption
+	// MaxWait is how long a step is repeated while the work of clients prevents it.
+	MaxWait time.Duration
 }
 
 // Restart restarts all members in turn, the master last. It refuses to begin if a restart would
@@ -98,6 +103,7 @@ type restarter struct {
 	patches bool
 	// hasEarlierRelease is set if a member knows neither Options.DrainWait nor Options.EngineOnly.
 	hasEarlierRelease bool
+	harm              api.Harm // of the steps so far
 }
 
 // find returns the status of the cluster and of one member.
@@ -142,7 +148,7 @@ func (r *restarter) run(ctx context.Context) (Result, error) {
 // restartAll restarts the members in todo, in that order.
 func (r *restarter) restartAll(ctx context.Context, st api.Status, todo []api.MemberStatus) (res Result, err error) {
 	began := time.Now()
-	defer func() { res.Took = api.Seconds(time.Since(began)) }()
+	defer func() { res.Took, res.Harm = api.Seconds(time.Since(began)), r.harm }()
 	_, r.hadMaster = st.CurrentMaster()
 	r.hasEarlierRelease = slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.Alive && m.Service == "" })
 	if r.hasEarlierRelease && (r.EngineOnly || r.DrainWait != nil) {
@@ -155,7 +161,7 @@ func (r *restarter) restartAll(ctx context.Context, st api.Status, todo []api.Me
 		r.client.AddFallbacks(m.AdminAddr)
 	}
 	for _, m := range todo {
-		took, err := r.restartOne(ctx, m)
+		took, err := r.restartSafely(ctx, m)
 		if err != nil {
 			return res, fmt.Errorf("restart %s: %w", m.DisplayName(), err)
 		}
@@ -250,6 +256,41 @@ func isReady(m api.MemberStatus) bool {
 	return false
 }
 
+// restartSafely is like restartOne, but honors Options.NoInterrupt. A restart cannot be called off, so the member
+// first leaves as for maintenance.
+func (r *restarter) restartSafely(ctx context.Context, m api.MemberStatus) (time.Duration, error) {
+	if !r.NoInterrupt {
+		return r.restartOne(ctx, m)
+	}
+	began := time.Now()
+	drained, err := r.drain(ctx, m)
+	if err == nil {
+		r.reportHarmSince(ctx, began)
+		_, err = r.restartOne(ctx, drained)
+	}
+	if err == nil && m.Maintenance == nil {
+		_, err = r.returnToService(ctx, drained)
+	}
+	if err != nil && drained.Maintenance != nil {
+		fmt.Fprintf(r.Out, "%[1]s stays out of service until 'phxsql maintenance end %[1]s'\n", m.DisplayName())
+	}
+	return time.Since(began), err
+}
+
+func (r *restarter) reportHarmSince(ctx context.Context, since time.Time) {
+	harm, err := api.ListInterruptedSessions.Call(ctx, r.client, api.HarmQuery{Last: time.Since(since)})
+	if err != nil && api.ToError(err).Status != http.StatusNotFound { // an earlier release lacks the route
+		harm.Incomplete = []string{api.OneLine(err.Error())}
+	}
+	r.reportHarm(harm)
+}
+
+func (r *restarter) reportHarm(harm api.Harm) {
+	fmt.Fprint(r.Out, harm.DescribeHarm())
+	r.harm.Harmed = append(r.harm.Harmed, harm.Harmed...)
+	r.harm.Incomplete = append(r.harm.Incomplete, harm.Incomplete...)
+}
+
 // restartOne restarts a member and returns when it serves again.
 func (r *restarter) restartOne(ctx context.Context, before api.MemberStatus) (time.Duration, error) {
 	err := r.makeFollower(ctx, before)
@@ -277,6 +318,7 @@ func (r *restarter) restartOne(ctx context.Context, before api.MemberStatus) (ti
 	}
 	took := time.Since(began)
 	fmt.Fprintf(r.Out, "%s was restarted (%v)\n", what, took.Round(100*time.Millisecond))
+	r.reportHarmSince(ctx, began)
 	return took, nil
 }
 
@@ -329,7 +371,7 @@ func (r *restarter) requestRestart(ctx context.Context, m api.MemberStatus) erro
 
 // makeFollower switches over to another member if m is the master.
 func (r *restarter) makeFollower(ctx context.Context, m api.MemberStatus) error {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout+r.MaxWait)
 	defer cancel()
 	for try := 1; ; try++ {
 		st, err := r.client.Status(ctx)
@@ -339,17 +381,17 @@ func (r *restarter) makeFollower(ctx context.Context, m api.MemberStatus) error 
 		if master, ok := st.CurrentMaster(); !ok || master.ID != m.ID {
 			return nil
 		}
-		res, err := api.Switchover.Call(ctx, r.client, api.SwitchoverRequest{})
+		res, err := Switchover(ctx, r.client, "", r.Options)
 		if err == nil {
 			fmt.Fprintf(r.Out, "switched over from %s to another member (%v)\n", m.DisplayName(), time.Duration(res.Took).Round(time.Millisecond))
-			fmt.Fprint(r.Out, res.DescribeHarm())
+			r.reportHarm(res.Harm)
 			return nil
 		}
 		tries := switchTries
 		if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Name == "target_restarted" {
 			tries = restartedTries
 		}
-		if try >= tries {
+		if try >= tries || ctx.Err() != nil || protectsClients(api.ToError(err).Name) {
 			return err
 		}
 		if err := retry.Sleep(ctx, time.Second); err != nil {

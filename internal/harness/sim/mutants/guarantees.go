@@ -49,7 +49,7 @@ var guarantees = []Mutant{
 		Old: `case v.Rebuild.Unverified:`, New: `case false:`},
 
 	{Name: "switchover-without-drain", Guarantee: 8, Why: "a switchover does not wait for open transactions",
-		File: "internal/cluster/failover/decide/promote.go", Test: "TestFailoverDecisionScenarios",
+		File: "internal/cluster/failover/decide/switchover.go", Test: "TestFailoverDecisionScenarios",
 		Old: `v.Gate == GateDraining && !v.Drained && s.DrainLeft > 0`, New: `false`},
 	{Name: "rotation-locks-out-replica", Guarantee: 8, Why: "the previous replication password is refused during a rotation",
 		File: "internal/replication/relay/source/source.go", Test: "TestSourceAcceptsBothPasswordsDuringRotation",

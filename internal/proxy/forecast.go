@@ -1,0 +1,195 @@
+package proxy
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+)
+
+// forecastRounds is how often Foresee examines a session at most.
+const forecastRounds = 10
+
+// Forecast describes a planned operation for Foresee. Members exchange it as JSON.
+type Forecast struct {
+	// Target is the next master. If it is 0, this node leaves instead.
+	Target uint64 `json:"target"`
+	// Wait is how long a session may take to finish its work, or to release what it holds.
+	Wait time.Duration `json:"wait"`
+	// Final is set if the drain is over, so that even a short transaction would be interrupted.
+	Final bool `json:"final"`
+}
+
+// The reasons for which a session's work is at risk.
+const (
+	whyOpaque      = "the proxy cannot read its commands"
+	whyTransaction = "[transaction] it has an open transaction"
+	whyStatement   = "[transaction] it is running a statement"
+)
+
+// Foresee returns the sessions of this node that an operation would harm. It harms none itself.
+func (p *Proxy) Foresee(ctx context.Context, f Forecast) ([]Harm, error) {
+	var watched []*prospect
+	for _, s := range slices.Concat(p.rw.all(), p.ro.all()) {
+		s.mu.Lock()
+		watched = append(watched, &prospect{s: s, Forecast: f, finished: s.drainer.finished})
+		s.mu.Unlock()
+	}
+	for end := time.Now().Add(f.Wait); ; {
+		var round sync.WaitGroup // concurrent sessions share one inspection of the server
+		for _, x := range watched {
+			round.Go(func() { x.examine(ctx) })
+		}
+		round.Wait()
+		watched = slices.DeleteFunc(watched, func(x *prospect) bool { return x.harm.Reason == "" })
+		if len(watched) == 0 || !time.Now().Before(end) || !await(nil, ctx.Done(), f.Wait/forecastRounds) {
+			break
+		}
+	}
+	var list []Harm
+	for _, x := range watched {
+		list = append(list, x.harm)
+	}
+	return list, ctx.Err()
+}
+
+// prospect is what Foresee expects for one session.
+type prospect struct {
+	Forecast
+	s        *session
+	finished uint32 // the first value of drainer.finished
+	harm     Harm   // has no reason if the session is safe
+}
+
+func (x *prospect) examine(ctx context.Context) {
+	s := x.s
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.ending != nil || s.migration.stage != attached || s.handshake.Phase < protocol.PhaseCommand,
+		s.role == roleForwarded || s.role == roleLink, // the client's node examines it
+		s.stages.interception.streaming || s.conversation.Streaming():
+		x.harm = Harm{}
+	case x.Target == 0:
+		x.harm = x.atDismissal()
+	case s.port.rw:
+		x.harm = x.atSwitchover(ctx)
+	default:
+		x.harm = x.atPromotion()
+	}
+	x.harm.Client = s.describeClient()
+}
+
+// closedFor returns the harm of a session that is closed if there is an obstacle.
+func closedFor(obstacle error) Harm {
+	if obstacle == nil {
+		return Harm{}
+	}
+	return Harm{Closed: true, Reason: obstacle.Error()}
+}
+
+// unfinishedWork describes the transaction or statement that the session would not finish in time, or returns "".
+// The caller holds mu, as for all following methods.
+func (x *prospect) unfinishedWork() string {
+	switch d := &x.s.drainer; {
+	case d.finished != x.finished && !x.Final:
+		return ""
+	case d.inTransaction():
+		return whyTransaction
+	case d.working() || x.s.dispatcher.busy:
+		return whyStatement
+	}
+	return ""
+}
+
+// holds returns an Obstacle if the session is known to hold a lock or another resource.
+func (x *prospect) holds() error {
+	s := x.s
+	if !s.role.tracksState() || s.dispatcher.busy || s.handshake.Phase != protocol.PhaseCommand {
+		return nil
+	}
+	return s.dispatcher.state.Holds()
+}
+
+func (x *prospect) atDismissal() Harm {
+	if why := x.unfinishedWork(); why != "" {
+		return Harm{Closed: true, Reason: why}
+	}
+	return closedFor(x.holds())
+}
+
+// atPromotion examines a session of the read-only port.
+func (x *prospect) atPromotion() Harm {
+	s := x.s
+	if x.Target != s.port.proxy.opt.Node || x.holds() == nil || !s.dispatcher.state.LocksTables() {
+		return Harm{}
+	}
+	return Harm{Closed: true, Uncertain: true, Reason: "[lock] it has locked tables on the next master, and is ended if it blocks a write"}
+}
+
+// atSwitchover examines a session of the read-write port. It releases mu while it examines an idle one.
+func (x *prospect) atSwitchover(ctx context.Context) Harm {
+	s := x.s
+	if s.handshake.Phase == protocol.PhaseOpaque {
+		return Harm{Closed: true, Reason: whyOpaque}
+	}
+	if !s.migration.applies() {
+		return Harm{}
+	}
+	if _, err := s.migration.password(); err != nil {
+		return closedFor(err)
+	}
+	work := x.unfinishedWork()
+	if s.dispatcher.ready() && (work != "" || !s.drainer.inTransaction()) {
+		return x.whileIdle(ctx)
+	}
+	if x.holds() != nil && s.migration.checkState() != nil {
+		return closedFor(s.migration.checkState())
+	}
+	if work == "" {
+		return Harm{}
+	}
+	return Harm{Uncertain: true, Reason: work + ", which would have to run again on the next master"}
+}
+
+// whileIdle puts the questions of a drain to the session.
+func (x *prospect) whileIdle(ctx context.Context) (h Harm) {
+	s := x.s
+	s.dispatcher.acquire()
+	s.mu.Unlock()
+	defer s.mu.Lock()
+	s.dispatcher.release(s.confine(func() error {
+		_, err := s.migration.examine()
+		o, isObstacle := errors.AsType[*state.Obstacle](err)
+		switch {
+		case !isObstacle:
+			return err
+		case o.Reason.Releasable():
+			h = s.migration.foreseeEviction(ctx)
+		default:
+			h = closedFor(o)
+		}
+		return nil
+	}))
+	return h
+}
+
+// foreseeEviction returns the harm of a session that stays until its server is taken away. The caller has acquired
+// the dispatcher.
+func (m *migration) foreseeEviction(ctx context.Context) Harm {
+	s, st := m.s, &m.s.dispatcher.state
+	if err := m.checkState(); err != nil {
+		return closedFor(err)
+	}
+	if err := st.ForeseePrograms(ctx, s.port.proxy.opt.Programs); err != nil || !st.HasLiveTransaction() || st.HasEmptyTransaction() {
+		return closedFor(err)
+	}
+	if replay, why := s.stages.replay.consider(s); replay == nil {
+		return Harm{Reason: whyTransaction + ", which cannot be replayed (" + string(why) + ")"}
+	}
+	return Harm{Uncertain: true, Reason: whyTransaction + ", which would be replayed unless its data has changed"}
+}
