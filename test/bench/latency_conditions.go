@@ -35,7 +35,7 @@ func (t task) run(ctx context.Context, sys system) error {
 
 const (
 	loginBurst  = 20
-	manyDigests = 5000
+	manyDigests = 5000 // overflows the default performance_schema_digests_size, which a system can raise
 	manyTables  = 10_000
 )
 
