@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -89,8 +90,10 @@ func closedFor(obstacle error) Harm {
 	if obstacle == nil {
 		return Harm{}
 	}
-	return Harm{Closed: true, Reason: obstacle.Error()}
+	return Harm{Closed: true, Reason: presentTense.Replace(obstacle.Error())}
 }
+
+var presentTense = strings.NewReplacer("] it held ", "] it holds ", "] it had ", "] it has ")
 
 // unfinishedWork describes the transaction or statement that the session would not finish in time, or returns "".
 // The caller holds mu, as for all following methods.

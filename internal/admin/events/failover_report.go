@@ -306,7 +306,7 @@ func (a *FailoverReport) Text() string {
 		line("phases", "%s", phases(a.Phases))
 	}
 	if a.FirstCommit > 0 {
-		line("commit", "the first one %s after that", round(a.FirstCommit))
+		line("commit", "the first one %s after that, so none for %s", round(a.FirstCommit), round(a.Took+a.FirstCommit))
 	} else {
 		line("commit", "none yet")
 	}

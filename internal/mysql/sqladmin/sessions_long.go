@@ -3,6 +3,7 @@ package sqladmin
 import (
 	"context"
 	"database/sql"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
@@ -23,7 +24,7 @@ const (
 type LongOperation struct {
 	Connection uint32
 	User, Host string
-	Statement  string // a logtext.Summary; empty between two statements
+	Verb       string // the statement's first word; empty between two statements
 	Seconds    int64
 	Rows       int64 // those that it has changed, or has yet to roll back
 	RollsBack  bool
@@ -47,11 +48,13 @@ func (s *Sessions) LongOperations(ctx context.Context) (list []LongOperation, er
 	args := []any{logtext.MaxLength, largeWriteRows, 10 * largeWriteRows, largeWriteAge.Seconds(), abandonedAfter.Seconds()}
 	err = s.QueryRows(ctx, "list long operations", longOperationsQuery, args, func(row *sql.Rows) error {
 		var o LongOperation
-		if err := row.Scan(&o.Connection, &o.User, &o.Host, &o.Statement, &o.Seconds, &o.Rows, &o.RollsBack); err != nil {
+		var text string
+		if err := row.Scan(&o.Connection, &o.User, &o.Host, &text, &o.Seconds, &o.Rows, &o.RollsBack); err != nil {
 			return err
 		}
-		if o.Rows > 0 || ddl.ParseText(o.Statement, sqltext.Mode{}).MayRebuild() {
-			o.Statement = logtext.Summary(o.Statement)
+		if o.Rows > 0 || ddl.ParseText(text, sqltext.Mode{}).MayRebuild() {
+			lexer := sqltext.NewLexer(text, sqltext.Mode{})
+			o.Verb = strings.ToUpper(lexer.Next().Text)
 			list = append(list, o)
 		}
 		return nil

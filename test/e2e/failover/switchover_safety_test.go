@@ -42,6 +42,7 @@ func TestSwitchoverDecidesBeforeItHarms(t *testing.T) {
 	}
 	run("preview", operatorScene.checkPreview)
 	run("long operation", operatorScene.checkLongOperation)
+	run("accepted", operatorScene.checkAccepted)
 }
 
 func (s operatorScene) open(addr, user string, statements ...string) *sql.Conn {
@@ -120,12 +121,13 @@ func (s operatorScene) checkPreview() {
 	}
 }
 
+const largeRows = "WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 109) SELECT a.i * 110 + b.i FROM n a, n b"
+
 // checkLongOperation lets a large write last until the switchover has shown that it waits, and that others work.
 func (s operatorScene) checkLongOperation() {
-	const rows = "WITH RECURSIVE n (i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 109) SELECT a.i * 110 + b.i FROM n a, n b"
 	gate := s.open(s.master.RW, "gate", "SELECT GET_LOCK('gate', 0)")
 	migrator := s.open(s.follower.RW, "migrator")
-	batch := s.open(s.follower.RW, "batch", "BEGIN", "INSERT INTO s.large "+rows)
+	batch := s.open(s.follower.RW, "batch", "BEGIN", "INSERT INTO s.large "+largeRows)
 	blocked := s.background(func() error {
 		_, err := batch.ExecContext(s.ctx, "DO GET_LOCK('gate', 300)")
 		return err
@@ -157,6 +159,27 @@ func (s operatorScene) checkLongOperation() {
 		s.Error("the master is the same")
 	}
 	fixture.NoError(s.T, fixture.CheckValue(s.c, next, "SELECT COUNT(*) FROM s.large", "12100"))
+}
+
+// checkAccepted ends a statement that pauses before its last row, but only on the old master.
+func (s operatorScene) checkAccepted() {
+	batch := s.open(s.follower.RW, "ended", "TRUNCATE s.large")
+	var server string
+	fixture.NoError(s.T, batch.QueryRowContext(s.ctx, "SELECT @@socket").Scan(&server))
+	done := s.background(func() error {
+		_, err := batch.ExecContext(s.ctx, "INSERT INTO s.large SELECT i + IF(i = 12099 AND @@socket = '"+server+"', SLEEP(200), 0) FROM ("+
+			largeRows+" ORDER BY 1 LIMIT 12100) AS numbers (i)")
+		return err
+	})
+	testenv.Eventually(s.T, "the write counts as large", func() bool { return s.effects("switchover", "--dry-run")["ended"] == "awaited" })
+	fixture.MustRun(s.T, s.ctx, s.c, "config", "set", "switchover.limit", "1s")
+	fixture.CheckRefused(s.T, s.c, "INSERT has changed", "maintenance", "begin", fmt.Sprint(s.master.ID))
+	fixture.MustRun(s.T, s.ctx, s.c, "config", "unset", "switchover.limit")
+	if got := s.effects("switchover", "--accept", "long_operation"); got["ended"] != "rolled back" {
+		s.Errorf("report %v", got)
+	}
+	fixture.NoError(s.T, <-done)
+	fixture.NoError(s.T, fixture.CheckValue(s.c, fixture.Master(s.T, s.c, s.ctx), "SELECT COUNT(*) FROM s.large", "12100"))
 }
 
 func (operatorScene) background(f func() error) <-chan error {

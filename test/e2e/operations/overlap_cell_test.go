@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -86,7 +87,7 @@ func runCell(t *testing.T, c *drill.Cluster, p pairing) *cellResult {
 	}
 	x.awaitWrites()
 	stop()
-	for _, restore := range x.afterward {
+	for _, restore := range slices.Backward(x.afterward) {
 		restore()
 	}
 	return r

@@ -67,7 +67,7 @@ func (c *Clients) collectHarmed(ctx context.Context, since time.Time) (all []api
 		all = append(all, r.Sessions...)
 		incomplete = append(incomplete, r.Incomplete...)
 	}
-	return all, incomplete
+	return withoutRepeatedNotes(all), incomplete
 }
 
 func (c *Clients) onHarmed(ctx context.Context, _ paxos.NodeID, period time.Duration) (r harmReport, err error) {
@@ -125,8 +125,12 @@ func (c *Clients) PassOnHarm(ctx context.Context, since time.Time) error {
 
 func (c *Clients) onKeepHarm(_ context.Context, _ paxos.NodeID, list []api.HarmedSession) (peers.Nothing, error) {
 	for _, s := range list {
-		addr, _ := netip.ParseAddrPort(s.Client) // a client on a Unix socket has none
-		c.proxy.AddHarm(proxy.Harm{Client: proxy.Client{Via: uint64(s.Via), Addr: addr, User: s.User}, Closed: s.Closed, Reason: s.Reason})
+		c.keepHarm(s)
 	}
 	return peers.Nothing{}, nil
+}
+
+func (c *Clients) keepHarm(s api.HarmedSession) {
+	addr, _ := netip.ParseAddrPort(s.Client) // a client on a Unix socket has none
+	c.proxy.AddHarm(proxy.Harm{Client: proxy.Client{Via: uint64(s.Via), Addr: addr, User: s.User}, Closed: s.Closed, Reason: s.Reason})
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -82,8 +83,31 @@ func (c *Clients) LongOperations(ctx context.Context) (list []api.LongOperation,
 	return list, err
 }
 
+// endedPrefix begins the reason of a session that NoteLongOperations has recorded.
+const endedPrefix = "[" + api.LongOperationName + "] "
+
+// NoteLongOperations records the long operations that are about to be ended as harmed. A client's own node does not,
+// if it can repeat the statement.
+func (c *Clients) NoteLongOperations(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, noticeTimeout)
+	defer cancel()
+	list, _ := c.LongOperations(ctx) // the operator has accepted their end in any case
+	for _, o := range list {
+		c.keepHarm(api.HarmedSession{Via: o.Via, Client: o.Client, User: o.User, Reason: endedPrefix + o.Reason + "; it may run again on the new master"})
+	}
+}
+
+// withoutRepeatedNotes omits what NoteLongOperations has recorded about a session that has another entry.
+func withoutRepeatedNotes(all []api.HarmedSession) []api.HarmedSession {
+	return slices.DeleteFunc(slices.Clone(all), func(note api.HarmedSession) bool {
+		return strings.HasPrefix(note.Reason, endedPrefix) && slices.ContainsFunc(all, func(s api.HarmedSession) bool {
+			return s.Via == note.Via && s.Client == note.Client && !strings.HasPrefix(s.Reason, endedPrefix)
+		})
+	})
+}
+
 func describeOperation(o sqladmin.LongOperation) string {
-	what := cmp.Or(o.Statement, "its transaction")
+	what := cmp.Or(o.Verb, "its transaction")
 	switch {
 	case o.RollsBack:
 		return fmt.Sprintf("%s is being rolled back, with %d rows to go", what, o.Rows)

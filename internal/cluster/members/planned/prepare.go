@@ -169,8 +169,12 @@ func (p *preparation) veto() func(ctx context.Context, target paxos.NodeID, last
 			refusal = p.o.Clients.Foresee(ctx, proxy.Forecast{Target: uint64(target), Wait: lastLook, Final: true}).Refusal()
 		}
 		refusal = cmp.Or(p.checkOperations(ctx), p.checkRows(target), refusal)
+		endsOperations := p.AcceptLongOperation
 		if refusal != nil && !p.NoInterrupt && p.o.Clients.AnyHarmed(ctx, began) {
-			return nil
+			refusal, endsOperations = nil, true
+		}
+		if refusal == nil && last && endsOperations {
+			p.o.Clients.NoteLongOperations(ctx)
 		}
 		return refusal
 	}

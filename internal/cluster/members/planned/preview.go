@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/proxy"
@@ -38,6 +39,9 @@ func (c *Coordinator) onPreview(ctx context.Context, _ paxos.NodeID, to paxos.No
 	res.Master, res.Target = c.o.Self, to
 	if to == c.o.Self {
 		return res, nil
+	}
+	if c.switching.Load() {
+		return res, control.SwitchoverInProgress()
 	}
 	if res.Target, err = c.target(to, c.unreachable(ctx)); err != nil {
 		return res, err

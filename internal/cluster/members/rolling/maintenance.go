@@ -98,6 +98,8 @@ func (r *restarter) awaitDrained(ctx context.Context, m api.MemberStatus) (api.M
 		return m, api.Refused("canceled", "the maintenance of "+m.DisplayName()+" was ended", "do not stop its machine")
 	case ok:
 		return m, refusalOf(m)
+	case errors.Is(ctx.Err(), context.Canceled):
+		state += "; the command was interrupted, but the maintenance continues"
 	case !m.Alive:
 		state = "is unreachable"
 	case m.Maintenance != nil && m.Maintenance.Obstacle != "":
