@@ -40,6 +40,7 @@ func (p *Proxy) PrepareSwitchover(ctx context.Context, wait time.Duration) bool 
 		plan.lastAdmission = deadline.Add(-wait / 2)
 	}
 	marked := p.rw.markUnfinished(plan)
+	p.plan.Store(plan)
 	if len(marked) > 0 {
 		p.log.Info("waiting for sessions before the drain", "sessions", len(marked))
 	}
@@ -54,7 +55,6 @@ func (p *Proxy) PrepareSwitchover(ctx context.Context, wait time.Duration) bool 
 	for _, s := range marked {
 		s.drainer.stay()
 	}
-	p.plan.Store(plan)
 	return p.DetachIdle(ctx) > 0 || len(marked) > 0
 }
 

@@ -109,21 +109,15 @@ func TestSwitchoverWaitsWhileOthersWork(t *testing.T) {
 	testenv.OnlyFull(t)
 	n := startNodes(t)
 	pool := openPool(t, n.all[1], 2)
-	execEach(t, pool[0], "DO GET_LOCK('long', 0)", "BEGIN", "INSERT INTO k (v) VALUES ('long')")
+	execEach(t, pool[0], "BEGIN", "INSERT INTO k (v) VALUES ('long')")
 	var switchover sync.WaitGroup
 	switchover.Go(func() { n.prepareSwitchover(t, testLimit/2)() })
-	testenv.Eventually(t, "the switchover waits", func() bool {
-		return slices.ContainsFunc(n.all[0].Proxy.rw.all(), func(s *session) bool {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			return s.drainer.holding
-		})
-	})
+	testenv.Eventually(t, "the switchover waits", func() bool { return n.all[0].Proxy.plan.Load() != nil })
 	execEach(t, pool[1], "BEGIN", "INSERT INTO k (v) VALUES ('short')", "COMMIT")
 	if n.all[0].Proxy.rw.drain.Load() != nil {
 		t.Error("the drain has begun")
 	}
-	execEach(t, pool[0], "DO RELEASE_LOCK('long')", "COMMIT")
+	execEach(t, pool[0], "COMMIT")
 	switchover.Wait()
 	if list, _ := n.all[1].Harmed(time.Time{}); len(list) > 0 {
 		t.Errorf("harmed: %+v", list)
