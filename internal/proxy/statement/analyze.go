@@ -276,7 +276,9 @@ func (s *scanner) inspect() {
 		}
 		if t.Is("call") {
 			ahead := s.lexer
-			s.names = appendName(s.names, callClass(true, nameAt(ahead.Take(3), 0) != nonASCII))
+			procedure := ahead.Take(3)
+			s.names = appendName(s.names, callClass(true, nameAt(procedure, 0) != nonASCII))
+			s.current.describeCall(procedure)
 		}
 	case t.Text == "(" && s.previous.IsName():
 		s.names = appendName(s.names, callClass(false, charset.IsASCII(s.previous.Text)))

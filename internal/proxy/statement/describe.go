@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -54,6 +55,14 @@ func (s *Statement) describe(t sqltext.Tokens) {
 		s.describeDDL(t)
 	case "handler", "flush", "lock", "unlock":
 		s.describeTableLock(t)
+	}
+}
+
+// describeCall recognizes the procedures that replace LOCK INSTANCE and UNLOCK INSTANCE.
+func (s *Statement) describeCall(procedure sqltext.Tokens) {
+	if s.Kind == Call && procedure.Is(0, "mysql") {
+		s.LocksInstance = procedure.Is(2, rewrite.InstanceLocks["lock"])
+		s.UnlocksInstance = procedure.Is(2, rewrite.InstanceLocks["unlock"])
 	}
 }
 

@@ -154,13 +154,16 @@ func (x *cell) fillConnections() {
 	}
 }
 
-// openPooled adds an idle session without state. A server that stops closes it without an error, and a pool replaces it.
+// openPooled adds an idle session without state.
 func (x *cell) openPooled(addr string) {
-	x.open(addr, func(conn *sql.Conn) error {
-		err := table.Exec(x.ctx, conn, "DO 1")
-		if x.operation.stopsFollowers && errors.Is(err, mysql.ErrInvalidConn) {
-			return nil
-		}
-		return err
-	})
+	x.open(addr, func(conn *sql.Conn) error { return x.checkIdle(addr, conn) })
+}
+
+// checkIdle uses a session that had nothing to lose. A server that stops closes such a reader, and a pool replaces it.
+func (x *cell) checkIdle(addr string, conn *sql.Conn) error {
+	err := table.Exec(x.ctx, conn, "DO 1")
+	if x.operation.stopsFollowers && addr != x.follower.RW && errors.Is(err, mysql.ErrInvalidConn) {
+		return nil
+	}
+	return err
 }

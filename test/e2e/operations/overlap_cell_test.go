@@ -170,7 +170,7 @@ func (x *cell) start(addr, statement, condition string) {
 		if err := <-done; err != nil && !wire.HasCode(err, wire.CodeDuplicateEntry) {
 			return err
 		}
-		return table.Exec(x.ctx, conn, "DO 1")
+		return x.checkIdle(addr, conn)
 	})
 	go func() { done <- table.Exec(x.ctx, conn, statement) }()
 	db := fixture.OpenAs(x.T, addr, x.cluster.User, x.cluster.Password)
