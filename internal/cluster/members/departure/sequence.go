@@ -124,7 +124,7 @@ func (n *Node) dismiss(ctx context.Context, d proxy.Dismissal) error {
 		n.interrupted.Add(int64(count))
 	}
 	if !d.NoInterrupt || count == 0 || ctx.Err() != nil {
-		return nil
+		return nil //nolint:nilerr // a canceled dismissal is not a refusal
 	}
 	unnamed := api.Harm{Incomplete: []string{fmt.Sprintf("%d have offered no safe point to close them", count)}}
 	return cmp.Or(n.checkSessions(ctx, proxy.Forecast{Final: true}), unnamed.Refusal())
