@@ -275,8 +275,8 @@ func (p *plan) checkPrograms() {
 				"run the command with that version or a later one")
 			return
 		}
-		if skipsRelease(member.Version, p.o.Version) {
-			p.note("warning: going from PhxSQL %s to %s skips a release, which is not supported; upgrade to each release in turn", member.Version, p.o.Version)
+		if skipsSeveralReleases(member.Version, p.o.Version) {
+			p.note("warning: going from PhxSQL %s to %s skips several releases, which is not supported; upgrade in smaller steps", member.Version, p.o.Version)
 		}
 	}
 }
@@ -323,11 +323,11 @@ func isEarlier(a, b string) bool {
 	return timeA != "" && timeA < timeB
 }
 
-// skipsRelease reports whether version to is later than the minor release that follows version from.
-func skipsRelease(from, to string) bool {
+// skipsSeveralReleases reports whether more than one minor release lies between two versions.
+func skipsSeveralReleases(from, to string) bool {
 	var major, minor int
 	_, err := fmt.Sscanf(from, "%d.%d", &major, &minor)
-	return err == nil && install.NewerSeries(to, fmt.Sprintf("%d.%d", major, minor+1))
+	return err == nil && install.NewerSeries(to, fmt.Sprintf("%d.%d", major, minor+2))
 }
 
 // memberWith returns the cluster's member that satisfies a condition, or nil.
