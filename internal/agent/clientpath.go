@@ -11,7 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/failover/virtualip"
 )
 
-// newClientPath builds the component that tests whether new clients get in through this node.
+// newClientPath builds the component that tests whether new clients can connect through this node.
 func newClientPath(a *Agent) *clientpath.Monitor {
 	o := clientpath.Options{
 		Self: a.cfg.Node.ID, Boot: a.boot, Proxy: a.proxy, Logger: a.component("proxy"),
@@ -74,7 +74,7 @@ func (a *Agent) certificates(ctx context.Context) (list []api.Certificate) {
 	return list
 }
 
-// addClientPath adds to this node's status whether new clients get in.
+// addClientPath adds to this node's status whether new clients can connect.
 func (a *Agent) addClientPath(m *api.MemberStatus) {
 	v := a.clientPath.Verdict()
 	m.Clients, m.Certificates = &v.Status, v.Certificates

@@ -30,7 +30,7 @@ type readyView struct {
 	forwardsReads bool
 	// unconnected lists the members that are connected to the leader, but not to this node.
 	unconnected []paxos.NodeID
-	// refuses is why new clients do not get in, or "".
+	// refuses is why new clients cannot connect, or "".
 	refuses string
 }
 

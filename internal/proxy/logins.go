@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/resolver"
 )
 
-// Cause is why a client does not get in. Its text is a stable name for programs.
+// Cause is why a client cannot connect. Its text is a stable name for programs.
 type Cause string
 
 // The causes that lie with the cluster or its surroundings.

@@ -254,7 +254,7 @@ tests:
       - {series: 'phxsql_backup_age_seconds{job="phxsql",instance="db2"}', values: '600x30'}
     alert_rule_test:
       - {eval_time: 20m, alertname: PhxSQLBackupBehind, exp_alerts: []}
-  - name: clients do not get in
+  - name: clients cannot connect
     interval: 1m
     input_series:
       - {series: 'phxsql_client_path_up{job="phxsql",instance="db1",port="rw"}', values: '1x4 0x20'}
@@ -273,7 +273,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: phxsql, instance: db1, port: rw}
             exp_annotations:
-              summary: New clients do not get in at the rw port of db1
+              summary: New clients cannot connect to the rw port of db1
               description: "Cause: port_blocked. 'phxsql status' shows the remedy."
       - eval_time: 15m
         alertname: PhxSQLLoginsFailing

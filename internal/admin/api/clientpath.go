@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// ClientPath describes whether new clients get in through a member.
+// ClientPath describes whether new clients can connect through a member.
 type ClientPath struct {
 	// Ports has the result of the member's test of each of its client ports.
 	Ports []PortTest `json:"ports"`

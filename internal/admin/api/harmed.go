@@ -94,7 +94,7 @@ func (r Harm) DescribeForecast() string {
 func (r Harm) describeIncomplete() string {
 	var b strings.Builder
 	for _, reason := range r.Incomplete {
-		fmt.Fprintln(&b, "not checked for harmed sessions:", reason)
+		fmt.Fprintln(&b, "not checked for interrupted sessions:", reason)
 	}
 	return b.String()
 }

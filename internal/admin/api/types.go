@@ -195,7 +195,7 @@ type MemberStatus struct {
 	Encryption *Encryption `json:"encryption,omitempty"`
 	// Certificates lists the certificates that the member uses. Older releases omit it.
 	Certificates []Certificate `json:"certificates,omitempty"`
-	// Clients describes whether new clients get in through the member. Older releases omit it.
+	// Clients describes whether new clients can connect through the member. Older releases omit it.
 	Clients *ClientPath `json:"clients,omitempty"`
 	// SettingsAt is the log position of the latest settings change that the member has applied; 0
 	// if there is none. A release without cluster settings omits it.

@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// clientMetrics exports whether new clients get in through a member, and the limits and certificates
+// clientMetrics exports whether new clients can connect through a member, and the limits and certificates
 // that they depend on.
 func clientMetrics(s api.MemberStatus, gauge func(name string, v float64, labels ...string)) {
 	for use, expires := range expiries(s.Certificates) {

@@ -123,7 +123,7 @@ groups:
         for: 15s
         labels: {severity: critical}
         annotations:
-          summary: New clients do not get in at the {{ $labels.port }} port of {{ $labels.instance }}
+          summary: New clients cannot connect to the {{ $labels.port }} port of {{ $labels.instance }}
           description: >-
             {{ with printf `phxsql_client_path_failure_info{job="phxsql",instance=%q,port=%q}` $labels.instance $labels.port | query }}
             {{- with first . }}Cause: {{ .Labels.cause }}. {{ end }}{{ end -}}

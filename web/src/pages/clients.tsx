@@ -5,7 +5,7 @@ import { Badge, Facts, Panel, Table } from "../components/basics";
 import { exact } from "../format";
 import { t, term } from "../i18n";
 
-/** Shows where applications connect, and whether new clients get in through each member. */
+/** Shows where applications connect, and whether new clients can connect through each member. */
 export function Clients({ status }: { status: Status }) {
   const members = membersOf(status);
   const cell = (show: (path: Schema["ClientPath"]) => ComponentChildren) => (m: Member) =>

@@ -1,4 +1,4 @@
-// Package clientpath determines whether new clients get in through this node.
+// Package clientpath determines whether new clients can connect through this node.
 //
 // A Monitor collects four kinds of evidence: probes of the node's own ports, which follow a client's path
 // to the server that would answer; the other members' attempts to connect to these ports; the outcomes of

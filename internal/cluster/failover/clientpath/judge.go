@@ -130,7 +130,7 @@ func (f finding) problem() api.Problem {
 	for _, name := range f.ports {
 		titles = append(titles, "the "+portTitles[name]+" port")
 	}
-	p.Reason = "new clients of " + strings.Join(titles, " and ") + " do not get in: " + f.reason
+	p.Reason = "new clients of " + strings.Join(titles, " and ") + " cannot connect: " + f.reason
 	return p
 }
 
@@ -148,7 +148,7 @@ func (e *evidence) status() api.ClientPath {
 			t.Cause, t.Reason = problem.PortBlocked, reasonBlocked
 		case e.certificateStopsClients():
 			t.State = api.PortFailing
-			t.Cause, t.Reason = problem.CertificateExpired, "clients that verify or present certificates do not get in"
+			t.Cause, t.Reason = problem.CertificateExpired, "clients that verify or present certificates cannot connect"
 		case p.waiting():
 			t.State = api.PortWaiting
 			t.Cause, t.Reason = string(p.fault.Cause), p.fault.Reason

@@ -242,7 +242,7 @@ func (m *Monitor) update(i int, change func(streak) streak) {
 	case s.confirmed == old.confirmed:
 		return
 	case s.confirmed:
-		m.o.Logger.Warn("new clients do not get in", "port", name, telemetry.KeyProblem, string(s.fault.Cause), telemetry.KeyReason, s.fault.Reason)
+		m.o.Logger.Warn("new clients cannot connect", "port", name, telemetry.KeyProblem, string(s.fault.Cause), telemetry.KeyReason, s.fault.Reason)
 	default:
 		m.o.Logger.Info("client port no longer fails", "port", name)
 	}

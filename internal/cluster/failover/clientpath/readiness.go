@@ -7,7 +7,7 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
-const refusalPrefix = "new clients do not get in: "
+const refusalPrefix = "new clients cannot connect: "
 
 // refusal returns why the findings should keep new clients away from this node, or "".
 func (e *evidence) refusal(found []finding) string {

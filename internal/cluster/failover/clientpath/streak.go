@@ -43,7 +43,7 @@ func (s streak) waiting() bool { return s.fault != nil && s.fault.Cause == proxy
 
 // refuted reports whether a client's successful login, during the probe or since the previous one, shows
 // that the fault is not real. On an overloaded machine, a test can time out although clients, which wait
-// longer, get in. A fault of the server comes from a test that began before the probe.
+// longer, connect. A fault of the server comes from a test that began before the probe.
 func refuted(f *proxy.PathFault, loginDuring, loginSince bool) bool {
 	return f != nil && ((f.Cause == proxy.CauseUnreachable && loginDuring) || (f.Cause == proxy.CauseServer && loginSince))
 }

@@ -269,7 +269,7 @@ func (k *Keeper) reasonToResign(v View, now time.Time) string {
 	case !t.unrouted.IsZero() && now.Sub(t.unrouted) >= unroutedLimit:
 		return "the node cannot reach the master"
 	case !t.impaired.IsZero() && now.Sub(t.impaired) >= impairedLimit:
-		return "new clients do not get in through this node, but through another"
+		return "new clients cannot connect through this node, but through another"
 	case !t.idle.IsZero() && now.Sub(t.idle) >= idleLimit:
 		return "it is unused, and sessions on a follower survive the loss of the master"
 	}
