@@ -237,8 +237,9 @@ test-systemd: ## the manual's commands on the deb, in containers; needs root, sy
 
 test-deploy: ## a deployment's whole life, and interruptions, in containers; needs Debian, root, systemd-nspawn, debootstrap, micromamba
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
-	previous=$$(test/previous 027c4827); \
-	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 90m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb -previous "$$previous" $(TEST_FLAGS)
+	previous=$$(test/previous 027c4827); release12=$$(test/previous 6aeb3ec6); \
+	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 90m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb \
+	    -previous "$$previous" -release-1.2 "$$release12" $(TEST_FLAGS)
 
 test-software: build ## eight programs from Debian 12 through switchovers and kills; needs root, debootstrap, iproute2
 	$(GO_ENV) GO=$(GO) test/software/run $(TEST_FLAGS)

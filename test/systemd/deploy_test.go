@@ -37,12 +37,18 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Helper()
-	if *deb == "" || *previous == "" {
+	return newSiteWith(t, *previous)
+}
+
+// newSiteWith offers the given program of an earlier release as /media/previous.
+func newSiteWith(t *testing.T, program string) *site {
+	t.Helper()
+	if *deb == "" || program == "" {
 		testenv.RunBy(t, "test-deploy")
 	}
 	engine := defaultBuild(t)
 	m := boot(t, []string{debian13, debian12, debian13, debian12, debian12}, "--bind-ro="+*deb+":/media/"+filepath.Base(*deb),
-		"--bind-ro="+*previous+":/media/previous", "--bind-ro="+engine+":/media/download", "--bind="+mysqltest.Dir(t)+":/mnt/backup")
+		"--bind-ro="+program+":/media/previous", "--bind-ro="+engine+":/media/download", "--bind="+mysqltest.Dir(t)+":/mnt/backup")
 	return prepareSite(t, m)
 }
 
