@@ -38,6 +38,7 @@ type drillOptions struct {
 	workloads []string
 	kinds     []string
 	loopback  bool
+	encrypt   bool
 	target    string
 	confirmed bool
 	keep      bool
@@ -83,7 +84,7 @@ could not be run or checked.`
 	f.StringVar(&o.dir, "dir", "", "directory for the report (default ./drill-SEED)")
 	f.StringVar(&o.target, "target", "", "file that describes a running cluster to test, and the commands that inject its faults")
 	acceptFlag(cmd, &o.confirmed, "cluster_damage", "inject faults into the cluster of --target")
-	for _, own := range []string{"nodes", "loopback", "each", "faults-of", "restores"} {
+	for _, own := range []string{"nodes", "loopback", "encrypt", "each", "faults-of", "restores"} {
 		cmd.MarkFlagsMutuallyExclusive("target", own)
 	}
 	f.BoolVar(&o.keep, "keep", false, "keep the nodes' data even if no guarantee was violated")
@@ -118,6 +119,7 @@ func (o *drillOptions) flags(cmd *cobra.Command) {
 	f.StringSliceVar(&o.workloads, "workloads", nil, "workloads to run, see 'phxsql drill list' (default all)")
 	f.StringSliceVar(&o.kinds, "faults-of", nil, "faults or fault families to inject, see 'phxsql drill list' (default all)")
 	f.BoolVar(&o.loopback, "loopback", false, "do not use network namespaces, even as root")
+	f.BoolVar(&o.encrypt, "encrypt", false, "turn on encryption at rest")
 }
 
 func soakCommand(io stdio) *cobra.Command {
@@ -286,6 +288,9 @@ func (o drillOptions) command() string {
 	if o.large != drill.DefaultLarge {
 		c += " --large " + o.large.String()
 	}
+	if o.encrypt {
+		c += " --encrypt"
+	}
 	if o.loopback && o.target == "" {
 		c += " --loopback"
 	}
@@ -321,7 +326,7 @@ func (o *drillOptions) plan(io stdio) (drill.Plan, error) {
 	if err != nil {
 		return p, fmt.Errorf("find this program: %w", err)
 	}
-	options := drill.Options{Program: program, Nodes: o.nodes, Namespaces: !o.loopback, Logf: timestamped(io)}
+	options := drill.Options{Program: program, Nodes: o.nodes, Namespaces: !o.loopback, Encrypted: o.encrypt, Logf: timestamped(io)}
 	kinds, err := drill.FindKinds(o.kinds, options)
 	if err != nil {
 		return p, err
