@@ -149,7 +149,7 @@ func backupKeysText(keys []string) string {
 	names := slices.Clone(keys)
 	for n, key := range keys {
 		if key == archive.UnknownKey {
-			names[n] = "those used by an earlier release (not recorded)"
+			names[n] = "those used before release 1.2 (not recorded)"
 		} else if strings.Contains(key, ",") {
 			names[n] = "(" + strings.ReplaceAll(key, ",", " or ") + ")"
 		}

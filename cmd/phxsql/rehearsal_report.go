@@ -113,7 +113,7 @@ func renderGaps(w io.Writer, all []api.RehearsedStatement) {
 	for _, g := range gaps {
 		title := "Not checked"
 		if g.Open {
-			title = "Open, not checked"
+			title = "Not checked, inconclusive"
 		}
 		fmt.Fprintf(w, "%s (%s): %s\n  %s\n\n", title, g.What, singleLine(g.Why), strings.Join(texts[g], "\n  "))
 	}

@@ -39,7 +39,7 @@ export const messages = {
   rehearsalOtherPlan: ["Other plan", "执行计划不同"],
   rehearsalWhy: ["Why not more", "未深入检查的原因"],
   rehearsalGaps: ["Not checked", "未检查"],
-  rehearsalOpen: ["Open", "待确认"],
+  rehearsalOpen: ["Inconclusive", "待确认"],
   rehearsalVariables: ["Variables that differ and affect applications", "取值不同且影响应用的变量"],
   rehearsalVariable: ["Variable", "变量"],
   rehearsalCoverage: ["Coverage", "覆盖率"],
