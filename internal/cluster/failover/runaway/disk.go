@@ -26,6 +26,7 @@ type diskUsage struct {
 	cache       int64 // the file of the binary log cache, if it is on this volume
 	copied      int64 // what the running commit has written
 	commit      int64 // what the commit still needs at its peak
+	netGrowth   int64 // of all tables and logs, since their smallest size during the running statement
 }
 
 func (d *disk) free(ctx context.Context, pid int) (free, level int64, known bool) {
@@ -101,10 +102,10 @@ func countWrites(before, now *sample) {
 func (now *sample) attributeDisk(before *sample, l *layout) {
 	now.matchFiles(before)
 	now.chargeFiles(before)
-	lasting := max(0, before.free+before.temporary()-now.free-now.temporary())
-	lasting = now.chargeCommits(before, l, lasting)
+	change := before.free + before.temporary() - now.free - now.temporary()
+	growth := now.chargeCommits(before, l, max(0, change))
 	if l.has[dataFiles] {
-		now.chargeTables(before, lasting)
+		now.chargeTables(before, growth, change)
 	}
 }
 
@@ -124,13 +125,17 @@ func (now *sample) temporary() (size int64) {
 
 // chargeTables attributes the growth of tables and logs to the statements that have written meanwhile. Only DDL
 // gives that space back when it is ended.
-func (now *sample) chargeTables(before *sample, growth int64) {
+//
+// A temporary file that changes during a measurement appears as growth in one sample, and as a negative change in
+// another. The sum of the changes therefore bounds the charge.
+func (now *sample) chargeTables(before *sample, growth, change int64) {
 	for id, s := range now.sessions {
 		old := before.sessions[id]
 		if !s.continues(old) {
 			continue
 		}
-		s.stored = old.stored + min(growth, s.written)
+		s.netGrowth = max(0, old.netGrowth+change)
+		s.stored = min(old.stored+min(growth, s.written), s.netGrowth)
 		if s.state == stateAltering || s.state == stateCopying {
 			s.estimate += s.stored
 		}

@@ -32,6 +32,23 @@ func TestFilesAreChargedToTheirOwner(t *testing.T) {
 	}
 }
 
+// The free space and the files are not measured at the same moment, so a short-lived file can appear in only one of them.
+func TestJobIsChargedOnlyForLastingGrowth(t *testing.T) {
+	const file = 20 * mib
+	for _, perSample := range []int64{0, 30 * mib} {
+		before := &sample{}
+		for i := range int64(50) {
+			job := hasWritten(file + perSample)
+			now := &sample{free: 2000*mib - i*perSample - i%2*file, sessions: map[uint32]*session{1: job}}
+			now.attributeDisk(before, oneVolume)
+			if want := i * perSample; job.stored < want || job.stored > want+file {
+				t.Fatalf("sample %d: the job has stored %d MiB, but is charged for %d", i, want/mib, job.stored/mib)
+			}
+			before = now
+		}
+	}
+}
+
 func TestCommitIsChargedForWhatItHasYetToWrite(t *testing.T) {
 	before := &sample{}
 	for _, c := range []struct {
