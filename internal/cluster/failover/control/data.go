@@ -12,6 +12,10 @@ import (
 // errantGrace is how long a server must have errant transactions before its data is replaced.
 const errantGrace = 2 * time.Second
 
+// maxFallbacks is the number of failed clones after which a node that can replay the log tries no other. The last
+// attempt can have the master as its donor.
+const maxFallbacks = 4
+
 // data is the state of the server's data: whether it can be trusted, and what kind of rebuild the
 // node needs.
 type data struct {
@@ -32,6 +36,7 @@ type data struct {
 	// preferred is set if a clone was chosen because it is faster, although replaying the log would
 	// also work.
 	preferred    bool
+	fallbacks    int            // how often such a clone has failed
 	peersFirst   paxos.Instance // the first position in the other members' logs; set if this node needs entries before that position
 	copied       bool           // a complete clone is ready, next to the data directory
 	cloneEnd     paxos.Instance // a log position after all transactions in the clone
@@ -121,9 +126,9 @@ func (d *data) lacks(oldest paxos.Instance) { d.peersFirst = oldest }
 
 // prefer records that cloning is faster than replaying the log. The parameter count is the value
 // that d.generation had when this was determined. The call is ignored if the data has been replaced
-// since.
+// since, or too many clones have failed.
 func (d *data) prefer(count int, reason string) {
-	if count == d.generation && d.unverified && d.fromLog && !d.followed && d.cloneReason == "" {
+	if count == d.generation && d.unverified && d.fromLog && !d.followed && d.cloneReason == "" && d.fallbacks < maxFallbacks {
 		d.cloneReason, d.preferred = reason, true
 	}
 }
@@ -136,7 +141,7 @@ func (d *data) fallBackToLog() bool {
 	}
 	d.cloneReason = ""
 	d.preferred = false
-	d.fromLog = false
+	d.fallbacks++
 	return true
 }
 
