@@ -44,7 +44,7 @@ func TestDeployUpgradesWithTheFilesOfRelease12(t *testing.T) {
 	}
 	s.operator.run(t, "phxsql status --addr db1:3309 --token-file kept.token")
 	s.operator.refuse(t, "phxsql status --addr db1:3309 --token-file leaked.token", "revoked")
-	s.operator.run(t, "phxsql deploy db4 --from /mnt/backup --key-file both.key --as-of "+between+small)
+	s.operator.run(t, "phxsql deploy db4 --from /mnt/backup --key-file both.key --at "+between+small)
 	if got := s.operator.run(t, s.query("db4", "SELECT GROUP_CONCAT(id) FROM shop.marks")); got != "1" {
 		t.Errorf("the restored rows are %q, want only the first", got)
 	}

@@ -44,3 +44,19 @@ func TestRevokedConnectionHasNoSuccessor(t *testing.T) {
 	beginEpoch(4)
 	check("after an unreadable revocation", third, other, 0, errRevoked)
 }
+
+// The kind and the text are literals, because the logs of release 1.2 contain them.
+func TestRevocationOfRelease12IsRead(t *testing.T) {
+	log := memlog.New(t)
+	c := &Cluster{Journal: journal.New(log, journal.Base{}, slog.New(slog.DiscardHandler))}
+	c.Journal.Listen(c.Notice)
+	first := log.Add(&entry.Value{Kind: entry.Epoch, Epoch: 1, Node: 1})
+	log.Add(&entry.Value{Kind: 131, Epoch: 1, Node: 1, Events: []byte(`{"connections":[7,9]}`)})
+	log.Add(&entry.Value{Kind: entry.Epoch, Epoch: 2, Node: 2})
+
+	for connection, want := range map[uint32]error{7: errRevoked, 8: nil, 9: errRevoked} {
+		if _, err := c.Successor(t.Context(), uint64(first), connection); !errors.Is(err, want) {
+			t.Errorf("connection %d: %v, want %v", connection, err, want)
+		}
+	}
+}
