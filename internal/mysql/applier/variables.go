@@ -151,9 +151,9 @@ func (v *Variables) startWith(ctx context.Context, values map[string]string, f f
 
 // endClientsAfter kills the client sessions whose connection IDs are greater than the given ID.
 // These sessions may have begun while the global variables were temporarily set to the applier's
-// values.
+// values. The donor's sessions of a clone remain, because they evaluate no SQL.
 func (v *Variables) endClientsAfter(ctx context.Context, newest uint64) error {
-	newer := sqladmin.IsClientSession + " AND id > " + strconv.FormatUint(newest, 10)
+	newer := sqladmin.IsClientSession + " AND user <> '" + sqladmin.CopyUser + "' AND id > " + strconv.FormatUint(newest, 10)
 	ids, err := v.replica.blockers.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+newer)
 	return errors.Join(err, v.replica.blockers.EndAll(ctx, ids))
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
 // To give the applier its session variables, Variables briefly changes the global variables.
@@ -39,5 +40,32 @@ func TestApplierVariablesDoNotLeakToOtherSessions(t *testing.T) {
 		other.QueryRow("SET div_precision_increment = DEFAULT").Err(), other.QueryRow("SELECT b FROM d.t").Scan(&after))
 	if err != nil || precision != 4 || during == want || after != want {
 		t.Errorf("the agent has precision %d; the column is %s, then %s, want %s; %v", precision, during, after, want, err)
+	}
+}
+
+// A client that logs in while the global variables are changed is disconnected, but another node's clone is not.
+func TestApplierVariablesDoNotEndClones(t *testing.T) {
+	t.Parallel()
+	s := startServer(t, sqltest.Config{})
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE USER reader IDENTIFIED BY 'Secret-1'")
+	sqltest.Exec(t, s, "ALTER USER "+sqladmin.CopyUser+"@localhost IDENTIFIED BY 'Secret-1' ACCOUNT UNLOCK")
+	login := func(user string) *sql.Conn {
+		conn, err := sqltest.Connect(t, s, user, "Secret-1").Conn(t.Context())
+		must(t, err)
+		t.Cleanup(func() { conn.Close() })
+		return conn
+	}
+	var client, clone *sql.Conn
+	must(t, s.Variables.startWith(sqltest.Context(t), map[string]string{"default_week_format": "3"}, func(context.Context) error {
+		client = login("reader")
+		clone = login(sqladmin.CopyUser)
+		return nil
+	}))
+	if client.PingContext(t.Context()) == nil {
+		t.Error("the client keeps the applier's variables")
+	}
+	if err := clone.PingContext(t.Context()); err != nil {
+		t.Errorf("the clone's session was ended: %v", err)
 	}
 }
