@@ -307,7 +307,8 @@ func TestDeployReplacesAHostAndUpgradesAnEarlierRelease(t *testing.T) {
 	s.operator.refuse(t, "phxsql deploy db2 db3 --upgrade", "the host of db1 is not listed")
 	s.interrupt(t, "phxsql deploy db2 db3 db4 --replace db1 --buffer-pool 32MiB --package /media/*.deb")
 	s.expectMembers(t, "2 db2 voter, 3 db3 voter, 4 db4 voter,")
-	s.interrupt(t, "phxsql deploy db2 db3 db4 --upgrade")
+	s.interrupt(t, "phxsql deploy db2 db3 db4 --upgrade --set proxy.tls_legacy_ciphers=true") // a key that the earlier release refuses
+	s.operator.run(t, "phxsql config show proxy.tls_legacy_ciphers | grep 'true .* file'")
 	s.operator.run(t, `phxsql status | grep -F "PhxSQL version: $(phxsql version | cut -d' ' -f2) on db2, db3, db4"`)
 	s.hosts[3].run(t, "dpkg --verify phxsql")
 	verify()
