@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -76,8 +77,27 @@ configuration files. 'phxsql config show' lists the keys.`,
 			return api.SettingsResult{}, err
 		}
 		keys = slices.Collect(maps.Keys(set))
-		return api.ChangeSettings.Call(ctx, c, api.SettingsRequest{Set: set, By: c.By})
+		res, err := api.ChangeSettings.Call(ctx, c, api.SettingsRequest{Set: set, By: c.By})
+		return res, explainNewKey(err, keys)
 	}, renderChanged(&keys))
+}
+
+// explainNewKey rewords the refusal of a key that this release knows. The master takes such a key for a
+// misspelling, and suggests another setting. The error keeps its name and status.
+func explainNewKey(err error, keys []string) error {
+	refusal, ok := errors.AsType[*api.Error](err)
+	if !ok {
+		return err
+	}
+	for _, key := range keys {
+		if config.IsShared(key) && strings.Contains(refusal.Reason, key+": unknown key") {
+			explained := *refusal
+			explained.Reason = key + ": the master's release of PhxSQL does not have this key"
+			explained.Hint = "finish the upgrade first, or set the key in the files of the nodes that have the new program"
+			return &explained
+		}
+	}
+	return err
 }
 
 // settingPairs parses KEY VALUE or KEY=VALUE pairs. Keys never contain an equals sign.
@@ -111,7 +131,9 @@ func configUnsetCommand(io stdio) *cobra.Command {
 	return apiCommand(&cobra.Command{
 		Use:   "unset KEY...",
 		Short: "Remove cluster-wide settings, so that each member's configuration file applies",
-		Args:  checkArgs(cobra.MinimumNArgs(1)),
+		Long: `Remove cluster-wide settings, so that each member's configuration file applies. The output shows
+one member's values; the others' files can differ.`,
+		Args: checkArgs(cobra.MinimumNArgs(1)),
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.SettingsResult, error) {
 		keys = args
 		return api.ChangeSettings.Call(ctx, c, api.SettingsRequest{Unset: args, By: c.By})

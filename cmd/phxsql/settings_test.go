@@ -29,3 +29,17 @@ func TestConfigShowSelectsKeys(t *testing.T) {
 		}
 	}
 }
+
+// The first reason is that of a master with release 1.2.
+func TestKeyOfNewerReleaseIsNotCalledMisspelled(t *testing.T) {
+	for _, c := range []struct{ key, reason, want string }{
+		{"proxy.balancer_wait", `unknown key (did you mean "proxy.drain_wait"?)`, "the master's release"},
+		{"proxy.balancer_wait", "is negative", "is negative"},
+		{"proxy.drain_wiat", `unknown key (did you mean "proxy.drain_wait"?)`, "did you mean"},
+	} {
+		err := explainNewKey(api.Refused("invalid", c.key+": "+c.reason, ""), []string{"log.limit", c.key})
+		if !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v, want %q", c.key, err, c.want)
+		}
+	}
+}
