@@ -82,6 +82,29 @@ func TestJudge(t *testing.T) {
 	}
 }
 
+func TestRollbackMayFollowOnlyRefusedPreparation(t *testing.T) {
+	const readOnlyTransaction = 1792
+	rollback := response{code: codeDeadlock, message: "the master has changed"}
+	for _, c := range []struct {
+		name     string
+		before   response
+		accepted bool
+	}{
+		{"a refused preparation", response{code: readOnlyTransaction, unprepared: true}, true},
+		{"a refused execution", response{code: readOnlyTransaction}, false},
+		{"a successful probe", response{code: readOnlyTransaction, unprepared: true, probed: true}, false},
+		{"a reported rollback", response{code: rollback.code, message: rollback.message, unprepared: true}, false},
+	} {
+		r := observedSample()
+		r.events[2].response = c.before
+		r.events[3].response = rollback
+		_, refusals := r.refusals()
+		if _, accepted := refusals[3]; accepted != c.accepted {
+			t.Errorf("after %s, accepted is %v", c.name, accepted)
+		}
+	}
+}
+
 func TestDeadlockIsNoLockWait(t *testing.T) {
 	if got := sortWaiters([][]string{{"a", "c"}, {"b", "a"}}); !reflect.DeepEqual(got, []string{"b", "a"}) {
 		t.Errorf("a chain has the waiters %v", got)

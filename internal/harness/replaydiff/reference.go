@@ -94,6 +94,8 @@ func (r *Result) refusals() (victims map[int]bool, refusals map[int]response) {
 		case first && (e.closed() || (e.rolledBack() && ((p.open && !p.empty) || p.waiting || p.deadlocked))):
 			victims[st.session] = true
 			refusals[e.step] = e.response
+		case e == r.nextExecuted(st.session) && !r.next(st.session).probed && e.rolledBack() && p.open && !p.empty:
+			refusals[e.step] = e.response
 		case e.ended >= r.fault && st.readsLastInsertID() && (e.lostValue() || e.rolledBack()):
 			refusals[e.step] = e.response
 		}

@@ -26,6 +26,7 @@ type response struct {
 	rows         [][]string
 	affected, id int64
 	probed       bool // the session has executed another statement since the fault, without an error
+	unprepared   bool // the error is that of COM_STMT_PREPARE, so nothing was executed
 }
 
 // event is the execution of a step.
@@ -61,6 +62,17 @@ type position struct {
 func (r *Result) next(session int) *event {
 	for _, e := range r.events {
 		if r.schedule.steps[e.step].session == session && e.ended >= r.fault {
+			return e
+		}
+	}
+	return nil
+}
+
+// nextExecuted is like next, but skips the statements that the server has refused to prepare. The proxy reports a
+// rollback at the first execution, and lets COM_STMT_PREPARE pass.
+func (r *Result) nextExecuted(session int) *event {
+	for _, e := range r.events {
+		if r.schedule.steps[e.step].session == session && e.ended >= r.fault && (!e.unprepared || e.rolledBack()) {
 			return e
 		}
 	}

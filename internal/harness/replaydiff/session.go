@@ -62,7 +62,9 @@ func (s *session) send(ctx context.Context, st step, e *event) response {
 	if statement == nil {
 		var err error
 		if statement, err = s.conn.PrepareContext(ctx, named(st.sql, s.name)); err != nil {
-			return failure(err)
+			refusal := failure(err)
+			refusal.unprepared = true
+			return refusal
 		}
 		defer statement.Close()
 	}
