@@ -75,7 +75,7 @@ func (d *localServer) endStatements(ctx context.Context, spareHolders bool) erro
 	for _, id := range holders {
 		spared[uint64(id)] = spareHolders
 	}
-	if err := d.Sessions.EndAll(ctx, slices.DeleteFunc(ids, func(id uint64) bool { return spared[id] })); err != nil {
+	if err := d.Sessions.EndWaitersFirst(ctx, slices.DeleteFunc(ids, func(id uint64) bool { return spared[id] })); err != nil {
 		return err
 	}
 	return d.Sessions.InterruptWork(ctx, holders)

@@ -208,13 +208,32 @@ func (s *Sessions) EndAndWait(ctx context.Context, id uint32) (err error) {
 	return IgnoreCode(err, wire.CodeNoSuchThread)
 }
 
+// isWorking selects the running statements, except those that wait in GET_LOCK() or SLEEP(). After a stored
+// function has returned, the state of its caller is NULL.
+const isWorking = "command <> 'Sleep' AND COALESCE(state, '') NOT IN ('User lock', 'User sleep')"
+
+// EndWaitersFirst is like EndAll, but begins with the sessions that may wait for a row lock, and then for a named
+// lock. They could otherwise get the locks of an idle or sleeping session, and commit.
+func (s *Sessions) EndWaitersFirst(ctx context.Context, ids []uint64) error {
+	if len(ids) == 0 {
+		return nil
+	}
+	waiters, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+isWorking+" OR state = 'User lock' ORDER BY state <=> 'User lock'")
+	if err != nil {
+		return fmt.Errorf("list sessions: %w", err)
+	}
+	waiters = slices.DeleteFunc(waiters, func(id uint64) bool { return !slices.Contains(ids, id) })
+	others := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return slices.Contains(waiters, id) })
+	return s.EndAll(ctx, slices.Concat(waiters, others))
+}
+
 // InterruptWork ends the statements of the given sessions, except those that wait in GET_LOCK() or SLEEP(). These
 // functions would return early, and the rest of the command would run.
 func (s *Sessions) InterruptWork(ctx context.Context, ids []uint32) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	working, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE command <> 'Sleep' AND state NOT IN ('User lock', 'User sleep')")
+	working, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+isWorking)
 	for _, id := range working {
 		if err == nil && slices.Contains(ids, uint32(id)) {
 			err = s.Interrupt(ctx, uint32(id))

@@ -64,5 +64,5 @@ func (s *Sessions) LongOperations(ctx context.Context) (list []LongOperation, er
 
 // RollingBack returns the killed clients whose statements have not ended yet, except those that are committing.
 func (s *Sessions) RollingBack(ctx context.Context) ([]uint32, error) {
-	return s.ClientsWhere(ctx, "command = 'Killed' AND info IS NOT NULL AND state NOT LIKE 'waiting for %'")
+	return s.ClientsWhere(ctx, "command = 'Killed' AND info IS NOT NULL AND COALESCE(state, '') NOT LIKE 'waiting for %'")
 }
