@@ -159,7 +159,10 @@ func TestPlanDoesWhatIsMissingOrRefuses(t *testing.T) {
 }
 
 func TestPlanWarnsOfSeveralSkippedReleases(t *testing.T) {
-	for target, want := range map[string]bool{"1.1.9": false, "1.2.0+20270201000000.bbbbbbbb": false, "1.3.0": false, "1.4.0": true, "1.10.0": true, "2.1.0": true} {
+	for target, want := range map[string]bool{
+		"1.1.9": false, "1.2.0+20270201000000.bbbbbbbb": false, "1.3.0": false,
+		"1.4.0": true, "1.10.0": true, "2.1.0": true,
+	} {
 		all := site()
 		all["db1"].Status.Members[2].Version = "" // a member that is down can have no known version
 		p := makePlan(&Options{Version: target, Upgrade: true, Replace: "db3"}, []*machine{all["db1"], all["db2"], all["db4"]})
