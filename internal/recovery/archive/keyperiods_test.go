@@ -1,7 +1,6 @@
 package archive
 
 import (
-	"os"
 	"slices"
 	"testing"
 	"time"
@@ -11,7 +10,6 @@ import (
 )
 
 // Release 1.2.0 wrote this archive across a change of the key, and listed these periods for it.
-// The test data omits the backups' parts, so files of their size stand in for them.
 func TestKeyPeriodsOfRelease12AreReadable(t *testing.T) {
 	ctx, dir := t.Context(), t.TempDir()
 	must := func(err error) {
@@ -20,11 +18,7 @@ func TestKeyPeriodsOfRelease12AreReadable(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(os.CopyFS(dir, os.DirFS("testdata/key-change-1.2.0")))
-	a := Of(folder{root: dir}, "LBS4CINYPMYPOIZE")
-	for _, c := range inventory(t, a).completions {
-		must(a.store.Put(ctx, partName(c.backup.name(), 1), make([]byte, c.stored)))
-	}
+	a := copyTestArchive(t, dir, "key-change-1.2.0", "LBS4CINYPMYPOIZE")
 	v := inventory(t, a)
 	periods, err := v.KeyPeriods(ctx)
 	must(err)
