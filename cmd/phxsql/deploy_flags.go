@@ -85,9 +85,6 @@ func (o *deployOptions) restoreFlags(cmd *cobra.Command) {
 	f.StringVar(&o.Restore.From, "from", "", "backup target, as the hosts see it, from which to create the cluster")
 	f.Var((*nonEmpty)(&o.point.asOf), "as-of", asOfUsage)
 	o.point.pointFlags(cmd)
-	accept := f.Lookup("accept")
-	accept.Value.(*acceptValue).others = &o.Accepted
-	accept.Usage += "; " + deploy.CodePrefix + "CODE: see --deployment"
 }
 
 func (o *deployOptions) commonFlags(cmd *cobra.Command) {
@@ -95,6 +92,10 @@ func (o *deployOptions) commonFlags(cmd *cobra.Command) {
 	f.BoolVar(&o.DryRun, "dry-run", false, "check the hosts and show the plan, without changing anything")
 	f.StringVar(&o.File, "deployment", "",
 		"file with the hosts and options; the command line takes precedence; an outdated file needs --accept with the code in the plan")
+	o.point.inexactFlag(cmd)
+	accept := f.Lookup("accept")
+	accept.Value.(*acceptValue).others = &o.Accepted
+	accept.Usage += "; " + deploy.CodePrefix + "CODE: see --deployment"
 	f.StringVar(&o.Save, "save", "", "deployment file to write after the run")
 	f.StringVar(&o.SSH.Config, "ssh-config", "", "SSH configuration file, instead of ~/.ssh/config")
 }

@@ -69,6 +69,7 @@ func describeBackups(ctx context.Context, from host.Source, credentialsFile stri
 	var point restoreOptions
 	cmd := &cobra.Command{}
 	point.pointFlags(cmd)
+	point.inexactFlag(cmd)
 	if err := cmd.ParseFlags(from.Flags); err != nil {
 		return b, err
 	}

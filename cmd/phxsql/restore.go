@@ -71,6 +71,7 @@ connect the copy with live data. In both cases --dir temporarily needs space for
 	}
 	o.backupTarget.flags(cmd)
 	o.pointFlags(cmd)
+	o.inexactFlag(cmd)
 	f := cmd.Flags()
 	f.StringVar(&o.series, "series", "", "MySQL series to find or download, such as 9.7 (default: the series of the full backup)")
 	f.StringVar(&o.basedir, "engine", "", "with --dir: use the MySQL in this directory (default: engine.basedir of this machine's node, or mysqld on PATH)")
@@ -89,10 +90,13 @@ func (o *restoreOptions) pointFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.BoolVar(&o.latest, "latest", false, "restore to the latest point in the backups")
 	f.StringVar(&o.at, "at", "", "restore to this time, such as '2026-12-18 10:42:07'; local time unless followed by UTC, +08:00 or Asia/Shanghai")
-	acceptFlag(cmd, &o.inexact, "inexact_data", "restore a point in time that lacks rows which a consistency check repaired, or has unreadable tables")
 	f.StringVar(&o.before, "before", "", "restore to the point just before this GTID")
 	f.StringVar(&o.backup, "backup", "", "restore the daily, weekly or monthly full backup with this ID, from 'phxsql backup list'")
 	f.StringVar(&o.cluster, "cluster", "", "ID of the cluster to restore, if the target holds backups of several; ID.NUMBER selects a timeline")
+}
+
+func (o *restoreOptions) inexactFlag(cmd *cobra.Command) {
+	acceptFlag(cmd, &o.inexact, "inexact_data", "restore a point in time that lacks rows which a consistency check repaired, or has unreadable tables")
 }
 
 func (o *restoreOptions) run(ctx context.Context, io stdio) (err error) {

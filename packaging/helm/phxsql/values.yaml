@@ -108,7 +108,7 @@ service:
   split: true
 
 # What the scheduler does if it cannot spread the members evenly: DoNotSchedule or ScheduleAnyway.
-# DoNotSchedule needs three nodes. For a trial on fewer, set nodes to ScheduleAnyway.
+# DoNotSchedule needs three nodes. For an evaluation on fewer, set nodes to ScheduleAnyway.
 spread:
   nodes: DoNotSchedule
   zones: ScheduleAnyway
