@@ -73,12 +73,15 @@ func (d *localServer) endStatements(ctx context.Context, spareHolders bool) erro
 	}
 	spared, holders := d.harmlessReaders(), d.lockHolders()
 	for _, id := range holders {
-		spared[uint64(id)] = spareHolders
+		spared[uint64(id)] = true
 	}
-	if err := d.Sessions.EndWaitersFirst(ctx, slices.DeleteFunc(ids, func(id uint64) bool { return spared[id] })); err != nil {
+	if err := d.Sessions.EndAll(ctx, slices.DeleteFunc(ids, func(id uint64) bool { return spared[id] })); err != nil {
 		return err
 	}
-	return d.Sessions.InterruptWork(ctx, holders)
+	if spareHolders {
+		return d.Sessions.InterruptWork(ctx, holders)
+	}
+	return d.Sessions.EndHolders(ctx, holders)
 }
 
 // disconnectReaders tells the sessions of the read-only port why they are about to lose the server.

@@ -153,7 +153,7 @@ func (v *Variables) startWith(ctx context.Context, values map[string]string, f f
 // These sessions may have begun while the global variables were temporarily set to the applier's
 // values. The donor's sessions of a clone remain, because they evaluate no SQL.
 func (v *Variables) endClientsAfter(ctx context.Context, newest uint64) error {
-	newer := sqladmin.IsClientSession + " AND user <> '" + sqladmin.CopyUser + "' AND id > " + strconv.FormatUint(newest, 10)
+	newer := sqladmin.IsClientSession + " AND " + sqladmin.IsNotClone + " AND id > " + strconv.FormatUint(newest, 10)
 	ids, err := v.replica.blockers.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+newer)
 	return errors.Join(err, v.replica.blockers.EndAll(ctx, ids))
 }

@@ -23,7 +23,7 @@ const (
 
 	// writing is the SQL condition for the sessions that go before readers. A FLUSH counts only if one of them waits
 	// behind it, because the server does not show for which tables it waits.
-	writing = sqladmin.IsClientSession + " AND user <> '" + sqladmin.CopyUser + "'" +
+	writing = sqladmin.IsClientSession + " AND " + sqladmin.IsNotClone +
 		" AND NOT (state <=> '" + sqladmin.StateFlush + "' AND info LIKE 'FLUSH%')"
 	// changingRole selects the sessions on which a promotion depends.
 	changingRole = "(" + replicating + " OR (" + sqladmin.IsAgentSession + " AND info NOT LIKE 'SELECT%'))"

@@ -57,6 +57,8 @@ const (
 	isReplicationSession = "(" + IsApplierSession + " OR " + isReceiverSession + ")"
 	IsAgentSession       = "(user = '" + AgentUser + "' AND host = '" + AgentHost + "')"
 	IsClientSession      = "NOT (" + isReplicationSession + " OR " + IsAgentSession + " OR command = 'Daemon')"
+	// IsNotClone excludes the donor's sessions of a clone, which IsClientSession includes.
+	IsNotClone = "user <> '" + CopyUser + "'"
 )
 
 // isLoggedInClient omits connections that have not logged in yet, because those may be the agent's own.
@@ -74,7 +76,7 @@ func (s *Sessions) Where(ctx context.Context, condition string) ([]uint32, error
 
 // ClientsWhere is like Where, but returns only clients. The donor's session of a clone is not one.
 func (s *Sessions) ClientsWhere(ctx context.Context, condition string) ([]uint32, error) {
-	return s.Where(ctx, isLoggedInClient+" AND user <> '"+CopyUser+"' AND ("+condition+")")
+	return s.Where(ctx, isLoggedInClient+" AND "+IsNotClone+" AND ("+condition+")")
 }
 
 // EndBlockers ends client sessions that are in the way of other work. Each client gets the reason, which completes
@@ -212,19 +214,23 @@ func (s *Sessions) EndAndWait(ctx context.Context, id uint32) (err error) {
 // function has returned, the state of its caller is NULL.
 const isWorking = "command <> 'Sleep' AND COALESCE(state, '') NOT IN ('User lock', 'User sleep')"
 
-// EndWaitersFirst is like EndAll, but begins with the sessions that may wait for a row lock, and then for a named
-// lock. They could otherwise get the locks of an idle or sleeping session, and commit.
-func (s *Sessions) EndWaitersFirst(ctx context.Context, ids []uint64) error {
+// EndHolders is like EndAll, for sessions that may wait for each other's locks. It interrupts the running statements
+// before it releases any lock, and then begins with the sessions that wait for a named lock, or sleep. A waiter could
+// otherwise get a lock, and commit.
+func (s *Sessions) EndHolders(ctx context.Context, ids []uint32) error {
 	if len(ids) == 0 {
 		return nil
 	}
-	waiters, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+isWorking+" OR state = 'User lock' ORDER BY state <=> 'User lock'")
-	if err != nil {
-		return fmt.Errorf("list sessions: %w", err)
+	if err := s.InterruptWork(ctx, ids); err != nil {
+		return err
 	}
-	waiters = slices.DeleteFunc(waiters, func(id uint64) bool { return !slices.Contains(ids, id) })
-	others := slices.DeleteFunc(slices.Clone(ids), func(id uint64) bool { return slices.Contains(waiters, id) })
-	return s.EndAll(ctx, slices.Concat(waiters, others))
+	all, err := s.Where(ctx, isLoggedInClient+" ORDER BY state <=> 'User lock' DESC, command = 'Sleep'")
+	for _, id := range all {
+		if err == nil && slices.Contains(ids, id) {
+			err = s.End(ctx, uint64(id))
+		}
+	}
+	return err
 }
 
 // InterruptWork ends the statements of the given sessions, except those that wait in GET_LOCK() or SLEEP(). These

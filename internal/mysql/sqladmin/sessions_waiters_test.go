@@ -2,6 +2,7 @@ package sqladmin
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,12 +23,7 @@ func TestWaiterNeverGetsTheLockOfAnEndedSession(t *testing.T) {
 			return s.Sessions.InterruptWork(ctx, []uint32{uint32(holder), uint32(waiter)})
 		},
 		"end": func(ctx context.Context, holder, waiter uint64) error {
-			const unusedID = 1 << 30
-			ids := []uint64{holder}
-			for n := range uint64(500) { // they take the time of a busy server's other sessions
-				ids = append(ids, unusedID+n)
-			}
-			return s.Sessions.EndWaitersFirst(ctx, append(ids, waiter))
+			return s.Sessions.EndHolders(ctx, []uint32{uint32(holder), uint32(waiter)})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -59,5 +55,80 @@ func TestWaiterNeverGetsTheLockOfAnEndedSession(t *testing.T) {
 				t.Errorf("the UPDATE has committed; its error is %v", err)
 			}
 		})
+	}
+}
+
+// A holder that runs a statement looks like its waiters in the process list, so no order of kills protects its lock.
+func TestWaiterNeverGetsTheLockOfABusySession(t *testing.T) {
+	t.Parallel()
+	const waiters = 40
+	s, db := withClient(t)
+	ctx := sqltest.Context(t)
+	sqltest.Exec(t, s, "INSERT INTO d.t VALUES (0)")
+	db.SetMaxOpenConns(0)
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := tx.ExecContext(ctx, "SELECT a FROM d.t FOR UPDATE"); err != nil {
+		t.Fatal(err)
+	}
+	var clients sync.WaitGroup
+	clients.Go(func() {
+		_, _ = tx.ExecContext(ctx, "DO BENCHMARK(1e12, 1)") // the kill ends it
+	})
+	for range waiters {
+		clients.Go(func() {
+			_, _ = db.ExecContext(ctx, "UPDATE d.t SET a = a + 1") // the table shows the outcome
+		})
+	}
+	var ids []uint32
+	testenv.Eventually(t, "all statements run", func() bool {
+		ids, err = s.Sessions.Where(ctx, "state = 'Searching rows for update' OR info LIKE 'DO %'")
+		return err == nil && len(ids) == waiters+1
+	})
+	if err := s.Sessions.EndHolders(ctx, ids); err != nil {
+		t.Error(err)
+	}
+	clients.Wait()
+	_ = tx.Rollback() // its session has ended
+	if updates := sqltest.Scan[int](t, s, "SELECT a FROM d.t FOR SHARE"); updates != 0 {
+		t.Errorf("%d waiters have committed", updates)
+	}
+}
+
+// Sessions that wait for a named lock are not interrupted, so they must end before its idle holder.
+func TestWaiterNeverGetsTheNamedLockOfAnEndedSession(t *testing.T) {
+	t.Parallel()
+	const waiters = 40
+	s, db := withClient(t)
+	ctx := sqltest.Context(t)
+	db.SetMaxOpenConns(0)
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	var holder uint32
+	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID() * GET_LOCK('job', 0)").Scan(&holder); err != nil {
+		t.Fatal(err)
+	}
+	var clients sync.WaitGroup
+	for range waiters {
+		clients.Go(func() {
+			_, _ = db.ExecContext(ctx, "INSERT INTO d.t VALUES (GET_LOCK('job', -1))") // the table shows the outcome
+		})
+	}
+	var ids []uint32
+	testenv.Eventually(t, "all statements wait", func() bool {
+		ids, err = s.Sessions.Where(ctx, "state = 'User lock'")
+		return err == nil && len(ids) == waiters
+	})
+	if err := s.Sessions.EndHolders(ctx, append([]uint32{holder}, ids...)); err != nil {
+		t.Error(err)
+	}
+	clients.Wait()
+	if rows := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM d.t FOR SHARE"); rows != 0 {
+		t.Error("a waiter has committed")
 	}
 }
