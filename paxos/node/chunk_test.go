@@ -224,6 +224,7 @@ func TestLargeValueIsAtomicAcrossLeadershipTransfer(t *testing.T) {
 // TestValueOf200MiBIsReplicated replicates a very large value, and logs the memory used by the
 // proposer and three members.
 func TestValueOf200MiBIsReplicated(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NotShort(t) // 600 MiB of log
 	c, all := newSums(t)
 	size := 200 << 20

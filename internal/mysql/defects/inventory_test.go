@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -54,6 +55,7 @@ func TestForeignKeyDefectsAreFoundUnlessAvoided(t *testing.T) {
 // The search reads the definitions of MySQL 8.4, and the default engine is its oracle: the search
 // reports exactly those functions that the engine then fails to create or to run.
 func TestSearchPredictsWhichProgramsFail(t *testing.T) {
+	testenv.OnlyFull(t)
 	t.Parallel()
 	engine := mysqltest.Engine(t)
 	if !engine.Version.AtLeast(9, 6) {

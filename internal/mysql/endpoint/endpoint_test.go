@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/client"
 )
 
@@ -39,6 +40,7 @@ func writeRSACertificate(t *testing.T) string {
 // The test server has no elliptic-curve ciphers, like Oracle's builds of MySQL 5.7. The server is
 // also configured to ignore the character set that a client requests at login.
 func TestConnectionsToMySQL57UseRequestedTLSModeAndCharset(t *testing.T) {
+	testenv.OnlyFull(t)
 	file := writeRSACertificate(t)
 	s := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, "5.7")}, TCP: true, Args: []string{
 		"--ssl-cert=" + file, "--ssl-key=" + file,

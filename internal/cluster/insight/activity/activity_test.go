@@ -170,6 +170,7 @@ func TestHistoryIsBoundedAndSurvivesARestart(t *testing.T) {
 // The test measures memory use in the worst case: nine members and a full digest table. Every time
 // step brings new statements of the maximum length, each with executions in every latency bucket.
 func TestMemoryUseIsBoundedInWorstCase(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NotShort(t) // the test has one goroutine, and is very slow under the race detector
 	heap := func() uint64 {
 		var m runtime.MemStats

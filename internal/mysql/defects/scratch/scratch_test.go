@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/defects"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/install/debian"
@@ -15,6 +16,7 @@ import (
 // Each series has exactly the defects that the table lists, and each setting avoids its defect. Only a
 // build that this release does not name may have fixed one. Once it is pinned, the entry needs Defect.Fixed.
 func TestProbesAgreeWithTable(t *testing.T) {
+	testenv.OnlyFull(t)
 	for name, engine := range map[string]func(testing.TB) install.Install{
 		"default": mysqltest.Engine,
 		"8.4":     func(t testing.TB) install.Install { return mysqltest.Series(t, "8.4") },
