@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -30,9 +31,13 @@ func TestInterruptedStatementIsRepeatedOnce(t *testing.T) {
 		loseFirst()
 		l.since = id
 		l.awaitRunning(t, query)
+		secondLoss := time.Now()
 		cutMaster()
 		if err := <-done; !wire.HasCode(err, state.RolledBack.Code) {
 			t.Fatalf("after two lost masters: %v, want error %d", err, state.RolledBack.Code)
+		}
+		if list, _ := l.other.Harmed(secondLoss); len(list) != 1 || list[0].Closed {
+			t.Errorf("a switchover would name these sessions: %+v", list)
 		}
 		l.checkVariable(t, "after the error", "7")
 	}

@@ -48,8 +48,10 @@ func (p *Proxy) AddHarm(harm Harm) {
 	h.list = append(h.list, harm)
 }
 
-// recordRollback records that the session's transaction or statement was lost. The caller holds mu.
+// recordRollback records that the session's transaction or statement was lost.
 func (s *session) recordRollback() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.recordHarm(false, "[transaction] its transaction or statement did not end in time")
 }
 

@@ -147,9 +147,7 @@ func (i *interruption) retry(d *dispatcher) error {
 		refusal = &errCausedCrash
 	case !i.returned && !i.repeatable(d):
 		refusal = &state.RolledBack
-		d.s.mu.Lock()
 		d.s.recordRollback()
-		d.s.mu.Unlock()
 	default:
 		return d.dispatch(fromRetry)
 	}
