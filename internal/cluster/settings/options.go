@@ -103,6 +103,8 @@ func (sh *Shared) applyOptions(ctx context.Context) (left []string, restart bool
 // apply sets the configured mysqld options on the running server; see mysqld.Options.Apply. If the
 // settings have changed, it then calls Options.Applied.
 func (sh *Shared) apply(ctx context.Context) (left []string, restart bool, err error) {
+	sh.applying.Lock()
+	defer sh.applying.Unlock()
 	sh.loading.Lock() // wait until reload has passed the settings to the server's options
 	now := sh.now.Load()
 	sh.loading.Unlock()

@@ -82,6 +82,7 @@ type Shared struct {
 	o         Options
 	changing  sync.Mutex // serializes changes on the leader
 	loading   sync.Mutex // serializes calls of reload, so that older settings never replace newer ones
+	applying  sync.Mutex // serializes calls of apply, so that no option changes while Options.Applied reads them
 	now       atomic.Pointer[effective]
 	applied   atomic.Pointer[effective]         // the settings for which Options.Applied has last succeeded
 	pinned    atomic.Pointer[map[string]string] // the values of table.PinnedVariables that were last applied
