@@ -29,7 +29,11 @@ func startServer(t *testing.T, cfg sqltest.Config) *Server {
 // pool.
 func withClient(t *testing.T) (*Server, *sql.DB) {
 	t.Helper()
-	s := startServer(t, sqltest.Config{})
+	return addClient(t, startServer(t, sqltest.Config{}))
+}
+
+func addClient(t *testing.T, s *Server) (*Server, *sql.DB) {
+	t.Helper()
 	sqltest.SetWritable(t, s, true)
 	sqltest.Exec(t, s, "CREATE DATABASE d")
 	sqltest.Exec(t, s, "CREATE TABLE d.t (a INT PRIMARY KEY)")

@@ -5,7 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strconv"
 	"time"
 
@@ -208,44 +207,6 @@ func (s *Sessions) EndAndWait(ctx context.Context, id uint32) (err error) {
 		}
 	}
 	return IgnoreCode(err, wire.CodeNoSuchThread)
-}
-
-// isWorking selects the running statements, except those that wait in GET_LOCK() or SLEEP(). After a stored
-// function has returned, the state of its caller is NULL.
-const isWorking = "command <> 'Sleep' AND COALESCE(state, '') NOT IN ('User lock', 'User sleep')"
-
-// EndHolders is like EndAll, for sessions that may wait for each other's locks. It interrupts the running statements
-// before it releases any lock, and then begins with the sessions that wait for a named lock, or sleep. A waiter could
-// otherwise get a lock, and commit.
-func (s *Sessions) EndHolders(ctx context.Context, ids []uint32) error {
-	if len(ids) == 0 {
-		return nil
-	}
-	if err := s.InterruptWork(ctx, ids); err != nil {
-		return err
-	}
-	all, err := s.Where(ctx, isLoggedInClient+" ORDER BY state <=> 'User lock' DESC, command = 'Sleep'")
-	for _, id := range all {
-		if err == nil && slices.Contains(ids, id) {
-			err = s.End(ctx, uint64(id))
-		}
-	}
-	return err
-}
-
-// InterruptWork ends the statements of the given sessions, except those that wait in GET_LOCK() or SLEEP(). These
-// functions would return early, and the rest of the command would run.
-func (s *Sessions) InterruptWork(ctx context.Context, ids []uint32) error {
-	if len(ids) == 0 {
-		return nil
-	}
-	working, err := s.IDs(ctx, "SELECT id FROM information_schema.processlist WHERE "+isWorking)
-	for _, id := range working {
-		if err == nil && slices.Contains(ids, uint32(id)) {
-			err = s.Interrupt(ctx, uint32(id))
-		}
-	}
-	return err
 }
 
 // Interrupt ends the current statement of a session, if there is one.

@@ -2,6 +2,10 @@ package sqladmin
 
 import (
 	"context"
+	"database/sql"
+	"errors"
+	"math/rand/v2"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -101,7 +105,7 @@ func TestWaiterNeverGetsTheLockOfABusySession(t *testing.T) {
 func TestWaiterNeverGetsTheNamedLockOfAnEndedSession(t *testing.T) {
 	t.Parallel()
 	const waiters = 40
-	s, db := withClient(t)
+	s, db := addClient(t, startServer(t, sqltest.Config{LeanPerformanceSchema: true}))
 	ctx := sqltest.Context(t)
 	db.SetMaxOpenConns(0)
 	conn, err := db.Conn(ctx)
@@ -131,4 +135,61 @@ func TestWaiterNeverGetsTheNamedLockOfAnEndedSession(t *testing.T) {
 	if rows := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM d.t FOR SHARE"); rows != 0 {
 		t.Error("a waiter has committed")
 	}
+}
+
+// In a chain of named locks, the holders wait too, so the process list does not tell which must end first.
+func TestWaiterNeverGetsTheNamedLockOfAWaitingSession(t *testing.T) {
+	t.Parallel()
+	s, db := addClient(t, startServer(t, sqltest.Config{LeanPerformanceSchema: true}))
+	ids, clients := chainNamedLocks(t, s, db)
+	if err := s.Sessions.EndHolders(sqltest.Context(t), ids); err != nil {
+		t.Error(err)
+	}
+	clients.Wait()
+	if rows := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM d.t FOR SHARE"); rows != 0 {
+		t.Errorf("%d waiters have committed", rows)
+	}
+}
+
+func TestChainOfNamedLocksIsKeptWithoutThePerformanceSchema(t *testing.T) {
+	t.Parallel()
+	s, db := withClient(t)
+	ids, _ := chainNamedLocks(t, s, db)
+	if err := s.Sessions.EndHolders(sqltest.Context(t), ids); !errors.Is(err, ErrNotInstrumented) {
+		t.Errorf("the error is %v, want %v", err, ErrNotInstrumented)
+	}
+	if left := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM information_schema.processlist WHERE state = 'User lock'"); left != len(ids)-1 {
+		t.Errorf("%d sessions still wait, want %d", left, len(ids)-1)
+	}
+}
+
+// chainNamedLocks opens sessions that each hold a named lock. All but one wait for another's lock, to insert a row into d.t.
+func chainNamedLocks(t *testing.T, s *Server, db *sql.DB) ([]uint32, *sync.WaitGroup) {
+	t.Helper()
+	const length = 24 // MySQL takes a chain of 32 for a deadlock
+	ctx := t.Context()
+	db.SetMaxOpenConns(0)
+	conns, ids := make([]*sql.Conn, length), make([]uint32, length)
+	for _, link := range rand.New(rand.NewPCG(1, 2)).Perm(length) {
+		conn, err := db.Conn(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = conn.Close() })
+		conns[link] = conn
+		if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID() * GET_LOCK(?, 0)", strconv.Itoa(link)).Scan(&ids[link]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var clients sync.WaitGroup
+	for link, conn := range conns[1:] {
+		clients.Go(func() {
+			_, _ = conn.ExecContext(ctx, "INSERT INTO d.t VALUES (GET_LOCK(?, -1))", strconv.Itoa(link)) // the table shows the outcome
+		})
+	}
+	testenv.Eventually(t, "all statements wait", func() bool {
+		waiters, err := s.Sessions.Where(ctx, "state = 'User lock'")
+		return err == nil && len(waiters) == length-1
+	})
+	return ids, &clients
 }
