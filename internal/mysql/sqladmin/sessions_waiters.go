@@ -62,7 +62,9 @@ const namedLocksQuery = `SELECT lock_status, owner_thread_id, object_name, 0 FRO
 
 // namedLockDepths returns, for each session that waits for a named lock, the length of the chain of waits that it begins.
 func (s *Sessions) namedLockDepths(ctx context.Context) (map[uint32]int, error) {
-	holders, wanted, sessions := map[string]uint64{}, map[uint64]string{}, map[uint64]uint32{}
+	holders := map[string]uint64{}
+	wanted := map[uint64]string{}
+	sessions := map[uint64]uint32{}
 	err := s.QueryRows(ctx, "list named locks", namedLocksQuery, nil, func(row *sql.Rows) error {
 		var kind, name string
 		var thread uint64
