@@ -26,7 +26,7 @@ func (s *Sessions) EndHolders(ctx context.Context, ids []uint32) error {
 	if err != nil {
 		return err
 	}
-	others, err := s.Where(ctx, isLoggedInClient+" ORDER BY command = 'Sleep'")
+	others, err := s.Where(ctx, isLoggedInClient+" ORDER BY state <=> 'User lock' DESC, command = 'Sleep'")
 	others = slices.DeleteFunc(others, func(id uint32) bool { return slices.Contains(waiters, id) })
 	all := slices.Concat(waiters, others)
 	for _, id := range all {
