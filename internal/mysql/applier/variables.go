@@ -47,7 +47,7 @@ type Variables struct {
 	current    map[string]string // the running applier's value of each variable
 	displaced  map[string]string // the original global values of the overridden variables
 	overridden atomic.Bool       // the applier's values differ from the global ones
-	unknown    atomic.Bool       // a stop or start has failed, so the applier may have other values than current
+	unknown    atomic.Bool       // the applier may have other values than current, as after a failed stop or start
 
 	startFailure atomic.Pointer[error] // the result of the latest start; the server does not report it
 }
@@ -62,6 +62,9 @@ func (v *Variables) Use(ctx context.Context, executed string, values map[string]
 	v.replica.mu.Lock()
 	global, wanted, err := v.resolve(ctx, values)
 	unchanged := maps.Equal(wanted, v.current) && !v.unknown.Load()
+	if err == nil && unchanged && values != nil {
+		v.requested = values // they must survive a restart, even if the global values change meanwhile
+	}
 	v.replica.mu.Unlock()
 	if err != nil {
 		return err
@@ -86,6 +89,28 @@ func (v *Variables) Restart(ctx context.Context, executed string) error {
 	}
 	return v.restartAfter(ctx, executed, noWork)
 }
+
+// ChangeGlobal calls change, which sets the named global variable. If the applier gets its value through that
+// variable, the call waits while the applier starts. Either value could otherwise replace the other.
+func (v *Variables) ChangeGlobal(name string, change func() error) error {
+	if !slices.Contains(controlledVariables(), name) {
+		return change()
+	}
+	v.replica.mu.Lock()
+	defer v.replica.mu.Unlock()
+	if copiedOnFirstUse(name) {
+		v.unknown.Store(true)
+	}
+	err := change()
+	if err == nil {
+		delete(v.displaced, name)
+	}
+	return err
+}
+
+func controlledVariables() []string { return append(slices.Clone(DDLVariables), ReadThreads) }
+
+func copiedOnFirstUse(name string) bool { return strings.HasPrefix(name, "innodb_") }
 
 // restartAfter suspends the applier once the server has executed a GTID set.
 func (v *Variables) restartAfter(ctx context.Context, executed string, work func(context.Context) error) error {
@@ -122,7 +147,7 @@ func (v *Variables) startWith(ctx context.Context, values map[string]string, f f
 	v.displaced = map[string]string{}
 	for _, name := range sqladmin.ChangedOptions(global, wanted) {
 		v.displaced[name] = global[name]
-		if strings.HasPrefix(name, "innodb_") {
+		if copiedOnFirstUse(name) {
 			afterward[name] = wanted[name]
 		} else if sqladmin.AgentSessionVariables()[name] == "" {
 			own[name] = global[name]
@@ -196,7 +221,7 @@ func (v *Variables) restoreGlobals(ctx context.Context) error {
 // server's global values. The second holds the same variables, overridden by the given values.
 // Variables that this server lacks are omitted. The caller holds Replica.mu.
 func (v *Variables) resolve(ctx context.Context, values map[string]string) (global, wanted map[string]string, err error) {
-	names := append(slices.Clone(DDLVariables), ReadThreads)
+	names := controlledVariables()
 	for name := range values {
 		if !slices.Contains(names, name) {
 			return nil, nil, fmt.Errorf("set variable %q for replication: this release does not support it (hint: upgrade this node)", name)

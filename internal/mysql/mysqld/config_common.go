@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
@@ -115,8 +116,9 @@ func (l runtimeOptions) startup() Startup {
 // values of the running process.
 type Options struct {
 	*sqladmin.Client
-	cfg  Config
-	life *supervisor
+	cfg       Config
+	life      *supervisor
+	variables *applier.Variables
 
 	applying     sync.Mutex                // serializes calls of Apply
 	loginChanged atomic.Pointer[time.Time] // see LoginOptionsChanged

@@ -115,7 +115,7 @@ func open(cfg Config) (*Server, error) {
 	s.Accounts = account.NewClients(s.Controls)
 	s.Encryption = &Encryption{Client: s.Client, cfg: cfg, life: life, local: s.Local}
 	s.Clones = &Clones{Client: s.Client, cfg: cfg, life: life, data: s.Data, agents: s.Agents, encryption: s.Encryption}
-	s.Options = &Options{Client: s.Client, cfg: cfg, life: life}
+	s.Options = &Options{Client: s.Client, cfg: cfg, life: life, variables: s.Variables}
 	s.Logs = &Logs{Client: s.Client, cfg: cfg, seen: map[string]os.FileInfo{}}
 	return s, nil
 }
