@@ -141,6 +141,7 @@ func (r *Replica) Stop(ctx context.Context, reset bool) error {
 		if err := r.stopThreads(ctx, allThreads); err != nil {
 			return err
 		}
+		r.variables.statement = ""
 		err := errors.Join(r.variables.restoreGlobals(ctx), r.batched.store(ctx), r.spatial.showAtStop(ctx), r.detection.restore(ctx, r.Client))
 		if err != nil || !reset {
 			return err

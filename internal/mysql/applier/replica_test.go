@@ -176,7 +176,7 @@ func TestFailedRestartOfApplierIsReported(t *testing.T) {
 	t.Parallel()
 	_, replica := pair(t)
 	ctx := sqltest.Context(t)
-	if err := replica.Variables.Use(ctx, "", map[string]string{"block_encryption_mode": "unknown"}); err == nil {
+	if err := replica.Variables.Use(ctx, "", "", map[string]string{"block_encryption_mode": "unknown"}); err == nil {
 		t.Fatal("the server has accepted an unknown mode")
 	}
 	st, err := replica.Replica.Status(ctx)

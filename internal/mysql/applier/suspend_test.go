@@ -51,7 +51,7 @@ func TestEveryReasonToStopUnderEveryLock(t *testing.T) {
 	locks := []string{backupLock, globalLock, tableLock, rowLock}
 	for _, reason := range []stopReason{
 		{name: "promotion", ends: locks, final: true, run: func(ctx context.Context) error { return r.Replica.Stop(ctx, false) }},
-		{name: "other variables", ends: locks, run: func(ctx context.Context) error { return r.Variables.Use(ctx, "", nil) }},
+		{name: "other variables", ends: locks, run: func(ctx context.Context) error { return r.Variables.Use(ctx, "", "", nil) }},
 		{name: "new workers", ends: locks, run: func(ctx context.Context) error { return r.Variables.Restart(ctx, "") }},
 		{name: "local write", refused: backupLock, run: func(ctx context.Context) error { return r.Replica.WithoutApplier(ctx, noWork) }},
 		{name: "new relay logs", refused: backupLock, run: func(ctx context.Context) error { return r.Batches.ResetRetrievedSet(ctx, "") }},
@@ -107,7 +107,7 @@ func (g *lockRig) hasSession(t *testing.T, condition string) bool {
 // cross runs an operation while the applier has other variables than the global ones, and a client holds a lock.
 func (g *lockRig) cross(t *testing.T, reason stopReason, lock string) {
 	ctx, r := sqltest.Context(t), g.replica
-	must(t, r.Variables.Use(ctx, "", map[string]string{"div_precision_increment": "0"}))
+	must(t, r.Variables.Use(ctx, "", "", map[string]string{"div_precision_increment": "0"}))
 	if reason.broken {
 		g.breakApplier(t)
 	}
@@ -154,7 +154,7 @@ func (g *lockRig) checkSessions(t *testing.T, holder, bystander *sql.Conn, ends 
 // checkVariables replicates DDL that needs the global variables. Like the node's source, it relies on Overridden.
 func (g *lockRig) checkVariables(t *testing.T) {
 	if g.replica.Variables.Overridden() {
-		must(t, g.replica.Variables.Use(sqltest.Context(t), "", nil))
+		must(t, g.replica.Variables.Use(sqltest.Context(t), "", "", nil))
 	}
 	g.replicate(t, "ALTER TABLE d.t ADD b VARCHAR(30) AS (id / 3) STORED")
 	const query = "SELECT CONCAT(n, ' ', b) FROM d.t"

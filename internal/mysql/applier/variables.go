@@ -25,6 +25,9 @@ var DDLVariables = []string{
 // affects only DDL that assigns values to existing rows, such as adding an AUTO_INCREMENT column.
 const ReadThreads = "innodb_parallel_read_threads"
 
+// ErrValueInUse means that a global variable cannot change until the applier has executed a statement.
+var ErrValueInUse = errors.New("a replicated statement still needs the current value")
+
 // Variables sets the session variables of the replication applier. An applier thread copies
 // the global variables when it starts. Variables therefore changes the global variables,
 // restarts the applier, and then restores the global variables.
@@ -37,13 +40,14 @@ type Variables struct {
 	// Interrupt, if set, aborts a running HeldAlter: an ALTER TABLE that this follower has started
 	// before the master has committed it. Variables.Use calls Interrupt when the applier
 	// needs values other than the global ones, because a HeldAlter always runs with the global
-	// values. Variables.Restart always calls it.
+	// values. Variables.Restart always calls it, and Variables.ChangeGlobal after a change.
 	Interrupt func()
 
 	replica *Replica
 
-	// Replica.mu guards these maps.
+	// Replica.mu guards the fields that are not atomic.
 	requested  map[string]string
+	statement  string            // the GTID of the statement that needs requested; empty after replication has stopped
 	current    map[string]string // the running applier's value of each variable
 	displaced  map[string]string // the original global values of the overridden variables
 	overridden atomic.Bool       // the applier's values differ from the global ones
@@ -57,13 +61,15 @@ func (v *Variables) Overridden() bool { return v.overridden.Load() || v.unknown.
 
 // Use sets the applier's session variables to the given values, where an empty value stands for
 // NULL. All other variables get their global values. A change requires a restart of the applier.
-// Before that restart, Use waits until the server has executed the given GTID set.
-func (v *Variables) Use(ctx context.Context, executed string, values map[string]string) error {
+// Before that restart, Use waits until the server has executed the given GTID set. The argument
+// statement is the GTID of the transaction that needs the values.
+func (v *Variables) Use(ctx context.Context, executed, statement string, values map[string]string) error {
 	v.replica.mu.Lock()
 	global, wanted, err := v.resolve(ctx, values)
 	unchanged := maps.Equal(wanted, v.current) && !v.unknown.Load()
 	if err == nil && unchanged && values != nil {
 		v.requested = values // they must survive a restart, even if the global values change meanwhile
+		v.statement = statement
 	}
 	v.replica.mu.Unlock()
 	if err != nil {
@@ -77,6 +83,7 @@ func (v *Variables) Use(ctx context.Context, executed string, values map[string]
 	}
 	return v.restartAfter(ctx, executed, func(context.Context) error {
 		v.requested = values
+		v.statement = statement
 		return nil
 	})
 }
@@ -92,20 +99,42 @@ func (v *Variables) Restart(ctx context.Context, executed string) error {
 
 // ChangeGlobal calls change, which sets the named global variable. If the applier gets its value through that
 // variable, the call waits while the applier starts. Either value could otherwise replace the other.
-func (v *Variables) ChangeGlobal(name string, change func() error) error {
+// It returns ErrValueInUse if the applier may have yet to copy the variable for a statement.
+func (v *Variables) ChangeGlobal(ctx context.Context, name string, change func() error) error {
 	if !slices.Contains(controlledVariables(), name) {
 		return change()
 	}
 	v.replica.mu.Lock()
 	defer v.replica.mu.Unlock()
 	if copiedOnFirstUse(name) {
+		if err := v.checkUnused(ctx, name); err != nil {
+			return err
+		}
 		v.unknown.Store(true)
 	}
 	err := change()
 	if err == nil {
 		delete(v.displaced, name)
 	}
+	if v.Interrupt != nil && !wire.IsServerError(err) { // Use would not notice the change if a later one reverts it
+		v.Interrupt()
+	}
 	return err
+}
+
+// checkUnused returns ErrValueInUse if the statement that has requested the variable has not committed. The caller holds Replica.mu.
+func (v *Variables) checkUnused(ctx context.Context, name string) error {
+	if _, needed := v.requested[name]; !needed || v.statement == "" {
+		return nil
+	}
+	var committed bool
+	if err := v.replica.DB().QueryRowContext(ctx, "SELECT GTID_SUBSET(?, @@GLOBAL.gtid_executed)", v.statement).Scan(&committed); err != nil {
+		return fmt.Errorf("read the executed GTID set: %w", err)
+	}
+	if !committed {
+		return ErrValueInUse
+	}
+	return nil
 }
 
 func controlledVariables() []string { return append(slices.Clone(DDLVariables), ReadThreads) }

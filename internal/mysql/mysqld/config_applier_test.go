@@ -3,6 +3,7 @@ package mysqld
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
@@ -26,8 +27,15 @@ func startReplica(t *testing.T) (replica *Server, replicate func(statements ...s
 	}
 	return replica, func(statements ...string) {
 		t.Helper()
+		conn, err := source.DB().Conn(sqltest.Context(t))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
 		for _, statement := range statements {
-			sqltest.Exec(t, source, statement)
+			if _, err := conn.ExecContext(sqltest.Context(t), statement); err != nil {
+				t.Fatal(err)
+			}
 		}
 		if err := replica.Replica.AwaitExecuted(sqltest.Context(t), sqltest.Executed(t, source)); err != nil {
 			t.Fatal(err)
@@ -47,7 +55,7 @@ func TestOptionChangesWhileApplierStarts(t *testing.T) {
 		logged := 2 + round%2 // the day is in week 52 or 53; in the configured modes, it is in week 0
 		started := make(chan error, 1)
 		go func() {
-			started <- s.Variables.Use(sqltest.Context(t), "", map[string]string{"default_week_format": fmt.Sprint(logged)})
+			started <- s.Variables.Use(sqltest.Context(t), "", "", map[string]string{"default_week_format": fmt.Sprint(logged)})
 		}()
 		var configured string
 		for running := true; running; running = len(started) == 0 {
@@ -84,7 +92,7 @@ func TestInnoDBOptionChangesWhileApplierRuns(t *testing.T) {
 		_, _, err := s.Options.Apply(sqltest.Context(t))
 		return err
 	}
-	if err := errors.Join(configure("OFF"), s.Variables.Use(sqltest.Context(t), "", map[string]string{name: "ON"})); err != nil {
+	if err := errors.Join(configure("OFF"), s.Variables.Use(sqltest.Context(t), "", "", map[string]string{name: "ON"})); err != nil {
 		t.Fatal(err)
 	}
 	replicate("CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, a TEXT, FULLTEXT (a))", "INSERT INTO d.t VALUES (1, 'about')")
@@ -105,7 +113,7 @@ func TestOptionChangesBeforeApplierRestarts(t *testing.T) {
 	t.Parallel()
 	s, replicate := startReplica(t)
 	replicate("CREATE DATABASE d", "CREATE TABLE d.t (day DATE PRIMARY KEY)", "INSERT INTO d.t VALUES ('2021-01-01')")
-	if err := s.Variables.Use(sqltest.Context(t), "", map[string]string{"default_week_format": "0"}); err != nil {
+	if err := s.Variables.Use(sqltest.Context(t), "", "", map[string]string{"default_week_format": "0"}); err != nil {
 		t.Fatal(err)
 	}
 	s.Options.SetClusterWide(map[string]string{"default_week_format": "3"})
@@ -116,5 +124,75 @@ func TestOptionChangesBeforeApplierRestarts(t *testing.T) {
 	replicate("ALTER TABLE d.t ADD w INT DEFAULT (WEEK(day))")
 	if got := sqltest.Scan[int](t, s, "SELECT w FROM d.t"); got != 0 {
 		t.Errorf("the applier has stored week %d, want 0", got)
+	}
+}
+
+// An applier that has not used InnoDB yet would copy an innodb_* option that changes after a statement was sent.
+func TestInnoDBOptionChangesBeforeStatementIsApplied(t *testing.T) {
+	testenv.OnlyFull(t)
+	t.Parallel()
+	const name = "innodb_ft_enable_stopword"
+	s, replicate := startReplica(t)
+	configure := func(value string) (left []string) {
+		s.Options.SetClusterWide(map[string]string{name: value})
+		left, restart, err := s.Options.Apply(sqltest.Context(t))
+		if err != nil || restart {
+			t.Fatalf("restart %v, error %v", restart, err)
+		}
+		return left
+	}
+	const uuid = "3e11fa47-71ca-11e1-9e33-c80aa9429562"
+	request := func(statement, value string) {
+		if err := s.Variables.Restart(sqltest.Context(t), ""); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Variables.Use(sqltest.Context(t), "", statement, map[string]string{name: value}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	replicate("CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, a TEXT)", "INSERT INTO d.t VALUES (1, 'about')")
+	request(uuid+":1", "ON")
+	if left := configure("OFF"); !slices.Equal(left, []string{name}) {
+		t.Errorf("the options %v are reported as not applied, want %s", left, name)
+	}
+	replicate("SET gtid_next = '"+uuid+":1'", "CREATE FULLTEXT INDEX words ON d.t (a)", "SET gtid_next = AUTOMATIC")
+	if sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM d.t WHERE MATCH (a) AGAINST ('about' IN BOOLEAN MODE)") != 0 {
+		t.Error("the replica has indexed a stopword")
+	}
+	if left := configure("OFF"); len(left) > 0 || sqltest.Scan[bool](t, s, "SELECT @@GLOBAL."+name) {
+		t.Errorf("the option has not changed after the statement; left: %v", left)
+	}
+
+	request(uuid+":2", "OFF") // the statement never arrives, because the replica is promoted
+	if err := s.Replica.Stop(sqltest.Context(t), false); err != nil {
+		t.Fatal(err)
+	}
+	if left := configure("ON"); len(left) > 0 || !sqltest.Scan[bool](t, s, "SELECT @@GLOBAL."+name) {
+		t.Errorf("the option has not changed after replication has stopped; left: %v", left)
+	}
+}
+
+// A concurrent ALTER TABLE starts with the global values. If an option changed and changed back meanwhile,
+// the values would seem to match those of the master's statement.
+func TestOptionChangeInterruptsConcurrentAlter(t *testing.T) {
+	testenv.OnlyFull(t)
+	t.Parallel()
+	s := startServer(t, testConfig(t))
+	for _, c := range []struct {
+		name, value string
+		interrupts  bool
+	}{
+		{"default_week_format", "3", true},
+		{"block_encryption_mode", "unknown", false},
+		{"long_query_time", "3", false},
+	} {
+		interrupted := false
+		s.Variables.Interrupt = func() { interrupted = true }
+		if err := s.Options.setOption(sqltest.Context(t), c.name, c.value, true); (err != nil) != (c.value == "unknown") {
+			t.Fatalf("%s: error %v", c.name, err)
+		}
+		if interrupted != c.interrupts {
+			t.Errorf("%s: interrupted is %v, want %v", c.name, interrupted, c.interrupts)
+		}
 	}
 }

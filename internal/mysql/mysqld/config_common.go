@@ -332,6 +332,9 @@ func (o *Options) Apply(ctx context.Context) (left []string, restart bool, err e
 		err := o.setOption(ctx, name, value, set)
 		var refused *mysql.MySQLError
 		switch {
+		case errors.Is(err, applier.ErrValueInUse):
+			left = append(left, name)
+			continue
 		case errors.As(err, &refused):
 			static := refused.Number == wire.CodeWrongVariableKind || refused.Number == wire.CodeUnknownVariable
 			left, restart = append(left, name), restart || (static && !slices.Contains(TokenOptions(), name))

@@ -12,7 +12,7 @@ func (o *Options) setOption(ctx context.Context, name, value string, set bool) e
 		defer func() { o.loginChanged.Store(new(time.Now())) }()
 	}
 	assignment, args := o.assignment(name, value, set)
-	return o.variables.ChangeGlobal(name, func() error { return o.Exec(ctx, "change option "+name, "SET "+assignment, args...) })
+	return o.variables.ChangeGlobal(ctx, name, func() error { return o.Exec(ctx, "change option "+name, "SET "+assignment, args...) })
 }
 
 // LoginOptionsChanged returns when Apply last changed the time zone of new sessions or init_connect.

@@ -226,7 +226,7 @@ func (d *dump) sendNext() error {
 		return err
 	}
 	if v.Kind == entry.Audit || v.Kind == entry.Alter {
-		if err := errors.Join(d.flush(), d.showIndexes(), d.setVariables(nil)); err != nil {
+		if err := errors.Join(d.flush(), d.showIndexes(), d.setVariables(gtid.GTID{}, nil)); err != nil {
 			return err
 		}
 	}

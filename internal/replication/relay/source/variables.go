@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -16,8 +17,9 @@ import (
 type Variables interface {
 	// Use sets the given session variables for the replica's applier, and resets all other
 	// variables to their global values. If any variable has to change, Use first waits until the
-	// replica has applied the transactions in the GTID set executed.
-	Use(ctx context.Context, executed string, values map[string]string) error
+	// replica has applied the transactions in the GTID set executed. The argument statement is the
+	// GTID of the transaction that needs the values.
+	Use(ctx context.Context, executed, statement string, values map[string]string) error
 	// Restart replaces the applier's threads, once the replica has applied the transactions in the
 	// GTID set executed. The variables keep their values.
 	Restart(ctx context.Context, executed string) error
@@ -27,12 +29,12 @@ type Variables interface {
 }
 
 // prepareVariables gives the replica's applier the session variables that a transaction needs.
-func (d *dump) prepareVariables(t *transaction) error { return d.setVariables(t.events) }
+func (d *dump) prepareVariables(t *transaction) error { return d.setVariables(t.GTID, t.events) }
 
 // setVariables gives the replica's applier the session variables that a transaction needs. The
-// argument holds the transaction's first events. A nil argument resets the variables to their
+// argument events holds the transaction's first events. If it is nil, the variables are reset to their
 // global values.
-func (d *dump) setVariables(events []byte) error {
+func (d *dump) setVariables(id gtid.GTID, events []byte) error {
 	variables := d.s.o.Variables
 	if variables == nil {
 		return nil
@@ -44,7 +46,9 @@ func (d *dump) setVariables(events []byte) error {
 	if values == nil && !variables.Overridden() {
 		return nil
 	}
-	failed, err := d.withHeartbeats(func(ctx context.Context, executed string) error { return variables.Use(ctx, executed, values) })
+	failed, err := d.withHeartbeats(func(ctx context.Context, executed string) error {
+		return variables.Use(ctx, executed, id.String(), values)
+	})
 	if err != nil {
 		return err
 	}
