@@ -259,12 +259,11 @@ func (f *FullTextIndexes) rebuildOn(ctx context.Context, conn *sql.Conn, t fullT
 	if err != nil {
 		return err
 	}
-	statements := []string{fmt.Sprint("SET SESSION innodb_ft_enable_stopword = ", stopwords.Enabled)}
-	if stopwords.Enabled && stopwords.Table != "" {
-		statements = append(statements, "SET SESSION innodb_ft_user_stopword_table = "+sqltext.Text(stopwords.Table))
+	if err := useStopwords(ctx, conn, stopwords); err != nil {
+		return err
 	}
 	f.Logger().Info("rebuilding FULLTEXT indexes after a crash or a clone", telemetry.KeyName, t.name.String(), "bytes", t.size)
-	return table.Exec(ctx, conn, append(statements, "ALTER TABLE "+t.name.Quoted()+" FORCE")...)
+	return table.Exec(ctx, conn, "ALTER TABLE "+t.name.Quoted()+" FORCE")
 }
 
 // lockTimeout returns the SET statement that limits the lock waits of a FULLTEXT rebuild. Normally,

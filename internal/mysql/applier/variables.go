@@ -18,7 +18,7 @@ import (
 // DDLVariables are the session variables that can change the result of DDL, and that MySQL does not log.
 var DDLVariables = []string{
 	"block_encryption_mode", "default_week_format", "div_precision_increment", "innodb_ft_enable_stopword",
-	"innodb_ft_user_stopword_table", "max_sort_length", "old_alter_table", "restrict_fk_on_non_standard_key", "sql_quote_show_create",
+	userStopwords, "max_sort_length", "old_alter_table", "restrict_fk_on_non_standard_key", "sql_quote_show_create",
 }
 
 // ReadThreads is the name of a session variable that MySQL does not write to the binary log. It
@@ -137,7 +137,9 @@ func (v *Variables) checkUnused(ctx context.Context, name string) error {
 	return nil
 }
 
-func controlledVariables() []string { return append(slices.Clone(DDLVariables), ReadThreads) }
+func controlledVariables() []string {
+	return append(slices.Clone(DDLVariables), ReadThreads, ServerStopwords)
+}
 
 func copiedOnFirstUse(name string) bool { return strings.HasPrefix(name, "innodb_") }
 
@@ -160,6 +162,9 @@ func (v *Variables) startWith(ctx context.Context, values map[string]string, f f
 	}
 	global, wanted, err := v.resolve(ctx, values)
 	if err != nil {
+		return err
+	}
+	if err := v.replaceMissingStopwords(ctx, global, wanted); err != nil {
 		return err
 	}
 	v.requested, v.current = values, wanted
@@ -285,5 +290,9 @@ func (v *Variables) setGlobal(ctx context.Context, name, text string) error {
 	if text != "" {
 		value = sqladmin.GlobalValue(text)
 	}
-	return v.replica.Exec(ctx, "set "+name, "SET GLOBAL "+name+" = ?", value)
+	err := v.replica.Exec(ctx, "set "+name, "SET GLOBAL "+name+" = ?", value)
+	if text != "" && namesMissingStopwords(name, err) {
+		return v.setGlobal(ctx, name, "") // the original value names a table that has been dropped
+	}
+	return err
 }

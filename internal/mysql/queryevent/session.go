@@ -13,7 +13,7 @@ import (
 // missing values to a query event, as an extra status variable after all others. Servers ignore the
 // extra variable, because they stop reading status variables at an unknown type. This package finds
 // the extra variable by reading backward from the end of the status variables, which works even if
-// an earlier variable has an unknown type.
+// an earlier variable has an unknown type. An event can have several of these variables.
 //
 //	+-----------+-------------+------------------------+----------+
 //	| type 0xf0 | JSON object | size of the object u16 | "phxsql" |
@@ -77,19 +77,23 @@ func WithVariables(event []byte, variables map[string]string) []byte {
 
 // Variables returns the session variables that WithVariables has attached to the event, or nil.
 func Variables(event []byte) (variables map[string]string) {
-	if _, object := cutVariables(statusOf(event)); object == nil || json.Unmarshal(object, &variables) != nil {
-		return nil
+	_, objects := cutVariables(statusOf(event))
+	for _, object := range objects {
+		if json.Unmarshal(object, &variables) != nil {
+			return nil
+		}
 	}
 	return variables
 }
 
 // cutVariables splits an event's status variables into those that the server wrote and the JSON
-// object that WithVariables added. The object is nil if it is absent.
-func cutVariables(status []byte) (own, object []byte) {
+// objects that WithVariables added, oldest first.
+func cutVariables(status []byte) (own []byte, objects [][]byte) {
 	b, found := bytes.CutSuffix(status, []byte(variablesMark))
 	if end := len(b) - 2; found && end > 0 {
 		if at := end - int(binary.LittleEndian.Uint16(b[end:])); at > 0 && b[at-1] == statusVariables {
-			return b[:at-1], b[at:end]
+			own, objects = cutVariables(b[:at-1])
+			return own, append(objects, b[at:end])
 		}
 	}
 	return status, nil

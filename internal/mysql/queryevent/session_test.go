@@ -22,4 +22,8 @@ func TestSessionVariablesRoundTrip(t *testing.T) {
 	if got := Variables(WithText(event, "DROP TABLE t")); !HasTimeZone(event) || !maps.Equal(got, want) {
 		t.Errorf("got %v", got)
 	}
+	want["max_sort_length"] = "9"
+	if got := Variables(WithVariables(event, map[string]string{"max_sort_length": "9"})); !maps.Equal(got, want) {
+		t.Errorf("two objects give %v", got)
+	}
 }

@@ -242,6 +242,7 @@ func TestMembersComputeSameValuesAsStandaloneServer(t *testing.T) {
 	shared.Run("a virtual column that is used later", virtualColumnUsedLater)
 	shared.Run("a changed global variable", changedGlobalVariable)
 	shared.Run("refusals", refusedComputations)
+	shared.Run("stopword tables", stopwordTables)
 	shared.Run("rows that FULLTEXT indexes omit", omittedFullTextRows)
 	shared.Run("deadlocks in cascades", deadlocksInCascades)
 }

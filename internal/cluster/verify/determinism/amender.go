@@ -149,7 +149,7 @@ func createdTable(event []byte) (table.Name, bool) {
 func (a *Amender) withSession(ctx context.Context, event []byte, tables ...table.Name) []byte {
 	values := a.variablesOfDDL(ctx, event, tables)
 	delete(values, applier.ReadThreads)
-	return withValues(event, values)
+	return a.withValues(event, values, tables)
 }
 
 // variablesOfDDL returns a new map with the DDLVariables of the session that has logged an event.
@@ -170,12 +170,13 @@ func (a *Amender) isOwn(event binlog.Event) bool {
 	return event.Header().ServerID == a.m.o.Server.ServerID()
 }
 
-func withValues(event []byte, values variables) []byte {
+func (a *Amender) withValues(event []byte, values variables, tables []table.Name) []byte {
 	if !queryevent.HasTimeZone(event) && values[timeZone] != "" {
 		event = queryevent.WithTimeZone(event, values[timeZone])
 	}
 	delete(values, timeZone)
-	return queryevent.WithVariables(event, values)
+	// Releases before 1.3 read only the last object, and refuse a variable that they do not know.
+	return queryevent.WithVariables(a.withServerStopwords(event, tables), values)
 }
 
 // rows adds the session's time zone to the BEGIN event of a row-based transaction, and returns the
@@ -277,7 +278,7 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	if !numbers || n.Copies || values[applier.ReadThreads] != "1" {
 		delete(values, applier.ReadThreads)
 	}
-	return withValues(event, values), nil
+	return a.withValues(event, values, []table.Name{subject}), nil
 }
 
 // checkDefinition checks a DDL statement at commit, in case the statement bypassed the checks in

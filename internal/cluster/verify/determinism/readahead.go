@@ -33,6 +33,7 @@ func logsVariables(d ddl.Statement) bool {
 // commandReading is the reading of a session's variables that holds throughout one command.
 type commandReading struct {
 	reading
+	globals variables // the server's stopword table before the command
 	// programs is set if the command may run a function or a trigger. The reading then holds only if
 	// no stored program sets one of the variables.
 	programs bool
@@ -50,11 +51,12 @@ func (m *Master) readAhead(ctx context.Context, c *proxy.GuardedCommand, s scrip
 	if !m.o.Server.Enabled() || (!forDDL && !forZone) {
 		return nil
 	}
-	r, err := m.readInTurn(ctx, c.Connection)
+	own, err := m.readInTurn(ctx, c.Connection, forDDL)
 	if err != nil || !forDDL {
 		return nil
 	}
-	connection, own := c.Connection, &commandReading{reading: r, programs: s.queries}
+	connection := c.Connection
+	own.programs = s.queries
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.commands[connection] = own
@@ -92,15 +94,20 @@ func (m *Master) needsZone(recognized *sqltext.Script, session *proxy.GuardedSes
 
 // readInTurn reads a session's variables. Only one call at a time queries the server, so that many
 // sessions cannot use up the connections that the server reserves for the agent.
-func (m *Master) readInTurn(ctx context.Context, connection uint32) (reading, error) {
+func (m *Master) readInTurn(ctx context.Context, connection uint32, forDDL bool) (*commandReading, error) {
 	select {
 	case m.readingAhead <- struct{}{}:
 		defer func() { <-m.readingAhead }()
-		return m.readSession(ctx, connection, sessionVariables)
+		r, err := m.readSession(ctx, connection, sessionVariables)
+		own := &commandReading{reading: r}
+		if err == nil && forDDL {
+			own.globals, err = m.readServerStopwords(ctx)
+		}
+		return own, err
 	case <-time.After(readAheadTimeout):
-		return reading{}, sqladmin.ErrBlocked
+		return nil, sqladmin.ErrBlocked
 	case <-ctx.Done():
-		return reading{}, ctx.Err()
+		return nil, ctx.Err()
 	}
 }
 

@@ -42,7 +42,7 @@ type reading struct {
 // the given time are assumed to start with these values. Call ReadGlobals whenever the global
 // values may have changed.
 func (m *Master) ReadGlobals(ctx context.Context, at time.Time) error {
-	values, err := m.o.Server.GlobalVariables(ctx, append(slices.Clip(sessionVariables), initConnect, foldsNames)...)
+	values, err := m.o.Server.GlobalVariables(ctx, append(slices.Clip(sessionVariables), initConnect, foldsNames, applier.ServerStopwords)...)
 	if err != nil {
 		return err
 	}
