@@ -41,6 +41,8 @@ func TestAuditDuringUpgrade(t *testing.T) {
 	if _, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(first.ID)); err != nil {
 		t.Fatal(err)
 	}
+	// The earlier release must accept the variables that this one logs with DDL.
+	fixture.NoError(t, c.Exec(ctx, "CREATE TABLE shop.words (id INT PRIMARY KEY, a TEXT, FULLTEXT (a))"))
 	fixture.RequireAudit(t, c, 0)
 	fixture.ExecUnlogged(t, ctx, old, "UPDATE shop.t SET n = 5 WHERE id = 1")
 	fixture.RequireAudit(t, c, 1)
