@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -127,14 +128,10 @@ func (v *Variables) checkUnused(ctx context.Context, name string) error {
 	if _, needed := v.requested[name]; !needed || v.statement == "" {
 		return nil
 	}
-	var committed bool
-	if err := v.replica.DB().QueryRowContext(ctx, "SELECT GTID_SUBSET(?, @@GLOBAL.gtid_executed)", v.statement).Scan(&committed); err != nil {
-		return fmt.Errorf("read the executed GTID set: %w", err)
+	if committed, err := v.replica.HasExecuted(ctx, v.statement, time.Millisecond); err != nil || committed {
+		return err
 	}
-	if !committed {
-		return ErrValueInUse
-	}
-	return nil
+	return ErrValueInUse
 }
 
 func controlledVariables() []string {

@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/applier"
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // startReplica starts a writable server and a replica of it. The function replicate runs statements on the
@@ -32,10 +33,8 @@ func startReplica(t *testing.T) (replica *Server, replicate func(statements ...s
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		for _, statement := range statements {
-			if _, err := conn.ExecContext(sqltest.Context(t), statement); err != nil {
-				t.Fatal(err)
-			}
+		if err := table.Exec(sqltest.Context(t), conn, statements...); err != nil {
+			t.Fatal(err)
 		}
 		if err := replica.Replica.AwaitExecuted(sqltest.Context(t), sqltest.Executed(t, source)); err != nil {
 			t.Fatal(err)
