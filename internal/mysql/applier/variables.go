@@ -111,13 +111,18 @@ func (v *Variables) ChangeGlobal(ctx context.Context, name string, change func()
 		if err := v.checkUnused(ctx, name); err != nil {
 			return err
 		}
-		v.unknown.Store(true)
 	}
 	err := change()
+	if wire.IsServerError(err) { // nothing has changed
+		return err
+	}
 	if err == nil {
 		delete(v.displaced, name)
 	}
-	if v.Interrupt != nil && !wire.IsServerError(err) { // Use would not notice the change if a later one reverts it
+	if copiedOnFirstUse(name) {
+		v.unknown.Store(true)
+	}
+	if v.Interrupt != nil { // Use would not notice the change if a later one reverts it
 		v.Interrupt()
 	}
 	return err

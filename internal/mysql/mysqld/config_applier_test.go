@@ -195,3 +195,16 @@ func TestOptionChangeInterruptsConcurrentAlter(t *testing.T) {
 		}
 	}
 }
+
+// A refused option is tried again every second. That must not restart the applier each time.
+func TestRefusedOptionChangeLeavesApplierAlone(t *testing.T) {
+	testenv.OnlyFull(t)
+	t.Parallel()
+	s := startServer(t, testConfig(t))
+	if err := s.Options.setOption(sqltest.Context(t), applier.ServerStopwords, "d/missing", true); err == nil {
+		t.Fatal("the server has accepted a missing stopword table")
+	}
+	if s.Variables.Overridden() {
+		t.Error("the next transaction would restart the applier")
+	}
+}
