@@ -188,8 +188,7 @@ func (m *migration) foreseeEviction(ctx context.Context) Harm {
 	if err := m.checkState(); err != nil {
 		return closedFor(err)
 	}
-	err := st.ForeseePrograms(ctx, &s.stages.replay.transcript, s.port.proxy.opt.Programs)
-	if err != nil || !st.HasLiveTransaction() || st.HasEmptyTransaction() {
+	if err := st.ForeseePrograms(ctx, s.port.proxy.opt.Programs); err != nil || !st.HasLiveTransaction() || st.HasEmptyTransaction() {
 		return closedFor(err)
 	}
 	if replay, why := s.stages.replay.consider(s); replay == nil {

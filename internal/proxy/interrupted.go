@@ -164,13 +164,8 @@ func (i *interruption) repeatable(d *dispatcher) bool {
 	suspected := d.s.kill.suspected
 	d.s.mu.Unlock()
 	c := &d.command
-	mayRun := func(kind statement.Kind) bool {
-		return c.MayRun(func(s statement.Statement) bool { return s.Kind == kind })
-	}
-	if suspected || i.begun || len(d.packet) >= wire.HeaderSize+wire.MaxPayload || renamesTables(c) || mayRun(statement.Kill) {
-		return false
-	}
-	return !mayRun(statement.Call) || c.CallsOnlyDynamicQueries(d.s.port.proxy.opt.Programs)
+	return !suspected && !i.begun && len(d.packet) < wire.HeaderSize+wire.MaxPayload && !renamesTables(c) &&
+		!c.MayRun(func(s statement.Statement) bool { return s.Kind == statement.Call || s.Kind == statement.Kill })
 }
 
 // killed reports whether a KILL has been announced that may have targeted the interrupted command.

@@ -58,7 +58,6 @@ func (n *claimingNodes) RedefinedAfter([]statement.Name, uint64) bool { return f
 // logChange records a commit to each of the tables.
 func (n *claimingNodes) logChange(tables ...string) {
 	for _, table := range tables {
-		n.changed.Store(statement.AnyTable, n.outcomes.Chosen())
 		n.changed.Store(statement.NameOf(table), n.outcomes.Chosen())
 	}
 }

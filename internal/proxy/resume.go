@@ -85,9 +85,7 @@ func (m *migration) resume(greeting []byte) sequel {
 	err := cmp.Or(s.confine(m.resolve), m.checkState())
 	if err == nil {
 		ctx, cancel := s.context(m.lookupTime())
-		err = s.confine(func() error {
-			return d.state.CheckPrograms(ctx, &s.stages.replay.transcript, s.port.proxy.opt.Programs)
-		})
+		err = s.confine(func() error { return d.state.CheckPrograms(ctx, s.port.proxy.opt.Programs) })
 		cancel()
 	}
 	if err == nil {

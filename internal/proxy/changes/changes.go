@@ -69,7 +69,6 @@ func New(cascades Cascades) *Index {
 func (x *Index) Record(position uint64, events []byte, isStatement bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.tables[statement.AnyTable] = position
 	attributed := false
 	for event := range binlog.LeadingEvents(events) {
 		if m, ok := rowevent.ReadMapHead(event); ok {

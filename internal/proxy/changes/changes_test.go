@@ -34,9 +34,6 @@ func TestChangeOfParentAffectsItsDescendants(t *testing.T) {
 		go x.Run(t.Context())
 		synctest.Wait()
 		x.Record(2, tableMap("orders"), false)
-		if unknown := []statement.Name{statement.AnyTable}; x.Unchanged(unknown, 1) || !x.Unchanged(unknown, 2) {
-			t.Error("an unknown table does not count as changed by exactly the last transaction")
-		}
 		for name, want := range map[string]bool{"customer": true, "orders": false, "item": false, "refund": false, "city": true} {
 			names := []statement.Name{statement.NameOf(name)}
 			if got := x.Unchanged(names, 1); got != want {

@@ -150,12 +150,7 @@ func (s *Session) captureUserVariables(server server, inventory *Inventory) (use
 // Restore recreates the recorded state on a connection that has just logged in without a default
 // schema. Check and CheckPrograms must have succeeded. If the connection fails, Restore can be
 // called again.
-func (s *Session) Restore(conn Conn) error {
-	if s.unknown&awaitsReplay != 0 {
-		return errNotRecreated
-	}
-	return s.restore(conn, false)
-}
+func (s *Session) Restore(conn Conn) error { return s.restore(conn, false) }
 
 func (s *Session) restore(conn Conn, replays bool) error {
 	server := server{conn, s.caps}
@@ -180,7 +175,7 @@ func (s *Session) restore(conn Conn, replays bool) error {
 			return restoreFailed(err)
 		}
 	}
-	s.unknown &= awaitsReplay
+	s.unknown = 0
 	s.forgetPrograms()
 	s.trackers.pending = false
 	return nil

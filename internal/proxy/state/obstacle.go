@@ -105,8 +105,8 @@ func (s *Session) Check() error {
 // session state. It complements Check, which considers only the session's own statements. It works
 // only while the cluster has a master, and waits until the catalog of stored programs is complete.
 // User variables are no obstacle: CheckPrograms marks those as lost whose values are not known.
-func (s *Session) CheckPrograms(ctx context.Context, t *Transcript, p Programs) error {
-	effects, err := s.effectsBeforeReplay(ctx, t, p)
+func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
+	effects, err := s.lastingEffects(ctx, p)
 	if err != nil {
 		return err
 	}
@@ -114,9 +114,9 @@ func (s *Session) CheckPrograms(ctx context.Context, t *Transcript, p Programs) 
 }
 
 // ForeseePrograms returns the Obstacle that CheckPrograms would find in the programs' effects, and changes nothing.
-func (s *Session) ForeseePrograms(ctx context.Context, t *Transcript, p Programs) error {
-	trial := *s
-	effects, err := trial.effectsBeforeReplay(ctx, t, p)
+func (s *Session) ForeseePrograms(ctx context.Context, p Programs) error {
+	defer func(before transaction) { s.tx = before }(s.tx)
+	effects, err := s.lastingEffects(ctx, p)
 	return cmp.Or(err, s.checkUnobserved(effects&^statement.SetsUserVariables, byProgram))
 }
 

@@ -92,7 +92,6 @@ func (r *Replay) Run(conn Replayer, claim Claim) error {
 	}
 	s.held.untouched = untouched
 	s.tx.replayed = true
-	s.unknown &^= awaitsReplay
 	return nil
 }
 
@@ -104,7 +103,7 @@ func (r *Replay) RollBack(conn Conn) bool {
 	if refused(err) { // the master ends a late claim by refusing or killing one command
 		err = server.exec(rollback)
 	}
-	if err != nil || slices.ContainsFunc(r.steps, func(p plannedStep) bool { return len(p.assigned) > 0 || p.dynamic }) {
+	if err != nil || slices.ContainsFunc(r.steps, func(p plannedStep) bool { return len(p.assigned) > 0 }) {
 		return false
 	}
 	if pending, err := server.values("@@insert_id"); err != nil || pending[0] != "0" { // it cannot be cleared
@@ -125,9 +124,6 @@ func (r *Replay) run(conn Replayer, claim Claim) error {
 		return err
 	}
 	s.last.lost |= lastValues
-	if err := r.restoreCheckpoint(server); err != nil {
-		return err
-	}
 	if err := r.repeatAll(conn, claim); err != nil {
 		return err
 	}

@@ -23,7 +23,6 @@ type plannedStep struct {
 	timed     bool                   // it may read the clock
 	forced    bool                   // it gets its ID
 	rollsBack bool                   // to a savepoint
-	dynamic   bool                   // it calls a procedure with dynamic queries
 	// independent marks a read that nothing ties to the transaction. It runs again only for its metadata locks.
 	independent bool
 }
@@ -62,7 +61,7 @@ func (s *Session) PlanReplay(t *Transcript, programs Programs) (*Replay, ReplayF
 		p.independent = independent && !p.failed
 		r.steps = append(r.steps, p)
 	}
-	if r.readsOverwrittenVariable() || r.keepsValueWithoutLock() || !r.admitsDynamicSteps() {
+	if r.readsOverwrittenVariable() || r.keepsValueWithoutLock() {
 		return nil, ReplayStatement
 	}
 	return r, ""
@@ -76,14 +75,10 @@ func (c *Command) plan(p *plannedStep, programs Programs) bool {
 	}
 	tokens := only.Tokens()
 	indirect, ok := c.leavesSessionUnchanged(tokens, programs)
-	p.dynamic = !ok && tokens.Is(0, "call") && c.callsDynamicQueries(tokens, programs)
-	if !ok && !p.dynamic {
+	if !ok {
 		return false
 	}
 	c.planAccess(p, tokens, programs)
-	if p.dynamic {
-		p.access.Add(&statement.Access{Locks: true, Names: []statement.Name{statement.AnyTable}})
-	}
 	p.reads = c.Analysis.Effects
 	p.assigned = slices.Clone(c.Analysis.Statements[0].Assigned)
 	p.stores = p.access.Writes || p.storesInSession()
@@ -179,7 +174,7 @@ func (r *Replay) keepsValueWithoutLock() bool {
 	kept := false
 	for i := range r.steps {
 		p := &r.steps[i]
-		keeps := (p.storesInSession() || p.dynamic) && (p.access.Locks || len(p.access.Tables) > 0)
+		keeps := p.storesInSession() && (p.access.Locks || len(p.access.Tables) > 0)
 		kept = kept || keeps
 		if (kept && p.rollsBack) || (keeps && p.failed) {
 			return true

@@ -239,7 +239,7 @@ func (s *session) resume() string {
 	s.master.close()
 	err := s.state.Check()
 	if err == nil {
-		err = s.state.CheckPrograms(s.recording.t.Context(), new(state.Transcript), s.catalog)
+		err = s.state.CheckPrograms(s.recording.t.Context(), s.catalog)
 	}
 	if err == nil {
 		s.master = s.recording.connect(s.master.caps, "")

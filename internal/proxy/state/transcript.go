@@ -53,8 +53,7 @@ type Transcript struct {
 	data    []byte
 	failure ReplayFailure // why the open transaction has no steps
 
-	texts, responses int         // in bytes; texts counts the prepared statements that the steps keep alive
-	checkpoint       *checkpoint // nil before the first CALL
+	texts, responses int // in bytes; texts counts the prepared statements that the steps keep alive
 
 	// These fields belong to the current command.
 	class  commandClass
@@ -189,11 +188,7 @@ func (t *Transcript) Begin(c *Command, payload []byte, log LogPositions) (wantsP
 	if c.batch != nil && c.batch.mayUseTransaction() {
 		t.class = classBatch
 	}
-	if !t.class.recorded() && t.class != classBatch {
-		return c.returnedLockCall() != nil
-	}
-	t.noteCall(c)
-	return true
+	return t.class.recorded() || t.class == classBatch || c.returnedLockCall() != nil
 }
 
 func (t *Transcript) guarded() bool {
@@ -317,7 +312,6 @@ func (t *Transcript) Discard(why ReplayFailure) {
 	t.steps, t.data = t.steps[:0], t.data[:0]
 	t.failure = why
 	t.texts, t.responses = 0, 0
-	t.checkpoint = nil
 }
 
 // Failure returns the reason why the open transaction is not being recorded, if there is one.

@@ -57,7 +57,6 @@ type flow struct {
 	doubtful  bool
 	rebound   bool    // a table's name may no longer mean what it did before the text
 	temporary []Table // all that the text creates or drops
-	queries   dynamicQueries
 }
 
 func newFlow() *flow {
@@ -98,7 +97,6 @@ func (f *flow) program(t sqltext.Tokens) {
 
 func (f *flow) giveUp() {
 	f.AnyVariable = true
-	f.queries.refuted = true
 	f.Values = ReadsInsertID | ReadsRowCount | ReadsFoundRows
 	f.effects = KeepsTemporaryTables | HandlesErrors
 }
@@ -113,9 +111,6 @@ func (f *flow) step(s sqltext.Tokens) sqltext.Tokens {
 	}
 	if s.Is(0, "begin", "loop", "repeat", "while", "if", "case") {
 		f.blocks = append(f.blocks, block{label: label, entry: f.known.clone(), exhaustive: s.Is(0, "case")})
-	}
-	if s.Is(0, "loop", "repeat", "while") {
-		f.queries.forget()
 	}
 	switch {
 	case s.Is(0, "begin", "loop", "repeat"):
@@ -136,7 +131,6 @@ func (f *flow) step(s sqltext.Tokens) sqltext.Tokens {
 		return f.handler(s)
 	default:
 		f.statement(s)
-		f.queries.statement(s, len(f.blocks))
 	}
 	if f.innermost().handler {
 		f.endBlock()
@@ -158,7 +152,6 @@ func (f *flow) condition(s sqltext.Tokens) sqltext.Tokens {
 			cases--
 		case cases == 0:
 			f.expressions(s[:at])
-			f.queries.evaluate(s[:at])
 			return s[at+1:]
 		}
 	}
@@ -172,7 +165,6 @@ func (f *flow) handler(s sqltext.Tokens) sqltext.Tokens {
 		f.doubtful = f.doubtful || s.Is(1, "continue")
 	}
 	f.blocks = append(f.blocks, block{entry: f.known.clone(), handler: true})
-	f.queries.refuted = true
 	return f.skipToBody(s[3:])
 }
 
@@ -185,7 +177,6 @@ func (f *flow) endBranch() {
 	if len(b.temporary) > 0 {
 		f.effects |= KeepsTemporaryTables
 	}
-	f.queries.endBranch(len(f.blocks))
 	b.branches = append(b.branches, f.known)
 	f.known = b.entry.clone()
 }

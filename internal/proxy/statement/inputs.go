@@ -25,9 +25,6 @@ type Inputs struct {
 	Procedure   string
 	Out         []bool
 	FinalCommit FinalCommit
-	// DynamicQueries is set for a procedure whose dynamic statements all begin with SELECT, and that otherwise only
-	// queries and assigns variables other than system variables.
-	DynamicQueries bool
 	// NewColumns are the columns of the new row that a BEFORE INSERT trigger mentions.
 	NewColumns []string
 	// Stored and Access are set for a stored program.

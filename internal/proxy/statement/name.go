@@ -29,10 +29,6 @@ const (
 	InterruptibleCall
 	// otherSys is recorded for the identifier sys as an alias or a column. The schema of that name has effects.
 	otherSys
-	// AnyFunction is the name of a program that uses all stored functions.
-	AnyFunction
-	// AnyTable stands for tables whose names are not known.
-	AnyTable
 )
 
 var wordSys = NameOf("sys")
@@ -86,9 +82,6 @@ func (s *NameSet) Add(names ...Name) {
 		}
 	}
 }
-
-// Clone returns an independent copy.
-func (s *NameSet) Clone() NameSet { return NameSet{slices.Clone(s.sorted), s.full} }
 
 // Has reports whether the set contains a name.
 func (s *NameSet) Has(n Name) bool {

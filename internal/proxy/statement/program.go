@@ -92,9 +92,6 @@ func writers(d ddl.Statement, text string, mode sqltext.Mode) (defined []Program
 	for _, name := range names {
 		defined = append(defined, writer.named(name))
 	}
-	if d.Kind == ddl.Function {
-		defined = append(defined, Program{Name: AnyFunction, Uses: sortedNames(append(names, NameOf(d.Object().Name)))})
-	}
 	return defined
 }
 
@@ -119,7 +116,6 @@ func (p *Program) follow(t sqltext.Tokens, d ddl.Statement) {
 		}
 	}
 	if p.Effects&RunsDynamicSQL != 0 {
-		f.DynamicQueries = f.queries.executes && !f.queries.refuted && p.Effects&ReadsPrepared == 0
 		f.giveUp()
 		p.Effects |= SetsAnyVariable
 	}
