@@ -133,7 +133,10 @@ func (r *Replay) run(conn Replayer, claim Claim) error {
 // reinstate combines the values of the last result that Restore has left with those that the steps have recreated.
 func (r *Replay) reinstate(server server, before lastResult) error {
 	s := r.session
-	recreated := before.lost &^ s.last.lost & statement.ReadsFoundRows
+	var recreated statement.Effects
+	if r.recreatesFoundRows() {
+		recreated = before.lost & statement.ReadsFoundRows
+	}
 	// The transaction's last command need not be a recorded one, so the other values remain as Restore has left them.
 	before.lost = before.lost&^statement.ReadsInsertID | s.last.lost&statement.ReadsInsertID
 	before.unknown = s.last.unknown & statement.ReadsInsertID
@@ -188,9 +191,6 @@ func (r *Replay) repeat(conn Replayer, p *plannedStep, at time.Time, turn *order
 	}
 	if p.forced {
 		s.last.overwritten(statement.ReadsInsertID)
-	}
-	if p.independent || p.failed || p.lockFollows {
-		s.last.lost |= statement.ReadsFoundRows
 	}
 	if closed && !p.prepared.missing {
 		if err := server.closeStatement(p.prepared.id); err != nil {

@@ -25,10 +25,12 @@ type plannedStep struct {
 	rollsBack bool                   // to a savepoint
 	// independent marks a read that nothing ties to the transaction. It runs again only for its metadata locks.
 	independent bool
+	// showsFoundRows marks a query whose response determines the value that it leaves in FOUND_ROWS().
+	showsFoundRows bool
 }
 
 func (p *plannedStep) storesInSession() bool {
-	return len(p.assigned) > 0 || p.reads&statement.SetsInsertID != 0
+	return len(p.assigned) > 0 || p.reads&statement.SetsInsertID != 0 || p.access.SetsInsertID
 }
 
 // lastValues are the values that each statement overwrites, including the proxy's own.
@@ -83,6 +85,7 @@ func (c *Command) plan(p *plannedStep, programs Programs) bool {
 	p.assigned = slices.Clone(c.Analysis.Statements[0].Assigned)
 	p.stores = p.access.Writes || p.storesInSession()
 	p.rollsBack = tokens.Is(0, "rollback")
+	p.showsFoundRows = !p.failed && showsFoundRows(tokens, p.row.to > p.row.from)
 	p.timed = p.reads&(statement.ReadsRowCount|statement.ReadsDiagnostics) == 0 &&
 		(p.stores || p.access.Calls || indirect != 0 || statement.ReadsClock(c.Analysis.Names))
 	c.planInsert(p, tokens, indirect)
@@ -92,6 +95,23 @@ func (c *Command) plan(p *plannedStep, programs Programs) bool {
 	// A query's use of these values shows in its response, but a write could store other ones unnoticed.
 	uncertain := p.access.Uncertain || p.reads&lastValues != 0
 	return !uncertain || (!p.stores && !p.access.Calls)
+}
+
+// showsFoundRows reports whether the result of a successful statement determines FOUND_ROWS(). That value includes the
+// rows that an offset has skipped, whose number an empty result does not show.
+func showsFoundRows(s sqltext.Tokens, hasRows bool) bool {
+	has := func(word string) bool {
+		return slices.ContainsFunc(s, func(t sqltext.Token) bool { return t.Is(word) })
+	}
+	isQuery := s.Is(0, "select", "(", "table", "values") || (s.Is(0, "with") && hasRows)
+	return isQuery && !has("sql_calc_found_rows") && (hasRows || !has("limit"))
+}
+
+// recreatesFoundRows reports whether a successful replay certainly leaves the same FOUND_ROWS() as the first attempt.
+// A statement other than a query can set it from rows that no response has shown.
+func (r *Replay) recreatesFoundRows() bool {
+	last := &r.steps[len(r.steps)-1]
+	return last.showsFoundRows && !last.independent && !last.lockFollows
 }
 
 // leavesSessionUnchanged reports whether the statement changes at most the user variables that it names. It also

@@ -3,6 +3,7 @@ package statement
 import (
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -19,6 +20,9 @@ type Access struct {
 	Ignores bool
 	// Sequence is set for a procedure with several statements, each of which has its own time.
 	Sequence bool
+	// SetsInsertID is set for a procedure or a view that calls LAST_INSERT_ID(expr). Unlike a function or a trigger,
+	// it leaves that value in the session.
+	SetsInsertID bool
 
 	// These lists can have any identifier of the text. Names includes all tables. Unlocked includes those that may
 	// be read without locks, and NeedGaps those that are fully locked only from REPEATABLE READ upward.
@@ -38,6 +42,7 @@ func (a *Access) Add(b *Access) {
 	a.Uncertain = a.Uncertain || b.Uncertain
 	a.Ignores = a.Ignores || b.Ignores
 	a.Sequence = a.Sequence || b.Sequence
+	a.SetsInsertID = a.SetsInsertID || b.SetsInsertID
 	a.Names = append(a.Names, b.Names...)
 	a.Unlocked = append(a.Unlocked, b.Unlocked...)
 	a.NeedGaps = append(a.NeedGaps, b.NeedGaps...)
@@ -57,7 +62,8 @@ func AccessOf(s sqltext.Tokens) Access {
 }
 
 // accessOfProgram analyzes the body of a routine or a trigger, or the query of a view.
-func accessOfProgram(body sqltext.Tokens, procedure bool) Access {
+func accessOfProgram(body sqltext.Tokens, kind ddl.Kind) Access {
+	procedure := kind == ddl.Procedure
 	a := Access{Uncertain: procedure && findKeyword(body, committingWords...) >= 0}
 	for i, s := range body.Parts() {
 		a.Sequence = a.Sequence || (procedure && i > 0 && len(s) > 1) // END alone is no statement
@@ -65,8 +71,22 @@ func accessOfProgram(body sqltext.Tokens, procedure bool) Access {
 		set := findKeyword(s, "set")
 		a.Uncertain = a.Uncertain || (set >= 0 && s.Is(set+1, "password", "default") && findKeyword(s[:set], "update", "insert") < 0)
 	}
+	if kind == ddl.View { // the server does not store a view's locking clause
+		a.read(body, false)
+	}
+	a.SetsInsertID = (procedure || kind == ddl.View) && setsInsertID(body)
 	a.compact()
 	return a
+}
+
+// setsInsertID reports whether a text calls LAST_INSERT_ID with an argument.
+func setsInsertID(s sqltext.Tokens) bool {
+	for i, t := range s {
+		if t.IsName() && s.Is(i+1, "(") && !s.Is(i+2, ")") && t.Lower() == "last_insert_id" {
+			return true
+		}
+	}
+	return false
 }
 
 // committingWords has a keyword of each statement with which a procedure can end its caller's transaction, apart
@@ -108,10 +128,26 @@ func (a *Access) statement(s sqltext.Tokens, reported bool) {
 	if query < 0 {
 		return
 	}
-	// A client's write locks the rows of its subqueries. FOR UPDATE covers only its own query block.
-	oneBlock := findKeyword(s[query+1:], "select", "table") < 0
-	locked := (reported && verb >= 0) || (lockingRead && oneBlock)
+	// A client's write locks the rows of its subqueries.
+	locked := (reported && verb >= 0) || (lockingRead && locksAllTables(s))
 	a.read(s[query:], locked && !escapesLocks(s))
+}
+
+// locksAllTables reports whether the locking clause of a statement covers every table that the statement reads. A
+// clause covers only its own query block, and with OF only the tables that it lists. That list is not examined,
+// because an alias can be the name of another table.
+func locksAllTables(s sqltext.Tokens) bool {
+	blocks := 0
+	for i := range s {
+		switch {
+		case s.Is(i-1, ".", "@"):
+		case s.Is(i, "select", "table"), s.Match(i, "values", "row"):
+			blocks++
+		case s.Match(i, "for", "update", "of"), s.Match(i, "for", "share", "of"):
+			return false
+		}
+	}
+	return blocks == 1
 }
 
 func beginsWrite(s sqltext.Tokens, i int) bool {

@@ -108,7 +108,7 @@ func (p *Program) follow(t sqltext.Tokens, d ddl.Statement) {
 		f.program(body)
 	}
 	f.Stored = true
-	f.Access = accessOfProgram(body, d.Kind == ddl.Procedure)
+	f.Access = accessOfProgram(body, d.Kind)
 	if d.Kind == ddl.Procedure {
 		f.Procedure = t.At(d.Next - 1).Lower()
 		for _, parameter := range listAt(t, d.Next) {
