@@ -206,6 +206,9 @@ test-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and 
 test-connecting: ## the examples of the page Connecting while nodes fail; needs root, HAProxy and the drivers of test-drivers
 	$(GO_ENV) $(GO) test ./test/drivers -count=1 -v -timeout 40m -connecting -connector-j '$(CONNECTOR_J)' -connector-python '$(CONNECTOR_PYTHON)' $(TEST_FLAGS)
 
+test-libraries: ## transactions of Django, SQLAlchemy, Spring, jOOQ and Knex with a change of master before each command; needs Python, Node.js, Java, Maven
+	$(GO_ENV) $(GO) test ./test/libraries -count=1 -v -timeout 40m -programs . $(TEST_FLAGS)
+
 ##@ Conformance tests
 
 migration-apps: ## migrate WordPress and MediaWiki from MySQL 5.7 while in use; needs micromamba, Debian 12

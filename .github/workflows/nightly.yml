@@ -48,6 +48,19 @@ jobs:
           packages: systemd-container debootstrap
       - run: make ${{ matrix.target }}
 
+  libraries:
+    runs-on: ubuntu-latest
+    container:
+      image: golang:1.26-bookworm
+      options: --init --privileged --shm-size=8g
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v4
+      - uses: ./.github/actions/setup
+        with:
+          packages: python3-venv nodejs npm default-jdk-headless maven
+      - run: make test-libraries
+
   list:
     runs-on: ubuntu-latest
     outputs:
