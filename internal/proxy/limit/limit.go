@@ -3,6 +3,7 @@
 package limit
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -164,6 +165,9 @@ func (s *Set) Match(c Command) (matched []*Active) {
 		return nil
 	}
 	add := func(f fingerprint.Statement) {
+		if AsksAboutLast(string(f.General)) {
+			return
+		}
 		control := IsControl(string(f.General))
 		var kind Kind
 		for _, a := range candidates {
@@ -178,8 +182,8 @@ func (s *Set) Match(c Command) (matched []*Active) {
 			}
 		}
 	}
-	switch first := sqltext.NewLexer(c.Text, c.Mode); {
-	case c.Text == "", !needsText && first.Next().Is("select", "insert", "update", "delete"):
+	switch head := sqltext.NewLexer(c.Text, c.Mode); {
+	case c.Text == "", !needsText && head.Next().Is("select", "insert", "update", "delete") && !head.Next().Is(questionStarts...):
 		add(fingerprint.Statement{})
 	default:
 		for f := range fingerprint.Each(c.Text, c.Mode) {
@@ -210,6 +214,24 @@ func Releases(text string) bool {
 	return slices.Contains([]string{"commit", "rollback", "release", "xa", "unlock", "kill"}, first)
 }
 
+// lastValue matches an expression for a value that the session's last statement has left, with an optional alias.
+const lastValue = `((last_insert_id|row_count|found_rows) \( \)|@@ (session \. )?(identity|last_insert_id|warning_count|error_count))( as)?( [^ ]+)?`
+
+var (
+	question = regexp.MustCompile(`^(show (count \( \* \) )?(warnings|errors)|select ` + lastValue + `( , ` + lastValue + `)*)( limit \?( , \?)?)?$`)
+	// questionStarts has the tokens that can follow SELECT in a question.
+	questionStarts = []string{"last_insert_id", "row_count", "found_rows", "@@"}
+)
+
+// AsksAboutLast reports whether a statement, given as its fingerprint, only asks for the warnings, the generated ID or
+// a row count of the previous statement. No rule may delay or refuse it: a driver would report that as a failure of
+// the previous statement, and the application would repeat a write that is stored.
+func AsksAboutLast(text string) bool {
+	first, rest, _ := strings.Cut(text, " ")
+	second, _, _ := strings.Cut(rest, " ")
+	return (first == "show" || slices.Contains(questionStarts, second)) && question.MatchString(text)
+}
+
 // IsControl reports whether a fingerprint belongs to a control statement, such as BEGIN, USE or
 // SHOW. Drivers send these statements automatically, and administrators need them. A rule therefore
 // applies to a control statement only if the rule has a statement pattern, and that pattern
@@ -221,5 +243,5 @@ func IsControl(text string) bool {
 	case "set":
 		return !strings.Contains(text, " select ")
 	}
-	return Releases(text)
+	return Releases(text) || AsksAboutLast(text)
 }

@@ -128,6 +128,29 @@ func TestRulesMatchByUserDatabaseAndStatement(t *testing.T) {
 	}
 }
 
+// Drivers raise the error of such a question as that of the preceding write, which the application then repeats.
+func TestRulesSpareQuestionsAboutLastStatement(t *testing.T) {
+	for _, rules := range [][]Rule{
+		{{Name: "user", User: "app", Refuse: true}, {Name: "show", User: "other", Statement: "show ...", Refuse: true}},
+		{{Name: "read", Kind: Read, Rate: 1}},
+		{{Name: "select", Statement: "select ...", Concurrency: 1}, {Name: "show", Statement: "show ...", Refuse: true}},
+	} {
+		set := (*Set)(nil).with(rules)
+		for text, spared := range map[string]bool{
+			"SHOW WARNINGS": true, "show errors limit 5, 1": true, "SHOW COUNT(*) WARNINGS": true, "SELECT @@SESSION.warning_count": true,
+			"SELECT LAST_INSERT_ID()": true, "/* orm */ select last_insert_id() AS `id` LIMIT 1;": true, "SELECT @@IDENTITY": true,
+			"SELECT LAST_INSERT_ID() 'id', ROW_COUNT() n": true, "SELECT FOUND_ROWS()": true,
+
+			"SELECT LAST_INSERT_ID() FROM t": false, "SELECT LAST_INSERT_ID(5)": false, "SELECT ROW_COUNT(), SLEEP(9)": false,
+			"SELECT @@version": false, "SELECT LAST_INSERT_ID() + 1": false, "SHOW WARNINGS; SELECT a FROM t": false, "SELECT FOUND_ROWS(); SELECT 1": false,
+		} {
+			if matched := set.Match(Command{User: "app", Text: text, Programs: writingPrograms{}}); (len(matched) == 0) != spared {
+				t.Errorf("rule %s: %s matches %d rules", rules[0].Name, text, len(matched))
+			}
+		}
+	}
+}
+
 // Under random load, a rule's limits on concurrency, rate and waiting time are never exceeded, and
 // every refusal is counted.
 func TestLimitsHoldUnderRandomLoad(t *testing.T) {

@@ -105,6 +105,7 @@ func (s *splitting) refuseRule(t *testing.T) {
 	}
 	fixture.CheckRefused(t, s.Cluster, "exists", "rule", "add", "r", "--rate", "1")
 	fixture.CheckRefused(t, s.Cluster, "cannot hold back", "rule", "add", "x", "--statement", "commit", "--rate", "1")
+	fixture.CheckRefused(t, s.Cluster, "cannot hold back", "rule", "add", "x", "--statement", "SHOW WARNINGS", "--rate", "1")
 	fixture.CheckRefused(t, s.Cluster, "every statement", "rule", "add", "x", "--refuse")
 	fixture.CheckRefused(t, s.Cluster, "is empty", "rule", "add", "x", "--user=", "--rate", "1")
 	fixture.CheckRefused(t, s.Cluster, "without a host", "rule", "add", "x", "--user", "a@%", "--rate", "1")

@@ -83,6 +83,10 @@ func (r *Rules) normalize(ctx context.Context, rule *api.Rule) (err error) {
 		return api.BadRequest("bad_rule", "a rule cannot hold back a statement that ends transactions, locks or other statements",
 			"limit the statements that begin the work instead")
 	}
+	if limit.AsksAboutLast(rule.Statement) {
+		return api.BadRequest("bad_rule", "a rule cannot hold back a statement that only asks for the result of the previous statement",
+			"limit the previous statement instead")
+	}
 	return checkKind(rule)
 }
 
