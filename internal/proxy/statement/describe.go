@@ -56,6 +56,23 @@ func (s *Statement) describe(t sqltext.Tokens) {
 	case "handler", "flush", "lock", "unlock":
 		s.describeTableLock(t)
 	}
+	if s.onlyReleases(t) {
+		s.Effects &^= ReadsData
+	}
+}
+
+// onlyReleases reports whether a statement only gives up something that a session holds. It must not wait for fresh
+// data, because what it releases can be the reason why a follower lags.
+func (s *Statement) onlyReleases(t sqltext.Tokens) bool {
+	switch s.Kind {
+	case UnlockTables, CloseHandler, Deallocate:
+		return true
+	case XA:
+		return t.Is(1, "end", "prepare", "commit", "rollback")
+	case Kill:
+		return !readsData(t)
+	}
+	return t.Is(0, "release")
 }
 
 // describeCall recognizes the procedures that replace LOCK INSTANCE and UNLOCK INSTANCE.
