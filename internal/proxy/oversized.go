@@ -13,8 +13,9 @@ import (
 )
 
 // The master's proxy refuses transactions that have changed too many rows. It interrupts the
-// running statement. If the transaction stays open and the client sends any command other than
-// ROLLBACK, the proxy closes the session.
+// running statement. If the transaction stays open and the client sends a statement other than
+// ROLLBACK, the proxy closes the session. The exceptions are the statements that libraries send on their way to
+// that ROLLBACK; see precedesRollback.
 //
 // The client is told of the refusal only if the server has reported the interruption, or if the
 // proxy has not forwarded the command. A transaction that commits before the interruption takes
@@ -33,9 +34,10 @@ type sizeState struct {
 	// began. Only a later call may refuse the transaction, because an earlier call may have
 	// measured the session's previous transaction. The session's mu guards the field.
 	began uint64
-	// rollingBack is set during the ROLLBACK of a refused transaction. The session's mu guards it.
-	rollingBack bool
-	refusal     atomic.Pointer[wire.Error] // set while the transaction must not commit
+	// These fields are set during the ROLLBACK of a refused transaction, and during a statement that may precede it.
+	// The session's mu guards them.
+	rollingBack, unwinding bool
+	refusal                atomic.Pointer[wire.Error] // set while the transaction must not commit
 }
 
 // RefuseOversized refuses the clients' transactions that have changed more than the given number of rows.
@@ -76,7 +78,7 @@ func (s *session) refuseTransaction(check uint64, rows int) {
 	s.mu.Lock()
 	id, same := s.handshake.Greeting.Connection, d.s.stages.size.began < check && !d.s.stages.size.rollingBack
 	first := same && d.s.stages.size.refusal.Swap(&refusal) == nil
-	if same && s.conversation.ClientBusy() {
+	if same && s.conversation.ClientBusy() && !d.s.stages.size.unwinding {
 		s.conversation.Interrupted(&refusal, false)
 		s.startKill(true)
 	}
@@ -95,6 +97,7 @@ func (d *dispatcher) limitTransaction() result {
 		return next()
 	}
 	rollsBack := isRollback(d.script())
+	unwinds := precedesRollback(d.script())
 	s.mu.Lock()
 	failed := s.conversation.Failed()
 	s.mu.Unlock()
@@ -113,7 +116,8 @@ func (d *dispatcher) limitTransaction() result {
 		return next()
 	}
 	d.s.stages.size.rollingBack = rollsBack
-	if rollsBack {
+	d.s.stages.size.unwinding = unwinds
+	if rollsBack || unwinds {
 		return next()
 	}
 	closed := *refusal
@@ -138,6 +142,7 @@ func (d *dispatcher) settleRollback() {
 		d.clearRefusal()
 	}
 	d.s.stages.size.rollingBack = false
+	d.s.stages.size.unwinding = false
 }
 
 // noteTransaction records that a new transaction may begin with the command that is being sent to
@@ -159,4 +164,21 @@ func isRollback(script *sqltext.Script) bool {
 	}
 	t := s.Tokens()
 	return t.SkipAny(1, "work", "and", "no", "chain", "release") == len(t)
+}
+
+// precedesRollback reports whether a script is a single statement that only concerns a savepoint, or lists the
+// warnings. Such a statement can neither commit nor write, and libraries ignore or mistake its errors.
+func precedesRollback(script *sqltext.Script) bool {
+	s := script.Only()
+	if s == nil {
+		return false
+	}
+	t := s.Head(3)
+	switch {
+	case t.Is(0, "rollback"):
+		return t.Is(t.Skip(1, "work"), "to")
+	case t.Is(0, "show"):
+		return t.Is(1, "warnings", "errors")
+	}
+	return t.Is(0, "savepoint", "release")
 }
