@@ -50,8 +50,8 @@ func transactionRowLimit(t *testing.T, c *drill.Cluster) {
 	fixture.MustRun(t, ctx, c, "config", "set", rowLimitKey, "100000")
 	requireRefused(t, table.Exec(ctx, direct, held))
 	requireValue(t, ctx, direct, count, "0")
-	requireRefused(t, table.Exec(ctx, forwarded, "BEGIN", small, held))
-	fixture.NoError(t, table.Exec(ctx, forwarded, "ROLLBACK"))
+	requireRefused(t, table.Exec(ctx, forwarded, "BEGIN", small, "SAVEPOINT a", held))
+	fixture.NoError(t, table.Exec(ctx, forwarded, "SHOW WARNINGS", "ROLLBACK TO a", "RELEASE SAVEPOINT a", "ROLLBACK"))
 	requireValue(t, ctx, forwarded, count, "0")
 
 	// After a refused transaction, any form of ROLLBACK must make the session usable again. That
