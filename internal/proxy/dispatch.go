@@ -238,15 +238,21 @@ func (d *dispatcher) respond(b []byte) error {
 
 // refuseCommand responds to the command that a stage has refused.
 func (d *dispatcher) refuseCommand(e *wire.Error) error {
-	seq := d.packet[3] + 1
+	seq, payload := d.packet[3]+1, d.packet[wire.HeaderSize:]
 	switch {
+	case !protocol.HasResponse(payload[0]): // the client would take the error for the response to its next command
+		return e
 	case len(d.packet) == wire.HeaderSize+wire.MaxPayload: // the client is still sending, so the session must end
 		return e
 	case d.role.tracksState():
 		return d.refuse(e, seq)
-	default:
-		return d.respond(wire.AppendError(nil, seq, *e))
+	case payload[0] == wire.ComStmtExecute: // a failed execution discards the statement's long data
+		id, _ := protocol.StatementID(payload)
+		if _, err := d.Do(protocol.WithStatementID([]byte{wire.ComStmtReset, 4: 0}, id)); err != nil {
+			return err
+		}
 	}
+	return d.respond(wire.AppendError(nil, seq, *e))
 }
 
 // refuse responds to the current command of a tracked session with an error.

@@ -105,14 +105,14 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 
 // gtidState is a session's state for settleGTIDs.
 type gtidState struct {
-	readLocked bool // the previous command may have acquired the global read lock (FLUSH TABLES WITH READ LOCK)
+	readLocked bool // an earlier command may have acquired the global read lock (FLUSH TABLES WITH READ LOCK)
 }
 
 // settleGTIDs is the stage that ensures that a command on the read-only port sees no gaps in gtid_executed. A
 // follower that applies transactions in batches adds their GTIDs to gtid_executed later, so
 // settleGTIDs waits until they have been added. No GTIDs can be added under a global read lock.
-// settleGTIDs therefore also waits before FLUSH TABLES WITH READ LOCK, and again before the command
-// that follows the FLUSH.
+// settleGTIDs therefore also waits before FLUSH TABLES WITH READ LOCK, and again before the first
+// command that reads data after the FLUSH.
 //
 // WAIT_FOR_EXECUTED_GTID_SET() needs no such wait, because it does not reveal the gaps. While that
 // function runs, the follower continues to apply batches, but adds the GTIDs of each batch to
@@ -128,7 +128,8 @@ func (d *dispatcher) settleGTIDs() result {
 		go d.afterCommand(opt.PublishGTIDsEagerly())
 	}
 	locks := c.Analysis.Has(statement.FlushWithLock)
-	if !locks && !s.stages.gtids.readLocked && effects&statement.ReadsGTIDs == 0 {
+	readsUnderLock := s.stages.gtids.readLocked && readsData(c)
+	if !locks && !readsUnderLock && effects&statement.ReadsGTIDs == 0 {
 		return next()
 	}
 	socket.HandOff(s.socket)

@@ -141,6 +141,7 @@ func (c *Command) Done(code uint16) {
 	switch command := c.Code(); {
 	case c.prepared != nil && (command == wire.ComStmtExecute || command == wire.ComStmtReset):
 		s.prepared.clearLongData(c.prepared)
+		c.prepared.unbound = c.prepared.unbound || code != 0 // if the master's proxy has refused the command, the server lacks its types
 		if command == wire.ComStmtExecute && code == 0 {
 			c.prepared.generation, c.prepared.executed = s.split.generation, true
 		}
