@@ -260,7 +260,7 @@ func (d *dispatcher) refuse(e *wire.Error, seq byte) error {
 	if d.s.continuesBatch() && d.diverted == nil {
 		return errBatchUnfinished
 	}
-	if err := d.command.Refuse(d, e); err != nil {
+	if err := d.command.Refuse(d, e, d.s.port.proxy.opt.Programs); err != nil {
 		return err
 	}
 	return d.respond(wire.AppendError(nil, seq, *e))

@@ -38,7 +38,12 @@ func (d *dispatcher) migrateIfDraining() result {
 
 // checkSession refuses the command if a change of master has rolled back its transaction, or has lost its
 // prepared statement.
-func (d *dispatcher) checkSession() result { return nextOrRefuse(d.command.CheckSession(d)) }
+func (d *dispatcher) checkSession() result {
+	if d.state.HasUnsettledLoss() { // the decision can wait for the catalog of stored programs
+		socket.HandOff(d.s.socket)
+	}
+	return nextOrRefuse(d.command.CheckSession(d, d.s.port.proxy.opt.Programs))
+}
 
 // awaitDefinitions lets this node read the session's own CREATE PROCEDURE from the log, so that the later stages
 // know what the procedure does.

@@ -88,6 +88,7 @@ const (
 	CodeRelayLogRead              = 1594  // ER_SLAVE_RELAY_LOG_READ_FAILURE in MySQL 5.7
 	CodeNeedsReprepare            = 1615  // ER_NEED_REPREPARE
 	CodeFunctionNameCollision     = 1630  // ER_FUNC_INEXISTENT_NAME_COLLISION
+	CodeSignalWarning             = 1642  // ER_SIGNAL_WARN
 	CodeSignal                    = 1644  // ER_SIGNAL_EXCEPTION
 	CodeReadOnlyTransaction       = 1792  // ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
 	CodeTablespaceDiscarded       = 1814  // ER_TABLESPACE_DISCARDED

@@ -258,9 +258,9 @@ func (c *Command) NeedsThisServer() bool {
 
 // CheckSession is the first step before the command is sent. If the command must be refused, it returns a
 // *wire.Error to send to the client. If the session must end, it returns an Obstacle.
-func (c *Command) CheckSession(conn Conn) error {
+func (c *Command) CheckSession(conn Conn, programs Programs) error {
 	s, server := c.session, server{conn, c.session.caps}
-	if s.tx.rejects(c) {
+	if c.isRefusedForLoss(programs) {
 		return &RolledBack
 	}
 	if err := s.last.raiseReplacement(server); err != nil {
@@ -377,7 +377,7 @@ func (c *Command) Conditions() [][]byte {
 // same state as if the server had returned that error. If e is &RolledBack, the error for a
 // transaction that was lost in a failover, Refuse also rolls back any transaction on the current
 // server.
-func (c *Command) Refuse(conn Conn, e *wire.Error) error {
+func (c *Command) Refuse(conn Conn, e *wire.Error, programs Programs) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if p := c.prepared; p != nil && c.Code() == wire.ComStmtExecute && !p.missing {
 		if _, err := conn.Do(protocol.WithStatementID([]byte{wire.ComStmtReset, 4: 0}, p.id)); err != nil {
@@ -385,23 +385,39 @@ func (c *Command) Refuse(conn Conn, e *wire.Error) error {
 		}
 	}
 	tx := s.tx
-	if e == &RolledBack && (tx.aborted || tx.open()) {
+	if e == &RolledBack && (s.HasUnsettledLoss() || tx.open()) {
+		settles := c.settlesLoss(programs)
 		r, err := server.query(rollback)
 		if err != nil {
 			return restoreFailed(err)
 		}
-		tx = transaction{status: r.Result.Status}
+		tx = transaction{status: r.Result.Status, lossReported: !settles}
 	}
 	if err := s.signal(conn, e); err != nil {
 		return err
 	}
 	s.tx = tx // update the transaction state last: if the server is lost before this point, the client must still be told of the rollback
-	if p := c.prepared; p != nil && c.Code() == wire.ComStmtExecute {
+	c.consumeParameters()
+	return nil
+}
+
+// RefuseWithoutServer is like Refuse, for a session that is between two servers. The error must not be RolledBack.
+func (c *Command) RefuseWithoutServer(e *wire.Error) {
+	l := &c.session.last
+	l.setRowCount(-1)
+	l.setDiagnostics(0, nil)
+	l.warnings = 1
+	l.replacement = e
+	c.consumeParameters()
+}
+
+// consumeParameters records what the server would have kept of a COM_STMT_EXECUTE that has failed.
+func (c *Command) consumeParameters() {
+	if s, p := c.session, c.prepared; p != nil && c.Code() == wire.ComStmtExecute {
 		_, _ = p.bind(c.payload, s.caps) // called only to record the parameter types
 		s.prepared.clearLongData(p)
 		p.unbound, p.cursor = true, false
 	}
-	return nil
 }
 
 // signalText returns a statement that fails with the given error.

@@ -30,7 +30,7 @@ var wordFrom, wordTable = statement.NameOf("from"), statement.NameOf("table")
 // empty reports whether the open transaction can begin again on another server.
 func (t *transaction) empty() bool {
 	return t.work != someWork && t.active() && t.explicit() && !strings.Contains(t.characteristics, "SNAPSHOT") &&
-		!t.aborted && !t.redefined && !t.untracked
+		!t.lossPending && !t.redefined && !t.untracked
 }
 
 // HasEmptyTransaction reports whether the session has an open transaction that has done nothing. After a stored
@@ -83,7 +83,6 @@ func (c *Command) recordWork(st *statement.Statement, result outcome) {
 		t.work = noWork
 	case st.Begins, st.Kind == statement.Commit, st.Kind == statement.Rollback:
 		t.work = noWork
-		t.replayed = false
 	case s.trackers.pending, !s.held.untouched, st.Effects&statement.ReadsData != 0 && c.mayNameTable():
 		t.work = someWork
 	case st.Kind != statement.Select && st.Kind != statement.Set && st.Kind != statement.Call && st.Schema == "":

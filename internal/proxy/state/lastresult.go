@@ -84,7 +84,7 @@ func (l *lastResult) setDiagnostics(count uint16, notices []string) {
 		l.unknown |= statement.ReadsDiagnostics
 	}
 	for _, text := range notices {
-		const code = "1642" // ER_SIGNAL_WARN
+		code := strconv.Itoa(wire.CodeSignalWarning)
 		l.conditions = append(l.conditions, wire.AppendString(wire.AppendString(wire.AppendString(nil, "Warning"), code), text))
 	}
 }
@@ -258,12 +258,24 @@ func (l *lastResult) reinstateWith(server server, variable string) error {
 	return l.exec(server, query, statement.ReadsRowCount|statement.ReadsFoundRows)
 }
 
-// admit returns an Obstacle if a command reads a value, such as FOUND_ROWS(), that was lost in a
-// migration.
-func (l *lastResult) admit(server server, kind statement.Kind, reads statement.Effects) error {
-	if kind == statement.ShowWarnings && l.captured {
+// warningsLost is the warning that takes the place of those that were lost.
+var warningsLost = wire.Error{
+	Code: wire.CodeSignalWarning, State: "01000",
+	Message: "phxsql: any warnings of the previous statement were lost when the master changed",
+}
+
+// admitShowWarnings raises warningsLost unless the statement's result would be complete. SHOW WARNINGS must never fail:
+// drivers send it on their own after a statement, and report its error as that statement's.
+func (l *lastResult) admitShowWarnings(server server, kind statement.Kind) error {
+	if l.lost&statement.ReadsDiagnostics == 0 || (kind == statement.ShowWarnings && l.captured) {
 		return nil
 	}
+	return UnlessRefused(server.exec(signalText(&warningsLost)))
+}
+
+// admit returns an Obstacle if a command reads a value, such as FOUND_ROWS(), that was lost in a
+// migration.
+func (l *lastResult) admit(server server, reads statement.Effects) error {
 	if reads&l.lost&l.unknown&statement.ReadsInsertID != 0 {
 		if err := l.capture(server); err != nil {
 			return err

@@ -84,7 +84,7 @@ func (s *Session) Schema() string { return s.settings.schema }
 // Such a transaction holds at least a metadata lock. If the second result is false, the answer is
 // uncertain, and the caller can call Refresh to get a certain one.
 func (s *Session) HoldsTransactionLocks() (holds, certain bool) {
-	if s.tx.aborted || (!s.tx.active() && !s.tx.mayHaveBegun) {
+	if s.tx.lossPending || (!s.tx.active() && !s.tx.mayHaveBegun) {
 		return false, true
 	}
 	return s.tx.active() && (!s.held.untouched || s.trackers.overridden), !s.trackers.pending

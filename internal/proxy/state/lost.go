@@ -42,7 +42,6 @@ func (c *Command) refuseOnlyCommand(err error) error {
 	if e, ok := errors.AsType[irreparableError](err); ok {
 		return e.error
 	}
-	err = s.tx.explainLostValue(err)
 	o, ok := errors.AsType[*Obstacle](err)
 	if !ok || o.Reason != LostValue || s.refusals[o.Detail] == maxRefusals || len(s.refusals) == maxResources || len(c.payload) == wire.MaxPayload {
 		return err
@@ -51,7 +50,8 @@ func (c *Command) refuseOnlyCommand(err error) error {
 		s.refusals = map[string]int{}
 	}
 	s.refusals[o.Detail]++
-	return &wire.Error{Code: wire.CodeUnknown, State: "HY000", Message: "phxsql: " + o.Error() + "; nothing was done"}
+	// Drivers read such values on their own after a write, and report the error as that of the write.
+	return &wire.Error{Code: wire.CodeUnknown, State: "HY000", Message: "phxsql: " + o.Error() + "; do not repeat earlier statements"}
 }
 
 // CheckValues refuses a command that may read a lost value. It returns errors as CheckSession does.
@@ -63,7 +63,16 @@ func (c *Command) CheckValues(conn Conn, programs Programs) error {
 	if len(c.Analysis.Statements) == 0 || c.onlyDefinesProgram() {
 		return nil
 	}
+	if c.showsWarnings() {
+		return s.last.admitShowWarnings(server{conn, s.caps}, c.Analysis.Kind())
+	}
 	return c.refuseOnlyCommand(c.checkValues(server{conn, s.caps}, programs))
+}
+
+// showsWarnings reports whether the command is SHOW WARNINGS, with or without LIMIT.
+func (c *Command) showsWarnings() bool {
+	kind := c.Analysis.Kind()
+	return kind == statement.ShowWarnings || (kind == statement.Diagnostics && sqltext.Tokenize(c.Text, c.Mode).Is(1, "warnings"))
 }
 
 func (c *Command) checkValues(server server, programs Programs) error {
@@ -89,7 +98,7 @@ func (c *Command) checkValues(server server, programs Programs) error {
 	if err := s.flush(server); err != nil {
 		return err
 	}
-	err := s.last.admit(server, c.Analysis.Kind(), reads)
+	err := s.last.admit(server, reads)
 	_, lost := errors.AsType[*Obstacle](err)
 	if lost && hasDynamicProgram(indirect) && s.last.lost&c.Analysis.Effects == 0 && s.prepared.moved {
 		return irreparableError{err}

@@ -26,15 +26,15 @@ func (s *Session) Settle(conn Conn) error {
 	if err := s.CatchUp(conn); err != nil {
 		return err
 	}
-	if err := s.Track(conn); err != nil || t.aborted {
+	if err := s.Track(conn); err != nil {
 		return err
 	}
-	if !t.active() || t.mayHaveEnded {
+	if !t.active() || t.mayHaveEnded || t.lossPending {
 		if err := s.flush(server{conn, s.caps}); err != nil {
 			return restoreFailed(err)
 		}
 	}
-	if t.pinned() {
+	if t.pinned() && !t.lossPending {
 		return errInTransaction
 	}
 	return nil
@@ -85,7 +85,7 @@ func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Pro
 		}
 		s.tx.mayHaveSavepoint(effects)
 	}
-	if s.tx.pinned() && !s.tx.aborted {
+	if s.tx.pinned() && !s.tx.lossPending {
 		return errInTransaction
 	}
 	return nil

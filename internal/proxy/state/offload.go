@@ -172,7 +172,7 @@ func (o *Offload) checkTransaction() placement.Reason {
 	switch {
 	case t.mayBeRolledBack && !t.active() && t.autocommit():
 		return placement.Error
-	case t.aborted, t.mayHaveBegun, t.mayHaveEnded, t.mayBeRolledBack, t.redefined, t.untracked, t.changed, t.savepoints.unknown:
+	case t.lossPending, t.mayHaveBegun, t.mayHaveEnded, t.mayBeRolledBack, t.redefined, t.untracked, t.changed, t.savepoints.unknown:
 		return placement.Transaction
 	case !t.active() && (t.characteristics != "" || t.open()): // the query would consume the characteristics of the next transaction
 		return placement.Transaction

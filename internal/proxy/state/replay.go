@@ -74,7 +74,7 @@ func (r *Replay) Run(conn Replayer, claim Claim) error {
 	user, lost := s.user, s.lost
 	s.user.values, s.lost.except = maps.Clone(user.values), maps.Clone(lost.except)
 	untouched := s.held.untouched
-	s.tx.aborted = false
+	s.tx.lossPending = false
 	if len(r.steps) > 0 && !tx.explicit() {
 		s.tx.status &^= inTransaction
 	}
@@ -91,7 +91,6 @@ func (r *Replay) Run(conn Replayer, claim Claim) error {
 		return err
 	}
 	s.held.untouched = untouched
-	s.tx.replayed = true
 	return nil
 }
 

@@ -100,7 +100,7 @@ func (s *Session) SaveVariables(conn Conn, programs Programs) error {
 func (s *Session) variablesToSave(programs Programs) ([]string, error) {
 	metadata, _ := s.Variable("resultset_metadata")
 	announced := s.tx.characteristics != "" && !s.tx.active() // a query could consume them
-	if announced || metadata == "NONE" || s.tx.aborted || s.trackers.outdated() {
+	if announced || metadata == "NONE" || s.tx.lossPending || s.trackers.outdated() {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), saveLimit)

@@ -4,10 +4,14 @@ import (
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// savepoints tracks the savepoints that a transaction sets before it first accesses a table. The
-// server's status flags reveal neither these savepoints nor an implicit commit that removes them.
+// savepoints tracks the savepoints of a transaction, so that a migration can set them again.
+//
+// Until the transaction first accesses a table, the server's status flags reveal neither its savepoints nor an
+// implicit commit that removes them, and the transaction can migrate if they are all known. From then on, the names
+// only serve the placeholder of a lost transaction, and may be incomplete.
 type savepoints struct {
 	names []string // oldest first; some may no longer exist
 	// verified is set if the names field lists exactly the existing savepoints, and the transaction
@@ -28,6 +32,24 @@ func (p *savepoints) add(name string) {
 	}
 }
 
+// follow records the effect of a successful statement in a transaction that the status flags show. At the limit,
+// the oldest savepoint is forgotten.
+func (p *savepoints) follow(s *statement.Statement) {
+	if s.Kind != statement.Show || s.Name == "" {
+		return
+	}
+	switch i := slices.Index(p.names, s.Name); {
+	case s.Effects&statement.SetsSavepoint != 0:
+		p.names = p.names[max(0, len(p.names)-maxResources+1):]
+		p.add(s.Name)
+	case i < 0:
+	case s.Releases:
+		p.names = p.names[:i]
+	default:
+		p.names = p.names[:i+1]
+	}
+}
+
 // capture determines which savepoints exist by trying to release each. It starts with the newest,
 // because releasing a savepoint also removes all newer savepoints.
 func (p *savepoints) capture(server server) error {
@@ -44,9 +66,6 @@ func (p *savepoints) capture(server server) error {
 }
 
 func (p *savepoints) restore(server server) error {
-	if !p.verified {
-		return nil
-	}
 	for _, name := range p.names {
 		if err := server.exec("SAVEPOINT " + sqltext.Name(name)); err != nil {
 			return err

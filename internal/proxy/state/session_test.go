@@ -121,7 +121,7 @@ func (s *session) dispatch(payload []byte) string {
 	}
 	translated, err := s.admit()
 	if refusal, ok := errors.AsType[*wire.Error](err); ok {
-		if err = s.command.Refuse(s.master, refusal); err == nil {
+		if err = s.command.Refuse(s.master, refusal, s.catalog); err == nil {
 			return fmt.Sprintf("refused %d", refusal.Code)
 		}
 	}
@@ -147,7 +147,7 @@ func (s *session) describe(payload []byte) {
 // admit returns the payload for the master.
 func (s *session) admit() ([]byte, error) {
 	c := &s.command
-	err := c.CheckSession(s.master)
+	err := c.CheckSession(s.master, s.catalog)
 	if err == nil {
 		err = c.CheckValues(s.master, s.catalog)
 	}

@@ -20,7 +20,7 @@ func (c *Command) shortenTrackedList(server server) error {
 	switch {
 	case !t.longList, t.quietResults < minQuietResults, len(c.Analysis.Statements) == 0:
 		return nil
-	case !t.enabled, t.refused, t.pending, t.outdated(), s.tx.open(), s.tx.aborted, s.tx.characteristics != "":
+	case !t.enabled, t.refused, t.pending, t.outdated(), s.tx.open(), s.tx.lossPending, s.tx.characteristics != "":
 		return nil
 	case last.rowCount != 0, last.warnings != 0, last.unknown&(statement.ReadsRowCount|statement.ReadsDiagnostics) != 0,
 		last.pendingFoundRows, last.ranOnFollower:

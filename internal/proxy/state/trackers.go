@@ -387,7 +387,7 @@ func (s *Session) retrack(server server) error {
 // one of the proxy's own statements, and the client would miss them. flush uses COM_PING, because
 // that command preserves the diagnostics area.
 func (s *Session) flush(server server) error {
-	if !s.trackers.pending || s.tx.aborted {
+	if !s.trackers.pending {
 		return nil
 	}
 	r, err := server.do([]byte{wire.ComPing})

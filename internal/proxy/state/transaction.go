@@ -1,11 +1,9 @@
 package state
 
 import (
-	"errors"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -21,14 +19,9 @@ type transaction struct {
 	// These fields record what a failed statement may have done to the transaction. The proxy
 	// cannot be sure, because an ERR packet has no status flags.
 	mayHaveBegun, mayHaveEnded, mayBeRolledBack bool
-	// aborted is set if the transaction was lost with its server, and the client has not been told
-	// yet. The proxy opens an empty transaction as a placeholder, so that the client sees the
-	// status flags that it expects.
-	aborted  bool
-	replayed bool // the transaction has begun on another server
-	// inexact is set if the proxy has opened an empty transaction in place of a lost transaction,
-	// and the two transactions differ in access mode (READ ONLY or READ WRITE).
-	inexact bool
+	// These fields follow a transaction that was lost with its server; see lost_transaction.go. Both are set if the
+	// session has lost another transaction after the report.
+	lossPending, lossReported bool
 	// redefined is set if the session variable transaction_isolation or transaction_read_only has
 	// changed during the open transaction. The open transaction keeps the former values.
 	redefined bool
@@ -37,13 +30,6 @@ type transaction struct {
 	// untracked is true if the proxy does not know the characteristics. It stays true until a
 	// transaction ends.
 	changed, untracked bool
-}
-
-// RolledBack is the error for a transaction that was lost with its server. It uses the deadlock
-// error code, so that application frameworks retry the transaction.
-var RolledBack = wire.Error{
-	Code: wire.CodeDeadlock, State: "40001",
-	Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: the master has changed; it was rolled back)",
 }
 
 // rollback ends a transaction, whatever completion_type says.
@@ -69,13 +55,16 @@ func (t *transaction) reported(status uint16) {
 		t.characteristics = ""
 		t.untracked = false
 		t.redefined = false
-		t.replayed = false
+		t.savepoints = savepoints{}
 	}
 	t.status = status
 	t.mayHaveBegun = false
 	t.mayHaveEnded = false
 	t.mayBeRolledBack = false
-	if t.active() || t.autocommit() {
+	switch {
+	case t.active():
+		t.savepoints = savepoints{names: t.savepoints.names}
+	case t.autocommit():
 		t.savepoints = savepoints{}
 	}
 }
@@ -84,9 +73,14 @@ func (t *transaction) reported(status uint16) {
 // already be recorded.
 func (t *transaction) apply(s *statement.Statement, result outcome) {
 	switch {
-	case result == succeeded && (s.Kind == statement.Commit || s.Kind == statement.Rollback):
-		t.savepoints, t.aborted = savepoints{}, false
-	case t.active() || t.autocommit():
+	case result == succeeded && (s.Kind == statement.Commit || s.Kind == statement.Rollback || s.Begins):
+		t.savepoints = savepoints{}
+		t.settleLoss()
+	case t.active():
+		if result == succeeded {
+			t.savepoints.follow(s)
+		}
+	case t.autocommit():
 	case s.Effects&statement.SetsSavepoint != 0 && s.Kind == statement.Show && result != uncertain:
 		if result == succeeded {
 			t.savepoints.add(s.Name)
@@ -127,6 +121,7 @@ func (t *transaction) failed(c *Command, code uint16) {
 		t.mayHaveEnded = t.mayHaveEnded || (t.savepoints.mayBeLost() && programs)
 	case code == wire.CodeDeadlock && !programs:
 		t.status &^= wire.StatusInTransaction | wire.StatusReadOnlyTransaction
+		t.savepoints.names = nil
 		t.mayHaveBegun = true // the transaction may still be open, because SIGNAL can raise the deadlock error code without any rollback
 	default:
 		t.mayHaveEnded = t.mayHaveEnded || programs ||
@@ -164,34 +159,15 @@ func (t *transaction) retrack(server server, before transaction) error {
 // restore sets the characteristics of the next transaction on a new server. If an open transaction
 // was lost, restore opens an empty transaction as a placeholder. One that a statement has begun is left to its replay.
 func (t *transaction) restore(server server, replays bool) error {
-	t.aborted = t.aborted || (t.open() && !t.empty())
+	t.lossPending = t.lossPending || (t.open() && !t.empty())
 	statements := t.statements()
 	if t.active() && !t.explicit() && !replays {
 		statements = append(statements, "START TRANSACTION")
 	}
-	t.inexact = false
-	for _, text := range statements {
-		r, err := server.query(text)
-		if err != nil {
-			return err
-		}
-		t.inexact = (r.Result.Status^t.status)&wire.StatusReadOnlyTransaction != 0
+	if err := server.exec(statements...); err != nil || replays {
+		return err
 	}
 	return t.savepoints.restore(server)
-}
-
-// rejects reports whether a command must fail because the client's transaction was lost.
-func (t *transaction) rejects(c *Command) bool {
-	switch code := c.Code(); {
-	case !t.aborted, !protocol.HasResponse(code), code == wire.ComReset, code == wire.ComChangeUser:
-		return false
-	case code == wire.ComQuery, code == wire.ComStmtExecute:
-		// Allow only ROLLBACK. If the session's default transaction characteristics have changed,
-		// reject ROLLBACK too: a ROLLBACK AND CHAIN would have to begin a transaction with the
-		// former characteristics.
-		return c.Analysis.Kind() != statement.Rollback || t.redefined
-	}
-	return t.mayHaveBegun || t.inexact || t.redefined // reject other commands only if the status flags of their response could be wrong
 }
 
 // inTransaction has the status flags that describe an open transaction.
@@ -201,17 +177,8 @@ func (t *transaction) explicit() bool {
 	return strings.Contains(t.characteristics, "START TRANSACTION")
 }
 
-// explainLostValue returns RolledBack if a replayed transaction needs a value that was lost, so that the
-// application repeats it. It returns any other error unchanged.
-func (t *transaction) explainLostValue(err error) error {
-	if o, ok := errors.AsType[*Obstacle](err); ok && o.Reason == LostValue && t.replayed {
-		return &RolledBack
-	}
-	return err
-}
-
 // HasLiveTransaction reports whether a transaction may be open that has not been given up.
-func (s *Session) HasLiveTransaction() bool { return s.tx.open() && !s.tx.aborted }
+func (s *Session) HasLiveTransaction() bool { return s.tx.open() && !s.tx.lossPending }
 
 // LeavesTransactionInDoubt reports whether the command has failed, and may have begun or ended a transaction before
 // that. Session.Refresh removes the doubt.

@@ -27,16 +27,17 @@ func (s *Statement) describe(t sqltext.Tokens) {
 	case "rollback":
 		s.Kind, s.Effects = Rollback, 0
 		if t.Find(1, "to") > 0 {
-			s.Kind = Show
+			s.describeSavepoint(t)
 		}
 	case "savepoint":
-		s.Kind, s.Effects = Show, SetsSavepoint
-		if charset.IsASCII(t.At(1).Text) {
-			s.Name = strings.Clone(t.At(1).Lower())
-		}
+		s.Effects = SetsSavepoint
+		s.describeSavepoint(t)
+	case "release":
+		s.Releases = true
+		s.describeSavepoint(t)
 	case "use":
 		s.Kind, s.Schema = Show, strings.Clone(t.At(1).Value())
-	case "explain", "describe", "desc", "help", "signal", "release":
+	case "explain", "describe", "desc", "help", "signal":
 		s.Kind = Show
 	case "show", "get":
 		s.describeShow(t)
@@ -73,6 +74,14 @@ func (s *Statement) onlyReleases(t sqltext.Tokens) bool {
 		return !readsData(t)
 	}
 	return t.Is(0, "release")
+}
+
+// describeSavepoint handles the statements that end with the name of a savepoint.
+func (s *Statement) describeSavepoint(t sqltext.Tokens) {
+	s.Kind = Show
+	if name := t[len(t)-1]; len(t) > 1 && charset.IsASCII(name.Text) {
+		s.Name = strings.Clone(name.Lower())
+	}
 }
 
 // describeCall recognizes the procedures that replace LOCK INSTANCE and UNLOCK INSTANCE.

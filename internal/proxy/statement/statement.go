@@ -142,8 +142,8 @@ type Statement struct {
 	// Lock describes the use of named locks, unless there is none or the statement has the effect TakesLocks.
 	Lock *LockCall
 	// Name depends on Kind. For Prepare, Execute and Deallocate, it is the prepared statement's
-	// name. For SetRole, it is the argument of SET ROLE. For a statement that sets a savepoint, it
-	// is the savepoint's name.
+	// name. For SetRole, it is the argument of SET ROLE. For SAVEPOINT, RELEASE SAVEPOINT and
+	// ROLLBACK TO, it is the savepoint's name in lowercase, or empty if that is not ASCII.
 	Name string
 	// Schema is the schema that a USE statement selects.
 	Schema string
@@ -151,6 +151,8 @@ type Statement struct {
 	Source Assignment
 	// Begins is set for BEGIN and START TRANSACTION.
 	Begins bool
+	// Releases is set for RELEASE SAVEPOINT.
+	Releases bool
 	// Joins is set for an UPDATE or DELETE that may name several tables.
 	Joins bool
 	// LocksInstance and UnlocksInstance are set for the statements that acquire and release the backup lock.

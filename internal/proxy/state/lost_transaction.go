@@ -1,0 +1,114 @@
+package state
+
+import (
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// A transaction that was lost with its server must look like the victim of a deadlock. One server reports a deadlock only
+// for a statement that locks rows or commits, and client libraries rely on that. For example, Spring ignores an error of
+// RELEASE SAVEPOINT, and would then commit the rest of the transaction. The loss therefore has three stages:
+//
+//   - While it is pending, an empty transaction with the same characteristics and savepoints takes the place of the
+//     lost one. Statements that use only the session run in it.
+//   - It is reported when any other statement has got error 1213, unless one server could have given that error too. A
+//     plain read is an example: it must not run, because it would miss the transaction's writes. The client may not have
+//     understood that the transaction has ended, so its next write or COMMIT gets the error once more.
+//   - It is settled when a write or COMMIT has got the error, when the client rolls back, or when the client begins
+//     another transaction after the report.
+
+// RolledBack is the error for a transaction that was lost with its server. It uses the deadlock
+// error code, so that application frameworks retry the transaction.
+var RolledBack = wire.Error{
+	Code: wire.CodeDeadlock, State: "40001",
+	Message: "Deadlock found when trying to get lock; try restarting transaction (phxsql: the master has changed; it was rolled back)",
+}
+
+// HasUnsettledLoss reports whether the loss of a transaction can still cause the refusal of a command.
+func (s *Session) HasUnsettledLoss() bool { return s.tx.lossPending || s.tx.lossReported }
+
+// isRefusedForLoss reports whether the command must get the error RolledBack.
+func (c *Command) isRefusedForLoss(programs Programs) bool {
+	if !c.session.HasUnsettledLoss() {
+		return false
+	}
+	switch c.transactionUse(programs) {
+	case statement.UsesSession, statement.RollsBackTransaction:
+		return false
+	case statement.ReadsTables, statement.BeginsTransaction:
+		return c.session.tx.lossPending
+	}
+	return true
+}
+
+// settlesLoss reports whether the client can be expected to repeat its whole transaction if this command gets the error
+// RolledBack. A statement that only may write settles a loss that has already been reported, because a client that
+// repeats it without ROLLBACK would otherwise never succeed.
+func (c *Command) settlesLoss(programs Programs) bool {
+	switch c.transactionUse(programs) {
+	case statement.WritesOrCommits, statement.BeginsTransaction, statement.RollsBackTransaction:
+		return true
+	case statement.MayWriteTables:
+		return c.session.tx.lossReported
+	}
+	return false
+}
+
+// transactionUse classifies the command. Of several statements, the first one decides that could not run in the
+// current stage of the loss.
+func (c *Command) transactionUse(programs Programs) statement.TransactionUse {
+	if code := c.Code(); (code != wire.ComQuery && code != wire.ComStmtExecute) || len(c.Analysis.Statements) == 0 {
+		return statement.UsesSession
+	}
+	statements, text, mode := c.executedStatements()
+	script := rewrite.ScriptOf(text, mode)
+	if len(script.Statements) != len(statements) {
+		return statement.MayWriteTables
+	}
+	tx, effects := &c.session.tx, c.effectsOfPrograms(programs)
+	combined := statement.UsesSession
+	for i := range statements {
+		switch use := statements[i].TransactionUse(script.Statements[i].Tokens(), effects, tx.autocommit() && i == 0); {
+		case use == statement.UsesSession:
+		case use == statement.ReadsTables && tx.lossReported && !tx.lossPending:
+			combined = use
+		case use == statement.RollsBackTransaction && tx.redefined && i+1 < len(statements): // see transaction.settleLoss
+			return statement.MayWriteTables
+		default:
+			return use
+		}
+	}
+	return combined
+}
+
+// executedStatements returns the statements of the command with their text. For EXECUTE, it returns those of the prepared
+// statement, if their text is known.
+func (c *Command) executedStatements() ([]statement.Statement, string, sqltext.Mode) {
+	if p := c.prepared; c.Analysis.Kind() == statement.Execute && p != nil && p.text != "" && p.settings != nil {
+		return p.analysis.Statements, p.text, p.settings.mode
+	}
+	return c.Analysis.Statements, c.Text, c.Mode
+}
+
+// effectsOfPrograms is like Indirect, but includes whether the programs write. It waits if the catalog is being read.
+func (c *Command) effectsOfPrograms(programs Programs) statement.Effects {
+	names := append(statement.WritesOf(c.Executed(), c.Mode).Names, c.Analysis.Names...)
+	effects, complete := programs.Effects(names)
+	if !complete {
+		c.AwaitIndirect(programs)
+		effects, complete = programs.Effects(names)
+	}
+	if !complete {
+		return statement.All | statement.MayWrite | statement.NeedsMaster
+	}
+	return effects
+}
+
+// settleLoss follows a successful ROLLBACK or BEGIN. With ROLLBACK AND CHAIN, the next transaction must inherit the
+// characteristics of the lost one. If the placeholder may have other characteristics, that transaction is lost too.
+func (t *transaction) settleLoss() {
+	t.lossPending = t.lossPending && t.redefined && t.active()
+	t.lossReported = false
+}

@@ -1,0 +1,113 @@
+package statement
+
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+)
+
+// TransactionUse says how a statement depends on the open transaction. It decides what the statement gets if that
+// transaction was lost in a change of master.
+type TransactionUse uint8
+
+// The uses of a transaction.
+const (
+	// UsesSession is for a statement that neither reads a table nor ends the transaction, such as SAVEPOINT. One
+	// server never reports a deadlock for it, so client libraries ignore or mistake that error.
+	UsesSession TransactionUse = iota
+	// ReadsTables is for a query that locks no rows.
+	ReadsTables
+	// MayWriteTables is for a statement that is not known to belong to another class.
+	MayWriteTables
+	// WritesOrCommits is for a write, a locking read, COMMIT, and a statement that commits implicitly.
+	WritesOrCommits
+	// BeginsTransaction is for BEGIN, which also commits an open transaction.
+	BeginsTransaction
+	// RollsBackTransaction is for ROLLBACK, but not for ROLLBACK TO SAVEPOINT.
+	RollsBackTransaction
+)
+
+// committingVerbs begin the statements of kind Other that certainly commit.
+var committingVerbs = []string{"create", "alter", "drop", "rename", "truncate", "grant", "revoke", "analyze", "optimize", "repair", "flush"}
+
+// TransactionUse classifies the statement, whose tokens are t. The parameter programs holds the effects of the stored
+// programs that it may use. The parameter autocommits is true if autocommit is known to be enabled before the statement.
+func (s *Statement) TransactionUse(t sqltext.Tokens, programs Effects, autocommits bool) TransactionUse {
+	switch s.Kind {
+	case Rollback:
+		return RollsBackTransaction
+	case Insert, Commit, CreateTemporary, DropTable, RenameTable, LockTables, FlushWithLock:
+		return WritesOrCommits
+	case ShowWarnings, Diagnostics, GetDiagnostics, Prepare, Deallocate, UnlockTables:
+		return UsesSession
+	case Call:
+		return useOfCall(programs)
+	case Set:
+		if slices.Contains(s.Variables, "autocommit") && !autocommits && !onlyDisablesAutocommit(t) {
+			return WritesOrCommits
+		}
+		return useOfExpressions(t, programs)
+	case Select, Update, Kill:
+		return useOfExpressions(t, programs)
+	case Show:
+		if !t.Is(0, "show", "explain", "describe", "desc") || findKeyword(t, "select", "analyze") < 0 {
+			return UsesSession
+		}
+		return min(useOfExpressions(t, programs), MayWriteTables)
+	case Other:
+		if s.Begins {
+			return BeginsTransaction
+		}
+		if t.Is(0, committingVerbs...) {
+			return WritesOrCommits
+		}
+	}
+	return MayWriteTables
+}
+
+// useOfCall never returns ReadsTables, because a procedure that changes no data can still commit.
+func useOfCall(programs Effects) TransactionUse {
+	if programs&(MayWrite|RunsDynamicSQL) == MayWrite {
+		return WritesOrCommits
+	}
+	return MayWriteTables
+}
+
+// useOfExpressions classifies a statement by the tables and the stored functions that it uses.
+func useOfExpressions(t sqltext.Tokens, programs Effects) TransactionUse {
+	tables, calls := namesTable(t), t.Find(0, "(") >= 0
+	switch {
+	case AccessOf(t).Locks:
+		return WritesOrCommits
+	case (tables || calls) && programs&MayWrite != 0:
+		return MayWriteTables
+	case tables, calls && programs&NeedsMaster != 0:
+		return ReadsTables
+	}
+	return UsesSession
+}
+
+// namesTable reports whether a statement may name a table other than DUAL.
+func namesTable(t sqltext.Tokens) bool {
+	for i := range t {
+		if t.Is(i, "table") || (t.Is(i, "from") && !t.Is(i+1, "dual")) {
+			return true
+		}
+	}
+	return false
+}
+
+// onlyDisablesAutocommit reports whether each assignment to autocommit in a SET statement is a literal that disables it.
+func onlyDisablesAutocommit(t sqltext.Tokens) bool {
+	for _, assignment := range t[1:].Split(",") {
+		name := slices.IndexFunc(assignment, func(one sqltext.Token) bool { return one.Lower() == "autocommit" })
+		if name < 0 {
+			continue
+		}
+		value := assignment.From(name + 2)
+		if len(value) != 1 || !slices.Contains([]string{"0", "off", "false"}, value[0].Lower()) {
+			return false
+		}
+	}
+	return true
+}
