@@ -95,10 +95,14 @@ func (s *session) dialServer(ctx context.Context, from netip.AddrPort) (net.Conn
 type servedCount struct {
 	mu                  sync.Mutex
 	all, spare, readers int
+	loans               map[*loan]bool // see servedCount.borrow
 }
 
 // place says how servedCount counts a connection.
-type place struct{ spare, reader bool }
+type place struct {
+	spare, reader bool
+	loan          *loan
+}
 
 // take counts a new connection, unless it exceeds the limit by more than the given number of spare ones. For a
 // session that is entitled to a place, other spare connections do not count: most are about to be refused.
@@ -116,13 +120,14 @@ func (c *servedCount) take(limit, spares int, entitled, reader bool) (place, boo
 	if reader {
 		c.readers++
 	}
-	return place{spare, reader}, true
+	return place{spare: spare, reader: reader}, true
 }
 
 func (c *servedCount) release(p place) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.all--
+	delete(c.loans, p.loan)
 	if p.spare {
 		c.spare--
 	}

@@ -126,6 +126,7 @@ func (s *session) deliver(b []byte) bool {
 	}
 	defer s.writing.Unlock()
 	if step.LoggedIn || step.Refused != nil {
+		s.settleLogin(step.Refused)
 		out = s.countAttempt(step.Refused, out)
 	}
 	if unconfirmed {

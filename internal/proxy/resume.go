@@ -136,6 +136,7 @@ func (m *migration) logIn(greeting []byte) error {
 	if err != nil {
 		return err
 	}
+	s.repayPlace()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.server != server || s.ending != nil {

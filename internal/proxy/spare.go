@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
 // When a limit on sessions has been reached, the proxy accepts Options.SpareSessions further
@@ -58,12 +59,26 @@ func (s *session) admitLogin(user string, seq byte) error {
 		socket.HandOff(s.socket)
 	}
 	if excess == nil || s.port.proxy.mayUseSpare(user) {
-		s.freeUserPlace(user)
-		excess = s.checkUserLimit(user)
+		excess = s.admitUser(user)
 	}
 	if excess == nil {
 		return nil
 	}
 	_ = s.write(wire.AppendError(nil, seq, *excess)) // the session ends in any case
 	return excess
+}
+
+// admitUser applies the limit on the sessions of a user, and returns the refusal if there is one.
+func (s *session) admitUser(user string) *wire.Error {
+	s.mu.Lock()
+	opaque := s.handshake.Phase == protocol.PhaseOpaque
+	s.mu.Unlock()
+	if opaque { // TLS passthrough hides the result of the login
+		socket.HandOff(s.socket)
+		s.repayPlace()
+	}
+	if s.freeUserPlace(user) {
+		return nil
+	}
+	return s.checkUserLimit(user)
 }

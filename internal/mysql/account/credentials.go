@@ -16,7 +16,8 @@ import (
 func Credentials(ctx context.Context, q table.Queryer, user string) ([]credential.Account, error) {
 	rows, err := table.Strings(ctx, q, `SELECT host, user = '', plugin, CAST(authentication_string AS BINARY),
 		CAST(user_attributes->>'$.additional_password' AS BINARY), user_attributes->'$.Password_locking.failed_login_attempts',
-		account_locked = 'Y', user, user_attributes->'$.Password_locking.password_lock_time_days' FROM mysql.user WHERE user IN (?, '')`, user)
+		account_locked = 'Y', user, user_attributes->'$.Password_locking.password_lock_time_days', ssl_type
+		FROM mysql.user WHERE user IN (?, '')`, user)
 	if err != nil {
 		return nil, fmt.Errorf("read the credentials of user %q: %w", user, err)
 	}
@@ -27,6 +28,7 @@ func Credentials(ctx context.Context, q table.Queryer, user string) ([]credentia
 		accounts[i].Tracking.Days, _ = strconv.Atoi(r[8])
 		accounts[i].Lockable = accounts[i].Tracking.Attempts > 0
 		accounts[i].Locked = r[6] == "1"
+		accounts[i].SSLType = r[9]
 		accounts[i].Local = r[0] == "localhost" && !rewrite.ClosedAtLocalhost(r[7])
 		if r[4] != "" {
 			accounts[i].Hashes = append(accounts[i].Hashes, []byte(r[4]))

@@ -27,9 +27,23 @@ type Account struct {
 	Local bool `json:"local,omitempty"`
 	// Locked is set if the account has ACCOUNT LOCK.
 	Locked bool `json:"locked,omitempty"`
-	// User and Tracking are not sent to other members.
+	// User, Tracking and SSLType are not sent to other members.
 	User     string   `json:"-"`
 	Tracking Tracking `json:"-"`
+	// SSLType is the kind of the account's REQUIRE clause: "", "ANY", "X509" or "SPECIFIED".
+	SSLType string `json:"-"`
+}
+
+// AdmitsTransport reports whether a connection has the TLS and the client certificate that the account's REQUIRE
+// clause can demand. It does not compare a required subject, issuer or cipher.
+func (a Account) AdmitsTransport(secure, hasCertificate bool) bool {
+	switch a.SSLType {
+	case "":
+		return true
+	case "ANY":
+		return secure
+	}
+	return secure && hasCertificate
 }
 
 // MaxPassword is the maximum length of a password in bytes, as in caching_sha2_password.

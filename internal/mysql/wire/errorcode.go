@@ -47,6 +47,7 @@ const (
 	CodeDuringCommit              = 1180  // ER_ERROR_DURING_COMMIT
 	CodeUnknownVariable           = 1193  // ER_UNKNOWN_SYSTEM_VARIABLE
 	CodeTransactionCacheFull      = 1197  // ER_TRANS_CACHE_FULL
+	CodeTooManyUserConnections    = 1203  // ER_TOO_MANY_USER_CONNECTIONS
 	CodeLockWaitTimeout           = 1205  // ER_LOCK_WAIT_TIMEOUT
 	CodeLockTableFull             = 1206  // ER_LOCK_TABLE_FULL
 	CodeDeadlock                  = 1213  // ER_LOCK_DEADLOCK
