@@ -15,7 +15,7 @@ import (
 // results to the cluster, and the client's node refuses blocked accounts. The logins of migrations and links
 // bypass that check, so open sessions continue, as they do on one server.
 
-// Lockouts holds the failed logins and the blocked accounts of the cluster. Only Tracks and Blocks never wait.
+// Lockouts holds the failed logins and the blocked accounts of the cluster. Only Tracks, Untracked and Blocks never wait.
 type Lockouts interface {
 	// Blocks returns the blocks that may apply to a user name.
 	Blocks(user string) []credential.Block
@@ -24,8 +24,10 @@ type Lockouts interface {
 	// Applied returns a log position through which the local server has applied the statements that unlock
 	// accounts. It calls its argument before it waits.
 	Applied(beforeWait func()) uint64
-	// Tracks reports whether an account of the user name may have failed logins.
+	// Tracks reports whether an account of the user name may have failed logins, at this node or at another one.
 	Tracks(user string) bool
+	// Untracked records that no account of the user name has FAILED_LOGIN_ATTEMPTS.
+	Untracked(user string)
 	// Succeeded resets an account's failed logins.
 	Succeeded(credential.Name)
 	// Failed counts a failed login, and returns the account's block if there now is one.
@@ -122,7 +124,11 @@ func (s *session) countAttempt(refusal *wire.Error, response []byte) []byte {
 	s.serverReader.leave()
 	// Unlike the query, a login distinguishes trailing spaces.
 	other := func(a credential.Account) bool { return a.User != user && !a.Anonymous }
-	selected, host := s.selectAccounts(slices.DeleteFunc(slices.Clone(s.port.accountsAt(Local(), user)), other))
+	accounts := slices.DeleteFunc(slices.Clone(s.port.accountsAt(Local(), user)), other)
+	if refusal == nil && len(accounts) > 0 && !slices.ContainsFunc(accounts, func(a credential.Account) bool { return a.Tracking.Active() }) {
+		p.opt.Lockouts.Untracked(user)
+	}
+	selected, host := s.selectAccounts(accounts)
 	for _, a := range selected {
 		switch {
 		case !a.Tracking.Active():

@@ -111,6 +111,16 @@ func (p *Peers) Disconnected(id paxos.NodeID) bool {
 // outdated.
 func (p *Peers) ConnectedSince(id paxos.NodeID, t time.Time) bool { return lastedSince(p.link(id), t) }
 
+// AllConnectedSince reports whether every other member has been able to send to this node since the given time.
+func (p *Peers) AllConnectedSince(t time.Time) bool {
+	for _, id := range p.others() {
+		if s := p.link(id); !s.Accepted || s.AcceptedSince.After(t) {
+			return false
+		}
+	}
+	return true
+}
+
 func lastedSince(s transport.PeerStatus, t time.Time) bool {
 	return (s.Connected && !s.Since.After(t)) || (s.Accepted && !s.AcceptedSince.After(t))
 }

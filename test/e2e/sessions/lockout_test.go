@@ -41,6 +41,7 @@ func compareLockouts(t *testing.T, c *drill.Cluster, stock *mysqltest.Server) {
 	x.compareStatements()
 	x.compareCounting()
 	x.compareLockTime()
+	x.compareResetAfterRestart()
 
 	x.exec("CREATE USER kept" + tracksLogins)
 	session, err := fixture.OpenAs(t, c.Nodes[0].RW, "kept", rightPassword).Conn(t.Context())
@@ -96,6 +97,22 @@ func (x lockoutTest) compareLockTime() {
 	x.everywhere("timed")
 	x.exec("ALTER USER timed ACCOUNT UNLOCK")
 	x.spread("timed", rightPassword)
+}
+
+// compareResetAfterRestart logs in correctly at a node that has lost its counts.
+func (x lockoutTest) compareResetAfterRestart() {
+	x.exec("CREATE USER restarted" + tracksLogins)
+	master, err := x.cluster.Master(x.Context())
+	fixture.NoError(x.T, err)
+	followers := slices.DeleteFunc(slices.Clone(x.cluster.Nodes), func(n *drill.Node) bool { return n == master })
+	wrong, right := attempt{user: "restarted", password: wrongPassword}, attempt{user: "restarted", password: rightPassword}
+	x.compare(master.RW, wrong)
+	x.compare(master.RW, wrong)
+	fixture.NoError(x.T, errors.Join(followers[0].Stop(x.Context()), followers[0].Start()))
+	fixture.NoError(x.T, x.cluster.WaitHealthy(x.Context()))
+	x.compare(followers[0].RO, right)
+	x.compare(followers[1].RO, wrong)
+	x.compare(master.RW, right)
 }
 
 func (x lockoutTest) exec(statements string) {

@@ -3,6 +3,9 @@
 // A node tells all members about each failed login of such an account, and they count in memory. A block is
 // announced in the same way, so it needs no quorum, and the leader then records it in the log. Each node reads the
 // statements that end a block from the log itself. The accounts in mysqld are never changed.
+//
+// A successful login resets the count on all members. A node that was down or disconnected has missed the reports of
+// that time, so it announces an account's next successful login even if it knows of no failure.
 package lockout
 
 import (
@@ -32,6 +35,9 @@ const (
 	waitLimit = 2 * time.Second
 	// recordInterval is how often pending blocks are announced again, and expired ones removed.
 	recordInterval = 5 * time.Second
+	// precautionLimit limits the wait for a reset that is probably unnecessary, so that a member that does not respond
+	// delays no login during a failover. The report is still delivered afterward.
+	precautionLimit = 100 * time.Millisecond
 )
 
 // callLogins returns the member's count for the account report.Failed.
@@ -66,6 +72,9 @@ type Tracker struct {
 	byUser   map[string][]credential.Block // an index of the blocks; nil if it is outdated
 	last     position                      // the last statement with an effect
 	applied  position                      // the last one that the server is known to have applied
+
+	untracked cleanSince[string] // the user names without an account that counts failed logins
+	reset     cleanSince[credential.Name]
 }
 
 type position struct {
@@ -76,6 +85,7 @@ type position struct {
 // New returns a Tracker, and registers its peer call.
 func New(o Options) *Tracker {
 	t := &Tracker{o: o, wake: notify.NewWakeup(), state: state{failures: map[credential.Name]failures{}}}
+	t.untracked, t.reset = cleanSince[string]{}, cleanSince[credential.Name]{}
 	callLogins.Handle(o.Peers, t.onReport)
 	return t
 }
@@ -156,23 +166,41 @@ func (t *Tracker) Applied(beforeWait func()) uint64 {
 // Tracks implements proxy.Lockouts.
 func (t *Tracker) Tracks(user string) bool {
 	t.mu.Lock()
+	since, failed := t.untracked[user], t.state.hasFailures(user)
+	t.mu.Unlock()
+	return failed || !isCurrent(since, time.Now(), t.o.Peers.AllConnectedSince)
+}
+
+// Untracked implements proxy.Lockouts.
+func (t *Tracker) Untracked(user string) {
+	t.mu.Lock()
 	defer t.mu.Unlock()
-	for name := range t.state.failures {
-		if name.User == user || name.User == "" {
-			return true
-		}
-	}
-	return false
+	t.untracked[user] = time.Now()
 }
 
 // Succeeded implements proxy.Lockouts.
 func (t *Tracker) Succeeded(name credential.Name) {
+	now := time.Now()
 	t.mu.Lock()
 	_, failed := t.state.failures[name]
+	since := t.reset[name]
+	t.mu.Unlock()
+	if !failed && isCurrent(since, now, t.o.Peers.AllConnectedSince) {
+		return
+	}
+	t.mu.Lock()
+	t.reset[name] = now
 	t.mu.Unlock()
 	if failed {
 		t.announce(context.Background(), report{Succeeded: &name})
+		return
 	}
+	ctx, announced := context.WithTimeout(context.Background(), precautionLimit)
+	go func() { // ends within waitLimit
+		defer announced()
+		t.announce(context.Background(), report{Succeeded: &name})
+	}()
+	<-ctx.Done()
 }
 
 // Failed implements proxy.Lockouts.
@@ -270,6 +298,7 @@ func (t *Tracker) Run(ctx context.Context) {
 		case <-t.wake:
 		case <-tick.C:
 			t.repeatPending(ctx)
+			t.dropOutdated(time.Now())
 		}
 	}
 }
@@ -295,4 +324,11 @@ func (t *Tracker) repeatPending(ctx context.Context) {
 	if len(pending) > 0 {
 		t.announce(ctx, report{Blocks: pending})
 	}
+}
+
+func (t *Tracker) dropOutdated(now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.untracked.dropOutdated(now)
+	t.reset.dropOutdated(now)
 }

@@ -66,6 +66,16 @@ func (s *state) fail(name credential.Name, after paxos.Instance) int {
 	return len(s.failures[name])
 }
 
+// hasFailures reports whether an account that the user name can log in to has failed logins.
+func (s *state) hasFailures(user string) bool {
+	for name := range s.failures {
+		if name.User == user || name.User == "" {
+			return true
+		}
+	}
+	return false
+}
+
 // current applies the later statements to a block. It returns false if the block has ended.
 func (s *state) current(b block, now time.Time) (block, bool) {
 	first := len(s.effects)
