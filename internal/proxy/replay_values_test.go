@@ -57,7 +57,7 @@ func TestReplayedReadLeavesNoLaterValueInTheSession(t *testing.T) {
 	defineObject(t, "PROCEDURE t.get_count", "(OUT n INT) SELECT COUNT(*) INTO n FROM items")
 	defineObject(t, "VIEW t.counted", "AS SELECT LAST_INSERT_ID(COUNT(*)) > 0 AS found FROM t.items")
 	n := startClaimingNodes(t)
-	const foundRows, insertID, variable = "FOUND_ROWS()", "LAST_INSERT_ID()", "@n"
+	const foundRows, insertID = "FOUND_ROWS()", "LAST_INSERT_ID()"
 	for i, c := range []struct {
 		statements, value string
 		kept              bool
@@ -74,8 +74,8 @@ func TestReplayedReadLeavesNoLaterValueInTheSession(t *testing.T) {
 		{"SELECT LAST_INSERT_ID(COUNT(*)) > 0 FROM items", insertID, false},
 		{"CALL count_items()", insertID, false},
 		{"SELECT found FROM counted", insertID, false},
-		{"SET @n = (SELECT COUNT(*) FROM items)", variable, false},
-		{"CALL get_count(@n)", variable, false},
+		{"SET @n = (SELECT COUNT(*) FROM items)", "@n", false},
+		{"CALL get_count(@n)", "@n", false},
 	} {
 		n.exec(t, "DELETE FROM t.items")
 		n.exec(t, "INSERT INTO t.items VALUES (1), (2), (3)")
