@@ -116,7 +116,7 @@ func (d *dispatcher) executeGlobal(substitute []byte, g *statement.Global, allow
 	}
 	var c state.Command
 	d.state.Describe(&c, protocol.Query("DO 0", s.handshake.Caps))
-	_ = c.Refuse(d, refusal) // it fails only if the server is lost, which does not change the outcome
+	_ = c.Refuse(d, refusal, s.port.proxy.opt.Programs) // it fails only if the server is lost, which does not change the outcome
 	return d.respond(wire.AppendError(nil, 1, *refusal))
 }
 
