@@ -18,16 +18,27 @@ type generator struct {
 	// Few responses then show a conflict.
 	divided bool
 	features
-	lastTag, lastTransaction int
-	lastInsertIDReads        int // in the current session
+	kind                                Kind // of the first session
+	lastTag, lastTransaction, lastBlock int
+	lastInsertIDReads                   int // in the current session
 }
 
 // features are chosen for each schedule, so that they occur often within it and cost no DDL in the others.
 type features struct{ times, variables, locks, log, view, reader, writer, procedure, cache, batches bool }
 
-// Generate returns a schedule for sessions that log in under the given defaults.
+// Generate returns a schedule of orderly clients, which log in under the given defaults.
 func Generate(random *rand.Rand, defaults Defaults) *Schedule {
-	g := &generator{Rand: random, Schedule: Schedule{defaults: defaults}}
+	return generate(random, defaults, Orderly)
+}
+
+// GenerateReacting is like Generate, but the first client and about half of the others react to errors. The number
+// selects the kind of the first client, so that any three consecutive numbers cover all of these kinds.
+func GenerateReacting(random *rand.Rand, defaults Defaults, number int) *Schedule {
+	return generate(random, defaults, reactingKinds[number%len(reactingKinds)])
+}
+
+func generate(random *rand.Rand, defaults Defaults, kind Kind) *Schedule {
+	g := &generator{Rand: random, Schedule: Schedule{defaults: defaults}, kind: kind}
 	g.features = features{
 		times: g.chance(35), variables: g.chance(20), locks: g.chance(12), log: g.chance(14),
 		view: g.chance(12), reader: g.chance(15), writer: g.chance(10), procedure: g.chance(12), cache: g.chance(8),
@@ -61,7 +72,11 @@ func isolationClause(level string) string {
 // session adds a session, and returns its steps. The first session always has a transaction.
 func (g *generator) session(index int) (script []step) {
 	plan := sessionPlan{Client: Client{Node: pick(g, 0, 1, 1, 2, 2), Split: g.chance(20), FoundRows: g.chance(25)}}
+	plan.kind = g.chooseKind(index)
 	g.lastInsertIDReads = 0
+	if plan.kind == Repeating { // each attempt would count as another read
+		g.lastInsertIDReads = maxLastInsertIDReads
+	}
 	level := g.defaults.isolation()
 	if g.chance(45) {
 		level = g.isolation()
@@ -73,16 +88,22 @@ func (g *generator) session(index int) (script []step) {
 	if g.cache {
 		plan.settings = append(plan.settings, fmt.Sprintf("CALL $_remember(%d)", index))
 	}
-	implicit := g.chance(15)
+	implicit := g.chance(15) || (plan.kind != Orderly && g.chance(35))
 	if implicit {
 		plan.settings = append(plan.settings, "SET autocommit = 0")
 	}
 	for range pick(g, 1, 1, 2) {
-		if index == 0 || implicit || (!g.divided && g.chance(40)) {
+		switch {
+		case plan.kind != Orderly:
+			script = append(script, g.transfer(plan.kind, index, level, implicit)...)
+		case index == 0 || implicit || (!g.divided && g.chance(40)):
 			script = append(script, g.withLock(g.transaction(level, implicit))...)
-		} else {
+		default:
 			script = append(script, g.withLock(g.autocommitted())...)
 		}
+	}
+	if plan.kind != Orderly {
+		script = append(script, notes())
 	}
 	if last := &script[len(script)-1]; last.ends && last.sql == "COMMIT" && g.chance(30) {
 		last.sql = pick(g, "COMMIT; BEGIN", "COMMIT AND CHAIN")
@@ -211,13 +232,19 @@ func (g *generator) withLock(steps []step) []step {
 	return slices.Insert(steps, at, attempt)
 }
 
-// interleave chooses one of all interleavings with equal probability.
+// interleave chooses one of all interleavings with equal probability. Conditional steps are rarely sent, so they take
+// no turn of their own, and directly follow their predecessors.
 func (g *generator) interleave(scripts [][]step) {
-	turns := slices.Concat(scripts...)
+	turns := slices.DeleteFunc(slices.Concat(scripts...), step.conditional)
 	g.Shuffle(len(turns), func(i, j int) { turns[i], turns[j] = turns[j], turns[i] })
 	for _, turn := range turns {
-		g.steps = append(g.steps, scripts[turn.session][0])
-		scripts[turn.session] = scripts[turn.session][1:]
+		script := scripts[turn.session]
+		count := 1
+		for count < len(script) && script[count].conditional() {
+			count++
+		}
+		g.steps = append(g.steps, script[:count]...)
+		scripts[turn.session] = script[count:]
 	}
 }
 
@@ -226,6 +253,9 @@ func (g *generator) chooseFault() {
 	var points []int
 	writers := map[int]bool{}
 	for i, s := range g.steps {
+		if s.conditional() {
+			continue
+		}
 		points = append(points, slices.Repeat([]int{i}, 1+12*len(writers))...)
 		if s.ends {
 			delete(writers, s.transaction)

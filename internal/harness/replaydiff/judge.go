@@ -24,6 +24,8 @@ const (
 	LaterSnapshot Class = "later snapshot"
 	// Unstable is a result that first differs at a race that MySQL itself decides. It is not judged.
 	Unstable Class = "no stable reference"
+	// Possible is a result of a Cancellation that one server can give.
+	Possible Class = "possible on one server"
 )
 
 // The violations. The first three name the first difference from the most similar execution on the stock server.
@@ -34,11 +36,27 @@ const (
 	WrongTime     Class = "wrong time"
 	DuplicateID   Class = "duplicate ID"
 	Unfinished    Class = "unfinished"
+	// PartialCommit is a transaction of which only a part is stored.
+	PartialCommit Class = "half a transaction"
+	// WrongOutcome is a transaction or a write that is stored more or less often than its client was told.
+	WrongOutcome Class = "wrong outcome"
+	// NoProgress is a transaction that has failed in all of its attempts.
+	NoProgress Class = "no progress"
+	// MisplacedError is error 1213 at a statement where one server cannot give it, or without a lost transaction.
+	MisplacedError Class = "misplaced error 1213"
+	// ForgottenLoss is a write or COMMIT that runs although only a read has reported the loss of its transaction.
+	ForgottenLoss Class = "forgotten loss"
+	// Overwritten is an abandoned write that is stored after a later, acknowledged one.
+	Overwritten Class = "abandoned write overwrites"
+	// AbandonedRuns is a write that is stored although its client had left before any server could receive it.
+	AbandonedRuns Class = "abandoned write runs"
+	// KillIgnored is a statement or a session that goes on after an acknowledged KILL.
+	KillIgnored Class = "ignored KILL"
 )
 
 // Wrong reports whether the outcome is a violation.
 func (c Class) Wrong() bool {
-	return !slices.Contains([]Class{Equal, RolledBack, Restarted, LaterSnapshot, Unstable}, c)
+	return !slices.Contains([]Class{Possible, Equal, RolledBack, Restarted, LaterSnapshot, Unstable}, c)
 }
 
 // Verdict is the judgment of a result.
@@ -85,7 +103,11 @@ func (r *Result) violation() (class Class, reason string) {
 	if id := r.duplicateID(); id != "" {
 		return DuplicateID, "two rows have the ID " + id
 	}
-	return "", ""
+	if class, reason := r.checkTransfers(); class != "" {
+		return class, reason
+	}
+	l := r.losses()
+	return l.class, l.reason
 }
 
 // search holds the execution on the stock server that has agreed with an observed result for longest.
@@ -121,23 +143,31 @@ func (s *search) try(variants []variant) error {
 }
 
 func (v variant) class(observed *Result) Class {
-	switch _, refusals := observed.refusals(); {
+	switch l := observed.losses(); {
 	case len(v.renew) > 0:
 		return LaterSnapshot
 	case len(v.restart) > 0 || v.race.at != 0 || v.slowCommit:
 		return Restarted
-	case len(refusals) > 0:
+	case len(l.refusals) > 0 || len(l.victims) > 0 || len(v.lost) > 0:
 		return RolledBack
 	}
 	return Equal
 }
 
 // variants returns the executions that may explain the result, beginning with the unchanged schedule.
-func (r *Result) variants() []variant {
-	victims, _ := r.refusals()
+func (r *Result) variants() (list []variant) {
+	l := r.losses()
+	for _, lost := range subsets(l.undecided) {
+		list = append(list, r.variantsWithout(l.victims, lost)...)
+	}
+	return list
+}
+
+// variantsWithout returns the variants in which the transactions of the victims and of the lost sessions are rolled back.
+func (r *Result) variantsWithout(victims map[int]bool, lost []int) []variant {
 	var waiting, open []int
 	for i, p := range r.atFault {
-		if victims[i] {
+		if victims[i] || slices.Contains(lost, i) {
 			continue
 		}
 		if p.waiting {
@@ -147,23 +177,29 @@ func (r *Result) variants() []variant {
 			open = append(open, i)
 		}
 	}
-	renewals := [][]int{nil}
-	for _, session := range open {
-		for _, others := range renewals {
-			renewals = append(renewals, append(slices.Clone(others), session))
-		}
-	}
+	renewals := subsets(open)
 	slices.Reverse(renewals[1:]) // it is most likely that all snapshots are later
 	var list []variant
 	if len(waiting) > 0 {
-		list = append(list, variant{})
+		list = append(list, variant{lost: lost})
 	}
 	for _, renew := range renewals {
 		for _, restart := range permutations(waiting) {
-			list = append(list, variant{restart: restart, renew: renew})
+			list = append(list, variant{restart: restart, renew: renew, lost: lost})
 		}
 	}
 	return list
+}
+
+// subsets returns all subsets, from the empty one to the complete one.
+func subsets(items []int) [][]int {
+	all := [][]int{nil}
+	for _, item := range items {
+		for _, others := range all {
+			all = append(all, append(slices.Clone(others), item))
+		}
+	}
+	return all
 }
 
 func permutations(items []int) (all [][]int) {

@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+var rollback = response{code: codeDeadlock, message: "the master has changed"}
+
 // sample returns a result in which a transaction inserts a row, and a rival waits for it across the fault.
 func sample(id int64, idText, at string) *Result {
 	sent := time.Date(2030, time.May, 1, 12, 0, 0, 0, time.UTC)
@@ -39,15 +41,13 @@ func imitateSample(observed *Result, v variant) *Result {
 	} else if len(v.restart) > 0 {
 		r.events[1].affected = 2
 	}
-	_, refusals := observed.refusals()
-	for step, refusal := range refusals {
+	for step, refusal := range observed.losses().refusals {
 		r.events[step].response = refusal
 	}
 	return r
 }
 
 func TestJudge(t *testing.T) {
-	rollback := response{code: codeDeadlock, message: "the master has changed"}
 	storedAt := func(at string) func(*Result) {
 		return func(r *Result) { *r = *sample(1000017, "1000017", at) }
 	}
@@ -57,11 +57,12 @@ func TestJudge(t *testing.T) {
 		change func(*Result)
 	}{
 		{"another ID and time", Equal, func(*Result) {}},
-		{"an error at the fault", RolledBack, func(r *Result) { r.events[2].response = rollback }},
+		{"an error at the fault", RolledBack, func(r *Result) { r.events[2].response, r.events[3].response = rollback, rollback }},
+		{"a commit after an error at a read", ForgottenLoss, func(r *Result) { r.events[2].response = rollback }},
 		{"a restarted waiter", Restarted, func(r *Result) { r.events[1].affected = 2 }},
 		{"a newer row", LaterSnapshot, func(r *Result) { r.events[2].rows[0][0] = "11" }},
 		{"an older row", WrongResponse, func(r *Result) { r.events[2].rows[0][0] = "9" }},
-		{"an error after continuing", WrongResponse, func(r *Result) { r.events[3].response = rollback }},
+		{"an error after continuing", MisplacedError, func(r *Result) { r.events[3].response = rollback }},
 		{"a waiter passes the holder", WrongWait, func(r *Result) { r.events[1].ended = r.fault }},
 		{"another stored value", WrongRows, func(r *Result) { r.rows[0][2] = "99" }},
 		{"a missing row", WrongRows, func(r *Result) { r.rows = nil }},
@@ -82,29 +83,6 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-func TestRollbackMayFollowOnlyRefusedPreparation(t *testing.T) {
-	const readOnlyTransaction = 1792
-	rollback := response{code: codeDeadlock, message: "the master has changed"}
-	for _, c := range []struct {
-		name     string
-		before   response
-		accepted bool
-	}{
-		{"a refused preparation", response{code: readOnlyTransaction, unprepared: true}, true},
-		{"a refused execution", response{code: readOnlyTransaction}, false},
-		{"a successful probe", response{code: readOnlyTransaction, unprepared: true, probed: true}, false},
-		{"a reported rollback", response{code: rollback.code, message: rollback.message, unprepared: true}, false},
-	} {
-		r := observedSample()
-		r.events[2].response = c.before
-		r.events[3].response = rollback
-		_, refusals := r.refusals()
-		if _, accepted := refusals[3]; accepted != c.accepted {
-			t.Errorf("after %s, accepted is %v", c.name, accepted)
-		}
-	}
-}
-
 func TestDeadlockIsNoLockWait(t *testing.T) {
 	if got := sortWaiters([][]string{{"a", "c"}, {"b", "a"}}); !reflect.DeepEqual(got, []string{"b", "a"}) {
 		t.Errorf("a chain has the waiters %v", got)
@@ -116,7 +94,10 @@ func TestDeadlockIsNoLockWait(t *testing.T) {
 
 func TestSeedDeterminesSchedule(t *testing.T) {
 	for seed := range uint64(200) {
-		generate := func() *Schedule { return Generate(rand.New(rand.NewPCG(seed, 0)), Defaults{}) }
+		generate := func() []any {
+			random := rand.New(rand.NewPCG(seed, 0))
+			return []any{Generate(random, Defaults{}), GenerateReacting(random, Defaults{}, int(seed)), GenerateCancellation(random, int(seed), "")}
+		}
 		if !reflect.DeepEqual(generate(), generate()) {
 			t.Fatalf("seed %d gives two schedules", seed)
 		}

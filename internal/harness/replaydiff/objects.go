@@ -66,8 +66,22 @@ func (g *generator) defineObjects() {
 		g.define("INSERT INTO $_counts VALUES (0, 0), (1, 0), (2, 0), (3, 0)")
 		g.tables = append(g.tables, "$_counts")
 	}
+	g.defineLedger()
 	g.defineTriggers()
 	g.defineRoutines()
+}
+
+func (g *generator) defineLedger() {
+	if len(g.transfers) == 0 {
+		return
+	}
+	var rows []string
+	for _, t := range g.transfers {
+		rows = append(rows, fmt.Sprintf("(%d, 0), (%d, 0)", t.debitRow(), t.creditRow()))
+	}
+	g.define("CREATE TABLE %s (id INT PRIMARY KEY, v INT)%s", ledger, tableOptions)
+	g.define("INSERT INTO %s VALUES %s", ledger, strings.Join(rows, ", "))
+	g.tables = append(g.tables, ledger)
 }
 
 func (g *generator) defineTable(t *table, constraint string) {

@@ -23,6 +23,7 @@ type Reference struct {
 type variant struct {
 	restart []int // the steps of the waiting statements, in the order in which they begin again
 	renew   []int // the sessions whose transactions get a later snapshot
+	lost    []int // the undecided sessions whose transactions are rolled back; see losses
 	race    race
 	// slowCommit delays each commit, as replication does. Below REPEATABLE READ, InnoDB releases gap locks when it
 	// prepares a commit, so a waiter can then read before that commit is visible.
@@ -40,7 +41,7 @@ type imitation struct {
 	variant
 	observed    *Result
 	victims     map[int]bool     // the sessions whose transactions the fault has ended
-	refusals    map[int]response // the accepted errors of the proxy, by step
+	refusals    map[int]response // the accepted responses of the proxy, by step
 	connections map[string]int   // the sessions, by connection ID
 	faulted     atomic.Bool
 }
@@ -48,7 +49,11 @@ type imitation struct {
 // imitate runs the schedule of an observed result.
 func (ref *Reference) imitate(parent context.Context, observed *Result, v variant) (result *Result, err error) {
 	m := &imitation{Run: NewRun(observed.schedule, fmt.Sprint("ref", ref.runs.Add(1))), variant: v, observed: observed}
-	m.victims, m.refusals = observed.refusals()
+	l := observed.losses()
+	m.victims, m.refusals = l.victims, l.refusals
+	for _, session := range v.lost {
+		m.victims[session] = true
+	}
 	m.execute = m.executeStep
 	m.dispatch = m.dispatchStep
 	ctx, cancel := context.WithCancel(parent)
@@ -76,31 +81,6 @@ func (ref *Reference) imitate(parent context.Context, observed *Result, v varian
 	}
 	m.Finish(ctx, ref.Server)
 	return &m.Result, nil
-}
-
-// refusals returns the sessions that the fault has rolled back or closed, and the errors of the proxy that a client
-// must expect, by step. Any other error must also occur on the stock server.
-func (r *Result) refusals() (victims map[int]bool, refusals map[int]response) {
-	victims = map[int]bool{}
-	refusals = map[int]response{}
-	for _, e := range r.events {
-		st := r.schedule.steps[e.step]
-		p := r.atFault[st.session]
-		first := e == r.next(st.session) && !e.probed
-		switch {
-		case e.committedWithoutResult():
-		case e.ended >= r.fault && e.lostCache():
-			refusals[e.step] = e.response
-		case first && (e.closed() || (e.rolledBack() && ((p.open && !p.empty) || p.waiting || p.deadlocked))):
-			victims[st.session] = true
-			refusals[e.step] = e.response
-		case e == r.nextExecuted(st.session) && !r.next(st.session).probed && e.rolledBack() && p.open && !p.empty:
-			refusals[e.step] = e.response
-		case e.ended >= r.fault && st.readsLastInsertID() && (e.lostValue() || e.rolledBack()):
-			refusals[e.step] = e.response
-		}
-	}
-	return victims, refusals
 }
 
 func (m *imitation) begin(ctx context.Context, ref *Reference) error {
@@ -131,6 +111,12 @@ func (m *imitation) executeStep(ctx context.Context, s *session, e *event) respo
 	st := m.schedule.steps[e.step]
 	refusal, refused := m.refusals[e.step]
 	refused = refused && m.faulted.Load()
+	if !st.keepsWarnings() {
+		s.warnings = nil
+	}
+	if st.sql == showWarnings && s.warnings != nil && !refused {
+		return *s.warnings
+	}
 	var before []string
 	if st.begins && len(m.renew) > 0 {
 		before = append(before, saveSession)
@@ -170,6 +156,7 @@ func (m *imitation) withholdResult(ctx context.Context, s *session, step int, re
 
 func (m *imitation) imitateFault(ctx context.Context) error {
 	m.faulted.Store(true)
+	warnings := m.saveWarnings(ctx)
 	interrupted, err := m.interrupt(ctx, slices.AppendSeq(slices.Clone(m.restart), maps.Keys(m.refusals)))
 	if err != nil {
 		return err
@@ -182,7 +169,21 @@ func (m *imitation) imitateFault(ctx context.Context) error {
 			return err
 		}
 	}
+	for s, saved := range warnings {
+		s.warnings = &saved
+	}
 	return m.resume(ctx, interrupted, m.restart)
+}
+
+// saveWarnings returns the warnings of the idle sessions, because the statements that imitate the fault clear them.
+func (m *imitation) saveWarnings(ctx context.Context) map[*session]response {
+	saved := map[*session]response{}
+	for i, s := range m.sessions {
+		if s.running == nil && m.schedule.sessions[i].kind != Orderly {
+			saved[s] = warningsResponse(s.conn.QueryContext(ctx, showWarnings))
+		}
+	}
+	return saved
 }
 
 // resume sends interrupted statements again, one at a time, in the order of the given steps.
@@ -240,20 +241,32 @@ func (m *imitation) rewindBatch(ctx context.Context, s *session, step int) error
 	return s.exec(ctx, st.count(-1))
 }
 
+// rollBackVictims releases the locks of the lost transactions. Until a client is told of the loss, it has an empty
+// transaction with the same savepoints.
 func (m *imitation) rollBackVictims(ctx context.Context) error {
-	for index, st := range m.schedule.steps {
-		refusal, refused := m.refusals[index]
-		s := m.sessions[st.session]
-		if !refused || !m.victims[st.session] || s.running != nil {
+	for i, s := range m.sessions {
+		if !m.victims[i] || s.running != nil {
 			continue
 		}
 		statements := []string{"ROLLBACK"}
-		if refusal.closed() {
+		if next := m.observed.next(i); next != nil && next.closed() {
 			statements = append(statements, releaseLocks)
+		} else if len(s.transaction) > 0 {
+			statements = append(statements, m.placeholder(s)...)
 		}
 		if err := s.exec(ctx, statements...); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (m *imitation) placeholder(s *session) []string {
+	statements := []string{"START TRANSACTION"}
+	for _, e := range s.transaction {
+		if st := m.schedule.steps[e.step]; st.usesSavepoint() && e.code == 0 {
+			statements = append(statements, st.sql)
+		}
+	}
+	return statements
 }

@@ -23,7 +23,7 @@ func report(reason string, reference, observed *Result) string {
 		fmt.Fprintf(&b, "  before the logins: %s\n", s.defaults.Statement("GLOBAL"))
 	}
 	for i, plan := range s.sessions {
-		fmt.Fprintf(&b, "  session %c: %+v %s\n", 'A'+i, plan.Client, strings.Join(plan.settings, "; "))
+		fmt.Fprintf(&b, "  session %c: %s, %+v %s\n", 'A'+i, plan.kind, plan.Client, strings.Join(plan.settings, "; "))
 	}
 	for _, e := range observed.events {
 		if e.began == observed.fault+1 {
@@ -33,6 +33,9 @@ func report(reason string, reference, observed *Result) string {
 		fmt.Fprintf(&b, "  %2d %c: %s", e.step, 'A'+st.session, st.text(e.reported))
 		if st.protocol != plainText {
 			fmt.Fprintf(&b, " /* %s */", st.protocol)
+		}
+		if e.probe == probeRefused {
+			fmt.Fprint(&b, " /* after a read that got error 1213 */")
 		}
 		fmt.Fprintf(&b, " -> %s\n", observed.describe(e))
 		if want := reference.describe(reference.event(e.step)); visible(want) != visible(observed.describe(e)) {

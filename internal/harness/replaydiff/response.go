@@ -13,10 +13,12 @@ import (
 
 // Error codes. The last one stands for any failure of a connection.
 const (
-	codeShutdown = 1053
-	codeUnknown  = 1105
-	codeDeadlock = 1213
-	codeLost     = 2013
+	codeShutdown     = 1053
+	codeNoSuchThread = 1094
+	codeUnknown      = 1105
+	codeDeadlock     = 1213
+	codeInterrupted  = 1317
+	codeLost         = 2013
 )
 
 // response is an error, a result set or an OK packet.
@@ -25,9 +27,19 @@ type response struct {
 	message      string
 	rows         [][]string
 	affected, id int64
-	probed       bool // the session has executed another statement since the fault, without an error
+	probe        probeResult
 	unprepared   bool // the error is that of COM_STMT_PREPARE, so nothing was executed
 }
+
+// probeResult is the outcome of the read that an orderly client sends before the ROLLBACK of a transaction that was open
+// at the fault. Without that read, the tally could not tell whether the transaction has continued.
+type probeResult int
+
+const (
+	notProbed probeResult = iota
+	probePassed
+	probeRefused
+)
 
 // event is the execution of a step.
 type event struct {
@@ -53,28 +65,25 @@ type Result struct {
 type position struct {
 	open, wrote, waiting bool
 	empty                bool // the open transaction has done nothing, so it must continue
-	// deadlocked means that the last response has rolled a transaction back. An error has no status flags, so the
-	// proxy may report that rollback again.
+	// deadlocked means that a deadlock has rolled a transaction back, and that only errors have followed. An error has
+	// no status flags, so the proxy may report that rollback again.
 	deadlocked bool
+}
+
+// sinceFault returns the events of a session that have ended since the fault.
+func (r *Result) sinceFault(session int) (events []*event) {
+	for _, e := range r.events {
+		if r.schedule.steps[e.step].session == session && e.ended >= r.fault {
+			events = append(events, e)
+		}
+	}
+	return events
 }
 
 // next returns a session's first response since the fault, or nil.
 func (r *Result) next(session int) *event {
-	for _, e := range r.events {
-		if r.schedule.steps[e.step].session == session && e.ended >= r.fault {
-			return e
-		}
-	}
-	return nil
-}
-
-// nextExecuted is like next, but skips the statements that the server has refused to prepare. The proxy reports a
-// rollback at the first execution, and lets COM_STMT_PREPARE pass.
-func (r *Result) nextExecuted(session int) *event {
-	for _, e := range r.events {
-		if r.schedule.steps[e.step].session == session && e.ended >= r.fault && (!e.unprepared || e.rolledBack()) {
-			return e
-		}
+	if events := r.sinceFault(session); len(events) > 0 {
+		return events[0]
 	}
 	return nil
 }
@@ -84,6 +93,14 @@ func failure(err error) response {
 		return response{code: e.Number, message: e.Message}
 	}
 	return response{code: codeLost, message: err.Error()}
+}
+
+// errorResponse returns the response to a command that has no result.
+func errorResponse(err error) response {
+	if err != nil {
+		return failure(err)
+	}
+	return response{}
 }
 
 func okResponse(result sql.Result, err error) (r response) {
@@ -122,6 +139,20 @@ func rowsResponse(rows *sql.Rows, err error) response {
 	return r
 }
 
+// warningsResponse reduces the rows of SHOW WARNINGS to their levels and codes, because a message can contain the name
+// of its run or a generated ID. The last message becomes that of the response.
+func warningsResponse(rows *sql.Rows, err error) response {
+	const messageColumn = 2
+	r := rowsResponse(rows, err)
+	for i, row := range r.rows {
+		if len(row) > messageColumn {
+			r.message = row[messageColumn]
+			r.rows[i] = row[:messageColumn]
+		}
+	}
+	return r
+}
+
 // cell is a value as text.
 type cell string
 
@@ -152,6 +183,11 @@ func (r response) lostValue() bool {
 	return r.code == codeUnknown && strings.Contains(r.message, "[lost_value]")
 }
 
+// lostWarnings reports whether the result of SHOW WARNINGS says that the warnings were lost.
+func (r response) lostWarnings() bool {
+	return len(r.rows) == 1 && r.rows[0][0] == "Warning" && strings.Contains(r.message, "phxsql") && strings.Contains(r.message, "lost")
+}
+
 // lostCache reports whether the session has ended because the fault has preceded the saving of a trigger's variable.
 func (r response) lostCache() bool {
 	return r.code == codeShutdown && strings.Contains(r.message, "[lost_value] the statement may read @cached")
@@ -172,6 +208,8 @@ func (r response) String() string {
 	switch {
 	case r.code != 0:
 		return fmt.Sprintf("error %d: %s", r.code, r.message)
+	case r.lostWarnings():
+		return fmt.Sprint(r.rows, " ", r.message)
 	case r.rows != nil:
 		return fmt.Sprint(r.rows)
 	case r.id != 0:

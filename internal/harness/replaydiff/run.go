@@ -46,7 +46,7 @@ type arrival struct {
 // Finish and Close, in that order, and drops the schema of that name.
 func NewRun(s *Schedule, name string) *Run {
 	r := &Run{Result: Result{schedule: s}, name: name, sent: make([]bool, len(s.steps)), arrivals: make(chan arrival, len(s.sessions))}
-	r.execute = func(ctx context.Context, c *session, e *event) response { return c.send(ctx, s.steps[e.step], e) }
+	r.execute = r.send
 	r.dispatch = func(ctx context.Context, e *event) error {
 		r.start(ctx, e)
 		return nil
@@ -58,32 +58,31 @@ func NewRun(s *Schedule, name string) *Run {
 func (r *Run) Create(ctx context.Context, db *sql.DB) error { return r.create(ctx, db, "NULL") }
 
 func (r *Run) create(ctx context.Context, db *sql.DB, idInTriggers string) error {
-	conn, err := db.Conn(ctx)
-	if err != nil {
-		return fmt.Errorf("create %s: %w", r.name, err)
-	}
-	defer conn.Close()
-	statements := []string{"SET sql_mode = 'TRADITIONAL'", "CREATE DATABASE $", "USE $"}
+	var statements []string
 	for _, text := range r.schedule.setup {
 		statements = append(statements, strings.ReplaceAll(text, triggerID, idInTriggers))
 	}
-	s := session{name: r.name, conn: conn}
-	return s.exec(ctx, append(statements, "USE information_schema")...)
+	return createSchema(ctx, db, r.name, statements)
+}
+
+func createSchema(ctx context.Context, db *sql.DB, name string, setup []string) error {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("create %s: %w", name, err)
+	}
+	defer conn.Close()
+	s := session{name: name, conn: conn}
+	first := []string{"SET sql_mode = 'TRADITIONAL'", "CREATE DATABASE $", "USE $"}
+	return s.exec(ctx, slices.Concat(first, setup, []string{"USE information_schema"})...)
 }
 
 // Login opens the sessions, each of which first executes the given statements.
 func (r *Run) Login(ctx context.Context, connect Connector, first ...string) error {
 	for i, plan := range r.schedule.sessions {
-		pool, err := connect(plan.Client, r.name)
+		s, err := logIn(ctx, connect, plan.Client, r.name)
 		if err != nil {
 			return err
 		}
-		conn, err := pool.Conn(ctx)
-		if err != nil {
-			pool.Close()
-			return fmt.Errorf("log in: %w", err)
-		}
-		s := &session{name: r.name, pool: pool, conn: conn, prepared: map[int]*sql.Stmt{}}
 		r.sessions = append(r.sessions, s)
 		if err := s.exec(ctx, slices.Concat(first, plan.settings)...); err != nil {
 			return err
@@ -175,22 +174,28 @@ func (r *Run) nextStep(end int) int {
 func (r *Run) sessionOf(e *event) *session { return r.sessions[r.schedule.steps[e.step].session] }
 
 func (r *Run) start(ctx context.Context, e *event) {
-	st := r.schedule.steps[e.step]
 	s := r.sessionOf(e)
 	s.running = e
-	// The responses to these statements would not tell whether the fault has rolled the transaction back.
-	probe := r.fault != 0 && r.next(st.session) == nil && (st.sql == "ROLLBACK" || st.readsLastInsertID())
-	go func() {
-		var result response
-		if probe {
-			result = okResponse(s.conn.ExecContext(ctx, "DO 0"))
-		}
-		if result.code == 0 {
-			result = r.execute(ctx, s, e)
-			result.probed = probe
-		}
-		r.arrivals <- arrival{result, s, time.Now()}
-	}()
+	go func() { r.arrivals <- arrival{r.execute(ctx, s, e), s, time.Now()} }()
+}
+
+// send executes a step on the cluster; see probeResult.
+func (r *Run) send(ctx context.Context, s *session, e *event) response {
+	st := r.schedule.steps[e.step]
+	orderly := r.schedule.sessions[st.session].kind == Orderly
+	if !orderly || st.sql != "ROLLBACK" || len(s.transaction) == 0 || s.transaction[0].began > r.fault {
+		return s.send(ctx, st, e)
+	}
+	probe := rowsResponse(s.conn.QueryContext(ctx, named("SELECT 1 FROM $_a LIMIT 0", r.name)))
+	if probe.code != 0 && !probe.rolledBack() {
+		return probe
+	}
+	result := s.send(ctx, st, e)
+	result.probe = probePassed
+	if probe.rolledBack() {
+		result.probe = probeRefused
+	}
+	return result
 }
 
 func (r *Run) running() (events []*event) {

@@ -3,6 +3,10 @@
 // Generate returns a Schedule: the interleaved statements of a few sessions that share their tables. A Run executes
 // it on a cluster, whose master the caller changes at the schedule's fault. Reference.Judge then looks for an execution
 // on a stock server with the same responses, lock waits and final rows. Class lists the executions that it considers.
+// GenerateReacting adds clients that ignore errors, catch them or repeat their transactions, as libraries do.
+//
+// A Cancellation has a client that times out or is killed while the master changes. Its outcome depends on timing, so
+// it is judged by a model of one server instead.
 //
 // The package starts no server, injects no fault, and shares no code with the proxy.
 package replaydiff
@@ -20,18 +24,37 @@ type Schedule struct {
 	sessions []sessionPlan
 	steps    []step
 	fault    int // the number of steps before the fault
+	// transfers is empty if all clients are orderly.
+	transfers []transfer
+}
+
+// Witness is the value of Client.Node for a witness.
+const Witness = 3
+
+// MoveToWitness connects the clients of a node to a witness instead.
+func (s *Schedule) MoveToWitness(node int) {
+	for i := range s.sessions {
+		s.sessions[i].moveToWitness(node)
+	}
 }
 
 // Client describes how a session connects.
 type Client struct {
-	Node      int  // 0 is the master before the fault, and 1 and 2 are the other nodes
+	Node      int  // 0 is the master before the fault, 1 and 2 are its followers, and 3 is a witness
 	Split     bool // the session uses the splitting port
 	FoundRows bool // the session sets CLIENT_FOUND_ROWS
 	Batches   bool // the session sets CLIENT_MULTI_STATEMENTS
 }
 
+func (c *Client) moveToWitness(node int) {
+	if c.Node == node {
+		c.Node = Witness
+	}
+}
+
 type sessionPlan struct {
 	Client
+	kind     Kind
 	settings []string
 }
 
@@ -43,7 +66,11 @@ const (
 	preparedAtUse   protocol = "prepared"
 	preparedAtLogin protocol = "prepared at login"
 	preparedWithSQL protocol = "PREPARE and EXECUTE"
+	prepareOnly     protocol = "prepared, but not executed"
+	pingOnly        protocol = "COM_PING"
 )
+
+const showWarnings = "SHOW WARNINGS"
 
 // effect classifies statements.
 type effect int
@@ -73,13 +100,30 @@ type step struct {
 	begins, ends bool
 	isolation    string
 
+	// These fields describe the control flow of a reacting client.
+	transfer       int
+	afterFailureOf int // the step is sent only if the client has given up this transaction
+	ignoresError   bool
+	block          int // 0 outside a nested block
+	role           blockRole
+
 	generates   bool // the server chooses the IDs of new rows
 	upsert      bool // the insert ID can be that of an existing row
 	consecutive int  // the number of IDs that a client derives from the insert ID
 }
 
 // leavesEmpty reports whether a transaction has still done nothing after the step.
-func (s step) leavesEmpty() bool { return s.effect == control && !strings.Contains(s.sql, "SAVEPOINT") }
+func (s step) leavesEmpty() bool { return s.effect == control && !s.usesSavepoint() }
+
+func (s step) usesSavepoint() bool {
+	return strings.Contains(s.sql, "SAVEPOINT") || strings.HasPrefix(s.sql, "ROLLBACK TO")
+}
+
+// keepsWarnings reports whether the warnings of the previous statement remain after the step.
+func (s step) keepsWarnings() bool { return s.sql == showWarnings || s.protocol == pingOnly }
+
+// conditional reports whether the step is sent only after an error.
+func (s step) conditional() bool { return s.afterFailureOf != 0 || s.role == catchesError }
 
 func (s step) readsLastInsertID() bool { return strings.Contains(s.sql, "LAST_INSERT_ID()") }
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// session is a client connection. After error 1213 it omits the rest of its transaction, as an application does.
+// session is a client connection. Its responses decide which of its steps it omits; see record.
 type session struct {
 	name     string // of the run
 	pool     *sql.DB
@@ -17,10 +17,27 @@ type session struct {
 
 	running     *event
 	transaction []*event // the finished statements of the open transaction
-	aborted     []int    // the transactions that got error 1213
-	deadlocked  bool     // the last response was a deadlock
+	aborted     []int    // the transactions that the client has given up
+	unopened    []int    // the nested blocks whose SAVEPOINT has failed
+	failed      []int    // the nested blocks in which another statement has failed
+	deadlocked  bool     // see position.deadlocked
 	reported    int64
 	closed      bool
+	// warnings replaces the result of SHOW WARNINGS on the stock server; see imitation.saveWarnings.
+	warnings *response
+}
+
+func logIn(ctx context.Context, connect Connector, c Client, name string) (*session, error) {
+	pool, err := connect(c, name)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := pool.Conn(ctx)
+	if err != nil {
+		pool.Close()
+		return nil, fmt.Errorf("log in: %w", err)
+	}
+	return &session{name: name, pool: pool, conn: conn, prepared: map[int]*sql.Stmt{}}, nil
 }
 
 func named(text, name string) string { return strings.ReplaceAll(text, "$", name) }
@@ -47,6 +64,22 @@ func (s *session) prepare(ctx context.Context, index int, st step) (err error) {
 
 // send executes the step of an event.
 func (s *session) send(ctx context.Context, st step, e *event) response {
+	switch {
+	case st.protocol == pingOnly:
+		return errorResponse(s.conn.PingContext(ctx))
+	case st.protocol == prepareOnly:
+		statement, err := s.conn.PrepareContext(ctx, named(st.sql, s.name))
+		if err != nil {
+			return failure(err)
+		}
+		return errorResponse(statement.Close())
+	case st.sql == showWarnings:
+		return warningsResponse(s.conn.QueryContext(ctx, showWarnings))
+	}
+	return s.execute(ctx, st, e)
+}
+
+func (s *session) execute(ctx context.Context, st step, e *event) response {
 	query := strings.HasPrefix(st.sql, "SELECT")
 	if st.protocol == plainText || st.protocol == preparedWithSQL {
 		text := named(st.text(e.reported), s.name)
@@ -77,14 +110,14 @@ func (s *session) send(ctx context.Context, st step, e *event) response {
 // record updates the session's state after a response.
 func (s *session) record(st step, e *event) {
 	s.closed = e.closed()
-	s.deadlocked = e.deadlocked() && st.transaction != 0
+	s.deadlocked = (e.deadlocked() && st.transaction != 0) || (s.deadlocked && e.code != 0)
 	if e.id != 0 {
 		s.reported = e.id
 	}
-	if e.code == codeDeadlock {
-		s.aborted = append(s.aborted, st.transaction)
+	if e.code != 0 {
+		s.react(st, e.response)
 	}
-	if st.transaction == 0 || st.ends || e.code == codeDeadlock {
+	if st.transaction == 0 || st.ends || e.code == codeDeadlock || slices.Contains(s.aborted, st.transaction) {
 		s.transaction = nil
 		s.reported = 0
 	} else {
@@ -92,8 +125,32 @@ func (s *session) record(st step, e *event) {
 	}
 }
 
+// react handles an error. Outside a nested block, a client goes on after any error but 1213.
+func (s *session) react(st step, r response) {
+	switch {
+	case st.ignoresError:
+	case st.role == opensBlock:
+		s.unopened = append(s.unopened, st.block)
+	case st.role == inBlock && st.block != 0:
+		s.failed = append(s.failed, st.block)
+	case st.block != 0, r.code == codeDeadlock:
+		s.aborted = append(s.aborted, st.transaction)
+	}
+}
+
+// omits reports whether the client does not send a step, given the responses to its earlier steps.
 func (s *session) omits(st step) bool {
-	return s.closed || (st.transaction != 0 && slices.Contains(s.aborted, st.transaction))
+	switch {
+	case s.closed, st.transaction != 0 && slices.Contains(s.aborted, st.transaction):
+		return true
+	case st.afterFailureOf != 0 && !slices.Contains(s.aborted, st.afterFailureOf):
+		return true
+	case slices.Contains(s.unopened, st.block):
+		return true
+	case st.role == catchesError:
+		return !slices.Contains(s.failed, st.block)
+	}
+	return st.role == inBlock && slices.Contains(s.failed, st.block)
 }
 
 func (s *session) close() {

@@ -52,7 +52,7 @@ func (m *imitation) renewSnapshots(ctx context.Context) error {
 func (m *imitation) repeat(ctx context.Context, e *event, same *matcher) error {
 	st := m.schedule.steps[e.step]
 	leavesNothing := st.effect == plainRead && (st.isolation == readCommitted || st.isolation == readUncommitted)
-	if leavesNothing || st.effect == namedLock {
+	if leavesNothing || st.effect == namedLock || st.keepsWarnings() {
 		return nil
 	}
 	s := m.sessionOf(e)

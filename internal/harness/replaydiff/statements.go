@@ -251,9 +251,11 @@ func (g *generator) derivedWrite(t *table) step {
 		newStep(write, "UPDATE ", t, " SET v = (SELECT x FROM (SELECT SUM(v) AS x FROM ", g.source, ") d) WHERE id = ", g.id(t)))
 }
 
-// useLastInsertID occurs at most twice in a session, because the third read of a lost value closes the session.
+// maxLastInsertIDReads is the limit for a session, because the third read of a lost value closes it.
+const maxLastInsertIDReads = 2
+
 func (g *generator) useLastInsertID(t *table) step {
-	if g.lastInsertIDReads == 2 {
+	if g.lastInsertIDReads == maxLastInsertIDReads {
 		return g.read(t)
 	}
 	g.lastInsertIDReads++

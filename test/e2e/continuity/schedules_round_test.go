@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -28,24 +29,37 @@ const workers = 4
 // round is one change of master with the schedules that share it. Its seed alone determines them.
 type round struct {
 	*oracle
-	ctx   context.Context
-	seed  uint64
-	fault fault
-	cases []*scheduleCase
+	ctx           context.Context
+	seed          uint64
+	fault         fault
+	cases         []*scheduleCase
+	cancellations []*cancellationCase
 	// The global defaults change from the first to the second when all sessions have logged in.
 	atLogin, atFault replaydiff.Defaults
 
 	nodes    []*drill.Node // beginning with the old master
 	servers  map[*drill.Node]*sql.DB
-	nodeLost bool
+	observed replaydiff.Fault
 	times    []string
 }
 
-type scheduleCase struct {
-	*replaydiff.Run
+// testCase is what schedules and cancellations have in common.
+type testCase struct {
 	number  int
 	schema  string
 	verdict replaydiff.Verdict
+}
+
+func (c *testCase) name() string { return c.schema }
+
+type scheduleCase struct {
+	*replaydiff.Run
+	testCase
+}
+
+type cancellationCase struct {
+	*replaydiff.Cancellation
+	testCase
 }
 
 // playRound returns the verdicts of the schedules that the stock server has not reproduced.
@@ -91,13 +105,49 @@ func (r *round) generate() {
 	if *setGlobals && r.seed%4 == 3 {
 		r.atFault = second
 	}
-	for number := range max(*roundSize, *onlySchedule+1) {
-		s := replaydiff.Generate(random, r.atLogin)
-		if *onlySchedule < 0 || number == *onlySchedule {
-			schema := fmt.Sprintf("s%d_%d", r.seed, number)
-			r.cases = append(r.cases, &scheduleCase{Run: replaydiff.NewRun(s, schema), number: number, schema: schema})
+	for number := range seriesLength(0, *roundSize) {
+		r.addSchedule(number, replaydiff.Generate(random, r.atLogin))
+	}
+	random = rand.New(rand.NewPCG(r.seed, firstReacting))
+	for i := range seriesLength(firstReacting, *reactingSize) {
+		r.addSchedule(firstReacting+i, replaydiff.GenerateReacting(random, r.atLogin, i))
+	}
+	random = rand.New(rand.NewPCG(r.seed, firstCancellation))
+	for i := range seriesLength(firstCancellation, *cancelSize) {
+		c := r.newCase(firstCancellation + i)
+		cancellation := replaydiff.GenerateCancellation(random, i, c.schema)
+		if r.selects(c.number, cancellation) {
+			r.cancellations = append(r.cancellations, &cancellationCase{cancellation, c})
 		}
 	}
+}
+
+// seriesLength returns how many schedules of a series must be generated, so that they include that of -schedules-only.
+func seriesLength(first, size int) int {
+	if i := *onlySchedule - first; i < firstReacting {
+		return max(size, i+1)
+	}
+	return size
+}
+
+func (r *round) newCase(number int) testCase {
+	return testCase{number: number, schema: fmt.Sprintf("s%d_%d", r.seed, number)}
+}
+
+func (r *round) addSchedule(number int, s *replaydiff.Schedule) {
+	if r.selects(number, s) {
+		c := r.newCase(number)
+		r.cases = append(r.cases, &scheduleCase{replaydiff.NewRun(s, c.schema), c})
+	}
+}
+
+// selects reports whether a schedule takes part. In two of three schedules, it gives one follower's clients to the witness.
+func (r *round) selects(number int, s interface{ MoveToWitness(node int) }) bool {
+	// The number of a reacting schedule modulo 3 selects its first client, so it must not select the witness too.
+	if follower := (number + number/3) % 3; r.witness != nil && follower != 0 {
+		s.MoveToWitness(follower)
+	}
+	return *onlySchedule < 0 || number == *onlySchedule
 }
 
 func (r *round) timed(name string, do func()) {
@@ -106,22 +156,22 @@ func (r *round) timed(name string, do func()) {
 	r.times = append(r.times, fmt.Sprintf("%s %.1fs", name, time.Since(began).Seconds()))
 }
 
-// each calls a function for all schedules, and ends the test if it fails.
-func (r *round) each(do func(*scheduleCase) error) {
+// each calls a function for all cases, and ends the test if it fails.
+func each[C interface{ name() string }](t *testing.T, cases []C, do func(C) error) {
 	var group sync.WaitGroup
 	slots := make(chan struct{}, workers)
-	errs := make([]error, len(r.cases))
-	for i, c := range r.cases {
+	errs := make([]error, len(cases))
+	for i, c := range cases {
 		slots <- struct{}{}
 		group.Go(func() {
 			if err := do(c); err != nil {
-				errs[i] = fmt.Errorf("schedule %s: %w", c.schema, err)
+				errs[i] = fmt.Errorf("schedule %s: %w", c.name(), err)
 			}
 			<-slots
 		})
 	}
 	group.Wait()
-	fixture.NoError(r.t, errors.Join(errs...))
+	fixture.NoError(t, errors.Join(errs...))
 }
 
 func (r *round) openMaster() *sql.DB {
@@ -134,25 +184,28 @@ func (r *round) openMaster() *sql.DB {
 func (r *round) create() {
 	db := r.openMaster()
 	defer db.Close()
-	r.each(func(c *scheduleCase) error { return c.Create(r.ctx, db) })
+	each(r.t, r.cases, func(c *scheduleCase) error { return c.Create(r.ctx, db) })
+	each(r.t, r.cancellations, func(c *cancellationCase) error { return c.Create(r.ctx, db) })
 }
 
 func (r *round) drop() {
 	db := r.openMaster()
 	defer db.Close()
-	r.each(func(c *scheduleCase) error {
+	drop := func(c testCase) error {
 		if c.verdict.Class == replaydiff.Unfinished { // its tables can still be locked
 			return nil
 		}
 		_, err := db.ExecContext(r.ctx, "DROP DATABASE "+c.schema)
 		return err
-	})
+	}
+	each(r.t, r.cases, func(c *scheduleCase) error { return drop(c.testCase) })
+	each(r.t, r.cancellations, func(c *cancellationCase) error { return drop(c.testCase) })
 }
 
 func (r *round) connect(c replaydiff.Client, schema string) (*sql.DB, error) {
-	n := r.nodes[c.Node]
-	if r.witness != nil && c.Node != 0 {
-		n = r.witness
+	n := r.witness
+	if c.Node != replaydiff.Witness {
+		n = r.nodes[c.Node]
 	}
 	addr := n.RW
 	if c.Split {
@@ -178,7 +231,8 @@ func (o *oracle) setDefaults(ctx context.Context, d replaydiff.Defaults, servers
 func (r *round) execute() {
 	r.timed("login", func() {
 		r.setDefaults(r.ctx, r.atLogin, r.servers)
-		r.each(func(c *scheduleCase) error { return c.Login(r.ctx, r.connect) })
+		each(r.t, r.cases, func(c *scheduleCase) error { return c.Login(r.ctx, r.connect) })
+		each(r.t, r.cancellations, func(c *cancellationCase) error { return c.Login(r.ctx, r.connect) })
 		r.setDefaults(r.ctx, r.atFault, r.servers)
 	})
 	before := map[*drill.Node]replaydiff.Counts{}
@@ -191,12 +245,12 @@ func (r *round) execute() {
 		defer resume()
 	}
 	r.timed("before", func() {
-		r.each(func(c *scheduleCase) error { return c.RunToFault(r.ctx, r.servers[r.nodes[0]]) })
+		each(r.t, r.cases, func(c *scheduleCase) error { return c.RunToFault(r.ctx, r.servers[r.nodes[0]]) })
 	})
 	r.timed("fault", r.changeMaster)
 	r.timed("after", r.finish)
 	for _, n := range r.Nodes {
-		if n == r.nodes[0] && r.nodeLost {
+		if n == r.nodes[0] && r.observed.NodeLost {
 			continue
 		}
 		for reason, count := range r.rollbackReasons(n) {
@@ -205,16 +259,9 @@ func (r *round) execute() {
 	}
 }
 
-func (r *round) changeMaster() {
-	s := &scene{run: r.run, ctx: r.ctx, master: r.nodes[0], follower: r.nodes[1], began: time.Now()}
-	fixture.NoError(r.t, r.fault.inject(s))
-	r.nodeLost = s.lost != 0
-	testenv.Eventually(r.t, "a recovery phase", func() bool { return len(r.phasesSince(s.began)) > 0 })
-}
-
 func (r *round) finish() {
 	server := r.servers[fixture.Master(r.t, r.Cluster, r.ctx)]
-	r.each(func(c *scheduleCase) error {
+	each(r.t, r.cases, func(c *scheduleCase) error {
 		c.Finish(r.ctx, server)
 		c.Close()
 		return nil
@@ -235,44 +282,60 @@ func (r *round) judge() {
 	resume, err := replaydiff.SuspendPurge(r.ctx, r.reference.Server)
 	fixture.NoError(r.t, err)
 	defer resume()
-	r.each(func(c *scheduleCase) (err error) {
+	each(r.t, r.cases, func(c *scheduleCase) (err error) {
 		c.verdict, err = r.reference.Judge(r.ctx, &c.Result, *clockError)
+		return err
+	})
+	master := r.openMaster()
+	defer master.Close()
+	each(r.t, r.cancellations, func(c *cancellationCase) (err error) {
+		c.verdict, err = c.Judge(r.ctx, master, r.observed)
 		return err
 	})
 }
 
 // verdicts counts all verdicts, and returns those with a report.
 func (r *round) verdicts() (list []replaydiff.Verdict) {
+	var all []testCase
 	for _, c := range r.cases {
-		v := c.verdict
-		for _, text := range r.tally.Add(&c.Result, v.Class, r.nodeLost) {
+		for _, text := range r.tally.Add(&c.Result, c.verdict.Class, r.observed.NodeLost) {
 			r.t.Logf("closed session: seed %d, schedule %d: %s", r.seed, c.number, text)
 		}
 		var exceptions exception.Set
-		exceptions.AddIf(v.Class == replaydiff.Unstable, exception.UnstableSchedule)
+		exceptions.AddIf(c.verdict.Class == replaydiff.Unstable, exception.UnstableSchedule)
 		r.exceptions.Count(exception.Schedule, exceptions...)
-		if v.Report == "" {
-			continue
+		all = append(all, c.testCase)
+	}
+	for _, c := range r.cancellations {
+		r.tally.AddCancellation(c.Cancellation, c.verdict.Class)
+		all = append(all, c.testCase)
+	}
+	for _, c := range all {
+		if c.verdict.Report != "" {
+			list = append(list, replaydiff.Verdict{Class: c.verdict.Class, Report: r.report(c)})
 		}
-		v.Report = fmt.Sprintf("seed %d, schedule %d, %s: %s", r.seed, c.number, r.fault.name, v.Report)
-		if r.atFault != r.atLogin {
-			v.Report += fmt.Sprintf("  after the logins: %s\n", r.atFault.Statement("GLOBAL"))
-		}
-		flags := fmt.Sprintf("-schedules-kinds %s -schedules-only %d", r.fault.name, c.number)
-		if !*setGlobals {
-			flags += " -schedules-globals=false"
-		}
-		if *viaWitness {
-			flags += " -schedules-witness"
-		}
-		if !*replayOn {
-			flags += " -schedules-replay=false"
-		}
-		if *fixture.EngineSeries != "" {
-			flags += " -engine-series " + *fixture.EngineSeries
-		}
-		v.Report += fmt.Sprintf("repeat with: make drill NAME=schedules SEED=%d RUNS=1 FLAGS='%s'", r.seed, flags)
-		list = append(list, v)
 	}
 	return list
+}
+
+// report adds the round's circumstances to the report of a case, and the command that repeats it.
+func (r *round) report(c testCase) string {
+	text := fmt.Sprintf("seed %d, schedule %d, %s: %s", r.seed, c.number, r.fault.name, c.verdict.Report)
+	if r.atFault != r.atLogin {
+		text += fmt.Sprintf("  after the logins: %s\n", r.atFault.Statement("GLOBAL"))
+	}
+	flags := fmt.Sprintf("-schedules-kinds %s -schedules-only %d", r.fault.name, c.number)
+	if !*setGlobals {
+		flags += " -schedules-globals=false"
+	}
+	if !*viaWitness {
+		flags += " -schedules-witness=false"
+	}
+	if !*replayOn {
+		flags += " -schedules-replay=false"
+	}
+	if *fixture.EngineSeries != "" {
+		flags += " -engine-series " + *fixture.EngineSeries
+	}
+	return text + fmt.Sprintf("repeat with: make drill NAME=schedules SEED=%d RUNS=1 FLAGS='%s'", r.seed, flags)
 }

@@ -19,15 +19,27 @@ import (
 
 var (
 	roundCount   = flag.Int("schedules-faults", 0, "number of changes of master of TestSchedulesDrill")
-	roundSize    = flag.Int("schedules-batch", 50, "number of schedules that share a change of master")
+	roundSize    = flag.Int("schedules-batch", 50, "number of schedules of orderly clients that share a change of master")
+	reactingSize = flag.Int("schedules-reacting", 24, "number of further schedules, with clients that ignore or catch errors, or repeat transactions")
+	cancelSize   = flag.Int("schedules-cancellations", 24, "number of further schedules, with a client that times out or is killed")
 	roundKinds   = flag.String("schedules-kinds", "kill-mysqld,kill-node,switchover", "comma-separated faults, which take turns")
-	onlySchedule = flag.Int("schedules-only", -1, "run only the schedule with this number in each round")
+	onlySchedule = flag.Int("schedules-only", -1, "run only the schedule with this number in each round; see firstReacting")
 	replayOn     = flag.Bool("schedules-replay", true, "the value of proxy.replay_transactions")
 	setGlobals   = flag.Bool("schedules-globals", true, "change global defaults after the logins of every fourth round")
-	viaWitness   = flag.Bool("schedules-witness", false, "add a witness, which gets the clients of both followers")
+	viaWitness   = flag.Bool("schedules-witness", true, "add a witness, which gets a third of the followers' clients")
 	clockError   = flag.Duration("schedules-clock-error", 0, "how far a stored time may lie outside the execution of its statement")
 	reportLimit  = flag.Int("schedules-reports", 5, "number of schedules that are printed in full for each kind of difference")
 )
+
+// The schedules of a round are numbered from 0, firstReacting and firstCancellation. Each of these series has its own
+// random numbers, so the size of one does not change the schedules of another.
+const (
+	firstReacting     = 1000
+	firstCancellation = 2000
+)
+
+// sampleRounds is the length of TestSchedulesMatchStockServer.
+const sampleRounds = 3
 
 // minContinued is the percentage of transactions with writes that must continue. It is far below the usual share,
 // because an overloaded machine can miss a whole recovery phase.
@@ -37,7 +49,7 @@ const minContinued = 10
 func TestSchedulesMatchStockServer(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
-	startOracle(t, drill.Options{}, *roundKinds).require(3)
+	startOracle(t, drill.Options{}, *roundKinds).require(sampleRounds)
 }
 
 // TestSchedulesDrill changes the master under generated schedules of rival sessions, and compares them with a stock server.
@@ -52,7 +64,7 @@ func TestSchedulesDrill(t *testing.T) {
 type oracle struct {
 	*run
 	kinds     []string
-	witness   *drill.Node // nil without -schedules-witness
+	witness   *drill.Node // nil with -schedules-witness=false
 	reference *replaydiff.Reference
 	defaults  replaydiff.Defaults // the cluster's current ones
 
@@ -62,7 +74,7 @@ type oracle struct {
 }
 
 func startOracle(t *testing.T, opt drill.Options, kinds string) *oracle {
-	opt.MaxConnections = 100 + 8**roundSize
+	opt.MaxConnections = 100 + 8*(*roundSize+*reactingSize+*cancelSize)
 	o := &oracle{run: startRun(t, opt), kinds: strings.Split(kinds, ","), tally: replaydiff.NewTally(), reasons: replaydiff.Counts{}}
 	o.reference = startReference(t)
 	if *viaWitness {
@@ -109,8 +121,14 @@ func (o *oracle) require(rounds int) {
 		}
 	}
 	o.exceptions.Report(o.t)
-	if w := o.tally.Writers; *onlySchedule < 0 && 100*w.Continued < minContinued*max(1, w.Interrupted) {
+	if *onlySchedule >= 0 {
+		return
+	}
+	if w := o.tally.Orderly.Writers; *roundSize > 0 && 100*w.Continued < minContinued*max(1, w.Interrupted) {
 		o.t.Errorf("only %v transactions with writes have continued", w)
+	}
+	if missing := o.tally.Missing(); len(missing) > 0 && *reactingSize > 0 && *cancelSize > 0 {
+		o.t.Errorf("there was no client of the kinds %q", missing)
 	}
 }
 

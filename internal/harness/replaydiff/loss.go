@@ -1,0 +1,217 @@
+package replaydiff
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// loss is a set of the states that a session can be in after the fault. A client cannot see whether its transaction
+// was lost until a statement shows it, so the judge follows all states that agree with the responses so far.
+type loss uint8
+
+const (
+	// settled means that no transaction was lost, or that its client has been told and has left it.
+	settled loss = 1 << iota
+	// pending means that the transaction was lost, and that its client has not been told.
+	pending
+	// reported means that a read has got error 1213. A client may ignore that, so a write or COMMIT must fail too.
+	reported
+)
+
+// category groups the commands that are treated alike after the loss of a transaction.
+type category int
+
+const (
+	sessionCommand  category = iota // uses no table, and cannot end a transaction on one server
+	rollbackCommand                 // ROLLBACK of the whole transaction
+	beginCommand                    // commits an open transaction implicitly
+	lockingCommand                  // a write, a locking read or COMMIT
+	readCommand                     // a plain read
+	// The text of a statement does not show what a stored program does. The proxy may therefore treat a call either
+	// by its effect, or as "any other statement". It must not let a write pass.
+	readingProgram
+	writingProgram
+)
+
+// transition holds the next states after a normal response and after error 1213. An empty set forbids that response.
+type transition struct{ normal, refused loss }
+
+// transitions is the specification of error 1213 after a change of master. A settled session never gets that error.
+var transitions = map[loss]map[category]transition{
+	pending: {
+		sessionCommand:  {normal: pending},
+		rollbackCommand: {normal: settled},
+		beginCommand:    {refused: settled},
+		lockingCommand:  {refused: settled},
+		readCommand:     {refused: reported},
+		readingProgram:  {refused: settled | reported},
+		writingProgram:  {refused: settled | reported},
+	},
+	reported: {
+		sessionCommand:  {normal: reported},
+		rollbackCommand: {normal: settled},
+		beginCommand:    {normal: settled},
+		lockingCommand:  {refused: settled},
+		readCommand:     {normal: reported},
+		readingProgram:  {normal: reported, refused: settled},
+		writingProgram:  {refused: settled},
+	},
+}
+
+// after returns the states that can follow a command, which has got error 1213 from the proxy if refused is true.
+func (states loss) after(c category, refused bool) (next loss) {
+	if !refused {
+		next = states & settled
+	}
+	for state, row := range transitions {
+		switch {
+		case states&state == 0:
+		case refused:
+			next |= row[c].refused
+		default:
+			next |= row[c].normal
+		}
+	}
+	return next
+}
+
+func (s step) category() category {
+	has := func(prefixes ...string) bool {
+		return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(s.before+s.sql, prefix) })
+	}
+	switch {
+	case has("SELECT $_read("):
+		return readingProgram
+	case has("SELECT $_write(", "DO $_write(", "CALL "):
+		return writingProgram
+	case s.effect == write || s.effect == lockingRead:
+		return lockingCommand
+	case s.effect == plainRead:
+		return readCommand
+	case has("BEGIN", "START TRANSACTION"):
+		return beginCommand
+	case has("ROLLBACK") && !s.usesSavepoint():
+		return rollbackCommand
+	case has("COMMIT") || strings.Contains(s.sql, "; COMMIT"):
+		return lockingCommand
+	}
+	return sessionCommand
+}
+
+// losses is what the responses since the fault say about its effect on the sessions.
+type losses struct {
+	// victims are the sessions that the fault has closed, or whose transactions it has rolled back.
+	victims map[int]bool
+	// undecided are the sessions whose transactions have ended before any statement could show a loss.
+	undecided []int
+	// refusals holds the accepted responses that only the proxy gives, by step. Any other response must also occur on
+	// the stock server.
+	refusals map[int]response
+	// class and reason describe a response that transitions forbids. The class is empty if there is none.
+	class  Class
+	reason string
+}
+
+func (r *Result) losses() losses {
+	l := losses{victims: map[int]bool{}, refusals: map[int]response{}}
+	for session := range r.atFault {
+		l.follow(r, session)
+	}
+	return l
+}
+
+// follow examines the responses that a session has received since the fault.
+func (l *losses) follow(r *Result, session int) {
+	states := r.statesAtFault(session)
+	shown := false // a response has shown whether the transaction was lost
+	for i, e := range r.sinceFault(session) {
+		st := r.schedule.steps[e.step]
+		switch {
+		case e.committedWithoutResult():
+			states = settled
+			shown = true
+		case e.lostCache(), st.readsLastInsertID() && e.lostValue(), l.explainsWarnings(r, e):
+			l.refusals[e.step] = e.response
+		case e.closed() && i == 0 && e.probe == notProbed:
+			l.victims[session] = true
+			l.refusals[e.step] = e.response
+			return
+		default:
+			c := st.category()
+			if e.unprepared {
+				c = sessionCommand
+			}
+			if e.probe != notProbed {
+				states = l.advance(states, readCommand, e.probe == probeRefused, session, e)
+				shown = true
+			}
+			shown = shown || (states&pending != 0 && c != sessionCommand && c != rollbackCommand)
+			states = l.advance(states, c, e.rolledBack(), session, e)
+		}
+	}
+	if p := r.atFault[session]; p.open && !p.empty && !shown && !l.victims[session] {
+		l.undecided = append(l.undecided, session)
+	}
+}
+
+// advance returns the states after a response, and records a refusal or a violation.
+func (l *losses) advance(states loss, c category, refused bool, session int, e *event) loss {
+	if refused && states&pending != 0 {
+		l.victims[session] = true
+	}
+	if e.rolledBack() {
+		l.refusals[e.step] = e.response
+	}
+	next := states.after(c, refused)
+	switch {
+	case next != 0:
+		return next
+	case l.class != "":
+	case refused:
+		l.class = MisplacedError
+		l.reason = fmt.Sprintf("step %d must not get error 1213", e.step)
+	default:
+		l.class = ForgottenLoss
+		l.reason = fmt.Sprintf("step %d must get error 1213, because only a read has reported the loss of the transaction", e.step)
+	}
+	return settled
+}
+
+func (r *Result) statesAtFault(session int) loss {
+	p := r.atFault[session]
+	next := r.next(session)
+	waitsForRows := p.waiting && next != nil && r.schedule.steps[next.step].effect != namedLock
+	if (p.open && !p.empty) || waitsForRows || p.deadlocked {
+		return settled | pending
+	}
+	return settled
+}
+
+// explainsWarnings reports whether an event is a SHOW WARNINGS whose result the stock server cannot give. That is one
+// warning about the loss of warnings from before the fault, or the error with which the proxy has refused the last statement.
+func (l *losses) explainsWarnings(r *Result, e *event) bool {
+	if r.schedule.steps[e.step].sql != showWarnings || e.code != 0 || len(e.rows) != 1 {
+		return false
+	}
+	last := r.lastStatement(e)
+	if last == nil {
+		return false
+	}
+	if last.began < r.fault && e.lostWarnings() {
+		return true
+	}
+	refusal, refused := l.refusals[last.step]
+	return refused && slices.Equal(e.rows[0], []string{"Error", fmt.Sprint(refusal.code)})
+}
+
+// lastStatement returns the event whose warnings a session has when it sends the given event, or nil.
+func (r *Result) lastStatement(before *event) (last *event) {
+	for _, e := range r.events {
+		st := r.schedule.steps[e.step]
+		if e.began < before.began && st.session == r.schedule.steps[before.step].session && !st.keepsWarnings() {
+			last = e
+		}
+	}
+	return last
+}
