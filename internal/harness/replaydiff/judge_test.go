@@ -84,11 +84,24 @@ func TestJudge(t *testing.T) {
 }
 
 func TestDeadlockIsNoLockWait(t *testing.T) {
-	if got := sortWaiters([][]string{{"a", "c"}, {"b", "a"}}); !reflect.DeepEqual(got, []string{"b", "a"}) {
+	if got, _ := sortWaiters([][]string{{"a", "c"}, {"b", "a"}}); !reflect.DeepEqual(got, []string{"b", "a"}) {
 		t.Errorf("a chain has the waiters %v", got)
 	}
-	if got := sortWaiters([][]string{{"a", "b"}, {"b", "a"}}); len(got) > 0 {
+	if got, _ := sortWaiters([][]string{{"a", "b"}, {"b", "a"}}); len(got) > 0 {
 		t.Errorf("a deadlock has the waiters %v", got)
+	}
+}
+
+func TestUnresolvedDeadlockBecomesLockWait(t *testing.T) {
+	var c cycle
+	began := time.Now()
+	later := began.Add(2 * detectionTime)
+	waits := [][]string{{"a", "b"}, {"b", "a"}, {"a", "c"}, {"b", "c"}}
+	if c.lasts(waits, began) || !c.lasts(waits, later) {
+		t.Error("a deadlock must count as a wait only after InnoDB has had time to find it")
+	}
+	if c.lasts(waits[:2], later) {
+		t.Error("InnoDB has had no time since the third transaction ended")
 	}
 }
 

@@ -28,6 +28,7 @@ type Run struct {
 	sessions []*session
 	sent     []bool   // by step
 	waiting  []string // the result of waiters when the run last settled
+	cycle    cycle
 	clock    int
 	arrivals chan arrival
 	// execute runs in a goroutine of its own, which ends with the response or with the context.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Both queries return a waiter, and the one that it waits for. A waiter is a transaction ID, or for a named lock,
@@ -22,7 +23,7 @@ const (
 )
 
 // waiters returns the run's waiters, each before those that it waits for.
-// It omits the members of a deadlock, which the server is about to resolve.
+// It omits the members of a deadlock, which the server is about to resolve, unless that deadlock lasts.
 func (r *Run) waiters(ctx context.Context) ([]string, error) {
 	query := rowLockWaits
 	if slices.ContainsFunc(r.running(), func(e *event) bool { return r.schedule.steps[e.step].effect == namedLock }) {
@@ -32,11 +33,41 @@ func (r *Run) waiters(ctx context.Context) ([]string, error) {
 	if waits.code != 0 {
 		return nil, fmt.Errorf("read the lock waits: %s", waits)
 	}
-	return sortWaiters(waits.rows), nil
+	waiters, cyclic := sortWaiters(waits.rows)
+	if r.cycle.lasts(cyclic, time.Now()) {
+		for _, w := range cyclic {
+			if !slices.Contains(waiters, w[requester]) {
+				waiters = append(waiters, w[requester])
+			}
+		}
+	}
+	return waiters, nil
 }
 
-func sortWaiters(waits [][]string) (waiters []string) {
-	const requester, blocker = 0, 1
+// detectionTime exceeds the time that InnoDB needs to resolve a deadlock that it can see.
+const detectionTime = 2 * time.Second
+
+// cycle is a deadlock that a run has seen. InnoDB follows only one blocker of each waiter. If two transactions wait
+// for each other and for a third one, it may therefore not find their deadlock until the third one has ended.
+type cycle struct {
+	waits [][]string
+	since time.Time
+}
+
+// lasts records the current waits of a deadlock, and reports whether InnoDB has left them unchanged for detectionTime.
+func (c *cycle) lasts(waits [][]string, now time.Time) bool {
+	slices.SortFunc(waits, slices.Compare)
+	if !slices.EqualFunc(waits, c.waits, slices.Equal) {
+		*c = cycle{waits, now}
+	}
+	return now.Sub(c.since) > detectionTime
+}
+
+// The columns of a wait.
+const requester, blocker = 0, 1
+
+// sortWaiters returns the waiters in the order of Run.waiters, and the waits that remain because of a deadlock.
+func sortWaiters(waits [][]string) (waiters []string, cyclic [][]string) {
 	for {
 		last := map[string]bool{}
 		for _, w := range waits {
@@ -45,7 +76,7 @@ func sortWaiters(waits [][]string) (waiters []string) {
 			}
 		}
 		if len(last) == 0 {
-			return waiters
+			return waiters, waits
 		}
 		waiters = append(waiters, slices.Sorted(maps.Keys(last))...)
 		waits = slices.DeleteFunc(waits, func(w []string) bool { return last[w[requester]] })
