@@ -46,12 +46,13 @@ func Programs(text string, mode sqltext.Mode) (defined []Program, relevant bool)
 	}
 	p := scanBody(sqltext.NewLexer(text, mode), nil).named(NameOf(name.Name))
 	tokens := sqltext.Tokenize(text, mode)
-	// Remove two effects that never matter to the program's caller. ReadsDiagnostics does not
-	// matter, because a program starts with an empty diagnostics area. SetsInsertID does not
-	// matter, because only a procedure can change the caller's LAST_INSERT_ID(), and every CALL is
-	// already assumed to change that value.
-	p.Effects &^= ReadsDiagnostics | SetsInsertID
+	// Remove two effects that do not matter to the program's caller. ReadsDiagnostics does not
+	// matter, because a program starts with an empty diagnostics area. SetsInsertID matters only
+	// for a view: functions and triggers cannot change the caller's LAST_INSERT_ID(), and every
+	// CALL is already assumed to change that value.
+	p.Effects &^= ReadsDiagnostics
 	if d.Kind != ddl.View {
+		p.Effects &^= SetsInsertID
 		p.Effects |= SelectsSchema
 		p.Uses = sortedNames(withTriggers(p.Uses))
 	}
