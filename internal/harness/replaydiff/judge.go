@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -186,6 +187,15 @@ func (r *Result) variantsWithout(victims map[int]bool, lost []int) []variant {
 	for _, renew := range renewals {
 		for _, restart := range permutations(waiting) {
 			list = append(list, variant{restart: restart, renew: renew, lost: lost})
+		}
+	}
+	if !slices.ContainsFunc(r.schedule.setup, func(text string) bool { return strings.Contains(text, triggerID) }) {
+		return list
+	}
+	for _, v := range list {
+		if len(v.renew) > 0 {
+			v.naturalIDs = true
+			list = append(list, v)
 		}
 	}
 	return list

@@ -24,7 +24,10 @@ type variant struct {
 	restart []int // the steps of the waiting statements, in the order in which they begin again
 	renew   []int // the sessions whose transactions get a later snapshot
 	lost    []int // the undecided sessions whose transactions are rolled back; see losses
-	race    race
+	// naturalIDs lets triggers generate IDs although snapshots are renewed. Otherwise they choose negative ones, so
+	// that they do not consume the insert_id of a repeated statement; but then they lock other gaps.
+	naturalIDs bool
+	race       race
 	// slowCommit delays each commit, as replication does. Below REPEATABLE READ, InnoDB releases gap locks when it
 	// prepares a commit, so a waiter can then read before that commit is visible.
 	slowCommit bool
@@ -85,7 +88,7 @@ func (ref *Reference) imitate(parent context.Context, observed *Result, v varian
 
 func (m *imitation) begin(ctx context.Context, ref *Reference) error {
 	idInTriggers := "NULL"
-	if len(m.renew) > 0 {
+	if len(m.renew) > 0 && !m.naturalIDs {
 		idInTriggers = "-1 - CAST(UUID_SHORT() % 1000000000 AS SIGNED) - 1000000" // leaves insert_id to the client's statement
 	}
 	if err := m.create(ctx, ref.Server, idInTriggers); err != nil {
