@@ -3,6 +3,7 @@ package replaydiff
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Kind is the way in which a client reacts to errors and delays.
@@ -142,17 +143,26 @@ func (g *generator) withSavepoint(steps []step) []step {
 // withSessionCommands adds commands that libraries send unasked. Each follows a step with the given probability.
 func (g *generator) withSessionCommands(steps []step, percent int) (all []step) {
 	for _, s := range steps {
-		all = append(all, s)
+		all = append(all, withWarnings(s)...)
 		for chance := percent; g.chance(chance); chance /= 2 {
-			all = append(all, g.sessionCommand())
+			all = append(all, withWarnings(g.sessionCommand())...)
 		}
 	}
 	return all
 }
 
+// withWarnings adds SHOW WARNINGS to a statement that is likely to have warnings, as a driver does.
+func withWarnings(s step) []step {
+	warns := func(text string) bool { return strings.Contains(s.sql, text) }
+	if slices.ContainsFunc([]string{"IGNORE", "= VALUES(", "1 / 0"}, warns) {
+		return []step{s, {sql: showWarnings, expectsWarnings: true}}
+	}
+	return []step{s}
+}
+
 func (g *generator) sessionCommand() step {
 	return pick(g,
-		step{sql: showWarnings}, step{sql: showWarnings}, step{sql: showWarnings},
+		step{sql: showWarnings}, step{sql: showWarnings},
 		step{sql: "SELECT 1"}, step{sql: "DO 1 / 0"}, step{sql: "USE $"}, step{sql: "SET NAMES utf8mb4"},
 		step{sql: fmt.Sprint("SET @note = ", g.number())},
 		step{sql: fmt.Sprint("SET SESSION lock_wait_timeout = ", 1000+g.number())},

@@ -248,7 +248,8 @@ func (g *generator) interleave(scripts [][]step) {
 	}
 }
 
-// chooseFault can choose any point, but prefers those at which open transactions have written.
+// chooseFault can choose any point, but prefers those at which open transactions have written, and those between a
+// statement and the query of its warnings.
 func (g *generator) chooseFault() {
 	var points []int
 	writers := map[int]bool{}
@@ -256,7 +257,11 @@ func (g *generator) chooseFault() {
 		if s.conditional() {
 			continue
 		}
-		points = append(points, slices.Repeat([]int{i}, 1+12*len(writers))...)
+		weight := 1 + 12*len(writers)
+		if s.expectsWarnings {
+			weight *= 5
+		}
+		points = append(points, slices.Repeat([]int{i}, weight)...)
 		if s.ends {
 			delete(writers, s.transaction)
 		} else if s.transaction != 0 && s.effect == write {

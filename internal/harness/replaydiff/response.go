@@ -195,7 +195,7 @@ func (r response) lostCache() bool {
 
 // committedWithoutResult reports whether the proxy knows only that the statement has committed.
 func (r response) committedWithoutResult() bool {
-	return (r.code == codeUnknown && strings.Contains(r.message, "not repeat")) ||
+	return (r.code == codeUnknown && strings.Contains(r.message, "not repeat") && !r.lostValue()) ||
 		(r.code == codeShutdown && strings.Contains(r.message, "the statement had committed"))
 }
 

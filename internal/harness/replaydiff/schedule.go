@@ -107,9 +107,10 @@ type step struct {
 	block          int // 0 outside a nested block
 	role           blockRole
 
-	generates   bool // the server chooses the IDs of new rows
-	upsert      bool // the insert ID can be that of an existing row
-	consecutive int  // the number of IDs that a client derives from the insert ID
+	expectsWarnings bool // the step is a SHOW WARNINGS after a statement that is likely to have some
+	generates       bool // the server chooses the IDs of new rows
+	upsert          bool // the insert ID can be that of an existing row
+	consecutive     int  // the number of IDs that a client derives from the insert ID
 }
 
 // leavesEmpty reports whether a transaction has still done nothing after the step.
