@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/harness/replaydiff"
 	"github.com/phxsql/phxsql/internal/harness/sim/mutants"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
@@ -46,6 +47,15 @@ var safeguards = []struct {
 	{mutants.Mutant{Name: "phase", File: "internal/proxy/recovery.go", Old: "p.AwaitRecovery(s.done)"}, byWorkloads, "kill-mysqld", twoHolders},
 	{mutants.Mutant{Name: "revocation", File: "internal/cluster/clients/claims/claims.go", Old: "c.revoked[id] = at"},
 		byWorkloads, "cut-client-node", twoHolders},
+
+	// Error 1213 goes to whichever statement follows a lost transaction, and is then forgotten.
+	{mutants.Mutant{Name: "error-at-any-statement", File: stateFolder + "lost_transaction.go", Old: "return combined", New: "return statement.WritesOrCommits"},
+		bySample, allFaults, string(replaydiff.PartialCommit)},
+	{mutants.Mutant{Name: "read-settles-loss", File: stateFolder + "command.go",
+		Old: "tx = transaction{status: r.Result.Status, lossReported: !settles}", New: "tx = transaction{status: r.Result.Status}"},
+		bySample, allFaults, string(replaydiff.ForgottenLoss)},
+	{mutants.Mutant{Name: "warnings-fail", File: stateFolder + "lost.go", Old: "return s.last.admitShowWarnings(server{conn, s.caps}, c.Analysis.Kind())"},
+		bySample, allFaults, string(replaydiff.WrongResponse)},
 }
 
 // checker injects faults into a new cluster, and returns the violations that begin with the given text.
@@ -60,6 +70,11 @@ func byWorkloads(t *testing.T, opt drill.Options, faults, violation string) []st
 // bySchedules reports violations that begin with a replaydiff.Class. It stops at the first, so it can allow more faults.
 func bySchedules(t *testing.T, opt drill.Options, faults, violation string) []string {
 	return startOracle(t, opt, faults).detect(violation, 10**mutantFaults)
+}
+
+// bySample is like bySchedules, but has only the rounds of TestSchedulesMatchStockServer.
+func bySample(t *testing.T, opt drill.Options, faults, violation string) []string {
+	return startOracle(t, opt, faults).detect(violation, sampleRounds)
 }
 
 func TestMutantsMatchTheSource(t *testing.T) {

@@ -22,7 +22,7 @@ var (
 	roundSize    = flag.Int("schedules-batch", 50, "number of schedules of orderly clients that share a change of master")
 	reactingSize = flag.Int("schedules-reacting", 24, "number of further schedules, with clients that ignore or catch errors, or repeat transactions")
 	cancelSize   = flag.Int("schedules-cancellations", 24, "number of further schedules, with a client that times out or is killed")
-	roundKinds   = flag.String("schedules-kinds", "kill-mysqld,kill-node,switchover", "comma-separated faults, which take turns")
+	roundKinds   = flag.String("schedules-kinds", allFaults, "comma-separated faults, which take turns")
 	onlySchedule = flag.Int("schedules-only", -1, "run only the schedule with this number in each round; see firstReacting")
 	replayOn     = flag.Bool("schedules-replay", true, "the value of proxy.replay_transactions")
 	setGlobals   = flag.Bool("schedules-globals", true, "change global defaults after the logins of every fourth round")
@@ -37,6 +37,9 @@ const (
 	firstReacting     = 1000
 	firstCancellation = 2000
 )
+
+// allFaults names the faults that schedules support.
+const allFaults = "kill-mysqld,kill-node,switchover"
 
 // sampleRounds is the length of TestSchedulesMatchStockServer.
 const sampleRounds = 3
