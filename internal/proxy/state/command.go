@@ -386,12 +386,15 @@ func (c *Command) Refuse(conn Conn, e *wire.Error, programs Programs) error {
 	}
 	tx := s.tx
 	if e == &RolledBack && (s.HasUnsettledLoss() || tx.open()) {
-		settles := c.settlesLoss(programs)
+		told := lossReported
+		if c.settlesLoss(programs) {
+			told = lossSettled
+		}
 		r, err := server.query(rollback)
 		if err != nil {
 			return restoreFailed(err)
 		}
-		tx = transaction{status: r.Result.Status, lossReported: !settles}
+		tx = transaction{status: r.Result.Status, told: told}
 	}
 	if err := s.signal(conn, e); err != nil {
 		return err

@@ -18,6 +18,19 @@ import (
 //     understood that the transaction has ended, so its next write or COMMIT gets the error once more.
 //   - It is settled when a write or COMMIT has got the error, when the client rolls back, or when the client begins
 //     another transaction after the report.
+//
+// An application can also catch the error of a write in a nested block, fail to roll back to the block's savepoint, and
+// go on. A single server then commits the rest of the transaction too. A change of master must not make that common, so such a
+// failure shows that the loss was only reported.
+
+// lossReport says what a client has been told about its last lost transaction.
+type lossReport uint8
+
+const (
+	noLoss lossReport = iota // there is none, or the client has since written or ended a transaction
+	lossReported
+	lossSettled
+)
 
 // RolledBack is the error for a transaction that was lost with its server. It uses the deadlock
 // error code, so that application frameworks retry the transaction.
@@ -27,7 +40,7 @@ var RolledBack = wire.Error{
 }
 
 // HasUnsettledLoss reports whether the loss of a transaction can still cause the refusal of a command.
-func (s *Session) HasUnsettledLoss() bool { return s.tx.lossPending || s.tx.lossReported }
+func (s *Session) HasUnsettledLoss() bool { return s.tx.lossPending || s.tx.told == lossReported }
 
 // isRefusedForLoss reports whether the command must get the error RolledBack.
 func (c *Command) isRefusedForLoss(programs Programs) bool {
@@ -51,7 +64,7 @@ func (c *Command) settlesLoss(programs Programs) bool {
 	case statement.WritesOrCommits, statement.BeginsTransaction, statement.RollsBackTransaction:
 		return true
 	case statement.MayWriteTables:
-		return c.session.tx.lossReported
+		return c.session.tx.told == lossReported
 	}
 	return false
 }
@@ -72,7 +85,7 @@ func (c *Command) transactionUse(programs Programs) statement.TransactionUse {
 	for i := range statements {
 		switch use := statements[i].TransactionUse(script.Statements[i].Tokens(), effects, tx.autocommit() && i == 0); {
 		case use == statement.UsesSession:
-		case use == statement.ReadsTables && tx.lossReported && !tx.lossPending:
+		case use == statement.ReadsTables && tx.told == lossReported && !tx.lossPending:
 			combined = use
 		case use == statement.RollsBackTransaction && tx.redefined && i+1 < len(statements): // see transaction.settleLoss
 			return statement.MayWriteTables
@@ -106,9 +119,9 @@ func (c *Command) effectsOfPrograms(programs Programs) statement.Effects {
 	return effects
 }
 
-// settleLoss follows a successful ROLLBACK or BEGIN. With ROLLBACK AND CHAIN, the next transaction must inherit the
+// settleLoss follows a successful COMMIT, ROLLBACK or BEGIN. With ROLLBACK AND CHAIN, the next transaction must inherit the
 // characteristics of the lost one. If the placeholder may have other characteristics, that transaction is lost too.
 func (t *transaction) settleLoss() {
 	t.lossPending = t.lossPending && t.redefined && t.active()
-	t.lossReported = false
+	t.told = noLoss
 }

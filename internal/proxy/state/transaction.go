@@ -19,9 +19,10 @@ type transaction struct {
 	// These fields record what a failed statement may have done to the transaction. The proxy
 	// cannot be sure, because an ERR packet has no status flags.
 	mayHaveBegun, mayHaveEnded, mayBeRolledBack bool
-	// These fields follow a transaction that was lost with its server; see lost_transaction.go. Both are set if the
-	// session has lost another transaction after the report.
-	lossPending, lossReported bool
+	// These fields follow a transaction that was lost with its server; see lost_transaction.go. A session can lose
+	// another transaction after it has been told of the first.
+	lossPending bool
+	told        lossReport
 	// redefined is set if the session variable transaction_isolation or transaction_read_only has
 	// changed during the open transaction. The open transaction keeps the former values.
 	redefined bool
@@ -72,10 +73,15 @@ func (t *transaction) reported(status uint16) {
 // apply records how a statement affects the transaction. The status flags of its result must
 // already be recorded.
 func (t *transaction) apply(s *statement.Statement, result outcome) {
+	if t.told == lossSettled && result == succeeded && (s.Kind == statement.Insert || s.Kind == statement.Update) {
+		t.told = noLoss
+	}
 	switch {
 	case result == succeeded && (s.Kind == statement.Commit || s.Kind == statement.Rollback || s.Begins):
 		t.savepoints = savepoints{}
 		t.settleLoss()
+	case t.told == lossSettled && result == failed && s.Kind == statement.Show && s.Name != "":
+		t.told = lossReported
 	case t.active():
 		if result == succeeded {
 			t.savepoints.follow(s)
