@@ -47,7 +47,7 @@ func (p *Proxy) explainLoss(c ServerConnection) Loss {
 
 // limitAttempts is the stage that refuses a statement under which too many servers have been lost.
 func (d *dispatcher) limitAttempts() result {
-	if code := d.payload[0]; d.lostServers.Load() >= maxLostServers && (hasText(code) || code == wire.ComStmtExecute) {
+	if code := d.payload[0]; d.lostServers.Load() >= maxLostServers && (code == wire.ComStmtPrepare || d.isInterruptible()) {
 		d.s.recordRollback()
 		return refuse(&state.RolledBack)
 	}

@@ -20,7 +20,6 @@ type claim struct {
 	// These fields identify the connection that has held them. The position is 0 if nothing may be claimed.
 	position    uint64
 	connection  uint32
-	killed      bool          // a KILL may have ended that connection
 	clockOffset time.Duration // how far its server's clock was ahead of this node's
 	// releasing is set until the client has learned of the release of a lock that was not reclaimed.
 	releasing bool
@@ -66,7 +65,6 @@ func (s *session) hurryClaim(epoch uint64) claim {
 func (m *migration) recordClaim(position uint64) {
 	s, c := m.s, &m.claim
 	c.position, c.connection = position, s.handshake.Greeting.Connection
-	c.killed = s.kill.mayHaveEnded()
 	c.clockOffset = 0
 	if recovery := s.port.proxy.opt.Recovery; recovery != nil && c.transaction && s.target.Kind == RouteRemote {
 		c.clockOffset = recovery.ClockOffset(s.target.Addr)
@@ -140,7 +138,7 @@ func (m *migration) beginClaim() (uint64, error) {
 	s := m.s
 	s.mu.Lock()
 	c := m.claim
-	killed := c.killed || s.kill.endsSession() || (s.kill.suspected && m.interrupted != nil)
+	killed := s.kill.mayHaveEnded(m.since.Sub(started)) || (s.interruption() != nil && s.kill.suspects(s.dispatcher.current.arrivedAt))
 	s.mu.Unlock()
 	switch {
 	case !s.port.proxy.supportsClaims():
@@ -195,7 +193,7 @@ func (d *dispatcher) stepClaim(epoch uint64, finished bool) error {
 
 // interruptedCommand returns the command that the old server has not answered, or nil.
 func (m *migration) interruptedCommand() *state.Command {
-	if m.interrupted == nil {
+	if m.s.interruption() == nil {
 		return nil
 	}
 	return &m.s.dispatcher.command

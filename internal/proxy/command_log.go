@@ -96,7 +96,6 @@ var denials = []uint16{
 // when the command is sent or answered, the session's mu guards it.
 type commandRecord struct {
 	logging *Logging // nil if no command is being recorded
-	began   time.Duration
 	event   CommandEvent
 	// uses holds the names through which a query could run a stored function, if Logging.Writes is set.
 	uses []statement.Name
@@ -104,9 +103,6 @@ type commandRecord struct {
 
 // countOnly selects no command for a log. Commands are still recorded, for StatementStats.
 var countOnly Logging
-
-// started is the origin of commandRecord.began. Reading only the monotonic clock is cheaper than time.Now.
-var started = time.Now()
 
 // begin is the stage that notes the start of a command. A command that is restarted, or repeated on
 // the next master, keeps its record.
@@ -116,7 +112,7 @@ func (r *commandRecord) begin(d *dispatcher) result {
 	if r.logging != nil || !protocol.HasResponse(code) || code == wire.ComChangeUser || code == wire.ComClone {
 		return next()
 	}
-	r.logging, r.began = logging, time.Since(started)
+	r.logging = logging
 	r.event.Code, r.event.Schema = code, d.command.Schema
 	switch {
 	case logging == &countOnly:
@@ -203,7 +199,7 @@ func (r *commandRecord) end(s *session, outcome commandEnd) {
 	e := &r.event
 	answered := outcome.cause&responded != 0
 	e.Response = outcome.response
-	e.Took = time.Since(started) - r.began
+	e.Took = s.dispatcher.current.age()
 	s.port.proxy.statements.count(e, answered)
 	e.Slow = r.logging.Slow && s.isSlow(e, r.logging.Threshold)
 	e.Access = e.Access || (r.logging.Access && e.Denied()) || r.usesWritingProgram(s)

@@ -33,7 +33,7 @@ func (s *session) numberCompressedError() {
 	c, ok := s.client.(*wire.Compressed)
 	switch {
 	case !ok:
-	case s.dispatcher.waiting, s.handshake.Phase != protocol.PhaseCommand:
+	case s.hasNewCommand(), s.handshake.Phase != protocol.PhaseCommand:
 		c.AnswerLastChunk()
 	default:
 		c.AnswerNextChunk()

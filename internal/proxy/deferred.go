@@ -19,7 +19,7 @@ const (
 	// routeChangeTimeout is how long the sessions that have left a master for a switchover wait for the
 	// next master. After that time, the switchover is assumed to be canceled.
 	routeChangeTimeout = 5 * time.Second
-	// reconnectTimeout limits how long a KILL waits for the migration of a deferred session.
+	// reconnectTimeout limits how long a KILL waits for the migration of its target.
 	reconnectTimeout = membersTimeout / 2
 )
 
@@ -85,11 +85,11 @@ func (m *migration) expedite() {
 	}
 }
 
-// awaitServer lets a deferred session migrate now, and waits briefly until it has a server. The caller
+// awaitServer lets a deferred session migrate now, and waits briefly until the session has a server. The caller
 // holds mu.
 func (m *migration) awaitServer() {
 	s := m.s
-	if m.priority != deferred && m.priority != background {
+	if m.stage == attached {
 		return
 	}
 	m.expedite()

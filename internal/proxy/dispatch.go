@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
@@ -27,14 +28,12 @@ type dispatcher struct {
 	lostServers atomic.Int32 // the servers that were lost under the current command; see limitAttempts
 
 	// The session's mu guards the following fields.
-	busy         bool   // a goroutine has acquired the dispatcher
-	waiting      bool   // the client has sent a command that has not yet been forwarded or answered
-	interrupting bool   // the proxy's own KILL QUERY is under way; the next command must wait for its end
-	last         byte   // the code of the last command; 0 after the login
-	sentAt       uint64 // the newest chosen log position when the last command was sent
+	busy   bool   // a goroutine has acquired the dispatcher
+	last   byte   // the code of the last command; 0 after the login
+	sentAt uint64 // the newest chosen log position when the last command was sent
 	// sentTime is when the last command was sent, relative to the variable started.
 	sentTime        time.Duration
-	current         openCommand
+	current         currentCommand
 	packetObservers []packetObserver
 	diverted        func([]byte) // gets the response to a command of the origin fromProxy
 
@@ -68,7 +67,7 @@ func (d *dispatcher) loggedIn() {
 // ready reports whether the dispatcher can be acquired. The caller holds mu.
 func (d *dispatcher) ready() bool {
 	s := d.s
-	return !d.busy && !d.interrupting && s.migration.stage == attached && s.handshake.Phase >= protocol.PhaseCommand && s.conversation.Idle()
+	return !d.busy && !s.kill.delivering && s.migration.stage == attached && s.handshake.Phase >= protocol.PhaseCommand && s.conversation.Idle()
 }
 
 // acquire takes the dispatcher. The caller holds mu.
@@ -79,11 +78,29 @@ func (d *dispatcher) acquire() {
 	d.draining = false
 }
 
-// release releases the dispatcher. Any error other than errDetached ends the session.
+// whileAcquired calls a function that uses the state of a detached session. Otherwise the session's command could be
+// refused at the same time; see dispatcher.refuseWithoutServer.
+func (d *dispatcher) whileAcquired(f func()) {
+	d.s.mu.Lock()
+	d.awaitRelease()
+	d.acquire()
+	d.s.mu.Unlock()
+	defer d.release(nil)
+	f()
+}
+
+// awaitRelease returns when no goroutine has the dispatcher. The caller holds mu, which is released meanwhile.
+func (d *dispatcher) awaitRelease() {
+	for d.busy {
+		d.s.changed.Wait()
+	}
+}
+
+// release releases the dispatcher. Any error other than errDetached and errPostponed ends the session.
 func (d *dispatcher) release(err error) {
 	d.s.mu.Lock()
 	defer d.s.mu.Unlock()
-	if err != nil && !errors.Is(err, errDetached) {
+	if err != nil && !errors.Is(err, errDetached) && !errors.Is(err, errPostponed) {
 		d.s.migration.fail(err)
 	}
 	if err != nil {
@@ -91,57 +108,6 @@ func (d *dispatcher) release(err error) {
 	}
 	d.busy = false
 	d.s.changed.Broadcast()
-}
-
-// submit dispatches a command. It first waits until the previous command has been answered and any
-// migration has finished. It returns false if the session ends before the command is dispatched.
-func (d *dispatcher) submit(packet []byte) bool {
-	s := d.s
-	for origin := fromClient; ; origin = fromRetry {
-		s.mu.Lock()
-		for s.ending == nil && !d.ready() {
-			s.migration.expedite()
-			socket.HandOff(s.socket)
-			s.changed.Wait()
-		}
-		if s.ending == nil {
-			s.leaveBeforeCommand(packet[wire.HeaderSize:])
-		}
-		if s.ending != nil {
-			s.mu.Unlock()
-			return false
-		}
-		d.acquire()
-		if origin == fromClient {
-			d.begin(packet)
-		}
-		d.draining = s.drainer.migrates()
-		s.mu.Unlock()
-		s.beginCompressedResponse()
-		if len(packet) > chunkSize { // a packet this large already has its own buffer, so it need not be copied
-			d.packet = packet
-			socket.HandOff(s.socket) // other sessions must not wait while it is examined
-		} else {
-			d.packet = append(d.packet[:0], packet...)
-		}
-		err := s.confine(func() error { return d.dispatch(origin) })
-		d.release(err)
-		if err == nil {
-			return true
-		}
-		if errors.Is(err, errPostponed) {
-			s.awaitPostponement()
-		}
-	}
-}
-
-// begin opens a command of the client. The caller holds mu.
-func (d *dispatcher) begin(packet []byte) {
-	d.lostServers.Store(0)
-	d.current = openCommand{open: true}
-	if len(packet) > wire.HeaderSize {
-		d.current.code = packet[wire.HeaderSize]
-	}
 }
 
 // send is the last stage. It sends dispatcher.payload to the server, in place of the client's original
@@ -190,6 +156,8 @@ func (d *dispatcher) sent(code byte) {
 	d.last, d.sentAt = code, s.port.chosen(s.handshake.Track)
 	d.sentTime = time.Since(started)
 	s.stages.record.sent(s)
+	d.current.step(lifecycle.Send)
+	d.limitExecution()
 	d.dispatched()
 	if !protocol.HasResponse(code) {
 		s.endCommand(needsNoResponse)
@@ -202,11 +170,8 @@ func (d *dispatcher) connected() bool { return d.s.ending == nil && d.s.server =
 
 // dispatched records that the current command has been forwarded or answered. The caller holds mu.
 func (d *dispatcher) dispatched() {
-	if m := &d.s.migration; m.interrupted != nil {
-		m.interrupted = nil
-	} else {
-		d.waiting = false
-	}
+	d.current.interruption = nil
+	d.s.port.waitingCommands.remove(d.s)
 }
 
 // respond sends the proxy's own response to the current command.
@@ -228,6 +193,7 @@ func (d *dispatcher) respond(b []byte) error {
 	d.dispatched()
 	s.showOwnPackets(b)
 	s.endCommand(proxyResponded)
+	s.changed.Broadcast()
 	b = s.appendMessages(b)
 	s.mu.Unlock()
 	if len(b) > 0 && s.send(s.client, b) != nil {
@@ -252,6 +218,11 @@ func (d *dispatcher) refuseCommand(e *wire.Error) error {
 			return err
 		}
 	}
+	if d.role == roleForwarded { // the forwarding member takes the error for the server's
+		if err := state.Signal(d, d.s.handshake.Caps, e); err != nil {
+			return err
+		}
+	}
 	return d.respond(wire.AppendError(nil, seq, *e))
 }
 
@@ -259,6 +230,9 @@ func (d *dispatcher) refuseCommand(e *wire.Error) error {
 func (d *dispatcher) refuse(e *wire.Error, seq byte) error {
 	if d.s.continuesBatch() && d.diverted == nil {
 		return errBatchUnfinished
+	}
+	if e == &errKilled || e == &errTimedOut {
+		d.s.stages.replay.skipCommand()
 	}
 	if err := d.command.Refuse(d, e, d.s.port.proxy.opt.Programs); err != nil {
 		return err

@@ -107,7 +107,7 @@ func (d *drainer) mayLeaveEarly() bool {
 	if s.ending != nil || s.target.Kind != RouteLocal || s.handshake.Phase != protocol.PhaseCommand || !s.dispatcher.ready() {
 		return false
 	}
-	if s.conversation.Status()&wire.StatusInTransaction != 0 || s.dispatcher.waiting {
+	if s.conversation.Status()&wire.StatusInTransaction != 0 || s.needsServer() {
 		return false
 	}
 	if s.role == roleForwarded {

@@ -78,7 +78,7 @@ func (d *drainer) postpone(o *state.Obstacle) {
 // still have to rebuild the response to an interrupted command from the replicated log.
 func (d *drainer) counts() bool {
 	s := d.s
-	if (s.server == nil && s.migration.interrupted == nil) || s.target.Kind != RouteLocal {
+	if (s.server == nil && s.interruption() == nil) || s.target.Kind != RouteLocal {
 		return false
 	}
 	if s.migration.awaitsCredentials() && time.Since(s.connected) >= loginGrace { // the next master gets its login

@@ -1,12 +1,14 @@
 package proxy
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -91,16 +93,40 @@ func (p *readPolicy) await(s *session, c *state.Command) error {
 		return err
 	}
 	if err == nil && reads.Wait && (reads.Lag == 0 || opt.Staleness() >= reads.Lag) {
-		socket.HandOff(s.socket)
-		ctx, cancel := s.context(s.port.proxy.limits.Load().hold)
-		defer cancel()
-		err = opt.Fresh(ctx, reads.Lag)
+		err = s.awaitData(c, s.port.proxy.limits.Load().hold, func(ctx context.Context) error {
+			return noFreshData(opt.Fresh(ctx, reads.Lag))
+		})
+	} else {
+		err = noFreshData(err)
 	}
 	if err != nil {
 		p.changed = false // the command is not executed, so it cannot assign the variable
-		return new(failure(wire.CodeQueryTimeout, stateGeneral, "this node cannot serve fresh data now: "+err.Error()))
 	}
-	return nil
+	return err
+}
+
+// noFreshData converts an error, which can be nil, into the refusal of a read.
+func noFreshData(err error) error {
+	if err == nil {
+		return nil
+	}
+	return new(failure(wire.CodeQueryTimeout, stateGeneral, "this node cannot serve fresh data now: "+err.Error()))
+}
+
+// awaitData holds command c while a function waits for the local server, for at most the given time. It returns errors as
+// dispatcher.hold does. For an opaque session, c is nil.
+func (s *session) awaitData(c *state.Command, limit time.Duration, wait func(context.Context) error) error {
+	socket.HandOff(s.socket)
+	if c == nil {
+		ctx, cancel := s.context(limit)
+		defer cancel()
+		return wait(ctx)
+	}
+	return s.dispatcher.hold(lifecycle.FreshData, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		return wait(ctx)
+	})
 }
 
 // gtidState is a session's state for settleGTIDs.
@@ -132,11 +158,14 @@ func (d *dispatcher) settleGTIDs() result {
 	if !locks && !readsUnderLock && effects&statement.ReadsGTIDs == 0 {
 		return next()
 	}
-	socket.HandOff(s.socket)
-	ctx, cancel := s.context(s.port.proxy.limits.Load().hold)
-	defer cancel()
-	if err := opt.AwaitCompleteGTIDSet(ctx); err != nil {
-		return refuse(new(failure(wire.CodeQueryTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error())))
+	err := s.awaitData(c, s.port.proxy.limits.Load().hold, func(ctx context.Context) error {
+		if err := opt.AwaitCompleteGTIDSet(ctx); err != nil {
+			return new(failure(wire.CodeQueryTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error()))
+		}
+		return nil
+	})
+	if err != nil {
+		return nextOrRefuse(err)
 	}
 	s.stages.gtids.readLocked = locks
 	return next()

@@ -67,7 +67,7 @@ func (p *Proxy) Harmed(since time.Time) (list []Harm, complete bool) {
 func (p *Proxy) Migrating() (n int) {
 	for _, s := range p.rw.all() {
 		s.mu.Lock()
-		if m := &s.migration; s.ending == nil && (m.stage != attached || m.interrupted != nil) {
+		if m := &s.migration; s.ending == nil && (m.stage != attached || s.interruption() != nil) {
 			n++
 		}
 		s.mu.Unlock()

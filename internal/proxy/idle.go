@@ -62,7 +62,7 @@ func (s *session) askIfIdle() {
 	d := &s.dispatcher
 	s.mu.Lock()
 	s.stages.idle = nil
-	if !s.migration.applies() || !d.ready() || d.waiting {
+	if !s.migration.applies() || !d.ready() || s.needsServer() {
 		s.askAfter(idleDelay)
 		s.mu.Unlock()
 		return

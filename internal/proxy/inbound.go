@@ -31,7 +31,7 @@ type inbound struct {
 
 	// The session's mu guards the following fields.
 	packets protocol.Assembler
-	backlog bool // more bytes follow the packet that is being handled
+	backlog bool // more bytes follow the current command, or the packet that is being handled
 	eof     bool // the client has closed its side
 
 	poolCheck poolCheck
@@ -221,15 +221,17 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 		s.mu.Unlock()
 		return nil, false
 	}
-	s.migration.noteCommand()
-	s.dispatcher.waiting = true
-	s.kill.observe(packet)
 	in.poolCheck.observe(packet)
+	received := s.receive(packet)
 	s.mu.Unlock()
+	if !received {
+		return slices.Concat(packet, rest), false
+	}
+	s.beginCompressedResponse()
 	if local && len(packet) > wire.HeaderSize && (packet[wire.HeaderSize] == wire.ComQuery || packet[wire.HeaderSize] == wire.ComStmtExecute) {
 		s.port.stats.queries.Add(1)
 	}
-	if s.refuseReservedUser(packet) || s.refuseChangeOfHost(packet) || s.refuseBlockedUser(packet) || !s.dispatcher.submit(packet) {
+	if s.refuseReservedUser(packet) || s.refuseChangeOfHost(packet) || s.refuseBlockedUser(packet) || !s.dispatcher.submit(packet, fromClient) {
 		return slices.Concat(packet, rest), false
 	}
 	return rest, true
@@ -242,7 +244,10 @@ func (in *inbound) passOpaque(server net.Conn, b []byte) bool {
 		in.s.finish(ending{kind: endCut})
 		return false
 	}
-	in.s.awaitRecovery()
+	if in.s.awaitRecovery(in.s.done) && hungUp(in.s.socket) {
+		in.s.finish(ending{kind: endClosed})
+		return false
+	}
 	in.loginDone()
 	_, err := server.Write(b)
 	return err == nil
@@ -324,7 +329,7 @@ func (in *inbound) closed(err error) {
 
 // quiet reports whether no client command is pending or partially received. The caller holds mu.
 func (in *inbound) quiet() bool {
-	return !in.backlog && in.packets.Expected() == 0 && !in.s.dispatcher.waiting && !unread(in.s.socket)
+	return in.packets.Expected() == 0 && !in.s.hasNewCommand() && !unread(in.s.socket)
 }
 
 // skipLongCommand discards the rest of a multi-packet command that was not forwarded, so that the

@@ -18,6 +18,7 @@ import (
 type Inspector interface {
 	Inspect(ctx context.Context) (map[uint32]*state.Inventory, error)
 	UserVariable(ctx context.Context, connection uint32, name string) (string, error)
+	SystemVariable(ctx context.Context, connection uint32, name string) (string, error)
 }
 
 // inspections asks the local server which locks, temporary tables, user variables and prepared

@@ -5,6 +5,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -27,15 +28,38 @@ type Outcomes interface {
 type interruption struct {
 	lost outcome.Lost
 	seq  byte // sequence number of the response packet
-	// resolved: the command is known to have committed nothing. returned: the old master's proxy
-	// sent the command back to this node without passing it to a server.
-	resolved, returned bool
-	begun              bool // the client has received a part of the response, so the command cannot be repeated
+	// returned is set if the old master's proxy has sent the command back to this node without passing it to a server.
+	returned bool
+	begun    bool // the client has received a part of the response, so the command cannot be repeated
 
 	batch *state.Batch // set if the command is a batch, or the rest of one
 
 	server ServerConnection
 	closed bool // the other end has closed that connection
+}
+
+// interruptAttempt records that the server of the current command is lost. The caller holds mu.
+func (s *session) interruptAttempt(i *interruption) {
+	s.dispatcher.current.step(lifecycle.LoseServer)
+	s.dispatcher.current.interruption = i
+	s.port.waitingCommands.add(s)
+}
+
+// unresolved returns the interruption of a command whose outcome is not known yet, or nil.
+func (s *session) unresolved() *interruption {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.dispatcher.current.State != lifecycle.Lost {
+		return nil
+	}
+	return s.interruption()
+}
+
+// markResolved records that the interrupted command has committed nothing. The caller holds mu.
+func (s *session) markResolved() {
+	if s.dispatcher.current.State == lifecycle.Lost { // the session may have ended, or a batch may be resolved already
+		s.dispatcher.current.step(lifecycle.Resolve)
+	}
 }
 
 // canResumeResponse reports whether the proxy may be able to complete the pending response without its server: before
@@ -53,8 +77,8 @@ func (m *migration) canResumeResponse() bool {
 func (m *migration) resolve() error {
 	s := m.s
 	d := &m.s.dispatcher
-	i := m.interrupted
-	if i == nil || i.resolved {
+	i := s.unresolved()
+	if i == nil {
 		return nil
 	}
 	c := &d.command
@@ -76,7 +100,7 @@ func (m *migration) resolve() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i.resolved = true
+	s.markResolved()
 	if c.Analysis.Has(statement.XA) { // a prepared XA transaction is not rolled back when its server is lost
 		return &state.Obstacle{Reason: state.Transaction, Detail: "an XA statement is not repeated"}
 	}
@@ -101,9 +125,9 @@ func (d *dispatcher) confirmCommit(result protocol.Result, exact bool, seq byte)
 func (m *migration) decide() (outcome.Verdict, protocol.Result, error) {
 	d := &m.s.dispatcher
 	switch {
-	case m.interrupted.batch != nil:
+	case m.s.interruption().batch != nil:
 		return m.decideBatch()
-	case m.interrupted.begun && d.command.Analysis.Kind() != statement.Insert:
+	case m.s.interruption().begun && d.command.Analysis.Kind() != statement.Insert:
 		return outcome.Partial, protocol.Result{}, errBatchInDoubt
 	}
 	described := d.describeInterrupted(&d.command)
@@ -118,7 +142,7 @@ func (m *migration) decide() (outcome.Verdict, protocol.Result, error) {
 func (m *migration) findCommits(described *outcome.Statement) (outcome.Done, error) {
 	ctx, cancel := m.s.context(m.lookupTime())
 	defer cancel()
-	done, err := m.s.port.proxy.opt.Outcomes.Find(ctx, m.interrupted.lost, described)
+	done, err := m.s.port.proxy.opt.Outcomes.Find(ctx, m.s.interruption().lost, described)
 	if err != nil {
 		return done, &state.Obstacle{Reason: state.UnknownOutcome, Detail: err.Error()}
 	}
@@ -135,44 +159,40 @@ func (d *dispatcher) describeInterrupted(c *state.Command) *outcome.Statement {
 	}
 }
 
-// retry dispatches the interrupted command again on the new server. The client gets an error
-// instead if the command's transaction was lost with the old server, or if the command was killed or has
-// crashed that server.
+// retry dispatches the interrupted command again on the new server. The client gets an error instead if the command was killed, has
+// crashed the old server, or is never repeated. The loss of a transaction is left to the stages, like that before any other command.
 func (i *interruption) retry(d *dispatcher) error {
-	var refusal *wire.Error
 	switch {
-	case i.killed(d.s):
-		refusal = &errKilled
+	case i.killed(d):
+		return d.refuse(&errKilled, i.seq)
 	case i.causedLoss(d.s.port.proxy):
-		refusal = &errCausedCrash
+		if d.state.InTransaction() {
+			return d.refuse(&state.RolledBack, i.seq)
+		}
+		return d.refuse(&errCausedCrash, i.seq)
 	case !i.returned && !i.repeatable(d):
-		refusal = &state.RolledBack
 		d.s.recordRollback()
-	default:
-		return d.dispatch(fromRetry)
+		return d.refuse(&state.RolledBack, i.seq)
 	}
-	if d.state.InTransaction() {
-		refusal = &state.RolledBack
-	}
-	return d.refuse(refusal, i.seq)
+	return d.dispatch(afterWait)
 }
 
 // repeatable reports whether the current command, which was not committed, may be sent to another
 // master.
 func (i *interruption) repeatable(d *dispatcher) bool {
 	d.s.mu.Lock()
-	suspected := d.s.kill.suspected
+	suspected := d.s.kill.suspects(d.current.arrivedAt) && d.isInterruptible()
 	d.s.mu.Unlock()
 	c := &d.command
 	return !suspected && !i.begun && len(d.packet) < wire.HeaderSize+wire.MaxPayload && !renamesTables(c) &&
 		!c.MayRun(func(s statement.Statement) bool { return s.Kind == statement.Call || s.Kind == statement.Kill })
 }
 
-// killed reports whether a KILL has been announced that may have targeted the interrupted command.
-func (i *interruption) killed(s *session) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return !i.returned && s.kill.expected()
+// killed reports whether a KILL may have ended the interrupted command.
+func (i *interruption) killed(d *dispatcher) bool {
+	d.s.mu.Lock()
+	defer d.s.mu.Unlock()
+	return !i.returned && d.s.kill.mayHaveKilled(d.current.arrivedAt) && d.isInterruptible()
 }
 
 // renamesTables reports whether the command runs RENAME TABLE, which must not be retried on a new
@@ -189,7 +209,10 @@ func renamesTables(c *state.Command) bool {
 // tells applications to retry the transaction.
 func (m *migration) abandon(err error) {
 	s, d := m.s, &m.s.dispatcher
-	if i := m.interrupted; i != nil && i.resolved && !s.continuesBatch() && d.state.CanRollBack() &&
+	s.mu.Lock()
+	i, resolved := s.interruption(), d.current.State == lifecycle.Resolved
+	s.mu.Unlock()
+	if resolved && !s.continuesBatch() && d.state.CanRollBack() && (d.isInterruptible() || d.command.Analysis.Has(statement.Commit)) &&
 		(d.state.InTransaction() || d.command.Analysis.Has(statement.Insert, statement.Update, statement.Call)) && !d.command.Analysis.Has(statement.XA) {
 		_ = d.respond(wire.AppendError(nil, i.seq, state.RolledBack)) // it fails only if the session has ended
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -29,8 +30,8 @@ func (m *migration) inBatchTransaction() bool {
 
 // divideBatch reduces an interrupted batch to its unanswered statements. The caller holds mu.
 func (m *migration) divideBatch() {
-	s, i := m.s, m.interrupted
-	if i == nil || i.resolved || i.batch != nil {
+	s, i := m.s, m.s.interruption()
+	if s.dispatcher.current.State != lifecycle.Lost || i.batch != nil {
 		return
 	}
 	i.batch = s.stages.replay.transcript.Divide(&s.dispatcher.command, s.port.proxy.opt.Programs)
@@ -41,7 +42,7 @@ func (m *migration) divideBatch() {
 
 // continueBatch makes the statements from the given index on the interrupted command. The caller holds mu.
 func (m *migration) continueBatch(from int) {
-	s, i := m.s, m.interrupted
+	s, i := m.s, m.s.interruption()
 	d := &s.dispatcher
 	d.packet = wire.AppendPacket(nil, 0, i.batch.Rest(from))
 	d.state.Describe(&d.command, d.packet[wire.HeaderSize:])
@@ -53,7 +54,7 @@ func (m *migration) continueBatch(from int) {
 // decideBatch is like migration.decide. If the first of several remaining statements has committed, it also sends that
 // statement's result, and the verdict is for the others.
 func (m *migration) decideBatch() (outcome.Verdict, protocol.Result, error) {
-	d, b := &m.s.dispatcher, m.interrupted.batch
+	d, b := &m.s.dispatcher, m.s.interruption().batch
 	var first state.Command
 	d.state.Describe(&first, b.Payload(b.Answered))
 	described := d.describeInterrupted(&first)
@@ -100,7 +101,7 @@ func (m *migration) markPlainQueries(parts []statement.Part) {
 	ctx, cancel := m.s.context(m.lookupTime())
 	defer cancel()
 	effects, err := opt.Programs.EffectsSince(ctx, &used, time.Now())
-	plain := err == nil && effects == 0 && !opt.Recovery.RedefinedAfter(names, m.interrupted.lost.After)
+	plain := err == nil && effects == 0 && !opt.Recovery.RedefinedAfter(names, m.s.interruption().lost.After)
 	for _, p := range queries {
 		p.OnlyReads = plain
 	}
@@ -111,8 +112,8 @@ func (m *migration) answerFirst(result protocol.Result) error {
 	s := m.s
 	s.mu.Lock()
 	s.stages.replay.transcript.Discard("")
-	m.continueBatch(m.interrupted.batch.Answered + 1)
-	m.interrupted.resolved = true
+	m.continueBatch(m.s.interruption().batch.Answered + 1)
+	s.markResolved()
 	s.mu.Unlock()
 	result.Status = s.dispatcher.state.Status() | wire.StatusMoreResults
 	return s.write(wire.AppendPacket(nil, 1, result.Append(nil)))

@@ -44,7 +44,7 @@ func (m *migration) finalCommit() (final statement.FinalCommit, schema string) {
 			candidates = append(candidates, in.FinalCommit)
 		}
 	}
-	if len(slices.Compact(candidates)) == 1 && !opt.Recovery.RedefinedAfter(names, m.interrupted.lost.After) {
+	if len(slices.Compact(candidates)) == 1 && !opt.Recovery.RedefinedAfter(names, m.s.interruption().lost.After) {
 		final = candidates[0]
 	}
 	return final, schema

@@ -189,7 +189,7 @@ func TestOutcomeOfInterruptedCommandComesFromLog(t *testing.T) {
 		want         string // substring of the error; "" for no error
 	}{
 		{"", "SELECT SLEEP(5)", 0, ""},
-		{"START TRANSACTION WITH CONSISTENT SNAPSHOT", "SELECT SLEEP(5)", 0, "1213"},
+		{"START TRANSACTION WITH CONSISTENT SNAPSHOT", "SELECT SLEEP(5) FROM k LIMIT 1", 0, "1213"},
 		{"", "DO SLEEP(5)", 2, "1053"},
 		{"", "INSERT INTO k (v) SELECT SLEEP(5)", 1, "1105"},
 		// A MySQL replica begins its connection with these statements, and its session cannot

@@ -38,17 +38,17 @@ type Kill struct {
 	ID       uint32
 	Query    bool // KILL QUERY
 	ReadOnly bool // the statement was received on the read-only port
-	Failed   bool // the statement was announced earlier, but has been denied
-	Done     bool // the master has executed the KILL QUERY that was announced earlier
+	Failed   bool // the statement was announced earlier, but has not killed a session that was told of it
+	Done     bool // the statement was announced earlier, and has succeeded; see Exchange.kill
 	Indirect bool // the target is unknown, and the other fields are zero; see announceIndirectKill
 }
 
-// ExpectKill announces a KILL that is about to be executed. If the target is a client of this node,
-// the target's current statement will not be retried after a change of master.
+// ExpectKill announces a KILL that is about to be executed, or its result. If the target is a client of this node, its
+// current command is not sent to a server, or sent again after a change of master, unless the KILL fails.
 //
 // ExpectKill returns the sessions that the KILL may be meant for. These are the sessions whose
-// clients were given the connection ID k.ID, but that now have another ID on their server. In two
-// cases, the result also includes the session that currently has k.ID on the local server: the KILL
+// clients were given the connection ID k.ID, but that now have another ID on their server, or the ID 0
+// because they have no server. In two cases, the result also includes the session that currently has k.ID on the local server: the KILL
 // was received on a read-only port, or that session uses the read-only port and has called
 // CONNECTION_ID().
 func (p *Proxy) ExpectKill(k Kill) []Client {
@@ -67,28 +67,54 @@ func (p *Proxy) expectKill(k Kill) (known []Client) {
 	if k.Indirect {
 		return p.expectIndirectKill()
 	}
-	if k.Done {
-		p.killQueryNotOnMaster(k.ID)
-		return nil
-	}
 	for _, pt := range []*port{p.rw, p.ro} {
-		s := pt.ids.find(k.ID)
-		if s == nil {
-			continue
+		if s := pt.ids.find(k.ID); s != nil {
+			known = append(known, s.expectKill(k)...)
 		}
-		s.mu.Lock()
-		s.migration.awaitServer() // a KILL reaches a session only through its server
-		if (!s.isForwarded() || s.role == roleForwardedRead) && s.ending == nil {
-			s.kill.expect(k)
-			if current := s.handshake.Greeting.Connection; current != k.ID {
-				known = append(known, Client{
-					Connection: current, Port: pt.name, Addr: s.address(s.socket), Via: p.opt.Node, User: s.handshake.Login.User, KnowsID: s.kill.knowsID,
-				})
-			}
-		}
-		s.mu.Unlock()
 	}
 	return known
+}
+
+// expectKill is like Proxy.expectKill, for a session that has or had the connection ID k.ID.
+func (s *session) expectKill(k Kill) []Client {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if (s.isForwarded() && s.role != roleForwardedRead) || s.ending != nil {
+		return nil
+	}
+	s.kill.expect(k)
+	s.changed.Broadcast()
+	switch {
+	case k.Done && !k.Query:
+		s.stop(ending{kind: endClosed})
+		return nil
+	case k.Done && s.split.running:
+		s.split.dropLink()
+		return nil
+	case k.Done, k.Failed:
+		return nil
+	}
+	s.migration.awaitServer() // only a server can check the privileges for the KILL of another user's session
+	current := s.handshake.Greeting.Connection
+	if s.migration.stage != attached {
+		current = 0
+	}
+	if current == k.ID || s.ending != nil {
+		return nil
+	}
+	return []Client{{
+		Connection: current, Port: s.port.name, Addr: s.address(s.socket), Via: s.port.proxy.opt.Node, User: s.handshake.Login.User, KnowsID: s.kill.knowsID,
+	}}
+}
+
+// KillWaitingCommand extends the KILL QUERY that another member requests to the command of a session that this member
+// forwards, if that command waits in this proxy. The argument is the connection ID on the local server.
+func (p *Proxy) KillWaitingCommand(connection uint32) {
+	p.withSession(connection, func(s *session) {
+		if s.isForwarded() {
+			s.kill.executed(time.Since(started))
+		}
+	})
 }
 
 // membersTimeout limits each wait of a KILL for the other members.
@@ -134,11 +160,11 @@ func (Killer) Answer(ctx context.Context, x *Exchange) error {
 	id, err := x.connectionID(operand)
 	if err == nil {
 		err = x.kill(ctx, Kill{ID: id, Query: query, ReadOnly: !x.s.port.rw})
-	}
-	if refused, ok := errors.AsType[*wire.Error](err); ok {
-		if refused.Code == wire.CodeKillDenied {
+		if _, refused := errors.AsType[*wire.Error](err); refused {
 			x.s.port.proxy.AnnounceKill(ctx, Kill{ID: id, Query: query, Failed: true})
 		}
+	}
+	if refused, ok := errors.AsType[*wire.Error](err); ok {
 		_, err = x.Write(wire.AppendError(nil, 1, *refused))
 	} else if err == nil {
 		status := x.Status()
@@ -196,16 +222,10 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 	case !ok:
 		return ambiguousID(k.ID)
 	case local, target.Port == p.ro.name && target.Via == p.opt.Node && target.Connection != k.ID: // or a local read-only session's handshake ID
-		text := "KILL "
-		// A splitting port would take a closed link for a failure of the follower, and repeat the query on the master.
-		if k.Query || slices.ContainsFunc(clients, func(c Client) bool { return c.Connection == target.Connection && c.Link && c.Busy }) {
-			text = "KILL QUERY "
-		}
-		_, _, err := x.Query(fmt.Sprint(text, target.Connection))
-		if err == nil && k.Query && p.opt.Split.Cluster != nil && p.rw.routeFor(false).route.Kind == RouteLocal {
-			go p.AnnounceKill(context.WithoutCancel(ctx), Kill{ID: target.Connection, Query: true, Done: true}) // the query may be on a follower
-		}
-		return err
+		return x.killLocally(ctx, k, target.Connection, clients)
+	case target.Connection == 0 && target.User == caller.User: // the session has no server, and needs no privilege
+		p.AnnounceKill(ctx, Kill{ID: k.ID, Query: k.Query, Done: true})
+		return nil
 	case target.Port != p.ro.name || target.Via == p.opt.Node || target.Connection == k.ID: // only a read-only handshake ID is valid across servers
 		return new(failure(wire.CodeNoSuchThread, stateGeneral, fmt.Sprintf("the session with connection ID %d is not on this server", k.ID)+sessionsRemedy))
 	case target.User != caller.User: // without privileges, a user may kill only that user's own sessions
@@ -217,6 +237,42 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 	if err := p.opt.Members.Kill(ctx, target.Via, Kill{ID: target.Connection, Query: k.Query}); err != nil {
 		return new(failure(wire.CodeUnknown, stateGeneral, fmt.Sprintf("member %d has not confirmed the KILL: %.*s", target.Via, maxReason, err)))
 	}
+	if k.Query {
+		go p.AnnounceKill(context.WithoutCancel(ctx), Kill{ID: k.ID, Query: true, Done: true})
+	}
+	return nil
+}
+
+// killLocally executes a KILL of a connection of the local server, whose clients are given, and announces its success.
+func (x *Exchange) killLocally(ctx context.Context, k Kill, connection uint32, clients []Client) error {
+	p, began := x.s.port.proxy, time.Since(started)
+	var target Client
+	if i := slices.IndexFunc(clients, func(c Client) bool { return c.Connection == connection }); i >= 0 {
+		target = clients[i]
+	}
+	text := "KILL "
+	// A splitting port would take a closed link for a failure of the follower, and repeat the query on the master.
+	if k.Query || (target.Link && target.Busy) {
+		text = "KILL QUERY "
+	}
+	if _, _, err := x.Query(fmt.Sprint(text, connection)); err != nil {
+		return err
+	}
+	if s := p.localSession(connection); s != nil && k.Query { // the announcement misses forwarded sessions, and the server's IDs on the read-only port
+		s.mu.Lock()
+		s.kill.executed(began)
+		s.mu.Unlock()
+	}
+	result := Kill{ID: k.ID, Query: k.Query, Done: true}
+	switch {
+	case target.Port == p.ro.name && k.ID < firstHandshakeID: // a session of the read-write port can have the same ID on another server
+		result.Done, result.Failed = false, true
+	case !k.Query: // the target's node notices the closed connection
+		return nil
+	case target.Port == p.rw.name: // earlier releases need the current ID
+		result.ID = connection
+	}
+	go p.AnnounceKill(context.WithoutCancel(ctx), result)
 	return nil
 }
 
@@ -270,8 +326,8 @@ func resolveKillTarget(caller killCaller, k Kill, known, sessions []Client) (tar
 // background. It does nothing if no response is pending, or if an earlier KILL is still under way.
 // The caller holds mu.
 func (s *session) startKill(queryOnly bool) {
-	if d := &s.dispatcher; s.conversation.Pending() && !d.interrupting && s.port.proxy.opt.Members != nil {
-		d.interrupting = true
+	if s.conversation.Pending() && !s.kill.delivering && s.port.proxy.opt.Members != nil {
+		s.kill.delivering = true
 		go s.deliverKill(s.server, s.target, Kill{ID: s.handshake.Greeting.Connection, Query: queryOnly})
 	}
 }
@@ -291,7 +347,7 @@ func (s *session) deliverKill(server net.Conn, target Route, k Kill) {
 		again = err != nil && await(nil, s.done, maxRetryDelay)
 		s.mu.Lock()
 		again = again && s.server == server
-		s.dispatcher.interrupting = again
+		s.kill.delivering = again
 		s.changed.Broadcast()
 		s.mu.Unlock()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -36,6 +37,11 @@ func (d *dispatcher) announceIndirectKill() result {
 	defer cancel()
 	known := p.AnnounceKill(ctx, Kill{Indirect: true})
 	for _, c := range known {
+		if c.Port == p.rw.name && c.Busy && mentionsNumber(d.command.Executed(), c.Connection) {
+			return refuse(new(failure(wire.CodeNoSuchThread, stateGeneral, fmt.Sprintf(
+				"this statement can execute KILL, and the command of connection %d is waiting in the proxy; send KILL as a statement of its own",
+				c.Connection))))
+		}
 		former[c.Connection] = former[c.Connection] || c.Port == p.rw.name
 	}
 	i := slices.IndexFunc(known, func(c Client) bool { return c.Port == p.ro.name && former[c.Connection] })
@@ -45,6 +51,11 @@ func (d *dispatcher) announceIndirectKill() result {
 	return refuse(new(failure(wire.CodeNoSuchThread, stateGeneral, fmt.Sprintf(
 		"this statement can execute KILL, and connection ID %d can mean several sessions of the cluster;"+
 			" send KILL as a statement of its own, or end the read-only session with 'phxsql session end %d:%[1]d'", known[i].Connection, known[i].Via))))
+}
+
+// mentionsNumber reports whether a text has the digits of a number, and no further digit beside them.
+func mentionsNumber(text string, n uint32) bool {
+	return slices.Contains(strings.FieldsFunc(text, func(r rune) bool { return r < '0' || r > '9' }), fmt.Sprint(n))
 }
 
 // killObserver adds a remedy to the error of an indirect KILL, if the server does not know the target by
@@ -72,18 +83,20 @@ func (o *killObserver) Failed(e *wire.Error) *wire.Error {
 // method therefore disables retries for the current commands of this node's read-write clients.
 //
 // The result lets the caller detect ambiguous connection IDs. It lists the former IDs of those
-// clients: the IDs that their sessions had before a migration. On the master, the result also lists
+// clients: the IDs that their sessions had before a migration. For a session whose command waits in the proxy, where such a
+// KILL cannot reach it, the result has all IDs, with Client.Busy set. On the master, the result also lists
 // the sessions of the read-only port, because no other session can now have a former ID.
 func (p *Proxy) expectIndirectKill() (known []Client) {
-	p.recallQueries()
+	defer p.recallQueries()
 	for _, s := range p.rw.all() {
 		ids := p.rw.ids.of(s)
 		s.mu.Lock()
 		if !s.isForwarded() && s.ending == nil {
-			s.kill.suspected, s.kill.suspectedAt = true, time.Now()
+			s.kill.indirectAt = time.Since(started)
+			held := s.dispatcher.current.State == lifecycle.Held && !s.split.running
 			for _, id := range ids {
-				if id != s.handshake.Greeting.Connection {
-					known = append(known, Client{Connection: id, Port: p.rw.name})
+				if held || id != s.handshake.Greeting.Connection {
+					known = append(known, Client{Connection: id, Port: p.rw.name, Busy: held})
 				}
 			}
 		}

@@ -131,9 +131,10 @@ func (m testMembers) Detached(_ context.Context, add func(Detached)) {
 	}
 }
 
-func (m testMembers) Kill(ctx context.Context, _ uint64, k Kill) error {
+func (m testMembers) Kill(ctx context.Context, member uint64, k Kill) error {
 	text := "KILL "
 	if k.Query {
+		m.all[member-1].KillWaitingCommand(k.ID)
 		text = "KILL QUERY "
 	}
 	_, err := m.DB.ExecContext(ctx, fmt.Sprint(text, k.ID))
@@ -388,4 +389,6 @@ func TestAllFormsOfKillFindMigratedSession(t *testing.T) {
 	}
 }
 
-func (testMembers) At(string) uint64 { panic("these tests have no rules") }
+func (m testMembers) At(addr string) uint64 {
+	return uint64(slices.IndexFunc(m.all, func(n *node) bool { return n.rw == addr }) + 1)
+}

@@ -8,60 +8,65 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// When the master is lost, an interrupted statement is normally sent to the next master. A
-// statement that was killed must never be sent again. Each KILL is therefore announced to all nodes
-// before the server executes it, so that the node that would repeat the statement knows of the
-// KILL; see Proxy.ExpectKill.
+// A server can kill only a statement that it is running. It cannot reach a command that waits in the proxy, runs on a
+// follower, or will be repeated on the next master. Each KILL is therefore announced to all nodes before the server
+// executes it, and its result afterward; see Proxy.ExpectKill. The server alone checks the privileges.
 
-// killNoticeAge is how long a session remembers that a KILL has been announced. After that time,
-// the proxy assumes that the KILL can no longer take effect.
+// killNoticeAge is how long a session waits for the result of an announced KILL. After that time, the KILL is assumed
+// to have ended the command that was current at the announcement, and to have no further effect.
 const killNoticeAge = 3 * time.Second
 
-// errKilled is the response to a killed statement whose own response was lost with the master.
+// errKilled is the server's error for a statement that KILL QUERY has ended.
 var errKilled = wire.Error{Code: wire.CodeInterrupted, State: "70100", Message: "Query execution was interrupted"}
 
-// killState is what a session knows about KILL statements. The session's mu guards it.
-type killState struct {
-	// The fields queries and connections count the announced KILL QUERY and KILL CONNECTION
-	// statements that may have affected the current command. The last announcement arrived at the
-	// time in the field "announced".
+// killRecord is all that a session knows about KILL statements. The session's mu guards it. Its times, and those that
+// its methods take, are relative to the variable started. They are zero if the event has not occurred.
+type killRecord struct {
+	// The fields queries and connections count the announced KILL QUERY and KILL CONNECTION statements whose results
+	// are not known.
 	queries, connections int32
-	announced            time.Time
-	// suspected is set if a KILL with an unknown target was announced since the current command began.
-	suspected   bool
-	suspectedAt time.Time
-	// listed is set if the session has read the process list of its server.
-	listed bool
-	// knowsID is set if the session has called CONNECTION_ID().
-	knowsID bool
+	announcedAt          time.Duration // the last announcement of either kind
+	executedAt           time.Duration // the last KILL QUERY that has succeeded
+	indirectAt           time.Duration // the last announcement of a KILL whose target is not known
+
+	delivering bool // the proxy's own KILL is under way, so the next command must wait; see session.startKill
+	listed     bool // the session has read the process list of its server
+	knowsID    bool // the session has called CONNECTION_ID()
 }
 
 // maxListingLength is the longest command that is searched for a reference to the process list or
 // to CONNECTION_ID().
 const maxListingLength = 2048
 
-// expect records that a KILL of this session has been announced. If kill.Failed is set, the server
-// has denied the KILL, and expect withdraws the earlier announcement.
-func (k *killState) expect(kill Kill) {
+// expect records the announcement of a KILL of this session, or its result.
+func (k *killRecord) expect(kill Kill) {
 	n := &k.connections
 	if kill.Query {
 		n = &k.queries
 	}
-	if kill.Failed {
+	switch {
+	case kill.Failed:
 		*n = max(0, *n-1)
-		return
+	case kill.Done:
+		*n = max(0, *n-1)
+		k.executedAt = time.Since(started)
+	default:
+		*n++
+		k.announcedAt = time.Since(started)
 	}
-	*n++
-	k.announced = time.Now()
 }
 
-func (k *killState) expected() bool { return k.queries+k.connections > 0 }
+// executed records a KILL QUERY that has succeeded on the local server, and was not announced to this session. The argument
+// is when it began.
+func (k *killRecord) executed(began time.Duration) {
+	k.announcedAt = max(k.announcedAt, began)
+	k.executedAt = time.Since(started)
+}
 
-// observe is called for each command packet from the client. It forgets expired KILL announcements,
-// and notes whether the command reads the process list or calls CONNECTION_ID().
-func (k *killState) observe(packet []byte) {
-	k.suspected = false
-	if k.expected() && time.Since(k.announced) > killNoticeAge {
+// commandArrived notes whether a command reads the process list or calls CONNECTION_ID(). It also forgets expired
+// announcements, unless the session is between two servers: its claim then depends on them.
+func (k *killRecord) commandArrived(packet []byte, now time.Duration, hasServer bool) {
+	if hasServer && !isRecent(k.announcedAt, now) {
 		k.queries, k.connections = 0, 0
 	}
 	if len(packet) <= maxListingLength {
@@ -70,14 +75,40 @@ func (k *killState) observe(packet []byte) {
 	}
 }
 
-// endsSession reports whether a KILL explains why the server has closed the connection.
-func (k *killState) endsSession() bool {
-	return k.connections > 0 && time.Since(k.announced) <= killNoticeAge
+// isRecent reports whether an announcement could still take effect at the given time, or has come after it.
+func isRecent(announcement, at time.Duration) bool {
+	return announcement != 0 && at-announcement <= killNoticeAge
 }
 
-// mayHaveEnded reports whether a KILL may be the reason why the session loses its server now.
-func (k *killState) mayHaveEnded() bool {
-	return k.endsSession() || time.Since(k.suspectedAt) <= killNoticeAge
+// expected reports whether a KILL has been announced whose result is not known.
+func (k *killRecord) expected() bool { return k.queries+k.connections > 0 }
+
+// isUndecided reports whether a command that has arrived at the given time must wait for the result of a KILL.
+func (k *killRecord) isUndecided(arrivedAt time.Duration) bool {
+	return k.announcedAt > arrivedAt && k.expected() && !k.hasKilled(arrivedAt)
+}
+
+// hasKilled reports whether a KILL has ended a command that has arrived at the given time.
+func (k *killRecord) hasKilled(arrivedAt time.Duration) bool {
+	return k.announcedAt > arrivedAt && (k.executedAt > arrivedAt || (k.expected() && !isRecent(k.announcedAt, time.Since(started))))
+}
+
+// mayHaveKilled is like hasKilled, for a command whose server was lost, possibly together with the result of a KILL.
+func (k *killRecord) mayHaveKilled(arrivedAt time.Duration) bool {
+	return k.expected() || k.executedAt > arrivedAt
+}
+
+// suspects reports whether a KILL with an unknown target may be meant for a command that has arrived at the given time.
+func (k *killRecord) suspects(arrivedAt time.Duration) bool { return k.indirectAt > arrivedAt }
+
+// endsSession reports whether a KILL explains why the server has closed the connection.
+func (k *killRecord) endsSession() bool {
+	return k.connections > 0 && isRecent(k.announcedAt, time.Since(started))
+}
+
+// mayHaveEnded reports whether a KILL may be the reason why the session has lost its server at the given time.
+func (k *killRecord) mayHaveEnded(lostAt time.Duration) bool {
+	return (k.connections > 0 && isRecent(k.announcedAt, lostAt)) || isRecent(k.indirectAt, lostAt)
 }
 
 // endIfKilled ends a session whose server has closed the connection because of a KILL.

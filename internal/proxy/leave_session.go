@@ -110,7 +110,7 @@ func (s *session) mayCloseIdle(unused bool) bool {
 	case time.Since(s.leaving.quietSince) < s.requiredSilence(unused) || s.activity != s.leaving.activity || !s.inbound.quiet():
 		return false
 	case s.migration.stage != attached:
-		return s.migration.priority == deferred && s.migration.interrupted == nil
+		return s.migration.priority == deferred && s.interruption() == nil
 	case s.handshake.Phase < protocol.PhaseCommand:
 		return s.server != nil && s.handshake.Connecting()
 	}
@@ -144,7 +144,7 @@ func (s *session) isWorthWaitingFor(routed bool) bool {
 	case level == atPing:
 		return true
 	case s.server == nil && s.port.rw && !routed:
-		return level > whenIdle && s.migration.interrupted != nil
+		return level > whenIdle && s.interruption() != nil
 	case level == whenIdle: // the next level treats these sessions no worse
 		return s.handshake.Phase != protocol.PhaseOpaque && !(s.detectsClose() && time.Since(s.leaving.quietSince) >= restingAfter)
 	}

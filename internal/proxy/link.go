@@ -93,7 +93,7 @@ func (d *dispatcher) openLink(f Follower) (*link, error) {
 	password, err := s.migration.password()
 	login := s.handshake.Relogin()
 	version := s.handshake.Greeting.Version
-	wanted := d.connected() && !s.split.killed && !s.split.recalled
+	wanted := d.connected() && !d.leavesFollower()
 	l.caps = s.handshake.Caps
 	s.mu.Unlock()
 	if err != nil || !wanted {
@@ -136,9 +136,7 @@ func (d *dispatcher) closeMirroredStatements(c *state.Command) {
 	}
 	socket.HandOff(s.socket)
 	if l.mirror.Close(l, c) != nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.split.dropLink()
+		s.dropLink()
 	}
 }
 

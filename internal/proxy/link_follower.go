@@ -150,7 +150,13 @@ func (s *session) takeUnconfirmedRead() bool {
 }
 
 func (s *session) confirmRead() {
-	s.dispatcher.submit(wire.AppendPacket(nil, 0, []byte{protocol.ComConfirm}))
+	packet := wire.AppendPacket(nil, 0, []byte{protocol.ComConfirm})
+	s.mu.Lock()
+	received := s.receive(packet)
+	s.mu.Unlock()
+	if received {
+		s.dispatcher.submit(packet, fromClient)
+	}
 }
 
 // flushRead sends the first response to protocol.ComRead, if it is still held back.

@@ -111,7 +111,7 @@ func (p *Proxy) DetachedClients() []Client {
 func (s *session) describeDetached() Client {
 	c := s.describeClient()
 	c.Since = s.migration.since
-	c.Busy = s.dispatcher.waiting || s.migration.interrupted != nil
+	c.Busy = s.needsServer()
 	return c
 }
 

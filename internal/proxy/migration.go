@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -40,12 +41,9 @@ var transitions = [...][]migrationStage{
 type migration struct {
 	s     *session
 	since time.Time // when the session last left the attached stage
-	// interrupted is the command that the old server has not answered. It is cleared when the
-	// command is dispatched again or answered.
-	interrupted *interruption
-	claim       claim
-	wait        migrationWait
-	serve       func() // continues a deferred migration
+	claim claim
+	wait  migrationWait
+	serve func() // continues a deferred migration
 
 	// closedByServer is set if the old server has closed the connection. If that server is still
 	// the master, the disconnect was deliberate (KILL, wait_timeout), and the session must not be
@@ -64,7 +62,7 @@ func (m *migration) enter(next migrationStage) {
 	}
 	if m.stage == attached {
 		m.since = time.Now()
-		m.wait = migrationWait{commandAt: m.since}
+		m.wait = migrationWait{}
 		m.handedOff = next == capturing
 	}
 	if next == attached {
@@ -150,7 +148,7 @@ func (m *migration) examine() (*state.Inventory, error) {
 	obstacle := d.state.Review(ctx, inventory, programs)
 	s.mu.Lock()
 	m.claim.locks = d.state.HasNamedLocks()
-	idle := !d.waiting
+	idle := !s.needsServer()
 	s.mu.Unlock()
 	if idle {
 		err = d.state.Preserve(d)
@@ -172,10 +170,12 @@ func (m *migration) detachFromLost() bool {
 			return false
 		}
 		seq, _ := c.ErrorSeq()
-		m.interrupted = &interruption{seq: seq, begun: !c.Unanswered(), lost: outcome.Lost{
-			Epoch: position, After: max(position, s.dispatcher.sentAt), Connection: s.handshake.Greeting.Connection,
-		}}
-		m.interrupted.server = ServerConnection{Addr: s.target.Addr, ID: s.handshake.Greeting.Connection, Opened: s.connected}
+		connection := s.handshake.Greeting.Connection
+		s.interruptAttempt(&interruption{
+			seq: seq, begun: !c.Unanswered(),
+			lost:   outcome.Lost{Epoch: position, After: max(position, s.dispatcher.sentAt), Connection: connection},
+			server: ServerConnection{Addr: s.target.Addr, ID: connection, Opened: s.connected},
+		})
 		m.claim.transaction = m.claim.transaction || m.inBatchTransaction()
 	}
 	s.dispatcher.countLostServer()
@@ -248,8 +248,8 @@ func (m *migration) serverClosed() {
 	case s.server == nil, !s.port.rw:
 	case m.applies():
 		m.closedByServer = m.evict("the connection to the master is lost") && stage != restoring
-		if m.closedByServer && m.interrupted != nil {
-			m.interrupted.closed = true
+		if m.closedByServer && s.interruption() != nil {
+			s.interruption().closed = true
 		}
 	case s.handshake.Phase == protocol.PhaseAuth && !s.loginState.refused:
 		s.stop(ending{kind: endCut, failure: notExecuted(errLoginLost.Error())})
@@ -274,7 +274,8 @@ func (m *migration) handleDrainMarker() {
 		return
 	}
 	if c.ClientBusy() {
-		m.interrupted = &interruption{seq: 1, resolved: true, returned: true}
+		s.interruptAttempt(&interruption{seq: 1, returned: true})
+		s.dispatcher.current.step(lifecycle.Resolve)
 	}
 	m.detach()
 }
@@ -297,7 +298,7 @@ func (m *migration) failure(kind endKind, err error) ending {
 	m.s.port.stats.notMigrated[slices.Index(state.Reasons[:], o.Reason)].Add(1)
 	m.s.stages.replay.countLoss(m.s, state.ReplaySessionLost)
 	m.s.recordHarm(true, o.Error())
-	if (m.interrupted != nil && !m.interrupted.resolved) || m.s.continuesBatch() || m.s.conversation.ClientBusy() {
+	if m.s.dispatcher.current.State == lifecycle.Lost || m.s.continuesBatch() || m.s.conversation.ClientBusy() {
 		return ending{kind: kind, failure: outcomeUnknown(o.Error())}
 	}
 	return ending{kind: kind, failure: notExecuted(o.Error()), always: true, reported: m.s.errorDefeatsPoolCheck()}

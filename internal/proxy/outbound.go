@@ -5,6 +5,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -173,7 +174,7 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	}
 	if done && forClient {
 		cause := serverResponded
-		if !s.dispatcher.current.open {
+		if s.dispatcher.current.State == lifecycle.Answered {
 			cause = loginSucceeded
 		}
 		s.endCommand(cause)

@@ -1,15 +1,16 @@
 package proxy
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/limit"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
@@ -42,66 +43,44 @@ func (d *dispatcher) acquirePermits(matched []*limit.Active) error {
 	if len(throttling) == 0 && !d.s.stages.rules.permits.upstream.Load() {
 		return nil
 	}
+	reason := lifecycle.PermitDuringDrain
 	s.mu.Lock()
-	began, yields := time.Now(), s.port.rw && s.migration.stage == attached && !s.drainer.active()
-	s.mu.Unlock()
-	var err error
-	if s.viaMember {
-		err = d.requestPermits(throttling, yields)
-	} else {
-		err = d.takePermits(&d.s.stages.rules.permits.held, throttling, yields)
+	if s.port.rw && s.migration.stage == attached && !s.drainer.active() {
+		reason = lifecycle.Permit
 	}
+	s.mu.Unlock()
+	if !s.viaMember {
+		return d.takePermits(&s.stages.rules.permits.held, throttling, reason)
+	}
+	err := d.hold(reason, func(ctx context.Context) error {
+		stop := context.AfterFunc(ctx, s.interruptPermitRequest)
+		defer stop()
+		return d.requestPermits(throttling, reason == lifecycle.Permit)
+	})
 	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == codeYield {
 		return errDetached
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err == nil && s.canceledSince(began) {
-		return &errKilled
 	}
 	return err
 }
 
-// canceledSince reports whether a statement that has been waiting since the given time must be dropped,
-// because its client has disconnected or has sent KILL QUERY. The proxy must check this itself: the
-// server has not received the statement yet, and ignores KILL QUERY for an idle session. The caller
-// holds mu.
-func (s *session) canceledSince(began time.Time) bool {
-	return (s.kill.queries > 0 && s.kill.announced.After(began)) || s.stages.rules.killedAt.After(began) ||
-		(time.Since(began) > RuleInterval && hungUp(s.socket))
+// interruptPermitRequest ends the wait of a request for permits on the master.
+func (s *session) interruptPermitRequest() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ending == nil && s.dispatcher.current.State == lifecycle.Held {
+		s.startKill(true)
+	}
 }
 
-// takePermits waits until the given rules admit the statement on this node. It stores the acquired
-// permits in *into, which the session's mu guards. If the flag "yields" is true, a drain ends the
-// wait, so that waiting statements do not delay a switchover.
-func (d *dispatcher) takePermits(into *[]limit.Permit, rules []*limit.Active, yields bool) (err error) {
+// takePermits holds the current command until the given rules admit it on this node. It stores the acquired
+// permits in *into, which the session's mu guards.
+func (d *dispatcher) takePermits(into *[]limit.Permit, rules []*limit.Active, reason lifecycle.Reason) error {
 	s := d.s
 	var taken []limit.Permit
-	began, canceled := time.Now(), false
-	for _, r := range rules { // all sessions take permits in the order of the rules' names
-		var permit limit.Permit
-		permit, err = r.Acquire(&s.stages.rules.permits.client, func() bool {
-			socket.HandOff(s.socket)
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			canceled = s.canceledSince(began)
-			return canceled || !d.connected() || (yields && s.drainer.active())
-		})
-		if err == nil && r.Concurrency > 0 {
-			taken = append(taken, permit)
-		}
-		switch now := s.port.proxy.rules.Load().Find(r.Name); {
-		case canceled:
-			err = &errKilled
-		case err != nil:
-			err = permitError(r, err)
-		case now != nil: // the rule may have been replaced during the wait
-			_, err = refuseByRule([]*limit.Active{now})
-		}
-		if err != nil {
-			break
-		}
-	}
+	err := d.hold(reason, func(ctx context.Context) (err error) {
+		taken, err = s.awaitPermits(ctx, rules)
+		return err
+	})
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !d.connected() {
@@ -114,14 +93,33 @@ func (d *dispatcher) takePermits(into *[]limit.Permit, rules []*limit.Active, yi
 	return err
 }
 
-func permitError(r *limit.Active, err error) *wire.Error {
+// awaitPermits returns the permits that it has acquired, also after an error.
+func (s *session) awaitPermits(ctx context.Context, rules []*limit.Active) (taken []limit.Permit, err error) {
+	for _, r := range rules { // all sessions take permits in the order of the rules' names
+		permit, err := r.Acquire(ctx, &s.stages.rules.permits.client, func() { socket.HandOff(s.socket) })
+		if err != nil {
+			return taken, permitError(r, err)
+		}
+		if r.Concurrency > 0 {
+			taken = append(taken, permit)
+		}
+		if now := s.port.proxy.rules.Load().Find(r.Name); now != nil { // the rule may have been replaced during the wait
+			if _, err := refuseByRule([]*limit.Active{now}); err != nil {
+				return taken, err
+			}
+		}
+	}
+	return taken, nil
+}
+
+func permitError(r *limit.Active, err error) error {
 	switch {
 	case errors.Is(err, limit.ErrRate):
 		return ruleError(wire.CodeUserLimit, stateInvalid, r, fmt.Sprintf("limits such statements to %g per second", r.Rate))
 	case errors.Is(err, limit.ErrConcurrency):
 		return ruleError(wire.CodeUserLimit, stateInvalid, r, fmt.Sprintf("limits such statements to %d at a time", r.Concurrency))
 	}
-	return new(failure(codeYield, stateLost, "the master is changing"))
+	return err
 }
 
 func release(permits *[]limit.Permit) {
@@ -179,7 +177,14 @@ func (d *dispatcher) lendPermits(payload []byte) error {
 			rules = append(rules, r)
 		}
 	}
-	err := d.takePermits(lent, rules, payload[1] == 1)
+	reason := lifecycle.PermitDuringDrain
+	if payload[1] == 1 {
+		reason = lifecycle.Permit
+	}
+	err := d.takePermits(lent, rules, reason)
+	if errors.Is(err, errDetached) { // because of a drain; if the session has ended, respond sends nothing
+		err = new(failure(codeYield, stateLost, "the master is changing"))
+	}
 	if e, ok := errors.AsType[*wire.Error](err); ok {
 		return d.respond(wire.AppendError(nil, 1, *e))
 	}

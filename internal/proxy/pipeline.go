@@ -27,23 +27,24 @@ type commandOrigins uint8
 
 const (
 	fromClient commandOrigins = 1 << iota
-	fromRetry                 // the client's command has not been answered, and the session has a new server
+	afterWait                 // the client's command has waited for a server or a switchover, or its server was lost
 	fromProxy                 // the client is not waiting for the response
 
-	ofClient  = fromClient | fromRetry
+	ofClient  = fromClient | afterWait
 	anyOrigin = ofClient | fromProxy
 )
 
 // trackedStages are for a session whose state this node tracks. Those that also appear in
 // forwardedStages act only if the session's server is this node's; otherwise the master runs them.
 var trackedStages = []stage{
-	{on: anyOrigin, run: (*dispatcher).awaitRecovery},
 	{on: anyOrigin, run: (*dispatcher).describe},
+	{on: anyOrigin, run: (*dispatcher).awaitRecovery},
 	{on: ofClient, run: (*dispatcher).noteNamedLocks},
 	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.replay.begin(d) }},
 	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.record.begin(d) }},
 	{on: ofClient, run: func(d *dispatcher) result { return d.s.stages.sample.begin(d) }},
-	{on: fromRetry, run: (*dispatcher).limitAttempts},
+	{on: afterWait, run: (*dispatcher).reviewCommand},
+	{on: afterWait, run: (*dispatcher).limitAttempts},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).executeAsText},
 	{on: ofClient, run: (*dispatcher).migrateIfDraining},
 	{on: ofClient, exceptSelect: true, run: (*dispatcher).postponeLongOperation},
@@ -58,18 +59,21 @@ var trackedStages = []stage{
 	{on: anyOrigin, run: (*dispatcher).awaitFreshData},
 	{on: anyOrigin, run: (*dispatcher).settleGTIDs},
 	{on: anyOrigin, run: (*dispatcher).refuseWrites},
+	{on: ofClient, exceptSelect: true, run: (*dispatcher).awaitEarlierCommands},
+	{on: ofClient, exceptSelect: true, run: (*dispatcher).reviewCommand}, // some of the following stages execute the command
 	{on: anyOrigin, run: (*dispatcher).announceIndirectKill},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).keepDeniedSetting},
 	{on: anyOrigin, run: (*dispatcher).intercept},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).substitutePrepare},
 	{on: anyOrigin, run: (*dispatcher).consultGuard},
 	{on: anyOrigin, run: (*dispatcher).translate},
-	{on: fromRetry, run: (*dispatcher).confirmRelease},
+	{on: afterWait, run: (*dispatcher).confirmRelease},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).addWarnings},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).editRows},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).setGlobals},
 	{on: anyOrigin, run: (*dispatcher).bindVariables},
 	{on: anyOrigin, run: (*dispatcher).limitTransaction},
+	{on: ofClient, run: (*dispatcher).reviewCommand},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).watchTableLocks},
 	{on: anyOrigin, run: (*dispatcher).send},
 }
@@ -85,6 +89,7 @@ var forwardedStages = []stage{
 	{on: anyOrigin, run: (*dispatcher).setGlobals},
 	{on: anyOrigin, run: (*dispatcher).bindVariables},
 	{on: anyOrigin, run: (*dispatcher).limitTransaction},
+	{on: anyOrigin, run: (*dispatcher).reviewCommand},
 	{on: anyOrigin, run: (*dispatcher).watchTableLocks},
 	{on: anyOrigin, run: (*dispatcher).send},
 }
@@ -207,7 +212,7 @@ func restart(payload []byte) result { return result{action: actionRestart, paylo
 func refuse(e *wire.Error) result { return result{action: actionRefuse, refusal: e} }
 
 // end says that the command has been answered or sent to the server, unless there is an error. After
-// errDetached, the command is dispatched again on the next server. Any other error ends the session.
+// errDetached or errPostponed, the command is dispatched again later. Any other error ends the session.
 func end(err error) result { return result{action: actionEnd, err: err} }
 
 // nextUnless continues if there is no error, and otherwise is like end.
@@ -252,7 +257,7 @@ func (d *dispatcher) runStages() result {
 	d.payload = d.packet[wire.HeaderSize:]
 	stages := stagesOf[d.role]
 	if len(d.payload) == 0 || d.s.handshake.Phase == protocol.PhaseOpaque { // only the server can make sense of it
-		d.s.awaitRecovery()
+		d.s.awaitRecovery(d.s.done)
 		return d.send()
 	}
 	for _, stage := range stages {

@@ -33,7 +33,7 @@ func (c *poolCheck) observe(packet []byte) {
 // errorDefeatsPoolCheck reports whether the session should be closed without an error. The caller holds mu.
 func (s *session) errorDefeatsPoolCheck() bool {
 	c := s.inbound.poolCheck
-	idle := !s.dispatcher.waiting && s.migration.interrupted == nil
+	idle := !s.needsServer()
 	if !c.pinging && !(idle && (c.pings || c.returned)) {
 		return false
 	}

@@ -36,6 +36,7 @@ type port struct {
 	newSessionSlots, migrationSlots, claimSlots chan struct{}             // see session.beginConnecting
 	distant                                     atomic.Bool               // the last connection led to a distant master
 	deferred                                    deferredQueue
+	waitingCommands                             waitingCommands
 
 	mu       sync.Mutex
 	route    Route
@@ -132,6 +133,7 @@ func (pt *port) setRoute(r Route) {
 	old := pt.route
 	pt.route = r
 	if r.Kind != RouteNone && pt.rw {
+		pt.waitingCommands.routed()
 		pt.endDrain() // end the drain first, or a woken session could still see the drain and miss the new route
 	}
 	all := pt.signal()

@@ -1,13 +1,15 @@
 package proxy
 
 import (
-	"fmt"
+	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -56,27 +58,31 @@ func (p *postponement) appliesTo(server Route) bool {
 	return p != nil && p.master.sameTarget(server) && time.Now().Before(p.until)
 }
 
-// errPostponed means that the command must be dispatched again after awaitPostponement.
-var errPostponed = fmt.Errorf("the command waits for the next master: %w", errDetached)
+// errPostponed means that the command must be dispatched again after dispatcher.awaitSwitchover.
+var errPostponed = errors.New("the command waits for the next master")
 
 // postponeLongOperation is the stage that finds the commands that must wait.
 func (d *dispatcher) postponeLongOperation() result {
 	s := d.s
-	if p := s.port.proxy.postponement.Load(); s.port.rw && p.appliesTo(s.target) && s.migration.interrupted == nil && d.isPostponedBy(p) {
+	if p := s.port.proxy.postponement.Load(); s.port.rw && p.appliesTo(s.target) && s.interruption() == nil && d.isPostponedBy(p) {
 		return end(errPostponed)
 	}
 	return next()
 }
 
-// awaitPostponement waits until the postponement is over, or the session has another master. The dispatcher is free
-// meanwhile, so that a drain or a forecast can examine the session.
-func (s *session) awaitPostponement() {
+// awaitSwitchover holds the current command until the postponement is over, or the session has another master. The
+// dispatcher is free meanwhile, so that a drain or a forecast can examine the session.
+func (d *dispatcher) awaitSwitchover(packet []byte) {
+	s := d.s
 	socket.HandOff(s.socket)
-	for waits := true; waits && await(nil, s.done, postponementPoll); {
-		s.mu.Lock()
-		waits = s.migration.stage == attached && s.port.proxy.postponement.Load().appliesTo(s.target)
-		s.mu.Unlock()
-	}
+	_ = d.holdPacket(packet, lifecycle.Switchover, func(ctx context.Context) error { // the next attempt finds the same events
+		for waits := true; waits && await(nil, ctx.Done(), postponementPoll); {
+			s.mu.Lock()
+			waits = s.ending == nil && s.migration.stage == attached && s.port.proxy.postponement.Load().appliesTo(s.target)
+			s.mu.Unlock()
+		}
+		return nil
+	})
 }
 
 // isPostponedBy reports whether the command must wait. A session does not wait with locks that other writers may need,

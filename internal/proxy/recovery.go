@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -183,8 +184,14 @@ var errLateClaim = failure(wire.CodeUnknown, stateGeneral, "the recovery phase h
 // those of a claim. It ends a late claim by refusing one command.
 func (d *dispatcher) awaitRecovery() result {
 	switch phase := d.s.stages.claiming.Load(); {
+	case phase == nil && !d.s.inRecoveryPhase():
+	case phase == nil && d.origin == fromProxy:
+		d.s.awaitRecovery(d.s.done)
 	case phase == nil:
-		d.s.awaitRecovery()
+		return nextOrRefuse(d.hold(lifecycle.RecoveryPhase, func(ctx context.Context) error {
+			d.s.awaitRecovery(ctx.Done())
+			return nil
+		}))
 	case !phase.note(d.s, false) && protocol.HasResponse(d.payload[0]):
 		d.s.withdrawClaim()
 		return end(d.respond(wire.AppendError(nil, 1, errLateClaim)))
@@ -192,11 +199,16 @@ func (d *dispatcher) awaitRecovery() result {
 	return next()
 }
 
-func (s *session) awaitRecovery() {
-	if p := s.port.proxy; p.phase.Load() != nil && s.port.rw {
-		socket.HandOff(s.socket)
-		p.AwaitRecovery(s.done)
+func (s *session) inRecoveryPhase() bool { return s.port.proxy.phase.Load() != nil && s.port.rw }
+
+// awaitRecovery is like Proxy.AwaitRecovery, and reports whether the session had to wait.
+func (s *session) awaitRecovery(canceled <-chan struct{}) bool {
+	if !s.inRecoveryPhase() {
+		return false
 	}
+	socket.HandOff(s.socket)
+	s.port.proxy.AwaitRecovery(canceled)
+	return true
 }
 
 // stepClaim begins the session's claim in the phase of the given epoch, or finishes it. It reports whether the

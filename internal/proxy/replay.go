@@ -87,6 +87,9 @@ func (s *session) logPositions() state.LogPositions {
 	return state.LogPositions{Chosen: max(position, s.port.chosen(true)), Received: recovery.Received()}
 }
 
+// skipCommand is called for a command that is refused before it has run. Its error does not affect the transaction.
+func (r *replayState) skipCommand() { r.watching = false }
+
 func (r *replayState) packets(b []byte) { r.transcript.Packets(b) }
 
 // end is the observer that completes the record of a command.
@@ -161,7 +164,7 @@ func (r *replayState) plan(s *session) *state.Replay {
 	if !d.state.HasLiveTransaction() {
 		return nil
 	}
-	if s.migration.interrupted != nil && d.command.Analysis.Kind() == statement.Rollback { // the client loses nothing
+	if s.interruption() != nil && d.command.Analysis.Kind() == statement.Rollback { // the client loses nothing
 		r.discard(s, state.ReplayInterrupted)
 		return nil
 	}
@@ -175,13 +178,13 @@ func (r *replayState) plan(s *session) *state.Replay {
 // consider returns the replay of the open transaction, or why there can be none.
 func (r *replayState) consider(s *session) (*state.Replay, state.ReplayFailure) {
 	d, p := &s.dispatcher, s.port.proxy
-	switch i := s.migration.interrupted; {
+	switch i := s.interruption(); {
 	case s.migration.handedOff && s.migration.stage != attached: // the transaction is empty
 	case p.replays.off.Load() || !p.supportsClaims() || (!r.transcript.Empty() && !p.opt.Recovery.KeepsRowLocks()):
 		return nil, state.ReplayOff
 	case r.transcript.TooSlow(p.opt.RecoveryTime):
 		return nil, state.ReplayLimit
-	case i == nil || (!i.killed(s) && i.repeatable(d) && !i.causedLoss(p)):
+	case i == nil || (!i.killed(d) && i.repeatable(d) && !i.causedLoss(p)):
 		return d.state.PlanReplay(&r.transcript, p.opt.Programs)
 	}
 	return nil, state.ReplayInterrupted

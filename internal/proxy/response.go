@@ -3,6 +3,7 @@ package proxy
 import (
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -50,14 +51,6 @@ type commandEnd struct {
 	response protocol.Summary // as far as the client has received one
 }
 
-// openCommand is the state of a command from its first dispatch to its end. The session's mu guards it.
-type openCommand struct {
-	open      bool
-	code      byte
-	answering bool // the proxy has begun its own response
-	response  protocol.Summary
-}
-
 // requestPackets passes the response to the current command to o. Only a stage may call it.
 func (d *dispatcher) requestPackets(o packetObserver) {
 	d.s.mu.Lock()
@@ -93,10 +86,12 @@ func (s *session) endCommand(cause endCauses) {
 		e.response = s.conversation.Summary()
 	}
 	if cause&finalCauses != 0 {
-		if !d.current.open {
+		if d.current.State == lifecycle.Answered {
 			return
 		}
-		d.current = openCommand{}
+		d.current.step(lifecycle.Answer)
+		d.current.answering, d.current.response = false, protocol.Summary{}
+		s.port.waitingCommands.remove(s)
 		d.packetObservers = d.packetObservers[:0]
 	}
 	for _, o := range observers {

@@ -44,7 +44,7 @@ func witnessOf(s *session) *witness {
 
 // addWitnessToPipeline must be called before any proxy runs.
 func addWitnessToPipeline() {
-	stagesOf[roleClient] = slices.Concat([]stage{{on: fromClient, run: func(d *dispatcher) result {
+	stagesOf[roleClient] = slices.Concat([]stage{{on: ofClient, run: func(d *dispatcher) result {
 		if w := witnessOf(d.s); w != nil && !w.requested {
 			w.requested = true
 			d.requestPackets(w)
@@ -138,7 +138,7 @@ func TestObserverSeesEachCommandEndOnceWithTheClientsBytes(t *testing.T) {
 	expect(run(wire.ComQuery, "DO SLEEP(4), 'repeated'", loseMaster), serverResponded, 0)
 	expect(run(wire.ComQuery, "BEGIN", nil), serverResponded, 0)
 	expect(run(wire.ComQuery, "SAVEPOINT s", nil), serverResponded, 0)
-	expect(run(wire.ComQuery, "DO SLEEP(9), 'rolled back'", loseMaster), proxyResponded, state.RolledBack.Code)
+	expect(run(wire.ComQuery, "DO SLEEP(9), (SELECT 'rolled back' FROM k LIMIT 1)", loseMaster), proxyResponded, state.RolledBack.Code)
 	expect(run(wire.ComQuery, "DO SLEEP(9), 'ended'", func() { own.Close() }), sessionEnded, 0)
 	if len(w.ends) > 0 {
 		t.Errorf("a command has ended twice: %+v", <-w.ends)

@@ -11,30 +11,30 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// While a session is detached from its server, no goroutine acquires its dispatcher. The goroutine
-// of session.serve can therefore use dispatcher.state without a lock.
-
 // review checks whether a session that has left its server may still be able to continue on another
 // server. If not, review ends the session and returns false.
-func (m *migration) review() bool {
-	s := m.s
+func (m *migration) review() (continues bool) {
 	m.awaitPassword()
+	m.s.dispatcher.whileAcquired(func() { continues = m.reviewState() })
+	return continues
+}
+
+func (m *migration) reviewState() bool {
+	s := m.s
 	s.mu.Lock()
-	for s.dispatcher.busy {
-		s.changed.Wait()
-	}
 	if s.handshake.Resumable() { // COM_CHANGE_USER has given up the session's state
 		s.dispatcher.loggedIn()
 		m.claim = claim{}
 	}
 	s.confineLocked(m.divideBatch)
 	_, err := m.password()
-	closedByServer, version := m.closedByServer && m.interrupted != nil, m.version
+	closedByServer, version := m.closedByServer && s.interruption() != nil, m.version
 	s.mu.Unlock()
 	switch err = cmp.Or(m.checkState(), err); {
 	case err != nil:
@@ -82,12 +82,8 @@ func (m *migration) resume(greeting []byte) sequel {
 	greeting = bytes.Clone(greeting)
 	s.serverReader.release()
 	m.noteLogin()
-	err := cmp.Or(s.confine(m.resolve), m.checkState())
-	if err == nil {
-		ctx, cancel := s.context(m.lookupTime())
-		err = s.confine(func() error { return d.state.CheckPrograms(ctx, s.port.proxy.opt.Programs) })
-		cancel()
-	}
+	var err error
+	d.whileAcquired(func() { err = m.prepareLogin() })
 	if err == nil {
 		err = m.logIn(greeting)
 	}
@@ -108,6 +104,17 @@ func (m *migration) resume(greeting []byte) sequel {
 	}
 	s.mu.Unlock()
 	return connectAgainIf(await(nil, s.done, maxRetryDelay))
+}
+
+// prepareLogin resolves the interrupted command, and returns an Obstacle if the session cannot be recreated.
+func (m *migration) prepareLogin() error {
+	s := m.s
+	if err := cmp.Or(s.confine(m.resolve), m.checkState()); err != nil {
+		return err
+	}
+	ctx, cancel := s.context(m.lookupTime())
+	defer cancel()
+	return s.confine(func() error { return s.dispatcher.state.CheckPrograms(ctx, s.port.proxy.opt.Programs) })
 }
 
 // loginRefused reports whether err is a final refusal of the login, so that a retry would fail too.
@@ -139,6 +146,7 @@ func (m *migration) logIn(greeting []byte) error {
 	s.repayPlace()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.dispatcher.awaitRelease()
 	if s.server != server || s.ending != nil {
 		return errDetached
 	}
@@ -153,7 +161,7 @@ func (m *migration) logIn(greeting []byte) error {
 	}
 	m.enter(restoring)
 	s.dispatcher.acquire()
-	go func() { s.dispatcher.release(s.confine(func() error { return m.restore(step) })) }()
+	go m.restoreAndRetry(step)
 	return nil
 }
 
@@ -202,9 +210,29 @@ func (s *session) secure(r Route, conn *client.Conn, server net.Conn, login *wir
 	return conn.NetConn(), err
 }
 
+// restoreAndRetry restores the session, and then dispatches any interrupted command. It has acquired the dispatcher, and
+// runs concurrently with the goroutine that reads from the server.
+func (m *migration) restoreAndRetry(login protocol.Step) {
+	s, d := m.s, &m.s.dispatcher
+	err := s.confine(func() error { return m.restore(login) })
+	s.mu.Lock()
+	retries := err == nil && d.connected() && d.current.State == lifecycle.Resolved
+	if retries {
+		d.current.step(lifecycle.Resume)
+	}
+	packet := d.packet
+	s.mu.Unlock()
+	if retries {
+		err = s.confine(func() error { return d.attempt(afterWait, nil) })
+	}
+	d.release(err)
+	if retries && err != nil {
+		d.submit(packet, afterWait)
+	}
+}
+
 // restore recreates the session's state on the new server. If the client's login was
-// interrupted, restore completes that login instead. Afterward, restore dispatches any interrupted
-// command. It runs concurrently with the goroutine that reads from the server.
+// interrupted, restore completes that login instead.
 func (m *migration) restore(login protocol.Step) (err error) {
 	s, d := m.s, &m.s.dispatcher
 	if login.LoggedIn {
@@ -225,14 +253,10 @@ func (m *migration) restore(login protocol.Step) (err error) {
 	}
 	_ = s.server.SetDeadline(time.Time{})
 	m.enter(attached)
-	interrupted := m.interrupted
 	s.mu.Unlock()
 	s.port.stats.migrated.Add(1)
 	if d.state.HasNamedLocks() {
 		s.port.proxy.replays.locksMoved.Add(1)
 	}
-	if interrupted == nil {
-		return nil
-	}
-	return interrupted.retry(d)
+	return nil
 }

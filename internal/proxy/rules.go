@@ -30,7 +30,6 @@ type ruleState struct {
 	permits   permits
 	refusedAt time.Time
 	backoff   time.Duration // the time from refusedAt to the next refusal; 0 after an admitted statement
-	killedAt  time.Time     // when the master last executed a client's KILL QUERY for this session
 	idle      *idleWatch    // nil until a rule examines an idle transaction
 	commands  uint64        // counts the commands other than COM_PING while there are rules
 }

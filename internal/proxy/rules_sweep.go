@@ -85,7 +85,7 @@ func (w *sweep) check(s *session) (settled bool) {
 		return true
 	case s.split.running, s.conversation.ClientBusy() && (d.last == wire.ComQuery || d.last == wire.ComStmtExecute):
 		w.running(s)
-	case d.ready() && !d.waiting:
+	case d.ready() && !s.needsServer():
 		w.idle(s)
 		return true
 	}
@@ -107,7 +107,7 @@ func (w *sweep) running(s *session) {
 			c.interruption = ruleError(wire.CodeQueryTimeout, stateGeneral, r, fmt.Sprintf("has ended the statement after %v", r.Timeout))
 		}
 	}
-	if c.interruption != nil && !s.dispatcher.interrupting && w.now.Sub(c.interruptedAt) >= killRetryInterval {
+	if c.interruption != nil && !s.kill.delivering && w.now.Sub(c.interruptedAt) >= killRetryInterval {
 		c.interruptedAt = w.now
 		s.interruptCommand(c.interruption)
 	}
@@ -165,7 +165,6 @@ func (s *session) interruptCommand(e *wire.Error) {
 	c.attempts++
 	switch {
 	case s.split.running:
-		s.split.killed = true
 		s.split.dropLink()
 	case d.command.HidesInterruption(programs):
 		queryOnly = false

@@ -62,7 +62,7 @@ type session struct {
 	ending      *ending
 	certificate *x509.Certificate // the client's certificate, if the proxy terminates its TLS
 	ids         sessionIDs
-	kill        killState
+	kill        killRecord
 	tap         *tap // nil unless the target is an external server
 	origin
 
@@ -312,7 +312,7 @@ func (s *session) shutdown() {
 // abort ends the session at once, and returns false if it was already ending. The caller holds mu.
 func (s *session) abort(reason string) bool {
 	f := outcomeUnknown(reason)
-	if s.server == nil && s.migration.interrupted == nil {
+	if s.server == nil && s.interruption() == nil {
 		f = failure(wire.CodeShutdown, stateLost, reason+", and no server was reached yet: connect again, or to another node")
 	}
 	return s.stop(ending{kind: endCut, failure: f})
@@ -336,7 +336,7 @@ func (s *session) end() {
 	s.ending.closing = true
 	_ = s.client.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
 	last, returns := s.lastPacket(), s.drainer.returnsCommands()
-	if len(last) > 0 && s.migration.interrupted == nil && !s.conversation.ClientBusy() {
+	if len(last) > 0 && s.interruption() == nil && !s.conversation.ClientBusy() {
 		last[3] += skipped
 		s.numberCompressedError()
 	}
@@ -368,7 +368,7 @@ func (s *session) lastPacket() []byte {
 	}
 	s.ending.reported = true
 	seq, ok := s.conversation.ErrorSeq()
-	switch i := s.migration.interrupted; {
+	switch i := s.interruption(); {
 	case s.drainer.returnsCommands():
 		return protocol.Marker.Append(nil)
 	case s.ending.failure.Code == 0, s.stages.interception.responding:
@@ -381,7 +381,7 @@ func (s *session) lastPacket() []byte {
 	case i != nil:
 		seq = i.seq
 	case !s.conversation.ClientBusy():
-		ok = s.ending.always || s.dispatcher.waiting
+		ok = s.ending.always || s.hasNewCommand()
 	}
 	if !ok {
 		return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/placement"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -106,8 +107,6 @@ type splitState struct {
 
 	// The session's mu guards the following fields.
 	running  bool // a query is on its way to a follower, or is running there
-	killed   bool // KILL QUERY has ended that query
-	recalled bool // that query must run on the master instead; see recallQueries
 	link     *link
 	onMaster masterRead
 
@@ -204,7 +203,12 @@ func (d *dispatcher) tryFollower(o *state.Offload, read placement.Read) (why pla
 	var r followerResult
 	began, failure := time.Now(), errUnsuitable
 	if err = d.keepMasterAlive(); err == nil {
-		r, failure = d.runOn(follower, o)
+		failure = d.hold(lifecycle.Follower, func(ctx context.Context) (err error) {
+			stop := context.AfterFunc(ctx, s.dropLink)
+			defer stop()
+			r, err = d.runOn(follower, o)
+			return err
+		})
 	}
 	why, followerFailed := reasonOf(failure)
 	if failure == nil {
@@ -212,20 +216,18 @@ func (d *dispatcher) tryFollower(o *state.Offload, read placement.Read) (why pla
 		why, _ = reasonOf(failure)
 	}
 	s.mu.Lock()
-	killed := split.killed
 	connected := d.connected()
 	code := d.command.Code()
 	interruption := d.s.stages.rules.interruption()
+	killed := interruption != nil || s.kill.hasKilled(d.current.arrivedAt)
 	took := time.Since(began)
-	if !connected || killed || split.recalled {
+	if !connected || d.leavesFollower() {
 		followerFailed, took = false, 0
 	}
 	if why == placement.Login {
 		split.dropLink()
 	}
 	split.running = false
-	split.killed = false
-	split.recalled = false
 	d.last = code
 	s.mu.Unlock()
 	if why != placement.FollowerFailed && why != placement.Definition { // the follower is not to blame for the delay
@@ -245,8 +247,8 @@ func (d *dispatcher) tryFollower(o *state.Offload, read placement.Read) (why pla
 	case refused && (refusal.Code == errKilled.Code || (refusal.Code == state.RolledBack.Code && r.Response != nil && r.Err == nil)):
 		// Do not retry the query on the master if it was killed or has crashed the follower, or if acquiring
 		// its locks on the master caused a deadlock.
-	case refused && refusal.Code == wire.CodeQueryTimeout && (r.took >= minOwnTimeout || hungUp(s.socket)):
-		// The query would time out on the master too, or the client has stopped waiting.
+	case refused && refusal.Code == wire.CodeQueryTimeout && (r.took >= minOwnTimeout || refusal == &errTimedOut):
+		// The query would time out on the master too.
 	case killed:
 		refusal = &errKilled
 	default:
@@ -263,13 +265,19 @@ func (d *dispatcher) tryFollower(o *state.Offload, read placement.Read) (why pla
 	return "", d.refuse(refusal, 1)
 }
 
+// leavesFollower reports whether a KILL or a rule has ended the current query, or needs it on the master. The caller holds mu.
+func (d *dispatcher) leavesFollower() bool {
+	s, arrivedAt := d.s, d.current.arrivedAt
+	return s.kill.hasKilled(arrivedAt) || s.kill.suspects(arrivedAt) || s.stages.rules.interruption() != nil
+}
+
 // chooseFollower selects the follower for a query, and marks the query as running. The caller must then
 // call balancer.finish. If the master should run the query, chooseFollower returns the reason.
 func (d *dispatcher) chooseFollower() (Follower, placement.Reason) {
 	s := d.s
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.kill.expected() { // a KILL that is under way finds the query only on the master
+	if s.kill.expected() || d.leavesFollower() { // a KILL that is under way finds the query only on the master
 		return Follower{}, placement.NoFollower
 	}
 	if s.split.link == nil {
@@ -347,9 +355,7 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload) (r followerResul
 	}
 	switch {
 	case err != nil:
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.split.dropLink()
+		s.dropLink()
 		return r, err
 	case r.Err != nil:
 		return r, r.Err
@@ -389,24 +395,11 @@ func (s *splitState) dropLink() {
 	}
 }
 
-// killQueryNotOnMaster extends a KILL QUERY to a query that the master's server cannot see, because
-// the query is running on a follower or is waiting in the proxy for a rule's permit. It is called
-// after the master has executed the KILL QUERY for the given connection ID.
-func (p *Proxy) killQueryNotOnMaster(id uint32) {
-	s := p.rw.ids.find(id)
-	if s == nil {
-		return
-	}
+// dropLink is like splitState.dropLink, for a caller that does not hold mu.
+func (s *session) dropLink() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.handshake.Greeting.Connection != id {
-		return
-	}
-	s.stages.rules.killedAt = time.Now()
-	if s.split.running {
-		s.split.killed = true
-		s.split.dropLink()
-	}
+	s.split.dropLink()
 }
 
 // recallQueries moves all queries that are running on followers to the master, and waits briefly
@@ -417,7 +410,7 @@ func (p *Proxy) recallQueries() {
 	for _, s := range p.rw.all() {
 		s.mu.Lock()
 		if s.split.running {
-			s.split.recalled, recalled = true, append(recalled, s)
+			recalled = append(recalled, s)
 			s.split.dropLink()
 		}
 		s.mu.Unlock()

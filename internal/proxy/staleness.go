@@ -1,6 +1,8 @@
 package proxy
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -85,7 +87,7 @@ func (p *readPolicy) limitStaleness(s *session, c *state.Command) error {
 	proxy := s.port.proxy
 	limit := time.Duration(proxy.maxStaleness.Load())
 	if limit > 0 && !p.hasLocked && proxy.opt.Staleness() >= limit && !c.Analysis.Has(statement.Kill) {
-		if err := awaitStaleness(s, limit); err != nil {
+		if err := awaitStaleness(s, c, limit); err != nil {
 			return err
 		}
 	}
@@ -96,7 +98,7 @@ func (p *readPolicy) limitStaleness(s *session, c *state.Command) error {
 // awaitStaleness handles a read while the local server's data may be staler than the limit. It lets
 // an open transaction continue. Otherwise it can wait briefly for the server to catch up. If the
 // data is still too stale, it ends the session or returns an error; see readPolicy.limitStaleness.
-func awaitStaleness(s *session, limit time.Duration) error {
+func awaitStaleness(s *session, c *state.Command, limit time.Duration) error {
 	p := s.port.proxy
 	s.mu.Lock()
 	inTransaction, forwarded := s.conversation.Status()&wire.StatusInTransaction != 0, s.role == roleForwardedRead
@@ -105,8 +107,10 @@ func awaitStaleness(s *session, limit time.Duration) error {
 		return nil
 	}
 	socket.HandOff(s.socket)
-	if p.ReadsForwardedTo() == "" && p.catchesUp(s, limit) {
-		return nil
+	if p.ReadsForwardedTo() == "" {
+		if err := p.catchUp(s, c, limit); !errors.Is(err, errStillStale) {
+			return err
+		}
 	}
 	problem := fmt.Sprintf("%s, and read_port.max_staleness is %v", describeStaleness(p.opt.Staleness()), limit)
 	if (forwarded || p.ReadsForwardedTo() != "") && !s.dispatcher.state.MayHold() {
@@ -116,10 +120,15 @@ func awaitStaleness(s *session, limit time.Duration) error {
 	return new(failure(wire.CodeQueryTimeout, stateGeneral, problem+"; to read it anyway, run SET @phxsql_reads = 'any'"))
 }
 
-// catchesUp waits briefly for the local server, and reports whether its data is then within the limit.
-func (p *Proxy) catchesUp(s *session, limit time.Duration) bool {
+var errStillStale = errors.New("the local server has not caught up")
+
+// catchUp holds a command briefly for the local server. It returns errStillStale if the data is then still not within the limit.
+func (p *Proxy) catchUp(s *session, c *state.Command, limit time.Duration) error {
 	_, available := p.localReads()
-	ctx, cancel := s.context(max(minStaleWait, p.limits.Load().hold-available))
-	defer cancel()
-	return p.opt.Fresh(ctx, limit) == nil || p.opt.Staleness() < limit
+	return s.awaitData(c, max(minStaleWait, p.limits.Load().hold-available), func(ctx context.Context) error {
+		if p.opt.Fresh(ctx, limit) == nil || p.opt.Staleness() < limit {
+			return nil
+		}
+		return errStillStale
+	})
 }

@@ -23,21 +23,13 @@ const (
 
 // migrationWait is the part of a migration that limits its duration. The session's mu guards it.
 type migrationWait struct {
-	commandAt  time.Time // when the client last began to wait during the migration
 	firstLogin time.Time
 	logins     int
 }
 
 // clientWaits reports whether a command or a login needs a server. The caller holds mu.
 func (m *migration) clientWaits() bool {
-	return m.s.dispatcher.waiting || m.interrupted != nil || m.s.handshake.Phase < protocol.PhaseCommand
-}
-
-// noteCommand is called before the session accepts a command of its client. The caller holds mu.
-func (m *migration) noteCommand() {
-	if m.stage != attached && !m.clientWaits() {
-		m.wait.commandAt = time.Now()
-	}
+	return m.s.needsServer() || m.s.handshake.Phase < protocol.PhaseCommand
 }
 
 // noteLogin is called when the session has reached a server.
@@ -59,7 +51,7 @@ func (m *migration) timeLeft() time.Duration {
 	defer s.mu.Unlock()
 	switch {
 	case m.clientWaits():
-		waited := time.Since(m.wait.commandAt)
+		waited := min(time.Since(m.since), s.dispatcher.current.age())
 		return max(hold-waited, min(hold-time.Since(promotion), maxCommandWait-waited))
 	case m.wait.logins >= maxIdleLogins:
 		return hold - time.Since(m.wait.firstLogin)

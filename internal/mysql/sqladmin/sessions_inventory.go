@@ -134,3 +134,14 @@ func (s *Sessions) UserVariable(ctx context.Context, connection uint32, name str
 	}
 	return value.String, nil
 }
+
+// SystemVariable returns a session's value of a system variable.
+func (s *Sessions) SystemVariable(ctx context.Context, connection uint32, name string) (string, error) {
+	var thread uint64
+	err := s.db.QueryRowContext(ctx, "SELECT thread_id FROM performance_schema.threads WHERE processlist_id = ?", connection).Scan(&thread)
+	if err != nil {
+		return "", fmt.Errorf("read %s of session %d: %w", name, connection, err)
+	}
+	values, err := ThreadVariables(ctx, s.db, thread, name)
+	return values[name], err
+}

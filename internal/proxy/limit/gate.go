@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"sync"
@@ -13,9 +14,6 @@ var (
 	ErrConcurrency = errors.New("the concurrency limit is exceeded")
 	ErrCanceled    = errors.New("the wait was canceled")
 )
-
-// pollInterval is how often a waiting statement checks whether it should stop waiting.
-const pollInterval = 50 * time.Millisecond
 
 // minWait is the lower bound on Rule.Wait for a concurrency limit: a statement may wait this long
 // for a permit even if its rule allows no wait. A node that forwards a session gives the permit
@@ -73,16 +71,15 @@ type Permit struct {
 // Of reports whether the permit counts toward the concurrency of a rule, in any of the rule's versions.
 func (p Permit) Of(a *Active) bool { return p.rule != nil && p.rule.gate == a.gate }
 
-// Acquire waits until the rule allows a statement of a client to begin, for at most Rule.Wait. The parameter
-// "canceled" is a function that reports whether to stop waiting. Acquire calls that function before
-// it blocks, and periodically while it waits. The caller must release the permit when the statement ends.
-func (a *Active) Acquire(c *Client, canceled func() bool) (Permit, error) {
+// Acquire waits until the rule allows a statement of a client to begin, for at most Rule.Wait. It calls beforeWait
+// before it blocks, and returns ErrCanceled if ctx ends the wait. The caller must release the permit when the statement ends.
+func (a *Active) Acquire(ctx context.Context, c *Client, beforeWait func()) (Permit, error) {
 	if a.CountOnly {
 		p := a.Occupy()
 		p.ticket = a.predict(c)
 		return p, nil
 	}
-	if err := a.await(canceled); err != nil || a.Concurrency == 0 {
+	if err := a.await(ctx, beforeWait); err != nil || a.Concurrency == 0 {
 		return Permit{}, err
 	}
 	return Permit{rule: a}, nil
@@ -99,10 +96,10 @@ func (a *Active) Occupy() Permit {
 	return Permit{rule: a}
 }
 
-func (a *Active) await(canceled func() bool) error {
+func (a *Active) await(ctx context.Context, beforeWait func()) error {
 	deadline := time.Now().Add(max(a.Wait, minWait))
 	delay, err := a.reserve()
-	if delay > 0 && errors.Is(wait(nil, time.Now().Add(delay), canceled), ErrCanceled) {
+	if delay > 0 && errors.Is(wait(ctx, nil, time.Now().Add(delay), beforeWait), ErrCanceled) {
 		a.gate.mu.Lock()
 		defer a.gate.mu.Unlock()
 		a.gate.due = a.gate.due.Add(-a.interval())
@@ -110,7 +107,7 @@ func (a *Active) await(canceled func() bool) error {
 	}
 	queued := false
 	if err == nil && a.Concurrency > 0 {
-		queued, err = a.enter(deadline, canceled)
+		queued, err = a.enter(ctx, deadline, beforeWait)
 	}
 	switch {
 	case errors.Is(err, ErrCanceled):
@@ -151,14 +148,14 @@ func (a *Active) reserve() (time.Duration, error) {
 }
 
 // enter takes one of the rule's permits, and reports whether it had to wait for one.
-func (a *Active) enter(deadline time.Time, canceled func() bool) (queued bool, err error) {
+func (a *Active) enter(ctx context.Context, deadline time.Time, beforeWait func()) (queued bool, err error) {
 	g, admitted := a.gate, make(chan struct{})
 	g.mu.Lock()
 	queued = g.running >= a.Concurrency
 	g.queue = append(g.queue, admitted)
 	g.admitQueued()
 	g.mu.Unlock()
-	if err = wait(admitted, deadline, canceled); err == nil {
+	if err = wait(ctx, admitted, deadline, beforeWait); err == nil {
 		return queued, nil
 	}
 	g.mu.Lock()
@@ -189,22 +186,19 @@ func (p Permit) Release() {
 
 // wait blocks until the channel admitted is closed, and then returns nil. It returns ErrConcurrency
 // if the deadline passes first.
-func wait(admitted <-chan struct{}, deadline time.Time, canceled func() bool) error {
+func wait(ctx context.Context, admitted <-chan struct{}, deadline time.Time, beforeWait func()) error {
 	select {
 	case <-admitted:
 		return nil
 	default:
 	}
-	for !canceled() {
-		left := time.Until(deadline)
-		if left <= 0 {
-			return ErrConcurrency
-		}
-		select {
-		case <-admitted:
-			return nil
-		case <-time.After(min(left, pollInterval)):
-		}
+	beforeWait()
+	select {
+	case <-admitted:
+		return nil
+	case <-time.After(time.Until(deadline)):
+		return ErrConcurrency
+	case <-ctx.Done():
+		return ErrCanceled
 	}
-	return ErrCanceled
 }

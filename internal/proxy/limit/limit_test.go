@@ -1,6 +1,7 @@
 package limit
 
 import (
+	"context"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -22,10 +23,10 @@ func one(r Rule) (*Current, *Active) {
 	return &c, c.Load().Find("r")
 }
 
-func never() bool { return false }
+func noop() {}
 
 func acquire(r *Active) error {
-	_, err := r.Acquire(new(Client), never)
+	_, err := r.Acquire(context.Background(), new(Client), noop)
 	return err
 }
 
@@ -77,7 +78,7 @@ func TestCountingPredictsEnforcing(t *testing.T) {
 				wg.Go(func() {
 					var c Client
 					for range statements {
-						if permit, err := r.Acquire(&c, never); err == nil {
+						if permit, err := r.Acquire(context.Background(), &c, noop); err == nil {
 							time.Sleep(2 * took)
 							permit.Release()
 						}
@@ -168,7 +169,9 @@ func TestLimitsHoldUnderRandomLoad(t *testing.T) {
 					for range 30 {
 						time.Sleep(time.Duration(rng.IntN(500)) * time.Millisecond)
 						began := time.Now()
-						permit, err := r.Acquire(new(Client), func() bool { return rng.IntN(30) == 0 })
+						ctx, cancel := context.WithTimeout(t.Context(), time.Duration(rng.IntN(3000))*time.Millisecond)
+						permit, err := r.Acquire(ctx, new(Client), noop)
+						cancel()
 						if time.Since(began) > max(r.Wait, minWait) {
 							t.Errorf("%+v: waited for %v", r.Rule, time.Since(began))
 						}

@@ -430,9 +430,15 @@ func signalText(e *wire.Error) string {
 	return fmt.Sprintf("SIGNAL SQLSTATE %s SET MYSQL_ERRNO = %d, MESSAGE_TEXT = _utf8mb4 X'%x'", sqltext.Text(e.State), e.Code, message)
 }
 
-// signal runs SIGNAL to put a proxy-generated error into the server's diagnostics area.
+// Signal runs SIGNAL to put a proxy-generated error into the server's diagnostics area.
+func Signal(conn Conn, caps uint32, e *wire.Error) error {
+	_, err := conn.Do(protocol.Query(signalText(e), caps))
+	return err
+}
+
+// signal is like Signal, and records the effect on the session.
 func (s *Session) signal(conn Conn, e *wire.Error) error {
-	_, err := conn.Do(protocol.Query(signalText(e), s.caps))
+	err := Signal(conn, s.caps, e)
 	if err == nil {
 		s.last.setRowCount(-1)
 		s.last.setDiagnostics(1, nil)

@@ -44,7 +44,7 @@ var safeguards = []struct {
 	{mutants.Mutant{Name: "unique-id", File: stateFolder + "replay_ids.go",
 		Old: "p.forced = column.Unique && p.insert.Generates(column)", New: "p.forced = p.insert.Generates(column)"},
 		bySchedules, "kill-mysqld", "duplicate ID"},
-	{mutants.Mutant{Name: "phase", File: "internal/proxy/recovery.go", Old: "p.AwaitRecovery(s.done)"}, byWorkloads, "kill-mysqld", twoHolders},
+	{mutants.Mutant{Name: "phase", File: "internal/proxy/recovery.go", Old: "s.port.proxy.AwaitRecovery(canceled)"}, byWorkloads, "kill-mysqld", twoHolders},
 	{mutants.Mutant{Name: "revocation", File: "internal/cluster/clients/claims/claims.go", Old: "c.revoked[id] = at"},
 		byWorkloads, "cut-client-node", twoHolders},
 

@@ -32,6 +32,7 @@ func (c *Clients) handleKills() {
 	})
 	callKill.Handle(c.peers, func(ctx context.Context, _ paxos.NodeID, k proxy.Kill) (peers.Nothing, error) {
 		if k.Query {
+			c.proxy.KillWaitingCommand(k.ID)
 			return peers.Nothing{}, c.db.Sessions.Interrupt(ctx, k.ID)
 		}
 		return peers.Nothing{}, c.db.Sessions.End(ctx, uint64(k.ID))
