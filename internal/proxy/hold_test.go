@@ -382,12 +382,14 @@ func TestKillDoesNotEndHeldRollback(t *testing.T) {
 // A KILL in a stored program or a batch cannot reach a held command, so it must not report success.
 func TestIndirectKillOfHeldCommandIsRefused(t *testing.T) {
 	n := startHoldingNodes(t)
-	killer := n.connect(n.all[2].rw, "sha2")
 	conn, id := n.victim(obstacle{member: 1})
+	killer := n.connect(n.all[2].rw, "sha2", fmt.Sprint("SET @id = ", id))
 	end := n.postpone(n.all[1])
 	done := n.start(t.Context(), conn, heldAlter, lifecycle.Switchover)
-	if _, err := killer.ExecContext(t.Context(), fmt.Sprint("KILL QUERY ", id, " + 0")); !wire.HasCode(err, wire.CodeNoSuchThread) {
-		t.Errorf("the KILL has ended with %v", err)
+	for _, text := range []string{fmt.Sprint("KILL QUERY ", id, " + 0"), "KILL QUERY @id + 0"} {
+		if _, err := killer.ExecContext(t.Context(), text); !wire.HasCode(err, wire.CodeNoSuchThread) {
+			t.Errorf("%s: %v", text, err)
+		}
 	}
 	end()
 	if err := <-done; err != nil {

@@ -265,7 +265,7 @@ func (x *Exchange) killLocally(ctx context.Context, k Kill, connection uint32, c
 	}
 	result := Kill{ID: k.ID, Query: k.Query, Done: true}
 	switch {
-	case target.Port == p.ro.name && k.ID < firstHandshakeID: // a session of the read-write port can have the same ID on another server
+	case target.Port != p.rw.name && k.ID < firstHandshakeID: // a session of the read-write port can have the same ID on the master
 		result.Done, result.Failed = false, true
 	case !k.Query: // the target's node notices the closed connection
 		return nil

@@ -37,7 +37,7 @@ func (d *dispatcher) announceIndirectKill() result {
 	defer cancel()
 	known := p.AnnounceKill(ctx, Kill{Indirect: true})
 	for _, c := range known {
-		if c.Port == p.rw.name && c.Busy && mentionsNumber(d.command.Executed(), c.Connection) {
+		if c.Port == p.rw.name && c.Busy && mayPassID(d.command.Executed(), c.Connection) {
 			return refuse(new(failure(wire.CodeNoSuchThread, stateGeneral, fmt.Sprintf(
 				"this statement can execute KILL, and the command of connection %d is waiting in the proxy; send KILL as a statement of its own",
 				c.Connection))))
@@ -53,9 +53,15 @@ func (d *dispatcher) announceIndirectKill() result {
 			" send KILL as a statement of its own, or end the read-only session with 'phxsql session end %d:%[1]d'", known[i].Connection, known[i].Via))))
 }
 
-// mentionsNumber reports whether a text has the digits of a number, and no further digit beside them.
-func mentionsNumber(text string, n uint32) bool {
-	return slices.Contains(strings.FieldsFunc(text, func(r rune) bool { return r < '0' || r > '9' }), fmt.Sprint(n))
+// mayPassID reports whether a text has a connection ID as a number, or has a variable or a parameter, which could hold it.
+func mayPassID(text string, id uint32) bool {
+	numbers := strings.FieldsFunc(text, func(r rune) bool { return r < '0' || r > '9' })
+	return strings.ContainsAny(text, "@?") || slices.Contains(numbers, fmt.Sprint(id))
+}
+
+// waitsWhileMasterServes reports whether the command is held for a reason that does not also hold a KILL.
+func (c *currentCommand) waitsWhileMasterServes() bool {
+	return c.State == lifecycle.Held && (c.Reason == lifecycle.Switchover || c.Reason == lifecycle.Permit || c.Reason == lifecycle.PermitDuringDrain)
 }
 
 // killObserver adds a remedy to the error of an indirect KILL, if the server does not know the target by
@@ -93,7 +99,7 @@ func (p *Proxy) expectIndirectKill() (known []Client) {
 		s.mu.Lock()
 		if !s.isForwarded() && s.ending == nil {
 			s.kill.indirectAt = time.Since(started)
-			held := s.dispatcher.current.State == lifecycle.Held && !s.split.running
+			held := s.dispatcher.current.waitsWhileMasterServes()
 			for _, id := range ids {
 				if held || id != s.handshake.Greeting.Connection {
 					known = append(known, Client{Connection: id, Port: p.rw.name, Busy: held})

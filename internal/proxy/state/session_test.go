@@ -42,6 +42,7 @@ type session struct {
 //	idle                the client pauses: "saved" if the variables of its programs are read
 //	ddl SQL             a statement of another session
 //	variable NAME       the value that the package knows
+//	limit SQL           the time limit of a query that has not run yet
 //	classify SQL        what the package tells the proxy's stages about a query that has not run yet
 func (s *session) step(line string) string {
 	verb, argument, _ := strings.Cut(line, " ")
@@ -68,6 +69,10 @@ func (s *session) step(line string) string {
 	case "variable":
 		value, _ := s.state.Variable(argument)
 		return value
+	case "limit":
+		s.describe(commandOf("query", argument))
+		limit, _ := s.command.TimeLimit()
+		return limit.String()
 	case "classify":
 		return s.classify(commandOf("query", argument))
 	default:

@@ -13,6 +13,9 @@ import (
 // MaxExecutionTime is the system variable that limits the duration of a query, in milliseconds.
 const MaxExecutionTime = "max_execution_time"
 
+// maxLeadingTokens limits the search for the first keyword of a query in parentheses.
+const maxLeadingTokens = 8
+
 // timeLimitHint matches the optimizer hints that override that variable, at the start of a text.
 var timeLimitHint = regexp.MustCompile(`(?i)^\s*/\*\+[^*]*?\bmax_execution_time\s*[(=]\s*(\d+)\s*\)`)
 
@@ -28,9 +31,10 @@ func (c *Command) TimeLimit() (limit time.Duration, known bool) {
 	if unlimited || len(statements) != 1 || (statements[0].Kind != statement.Select && statements[0].Kind != statement.Update) {
 		return 0, true
 	}
-	tokens := sqltext.Tokenize(text, mode)
+	tokens := sqltext.Head(text, mode, maxLeadingTokens)
 	verb := tokens.SkipAny(0, "(")
 	if tokens.Is(verb, "with") {
+		tokens = sqltext.Tokenize(text, mode)
 		verb = tokens.Find(verb, "select", "update", "delete")
 	}
 	if !tokens.Is(verb, "select", "table", "values") {
