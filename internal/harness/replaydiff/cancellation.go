@@ -17,6 +17,9 @@ const (
 	// minKillPatience gives a command time to reach its session. On one server too, a KILL QUERY that overtakes its
 	// target's command has no effect.
 	minKillPatience = 150 * time.Millisecond
+	// killTime is how long a lock is kept after a KILL, unless the killed command returns earlier. KILL only wakes its
+	// target. If the target finds its metadata lock granted by then, an instant ALTER TABLE can succeed on one server too.
+	killTime = 300 * time.Millisecond
 )
 
 // A write appends its number to the only row of a table, so the row shows which writes were stored, and in which order.
@@ -226,11 +229,23 @@ func (c *Cancellation) sendImpatiently(ctx context.Context, index, number int) *
 		c.canceled = time.Now()
 		return c.late
 	}
+	c.late = c.killCommand(ctx, done)
+	return c.late
+}
+
+// killCommand sends the KILL, releases the lock that blocks the command, and returns the command's exchange.
+func (c *Cancellation) killCommand(ctx context.Context, done <-chan *exchange) (x *exchange) {
 	c.killed = okResponse(c.killing.conn.ExecContext(ctx, c.kill+" "+c.connectionID))
 	c.canceled = time.Now()
+	select {
+	case x = <-done:
+	case <-time.After(killTime):
+	}
 	c.lockHeld = c.blocked && c.lock.exec(ctx, "COMMIT") == nil
-	c.late = <-done
-	return c.late
+	if x == nil {
+		x = <-done
+	}
+	return x
 }
 
 func (c *Cancellation) send(ctx context.Context, index, number int) *exchange {
