@@ -18,7 +18,10 @@ var mutantFaults = flag.Int("continuity-mutant-faults", 0, "number of faults for
 
 const moduleRoot = "../../.."
 
-const stateFolder = "internal/proxy/state/"
+const (
+	stateFolder   = "internal/proxy/state/"
+	lifecycleFile = "internal/proxy/lifecycle/lifecycle.go"
+)
 
 var noComparison = mutants.Mutant{Name: "comparison", File: stateFolder + "replay.go", Old: "return p.compare(&t.digest)", New: "return nil"}
 
@@ -52,10 +55,14 @@ var safeguards = []struct {
 	{mutants.Mutant{Name: "error-at-any-statement", File: stateFolder + "lost_transaction.go", Old: "return combined", New: "return statement.WritesOrCommits"},
 		bySample, allFaults, string(replaydiff.PartialCommit)},
 	{mutants.Mutant{Name: "read-settles-loss", File: stateFolder + "command.go",
-		Old: "tx = transaction{status: r.Result.Status, lossReported: !settles}", New: "tx = transaction{status: r.Result.Status}"},
+		Old: "tx = transaction{status: r.Result.Status, told: told}", New: "tx = transaction{status: r.Result.Status}"},
 		bySample, allFaults, string(replaydiff.ForgottenLoss)},
 	{mutants.Mutant{Name: "warnings-fail", File: stateFolder + "lost.go", Old: "return s.last.admitShowWarnings(server{conn, s.caps}, c.Analysis.Kind())"},
 		bySample, allFaults, string(replaydiff.WrongResponse)},
+	{mutants.Mutant{Name: "wait-ignores-disconnect", File: lifecycleFile, Old: "return EndSession", New: "return Continue"},
+		bySample, allFaults, "abandoned write"},
+	{mutants.Mutant{Name: "wait-ignores-kill", File: lifecycleFile, Old: "return RefuseKilled", New: "return Continue"},
+		bySample, allFaults, string(replaydiff.KillIgnored)},
 }
 
 // checker injects faults into a new cluster, and returns the violations that begin with the given text.
