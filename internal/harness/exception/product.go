@@ -32,6 +32,9 @@ var (
 	RebuiltOK = product("rebuilt_ok", 8, Session)
 	// LostTrackerData is pending session tracker data that a migration or an error of the proxy has discarded.
 	LostTrackerData = product("lost_tracker_data", 3, Session)
+	// DoubtfulTransaction is a response that shows an open transaction after a migration, because the statement before
+	// the migration has failed and may have begun one.
+	DoubtfulTransaction = product("doubtful_transaction", 2, Session)
 	// LostAffectedRows is a CALL that reports 0 after a migration, instead of the previous statement's count.
 	LostAffectedRows = product("lost_affected_rows", 1, Session)
 	// LowerWarningCount is a response that repeats too few of the previous statement's warnings after a

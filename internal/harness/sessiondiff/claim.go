@@ -47,6 +47,8 @@ func (r response) claim() claim {
 	return answered
 }
 
+var showsWarnings = regexp.MustCompile(`(?i)^\s*show\s+warnings\s*$`)
+
 var reasonLabel = regexp.MustCompile(`\[[a-z_]+\]`)
 
 // reason returns a short label, such as "[lost_value]", that says why the session ended with this
@@ -102,8 +104,12 @@ func (r *Result) checkClaims() *difference {
 		switch c := e.claim(); {
 		case c == invalid:
 			d.kind = "malformed or missing response"
-		case c != answered && e.answered == 0:
+		case (c != answered || e.reportsLostWarnings()) && e.answered == 0:
 			d.kind = "failure without a fault"
+		case e.lostValue() != "" && showsWarnings.MatchString(r.session.commands[i].text):
+			d.kind = "SHOW WARNINGS has failed"
+		case e.reportsLostWarnings() && !r.mayBeCutOff(i):
+			d.kind = "warnings were lost in a planned migration"
 		case e.lostValue() != "" && !r.mayReadLost(i):
 			d.kind = "[lost_value] for a command that reads no such value"
 		case e.lostValue() != "" && r.closedTooEarly(i):

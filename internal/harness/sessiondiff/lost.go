@@ -20,6 +20,14 @@ func (r response) lostValue() string {
 	return ""
 }
 
+// lostWarnings is the text of the warning with which SHOW WARNINGS reports a loss.
+const lostWarnings = "phxsql: any warnings of the previous statement were lost when the master changed"
+
+// reportsLostWarnings reports whether the response is a result with that warning.
+func (r response) reportsLostWarnings() bool {
+	return slices.ContainsFunc(r.packets, func(p packet) bool { return p.kind == "row" && strings.Contains(p.text, lostWarnings) })
+}
+
 // mayReadLost reports whether a command can depend on the value for which it was refused. No stored program of
 // the schema reads a user variable.
 func (r *Result) mayReadLost(i int) bool {

@@ -219,6 +219,10 @@ func replayExchanges(c *conn, r *Result, ids idMap, before func(int)) *differenc
 			assigns := disturbsTransactionTracker(cmd, e.response)
 			t.assigned = t.assigned || assigns
 			t.unrequested = t.unrequested || assigns || cmd.op == comReset || cmd.op == comChangeUser || cmd.op == comExecute
+			if e.reportsLostWarnings() {
+				c.do(query("SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = '" + lostWarnings + "'"))
+				t.tracker = true
+			}
 			want := c.do(cmd)
 			if d := ids.compare(want, e.response, t, &r.exceptions); d != nil {
 				d.command = i

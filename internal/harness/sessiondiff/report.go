@@ -118,7 +118,9 @@ func (p *Report) countSession(r *Result) {
 // countFault counts the errors that a session has received between the beginning of a fault and the next fault.
 func (p *Report) countFault(r *Result, fault int, closed bool) {
 	received := func(c claim) bool {
-		return slices.ContainsFunc(r.exchanges, func(e exchange) bool { return (e.answered+1)/2 == fault+1 && e.claim() == c })
+		return slices.ContainsFunc(r.exchanges, func(e exchange) bool {
+			return (e.answered+1)/2 == fault+1 && (e.claim() == c || (c == refused && e.reportsLostWarnings()))
+		})
 	}
 	var used exception.Set
 	switch {

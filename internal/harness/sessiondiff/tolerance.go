@@ -2,6 +2,7 @@ package sessiondiff
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -43,14 +44,19 @@ type tolerance struct {
 	fromLog  bool // an earlier response may have been rebuilt from the log
 	migrated bool // a fault has begun, so the session may have migrated
 	repeats  bool // true if the command's response repeats the warning count of the previous statement
+	// inDoubt is true from an error until a response has the stock server's transaction flags. An ERR packet does not
+	// show whether a transaction is open, so after a migration the proxy must assume that one was lost.
+	inDoubt bool
 	// The proxy's refusals have the stock server's error code, but name a remedy. The field reworded holds
 	// the two messages of the last such error. A row that repeats the error must have the message that the
 	// session has received.
 	reworded struct{ stock, proxy string }
 }
 
-// noteErrors records the messages of a command that the proxy has refused.
+// noteErrors records whether a command has failed, and the messages of one that the proxy has refused.
 func (t *tolerance) noteErrors(want, got response) {
+	showsFlags := slices.ContainsFunc(got.packets, func(p packet) bool { return p.kind == "OK" || p.kind == "EOF" })
+	t.inDoubt = got.err != nil || (t.inDoubt && (!showsFlags || got.inTransaction() != want.inTransaction()))
 	if message := got.serverError().message; strings.HasPrefix(message, "phxsql: ") {
 		t.reworded.stock = strconv.Quote(want.serverError().message)
 		t.reworded.proxy = strconv.Quote(message)
@@ -98,6 +104,7 @@ var adjustments = []adjustment{
 	{exception.LateTransactionTracking, (*pair).lateTracking},
 	{exception.EmptyTrackerReport, (*pair).flagWithoutItem},
 	{exception.LowerWarningCount, (*pair).lowerWarningCount},
+	{exception.DoubtfulTransaction, (*pair).doubtfulTransaction},
 	{exception.LostAffectedRows, (*pair).lostAffectedRows},
 	{exception.RebuiltOK, (*pair).rebuiltOK},
 }
@@ -170,6 +177,12 @@ func (p *pair) flagWithoutItem() {
 func (p *pair) lowerWarningCount() {
 	if p.migrated && p.repeats && (p.got.warnings > 0 || p.fromLog) {
 		p.want.warnings = min(p.want.warnings, p.got.warnings)
+	}
+}
+
+func (p *pair) doubtfulTransaction() {
+	if p.migrated && p.inDoubt && p.got.status&statusInTransaction != 0 {
+		p.ignored |= statusInTransaction
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 // Observer sees a response before the client does.
 type Observer interface {
 	// Result is called at the end of each result. It may modify r.Warnings, r.Changes and
-	// r.Failure.
+	// r.Failure, and set wire.StatusInTransaction in r.Status.
 	Result(r *Result)
 	// Prepared is called for a new prepared statement, and returns the ID that the client gets.
 	Prepared(id uint32, parameters int, warnings uint16) uint32

@@ -4,6 +4,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -123,5 +124,14 @@ func (c *Command) effectsOfPrograms(programs Programs) statement.Effects {
 // characteristics of the lost one. If the placeholder may have other characteristics, that transaction is lost too.
 func (t *transaction) settleLoss() {
 	t.lossPending = t.lossPending && t.redefined && t.active()
+	t.mayHaveBegun = false
 	t.told = noLoss
+}
+
+// showLoss marks a result as belonging to a transaction if a failed statement may have begun one, which was then lost. There is no
+// placeholder for it, and a driver that follows the status flags would omit the COMMIT that must fail.
+func (t *transaction) showLoss(r *protocol.Result) {
+	if t.lossPending && t.mayHaveBegun {
+		r.Status |= wire.StatusInTransaction
+	}
 }

@@ -42,6 +42,9 @@ func (c *Command) Result(r *protocol.Result) {
 		l.apply(&statement.Statement{Kind: statement.Select}, succeeded)
 	}
 	c.recordRowCount(r, kind)
+	if c.Code() != wire.ComReset {
+		s.tx.showLoss(r)
+	}
 	if c.batch != nil {
 		c.batch.follow(c, r)
 	}

@@ -1,6 +1,7 @@
 package state
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -59,7 +60,7 @@ func (t *transaction) reported(status uint16) {
 		t.savepoints = savepoints{}
 	}
 	t.status = status
-	t.mayHaveBegun = false
+	t.mayHaveBegun = t.mayHaveBegun && t.lossPending // the current server cannot remove a doubt about the previous one
 	t.mayHaveEnded = false
 	t.mayBeRolledBack = false
 	switch {
@@ -167,6 +168,9 @@ func (t *transaction) retrack(server server, before transaction) error {
 func (t *transaction) restore(server server, replays bool) error {
 	t.lossPending = t.lossPending || (t.open() && !t.empty())
 	statements := t.statements()
+	if t.active() && t.redefined { // the session's default may differ from the access mode of its transaction
+		statements = slices.Insert(statements, 0, t.accessMode())
+	}
 	if t.active() && !t.explicit() && !replays {
 		statements = append(statements, "START TRANSACTION")
 	}
@@ -174,6 +178,14 @@ func (t *transaction) restore(server server, replays bool) error {
 		return err
 	}
 	return t.savepoints.restore(server)
+}
+
+// accessMode returns the statement that gives the next transaction the access mode of the open one.
+func (t *transaction) accessMode() string {
+	if t.status&wire.StatusReadOnlyTransaction != 0 {
+		return "SET TRANSACTION READ ONLY"
+	}
+	return "SET TRANSACTION READ WRITE"
 }
 
 // inTransaction has the status flags that describe an open transaction.
