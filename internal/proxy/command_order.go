@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // After a change of master, sessions reach the new master in no particular order. A write that has waited for seconds could
@@ -110,10 +111,11 @@ func (w *waitingCommands) predecessor(arrivedAt time.Duration) (gone <-chan stru
 	return w.list[i-1].gone, limit
 }
 
-// awaitEarlierCommands is the stage that keeps the order of the commands that have waited for a master.
+// awaitEarlierCommands is the stage that keeps the order of the commands that have waited for a master. A KILL
+// must overtake its target.
 func (d *dispatcher) awaitEarlierCommands() result {
 	w, arrivedAt := &d.s.port.waitingCommands, d.current.arrivedAt
-	if w.count.Load() == 0 || len(d.command.Analysis.Statements) == 0 {
+	if w.count.Load() == 0 || len(d.command.Analysis.Statements) == 0 || d.command.Analysis.Kind() == statement.Kill {
 		return next()
 	}
 	gone, limit := w.predecessor(arrivedAt)

@@ -79,7 +79,7 @@ func (d *dispatcher) acquire() {
 }
 
 // whileAcquired calls a function that uses the state of a detached session. Otherwise the session's command could be
-// refused at the same time; see dispatcher.refuseWithoutServer.
+// answered at the same time; see detachedStages.
 func (d *dispatcher) whileAcquired(f func()) {
 	d.s.mu.Lock()
 	d.awaitRelease()
@@ -234,7 +234,9 @@ func (d *dispatcher) refuse(e *wire.Error, seq byte) error {
 	if e == &errKilled || e == &errTimedOut {
 		d.s.stages.replay.skipCommand()
 	}
-	if err := d.command.Refuse(d, e, d.s.port.proxy.opt.Programs); err != nil {
+	if d.origin == withoutServer {
+		d.command.RefuseWithoutServer(e)
+	} else if err := d.command.Refuse(d, e, d.s.port.proxy.opt.Programs); err != nil {
 		return err
 	}
 	return d.respond(wire.AppendError(nil, seq, *e))

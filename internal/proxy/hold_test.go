@@ -266,6 +266,36 @@ func TestHeldCommandIsEndedByKill(t *testing.T) {
 	})
 }
 
+func TestKillNeedsNoMasterForTheSameUser(t *testing.T) {
+	n := startHoldingNodes(t)
+	for through, verb := range []string{"KILL QUERY", "kill query", "KILL"} {
+		killer, stranger := n.connect(n.all[through].rw, "sha2", "SET @a = 7"), n.connect(n.all[through].rw, "blank")
+		conn, id := n.victim(obstacle{member: 1}, "SET @a = 7")
+		other, otherID := n.victim(obstacle{member: 2})
+		for _, member := range slices.Backward(n.all) {
+			n.loseRoute(member)
+		}
+		done, survivor := n.start(t.Context(), conn, heldInsert, lifecycle.Server), n.start(t.Context(), other, heldInsert, lifecycle.Server)
+		denied := n.start(t.Context(), stranger, fmt.Sprint(verb, " ", otherID), lifecycle.Server)
+		n.awaitSessions("both inserts", func(s *session) bool {
+			return !s.isForwarded() && slices.Contains([]uint32{id, otherID}, s.handshake.Greeting.Connection) && !hasCommand(s)
+		}, false)
+		if _, err := killer.ExecContext(t.Context(), fmt.Sprint(verb, " ", id)); err != nil {
+			t.Fatalf("%s through member %d: %v", verb, through, err)
+		}
+		if err := <-done; err == nil || wire.HasCode(err, wire.CodeInterrupted) != (verb != "KILL") {
+			t.Errorf("%s through member %d: the command has ended with %v", verb, through, err)
+		}
+		n.route()
+		if err := <-denied; err == nil {
+			t.Errorf("%s through member %d: another user's KILL has succeeded", verb, through)
+		}
+		if err := errors.Join(<-survivor, killer.PingContext(t.Context())); err != nil || n.effects() != 1 {
+			t.Errorf("%s through member %d: only the other insert must have run: %v", verb, through, err)
+		}
+	}
+}
+
 // checkSessionGoesOn checks that the session has kept its variable, and that its diagnostics area has the error.
 func checkSessionGoesOn(t *testing.T, conn *sql.Conn, code uint16) {
 	t.Helper()

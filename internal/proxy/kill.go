@@ -40,6 +40,7 @@ type Kill struct {
 	ReadOnly bool // the statement was received on the read-only port
 	Failed   bool // the statement was announced earlier, but has not killed a session that was told of it
 	Done     bool // the statement was announced earlier, and has succeeded; see Exchange.kill
+	Urgent   bool // the sender has no server, so the members must not wait for the target to get one
 	Indirect bool // the target is unknown, and the other fields are zero; see announceIndirectKill
 }
 
@@ -94,7 +95,9 @@ func (s *session) expectKill(k Kill) []Client {
 	case k.Done, k.Failed:
 		return nil
 	}
-	s.migration.awaitServer() // only a server can check the privileges for the KILL of another user's session
+	if !k.Urgent { // only a server can check the privileges for the KILL of another user's session
+		s.migration.awaitServer()
+	}
 	current := s.handshake.Greeting.Connection
 	if s.migration.stage != attached {
 		current = 0

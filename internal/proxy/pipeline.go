@@ -26,9 +26,10 @@ type stage struct {
 type commandOrigins uint8
 
 const (
-	fromClient commandOrigins = 1 << iota
-	afterWait                 // the client's command has waited for a server or a switchover, or its server was lost
-	fromProxy                 // the client is not waiting for the response
+	fromClient    commandOrigins = 1 << iota
+	afterWait                    // the client's command has waited for a server or a switchover, or its server was lost
+	withoutServer                // the client's session is between two servers
+	fromProxy                    // the client is not waiting for the response
 
 	ofClient  = fromClient | afterWait
 	anyOrigin = ofClient | fromProxy
@@ -76,6 +77,15 @@ var trackedStages = []stage{
 	{on: ofClient, run: (*dispatcher).reviewCommand},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).watchTableLocks},
 	{on: anyOrigin, run: (*dispatcher).send},
+}
+
+// detachedStages are for the origin withoutServer. They answer the few commands that must not wait for the next master.
+var detachedStages = []stage{
+	{on: withoutServer, run: (*dispatcher).describeWithoutServer},
+	{on: withoutServer, run: func(d *dispatcher) result { return d.s.stages.record.begin(d) }},
+	{on: withoutServer, run: (*dispatcher).reviewWithoutServer},
+	{on: withoutServer, run: (*dispatcher).killWithoutServer},
+	{on: withoutServer, run: func(*dispatcher) result { return end(errDetached) }},
 }
 
 // forwardedStages are for a session whose state another member tracks.
@@ -256,6 +266,9 @@ func (d *dispatcher) dispatch(origin commandOrigins) error {
 func (d *dispatcher) runStages() result {
 	d.payload = d.packet[wire.HeaderSize:]
 	stages := stagesOf[d.role]
+	if d.origin == withoutServer {
+		stages = detachedStages
+	}
 	if len(d.payload) == 0 || d.s.handshake.Phase == protocol.PhaseOpaque { // only the server can make sense of it
 		d.s.awaitRecovery(d.s.done)
 		return d.send()

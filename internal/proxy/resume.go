@@ -223,7 +223,7 @@ func (m *migration) restoreAndRetry(login protocol.Step) {
 	packet := d.packet
 	s.mu.Unlock()
 	if retries {
-		err = s.confine(func() error { return d.attempt(afterWait, nil) })
+		err = s.confine(func() error { return d.attempt(afterWait) })
 	}
 	d.release(err)
 	if retries && err != nil {

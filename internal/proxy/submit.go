@@ -13,14 +13,14 @@ import (
 // attempts if the session changes its server. It returns false if the session ends first.
 func (d *dispatcher) submit(packet []byte, origin commandOrigins) bool {
 	s := d.s
+	mayKill := true // the command may be a KILL that needs no server
 	for ; ; origin = afterWait {
 		s.mu.Lock()
-		var refusal *wire.Error
 		if !d.ready() {
-			origin = afterWait
-			refusal = d.awaitServer(packet)
+			origin = d.awaitServer(packet, mayKill)
+			mayKill = mayKill && origin != withoutServer
 		}
-		if s.ending == nil && refusal == nil && s.interruption() == nil {
+		if s.ending == nil && origin != withoutServer && s.interruption() == nil {
 			s.leaveBeforeCommand(packet[wire.HeaderSize:])
 		}
 		if s.ending != nil {
@@ -31,7 +31,7 @@ func (d *dispatcher) submit(packet []byte, origin commandOrigins) bool {
 		d.draining = s.drainer.migrates()
 		s.mu.Unlock()
 		d.keepPacket(packet)
-		err := s.confine(func() error { return d.attempt(origin, refusal) })
+		err := s.confine(func() error { return d.attempt(origin) })
 		d.release(err)
 		if err == nil {
 			return true
@@ -52,52 +52,57 @@ func (d *dispatcher) keepPacket(packet []byte) {
 	}
 }
 
-// attempt returns errors as dispatcher.dispatch does. The refusal is the result of awaitServer, and can be nil.
-func (d *dispatcher) attempt(origin commandOrigins, refusal *wire.Error) error {
-	if refusal != nil {
-		return d.refuseWithoutServer(refusal)
-	}
+// attempt returns errors as dispatcher.dispatch does.
+func (d *dispatcher) attempt(origin commandOrigins) error {
+	d.origin = origin
 	if i := d.s.interruption(); i != nil {
 		return i.retry(d)
 	}
 	return d.dispatch(origin)
 }
 
-// awaitServer holds the current command until the dispatcher is ready, or the session has ended. If the command must be
-// refused while the session is between two servers, it instead returns the error as soon as the dispatcher is free. The
-// caller holds mu, which is released meanwhile.
-func (d *dispatcher) awaitServer(packet []byte) *wire.Error {
+// awaitServer holds the current command until the dispatcher is ready or the session has ended, and then returns afterWait.
+// It returns withoutServer as soon as the dispatcher of a detached session is free, if the command must be refused or may be
+// a KILL. The caller holds mu, which is released meanwhile.
+func (d *dispatcher) awaitServer(packet []byte, mayKill bool) commandOrigins {
 	s := d.s
-	ready := func() bool {
+	urgent := mayKill && len(packet) <= maxListingLength && mentionsKill(packet[wire.HeaderSize:])
+	proceeds := func() bool {
 		if s.migration.stage != attached {
 			s.port.waitingCommands.add(s)
 		}
 		s.migration.expedite()
-		return d.ready()
+		return d.ready() || (urgent && !d.busy && s.migration.stage == detached && s.interruption() == nil && len(packet) < wire.MaxPayload)
 	}
-	var refusal *wire.Error
-	for s.ending == nil && refusal == nil && !d.ready() {
+	for refused := false; s.ending == nil && !proceeds(); {
+		if refused { // the stages find the same event again
+			s.changed.Wait()
+			continue
+		}
 		s.mu.Unlock()
 		err := d.holdPacket(packet, lifecycle.Server, func(ctx context.Context) error {
-			s.awaitCondition(ctx, ready)
+			s.awaitCondition(ctx, proceeds)
 			return nil
 		})
-		refusal, _ = errors.AsType[*wire.Error](err)
 		s.mu.Lock()
+		_, refused = errors.AsType[*wire.Error](err)
+		urgent = urgent || refused
 	}
-	for s.ending == nil && !ready() { // once the session has a server, the stage reviewCommand refuses the command
-		if !d.busy && s.migration.stage == detached && s.interruption() == nil && len(packet) < wire.MaxPayload {
-			return refusal
-		}
-		s.changed.Wait()
+	if d.ready() {
+		return afterWait
 	}
-	return nil
+	return withoutServer
 }
 
-// refuseWithoutServer responds to the current command with an error while the session is between two servers.
-func (d *dispatcher) refuseWithoutServer(e *wire.Error) error {
-	d.state.Describe(&d.command, d.packet[wire.HeaderSize:])
-	d.command.RefuseWithoutServer(e)
-	d.s.stages.replay.skipCommand()
-	return d.respond(wire.AppendError(nil, d.packet[3]+1, *e))
+// describeWithoutServer is the stage that analyzes the command of a detached session.
+func (d *dispatcher) describeWithoutServer() result {
+	d.state.Describe(&d.command, d.payload)
+	return next()
+}
+
+// reviewWithoutServer is like reviewCommand, for a detached session.
+func (d *dispatcher) reviewWithoutServer() result {
+	d.s.mu.Lock()
+	defer d.s.mu.Unlock()
+	return nextOrRefuse(d.checkEvents(d.packet))
 }

@@ -232,6 +232,10 @@ func AsksAboutLast(text string) bool {
 	return (first == "show" || slices.Contains(questionStarts, second)) && question.MatchString(text)
 }
 
+// transactionSetting matches the query for a setting of the transaction. Connector/J sends one before each write, and
+// before it starts the statement's timer, so a wait there would escape the application's timeout.
+var transactionSetting = regexp.MustCompile(`^select @@ (session \. )?(transaction_read_only|transaction_isolation|autocommit)$`)
+
 // IsControl reports whether a fingerprint belongs to a control statement, such as BEGIN, USE or
 // SHOW. Drivers send these statements automatically, and administrators need them. A rule therefore
 // applies to a control statement only if the rule has a statement pattern, and that pattern
@@ -242,6 +246,8 @@ func IsControl(text string) bool {
 		return true
 	case "set":
 		return !strings.Contains(text, " select ")
+	case "select":
+		return transactionSetting.MatchString(text) || AsksAboutLast(text)
 	}
-	return Releases(text) || AsksAboutLast(text)
+	return Releases(text)
 }

@@ -152,6 +152,17 @@ func TestRulesSpareQuestionsAboutLastStatement(t *testing.T) {
 	}
 }
 
+func TestQueryForTransactionSettingIsControlStatement(t *testing.T) {
+	set := (*Set)(nil).with([]Rule{{Name: "user", User: "app", Concurrency: 1}})
+	for text, spared := range map[string]bool{
+		"SELECT @@session.transaction_read_only": true, "select @@transaction_isolation": true, "SELECT @@autocommit FROM t": false,
+	} {
+		if matched := set.Match(Command{User: "app", Text: text, Programs: writingPrograms{}}); (len(matched) == 0) != spared {
+			t.Errorf("%s matches %d rules", text, len(matched))
+		}
+	}
+}
+
 // Under random load, a rule's limits on concurrency, rate and waiting time are never exceeded, and
 // every refusal is counted.
 func TestLimitsHoldUnderRandomLoad(t *testing.T) {

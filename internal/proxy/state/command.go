@@ -414,6 +414,13 @@ func (c *Command) RefuseWithoutServer(e *wire.Error) {
 	c.consumeParameters()
 }
 
+// SucceededWithoutServer records that the proxy has executed a statement that affects no rows, while the session is
+// between two servers.
+func (c *Command) SucceededWithoutServer() {
+	c.session.last.setRowCount(0)
+	c.session.last.setDiagnostics(0, nil)
+}
+
 // consumeParameters records what the server would have kept of a COM_STMT_EXECUTE that has failed.
 func (c *Command) consumeParameters() {
 	if s, p := c.session, c.prepared; p != nil && c.Code() == wire.ComStmtExecute {
