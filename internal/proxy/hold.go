@@ -20,10 +20,9 @@ import (
 const (
 	// holdInterval is how often a held command is checked for events.
 	holdInterval = 50 * time.Millisecond
-	// The proxy cannot tell a disconnect from a client that has only closed its sending side, and still reads the response.
-	// It assumes a disconnect if the command has been held for minWait, or if its stages alone have taken minDelay.
-	minWait  = 10 * time.Millisecond
-	minDelay = 250 * time.Millisecond
+	// minWait is the time in the proxy from which a command counts as having waited, whatever the reason is. Before that,
+	// the proxy does not look for a disconnect, which it cannot tell from a client that has only closed its sending side.
+	minWait = 20 * time.Millisecond
 )
 
 // hold makes the command of a stage wait until the function returns; see holdPacket.
@@ -89,10 +88,7 @@ func (c *currentCommand) nextCheck() time.Duration {
 }
 
 // hasWaited reports whether the command has spent a noticeable time in the proxy.
-func (c *currentCommand) hasWaited() bool {
-	age := c.age()
-	return age >= minDelay || (age >= minWait && c.Reason != lifecycle.NoReason)
-}
+func (c *currentCommand) hasWaited() bool { return c.age() >= minWait }
 
 // checkEvents applies the outside events that have occurred to a command that no server has. It returns errors as
 // holdPacket does. The caller holds mu.

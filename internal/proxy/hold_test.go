@@ -296,6 +296,58 @@ func TestKillNeedsNoMasterForTheSameUser(t *testing.T) {
 	}
 }
 
+// The server's own KILL has no effect here, as if it had come before the statement had begun.
+func TestKillIsRepeatedForCommandThatWasJustSent(t *testing.T) {
+	n := startHoldingNodes(t)
+	conn, id := n.victim(obstacle{member: 1})
+	end := n.loseRoute(n.all[1])
+	done := n.start(t.Context(), conn, "SELECT COUNT(*) FROM k WHERE SLEEP(30) = 0", lifecycle.Server)
+	end()
+	n.running(t, "SLEEP(30) = 0")
+	s := n.all[1].Proxy.rw.ids.find(id)
+	s.mu.Lock()
+	s.dispatcher.sentTime = time.Since(started)
+	s.recordKill(Kill{Query: true})
+	s.recordKill(Kill{Query: true, Done: true})
+	s.mu.Unlock()
+	if err := <-done; !wire.HasCode(err, wire.CodeInterrupted) {
+		t.Errorf("the query has ended with %v", err)
+	}
+}
+
+// losingMembers lose the master while a KILL is being announced.
+type losingMembers struct {
+	Members
+	meanwhile func()
+}
+
+func (m losingMembers) ExpectKill(ctx context.Context, k Kill) []Client {
+	m.meanwhile()
+	return m.Members.ExpectKill(ctx, k)
+}
+
+func TestKillThatLosesItsServerSaysSo(t *testing.T) {
+	for at, name := range []string{"at the master", "forwarded"} {
+		t.Run(name, func(t *testing.T) {
+			n := startHoldingNodes(t)
+			_, id := n.victim(obstacle{member: 2})
+			killer := n.connect(n.all[at].rw, "sha2", "SET @a = 7")
+			n.all[0].opt.Members = losingMembers{n.all[0].opt.Members, sync.OnceFunc(func() {
+				n.loseRoute(n.all[at])
+				n.loseRoute(n.all[0])
+				n.route()
+			})}
+			if _, err := killer.ExecContext(t.Context(), fmt.Sprint("KILL QUERY ", id)); err == nil || !strings.Contains(err.Error(), errKillInDoubt.Message) {
+				t.Errorf("the KILL has ended with %v", err)
+			}
+			var a int
+			if err := killer.QueryRowContext(t.Context(), "SELECT @a").Scan(&a); err != nil || a != 7 {
+				t.Errorf("the next query: %d, %v", a, err)
+			}
+		})
+	}
+}
+
 // checkSessionGoesOn checks that the session has kept its variable, and that its diagnostics area has the error.
 func checkSessionGoesOn(t *testing.T, conn *sql.Conn, code uint16) {
 	t.Helper()

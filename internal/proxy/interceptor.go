@@ -149,6 +149,13 @@ func (x *Exchange) run() (forward []byte, err error) {
 	return nil, d.respond(nil)
 }
 
+// allowMigration lets the session migrate if its server is lost before the response begins.
+func (x *Exchange) allowMigration() {
+	x.s.mu.Lock()
+	defer x.s.mu.Unlock()
+	x.s.stages.interception.responding = false
+}
+
 // Forward makes the server respond to the command instead of the Interceptor, which must then not
 // write to the client. After Answer has returned, the proxy sends the command to the server, with
 // the given argument (for a query, its SQL text) in place of the original. If the new argument does
@@ -187,6 +194,7 @@ func (x *Exchange) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	x.s.mu.Lock()
+	x.s.stages.interception.responding = true
 	x.s.showOwnPackets(b)
 	x.s.mu.Unlock()
 	if err := x.s.write(b); err != nil {

@@ -170,6 +170,8 @@ func (i *interruption) retry(d *dispatcher) error {
 			return d.refuse(&state.RolledBack, i.seq)
 		}
 		return d.refuse(&errCausedCrash, i.seq)
+	case !i.returned && d.command.Analysis.Kind() == statement.Kill:
+		return d.refuse(&errKillInDoubt, i.seq)
 	case !i.returned && !i.repeatable(d):
 		d.s.recordRollback()
 		return d.refuse(&state.RolledBack, i.seq)

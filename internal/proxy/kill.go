@@ -83,16 +83,8 @@ func (s *session) expectKill(k Kill) []Client {
 	if (s.isForwarded() && s.role != roleForwardedRead) || s.ending != nil {
 		return nil
 	}
-	s.kill.expect(k)
-	s.changed.Broadcast()
-	switch {
-	case k.Done && !k.Query:
-		s.stop(ending{kind: endClosed})
-		return nil
-	case k.Done && s.split.running:
-		s.split.dropLink()
-		return nil
-	case k.Done, k.Failed:
+	s.recordKill(k)
+	if k.Done || k.Failed {
 		return nil
 	}
 	if !k.Urgent { // only a server can check the privileges for the KILL of another user's session
@@ -115,7 +107,8 @@ func (s *session) expectKill(k Kill) []Client {
 func (p *Proxy) KillWaitingCommand(connection uint32) {
 	p.withSession(connection, func(s *session) {
 		if s.isForwarded() {
-			s.kill.executed(time.Since(started))
+			s.kill.expect(Kill{Query: true})
+			s.kill.expect(Kill{Query: true, Done: true})
 		}
 	})
 }
@@ -134,6 +127,10 @@ func (p *Proxy) AnnounceKill(ctx context.Context, k Kill) []Client {
 	defer cancel()
 	return append(known, p.opt.Members.ExpectKill(ctx, k)...)
 }
+
+// errKillInDoubt is the response to a KILL whose server was lost. Its announcement may have ended the target's command, so a
+// repetition could end the next one.
+var errKillInDoubt = failure(wire.CodeUnknown, stateGeneral, "the master was lost during this KILL, which may have taken effect")
 
 // Killer intercepts KILL, so that the statement ends the session that the client means. A session
 // gets a new connection ID when it migrates, so Killer translates a former ID to the current one.
@@ -159,6 +156,7 @@ func parseKill(command byte, argument []byte, script *sqltext.Script) (operand s
 
 // Answer implements Interceptor.
 func (Killer) Answer(ctx context.Context, x *Exchange) error {
+	x.allowMigration()
 	operand, query, _ := parseKill(x.Command, x.Argument, x.Script)
 	id, err := x.connectionID(operand)
 	if err == nil {
@@ -166,6 +164,9 @@ func (Killer) Answer(ctx context.Context, x *Exchange) error {
 		if _, refused := errors.AsType[*wire.Error](err); refused {
 			x.s.port.proxy.AnnounceKill(ctx, Kill{ID: id, Query: query, Failed: true})
 		}
+	}
+	if errors.Is(err, errDetached) && !x.s.forwarded() { // the forwarding member sees the loss itself
+		err = &errKillInDoubt
 	}
 	if refused, ok := errors.AsType[*wire.Error](err); ok {
 		_, err = x.Write(wire.AppendError(nil, 1, *refused))
@@ -248,7 +249,7 @@ func (x *Exchange) kill(ctx context.Context, k Kill) error {
 
 // killLocally executes a KILL of a connection of the local server, whose clients are given, and announces its success.
 func (x *Exchange) killLocally(ctx context.Context, k Kill, connection uint32, clients []Client) error {
-	p, began := x.s.port.proxy, time.Since(started)
+	p := x.s.port.proxy
 	var target Client
 	if i := slices.IndexFunc(clients, func(c Client) bool { return c.Connection == connection }); i >= 0 {
 		target = clients[i]
@@ -258,13 +259,16 @@ func (x *Exchange) killLocally(ctx context.Context, k Kill, connection uint32, c
 	if k.Query || (target.Link && target.Busy) {
 		text = "KILL QUERY "
 	}
-	if _, _, err := x.Query(fmt.Sprint(text, connection)); err != nil {
-		return err
+	// The announcement has missed a forwarded session, and one of the read-only port that is named by the server's ID.
+	var missed *session
+	if k.Query && k.ID < firstHandshakeID && (target.Via != p.opt.Node || target.Port == p.ro.name) {
+		missed = p.localSession(connection)
 	}
-	if s := p.localSession(connection); s != nil && k.Query { // the announcement misses forwarded sessions, and the server's IDs on the read-only port
-		s.mu.Lock()
-		s.kill.executed(began)
-		s.mu.Unlock()
+	missed.notifyOfKill(Kill{Query: true})
+	_, _, err := x.Query(fmt.Sprint(text, connection))
+	missed.notifyOfKill(Kill{Query: true, Done: err == nil, Failed: err != nil})
+	if err != nil {
+		return err
 	}
 	result := Kill{ID: k.ID, Query: k.Query, Done: true}
 	switch {
@@ -277,6 +281,15 @@ func (x *Exchange) killLocally(ctx context.Context, k Kill, connection uint32, c
 	}
 	go p.AnnounceKill(context.WithoutCancel(ctx), result)
 	return nil
+}
+
+// notifyOfKill is like recordKill, for a caller that does not hold mu. The session can be nil.
+func (s *session) notifyOfKill(k Kill) {
+	if s != nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.recordKill(k)
+	}
 }
 
 // killCaller is the session that sends a KILL.

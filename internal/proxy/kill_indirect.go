@@ -61,7 +61,7 @@ func mayPassID(text string, id uint32) bool {
 
 // waitsWhileMasterServes reports whether the command is held for a reason that does not also hold a KILL.
 func (c *currentCommand) waitsWhileMasterServes() bool {
-	return c.State == lifecycle.Held && (c.Reason == lifecycle.Switchover || c.Reason == lifecycle.Permit || c.Reason == lifecycle.PermitDuringDrain)
+	return c.Reason == lifecycle.Switchover || c.Reason == lifecycle.Permit || c.Reason == lifecycle.PermitDuringDrain
 }
 
 // killObserver adds a remedy to the error of an indirect KILL, if the server does not know the target by

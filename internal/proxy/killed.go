@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 )
 
 // A server can kill only a statement that it is running. It cannot reach a command that waits in the proxy, runs on a
@@ -56,13 +57,6 @@ func (k *killRecord) expect(kill Kill) {
 	}
 }
 
-// executed records a KILL QUERY that has succeeded on the local server, and was not announced to this session. The argument
-// is when it began.
-func (k *killRecord) executed(began time.Duration) {
-	k.announcedAt = max(k.announcedAt, began)
-	k.executedAt = time.Since(started)
-}
-
 // commandArrived notes whether a command reads the process list or calls CONNECTION_ID(). It also forgets expired
 // announcements, unless the session is between two servers: its claim then depends on them.
 func (k *killRecord) commandArrived(packet []byte, now time.Duration, hasServer bool) {
@@ -109,6 +103,44 @@ func (k *killRecord) endsSession() bool {
 // mayHaveEnded reports whether a KILL may be the reason why the session has lost its server at the given time.
 func (k *killRecord) mayHaveEnded(lostAt time.Duration) bool {
 	return (k.connections > 0 && isRecent(k.announcedAt, lostAt)) || isRecent(k.indirectAt, lostAt)
+}
+
+// A server ignores a KILL QUERY for a statement that it has not begun. After a change of master, a KILL and its target are often
+// released at the same moment. If the target has waited, and was sent within killRaceWindow before the KILL, the KILL is
+// therefore repeated every holdInterval for that long.
+const killRaceWindow = 500 * time.Millisecond
+
+// recordKill applies the announcement of a KILL, or its result, to the session. The caller holds mu.
+func (s *session) recordKill(k Kill) {
+	d := &s.dispatcher
+	s.kill.expect(k)
+	s.changed.Broadcast()
+	sent := d.current.State == lifecycle.Sent
+	switch {
+	case k.Failed:
+	case !k.Done && sent: // with semisynchronous replication, a statement that is killed at its commit gets another error
+		s.conversation.ExpectKill(&errKilled)
+	case !k.Done:
+	case !k.Query:
+		s.stop(ending{kind: endClosed})
+	case s.split.running:
+		s.split.dropLink()
+	case sent && d.sentTime-d.current.arrivedAt >= minWait && s.kill.announcedAt-d.sentTime < killRaceWindow:
+		s.repeatKill(d.current.arrivedAt, time.Now().Add(killRaceWindow))
+	}
+}
+
+// repeatKill interrupts the command that has arrived at the given time until it ends, or the limit has passed.
+func (s *session) repeatKill(arrivedAt time.Duration, limit time.Time) {
+	time.AfterFunc(holdInterval, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		c := &s.dispatcher.current
+		if s.ending == nil && c.arrivedAt == arrivedAt && c.State == lifecycle.Sent && s.kill.hasKilled(arrivedAt) && time.Now().Before(limit) {
+			s.startKill(true)
+			s.repeatKill(arrivedAt, limit)
+		}
+	})
 }
 
 // endIfKilled ends a session whose server has closed the connection because of a KILL.

@@ -75,7 +75,7 @@ func (d *dispatcher) learnTimeLimit(ctx context.Context, packet []byte) {
 func (d *dispatcher) countsTime() bool {
 	s := d.s
 	migrated := s.viaMember && !s.migration.since.IsZero()
-	return d.current.age() >= minWait || (migrated && time.Since(s.connected) < s.port.proxy.opt.RecoveryTime+maxRecoveryExtension)
+	return d.current.hasWaited() || (migrated && time.Since(s.connected) < s.port.proxy.opt.RecoveryTime+maxRecoveryExtension)
 }
 
 // limitExecution is called when the current command is sent. If it has waited, its query is interrupted when the rest of its

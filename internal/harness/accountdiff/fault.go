@@ -63,8 +63,12 @@ func (r *runner) replayInterrupted(admin *session, got outcome) (uncertain bool,
 // session only in the documented cases that package exception lists.
 func (r *runner) resume(user string) error {
 	s := r.sessions[user]
-	got := s.cluster.query(r.ctx, "DO 0")
-	if s.cluster.failedCall && !r.fault.Planned && got.says(errDeadlock, "phxsql") {
+	probe := "DO 0"
+	if s.cluster.failedCall { // only a statement that needs the transaction shows its loss
+		probe = "COMMIT"
+	}
+	got := s.cluster.query(r.ctx, probe)
+	if probe == "COMMIT" && !r.fault.Planned && got.says(errDeadlock, "phxsql") {
 		r.allow(exception.PossibleTransaction)
 		got = s.cluster.query(r.ctx, "DO 0")
 	}

@@ -113,10 +113,14 @@ func (c *Cancellation) mayFail(x *exchange, f Fault) bool {
 }
 
 // killMayFail reports whether the KILL's error is accepted. The target is unknown if it has lost its node. After a
-// change of master, its ID can also be that of another session, and the proxy then refuses to choose.
+// change of master, its ID can also be that of another session, and the proxy then refuses to choose. A KILL that
+// has lost its server can only report that.
 func (c *Cancellation) killMayFail(f Fault) bool {
 	if c.killed.code == codeNoSuchThread {
 		return (f.NodeLost && c.client.Node == 0) || strings.Contains(c.killed.message, "several sessions")
+	}
+	if strings.Contains(c.killed.message, "the master was lost during this KILL") {
+		return !f.OutageBegan.IsZero()
 	}
 	return c.killed.closed() && f.NodeLost && c.killer.Node == 0
 }

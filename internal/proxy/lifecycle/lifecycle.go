@@ -25,7 +25,7 @@ const (
 // Reason says what a held command waits for.
 type Reason uint8
 
-// The reasons. The zero value is that of a command that has not waited.
+// The reasons. The zero value is that of a command that is not held.
 const (
 	NoReason          Reason = iota
 	Server                   // a connection to a server that is free for the command, as after a change of master
@@ -76,8 +76,7 @@ const (
 
 // Command is the state of one command.
 type Command struct {
-	State State
-	// Reason is that of the current or the most recent wait.
+	State  State
 	Reason Reason
 }
 
@@ -99,23 +98,16 @@ func Step(c Command, e Event) (Command, Action) {
 		return stepOutside(c, e)
 	}
 	switch {
-	case e == Arrive && c.State == Answered:
+	case e == Arrive && c.State == Answered, e == Resume && (c.State == Held || c.State == Resolved):
 		return Command{State: Received}, Continue
-	case e == Resume && c.State == Held:
-		c.State = Received
-	case e == Resume && c.State == Resolved:
-		c = Command{Received, Server}
-	case e == Resume && c.State == Answered: // the session has ended during the wait
 	case e == Send && c.State == Received:
-		c.State = Sent
-	case e == Answer:
-		c.State = Answered
+		return Command{State: Sent}, Continue
 	case e == Resolve && c.State == Lost:
-		c.State = Resolved
-	default:
-		return c, Impossible
+		return Command{State: Resolved}, Continue
+	case e == Answer, e == Resume && c.State == Answered: // the session can end during a wait
+		return Command{}, Continue
 	}
-	return c, Continue
+	return c, Impossible
 }
 
 func stepOutside(c Command, e Event) (Command, Action) {
@@ -135,16 +127,16 @@ func stepOutside(c Command, e Event) (Command, Action) {
 }
 
 func actionWhileUnsent(c Command, e Event) Action {
-	switch held := c.State == Held; {
+	switch {
 	case e == Disconnect:
 		return EndSession
 	case e == Kill:
 		return RefuseKilled
 	case e == Deadline:
 		return RefuseTimedOut
-	case e == LoseServer && !(held && c.Reason == Server):
+	case e == LoseServer && c.Reason != Server:
 		return DispatchAgain
-	case e == Drain && held && c.Reason == Permit: // the queue of a rule must not delay a switchover
+	case e == Drain && c.Reason == Permit: // the queue of a rule must not delay a switchover
 		return DispatchAgain
 	}
 	return Continue

@@ -76,8 +76,8 @@ func TestCommandIsNeverSentOrRefusedWithUnknownOutcome(t *testing.T) {
 		}
 	}
 	visit(situation{})
-	if !seen[situation{Command{Resolved, Switchover}, false}] {
-		t.Error("the search has not reached a command that was held, lost and resolved")
+	if !seen[situation{Command{State: Resolved}, false}] {
+		t.Error("the search has not reached a command that was lost and resolved")
 	}
 }
 

@@ -225,6 +225,13 @@ func (c *Conversation) Interrupted(e *wire.Error, always bool) {
 	c.parser.interruption, c.parser.failsAnyway = e, always
 }
 
+// ExpectKill is like Interrupted for a KILL that may still be denied. It keeps an earlier error.
+func (c *Conversation) ExpectKill(e *wire.Error) {
+	if c.parser.interruption == nil {
+		c.parser.interruption = e
+	}
+}
+
 // RecordVariables makes the Conversation record the values that the server's session tracker reports
 // for the named system variables. It discards the values that have been recorded so far.
 func (c *Conversation) RecordVariables(names []string) {

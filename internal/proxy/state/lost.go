@@ -51,7 +51,7 @@ func (c *Command) refuseOnlyCommand(err error) error {
 	}
 	s.refusals[o.Detail]++
 	// Drivers read such values on their own after a write, and report the error as that of the write.
-	return &wire.Error{Code: wire.CodeUnknown, State: "HY000", Message: "phxsql: " + o.Error() + "; do not repeat earlier statements"}
+	return &wire.Error{Code: wire.CodeUnknown, State: "HY000", Message: "phxsql: " + o.Error() + "; earlier statements are not affected"}
 }
 
 // CheckValues refuses a command that may read a lost value. It returns errors as CheckSession does.
