@@ -12,6 +12,7 @@
 //   - A session migrates only if its whole state is known; see package state.
 //   - A command is sent to a second server only if the first server has provably not committed it.
 //     Its outcome is reported only if the log proves that outcome; see package outcome.
+//   - A waiting command is not sent once its client has disconnected or killed it; see package lifecycle.
 //
 // File pipeline.go lists the stages that a command passes.
 //
