@@ -245,7 +245,7 @@ func (m *imitation) rewindBatch(ctx context.Context, s *session, step int) error
 }
 
 // rollBackVictims releases the locks of the lost transactions. Until a client is told of the loss, it has an empty
-// transaction with the same savepoints.
+// transaction with the same characteristics and savepoints.
 func (m *imitation) rollBackVictims(ctx context.Context) error {
 	for i, s := range m.sessions {
 		if !m.victims[i] || s.running != nil {
@@ -255,7 +255,7 @@ func (m *imitation) rollBackVictims(ctx context.Context) error {
 		if next := m.observed.next(i); next != nil && next.closed() {
 			statements = append(statements, releaseLocks)
 		} else if len(s.transaction) > 0 {
-			statements = append(statements, m.placeholder(s)...)
+			statements = m.placeholder(s)
 		}
 		if err := s.exec(ctx, statements...); err != nil {
 			return err
@@ -264,8 +264,9 @@ func (m *imitation) rollBackVictims(ctx context.Context) error {
 	return nil
 }
 
+// placeholder returns the statements that replace a session's transaction by an empty one.
 func (m *imitation) placeholder(s *session) []string {
-	statements := []string{"START TRANSACTION"}
+	statements := []string{"ROLLBACK AND CHAIN"}
 	for _, e := range s.transaction {
 		if st := m.schedule.steps[e.step]; st.usesSavepoint() && e.code == 0 {
 			statements = append(statements, st.sql)
