@@ -11,6 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
+	"github.com/phxsql/phxsql/internal/proxy/state"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
 // A command that waits in the proxy still belongs to its client. The client may give up, reconnect and write a newer value,
@@ -135,8 +137,8 @@ func (d *dispatcher) hasOccurred(e lifecycle.Event, packet []byte) bool {
 	return false
 }
 
-// uninterruptible matches the single statements that never wait for another session on one server. A KILL QUERY therefore comes too
-// late for them, and clients do not expect them to fail.
+// uninterruptible matches the single statements that must not fail and leave the transaction as it is. Clients do not expect that,
+// because on one server these statements do not wait for a row lock. For COMMIT, see isCommit.
 var uninterruptible = regexp.MustCompile(`(?is)^(\s|/\*[^!].*?\*/)*(commit|rollback|savepoint|release|show\s+warnings)\b[^;]*;?\s*$`)
 
 // isInterruptible reports whether KILL QUERY ends a command that has not been sent. Any other command is sent regardless.
@@ -154,12 +156,18 @@ func isInterruptible(packet []byte, caps uint32) bool {
 
 func (d *dispatcher) isInterruptible() bool { return isInterruptible(d.packet, d.s.handshake.Caps) }
 
+// isCommit reports whether the command is the COMMIT of a transaction that this node can roll back. KILL QUERY ends it as
+// on one server, with a rollback. That needs a server, so the command stays held until its session has one.
+func (d *dispatcher) isCommit() bool {
+	return d.role.tracksState() && d.command.Analysis.Kind() == statement.Commit && d.payload[0] == wire.ComQuery && d.state.CanRollBack()
+}
+
 // reviewCommand is the stage that ends a command whose client has disconnected, that was killed, or whose time limit has passed. If a
 // KILL has been announced, the stage waits for its result, because the KILL would miss the command on the server.
 func (d *dispatcher) reviewCommand() result {
 	s, c := d.s, &d.current
 	s.mu.Lock()
-	undecided := s.kill.isUndecided(c.arrivedAt) && d.isInterruptible()
+	undecided := s.kill.isUndecided(c.arrivedAt) && (d.isInterruptible() || d.isCommit())
 	var err error
 	if !undecided && d.connected() && (d.countsTime() || s.kill.hasKilled(c.arrivedAt)) {
 		d.determineTimeLimit(&d.command)
@@ -172,10 +180,22 @@ func (d *dispatcher) reviewCommand() result {
 			return nil
 		})
 	}
+	if err == nil && d.isKilledCommit() {
+		err = &state.CommitKilled
+	}
 	if _, refused := errors.AsType[*wire.Error](err); refused && d.role.tracksState() {
 		err = cmp.Or(d.state.CatchUp(d), err) // a later CatchUp would remove the error from the diagnostics area
 	}
 	return nextOrRefuse(err)
+}
+
+func (d *dispatcher) isKilledCommit() bool {
+	if !d.isCommit() {
+		return false
+	}
+	d.s.mu.Lock()
+	defer d.s.mu.Unlock()
+	return d.s.kill.hasKilled(d.current.arrivedAt)
 }
 
 // awaitCondition returns when the condition holds, ctx is canceled, or the session has ended. It evaluates the condition

@@ -444,6 +444,28 @@ func TestExecutionThatTimesOutWithoutServerBindsItsTypes(t *testing.T) {
 	}
 }
 
+// A pool takes a transaction for ended after any response to COMMIT, so it must not stay open.
+func TestKillOfHeldCommitRollsBack(t *testing.T) {
+	n := startHoldingNodes(t)
+	for through := range n.all {
+		killer := n.connect(n.all[through].rw, "sha2")
+		conn, id := n.victim(obstacle{member: 1}, "SET @a = 7", "BEGIN", heldInsert)
+		end := n.loseRoute(n.all[1])
+		done := n.start(t.Context(), conn, "COMMIT", lifecycle.Server)
+		if _, err := killer.ExecContext(t.Context(), fmt.Sprint("KILL QUERY ", id)); err != nil {
+			t.Fatal(err)
+		}
+		end()
+		if err := <-done; !wire.HasCode(err, wire.CodeInterrupted) {
+			t.Errorf("through member %d: COMMIT has ended with %v", through, err)
+		}
+		checkSessionGoesOn(t, conn, wire.CodeInterrupted)
+		if _, err := conn.ExecContext(t.Context(), "COMMIT"); err != nil || n.effects() != 0 {
+			t.Errorf("through member %d: the next COMMIT must succeed, and store nothing: %v", through, err)
+		}
+	}
+}
+
 // A pool ignores an error of ROLLBACK, and would reuse the connection with its transaction.
 func TestKillDoesNotEndHeldRollback(t *testing.T) {
 	n := startHoldingNodes(t)

@@ -373,10 +373,13 @@ func (c *Command) Conditions() [][]byte {
 	return c.session.last.conditions
 }
 
+// CommitKilled is the server's error for a COMMIT that KILL QUERY has ended. The transaction is rolled back.
+var CommitKilled = wire.Error{Code: wire.CodeInterrupted, State: "70100", Message: "Query execution was interrupted"}
+
 // Refuse is called when the proxy rejects the command with error e. It leaves the session in the
 // same state as if the server had returned that error. If e is &RolledBack, the error for a
-// transaction that was lost in a failover, Refuse also rolls back any transaction on the current
-// server.
+// transaction that was lost in a failover, or &CommitKilled, Refuse also rolls back any transaction
+// on the current server.
 func (c *Command) Refuse(conn Conn, e *wire.Error, programs Programs) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if p := c.prepared; p != nil && c.Code() == wire.ComStmtExecute && !p.missing {
@@ -385,7 +388,7 @@ func (c *Command) Refuse(conn Conn, e *wire.Error, programs Programs) error {
 		}
 	}
 	tx := s.tx
-	if e == &RolledBack && (s.HasUnsettledLoss() || tx.open()) {
+	if (e == &RolledBack || e == &CommitKilled) && (s.HasUnsettledLoss() || tx.open()) {
 		told := lossReported
 		if c.settlesLoss(programs) {
 			told = lossSettled
