@@ -213,6 +213,9 @@ type prepareObserver struct {
 // Result implements protocol.Observer. The response to COM_STMT_PREPARE has no result.
 func (o *prepareObserver) Result(*protocol.Result) {}
 
+// EndColumns implements protocol.Observer.
+func (o *prepareObserver) EndColumns(status uint16) uint16 { return status }
+
 // Prepared implements protocol.Observer.
 func (o *prepareObserver) Prepared(id uint32, parameters int, warnings uint16) uint32 {
 	o.record(id)

@@ -11,6 +11,9 @@ type Observer interface {
 	// Result is called at the end of each result. It may modify r.Warnings, r.Changes and
 	// r.Failure, and set wire.StatusInTransaction in r.Status.
 	Result(r *Result)
+	// EndColumns is called for the EOF packet between column definitions and rows, and returns the status flags that
+	// the client gets. It may set wire.StatusInTransaction, like Result.
+	EndColumns(status uint16) uint16
 	// Prepared is called for a new prepared statement, and returns the ID that the client gets.
 	Prepared(id uint32, parameters int, warnings uint16) uint32
 	// Failed is called before Done if the response is an error. It returns the error that the
@@ -154,6 +157,10 @@ func (p *parser) endColumns(payload []byte) []byte {
 	}
 	p.stage = stageRows
 	p.outParameters = p.result.Status&wire.StatusOutParameters != 0
+	if p.observer != nil {
+		p.result.Status = p.observer.EndColumns(p.result.Status)
+		return p.result.Append(payload[:0])
+	}
 	return payload
 }
 

@@ -4,7 +4,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -128,10 +127,11 @@ func (t *transaction) settleLoss() {
 	t.told = noLoss
 }
 
-// showLoss marks a result as belonging to a transaction if a failed statement may have begun one, which was then lost. There is no
+// showLoss returns the status flags for the client. They show a transaction if a failed statement may have begun one, which was then lost. There is no
 // placeholder for it, and a driver that follows the status flags would omit the COMMIT that must fail.
-func (t *transaction) showLoss(r *protocol.Result) {
+func (t *transaction) showLoss(status uint16) uint16 {
 	if t.lossPending && t.mayHaveBegun {
-		r.Status |= wire.StatusInTransaction
+		return status | wire.StatusInTransaction
 	}
+	return status
 }

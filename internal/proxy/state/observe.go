@@ -43,7 +43,7 @@ func (c *Command) Result(r *protocol.Result) {
 	}
 	c.recordRowCount(r, kind)
 	if c.Code() != wire.ComReset {
-		s.tx.showLoss(r)
+		r.Status = s.tx.showLoss(r.Status)
 	}
 	if c.batch != nil {
 		c.batch.follow(c, r)
@@ -66,6 +66,9 @@ func (c *Command) Result(r *protocol.Result) {
 		}
 	}
 }
+
+// EndColumns implements protocol.Observer.
+func (c *Command) EndColumns(status uint16) uint16 { return c.session.tx.showLoss(status) }
 
 func (c *Command) recordRowCount(r *protocol.Result, kind statement.Kind) {
 	l := &c.session.last
