@@ -14,9 +14,9 @@ import (
 const (
 	// maxWrites ends a client whose responses are never late.
 	maxWrites = 200
-	// minKillPatience gives a command time to reach its session. On one server too, a KILL QUERY that overtakes its
+	// minKillTimeout gives a command time to reach its session. On one server too, a KILL QUERY that overtakes its
 	// target's command has no effect.
-	minKillPatience = 150 * time.Millisecond
+	minKillTimeout = 150 * time.Millisecond
 	// killTime is how long a lock is kept after a KILL, unless the killed command returns earlier. KILL only wakes its
 	// target. If the target finds its metadata lock granted by then, an instant ALTER TABLE can succeed on one server too.
 	killTime = 300 * time.Millisecond
@@ -40,8 +40,8 @@ type Cancellation struct {
 	commands []string // of one write
 	protocol protocol
 	early    int // the number of commands of the first write that precede the fault
-	// The client begins after delay, pauses between its writes, and waits for each response as long as its patience.
-	delay, pause, patience time.Duration
+	// The client begins after delay, pauses between its writes, and cancels a command that has no response after timeout.
+	delay, pause, timeout time.Duration
 
 	kill   string // "KILL" or "KILL QUERY"
 	killer Client
@@ -86,7 +86,7 @@ func GenerateCancellation(random *rand.Rand, number int, name string) *Cancellat
 	c := &Cancellation{kind: Abandoning, name: name, client: client(), killer: client(), holder: Client{Node: pick(g, 1, 2)}}
 	c.delay = milliseconds(0, 200)
 	c.pause = milliseconds(20, 80)
-	c.patience = milliseconds(40, 250)
+	c.timeout = milliseconds(40, 250)
 	c.commands = pick(g, []string{appendNumber}, []string{appendNumber}, []string{upsertNumber}, []string{"BEGIN", appendNumber, "COMMIT"})
 	c.protocol = pick(g, plainText, plainText, preparedAtLogin)
 	c.early = g.IntN(len(c.commands))
@@ -95,7 +95,7 @@ func GenerateCancellation(random *rand.Rand, number int, name string) *Cancellat
 	}
 	c.kind = Killed
 	c.kill = []string{"KILL QUERY", "KILL"}[number/2%2]
-	c.patience += minKillPatience
+	c.timeout += minKillTimeout
 	c.blocked = g.chance(70)
 	if c.blocked {
 		c.early = len(c.commands) / 2
@@ -194,7 +194,7 @@ func (c *Cancellation) Play(ctx context.Context, over <-chan struct{}) {
 // write sends the commands of a write from the given one, and reports whether all have succeeded.
 func (c *Cancellation) write(ctx context.Context, first, number int) bool {
 	for i := first; i < len(c.commands); i++ {
-		x := c.sendImpatiently(ctx, i, number)
+		x := c.sendWithTimeout(ctx, i, number)
 		if c.kind == Abandoning && c.late != nil {
 			return false
 		}
@@ -208,8 +208,8 @@ func (c *Cancellation) write(ctx context.Context, first, number int) bool {
 	return true
 }
 
-// sendImpatiently sends a command, and cancels it if it is the first whose response is late.
-func (c *Cancellation) sendImpatiently(ctx context.Context, index, number int) *exchange {
+// sendWithTimeout sends a command, and cancels it if it is the first whose response is late.
+func (c *Cancellation) sendWithTimeout(ctx context.Context, index, number int) *exchange {
 	if c.late != nil {
 		return c.send(ctx, index, number)
 	}
@@ -220,7 +220,7 @@ func (c *Cancellation) sendImpatiently(ctx context.Context, index, number int) *
 	select {
 	case x := <-done:
 		return x
-	case <-time.After(c.patience):
+	case <-time.After(c.timeout):
 	}
 	if c.kind == Abandoning {
 		disconnect()

@@ -173,7 +173,7 @@ func (c *Cancellation) report(reason string, f Fault) string {
 	const shown = 8
 	var b strings.Builder
 	fmt.Fprintln(&b, reason)
-	fmt.Fprintf(&b, "  client: %s, %+v %s, patience %v\n", c.kind, c.client, c.protocol, c.patience)
+	fmt.Fprintf(&b, "  client: %s, %+v %s, timeout %v\n", c.kind, c.client, c.protocol, c.timeout)
 	if !f.OutageBegan.IsZero() {
 		fmt.Fprintf(&b, "  no master from %s to %s\n", f.OutageBegan.Format(clock), f.OutageEnded.Local().Format(clock))
 	}
