@@ -6,4 +6,6 @@
 //
 // A seed determines the cluster, the operators' commands, the faults and every delay. Only the order of goroutines
 // within one instant of virtual time is left to the Go scheduler. checker_test.go states the invariants.
+//
+// Situations that are too rare for generated schedules are scripted in testdata; story_test.go describes the format.
 package controlsim

@@ -58,6 +58,9 @@ func (t network) Call(ctx context.Context, id paxos.NodeID, method string, paylo
 		t.w.do(func() { t.w.machine(id).restartAdmitted = time.Now() })
 	}
 	to, err := t.reach(ctx, id)
+	if errors.Is(err, context.Canceled) && method == "ping" {
+		t.w.do(func() { t.w.note("node %d abandons its poll of node %d", t.id, id) })
+	}
 	if err != nil {
 		return nil, err
 	}

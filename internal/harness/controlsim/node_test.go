@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -245,11 +246,18 @@ func (n *node) awaitApplied(ctx context.Context, id paxos.NodeID, _ paxos.Instan
 
 // awaitVerified models the comparison of altered tables.
 func (n *node) awaitVerified(ctx context.Context, candidates []paxos.NodeID, _ time.Time) (unverified []paxos.NodeID, err error) {
+	noteWait := sync.OnceFunc(func() {
+		n.w.do(func() { n.w.note("node %d waits for the comparison of altered tables", n.id) })
+	})
 	err = retry.Until(ctx, heartbeat, func() bool {
 		n.w.do(func() {
 			unverified = slices.DeleteFunc(slices.Clone(candidates), func(id paxos.NodeID) bool { return !holds(n.w.machine(id).unverified) })
 		})
-		return len(candidates) == 0 || len(unverified) < len(candidates)
+		done := len(candidates) == 0 || len(unverified) < len(candidates)
+		if !done {
+			noteWait()
+		}
+		return done
 	})
 	return unverified, err
 }

@@ -15,6 +15,7 @@ type schedule struct {
 	roles     []paxos.Role
 	preferred paxos.NodeID // the member to which the master role returns, or zero
 	idle      bool         // without writes, followers learn of a commit only from the next heartbeat
+	distant   bool         // the members are in different regions
 	opening   []step       // it runs first, without pauses
 	scripts   [][]step     // they run concurrently
 }
@@ -65,7 +66,7 @@ var openings = [][]string{
 
 func generate(seed uint64) schedule {
 	r := rand.New(rand.NewPCG(seed, 0))
-	s := schedule{roles: topologies[r.IntN(len(topologies))]}
+	s := schedule{roles: topologies[r.IntN(len(topologies))], distant: seed%4 == 0}
 	if r.IntN(3) == 0 {
 		s.preferred = paxos.NodeID(1 + r.IntN(2))
 	}

@@ -21,8 +21,15 @@ var (
 )
 
 // simulate runs the schedule of a seed, with the nodes' files in dir.
-func simulate(t *testing.T, seed uint64, dir string) (w *world) {
+func simulate(t *testing.T, seed uint64, dir string) *world {
 	s := generate(seed)
+	return inWorld(t, seed, s, dir, func(w *world) {
+		w.run(func() { w.play(s) })
+	})
+}
+
+// inWorld calls f in virtual time with a cluster that has not started yet, and then stops all of its tasks.
+func inWorld(t *testing.T, seed uint64, s schedule, dir string, f func(*world)) (w *world) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -32,7 +39,7 @@ func simulate(t *testing.T, seed uint64, dir string) (w *world) {
 				t.Fatal(err)
 			}
 		}
-		w.run(s)
+		f(w)
 		cancel()
 		w.tasks.Wait()
 	})
@@ -67,27 +74,6 @@ func TestControlPlaneKeepsItsInvariants(t *testing.T) {
 	} {
 		if *schedules >= 500 && outcomes[name] == 0 {
 			t.Errorf("no schedule has the outcome %q", name)
-		}
-	}
-}
-
-// Each of these schedules once violated an invariant. A change of the generator gives the seeds other schedules.
-func TestRareInterleavings(t *testing.T) {
-	for seed, situation := range map[uint64]string{
-		1871:   "the role returns to a master that has not heard of its successor",
-		2115:   "maintenance begins between the master's step-down and its removal",
-		2430:   "a second switchover ends before the first master has heard of its successor",
-		3382:   "one of two members in maintenance loses its vote while a third is down",
-		4058:   "a pause begins while a stopping master hands over",
-		8163:   "a restart is requested while a stopping master waits for its switchover",
-		10387:  "the last voter with data that stays cannot lead at the moment",
-		104123: "a switchover needs the vote of a member that is stopping, or of one that has just started",
-		105648: "a command is canceled during its poll",
-		107255: "the master's maintenance ends while its switchover waits",
-		263371: "the master's maintenance directly follows the promotion of its only successor",
-	} {
-		if w := simulate(t, seed, t.TempDir()); len(w.violations) > 0 {
-			t.Errorf("%s (seed %d):\n%s", situation, seed, strings.Join(w.trace, "\n"))
 		}
 	}
 }

@@ -19,6 +19,8 @@ type world struct {
 	ctx      context.Context
 	seed     uint64
 	idle     bool
+	distant  bool // the members are in different regions
+	scripted bool // it plays a story, so that delays are fixed
 	began    time.Time
 	config   config.Config
 	machines []*machine
@@ -51,7 +53,7 @@ type machine struct {
 func holds(until time.Time) bool { return time.Now().Before(until) }
 
 func newWorld(ctx context.Context, seed uint64, s schedule, dir string) *world {
-	w := &world{ctx: ctx, seed: seed, idle: s.idle, began: time.Now(), config: config.Default()}
+	w := &world{ctx: ctx, seed: seed, idle: s.idle, distant: s.distant, began: time.Now(), config: config.Default()}
 	w.outcomes = map[string]int{}
 	if s.preferred != 0 {
 		w.config.Switchover.Prefer = fmt.Sprint(s.preferred)
@@ -89,13 +91,16 @@ func (w *world) note(format string, args ...any) {
 // delay returns a duration up to limit. It depends on the seed, the time and the nodes, but not on the order of
 // calls, which the Go scheduler decides.
 func (w *world) delay(limit time.Duration, from, to paxos.NodeID) time.Duration {
+	if w.scripted {
+		return limit/2 + time.Duration(from<<4|to) // the nodes do not act in the same instant
+	}
 	source := rand.NewPCG(w.seed<<8|uint64(from)<<4|uint64(to), uint64(time.Since(w.began)))
 	return 1 + time.Duration(source.Uint64()%uint64(limit))
 }
 
-// latency returns the time that a message takes. A quarter of the clusters span regions.
+// latency returns the time that a message takes.
 func (w *world) latency(from, to paxos.NodeID) time.Duration {
-	if w.seed%4 == 0 {
+	if w.distant {
 		return w.delay(40*time.Millisecond, from, to)
 	}
 	return w.delay(2*time.Millisecond, from, to)
@@ -116,13 +121,20 @@ func (w *world) await(limit time.Duration, condition func() bool) bool {
 	return ok
 }
 
-// run plays a schedule, ends all faults, and checks that the cluster settles.
-func (w *world) run(s schedule) {
+// run starts the cluster, calls play, waits for the end of all faults, and checks that the cluster settles.
+func (w *world) run(play func()) {
 	for _, m := range w.machines {
 		w.boot(m)
 	}
 	w.tasks.Go(w.runElections)
 	w.await(time.Minute, func() bool { return w.master() != nil && w.isWhole() })
+	play()
+	w.await(time.Minute, func() bool { return !holds(w.conditionsEnd) })
+	w.checkSettles()
+}
+
+// play executes the steps of a schedule.
+func (w *world) play(s schedule) {
 	for _, st := range s.opening {
 		w.execute(st)
 	}
@@ -136,6 +148,4 @@ func (w *world) run(s schedule) {
 		})
 	}
 	scripts.Wait()
-	w.await(time.Minute, func() bool { return !holds(w.conditionsEnd) })
-	w.checkSettles()
 }
