@@ -7,7 +7,18 @@ type committedCase struct {
 	text        string
 	args        []any
 	changedRows bool // the session does not set CLIENT_FOUND_ROWS
+	source      responseSource
+	newCommits  int // the transactions that the new master commits for it, including one that it leaves open
 }
+
+// responseSource says how the client gets its response after the failover.
+type responseSource int
+
+const (
+	rebuilt   responseSource = iota // from the log, without running a statement
+	continued                       // from the log for the committed statement, and from the new master for those after it
+	repeated                        // from the new master, which runs the committed statement again
+)
 
 const (
 	committedTable = "CREATE TABLE # (id BIGINT AUTO_INCREMENT PRIMARY KEY, name VARCHAR(9) UNIQUE, v INT); " +
@@ -21,7 +32,6 @@ const (
 )
 
 var committedCases = []committedCase{
-	// CALL and LOAD DATA are never repeated, so they come first and certainly reach the log.
 	{text: "LOAD DATA LOCAL INFILE 'Reader::names' INTO TABLE # (name)"},
 	{text: "CALL #_add(?)", args: []any{5}, before: "CREATE PROCEDURE #_add(n INT) INSERT # (v) VALUES (n), (n)"},
 	{text: "CALL #_move", before: "CREATE PROCEDURE #_move() BEGIN START TRANSACTION;\nUPDATE # SET v = 1;\nDELETE FROM #;\nCOMMIT;\nEND"},
@@ -46,10 +56,10 @@ var committedCases = []committedCase{
 	{text: "EXECUTE step USING @id", before: "SET @id = 2; PREPARE step FROM 'UPDATE # SET v = 1 WHERE id = ?'"},
 	{text: "DELETE a, b FROM # a JOIN #_b b USING (id) WHERE id > 1", before: withCopy},
 	{text: "UPDATE #_b b, # a SET a.v = b.id - 1, b.v = 1 WHERE a.id = b.id", before: withCopy, changedRows: true},
-	{text: "COMMIT; BEGIN", before: "BEGIN; DELETE FROM #"},
-	{text: "UPDATE # SET v = 1; SELECT * FROM #; COMMIT; BEGIN; DELETE FROM # WHERE v = 1", before: "BEGIN"},
-	{text: "INSERT # (v) VALUES (1); DELETE FROM #"},
-	{text: "ALTER TABLE # ADD w INT; UPDATE # SET w = 1"},
+	{text: "COMMIT; BEGIN", before: "BEGIN; DELETE FROM #", source: continued},
+	{text: "UPDATE # SET v = 1; SELECT * FROM #; COMMIT; BEGIN; DELETE FROM # WHERE v = 1", before: "BEGIN", source: continued, newCommits: 1},
+	{text: "INSERT # (v) VALUES (1); DELETE FROM #", source: continued, newCommits: 1},
+	{text: "ALTER TABLE # ADD w INT; UPDATE # SET w = 1", source: continued, newCommits: 1},
 	{text: "ALTER TABLE # ADD due DATE"},
 	{text: "CREATE INDEX by_v ON # (v)", before: "SET autocommit = 0; SELECT * FROM #"},
 	{text: "EXECUTE step", before: "PREPARE step FROM 'ALTER TABLE # DROP v'"},
@@ -57,6 +67,6 @@ var committedCases = []committedCase{
 	{text: "CREATE TABLE #_copy (PRIMARY KEY (id)) SELECT * FROM #"},
 	{text: "CREATE TRIGGER #_d BEFORE DELETE ON # FOR EACH ROW BEGIN DO 1; DO 2; END"},
 	{text: "CREATE DATABASE IF NOT EXISTS #"},
-	{text: "ANALYZE TABLE #"},
+	{text: "ANALYZE TABLE #", source: repeated, newCommits: 1},
 	{text: "SET PASSWORD FOR # = 'secret'", before: "CREATE USER #; BEGIN"}, // the last, because it blocks privilege checks
 }

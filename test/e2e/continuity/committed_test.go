@@ -1,13 +1,12 @@
 package continuity
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -16,11 +15,16 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/keystore"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
+	"github.com/phxsql/phxsql/vfs"
+	"github.com/phxsql/phxsql/wal"
 )
 
 // TestClientsOfNodesWithoutServerContinue kills the master's mysqld while statements wait for their commits. Their
-// clients, on that node and on a witness, must get the same responses as without a failure.
+// clients, on that node and on a witness, must get the same responses as without a failure, and each statement must
+// take effect once.
 func TestClientsOfNodesWithoutServerContinue(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
@@ -33,22 +37,33 @@ func TestClientsOfNodesWithoutServerContinue(t *testing.T) {
 	master := fixture.Master(t, r.Cluster, ctx)
 	mysql.RegisterReaderHandler("names", func() io.Reader { return strings.NewReader("x\na\ny\n") })
 	var want []string
-	var sessions []*tableSession
+	var twins, sessions []*tableSession
 	for i, c := range committedCases {
-		want = append(want, r.openTable(ctx, master, fmt.Sprint("calm", i), c).respond(ctx, c.text, c.args...))
-		sessions = append(sessions, r.openTable(ctx, []*drill.Node{master, witness}[i%2], fmt.Sprint("lost", i), c))
+		twin := r.openTable(ctx, master, fmt.Sprintf("calm%02d", i), c)
+		want = append(want, twin.respond(ctx, c.text, c.args...))
+		r.commit(ctx, twin)
+		twins = append(twins, twin)
+		sessions = append(sessions, r.openTable(ctx, []*drill.Node{master, witness}[i%2], fmt.Sprintf("lost%02d", i), c))
 	}
 	pinned := r.openTable(ctx, witness, "pinned", committedCase{before: "CALL keep(); DROP PROCEDURE keep"})
 	for i, response := range r.loseResponses(ctx, master, sessions) {
+		c := committedCases[i]
 		if got := <-response; got != want[i] {
-			t.Errorf("%s: %s, want %s", committedCases[i].text, got, want[i])
+			t.Errorf("%s: %s, want %s", c.text, got, want[i])
 		}
-		if got := sessions[i].respond(ctx, "SHOW WARNINGS"); !strings.Contains(got, "lost_value") {
-			t.Logf("%s: the response was not rebuilt; SHOW WARNINGS: %s", committedCases[i].text, got)
+		// The log has no warnings, so they are lost unless the last statement has run on the new master.
+		warnings := queryRows(t, ctx, sessions[i], "SHOW WARNINGS")
+		if got := strings.Contains(fmt.Sprint(warnings), "were lost when the master changed"); got != (c.source == rebuilt) {
+			t.Errorf("%s: the last result was rebuilt: %t, want %t; SHOW WARNINGS: %q", c.text, got, !got, warnings)
 		}
 		if _, err := sessions[i].ExecContext(ctx, "DO 1"); err != nil {
-			t.Errorf("after %s: %v", committedCases[i].text, err)
+			t.Errorf("after %s: %v", c.text, err)
 		}
+		r.commit(ctx, sessions[i])
+	}
+	stored := openStore(t, ctx, fixture.Master(t, r.Cluster, ctx))
+	for i, c := range committedCases {
+		stored.checkOnce(ctx, c, sessions[i].table, twins[i].table)
 	}
 	if _, err := pinned.ExecContext(ctx, "DO 1"); err == nil {
 		t.Error("a session has continued without the temporary table of a dropped procedure")
@@ -88,17 +103,23 @@ func (s *tableSession) respond(ctx context.Context, text string, args ...any) st
 	return fmt.Sprintf("%d rows, ID %d", rows, id)
 }
 
-// loseResponses sends each session's statement while the followers are paused, and kills the master's mysqld when
-// all are in its binary log.
-func (r *run) loseResponses(ctx context.Context, master *drill.Node, sessions []*tableSession) (responses []chan string) {
-	var base string
-	fixture.NoError(r.t, fixture.OpenSocket(r.t, master).QueryRowContext(ctx, "SELECT @@log_bin_basename").Scan(&base))
-	files, err := filepath.Glob(base + ".[0-9]*")
+// commit ends the transaction that a case may have left open.
+func (r *run) commit(ctx context.Context, s *tableSession) {
+	_, err := s.ExecContext(ctx, "COMMIT")
 	fixture.NoError(r.t, err)
-	mentions := func(table string) int {
-		events, err := os.ReadFile(files[len(files)-1])
-		fixture.NoError(r.t, err)
-		return strings.Count(string(events), table)
+}
+
+// loseResponses sends each session's statement while the followers are paused, and kills the master's mysqld when
+// all are in its node's replicated log. The node keeps its lease, so all of them commit when the followers resume.
+func (r *run) loseResponses(ctx context.Context, master *drill.Node, sessions []*tableSession) (responses []chan string) {
+	keys, err := keystore.Find(master.Dir(), "")
+	fixture.NoError(r.t, err)
+	mentions := func(table string) (count int) {
+		for raw, err := range wal.RecordsWithKeys(vfs.OS{}, datadir.LogDir(master.Dir()), keys.LogKeys()) {
+			fixture.NoError(r.t, err)
+			count += bytes.Count(raw.Record.Payload, []byte(table))
+		}
+		return count
 	}
 	fixture.NoError(r.t, r.WaitHealthy(ctx))
 	for _, n := range r.Nodes {
