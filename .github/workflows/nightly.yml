@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [test-fresh, test-mysql84, sim, fuzz, test-s3, test-upgrade, test-mixed, test-mixed-old, test-drivers, test-connecting, test-sessions]
+        part: [test-fresh, test-mysql84, sim, fuzz, test-s3, test-upgrade, test-encryption, test-mixed, test-mixed-old, test-drivers, test-connecting, test-sessions]
     steps:
       - uses: actions/checkout@v4
         with:
@@ -34,32 +34,61 @@ jobs:
     container:
       image: golang:1.26-bookworm
       options: --init --privileged --shm-size=8g
-    timeout-minutes: 180
+    timeout-minutes: 350
     strategy:
       fail-fast: false
       matrix:
-        target: [mutants, test-deploy, test-systemd]
+        include:
+          - target: check-alerts
+            packages: prometheus
+          - target: migration-apps
+          - target: migration-mariadb
+          - target: model
+          - target: mutants
+          - target: mysql-suite
+          - target: mysql-suite-drivers
+            packages: php-cli php-mysql python3-pymysql
+          - target: rehearsal-apps
+            packages: python3 nodejs npm
+          - target: test-chart
+          - target: test-compat
+            packages: nodejs npm
+          - target: test-deploy
+            packages: systemd-container debootstrap
+          - target: test-libraries
+            packages: python3-venv nodejs npm default-jdk-headless maven
+          - target: test-schema-tools
+            packages: percona-toolkit
+          - target: test-security
+          - target: test-software
+            packages: debootstrap iproute2
+          - target: test-systemd
+            packages: systemd-container debootstrap
+          - target: test-tunnel
+            packages: openssh-client openssh-server
     steps:
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0
       - uses: ./.github/actions/setup
         with:
-          packages: systemd-container debootstrap
+          packages: ${{ matrix.packages }}
+      - if: matrix.target == 'test-schema-tools' # Debian has no package of gh-ost
+        run: go install -ldflags '-X main.AppVersion=1.1.10' github.com/github/gh-ost/go/cmd/gh-ost@v1.1.10
+      - if: matrix.target == 'test-tunnel' # sshd needs this directory, and no service manager creates it here
+        run: mkdir -p /run/sshd
       - run: make ${{ matrix.target }}
 
-  libraries:
+  compose: # not in a container, because it needs the runner's Docker
     runs-on: ubuntu-latest
-    container:
-      image: golang:1.26-bookworm
-      options: --init --privileged --shm-size=8g
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
-      - uses: ./.github/actions/setup
+      - uses: actions/setup-go@v5
         with:
-          packages: python3-venv nodejs npm default-jdk-headless maven
-      - run: make test-libraries
+          go-version-file: go.mod
+      - run: docker build -t localhost/phxsql -f Containerfile .
+      - run: make test-compose
 
   list:
     runs-on: ubuntu-latest
