@@ -28,6 +28,8 @@ type network struct {
 	lease time.Duration // 0 means longLease
 	links sync.Map      // [2]paxos.NodeID -> *link
 
+	clock func() paxos.Time // Options.Clock, nil for the default
+
 	delayed map[paxos.NodeID][]paxos.Message // messages from SendLater by receiver, which wait for the next Send
 }
 
@@ -124,7 +126,7 @@ func startNode(t testing.TB, net *network, id paxos.NodeID, fs vfs.FS, dir strin
 			t.Fatal(err)
 		}
 	}
-	h := New(Options{Log: l, Sender: port{net, id}, SendLater: port{net, id}.SendLater, Logger: slog.New(slog.DiscardHandler)})
+	h := New(Options{Log: l, Sender: port{net, id}, SendLater: port{net, id}.SendLater, Clock: net.clock, Logger: slog.New(slog.DiscardHandler)})
 	cfg := paxos.Defaults(id, jitter(t, id))
 	cfg.Lease = longLease
 	cfg.Heartbeat = 100 * time.Millisecond
