@@ -55,6 +55,10 @@ func (d *decryption) run(std stdio, args []string) error {
 	if err := d.findKeys(); err != nil {
 		return err
 	}
+	// A file or a pipe gets the exact bytes, because saved transactions are binary logs.
+	if !isTerminal(unescaped(std.out)) {
+		std.out = unescaped(std.out)
+	}
 	if len(args) == 0 {
 		return d.copy(std.out, std.in)
 	}
