@@ -139,7 +139,8 @@ func (m mutex) use(c *client, t *tenure) {
 	if m.row == 0 {
 		m.confirm(c, t, "SELECT IS_USED_LOCK(?) = CONNECTION_ID()")
 	} else {
-		m.confirm(c, t, "SELECT ? IS NOT NULL")
+		// The query reads a table, because a query without tables also succeeds in a transaction that is lost.
+		m.confirm(c, t, "SELECT ? IS NOT NULL FROM accounts LIMIT 1")
 	}
 }
 
