@@ -41,7 +41,6 @@ type markedCluster struct {
 
 // forEachSeries runs a test on the default MySQL, and on the series of which two releases are available.
 func forEachSeries(t *testing.T, encrypted bool, test func(*markedCluster)) {
-	onlyEncryption(t)
 	run := func(t *testing.T, engine install.Install, patch func()) {
 		// MySQL cannot encrypt temporary tables, so the manual moves them off the volume that is searched.
 		tmpdir := fmt.Sprintf("[engine.options]\ntmpdir = %q\n", t.TempDir())
@@ -51,6 +50,7 @@ func forEachSeries(t *testing.T, encrypted bool, test func(*markedCluster)) {
 	}
 	t.Run("default", func(t *testing.T) { run(t, fixture.Engine, nil) })
 	t.Run("patched", func(t *testing.T) {
+		onlyEncryption(t)
 		earlier, later := mysqltest.Release(t, "8.4.0"), mysqltest.Release(t, "8.4.2")
 		link := filepath.Join(t.TempDir(), "engine")
 		fixture.NoError(t, os.Symlink(earlier.Basedir, link))
@@ -70,6 +70,7 @@ func TestMarkersAreInNoFileOfEncryptedCluster(t *testing.T) {
 
 func TestMarkersAreFoundUntilClusterIsConverted(t *testing.T) {
 	testenv.OnlyFull(t)
+	onlyEncryption(t)
 	forEachSeries(t, false, func(m *markedCluster) {
 		var found []string
 		m.live(func(string) { found = append(found, filesWithMarker(m.t, m.dir())...) })

@@ -28,7 +28,7 @@ func onlyEncryption(t *testing.T) {
 // The backup key alone restores points before and after rotations, also from a full backup that follows them.
 func TestEncryptedClusterIsRestoredAroundRotation(t *testing.T) {
 	testenv.OnlyFull(t)
-	onlyEncryption(t)
+	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Encrypted: true, Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 10*time.Minute)
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE xa", "CREATE TABLE xa.t (id SERIAL, v TEXT) ENCRYPTION = 'Y'", "INSERT INTO xa.t (v) VALUES ('first')"))
@@ -147,7 +147,7 @@ func TestEncryptedNodeStopsWithOutdatedKeyring(t *testing.T) {
 
 func TestEncryptedMasterSavesRolledBackTransaction(t *testing.T) {
 	testenv.OnlyFull(t)
-	onlyEncryption(t)
+	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Encrypted: true, Namespaces: true, Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 5*time.Minute)
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE d", "CREATE TABLE d.t (id SERIAL, v TEXT)", "INSERT INTO d.t (v) VALUES ('committed')"))
