@@ -51,7 +51,7 @@ ACTIONLINT = $(CACHE)/actionlint-$(ACTIONLINT_VERSION)/actionlint
 
 ##@ Build and run
 
-COMMON = build demo test-short test test-full race check test-long drill bench packages clean help-all
+COMMON = build demo test-short test test-full gate race check test-long drill bench packages clean help-all
 
 help: ## list the common targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / && index(" $(COMMON) ", " " $$1 " ") {printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -95,7 +95,7 @@ endef
 pin-mysql: ## pin the MySQL packages that Debian unstable has now; needs Debian
 	$(GO_ENV) $(GO) run ./internal/mysql/install/debian/renew
 
-clean: ## remove bin/ and dist/
+clean: ## remove bin/, with the records of passed tests, and dist/
 	rm -rf bin dist
 
 ##@ Tests and checks for every change
@@ -106,8 +106,11 @@ test-short: ## tests that start no server
 test: vet ## package tests, and a test of each guarantee on a real cluster
 	test/run basic $(TEST_FLAGS)
 
-test-full: test ## 'test' and all other tests with fixed seeds
-	test/run rest $(TEST_FLAGS)
+test-full: vet ## the tests of 'test', and all others with fixed seeds
+	test/run all $(TEST_FLAGS)
+
+gate: ## the steps of .ci/run, without those that have passed with the same inputs
+	test/gate --reuse
 
 test-unit: ## only the package tests of 'test-full'
 	test/run unit $(TEST_FLAGS)

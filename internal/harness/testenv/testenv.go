@@ -32,7 +32,7 @@ const (
 	// in CI.
 	OtherSuite = "not in this suite: "
 	// AttrWaited is the key of a test attribute (see testing.T.Attr) that holds how long the test
-	// waited for other tests before it began. The program testsum subtracts this time from the
+	// waited for other tests before it began. The program testrun subtracts this time from the
 	// test's duration.
 	AttrWaited = "waited"
 )

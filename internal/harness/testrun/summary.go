@@ -1,20 +1,8 @@
-// Command testsum summarizes the output of "go test -json". It prints one line per package and the
-// full output of each failure. It ends with an excerpt of each failure and the totals, "N passed, N
-// failed, N skipped", so the end of the output is enough to see what went wrong. If a failed test
-// logs a line with "repeat with: " and a command, that line follows the totals.
-//
-// Tests that belong to another suite (see package testenv) are counted by their make target. Any
-// other skipped test is summarized at the end, by reason; with -strict it counts as failed.
-//
-// The exit status is 1 if anything failed, if a package did not build, or if no test ran. Subtests
-// count; a package that fails without a failing test counts as one failure.
 package main
 
 import (
-	"bufio"
 	"encoding/json"
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -46,11 +34,19 @@ const maxKept = 1 << 20
 // show progress.
 const slowTest = 5
 
+// summary counts and prints the results of tests. It prints one line per package and the full output of each
+// failure. It ends with an excerpt of each failure and the totals, so the end of the output shows what went wrong.
+// If a failed test logs a line with "repeat with: " and a command, that line follows the totals.
+//
+// Tests that belong to another suite (see package testenv) are counted by their make target. Other skipped tests are
+// grouped by reason. Subtests count, and a package that fails without a failing test counts as one failure.
 type summary struct {
 	w                       io.Writer
 	show                    string // packages whose output is streamed
 	strict                  bool   // an unexpectedly skipped test counts as failed
+	partial                 bool   // the events cover only one test of the package, so its success is not printed
 	passed, failed, skipped int
+	reused                  int // how many of the passed tests have passed in an earlier run, and were not repeated
 	skips                   skips
 	otherSuites             map[string]int      // number of tests that belong to other suites, by the command that runs them
 	output                  map[string][]string // by test
@@ -61,41 +57,25 @@ type summary struct {
 	recap                   []string                 // excerpts of the failures, printed at the end
 }
 
-func main() {
-	show := flag.String("show", "", "write the output of packages whose path contains this as it comes")
-	strict := flag.Bool("strict", false, "count a skipped test as failed, unless it belongs to another suite")
-	recap := flag.String("recap", "", "also append the excerpts of the failures to this file")
-	flag.Parse()
-	s := newSummary(os.Stdout, *show)
-	s.strict = *strict
-	if err := errors.Join(s.read(os.Stdin), s.appendRecap(*recap)); err != nil {
-		fmt.Fprintln(os.Stderr, "error:", err)
-		os.Exit(1)
-	}
-	if !s.finish() {
-		os.Exit(1)
-	}
-}
-
 func newSummary(w io.Writer, show string) *summary {
 	return &summary{w: w, show: show, output: map[string][]string{}, kept: map[string]int{}, passes: map[string]int{},
 		failures: map[string]int{}, otherSuites: map[string]int{}, waited: map[string]time.Duration{}}
 }
 
-func (s *summary) read(r io.Reader) error {
-	br := bufio.NewReaderSize(r, 1<<16)
-	for {
-		line, err := br.ReadString('\n')
-		if line != "" {
-			s.line(line)
-		}
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("read test output: %w", err)
-		}
+// add adds the results of a finished job.
+func (s *summary) add(job *summary) {
+	s.passed += job.passed
+	s.failed += job.failed
+	s.skipped += job.skipped
+	s.reused += job.reused
+	for _, group := range job.skips {
+		s.skips.addGroup(group)
 	}
+	for command, count := range job.otherSuites {
+		s.otherSuites[command] += count
+	}
+	s.repeats = append(s.repeats, job.repeats...)
+	s.recap = append(s.recap, job.recap...)
 }
 
 // line processes one line of input. It prints lines that are not test2json events, such as messages
@@ -106,6 +86,10 @@ func (s *summary) line(line string) {
 		fmt.Fprint(s.w, line)
 		return
 	}
+	s.event(e)
+}
+
+func (s *summary) event(e event) {
 	key := e.Package + " " + e.Test
 	switch e.Action {
 	case "output":
@@ -220,7 +204,9 @@ func (s *summary) endPackage(e event) {
 			// their subtests. Do not count those top-level tests as passed.
 			s.passed -= s.passes[e.Package]
 		}
-		fmt.Fprintf(s.w, "ok    %s %.1fs\n", e.Package, e.Elapsed)
+		if !s.partial {
+			fmt.Fprintf(s.w, "ok    %s %.1fs\n", e.Package, e.Elapsed)
+		}
 	case "fail":
 		if s.failures[e.Package] == 0 { // no test failed, so the package failed to build, panicked, or timed out
 			s.failed++
@@ -292,6 +278,9 @@ func (s *summary) finish() bool {
 	}
 	for _, command := range slices.Sorted(maps.Keys(s.otherSuites)) {
 		fmt.Fprintf(s.w, "left to '%s': %d\n", command, s.otherSuites[command])
+	}
+	if s.reused > 0 {
+		fmt.Fprintf(s.w, "not repeated, because they have passed with the same inputs: %d\n", s.reused)
 	}
 	fmt.Fprint(s.w, s.skips.String(), strings.Join(s.recap, ""))
 	fmt.Fprintf(s.w, "%d passed, %d failed, %d skipped", s.passed, s.failed, s.skipped)

@@ -19,13 +19,17 @@ var sourcePosition = regexp.MustCompile(`\S+\.go:\d+: `)
 
 func (s *skips) add(test, output string) {
 	reason := strings.TrimSpace(sourcePosition.ReplaceAllString(output, ""))
+	s.addGroup(skipGroup{reason: reason, first: test + "\n" + output})
+}
+
+func (s *skips) addGroup(added skipGroup) {
 	for i := range *s {
-		if group := &(*s)[i]; group.reason == reason {
-			group.others++
+		if group := &(*s)[i]; group.reason == added.reason {
+			group.others += 1 + added.others
 			return
 		}
 	}
-	*s = append(*s, skipGroup{reason: reason, first: test + "\n" + output})
+	*s = append(*s, added)
 }
 
 // String names the first test of each group, and counts the others.

@@ -15,8 +15,8 @@ func sum(t *testing.T, show, input string) (string, bool) {
 	t.Helper()
 	var b bytes.Buffer
 	s := newSummary(&b, show)
-	if err := s.read(strings.NewReader(input)); err != nil {
-		t.Fatal(err)
+	for line := range strings.Lines(input) {
+		s.line(line)
 	}
 	ok := s.finish()
 	return b.String(), ok
