@@ -64,6 +64,7 @@ var stepCosts = []struct {
 // TestCostsOfClientWork counts what the master's mysqld receives and sends for a client: directly, through the
 // master's port, and through a follower's. A figure that falls fails the test too, so that it cannot rise again unnoticed.
 func TestCostsOfClientWork(t *testing.T) {
+	testenv.OnlyFull(t)
 	testenv.NeedsClientAddresses(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease})
