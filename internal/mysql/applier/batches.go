@@ -69,11 +69,9 @@ func (b *Batches) store(ctx context.Context) error {
 	if !b.Ledger().Unconfirmed() && !b.Ledger().Failed() {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
-	defer cancel()
 	executed, missing, err := b.replica.ExecutedInBatches(ctx)
 	if err == nil && !missing.Empty() {
-		err = b.replica.Exec(ctx, "add the GTIDs of batches", "SET GLOBAL gtid_purged = ?", "+"+missing.String())
+		err = b.addGTIDs(ctx, missing)
 	}
 	if err == nil {
 		b.Ledger().Stored(executed)

@@ -78,7 +78,7 @@ func (w *readerWatch) check(ctx context.Context, limit time.Duration) error {
 		w.suspects = nil
 		return r.detection.set(ctx, r.Client, true)
 	}
-	readers, others, err := r.blockers.Blockers(ctx, sqladmin.IsApplierSession, limit)
+	readers, others, err := r.blockers.Blockers(ctx, "("+sqladmin.IsApplierSession+" OR "+locksGTIDTable+")", limit)
 	if len(readers) > 0 {
 		w.lastConflict = time.Now()
 		confirmed := slices.DeleteFunc(w.suspects, func(id uint32) bool { return !slices.Contains(readers, id) })

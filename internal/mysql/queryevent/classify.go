@@ -2,6 +2,7 @@ package queryevent
 
 import (
 	"bytes"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
@@ -28,6 +29,13 @@ func ChangesNothing(text string) bool {
 		return true // a server that starts completes an interrupted one, and logs it under a new GTID
 	}
 	return s.Is(0, "flush", "analyze", "optimize", "repair", "check") || (s.Is(0, "create", "drop") && s.Is(1, "temporary"))
+}
+
+// MayLockGTIDTable reports whether a statement may take an exclusive metadata lock on mysql.gtid_executed.
+// ALTER TABLESPACE locks all tables of its tablespace.
+func MayLockGTIDTable(text string) bool {
+	s := sqltext.Head(text, queryStatus{}.mode(), 2)
+	return s.Match(0, "alter", "tablespace") || strings.Contains(strings.ToLower(text), "gtid_executed")
 }
 
 // DDLOf describes the DDL statement of a transaction, given the transaction's first events; see

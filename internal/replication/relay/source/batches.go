@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/batch"
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 )
@@ -213,6 +215,26 @@ func (d batchOutput) Reserve(label gtid.GTID, all *gtid.Set) (slot int, ok bool,
 			return 0, false, err
 		}
 	}
+}
+
+// awaitStoredGTIDs holds back a statement that may lock mysql.gtid_executed, until the GTIDs of all earlier
+// batches are stored. Storing them while the statement runs can deadlock the server. Later batches cannot
+// commit before the statement. A concurrent ALTER TABLE that blocks the applier meanwhile is rolled back.
+func (d *dump) awaitStoredGTIDs(t *transaction) error {
+	if d.s.o.Batches == nil || !t.statement {
+		return nil
+	}
+	if text, ok := queryevent.SQL(binlog.AfterGTID(t.events)); !ok || !queryevent.MayLockGTIDTable(text) {
+		return nil
+	}
+	ledger := d.s.o.Batches.Ledger()
+	defer ledger.AddWaiter()()
+	for changed := ledger.Changed(); ledger.Pending() > 0; changed = ledger.Changed() {
+		if err := d.idleUntil(changed); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // mayAwaitApplier reports whether the dump may wait until the replica has applied what it was sent.

@@ -23,6 +23,7 @@ const (
 
 // preparations are the steps that ready the replica for a transaction, in order.
 var preparations = []func(*dump, *transaction) error{
+	(*dump).awaitStoredGTIDs,
 	(*dump).prepareIndexes,
 	(*dump).prepareVariables,
 	(*dump).endPartialRevokes,
