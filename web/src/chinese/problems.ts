@@ -161,7 +161,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
 
   // MySQL server and replication
   engine_crashed: ["mysqld 异常退出，或无法启动。", "查看其错误日志。节点会自动重启 mysqld，并重建损坏的数据。"],
-  engine_stalled: ["mysqld 无响应。", "节点会让出 leader 身份并重启 mysqld。请检查数据盘和会话。"],
+  engine_stalled: ["mysqld 无响应。", "主库会让出 leader 身份并重启 mysqld；从库只报告该问题。请检查数据盘和会话。"],
   commit_stalled: ["有会话在提交，但没有任何内容写入 binlog。", "节点会让出 leader 身份。请检查会话、错误日志和磁盘。"],
   replication_stopped: ["该从库的复制因错误而中断。", "会自动重试。详见 mysqld 的错误日志。"],
   replication_lags: [
