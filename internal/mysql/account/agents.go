@@ -22,6 +22,7 @@ type Agents struct {
 	server     *applier.Controls
 	supervisor sqladmin.Supervisor
 	files      Files
+	hasKeyring bool // the server can encrypt tablespaces
 
 	twoPasswords atomic.Bool // true while the server accepts both the old and the new passwords; see Rotate
 	// copies holds the function that resumes batched apply (see package batch). It is non-nil while
@@ -42,12 +43,12 @@ type Files struct {
 }
 
 // OpenAgents reads the agent's password, or generates it on first use. It does not use the server.
-func OpenAgents(server *applier.Controls, supervisor sqladmin.Supervisor, files Files) (*Agents, error) {
+func OpenAgents(server *applier.Controls, supervisor sqladmin.Supervisor, files Files, hasKeyring bool) (*Agents, error) {
 	secret, err := loadSecret(files.Secret)
 	if err != nil {
 		return nil, err
 	}
-	return &Agents{server: server, supervisor: supervisor, files: files, secret: secret}, nil
+	return &Agents{server: server, supervisor: supervisor, files: files, hasKeyring: hasKeyring, secret: secret}, nil
 }
 
 // WriteInitFile writes the init file, whose statements create the agent accounts at the server's
@@ -55,7 +56,7 @@ func OpenAgents(server *applier.Controls, supervisor sqladmin.Supervisor, files 
 func (a *Agents) WriteInitFile() error { return a.writeInitFile(a.Password()) }
 
 func (a *Agents) writeInitFile(secret string) error {
-	script := strings.Join(append(sqladmin.AcceptAnyPassword(), initScript(secret)), ";\n")
+	script := strings.Join(append(sqladmin.AcceptAnyPassword(), initScript(secret, a.hasKeyring)), ";\n")
 	if err := writeSecret(a.files.InitFile, script); err != nil {
 		return fmt.Errorf("write the init file: %w", err)
 	}

@@ -23,14 +23,21 @@ const (
 // awaitResumedEncryption waits for the thread that completes an interrupted ALTER TABLESPACE ... ENCRYPTION. After the
 // init file, super_read_only would keep that thread from updating the data dictionary. Repeating the statement would
 // then replace the key of pages that are already encrypted, and so destroy the tablespace.
-var awaitResumedEncryption = []string{"SET SESSION lock_wait_timeout = 31536000", "LOCK INSTANCE FOR BACKUP", "UNLOCK INSTANCE"}
+//
+// The server goes on starting when that thread has a shared metadata lock on the tablespace, which it keeps until
+// it is done. This statement changes nothing, but needs the exclusive lock. Any other lock, such as the backup lock,
+// can be granted before the thread has requested it.
+const awaitResumedEncryption = "ALTER TABLESPACE mysql WAIT"
 
 // initScript returns the SQL that the server executes at every start, before it accepts
 // connections. It runs despite super_read_only, and adds nothing to the binary log or to a GTID
 // set.
-func initScript(secret string) string {
-	lines := []string{"SET SESSION sql_log_bin = 0", "SET SESSION sql_mode = ''", startMode}
-	lines = append(lines, awaitResumedEncryption...)
+func initScript(secret string, hasKeyring bool) string {
+	lines := []string{"SET SESSION sql_log_bin = 0", "SET SESSION sql_mode = ''", "SET SESSION lock_wait_timeout = 31536000"}
+	if hasKeyring {
+		lines = append(lines, awaitResumedEncryption)
+	}
+	lines = append(lines, startMode)
 	lines = append(lines, agentAccounts(secret)...)
 	lines = append(lines, rootAsDefiner()...)
 	lines = append(lines, batch.StartStatements()...)

@@ -217,12 +217,25 @@ func TestPowerCutsDuringRotations(t *testing.T) {
 	}
 }
 
+// A kill can come too late to interrupt the statement. The test checks each outcome, and goes on until a start has had
+// to complete the statement.
 func TestStartCompletesEncryptionOfDictionary(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
+	for range 10 {
+		if killEncryptionOfDictionary(t) {
+			return
+		}
+	}
+	t.Error("no start has completed and logged the statement")
+}
+
+// killEncryptionOfDictionary reports whether the start after the kill has logged the statement.
+func killEncryptionOfDictionary(t *testing.T) (completed bool) {
 	cfg := testConfig(t)
 	cfg.KeyDir = t.TempDir()
 	s := startServer(t, cfg)
+	defer func() { noError(t, s.Kill()) }()
 	ctx := sqltest.Context(t)
 	sqltest.SetWritable(t, s, false)
 	sqltest.ExecInBackground(t, s, "ALTER TABLESPACE mysql ENCRYPTION = 'Y'")
@@ -230,16 +243,27 @@ func TestStartCompletesEncryptionOfDictionary(t *testing.T) {
 		begun, _ := innodb.Encrypted(cfg.dataPath("mysql.ibd"))
 		return begun
 	}))
-	noError(t, s.Kill(), s.Start(ctx))
+	noError(t, s.Kill())
+	logs, err := filepath.Glob(cfg.dataPath("binlog.[0-9]*"))
+	noError(t, err)
+	events, err := os.ReadFile(logs[len(logs)-1])
+	noError(t, err)
+	loggedBeforeKill := bytes.Contains(events, []byte("ALTER TABLESPACE"))
+
+	noError(t, s.Start(ctx))
 	if sqltest.Scan[string](t, s, "SELECT encryption FROM information_schema.innodb_tablespaces WHERE name = 'mysql'") != "Y" {
-		t.Error("the data dictionary does not know that its pages are encrypted")
+		t.Fatal("the data dictionary does not know that its pages are encrypted")
+	}
+	if loggedBeforeKill {
+		return false
 	}
 	executed, err := s.ExecutedSet(ctx)
 	noError(t, err)
 	harmless, err := s.Binlog.FindHarmless(ctx, executed, queryevent.ChangesNothing)
-	if err != nil || executed.Empty() || !harmless.Equal(executed) {
-		t.Errorf("of the GTIDs %q, %q are harmless: %v", executed, harmless, err)
+	if err != nil || !harmless.Equal(executed) {
+		t.Fatalf("of the GTIDs %q, %q are harmless: %v", executed, harmless, err)
 	}
+	return !executed.Empty()
 }
 
 // A recipient never gets the donor's master keys, although the cloned redo log has its rotations.

@@ -109,7 +109,7 @@ func open(cfg Config) (*Server, error) {
 	s.Tables = &diagnostics.Tables{Client: s.Client}
 	s.Diagnostics = &diagnostics.Queries{Sessions: s.Sessions}
 	files := account.Files{Secret: cfg.path(secretName), InitFile: cfg.path(accountsName)}
-	if s.Agents, err = account.OpenAgents(s.Controls, life.forAdmin(), files); err != nil {
+	if s.Agents, err = account.OpenAgents(s.Controls, life.forAdmin(), files, cfg.KeyDir != ""); err != nil {
 		return nil, errors.Join(err, s.DB().Close())
 	}
 	s.Accounts = account.NewClients(s.Controls)
