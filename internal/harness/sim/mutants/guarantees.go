@@ -23,6 +23,9 @@ var guarantees = []Mutant{
 		File: "internal/replication/journal/classifier.go", Test: "TestLogValuesAreClassifiedAsValidOrVoid",
 		Old: ` || v.Epoch != f.epoch.Number || v.Node != f.epoch.Node`, New: ``},
 
+	{Name: "tablespace-before-gtids", Guarantee: 3, Why: "a follower runs ALTER TABLESPACE while it stores the GTIDs of batches, and deadlocks",
+		File: "internal/replication/relay/source/send.go", Test: "TestLocksOnGTIDTable",
+		Old: "\t(*dump).awaitStoredGTIDs,\n", New: ""},
 	{Name: "promotion-with-backlog", Guarantee: 3, Why: "a leader is promoted before it has applied the log",
 		File: "internal/cluster/failover/decide/promote.go", Test: "TestFailoverDecisionScenarios",
 		Old: `!v.current() || !v.Engine.Applied ||`, New: `!v.current() ||`},
