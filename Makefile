@@ -51,7 +51,7 @@ ACTIONLINT = $(CACHE)/actionlint-$(ACTIONLINT_VERSION)/actionlint
 
 ##@ Build and run
 
-COMMON = build demo test-short test test-full gate race check test-long drill bench packages clean help-all
+COMMON = build demo test-short test test-full test-e2e gate race check test-long drill bench packages clean help-all
 
 help: ## list the common targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / && index(" $(COMMON) ", " " $$1 " ") {printf "  %-12s %s\n", $$1, $$2}' Makefile

@@ -2,6 +2,8 @@ package main
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -23,12 +25,14 @@ type runPattern struct {
 // standardFlags are the flags of "go test" that a test program takes with the prefix "test.".
 var standardFlags = []string{"bench", "benchmem", "benchtime", "count", "cpu", "failfast", "fullpath", "parallel", "short", "shuffle", "skip", "timeout"}
 
+var flagSyntax = regexp.MustCompile(`^--?[a-z]`)
+
 func parseTestFlags(args []string) (testFlags, error) {
 	var f testFlags
 	for i := 0; i < len(args); i++ {
 		name, value, hasValue := strings.Cut(strings.TrimLeft(args[i], "-"), "=")
 		switch {
-		case !strings.HasPrefix(args[i], "-"):
+		case !flagSyntax.MatchString(args[i]):
 			f.passed = append(f.passed, args[i]) // the value of the previous flag
 		case name == "v" || name == "args": // the output is always verbose, and all flags go to the test program
 		case name == "run":
@@ -45,6 +49,8 @@ func parseTestFlags(args []string) (testFlags, error) {
 			}
 		case slices.Contains(standardFlags, name):
 			f.passed = append(f.passed, "-test."+strings.TrimLeft(args[i], "-"))
+		case strings.Contains(name, "."): // a flag of another module, such as -rapid.checks
+			f.passed = append(f.passed, args[i])
 		default:
 			f.passed = append(f.passed, args[i])
 			f.custom = append(f.custom, name)
@@ -108,18 +114,32 @@ func (f testFlags) selection(names ...string) string {
 	return strings.Join(parts, "|")
 }
 
-// accepting returns the packages that accept the custom flags. A flag that no package's tests define belongs to a
-// library, so it excludes no package.
-func (f testFlags) accepting(packages []*testPackage) ([]*testPackage, error) {
-	accepting := slices.Clone(packages)
-	for _, name := range f.custom {
-		lacks := func(p *testPackage) bool { return !slices.Contains(p.flags, name) }
-		if len(slices.DeleteFunc(slices.Clone(packages), lacks)) == 0 {
+var flagDefinition = regexp.MustCompile(`\bflag\.\w+\((?:&[\w.]+, )?"([\w-]+)"`)
+
+// accepting returns the packages whose test programs define all custom flags.
+func (f testFlags) accepting(packages []*testPackage, t *tree) ([]*testPackage, error) {
+	if len(f.custom) == 0 {
+		return packages, nil
+	}
+	defined := map[string][]string{} // the names of flags, by file
+	for _, file := range t.names {
+		if t.entries[file].isDir || !strings.HasSuffix(file, ".go") {
 			continue
 		}
-		if accepting = slices.DeleteFunc(accepting, lacks); len(accepting) == 0 {
-			return nil, fmt.Errorf("-%s and an earlier flag belong to different packages", name)
+		text, err := os.ReadFile(filepath.Join(t.root, file))
+		if err != nil {
+			return nil, fmt.Errorf("look for flags: %w", err)
+		}
+		for _, match := range flagDefinition.FindAllSubmatch(text, -1) {
+			defined[file] = append(defined[file], string(match[1]))
 		}
 	}
-	return accepting, nil
+	for _, name := range f.custom {
+		defines := func(file string) bool { return slices.Contains(defined[file], name) }
+		packages = slices.DeleteFunc(packages, func(p *testPackage) bool { return !slices.ContainsFunc(p.program.sources, defines) })
+	}
+	if len(packages) == 0 {
+		return nil, usageError{fmt.Errorf("no selected package accepts -%s", strings.Join(f.custom, " with -"))}
+	}
+	return packages, nil
 }

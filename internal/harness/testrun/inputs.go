@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -21,6 +22,8 @@ const (
 	inputPresence inputKind = "presence" // whether a directory is in the tree
 	inputSource   inputKind = "source"   // all files below a directory of the tree, except the manual
 	inputProgram  inputKind = "program"  // the size and time of an executable file outside the tree
+	inputCommand  inputKind = "command"  // the file that a search of PATH finds for a name
+	inputTree     inputKind = "tree"     // all files of the tree
 )
 
 // input is something that a job has used while it ran.
@@ -46,6 +49,11 @@ func (r *runner) fingerprint(in input) string {
 			return fileStamp(info)
 		}
 		return ""
+	case inputCommand:
+		found, _ := exec.LookPath(in.Name)
+		return found
+	case inputTree:
+		return r.tree.fingerprint(r.tree.names)
 	}
 	return "unknown kind"
 }
@@ -57,18 +65,21 @@ func (r *runner) paths(in input) []string {
 		return []string{in.Name}
 	case inputSource:
 		return r.tree.source(in.Name)
+	case inputTree:
+		return r.tree.names
 	}
 	return nil
 }
 
-// incidentalVariables differ between runs without affecting a result.
+// incidentalVariables differ between runs without affecting a result. Instead of PATH, the programs that it finds are compared.
 var incidentalVariables = []string{
-	"PWD", "OLDPWD", "TMPDIR", "GOGC", envProgram, "PHXSQL_TEST_PACKAGES", "PHXSQL_TEST_PROGRAMS", "PHXSQL_TEST_RECAP", "PHXSQL_TEST_REUSE",
+	"PATH", "PWD", "OLDPWD", "TMPDIR", "GOGC",
+	envProgram, "PHXSQL_TEST_PACKAGES", "PHXSQL_TEST_PROGRAMS", "PHXSQL_TEST_RECAP", "PHXSQL_TEST_REUSE",
 }
 
 // settingPrefixes begin the environment variables that are inputs of every job. The log of a test program lacks the
 // variables that it reads before its tests begin, and those that its child processes read.
-var settingPrefixes = []string{"PHXSQL_", "RAPID_", "MYSQL", "GO", "CGO_", "CI=", "PATH=", "HOME=", "XDG_CACHE_HOME=", "TZ=", "LANG=", "LC_"}
+var settingPrefixes = []string{"PHXSQL_", "RAPID_", "MYSQL", "GO", "CGO_", "CI=", "HOME=", "XDG_CACHE_HOME=", "TZ=", "LANG=", "LC_"}
 
 // runnerSources are the paths that decide how jobs run.
 var runnerSources = []string{"internal/harness/testrun", "test/run"}
@@ -136,14 +147,19 @@ func (r *runner) loggedInputs(log, dir string) []input {
 		case "chdir":
 			dir = absolute
 		case "getenv":
-			if !slices.Contains(incidentalVariables, name) {
-				inputs = append(inputs, input{inputVariable, name})
-			}
+			inputs = append(inputs, variableInputs(name)...)
 		case "open", "stat":
 			inputs = append(inputs, r.fileInputs(filepath.Clean(absolute), operation == "open")...)
 		}
 	}
 	return inputs
+}
+
+func variableInputs(name string) []input {
+	if slices.Contains(incidentalVariables, name) {
+		return nil
+	}
+	return []input{{inputVariable, name}}
 }
 
 // fileInputs returns the inputs that follow from opening or examining a file.
@@ -160,10 +176,14 @@ func (r *runner) fileInputs(absolute string, opened bool) []input {
 	if !isExecutable(absolute) || r.isTransient(absolute) {
 		return nil
 	}
-	if opened && slices.Contains(buildTools, filepath.Base(absolute)) {
-		return []input{{inputProgram, absolute}, {inputSource, "."}}
+	inputs := []input{{inputProgram, absolute}}
+	if slices.Contains(filepath.SplitList(os.Getenv("PATH")), filepath.Dir(absolute)) {
+		inputs = append(inputs, input{inputCommand, filepath.Base(absolute)})
 	}
-	return []input{{inputProgram, absolute}}
+	if opened && slices.Contains(buildTools, filepath.Base(absolute)) {
+		inputs = append(inputs, input{inputSource, "."})
+	}
+	return inputs
 }
 
 // isTransient reports whether a path belongs to a process, or is a program that was built for this run.

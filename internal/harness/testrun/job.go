@@ -52,8 +52,7 @@ func (j *job) programs() []*program {
 	return []*program{j.product, j.pkg.program}
 }
 
-// key returns a hash of the inputs that are known before a job runs.
-func (r *runner) key(j *job) string {
+func (r *runner) key(j *job) recordKey {
 	parts := []string{r.setting, r.tree.fingerprint(j.pkg.data), hash(j.suite.env...)}
 	for _, p := range j.programs() {
 		parts = append(parts, p.key)
@@ -63,7 +62,7 @@ func (r *runner) key(j *job) string {
 	}
 	// The number of parallel clusters depends on the memory that happens to be free.
 	args := slices.DeleteFunc(slices.Clone(j.args), func(arg string) bool { return strings.HasPrefix(arg, "-test.parallel=") })
-	return hash(append(parts, args...)...)
+	return recordKey{subject: j.pkg.importPath + " " + j.test, inputs: hash(append(parts, args...)...)}
 }
 
 // runJob runs a job, prints its results, and records it if it has passed without an unexpected skip.
@@ -76,7 +75,7 @@ func (r *runner) runJob(ctx context.Context, j *job, t tools, scratch string) *s
 	s.strict = r.strict
 	s.partial = j.test != ""
 	key := r.key(j)
-	log := filepath.Join(scratch, key+".log")
+	log := filepath.Join(scratch, key.inputs+".log")
 	defer os.Remove(log)
 
 	err := r.records.forget(key)
@@ -90,6 +89,9 @@ func (r *runner) runJob(ctx context.Context, j *job, t tools, scratch string) *s
 	}
 	if ctx.Err() != nil {
 		return s
+	}
+	if s.failures[j.label()] > 0 {
+		err = errors.Join(err, r.records.forgetSubject(key))
 	}
 	end := event{Action: "pass", Package: j.label(), Elapsed: time.Since(began).Seconds()}
 	if err != nil {
@@ -168,9 +170,7 @@ func (r *runner) recordJob(j *job, s *summary, log string) {
 		return // TestMain has not run the tests, so the inputs are unknown
 	}
 	inputs := r.loggedInputs(string(text), filepath.Join(r.root, j.pkg.dir))
-	if j.pkg.mainExecutes {
-		inputs = append(inputs, input{inputSource, "."})
-	}
+	inputs = append(inputs, j.pkg.earlyInputs...)
 	paths := j.pkg.data
 	for _, p := range j.programs() {
 		paths = slices.Concat(paths, p.sources)

@@ -103,11 +103,11 @@ type testPackage struct {
 	program    *program
 	data       []string // the files in the package's directory and in its testdata
 	tests      []testFunc
-	flags      []string // the names of the flags that its tests define
 
 	startsServers bool // it may start mysqld
 	concurrent    bool // it starts goroutines or synchronizes them
-	mainExecutes  bool // its TestMain can run a build tool, before the log of the inputs begins
+
+	earlyInputs []input // what it may use before the log of its inputs begins
 }
 
 // testFunc is a top-level test, fuzz test or example.
@@ -119,7 +119,6 @@ type testFunc struct {
 var (
 	serverUse      = regexp.MustCompile(`mysqltest|testenv\.NotShort`)
 	concurrencyUse = regexp.MustCompile(`(?m)^\s*go [a-zA-Z(]|\.Go\(|AfterFunc\(|\bchan\b|"sync(/atomic)?"|"net/http(/httptest)?"`)
-	flagDefinition = regexp.MustCompile(`\bflag\.\w+\((?:&[\w.]+, )?"([\w-]+)"`)
 	testName       = regexp.MustCompile(`^(Test|Fuzz|Example)($|\P{Ll})`)
 )
 
@@ -167,20 +166,14 @@ func (p *testPackage) readFile(name string) error {
 	if !strings.HasSuffix(name, "_test.go") {
 		return nil
 	}
-	for _, match := range flagDefinition.FindAllSubmatch(text, -1) {
-		p.flags = append(p.flags, string(match[1]))
-	}
 	file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
 	if err != nil {
 		return err
 	}
+	p.earlyInputs = append(p.earlyInputs, earlyInputs(file)...)
 	for _, declaration := range file.Decls {
 		f, ok := declaration.(*ast.FuncDecl)
-		switch {
-		case !ok || f.Recv != nil || !testName.MatchString(f.Name.Name):
-		case f.Name.Name == "TestMain":
-			p.mainExecutes = bytes.Contains(text, []byte(`"os/exec"`))
-		default:
+		if ok && f.Recv == nil && testName.MatchString(f.Name.Name) && f.Name.Name != "TestMain" {
 			p.tests = append(p.tests, testFunc{name: f.Name.Name, onlyFull: beginsWithOnlyFull(f)})
 		}
 	}

@@ -49,9 +49,9 @@ func (r *runner) planSuite(ctx context.Context, s suite, selected *regexp.Regexp
 	if err != nil {
 		return nil, err
 	}
-	packages, err = flags.accepting(slices.DeleteFunc(packages, func(p *testPackage) bool { return !s.packages(p) }))
+	packages, err = flags.accepting(slices.DeleteFunc(packages, func(p *testPackage) bool { return !s.packages(p) }), r.tree)
 	if err != nil {
-		return nil, usageError{err}
+		return nil, err
 	}
 	var jobs []*job
 	for _, p := range packages {

@@ -31,7 +31,7 @@ func TestSuitesShareProgramsAndDivideTests(t *testing.T) {
 			type suites struct{}
 			var testenv suites
 			func (suites) OnlyFull(t *testing.T) { if os.Getenv("PHXSQL_TEST_BASIC") == "1" { t.Skip("not in this suite: make test-full") } }`)
-		m.addTest(dir, prefix+"Basic", "")
+		m.addTest(dir, prefix+"Basic", `t.Parallel(); t.Run("first", func(*testing.T) {})`)
 		m.addTest(dir, prefix+"Full", onlyFull)
 	}
 	for _, c := range []struct{ suite, run, want string }{
@@ -45,8 +45,10 @@ func TestSuitesShareProgramsAndDivideTests(t *testing.T) {
 			t.Errorf("%s -run %q has run %q, want %q\n%s", c.suite, c.run, ran, c.want, output)
 		}
 	}
-	if _, passed, output := m.run("all", "-run", "Missing"); passed || !strings.Contains(output, "no test has run") {
-		t.Errorf("-run selects nothing, but:\n%s", output)
+	for _, run := range []string{"Missing", "Basic/missing"} {
+		if _, passed, output := m.run("all", "-run", run); passed || !strings.Contains(output, "no test has run") {
+			t.Errorf("-run %q selects nothing, but:\n%s", run, output)
+		}
 	}
 	log, err := os.ReadFile(commands)
 	if links := strings.Count(string(log), " -o "); err != nil || links != 3 {
@@ -112,10 +114,26 @@ func TestFlagsAreTranslated(t *testing.T) {
 }
 
 func TestCustomFlagSelectsItsPackages(t *testing.T) {
-	packages := []*testPackage{{dir: "a", flags: []string{"faults", "seed"}}, {dir: "b", flags: []string{"seed", "runs"}}, {dir: "c"}}
-	for args, want := range map[string]string{"-engine-series 8.4": "abc", "-seed 1": "ab", "-seed 1 -runs=2": "b", "-faults 1 -runs 2": ""} {
+	m := newModule(t)
+	define := func(file, name string) { m.write(file, fmt.Sprintf("var _ = flag.Int(%q, 0, %q)", name, "usage")) }
+	define("fixture.go", "engine-series")
+	define("seed.go", "seed")
+	define("a_test.go", "faults")
+	define("b_test.go", "runs")
+	files, err := readTree(m.options.root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	packages := []*testPackage{
+		{dir: "a", program: &program{sources: []string{"fixture.go", "seed.go", "a_test.go"}}},
+		{dir: "b", program: &program{sources: []string{"fixture.go", "seed.go", "b_test.go"}}},
+		{dir: "c", program: &program{sources: []string{"fixture.go"}}},
+	}
+	for args, want := range map[string]string{
+		"-engine-series 8.4": "abc", "-rapid.checks=1": "abc", "-seed -1": "ab", "-seed 1 -runs=2": "b", "-faults 1 -runs 2": "", "-unknown": "",
+	} {
 		f, _ := parseTestFlags(strings.Fields(args))
-		accepting, err := f.accepting(packages)
+		accepting, err := f.accepting(slices.Clone(packages), files)
 		got := ""
 		for _, p := range accepting {
 			got += p.dir

@@ -18,12 +18,13 @@ func TestSecondRunRepeatsOnlyWhatHasChanged(t *testing.T) {
 	m := newModule(t)
 	client := filepath.Join(m.outside, "client")
 	m.writeScript(client, "true")
+	t.Setenv("PATH", m.outside+":"+os.Getenv("PATH"))
 	m.write("internal/wal/testdata/log", "first")
 	m.addTest("internal/proxy", "Proxy", "")
 	m.addTest("internal/wal", "Log", `os.Getenv("LOG_SIZE")`)
 	m.addTest("internal/manual", "Manual", `os.ReadDir("../../pages"); os.ReadFile("../../pages/first.md"); os.Stat("../../NOTICE.md")`)
 	m.addTest("internal/arch", "Source", `exec.Command("go", "version").Run()`)
-	m.addTest("test/e2e/cluster", "Failover", runProduct+fmt.Sprintf("exec.Command(%q).Run()", client))
+	m.addTest("test/e2e/cluster", "Failover", runProduct+`exec.Command("client").Run()`)
 	m.addTest("test/e2e/cluster", "Recipe", runProduct+`os.ReadFile("../../../pages/second.md")`)
 
 	const all = "Failover Log Manual Proxy Recipe Source"
@@ -55,6 +56,11 @@ func TestSecondRunRepeatsOnlyWhatHasChanged(t *testing.T) {
 	}
 	m.writeScript(client, "true # another release")
 	m.expect("another client program", "Failover", true)
+	other := t.TempDir()
+	t.Setenv("PATH", other+":"+os.Getenv("PATH"))
+	m.expect("a PATH that finds the same programs", "", true)
+	m.writeScript(filepath.Join(other, "client"), "true")
+	m.expect("a PATH that finds another client program", "Failover", true)
 	t.Setenv("LOG_SIZE", "1")
 	m.expect("a variable that one test reads", "Log", true)
 	t.Setenv("PHXSQL_TEST_ENCRYPTION", "another value")
@@ -63,6 +69,27 @@ func TestSecondRunRepeatsOnlyWhatHasChanged(t *testing.T) {
 	m.expect("another MySQL build", all, true)
 	m.options.reuse = false
 	m.expect("a run that trusts no record", all, true)
+}
+
+func TestInputsBeforeTheFirstTestCount(t *testing.T) {
+	testenv.OnlyFull(t)
+	testenv.NotShort(t)
+	m := newModule(t)
+	for name, source := range map[string]string{
+		"Initializer": `import "os"; var _, _ = os.ReadFile("../pages/first.md")`,
+		"Setup":       `import ("os"; "testing"); func TestMain(m *testing.M) { os.ReadFile("../pages/first.md"); m.Run() }`,
+		"Variable":    `import "os"; func init() { os.Getenv("LOG_SIZE") }`,
+		"Lazy":        `import "os"; var _ = func() { os.ReadFile("../pages/first.md") }`,
+	} {
+		dir := strings.ToLower(name)
+		m.addTest(dir, name, "")
+		m.write(dir+"/early_test.go", "package "+dir+"\n"+source)
+	}
+	m.expect("the first run", "Initializer Lazy Setup Variable", true)
+	m.write("pages/first.md", "Another text.")
+	m.expect("a change of the page", "Initializer Setup", true)
+	t.Setenv("LOG_SIZE", "1")
+	m.expect("a change of the variable", "Variable", true)
 }
 
 func TestOnlyCompletePassesAreRecorded(t *testing.T) {
@@ -95,6 +122,11 @@ func TestOnlyCompletePassesAreRecorded(t *testing.T) {
 	m.expect("a failure after a pass with the same inputs", "Stable Unstable", false)
 	m.options.reuse = true
 	m.expect("after that failure", "Unstable", false)
+	m.write(fault, "")
+	m.expect("after the repair", "Unstable", true)
+	m.write(fault, "fail")
+	m.run("basic", "-run", "Unstable", "-count=2")
+	m.expect("after a failure with other flags", "Unstable", false)
 	for _, name := range []string{"exit", "kill", "skip", "edit"} {
 		m.write(fault, name)
 		m.expect(name, "Unstable", name == "skip" || name == "edit")
@@ -104,7 +136,7 @@ func TestOnlyCompletePassesAreRecorded(t *testing.T) {
 	m.expect("after an edit during the run was undone", "Unstable", true)
 	m.expect("after a pass", "", true)
 
-	records, _ := filepath.Glob(filepath.Join(m.options.root, recordDir, "*"))
+	records, _ := filepath.Glob(filepath.Join(m.options.root, recordDir, "*", "*"))
 	for _, record := range records {
 		if err := os.Truncate(record, 10); err != nil {
 			t.Fatal(err)

@@ -34,7 +34,7 @@ func runStep(ctx context.Context, opt options, out io.Writer, names, command []s
 	if err != nil {
 		return false, err
 	}
-	key := hash(r.setting, product.key, mysql, fmt.Sprint(inputs), hash(command...))
+	key := recordKey{subject: hash(command...), inputs: hash(r.setting, product.key, mysql, fmt.Sprint(inputs))}
 	if _, ok := r.findPass(key); ok && r.reuse {
 		fmt.Fprintf(out, "reused  %s\n", strings.Join(command, " "))
 		return true, nil

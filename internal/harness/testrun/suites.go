@@ -68,6 +68,7 @@ var slowest = []string{
 	"internal/mysql/account",
 
 	"TestDrill",
+	"TestSchedulesMatchStockServer",
 	"TestMarkersAreInNoFileOfEncryptedCluster",
 	"TestEncryptedClusterIsRestoredAroundRotation",
 	"TestClusterSurvivesDisruptiveOperatorsAndClients",
@@ -79,7 +80,8 @@ var slowest = []string{
 	"TestClientLocksDoNotBlockFailover",
 	"TestImportWithOneCommand",
 	"TestImportPausesAndResumes",
-	"TestSchedulesMatchStockServer",
+	"TestUnreplicatedDDLIsRolledBackOnRejoin",
+	"TestPreparedXATransactionsSurviveNodeKills",
 	"TestConcurrentAlter",
 	"TestMembersComputeSameValuesAsStandaloneServer",
 	"TestFollowersMatchMaster",

@@ -30,6 +30,10 @@ type event struct {
 // maxKept limits the buffered output of one test in bytes. The oldest output is dropped first.
 const maxKept = 1 << 20
 
+// noTestsWarning is what a test program prints if -run has matched nothing. After a parallel test, it counts as that
+// test's output.
+const noTestsWarning = "testing: warning: no tests to run\n"
+
 // slowTest is a duration in seconds. A passing test that takes at least this long is printed, to
 // show progress.
 const slowTest = 5
@@ -45,6 +49,7 @@ type summary struct {
 	show                    string // packages whose output is streamed
 	strict                  bool   // an unexpectedly skipped test counts as failed
 	partial                 bool   // the events cover only one test of the package, so its success is not printed
+	unmatched               bool   // the current package has printed noTestsWarning
 	passed, failed, skipped int
 	reused                  int // how many of the passed tests have passed in an earlier run, and were not repeated
 	skips                   skips
@@ -94,6 +99,7 @@ func (s *summary) event(e event) {
 	switch e.Action {
 	case "output":
 		s.keep(key, e)
+		s.unmatched = s.unmatched || e.Output == noTestsWarning
 	case "attr":
 		if d, err := time.ParseDuration(e.Value); err == nil && e.Key == testenv.AttrWaited {
 			s.waited[key] = d
@@ -199,10 +205,11 @@ func reasons(lines []string) []string {
 func (s *summary) endPackage(e event) {
 	switch e.Action {
 	case "pass":
-		if strings.Contains(strings.Join(s.output[e.Package+" "], ""), "no tests to run") {
+		if s.unmatched {
 			// A -run pattern such as TestX/missing has started top-level tests, but matched none of
 			// their subtests. Do not count those top-level tests as passed.
 			s.passed -= s.passes[e.Package]
+			s.unmatched = false
 		}
 		if !s.partial {
 			fmt.Fprintf(s.w, "ok    %s %.1fs\n", e.Package, e.Elapsed)
