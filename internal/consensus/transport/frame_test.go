@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"runtime"
 	"testing"
 	"testing/iotest"
 
@@ -79,8 +80,14 @@ func TestSizesAreCheckedBeforeAllocation(t *testing.T) {
 			t.Errorf("kind %d, size %d: %v", kind, limit+1, err)
 		}
 		binary.LittleEndian.PutUint32(h, ^uint32(0))
-		if n := testing.AllocsPerRun(1, func() { parseHeader(h) }); n > 10 {
-			t.Errorf("kind %d: %v allocations", kind, n)
+		// The test measures bytes, because the claimed 4 GiB would be only one allocation. Both counters include
+		// other goroutines and the error's text.
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := newFrameReader(bytes.NewReader(h)).next()
+		runtime.ReadMemStats(&after)
+		if n := after.TotalAlloc - before.TotalAlloc; !errors.Is(err, ErrMalformed) || n > 16<<20 {
+			t.Errorf("kind %d, size 4 GiB: %d bytes allocated, error %v", kind, n, err)
 		}
 		if _, err := parseHeader(appendHeader(nil, frameKind(kind), 0, limit)); (err == nil) != ok {
 			t.Errorf("kind %d at its limit: %v", kind, err)
