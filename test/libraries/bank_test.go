@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"database/sql"
 	"fmt"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +25,9 @@ type program struct {
 	runner   *runner
 	commands int // how many it sends if nothing fails
 }
+
+// isTransfer reports whether a name has the form LIBRARY/STYLE.
+func isTransfer(name string) bool { return strings.Count(name, "/") == 1 }
 
 func (p *program) library() string {
 	name, _, _ := strings.Cut(p.name, "/")
@@ -51,8 +53,6 @@ var promised = map[string]balances{
 }
 
 func openBank(t *testing.T) *bank {
-	selected, err := regexp.Compile(*programPattern)
-	fixture.NoError(t, err)
 	b := &bank{
 		Cluster:     fixture.Start(t, drill.Options{MaxConnections: 1000, Extra: fixture.LongLease}),
 		certificate: selfSignedCertificate(t),
@@ -61,16 +61,16 @@ func openBank(t *testing.T) *bank {
 		"CREATE TABLE bank.accounts (id INT PRIMARY KEY, balance INT NOT NULL)",
 		"CREATE TABLE bank.rates (id INT PRIMARY KEY, rate INT NOT NULL)",
 		"INSERT INTO bank.rates VALUES (1, 1)")
-	for _, l := range languages {
+	for _, l := range selectedLanguages(t) {
 		r := startRunner(t, b.Cluster, l)
 		for _, name := range r.programs {
-			if selected.MatchString(name) {
+			if isTransfer(name) && matches(t, programPattern, name) {
 				b.programs = append(b.programs, &program{name: name, runner: r})
 			}
 		}
 	}
 	if len(b.programs) == 0 {
-		t.Fatalf("no program matches %q", selected)
+		t.Skipf("no transfer matches %q", *programPattern)
 	}
 	return b
 }

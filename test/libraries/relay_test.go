@@ -1,6 +1,7 @@
 package libraries
 
 import (
+	"bufio"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -10,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,20 +21,24 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// relay forwards the connections of one transfer to a node, and pauses before one of their commands. It
+// relay forwards the connections of one run to a server, and pauses before one of their commands. It
 // terminates TLS, which some drivers use by default.
 type relay struct {
 	target      string
 	certificate tls.Certificate
 	pauseAt     int           // the number of the command that waits, from 1; 0 for none
 	resume      chan struct{} // closing it ends the pause
+	observe     func()        // if set, it is called before each command is forwarded
 
-	listener net.Listener
-	mu       sync.Mutex
-	commands []string // those that the client has sent, apart from COM_QUIT
+	listener  net.Listener
+	mu        sync.Mutex // also guards the decoders
+	commands  []string   // those that the client has sent, apart from COM_QUIT, with the codes of their errors
+	addresses []string   // those from which the server was connected
+	open      int        // the number of connections that have not ended
 }
 
-// listen accepts connections until the test ends. Each connection ends when one of its sides closes.
+// listen accepts connections until the listener is closed, or the test ends. Each connection ends when one of its
+// sides closes.
 func (r *relay) listen(t *testing.T) {
 	var err error
 	r.listener, err = net.Listen("tcp", "127.0.0.1:0")
@@ -58,77 +64,163 @@ func (r *relay) forward(client net.Conn) error {
 		return err
 	}
 	defer server.Close()
-	if _, err := r.copyPacket(client, server); err != nil { // the greeting
+	r.opened(server)
+	defer r.closed()
+	if _, err := copyPacket(client, server); err != nil { // the greeting
 		return err
 	}
-	login, err := r.copyPacket(server, client)
+	login, err := copyPacket(server, client)
 	if err != nil {
 		return err
 	}
-	if len(login) == wire.TLSRequestSize {
+	if len(login.payload()) == wire.TLSRequestSize {
 		client = tls.Server(client, &tls.Config{Certificates: []tls.Certificate{r.certificate}})
 		server = tls.Client(server, &tls.Config{InsecureSkipVerify: true})
 	}
-	go func() {
-		io.Copy(client, server)
-		client.Close()
-	}()
+	d := &decoder{statements: map[uint32]string{}}
+	go r.forwardResponses(client, server, d)
+	return r.forwardCommands(server, client, d)
+}
+
+func (r *relay) forwardCommands(server, client net.Conn, d *decoder) error {
+	from := bufio.NewReader(client)
 	for {
-		if _, err := r.copyPacket(server, client); err != nil {
+		p, err := readPacket(from)
+		if err != nil {
+			return err
+		}
+		if p.beginsCommand() {
+			r.admit(p, d)
+		}
+		if _, err := server.Write(p); err != nil {
 			return err
 		}
 	}
 }
 
-// copyPacket forwards one packet, and returns its payload.
-func (r *relay) copyPacket(to io.Writer, from io.Reader) ([]byte, error) {
-	header := make([]byte, wire.HeaderSize)
-	if _, err := io.ReadFull(from, header); err != nil {
-		return nil, err
+// admit records a command, and returns when it may be forwarded.
+func (r *relay) admit(command packet, d *decoder) {
+	r.mu.Lock()
+	r.commands = append(r.commands, d.describe(command.payload()))
+	number := len(r.commands)
+	r.mu.Unlock()
+	if r.observe != nil {
+		r.observe()
 	}
-	payload := make([]byte, wire.PayloadLen(header))
-	if _, err := io.ReadFull(from, payload); err != nil {
-		return nil, err
-	}
-	if isCommand(header, payload) && r.record(payload) == r.pauseAt {
+	if number == r.pauseAt {
 		<-r.resume
 	}
-	_, err := to.Write(append(header, payload...))
-	return payload, err
 }
 
-// isCommand reports whether a packet begins a command other than COM_QUIT. Only commands and the
-// greeting have the sequence number 0.
-func isCommand(header, payload []byte) bool {
-	const protocolVersion = 10 // begins the greeting
-	return header[wire.HeaderSize-1] == 0 && len(payload) > 0 && payload[0] != protocolVersion && payload[0] != wire.ComQuit
-}
-
-// record notes a command, and returns its number.
-func (r *relay) record(payload []byte) int {
-	text := fmt.Sprintf("command %#x", payload[0])
-	if payload[0] == wire.ComQuery {
-		text = strings.TrimLeft(string(payload[1:]), "\x00\x01") // an empty list of query attributes
+func (r *relay) forwardResponses(client, server net.Conn, d *decoder) error {
+	defer client.Close()
+	from, to := bufio.NewReader(server), bufio.NewWriter(client)
+	defer to.Flush()
+	for {
+		p, err := readPacket(from)
+		if err != nil {
+			return err
+		}
+		if p.beginsResponse() {
+			r.noteResponse(p, d)
+		}
+		to.Write(p) // Flush returns the error
+		if from.Buffered() > 0 {
+			continue
+		}
+		if err := to.Flush(); err != nil {
+			return err
+		}
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.commands = append(r.commands, fmt.Sprintf("%.50s", strings.Join(strings.Fields(text), " ")))
-	return len(r.commands)
 }
 
-func (r *relay) count() int {
+func (r *relay) noteResponse(response packet, d *decoder) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return len(r.commands)
+	d.response(response.payload())
+	if e, ok := wire.ParseError(response.payload()); ok && len(r.commands) > 0 {
+		r.commands[len(r.commands)-1] += fmt.Sprint(errorMark, e.Code)
+	}
 }
 
-// String lists the commands from the paused one on, or all commands if there was no pause.
+func (r *relay) opened(server net.Conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.addresses = append(r.addresses, server.LocalAddr().String())
+	r.open++
+}
+
+func (r *relay) closed() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.open--
+}
+
+// idle reports whether all connections have ended.
+func (r *relay) idle() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.open == 0
+}
+
+// connectedFrom reports whether the server has seen one of the relay's connections come from an address.
+func (r *relay) connectedFrom(address string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Contains(r.addresses, address)
+}
+
+func (r *relay) count() int { return len(r.sent()) }
+
+// sent returns the commands so far.
+func (r *relay) sent() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.commands)
+}
+
+// String lists the beginnings of the commands from the paused one on, or of all commands if there was no pause.
 func (r *relay) String() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	skipped := min(max(r.pauseAt-1, 0), len(r.commands))
-	return strings.Join(r.commands[skipped:], "; ")
+	commands := r.sent()
+	var list []string
+	for _, command := range commands[min(max(r.pauseAt-1, 0), len(commands)):] {
+		list = append(list, abbreviate(command, 50))
+	}
+	return strings.Join(list, "; ")
 }
+
+// packet is a header with its payload.
+type packet []byte
+
+func readPacket(from io.Reader) (packet, error) {
+	p := make(packet, wire.HeaderSize)
+	if _, err := io.ReadFull(from, p); err != nil {
+		return nil, err
+	}
+	p = append(p, make(packet, wire.PayloadLen(p))...)
+	_, err := io.ReadFull(from, p.payload())
+	return p, err
+}
+
+func copyPacket(to io.Writer, from io.Reader) (packet, error) {
+	p, err := readPacket(from)
+	if err != nil {
+		return nil, err
+	}
+	_, err = to.Write(p)
+	return p, err
+}
+
+func (p packet) payload() []byte { return p[wire.HeaderSize:] }
+func (p packet) sequence() byte  { return p[wire.HeaderSize-1] }
+
+// beginsCommand reports whether a client's packet begins a command other than COM_QUIT.
+func (p packet) beginsCommand() bool {
+	return p.sequence() == 0 && len(p.payload()) > 0 && p.payload()[0] != wire.ComQuit
+}
+
+// beginsResponse reports whether a server's packet begins the response to a command of one packet.
+func (p packet) beginsResponse() bool { return p.sequence() == 1 && len(p.payload()) > 0 }
 
 func selfSignedCertificate(t *testing.T) tls.Certificate {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

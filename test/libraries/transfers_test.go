@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"testing"
 	"text/tabwriter"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
@@ -32,20 +31,10 @@ var conditions = []condition{
 // round is one change of master, with a paused transfer for each command of each program.
 type round struct {
 	condition
-	kill      bool // the master's mysqld is killed; otherwise there is a switchover
-	viaMaster bool // the clients use the old master's node; otherwise they use the other two
+	change
 }
 
-func (r round) String() string {
-	change, via := "switchover", "followers"
-	if r.kill {
-		change = "kill"
-	}
-	if r.viaMaster {
-		via = "master"
-	}
-	return fmt.Sprintf("%s/%s/via-%s", r.name, change, via)
-}
+func (r round) String() string { return r.name + "/" + r.change.String() }
 
 // TestTransfersAreWholeOrNothing changes the master before each command of each program, including those that
 // its library sends unasked. A transfer must be stored whole if the application was told that it has
@@ -54,18 +43,18 @@ func TestTransfersAreWholeOrNothing(t *testing.T) {
 	if *programPattern == "" {
 		testenv.RunBy(t, "test-libraries")
 	}
-	testenv.NeedsPrograms(t, "python3", "node", "npm", "java", "javac", "mvn")
+	if *onlyCalm {
+		t.Skip("-calm applies to services and migrations")
+	}
 	b := openBank(t)
 	b.countCommands(t)
 	t.Run("deadlock", b.logDeadlocks)
 	for _, c := range conditions {
 		fixture.MustRun(t, t.Context(), b.Cluster, "config", "set", "proxy.replay_transactions", strconv.FormatBool(c.replay))
 		counts := tally{}
-		for _, kill := range []bool{false, true} {
-			for _, viaMaster := range []bool{false, true} {
-				r := round{c, kill, viaMaster}
-				t.Run(r.String(), func(t *testing.T) { b.run(t, r, counts) })
-			}
+		for _, change := range selectedChanges(t) {
+			r := round{c, change}
+			t.Run(r.String(), func(t *testing.T) { b.run(t, r, counts) })
 		}
 		counts.report(t, c)
 	}
@@ -89,21 +78,15 @@ func (b *bank) countCommands(t *testing.T) {
 func (b *bank) run(t *testing.T, r round, counts tally) {
 	fixture.RequireConverged(t, b.Cluster)
 	old := b.master(t)
-	nodes := slices.DeleteFunc(slices.Clone(b.Nodes), func(n *drill.Node) bool { return (n == old) != r.viaMaster })
 	resume := make(chan struct{})
-	transfers := b.pauseEverywhere(t, nodes, resume)
+	transfers := b.pauseEverywhere(t, r.clientNodes(b.Cluster, old), resume)
 	written := b.read(t, sql.LevelReadUncommitted)
 	committed := b.read(t, sql.LevelReadCommitted)
 
 	if r.rival {
 		b.exec(t, "UPDATE bank.rates SET rate = rate + 1")
 	}
-	if r.kill {
-		fixture.NoError(t, old.KillServer())
-	} else {
-		fixture.MustRun(t, fixture.Timeout(t, 2*time.Minute), b.Cluster, "switchover")
-	}
-	testenv.EventuallyNil(t, "another master", func() error { return b.MasterBesides(t.Context(), old) })
+	r.replace(t, b.Cluster, old)
 	close(resume)
 
 	var outcomes []outcome
