@@ -1,63 +1,45 @@
-"""Runs the programs of the modules in libraries/. The Go package's comment describes the protocol."""
+"""Runs the programs of the modules in libraries/ and services/. The Go package's comment describes the protocol.
 
-import contextlib
+Each run has its own process, because Alembic and the pools of Connector/Python have global state.
+"""
+
+import functools
+import gc
 import importlib
-import os
+import multiprocessing
 import pkgutil
 import sys
-import threading
 
-import libraries
-
-STYLES = ["plain", "catch-own", "catch-any"]
+import service
+import transfer
 
 
-class Declined(Exception):
-    """The application's own exception."""
+def import_modules(package):
+    return {m.name: importlib.import_module(f"{package}.{m.name}") for m in pkgutil.iter_modules([package])}
 
 
-class Transfer:
-    """One run of a program."""
-
-    user = os.environ["DB_USER"]
-    password = os.environ["DB_PASSWORD"]
-
-    def __init__(self, style, port, account):
-        self.style = style
-        self.port = port
-        self.debit = account
-        self.fee = account + 1
-        self.credit = account + 2
-        self.charged = False
-
-    @contextlib.contextmanager
-    def handler(self):
-        """Surrounds the nested block, and catches what the style catches."""
-        caught = {"plain": (), "catch-own": Declined, "catch-any": Exception}[self.style]
-        with contextlib.suppress(caught):
-            yield
-            self.charged = True
-
-    def finish_block(self):
-        """Is the last action in the nested block."""
-        if self.style == "catch-own":
-            raise Declined()
+def load_programs():
+    import_modules("services")
+    programs = dict(service.PROGRAMS)
+    for library, module in import_modules("libraries").items():
+        for style in transfer.STYLES:
+            programs[f"{library}/{style}"] = functools.partial(transfer.run_transfer, module.run, style)
+    return programs
 
 
-def run(program, port, account):
-    library, style = program.split("/")
-    transfer = Transfer(style, int(port), int(account))
+def run(program, port, number):
     try:
-        modules[library].run(transfer)
-        outcome = "charged" if transfer.charged else "committed"
+        outcome = programs[program](int(port), int(number))
     except Exception as error:
         outcome = f"failed {error!r}"
     with output:
-        print(account, outcome, flush=True)
+        print(number, *outcome.splitlines(), flush=True)
 
 
-output = threading.Lock()
-modules = {m.name: importlib.import_module("libraries." + m.name) for m in pkgutil.iter_modules(libraries.__path__)}
-print(*(f"{library}/{style}" for library in modules for style in STYLES), flush=True)
+processes = multiprocessing.get_context("fork")
+output = processes.Lock()
+programs = load_programs()
+gc.freeze()  # the processes then share more memory
+print(*programs, flush=True)
 for line in sys.stdin:
-    threading.Thread(target=run, args=line.split(), daemon=True).start()
+    processes.Process(target=run, args=line.split(), daemon=True).start()

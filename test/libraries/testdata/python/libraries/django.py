@@ -1,13 +1,8 @@
 """Django's ORM with nested atomic blocks, on PyMySQL."""
 
-import django
-import pymysql
-from django.conf import settings
-from django.db import connection, models, transaction
+from django.db import models, transaction
 
-pymysql.install_as_MySQLdb()
-settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.mysql", "HOST": "127.0.0.1", "NAME": "bank"}})
-django.setup()
+from django_setup import connected
 
 
 class Account(models.Model):
@@ -31,17 +26,11 @@ def add(account, amount):
 
 
 def run(transfer):
-    # Each thread has its own connection.
-    login = {"PORT": transfer.port, "USER": transfer.user, "PASSWORD": transfer.password}
-    connection.settings_dict = connection.settings_dict | login
-    try:
-        with transaction.atomic():
-            add(transfer.debit, -10)
+    with connected(transfer), transaction.atomic():
+        add(transfer.debit, -10)
+        Rate.objects.get(pk=1)
+        with transfer.handler(), transaction.atomic():
             Rate.objects.get(pk=1)
-            with transfer.handler(), transaction.atomic():
-                Rate.objects.get(pk=1)
-                add(transfer.fee, 1)
-                transfer.finish_block()
-            add(transfer.credit, 10)
-    finally:
-        connection.close()
+            add(transfer.fee, 1)
+            transfer.finish_block()
+        add(transfer.credit, 10)

@@ -1,0 +1,8 @@
+"""Runs the revisions on the engine that the caller has configured."""
+
+from alembic import context
+
+with context.config.attributes["engine"].connect() as connection:
+    context.configure(connection=connection)
+    with context.begin_transaction():
+        context.run_migrations()
