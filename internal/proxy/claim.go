@@ -91,7 +91,7 @@ func (m *migration) restoreAndClaim() error {
 		}
 	}
 	if replay == nil {
-		return m.restoreWithLocks(d.state.Restore, epoch, true)
+		return m.restoreWithLocks(m.restoreWithoutReplay, epoch, true)
 	}
 	if err := m.restoreWithLocks(replay.Restore, epoch, false); err != nil {
 		s.stages.replay.giveUp(s, state.ReplayLate) // any other cause recurs on the next connection, and ends the session
@@ -130,7 +130,7 @@ func (m *migration) restoreUnclaimed(err error) error {
 		return d.state.LockLost(lateForLocks)
 	}
 	s.stages.replay.giveUp(s, why)
-	return d.state.Restore(d)
+	return m.restoreWithoutReplay(d)
 }
 
 // beginClaim begins the claim in the only epoch in which the session can make it, and returns that epoch.
@@ -162,10 +162,18 @@ func (p *Proxy) supportsClaims() bool { return p.opt.Recovery != nil && p.opt.Re
 // checkState returns an Obstacle if the detached session cannot be recreated on another server.
 func (m *migration) checkState() error {
 	st := &m.s.dispatcher.state
-	if st.HasNamedLocks() && m.s.port.proxy.supportsClaims() {
-		return st.CheckExceptNamedLocks()
+	if (!st.HasNamedLocks() && !st.HasTemporaryTables()) || !m.s.port.proxy.supportsClaims() {
+		return st.Check()
 	}
-	return st.Check()
+	return st.CheckExcept(state.Claimed{NamedLocks: true, TemporaryTables: m.s.stages.replay.transcript.RecreatesTemporaryTables()})
+}
+
+// restoreWithoutReplay recreates the session, unless it has resources that only a replay could have recreated.
+func (m *migration) restoreWithoutReplay(conn state.Conn) error {
+	if err := m.checkState(); err != nil {
+		return err
+	}
+	return m.s.dispatcher.state.Restore(conn)
 }
 
 // stepClaim begins, continues or finishes a claim on the master. It returns state.ReplayLate if the phase has ended.

@@ -191,7 +191,9 @@ func (m *migration) foreseeEviction(ctx context.Context) Harm {
 	if err := st.ForeseePrograms(ctx, s.port.proxy.opt.Programs); err != nil || !st.HasLiveTransaction() || st.HasEmptyTransaction() {
 		return closedFor(err)
 	}
-	if replay, why := s.stages.replay.consider(s); replay == nil {
+	if replay, why := s.stages.replay.consider(s); replay == nil && st.HasTemporaryTables() {
+		return closedFor(st.Holds())
+	} else if replay == nil {
 		return Harm{Reason: whyTransaction + ", which cannot be replayed (" + string(why) + ")"}
 	}
 	return Harm{Uncertain: true, Reason: whyTransaction + ", which would be replayed unless its data has changed"}

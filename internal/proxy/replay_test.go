@@ -179,11 +179,28 @@ func (n *claimingNodes) ask(conn *sql.Conn, text string) string {
 	for a := range strings.FieldsSeq(list) {
 		arguments = append(arguments, sql.NullString{String: a, Valid: a != "NULL"})
 	}
-	var value sql.NullString
-	if err := conn.QueryRowContext(n.t.Context(), text, arguments...).Scan(&value); err != nil && !errors.Is(err, sql.ErrNoRows) {
+	value, err := firstValue(conn.QueryContext(n.t.Context(), text, arguments...))
+	if err != nil {
 		return "error: " + err.Error()
 	}
-	return value.String
+	return value
+}
+
+// firstValue returns the first column of the first row, if there is one.
+func firstValue(rows *sql.Rows, err error) (string, error) {
+	if err != nil {
+		return "", err
+	}
+	defer rows.Close()
+	if !rows.Next() {
+		return "", rows.Err()
+	}
+	columns, _ := rows.Columns() // the rows are open
+	var value sql.NullString
+	targets := slices.Repeat([]any{new(any)}, len(columns))
+	targets[0] = &value
+	err = errors.Join(rows.Scan(targets...), rows.Close())
+	return value.String, err
 }
 
 func (n *claimingNodes) rolledBack(why state.ReplayFailure) (count uint64) {
@@ -258,12 +275,16 @@ func TestDoubtfulTransactionIsRolledBack(t *testing.T) {
 		{state.ReplayStatement, "CALL timed()", "DO 0"},
 		{state.ReplayStatement, "CALL finish()", "DO 0"},
 		{state.ReplayStatement, "CALL lenient()", "DO 0"},
-		{state.ReplayStatement, "SET @n = 2, sql_mode = ''", "DO 0"},
 		{state.ReplayDiffers, "INSERT INTO audited () VALUES ()", "DO 0"},
-		{state.ReplayStatement, "SET @n = IFNULL(@n, 0) + 2", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET n = LAST_INSERT_ID()", "DO 0"},
 		{state.ReplayStatement, "UPDATE r SET n = ROW_COUNT()", "DO 0"},
-		{state.ReplayStatement, "DO 1; SET sql_mode = ''", "DO 0"},
+		{state.ReplayStatement, "DO 1; SET @n = IFNULL(@n, 0) + 2", "DO 0"},
+		{state.ReplayStatement, "SET @n = @@server_id", "DO 0"},
+		{state.ReplayStatement, "SET autocommit = DEFAULT", "DO 0"},
+		{state.ReplayStatement, "SET sql_mode = @@GLOBAL.sql_mode", "DO 0"},
+		{state.ReplayStatement, "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "DO 0"},
+		{state.ReplayStatement, "EXPLAIN SELECT 1", "DO 0"},
+		{state.ReplayDiffers, "SET div_precision_increment = (SELECT 2 + n FROM r)", "UPDATE t.r SET n = 1"},
 		{state.ReplayDiffers, "DO 1; SELECT n FROM r; DO 2", "UPDATE t.r SET n = 1"},
 		{state.ReplayLimit, "DO 1; SELECT REPEAT('x', 2000000)", "DO 0"},
 		{state.ReplayStatement, "START TRANSACTION WITH CONSISTENT SNAPSHOT", "DO 0"},

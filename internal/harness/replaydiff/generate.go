@@ -24,7 +24,7 @@ type generator struct {
 }
 
 // features are chosen for each schedule, so that they occur often within it and cost no DDL in the others.
-type features struct{ times, variables, locks, log, view, reader, writer, procedure, cache, batches bool }
+type features struct{ times, variables, locks, log, view, reader, writer, procedure, cache, batches, libraries bool }
 
 // Generate returns a schedule of orderly clients, which log in under the given defaults.
 func Generate(random *rand.Rand, defaults Defaults) *Schedule {
@@ -42,7 +42,7 @@ func generate(random *rand.Rand, defaults Defaults, kind Kind) *Schedule {
 	g.features = features{
 		times: g.chance(35), variables: g.chance(20), locks: g.chance(12), log: g.chance(14),
 		view: g.chance(12), reader: g.chance(15), writer: g.chance(10), procedure: g.chance(12), cache: g.chance(8),
-		batches: g.chance(25),
+		batches: g.chance(25), libraries: g.chance(40),
 	}
 	g.divided = g.chance(25)
 	g.hot = pick(g, initialRows...)
@@ -115,7 +115,11 @@ func (g *generator) session(index int) (script []step) {
 		script[i].session = index
 		script[i].isolation = cmp.Or(s.isolation, level)
 		switch {
-		case s.effect == control || s.effect == namedLock:
+		case s.effect == control || s.effect == namedLock || s.effect == inspection:
+		case s.longData:
+			script[i].protocol = pick(g, preparedAtUse, preparedAtLogin)
+		case s.usesTemporaryTable():
+			script[i].protocol = pick(g, plainText, preparedAtUse)
 		case g.batches && s.effect != plainRead && !s.readsLastInsertID() && g.chance(60):
 			g.putInBatch(&script[i])
 			plan.Batches = true
@@ -124,6 +128,10 @@ func (g *generator) session(index int) (script []step) {
 		default:
 			script[i].protocol = usual
 		}
+	}
+	if plan.Batches && plan.kind == Orderly && g.libraries && g.chance(60) {
+		plan.Batches = false
+		script = withOptions(script)
 	}
 	g.sessions = append(g.sessions, plan)
 	return script
@@ -155,6 +163,10 @@ func (g *generator) transaction(level string, implicit bool) (steps []step) {
 	if g.divided {
 		body = g.writeThenRead()
 	}
+	use := libraryUse{body: body}
+	if g.libraries {
+		use = g.withLibrary(body, implicit)
+	}
 	if g.chance(15) {
 		level = g.isolation()
 		steps = append(steps, step{sql: "SET " + isolationClause(level)})
@@ -164,7 +176,7 @@ func (g *generator) transaction(level string, implicit bool) (steps []step) {
 	} else if !implicit {
 		steps = append(steps, step{sql: pick(g, "BEGIN", "START TRANSACTION")})
 	}
-	steps = append(steps, body...)
+	steps = append(steps, use.body...)
 	if g.times && g.chance(60) {
 		steps = append(steps, newStep(plainRead, "SELECT tag, at FROM ", g.source, " WHERE at IS NOT NULL ORDER BY tag", pick(g, "", " DESC"), ", id LIMIT 1"))
 	}
@@ -181,7 +193,7 @@ func (g *generator) transaction(level string, implicit bool) (steps []step) {
 		steps[i].transaction = g.lastTransaction
 		steps[i].isolation = level
 	}
-	return steps
+	return slices.Concat(use.before, steps, use.after)
 }
 
 // chainedBegin returns a text that ends a transaction and begins the next, as writers of batches do.

@@ -142,6 +142,9 @@ func (g *generator) defineRoutines() {
 	if g.uses("$_write") {
 		g.define("CREATE FUNCTION $_write%s MODIFIES SQL DATA BEGIN %s; RETURN 1; END", function, g.routineBody(g.source, g.target))
 	}
+	if g.uses("$_add") {
+		g.define("CREATE PROCEDURE $_add(row_id INT, INOUT n INT) BEGIN UPDATE $_a SET v = v + n WHERE id = row_id; SET n = n + 1; END")
+	}
 	if g.uses("$_call") {
 		g.define("CREATE PROCEDURE $_call(n INT) BEGIN %s; END", g.routineBody(g.target, g.source))
 	}

@@ -68,6 +68,7 @@ const (
 	preparedWithSQL protocol = "PREPARE and EXECUTE"
 	prepareOnly     protocol = "prepared, but not executed"
 	pingOnly        protocol = "COM_PING"
+	setOption       protocol = "COM_SET_OPTION"
 )
 
 const showWarnings = "SHOW WARNINGS"
@@ -81,6 +82,7 @@ const (
 	lockingRead
 	write
 	namedLock
+	inspection // a read of a table's definition
 )
 
 // reportedID is an argument that stands for the last insert ID that the session has received in its transaction.
@@ -93,6 +95,7 @@ type step struct {
 	args     []int
 	protocol protocol
 	effect   effect
+	longData bool // the first argument stands for a text that exceeds maxPacket by that many bytes
 	// These statements share the text of a batch with the step. They never wait or fail; see count.
 	before, after string
 
@@ -130,10 +133,13 @@ func (s step) readsLastInsertID() bool { return strings.Contains(s.sql, "LAST_IN
 
 // arguments returns the values of the parameters.
 func (s step) arguments(reported any) (values []any) {
-	for _, arg := range s.args {
-		if arg == reportedID {
+	for i, arg := range s.args {
+		switch {
+		case arg == reportedID:
 			values = append(values, reported)
-		} else {
+		case i == 0 && s.longData:
+			values = append(values, strings.Repeat("x", maxPacket+arg))
+		default:
 			values = append(values, arg)
 		}
 	}
@@ -143,6 +149,7 @@ func (s step) arguments(reported any) (values []any) {
 // text returns the statement with literals in place of its parameters.
 func (s step) text(reported any) string {
 	text := s.sql
+	s.longData = false
 	for _, value := range s.arguments(reported) {
 		text = strings.Replace(text, "?", fmt.Sprint(value), 1)
 	}

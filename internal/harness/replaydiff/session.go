@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 )
@@ -13,6 +14,7 @@ type session struct {
 	name     string // of the run
 	pool     *sql.DB
 	conn     *sql.Conn
+	socket   net.Conn
 	prepared map[int]*sql.Stmt // by step
 
 	running     *event
@@ -32,12 +34,13 @@ func logIn(ctx context.Context, connect Connector, c Client, name string) (*sess
 	if err != nil {
 		return nil, err
 	}
-	conn, err := pool.Conn(ctx)
+	var socket net.Conn
+	conn, err := pool.Conn(context.WithValue(ctx, socketKey{}, &socket))
 	if err != nil {
 		pool.Close()
 		return nil, fmt.Errorf("log in: %w", err)
 	}
-	return &session{name: name, pool: pool, conn: conn, prepared: map[int]*sql.Stmt{}}, nil
+	return &session{name: name, pool: pool, conn: conn, socket: socket, prepared: map[int]*sql.Stmt{}}, nil
 }
 
 func named(text, name string) string { return strings.ReplaceAll(text, "$", name) }
@@ -67,6 +70,8 @@ func (s *session) send(ctx context.Context, st step, e *event) response {
 	switch {
 	case st.protocol == pingOnly:
 		return errorResponse(s.conn.PingContext(ctx))
+	case st.protocol == setOption:
+		return sendOption(ctx, s.socket, st.sql)
 	case st.protocol == prepareOnly:
 		statement, err := s.conn.PrepareContext(ctx, named(st.sql, s.name))
 		if err != nil {
@@ -80,7 +85,7 @@ func (s *session) send(ctx context.Context, st step, e *event) response {
 }
 
 func (s *session) execute(ctx context.Context, st step, e *event) response {
-	query := strings.HasPrefix(st.sql, "SELECT")
+	query := strings.HasPrefix(st.sql, "SELECT") || st.effect == inspection
 	if st.protocol == plainText || st.protocol == preparedWithSQL {
 		text := named(st.text(e.reported), s.name)
 		if st.protocol == preparedWithSQL {

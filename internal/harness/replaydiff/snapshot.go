@@ -9,8 +9,10 @@ import (
 
 // These statements save and restore the session state that a transaction can change.
 const (
-	saveSession    = "SET @saved_v = @v, @saved_id = LAST_INSERT_ID()"
-	restoreSession = "SET @v = @saved_v, @saved_id = LAST_INSERT_ID(@saved_id)"
+	saveSession = "SET @saved_v = @v, @saved_argument = @argument, @saved_id = LAST_INSERT_ID(), " +
+		"@saved_mode = @@sql_mode, @saved_precision = @@div_precision_increment"
+	restoreSession = "SET @v = @saved_v, @argument = @saved_argument, @saved_id = LAST_INSERT_ID(@saved_id), " +
+		"sql_mode = @saved_mode, div_precision_increment = @saved_precision, sql_select_limit = DEFAULT"
 )
 
 // renewSnapshots moves the snapshots of open transactions to the fault. MySQL has no statement for that, so they are

@@ -6,7 +6,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// CutResults divides the response to a query after the given number of results. It changes the first part in place,
+// CutResults divides the response to a query after the given number of results. It renumbers the first part in place,
 // as if it were a whole response. That part is nil if it is incomplete. No packet may have the maximum size.
 func CutResults(response []byte, results int, caps uint32) (first, rest []byte) {
 	p := parser{command: wire.ComQuery, caps: caps, stage: stageFirst}
@@ -17,21 +17,9 @@ func CutResults(response []byte, results int, caps uint32) (first, rest []byte) 
 			return nil, nil
 		}
 		rest[3] = seq
-		if p.summary.Results == results {
-			endResponse(rest[wire.HeaderSize:size])
-		}
 		rest = rest[size:]
 	}
 	return response[:len(response)-len(rest)], rest
-}
-
-// endResponse makes an OK packet the last of its response. A Digest includes the flags of the one after a procedure's rows.
-func endResponse(payload []byte) {
-	var r Result
-	if payload[0] == wire.MarkOK && r.parse(payload) {
-		r.Status &^= wire.StatusMoreResults
-		copy(payload, r.Append(nil))
-	}
 }
 
 // Continuation numbers the packets of a query's response so that they continue one that another server has begun.

@@ -167,9 +167,9 @@ func (b Binding) WithTypes(payload, types []byte) []byte {
 	return slices.Concat(payload[:b.flag], []byte{1}, types, payload[b.flag+1:])
 }
 
-// ParseParameters reads the parameters of a COM_STMT_EXECUTE without long data. It uses the earlier types (see
-// Binding.Types) if the command has none. The values share the payload's memory.
-func ParseParameters(payload []byte, parameters int, earlier []byte, caps uint32) ([]wire.Parameter, bool) {
+// ParseParameters reads the parameters of a COM_STMT_EXECUTE, which follows the given COM_STMT_SEND_LONG_DATA payloads.
+// It uses the earlier types (see Binding.Types) if the command has none. The values can share the payload's memory.
+func ParseParameters(payload []byte, parameters int, earlier []byte, caps uint32, longData ...[]byte) ([]wire.Parameter, bool) {
 	const unsignedFlag = 0x80
 	c := wire.Cursor{Rest: payload}
 	c.Bytes(10)
@@ -194,7 +194,13 @@ func ParseParameters(payload []byte, parameters int, earlier []byte, caps uint32
 			types.LenencBytes()
 		}
 		p.Null = nulls[i/8]&(1<<(i%8)) != 0
-		if !p.Null {
+		data, isLong := longDataOf(longData, i)
+		switch {
+		case isLong && (p.Null || p.Type < firstStringType):
+			return nil, false
+		case isLong:
+			p.Value = wire.AppendString(nil, data)
+		case !p.Null:
 			rest := c.Rest
 			skipValue(&c, p.Type)
 			p.Value = rest[:len(rest)-len(c.Rest)]
@@ -204,4 +210,21 @@ func ParseParameters(payload []byte, parameters int, earlier []byte, caps uint32
 		return nil, false
 	}
 	return list, true
+}
+
+// firstStringType is MYSQL_TYPE_TINY_BLOB. The server accepts long data only for this type and the following ones.
+const firstStringType = 0xf9
+
+// longDataOf joins the long data of one parameter:
+//
+//	18 | statement u32 | parameter u16 | data
+func longDataOf(payloads [][]byte, parameter int) (data []byte, found bool) {
+	for _, payload := range payloads {
+		c := wire.Cursor{Rest: payload}
+		c.Bytes(5)
+		if int(c.U16()) == parameter && !c.Bad {
+			data, found = append(data, c.Rest...), true
+		}
+	}
+	return data, found
 }

@@ -201,10 +201,10 @@ func (c *Command) lockName(call *statement.LockCall, in *settings) lockName {
 // Parameters returns the parameters of a COM_STMT_EXECUTE, or nil if they are not known.
 func (c *Command) Parameters() []wire.Parameter {
 	p := c.prepared
-	if c.Code() != wire.ComStmtExecute || p == nil || p.parameters == 0 || p.longData != nil || p.overflow {
+	if c.Code() != wire.ComStmtExecute || p == nil || p.parameters == 0 || p.overflow {
 		return nil
 	}
-	parameters, _ := protocol.ParseParameters(c.payload, p.parameters, p.types, c.session.caps)
+	parameters, _ := protocol.ParseParameters(c.payload, p.parameters, p.types, c.session.caps, p.longData...)
 	return parameters
 }
 
@@ -228,19 +228,9 @@ func (c *Command) textParameters() (texts []string) {
 // HasNamedLocks reports whether the session may hold a lock that its own statements have requested with GET_LOCK.
 func (s *Session) HasNamedLocks() bool { return len(s.held.locks) > 0 }
 
-// CheckExceptNamedLocks is like Check, but accepts the locks that ReclaimLocks can acquire again.
-func (s *Session) CheckExceptNamedLocks() error {
-	locks := s.held.locks
-	if locks.exact() {
-		s.held.locks = nil
-		defer func() { s.held.locks = locks }()
-	}
-	return s.Check()
-}
-
 // Preserve reads the values of the last statement, for a session that keeps its locks until its server is taken away.
 func (s *Session) Preserve(conn Conn) error {
-	moves := s.HasNamedLocks() && s.CheckExceptNamedLocks() == nil
+	moves := s.HasNamedLocks() && s.CheckExcept(Claimed{NamedLocks: true}) == nil
 	if !moves || s.last.unknown == 0 || s.tx.open() {
 		return nil
 	}

@@ -311,7 +311,11 @@ func (c *Command) record(st *statement.Statement, result outcome, in *settings) 
 		if result != succeeded {
 			a = statement.Assignment{Name: a.Name}
 		}
-		s.user.assign(a, in, s.settings)
+		var copied string
+		if len(st.Variables) == 0 && !c.late { // otherwise the system variable may have changed since
+			copied = s.copyOf(a.Variable)
+		}
+		s.user.assign(a, copied, in, s.settings)
 	}
 	switch {
 	case st.Effects&statement.SetsRole != 0, st.Kind == statement.SetRole && result == uncertain:

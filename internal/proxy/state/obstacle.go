@@ -101,6 +101,24 @@ func (s *Session) Check() error {
 	return nil
 }
 
+// Claimed lists the resources that a claim on the next master can recreate.
+type Claimed struct {
+	NamedLocks      bool // by ReclaimLocks
+	TemporaryTables bool // by a replay
+}
+
+// CheckExcept is like Check, but accepts the claimed resources.
+func (s *Session) CheckExcept(claimed Claimed) error {
+	defer func(held resources) { s.held = held }(s.held)
+	if claimed.NamedLocks && s.held.locks.exact() {
+		s.held.locks = nil
+	}
+	if claimed.TemporaryTables && s.HasLiveTransaction() {
+		s.held.temporary = nil
+	}
+	return s.Check()
+}
+
 // CheckPrograms returns an Obstacle if the session may have run a stored program that can change
 // session state. It complements Check, which considers only the session's own statements. It works
 // only while the cluster has a master, and waits until the catalog of stored programs is complete.

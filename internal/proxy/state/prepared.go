@@ -249,8 +249,24 @@ func (p *prepared) prepare(e *environment) error {
 	p.id = r.Statement
 	p.missing = false
 	p.unbound = true
+	return p.sendLongData(e.server)
+}
+
+// replaceLongData is like sendLongData, but first discards the long data that the server has. It does nothing if the
+// server lacks the statement.
+func (p *prepared) replaceLongData(server server) error {
+	if p.missing {
+		return nil
+	}
+	if _, err := server.do(protocol.WithStatementID([]byte{wire.ComStmtReset, 4: 0}, p.id)); err != nil {
+		return err
+	}
+	return p.sendLongData(server)
+}
+
+func (p *prepared) sendLongData(server server) error {
 	for _, part := range p.longData {
-		if _, err := e.do(protocol.WithStatementID(part, p.id)); err != nil {
+		if _, err := server.do(protocol.WithStatementID(part, p.id)); err != nil {
 			return err
 		}
 	}

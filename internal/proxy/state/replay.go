@@ -3,7 +3,6 @@ package state
 import (
 	"bytes"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -31,6 +30,8 @@ type Replay struct {
 	transcript *Transcript
 	isolation  isolation
 	steps      []plannedStep
+	start      *sessionPoint     // see Transcript.start
+	variables  []earlierVariable // those that the replay must begin with
 }
 
 // lend makes a step's prepared statement known to the session as it was then, until the result is called.
@@ -41,20 +42,27 @@ func (r *Replay) lend(s step) (restore func()) {
 	}
 	id, _ := protocol.StatementID(r.transcript.bytes(s.payload))
 	types, closed := p.types, all[id] == nil
+	longData, longSize := p.longData, p.longSize
 	all[id] = p
+	p.longData, p.longSize = s.longData, 0
 	p.types = bytes.Clone(r.transcript.bytes(s.types))
 	p.unbound = true
 	p.missing = p.missing || closed
 	return func() {
 		p.types, p.unbound = types, true
+		p.longData, p.longSize = longData, longSize
 		if closed {
 			delete(all, id)
 		}
 	}
 }
 
-// Restore is like Session.Restore, but leaves a transaction for Run to continue.
-func (r *Replay) Restore(conn Conn) error { return r.session.restore(conn, true) }
+// Restore is like Session.Restore, but gives the server the session as it was when its transaction began. Run or
+// RollBack must follow.
+func (r *Replay) Restore(conn Conn) error {
+	defer r.rewind()()
+	return r.session.restore(conn, true)
+}
 
 // Claim connects a replay with the recovery phase.
 type Claim struct {
@@ -70,24 +78,24 @@ type Claim struct {
 // must be closed unless RollBack succeeds.
 func (r *Replay) Run(conn Replayer, claim Claim) error {
 	s := r.session
-	tx, last := s.tx, s.last
-	user, lost := s.user, s.lost
-	s.user.values, s.lost.except = maps.Clone(user.values), maps.Clone(lost.except)
+	tx, last, settings := s.tx, s.last, s.settings
+	undo := r.rewind()
 	untouched := s.held.untouched
 	s.tx.lossPending = false
 	if len(r.steps) > 0 && !tx.explicit() {
 		s.tx.status &^= inTransaction
 	}
 	err := r.run(conn, claim)
-	if refused(err) || (err == nil && !tx.mayHaveBegun && (s.tx.status^tx.status)&sessionStatus != 0) {
+	sameStatus := tx.mayHaveBegun || (s.tx.status^tx.status)&sessionStatus == 0
+	if refused(err) || (err == nil && (!sameStatus || !s.settings.equal(settings))) {
 		err = ReplayDiffers
 	}
 	if err == nil {
 		err = claim.Confirm()
 	}
 	if err != nil {
+		undo()
 		s.tx, s.last = tx, last
-		s.user, s.lost = user, lost
 		return err
 	}
 	s.held.untouched = untouched
@@ -102,7 +110,8 @@ func (r *Replay) RollBack(conn Conn) bool {
 	if refused(err) { // the master ends a late claim by refusing or killing one command
 		err = server.exec(rollback)
 	}
-	if err != nil || slices.ContainsFunc(r.steps, func(p plannedStep) bool { return len(p.assigned) > 0 }) {
+	irreversible := func(p plannedStep) bool { return len(p.assigned) > 0 || p.definition != nil }
+	if err != nil || slices.ContainsFunc(r.steps, irreversible) {
 		return false
 	}
 	if pending, err := server.values("@@insert_id"); err != nil || pending[0] != "0" { // it cannot be cleared
@@ -110,7 +119,7 @@ func (r *Replay) RollBack(conn Conn) bool {
 	}
 	s.trackers.pending = false
 	return server.exec(fmt.Sprint("SET timestamp = DEFAULT, last_insert_id = ", s.last.insertID)) == nil &&
-		s.tx.restore(server, false) == nil && s.last.reinstate(server) == nil
+		r.restoreSettings(server) == nil && s.tx.restore(server, false) == nil && s.last.reinstate(server) == nil
 }
 
 func (r *Replay) run(conn Replayer, claim Claim) error {
@@ -125,6 +134,11 @@ func (r *Replay) run(conn Replayer, claim Claim) error {
 	s.last.lost |= lastValues
 	if err := r.repeatAll(conn, claim); err != nil {
 		return err
+	}
+	if r.steps[len(r.steps)-1].failed { // an error has no status flags
+		if err := s.flush(server); err != nil {
+			return err
+		}
 	}
 	return r.reinstate(server, before)
 }
@@ -168,7 +182,7 @@ func (r *Replay) repeatAll(conn Replayer, claim Claim) (err error) {
 }
 
 func (r *Replay) repeat(conn Replayer, p *plannedStep, at time.Time, turn *order.Turn) error {
-	s, t := r.session, r.transcript
+	s := r.session
 	server := server{conn, s.caps}
 	if p.timed {
 		text := fmt.Sprintf("SET timestamp = %d.%06d", at.Unix(), at.Nanosecond()/1000)
@@ -179,24 +193,50 @@ func (r *Replay) repeat(conn Replayer, p *plannedStep, at time.Time, turn *order
 			return err
 		}
 	}
-	payload := t.bytes(p.payload)
-	id, _ := protocol.StatementID(payload)
-	closed := p.prepared != nil && s.prepared.byID[id] == nil
-	defer r.lend(p.step)()
-	t.digest.Reset()
 	turn.Wait()
-	if err := conn.Repeat(payload, t.hash); err != nil {
+	if err := r.send(conn, p); err != nil {
 		return err
 	}
 	if p.forced {
 		s.last.overwritten(statement.ReadsInsertID)
 	}
-	if closed && !p.prepared.missing {
-		if err := server.closeStatement(p.prepared.id); err != nil {
-			return err
-		}
+	if err := p.compare(&r.transcript.digest); err != nil {
+		return err
 	}
-	return p.compare(&t.digest)
+	if p.after != nil && !s.settings.equal(p.after.settings) { // for example, DEFAULT can have another value
+		return ReplayDiffers
+	}
+	return nil
+}
+
+// send runs a step, and leaves its prepared statement as it was.
+func (r *Replay) send(conn Replayer, p *plannedStep) error {
+	s, t := r.session, r.transcript
+	server := server{conn, s.caps}
+	payload := t.bytes(p.payload)
+	t.digest.Reset()
+	if p.prepared == nil {
+		return conn.Repeat(payload, t.hash)
+	}
+	id, _ := protocol.StatementID(payload)
+	closed := s.prepared.byID[id] == nil
+	hasLongData := p.longData != nil || p.prepared.longData != nil // the latter is for the client's next execution
+	restore := r.lend(p.step)
+	var err error
+	if hasLongData {
+		err = p.prepared.replaceLongData(server)
+	}
+	if err == nil {
+		err = conn.Repeat(payload, t.hash)
+	}
+	restore()
+	switch {
+	case err != nil, p.prepared.missing:
+		return err
+	case closed:
+		return server.closeStatement(p.prepared.id)
+	}
+	return p.prepared.sendLongData(server)
 }
 
 // compare checks the response to a repeated step.

@@ -33,16 +33,18 @@ func (c *Command) planInsert(p *plannedStep, tokens sqltext.Tokens, indirect sta
 // examineTargets reads the definitions of the targets, and decides which steps get their IDs.
 func (r *Replay) examineTargets(server server) error {
 	definitions := map[statement.Table]sqltext.Tokens{}
+	temporary := temporaryDefinitions{}
 	generated := false
 	for i := range r.steps {
 		p := &r.steps[i]
+		temporary.follow(p)
 		if p.stores && p.reads&statement.ReadsInsertID != 0 && !generated { // the value is from before the transaction
 			return ReplayStatement
 		}
-		if err := r.checkDefaults(server, p, definitions); err != nil {
+		if err := r.checkDefaults(server, p, definitions, temporary); err != nil {
 			return err
 		}
-		if p.insert != nil && p.insertID != 0 {
+		if p.insert != nil && p.insertID != 0 && temporary[p.access.Targets[0]] == nil { // a new table generates the same IDs
 			// Another replayed statement can have generated the same value. Only a unique key detects that.
 			column := statement.AutoIncrementOf(definitions[p.access.Targets[0]])
 			p.forced = column.Unique && p.insert.Generates(column)
@@ -54,14 +56,18 @@ func (r *Replay) examineTargets(server server) error {
 
 // checkDefaults refuses a step whose rows can get a value such as SYSDATE(), or defaults that are not known.
 // It adds the missing definitions.
-func (r *Replay) checkDefaults(server server, p *plannedStep, definitions map[statement.Table]sqltext.Tokens) (err error) {
+func (r *Replay) checkDefaults(server server, p *plannedStep, definitions map[statement.Table]sqltext.Tokens, temporary temporaryDefinitions) (err error) {
 	for _, table := range p.access.Targets {
-		if _, known := definitions[table]; !known {
-			if definitions[table], err = r.session.readDefinition(server.query, table); err != nil {
+		d := temporary[table]
+		if d == nil {
+			d = definitions[table]
+		}
+		if d == nil {
+			if d, err = r.session.readDefinition(server.query, table); err != nil {
 				return err
 			}
+			definitions[table] = d
 		}
-		d := definitions[table]
 		if (len(d) == 0 && !p.failed) || statement.IsUncertain(d) || (p.access.Sequence && statement.ReadsPreciseClock(d)) {
 			return ReplayStatement
 		}

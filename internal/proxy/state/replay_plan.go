@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -17,6 +18,14 @@ type plannedStep struct {
 	variables  []string // the user variables that it may read
 	assigned   []statement.Assignment
 	reads      statement.Effects
+
+	// listsVariables marks a query for the user variables of all sessions, which Flyway sends in each migration. No
+	// snapshot or lock covers those rows, and no other server has the same ones.
+	listsVariables bool
+
+	selectsSchema bool
+	temporary     []statement.Table // the temporary tables that it creates or drops
+	definition    sqltext.Tokens    // the text of CREATE TEMPORARY TABLE
 
 	insert    *statement.PlainInsert // set if it has inserted all of its rows, and can be given an ID
 	stores    bool                   // it has an effect that its response does not show
@@ -47,7 +56,17 @@ func (s *Session) PlanReplay(t *Transcript, programs Programs) (*Replay, ReplayF
 		!s.tx.explicit() && (t.Empty() || s.tx.autocommit()):
 		return nil, ReplayStatement
 	}
-	r := &Replay{session: s, transcript: t, isolation: s.isolation()}
+	r := &Replay{session: s, transcript: t, isolation: s.isolation(), start: t.start}
+	if !r.knowsStart(programs) || !r.planSteps(programs) || !r.planVariables(programs) || r.keepsValueWithoutLock() {
+		return nil, ReplayStatement
+	}
+	return r, ""
+}
+
+// planSteps examines each step under the settings that it ran with.
+func (r *Replay) planSteps(programs Programs) bool {
+	s, t := r.session, r.transcript
+	defer r.rewind()()
 	independent := r.isolation == readCommitted || r.isolation == readUncommitted
 	var c Command
 	for _, recorded := range t.steps {
@@ -57,25 +76,48 @@ func (s *Session) PlanReplay(t *Transcript, programs Programs) (*Replay, ReplayF
 		ok := c.plan(&p, programs)
 		restore()
 		if !ok {
-			return nil, ReplayStatement
+			return false
 		}
 		independent = independent && !p.stores && !p.access.Locks
-		p.independent = independent && !p.failed
+		p.independent = (independent || p.listsVariables) && !p.failed && p.after == nil
 		r.steps = append(r.steps, p)
+		if p.after != nil {
+			s.assume(p.after)
+		}
 	}
-	if r.readsOverwrittenVariable() || r.keepsValueWithoutLock() {
-		return nil, ReplayStatement
-	}
-	return r, ""
+	return true
 }
 
 // plan completes a step, and reports whether its statement can be repeated.
 func (c *Command) plan(p *plannedStep, programs Programs) bool {
+	if c.Code() == wire.ComInitDB {
+		p.selectsSchema = true
+		return true
+	}
 	only := rewrite.ScriptOf(c.Text, c.Mode).Only()
 	if only == nil || len(c.Analysis.Statements) != 1 {
 		return false
 	}
 	tokens := only.Tokens()
+	switch st := &c.Analysis.Statements[0]; {
+	case st.Schema != "":
+		p.selectsSchema = true
+		return true
+	case st.Kind == statement.CreateTemporary, st.Kind == statement.DropTable:
+		return c.planTemporary(p, tokens)
+	case st.Kind == statement.Set && !isReplayableSet(st, tokens):
+		return false
+	case tokens.Is(0, "describe", "desc", "explain") && !statement.DescribesTable(tokens):
+		return false
+	case statement.ListsUserVariables(tokens):
+		p.listsVariables = true
+		return true
+	}
+	return c.planQuery(p, tokens, programs)
+}
+
+// planQuery is like plan for a statement that can have expressions.
+func (c *Command) planQuery(p *plannedStep, tokens sqltext.Tokens, programs Programs) bool {
 	indirect, ok := c.leavesSessionUnchanged(tokens, programs)
 	if !ok {
 		return false
@@ -93,8 +135,16 @@ func (c *Command) plan(p *plannedStep, programs Programs) bool {
 		return false
 	}
 	// A query's use of these values shows in its response, but a write could store other ones unnoticed.
-	uncertain := p.access.Uncertain || p.reads&lastValues != 0
+	uncertain := (p.access.Uncertain && (p.access.Writes || !c.assignsKnownValues())) || p.reads&lastValues != 0
 	return !uncertain || (!p.stores && !p.access.Calls)
+}
+
+// assignsKnownValues reports whether the statement is a SET that gives user variables only literals and copies of known
+// system variables. A replay compares the values of system variables.
+func (c *Command) assignsKnownValues() bool {
+	st := &c.Analysis.Statements[0]
+	isUnknown := func(a statement.Assignment) bool { return a.Kind == sqltext.End && c.session.copyOf(a.Variable) == "" }
+	return st.Kind == statement.Set && !slices.ContainsFunc(st.Assigned, isUnknown)
 }
 
 // showsFoundRows reports whether the result of a successful statement determines FOUND_ROWS(). That value includes the
@@ -114,7 +164,7 @@ func (r *Replay) recreatesFoundRows() bool {
 	return last.showsFoundRows && !last.independent && !last.lockFollows
 }
 
-// leavesSessionUnchanged reports whether the statement changes at most the user variables that it names. It also
+// leavesSessionUnchanged reports whether the statement changes at most the variables that it names. It also
 // returns the effects of its programs.
 func (c *Command) leavesSessionUnchanged(tokens sqltext.Tokens, programs Programs) (indirect statement.Effects, ok bool) {
 	lexer := sqltext.NewLexer(c.Text, c.Mode)
@@ -127,9 +177,6 @@ func (c *Command) leavesSessionUnchanged(tokens sqltext.Tokens, programs Program
 	text := statement.RepetitionOf(verb, lexer, c.Schema)
 	indirect, complete := programs.Effects(slices.Concat(c.Analysis.Names, text.Names))
 	if !complete || verb.Is("load") || text.Exports || c.autoIsNull() || indirect&(unsafeEffects|lastValues|statement.ReadsInsertID) != 0 {
-		return 0, false
-	}
-	if verb.Is("set") && slices.ContainsFunc(tokens[1:].Split(","), func(a sqltext.Tokens) bool { return !a.Is(0, "@") }) {
 		return 0, false
 	}
 	for _, call := range text.OtherCalls {
@@ -169,24 +216,6 @@ func (c *Command) planAccess(p *plannedStep, tokens sqltext.Tokens, programs Pro
 
 // anyVariable represents the user variables whose names are not known.
 const anyVariable = ""
-
-// readsOverwrittenVariable reports whether a step needs the value that a user variable had before the transaction
-// assigned it. The session has only the last value.
-func (r *Replay) readsOverwrittenVariable() bool {
-	assigned, earlier := map[string]bool{}, map[string]bool{}
-	for i := range r.steps {
-		for _, name := range r.steps[i].variables {
-			earlier[name] = earlier[name] || !assigned[name]
-		}
-		for _, a := range r.steps[i].assigned {
-			if earlier[a.Name] || earlier[anyVariable] {
-				return true
-			}
-			assigned[a.Name] = true
-		}
-	}
-	return false
-}
 
 // keepsValueWithoutLock reports whether the session has a value from a table, although a rollback to a savepoint or
 // an error may have released that table's locks since.

@@ -176,6 +176,7 @@ func (t *trackers) check() error {
 // absorb records the status flags and the state change reports of a result. If the result is for a
 // client's command, absorb also removes the reports that the client does not expect.
 func (s *Session) absorb(r *protocol.Result, c *Command) {
+	wasActive := s.tx.active()
 	s.tx.reported(r.Status)
 	s.trackers.quietResults++
 	// These commands have no statement ID. If no report of the client's was pending, the ID is that of the proxy's
@@ -200,7 +201,10 @@ func (s *Session) absorb(r *protocol.Result, c *Command) {
 		case protocol.TrackSchema:
 			s.schemaReported(string(change.Value), transient)
 		case protocol.TrackCharacteristics:
-			s.tx.characteristics = string(change.Value)
+			// After CREATE or DROP TEMPORARY TABLE, the tracker reports the end of a transaction that remains open.
+			if !wasActive || !s.tx.active() || c == nil || !c.changesTemporaryTables() {
+				s.tx.characteristics = string(change.Value)
+			}
 		case protocol.TrackTransaction:
 			s.held.tracked(change.Value)
 			s.tx.tracked(change.Value, c != nil && c.current() == statement.Call)

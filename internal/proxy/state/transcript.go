@@ -39,7 +39,7 @@ const (
 	// A transaction is no longer recorded once its record or its responses exceed maxTranscript bytes.
 	maxTranscript = 1 << 20
 	// stepSize is the approximate memory use of a step, in bytes.
-	stepSize = 160
+	stepSize = 208
 	// maxIdleTranscript is the size of the largest buffers that are kept for the next transaction.
 	maxIdleTranscript = 16 << 10
 )
@@ -52,14 +52,18 @@ type Transcript struct {
 	steps   []step
 	data    []byte
 	failure ReplayFailure // why the open transaction has no steps
+	start   *sessionPoint // the session before the first step of classSession; nil if there is none
 
-	texts, responses int // in bytes; texts counts the prepared statements that the steps keep alive
+	texts, responses int // in bytes; texts counts what the steps keep alive, such as prepared statements
 
 	// These fields belong to the current command.
-	class  commandClass
-	began  time.Time
-	digest protocol.Digest
-	log    LogPositions
+	class    commandClass
+	began    time.Time
+	digest   protocol.Digest
+	log      LogPositions
+	before   sessionPoint // only for classSession
+	earlier  []earlierVariable
+	longData [][]byte
 }
 
 // LogPositions says which part of the replicated log certainly precedes a command.
@@ -76,6 +80,9 @@ type step struct {
 	payload, types     span
 	row                span // the beginning of the response's last row
 	prepared           *prepared
+	longData           [][]byte
+	earlier            []earlierVariable
+	after              *sessionPoint // only for classSession
 	began              time.Time
 	took               time.Duration
 	sum, insertID      uint64
@@ -90,13 +97,15 @@ type step struct {
 type point struct {
 	at                           time.Time
 	tx                           transaction
+	session                      sessionPoint
 	knowsSettings, hasNamedLocks bool
 	response                     protocol.Summary
 	changed                      bool // see statement.Part
 }
 
 func (c *Command) point() point {
-	return point{at: time.Now(), tx: c.session.tx, knowsSettings: c.settings != nil, hasNamedLocks: c.session.HasNamedLocks()}
+	s := c.session
+	return point{at: time.Now(), tx: s.tx, session: s.sessionPoint(), knowsSettings: c.settings != nil, hasNamedLocks: s.HasNamedLocks()}
 }
 
 type commandClass uint8
@@ -106,19 +115,21 @@ const (
 	classLock                        // the same, but its result says whether the session holds a named lock
 	classRecorded
 	classNotAtomic // recorded, but an error would not undo all of its effects
+	classSession   // the same, and it changes settings or temporary tables
 	classUnsafe
 	classTooLarge
 	classBatch // each of its statements gets a class when it has ended
 )
 
-func (c commandClass) recorded() bool { return c == classRecorded || c == classNotAtomic }
+func (c commandClass) recorded() bool { return c >= classRecorded && c <= classSession }
 
 var (
-	wordSavepoint = statement.NameOf("savepoint")
-	wordRollback  = statement.NameOf("rollback")
-	wordRelease   = statement.NameOf("release")
-	wordShow      = statement.NameOf("show")
-	wordLoad      = statement.NameOf("load")
+	wordLoad = statement.NameOf("load")
+	// recordedVerbs begin the statements of the kind statement.Show that are recorded.
+	recordedVerbs = []statement.Name{
+		statement.NameOf("show"), statement.NameOf("describe"), statement.NameOf("desc"), statement.NameOf("explain"),
+		statement.NameOf("savepoint"), statement.NameOf("rollback"), statement.NameOf("release"),
+	}
 )
 
 // unsafeEffects change the session, so that a statement would not be repeated from the same state.
@@ -130,9 +141,15 @@ func (c *Command) classify() commandClass {
 	switch c.Code() {
 	case wire.ComPing, wire.ComStmtPrepare, wire.ComStmtClose, wire.ComStmtReset, wire.ComStatistics:
 		return classIgnored
+	case wire.ComStmtLongData: // the data is recorded with the execution
+		return classIgnored
+	case wire.ComSetOption: // each step is a single statement, which has the same effect with either option
+		return classIgnored
+	case wire.ComInitDB:
+		return classSession
 	case wire.ComQuery:
 	case wire.ComStmtExecute:
-		if p == nil || p.longData != nil || p.overflow || protocol.RequestsCursor(c.payload) {
+		if p == nil || p.overflow || protocol.RequestsCursor(c.payload) {
 			return classUnsafe
 		}
 	default:
@@ -146,20 +163,22 @@ func (c *Command) classify() commandClass {
 
 func classifyStatement(s *statement.Statement, first statement.Name) commandClass {
 	switch {
-	case s.Effects&unsafeEffects != 0:
+	case s.Effects&(unsafeEffects|statement.SetsReadPolicy) != 0:
+	case s.Lock == nil && (len(s.Variables) > 0 || s.Schema != "" || s.Kind == statement.CreateTemporary || s.Kind == statement.DropTable):
+		return classSession
 	case len(s.Assigned) > 0:
-		if (s.Kind == statement.Set || s.Kind == statement.Call) && s.Lock == nil && len(s.Variables) == 0 && s.Effects&statement.SetsReadPolicy == 0 {
+		if (s.Kind == statement.Set || s.Kind == statement.Call) && s.Lock == nil {
 			return classNotAtomic
 		}
 	case s.Lock != nil:
-		if s.Lock.Certain && (s.Lock.Name != nil || s.Lock.Action == statement.ReleaseAll) {
+		if len(s.Variables) == 0 && s.Lock.Certain && (s.Lock.Name != nil || s.Lock.Action == statement.ReleaseAll) {
 			return classLock
 		}
 	case s.Kind == statement.Call:
 		return classNotAtomic
 	case s.Kind == statement.Select, s.Kind == statement.Update, s.Kind == statement.Insert && first != wordLoad,
 		s.Kind == statement.ShowWarnings,
-		s.Kind == statement.Show && (first == wordShow || first == wordSavepoint || first == wordRollback || first == wordRelease):
+		s.Kind == statement.Show && slices.Contains(recordedVerbs, first):
 		return classRecorded
 	}
 	return classUnsafe
@@ -181,6 +200,9 @@ func (t *Transcript) Begin(c *Command, payload []byte, log LogPositions) (wantsP
 	t.log = log
 	before := c.point()
 	t.beginStatement(c.classify(), payload, &before)
+	if t.class.recorded() {
+		t.keepInputs(c)
+	}
 	if t.class == classLock && c.Analysis.Statements[0].Lock.Action != statement.Acquire && t.guarded() {
 		t.Discard(ReplayStatement) // the statements that the lock has protected would run again without it
 	}
@@ -191,6 +213,16 @@ func (t *Transcript) Begin(c *Command, payload []byte, log LogPositions) (wantsP
 	return t.class.recorded() || t.class == classBatch || c.returnedLockCall() != nil
 }
 
+// keepInputs saves what a single statement reads, and what the session no longer has afterward.
+func (t *Transcript) keepInputs(c *Command) {
+	if c.prepared != nil {
+		t.longData = c.prepared.longData
+	}
+	if all := c.Analysis.Statements; len(all) == 1 && len(all[0].Assigned) > 0 {
+		t.earlier = c.session.earlierVariables(all[0].Assigned)
+	}
+}
+
 func (t *Transcript) guarded() bool {
 	return slices.ContainsFunc(t.steps, func(s step) bool { return s.guarded })
 }
@@ -198,6 +230,10 @@ func (t *Transcript) guarded() bool {
 func (t *Transcript) beginStatement(class commandClass, payload []byte, before *point) {
 	t.data = t.data[:t.pending().from]
 	t.class = class
+	if class == classSession {
+		t.before = before.session
+	}
+	t.earlier, t.longData = nil, nil
 	switch {
 	case !class.recorded():
 	case t.failure != "":
@@ -265,10 +301,10 @@ func (t *Transcript) End(c *Command, response protocol.Summary) {
 
 func (t *Transcript) endStatement(p *prepared, after *point) {
 	switch tx, response := &after.tx, after.response; {
-	case !tx.open(), t.class == classUnsafe && tx.work == noWork && tx.empty():
+	case !tx.open(), (t.class == classUnsafe || t.class == classSession) && tx.work == noWork && tx.empty():
 		t.Discard("")
 	case t.failure != "", t.class == classIgnored && response.Code == 0:
-	case response.Code != 0 && (!keepsTransaction(response.Code) || t.class == classNotAtomic):
+	case response.Code != 0 && (!keepsTransaction(response.Code) || t.class == classNotAtomic || t.class == classSession):
 		t.Discard(ReplayError)
 	case t.class.recorded():
 		t.add(p, after)
@@ -280,6 +316,7 @@ func (t *Transcript) endStatement(p *prepared, after *point) {
 		t.steps[len(t.steps)-1].lockFollows = true
 	}
 	t.class = classUnsafe
+	t.earlier, t.longData = nil, nil
 }
 
 func (t *Transcript) add(p *prepared, after *point) {
@@ -296,10 +333,29 @@ func (t *Transcript) add(p *prepared, after *point) {
 		s.types = t.keep(p.types)
 		t.texts += len(p.text)
 	}
+	t.addSessionChanges(&s, after)
 	t.steps = append(t.steps, s)
 	t.responses += t.digest.Size
 	if max(t.responses, t.Size()) > maxTranscript {
 		t.Discard(ReplayLimit)
+	}
+}
+
+func (t *Transcript) addSessionChanges(s *step, after *point) {
+	s.earlier, s.longData = t.earlier, t.longData
+	for _, v := range s.earlier {
+		t.texts += entrySize + len(v.sql)
+	}
+	for _, part := range s.longData {
+		t.texts += entrySize + len(part)
+	}
+	if t.class != classSession {
+		return
+	}
+	s.after = new(after.session)
+	t.texts += stepSize + len(s.after.settings.variables)*entrySize/2
+	if t.start == nil {
+		t.start = new(t.before)
 	}
 }
 
@@ -311,6 +367,7 @@ func (t *Transcript) Discard(why ReplayFailure) {
 	clear(t.steps)
 	t.steps, t.data = t.steps[:0], t.data[:0]
 	t.failure = why
+	t.start = nil
 	t.texts, t.responses = 0, 0
 }
 

@@ -66,9 +66,10 @@ func (u *userVariables) put(name string, v value) {
 
 // assign records an assignment to a user variable. The parameter "in" holds the settings under
 // which the assigning statement ran, and is nil if they are unknown. For a prepared statement,
-// those settings can differ from the session's current settings.
-func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
-	v := value{text: a.Value, literal: a.Kind != sqltext.End, byClient: true}
+// those settings can differ from the session's current settings. The parameter copied is the
+// result of Session.copyOf.
+func (u *userVariables) assign(a statement.Assignment, copied string, in, current *settings) {
+	v := value{sql: copied, text: a.Value, literal: a.Kind != sqltext.End, byClient: true}
 	if current.connection != "" {
 		v.collation = current.connectionCollation()
 	}
@@ -89,6 +90,31 @@ func (u *userVariables) assign(a statement.Assignment, in, current *settings) {
 	}
 	u.put(a.Name, v)
 }
+
+// copyOf returns an SQL expression with the value and type that a user variable gets from the named system variable,
+// or "" if they are not known. Libraries save a variable in this way before they change it for one query.
+func (s *Session) copyOf(name string) string {
+	t := &s.trackers
+	copyable := name == "sql_mode" || (slices.Contains(essentialVariables, name) && !slices.Contains(uncopiedVariables, name))
+	if !copyable || !t.enabled || t.overridden || t.failure != "" {
+		return ""
+	}
+	value, known := s.Variable(name)
+	switch {
+	case !known || !charset.IsASCII(value):
+		return ""
+	case slices.Contains(booleanVariables, name) && value == "ON":
+		return "1"
+	case slices.Contains(booleanVariables, name):
+		return "0"
+	case numeric.MatchString(value):
+		return "CAST(" + value + " AS UNSIGNED)"
+	}
+	return stringLiteral([]byte(value), "utf8mb3", "utf8mb3_general_ci")
+}
+
+// uncopiedVariables can be NULL, can have another value after a migration, or change together with another variable.
+var uncopiedVariables = slices.Concat(nullableVariables, []string{"max_allowed_packet", "character_set_server", "collation_server", "sql_big_selects"})
 
 // isValidText reports whether a literal is certain to be well-formed in the client's character set.
 func isValidText(text string, in *settings) bool {

@@ -76,6 +76,12 @@ func (s *Statement) onlyReleases(t sqltext.Tokens) bool {
 	return t.Is(0, "release")
 }
 
+// DescribesTable reports whether a DESCRIBE or EXPLAIN statement lists the columns of a table, like SHOW COLUMNS.
+func DescribesTable(t sqltext.Tokens) bool {
+	_, name, end := t.QualifiedName(1)
+	return name != "" && len(t) <= end+1 && !t.Is(1, "select", "table", "analyze")
+}
+
 // describeSavepoint handles the statements that end with the name of a savepoint.
 func (s *Statement) describeSavepoint(t sqltext.Tokens) {
 	s.Kind = Show

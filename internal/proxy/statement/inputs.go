@@ -3,6 +3,7 @@ package statement
 import (
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -83,6 +84,16 @@ func (f *flow) expressions(s sqltext.Tokens) (assigned []string) {
 
 // UserVariablesTable is the table of the Performance Schema that shows user variables.
 var UserVariablesTable = NameOf("user_variables_by_thread")
+
+// ListsUserVariables reports whether a statement is a query for only the names in UserVariablesTable, without
+// functions or variables.
+func ListsUserVariables(s sqltext.Tokens) bool {
+	schema, table, end := s.QualifiedName(3)
+	if !s.Match(0, "select", "variable_name", "from") || !strings.EqualFold(schema+"."+table, "performance_schema.user_variables_by_thread") {
+		return false
+	}
+	return end == len(s) || (s.Is(end, "where") && findKeyword(s[end:], "(", "@", "@@", "select", "table", "into", "for", "lock") < 0)
+}
 
 var valueFunctions = map[string]Effects{"last_insert_id": ReadsInsertID, "row_count": ReadsRowCount, "found_rows": ReadsFoundRows}
 

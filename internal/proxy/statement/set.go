@@ -1,6 +1,7 @@
 package statement
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
@@ -32,6 +33,7 @@ func (s *Statement) describeSet(t sqltext.Tokens) {
 		case a.Is(0, "@"):
 			value := literal(a.From(3))
 			value.Name = a.At(1).Lower()
+			value.Variable = systemVariableOf(a.From(3))
 			s.assign(value)
 		case a.Is(0, "names", "character", "char", "charset"):
 			s.describeNames(a)
@@ -43,6 +45,21 @@ func (s *Statement) describeSet(t sqltext.Tokens) {
 			s.setVariable(a.At(0), a)
 		}
 	}
+}
+
+// systemVariableOf returns the name if an expression only reads a system variable, without the scope GLOBAL.
+func systemVariableOf(t sqltext.Tokens) string {
+	if !t.Is(0, "@@") || (len(t) != 2 && (len(t) != 4 || !t.Is(1, "session", "local") || !t.Is(2, "."))) {
+		return ""
+	}
+	return strings.Clone(t[len(t)-1].Lower())
+}
+
+// MentionsGlobalScope reports whether a SET statement may assign or read a global variable by its scope.
+func MentionsGlobalScope(t sqltext.Tokens) bool {
+	return slices.ContainsFunc(t, func(one sqltext.Token) bool {
+		return one.IsName() && slices.Contains([]string{"global", "persist", "persist_only"}, one.Lower())
+	})
 }
 
 func (s *Statement) setVariable(t sqltext.Token, assignment sqltext.Tokens) {

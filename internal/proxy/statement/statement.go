@@ -176,6 +176,8 @@ type Assignment struct {
 	// sqltext.Word for NULL, and sqltext.End if the value is not known.
 	Kind  sqltext.Kind
 	Value string
+	// Variable is the lowercase name of a system variable, if the assigned value is just @@name or @@SESSION.name.
+	Variable string
 }
 
 // Table is a table name as written.

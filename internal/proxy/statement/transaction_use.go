@@ -43,7 +43,7 @@ func (s *Statement) TransactionUse(t sqltext.Tokens, programs Effects, autocommi
 	case Call:
 		return useOfCall(programs)
 	case Set:
-		if slices.Contains(s.Variables, "autocommit") && !autocommits && !onlyDisablesAutocommit(t) {
+		if slices.Contains(s.Variables, "autocommit") && !autocommits && !OnlyDisablesAutocommit(t) {
 			return WritesOrCommits
 		}
 		return useOfExpressions(t, programs)
@@ -97,8 +97,8 @@ func namesTable(t sqltext.Tokens) bool {
 	return false
 }
 
-// onlyDisablesAutocommit reports whether each assignment to autocommit in a SET statement is a literal that disables it.
-func onlyDisablesAutocommit(t sqltext.Tokens) bool {
+// OnlyDisablesAutocommit reports whether each assignment to autocommit in a SET statement is a literal that disables it.
+func OnlyDisablesAutocommit(t sqltext.Tokens) bool {
 	for _, assignment := range t[1:].Split(",") {
 		name := slices.IndexFunc(assignment, func(one sqltext.Token) bool { return one.Lower() == "autocommit" })
 		if name < 0 {

@@ -51,6 +51,21 @@ var safeguards = []struct {
 	{mutants.Mutant{Name: "revocation", File: "internal/cluster/clients/claims/claims.go", Old: "c.revoked[id] = at"},
 		byWorkloads, "cut-client-node", twoHolders},
 
+	// What libraries send unasked is replayed from another state, or not at all.
+	{mutants.Mutant{Name: "earlier-settings", File: stateFolder + "replay_session.go", Old: "s.assume(r.start)"}, bySchedules, "kill-mysqld", "wrong"},
+	{mutants.Mutant{Name: "earlier-variable", File: stateFolder + "replay_session.go", Old: "s.user.put(v.name, v.value)"},
+		bySchedules, "kill-mysqld", "wrong"},
+	{mutants.Mutant{Name: "copied-setting", File: stateFolder + "uservariables.go", Old: `return "CAST(" + value + " AS UNSIGNED)"`, New: `return "0"`},
+		bySchedules, "kill-mysqld", "wrong"},
+	{mutants.Mutant{Name: "long-data", File: stateFolder + "transcript.go", Old: "t.longData = c.prepared.longData",
+		New: "t.longData = c.prepared.longData[:min(1, len(c.prepared.longData))]"}, bySchedules, "kill-mysqld", "wrong"},
+	{mutants.Mutant{Name: "option", File: stateFolder + "observe.go", Old: "s.multi = c.payload[1] == 0"}, bySchedules, "kill-mysqld", ""},
+	{mutants.Mutant{Name: "describe", File: stateFolder + "transcript.go", Old: "return classifyStatement(&c.Analysis.Statements[0], c.Analysis.Names[0])",
+		New: `if c.Analysis.Names[0] == statement.NameOf("describe") { return classIgnored }
+			return classifyStatement(&c.Analysis.Statements[0], c.Analysis.Names[0])`}, bySchedules, "kill-mysqld", ""},
+	{mutants.Mutant{Name: "temporary-table", File: stateFolder + "replay_temporary.go",
+		Old: "return t.start != nil && !t.start.hasTemporary", New: "return true"}, bySchedules, "kill-mysqld", "wrong"},
+
 	// Error 1213 goes to whichever statement follows a lost transaction, and is then forgotten.
 	{mutants.Mutant{Name: "error-at-any-statement", File: stateFolder + "lost_transaction.go", Old: "return combined", New: "return statement.WritesOrCommits"},
 		bySample, allFaults, string(replaydiff.PartialCommit)},

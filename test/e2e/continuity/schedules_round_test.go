@@ -14,8 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
-
 	"github.com/phxsql/phxsql/internal/harness/exception"
 	"github.com/phxsql/phxsql/internal/harness/replaydiff"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
@@ -211,7 +209,7 @@ func (r *round) connect(c replaydiff.Client, schema string) (*sql.DB, error) {
 	if c.Split {
 		addr = n.Split
 	}
-	return r.Open(addr, schema, func(cfg *mysql.Config) { cfg.ClientFoundRows, cfg.MultiStatements = c.FoundRows, c.Batches })
+	return r.Open(addr, schema, c.Configure)
 }
 
 func (o *oracle) setDefaults(ctx context.Context, d replaydiff.Defaults, servers map[*drill.Node]*sql.DB) {

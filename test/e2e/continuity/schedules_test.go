@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/phxsql/phxsql/internal/harness/exception"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/replaydiff"
@@ -102,7 +104,14 @@ func startReference(t *testing.T) *replaydiff.Reference {
 	stock := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}, Args: args})
 	stock.DB.SetMaxIdleConns(2 * workers)
 	return &replaydiff.Reference{Server: stock.DB, Connect: func(c replaydiff.Client, schema string) (*sql.DB, error) {
-		return sql.Open("mysql", fmt.Sprintf("root@unix(%s)/%s?clientFoundRows=%t&multiStatements=%t", stock.Socket, schema, c.FoundRows, c.Batches))
+		cfg := mysql.NewConfig()
+		cfg.User, cfg.Net, cfg.Addr, cfg.DBName = "root", "unix", stock.Socket, schema
+		c.Configure(cfg)
+		connector, err := mysql.NewConnector(cfg)
+		if err != nil {
+			return nil, err
+		}
+		return sql.OpenDB(connector), nil
 	}}
 }
 
