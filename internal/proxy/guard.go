@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"math"
@@ -41,6 +42,8 @@ type GuardedCommand struct {
 	// Query runs a statement in the session, and returns the number of result rows. Query is nil if
 	// another member executes the command; the Guard must then only update Session.
 	Query func(sql string) (rows int, err error)
+	// ReadTable is like Query, for a query that reads a table before DDL. It ends a transaction that the query has begun.
+	ReadTable func(sql string) (rows int, err error)
 }
 
 // GuardedSession is the Guard's per-session state.
@@ -120,7 +123,7 @@ func (d *dispatcher) consultGuard() result {
 	s.mu.Unlock()
 	done, err := guard.Admit(g.ctx, &GuardedCommand{
 		Connection: s.handshake.Greeting.Connection, Script: script, InTransaction: open,
-		Executes: s.port.rw && d.payload[0] != wire.ComStmtPrepare, Session: &g.GuardedSession, Query: d.countRows,
+		Executes: s.port.rw && d.payload[0] != wire.ComStmtPrepare, Session: &g.GuardedSession, Query: d.countRows, ReadTable: d.readTable,
 	})
 	s.mu.Lock()
 	g.done = done
@@ -153,6 +156,20 @@ func (d *dispatcher) countRows(sql string) (int, error) {
 		return 0, r.Err
 	}
 	return len(r.Rows), nil
+}
+
+// readTable implements GuardedCommand.ReadTable. Like DDL that fails, it discards what SET TRANSACTION has announced.
+func (d *dispatcher) readTable(sql string) (int, error) {
+	before, err := d.Do([]byte{wire.ComPing}) // the last response may have been an error, which has no status flags
+	if err != nil {
+		return 0, err
+	}
+	rows, err := d.countRows(sql)
+	if before.Err != nil || before.Result.Status&(wire.StatusInTransaction|wire.StatusAutocommit) != 0 {
+		return rows, err
+	}
+	_, failure := d.countRows(state.Rollback)
+	return rows, cmp.Or(err, failure)
 }
 
 // Refuse ends the session that has the given connection ID on the local server. The client receives

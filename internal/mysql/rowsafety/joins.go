@@ -49,21 +49,17 @@ func (s Session) CheckJoins(text string) (reason string, err error) {
 	return "", nil
 }
 
-// loadAncestors reads the keys of a table, and of all parent tables whose changes cascade to it. It
-// uses SHOW CREATE TABLE, because a query of information_schema would make the client's transaction
-// take its snapshot too early.
+// loadAncestors reads the keys of a table, and of all parent tables whose changes cascade to it.
 func (c *catalog) loadAncestors(table name, loaded map[name]bool) {
 	if loaded[table] || c.err != nil {
 		return
 	}
 	loaded[table], c.primaryKeys[table] = true, nil
-	s := c.session
-	var rows [][]string
-	if rows, c.err = s.Query("SHOW CREATE TABLE " + s.Mode.Name(table.schema) + "." + s.Mode.Name(table.name)); len(rows) != 1 || len(rows[0]) != 2 {
-		return // not a table: the result for a view has more columns
+	var definition sqltext.Tokens
+	if definition, c.err = c.session.definition(table); definition == nil {
+		return
 	}
-	s.Mode.NoBackslashEscapes = false
-	definition, known := sqltext.Tokenize(rows[0][1], s.Mode), len(c.foreignKeys)
+	known := len(c.foreignKeys)
 	c.alterTable(table, ddl.Parse(definition).Clauses)
 	for _, k := range slices.Clone(c.foreignKeys[known:]) {
 		if k.onUpdate != "" || k.onDelete != "" {

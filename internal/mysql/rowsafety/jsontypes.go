@@ -55,7 +55,7 @@ func typeCalls(s sqltext.Tokens) (calls []string) {
 // of that table alone. That query fails if a call refers to something else, such as another table
 // of a join. In that case, any duplicate rows count as ambiguous.
 func (s Session) hasAmbiguousRows(r reference, calls []string) (bool, error) {
-	columns, err := s.columns(r.table)
+	columns, err := s.definedColumns(r.table)
 	if err != nil || slices.ContainsFunc(columns, func(c column) bool { return c.key }) ||
 		!slices.ContainsFunc(columns, func(c column) bool { return c.json }) {
 		return false, err
@@ -69,9 +69,16 @@ func (s Session) hasAmbiguousRows(r reference, calls []string) (bool, error) {
 	}
 	groups := fmt.Sprintf("%s1 FROM %s.%s AS %s GROUP BY %s HAVING ", selectClause,
 		s.Mode.Name(r.table.schema), s.Mode.Name(r.table.name), s.Mode.Name(r.alias), strings.Join(values, ", "))
-	rows, err := s.Query(groups + strings.Join(differences, " OR ") + " LIMIT 1")
-	if _, refused := errors.AsType[*wire.Error](err); refused {
-		rows, err = s.Query(groups + "COUNT(*) > 1 LIMIT 1")
+	queries := []string{groups + strings.Join(differences, " OR ") + " LIMIT 1", groups + "COUNT(*) > 1 LIMIT 1"}
+	if s.KeepsSnapshot != nil && s.KeepsSnapshot() { // the session may lack the privilege for a locking read
+		queries = slices.Insert(queries, 0, queries[0]+" FOR UPDATE", queries[1]+" FOR UPDATE")
+	}
+	var rows [][]string
+	for _, query := range queries {
+		rows, err = s.Query(query)
+		if _, refused := errors.AsType[*wire.Error](err); !refused {
+			break
+		}
 	}
 	return len(rows) > 0, err
 }

@@ -1,7 +1,6 @@
 package rowsafety
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 )
@@ -34,10 +33,10 @@ func FuzzChecks(f *testing.F) {
 
 func TestRowSafetyCheckHonorsUseStatement(t *testing.T) {
 	s := Session{Schema: "other", Query: func(text string) ([][]string, error) {
-		if strings.Contains(text, fmt.Sprintf("X'%x'", "other")) {
+		if strings.Contains(text, "other") {
 			return nil, nil
 		}
-		return [][]string{{"j", "json", ""}}, nil
+		return [][]string{{"t", "CREATE TABLE t (j json)"}}, nil
 	}}
 	if reason, err := s.CheckChanges("USE d; DELETE FROM t WHERE JSON_TYPE(j) = 'DOUBLE'"); err != nil || reason == "" {
 		t.Errorf("the statement is not rejected: %v", err)

@@ -22,7 +22,7 @@ func checkRowSafety(c *state.Command, conn state.Conn) error {
 		return nil
 	}
 	in := c.Inspect(conn)
-	s := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.Query, Warn: c.AddNotice}
+	s := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.Query, Warn: c.AddNotice, KeepsSnapshot: in.KeepsSnapshot}
 	reason, err := s.CheckDefinitions(c.Text)
 	if changes && reason == "" && err == nil {
 		reason, err = s.CheckChanges(c.Text)

@@ -1,27 +1,39 @@
 package state
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
-// Inspection runs the proxy's own queries in a session, before a client's command. These queries
-// change FOUND_ROWS(), which the client could read later. An inspection therefore saves and
-// restores that value.
+// Inspection runs the proxy's own queries in a session, before a client's command, and then removes their traces:
+//
+//   - Each query changes FOUND_ROWS().
+//   - A query that reads a table, also one of INFORMATION_SCHEMA, uses up the characteristics that SET TRANSACTION has
+//     given to the next transaction. Without autocommit, it begins that transaction.
+//
+// Nothing can remove a snapshot from a transaction that the client has open; see KeepsSnapshot.
 type Inspection struct {
 	session *Session
 	server  server
 	saved   *lastResult // the saved FOUND_ROWS(); nil before the first query
+	// outside is set if the client has no open transaction, and all that a rollback would discard is known. The session's
+	// state then ignores the responses, so that the loss of the server does not count as the loss of a transaction.
+	outside bool
+	began   bool // a query may have begun a transaction
+	// conflict is the deadlock or lock wait timeout of a query. Either can roll back the client's transaction, so the
+	// client's command must get that error.
+	conflict error
 }
 
-// save stores the session's FOUND_ROWS(), unless it is already stored. It must be called before
-// each query.
+// save records what Restore needs, unless it is already recorded. It must be called before each query.
 func (in *Inspection) save() error {
 	if in.saved != nil {
-		return nil
+		return in.conflict
 	}
 	if err := in.session.flush(in.server); err != nil {
 		return err
@@ -32,28 +44,83 @@ func (in *Inspection) save() error {
 	}
 	n, _ := strconv.ParseUint(values[0], 10, 64) // FOUND_ROWS() always returns a valid number
 	in.saved = &lastResult{foundRows: n}
+	tx := &in.session.tx
+	known := tx.check() == nil && !tx.changed && !tx.savepoints.unknown && !tx.savepoints.called
+	in.outside = known && !tx.active() && !tx.explicit()
 	return nil
 }
 
-// Restore must be called after the last query.
+// Restore must be called after the last query. If it returns a *wire.Error, the command must be refused.
 func (in *Inspection) Restore() error {
 	if in.saved == nil {
 		return nil
 	}
-	return in.saved.restoreFoundRows(in.server)
+	if err := in.restoreTransaction(); err != nil {
+		return restoreFailed(err)
+	}
+	return cmp.Or(in.saved.restoreFoundRows(in.server), in.conflict)
 }
+
+func (in *Inspection) restoreTransaction() error {
+	s := in.session
+	if !in.outside {
+		if in.conflict == nil {
+			return nil
+		}
+		s.trackers.pending = true // an ERR packet does not say whether the transaction has ended
+		return s.flush(in.server)
+	}
+	if !in.began {
+		return in.server.exec(s.tx.statements()...)
+	}
+	savepoints := s.tx.savepoints
+	if err := savepoints.capture(in.server); err != nil {
+		return err
+	}
+	if err := in.server.exec(slices.Insert(s.tx.statements(), 0, rollback)...); err != nil {
+		return err
+	}
+	return savepoints.restore(in.server)
+}
+
+// KeepsSnapshot reports whether a query that reads a table without locks could fix the snapshot of the client's
+// transaction. The client's later reads would then miss what others have committed in between.
+func (in *Inspection) KeepsSnapshot() bool {
+	level := in.session.isolation()
+	return in.session.tx.open() && level != readCommitted && level != readUncommitted
+}
+
+// inspectedConn is the Conn for the queries that may read a table.
+type inspectedConn Inspection
+
+// Do implements Conn.
+func (in *inspectedConn) Do(payload []byte) (*protocol.Response, error) {
+	r, err := in.server.conn.Do(payload)
+	switch {
+	case err != nil:
+	case r.Err == nil:
+		in.began = in.began || r.Result.Status&wire.StatusInTransaction != 0
+	default:
+		in.began = in.began || !in.session.tx.autocommit()
+		if r.Err.Code == wire.CodeDeadlock || r.Err.Code == wire.CodeLockWaitTimeout {
+			in.conflict = r.Err
+		}
+	}
+	return r, err
+}
+
+func (in *Inspection) inspected() server { return server{(*inspectedConn)(in), in.server.caps} }
 
 func (in *Inspection) query(text string) (*protocol.Response, error) {
 	if err := in.save(); err != nil {
 		return nil, err
 	}
-	r, err := in.server.query(text)
-	if err != nil {
-		return nil, err
+	r, err := in.inspected().query(text)
+	if err == nil && !in.outside {
+		in.session.deferReports(r.Result) // the client must learn what the query has changed in its transaction
+		in.session.absorb(&r.Result, nil)
 	}
-	in.session.deferReports(r.Result) // keep the state change reports for the client, because the query may have begun a transaction
-	in.session.absorb(&r.Result, nil)
-	return r, nil
+	return r, err
 }
 
 // Query returns the rows of a query. A server error is returned as a *wire.Error.
@@ -90,7 +157,7 @@ func (in *Inspection) Values(expressions ...string) ([]string, error) {
 	if err := in.save(); err != nil {
 		return nil, UnlessRefused(err)
 	}
-	values, err := in.server.values(expressions...)
+	values, err := in.inspected().values(expressions...)
 	if err != nil {
 		return nil, UnlessRefused(err)
 	}
@@ -112,6 +179,9 @@ func (in *Inspection) TryPrepare(text string) (*wire.Error, error) {
 	}
 	return nil, in.server.closeStatement(r.Statement)
 }
+
+// Rollback is the statement that ends a transaction which one of the proxy's own queries has begun.
+const Rollback = rollback
 
 // UnlessRefused returns nil for an error of the server, and any other error unchanged.
 func UnlessRefused(err error) error {

@@ -139,10 +139,6 @@ func (c *Command) inputs(programs Programs) (all []*statement.Inputs, assigned [
 
 // generatesIDs reports whether each read of LAST_INSERT_ID() follows an INSERT that certainly sets it.
 func (c *Command) generatesIDs(server server, inputs []*statement.Inputs) (bool, error) {
-	tx := &c.session.tx
-	if tx.characteristics != "" && !tx.active() { // a query could consume them
-		return false, nil
-	}
 	if slices.ContainsFunc(inputs, func(in *statement.Inputs) bool { return in.Values&statement.ReadsInsertID != 0 }) {
 		return false, nil
 	}

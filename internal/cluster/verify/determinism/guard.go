@@ -363,7 +363,7 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 	default:
 		return nil
 	}
-	if rows, err := c.Query("SELECT 1 FROM " + t.Quoted() + " LIMIT 1"); err == nil && rows == 0 {
+	if rows, err := c.ReadTable("SELECT 1 FROM " + t.Quoted() + " LIMIT 1"); err == nil && rows == 0 {
 		w.setPrepared(t, s.single) // in a script, an earlier statement may insert rows
 		return nil
 	}
