@@ -61,6 +61,7 @@ func (d *dispatcher) loggedIn() {
 	d.last = 0
 	d.state.LoggedIn(&d.s.handshake, d.s.port.proxy.opt.Trackers)
 	d.state.ShareDefaults(&d.s.port.proxy.defaults)
+	d.state.FollowLog(d.s.port.proxy.opt.Recovery)
 	d.resetStages()
 }
 
@@ -154,6 +155,8 @@ func (d *dispatcher) send() result {
 func (d *dispatcher) sent(code byte) {
 	s := d.s
 	d.last, d.sentAt = code, s.port.chosen(s.handshake.Track)
+	position, _ := s.masterPosition()
+	d.state.Sending(max(position, d.sentAt))
 	d.sentTime = time.Since(started)
 	s.stages.record.sent(s)
 	d.current.step(lifecycle.Send)

@@ -57,6 +57,14 @@ func notExecuted(reason string) wire.Error {
 			"nothing was done by this statement, and no transaction is open: connect again", maxReason, reason))
 }
 
+// valueLost is the error for a session that ends because a command reads a lost value. Drivers read such values on their
+// own after a write, and report the error as that of the write, so it must not say that nothing was done.
+func valueLost(reason string) wire.Error {
+	return failure(wire.CodeShutdown, stateLost, fmt.Sprintf(
+		"the session was ended: %.*s; this statement has not run, earlier commits are not affected, "+
+			"and no transaction is open: connect again", maxReason, reason))
+}
+
 // refusal is the error for a client that cannot be connected.
 func refusal(port, reason string, waited time.Duration) wire.Error {
 	text := fmt.Sprintf("the %s port %s: %s", port, noServer, reason)

@@ -93,7 +93,7 @@ func (m *migration) resolve() error {
 	case outcome.Rebuilt, outcome.Succeeded:
 		return d.confirmCommit(result, verdict == outcome.Rebuilt, i.seq)
 	case outcome.Executed:
-		c.Committed(0, false)
+		c.Committed(&result, false)
 		return d.respond(wire.AppendError(nil, i.seq, errCommitted))
 	case outcome.Partial:
 		return &state.Obstacle{Reason: state.UnknownOutcome, Detail: "the master was lost after the statement had committed at least a part of its changes"}
@@ -109,12 +109,12 @@ func (m *migration) resolve() error {
 
 // confirmCommit responds to the interrupted command with the result of its last statement.
 func (d *dispatcher) confirmCommit(result protocol.Result, exact bool, seq byte) error {
-	if !d.command.EndsWithComment() {
-		d.command.Committed(result.AffectedRows, exact)
+	endsWithComment := d.command.EndsWithComment()
+	d.command.Committed(&result, exact)
+	if !endsWithComment {
 		result.Status = d.state.Status()
 		return d.respond(wire.AppendPacket(nil, seq, result.Append(nil)))
 	}
-	d.command.Committed(0, true)
 	comment := protocol.Result{Status: d.state.Status()}
 	result.Status = comment.Status | wire.StatusMoreResults
 	response := wire.AppendPacket(nil, seq, result.Append(nil))

@@ -73,7 +73,7 @@ func (m *migration) decideBatch() (outcome.Verdict, protocol.Result, error) {
 	case verdict == outcome.NotExecuted, b.Answered+1 == len(b.Parts):
 		return verdict, result, nil
 	case verdict == outcome.Rebuilt, verdict == outcome.Succeeded:
-		first.Committed(result.AffectedRows, verdict == outcome.Rebuilt)
+		first.Committed(&result, verdict == outcome.Rebuilt)
 		return outcome.NotExecuted, protocol.Result{}, m.answerFirst(result)
 	}
 	return outcome.Partial, protocol.Result{}, nil

@@ -301,5 +301,9 @@ func (m *migration) failure(kind endKind, err error) ending {
 	if m.s.dispatcher.current.State == lifecycle.Lost || m.s.continuesBatch() || m.s.conversation.ClientBusy() {
 		return ending{kind: kind, failure: outcomeUnknown(o.Error())}
 	}
-	return ending{kind: kind, failure: notExecuted(o.Error()), always: true, reported: m.s.errorDefeatsPoolCheck()}
+	failure := notExecuted(o.Error())
+	if o.Reason == state.LostValue {
+		failure = valueLost(o.Error())
+	}
+	return ending{kind: kind, failure: failure, always: true, reported: m.s.errorDefeatsPoolCheck()}
 }

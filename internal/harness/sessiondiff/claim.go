@@ -39,7 +39,7 @@ func (r response) claim() claim {
 		return executed
 	case e.code == 1105 && r.lostValue() != "":
 		return refused
-	case e.code == 1053 && strings.Contains(e.message, "nothing was done"):
+	case e.code == 1053 && (strings.Contains(e.message, "nothing was done") || strings.Contains(e.message, "has not run")):
 		return notExecuted
 	case e.code == 1053:
 		return unknown

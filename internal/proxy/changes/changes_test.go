@@ -96,3 +96,14 @@ func TestStatementAffectsOnlyItsObjects(t *testing.T) {
 		})
 	}
 }
+
+func TestDroppedTriggerMayBelongToAnyTable(t *testing.T) {
+	x := New(nil)
+	x.Record(1, logged("DROP TABLE other"), true)
+	x.Record(2, logged("DROP TRIGGER g"), true)
+	x.Record(3, logged("DROP TABLE other"), true)
+	names := []statement.Name{statement.AnyTrigger}
+	if !x.RedefinedAfter(names, 1) || x.RedefinedAfter(names, 2) {
+		t.Error("only DROP TRIGGER must count")
+	}
+}

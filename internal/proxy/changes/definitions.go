@@ -37,6 +37,9 @@ func definitionOf(position uint64, events []byte) definition {
 		for _, r := range parsed.Renames {
 			objects = append(objects, r.Old, r.New)
 		}
+		if parsed.Is(ddl.Drop, ddl.Trigger) {
+			d.names = append(d.names, statement.AnyTrigger)
+		}
 		for _, o := range objects {
 			if o.Name != "" {
 				d.names = append(d.names, statement.NameOf(o.Name))

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -13,11 +12,9 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-var modifiers = []string{"low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from"}
-
 // target returns the table whose row changes determine a statement's response, if any, and the tokens after its name.
 func (s *Statement) target(t sqltext.Tokens) (table.Name, sqltext.Tokens) {
-	at := t.SkipAny(1, modifiers...)
+	at := t.SkipAny(1, statement.WriteModifiers...)
 	switch parsed := ddl.Parse(t); {
 	case len(s.Text) > maxText:
 		return table.Name{}, nil
@@ -74,7 +71,7 @@ func (s *Statement) rowsResult(t sqltext.Tokens, d Done) (r protocol.Result, ok 
 func (s *Statement) insertResult(t sqltext.Tokens, rows *Rows, ignores bool) (r protocol.Result, ok bool) {
 	replaces, upserts := t.Is(0, "replace"), statement.IsUpsert(t)
 	plain := !replaces && !upserts && !ignores
-	insert := asPlainInsert(t)
+	insert := statement.AsPlainInsert(t)
 	stored := rows.Inserted + rows.Updated
 	allLogged := plain || (insert != nil && stored == uint64(insert.Rows()))
 	switch {
@@ -124,13 +121,6 @@ func (r *Rows) reportedRow(insert *statement.PlainInsert) int {
 		}
 	}
 	return len(values) - 1
-}
-
-// asPlainInsert parses an INSERT or REPLACE as if it had no modifiers and no conflict handling. It can return nil.
-func asPlainInsert(t sqltext.Tokens) *statement.PlainInsert {
-	verb := sqltext.Tokens{{Kind: sqltext.Word, Text: "INSERT"}}
-	t = slices.Concat(verb, t.From(t.SkipAny(1, modifiers...)))
-	return statement.ParsePlainInsert(statement.WithoutConflictHandling(t))
 }
 
 func skipAlias(t sqltext.Tokens) sqltext.Tokens {

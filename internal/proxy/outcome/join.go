@@ -12,7 +12,7 @@ import (
 // joinedTables returns the tables of a multi-table UPDATE or DELETE, except for those in parentheses. It returns nil
 // for other statements.
 func (s *Statement) joinedTables(t sqltext.Tokens) (names []table.Name) {
-	start := t.SkipAny(1, modifiers...)
+	start := t.SkipAny(1, statement.WriteModifiers...)
 	switch {
 	case len(s.Text) > maxText:
 		return nil

@@ -46,6 +46,8 @@ type Command struct {
 	lock        *lastLockUse
 	batch       *Batch
 	assigned    []string // user variables that are no longer lost if the command succeeds
+	// needsRowCount is set if the command reads a lost ROW_COUNT(); see planRowCount.
+	needsRowCount bool
 }
 
 var noStatements = &statement.Analysis{}
@@ -285,7 +287,12 @@ func (c *Command) RestoreValues(conn Conn) error {
 		return c.shortenTrackedList(server)
 	}
 	if c.prepared != nil && c.prepared.missing && protocol.HasResponse(c.Code()) {
-		return c.refuseOnlyCommand(c.prepareMissing(server))
+		if err := c.prepareMissing(server); err != nil {
+			return c.refuseOnlyCommand(err)
+		}
+	}
+	if c.needsRowCount {
+		return c.recoverRowCount(server)
 	}
 	return nil
 }

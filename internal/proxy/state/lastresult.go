@@ -18,6 +18,7 @@ import (
 type lastResult struct {
 	insertID, foundRows uint64
 	rowCount            int64
+	ids                 idHistory
 	// unknown and lost are sets of flags. Each flag stands for one value, for example
 	// statement.ReadsFoundRows for FOUND_ROWS(). An unknown value exists on the server, but the
 	// proxy has not read it. A lost value was not carried over to the current server in a
@@ -105,10 +106,10 @@ func (l *lastResult) raiseReplacement(server server) error {
 func (l *lastResult) apply(s *statement.Statement, result outcome) {
 	switch s.Kind {
 	case statement.Call, statement.Execute, statement.Compound:
-		l.unknown |= statement.ReadsInsertID
+		l.forgetInsertID()
 	case statement.Insert:
-		if result != succeeded {
-			l.unknown |= statement.ReadsInsertID
+		if result != succeeded || s.Loads {
+			l.forgetInsertID()
 		}
 	case statement.Select:
 		if result == succeeded {
@@ -117,7 +118,7 @@ func (l *lastResult) apply(s *statement.Statement, result outcome) {
 		}
 	}
 	if s.Effects&statement.SetsInsertID != 0 {
-		l.unknown |= statement.ReadsInsertID
+		l.forgetInsertID()
 	}
 	if s.Effects&statement.ReadsData != 0 || s.Kind == statement.Select || s.Kind == statement.Diagnostics { // SHOW COUNT(*) WARNINGS is a query
 		l.unknown |= statement.ReadsFoundRows
@@ -158,6 +159,9 @@ func (l *lastResult) captureWith(server server, expressions ...string) ([]string
 	l.unknown = 0
 	if l.insertID != 0 { // after a migration has lost LAST_INSERT_ID(), the server returns 0; a nonzero ID is therefore newer, and valid
 		l.overwritten(statement.ReadsInsertID)
+	}
+	if l.lost&statement.ReadsInsertID == 0 {
+		l.ids = idHistory{first: l.insertID}
 	}
 	return values[2:], nil
 }
@@ -275,15 +279,7 @@ func (l *lastResult) admitShowWarnings(server server, kind statement.Kind) error
 
 // admit returns an Obstacle if a command reads a value, such as FOUND_ROWS(), that was lost in a
 // migration.
-func (l *lastResult) admit(server server, reads statement.Effects) error {
-	if reads&l.lost&l.unknown&statement.ReadsInsertID != 0 {
-		if err := l.capture(server); err != nil {
-			return err
-		}
-		if err := l.reinstate(server); err != nil {
-			return err
-		}
-	}
+func (l *lastResult) admit(reads statement.Effects) error {
 	for _, v := range []struct {
 		effect statement.Effects
 		name   string

@@ -98,7 +98,16 @@ func (c *Command) checkValues(server server, programs Programs) error {
 	if err := s.flush(server); err != nil {
 		return err
 	}
-	err := s.last.admit(server, reads)
+	if reads&s.last.lost&statement.ReadsInsertID != 0 {
+		if err := s.recoverInsertID(server, programs); err != nil {
+			return err
+		}
+	}
+	needed := reads
+	if reads&s.last.lost&statement.ReadsRowCount != 0 && c.planRowCount(reads) {
+		needed &^= statement.ReadsRowCount
+	}
+	err := s.last.admit(needed)
 	_, lost := errors.AsType[*Obstacle](err)
 	if lost && hasDynamicProgram(indirect) && s.last.lost&c.Analysis.Effects == 0 && s.prepared.moved {
 		return irreparableError{err}

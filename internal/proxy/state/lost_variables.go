@@ -54,6 +54,7 @@ var implicitVariable = regexp.MustCompile(`^(phxsql_|sys\.|rpl_semi_sync_|(sourc
 
 // loseVariables gives up the user variables whose values are not known, given the effects of the session's programs.
 func (s *Session) loseVariables(programs Programs, effects statement.Effects) error {
+	s.recoverArguments(programs)
 	if effects&statement.SetsUserVariables != 0 {
 		uses, complete := programs.AssignedVariables(&s.used, s.since)
 		for name, use := range uses {

@@ -128,6 +128,7 @@ func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 		}
 	}
 	s.unknown = 0
+	s.last.forgetLostInsertID()
 	s.forgetPrograms()
 	s.trackers.pending = false
 	return nil

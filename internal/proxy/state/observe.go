@@ -32,11 +32,13 @@ func (c *Command) Result(r *protocol.Result) {
 	s.trackers.addDeferred(r, c)
 	c.warnings = r.Warnings
 	kind := c.current()
-	if kind != statement.Compound && (kind != statement.Call || !r.ResultSet) {
+	switch ends := kind != statement.Compound && (kind != statement.Call || !r.ResultSet); {
+	case ends && r.InsertID != 0:
+		c.recordWithID(r)
+	case ends:
 		c.recordNext(succeeded)
-	}
-	if r.InsertID != 0 { // LAST_INSERT_ID() is now unknown: r.InsertID may be an explicitly inserted value, which LAST_INSERT_ID() ignores
-		l.unknown |= statement.ReadsInsertID
+	case r.InsertID != 0:
+		l.forgetInsertID()
 	}
 	if kind == statement.Update && r.ResultSet { // a query that begins with WITH
 		l.apply(&statement.Statement{Kind: statement.Select}, succeeded)
@@ -77,7 +79,7 @@ func (c *Command) recordRowCount(r *protocol.Result, kind statement.Kind) {
 		l.setRowCount(-1)
 	case kind == statement.GetDiagnostics: // GET DIAGNOSTICS leaves ROW_COUNT() unchanged
 	case kind == statement.Compound && c.Analysis.Effects&statement.ReadsDiagnostics != 0:
-		l.setRowCount(1) // the real ROW_COUNT() is unknown; record a positive count, so that a migration marks it as lost
+		l.setRowCount(unknownRowCount)
 	default:
 		l.setRowCount(int64(r.AffectedRows))
 	}
@@ -170,9 +172,9 @@ func (c *Command) Done(code uint16) {
 }
 
 // Committed records that the command has committed a transaction, although the server was lost
-// before it could respond.
-func (c *Command) Committed(affectedRows uint64, exact bool) {
-	s, inserts := c.session, c.Analysis.Has(statement.Insert)
+// before it could respond. If exact is set, the result has the row count and the ID of that response.
+func (c *Command) Committed(r *protocol.Result, exact bool) {
+	s := c.session
 	if c.Chains() {
 		s.tx = s.tx.chained()
 		s.held.untouched = true
@@ -183,15 +185,22 @@ func (c *Command) Committed(affectedRows uint64, exact bool) {
 	if c.Analysis.Has(statement.Set) {
 		s.unknown |= statement.SetsSystemVariables
 	}
-	s.last.setRowCount(int64(affectedRows))
+	switch {
+	case c.EndsWithComment():
+		s.last.setRowCount(0)
+	case exact:
+		s.last.setRowCount(int64(r.AffectedRows))
+	default:
+		s.last.setRowCount(unknownRowCount)
+	}
+	switch {
+	case exact && r.InsertID != 0:
+		c.recordWithID(r)
+	case !exact && c.Analysis.Has(statement.Insert):
+		s.last.forgetInsertID()
+	}
 	c.Done(0)
 	s.last.unknown |= statement.ReadsDiagnostics
-	if inserts {
-		s.last.unknown |= statement.ReadsInsertID
-	}
-	if !exact {
-		s.last.unknown |= statement.ReadsRowCount
-	}
 }
 
 func (c *Command) recordDiagnostics(code uint16) {
@@ -310,6 +319,10 @@ func (c *Command) record(st *statement.Statement, result outcome, in *settings) 
 	for _, a := range st.Assigned {
 		if result != succeeded {
 			a = statement.Assignment{Name: a.Name}
+		}
+		if st.Kind == statement.Call {
+			c.assignArgument(a, in)
+			continue
 		}
 		var copied string
 		if len(st.Variables) == 0 && !c.late { // otherwise the system variable may have changed since

@@ -129,7 +129,7 @@ func (s *Session) CheckPrograms(ctx context.Context, p Programs) error {
 		return err
 	}
 	if effects&statement.SetsInsertID != 0 { // a view has set it, which no response shows
-		s.last.unknown |= statement.ReadsInsertID
+		s.last.forgetInsertID()
 	}
 	return cmp.Or(s.checkUnobserved(effects&^statement.SetsUserVariables, byProgram), s.checkDatabaseCollation(p), s.loseVariables(p, effects))
 }

@@ -153,6 +153,7 @@ func (r *Replay) reinstate(server server, before lastResult) error {
 	// The transaction's last command need not be a recorded one, so the other values remain as Restore has left them.
 	before.lost = before.lost&^statement.ReadsInsertID | s.last.lost&statement.ReadsInsertID
 	before.unknown = s.last.unknown & statement.ReadsInsertID
+	before.insertID = s.last.insertID // a step may have read it
 	s.last = before
 	if err := server.exec("SET timestamp = DEFAULT"); err != nil {
 		return err

@@ -92,6 +92,7 @@ func (s *Session) SaveVariables(conn Conn, programs Programs) error {
 	}
 	err = cmp.Or(s.readDatabaseCollation(server), s.saveValues(server, names))
 	if err == nil {
+		s.last.forgetLostInsertID()
 		s.forgetPrograms()
 	}
 	return cmp.Or(UnlessRefused(err), s.last.reinstateWith(server, names[0]))

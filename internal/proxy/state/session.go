@@ -65,6 +65,8 @@ type connection struct {
 	tracked   bool
 	defaults  TrackerSettings
 	shared    *DefaultsCache // can be nil
+	log       Redefinitions  // can be nil
+	sentAt    uint64         // see Sending
 }
 
 type role struct {

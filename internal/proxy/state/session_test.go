@@ -82,8 +82,8 @@ func (s *session) step(line string) string {
 }
 
 // connect takes the options "split" and "read-only" for those ports, "tracking" for a client with
-// CLIENT_SESSION_TRACK, and "eof" for one without CLIENT_DEPRECATE_EOF. With "recheck", the master is asked
-// about each state that keeps a read there.
+// CLIENT_SESSION_TRACK, "found-rows" for one with CLIENT_FOUND_ROWS, and "eof" for one without
+// CLIENT_DEPRECATE_EOF. With "recheck", the master is asked about each state that keeps a read there.
 func (s *session) connect(options []string) {
 	const multiResults = 1<<17 | 1<<18 // CLIENT_MULTI_RESULTS and CLIENT_PS_MULTI_RESULTS
 	s.master.close()
@@ -101,6 +101,8 @@ func (s *session) connect(options []string) {
 			s.readOnly = true
 		case "tracking":
 			s.caps |= wire.CapSessionTrack
+		case "found-rows":
+			s.caps |= wire.CapFoundRows
 		case "eof":
 			s.caps &^= wire.CapDeprecateEOF
 		default:
@@ -113,6 +115,7 @@ func (s *session) connect(options []string) {
 		Caps: s.caps, Status: wire.StatusAutocommit, Schema: defaultSchema,
 	}, state.TrackerSettings{})
 	s.state.ShareDefaults(&s.recording.defaults)
+	s.state.FollowLog(s)
 }
 
 // dispatch runs a client's command. The outcome begins with "follower: " if a follower has answered it,
@@ -152,6 +155,7 @@ func (s *session) describe(payload []byte) {
 // admit returns the payload for the master.
 func (s *session) admit() ([]byte, error) {
 	c := &s.command
+	s.state.Sending(s.generation)
 	err := c.CheckSession(s.master, s.catalog)
 	if err == nil {
 		err = c.CheckValues(s.master, s.catalog)
@@ -195,6 +199,11 @@ func (s *session) Generation() uint64 { return s.generation }
 // Redefined implements state.Definitions.
 func (s *session) Redefined(_ []statement.Name, generation uint64) bool {
 	return generation != s.generation
+}
+
+// RedefinedAfter implements state.Redefinitions. The log of a story has only DDL.
+func (s *session) RedefinedAfter(_ []statement.Name, position uint64) bool {
+	return position != s.generation
 }
 
 func (s *session) tryFollower(o *state.Offload) []byte {
@@ -264,7 +273,7 @@ func (s *session) crashAfter(payload []byte) string {
 	if r.Err != nil {
 		return fmt.Sprintf("error %d", r.Err.Code)
 	}
-	s.command.Committed(r.Result.AffectedRows, true) // the proxy takes the count from the replicated log
+	s.command.Committed(&r.Result, true) // the proxy takes the result from the replicated log
 	return s.resume()
 }
 

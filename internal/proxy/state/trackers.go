@@ -243,7 +243,7 @@ func (s *Session) variableChanged(name, value string, transient bool) {
 	switch name {
 	case trackVariables, trackSchema, trackTransaction:
 	case "last_insert_id", "identity":
-		s.last.unknown |= statement.ReadsInsertID
+		s.last.forgetInsertID()
 	case "rand_seed1", "rand_seed2":
 		s.trackers.failure = "the state of its random number generator cannot be read"
 	case "timestamp", "insert_id": // these variables can also change without being reported

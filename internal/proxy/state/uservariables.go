@@ -39,6 +39,7 @@ type value struct {
 	text     string
 	literal  bool
 	byClient bool // a statement of the client has assigned the variable at some time
+	passed   *passedValue
 }
 
 // entrySize is the approximate memory use of a map entry, in bytes.

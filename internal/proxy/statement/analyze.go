@@ -170,6 +170,7 @@ func (s *scanner) statement(multi bool) {
 	names := len(s.names)
 	s.current = Statement{Kind: kindOf(first), Effects: ReadsData}
 	s.outputs = first.Is("call", "execute", "load", "get")
+	s.current.Loads = s.outputs && first.Is("load")
 	s.into = false
 	s.locks = 0
 	count := 0

@@ -22,9 +22,9 @@ type Inputs struct {
 
 	// Schema is the default schema, or "" if it is not known. This package does not set it.
 	Schema string
-	// Procedure is a procedure's own name. Out says which of its parameters have the mode OUT.
+	// Procedure is a procedure's own name. In and Out say which of its parameters have the modes IN and OUT.
 	Procedure   string
-	Out         []bool
+	In, Out     []bool
 	FinalCommit FinalCommit
 	// NewColumns are the columns of the new row that a BEFORE INSERT trigger mentions.
 	NewColumns []string

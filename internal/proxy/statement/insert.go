@@ -45,6 +45,16 @@ func ParsePlainInsert(t sqltext.Tokens) *PlainInsert {
 	return p
 }
 
+// WriteModifiers are the words that can separate the verb of a write from its table.
+var WriteModifiers = []string{"low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from"}
+
+// AsPlainInsert parses an INSERT or REPLACE as if it had no modifiers and no conflict handling. It can return nil.
+func AsPlainInsert(t sqltext.Tokens) *PlainInsert {
+	verb := sqltext.Tokens{{Kind: sqltext.Word, Text: "INSERT"}}
+	t = slices.Concat(verb, t.From(t.SkipAny(1, WriteModifiers...)))
+	return ParsePlainInsert(WithoutConflictHandling(t))
+}
+
 // IsUpsert reports whether a statement has the clause ON DUPLICATE KEY UPDATE.
 func IsUpsert(t sqltext.Tokens) bool { return upsertClause(t) < len(t) }
 

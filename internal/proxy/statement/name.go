@@ -27,6 +27,8 @@ const (
 	// InterruptibleCall is recorded for a call of a function such as SLEEP(), which returns early
 	// at KILL QUERY instead of failing; see interruptibleFunctions.
 	InterruptibleCall
+	// AnyTrigger is recorded for DROP TRIGGER, which does not name the table.
+	AnyTrigger
 	// otherSys is recorded for the identifier sys as an alias or a column. The schema of that name has effects.
 	otherSys
 )

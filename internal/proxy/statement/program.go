@@ -113,6 +113,7 @@ func (p *Program) follow(t sqltext.Tokens, d ddl.Statement) {
 	if d.Kind == ddl.Procedure {
 		f.Procedure = t.At(d.Next - 1).Lower()
 		for _, parameter := range listAt(t, d.Next) {
+			f.In = append(f.In, !parameter.Is(0, "out", "inout"))
 			f.Out = append(f.Out, parameter.Is(0, "out"))
 		}
 	}

@@ -153,6 +153,8 @@ type Statement struct {
 	Begins bool
 	// Releases is set for RELEASE SAVEPOINT.
 	Releases bool
+	// Loads is set for LOAD DATA and LOAD XML, whose responses do not show a generated ID.
+	Loads bool
 	// Joins is set for an UPDATE or DELETE that may name several tables.
 	Joins bool
 	// LocksInstance and UnlocksInstance are set for the statements that acquire and release the backup lock.

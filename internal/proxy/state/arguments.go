@@ -1,0 +1,67 @@
+package state
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/proxy/statement"
+)
+
+// A CALL can assign each user variable that it names. The callproc() of Python's drivers passes all arguments in that
+// way, and Connector/Python reads them afterward. The argument of an IN parameter has kept its value.
+
+// passedValue is the value that a user variable had before a CALL named it.
+type passedValue struct {
+	before value
+	call   keptStatement
+}
+
+// assignArgument records that the command's next statement, a CALL, may have assigned a user variable.
+func (c *Command) assignArgument(a statement.Assignment, in *settings) {
+	s := c.session
+	before := s.user.values[a.Name]
+	s.user.assign(a, "", in, s.settings)
+	call, ok := c.keep()
+	if v, exists := s.user.values[a.Name]; ok && exists && before.sql != "" && len(before.sql)+len(call.text) <= maxKept {
+		v.passed = &passedValue{before, call}
+		s.user.put(a.Name, v)
+	}
+}
+
+// recoverArguments makes the values known again that a CALL has certainly not changed. The catalog must be current.
+func (s *Session) recoverArguments(programs Programs) {
+	for name, v := range s.user.values {
+		if v.passed != nil && s.onlyReads(&v.passed.call, name, programs) {
+			s.user.put(name, v.passed.before)
+		}
+	}
+}
+
+// onlyReads reports whether a CALL has passed a variable to an IN parameter.
+func (s *Session) onlyReads(call *keptStatement, variable string, programs Programs) bool {
+	parsed := call.parse()
+	if parsed == nil || !parsed.Verb.Is("call") {
+		return false
+	}
+	own, _ := statement.InputsOf(rewrite.ScriptOf(parsed.Text(), parsed.Mode()))
+	i := slices.IndexFunc(own.Arguments, func(a statement.Argument) bool { return a.Variable == variable })
+	schema, procedure, _ := parsed.Tokens().QualifiedName(1)
+	schema = cmp.Or(schema, call.schema)
+	names := []statement.Name{statement.NameOf(procedure), statement.NameOf(schema)}
+	if i < 0 || !charset.IsASCII(schema+procedure) || s.log.RedefinedAfter(names, call.position) {
+		return false
+	}
+	argument, found := own.Arguments[i], false
+	for _, p := range programs.Inputs(names) {
+		if p.Procedure != argument.Procedure || cmp.Or(p.Schema, schema) != schema { // a recent definition has no schema yet
+			continue
+		}
+		if argument.Position >= len(p.In) || !p.In[argument.Position] {
+			return false
+		}
+		found = true
+	}
+	return found
+}
