@@ -85,7 +85,7 @@ func (r *runner) runJob(ctx context.Context, j *job, t tools, scratch string) *s
 	}
 	began := time.Now()
 	if err == nil {
-		err = convert(r.command(ctx, j, t, log), t.converter, j.label(), s)
+		err = r.convert(ctx, j, r.command(ctx, j, t, log), t.converter, s)
 	}
 	if ctx.Err() != nil {
 		return s
@@ -119,18 +119,17 @@ func (r *runner) command(ctx context.Context, j *job, t tools, log string) *exec
 	if j.suite.race {
 		cmd.Env = append(cmd.Env, "GORACE=atexit_sleep_ms=0")
 	}
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	cmd.WaitDelay = outputDelay
 	return cmd
 }
 
 // convert runs a test program, and gives its output to a summary as events. It omits the package's result, which
-// follows from the returned error.
-func convert(test *exec.Cmd, converter, label string, s *summary) error {
+// follows from the returned error, and all events after an interruption.
+func (r *runner) convert(ctx context.Context, j *job, test *exec.Cmd, converter string, s *summary) error {
 	text, sink := io.Pipe()
 	test.Stdout, test.Stderr = sink, sink
-	conversion := exec.Command(converter, "-t", "-p", label)
+	conversion := exec.Command(converter, "-t", "-p", j.label())
 	conversion.Stdin = text
 	events, err := conversion.StdoutPipe()
 	if err != nil {
@@ -141,13 +140,13 @@ func convert(test *exec.Cmd, converter, label string, s *summary) error {
 	}
 	result := make(chan error)
 	go func() {
-		err := test.Run()
+		err := r.runProcess(ctx, test, j.name())
 		_ = sink.Close()
 		result <- err
 	}()
 	for lines := bufio.NewReader(events); ; {
 		line, err := lines.ReadString('\n')
-		if !isPackageResult(line) {
+		if ctx.Err() == nil && !isPackageResult(line) {
 			s.line(line)
 		}
 		if err != nil {

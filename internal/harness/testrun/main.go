@@ -12,7 +12,8 @@
 // unchanged. docs/internals/gate.md lists the inputs.
 //
 // The exit status is 1 if anything has failed, if a package did not build, or if no test has run. It is 2 for a
-// wrong command line, and 130 after an interruption.
+// wrong command line, and 130 after an interruption. The tests that an interruption ends are not reported, but a process that
+// has not exited 10 seconds later is killed and named.
 package main
 
 import (
@@ -33,7 +34,7 @@ import (
 type usageError struct{ error }
 
 func main() {
-	opt := options{root: ".", processors: runtime.NumCPU(), engine: engineFingerprint}
+	opt := options{root: ".", processors: runtime.NumCPU(), engine: engineFingerprint, stopLimit: defaultStopLimit}
 	flag.StringVar(&opt.goCommand, "go", "go", "the go command")
 	flag.StringVar(&opt.packages, "packages", "", "test only the packages whose import path matches this regular expression")
 	flag.IntVar(&opt.clusters, "clusters", 1, "the number of end-to-end tests that run at the same time")

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 )
 
 // options are the settings of a run; main describes those that are flags.
@@ -26,6 +27,7 @@ type options struct {
 	strict     bool
 	long       bool // the long suite is running; see package testenv
 	recap      string
+	stopLimit  time.Duration // how long an interrupted process may take to exit
 	// engine returns the fingerprint of the MySQL build, which it downloads if necessary.
 	engine func(ctx context.Context, progress io.Writer) (string, error)
 }

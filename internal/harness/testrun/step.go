@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
 )
 
 // runStep runs a command that is no Go test, unless it has passed with the same inputs. Each of the names is a path in
@@ -45,8 +44,7 @@ func runStep(ctx context.Context, opt options, out io.Writer, names, command []s
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	cmd.Dir = r.root
 	cmd.Stdout, cmd.Stderr = out, out
-	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	err = cmd.Run()
+	err = r.runProcess(ctx, cmd, command[0])
 	if errors.As(err, new(*exec.ExitError)) {
 		return false, nil // the command has printed the reason
 	}

@@ -10,8 +10,10 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strconv"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -23,6 +25,26 @@ import (
 	"github.com/phxsql/phxsql/vfs"
 	"github.com/phxsql/phxsql/wal"
 )
+
+// mountPoints has a key for the directory of each disk that the tests have mounted.
+var mountPoints sync.Map
+
+// abortDisksOnSignal aborts the disks' connections when the program is interrupted. A thread that waits for a disk of its own
+// process could otherwise never exit, because the threads that serve the disk are gone.
+func abortDisksOnSignal() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+	go func() {
+		received := <-signals
+		syscall.ForkLock.Lock() // no further disk can be mounted; see Disk.mount
+		for dir := range mountPoints.Range {
+			_ = unix.Unmount(dir.(string), unix.MNT_FORCE) // it aborts the requests even if it fails
+			_ = unix.Unmount(dir.(string), unix.MNT_DETACH)
+		}
+		signal.Reset()
+		_ = syscall.Kill(os.Getpid(), received.(syscall.Signal))
+	}()
+}
 
 // mountDisk mounts a disk for a test.
 func mountDisk(t *testing.T, journal bool) (*Disk, string) {
@@ -36,6 +58,7 @@ func mountDisk(t *testing.T, journal bool) (*Disk, string) {
 	if journal {
 		opt.Journal = []string{""}
 	}
+	mountPoints.Store(opt.Dir, true)
 	d, err := Mount(opt)
 	if err != nil {
 		t.Fatal(err)
@@ -390,6 +413,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	abortDisksOnSignal()
 	os.Exit(m.Run())
 }
 
