@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"net"
@@ -192,6 +193,9 @@ func TestCheckedDDLIsRepeatedAfterFailover(t *testing.T) {
 	}
 	l.loseMaster()
 	_, _ = l.DB.Exec("KILL " + first) // both masters share a server, which may have ended that connection already
+	testenv.Eventually(t, "the first attempt has ended", func() bool {
+		return errors.Is(l.DB.QueryRow("SELECT id FROM information_schema.processlist WHERE id = "+first).Scan(new(string)), sql.ErrNoRows)
+	})
 	if err := errors.Join(lock.Rollback(), <-done); err != nil {
 		t.Error(err)
 	}
@@ -248,7 +252,8 @@ func (s tracesServer) traces(t *testing.T, network, addr string, before []string
 		t.Fatalf("%q, %s: %v", before, text, err)
 	}
 	traces.snapshot = seen[0] != s.value(t, "SELECT n FROM t.marker")
-	traces.transaction = s.value(t, "SELECT CONCAT(isolation_level, ', ', access_mode) FROM performance_schema.events_transactions_current WHERE thread_id = "+id[0])
+	traces.transaction = s.value(t, "SELECT CONCAT(isolation_level, ', ', access_mode) "+
+		"FROM performance_schema.events_transactions_current WHERE thread_id = "+id[0])
 	traces.savepoint = c.Exec("RELEASE SAVEPOINT p") == nil
 	if err := c.Do([]byte{wire.ComReset}); err != nil { // it releases the locks before the next session begins
 		t.Fatal(err)

@@ -10,7 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-const derivedColumns = "(id BIGINT AUTO_INCREMENT PRIMARY KEY, u INT UNIQUE, v TEXT)"
+const derivedColumns = "(id BIGINT AUTO_INCREMENT PRIMARY KEY, u INT UNIQUE, v TEXT, d INT DEFAULT 7 INVISIBLE)"
 
 // derivedSchema has the objects on which the ID in a response and LAST_INSERT_ID() can disagree.
 var derivedSchema = []string{
@@ -19,16 +19,17 @@ var derivedSchema = []string{
 	"CREATE TABLE chosen " + derivedColumns,
 	"CREATE TABLE setting " + derivedColumns,
 	"CREATE TABLE changing " + derivedColumns,
-	"CREATE TABLE computed (id BIGINT AUTO_INCREMENT PRIMARY KEY, u INT UNIQUE, v TEXT, w TEXT AS (CONCAT(v, 'w')) INVISIBLE)",
-	"CREATE TABLE second (id BIGINT, u BIGINT AUTO_INCREMENT UNIQUE, v TEXT)",
-	"CREATE TABLE manual (id BIGINT, u INT UNIQUE, v TEXT)",
+	"CREATE TABLE computed (id BIGINT AUTO_INCREMENT PRIMARY KEY, u INT UNIQUE, v TEXT, d INT INVISIBLE, w TEXT AS (CONCAT(v, 'w')) INVISIBLE)",
+	"CREATE TABLE second (id BIGINT, u BIGINT AUTO_INCREMENT UNIQUE, v TEXT, d INT INVISIBLE)",
+	"CREATE TABLE manual (id BIGINT, u INT UNIQUE, v TEXT, d INT INVISIBLE)",
 	"CREATE TABLE log (id INT AUTO_INCREMENT PRIMARY KEY) AUTO_INCREMENT = 500000",
 	"CREATE TABLE counter (n INT)",
 	"INSERT INTO counter VALUES (900000)",
-	"CREATE VIEW viewed AS SELECT * FROM plain",
+	"CREATE VIEW viewed AS SELECT id, u, v FROM plain",
 	"CREATE VIEW zeroing AS SELECT LAST_INSERT_ID(0) AS n",
 	"CREATE TRIGGER audit AFTER INSERT ON audited FOR EACH ROW INSERT INTO log VALUES ()",
 	"CREATE TRIGGER audit_update AFTER UPDATE ON audited FOR EACH ROW INSERT INTO log VALUES ()",
+	"CREATE TRIGGER revert BEFORE UPDATE ON computed FOR EACH ROW SET NEW.v = OLD.v",
 	"CREATE TRIGGER choose BEFORE INSERT ON chosen FOR EACH ROW SET NEW.id = IF(NEW.u % 2, 100000000 + 1000 * NEW.u, NULL)",
 	"CREATE TRIGGER set_id BEFORE INSERT ON setting FOR EACH ROW SET NEW.v = LAST_INSERT_ID(77)",
 	"CREATE TRIGGER set_id_again BEFORE UPDATE ON setting FOR EACH ROW SET NEW.v = LAST_INSERT_ID(78)",
@@ -40,6 +41,8 @@ var derivedSchema = []string{
 	"CREATE PROCEDURE assigns_by_name(a INT, b INT) SET @a = a + 1",
 	"CREATE PROCEDURE changing_modes(a INT, b INT) DO 0",
 }
+
+var insertTables = []string{"plain", "audited", "chosen", "setting", "changing", "computed", "second", "manual"}
 
 // redefinitions alternate between two definitions, which give the same statement different effects.
 var redefinitions = [2][]string{
@@ -79,6 +82,8 @@ func (g *writeGenerator) pick(choices ...string) string { return choices[g.IntN(
 func (g *writeGenerator) write() generatedWrite {
 	g.next = generatedWrite{prepared: g.IntN(4) == 0}
 	switch n := g.IntN(20); {
+	case n < 2:
+		g.upsert()
 	case n < 14:
 		g.insert()
 	case n < 16:
@@ -114,7 +119,7 @@ func (g *writeGenerator) call() {
 }
 
 func (g *writeGenerator) insert() {
-	table := g.pick("plain", "plain", "plain", "audited", "chosen", "setting", "changing", "computed", "second", "manual", "viewed")
+	table := g.pick(append([]string{"plain", "plain", "viewed"}, insertTables...)...)
 	verb := g.pick("INSERT", "INSERT", "INSERT", "INSERT IGNORE", "REPLACE")
 	columns := g.pick("(u, v)", "(id, u, v)", "")
 	ids := [][]string{{"NULL"}, {"NULL", "DEFAULT", "0"}, {"explicit"}, {"NULL", "0", "explicit", "'0'", "1 - 1", "0.4", "-3"}}[g.IntN(4)]
@@ -140,6 +145,14 @@ func (g *writeGenerator) insert() {
 	if generates && (table == "plain" || table == "audited") && !strings.HasPrefix(value, "LAST") {
 		g.next.derivable = append(g.next.derivable, readID)
 	}
+}
+
+// upsert generates the usual form, with one row.
+func (g *writeGenerator) upsert() {
+	g.conflicts = true
+	g.next.text = fmt.Sprintf("INSERT INTO %s (u, v, d) VALUES (%d, 'a', NULL) ON DUPLICATE KEY UPDATE %s",
+		g.pick("plain", "audited", "computed", "setting"), g.key(),
+		g.pick("d = NULL", "d = NULL", "v = 'c'", "d = NULL, id = LAST_INSERT_ID(id)"))
 }
 
 // key returns a value for a unique key. For a statement with conflicts, it is often one that exists.

@@ -27,7 +27,10 @@ func TestDerivedValuesMatchStockServer(t *testing.T) {
 		sessions = 2000
 	}
 	p := startTwins(t)
-	for range sessions {
+	for i := range sessions {
+		if i%25 == 24 { // a negative ID can exhaust a table's counter
+			p.truncate()
+		}
 		p.connect()
 		for range 10 {
 			p.round()
@@ -80,6 +83,14 @@ func (p *twins) define(statements []string) {
 	p.moving.recording.check(err)
 }
 
+func (p *twins) truncate() {
+	for _, schema := range []string{defaultSchema, twinSchema} {
+		for _, table := range insertTables {
+			p.server.Exec(p.T, "TRUNCATE "+schema+"."+table)
+		}
+	}
+}
+
 func (p *twins) connect() {
 	options := strings.Fields(p.g.pick("", "found-rows", "eof", "found-rows tracking"))
 	r := p.moving.recording
@@ -102,6 +113,7 @@ func (p *twins) query(text string) (got, want string) {
 
 // round runs some writes, loses the server, and reads a value.
 func (p *twins) round() {
+	begin := len(p.history)
 	inTransaction := p.g.IntN(4) == 0
 	if inTransaction {
 		p.query("BEGIN")
@@ -132,7 +144,8 @@ func (p *twins) round() {
 		reads = []string{"SELECT @a", "SELECT @b"}
 	}
 	read := p.g.pick(reads...)
-	p.read(read, changed && !moved && slices.Contains(last.derivable, read))
+	usedView := strings.Contains(strings.Join(p.history[begin:], ""), "zeroing") // the proxy does not know when
+	p.read(read, changed && !moved && !usedView && slices.Contains(last.derivable, read))
 }
 
 func (p *twins) move(how string) {

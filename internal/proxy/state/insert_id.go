@@ -170,7 +170,7 @@ func (s *Session) effectOf(k *keptInsert, server server, programs Programs) (sta
 			return statement.IDUnknown, nil
 		}
 	}
-	return statement.IDEffectOf(t, column, k.affected), nil
+	return statement.IDEffectOf(t, column, k.affected, s.caps&wire.CapFoundRows != 0), nil
 }
 
 // tokens returns the statement with literals for its parameters; see statement.WithParameterTypes.

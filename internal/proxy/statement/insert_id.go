@@ -22,27 +22,33 @@ const (
 )
 
 // IDEffectOf examines an INSERT or REPLACE whose response has an ID other than 0, and the given number of affected rows.
-// No trigger may assign the column. If the statement calls LAST_INSERT_ID(expr), it may not run any stored program.
-func IDEffectOf(t sqltext.Tokens, column AutoIncrement, affected uint64) IDEffect {
-	insert := AsPlainInsert(t)
-	if insert == nil || column.Name == "" {
+// The flag says that the session has CLIENT_FOUND_ROWS. No trigger may assign the column. If the statement calls
+// LAST_INSERT_ID(expr), it may not run any stored program.
+func IDEffectOf(t sqltext.Tokens, column AutoIncrement, affected uint64, foundRows bool) IDEffect {
+	insert, upsert := AsPlainInsert(t), upsertClause(t)
+	if insert == nil || column.Name == "" || setsInsertID(t[:upsert]) {
 		return IDUnknown
 	}
 	ignores := t[:t.SkipAny(1, WriteModifiers...)].Find(1, "ignore") >= 0
-	switch upsert := upsertClause(t); {
-	case setsInsertID(t[:upsert]):
-		return IDUnknown
-	case upsert < len(t) && (ignores || insert.Rows() != 1):
-		return IDUnknown
-	case upsert < len(t) && affected == 2: // the row was updated
-		return updateEffect(t.From(upsert+4), column)
-	case upsert < len(t) && (affected != 1 || (setsInsertID(t) && insert.effect(column) != IDReported)):
-		return IDUnknown
+	inserted := insert.effect(column)
+	switch {
 	case ignores && insert.Values(column) != nil && affected != uint64(insert.Rows()):
 		// With NO_AUTO_VALUE_ON_ZERO, the response can have the value that was generated for a skipped row.
 		return IDUnknown
+	case upsert == len(t):
+		return inserted
+	case ignores, insert.Rows() != 1:
+		return IDUnknown
 	}
-	return insert.effect(column)
+	// An update that only InnoDB finds to be without effect reports the row's ID, and counts once without CLIENT_FOUND_ROWS.
+	// That happens if it assigns NULL again to a column with another default.
+	switch updated := updateEffect(t.From(upsert+4), column); {
+	case affected == 2, updated == inserted:
+		return updated
+	case affected == 1 && foundRows && inserted == IDReported:
+		return IDReported
+	}
+	return IDUnknown
 }
 
 // updateEffect examines the assignments after ON DUPLICATE KEY UPDATE.
