@@ -198,7 +198,7 @@ func (r *Replay) repeat(conn Replayer, p *plannedStep, at time.Time, turn *order
 	if err := r.send(conn, p); err != nil {
 		return err
 	}
-	if p.forced {
+	if p.forced && !p.upserts {
 		s.last.overwritten(statement.ReadsInsertID)
 	}
 	if err := p.compare(&r.transcript.digest); err != nil {

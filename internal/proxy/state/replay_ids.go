@@ -26,7 +26,7 @@ func (c *Command) planInsert(p *plannedStep, tokens sqltext.Tokens, indirect sta
 	takesID := indirect&(statement.TriggersOnInsert|statement.MayWrite) != 0 || p.reads&statement.SetsInsertID != 0
 	// With CLIENT_FOUND_ROWS, only the ID tells a single new row from an unchanged one.
 	if insertedAll && !takesID && (len(plain) == len(tokens) || p.insertID != 0) {
-		p.insert = insert
+		p.insert, p.upserts = insert, statement.IsUpsert(tokens)
 	}
 }
 

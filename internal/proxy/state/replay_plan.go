@@ -31,6 +31,7 @@ type plannedStep struct {
 	stores    bool                   // it has an effect that its response does not show
 	timed     bool                   // it may read the clock
 	forced    bool                   // it gets its ID
+	upserts   bool                   // it may have updated a row without effect instead; see statement.IDEffectOf
 	rollsBack bool                   // to a savepoint
 	// independent marks a read that nothing ties to the transaction. It runs again only for its metadata locks.
 	independent bool
