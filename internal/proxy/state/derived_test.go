@@ -60,7 +60,10 @@ func startTwins(t *testing.T) *twins {
 	if err := os.WriteFile(p.g.file, []byte("loaded\n"), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	p.server = mysqltest.Start(t, mysqltest.Options{Args: []string{"--performance-schema=ON", "--skip-log-bin", "--secure-file-priv=" + dir}})
+	p.server = mysqltest.Start(t, mysqltest.Options{Args: []string{
+		"--performance-schema=ON", "--skip-log-bin", "--secure-file-priv=" + dir,
+		"--table-open-cache-instances=1", // the gaps between IDs depend on the earlier use of a table's handler
+	}})
 	p.server.Exec(t, "CREATE USER app", "GRANT FILE ON *.* TO app")
 	for _, schema := range []string{defaultSchema, twinSchema} {
 		p.server.Exec(t, "CREATE DATABASE "+schema, "GRANT ALL ON "+schema+".* TO app")
@@ -174,13 +177,19 @@ func (p *twins) run(w generatedWrite, interrupted bool) (changed bool) {
 		if got := s.crashAfter(payload); got != "moved" {
 			p.fail(got)
 		}
-	} else if got := s.dispatch(payload); unsuccessful.MatchString(got) != (want.Err != nil) {
+	} else if got := s.dispatch(payload); withoutDetails(got) != withoutDetails(s.describeResponse(stockPayload, want.Packets())) {
 		p.fail(got)
 	}
 	if s.command.LeavesTransactionInDoubt() { // the proxy asks when the client pauses
 		s.recording.check(s.state.Refresh(s.master))
 	}
 	return want.Err == nil && (want.Result.AffectedRows > 0 || strings.Contains(w.text, "CALL"))
+}
+
+// withoutDetails removes the bracketed parts of an outcome.
+func withoutDetails(outcome string) string {
+	outcome, _, _ = strings.Cut(outcome, " [")
+	return outcome
 }
 
 func (p *twins) read(query string, derivable bool) {
