@@ -82,7 +82,7 @@ func (g *writeGenerator) pick(choices ...string) string { return choices[g.IntN(
 func (g *writeGenerator) write() generatedWrite {
 	g.next = generatedWrite{prepared: g.IntN(4) == 0}
 	switch n := g.IntN(20); {
-	case n < 2:
+	case n < 3:
 		g.upsert()
 	case n < 14:
 		g.insert()
@@ -149,9 +149,10 @@ func (g *writeGenerator) insert() {
 
 // upsert generates the usual form, with one row.
 func (g *writeGenerator) upsert() {
-	g.conflicts = true
+	g.conflicts = false
+	key := []int{1, 1, g.key()}[g.IntN(3)]
 	g.next.text = fmt.Sprintf("INSERT INTO %s (u, v, d) VALUES (%d, 'a', NULL) ON DUPLICATE KEY UPDATE %s",
-		g.pick("plain", "audited", "computed", "setting"), g.key(),
+		g.pick("plain", "audited", "computed", "setting"), key,
 		g.pick("d = NULL", "d = NULL", "v = 'c'", "d = NULL, id = LAST_INSERT_ID(id)"))
 }
 
