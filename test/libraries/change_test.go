@@ -14,22 +14,32 @@ import (
 type change struct {
 	kill      bool // the master's mysqld is killed; otherwise there is a switchover
 	viaMaster bool // the clients use the old master's node; otherwise they use the other two
+	duringDDL bool // the paused commands are DDL statements, and the master is killed while it runs them
 }
 
+// betweenCommands are the changes that happen while the runs are paused.
+var betweenCommands = []change{{}, {viaMaster: true}, {kill: true}, {kill: true, viaMaster: true}}
+
+// allChanges also has those that interrupt statements.
+var allChanges = append(slices.Clone(betweenCommands), change{kill: true, duringDDL: true}, change{kill: true, viaMaster: true, duringDDL: true})
+
 // selectedChanges returns the changes that the flags select.
-func selectedChanges(t *testing.T) (selected []change) {
-	for _, c := range []change{{}, {viaMaster: true}, {kill: true}, {kill: true, viaMaster: true}} {
+func selectedChanges(t *testing.T, changes []change) (selected []change) {
+	for _, c := range changes {
 		if matches(t, changePattern, c.String()) {
 			selected = append(selected, c)
 		}
 	}
 	if len(selected) == 0 {
-		t.Fatalf("no round matches %q", *changePattern)
+		t.Skipf("no round matches %q", *changePattern)
 	}
 	return selected
 }
 
 func (c change) cause() string {
+	if c.duringDDL {
+		return "kill-during-ddl"
+	}
 	if c.kill {
 		return "kill"
 	}

@@ -8,18 +8,16 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
 // language describes a directory of testdata. Its shell commands run in a copy of that directory.
 type language struct {
 	dir       string
-	tools     []string // the programs that must be installed
-	version   string   // prints the version of the tool on which the installed libraries depend
-	manifest  string   // the file that pins the libraries
-	install   string   // installs the libraries
-	libraries string   // the directory that install creates
+	version   string // prints the version of the tool on which the installed libraries depend
+	manifest  string // the file that pins the libraries
+	install   string // installs the libraries
+	libraries string // the directory that install creates
 	compile   string
 	run       string // starts the runner
 }
@@ -27,7 +25,6 @@ type language struct {
 var languages = []language{
 	{
 		dir:       "python",
-		tools:     []string{"python3"},
 		version:   "python3 -c 'import sys; print(sys.executable, sys.version)'",
 		manifest:  "requirements.txt",
 		install:   "python3 -m venv env && env/bin/pip install -q --no-deps -r requirements.txt",
@@ -36,7 +33,6 @@ var languages = []language{
 	},
 	{
 		dir:       "node",
-		tools:     []string{"node", "npm"},
 		version:   "node --version",
 		manifest:  "package-lock.json",
 		install:   "npm ci --ignore-scripts --no-audit --no-fund",
@@ -45,7 +41,6 @@ var languages = []language{
 	},
 	{
 		dir:       "java",
-		tools:     []string{"java", "javac", "mvn"},
 		version:   "javac --version",
 		manifest:  "pom.xml",
 		install:   "mvn -B -q dependency:copy-dependencies -DoutputDirectory=lib",
@@ -72,7 +67,6 @@ func (l language) path(file string) string { return filepath.Join("testdata", l.
 
 // build returns a directory with the language's compiled programs and its libraries.
 func (l language) build(t *testing.T) string {
-	testenv.NeedsPrograms(t, l.tools...)
 	dir := fixture.TempDir(t)
 	fixture.NoError(t, os.CopyFS(dir, os.DirFS(l.path("."))))
 	fixture.NoError(t, os.Symlink(filepath.Join(l.installed(t), l.libraries), filepath.Join(dir, l.libraries)))

@@ -33,11 +33,7 @@ func TestServicesNoticeNoChangeOfMaster(t *testing.T) {
 	c := startServiceCluster(t)
 	s := openSuite(t, credentials{c.User, c.Password}, selected)
 	s.moveTo(t, c)
-	for _, change := range selectedChanges(t) {
-		t.Run(change.String(), func(t *testing.T) { s.play(t, change, s.pauses()) })
-	}
-	fixture.RequireConverged(t, c)
-	s.results.print()
+	s.playRounds(t, allChanges, s.pauses())
 	s.results.require(t, 99)
 }
 
@@ -102,6 +98,8 @@ type pause struct {
 	command int // from 1
 }
 
+func (p pause) text() string { return p.commands[p.command-1] }
+
 // pauses returns all pauses of all programs.
 func (s *suite) pauses() (all []pause) {
 	for _, p := range s.services {
@@ -110,6 +108,29 @@ func (s *suite) pauses() (all []pause) {
 		}
 	}
 	return all
+}
+
+// playRounds plays pauses with each selected kind of change, and prints the results.
+func (s *suite) playRounds(t *testing.T, changes []change, pauses []pause) {
+	// Migrations have their own batches, because Flyway's commands depend on the user variables of all sessions.
+	migrations := filter(pauses, func(p pause) bool { return p.kind == kindMigration })
+	others := filter(pauses, func(p pause) bool { return p.kind != kindMigration })
+	for _, c := range selectedChanges(t, changes) {
+		t.Run(c.String(), func(t *testing.T) {
+			if c.duringDDL {
+				s.play(t, c, filter(migrations, pause.interruptible))
+				return
+			}
+			s.play(t, c, others)
+			s.play(t, c, migrations)
+		})
+	}
+	s.results.print()
+	fixture.RequireConverged(t, s.cluster)
+}
+
+func filter(pauses []pause, keep func(pause) bool) []pause {
+	return slices.DeleteFunc(slices.Clone(pauses), func(p pause) bool { return !keep(p) })
 }
 
 // play divides pauses into batches of about the same size, and changes the master once for each batch.
@@ -137,8 +158,13 @@ func (s *suite) playBatch(t *testing.T, c change, pauses []pause) {
 
 	s.awaitHealthy(t) // a follower that lags would prolong the change
 	changed := time.Now()
-	c.replace(t, s.cluster, master)
-	close(resume)
+	if c.duringDDL {
+		blockDDL(t, master, len(runs), func() { close(resume) })
+		c.replace(t, s.cluster, master)
+	} else {
+		c.replace(t, s.cluster, master)
+		close(resume)
+	}
 	for _, x := range runs {
 		x.finish()
 	}

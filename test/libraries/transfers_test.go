@@ -52,7 +52,7 @@ func TestTransfersAreWholeOrNothing(t *testing.T) {
 	for _, c := range conditions {
 		fixture.MustRun(t, t.Context(), b.Cluster, "config", "set", "proxy.replay_transactions", strconv.FormatBool(c.replay))
 		counts := tally{}
-		for _, change := range selectedChanges(t) {
+		for _, change := range selectedChanges(t, betweenCommands) {
 			r := round{c, change}
 			t.Run(r.String(), func(t *testing.T) { b.run(t, r, counts) })
 		}

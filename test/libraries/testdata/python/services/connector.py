@@ -51,6 +51,13 @@ def autocommit_callproc(run, connection):
     yield reserve(run, connection)
 
 
+@service(autocommit=True)
+def autocommit_callproc_in(run, connection):
+    with connection.cursor() as cursor:
+        _, amount = cursor.callproc("deposit", (run.first, 25))
+        yield amount
+
+
 @service()
 def prepared(run, connection):
     with connection.cursor(prepared=True) as cursor:
