@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"errors"
 	"time"
 
@@ -11,8 +12,9 @@ import (
 // Some state is not in any response. If the client stays idle, the proxy asks the server, so that a failover finds it known:
 //
 //   - The defaults of a new or reset connection, which a pool can leave unused for hours.
+//   - Settings that a statement has changed without a report.
 //   - Whether a failed CALL has begun or ended a transaction, because an ERR packet has no status flags.
-//   - The user variables that stored programs have assigned.
+//   - The user variables that stored programs have assigned, by name or as OUT parameters.
 
 const (
 	// unusedDelay is how long the proxy waits for the first statement.
@@ -21,19 +23,20 @@ const (
 	idleDelay = 250 * time.Millisecond
 )
 
-// noteUnknownState is the observer that schedules the first two questions. The caller holds mu.
+// noteUnknownState is the observer that schedules these questions, except for variables that programs name. The caller holds mu.
 func (s *session) noteUnknownState(e commandEnd) {
 	switch d := &s.dispatcher; {
-	case d.state.LacksDefaults():
+	case d.state.LacksDefaults(), d.state.LacksSettings():
 		if s.stages.idle == nil { // pings must not postpone it
 			s.askAfter(unusedDelay)
 		}
-	case e.response.Code != 0 && d.command.LeavesTransactionInDoubt():
+	case e.response.Code != 0 && d.command.LeavesTransactionInDoubt(), d.command.PassedVariables():
 		s.askAfter(idleDelay)
 	}
 }
 
-// saveVariables is the stage that schedules the third question. It also asks it for a session that is never idle.
+// saveVariables is the stage that schedules the question for variables that programs name. It also asks it
+// for a session that is never idle.
 func (d *dispatcher) saveVariables() result {
 	s, programs := d.s, d.s.port.proxy.opt.Programs
 	if !d.command.SetsVariablesIndirectly(programs) {
@@ -80,15 +83,16 @@ func (s *session) askIfIdle() {
 // askForUnknownState gets the time since the last command was sent.
 func (d *dispatcher) askForUnknownState(quiet time.Duration) error {
 	switch {
-	case d.state.LacksDefaults():
+	case d.state.LacksDefaults(), d.state.LacksSettings():
 		return d.state.Track(d)
 	case d.command.LeavesTransactionInDoubt():
 		return state.UnlessRefused(d.state.Refresh(d))
 	case !d.state.SavesVariablesWhenIdle(d.s.port.proxy.opt.Programs):
+		return d.state.SaveArguments(d)
 	case quiet < idleDelay/2:
 		d.askLater()
 	default:
-		return d.saveOrAskLater()
+		return cmp.Or(d.state.SaveArguments(d), d.saveOrAskLater())
 	}
 	return nil
 }

@@ -100,11 +100,26 @@ func (m *migration) resolve() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if verdict == outcome.Begun {
+		m.continueAfterCommit()
+	}
 	s.markResolved()
 	if c.Analysis.Has(statement.XA) { // a prepared XA transaction is not rolled back when its server is lost
 		return &state.Obstacle{Reason: state.Transaction, Detail: "an XA statement is not repeated"}
 	}
 	return nil
+}
+
+// continueAfterCommit lets DDL run again that has only committed the open transaction. Like the rest of a batch, it has
+// had an effect, and so cannot be refused. The caller holds mu.
+func (m *migration) continueAfterCommit() {
+	s := m.s
+	s.dispatcher.state.CommittedImplicitly()
+	s.stages.replay.transcript.Discard("")
+	s.stages.replay.update(s)
+	if i := s.interruption(); i != nil { // otherwise the session has ended
+		s.continuation.CompareAndSwap(nil, protocol.NewContinuation(i.seq, s.handshake.Caps))
+	}
 }
 
 // confirmCommit responds to the interrupted command with the result of its last statement.

@@ -17,7 +17,7 @@ import (
 
 var (
 	errBatchInDoubt    = &state.Obstacle{Reason: state.UnknownOutcome, Detail: "it is not known which of its statements have been executed"}
-	errBatchUnfinished = &state.Obstacle{Reason: state.UnknownOutcome, Detail: "its remaining statements cannot run on the new master"}
+	errBatchUnfinished = &state.Obstacle{Reason: state.UnknownOutcome, Detail: "a part of it has taken effect, and its remaining statements cannot run on the new master"}
 )
 
 // inBatchTransaction reports whether a running batch may have statements to replay, which the transcript does not have
@@ -119,8 +119,8 @@ func (m *migration) answerFirst(result protocol.Result) error {
 	return s.write(wire.AppendPacket(nil, 1, result.Append(nil)))
 }
 
-// continuesBatch reports whether the current command is the rest of a batch. The proxy must not refuse that, because
-// its errors say that the command has had no effect.
+// continuesBatch reports whether the current command is the rest of a batch, or DDL after its implicit commit. The proxy
+// must not refuse that, because its errors say that the command has had no effect.
 func (s *session) continuesBatch() bool { return s.continuation.Load() != nil }
 
 // renumber passes bytes for the client through the continuation, if there is one. The caller holds s.writing.

@@ -443,14 +443,7 @@ func TestVariableOfTriggerSurvivesFailover(t *testing.T) {
 	t.Cleanup(func() { s.exec(t, "DROP TABLE t.leases") })
 	s.exec(t, "CREATE TRIGGER t.first BEFORE INSERT ON t.leases FOR EACH ROW IF (@first IS NULL) THEN SET @first = NEW.n; ELSE SET NEW.n = @first; END IF")
 	n := startClaimingNodes(t)
-	s.exec(t, "SET GLOBAL log_output = 'TABLE', GLOBAL general_log = ON")
-	defer s.exec(t, "SET GLOBAL general_log = OFF")
-	saves := func() (count int) {
-		if err := s.DB.QueryRow("SELECT COUNT(*) FROM mysql.general_log WHERE argument LIKE CONCAT('%NULLIF', '(@%')").Scan(&count); err != nil {
-			t.Fatal(err)
-		}
-		return count
-	}
+	saves := countStatements(t, savesVariables)
 	for _, busy := range []bool{false, true} {
 		conn, _ := n.connect(2, "DELETE FROM leases")
 		before := saves()

@@ -32,6 +32,7 @@ const (
 	Succeeded                  // the command is DDL and has completed; only the number of rows or tables that it has processed is unknown
 	Executed                   // the command has completed, but its response is unknown
 	Partial                    // the command has committed something, but may not have completed
+	Begun                      // the command has only committed the open transaction implicitly, and must run again
 )
 
 // maxText is the number of bytes of a statement that are examined.
@@ -55,6 +56,8 @@ func Decide(s *Statement, d Done) (Verdict, protocol.Result) {
 	t := s.tokens()
 	switch {
 	case kind == statement.Compound && !s.definesOnly(d.DDL):
+	case isDDL(t) && s.InTransaction && d.Transactions == 1 && d.OnlyRows && kind != statement.Compound:
+		return Begun, none
 	case isDDL(t):
 		return s.decideDDL(t, d)
 	case d.Transactions > 1:

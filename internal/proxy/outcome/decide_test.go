@@ -62,6 +62,8 @@ func TestVerdictAndResponseForInterruptedCommand(t *testing.T) {
 		{found, Done{Transactions: 1, DDL: "CREATE " + program}, "partial", []string{"CREATE " + program + "; DO 1", "DO 1; CREATE " + program}},
 		{found, one, "1 0", []string{"CREATE DATABASE d"}},
 		{found, one, "succeeded", []string{"ALTER TABLE k ADD x INT", "CREATE INDEX i ON k (a)", "DROP DATABASE d"}},
+		{open, Done{Transactions: 1, OnlyRows: true}, "begun", []string{"ALTER TABLE k ADD x INT", "CREATE TABLE x SELECT 1"}},
+		{open, Done{Transactions: 2, OnlyRows: true}, "partial", []string{"ALTER TABLE k ADD x INT"}},
 		{open, Done{Transactions: 2, DDL: "ALTER TABLE k ADD x INT"}, "succeeded", []string{"ALTER TABLE k ADD x INT"}},
 		{found, Done{Transactions: 2, DDL: "DROP TABLE b"}, "partial", []string{"DROP TABLE a, b", "CALL p()", "DROP TABLE a; DROP TABLE b; DROP TABLE c"}},
 		{found, one, "not executed", []string{"ANALYZE TABLE k", "OPTIMIZE TABLE k"}},
@@ -111,7 +113,7 @@ func TestVerdictAndResponseForInterruptedCommand(t *testing.T) {
 			s.Analysis = new(statement.Analysis)
 			s.Analysis.Analyze(text, s.Mode, true)
 			v, r := Decide(&s, c.done)
-			if got := [...]string{"not executed", fmt.Sprint(r.AffectedRows, r.InsertID), "succeeded", "executed", "partial"}[v]; got != c.want {
+			if got := [...]string{"not executed", fmt.Sprint(r.AffectedRows, r.InsertID), "succeeded", "executed", "partial", "begun"}[v]; got != c.want {
 				t.Errorf("%q with %+v: %s, want %s", text, c.done, got, c.want)
 			}
 		}

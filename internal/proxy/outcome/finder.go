@@ -44,6 +44,8 @@ type Done struct {
 	DDL    string  // the logged text
 	Rows   *Rows   // nil if they are not known
 	Joined []*Rows // in place of Rows, for each table of a multi-table statement
+	// OnlyRows is set if it certainly consists of row changes, and so is no DDL.
+	OnlyRows bool
 }
 
 // Log is this node's view of the replicated log.
@@ -151,7 +153,7 @@ func (f *Finder) evict(end paxos.Instance) {
 func (f *Finder) examine(ctx context.Context, c journal.Commit, s *Statement) (d Done) {
 	t := s.tokens()
 	if joined := s.joinedTables(t); joined != nil {
-		d.Joined, _ = f.read(ctx, c, s.Mode, joined)
+		d.Joined, _, _ = f.read(ctx, c, s.Mode, joined)
 		return d
 	}
 	var targets []table.Name
@@ -161,14 +163,15 @@ func (f *Finder) examine(ctx context.Context, c journal.Commit, s *Statement) (d
 		return d
 	}
 	var changes []*Rows
-	if changes, d.DDL = f.read(ctx, c, s.Mode, targets); changes != nil {
+	if changes, d.DDL, d.OnlyRows = f.read(ctx, c, s.Mode, targets); changes != nil {
 		d.Rows = changes[0]
 	}
 	return d
 }
 
-// read returns a transaction's changes to each of the tables, or nil if they are not known, and its DDL.
-func (f *Finder) read(ctx context.Context, c journal.Commit, mode sqltext.Mode, tables []table.Name) (changes []*Rows, text string) {
+// read returns a transaction's changes to each of the tables, or nil if they are not known, and its DDL. The last
+// result is that of Done.OnlyRows.
+func (f *Finder) read(ctx context.Context, c journal.Commit, mode sqltext.Mode, tables []table.Name) (changes []*Rows, text string, onlyRows bool) {
 	complete, described := true, true
 	for _, name := range tables {
 		traits, err := f.tables(ctx, name, uint64(c.Instance))
@@ -180,6 +183,7 @@ func (f *Finder) read(ctx context.Context, c journal.Commit, mode sqltext.Mode, 
 	absent, err := rowsearch.Search(ctx, f.journal, rowsearch.Query{GTIDs: one}, func(x rowsearch.Found) error {
 		switch {
 		case x.Change != nil:
+			onlyRows = true
 			for i, rows := range changes {
 				rows.add(tables[i], x.Change)
 			}
@@ -192,8 +196,10 @@ func (f *Finder) read(ctx context.Context, c journal.Commit, mode sqltext.Mode, 
 	})
 	// CREATE TABLE ... SELECT needs no traits if its logged definition has no generated ID.
 	described = described || (text != "" && !strings.Contains(text, "AUTO_INCREMENT"))
-	if err != nil || !complete || !described || !absent.GTIDs.Empty() {
-		return nil, text
+	complete = complete && err == nil && absent.GTIDs.Empty()
+	onlyRows = onlyRows && complete && text == ""
+	if !complete || !described {
+		return nil, text, onlyRows
 	}
-	return changes, text
+	return changes, text, onlyRows
 }

@@ -24,10 +24,15 @@ func (c *Command) assignArgument(a statement.Assignment, in *settings) {
 	before := s.user.values[a.Name]
 	s.user.assign(a, "", in, s.settings)
 	call, ok := c.keep()
-	if v, exists := s.user.values[a.Name]; ok && exists && before.sql != "" && len(before.sql)+len(call.text) <= maxKept {
-		v.passed = &passedValue{before, call}
-		s.user.put(a.Name, v)
+	v, exists := s.user.values[a.Name]
+	if !exists {
+		return
 	}
+	v.argument = true
+	if ok && before.sql != "" && len(before.sql)+len(call.text) <= maxKept {
+		v.passed = &passedValue{before, call}
+	}
+	s.user.put(a.Name, v)
 }
 
 // recoverArguments makes the values known again that a CALL has certainly not changed. The catalog must be current.
@@ -64,4 +69,42 @@ func (s *Session) onlyReads(call *keptStatement, variable string, programs Progr
 		found = true
 	}
 	return found
+}
+
+// unknownArguments returns the variables that a CALL outside a transaction may have assigned, if SaveArguments can read them.
+// Within a transaction, a replay assigns them again.
+func (s *Session) unknownArguments() (names []string) {
+	if s.tx.open() || !s.mayReadVariables() || s.last.rowCount > 1 || s.last.unknown&statement.ReadsDiagnostics != 0 {
+		return nil
+	}
+	for name, v := range s.user.values {
+		if v.argument && len(names) < batchSize {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// PassedVariables reports whether the command has been a CALL with user variables.
+func (c *Command) PassedVariables() bool {
+	return c.Analysis != nil && slices.ContainsFunc(c.Analysis.Statements, func(st statement.Statement) bool {
+		return st.Kind == statement.Call && len(st.Assigned) > 0
+	})
+}
+
+// SaveArguments reads the variables that a CALL may have assigned, so that a failover does not lose its results.
+func (s *Session) SaveArguments(conn Conn) error {
+	names := s.unknownArguments()
+	if len(names) == 0 {
+		return nil
+	}
+	server := server{conn, s.caps}
+	if err := s.Refresh(conn); err != nil {
+		return UnlessRefused(err)
+	}
+	if err := s.last.capture(server); err != nil {
+		return UnlessRefused(err)
+	}
+	return cmp.Or(UnlessRefused(s.saveValues(server, names)), s.last.reinstateWith(server, names[0]))
 }

@@ -69,6 +69,12 @@ func (s *Session) ShareDefaults(cache *DefaultsCache) { s.shared = cache }
 // LacksDefaults reports whether Track has yet to record the defaults of the last login or reset.
 func (s *Session) LacksDefaults() bool { return !s.trackers.enabled && s.needsTracking() }
 
+// LacksSettings reports whether Track must read settings that the server has not reported, and would lose no value of
+// the last statement. MariaDB's driver changes the trackers and the character set in its first statement.
+func (s *Session) LacksSettings() bool {
+	return s.trackers.enabled && s.needsTracking() && s.last.unrestorable() == 0 && !s.tx.open()
+}
+
 // setAndConfirmDefaults runs the SET that enables the trackers. It returns the session's defaults if
 // they are as predicted. Otherwise the caller must call learnDefaults.
 //

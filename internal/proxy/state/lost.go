@@ -86,6 +86,9 @@ func (c *Command) checkValues(server server, programs Programs) error {
 		return errLostStatement
 	}
 	if err := c.checkVariables(server, programs, indirect); err != nil {
+		if _, repairable := errors.AsType[*Obstacle](err); repairable && s.tx.lossPending {
+			return &RolledBack // the client must repeat the transaction, which has probably assigned the variable
+		}
 		return err
 	}
 	testsID := reads&statement.TestsNull != 0 && c.autoIsNull()

@@ -179,7 +179,7 @@ func (c *Command) Committed(r *protocol.Result, exact bool) {
 		s.tx = s.tx.chained()
 		s.held.untouched = true
 	} else {
-		s.tx = transaction{status: s.Status() &^ inTransaction}
+		s.CommittedImplicitly()
 	}
 	s.trackers.pending = true
 	if c.Analysis.Has(statement.Set) {

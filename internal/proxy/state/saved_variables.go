@@ -98,10 +98,14 @@ func (s *Session) SaveVariables(conn Conn, programs Programs) error {
 	return cmp.Or(UnlessRefused(err), s.last.reinstateWith(server, names[0]))
 }
 
-func (s *Session) variablesToSave(programs Programs) ([]string, error) {
+func (s *Session) mayReadVariables() bool {
 	metadata, _ := s.Variable("resultset_metadata")
 	announced := s.tx.characteristics != "" && !s.tx.active() // a query could consume them
-	if announced || metadata == "NONE" || s.tx.lossPending || s.trackers.outdated() {
+	return !announced && metadata != "NONE" && !s.tx.lossPending && !s.trackers.outdated()
+}
+
+func (s *Session) variablesToSave(programs Programs) ([]string, error) {
+	if !s.mayReadVariables() {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), saveLimit)
@@ -145,6 +149,9 @@ func (s *Session) saveValues(server server, names []string) error {
 		number := column.Type == wire.TypeLongLong || column.Type == wire.TypeDouble || column.Type == wire.TypeDecimal
 		if len(field) < maxSavedValue && (!number || exactNumber.Match(field)) {
 			v.sql = expression(column, field, string(fields[3*i+2]))
+		}
+		if v.sql == "" {
+			v.passed = old.passed
 		}
 		s.user.put(name, v)
 		s.lost.set(false, name)

@@ -195,6 +195,9 @@ func (t *transaction) explicit() bool {
 	return strings.Contains(t.characteristics, "START TRANSACTION")
 }
 
+// CommittedImplicitly records that the open transaction has committed, although the server was lost before it responded.
+func (s *Session) CommittedImplicitly() { s.tx = transaction{status: s.Status() &^ inTransaction} }
+
 // HasLiveTransaction reports whether a transaction may be open that has not been given up.
 func (s *Session) HasLiveTransaction() bool { return s.tx.open() && !s.tx.lossPending }
 

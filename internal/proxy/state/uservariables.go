@@ -38,6 +38,7 @@ type value struct {
 	// literal is true.
 	text     string
 	literal  bool
+	argument bool // the value is unknown, because a CALL may have assigned it
 	byClient bool // a statement of the client has assigned the variable at some time
 	passed   *passedValue
 }

@@ -62,6 +62,7 @@ var committedCases = []committedCase{
 	{text: "ALTER TABLE # ADD w INT; UPDATE # SET w = 1", source: continued, newCommits: 1},
 	{text: "ALTER TABLE # ADD due DATE"},
 	{text: "CREATE INDEX by_v ON # (v)", before: "SET autocommit = 0; SELECT * FROM #"},
+	{text: "ALTER TABLE # ADD w INT", before: "SET autocommit = 0; UPDATE # SET v = v + 1", source: continued, newCommits: 1},
 	{text: "EXECUTE step", before: "PREPARE step FROM 'ALTER TABLE # DROP v'"},
 	{text: "DROP TABLE IF EXISTS #, #_missing"},
 	{text: "CREATE TABLE #_copy (PRIMARY KEY (id)) SELECT * FROM #"},
