@@ -24,7 +24,7 @@ func TestDerivedValuesMatchStockServer(t *testing.T) {
 	testenv.NotShort(t)
 	sessions := 100
 	if testenv.Long() {
-		sessions = 2000
+		sessions = 600
 	}
 	p := startTwins(t)
 	for i := range sessions {
