@@ -1,10 +1,13 @@
 package proxy
 
 import (
+	"bytes"
+	"cmp"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/sha1" // the protocol's OAEP uses SHA-1
 	"crypto/sha256"
+	"crypto/tls"
 	"crypto/x509"
 	"encoding/binary"
 	"encoding/pem"
@@ -14,8 +17,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// testClient is a minimal MySQL client without TLS. It supports the full RSA exchange of
-// caching_sha2_password, both at login and in COM_CHANGE_USER.
+// testClient is a minimal MySQL client. It supports the full authentication of caching_sha2_password
+// and sha256_password, both at login and in COM_CHANGE_USER.
 type testClient struct {
 	tb    testing.TB
 	conn  net.Conn
@@ -24,6 +27,13 @@ type testClient struct {
 	// noFullAuth is set for a client that refuses full authentication without TLS.
 	noFullAuth bool
 	caps       uint32 // capability flags that the client sets in addition to testCaps
+
+	tls       bool
+	cleartext bool           // the client sends its password unencrypted, as it would over a Unix socket
+	key       *rsa.PublicKey // the client has this key, and does not request one
+	plugin    string         // the plugin that the client begins with, without a response; "" for caching_sha2_password
+	// scrambled, if not empty, replaces the password in each scramble.
+	scrambled string
 }
 
 const testCaps = wire.CapProtocol41 | wire.CapPluginAuth | wire.CapConnectWithDB | 1<<15
@@ -38,10 +48,17 @@ func (c *testClient) logIn(user, password string) {
 	c.nonce, c.id = g.Nonce, g.Connection
 	r := binary.LittleEndian.AppendUint32(nil, testCaps|c.caps)
 	r = append(append(r, 0, 0, 0, 1, 45), make([]byte, 23)...)
+	seq := byte(1)
+	if c.tls {
+		binary.LittleEndian.PutUint32(r, testCaps|c.caps|wire.CapSSL)
+		write(c.tb, c.conn, wire.AppendPacket(nil, seq, r))
+		c.conn = tls.Client(c.conn, &tls.Config{InsecureSkipVerify: true})
+		seq++
+	}
 	r = append(append(r, user...), 0)
 	r = c.withAuth(r, password)
-	r = append(append(r, "t\x00"...), wire.CachingSHA2+"\x00"...)
-	write(c.tb, c.conn, wire.AppendPacket(nil, 1, r))
+	r = append(append(r, "t\x00"...), cmp.Or(c.plugin, wire.CachingSHA2)+"\x00"...)
+	write(c.tb, c.conn, wire.AppendPacket(nil, seq, r))
 	c.finish(password)
 }
 
@@ -49,13 +66,16 @@ func (c *testClient) changeUser(user, password string) {
 	c.tb.Helper()
 	r := append(append([]byte{wire.ComChangeUser}, user...), 0)
 	r = c.withAuth(r, password)
-	r = append(append(r, "t\x00\x2d\x00"...), wire.CachingSHA2+"\x00"...)
+	r = append(append(r, "t\x00\x2d\x00"...), cmp.Or(c.plugin, wire.CachingSHA2)+"\x00"...)
 	write(c.tb, c.conn, wire.AppendPacket(nil, 0, r))
 	c.finish(password)
 }
 
 func (c *testClient) withAuth(b []byte, password string) []byte {
-	a := scramble(password, c.nonce)
+	if c.plugin != "" {
+		return append(b, 0)
+	}
+	a := scramble(cmp.Or(c.scrambled, password), c.nonce)
 	return append(append(b, byte(len(a))), a...)
 }
 
@@ -82,19 +102,46 @@ func (c *testClient) finish(password string) {
 		case p[0] == wire.MarkOK:
 			return
 		case p[0] == wire.MarkEOF:
-			c.nonce = wire.TrimNUL(p[len(wire.CachingSHA2)+2:])
-			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, scramble(password, c.nonce)))
+			c.switchPlugin(seq, p[1:], password)
 		case p[0] == wire.MarkMore && p[1] == wire.PerformFullAuth && c.noFullAuth:
 			c.tb.Fatal("the client was asked for its password")
 		case p[0] == wire.MarkMore && p[1] == wire.PerformFullAuth:
-			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, []byte{wire.RequestPublicKey}))
-			seq, p = readPacket(c.tb, c.conn)
-			write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, c.encrypt(p[1:], password)))
+			c.sendPassword(seq, wire.RequestPublicKey, password)
 		case p[0] == wire.MarkMore:
 		default:
 			c.tb.Fatalf("login: got %q", p)
 		}
 	}
+}
+
+// switchPlugin responds to an authentication switch request.
+func (c *testClient) switchPlugin(seq byte, request []byte, password string) {
+	c.tb.Helper()
+	plugin, nonce, _ := bytes.Cut(request, []byte{0})
+	c.nonce = wire.TrimNUL(nonce)
+	if string(plugin) == "sha256_password" {
+		c.sendPassword(seq, 1, password)
+		return
+	}
+	write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, scramble(cmp.Or(c.scrambled, password), c.nonce)))
+}
+
+// sendPassword sends the password itself after the server's packet seq.
+func (c *testClient) sendPassword(seq, keyRequest byte, password string) {
+	c.tb.Helper()
+	var payload []byte
+	switch {
+	case c.tls || c.cleartext || password == "":
+		payload = append([]byte(password), 0)
+	case c.key != nil:
+		payload = encryptPassword(c.tb, c.key, password, c.nonce)
+	default:
+		write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, []byte{keyRequest}))
+		var key []byte
+		seq, key = readPacket(c.tb, c.conn)
+		payload = c.encrypt(key[1:], password)
+	}
+	write(c.tb, c.conn, wire.AppendPacket(nil, seq+1, payload))
 }
 
 func (c *testClient) encrypt(key []byte, password string) []byte {

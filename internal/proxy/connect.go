@@ -193,6 +193,9 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 	h.OverTCP = false
 	s.tap = nil
 	h.NativeHash = opt.NativeHash
+	if s.port.rw && opt.Passwords != nil {
+		h.OwnKey = s.port.proxy.ownKey
+	}
 	switch w.route.Kind {
 	case RouteLocal:
 		h.Key = opt.Key

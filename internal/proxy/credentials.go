@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/coalesce"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
@@ -65,7 +64,7 @@ func (m *migration) checkCredentials(r Route, password string) (digest []byte, e
 	}
 	rejects := func(a credential.Account) bool {
 		if !native {
-			return a.Plugin != wire.CachingSHA2 || !p.credentials.verifier.MayAttempt(a, password)
+			return !takesPassword(a.Plugin) || !p.credentials.verifier.MayAttempt(a, password)
 		}
 		var ok bool
 		digest, ok = a.NativeDigest(nonce, scramble)

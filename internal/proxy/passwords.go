@@ -2,7 +2,10 @@ package proxy
 
 import (
 	"cmp"
+	"crypto/rand"
+	"crypto/rsa"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -20,18 +23,42 @@ const passwordSharing = 3 * time.Second
 func (m *migration) password() (string, error) {
 	h, cache := &m.s.handshake, m.s.port.proxy.opt.Passwords
 	password, ok := h.Password(cache)
-	detail := "its password is not cached; log in to the account once with TLS"
+	var detail string
 	switch {
 	case h.Phase == protocol.PhaseOpaque:
 		detail = "the proxy cannot read its login or its commands"
 	case ok:
 		return password, nil
-	case h.Plugin() != wire.CachingSHA2:
-		detail = "its account uses neither caching_sha2_password nor mysql_native_password"
+	case !takesPassword(h.Plugin()):
+		detail = "its account uses none of caching_sha2_password, sha256_password and mysql_native_password"
 	case cache == nil:
 		detail = "proxy.keep_passwords is false"
+	case h.Phase != protocol.PhaseCommand:
+		detail = "the master had not accepted its login yet"
+	case h.FullAuthentication():
+		detail = "its node could not read its password; let the client use TLS, or request the server's public key instead of reading it from a file"
+	default:
+		detail = "its password is not cached; log in to the account once with TLS"
 	}
 	return "", &state.Obstacle{Reason: state.Authentication, Detail: detail}
+}
+
+// takesPassword reports whether the proxy can log in with a password to an account that uses the plugin.
+func takesPassword(plugin string) bool {
+	return plugin == wire.CachingSHA2 || plugin == wire.SHA256Password
+}
+
+// generatedKey stands in for the key of the local server on a node that has none, such as a witness.
+var generatedKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
+
+// ownKey implements protocol.Config.OwnKey.
+func (p *Proxy) ownKey() (*rsa.PrivateKey, error) {
+	if p.opt.Key != nil {
+		if key, err := p.opt.Key(); err == nil {
+			return key, nil
+		}
+	}
+	return generatedKey()
 }
 
 // loginObstacle returns why a session of the read-write port could not log in to another master, or "". The caller

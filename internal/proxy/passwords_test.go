@@ -77,9 +77,6 @@ func TestPasswordThatOnlyTheServerHasCached(t *testing.T) {
 	n.switchOver(t)
 	connectionID(t, secure)
 	plain.query("SELECT 1")
-	if _, err := n.logInAs(t, 2, "old", nil); err != nil || !strings.Contains(n.obstacles(), "neither") {
-		t.Errorf("with sha256_password: %v, and the list says %q", err, n.obstacles())
-	}
 }
 
 func (n *nodes) dialAs(t *testing.T, member int, c *testClient, user string) *testClient {

@@ -176,7 +176,7 @@ func (s *session) logInAt(r Route, server net.Conn, greeting []byte, login wire.
 	// Reads must not be buffered. The caller reads from the socket directly after the login, and
 	// would miss any bytes left in a buffer.
 	conn := client.New(&readAhead{server, greeting}, client.Options{
-		MaxPacket: protocol.MaxLoginPacket, Secure: r.Kind == RouteLocal && !h.OverTCP, NativeDigest: digest,
+		MaxPacket: protocol.MaxLoginPacket, Secure: r.Kind == RouteLocal && !h.OverTCP, NativeDigest: digest, SHA256Auth: true,
 	})
 	g, err := conn.ReadGreeting()
 	if err != nil {

@@ -2,20 +2,10 @@ package client
 
 import (
 	"bytes"
-	"crypto/rsa"
 	"crypto/sha1" // required by mysql_native_password
-	"crypto/x509"
-	"encoding/pem"
-	"errors"
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
-)
-
-// The authentication plugins that Options.LegacyAuth permits.
-const (
-	nativePassword = "mysql_native_password"
-	sha256Password = "sha256_password"
 )
 
 // maxAuthSteps limits the number of server packets during authentication. Every valid exchange
@@ -63,14 +53,16 @@ func (c *Conn) Authenticate(login *wire.Login, password string, nonce []byte) ([
 // authResponse returns a plugin's response to a nonce.
 func (c *Conn) authResponse(plugin, password string, nonce []byte) ([]byte, error) {
 	switch {
-	case plugin == nativePassword && c.o.NativeDigest != nil:
+	case plugin == wire.NativePassword && c.o.NativeDigest != nil:
 		return wire.NativeScramble(c.o.NativeDigest, nonce), nil
 	case plugin == wire.CachingSHA2:
 		return wire.Scramble(password, nonce), nil
-	case plugin == nativePassword && c.o.LegacyAuth:
+	case plugin == wire.NativePassword && c.o.LegacyAuth:
 		return scrambleNative(password, nonce), nil
-	case plugin == sha256Password && c.o.LegacyAuth && c.o.Secure:
+	case plugin == wire.SHA256Password && c.o.LegacyAuth && c.o.Secure:
 		return append([]byte(password), 0), nil
+	case plugin == wire.SHA256Password && c.o.SHA256Auth:
+		return c.sha256Response(password, nonce)
 	}
 	return nil, fmt.Errorf("%w: the account's plugin %q is not supported: use %s", ErrProtocol, plugin, wire.CachingSHA2)
 }
@@ -90,32 +82,29 @@ func (c *Conn) fullAuthResponse(password string, nonce []byte) ([]byte, error) {
 	if c.o.Secure {
 		return append([]byte(password), 0), nil
 	}
-	if err := c.writePacket([]byte{wire.RequestPublicKey}); err != nil {
+	return c.encryptPassword(wire.RequestPublicKey, password, nonce)
+}
+
+// sha256Response returns the password for sha256_password. That plugin trusts TLS, but not a Unix socket.
+func (c *Conn) sha256Response(password string, nonce []byte) ([]byte, error) {
+	if password == "" || c.capabilities&wire.CapSSL != 0 {
+		return append([]byte(password), 0), nil
+	}
+	return c.encryptPassword(wire.RequestSHA256Key, password, nonce)
+}
+
+// encryptPassword requests the server's RSA key, and returns the password encrypted with it.
+func (c *Conn) encryptPassword(request byte, password string, nonce []byte) ([]byte, error) {
+	if err := c.writePacket([]byte{request}); err != nil {
 		return nil, err
 	}
 	p, err := c.ReadPacket()
 	if err != nil {
 		return nil, err
 	}
-	key, err := parsePublicKey(p[1:])
+	key, err := wire.ParsePublicKey(p[1:])
 	if err != nil {
 		return nil, fmt.Errorf("read the server's public key: %w: %w", err, ErrProtocol)
 	}
 	return wire.EncryptPassword(key, []byte(password), nonce)
-}
-
-func parsePublicKey(text []byte) (*rsa.PublicKey, error) {
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return nil, errors.New("not in PEM format")
-	}
-	key, err := x509.ParsePKIXPublicKey(block.Bytes)
-	if err != nil {
-		return nil, err
-	}
-	public, ok := key.(*rsa.PublicKey)
-	if !ok {
-		return nil, errors.New("not an RSA key")
-	}
-	return public, nil
 }

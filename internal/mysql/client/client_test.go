@@ -56,9 +56,9 @@ func switchTo(plugin string) string { return "\xfe" + plugin + "\x00" + nonce + 
 func TestNativePasswordResponseMatchesReferenceValue(t *testing.T) {
 	const want = "7abe1a8776b59e931059451f81e596a60dbbf7a8"
 	for name, s := range map[string]*script{
-		"default plugin":  newScript(greeting(nativePassword), okPacket),
-		"switch":          newScript(greeting(wire.CachingSHA2), switchTo(nativePassword), okPacket),
-		"unknown default": newScript(greeting("other"), switchTo(nativePassword), okPacket),
+		"default plugin":  newScript(greeting(wire.NativePassword), okPacket),
+		"switch":          newScript(greeting(wire.CachingSHA2), switchTo(wire.NativePassword), okPacket),
+		"unknown default": newScript(greeting("other"), switchTo(wire.NativePassword), okPacket),
 	} {
 		err := New(s, Options{LegacyAuth: true}).Handshake(account)
 		if sent := hex.EncodeToString(s.out.Bytes()); err != nil || !strings.Contains(sent, want) {
@@ -78,8 +78,8 @@ func TestInvalidHandshakeDoesNotRevealThePassword(t *testing.T) {
 		"empty packet":       {Options{}, []string{g, ""}},
 		"oversized packet":   {Options{MaxPacket: len(g) - 1}, []string{g}},
 		"second factor":      {Options{}, []string{g, "\x02"}},
-		"legacy plugin":      {Options{}, []string{g, switchTo(nativePassword)}},
-		"sha256 without TLS": {Options{LegacyAuth: true}, []string{g, switchTo(sha256Password)}},
+		"legacy plugin":      {Options{}, []string{g, switchTo(wire.NativePassword)}},
+		"sha256 without TLS": {Options{LegacyAuth: true}, []string{g, switchTo(wire.SHA256Password)}},
 		"cleartext plugin":   {Options{LegacyAuth: true, Secure: true}, []string{g, switchTo("mysql_clear_password")}},
 		"invalid key":        {Options{}, []string{g, fullAuth, "\x01key"}},
 		"endless exchange":   {Options{}, append([]string{g}, slices.Repeat([]string{fastAuth}, maxAuthSteps)...)},
@@ -120,8 +120,8 @@ func FuzzHandshake(f *testing.F) {
 	}
 	key := "\x01" + string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
 	f.Add(newScript(greeting(wire.CachingSHA2), fullAuth, key, okPacket).in.Bytes())
-	f.Add(newScript(greeting(nativePassword), switchTo(wire.CachingSHA2), fastAuth, okPacket).in.Bytes())
-	f.Add(newScript(greeting(sha256Password), switchTo(sha256Password)).in.Bytes())
+	f.Add(newScript(greeting(wire.NativePassword), switchTo(wire.CachingSHA2), fastAuth, okPacket).in.Bytes())
+	f.Add(newScript(greeting(wire.SHA256Password), switchTo(wire.SHA256Password)).in.Bytes())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s := &script{}
 		s.in.Write(b)

@@ -39,6 +39,9 @@ type Options struct {
 	// LegacyAuth permits two authentication plugins in addition to caching_sha2_password:
 	// mysql_native_password and sha256_password. The latter requires a secure connection.
 	LegacyAuth bool
+	// SHA256Auth permits sha256_password on any connection. Without TLS, the password is encrypted with the
+	// server's RSA key.
+	SHA256Auth bool
 	// NativeDigest, if not nil, is SHA1(password). It takes the place of the password for
 	// mysql_native_password; see wire.NativeScramble.
 	NativeDigest []byte

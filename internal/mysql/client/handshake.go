@@ -51,7 +51,7 @@ func (c *Conn) Handshake(cfg Config) error {
 		// This client does not support the server's default plugin, so it offers
 		// mysql_native_password. If the account uses a different plugin, the server then asks the
 		// client to switch.
-		login.Plugin = nativePassword
+		login.Plugin = wire.NativePassword
 	}
 	_, err = c.Authenticate(&login, cfg.Password, g.Nonce)
 	return err

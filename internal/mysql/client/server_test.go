@@ -54,7 +54,7 @@ func testAuthentication(t *testing.T, s *mysqltest.Server) {
 		{"rsa", wire.CachingSHA2, "longer than the nonce of 20 bytes", "tcp", s.Addr, Options{}, nil},
 		{"empty", wire.CachingSHA2, "", "tcp", s.Addr, Options{}, nil},
 		{"tls", wire.CachingSHA2, "secret", "tcp", s.Addr, Options{ReadBuffer: 4096}, unverified},
-		{"switch", sha256Password, "secret", "tcp", s.Addr, Options{LegacyAuth: true}, unverified},
+		{"switch", wire.SHA256Password, "secret", "tcp", s.Addr, Options{LegacyAuth: true}, unverified},
 	} {
 		t.Run(c.user, func(t *testing.T) {
 			s.Exec(t, fmt.Sprintf("CREATE USER '%s' IDENTIFIED WITH %s BY '%s'", c.user, c.plugin, c.password))

@@ -146,16 +146,19 @@ type Verifier struct {
 // emptied.
 const maxResults = 4096
 
-// MayAttempt reports whether the caller should try to log in to a caching_sha2_password account
-// with the given password. It returns true if the password matches one of the account's hashes. A
+// MayAttempt reports whether the caller should try to log in to a caching_sha2_password or sha256_password
+// account with the given password. It returns true if the password matches one of the account's hashes. A
 // hash in an unknown format cannot be verified. For such a hash, MayAttempt returns true only if
 // failed logins cannot lock the account.
 func (v *Verifier) MayAttempt(a Account, password string) bool {
 	return slices.ContainsFunc(a.Hashes, func(hash []byte) bool {
+		if a.Plugin == wire.SHA256Password {
+			return v.matches(a.Plugin, string(hash), password)
+		}
 		if len(hash) > 0 && !strings.HasPrefix(string(hash), "$A$") && !strings.HasPrefix(string(hash), "$B$") {
 			return !a.Lockable
 		}
-		return v.matches(string(hash), password)
+		return v.matches(wire.CachingSHA2, string(hash), password)
 	})
 }
 
@@ -166,8 +169,8 @@ func (v *Verifier) Forget() {
 	v.results = nil
 }
 
-func (v *Verifier) matches(hash, password string) bool {
-	key := sha256.Sum256([]byte(hash + "\x00" + password))
+func (v *Verifier) matches(plugin, hash, password string) bool {
+	key := sha256.Sum256([]byte(plugin + "\x00" + hash + "\x00" + password))
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	result, known := v.results[key]
@@ -175,7 +178,7 @@ func (v *Verifier) matches(hash, password string) bool {
 		if v.results == nil || len(v.results) == maxResults {
 			v.results = map[[sha256.Size]byte]bool{}
 		}
-		result = Matches(wire.CachingSHA2, hash, password)
+		result = Matches(plugin, hash, password)
 		v.results[key] = result
 	}
 	return result

@@ -33,7 +33,7 @@ func Matches(plugin, hash, password string) bool {
 	case plugin == wire.NativePassword:
 		first := sha1.Sum([]byte(password))                                    // see above
 		return strings.EqualFold(hash, fmt.Sprintf("*%X", sha1.Sum(first[:]))) // see above
-	case plugin == "sha256_password" && len(hash) > 4+saltLength:
+	case plugin == wire.SHA256Password && len(hash) > 4+saltLength:
 		return hash[4+saltLength:] == shaCrypt(password, hash[3:3+saltLength], rounds)
 	case plugin == wire.CachingSHA2 && len(hash) > 7+saltLength:
 		thousands, err := strconv.ParseUint(hash[3:6], 16, 12)

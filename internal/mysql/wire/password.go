@@ -5,6 +5,8 @@ import (
 	"crypto/rsa"
 	"crypto/sha1" // the protocol's OAEP uses SHA-1
 	"crypto/sha256"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 )
@@ -22,6 +24,14 @@ const (
 	PerformFullAuth  = 4
 	RequestPublicKey = 2
 	NonceSize        = 20
+)
+
+// SHA256Password is the name of the plugin that has no scramble. Its client always sends the password
+// itself: NUL-terminated over TLS, and otherwise encrypted with the server's RSA key, which it requests
+// with RequestSHA256Key.
+const (
+	SHA256Password   = "sha256_password"
+	RequestSHA256Key = 1
 )
 
 // Scramble returns the caching_sha2_password authentication response:
@@ -53,6 +63,23 @@ func NewNonce() []byte {
 		}
 	}
 	return b
+}
+
+// ParsePublicKey parses the RSA key that a server sends on request.
+func ParsePublicKey(text []byte) (*rsa.PublicKey, error) {
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("not in PEM format")
+	}
+	key, err := x509.ParsePKIXPublicKey(block.Bytes)
+	if err != nil {
+		return nil, err
+	}
+	public, ok := key.(*rsa.PublicKey)
+	if !ok {
+		return nil, errors.New("not an RSA key")
+	}
+	return public, nil
 }
 
 // EncryptPassword encrypts a password with the server's public key: RSA-OAEP of the NUL-terminated

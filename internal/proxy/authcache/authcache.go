@@ -85,17 +85,29 @@ func (p *Cache) Missed() <-chan struct{} { return p.missed }
 
 // Learn stores a password that is known to be valid.
 func (p *Cache) Learn(user string, password []byte) {
-	if p == nil || len(password) == 0 || len(password) > credential.MaxPassword {
+	if p == nil || len(password) == 0 {
 		return
+	}
+	r, ok := NewRecord(user, password)
+	if !ok {
+		return
+	}
+	r.Learned = time.Now().UTC().Truncate(time.Millisecond)
+	r.Expires = r.Learned.Add(newLifetime)
+	r.password = bytes.Clone(password)
+	p.Merge([]Record{r})
+}
+
+// NewRecord returns a record that belongs to no cache. It returns false if the password is too long, or cannot be
+// encrypted.
+func NewRecord(user string, password []byte) (Record, bool) {
+	if len(password) > credential.MaxPassword {
+		return Record{}, false
 	}
 	hash := sha256.Sum256(password)
 	verifier := sha256.Sum256(hash[:])
 	sealed, err := seal(user, hash[:], password)
-	if err != nil {
-		return // the password is not cached; a later full authentication supplies it again
-	}
-	now := time.Now().UTC().Truncate(time.Millisecond)
-	p.Merge([]Record{{User: user, Verifier: verifier[:], Sealed: sealed, Learned: now, Expires: now.Add(newLifetime), password: bytes.Clone(password)}})
+	return Record{User: user, Verifier: verifier[:], Sealed: sealed}, err == nil
 }
 
 // Find returns the cached password that matches a client's response to a nonce.

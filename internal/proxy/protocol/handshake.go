@@ -38,6 +38,9 @@ type Config struct {
 	// the password.
 	Key       KeySource
 	Passwords *authcache.Cache
+	// OwnKey returns the key that the proxy offers in place of the server's, so that it can read the password of a
+	// full authentication. If OwnKey is nil, the session does not keep such a password.
+	OwnKey KeySource
 	// NativeHash is optional. It returns an account's mysql_native_password hash if the proxy
 	// converts that account's logins to caching_sha2_password, and nil otherwise.
 	NativeHash func(user string) []byte
@@ -97,7 +100,9 @@ func (h *Handshake) FromServer(b []byte) (step Step, rest []byte) {
 		if h.bridgeServer(packet[wire.HeaderSize:], &step) {
 			continue
 		}
-		if len(packet) > wire.HeaderSize {
+		if key, ok := h.replaceKey(packet); ok {
+			packet = key
+		} else if len(packet) > wire.HeaderSize {
 			packet = truncate(packet, len(h.serverPacket(packet[wire.HeaderSize:], &step)))
 		}
 		step.ToClient = append(step.ToClient, packet...)
@@ -132,6 +137,7 @@ func (h *Handshake) serverPacket(payload []byte, step *Step) []byte {
 			a.plugin = string(plugin)
 			a.nonce = bytes.Clone(wire.TrimNUL(nonce))
 			a.full = false
+			a.sent, a.keys = nil, nil
 		}
 	case wire.MarkMore:
 		a.full = a.plugin == wire.CachingSHA2 && bytes.Equal(payload[1:], []byte{wire.PerformFullAuth})
@@ -146,6 +152,7 @@ func (h *Handshake) serverPacket(payload []byte, step *Step) []byte {
 func (h *Handshake) loggedIn(payload []byte) []byte {
 	h.Passwords.Learn(h.Login.User, h.auth.password)
 	h.auth.password = nil
+	h.keepAcceptedPassword()
 	var r Result
 	if !r.parse(payload) || h.Caps&capsCompress != 0 {
 		h.Phase = PhaseOpaque
@@ -207,6 +214,7 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 	}
 	h.adjust(step.ToServer, h.serverTLS)
 	h.requestPassword(step.ToServer)
+	h.readPassword(l.AuthResponse)
 	return step, nil
 }
 
@@ -252,6 +260,7 @@ func (h *Handshake) ChangeUser(payload []byte) {
 	h.clientWaiting = true
 	h.auth = authentication{change: true, nonce: h.auth.nonce, plugin: h.Login.Plugin, response: h.Login.AuthResponse}
 	h.requestPassword(payload)
+	h.readPassword(h.Login.AuthResponse)
 }
 
 // Connecting reports whether the first login is incomplete.
@@ -291,6 +300,7 @@ func (h *Handshake) Moved(g wire.Greeting, serverTLS bool, ok []byte) (step Step
 	if !h.Resumable() {
 		return step
 	}
+	h.auth.password, h.auth.sent = nil, nil // this server has not checked what the client sent in a full authentication
 	if a := &h.auth; a.plugin == wire.CachingSHA2 && !a.fast && !a.full && len(a.response) > 1 {
 		h.seq++
 		step.ToClient = wire.AppendPacket(nil, h.seq, []byte{wire.MarkMore, wire.FastAuthSuccess})

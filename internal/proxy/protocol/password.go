@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"bytes"
+	"crypto/rsa"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/pem"
@@ -16,19 +17,21 @@ import (
 // caching_sha2_password regards the server's Unix socket as secure, and so expects a cleartext
 // password in a full authentication. A client without TLS instead encrypts the password with the
 // server's public key. The proxy therefore supplies that key, decrypts the password, and hides the
-// additional packets from the server. The plugin sha256_password trusts only TLS, so the proxy does
-// not intervene in its exchange.
+// additional packets from the server. The plugin sha256_password trusts only TLS, so the proxy adds
+// no packets to its exchange, and hides none.
 type authentication struct {
 	change   bool // the exchange was started by COM_CHANGE_USER
 	plugin   string
 	nonce    []byte
 	response []byte // the client's scramble of the nonce
-	password []byte // the cleartext password, if the proxy has seen it
+	password []byte // the cleartext password, if the proxy has sent it to the local server
 	full     bool   // the client has been asked for the password
 	fast     bool   // the client has received FastAuthSuccess, and expects only the final OK packet
 	shift    byte   // how far the client's sequence numbers are ahead of the server's
 
-	kept       *authcache.Record // see Handshake.KeepPassword
+	sent       *[]byte           // the client's password, if the proxy could read it, until the server accepts it
+	keys       *keyExchange      // set while the client encrypts its password with the proxy's key
+	kept       *authcache.Record // the session's own record; see Handshake.KeepPassword and keepAcceptedPassword
 	nativeHash []byte            // see Config.NativeHash
 	bridged    string            // the password for the server, derived from the client's mysql_native_password scramble
 }
@@ -43,19 +46,26 @@ const (
 // mysql_native_password session can log in without its password; see NativeScramble.
 func (h *Handshake) Password(cache *authcache.Cache) (string, bool) {
 	a := &h.auth
-	if a.plugin == wire.NativePassword {
+	empty := len(wire.TrimNUL(a.response)) == 0
+	switch {
+	case a.plugin == wire.NativePassword:
 		return "", true
+	case a.kept != nil:
+		password, ok := a.kept.Open(a.nonce, a.response)
+		return string(password), ok || empty
+	case a.plugin == wire.CachingSHA2:
+		password, ok := cache.Find(h.Login.User, a.nonce, a.response)
+		return string(password), ok || empty
 	}
-	password, ok := cache.Find(h.Login.User, a.nonce, a.response)
-	if !ok && a.kept != nil {
-		password, ok = a.kept.Open(a.nonce, a.response)
-	}
-	return string(password), a.plugin == wire.CachingSHA2 && (ok || len(wire.TrimNUL(a.response)) == 0)
+	return "", false
 }
+
+// FullAuthentication reports whether the server has asked for the password itself in the last login.
+func (h *Handshake) FullAuthentication() bool { return h.auth.expectsPassword() }
 
 // KeepPassword makes Password independent of the cache, until the session's next login.
 func (h *Handshake) KeepPassword(cache *authcache.Cache) {
-	if a := &h.auth; a.kept == nil && h.Phase == PhaseCommand {
+	if a := &h.auth; a.kept == nil && a.plugin == wire.CachingSHA2 && h.Phase == PhaseCommand {
 		a.kept, _ = cache.Lookup(h.Login.User, a.nonce, a.response)
 	}
 }
@@ -114,35 +124,45 @@ func (h *Handshake) authenticate(packet []byte) (Step, error) {
 	switch {
 	case a.plugin == wire.NativePassword:
 		a.response = bytes.Clone(payload)
-	case a.plugin != wire.CachingSHA2:
-	case !a.full:
-		if len(payload) < minCiphertext { // record only a scramble; a longer payload is a password that the client has encrypted for another member's server
-			a.response = bytes.Clone(payload)
-			h.requestPassword(payload)
-		}
-	case h.Key == nil:
+	case a.plugin == wire.CachingSHA2 && !a.full:
+		a.response = bytes.Clone(payload)
+		h.requestPassword(payload)
+	case !a.expectsPassword():
+	case h.Key == nil || a.plugin == wire.SHA256Password:
+		return h.relayPassword(packet), nil
 	case h.Secure:
-		return h.sendPassword(h.seq, bytes.Clone(wire.TrimNUL(payload)))
+		return h.sendClientPassword(bytes.Clone(wire.TrimNUL(payload)))
 	case bytes.Equal(payload, []byte{wire.RequestPublicKey}):
 		a.shift += 2
 		return h.sendKey()
 	case len(payload) >= minCiphertext:
 		return h.decrypt(payload)
+	case !h.OverTCP && bytes.HasSuffix(payload, []byte{0}): // the client trusts its connection, such as a relay from a Unix socket
+		return h.sendClientPassword(bytes.Clone(wire.TrimNUL(payload)))
 	}
 	return h.forward(packet), nil
 }
 
 func (h *Handshake) sendKey() (Step, error) {
 	key, err := h.Key()
-	var der []byte
+	var packet []byte
 	if err == nil {
-		der, err = x509.MarshalPKIXPublicKey(&key.PublicKey)
+		packet, err = publicKeyPacket(h.seq+1, key)
 	}
 	if err != nil {
 		return h.refuse(wire.CodeAccessDenied, stateDenied, "the server's RSA key is not available, so this login needs TLS (--ssl-mode=REQUIRED)")
 	}
+	return Step{ToClient: packet}, nil
+}
+
+// publicKeyPacket returns the response to a client's request for the server's public key.
+func publicKeyPacket(seq byte, key *rsa.PrivateKey) ([]byte, error) {
+	der, err := x509.MarshalPKIXPublicKey(&key.PublicKey)
+	if err != nil {
+		return nil, fmt.Errorf("encode public key: %w", err)
+	}
 	text := pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
-	return Step{ToClient: wire.AppendPacket(nil, h.seq+1, append([]byte{wire.MarkMore}, text...))}, nil
+	return wire.AppendPacket(nil, seq, append([]byte{wire.MarkMore}, text...)), nil
 }
 
 func (h *Handshake) decrypt(ciphertext []byte) (Step, error) {
@@ -155,6 +175,12 @@ func (h *Handshake) decrypt(ciphertext []byte) (Step, error) {
 		return h.refuse(wire.CodeAccessDenied, stateDenied,
 			"the password cannot be decrypted: it was encrypted with another server's key; request this server's key (--get-server-public-key) or use TLS")
 	}
+	return h.sendClientPassword(password)
+}
+
+// sendClientPassword sends the password in the client's last packet to the local server.
+func (h *Handshake) sendClientPassword(password []byte) (Step, error) {
+	h.auth.sent = &password
 	return h.sendPassword(h.seq, password)
 }
 
