@@ -117,13 +117,17 @@ func (e *examples) retryExample(hosts *strings.Replacer) driver {
 
 // all returns one client for each driver example in the manual.
 func (e *examples) all(hosts *strings.Replacer) []driver {
+	authority := e.write("ca.pem", fixture.MustRun(e.t, e.t.Context(), e.cluster, "ca"))
+	code := func(heading, language string) string {
+		return strings.ReplaceAll(hosts.Replace(example(e.t, heading, language)), "ca.pem", authority)
+	}
 	script := func(heading, language, interpreter, name string) driver {
-		return driver{name: heading, program: []string{interpreter, e.write(name, e.program(name, hosts.Replace(example(e.t, heading, language))))}}
+		return driver{name: heading, program: []string{interpreter, e.write(name, e.program(name, code(heading, language)))}}
 	}
 	jdbc := func(heading, name, jar string) driver {
 		return driver{name: heading, program: []string{"java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp",
 			e.dir + ":" + jar + ":" + java + "HikariCP.jar:" + java + "slf4j-api.jar", "Example",
-			e.write(name, hosts.Replace(example(e.t, heading, "properties")))}}
+			e.write(name, code(heading, "properties"))}}
 	}
 	e.build("javac", "-cp", java+"HikariCP.jar", "-d", e.dir, "testdata/Example.java")
 	list := []driver{
@@ -134,6 +138,8 @@ func (e *examples) all(hosts *strings.Replacer) []driver {
 		jdbc("MariaDB Connector/J", "pool-mariadb.properties", java+"mariadb-java-client.jar"),
 	}
 	if *connectorJ != "" {
+		source := e.write("AnyNode.java", code("MySQL Connector/J", "java"))
+		e.build("javac", "-cp", *connectorJ, "-d", e.dir, source)
 		list = append(list, jdbc("MySQL Connector/J", "pool-mysql.properties", *connectorJ))
 	} else {
 		e.t.Log("MySQL Connector/J is not tested; set CONNECTOR_J")
