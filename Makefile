@@ -121,6 +121,9 @@ test-e2e: ## only the end-to-end tests of 'test-full', or those of one SUBJECT
 test-console: build web/node_modules ## the web console in a browser, against a real cluster; needs Node.js and Chromium
 	npm --prefix web test
 
+test-libraries-sample: ## a sample of 'test-libraries'; needs Python, Java, Maven
+	$(GO_ENV) $(GO) test ./test/libraries -count=1 -v -timeout 20m -run TestSample -programs sample $(TEST_FLAGS)
+
 race: ## 'test-short' of concurrent packages with the race detector; needs gcc
 	test/run race $(TEST_FLAGS)
 
@@ -209,8 +212,8 @@ test-drivers: ## Go, Node.js, Python, PHP and Java pools across switchovers and 
 test-connecting: ## the examples of the page Connecting while nodes fail; needs root, HAProxy and the drivers of test-drivers
 	$(GO_ENV) $(GO) test ./test/drivers -count=1 -v -timeout 40m -connecting -connector-j '$(CONNECTOR_J)' -connector-python '$(CONNECTOR_PYTHON)' $(TEST_FLAGS)
 
-test-libraries: ## transactions of Django, SQLAlchemy, Spring, jOOQ and Knex with a change of master before each command; needs Python, Node.js, Java, Maven
-	$(GO_ENV) $(GO) test ./test/libraries -count=1 -v -timeout 40m -programs . $(TEST_FLAGS)
+test-libraries: ## services and migrations with real libraries, with a change of master before each command; needs Python, Node.js, Java, Maven
+	$(GO_ENV) $(GO) test ./test/libraries -count=1 -v -timeout 2h -programs . $(TEST_FLAGS)
 
 ##@ Conformance tests
 

@@ -27,6 +27,8 @@ jobs:
           - targets: test-mixed MIXED_TESTS=TestSessionsDuringUpgrade
           - targets: check-console test-console
             packages: chromium nodejs npm
+          - targets: test-libraries-sample
+            packages: python3-venv default-jdk-headless maven
     steps:
       - uses: actions/checkout@v4
         with:
