@@ -37,7 +37,8 @@ func (c Client) Configure(cfg *mysql.Config) {
 
 // sendOption sends COM_SET_OPTION, for which the driver has no method. The driver must be idle.
 func sendOption(ctx context.Context, socket net.Conn, option string) response {
-	const comSetOption, errorMark, messageOffset = 0x1b, 0xff, 9
+	const comSetOption = 0x1b
+	const errorMark, messageOffset = 0xff, 9
 	defer context.AfterFunc(ctx, func() { _ = socket.Close() })()
 	packet := []byte{3, 0, 0, 0, comSetOption, 0, 0}
 	if option == disableBatches {

@@ -78,7 +78,8 @@ type Claim struct {
 // must be closed unless RollBack succeeds.
 func (r *Replay) Run(conn Replayer, claim Claim) error {
 	s := r.session
-	tx, last, settings := s.tx, s.last, s.settings
+	tx, last := s.tx, s.last
+	settings := s.settings
 	undo := r.rewind()
 	untouched := s.held.untouched
 	s.tx.lossPending = false

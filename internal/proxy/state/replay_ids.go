@@ -10,6 +10,13 @@ import (
 // An INSERT gets its AUTO_INCREMENT value again through the variable insert_id. The statement must certainly generate
 // that value. Any other could apply it to the wrong row, or leave it to the next statement.
 
+// foundRows describes an upsert that has found existing rows. It has locked those, but without gap locks, a newer row can
+// conflict in another unique key, and would then be updated instead.
+type foundRows struct {
+	insert       *statement.PlainInsert // can be nil
+	tableChanged bool
+}
+
 // planInsert examines a statement that may be an INSERT. An upsert counts as a plain one if its response proves that
 // it has inserted each row, because an equal response then proves the same of its replay.
 func (c *Command) planInsert(p *plannedStep, tokens sqltext.Tokens, indirect statement.Effects) {
@@ -19,8 +26,11 @@ func (c *Command) planInsert(p *plannedStep, tokens sqltext.Tokens, indirect sta
 	plain := statement.WithoutConflictHandling(tokens)
 	insert := statement.ParsePlainInsert(statement.WithParameterTypes(plain, c.Parameters()))
 	insertedAll := insert != nil && (len(plain) == len(tokens) || (p.affected > 0 && p.affected == uint64(insert.Rows()) && !p.duplicates))
-	if !insertedAll && statement.IsUpsert(tokens) { // a newer row can conflict in another unique key
-		p.access.NeedGaps = append(p.access.NeedGaps, p.access.Names...)
+	if !insertedAll && statement.IsUpsert(tokens) {
+		p.upsert = new(foundRows)
+		if indirect&statement.TriggersOnInsert == 0 { // a trigger can choose the ID
+			p.upsert.insert = insert
+		}
 	}
 	p.access.Ignores = p.access.Ignores || (!insertedAll && p.affected > 0 && statement.IgnoresErrors(tokens))
 	takesID := indirect&(statement.TriggersOnInsert|statement.MayWrite) != 0 || p.reads&statement.SetsInsertID != 0
@@ -43,6 +53,9 @@ func (r *Replay) examineTargets(server server) error {
 		}
 		if err := r.checkDefaults(server, p, definitions, temporary); err != nil {
 			return err
+		}
+		if p.upsert != nil && p.upsert.tableChanged && !statement.ConflictsInOneKey(definitions[p.access.Targets[0]], p.upsert.insert) {
+			return ReplayChanged
 		}
 		if p.insert != nil && p.insertID != 0 && temporary[p.access.Targets[0]] == nil { // a new table generates the same IDs
 			// Another replayed statement can have generated the same value. Only a unique key detects that.

@@ -55,6 +55,9 @@ func (r *Replay) CheckInputs(changes Changes, interrupted *Command, programs Pro
 		if !logged || !unchanged(names, after) || !unchanged(p.procedures, p.position) {
 			return ReplayChanged
 		}
+		if p.upsert != nil && !r.isolation.locksGaps() { // Run decides, when it has the table's definition
+			p.upsert.tableChanged = r.isolation != readCommitted || !unchanged(p.access.Names, p.position)
+		}
 	}
 	// The lost response may have been the error of a deadlock, which has given the transaction's locks to a rival.
 	received := max(r.transcript.log.Chosen, r.transcript.log.Received)

@@ -28,11 +28,12 @@ type plannedStep struct {
 	definition    sqltext.Tokens    // the text of CREATE TEMPORARY TABLE
 
 	insert    *statement.PlainInsert // set if it has inserted all of its rows, and can be given an ID
-	stores    bool                   // it has an effect that its response does not show
-	timed     bool                   // it may read the clock
-	forced    bool                   // it gets its ID
-	upserts   bool                   // it may have updated a row without effect instead; see statement.IDEffectOf
-	rollsBack bool                   // to a savepoint
+	upsert    *foundRows
+	stores    bool // it has an effect that its response does not show
+	timed     bool // it may read the clock
+	forced    bool // it gets its ID
+	upserts   bool // it may have updated a row without effect instead; see statement.IDEffectOf
+	rollsBack bool // to a savepoint
 	// independent marks a read that nothing ties to the transaction. It runs again only for its metadata locks.
 	independent bool
 	// showsFoundRows marks a query whose response determines the value that it leaves in FOUND_ROWS().

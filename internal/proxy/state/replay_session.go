@@ -136,7 +136,8 @@ func isReplayableSet(st *statement.Statement, tokens sqltext.Tokens) bool {
 func (r *Replay) rewind() (undo func()) {
 	s := r.session
 	end := s.sessionPoint()
-	user, lost, temporary := s.user, s.lost, s.held.temporary
+	user, lost := s.user, s.lost
+	temporary := s.held.temporary
 	s.user.values, s.lost.except = maps.Clone(user.values), maps.Clone(lost.except)
 	for _, v := range r.variables {
 		s.lost.set(false, v.name)
@@ -151,7 +152,8 @@ func (r *Replay) rewind() (undo func()) {
 	}
 	return func() {
 		s.assume(&end)
-		s.user, s.lost, s.held.temporary = user, lost, temporary
+		s.user, s.lost = user, lost
+		s.held.temporary = temporary
 	}
 }
 

@@ -31,3 +31,22 @@ func AutoIncrementOf(definition sqltext.Tokens) (a AutoIncrement) {
 	}
 	return a
 }
+
+// ConflictsInOneKey reports whether a row of an INSERT can be the duplicate of at most one existing row, given the output of
+// SHOW CREATE TABLE. A generated AUTO_INCREMENT value is never a duplicate. The statement can be nil if its form is not known.
+func ConflictsInOneKey(definition sqltext.Tokens, insert *PlainInsert) bool {
+	keys := 0
+	for _, clause := range listAt(definition, definition.Find(0, "(")) {
+		if !clause.Is(0, "primary", "unique") {
+			continue
+		}
+		if findKeyword(clause, "array") >= 0 { // a row has several values in such a key
+			return false
+		}
+		keys++
+	}
+	if column := AutoIncrementOf(definition); column.Unique && insert != nil && insert.Generates(column) {
+		keys--
+	}
+	return keys == 1
+}

@@ -105,7 +105,8 @@ func startReference(t *testing.T) *replaydiff.Reference {
 	stock.DB.SetMaxIdleConns(2 * workers)
 	return &replaydiff.Reference{Server: stock.DB, Connect: func(c replaydiff.Client, schema string) (*sql.DB, error) {
 		cfg := mysql.NewConfig()
-		cfg.User, cfg.Net, cfg.Addr, cfg.DBName = "root", "unix", stock.Socket, schema
+		cfg.User, cfg.DBName = "root", schema
+		cfg.Net, cfg.Addr = "unix", stock.Socket
 		c.Configure(cfg)
 		connector, err := mysql.NewConnector(cfg)
 		if err != nil {
