@@ -36,7 +36,7 @@ func (a *Agent) traitsAt(ctx context.Context, name table.Name, position uint64) 
 	if err := a.awaitAcknowledged(ctx); err != nil { // the server may have been ahead of this node's journal
 		return traits, err
 	}
-	names := []statement.Name{statement.NameOf(name.Schema), statement.NameOf(name.Name)}
+	names := []statement.Name{statement.NameOf(name.Schema), statement.NameOf(name.Name), statement.AnyTrigger} // DROP TRIGGER names no table
 	if !traits.Exists || a.claims.RedefinedAfter(names, position) {
 		return traits, fmt.Errorf("describe %v: its definition may have changed", name)
 	}

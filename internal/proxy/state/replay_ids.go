@@ -1,6 +1,8 @@
 package state
 
 import (
+	"errors"
+
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -92,7 +94,7 @@ func (r *Replay) checkDefaults(server server, p *plannedStep, definitions map[st
 // SHOW COLUMNS and INFORMATION_SCHEMA, this takes no snapshot and keeps no lock in the client's transaction.
 func (s *Session) readDefinition(query func(string) (*protocol.Response, error), table statement.Table) (sqltext.Tokens, error) {
 	r, err := query("SHOW CREATE TABLE " + sqltext.Name(table.Schema) + "." + sqltext.Name(table.Name))
-	if wire.HasCode(err, wire.CodeUnknown) { // the master's proxy has refused it
+	if e, ok := errors.AsType[*wire.Error](err); ok && e.Code == wire.CodeUnknown { // the master's proxy has refused it
 		return nil, err
 	}
 	if err != nil || len(r.Rows) != 1 {
