@@ -32,12 +32,12 @@ func awaitIdleQuestion(t *testing.T, n *claimingNodes, member int, count func() 
 	}
 }
 
-// MariaDB's driver sends this statement after its login. A pool then keeps the connection.
+// MariaDB's driver sends this statement after its login, and gets a warning. A pool then keeps the connection.
 func TestUnusedSessionThatHasChangedItsTrackersSurvivesFailover(t *testing.T) {
 	n := startClaimingNodes(t)
 	reads := countStatements(t, "@@SESSION[.]character_set_client")
 	before := reads()
-	conn, _ := n.connect(2, "SET session_track_system_variables = 'autocommit', session_track_schema = 1, NAMES latin1")
+	conn, _ := n.connect(2, "SET session_track_system_variables = 'autocommit,last_gtid', session_track_schema = 1, NAMES latin1")
 	awaitIdleQuestion(t, n, 2, reads, before)
 	n.failOver()
 	if got := n.ask(conn, "SELECT @@character_set_client"); got != "latin1" {

@@ -69,10 +69,11 @@ func (s *Session) ShareDefaults(cache *DefaultsCache) { s.shared = cache }
 // LacksDefaults reports whether Track has yet to record the defaults of the last login or reset.
 func (s *Session) LacksDefaults() bool { return !s.trackers.enabled && s.needsTracking() }
 
-// LacksSettings reports whether Track must read settings that the server has not reported, and would lose no value of
-// the last statement. MariaDB's driver changes the trackers and the character set in its first statement.
+// LacksSettings reports whether Track must read settings that the server has not reported, and may do that while the client
+// is idle. It must lose no value of the last statement, unless that is the first. MariaDB's driver changes the trackers in its
+// first statement, and gets a warning, which afterward only a plain SHOW WARNINGS can return.
 func (s *Session) LacksSettings() bool {
-	return s.trackers.enabled && s.needsTracking() && s.last.unrestorable() == 0 && !s.tx.open()
+	return s.trackers.enabled && s.needsTracking() && !s.tx.open() && (s.last.unrestorable() == 0 || (s.commands == 1 && s.last.rowCount == 0))
 }
 
 // setAndConfirmDefaults runs the SET that enables the trackers. It returns the session's defaults if

@@ -232,6 +232,7 @@ func (c *Command) recordDiagnostics(code uint16) {
 func (c *Command) recordStatements(code uint16) {
 	s, statements := c.session, c.Analysis.Statements
 	s.rewriter = c.rewriter
+	s.commands++
 	if s.tracked {
 		s.use(c.Analysis.Names...)
 		s.use(statement.NameOf(c.Schema))

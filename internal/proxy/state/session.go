@@ -41,6 +41,8 @@ type Session struct {
 	// definedProgram is set from the session's definition of a stored program until its next call of one.
 	definedProgram bool
 
+	commands uint64 // those with statements, since the login or the last reset
+
 	schemaChanged bool // the default schema has changed since the login or the last reset
 	// forcedReadOnly is set while the proxy, and not the client, has enabled transaction_read_only.
 	forcedReadOnly bool
