@@ -217,7 +217,7 @@ func (d *dispatcher) refuseCommand(e *wire.Error) error {
 		return d.refuse(e, seq)
 	case payload[0] == wire.ComStmtExecute: // a failed execution discards the statement's long data
 		id, _ := protocol.StatementID(payload)
-		if _, err := d.Do(protocol.WithStatementID([]byte{wire.ComStmtReset, 4: 0}, id)); err != nil {
+		if _, err := d.Do(protocol.ResetStatement(id)); err != nil {
 			return err
 		}
 	}

@@ -69,3 +69,39 @@ func TestOutputOfCallInLostTransactionReportsTheLoss(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestReadingOutputsKeepsTheValuesOfTheCall(t *testing.T) {
+	const many = "JSON_TABLE(CONCAT('[0', REPEAT(',0', 20000), ']'), '$[*]' COLUMNS (i FOR ORDINALITY)) j"
+	defineObject(t, "PROCEDURE t.find_many", "(OUT n INT) SELECT SQL_CALC_FOUND_ROWS i INTO n FROM "+many+" LIMIT 1")
+	defineObject(t, "PROCEDURE t.add_one", "(OUT n INT) INSERT INTO r () VALUES ()")
+	n := startClaimingNodes(t)
+	questions := countStatements(t, `IF\(FOUND_ROWS`)
+	for _, call := range []string{"CALL find_many(@n)", "CALL add_one(@n)"} {
+		for _, query := range []string{"SELECT FOUND_ROWS()", "SELECT ROW_COUNT() + 0", "SELECT @@warning_count"} {
+			statements := []string{"SELECT 1 FROM k WHERE FALSE", call}
+			busy, want := n.connect(2, append(statements, query)...)
+			busy.Close()
+			before := questions()
+			conn, _ := n.connect(2, statements...)
+			awaitIdleQuestion(t, n, 2, questions, before)
+			if got := n.ask(conn, query); got != want {
+				t.Errorf("%s; %s: got %s, want %s", call, query, got, want)
+			}
+			conn.Close()
+		}
+	}
+}
+
+// The procedure also assigns its argument by name, to a value that is too long to be saved.
+func TestArgumentDoesNotReturnToItsEarlierValue(t *testing.T) {
+	defineObject(t, "PROCEDURE t.grow", "(a INT) SET @x = CONCAT(@x, REPEAT('a', 5000))")
+	n := startClaimingNodes(t)
+	saves := countStatements(t, savesVariables)
+	before := saves()
+	conn, _ := n.connect(2, "SET @x = 1", "CALL grow(@x)")
+	awaitIdleQuestion(t, n, 2, saves, before)
+	n.failOver()
+	if got := n.ask(conn, "SELECT LENGTH(@x)"); got != "5001" && !strings.Contains(got, "[lost_value]") {
+		t.Errorf("got %s", got)
+	}
+}

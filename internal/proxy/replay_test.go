@@ -280,6 +280,7 @@ func TestDoubtfulTransactionIsRolledBack(t *testing.T) {
 		{state.ReplayStatement, "UPDATE r SET n = ROW_COUNT()", "DO 0"},
 		{state.ReplayStatement, "DO 1; SET @n = IFNULL(@n, 0) + 2", "DO 0"},
 		{state.ReplayStatement, "SET @n = @@server_id", "DO 0"},
+		{state.ReplayStatement, "SET div_precision_increment = 0 * LAST_INSERT_ID(CONNECTION_ID())", "DO 0"},
 		{state.ReplayStatement, "SET autocommit = DEFAULT", "DO 0"},
 		{state.ReplayStatement, "SET sql_mode = @@GLOBAL.sql_mode", "DO 0"},
 		{state.ReplayStatement, "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "DO 0"},

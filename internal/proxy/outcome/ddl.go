@@ -39,6 +39,8 @@ func (s *Statement) completedDDL(d Done) bool {
 func (s *Statement) decideDDL(t sqltext.Tokens, d Done) (Verdict, protocol.Result) {
 	parsed, none := ddl.Parse(t), protocol.Result{}
 	switch {
+	case s.InTransaction && d.Transactions == 1 && d.OnlyRows && !parsed.Temporary:
+		return Begun, none
 	case !s.completedDDL(d):
 		return Partial, none
 	case parsed.Verb == ddl.Analyze, parsed.Verb == ddl.Optimize, parsed.Verb == ddl.Repair:

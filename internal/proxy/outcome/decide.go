@@ -56,8 +56,6 @@ func Decide(s *Statement, d Done) (Verdict, protocol.Result) {
 	t := s.tokens()
 	switch {
 	case kind == statement.Compound && !s.definesOnly(d.DDL):
-	case isDDL(t) && s.InTransaction && d.Transactions == 1 && d.OnlyRows && kind != statement.Compound:
-		return Begun, none
 	case isDDL(t):
 		return s.decideDDL(t, d)
 	case d.Transactions > 1:

@@ -128,6 +128,11 @@ func WithStatementID(payload []byte, id uint32) []byte {
 	return payload
 }
 
+// ResetStatement returns the payload of a COM_STMT_RESET.
+func ResetStatement(id uint32) []byte {
+	return binary.LittleEndian.AppendUint32([]byte{wire.ComStmtReset}, id)
+}
+
 // RequestsCursor reports whether a command is a COM_STMT_EXECUTE with CURSOR_TYPE_READ_ONLY.
 func RequestsCursor(payload []byte) bool {
 	const flagsOffset, readOnlyCursor = 5, 0x01

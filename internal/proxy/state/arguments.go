@@ -2,6 +2,8 @@ package state
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
@@ -74,7 +76,7 @@ func (s *Session) onlyReads(call *keptStatement, variable string, programs Progr
 // unknownArguments returns the variables that a CALL outside a transaction may have assigned, if SaveArguments can read them.
 // Within a transaction, a replay assigns them again.
 func (s *Session) unknownArguments() (names []string) {
-	if s.tx.open() || !s.mayReadVariables() || s.last.rowCount > 1 || s.last.unknown&statement.ReadsDiagnostics != 0 {
+	if s.tx.open() || !s.mayReadVariables() || s.last.rowCount > 1 || s.last.pendingFoundRows || s.last.unknown&statement.ReadsDiagnostics != 0 {
 		return nil
 	}
 	for name, v := range s.user.values {
@@ -103,8 +105,20 @@ func (s *Session) SaveArguments(conn Conn) error {
 	if err := s.Refresh(conn); err != nil {
 		return UnlessRefused(err)
 	}
+	// A query would overwrite a FOUND_ROWS() that is too large to be restored. This statement keeps it, and fails for such a value.
+	err := server.exec(fmt.Sprintf("SET %s = IF(FOUND_ROWS() <= %d, 1, 2)", trackSchema, maxFoundRows))
+	if err != nil {
+		return UnlessRefused(cmp.Or(UnlessRefused(err), server.exec(clearDiagnostics), s.last.restoreRowCount(server)))
+	}
 	if err := s.last.capture(server); err != nil {
 		return UnlessRefused(err)
 	}
-	return cmp.Or(UnlessRefused(s.saveValues(server, names)), s.last.reinstateWith(server, names[0]))
+	before := maps.Clone(s.user.values)
+	err = s.saveValues(server, names)
+	for _, name := range names {
+		if s.user.values[name].sql == "" { // it is too long, but recoverArguments may still know it
+			s.user.put(name, before[name])
+		}
+	}
+	return cmp.Or(UnlessRefused(err), s.last.reinstate(server))
 }

@@ -390,7 +390,7 @@ var CommitKilled = wire.Error{Code: wire.CodeInterrupted, State: "70100", Messag
 func (c *Command) Refuse(conn Conn, e *wire.Error, programs Programs) error {
 	s, server := c.session, server{conn, c.session.caps}
 	if p := c.prepared; p != nil && c.Code() == wire.ComStmtExecute && !p.missing {
-		if _, err := conn.Do(protocol.WithStatementID([]byte{wire.ComStmtReset, 4: 0}, p.id)); err != nil {
+		if _, err := conn.Do(protocol.ResetStatement(p.id)); err != nil {
 			return err
 		}
 	}

@@ -258,7 +258,7 @@ func (p *prepared) replaceLongData(server server) error {
 	if p.missing {
 		return nil
 	}
-	if _, err := server.do(protocol.WithStatementID([]byte{wire.ComStmtReset, 4: 0}, p.id)); err != nil {
+	if _, err := server.do(protocol.ResetStatement(p.id)); err != nil {
 		return err
 	}
 	return p.sendLongData(server)

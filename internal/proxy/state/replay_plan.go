@@ -55,7 +55,7 @@ func (s *Session) PlanReplay(t *Transcript, programs Programs) (*Replay, ReplayF
 	case t.failure != "":
 		return nil, t.failure
 	case fixedTime, fixedID, s.tx.redefined, s.tx.mayBeRolledBack, s.tx.savepoints.unknown, s.tx.savepoints.called,
-		!s.tx.explicit() && (t.Empty() || s.tx.autocommit()):
+		!s.tx.explicit() && (t.Empty() || s.tx.autocommit() || (t.start != nil && t.start.status&wire.StatusAutocommit != 0)):
 		return nil, ReplayStatement
 	}
 	r := &Replay{session: s, transcript: t, isolation: s.isolation(), start: t.start}
@@ -146,7 +146,7 @@ func (c *Command) planQuery(p *plannedStep, tokens sqltext.Tokens, programs Prog
 func (c *Command) assignsKnownValues() bool {
 	st := &c.Analysis.Statements[0]
 	isUnknown := func(a statement.Assignment) bool { return a.Kind == sqltext.End && c.session.copyOf(a.Variable) == "" }
-	return st.Kind == statement.Set && !slices.ContainsFunc(st.Assigned, isUnknown)
+	return st.Kind == statement.Set && st.Effects&statement.SetsInsertID == 0 && !slices.ContainsFunc(st.Assigned, isUnknown)
 }
 
 // showsFoundRows reports whether the result of a successful statement determines FOUND_ROWS(). That value includes the

@@ -150,9 +150,6 @@ func (s *Session) saveValues(server server, names []string) error {
 		if len(field) < maxSavedValue && (!number || exactNumber.Match(field)) {
 			v.sql = expression(column, field, string(fields[3*i+2]))
 		}
-		if v.sql == "" {
-			v.passed = old.passed
-		}
 		s.user.put(name, v)
 		s.lost.set(false, name)
 	}

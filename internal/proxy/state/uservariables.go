@@ -46,16 +46,24 @@ type value struct {
 // entrySize is the approximate memory use of a map entry, in bytes.
 const entrySize = 100
 
+func (v value) size() int {
+	size := entrySize + len(v.sql)/2 // halved, because v.sql encodes strings in hexadecimal
+	if v.passed != nil {
+		size += len(v.passed.call.text) + v.passed.before.size()
+	}
+	return size
+}
+
 func (u *userVariables) remove(name string) {
 	if old, ok := u.values[name]; ok {
-		u.size -= entrySize + len(old.sql)/2
+		u.size -= old.size()
 		delete(u.values, name)
 	}
 }
 
 func (u *userVariables) put(name string, v value) {
 	u.remove(name)
-	size := entrySize + len(v.sql)/2 // halved, because v.sql encodes strings in hexadecimal
+	size := v.size()
 	if u.size+size >= maxSize {
 		u.overflow = true
 		return

@@ -161,7 +161,7 @@ func beginsWrite(s sqltext.Tokens, i int) bool {
 func (a *Access) write(s sqltext.Tokens, reported bool) {
 	a.Writes = true
 	a.Ignores = a.Ignores || (IgnoresErrors(s) && (!reported || !s.Is(0, "insert")))
-	schema, name, _ := s.QualifiedName(s.SkipAny(1, "low_priority", "high_priority", "delayed", "quick", "ignore", "into", "from"))
+	schema, name, _ := s.QualifiedName(s.SkipAny(1, WriteModifiers...))
 	a.Tables = append(a.Tables, NameOf(name))
 	if s.Is(0, "insert", "replace") || (s.Is(0, "update") && (!reported || findKeyword(s, "default") >= 0)) {
 		a.Targets = append(a.Targets, Table{schema, name})
