@@ -17,7 +17,7 @@ import (
 
 var (
 	errBatchInDoubt    = &state.Obstacle{Reason: state.UnknownOutcome, Detail: "it is not known which of its statements have been executed"}
-	errBatchUnfinished = &state.Obstacle{Reason: state.UnknownOutcome, Detail: "a part of it has taken effect, and its remaining statements cannot run on the new master"}
+	errBatchUnfinished = &state.Obstacle{Reason: state.UnknownOutcome, Detail: "its beginning has taken effect, including any commit, but the rest cannot run"}
 )
 
 // inBatchTransaction reports whether a running batch may have statements to replay, which the transcript does not have

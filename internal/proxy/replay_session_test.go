@@ -26,6 +26,7 @@ var oneRow = []string{"DELETE FROM r", "INSERT INTO r (id, u, n) VALUES (1, 1, 0
 // The master changes after each statement in turn. The result must be that of an undisturbed session.
 func TestTransactionThatChangesItsSessionContinues(t *testing.T) {
 	defineObject(t, "PROCEDURE t.add_count", "(INOUT amount INT) SET amount = amount + (SELECT COUNT(*) FROM r)")
+	defineObject(t, "PROCEDURE t.twice_of", "(x INT, OUT y INT) SET y = 2 * x")
 	n := startClaimingNodes(t)
 	const scaled = "UPDATE t.r SET n = 10 * n + LENGTH(1 / 3)"
 	const temporary = "CREATE TEMPORARY TABLE IF NOT EXISTS ids (id INT, rn INT AUTO_INCREMENT PRIMARY KEY)"
@@ -40,6 +41,8 @@ func TestTransactionThatChangesItsSessionContinues(t *testing.T) {
 		{"BEGIN", scaled, "SET @t = @@group_concat_max_len", "SET @@group_concat_max_len = 4", allRows, "SET @@group_concat_max_len = @t"},
 		{"SET @t = @@div_precision_increment", "SET div_precision_increment = 9", scaled, "SET div_precision_increment = @t"},
 		{"SET autocommit = 0", "SET @x = 3", "CALL add_count(@x)", "CALL add_count(@x)", "UPDATE r SET n = @x"},
+		{"BEGIN", scaled, "CALL twice_of(4, @y)", "UPDATE r SET u = @y"},
+		{"BEGIN", "SET @x = 1 + 1", "SET time_zone = @@GLOBAL.time_zone", "UPDATE r SET n = @x"},
 		{"SET @x = 3", "BEGIN", "UPDATE r SET n = @x, u = @y IS NULL", "SET @x = @x + 1, @y = 1", "UPDATE r SET n = 10 * n + @x"},
 		{"SET autocommit = 0", "DESCRIBE r", "!DESCRIBE t.missing", "DESC r id", scaled},
 		{"SET autocommit = 0", "!DESCRIBE t.missing", scaled},

@@ -282,7 +282,7 @@ func TestDoubtfulTransactionIsRolledBack(t *testing.T) {
 		{state.ReplayStatement, "SET @n = @@server_id", "DO 0"},
 		{state.ReplayStatement, "SET div_precision_increment = 0 * LAST_INSERT_ID(CONNECTION_ID())", "DO 0"},
 		{state.ReplayStatement, "SET autocommit = DEFAULT", "DO 0"},
-		{state.ReplayStatement, "SET sql_mode = @@GLOBAL.sql_mode", "DO 0"},
+		{state.ReplayStatement, "SET NAMES DEFAULT", "DO 0"},
 		{state.ReplayStatement, "SET SESSION TRANSACTION ISOLATION LEVEL SERIALIZABLE", "DO 0"},
 		{state.ReplayStatement, "EXPLAIN SELECT 1", "DO 0"},
 		{state.ReplayDiffers, "SET div_precision_increment = (SELECT 2 + n FROM r)", "UPDATE t.r SET n = 1"},

@@ -15,11 +15,12 @@ var digestSeed = maphash.MakeSeed()
 const maxKeptRow = 2 << 10
 
 // Digest condenses the response to a query or a DML statement, as a Conversation passes it on. Two responses have
-// the same sum if they differ only in their status flags, their tracker reports, and the column flags that depend on
-// the query plan. Sums are valid within one process, for responses of less than 16 MiB.
+// the same sum if they differ only in their affected rows, their status flags, their tracker reports, and the column
+// flags that depend on the query plan. Sums are valid within one process, for responses of less than 16 MiB.
 type Digest struct {
 	Size     int    // the number of bytes so far
 	InsertID uint64 // of the last result
+	Affected uint64 // of all results; the sum omits it
 	// Duplicates is set unless the info text of an INSERT with several rows, if there is one, counts no duplicates.
 	Duplicates bool
 	Code       uint16 // the error that has ended the response, or 0
@@ -48,6 +49,7 @@ func (d *Digest) Reset() {
 	d.hash.SetSeed(digestSeed)
 	d.Size = 0
 	d.InsertID = 0
+	d.Affected = 0
 	d.Duplicates = false
 	d.Code = 0
 	d.LastRow = d.LastRow[:0]
@@ -128,6 +130,8 @@ func (d *Digest) addResult(r *Result) {
 		d.stage = stageFirst
 	}
 	var buffer [96]byte
+	d.Affected += r.AffectedRows
+	r.AffectedRows = 0
 	r.Status, r.Changes = 0, nil
 	_, _ = d.hash.Write(r.Append(buffer[:0]))
 	d.InsertID = r.InsertID

@@ -276,6 +276,9 @@ func (c *Command) CheckSession(conn Conn, programs Programs) error {
 	if p := c.prepared; p != nil && p.missing && (p.existenceUnknown || (p.text == "" && c.Analysis.Kind() == statement.Execute)) {
 		return c.refuseOnlyCommand(errLostStatement)
 	}
+	if s.prepared.moved && c.keepsEarlierCharset() && c.prepared.unbound {
+		return c.refuseOnlyCommand(lostValue("the character set of its parameters"))
+	}
 	return nil
 }
 
@@ -356,7 +359,7 @@ func (c *Command) Send() (payload []byte, err error) {
 		ps.discard(p)
 		delete(ps.byID, id)
 	case wire.ComStmtExecute:
-		if payload, err = p.bind(payload, c.session.caps); err != nil {
+		if payload, err = p.bind(payload, c.session.caps, c.session.settings); err != nil {
 			return nil, err
 		}
 	}
@@ -434,7 +437,7 @@ func (c *Command) SucceededWithoutServer() {
 // consumeParameters records what the server would have kept of a COM_STMT_EXECUTE that has failed.
 func (c *Command) consumeParameters() {
 	if s, p := c.session, c.prepared; p != nil && c.Code() == wire.ComStmtExecute {
-		_, _ = p.bind(c.payload, s.caps) // called only to record the parameter types
+		_, _ = p.bind(c.payload, s.caps, s.settings) // called only to record the parameter types
 		s.prepared.clearLongData(p)
 		p.unbound, p.cursor = true, false
 	}

@@ -37,9 +37,10 @@ type prepared struct {
 
 	id         uint32 // the statement's ID on the current server
 	parameters int
-	types      []byte   // the parameter types that the client last sent
-	unbound    bool     // the current server has not received the parameter types
-	longData   [][]byte // the COM_STMT_SEND_LONG_DATA payloads for the next execution
+	types      []byte    // the parameter types that the client last sent
+	boundIn    *settings // the settings under which the client last sent them; can be nil
+	unbound    bool      // the current server has not received the parameter types
+	longData   [][]byte  // the COM_STMT_SEND_LONG_DATA payloads for the next execution
 	longSize   int
 	overflow   bool // some long data was not kept, because it exceeded maxSize
 	cursor     bool
@@ -123,7 +124,7 @@ func (ps *preparedStatements) clearLongData(p *prepared) {
 // bind records the parameter types in a COM_STMT_EXECUTE payload, and returns the payload to send.
 // If the client omits the types and the current server has not received them yet, bind adds the
 // recorded types.
-func (p *prepared) bind(payload []byte, caps uint32) ([]byte, error) {
+func (p *prepared) bind(payload []byte, caps uint32, in *settings) ([]byte, error) {
 	if p.parameters == 0 {
 		return payload, nil
 	}
@@ -133,6 +134,7 @@ func (p *prepared) bind(payload []byte, caps uint32) ([]byte, error) {
 		return payload, nil
 	case b.Types != nil:
 		p.types = append(p.types[:0], b.Types...)
+		p.boundIn = in
 	case !p.unbound || p.types == nil:
 	case len(payload)+len(p.types) >= wire.MaxPayload:
 		return nil, &Obstacle{TooLarge, "parameter types cannot be added to a command of 16 MiB"}
@@ -141,6 +143,17 @@ func (p *prepared) bind(payload []byte, caps uint32) ([]byte, error) {
 	}
 	p.unbound = false
 	return payload, nil
+}
+
+// keepsEarlierCharset reports whether a COM_STMT_EXECUTE omits its parameters' types, although the character set has changed
+// since they were sent. The server then still decodes the values with the earlier one, which another server cannot do.
+func (c *Command) keepsEarlierCharset() bool {
+	p, now := c.prepared, c.session.settings
+	if c.Code() != wire.ComStmtExecute || p == nil || p.boundIn == nil || (p.boundIn.client == now.client && p.boundIn.connection == now.connection) {
+		return false
+	}
+	b, ok := protocol.ParseBinding(c.payload, p.parameters, c.session.caps)
+	return ok && b.Types == nil
 }
 
 // usesServerID reports whether id may be the current server's ID for one of the statements.

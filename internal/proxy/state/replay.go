@@ -43,6 +43,8 @@ func (r *Replay) lend(s step) (restore func()) {
 	id, _ := protocol.StatementID(r.transcript.bytes(s.payload))
 	types, closed := p.types, all[id] == nil
 	longData, longSize := p.longData, p.longSize
+	boundIn := p.boundIn
+	p.boundIn = r.session.settings // a step never relies on an earlier character set
 	all[id] = p
 	p.longData, p.longSize = s.longData, 0
 	p.types = bytes.Clone(r.transcript.bytes(s.types))
@@ -51,6 +53,7 @@ func (r *Replay) lend(s step) (restore func()) {
 	return func() {
 		p.types, p.unbound = types, true
 		p.longData, p.longSize = longData, longSize
+		p.boundIn = boundIn
 		if closed {
 			delete(all, id)
 		}
@@ -243,10 +246,12 @@ func (r *Replay) send(conn Replayer, p *plannedStep) error {
 
 // compare checks the response to a repeated step.
 func (p *plannedStep) compare(d *protocol.Digest) error {
+	// A procedure without a write can repeat the count of the previous statement, which in a replay is the proxy's own.
+	sameCount := d.Affected == p.affected || (p.access.Calls && !p.access.Writes)
 	switch {
 	case d.Size > maxTranscript:
 		return ReplayLimit
-	case d.Sum() == p.sum, p.independent && d.Code == 0:
+	case d.Sum() == p.sum && sameCount, p.independent && d.Code == 0:
 		return nil
 	case d.Code == wire.CodeInterrupted, d.Code == wire.CodeLockWaitTimeout:
 		return ReplayBlocked

@@ -129,7 +129,7 @@ func isReplayableSet(st *statement.Statement, tokens sqltext.Tokens) bool {
 		return !slices.Contains(replayedVariables, name) && !slices.Contains(defaultVariables, name)
 	}
 	return !slices.ContainsFunc(st.Variables, isOther) && st.Collation != statement.UnknownCollation &&
-		!statement.MentionsGlobalScope(tokens) && statement.OnlyDisablesAutocommit(tokens)
+		!statement.HasOtherScope(tokens) && statement.OnlyDisablesAutocommit(tokens)
 }
 
 // rewind gives the session's record the state from before the transaction, until the result is called.

@@ -98,6 +98,7 @@ type point struct {
 	at                           time.Time
 	tx                           transaction
 	session                      sessionPoint
+	user                         *userVariables // always the current ones
 	knowsSettings, hasNamedLocks bool
 	response                     protocol.Summary
 	changed                      bool // see statement.Part
@@ -105,7 +106,7 @@ type point struct {
 
 func (c *Command) point() point {
 	s := c.session
-	return point{at: time.Now(), tx: s.tx, session: s.sessionPoint(), knowsSettings: c.settings != nil, hasNamedLocks: s.HasNamedLocks()}
+	return point{at: time.Now(), tx: s.tx, session: s.sessionPoint(), user: &s.user, knowsSettings: c.settings != nil, hasNamedLocks: s.HasNamedLocks()}
 }
 
 type commandClass uint8
@@ -149,7 +150,7 @@ func (c *Command) classify() commandClass {
 		return classSession
 	case wire.ComQuery:
 	case wire.ComStmtExecute:
-		if p == nil || p.overflow || protocol.RequestsCursor(c.payload) {
+		if p == nil || p.overflow || protocol.RequestsCursor(c.payload) || c.keepsEarlierCharset() {
 			return classUnsafe
 		}
 	default:
@@ -301,7 +302,7 @@ func (t *Transcript) End(c *Command, response protocol.Summary) {
 
 func (t *Transcript) endStatement(p *prepared, after *point) {
 	switch tx, response := &after.tx, after.response; {
-	case !tx.open(), (t.class == classUnsafe || t.class == classSession) && tx.work == noWork && tx.empty():
+	case !tx.open(), tx.work == noWork && tx.empty() && t.beginsAnew(after):
 		t.Discard("")
 	case t.failure != "", t.class == classIgnored && response.Code == 0:
 	case response.Code != 0 && (!keepsTransaction(response.Code) || t.class == classNotAtomic || t.class == classSession):
@@ -319,12 +320,18 @@ func (t *Transcript) endStatement(p *prepared, after *point) {
 	t.earlier, t.longData = nil, nil
 }
 
+// beginsAnew reports whether the steps of a transaction that is still empty can be forgotten after the current statement.
+// A replay of those steps is needed for the user variables whose values only the server knows.
+func (t *Transcript) beginsAnew(after *point) bool {
+	return t.class == classUnsafe || (t.class == classSession && after.user.check() == nil)
+}
+
 func (t *Transcript) add(p *prepared, after *point) {
 	response := after.response
 	s := step{payload: t.pending(), prepared: p, began: t.began, position: t.log.Chosen, guarded: after.hasNamedLocks}
 	s.took = after.at.Sub(s.began)
 	s.sum, s.insertID = t.digest.Sum(), t.digest.InsertID
-	s.affected = response.RowsAffected
+	s.affected = t.digest.Affected
 	s.failed, s.duplicates = response.Code != 0, t.digest.Duplicates
 	if response.RowsSent > 0 {
 		s.row = t.keep(t.digest.LastRow)

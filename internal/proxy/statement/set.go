@@ -55,10 +55,10 @@ func systemVariableOf(t sqltext.Tokens) string {
 	return strings.Clone(t[len(t)-1].Lower())
 }
 
-// MentionsGlobalScope reports whether a SET statement may assign or read a global variable by its scope.
-func MentionsGlobalScope(t sqltext.Tokens) bool {
-	return slices.ContainsFunc(t, func(one sqltext.Token) bool {
-		return one.IsName() && slices.Contains([]string{"global", "persist", "persist_only"}, one.Lower())
+// HasOtherScope reports whether a SET statement may assign a variable that does not belong to the session.
+func HasOtherScope(t sqltext.Tokens) bool {
+	return slices.ContainsFunc(t[1:].Split(","), func(a sqltext.Tokens) bool {
+		return a.Is(0, "global", "persist", "persist_only") || (a.Is(0, "@@") && a.Is(2, ".") && !a.Is(1, "session", "local"))
 	})
 }
 
