@@ -23,7 +23,8 @@ const (
 	lifecycleFile = "internal/proxy/lifecycle/lifecycle.go"
 )
 
-var noComparison = mutants.Mutant{Name: "comparison", File: stateFolder + "replay.go", Old: "return p.compare(&t.digest)", New: "return nil"}
+var noComparison = mutants.Mutant{Name: "comparison", File: stateFolder + "replay.go",
+	Old: "if err := p.compare(&r.transcript.digest); err != nil {\n\t\treturn err\n\t}"}
 
 // Each mutant removes one safeguard. Its checker must report a violation that begins with the given text.
 var safeguards = []struct {
