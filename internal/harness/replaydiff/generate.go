@@ -260,8 +260,8 @@ func (g *generator) interleave(scripts [][]step) {
 	}
 }
 
-// chooseFault can choose any point, but prefers those at which open transactions have written, and those between a
-// statement and the query of its warnings.
+// chooseFault can choose any point, but prefers those at which open transactions have written, those between a
+// statement and the query of its warnings, and those after DESCRIBE, which can be the only statement with a snapshot.
 func (g *generator) chooseFault() {
 	var points []int
 	writers := map[int]bool{}
@@ -272,6 +272,9 @@ func (g *generator) chooseFault() {
 		weight := 1 + 12*len(writers)
 		if s.expectsWarnings {
 			weight *= 5
+		}
+		if i > 0 && g.steps[i-1].effect == inspection {
+			weight += 60
 		}
 		points = append(points, slices.Repeat([]int{i}, weight)...)
 		if s.ends {
