@@ -13,10 +13,8 @@ type libraryUse struct{ before, body, after []step }
 
 // withLibrary adds one library's commands to a transaction's body.
 func (g *generator) withLibrary(body []step, implicit bool) libraryUse {
-	use := pick(g, g.changeSetting, g.changeSetting, g.saveSetting, g.limitRows, g.describeTable, g.callWithVariable, g.bulkUpdate, g.streamParameter)()
-	if implicit && len(use.after) > 0 && use.after[0].effect == write { // it would begin a transaction
-		use.body, use.after = append(use.body, use.after...), nil
-	}
+	bulkUpdate := func() libraryUse { return g.bulkUpdate(implicit) }
+	use := pick(g, g.changeSetting, g.changeSetting, g.saveSetting, g.limitRows, g.describeTable, g.callWithVariable, bulkUpdate, bulkUpdate, g.streamParameter)()
 	at := g.IntN(len(body) + 1)
 	if use.body[0].effect == inspection { // only the first statement can take the snapshot
 		at = 0
@@ -63,18 +61,22 @@ func (g *generator) callWithVariable() libraryUse {
 	return libraryUse{before: []step{{sql: fmt.Sprint("SET @argument = ", g.number())}}, body: []step{call, call}[:1+g.IntN(2)]}
 }
 
-// bulkUpdate resembles Hibernate's update of an entity with several tables.
-func (g *generator) bulkUpdate() libraryUse {
+// bulkUpdate resembles Hibernate's update of an entity with several tables. A last DROP shows whether the session still
+// has the table, unless that statement would begin a transaction.
+func (g *generator) bulkUpdate(implicit bool) libraryUse {
 	steps := []step{
 		newStep(write, "CREATE TEMPORARY TABLE IF NOT EXISTS $_ids (id INT, tag INT, PRIMARY KEY (id, tag))"),
 		withPlan(newStep(write, "INSERT INTO $_ids SELECT id, tag FROM ", g.source, " WHERE ", g.predicate(g.source)), "SELECT", g.source),
 		newStep(write, "UPDATE $_a SET v = v + (SELECT COALESCE(SUM(tag), 0) FROM $_ids) WHERE id = ", g.id(g.target)),
 		newStep(write, "DROP TEMPORARY TABLE $_ids"),
 	}
-	if g.chance(30) { // the table outlives the transaction
+	switch {
+	case implicit:
+		return libraryUse{body: steps}
+	case g.chance(30):
 		return libraryUse{body: steps[:3], after: steps[3:]}
 	}
-	return libraryUse{body: steps}
+	return libraryUse{body: steps, after: steps[3:]}
 }
 
 // streamParameter resembles a CLOB parameter.
