@@ -110,6 +110,10 @@ func (g *generator) session(index int) (script []step) {
 	}
 	script = append(script, g.sessionState())
 	usual := pick(g, plainText, plainText, plainText, preparedAtUse, preparedAtLogin)
+	preparesEarly := !slices.ContainsFunc(script, step.changesMeaning)
+	if usual == preparedAtLogin && !preparesEarly {
+		usual = preparedAtUse
+	}
 	for i, s := range script {
 		plan.Batches = plan.Batches || strings.Contains(s.sql, ";")
 		script[i].session = index
@@ -123,7 +127,7 @@ func (g *generator) session(index int) (script []step) {
 		case g.batches && s.effect != plainRead && !s.readsLastInsertID() && g.chance(60):
 			g.putInBatch(&script[i])
 			plan.Batches = true
-		case g.chance(2) && !slices.Contains(s.args, reportedID):
+		case g.chance(2) && preparesEarly && !slices.Contains(s.args, reportedID):
 			script[i].protocol = preparedWithSQL
 		default:
 			script[i].protocol = usual

@@ -86,6 +86,12 @@ func (g *generator) streamParameter() libraryUse {
 	return libraryUse{body: []step{s}}
 }
 
+// changesMeaning reports whether a step changes a setting that a prepared statement keeps. One server uses the new
+// value only once it has prepared the statement again, which DDL of any other schedule can cause.
+func (s step) changesMeaning() bool {
+	return strings.HasPrefix(s.sql, "SET ") && (strings.Contains(s.sql, "sql_mode") || strings.Contains(s.sql, "div_precision_increment"))
+}
+
 // usesTemporaryTable reports whether a step cannot be prepared at the login.
 func (s step) usesTemporaryTable() bool { return strings.Contains(s.sql, "$_ids") }
 

@@ -133,7 +133,7 @@ func (l *losses) follow(r *Result, session int) {
 			shown = true
 		case e.lostCache(), st.readsLastInsertID() && e.lostValue(), l.explainsWarnings(r, e):
 			l.refusals[e.step] = e.response
-		case e.closed() && i == 0 && e.probe == notProbed:
+		case e.closed() && e.probe == notProbed && (i == 0 || (i == 1 && r.losesTemporaryTable(session))):
 			l.victims[session] = true
 			l.refusals[e.step] = e.response
 			return
@@ -153,6 +153,22 @@ func (l *losses) follow(r *Result, session int) {
 	if p := r.atFault[session]; p.open && !p.empty && !shown && !l.victims[session] {
 		l.undecided = append(l.undecided, session)
 	}
+}
+
+// losesTemporaryTable reports whether a session was closed with its temporary table, after its waiting statement had got
+// error 1213.
+func (r *Result) losesTemporaryTable(session int) bool {
+	events := r.sinceFault(session)
+	if !r.atFault[session].waiting || len(events) != 2 || !events[0].rolledBack() || !events[1].closed() {
+		return false
+	}
+	exists := false
+	for _, e := range r.events {
+		if st := r.schedule.steps[e.step]; st.session == session && e.code == 0 && strings.Contains(st.sql, "TEMPORARY TABLE") {
+			exists = strings.HasPrefix(st.sql, "CREATE")
+		}
+	}
+	return exists
 }
 
 // advance returns the states after a response, and records a refusal or a violation.

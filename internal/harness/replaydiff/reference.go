@@ -130,7 +130,7 @@ func (m *imitation) executeStep(ctx context.Context, s *session, e *event) respo
 	if refused && refusal.rolledBack() {
 		before = append(before, "ROLLBACK")
 	}
-	if refused && refusal.lostCache() {
+	if refused && (refusal.lostCache() || m.observed.losesTemporaryTable(st.session)) {
 		before = append(before, "ROLLBACK", releaseLocks)
 	}
 	if err := s.exec(ctx, before...); err != nil {
