@@ -14,7 +14,8 @@ type libraryUse struct{ before, body, after []step }
 // withLibrary adds one library's commands to a transaction's body.
 func (g *generator) withLibrary(body []step, implicit bool) libraryUse {
 	bulkUpdate := func() libraryUse { return g.bulkUpdate(implicit) }
-	use := pick(g, g.changeSetting, g.changeSetting, g.saveSetting, g.limitRows, g.describeTable, g.callWithVariable, bulkUpdate, bulkUpdate, g.streamParameter)()
+	use := pick(g, g.changeSetting, g.changeSetting, g.saveSetting, g.limitRows, g.describeTable, g.callWithVariable,
+		bulkUpdate, bulkUpdate, g.streamParameter)()
 	at := g.IntN(len(body) + 1)
 	if use.body[0].effect == inspection { // only the first statement can take the snapshot
 		at = 0
