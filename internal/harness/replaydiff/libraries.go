@@ -51,9 +51,12 @@ func (g *generator) limitRows() libraryUse {
 	return libraryUse{body: []step{{sql: "SET sql_select_limit = 2"}, read, reset}, after: []step{reset}}
 }
 
-// describeTable resembles SQLAlchemy.
+// describeTable resembles SQLAlchemy. The queries without tables give rivals time to commit, so that the reads show which
+// statement has taken the snapshot.
 func (g *generator) describeTable() libraryUse {
-	return libraryUse{body: []step{{sql: "DESCRIBE " + pick(g, "$_a", "$_a", "$_missing"), effect: inspection}, g.readAll(g.table())}}
+	describe := step{sql: "DESCRIBE " + pick(g, "$_a", "$_a", "$_a", "$_missing"), effect: inspection}
+	queries := slices.Repeat([]step{{sql: "SELECT @@session.transaction_read_only"}}, 8)
+	return libraryUse{body: slices.Concat([]step{describe}, queries, []step{g.readAll(g.source), g.readAll(g.target)})}
 }
 
 // callWithVariable resembles callproc() of Python's drivers.
