@@ -29,8 +29,7 @@ linters:
       static-msg: true
     staticcheck:
       # The checks of names and comments are on; those that only prefer one form of a condition are off.
-      # SA5011 misreads Fatal on a testing.TB. Only the older linter that test/gate installs has it.
-      checks: ["all", "-SA5011", "-QF1001", "-QF1002", "-QF1003", "-QF1008", "-S1005"]
+      checks: ["all", "-QF1001", "-QF1002", "-QF1003", "-QF1008", "-S1005"]
   exclusions:
     rules:
       # Tests may compare errors by identity.

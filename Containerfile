@@ -3,7 +3,7 @@
 #   podman build -t phxsql -f Containerfile .
 #
 # The builder must be Debian with Go, make and ca-certificates. Nothing else of it enters the image.
-ARG BUILDER=docker.io/library/golang:1.26-trixie
+ARG BUILDER=docker.io/library/golang:1.27-trixie
 
 FROM ${BUILDER} AS build
 WORKDIR /src

@@ -12,6 +12,7 @@ VERSION       ?= $(shell packaging/version)
 DEMO_FLAGS    ?=
 TEST_FLAGS    ?=
 SUBJECT       ?=
+SITE_PORT     ?= 4173
 SIM_TIME      ?= 60s
 FUZZ_TIME     ?= 10s
 DRIVERS_FLAGS ?=
@@ -51,7 +52,7 @@ ACTIONLINT = $(CACHE)/actionlint-$(ACTIONLINT_VERSION)/actionlint
 
 ##@ Build and run
 
-COMMON = build demo test-short test test-full test-e2e gate race check test-long drill bench packages clean help-all
+COMMON = build demo site test-short test test-full test-e2e gate race check test-long drill bench packages clean help-all
 
 help: ## list the common targets
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## / && index(" $(COMMON) ", " " $$1 " ") {printf "  %-12s %s\n", $$1, $$2}' Makefile
@@ -75,6 +76,15 @@ console: web/node_modules ## rebuild the embedded web console after a change in 
 	npm --prefix web run format
 	npm --prefix web run build
 
+console-picture: build web/node_modules ## take docs/console.png of a demo cluster whose master is killed; needs Node.js and Chromium
+	npm --prefix web run picture
+
+site: site/node_modules ## render the manual as a static site in site/.build/html; needs Node.js
+	npm --prefix site run build
+
+site-serve: site ## render the manual, and serve it on 127.0.0.1:SITE_PORT until Ctrl-C
+	npm --prefix site run serve $(SITE_PORT)
+
 image: ## build a container image with MySQL, for this architecture, in dist/
 	$(call IMAGE,-version $(VERSION) -arch $$($(GO) env GOARCH) -o ../dist/phxsql-$(VERSION)-image.tar)
 
@@ -95,8 +105,8 @@ endef
 pin-mysql: ## pin the MySQL packages that Debian unstable has now; needs Debian
 	$(GO_ENV) $(GO) run ./internal/mysql/install/debian/renew
 
-clean: ## remove bin/, with the records of passed tests, and dist/
-	rm -rf bin dist
+clean: ## remove bin/, with the records of passed tests, dist/ and the rendered site
+	rm -rf bin dist site/.build
 
 ##@ Tests and checks for every change
 
@@ -135,6 +145,9 @@ check: tidy vet lint ## tidy, vet and lint
 check-console: web/node_modules ## type-check and lint web/, and compare the embedded console with it; needs Node.js
 	npm --prefix web run check
 
+check-site: site/node_modules ## type-check and lint site/; needs Node.js
+	npm --prefix site run check
+
 # Optimization is off, because the program is discarded.
 check-macos: ## cross-compile the operator's program for macOS
 	GOOS=darwin GOARCH=arm64 $(GO_ENV) $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w' -o /dev/null ./cmd/phxsql
@@ -160,7 +173,7 @@ vet: ## type-check and run go vet
 
 # Each checkout has its own lint cache, because cached findings contain that checkout's file paths.
 lint: export GOLANGCI_LINT_CACHE ?= $(CURDIR)/bin/lint-cache
-lint: ## run golangci-lint; needs micromamba
+lint: ## run golangci-lint; the first run builds it
 	$(MAKE) -s $(LINTER)
 	$(GO_ENV) $(LINTER) run --allow-serial-runners ./...
 
@@ -185,7 +198,8 @@ test-mysql84: ## 'test-e2e' with MySQL 8.4 as the engine; needs micromamba
 test-mixed: ## MIXED_TESTS on clusters that mix this release with the previous one from the git history
 	previous=$$(test/previous $(PREVIOUS)); test/run e2e -run '$(MIXED_TESTS)' -previous "$$previous" $(TEST_FLAGS)
 
-test-mixed-old: ## the same with 1.1, 1.0 and a build before it
+test-mixed-old: ## the same with 1.2, 1.1, 1.0 and a build before it
+	$(MAKE) test-mixed PREVIOUS=6aeb3ec6
 	$(MAKE) test-mixed PREVIOUS=027c4827
 	$(MAKE) test-mixed PREVIOUS=89c43c2e
 	$(MAKE) test-mixed PREVIOUS=2aca8ef9
@@ -251,14 +265,17 @@ test-systemd: ## the manual's commands on the deb, in containers; needs root, sy
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
 	$(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 30m -deb $(CURDIR)/dist/phxsql_*.deb $(TEST_FLAGS)
 
-test-deploy: ## a deployment's whole life, and interruptions, in containers; needs Debian, root, systemd-nspawn, debootstrap, micromamba
+test-deploy: $(S3_SERVER) ## a deployment's whole life, interruptions and two recipes, in containers; needs Debian, root, systemd-nspawn, debootstrap, micromamba
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
 	previous=$$(test/previous 027c4827); release12=$$(test/previous 6aeb3ec6); \
 	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 90m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb \
-	    -previous "$$previous" -release-1.2 "$$release12" $(TEST_FLAGS)
+	    -previous "$$previous" -release-1.2 "$$release12" -s3 $(S3_SERVER) $(TEST_FLAGS)
 
 test-software: build ## eight programs from Debian 12 through switchovers and kills; needs root, debootstrap, iproute2
 	$(GO_ENV) GO=$(GO) test/software/run $(TEST_FLAGS)
+
+test-site: check-site site ## the rendered manual in a browser; needs Node.js and Chromium
+	npm --prefix site test
 
 test-tunnel: ## the admin API through SSH; needs OpenSSH's client, and its server at SSHD
 	$(GO_ENV) $(GO) test ./internal/admin/access -count=1 -run TestTunnel -sshd $(or $(SSHD),/usr/sbin/sshd)
@@ -311,8 +328,8 @@ rejoin-matrix: bench-rejoin
 
 # Rules that install or build the cached tools.
 
-web/node_modules: web/package-lock.json
-	npm --prefix web ci --ignore-scripts --no-audit --no-fund
+web/node_modules site/node_modules: %/node_modules: %/package-lock.json
+	npm --prefix $* ci --ignore-scripts --no-audit --no-fund
 	touch $@
 
 $(CACHE)/golangci-lint-%:

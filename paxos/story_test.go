@@ -146,7 +146,7 @@ func (s *story) command(d *datadriven.TestData, n *storyNode) error {
 	case "sync":
 		s.sync(n)
 	case "propose":
-		for _, v := range strings.Fields(d.Input) {
+		for v := range strings.FieldsSeq(d.Input) {
 			if !n.core.Room() {
 				s.printf("%d has no room for %s", n.id, v)
 				continue
@@ -219,7 +219,7 @@ func numbers(d *datadriven.TestData, key string) []NodeID {
 		if a.Key != key {
 			continue
 		}
-		for _, v := range strings.Split(strings.Join(a.Vals, ","), ",") {
+		for v := range strings.SplitSeq(strings.Join(a.Vals, ","), ",") {
 			var id NodeID
 			if _, err := fmt.Sscan(v, &id); err == nil {
 				list = append(list, id)

@@ -63,8 +63,7 @@ func dumpSegment(fs vfs.FS, dir string, number uint64, keys *keyring, yield func
 	}
 	defer f.Close()
 	name := segmentName(dir, number)
-	var corrupt *CorruptError
-	if errors.As(err, &corrupt) {
+	if corrupt, ok := errors.AsType[*CorruptError](err); ok {
 		if !yield(Raw{File: name, Damage: corrupt}, nil) {
 			return errStop
 		}

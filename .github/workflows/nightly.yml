@@ -10,7 +10,7 @@ jobs:
   long:
     runs-on: ubuntu-latest
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --privileged --shm-size=8g
     timeout-minutes: 350
     strategy:
@@ -24,15 +24,16 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           packages: >-
-            haproxy nodejs npm php-cli php-mysql python3-pymysql python3-mysqldb
-            libmariadb-java libhikaricp-java default-jdk-headless
+            haproxy php-cli php-mysql python3-pymysql python3-mysqldb
+            libmariadb-java libhikaricp-java
+          toolchains: true
       - run: mount -o remount,exec /dev/shm # test/run does not use a noexec RAM disk
       - run: make test-long LONG_PARTS=${{ matrix.part }}
 
   conformance:
     runs-on: ubuntu-latest
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --privileged --shm-size=8g
     timeout-minutes: 350
     strategy:
@@ -49,19 +50,23 @@ jobs:
           - target: mysql-suite-drivers
             packages: php-cli php-mysql python3-pymysql
           - target: rehearsal-apps
-            packages: python3 nodejs npm
+            packages: python3
+            toolchains: true
           - target: test-chart
           - target: test-compat
-            packages: nodejs npm
+            toolchains: true
           - target: test-deploy
             packages: systemd-container debootstrap
           - target: test-libraries
-            packages: python3-venv nodejs npm default-jdk-headless maven
+            toolchains: true
           - target: test-readers
-            packages: python3-venv default-jdk-headless maven
+            toolchains: true
           - target: test-schema-tools
             packages: percona-toolkit
           - target: test-security
+          - target: test-site
+            packages: chromium fonts-wqy-microhei
+            toolchains: true
           - target: test-software
             packages: debootstrap iproute2
           - target: test-systemd
@@ -75,6 +80,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           packages: ${{ matrix.packages }}
+          toolchains: ${{ matrix.toolchains }}
       - if: matrix.target == 'test-schema-tools' # Debian has no package of gh-ost
         run: go install -ldflags '-X main.AppVersion=1.1.10' github.com/github/gh-ost/go/cmd/gh-ost@v1.1.10
       - if: matrix.target == 'test-tunnel' # sshd needs this directory, and no service manager creates it here
@@ -105,7 +111,7 @@ jobs:
     needs: list
     runs-on: ubuntu-latest
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --privileged --shm-size=8g
     timeout-minutes: 350
     strategy:
@@ -121,6 +127,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           packages: >-
-            haproxy nodejs npm php-cli php-mysql python3-pymysql python3-mysqldb
-            libmariadb-java libhikaricp-java default-jdk-headless
+            haproxy php-cli php-mysql python3-pymysql python3-mysqldb
+            libmariadb-java libhikaricp-java
+          toolchains: true
       - run: make drill NAME=${{ matrix.name }}

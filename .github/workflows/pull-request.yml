@@ -14,7 +14,7 @@ jobs:
     name: make ${{ matrix.targets }}
     runs-on: ubuntu-latest
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --privileged --shm-size=8g
     timeout-minutes: 75 # more than the 45 minutes after which go test reports a hung test
     strategy:
@@ -26,11 +26,14 @@ jobs:
           - targets: test-unit
           - targets: test-mixed MIXED_TESTS=TestSessionsDuringUpgrade
           - targets: check-console test-console
-            packages: chromium nodejs npm
+            packages: chromium
+            toolchains: true
+          - targets: check-site site
+            toolchains: true
           - targets: test-libraries-sample
-            packages: python3-venv default-jdk-headless maven
+            toolchains: true
           - targets: test-readers-sample
-            packages: python3-venv default-jdk-headless maven
+            toolchains: true
     steps:
       - uses: actions/checkout@v4
         with:
@@ -38,6 +41,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           packages: ${{ matrix.packages }}
+          toolchains: ${{ matrix.toolchains }}
           cache: ${{ matrix.targets }}
       - run: mount -o remount,exec /dev/shm # test/run does not use a noexec RAM disk
       - run: make ${{ matrix.targets }}
@@ -45,7 +49,7 @@ jobs:
   end-to-end:
     runs-on: ubuntu-latest
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --privileged --shm-size=8g
     timeout-minutes: 75 # more than the 45 minutes after which go test reports a hung test
     strategy:

@@ -8,7 +8,7 @@ permissions:
 jobs:
   build:
     runs-on: ubuntu-latest
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4

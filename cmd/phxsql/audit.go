@@ -65,7 +65,7 @@ func renderAudit(w io.Writer, res api.AuditResult) {
 		fmt.Fprintf(w, "not compared: %s\n", singleLine(s))
 	}
 	for _, s := range res.Advice {
-		fmt.Fprintf(w, "warning: %s\n  hint: %s\n", s, api.AdviceHint)
+		fmt.Fprintf(w, "warning: %s\n  hint: %s\n", s, api.AdviceHintFor(s))
 	}
 	for _, d := range res.Diverged {
 		fmt.Fprintf(w, "node %d differed from the master in %s: %s; %s\n", d.Node, strings.Join(d.Tables, ", "), d.Where, d.Outcome())

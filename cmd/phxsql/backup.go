@@ -260,7 +260,7 @@ func backupNowCommand(std stdio) *cobra.Command {
 		Short: "Start a full backup now",
 		Args:  noArgs,
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.BackupResult, error) {
-		return api.StartBackup.Call(ctx, c, api.BackupRequest{By: c.By})
+		return backup.Request(ctx, c, api.StartBackup)
 	}, func(w io.Writer, res api.BackupResult) error {
 		_, err := fmt.Fprintf(w, "node %d is taking a full backup: 'phxsql backup status' shows the progress\n", res.Member)
 		return err

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/recovery/backup"
 	"github.com/phxsql/phxsql/internal/recovery/restore"
 )
@@ -30,7 +31,7 @@ test restore could not be completed.`,
 				if wait {
 					return verifyAndWait(cmd.Context(), c, std, output)
 				}
-				res, err := api.VerifyBackup.Call(cmd.Context(), c, api.BackupRequest{By: c.By})
+				res, err := backup.Request(cmd.Context(), c, api.VerifyBackup)
 				if err != nil {
 					return err
 				}
@@ -56,7 +57,8 @@ func verifyAndWait(ctx context.Context, c *api.Client, std stdio, output format)
 	case err != nil:
 		return err
 	case v.Error != "":
-		return fmt.Errorf("complete the test restore: %q", v.Error)
+		return hint.Add(fmt.Errorf("complete the test restore: %q", v.Error),
+			"this is not a defect of the backup; remove the cause, which 'phxsql status' may also show, and repeat the command")
 	case output == formatJSON:
 		err = printJSON(std.out, v)
 	case v.Defect != "":

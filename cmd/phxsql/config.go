@@ -73,6 +73,9 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	for _, d := range config.Deprecations(&c) {
 		fmt.Fprintln(out, "warning:", d.Fault)
 	}
+	for _, f := range c.KeyVolumeWarnings() {
+		fmt.Fprintln(out, "warning:", f)
+	}
 	c.Node.ID = cmp.Or(c.Node.ID, 1)
 	checkMachine := c.CheckMachine
 	if running || c.Running() {

@@ -114,7 +114,7 @@ func (o *drillOptions) flags(cmd *cobra.Command) {
 	f.IntVar(&o.nodes, "nodes", 3, "number of nodes: 3 or 5")
 	f.IntVar(&o.rate, "rate", drill.DefaultRate, "total operations per second of all clients; 0 is unlimited")
 	f.TextVar(&o.large, "large", config.Size(drill.DefaultLarge),
-		"maximum transaction size of the workload large, up to "+config.Size(drill.LargestTransaction).String())
+		"maximum transaction `size` of the workload large, up to "+config.Size(drill.LargestTransaction).String())
 	f.IntVar(&o.sessions, "sessions", drill.DefaultSessions, "number of idle sessions of the workload pool")
 	f.StringSliceVar(&o.workloads, "workloads", nil, "workloads to run, see 'phxsql drill list' (default all)")
 	f.StringSliceVar(&o.kinds, "faults-of", nil, "faults or fault families to inject, see 'phxsql drill list' (default all)")

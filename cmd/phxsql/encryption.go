@@ -70,12 +70,36 @@ func renderEncryption(w io.Writer, r api.EncryptionReport) error {
 		return err
 	}
 	renderUnencryptable(w, r.Members)
+	renderSharedVolumes(w, r.Members)
 	if !r.Enabled {
 		fmt.Fprintf(w, "\ntable encryption begins when all members run with %s, unless backup.public_key is none\n", config.KeyDirKey)
 	} else if len(r.Tables) > 0 {
 		fmt.Fprintf(w, "\n'phxsql encryption convert' encrypts %s\n", plainTablesText(r.Tables))
+	} else if !r.Converted() {
+		fmt.Fprintln(w, "\n"+whyNotConverted(r))
 	}
 	return nil
+}
+
+// whyNotConverted explains a report in which a member is not converted, although the master lists no table.
+func whyNotConverted(r api.EncryptionReport) string {
+	if r.Replicating {
+		return "this cluster replicates from another, and cannot convert tables itself: convert the source, or this cluster after its promotion or cut-over"
+	}
+	return "members finish the conversion when the master accepts writes and they have caught up with it; see 'phxsql status'"
+}
+
+func renderSharedVolumes(w io.Writer, members []api.MemberEncryption) {
+	var names []string
+	for _, m := range members {
+		if m.SharedVolume {
+			names = append(names, m.Name)
+		}
+	}
+	if len(names) > 0 {
+		fmt.Fprintf(w, "\nthe keys share a volume with the data on %s, so a copy of that volume can be decrypted;\n", strings.Join(names, ", "))
+		fmt.Fprintf(w, "such a member counts as encrypted only with %s = true\n", config.AcceptSharedVolumeKey)
+	}
 }
 
 func renderUnencryptable(w io.Writer, members []api.MemberEncryption) {
@@ -128,8 +152,9 @@ func encryptionRotateCommand(std stdio) *cobra.Command {
 		Use:   "rotate",
 		Short: "Rotate the keys of all members",
 		Long: `Rotate the keys of all members: each node's own, and MySQL's master keys. No table is copied, and
-backups remain valid. The exit code is 4 if a member has not rotated its keys, for example because
-it is down. The command is safe to interrupt and repeat.`,
+backups remain valid. The command first checks the key volumes of all members, and stops at the
+first failure. It skips members that are down. The exit code is 4 if a member has not rotated its
+keys. The command is safe to interrupt and repeat.`,
 		Args:     noArgs,
 		PostRunE: failUnless(&complete),
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.KeyRotation, error) {

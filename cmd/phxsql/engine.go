@@ -172,7 +172,7 @@ func (o *engineOptions) fetch(ctx context.Context, io stdio) error {
 // printEngine prints an installation, and warns if its release is old or has known defects.
 func printEngine(in install.Install, io stdio) {
 	fmt.Fprintln(io.out, in)
-	for _, warning := range defects.Warnings(in.Version.Release()) {
+	for _, warning := range defects.Warnings(in.Version.Flavor, in.Version.Release()) {
 		fmt.Fprintln(io.err, "note: "+warning)
 	}
 }

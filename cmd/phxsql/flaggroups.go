@@ -29,6 +29,7 @@ func flagGroup(cmd *cobra.Command, title string, add func(*cobra.Command)) {
 // flagUsages describes a command's flags, wrapped at a width unless that is 0. A flag without a group, such
 // as --help, continues the previous group.
 func flagUsages(cmd *cobra.Command, width int) string {
+	showAsSwitches(cmd.Flags())
 	groups := []*pflag.FlagSet{pflag.NewFlagSet("", pflag.ContinueOnError)}
 	cmd.Flags().VisitAll(func(f *pflag.Flag) {
 		if title := f.Annotations[groupAnnotation]; title != nil && title[0] != groups[len(groups)-1].Name() {

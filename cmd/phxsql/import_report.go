@@ -18,6 +18,9 @@ func renderReport(w io.Writer, r importer.Report) {
 	if strings.Contains(r.Version, "MariaDB") {
 		server = r.Version
 	}
+	if r.Service != "" {
+		server += " on " + string(r.Service)
+	}
 	fmt.Fprintf(w, "%s: %s, %s, %s, about %s, %s\n", r.Address, singleLine(server),
 		display.Count(r.Schemas, "schema"), display.Count(r.Tables, "table"), display.Count(r.Rows, "row"), display.Size(r.Bytes))
 	for _, f := range r.Findings {

@@ -21,8 +21,9 @@ func importFinishCommand(io stdio) *cobra.Command {
 transaction, and open the cluster for writes. If a step fails, the source becomes writable again and
 replication continues. The command can be repeated after an interruption.
 
-If the account may not make the source read-only, do that first: with the read_only parameter of a
-hosted service, or with 'phxsql read-only on' for a PhxSQL cluster.
+If the account may not make the source read-only, as on a hosted service, use --wait, and set the
+read_only parameter when the command asks for it. Accounts that read_only does not stop must be locked,
+or named in --accept as USER@HOST. For a PhxSQL cluster, first run 'phxsql read-only on' there.
 
 The cut-over first compares all rows, while the source still accepts writes. With --accept
 earlier_comparison, and if the source is a cluster, a comparison since the last table DDL counts;
@@ -40,11 +41,18 @@ func cutoverCommand(io stdio, cmd *cobra.Command) *cobra.Command {
 		if req.Force || slices.Contains(req.Accept, api.NotCompared) {
 			fmt.Fprintln(io.err, "warning: this cut-over does not compare the rows with the source")
 		}
-		return migrate.Finish(ctx, c, req, func(compared *api.FollowCompared) {
-			fmt.Fprint(io.err, "waiting for the comparison, while the source still accepts writes; ")
-			renderCompared(io.err, compared)
+		return migrate.Finish(ctx, c, req, migrate.Waiting{
+			ForComparison: func(compared *api.FollowCompared) {
+				fmt.Fprint(io.err, "waiting for the comparison, during which the source may go on writing; ")
+				renderCompared(io.err, compared)
+			},
+			ForOperator: func(refused *api.Error) {
+				fmt.Fprintf(io.err, "waiting for you to stop the writes: %s\n    hint: %s\n", singleLine(refused.Reason), singleLine(refused.Hint))
+			},
 		})
 	}, renderFinished)
+	cmd.Flags().BoolVar(&req.AwaitReadOnly, "wait", false,
+		"if the account may not make the source read-only, ask for that after the comparison, and return when the cut-over is complete")
 	accept := acceptFlag(cmd, &req.Force, "data_loss", "cut over even if rows differ or the source is unreachable, and lose the transactions "+
 		"that have not arrived; or checks to waive and tables to accept, by the names that a refusal prints")
 	accept.others = &req.Accept

@@ -440,11 +440,20 @@ func TestParseSettingKeyValuePairs(t *testing.T) {
 	}
 }
 
+func TestHelpListsBooleanFlagsAsSwitches(t *testing.T) {
+	for _, args := range [][]string{{"--help"}, {"drill", "--help"}, {"help", "drill"}, {"deploy", "-h"}, {"restore", "--help"}} {
+		_, out, _ := phxsql(t, "", args...)
+		if !strings.Contains(out, "--help ") || strings.Contains(out, "[=true") {
+			t.Errorf("%v: %s", args, out)
+		}
+	}
+}
+
 func TestErrorsDoNotNameGoFunctions(t *testing.T) {
 	for want, args := range map[string][]string{
-		`invalid argument "x" for "--limit" flag: expected an integer`: {"why", "--limit", "x"},
-		"expected a duration, such as 90s":                             {"top", "--last", "x"},
-		"expected an integer that is not negative":                     {"log", "dump", "--from", "-1"},
+		`invalid argument "x" for "--limit" flag: must be an integer`: {"why", "--limit", "x"},
+		`must be a duration like "30s"`:                               {"top", "--last", "x"},
+		"must be a non-negative integer":                              {"log", "dump", "--from", "-1"},
 	} {
 		if _, _, errOut := phxsql(t, "", args...); !strings.Contains(errOut, want) {
 			t.Errorf("%v: %s", args, errOut)

@@ -90,6 +90,7 @@ func describeCommonFlags(root *cobra.Command) string {
 	var w strings.Builder
 	w.WriteString("\n## Common flags\n")
 	status := statusCommand(stdio{})
+	showAsSwitches(status.Flags())
 	for _, names := range commonFlags {
 		var set pflag.FlagSet
 		for _, name := range names {
@@ -259,7 +260,7 @@ func markdown(text string) string {
 // wrap breaks text into lines of at most pageWidth columns, and indents all but the first.
 func wrap(text, indent string) string {
 	var done, line string
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		switch {
 		case line == "":
 			line = word

@@ -51,12 +51,12 @@ func TestRestoreRejectsInvalidArguments(t *testing.T) {
 		t.Fatal(err)
 	}
 	for line, want := range map[string]string{
-		"restore":                            "exactly one point in time must be specified",
-		"restore --latest --at 2026-12-18":   "exactly one point in time must be specified",
-		"restore --at noon --from " + dir:    "not a valid time",
-		"restore --before abc --from " + dir: "not a single GTID",
-		"restore --latest":                   "no backup target",
-		"restore --latest --from " + dir:     "location of the restored node",
+		"restore":                                                                                               "exactly one point in time must be specified",
+		"restore --latest --at 2026-12-18":                                                                      "exactly one point in time must be specified",
+		"restore --at noon --from " + dir:                                                                       "not a valid time",
+		"restore --before abc --from " + dir:                                                                    "not a single GTID",
+		"restore --latest":                                                                                      "no backup target",
+		"restore --latest --from " + dir:                                                                        "location of the restored node",
 		"restore --latest --from " + dir + " --config x --dir " + full:                                          "mutually exclusive",
 		"restore --latest --from " + dir + " --key /none":                                                       "read the key",
 		"restore --latest --from " + dir + " --dir " + full:                                                     "not empty",

@@ -99,6 +99,11 @@ To try it, run 'phxsql demo'.`,
 		}
 		return usageError(cmd, err)
 	})
+	help := root.HelpFunc()
+	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
+		showAsSwitches(cmd.Flags())
+		help(cmd, args)
+	})
 	root.SetVersionTemplate("{{.Version}}\n")
 	group := func(title string, commands ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})

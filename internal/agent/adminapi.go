@@ -111,6 +111,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.HandleResource(api.GetCA, a.frontend.clientCA),
 
 		apiserver.HandleResource(api.GetEncryption, a.encryption.Report),
+		apiserver.HandleResource(api.PreviewEncryption, a.encryption.Preview),
 		apiserver.Handle(api.EncryptTable, a.encryption.EncryptTable),
 		apiserver.Handle(api.RotateKeys, a.encryption.RotateKeys),
 
@@ -141,6 +142,7 @@ func (a *Agent) newAdminServer() *apiserver.Server {
 		own := &nodeMetrics{clients: a.proxy.Stats, split: a.proxy.SplitReads, readers: a.readers.kept.List, rules: a.rules.Counts,
 			dropped: a.clientLogs.Dropped,
 			source:  a.source.Stats, workload: a.collectWorkload,
+			requests:    a.backups.BucketRequests,
 			inspections: a.inputs.Inspections, counters: a.db.Sessions.Counters, disks: map[string]string{
 				"log": datadir.LogDir(a.cfg.Node.DataDir), "data": filepath.Dir(a.cfg.SocketPath()),
 			}}

@@ -43,10 +43,12 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/retention"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
+	"github.com/phxsql/phxsql/internal/cluster/verify/histograms"
 	"github.com/phxsql/phxsql/internal/cluster/verify/rehearsal"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/migration/replicator"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -192,16 +194,19 @@ type Agent struct {
 	rules      *rules.Rules
 	alerts     *alert.Service
 	lockouts   *lockout.Tracker
-	resources  *activity.ResourceMeter
-	tables     *tables.Reporter
-	accounts   *accountadmin.Keeper
-	restart    *noderestart.Restarter
-	operations *operations.Runner
-	rehearsals *rehearsal.Host
-	readOnly   *readOnlyMode
-	gates      *gates
-	replicator *replicator.Replicator
-	failback   *replicator.Failback
+	histograms *histograms.Copier
+
+	executedText gtid.Formatter // for the status
+	resources    *activity.ResourceMeter
+	tables       *tables.Reporter
+	accounts     *accountadmin.Keeper
+	restart      *noderestart.Restarter
+	operations   *operations.Runner
+	rehearsals   *rehearsal.Host
+	readOnly     *readOnlyMode
+	gates        *gates
+	replicator   *replicator.Replicator
+	failback     *replicator.Failback
 }
 
 // check validates the machine, the secret and the MySQL installation before anything is modified.

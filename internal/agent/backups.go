@@ -46,6 +46,8 @@ func buildBackups(a *Agent) {
 			Serve:      a.backups.serveTrial,
 			BufferPool: func() int64 { return staging.BufferPool(a.db.Options.BufferPool().Size, proc.CurrentLimits().Memory) },
 			IsFollower: func() bool { return a.backups.state() == api.StateFollower },
+			// The service is created later.
+			CheckKeyVolume: func(ctx context.Context) error { return a.encryption.CheckVolume(ctx) },
 		},
 	})
 	callBackupNow.Handle(a.peers, a.backups.onNow)

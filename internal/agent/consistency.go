@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/verify/consistency"
+	"github.com/phxsql/phxsql/internal/cluster/verify/histograms"
 	"github.com/phxsql/phxsql/internal/mysql/applier"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -29,10 +30,15 @@ func (a *Agent) buildChecks(ctx context.Context) {
 		Enforce: func(ctx context.Context) error { return a.loop.Enforce(ctx) }, Rebuild: func(reason string) { a.loop.RowsDiffer(reason) },
 		Checkpoint: filepath.Join(a.cfg.Node.DataDir, "audit.json"), CommitTime: func() time.Duration { return a.intake.CommitTime() },
 	})
+	a.histograms = histograms.New(histograms.Options{
+		Peers: a.peers, Server: a.db.Server, Journal: a.journal.Journal, Serves: a.serves, Follows: a.isFollower,
+		CatchUp: a.catchUp, Logger: a.component("audit"),
+	})
 	a.journal.OnStatement(func(s journal.Statement) {
 		a.checker.Observe(s)
 		a.inputs.Observe(s)
 		a.lockouts.Observe(s)
+		a.histograms.Observe(s)
 		a.frontend.passwords.Observe(s)
 	})
 }

@@ -46,19 +46,16 @@ func openPasswords(a *Agent) *passwords.Shared {
 	chosenAtStart := a.group.Chosen()
 	return passwords.Open(passwords.Options{
 		Config: &a.cfg, Secret: a.secret, Keys: a.keyStore, Peers: a.peers, Logger: a.component("proxy"),
-		Replayed:     func() bool { return a.journal.Through() >= chosenAtStart && a.settings.Followed() },
-		BeforeReview: func() { a.proxy.PrepareForPasswordRemoval() },
-		Hashes: func(ctx context.Context) (authcache.Hashes, error) {
+		Replayed:      func() bool { return a.journal.Through() >= chosenAtStart && a.settings.Followed() },
+		BeforeRemoval: func() { a.proxy.PrepareForPasswordRemoval() },
+		Hashes: func(ctx context.Context, users []string) (authcache.Hashes, error) {
 			if a.witness() {
 				return nil, peers.NotMaster()
 			}
-			if err := a.awaitAcknowledged(ctx); err != nil {
+			if err := a.catchUp(ctx); err != nil {
 				return nil, err
 			}
-			if err := (accountLog{a}).AwaitApplied(ctx); err != nil {
-				return nil, err
-			}
-			return account.PasswordHashes(ctx, a.db.DB())
+			return account.PasswordHashes(ctx, a.db.DB(), users...)
 		},
 	})
 }
@@ -86,5 +83,5 @@ func (l accountLog) LastStatement(ctx context.Context) (uint64, error) {
 }
 
 func (l accountLog) AwaitApplied(ctx context.Context) error {
-	return l.a.db.AwaitExecuted(ctx, l.a.journal.Executed().String())
+	return l.a.db.AwaitSet(ctx, l.a.journal.Executed())
 }

@@ -2,25 +2,30 @@ package agent
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/encryption"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 func newEncryption(a *Agent) *encryption.Service {
 	o := encryption.Options{
 		Self: a.cfg.Node.ID, Tables: sqladmin.Tablespaces{Client: a.db.Client}, Witness: a.witness,
-		Writable:  func() bool { return a.gateOpen() && !a.wantsReadOnly() },
-		Postponed: func() bool { return a.proxy.IsPostponing() },
-		Leader:    a.group.Leader, Peers: a.peers, Journal: a.journal.Journal, Settings: a.settings, Logger: a.log,
+		Writable:    func() bool { return a.gateOpen() && !a.wantsReadOnly() },
+		Postponed:   func() bool { return a.proxy.IsPostponing() },
+		Replicating: a.replicator.Active, SharedVolume: a.cfg.SharedKeyVolume(),
+		Leader: a.group.Leader, Peers: a.peers, Journal: a.journal.Journal, Settings: a.settings, Logger: a.log,
 	}
+	o.MinFree, o.DiskFree = int64(a.cfg.Health.MinFree), func() int64 { return datadir.FreeSpace(a.cfg.Node.DataDir) }
+	o.Statements, o.Readers = a.activity.Seen, a.readers.Readers
 	if a.cfg.Encryption.On() {
-		o.Storage = encryptedStorage{a}
+		o.Storage, o.Volume = encryptedStorage{a}, keyVolume{a}
 	}
-	return encryption.New(o)
+	s := encryption.New(o)
+	a.db.Encryption.ApproveRotation = s.ApproveRotation
+	return s
 }
 
 // encryptedStorage implements encryption.Storage for the files of the node and of its mysqld.
@@ -39,33 +44,6 @@ func (s encryptedStorage) Plain(ctx context.Context) (plain, unencryptable []str
 		unencryptable, err = s.db.Encryption.Unencryptable(ctx)
 	}
 	return append(plain, ofServer...), unencryptable, err
-}
-
-// Rotate replaces the node's key last, so that its time stands for a complete rotation.
-func (s encryptedStorage) Rotate(ctx context.Context) error {
-	if !s.witness() {
-		if err := s.rotateServerKeys(ctx); err != nil {
-			return err
-		}
-	}
-	return s.rotateFileKeys(ctx)
-}
-
-func (s encryptedStorage) rotateServerKeys(ctx context.Context) error {
-	if s.db.fenced.Load() {
-		return errors.New("the master is in read-only mode")
-	}
-	release, ok := roleGuard(s).Keep()
-	if !ok {
-		return sqladmin.ErrBusy
-	}
-	defer release()
-	return s.db.Encryption.Rotate(ctx)
-}
-
-func (s encryptedStorage) Verify() error {
-	_, err := s.db.Encryption.DataKeys()
-	return errors.Join(s.keyStore.Verify(), err)
 }
 
 func (s encryptedStorage) KeyCreated() time.Time { return s.keyStore.Since() }

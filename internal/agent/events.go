@@ -9,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/health"
 	"github.com/phxsql/phxsql/internal/cluster/insight/eventlog"
+	"github.com/phxsql/phxsql/internal/mysql/keyring"
 	"github.com/phxsql/phxsql/internal/replication/discarded"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/paxos"
@@ -30,7 +31,10 @@ func (a *Agent) buildEvents() error {
 	if err != nil {
 		return err
 	}
-	folder := &discarded.Folder{Dir: filepath.Join(filepath.Dir(a.cfg.SocketPath()), "discarded"), KeyDir: a.cfg.Encryption.KeyDir, Keys: a.keyStore}
+	folder := &discarded.Folder{
+		Dir: filepath.Join(filepath.Dir(a.cfg.SocketPath()), "discarded"), Keys: a.keyStore,
+		Keyring: func() keyring.Keys { return a.db.Encryption.Keys() },
+	}
 	a.salvage = eventlog.NewSalvage(a.events, folder, a.tail.Acked)
 	a.claims = &claims.Cluster{Peers: a.peers, Journal: a.journal.Journal, Append: a.events.AppendNotice}
 	a.journal.Listen(func(at paxos.Instance, kind entry.Kind, text []byte) {

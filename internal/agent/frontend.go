@@ -90,6 +90,7 @@ func (d *frontend) configureProxy(o *proxy.Options) {
 	o.Locate = d.peers.ClientAddrs
 	o.Peer = d.peer
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)
+	o.Generation = d.db.GlobalsGeneration
 	o.Trusted, _ = d.cfg.Proxy.Trusted() // validated when the configuration was loaded
 	if d.addresses != nil {
 		o.DialServer, o.AddressFault = d.dial, d.addresses.Fault

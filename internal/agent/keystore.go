@@ -1,10 +1,6 @@
 package agent
 
 import (
-	"context"
-	"fmt"
-
-	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/keystore"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
@@ -13,7 +9,7 @@ import (
 var sealedFiles = keystore.Files{
 	Whole: []string{
 		"journal.json", "journal-index.json.gz", "audit.json", "verification.json", "rehearsal.json", "activity/*",
-		"mysqld/discarded/*/tail.binlog", "mysqld/data/phxsql_repair.json", "passwords",
+		"mysqld/discarded/*/tail.binlog", "mysqld/data*/phxsql_repair.json", "passwords", "passwords.d/*",
 	},
 	Lines: []string{
 		"events.jsonl", "repaired/*.sql", "actions.log", "actions.log.[0-9]", "clients.log", "clients.log.[0-9]",
@@ -36,17 +32,3 @@ func (a *Agent) sealPlainFiles() {
 		a.log.Warn("files not encrypted", telemetry.KeyError, err, telemetry.KeyHint, "correct this, and restart the node")
 	}
 }
-
-// plainFiles describes the node's own files that are not encrypted.
-func (a *Agent) plainFiles() ([]string, error) {
-	plain, err := sealedFiles.Plain(a.cfg.Node.DataDir)
-	if n := a.wal.PlainSegments(); n > 0 {
-		plain = append(plain, fmt.Sprintf("%d of the replicated log's segments", n))
-	}
-	if former := datadir.PlainFormer(a.cfg.Node.DataDir); former != "" {
-		plain = append(plain, former)
-	}
-	return plain, err
-}
-
-func (a *Agent) rotateFileKeys(context.Context) error { return a.keyStore.Rotate(a.wal) }

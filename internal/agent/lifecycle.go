@@ -143,6 +143,7 @@ func (a *Agent) start() {
 		)
 		t.start(
 			a.staleness.Run,
+			a.histograms.Run,
 			func(ctx context.Context) { a.sessions.SkipHeldIDs(ctx, a.isFollower) },
 			a.refuseOversizedTransactions,
 			a.leaveLowDisk,
@@ -183,6 +184,7 @@ func (a *Agent) shutdown(wait *api.Seconds, hurry <-chan struct{}) {
 		a.tasks.startDetached(a.opt.Stopping)
 	}
 	a.departure.Stop(a.tasks.ctx, wait, hurry)
+	a.backups.Flush(a.tasks.ctx)
 	a.loop.Stop(stopTimeout)
 	a.tasks.cancel(control.ErrStopped)
 }

@@ -33,6 +33,7 @@ type nodeMetrics struct {
 	rules       func() map[string]api.RuleCounts
 	source      func() source.Stats
 	inspections func() uint64
+	requests    func() map[string]uint64 // to the backup target, by kind
 	workload    func(sendMetric)
 	counters    func(ctx context.Context, names ...string) (map[string]float64, error)
 	telemetry.Descriptions
@@ -87,6 +88,7 @@ func (m *nodeMetrics) gatherer() prometheus.Gatherer {
 		{"phxsql_client_log_dropped_total", "Records that the connection log, the slow query log or the access log has dropped.", []string{"log"}},
 		{"phxsql_reader_behind_bytes", "Size of the binary log after the position of a registered reader.", []string{"reader"}},
 		{"phxsql_reader_reads", "1 while the registered reader is connected to any member.", []string{"reader"}},
+		{"phxsql_backup_requests_total", "Requests that this node has sent to the bucket of the backups.", []string{"kind"}},
 		{"phxsql_commit_inspections_total", "Number of times that commits have waited while the node queried mysqld about a transaction.", nil},
 		{"phxsql_relay_transactions_total", "Transactions that this node has sent to its own mysqld to apply.", nil},
 		{"phxsql_relay_batched_transactions_total", "Transactions that this node has sent to its own mysqld in batches of several.", nil},
@@ -179,6 +181,9 @@ func (m *nodeMetrics) Collect(ch chan<- prometheus.Metric) {
 		if r.File != "" {
 			send("phxsql_reader_behind_bytes", prometheus.GaugeValue, float64(r.Behind), r.Name)
 		}
+	}
+	for kind, n := range m.requests() {
+		send("phxsql_backup_requests_total", prometheus.CounterValue, float64(n), kind)
 	}
 	send("phxsql_commit_inspections_total", prometheus.CounterValue, float64(m.inspections()))
 	sent := m.source()

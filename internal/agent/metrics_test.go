@@ -29,6 +29,7 @@ func TestNodeMetricsAreExportedAndDocumented(t *testing.T) {
 		readers:     func() []api.KeptReader { return []api.KeptReader{{Name: "cdc", File: "binlog.000001", Behind: 7}} },
 		rules:       func() map[string]api.RuleCounts { return map[string]api.RuleCounts{"report": {Matched: 4}} },
 		inspections: func() uint64 { return 1 },
+		requests:    func() map[string]uint64 { return map[string]uint64{"put": 1} },
 		counters: func(_ context.Context, names ...string) (map[string]float64, error) {
 			return map[string]float64{names[0]: 70}, down
 		},

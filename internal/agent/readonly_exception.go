@@ -82,9 +82,9 @@ func (d *localServer) refence(ctx context.Context) {
 	}
 }
 
-// observeReadOnly reports whether the server is read-only. A server that is between unfence and
+// ObserveReadOnly reports whether the server is read-only. A server that is between unfence and
 // refence counts as read-only, so that the control loop does not interfere.
-func (d *localServer) observeReadOnly(ctx context.Context) (bool, error) {
+func (d *localServer) ObserveReadOnly(ctx context.Context) (bool, error) {
 	before := d.unfencings.Load()
 	on, err := d.ReadOnly(ctx)
 	unfenced := before%2 == 1 || d.unfencings.Load() != before

@@ -99,6 +99,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 	}
 	a.db.Spatial.Interrupt = func() { a.db.alters.Cancel() }
 	a.db.Variables.Interrupt = a.db.Spatial.Interrupt
+	a.db.Histograms.Interrupt = a.db.Spatial.Interrupt
 	if a.inspector, err = a.db.NewInspector(); err != nil {
 		return err
 	}
@@ -156,7 +157,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		},
 		Logger: a.log,
 	})
-	a.tail = tail.NewTails(ctx, func(epoch uint64) *tail.Tail { return a.newTail(ctx, epoch) }, a.db.releaseCommits)
+	a.tail = tail.NewTails(ctx, a.newTail, a.db.releaseCommits)
 	return nil
 }
 

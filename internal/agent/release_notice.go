@@ -12,7 +12,7 @@ func releaseNotices(m api.MemberStatus) []api.Problem {
 	if m.Engine.PID == 0 {
 		return nil
 	}
-	reason := defects.Outdated(m.Engine.Version)
+	reason := defects.Outdated(m.Engine.Vendor, m.Engine.Version)
 	if reason == "" {
 		return nil
 	}

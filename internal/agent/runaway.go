@@ -14,10 +14,21 @@ import (
 
 // newGuards builds the components that end statements which exhaust disk space or memory.
 func newGuards(a *Agent) (disk *runaway.Disks, memory *runaway.Guard) {
-	o := runaway.Options{Server: a.db.Sessions, PID: a.db.PID, Clients: a.proxy, Record: a.events.Record, Logger: a.log}
+	o := runaway.Options{Server: a.db.Sessions, PID: a.db.PID, Clients: guardedClients{a.proxy, a}, Record: a.events.Record, Logger: a.log}
 	disk = runaway.ForDisks(o, filepath.Dir(a.db.Socket()), datadir.LogDir(a.cfg.Node.DataDir), int64(a.cfg.Health.MinFree))
 	o.Reclaim, o.Warn = a.backups.space.EndServers, a.incidents.Warn
 	return disk, runaway.ForMemory(o, int64(a.cfg.Health.MinFreeMemory))
+}
+
+// guardedClients adds the conversion to encryption to the proxy's clients.
+type guardedClients struct {
+	runaway.Clients
+	a *Agent
+}
+
+func (c guardedClients) InterruptStatement(connection uint32, code uint16, message string) bool {
+	c.a.encryption.Interrupting(connection, message)
+	return c.Clients.InterruptStatement(connection, code, message)
 }
 
 // logDiskFull reports whether the log is waiting for space that the end of a statement will not free.

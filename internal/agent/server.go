@@ -73,7 +73,8 @@ type localServer struct {
 
 // serverProcess represents one run of mysqld.
 type serverProcess struct {
-	exited func(cause error)
+	exited    func(cause error)
+	unwatched chan struct{} // closed when OwnPrepared takes the process over
 }
 
 // ServerUUID returns the server's UUID, or zero before its first start.
@@ -121,7 +122,7 @@ func (d *localServer) Start(ctx context.Context, exited func(cause error)) error
 	d.dropsFinished.Store(false)
 	d.xa.done.Store(false)
 	d.xa.killing.Store(false)
-	d.watch(&serverProcess{exited})
+	d.watch(exited)
 	return nil
 }
 
@@ -158,13 +159,17 @@ func (d *localServer) prepareAsReplica(ctx context.Context) error {
 	return d.Binlog.DisableSemiSync(ctx)
 }
 
-// watch calls l.exited in the background when the mysqld process exits, unless the exit is part of
+// watch calls exited in the background when the mysqld process exits, unless the exit is part of
 // a restart by OwnPrepared.
-func (d *localServer) watch(l *serverProcess) {
+func (d *localServer) watch(exited func(cause error)) {
+	l := &serverProcess{exited, make(chan struct{})}
 	d.process.Store(l)
 	ended := d.Exited()
 	go func() {
-		<-ended
+		select {
+		case <-ended:
+		case <-l.unwatched:
+		}
 		if d.process.CompareAndSwap(l, nil) {
 			l.exited(d.exitCause())
 		}
@@ -209,13 +214,14 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 	if l == nil {
 		return sqladmin.ErrNotRunning
 	}
+	close(l.unwatched)
 	_, err = d.Server.AdoptPrepared(ctx)
 	if d.PID() == 0 {
 		l.exited(d.exitCause())
 		return errors.Join(err, sqladmin.ErrNotRunning)
 	}
 	d.owned.Store(err == nil)
-	d.watch(&serverProcess{l.exited})
+	d.watch(l.exited)
 	return err
 }
 
@@ -389,7 +395,7 @@ func (d *localServer) Observe(ctx context.Context) (control.Observation, error) 
 	if o.Executed, err = d.executed(ctx); err != nil {
 		return o, err
 	}
-	if o.ReadOnly, err = d.observeReadOnly(ctx); err != nil {
+	if o.ReadOnly, err = d.ObserveReadOnly(ctx); err != nil {
 		return o, err
 	}
 	st, err := d.Replica.Status(ctx)
@@ -419,14 +425,4 @@ func (d *localServer) WaitExecuted(ctx context.Context, set *gtid.Set) error {
 		return nil
 	}
 	return d.Replica.WaitForExecutedKillingClients(ctx, set.String())
-}
-
-// AwaitExecuted waits until the server has executed the given GTID set, so that a client's read
-// sees those transactions. Unlike WaitExecuted, it does not kill client sessions that block
-// replication.
-func (d *localServer) AwaitExecuted(ctx context.Context, set string) error {
-	if set == "" {
-		return nil
-	}
-	return d.Replica.AwaitExecuted(ctx, set)
 }

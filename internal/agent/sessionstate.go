@@ -52,6 +52,14 @@ func (a *Agent) awaitAcknowledged(ctx context.Context) error {
 	return a.journal.WaitThrough(ctx, i)
 }
 
+// catchUp waits until the server has executed all transactions that were acknowledged before the call.
+func (a *Agent) catchUp(ctx context.Context) error {
+	if err := a.awaitAcknowledged(ctx); err != nil {
+		return err
+	}
+	return accountLog{a}.AwaitApplied(ctx)
+}
+
 // trackerSettings returns the session state tracking (session_track_*) settings that engine.options
 // configures for clients.
 func trackerSettings(options map[string]string) (t state.TrackerSettings) {

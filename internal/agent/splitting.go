@@ -55,7 +55,7 @@ func (c *splitCluster) confirmCommitted(ctx context.Context, _ paxos.NodeID, thr
 	a := c.agent
 	err := c.Observe(ctx, through)
 	if err == nil {
-		err = a.db.AwaitExecuted(ctx, a.journal.Executed().String())
+		err = a.db.AwaitSet(ctx, a.journal.Executed())
 	}
 	if err == nil && !a.serves() {
 		err = peers.NotMaster()

@@ -140,7 +140,7 @@ func (a *Agent) member() api.MemberStatus {
 		m.Notices = append(m.Notices, failovers...)
 	}
 	if s.Seen.Executed != nil {
-		m.Engine.GTIDExecuted = s.Seen.Executed.String()
+		m.Engine.GTIDExecuted = a.executedText.Format(s.Seen.Executed)
 	}
 	m.Log = api.Log{First: a.group.First(), Chosen: a.group.Chosen(), Applied: s.Applied, Bytes: a.wal.Size(), Durable: a.retention.Held()}
 	if m.Engine.GTIDExecuted != "" && a.arriving(s) {

@@ -30,10 +30,10 @@ func (d *localServer) reloadGrants(ctx context.Context) {
 }
 
 // protectGTIDs reverts any changes that clients make to the table mysql.gtid_executed while the
-// server is writable. It checks once per second, until ctx is canceled.
+// server is writable. It checks once per second, or less often if the table is large, until ctx is canceled.
 func (d *localServer) protectGTIDs(ctx context.Context) {
 	for range retry.Every(ctx, time.Second) {
-		if d.gtidsChanged(ctx, gtidCheckTimeout) {
+		if d.GTIDTable.CheckIsDue() && d.gtidsChanged(ctx, gtidCheckTimeout) {
 			d.role.Lock()
 			d.restoreGTIDs(ctx)
 			d.role.Unlock()

@@ -26,6 +26,7 @@ type testClient struct {
 	id    uint32 // the connection ID from the greeting
 	// noFullAuth is set for a client that refuses full authentication without TLS.
 	noFullAuth bool
+	noDatabase bool   // the login selects no default database
 	caps       uint32 // capability flags that the client sets in addition to testCaps
 
 	tls       bool
@@ -57,7 +58,10 @@ func (c *testClient) logIn(user, password string) {
 	}
 	r = append(append(r, user...), 0)
 	r = c.withAuth(r, password)
-	r = append(append(r, "t\x00"...), cmp.Or(c.plugin, wire.CachingSHA2)+"\x00"...)
+	if !c.noDatabase {
+		r = append(r, 't')
+	}
+	r = append(append(r, 0), cmp.Or(c.plugin, wire.CachingSHA2)+"\x00"...)
 	write(c.tb, c.conn, wire.AppendPacket(nil, seq, r))
 	c.finish(password)
 }

@@ -126,6 +126,7 @@ func (s *session) tryConnect(w resolvedRoute, limit time.Time) ([]byte, error) {
 	s.attempt = cancel
 	s.target = w.route
 	s.decideRole()
+	s.dispatcher.noteGeneration()
 	s.serverSeenAddr = netip.AddrPort{}
 	if s.port.proxy.preservesClientAddrs() && w.route.Kind == RouteLocal && !s.isLocalhost() {
 		s.serverSeenAddr = s.address(s.socket)

@@ -78,6 +78,7 @@ func changeEveryGlobal(t *testing.T, root *sql.Conn, names []string) (undo func(
 		for _, name := range names {
 			rowsOf(t, root, "SET GLOBAL "+name+" = @"+name)
 		}
+		globalChanges.Add(1)
 	}
 	t.Cleanup(undo)
 	for _, name := range names {
@@ -89,6 +90,7 @@ func changeEveryGlobal(t *testing.T, root *sql.Conn, names []string) (undo func(
 			t.Errorf("otherValues needs a value for %s", name)
 		}
 	}
+	globalChanges.Add(1)
 	return undo
 }
 
@@ -113,8 +115,16 @@ func awaitDefaults(t *testing.T, n *node) {
 
 // Each session through the proxy must keep the same values as its twin, which is connected directly to the server.
 func TestSessionKeepsItsDefaults(t *testing.T) {
+	t.Run("at the master", func(t *testing.T) { testDefaults(t, 0) })
+	t.Run("at another node", func(t *testing.T) { testDefaults(t, 2) })
+}
+
+// loginFlags has the capabilities that change a session's defaults.
+var loginFlags = map[string]uint32{"ignoring spaces": 1 << 8, "interactive": 1 << 10}
+
+func testDefaults(t *testing.T, member int) {
 	n := startNodes(t)
-	own, root := n.all[2], connOf(t, n.DB)
+	own, root := n.all[member], connOf(t, n.DB)
 	rowsOf(t, root, "CREATE TABLE t.stopwords (value VARCHAR(30))")
 	t.Cleanup(func() { rowsOf(t, root, "DROP TABLE t.stopwords") })
 	direct := naiveRelay(t, n.socket)
@@ -126,10 +136,11 @@ func TestSessionKeepsItsDefaults(t *testing.T) {
 	logIn := func(kinds ...string) {
 		for _, kind := range kinds {
 			for _, addr := range []string{own.rw, direct} {
-				c := &testClient{tb: t, conn: dial(t, addr)}
+				c := &testClient{tb: t, conn: dial(t, addr), caps: loginFlags[strings.TrimSuffix(kind, " again")]}
 				c.logIn("sha2", "sha2")
 				twins[kind] = append(twins[kind], c)
 			}
+			awaitDefaults(t, own)
 		}
 	}
 	compare := func(after string) {
@@ -142,19 +153,19 @@ func TestSessionKeepsItsDefaults(t *testing.T) {
 		}
 	}
 
-	logIn("early", "reset", "changed user")
+	logIn("early", "reset", "reset again", "changed user", "changed user again")
+	logIn("ignoring spaces", "ignoring spaces again", "interactive", "interactive again")
 	compare("the login")
 	logIn("unused")
 	undo := changeEveryGlobal(t, root, names)
-	logIn("late")
-	for _, c := range twins["reset"] {
-		write(t, c.conn, command(wire.ComReset, ""))
-		readPacket(t, c.conn)
+	logIn("late", "late again")
+	for _, again := range []string{"", " again"} { // the master knows the defaults of the second session from the first
+		for i := range 2 {
+			twins["reset"+again][i].expectOK(1, wire.ComReset, "")
+			twins["changed user"+again][i].changeUser("sha2", "sha2")
+		}
+		awaitDefaults(t, own)
 	}
-	for _, c := range twins["changed user"] {
-		c.changeUser("sha2", "sha2")
-	}
-	awaitDefaults(t, own)
 	n.master = 1
 	n.route()
 	n.all[0].Cut("this node is no longer the master")

@@ -34,6 +34,7 @@ type dispatcher struct {
 	// sentTime is when the last command was sent, relative to the variable started.
 	sentTime        time.Duration
 	current         currentCommand
+	start           sessionStart
 	packetObservers []packetObserver
 	diverted        func([]byte) // gets the response to a command of the origin fromProxy
 
@@ -77,6 +78,7 @@ func (d *dispatcher) acquire() {
 	d.server = d.s.server
 	d.role = d.s.role
 	d.draining = false
+	d.settleStart()
 }
 
 // whileAcquired calls a function that uses the state of a detached session. Otherwise the session's command could be
@@ -133,10 +135,12 @@ func (d *dispatcher) send() result {
 	case wire.ComChangeUser:
 		s.handshake.ChangeUser(payload)
 		s.conversation.Suspend()
+		d.noteGeneration()
 	case wire.ComClone:
 		s.handshake.Phase = protocol.PhaseOpaque
 	case wire.ComReset:
 		d.resetVariables()
+		d.noteGeneration()
 		fallthrough
 	default:
 		s.conversation.Begin(packet, d.observer, nil)

@@ -8,7 +8,8 @@
 //
 //   - On the master, bytes from the server reach a client only if the lease was valid after they were read.
 //   - A connection from another member is never forwarded again.
-//   - A session has at most one command outstanding. Pipelined commands wait in the proxy.
+//   - A session has at most one command outstanding. Pipelined commands wait in the proxy. Only the statement
+//     that enables the session trackers can precede that command; see session_start.go.
 //   - A session migrates only if its whole state is known; see package state.
 //   - A command is sent to a second server only if the first server has provably not committed it.
 //     Its outcome is reported only if the log proves that outcome; see package outcome.

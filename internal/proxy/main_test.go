@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -138,6 +139,9 @@ func (s *realServer) exec(tb testing.TB, query string) {
 	defer db.Close()
 	if _, err := db.Exec(query); err != nil {
 		tb.Fatal(err)
+	}
+	if strings.HasPrefix(query, "SET GLOBAL") {
+		globalChanges.Add(1)
 	}
 }
 
@@ -269,4 +273,5 @@ func (s *realServer) withTracking(tb testing.TB, opt *Options) {
 	catalog := programs.New(programs.Source{Load: sessions.Programs, CatchUp: func(context.Context) error { return nil }})
 	go catalog.Run(tb.Context())
 	opt.Inspector, opt.Programs = sessions, catalog
+	opt.Generation, opt.ConfirmInterval = testGeneration, time.Hour
 }

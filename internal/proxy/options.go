@@ -85,6 +85,12 @@ type Options struct {
 	// address. DialServer is used only if it is enabled with SetClientAddresses. Otherwise the
 	// server sees every client as 'user'@'localhost'.
 	DialServer func(ctx context.Context, client netip.AddrPort, loops *socket.Loops) (net.Conn, error)
+	// Generation, if set, identifies the current values of the local server's global variables. If two calls return the
+	// same number, other than 0, no value has changed between them. Without it, the server confirms each session's defaults.
+	Generation func() uint64
+	// ConfirmInterval is how often the server confirms the defaults of a new session although Generation is unchanged.
+	// It limits the effect of a global variable that somebody else sets with the agent's account.
+	ConfirmInterval time.Duration
 	// AddressFault, if set, returns the reason why DialServer cannot pass addresses on this system, or nil.
 	// It requires LocalCredentials.
 	AddressFault func() error
@@ -195,6 +201,8 @@ const (
 	DefaultDrainGrace   = 15 * time.Millisecond
 	DefaultRecoveryTime = time.Second
 	DefaultMaxSessions  = 10_000
+
+	DefaultConfirmInterval = time.Second
 )
 
 // These limits are fixed, and cannot be changed through Options.
@@ -264,6 +272,7 @@ func (o Options) withDefaults() Options {
 	}{
 		{&o.HoldLimit, DefaultHoldLimit}, {&o.LoginLimit, DefaultLoginLimit}, {&o.DialLimit, DefaultDialLimit},
 		{&o.DrainGrace, DefaultDrainGrace}, {&o.RecoveryTime, DefaultRecoveryTime},
+		{&o.ConfirmInterval, DefaultConfirmInterval},
 	} {
 		if *d.v == 0 {
 			*d.v = d.def

@@ -138,7 +138,11 @@ func (s *session) deliver(b []byte) bool {
 	if closes { // the session closes after this response, and the client must receive EOF together with the response
 		cork(s.socket)
 	}
-	return s.send(client, out) == nil && stays && !ends
+	err := s.send(client, out)
+	if step.LoggedIn {
+		s.startSession()
+	}
+	return err == nil && stays && !ends
 }
 
 // parseServerBytes passes server bytes through the protocol state machines. It can end the session
@@ -146,6 +150,11 @@ func (s *session) deliver(b []byte) bool {
 func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step) {
 	h, c := &s.handshake, &s.conversation
 	s.activity++
+	if c.Posted() {
+		if b = s.dispatcher.skipPosted(b); len(b) == 0 {
+			return step
+		}
+	}
 	if h.Phase < protocol.PhaseCommand {
 		step, b = s.parseHandshake(b)
 	}
@@ -157,8 +166,7 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 			return protocol.Step{}
 		}
 		if err != nil {
-			s.reportProtocolError(err)
-			s.conclude(ending{kind: endCut, failure: outcomeUnknown(err.Error()), reported: true})
+			s.endForViolation(err)
 			return protocol.Step{}
 		}
 		done = done || step.LoggedIn
@@ -184,6 +192,12 @@ func (s *session) parseServerBytes(b []byte, chosen uint64) (step protocol.Step)
 	}
 	s.followUpstream()
 	return step
+}
+
+// endForViolation ends the session because the server has violated the protocol. The caller holds mu.
+func (s *session) endForViolation(err error) {
+	s.reportProtocolError(err)
+	s.conclude(ending{kind: endCut, failure: outcomeUnknown(err.Error()), reported: true})
 }
 
 // parseHandshake consumes the server's bytes that belong to a login, and returns the rest. The caller holds mu.
@@ -231,7 +245,6 @@ func (s *session) authenticated(step protocol.Step) {
 		c.LoggedIn()
 	}
 	s.loginState.last = time.Now()
-	s.fetchPassword()
 	reportEvent(s, LoggedIn, wire.Error{})
 	s.changed.Broadcast()
 }

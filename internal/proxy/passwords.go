@@ -77,7 +77,7 @@ func (s *session) loginObstacle() string {
 // holds mu.
 func (s *session) fetchPassword() {
 	if s.handshake.Plugin() == wire.CachingSHA2 && s.loginObstacle() != "" {
-		s.port.proxy.opt.Passwords.Miss()
+		s.port.proxy.opt.Passwords.Miss(s.handshake.Login.User)
 	}
 }
 

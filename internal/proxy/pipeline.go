@@ -50,6 +50,7 @@ var trackedStages = []stage{
 	{on: ofClient, run: (*dispatcher).migrateIfDraining},
 	{on: ofClient, run: (*dispatcher).postponeLongOperation},
 	{on: ofClient, run: func(d *dispatcher) result { return nextOrRefuse(d.s.stages.rules.admit(d)) }},
+	{on: fromClient, run: (*dispatcher).summarizeNames},
 	{on: ofClient, run: (*dispatcher).runOnFollower},
 	{on: anyOrigin, run: (*dispatcher).checkSession},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).awaitDefinitions},
@@ -145,7 +146,7 @@ func init() {
 		{on: responded, ended: (*session).settleRelease},
 		{on: serverResponded, ended: (*session).settleTableLocks},
 		{on: serverResponded, ended: func(s *session, e commandEnd) { s.stages.reads.reader.end(s, e) }},
-		{on: serverResponded | loginSucceeded, ended: (*session).noteUnknownState},
+		{on: serverResponded, ended: (*session).noteUnknownState},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.stages.guard.commandEnded() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.settleRollback() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.endMasterRead() }},
@@ -182,6 +183,7 @@ type stageStates struct {
 	replay       replayState
 	holding      holding
 	opening      opening
+	upkeep       upkeep
 	idle         *time.Timer                   // see askIfIdle
 	claiming     atomic.Pointer[recoveryPhase] // set on the master while the session makes a claim
 }

@@ -82,6 +82,7 @@ func New(opt Options) (*Proxy, error) {
 	}
 	opt = opt.withDefaults()
 	p := &Proxy{opt: opt, log: opt.Logger, done: make(chan struct{}), listeners: map[net.Listener]struct{}{}}
+	p.defaults.Lifetime = opt.ConfirmInterval
 	p.inspections.inspector = opt.Inspector
 	p.inspections.log = opt.Logger
 	p.inspections.queries.Pause = pauseAfterInspection
@@ -96,6 +97,7 @@ func New(opt Options) (*Proxy, error) {
 	if p.loops, err = socket.NewLoops(max(1, runtime.NumCPU()/2)); err != nil { // leave the other half of the CPUs to mysqld
 		return nil, fmt.Errorf("create proxy: %w", err)
 	}
+	p.running.Go(p.runUpkeep)
 	return p, nil
 }
 

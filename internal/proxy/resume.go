@@ -157,6 +157,7 @@ func (m *migration) logIn(greeting []byte) error {
 	step := h.Moved(g, secured != server, ok)
 	s.authenticated(step)
 	if step.LoggedIn {
+		s.fetchPassword()
 		s.endCommand(proxyResponded) // a COM_CHANGE_USER, if there is one
 	}
 	m.enter(restoring)

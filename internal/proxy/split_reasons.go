@@ -50,7 +50,7 @@ type masterRead struct {
 // the same statement has another shape there.
 func (d *dispatcher) shape(o *state.Offload) placement.Shape {
 	const prime = 1099511628211 // of the hash function FNV-1a
-	hash := uint64(statement.NameOf(d.s.handshake.Login.User))<<32 | uint64(statement.NameOf(d.command.Schema))
+	hash := uint64(statement.NameOf(d.s.handshake.Login.User))*prime ^ uint64(statement.NameOf(d.command.Schema))
 	if o != nil && o.InTransaction() {
 		hash = ^hash
 	}
@@ -133,7 +133,7 @@ func (d *dispatcher) recheck(now time.Time) error {
 	if inventory == nil {
 		return err
 	}
-	return d.command.Recheck(d, inventory)
+	return d.command.Recheck(d, inventory, p.opt.Programs)
 }
 
 func (p *placements) beginRecheck(now time.Time) bool {

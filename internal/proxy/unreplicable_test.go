@@ -32,6 +32,7 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		refused           bool
 	}{
 		{"DO 0", "ALTER TABLE t DISCARD TABLESPACE", true},
+		{"DO 0", "SET sql_notes = 0, @@session.innodb_ft_ignore_stopwords = ON", true},
 		{"DO 0", "ALTER TABLE review.t ALGORITHM = DEFAULT, IMPORT PARTITION p TABLESPACE", true},
 		{"DO 0", "UPDATE t, mysql.user u SET u.Super_priv = 'Y'", true},
 		{"USE mysql", "DELETE FROM user WHERE FALSE", true},
@@ -97,8 +98,9 @@ func TestUnreplicableStatementsAreRefused(t *testing.T) {
 		if c.refused && !strings.Contains(c.before, "SET NAMES") && !strings.Contains(c.before, "BACKSLASH") {
 			forms = append(forms, "together")
 		}
+		// Skip the prepared forms for statements that the server cannot prepare.
 		if c.refused && !strings.HasPrefix(c.before, "SET ROLE") && !strings.HasPrefix(c.before, "XA") && !strings.HasPrefix(c.statement, "PREPARE") &&
-			!strings.Contains(c.statement, "EVENT") { // skip the prepared forms for statements that the server cannot prepare
+			!strings.Contains(c.statement, "EVENT") && !strings.Contains(c.statement, "ignore_stopwords") {
 			forms = append(forms, "binary", "PREPARE")
 		}
 		for _, form := range forms {

@@ -107,7 +107,7 @@ func check(t *testing.T, r run) {
 		t.Fatal(err)
 	}
 	args := []string{"-a"}
-	for _, d := range strings.Fields(r.sizes) {
+	for d := range strings.FieldsSeq(r.sizes) {
 		args = append(args, "-D"+d)
 	}
 	if r.fault != "" {

@@ -7,12 +7,12 @@
 //	make bench BENCH_FLAGS="-preset distant"
 //	make bench BENCH_FLAGS="-tests tpcc -systems phxsql,witness,semisync-lax,galera"
 //
-// Seven flags select other benchmarks. -paired compares programs, or the proxy and HAProxy, in
+// Eight flags select other benchmarks. -paired compares programs, or the proxy and HAProxy, in
 // alternating slices, which resolves differences of a few percent. -takeover measures the throughput
 // after a switchover. -backup compares backup and restore with mysqldump and mydumper. -door
 // compares the proxy with HAProxy. -split compares reads on the splitting port with reads on the
 // read-write port. -overload measures a normal workload while an expensive query floods the cluster.
-// -latency measures the slowest statements at a fixed rate.
+// -latency measures the slowest statements at a fixed rate. -logins measures new connections of PHP.
 package main
 
 import (
@@ -63,6 +63,7 @@ type settings struct {
 
 	latencyCells []latencyCell
 	statements   int
+	loginClients []string
 }
 
 // environment holds the state that all systems of a run share.
@@ -112,6 +113,8 @@ func run(ctx context.Context) (err error) {
 		benchmark, e.tests = runPaired, dataSetsOf(e.pairedRows)
 	case e.latencyCells != nil:
 		benchmark, e.tests = runLatency, []string{writeTest}
+	case e.loginClients != nil:
+		benchmark, e.tests = runLogins, []string{proxyTest}
 	case e.backup > 0:
 		benchmark, e.tests = runBackups, nil
 	case e.sessions > 0:
@@ -175,6 +178,7 @@ func readFlags() (settings, error) {
 	flag.DurationVar(&s.slice, "slice", 400*time.Millisecond, "measured length of one slice of -latency or -paired; the latter has -rounds of them")
 	latencyCells := flag.String("latency", "", latencyHelp)
 	flag.IntVar(&s.statements, "statements", 10_000, "statements for each target in a cell of -latency; in a mixed load, point selects")
+	loginClients := flag.String("logins", "", loginsHelp)
 	preset := flag.String("preset", "", presetHelp)
 	flag.Parse()
 	if *preset != "" {
@@ -193,6 +197,12 @@ func readFlags() (settings, error) {
 		var err error
 		s.latencyCells, err = parseLatencyCells(*latencyCells)
 		if err := errors.Join(err, setDefaults(latencyDefaults)); err != nil {
+			return s, err
+		}
+	}
+	if *loginClients != "" {
+		s.loginClients = strings.Split(*loginClients, ",")
+		if err := setDefaults(loginDefaults); err != nil {
 			return s, err
 		}
 	}

@@ -42,7 +42,7 @@ const systemsHelp = `systems to compare; ratios are relative to the first:
   group         Group Replication
   galera        Galera; needs MariaDB
 A PhxSQL system can be followed by :OPTION=VALUE for each mysqld option, and then by @PROGRAM.
-In a comparison of throughput, the suffix +haproxy puts a system behind HAProxy`
+In a comparison of throughput or logins, the suffix +haproxy puts a system behind HAProxy`
 
 // start starts a system on copies of the data set, within the resource limits.
 func (e *environment) start(ctx context.Context, name string) (sys system, err error) {

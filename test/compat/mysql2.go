@@ -14,7 +14,7 @@ var mysql2Script []byte
 
 // mysql2Version is the npm package to test. It is tested with the script mysql2.mjs, because the
 // published package does not include the driver's own test suite.
-const mysql2Version = "mysql2@3.11.5"
+const mysql2Version = "mysql2@3.27.0"
 
 // mysql2 exercises the most common MySQL driver for Node.js.
 func mysql2(ctx context.Context, dir string, t target) (map[string]string, error) {

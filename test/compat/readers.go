@@ -85,8 +85,7 @@ func readerQueries(ctx context.Context, _ string, t target) (map[string]string, 
 func columnsOf(ctx context.Context, db *sql.DB, q string) string {
 	rows, err := db.QueryContext(ctx, q)
 	if err != nil {
-		var refused *mysql.MySQLError
-		if errors.As(err, &refused) {
+		if refused, ok := errors.AsType[*mysql.MySQLError](err); ok {
 			return fmt.Sprintf("error %d", refused.Number)
 		}
 		return err.Error()

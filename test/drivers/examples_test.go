@@ -14,6 +14,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -21,7 +22,6 @@ import (
 const connectingPage = "../../docs/deploy/connecting.md"
 
 var (
-	codeBlock = regexp.MustCompile("(?s)```(\\w+)\n(.*?)```")
 	// comment matches the comments in the manual's examples, which differ between the translations.
 	comment = regexp.MustCompile(`(?m)\s*(# |// |""").*$`)
 	// exampleMark matches the placeholder line in a testdata program where an example is inserted.
@@ -39,22 +39,14 @@ func read(t *testing.T, path string) string {
 // programming language.
 func example(t *testing.T, heading, language string) string {
 	t.Helper()
-	_, text, _ := strings.Cut(read(t, connectingPage), "# "+heading+"\n")
-	text, _, _ = strings.Cut(text, "\n##")
-	for _, block := range codeBlock.FindAllStringSubmatch(text, -1) {
-		if block[1] == language {
-			return block[2]
-		}
-	}
-	t.Fatalf("the section %q has no %s block", heading, language)
-	return ""
+	return testenv.BlocksUnder(t, connectingPage, heading, language)[0]
 }
 
 // Only the English page's examples are run, so the translation must have the same ones.
 func TestTranslationHasTheSameExamples(t *testing.T) {
 	code := func(page string) (list []string) {
-		for _, block := range codeBlock.FindAllString(read(t, page), -1) {
-			list = append(list, comment.ReplaceAllString(block, ""))
+		for _, block := range testenv.Blocks(t, page) {
+			list = append(list, block.Language+"\n"+comment.ReplaceAllString(block.Text, ""))
 		}
 		return list
 	}

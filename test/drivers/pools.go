@@ -37,7 +37,7 @@ var drivers = []driver{
 }
 
 // modules are the npm packages that the clients need.
-var modules = []string{"mysql2@3.27.0", "mariadb@3.5.5", "sequelize@6.37.7"}
+var modules = []string{"mysql2@3.27.0", "mariadb@3.5.6", "sequelize@6.37.8"}
 
 const howToInstall = "apt-get install nodejs npm php-cli php-mysql python3-pymysql python3-mysqldb " +
 	"python3-sqlalchemy python3-django libmariadb-java libhikaricp-java default-jdk-headless"

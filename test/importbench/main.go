@@ -59,7 +59,7 @@ func main() {
 	flag.Parse()
 	b := &bench{threads: *threads, writers: *writers}
 	err := b.start(ctx, *nodes, *size)
-	for _, method := range strings.Split(*ways, ",") {
+	for method := range strings.SplitSeq(*ways, ",") {
 		if err == nil {
 			err = b.measure(ctx, method)
 		}

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,24 +97,6 @@ func selectedExamples(t *testing.T) (selected []connectingExample) {
 	return selected
 }
 
-var codeBlock = regexp.MustCompile("(?s)```\\w+\n(.*?)```")
-
-// blockWith returns the one code block of a page that contains the text.
-func blockWith(t *testing.T, page, text string) string {
-	content, err := os.ReadFile(page)
-	fixture.NoError(t, err)
-	var found []string
-	for _, block := range codeBlock.FindAllStringSubmatch(string(content), -1) {
-		if strings.Contains(block[1], text) {
-			found = append(found, block[1])
-		}
-	}
-	if len(found) != 1 {
-		t.Fatalf("%s has %d code blocks with %q", page, len(found), text)
-	}
-	return found[0]
-}
-
 // exampleRun runs one page's version of an example.
 type exampleRun struct {
 	connectingExample
@@ -137,7 +118,7 @@ func (r *exampleRun) install(t *testing.T, hosts *strings.Replacer, authority st
 	l.toolchain.Link(t, l.path("."), r.dir)
 	fixture.NoError(t, os.WriteFile(filepath.Join(r.dir, "ca.pem"), []byte(authority), 0o600))
 	for file, text := range r.files {
-		code := hosts.Replace(blockWith(t, r.page, text))
+		code := hosts.Replace(testenv.BlockWith(t, r.page, text))
 		fixture.NoError(t, os.WriteFile(filepath.Join(r.dir, file), []byte(code), 0o600))
 	}
 }
@@ -146,7 +127,7 @@ func (r *exampleRun) install(t *testing.T, hosts *strings.Replacer, authority st
 func (r *exampleRun) createAccount(t *testing.T) (user, password string) {
 	user, password = "web_"+rand.Text()[:8], rand.Text()
 	names := strings.NewReplacer("CREATE DATABASE", "CREATE DATABASE IF NOT EXISTS", "shop_web", user, "...", password)
-	script := names.Replace(blockWith(t, r.page, "CREATE USER"))
+	script := names.Replace(testenv.BlockWith(t, r.page, "CREATE USER"))
 	fixture.NoError(t, r.cluster.Exec(t.Context(), strings.Split(strings.TrimSpace(script), "\n")...))
 	return user, password
 }
@@ -168,7 +149,7 @@ func (r *exampleRun) start(t *testing.T) {
 	if !r.output.Scan() {
 		t.Fatalf("%s has not opened its sessions: %v\n%s", r.name, r.cmd.Wait(), &r.errors)
 	}
-	r.spread = r.sessionsByNode(t, user)
+	r.spread = sessionsByNode(t, r.cluster, user)
 	t.Logf("%s: sessions by node: %v", r.name, r.spread)
 	total := 0
 	for _, n := range r.cluster.Nodes {
@@ -186,12 +167,16 @@ func (r *exampleRun) start(t *testing.T) {
 	}
 }
 
-func (r *exampleRun) sessionsByNode(t *testing.T, user string) map[int]int {
+func listSessions(t *testing.T, c *drill.Cluster) []api.Session {
 	var list api.SessionList
-	out := fixture.MustRun(t, t.Context(), r.cluster, "session", "list", "-o", "json")
+	out := fixture.MustRun(t, t.Context(), c, "session", "list", "-o", "json")
 	fixture.NoError(t, json.Unmarshal([]byte(out), &list))
+	return list.Sessions
+}
+
+func sessionsByNode(t *testing.T, c *drill.Cluster, user string) map[int]int {
 	counts := map[int]int{}
-	for _, s := range list.Sessions {
+	for _, s := range listSessions(t, c) {
 		if s.User == user {
 			counts[int(s.Via)]++
 		}

@@ -22,7 +22,7 @@ import (
 
 const (
 	database = "shop"
-	password = "Reader-secret-1" // of all accounts that the suite creates
+	password = "Reader-secret-1" // of the load's account
 
 	// journalEntry ends each transaction of the load. The rows of the journal never change, so a reader that skips a
 	// transaction lacks one in the end. They also tell which master has written them, and when.

@@ -49,8 +49,6 @@ type reader struct {
 	lastWait time.Duration // from the writing of that master's first row until its delivery
 }
 
-func (r *reader) account() string { return strings.NewReplacer("-", "_", ".", "_").Replace(r.name) }
-
 func (r *reader) logFile() string { return filepath.Join(r.dir, "log") }
 
 func (r *reader) String() string {
@@ -68,7 +66,7 @@ func (r *reader) start(t *testing.T, node *drill.Node, kind port) {
 
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "exec "+r.command)
 	cmd.Dir = r.dir
-	cmd.Env = append(cmd.Environ(), "DB_HOST="+host, "DB_PORT="+number, "DB_USER="+r.account(), "DB_PASSWORD="+password)
+	cmd.Env = append(cmd.Environ(), "DB_HOST="+host, "DB_PORT="+number, "DB_USER="+r.account)
 	cmd.Env = append(cmd.Env, r.env...)
 	cmd.Stderr = log
 	r.input, err = cmd.StdinPipe()

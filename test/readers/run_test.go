@@ -1,8 +1,10 @@
 package readers
 
 import (
+	"database/sql"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -38,9 +40,8 @@ func startRun(t *testing.T, c *drill.Cluster, tools []tool, seed uint64) *run {
 		r.addReader(tool)
 	}
 	fixture.NoError(t, c.WaitHealthy(fixture.Timeout(t, patience)))
-	for i, reader := range r.readers {
+	for _, reader := range r.readers {
 		r.setStart(reader)
-		reader.env = append(reader.env, fmt.Sprint("SERVER_ID=", 5400+i))
 	}
 	r.stopLoad = r.load.start(t)
 	for i, reader := range r.readers {
@@ -48,14 +49,18 @@ func startRun(t *testing.T, c *drill.Cluster, tools []tool, seed uint64) *run {
 	}
 	r.catchUp()
 	r.catchUp() // the first mark can be part of a snapshot
+	for _, reader := range r.readers {
+		if reader.account == reader.recipe.user {
+			r.checkListing(reader.recipe)
+		}
+	}
 	return r
 }
 
 // addReader builds a tool's program, and creates and registers its account.
 func (r *run) addReader(tool tool) {
 	reader := &reader{tool: tool, dir: tool.build(r.T)}
-	r.execute("CREATE USER "+reader.account()+" IDENTIFIED BY '"+password+"'", "GRANT "+tool.grants+" ON *.* TO "+reader.account())
-	r.command("reader", "keep", reader.account())
+	r.createAccount(tool)
 	r.readers = append(r.readers, reader)
 }
 
@@ -71,14 +76,24 @@ func (r *run) setStart(reader *reader) {
 		reader.env = []string{"START_FILE=" + first["log_name"], "START_POSITION=4"}
 		reader.model = newModel(nil)
 	case atPosition, atGTIDs:
-		status, err := table.FirstRecord(r.Context(), db, "SHOW BINARY LOG STATUS")
-		fixture.NoError(r.T, err)
-		reader.env = []string{"START_FILE=" + status["file"], "START_POSITION=" + status["position"]}
-		if reader.firstStart == atGTIDs {
-			reader.env = append(reader.env, "START_GTIDS="+strings.ReplaceAll(status["executed_gtid_set"], "\n", ""))
-		}
+		reader.env = currentPosition(r.T, db, reader.firstStart)
 		reader.model = newModel(r.load.tables(r.T))
 	}
+}
+
+// currentPosition returns the variables that start a program at the end of the log. It runs the queries of Canal's recipe.
+func currentPosition(t *testing.T, db *sql.DB, mode startMode) []string {
+	status := map[string]string{}
+	for _, query := range canalRecipe.statements(t, "SHOW BINARY LOG STATUS") {
+		record, err := table.FirstRecord(t.Context(), db, query)
+		fixture.NoError(t, err)
+		maps.Copy(status, record)
+	}
+	env := []string{"START_FILE=" + status["file"], "START_POSITION=" + status["position"], "START_TIME=" + status["time_ms"]}
+	if mode == atGTIDs {
+		env = append(env, "START_GTIDS="+strings.ReplaceAll(status["executed_gtid_set"], "\n", ""))
+	}
+	return env
 }
 
 // inject injects a fault, and waits until the cluster and all readers have recovered.
@@ -106,8 +121,8 @@ func (r *run) changeMaster(failed *drill.Node, change func()) {
 	r.Log("  pauses:", strings.Join(pauses, ", "))
 	after := r.sessions()
 	for _, reader := range survivors {
-		if session := before[reader.account()]; session == "" || session != after[reader.account()] {
-			r.Errorf("the stream of %v has not continued: its session was %q, and is %q", reader, session, after[reader.account()])
+		if session := before[reader.account]; session == "" || session != after[reader.account] {
+			r.Errorf("the stream of %v has not continued: its session was %q, and is %q", reader, session, after[reader.account])
 		}
 	}
 }

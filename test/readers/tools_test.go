@@ -14,7 +14,8 @@ type tool struct {
 	toolchain  fixture.Toolchain
 	sources    []string // directories of testdata; the first has the manifest
 	command    string
-	grants     string // as in the manual
+	recipe     recipe
+	account    string // the recipe's user, unless an earlier tool has that name
 	firstStart startMode
 	firstPort  port
 }
@@ -56,27 +57,25 @@ const (
 	java = "java -Xmx512m -Xshare:auto -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Dfile.encoding=UTF-8 -Djava.io.tmpdir=. " +
 		"--add-opens=java.base/java.util=ALL-UNNAMED --add-opens=java.base/java.lang=ALL-UNNAMED -cp '.:lib/*' Reader"
 	python = "env/bin/python reader.py"
-
-	streamGrants   = "SELECT, REPLICATION SLAVE, REPLICATION CLIENT"
-	debeziumGrants = streamGrants + ", RELOAD, SHOW DATABASES"
 )
 
-// Debezium starts at a read-write port, because a read-only port ends a session whose lock lasts long, as on a busy machine.
+// The first tool of each recipe starts at the port that the recipe recommends.
 var tools = []tool{
-	{"debezium-3.7", fixture.Java, []string{"debezium-3.7", "debezium", "java"}, java, debeziumGrants, withSnapshot, readWrite},
-	{"debezium-3.0", fixture.Java, []string{"debezium-3.0", "debezium", "java"}, java, debeziumGrants, withSnapshot, readWrite},
-	{"flink", fixture.Java, []string{"flink", "java"}, java, streamGrants, withSnapshot, readOnly},
-	{"canal-gtid", fixture.Java, []string{"canal", "java"}, java, streamGrants, atGTIDs, readWrite},
-	{"python-position", fixture.Python, []string{"python"}, python, streamGrants, atFirstFile, readOnly},
-	{"canal-position", fixture.Java, []string{"canal", "java"}, java, streamGrants, atPosition, readOnly},
-	{"python-gtid", fixture.Python, []string{"python"}, python, streamGrants, atGTIDs, readWrite},
+	{"debezium-3.8", fixture.Java, []string{"debezium-3.8", "debezium", "java"}, java, debeziumRecipe, "debezium", withSnapshot, readWrite},
+	{"debezium-3.0", fixture.Java, []string{"debezium-3.0", "debezium", "java"}, java, debeziumRecipe, "debezium2", withSnapshot, readWrite},
+	{"flink", fixture.Java, []string{"flink", "java"}, java, flinkRecipe, "flink", withSnapshot, readOnly},
+	{"canal-gtid", fixture.Java, []string{"canal", "java"}, java, canalRecipe, "canal", atGTIDs, readWrite},
+	{"python-position", fixture.Python, []string{"python"}, python, pythonRecipe, "python", atFirstFile, readOnly},
+	{"canal-position", fixture.Java, []string{"canal", "java"}, java, canalRecipe, "canal2", atPosition, readOnly},
+	{"python-gtid", fixture.Python, []string{"python"}, python, pythonRecipe, "python2", atGTIDs, readWrite},
 }
 
-// build returns a new directory with the tool's program.
+// build returns a new directory with the tool's program, and the files of its recipe.
 func (l tool) build(t *testing.T) string {
 	var dirs []string
 	for _, source := range l.sources {
 		dirs = append(dirs, filepath.Join("testdata", source))
 	}
+	dirs = append(dirs, l.recipe.writeFiles(t))
 	return l.toolchain.Build(t, dirs[0], dirs[1:]...)
 }

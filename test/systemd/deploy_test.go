@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"context"
 	"database/sql"
+	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -18,6 +20,7 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/install"
@@ -188,6 +191,24 @@ func (s *site) write(t *testing.T) (verify func()) {
 // query returns a command for the operator's machine that runs a statement on the master.
 func (*site) query(address, statement string) string {
 	return fmt.Sprintf("MYSQL_PWD='%s' phxsql engine exec -- mysql -h %s -u app -Nse '%s'", password, address, statement)
+}
+
+// processes identifies the running nodes and their servers.
+func (s *site) processes(t *testing.T) (ids string) {
+	t.Helper()
+	for _, m := range s.status(t).Members {
+		ids += fmt.Sprintln(m.Boot, m.Engine.PID)
+	}
+	return ids
+}
+
+func (s *site) status(t *testing.T) (st api.Status) {
+	t.Helper()
+	out, err := s.operator.try("phxsql status -o json")
+	if err := errors.Join(err, json.Unmarshal([]byte(out), &st)); err != nil {
+		t.Fatal(err)
+	}
+	return st
 }
 
 // expectMembers checks the names and roles in the status on the operator's machine.

@@ -2,8 +2,6 @@ package systemd
 
 import (
 	"cmp"
-	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -89,24 +87,6 @@ func TestDeployManagesAClusterForItsWholeLife(t *testing.T) {
 	l.loseAllAndRestore(t)
 	verify()
 	l.uninstall(t)
-}
-
-// processes identifies the running nodes and their servers.
-func (l *life) processes(t *testing.T) (ids string) {
-	t.Helper()
-	for _, m := range l.status(t).Members {
-		ids += fmt.Sprintln(m.Boot, m.Engine.PID)
-	}
-	return ids
-}
-
-func (l *life) status(t *testing.T) (st api.Status) {
-	t.Helper()
-	out, err := l.operator.try("phxsql status -o json")
-	if err := errors.Join(err, json.Unmarshal([]byte(out), &st)); err != nil {
-		t.Fatal(err)
-	}
-	return st
 }
 
 // apply runs a command, and checks that its repetition changes nothing.

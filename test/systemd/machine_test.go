@@ -216,6 +216,16 @@ func (m *machine) run(t *testing.T, script string) string {
 	return out
 }
 
+// writeFile creates or replaces a file. A relative path starts at /root.
+func (m *machine) writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	cmd := m.command(t.Context(), "cat >"+path)
+	cmd.Stdin = strings.NewReader(text)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("write %s on %s: %v\n%s", path, m.name, err, out)
+	}
+}
+
 // refuse runs a script that must fail with the given text.
 func (m *machine) refuse(t *testing.T, script, text string) {
 	t.Helper()

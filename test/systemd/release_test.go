@@ -31,7 +31,7 @@ func TestDeployUpgradesWithTheFilesOfRelease12(t *testing.T) {
 	s.operator.run(t, old+"deploy db1 db2 db3 --save cluster.toml")
 	accessBefore := s.operator.run(t, access)
 
-	s.operator.run(t, blocks(t, "operate/upgrading.md#Upgrading")[0])
+	s.operator.run(t, blocks(t, "release-notes.md#Upgrading to 1.3")[0])
 	s.operator.run(t, apply+" --upgrade")
 	s.operator.run(t, "phxsql config unset proxy.replay_transactions")
 
@@ -39,6 +39,9 @@ func TestDeployUpgradesWithTheFilesOfRelease12(t *testing.T) {
 	s.operator.run(t, `phxsql status | grep -F "PhxSQL version: $(phxsql version | cut -d' ' -f2) on db1, db2, db3"`)
 	verify()
 	s.operator.run(t, apply+" >output; grep 'The hosts need no change' output")
+	s.operator.run(t, `cp cluster.toml outdated.toml; sed -i '/^virtual_ip/s/100"/101"/' cluster.toml; `+apply+" </dev/null")
+	s.operator.run(t, `phxsql status | grep 'virtual IP: .*\.101'`)
+	s.operator.refuse(t, "phxsql deploy --deployment outdated.toml </dev/null", "an earlier state")
 	if s.operator.run(t, access) != accessBefore {
 		t.Error("the access file was replaced")
 	}

@@ -174,7 +174,7 @@ describe("console", { timeout: 600_000 }, () => {
     await phone.getByText("由 node2 持有").waitFor();
     await phone.getByText(`[2001:db8::10]:${(await cluster.status()).members[0].rw_addr.split(":")[1]}`).waitFor();
     await phone.getByText(`later ${hostile}`).waitFor();
-    const known = region("问题", phone).getByRole("listitem").filter({ hasText: "没有任何节点持有虚拟 IP" });
+    const known = region("异常", phone).getByRole("listitem").filter({ hasText: "没有任何节点持有虚拟 IP" });
     await known.getByText("英文原文").click();
     await known.getByText(hostile, { exact: true }).waitFor();
     await checkWidth("phone-problems", phone);
@@ -490,6 +490,9 @@ describe("console", { timeout: 600_000 }, () => {
     await visit("Failovers");
     const entry = page.getByRole("region", { name: `${old.name} →` });
     await entry.getByText("Failure detection").waitFor();
+    await region("Queries/s")
+      .getByText(/Total [1-9]/)
+      .waitFor();
     await entry.getByText(/[1-9]\d* migrated/).waitFor();
     await health("Healthy");
     const { top } = JSON.parse(await cluster.phxsql("top", "--last", "1h", "--limit", "100", "-o", "json"));

@@ -4,6 +4,9 @@ inputs:
   packages:
     description: Further Debian packages
     default: ""
+  toolchains:
+    description: Whether to install Node.js, Python, the JDK and Maven ("true" or empty)
+    default: ""
   cache:
     description: The name of a separate cache, for a job that builds its own tools
     default: shared
@@ -27,4 +30,9 @@ runs:
           ~/.cache/phxsql
           /go/pkg/mod
         # A key is saved only once, so jobs that build different tools need different keys.
-        key: ${{ github.job }}-${{ inputs.cache }}-${{ hashFiles('go.sum', 'tools/go.sum', 'Makefile', 'test/previous') }}
+        key: ${{ github.job }}-${{ inputs.cache }}-${{ hashFiles('go.sum', 'tools/go.sum', 'Makefile', 'test/previous', 'test/toolchains', '.python-version') }}
+    - if: inputs.toolchains == 'true'
+      shell: bash
+      run: |
+        PATH=$(test/toolchains)
+        echo "$PATH" >>"$GITHUB_PATH"

@@ -64,8 +64,13 @@ type AuditProgress struct {
 // applies only if the check has already saved its progress in a checkpoint.
 const AuditResumesHint = "the master resumes the check automatically if audit.enabled is set; 'phxsql status' shows its progress, and 'phxsql why' its result"
 
-// AdviceHint explains how to resolve the differences in AuditResult.Advice.
-const AdviceHint = "GRANT the privilege on the master, and then REVOKE it if the account should not have it; this makes all members consistent"
+// AdviceHintFor explains how to resolve a difference in AuditResult.Advice, which begins with the name of a system table.
+func AdviceHintFor(advice string) string {
+	if strings.HasPrefix(advice, "information_schema.COLUMN_STATISTICS") {
+		return "run ANALYZE TABLE ... UPDATE HISTOGRAM on the master for each of these columns, or DROP HISTOGRAM if it should have none"
+	}
+	return "GRANT the privilege on the master, and then REVOKE it if the account should not have it; this makes all members consistent"
+}
 
 // AuditDivergence describes a member whose rows or accounts differed from the master's.
 type AuditDivergence struct {

@@ -29,6 +29,8 @@ type Encryption struct {
 	PlainDictionary bool `json:"plain_dictionary,omitempty"`
 	// Unencryptable describes the files that MySQL cannot encrypt. They do not affect State.
 	Unencryptable []string `json:"unencryptable,omitempty"`
+	// SharedVolume is set if the keys are on a volume with the data. The state is then partial, unless the operator has accepted that.
+	SharedVolume bool `json:"shared_volume,omitempty"`
 	// Reason says why the search is incomplete.
 	Reason rowdata.Message `json:"reason,omitempty"`
 	// KeyCreated is the time of the last rotation, or of the first key.
@@ -52,11 +54,18 @@ type EncryptionReport struct {
 	Members []MemberEncryption `json:"members"`
 	// Tables lists the first of the master's plain tables.
 	Tables []PlainTable `json:"tables"`
+	// Replicating is set on a standby cluster and during an import. Such a cluster cannot convert tables itself.
+	Replicating bool `json:"replicating,omitempty"`
 }
 
 // Complete reports whether every member has been checked, and stores nothing in plain text.
 func (r EncryptionReport) Complete() bool {
 	return r.Enabled && !slices.ContainsFunc(r.Members, func(m MemberEncryption) bool { return m.State != EncryptionComplete })
+}
+
+// Converted reports whether every member has been checked, has no plain table, and would create none.
+func (r EncryptionReport) Converted() bool {
+	return r.Enabled && !slices.ContainsFunc(r.Members, func(m MemberEncryption) bool { return !m.Converted })
 }
 
 // PlainTable is a table that is not encrypted.

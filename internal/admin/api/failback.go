@@ -12,6 +12,8 @@ type FormerSource struct {
 	UUID    string `json:"uuid"`    // the server's server_uuid
 	Version string `json:"version"` // the server's version, as VERSION() returns it
 	GTIDs   bool   `json:"gtids"`   // true if the server has gtid_mode=ON
+	// NoKeyring is set if the server cannot encrypt tables. It then receives the cluster's DDL without encryption.
+	NoKeyring bool `json:"no_keyring,omitempty"`
 	// NativeHash is the mysql_native_password hash for the replication account that the server uses
 	// to log in to the cluster. If it is empty, the account's own authentication plugin is used.
 	NativeHash []byte `json:"native_hash,omitempty"`

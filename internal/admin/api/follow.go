@@ -226,7 +226,10 @@ type FollowFinish struct {
 	// Accept lists the names of the safety checks to skip, such as NotCompared. It can also list
 	// objects, as schema.name, that are allowed to be missing, different or not compared.
 	Accept []string `json:"accept,omitempty"`
-	By     string   `json:"by,omitempty"`
+	// AwaitReadOnly applies if only the operator can stop the source's writes. After its checks, the
+	// request waits several seconds for that. It then fails with source_writable, and can be repeated.
+	AwaitReadOnly bool   `json:"await_read_only,omitempty"`
+	By            string `json:"by,omitempty"`
 }
 
 // FollowResult describes a cut-over.

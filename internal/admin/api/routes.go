@@ -312,8 +312,8 @@ var GetCA = resource[CA]("/v1/ca", AccessViewer, noTimeout, Route{Summary: "The 
 
 // The routes for backups.
 var (
-	// ListBackups lists the backups in the backup target.
-	ListBackups = resource[BackupList]("/v1/backups", AccessViewer, 2*time.Minute,
+	// ListBackups lists the backups in the backup target. Years of log objects take hundreds of requests.
+	ListBackups = resource[BackupList]("/v1/backups", AccessViewer, 10*time.Minute,
 		Route{Summary: "The points in time that can be restored", Console: true})
 	// StartBackup starts a full backup on the member that writes backups.
 	StartBackup = post[BackupRequest, BackupResult]("/v1/backups/now", AccessOperator, commitTimeout,
@@ -358,7 +358,11 @@ var (
 	// GetEncryption makes each member search for data that it stores without encryption.
 	GetEncryption = resource[EncryptionReport]("/v1/encryption", AccessViewer, changeTimeout,
 		Route{Summary: "What is not encrypted at rest"})
-	// EncryptTable copies a table, and blocks writes to it meanwhile. It does nothing if the table is not plain.
+	// PreviewEncryption says what the conversion of all plain tables would need and break. It works before any member has keys.
+	PreviewEncryption = resource[EncryptionPreview]("/v1/encryption/preview", AccessOperator, time.Hour,
+		Route{Summary: "What encrypting the plain tables would need and break"})
+	// EncryptTable copies a table, and blocks writes to it meanwhile. It does nothing if the table is not plain. It refuses
+	// a table whose values could change, or for which a member lacks space.
 	EncryptTable = post[EncryptRequest, EncryptResult]("/v1/encryption/convert", AccessAdmin, 24*time.Hour,
 		Route{Summary: "Encrypt a table", LogMessage: "table encryption requested"})
 	// RotateKeys rotates the keys of one member after the other.

@@ -14,6 +14,7 @@ import (
 func (c *Config) checkBackup(k *checker) {
 	k.between("backup.keep", c.Backup.Keep, time.Hour, 10*365*24*time.Hour)
 	k.between("backup.interval", c.Backup.Interval, 10*time.Minute, 30*24*time.Hour)
+	k.between("backup.log_delay", c.Backup.LogDelay, time.Second, 30*time.Second)
 	c.Backup.checkSchedule(k)
 	if c.Backup.Verify != 0 {
 		k.between("backup.verify", c.Backup.Verify, time.Hour, 365*24*time.Hour)

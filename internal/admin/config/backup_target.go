@@ -222,7 +222,7 @@ func ParsePublicKeys(text string) ([]age.Recipient, error) {
 			return nil, hint.Add(errors.New("this is a secret key, which must not be stored in the cluster"), next)
 		}
 	}
-	list, err := age.ParseRecipients(strings.NewReader(strings.Join(fields, "\n")))
+	list, err := age.ParseRecipients(strings.NewReader(strings.Join(fields, "\n"))) //nolint:staticcheck // clusters have X25519 keys
 	if err != nil {
 		return nil, hint.Add(errors.New("this is not a public key"), next)
 	}

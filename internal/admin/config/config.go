@@ -71,6 +71,8 @@ type Backup struct {
 	StagingDir string `toml:"staging_dir"`
 	// Interval is the time between two full backups. The log is archived continuously.
 	Interval Duration `toml:"interval" scope:"cluster"`
+	// LogDelay is how long commits are collected before they are archived as one object.
+	LogDelay Duration `toml:"log_delay" scope:"cluster"`
 	// Verify is the interval between test restores of the latest backup; 0 disables them.
 	Verify Duration `toml:"verify" scope:"cluster"`
 	// CredentialsFile is the file that holds the access keys for an object store.
@@ -362,7 +364,7 @@ func Default() Config {
 		AccessLog:  AccessLog{MaxSize: 256 << 20},
 		Switchover: Switchover{Limit: Duration(15 * time.Second), Drain: Duration(2 * time.Second)},
 		Audit:      Audit{Enabled: true, Interval: Duration(time.Hour), MaxInterval: week, Rate: 5000, VerifyRate: 50000, MaxRate: 500000},
-		Backup:     Backup{Keep: week, Interval: Duration(24 * time.Hour), Verify: Duration(24 * time.Hour)},
+		Backup:     Backup{Keep: week, Interval: Duration(24 * time.Hour), LogDelay: Duration(time.Second), Verify: Duration(24 * time.Hour)},
 		Admin:      Admin{OpenMetrics: true},
 		Logging:    Logging{Level: "info", Format: "text"},
 	}

@@ -119,7 +119,7 @@ func TestLoadReadsFullConfiguration(t *testing.T) {
 		Audit:      Audit{Interval: Duration(30 * time.Minute), MaxInterval: Duration(48 * time.Hour), Rate: 700, VerifyRate: 7000, MaxRate: 70000},
 		Backup: Backup{
 			Target: "s3://vault/shop?endpoint=https://store.example.com", PublicKey: "none",
-			Keep: Duration(48 * time.Hour), Interval: Duration(6 * time.Hour),
+			Keep: Duration(48 * time.Hour), Interval: Duration(6 * time.Hour), LogDelay: Duration(10 * time.Second),
 			Verify: Duration(12 * time.Hour), CredentialsFile: filepath.Join(here, "store.keys"),
 		},
 		Logging: Logging{Level: "debug", Format: "json"},

@@ -3,11 +3,23 @@ package config
 import (
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 // KeyDirKey is the key that turns on encryption at rest.
 const KeyDirKey = "encryption.key_dir"
+
+// AcceptSharedVolumeKey is the key of Encryption.AcceptSharedVolume.
+const AcceptSharedVolumeKey = "encryption.accept_shared_volume"
+
+// SharedVolumeHint is the remedy for the finding of Config.SharedKeyVolume.
+const SharedVolumeHint = "mount another volume there, or accept the risk by setting " + AcceptSharedVolumeKey + " to true"
+
+// VolatileVolumeHint is the remedy for the finding of Config.VolatileKeyVolume.
+const VolatileVolumeHint = "mount a disk there instead of a tmpfs"
 
 const keyDirHint = "use a separate directory, on another volume than the data"
 
@@ -15,6 +27,8 @@ const keyDirHint = "use a separate directory, on another volume than the data"
 type Encryption struct {
 	// KeyDir holds the node's keys and MySQL's keyring. If it is empty, the node encrypts nothing.
 	KeyDir string `toml:"key_dir"`
+	// AcceptSharedVolume lets the node count as encrypted although KeyDir is on a volume with its data.
+	AcceptSharedVolume bool `toml:"accept_shared_volume" scope:"cluster"`
 }
 
 // On reports whether the node encrypts its data.
@@ -38,6 +52,9 @@ func (c *Config) keyDirFault() (why, hint string) {
 	if why := c.keysBesideData(Resolved); why != "" {
 		return why, keyDirHint
 	}
+	if used, _ := datadir.ReadEncryption(c.Node.DataDir); used != nil { // a node that has its keys only needs to read them; see CheckStart
+		return "", ""
+	}
 	return dataDirFault(c.Encryption.KeyDir)
 }
 
@@ -48,11 +65,8 @@ func (c *Config) keysBesideData(canonical func(path string) string) string {
 		return err == nil && filepath.IsLocal(path)
 	}
 	keys := c.Encryption.KeyDir
-	for _, data := range []struct{ key, dir string }{
-		{"node.data_dir", c.Node.DataDir}, {"node.log_dir", c.Node.LogDir}, {"backup.staging_dir", c.Backup.StagingDir},
-	} {
+	for _, data := range c.dataDirs() {
 		switch {
-		case data.dir == "":
 		case contains(data.dir, keys):
 			return keys + " is within " + data.key
 		case contains(keys, data.dir):
@@ -60,4 +74,49 @@ func (c *Config) keysBesideData(canonical func(path string) string) string {
 		}
 	}
 	return ""
+}
+
+// namedDir is a directory, and the key that sets it.
+type namedDir struct{ key, dir string }
+
+// dataDirs returns the directories in which the node stores data.
+func (c *Config) dataDirs() []namedDir {
+	all := []namedDir{{"node.data_dir", c.Node.DataDir}, {"node.log_dir", c.Node.LogDir}, {"backup.staging_dir", c.Backup.StagingDir}}
+	return slices.DeleteFunc(all, func(d namedDir) bool { return d.dir == "" })
+}
+
+// SharedKeyVolume says which data a copy of the key directory's volume would also contain, or returns "". It examines this
+// machine, on which the directories need not exist yet.
+func (c *Config) SharedKeyVolume() string {
+	if !c.Encryption.On() {
+		return ""
+	}
+	keys := datadir.ExistingPart(c.Encryption.KeyDir)
+	server := namedDir{"MySQL's data", filepath.Dir(c.SocketPath())} // it can be a mount point or a link
+	for _, data := range append(c.dataDirs(), server) {
+		if datadir.SameVolume(keys, datadir.ExistingPart(data.dir)) {
+			return "the key directory " + c.Encryption.KeyDir + " is on the same volume as " + data.key
+		}
+	}
+	return ""
+}
+
+// VolatileKeyVolume says that a reboot would erase the keys but not the data, or returns "". The directories need not exist yet.
+func (c *Config) VolatileKeyVolume() string {
+	inMemory := func(dir string) bool { return datadir.InMemory(datadir.ExistingPart(dir)) }
+	if !c.Encryption.On() || !inMemory(c.Encryption.KeyDir) || inMemory(c.Node.DataDir) {
+		return ""
+	}
+	return "the key directory " + c.Encryption.KeyDir + " is in memory, so the data would be unreadable after a reboot"
+}
+
+// KeyVolumeWarnings returns the risks of the key directory's volume. They do not prevent the node from starting.
+func (c *Config) KeyVolumeWarnings() (warnings []Fault) {
+	if why := c.SharedKeyVolume(); why != "" && !c.Encryption.AcceptSharedVolume {
+		warnings = append(warnings, Fault{Reason: why, Hint: SharedVolumeHint})
+	}
+	if why := c.VolatileKeyVolume(); why != "" {
+		warnings = append(warnings, Fault{Reason: why, Hint: VolatileVolumeHint})
+	}
+	return warnings
 }

@@ -24,9 +24,12 @@ type earlierEngine struct {
 	PutBack bool `json:"put_back,omitempty"`
 }
 
+// UpgradeTrialName is the last element of UpgradeTrialDirOf.
+const UpgradeTrialName = "mysqld.next"
+
 // UpgradeTrialDirOf returns the directory in which a node tries a later series on a copy of its data.
 func UpgradeTrialDirOf(c *Config) string {
-	return filepath.Join(cmp.Or(StagingDirOf(c), c.Node.DataDir), "mysqld.next")
+	return filepath.Join(cmp.Or(StagingDirOf(c), c.Node.DataDir), UpgradeTrialName)
 }
 
 func (c *Config) earlierPath() string { return filepath.Join(c.Node.DataDir, earlierFile) }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -50,17 +51,62 @@ func (s *Service) onEncrypt(ctx context.Context, _ paxos.NodeID, name api.TableN
 		}
 	}
 	began := time.Now()
-	err = s.whileWritable(ctx, func(ctx context.Context) error {
-		return s.o.Tables.EncryptTable(ctx, table.Name{Schema: name.Schema, Name: name.Table})
-	})
-	if wire.IsServerError(err) {
-		return res, api.Refused(problem.NotEncrypted, err.Error(), "the table is unchanged; remove the cause, and repeat the command")
-	}
+	err = s.convert(ctx, table.Name{Schema: name.Schema, Name: name.Table})
 	return api.EncryptResult{Took: api.Seconds(time.Since(began))}, err
 }
 
-// whileWritable cancels a change when the server is to become read-only. A switchover ends only the statements
-// of clients, and would have to kill the server to end this one.
+// convert encrypts a table if it exists and is plain.
+func (s *Service) convert(ctx context.Context, name table.Name) error {
+	return s.whileWritable(ctx, func(ctx context.Context) error {
+		if plain, err := s.o.Tables.IsPlain(ctx, name); !plain || err != nil {
+			return err
+		}
+		size, err := s.o.Tables.CopySize(ctx, name)
+		if err != nil {
+			return err
+		}
+		if why := lackOfSpace(s.space(ctx), size); why != "" {
+			return api.Refused(problem.NotEncrypted, why, "the table is unchanged; add space, and repeat the command")
+		}
+		defer s.copying.Store(nil)
+		running := &runningCopy{}
+		return running.explain(s.o.Tables.EncryptTable(ctx, name, func(connections ...uint32) {
+			running.connections = connections
+			s.copying.Store(running)
+		}))
+	})
+}
+
+// runningCopy is the conversion of one table.
+type runningCopy struct {
+	connections []uint32
+	ended       atomic.Pointer[string] // why a guard has ended it
+}
+
+// explain turns the errors that concern only this table into refusals.
+func (c *runningCopy) explain(err error) error {
+	const repeat = "the table is unchanged; remove the cause, and repeat the command"
+	switch ended := c.ended.Load(); {
+	case err != nil && ended != nil:
+		return api.Refused(problem.NotEncrypted, *ended, repeat)
+	case errors.Is(err, sqladmin.ErrNotPreserved):
+		return api.Refused(problem.NotEncrypted, err.Error(),
+			"the table is unchanged; to accept the change, run ALTER TABLE ... ENCRYPTION='Y' in a session with the application's settings")
+	case wire.IsServerError(err), errors.Is(err, table.ErrNotFound):
+		return api.Refused(problem.NotEncrypted, err.Error(), repeat)
+	}
+	return err
+}
+
+// Interrupting tells a conversion why the statement of a connection is about to be ended, if that is one of its own.
+func (s *Service) Interrupting(connection uint32, reason string) {
+	if c := s.copying.Load(); c != nil && slices.Contains(c.connections, connection) {
+		c.ended.Store(&reason)
+	}
+}
+
+// whileWritable cancels a change when the server is to become read-only. A switchover would have to kill the server
+// to end the agent's own statements.
 func (s *Service) whileWritable(ctx context.Context, change func(context.Context) error) error {
 	ended := api.Unavailable("not_master", "the master has changed, or is read-only", "repeat the command when the cluster accepts writes")
 	if !s.o.Writable() {

@@ -21,6 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -30,8 +31,6 @@ import (
 type Storage interface {
 	// Plain describes what is not encrypted yet, and what cannot be.
 	Plain(ctx context.Context) (plain, unencryptable []string, err error)
-	// Verify returns an error if the node could not start with its key directory as it is now.
-	Verify() error
 	// Rotate replaces the keys. It returns sqladmin.ErrBusy if it should be repeated later.
 	Rotate(ctx context.Context) error
 	KeyCreated() time.Time
@@ -40,17 +39,29 @@ type Storage interface {
 // Options configures a Service.
 type Options struct {
 	Self     paxos.NodeID
-	Storage  Storage // nil if the node has no key directory
+	Storage  Storage   // nil if the node has no key directory
+	Volume   KeyVolume // likewise
 	Tables   sqladmin.Tablespaces
 	Witness  func() bool
 	Writable func() bool // reports whether this node is the master, and accepts writes
 	// Postponed reports whether long operations wait for a switchover.
 	Postponed func() bool
-	Leader    func() host.View
-	Peers     *peers.Peers
-	Journal   *journal.Journal
-	Settings  *settings.Shared
-	Logger    *slog.Logger
+	// Replicating reports whether the cluster is a standby, or imports.
+	Replicating func() bool
+	// SharedVolume is the result of config.Config.SharedKeyVolume.
+	SharedVolume string
+	Leader       func() host.View
+	Peers        *peers.Peers
+	Journal      *journal.Journal
+	Settings     *settings.Shared
+	Logger       *slog.Logger
+
+	// DiskFree returns the free bytes on the data's volume, of which a conversion leaves MinFree.
+	DiskFree func() int64
+	MinFree  int64
+	// Statements returns what the cluster has seen clients execute, and describes the gaps in that history.
+	Statements func(context.Context) (seen []api.Statement, incomplete []string)
+	Readers    func(context.Context) (api.ReaderList, error)
 }
 
 // Service is a node's part in encryption at rest. It is safe for concurrent use.
@@ -58,17 +69,22 @@ type Service struct {
 	o          Options
 	last       atomic.Pointer[survey]
 	surveying  sync.Mutex // keeps an earlier survey from replacing a later one
+	volume     volumeWatch
 	surveyed   notify.Wakeup
 	converting sync.Mutex // limits a conversion to the disk space of one table
+	copying    atomic.Pointer[runningCopy]
 }
 
 // New returns a Service, and registers its peer calls.
 func New(o Options) *Service {
 	s := &Service{o: o, surveyed: notify.NewWakeup()}
+	s.volume.volume, s.volume.checks = o.Volume, datadir.NewBounded()
 	s.last.Store(&survey{Encryption: api.Encryption{State: api.EncryptionNotChecked, Reason: "the node has just started"}})
 	callSurvey.Handle(o.Peers, s.onSurvey)
+	callPreview.Handle(o.Peers, s.onPreview)
 	callEncrypt.Handle(o.Peers, s.onEncrypt)
 	callRotate.Handle(o.Peers, s.onRotate)
+	callCheckVolume.Handle(o.Peers, s.onCheckVolume)
 	return s
 }
 
@@ -79,6 +95,7 @@ func (s *Service) Run(ctx context.Context) {
 	}
 	var wg sync.WaitGroup
 	wg.Go(func() { s.keepSurveying(ctx) })
+	wg.Go(func() { s.volume.run(ctx) })
 	wg.Go(func() { s.keepEnabled(ctx) })
 	wg.Go(func() { s.keepDefaults(ctx) })
 	wg.Wait()
@@ -86,10 +103,12 @@ func (s *Service) Run(ctx context.Context) {
 
 func (s *Service) members() []paxos.Member { return s.o.Leader().Members.List }
 
+var errUnreachable = errors.New("the member is unreachable")
+
 // ask calls a member, but does not wait for one that is down.
 func ask[Res any](ctx context.Context, s *Service, call peers.Method[peers.Nothing, Res], id paxos.NodeID) (res Res, err error) {
 	if _, alive := s.o.Peers.Alive(id); id != s.o.Self && (!alive || !s.o.Peers.Reaches(id)) {
-		return res, errors.New("the member is unreachable")
+		return res, errUnreachable
 	}
 	err = call.Call(ctx, s.o.Peers, id, peers.Nothing{}, &res)
 	return res, err

@@ -28,6 +28,9 @@ const (
 	namesShown    = 3
 )
 
+// exposedKeys is the entry of api.Encryption.Plain that has a notice of its own.
+const exposedKeys = "the keys, which are on the volume of the data"
+
 var callSurvey = peers.Declare[peers.Nothing, surveyReply]("encryption_survey")
 
 type surveyReply struct {
@@ -38,8 +41,7 @@ type surveyReply struct {
 // survey is the result of one search for plain data on this node.
 type survey struct {
 	api.Encryption
-	objects  sqladmin.PlainObjects
-	keyFault error
+	objects sqladmin.PlainObjects
 }
 
 // summarize combines the findings. After an error, the state is unknown even if nothing was found.
@@ -78,13 +80,21 @@ func (s *Service) survey(ctx context.Context) *survey {
 	if err == nil && !s.o.Witness() {
 		objects, err = s.o.Tables.Plain(ctx)
 	}
+	if s.exposesKeys() {
+		files = append(files, exposedKeys)
+	}
 	v := summarize(files, objects, err)
+	v.SharedVolume = s.o.SharedVolume != ""
 	v.KeyCreated = s.o.Storage.KeyCreated()
 	v.Unencryptable = unencryptable
-	v.keyFault = s.o.Storage.Verify()
 	s.last.Store(v)
 	s.surveyed.Send()
 	return v
+}
+
+// exposesKeys reports whether the keys are on a volume with the data, and the operator has not accepted that.
+func (s *Service) exposesKeys() bool {
+	return s.o.SharedVolume != "" && !s.o.Settings.Now().Encryption.AcceptSharedVolume
 }
 
 func (s *Service) keepSurveying(ctx context.Context) {
@@ -108,14 +118,12 @@ func (s *Service) Status() *api.Encryption {
 // Problems reports the findings of the last survey.
 func (s *Service) Problems() (problems []api.Problem) {
 	v := s.last.Load()
-	if v.keyFault != nil {
-		problems = append(problems, api.Problem{
-			Name: problem.KeyringMissing, Reason: "the node could not start again: " + v.keyFault.Error(),
-			Hint: "mount or put back " + config.KeyDirKey + "; if its files are lost, replace the member",
-		})
+	problems = s.volume.problems()
+	if s.exposesKeys() {
+		problems = append(problems, api.Problem{Name: problem.KeysOnDataVolume, Reason: s.o.SharedVolume})
 	}
-	if len(v.Plain) > 0 {
-		problems = append(problems, s.plainNotice(v.Plain))
+	if plain := slices.DeleteFunc(slices.Clone(v.Plain), func(entry string) bool { return entry == exposedKeys }); len(plain) > 0 {
+		problems = append(problems, s.plainNotice(plain))
 	}
 	return problems
 }
@@ -151,6 +159,7 @@ func (s *Service) Report(ctx context.Context) (api.EncryptionReport, error) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	report := api.EncryptionReport{Enabled: s.Enabled(), Members: []api.MemberEncryption{}, Tables: []api.PlainTable{}}
+	report.Replicating = s.o.Replicating()
 	for _, m := range s.members() {
 		reply, err := ask(ctx, s, callSurvey, m.ID)
 		switch {

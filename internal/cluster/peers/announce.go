@@ -46,6 +46,9 @@ type Announcement struct {
 	// Draining is set while the sender drains its sessions for a switchover. Members keep routing to it, because
 	// it may admit their connections. Older releases omit the field.
 	Draining bool `json:"draining,omitempty"`
+	// GTIDs is set only in transit. GTIDBases lists the bases that the sender has received. Releases before 1.4 omit both.
+	GTIDs     *AbridgedGTIDs          `json:"gtids,omitempty"`
+	GTIDBases map[paxos.NodeID]string `json:"gtid_bases,omitempty"`
 	// RebuildsIndexes is set while the sender rebuilds FULLTEXT indexes in the background. Older releases
 	// omit the field.
 	RebuildsIndexes bool `json:"rebuilds_indexes,omitempty"`
@@ -207,6 +210,7 @@ func (p *Peers) NextAnnouncement() *Announcement {
 	a.Cluster = cluster
 	a.Features = Features()
 	a.Connected = p.connected()
+	a.GTIDBases = p.gtids.held(p.others())
 	a.ClockLeads = p.leads.of(p.others()...)
 	a.Clock = time.Now().UTC()
 	p.own.Store(&a)
@@ -218,15 +222,14 @@ func (p *Peers) announceOnce() {
 	if a == nil {
 		return
 	}
-	b, err := a.encode()
-	if err != nil {
-		p.o.Logger.Error("announcement cannot be written", telemetry.KeyError, err)
-		return
-	}
-	for _, m := range p.o.Known() {
-		if m.ID != p.o.Self {
-			_ = p.o.Transport.SendApp(m.ID, b) // the error is ignored, because a peer that is down will get a later announcement
+	for _, id := range p.others() {
+		receiver, _, _ := p.Get(id, time.Now())
+		b, err := p.gtids.abridge(*a, p.o.Self, &receiver).encode()
+		if err != nil {
+			p.o.Logger.Error("announcement cannot be written", telemetry.KeyError, err)
+			return
 		}
+		_ = p.o.Transport.SendApp(id, b) // the error is ignored, because a peer that is down will get a later announcement
 	}
 }
 
@@ -241,6 +244,7 @@ func (p *Peers) HandleApp(from paxos.NodeID, payload []byte) {
 	if a.Cluster == p.o.Cluster() && !a.Clock.IsZero() {
 		p.leads.add(from, a.Clock.Sub(arrived))
 	}
+	p.gtids.expand(from, &a)
 	p.Receive(from, &a)
 }
 

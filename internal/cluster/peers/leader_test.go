@@ -73,8 +73,7 @@ func TestLeaderLossDuringRequestReturnsUnknownOutcome(t *testing.T) {
 
 // refusedBy returns the refusal in an error, or the zero Problem.
 func refusedBy(err error) api.Problem {
-	var e *api.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e.Problem
 	}
 	return api.Problem{}

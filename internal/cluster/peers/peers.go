@@ -66,6 +66,7 @@ type Peers struct {
 	readServers atomic.Pointer[readServerList]
 	clocks      atomic.Pointer[clockComparison]
 	leads       clockLeads
+	gtids       gtidBases
 }
 
 // New returns the peers of a node. Register handlers with Handle, then call Announce.

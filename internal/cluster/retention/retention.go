@@ -277,10 +277,7 @@ func (r *Retention) updateDurable(ctx context.Context, flushAfter time.Duration)
 		}
 		ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 		defer cancel()
-		text, err := r.o.Server.Flush(ctx)
-		if err == nil {
-			set, err = gtid.ParseSet(text)
-		}
+		set, err := r.o.Server.Flush(ctx)
 		if err != nil {
 			r.o.Logger.Debug("engine not flushed", telemetry.KeyError, err)
 			return

@@ -21,7 +21,9 @@ import (
 // therefore refused while a table depends on it.
 
 // pinnedDefaults holds MySQL's default for each of table.PinnedVariables.
-var pinnedDefaults = map[string]string{"div_precision_increment": "4", "block_encryption_mode": "aes-128-ecb", "lc_time_names": "en_US"}
+var pinnedDefaults = map[string]string{
+	"div_precision_increment": "4", "block_encryption_mode": "aes-128-ecb", "lc_time_names": "en_US", "default_week_format": "0",
+}
 
 // pinnedValues returns the values of table.PinnedVariables in a configuration, in lowercase.
 func pinnedValues(c *config.Config) map[string]string {

@@ -19,6 +19,9 @@ var enforcesLogins = peers.DeclareFeature("login_options")
 // readsCAFile is announced by the releases that know config.Bucket.CAFile.
 var readsCAFile = peers.DeclareFeature("backup_ca_file")
 
+// delaysLog is announced by the releases that know config.Backup.LogDelay.
+var delaysLog = peers.DeclareFeature("backup_log_delay")
+
 // checkSupport rejects a change of settings if a member runs an earlier PhxSQL release that would
 // ignore the change.
 func (sh *Shared) checkSupport(req api.SettingsRequest) error {
@@ -54,6 +57,8 @@ func capabilities(key, value string) (all []peers.Capability) {
 		c.Feature = enforcesLogins
 	case key == "backup.target" && hasCAFile(value):
 		c.Feature = readsCAFile
+	case key == "backup.log_delay":
+		c.Feature, c.DataOnly = delaysLog, true
 	case key == "proxy.reads":
 		c.Feature = peers.ReportsPosition
 	case key == config.VirtualIPKey, key == config.PreferZoneKey, key == config.ReturnAfterKey:

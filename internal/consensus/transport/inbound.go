@@ -222,6 +222,7 @@ func (in *inbound) serve() error {
 	in.end(err)
 	in.t.mu.Lock()
 	delete(in.t.inbound, in.hello.Node)
+	in.t.forget(*in.t.peers.Load())
 	in.t.mu.Unlock()
 	close(in.done)
 	running.Wait()

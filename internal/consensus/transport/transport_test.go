@@ -262,6 +262,26 @@ func TestRemovedMemberIsDisconnected(t *testing.T) {
 	waitPeer(t, two, 1, func(s PeerStatus) bool { return s.Connected })
 }
 
+// A removed member is normally still connected when it leaves the list of peers.
+func TestRemovedPeerLeavesStatusWhenItDisconnects(t *testing.T) {
+	checkLeaks(t)
+	one, two := start(t, options(t, 1)), start(t, options(t, 2))
+	connect(t, one, two)
+	if err := one.SetPeers(nil); err != nil {
+		t.Fatal(err)
+	}
+	if !peerStatus(one, 2).Accepted {
+		t.Fatalf("the connection of node 2 is not listed: %+v", one.Status())
+	}
+	if err := two.SetPeers(nil); err != nil {
+		t.Fatal(err)
+	}
+	waitPeer(t, one, 2, func(s PeerStatus) bool { return !s.Accepted })
+	if peers := one.Status().Peers; len(peers) > 0 {
+		t.Errorf("the status lists %+v", peers)
+	}
+}
+
 func TestInvalidOptionsAreRejected(t *testing.T) {
 	for name, invalidate := range map[string]func(*Options){
 		"node":        func(o *Options) { o.Node = 0 },

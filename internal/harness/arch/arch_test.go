@@ -41,7 +41,7 @@ var parsePackages = sync.OnceValues(func() (map[string]*pkg, error) {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && (d.Name() == "testdata" || (strings.HasPrefix(d.Name(), ".") && name != root)) {
+		if d.IsDir() && (d.Name() == "testdata" || d.Name() == "node_modules" || (strings.HasPrefix(d.Name(), ".") && name != root)) {
 			return fs.SkipDir
 		}
 		if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") {
@@ -144,10 +144,8 @@ var rules = []rule{
 }
 
 func (r rule) forbids(imp string) bool {
-	for _, x := range r.except {
-		if imp == x {
-			return false
-		}
+	if slices.Contains(r.except, imp) {
+		return false
 	}
 	for _, b := range r.bans {
 		if imp == b || (strings.HasSuffix(b, "/") && strings.HasPrefix(imp, b)) {

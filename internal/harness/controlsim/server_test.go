@@ -63,6 +63,11 @@ func (s server) Observe(context.Context) (control.Observation, error) {
 	return o, nil
 }
 
+func (s server) ObserveReadOnly(ctx context.Context) (bool, error) {
+	o, err := s.Observe(ctx)
+	return o.ReadOnly, err
+}
+
 func (s server) ServerUUID() gtid.UUID { return read(s.w, func() gtid.UUID { return s.uuid }) }
 func (s server) Kill(func(error))      { time.AfterFunc(time.Millisecond, s.exit) }
 func (s server) StartReplica(ctx context.Context) error {

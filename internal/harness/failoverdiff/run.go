@@ -179,8 +179,7 @@ const (
 
 // code returns the MySQL error number of a server error, and 0 for any other error.
 func code(err error) uint16 {
-	var e *mysql.MySQLError
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		return e.Number
 	}
 	return 0

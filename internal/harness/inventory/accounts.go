@@ -41,9 +41,10 @@ func Accounts(r *reader) {
 		flags(row, "*.*")
 	}
 	schemas := r.query("SELECT schema_name FROM information_schema.schemata WHERE schema_name" + userSchema)
+	literal := len(r.query("SHOW GLOBAL VARIABLES WHERE variable_name = 'partial_revokes' AND value = 'ON'")) > 0 // the server ignores wildcards
 	for _, row := range selected("db", "user") {
 		for _, s := range schemas {
-			if like(row["db"]).MatchString(s["schema_name"]) {
+			if (literal && row["db"] == s["schema_name"]) || (!literal && like(row["db"]).MatchString(s["schema_name"])) {
 				flags(row, s["schema_name"]+".*")
 			}
 		}

@@ -122,10 +122,10 @@ type search struct {
 	difference *difference
 }
 
-// try executes variants until one has the observed responses and rows.
+// try executes variants until one has the observed responses, rows and times.
 func (s *search) try(variants []variant) error {
 	for _, v := range variants {
-		if s.result != nil && (s.difference == nil || s.difference.class == WrongTime) {
+		if s.result != nil && s.difference == nil {
 			break
 		}
 		result, err := s.imitate(v)

@@ -116,3 +116,66 @@ func TestSeedDeterminesSchedule(t *testing.T) {
 		}
 	}
 }
+
+// A rival can change a row so that a read sees only another time.
+func TestLaterSnapshotCanShowOnlyInTime(t *testing.T) {
+	for read, want := range map[string]Class{"2030-05-01 12:00:02.500000": LaterSnapshot, "2030-05-01 12:00:03.500000": WrongTime} {
+		observed := observedSample()
+		rival := observed.events[1]
+		rival.sent = observed.events[0].received.Add(time.Second)
+		rival.received = rival.sent.Add(time.Second)
+		observed.events[2].rows[0][1] = read
+		observed.rows = nil
+		got, err := judge(observed, 0, func(v variant) (*Result, error) {
+			writer := 0
+			if len(v.renew) > 0 {
+				writer = rival.step
+			}
+			r := sample(1000010, "1000010", stepTime(writer).Format(time.DateTime))
+			r.rows = nil
+			return r, nil
+		})
+		if err != nil || got.Class != want {
+			t.Errorf("%s: got %q, %v; want %q\n%s", read, got.Class, err, want, got.Report)
+		}
+	}
+}
+
+// Two statements wait for one transaction, which commits before the fault. The loser of their race goes on waiting,
+// until the fault ends it.
+func TestLoserOfRaceCanBeEndedByFault(t *testing.T) {
+	const first, second = 1, 2
+	const commit, fault = 4, 5
+	wonBy := func(winner int) *Result {
+		r := &Result{
+			schedule: &Schedule{sessions: make([]sessionPlan, 3), steps: []step{
+				{sql: "UPDATE", effect: write, transaction: 1},
+				{sql: "UPDATE", effect: write, session: 1, transaction: 2},
+				{sql: "UPDATE", effect: write, session: 2, transaction: 3},
+				{sql: "COMMIT", transaction: 1, ends: true},
+			}},
+			events: []*event{
+				{step: 0, began: 1, ended: 1},
+				{step: first, began: 2, ended: fault, response: rollback},
+				{step: second, began: 3, ended: fault},
+				{step: 3, began: commit, ended: commit},
+			},
+			fault:   fault,
+			atFault: []position{{}, {open: true, waiting: true}, {open: true, wrote: true}},
+		}
+		r.events[winner].ended = commit
+		if winner == first {
+			r.events[first].response = response{}
+		}
+		return r
+	}
+	got, err := judge(wonBy(second), 0, func(v variant) (*Result, error) {
+		if v.race.at == commit {
+			return wonBy(v.race.steps[0]), nil
+		}
+		return wonBy(first), nil
+	})
+	if err != nil || got.Class != Restarted {
+		t.Errorf("got %q, %v; want %q\n%s", got.Class, err, Restarted, got.Report)
+	}
+}

@@ -20,7 +20,8 @@ func (r *Result) races() (list []race) {
 		var steps []int
 		released := false
 		for _, e := range r.events {
-			if e.began < at && e.ended >= at && !e.closed() && !e.rolledBack() {
+			endedByFault := at >= r.fault && (e.closed() || e.rolledBack())
+			if e.began < at && e.ended >= at && !endedByFault {
 				steps = append(steps, e.step)
 				released = released || e.ended == at
 			}

@@ -3,6 +3,7 @@ package s3test
 
 import (
 	"fmt"
+	"net/url"
 	"os/exec"
 	"slices"
 	"strings"
@@ -16,7 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// The name of the store's only bucket, and its credentials.
+// The name of the store's first bucket, and its credentials.
 const (
 	Bucket = "vault"
 	ID     = "tester"
@@ -53,6 +54,15 @@ func Start(t testing.TB, program string) *Server {
 // Target returns a folder of the bucket as a value of backup.target.
 func (s *Server) Target(folder string) string {
 	return "s3://" + Bucket + "/" + folder + "?endpoint=" + s.client.EndpointURL().String()
+}
+
+// URL returns the address of the server.
+func (s *Server) URL() *url.URL { return s.client.EndpointURL() }
+
+// AddBucket creates a further bucket.
+func (s *Server) AddBucket(t testing.TB, name string) {
+	t.Helper()
+	check(t, s.client.MakeBucket(t.Context(), name, minio.MakeBucketOptions{}))
 }
 
 // SetVersioning enables or suspends the bucket's versioning.

@@ -24,7 +24,7 @@ func newModule(t *testing.T) *module {
 	m := &module{t: t, outside: t.TempDir(), mysql: "first build"}
 	m.options = options{root: t.TempDir(), goCommand: "go", processors: 2, clusters: 2, reuse: true}
 	m.options.engine = func(context.Context, io.Writer) (string, error) { return m.mysql, nil }
-	m.write("go.mod", "module example.test/m\n\ngo 1.26\n")
+	m.write("go.mod", "module example.test/m\n\ngo 1.27\n")
 	m.write("cmd/phxsql/main.go", "package main\n\nimport \"example.test/m/internal/proxy\"\n\nfunc main() { println(proxy.Port) }\n")
 	m.write("internal/proxy/proxy.go", "package proxy\n\nconst Port = 3306\n")
 	m.write("pages/first.md", "The first page.\n")

@@ -16,7 +16,7 @@ import (
 // generated lists the patterns of paths that builds, tests and the demo create. They are never inputs of a test.
 var generated = []string{
 	".git", ".demo", ".environment", ".mysql-suite", ".rejoin.json*", ".soak*", "bench-results", "bin", "dist", "drill-*", "phxsql",
-	"web/node_modules", "web/src/schema.d.ts",
+	"site/.build", "site/.vitepress/.temp", "site/.vitepress/config.ts.timestamp-*", "site/node_modules", "web/node_modules", "web/src/schema.d.ts",
 }
 
 // isGenerated reports whether a path in the tree is, or lies below, a generated one.

@@ -62,11 +62,20 @@ func (s *supervisor) supervise(ctx context.Context, i int) {
 	}
 }
 
+// environment accepts that the keys of a node are beside its data, because a demo is one directory.
+func (s *supervisor) environment(i int) []string {
+	if c, err := s.l.Config(i); err != nil || !c.Encryption.On() {
+		return nil
+	}
+	return []string{"PHXSQL_ENCRYPTION_ACCEPT_SHARED_VOLUME=true"}
+}
+
 // runOnce runs a node until it exits or ctx ends, and returns a description of its exit status.
 func (s *supervisor) runOnce(ctx context.Context, i int) string {
 	n := s.l.node(i)
 	p, err := launch.Start(launch.Command{
 		Program: s.program, Args: []string{"server", "--config", n.ConfigFile}, LogFile: n.LogFile, ParentDeath: syscall.SIGTERM,
+		Env: s.environment(i),
 	})
 	if err != nil {
 		return err.Error()

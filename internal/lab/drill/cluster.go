@@ -214,6 +214,15 @@ func (c *Cluster) Forget(n *Node) error {
 	return errors.Join(err, c.Reconnect(), os.Remove(n.ConfigFile))
 }
 
+// Encrypt gives key directories to the nodes, which use them from their next start, and to those that are added later.
+func (c *Cluster) Encrypt() (err error) {
+	c.opt.Encrypted = true
+	for _, n := range c.Nodes {
+		err = errors.Join(err, n.Encrypt())
+	}
+	return err
+}
+
 // Reconnect recreates the API clients for the current nodes with the current cluster secret.
 func (c *Cluster) Reconnect() error {
 	clients, err := launch.Connect(c.path(launch.SecretName), c.Nodes.specs())

@@ -45,8 +45,8 @@ func (n *Node) disks() []*powerloss.Disk {
 }
 
 func (n *Node) healDisk() {
-	if n.disk != nil {
-		n.disk.Repair()
+	for _, d := range n.disks() {
+		d.Repair()
 	}
 }
 
@@ -70,6 +70,9 @@ func (c *Cluster) closeDisks() error {
 
 // Disk returns the simulated disk of the node's data, or nil without Options.Disks.
 func (n *Node) Disk() *powerloss.Disk { return n.disk }
+
+// KeyDisk returns the simulated disk of the node's keys, or nil without Options.KeyDisks.
+func (n *Node) KeyDisk() *powerloss.Disk { return n.keyDisk }
 
 // LosePower cuts the power of the nodes simultaneously, which kills their processes. If chance is
 // nil, all unsynced data is lost. Otherwise, chance selects a random part of the unsynced data to

@@ -90,7 +90,7 @@ func FindKinds(names []string, o Options) ([]Kind, error) {
 func FamiliesWithoutDisks() []string {
 	var out []string
 	for _, k := range Kinds {
-		if k.Family != familyDisk && k.Family != familySpace && !k.OnRequest && !slices.Contains(out, k.Family) {
+		if !slices.Contains([]string{familyDisk, familySpace, familyKeys}, k.Family) && !k.OnRequest && !slices.Contains(out, k.Family) {
 			out = append(out, k.Family)
 		}
 	}

@@ -31,6 +31,16 @@ func (v *device) with(id uint64, f func(*inode) syscall.Errno) fuse.Status {
 	return fuse.Status(f(n))
 }
 
+// change is like with, for a request that changes the inode.
+func (v *device) change(id uint64, f func(*inode) syscall.Errno) fuse.Status {
+	return v.with(id, func(n *inode) syscall.Errno {
+		if v.d.fault(n.area).ReadOnly {
+			return syscall.EROFS
+		}
+		return f(n)
+	})
+}
+
 func errno(err error) syscall.Errno {
 	if err == nil {
 		return 0
@@ -65,7 +75,7 @@ func (v *device) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOu
 }
 
 func (v *device) SetAttr(_ <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
-	return v.with(in.NodeId, func(n *inode) syscall.Errno {
+	return v.change(in.NodeId, func(n *inode) syscall.Errno {
 		if size, ok := in.GetSize(); ok && n.data != nil {
 			if e := v.resize(n, int64(size)); e != 0 {
 				return e
@@ -102,7 +112,7 @@ func (v *device) resize(n *inode, size int64) syscall.Errno {
 // make creates an inode of any type.
 func (v *device) make(h *fuse.InHeader, name string, n *inode, out *fuse.EntryOut) fuse.Status {
 	n.uid, n.gid = h.Uid, h.Gid
-	return v.with(h.NodeId, func(dir *inode) syscall.Errno {
+	return v.change(h.NodeId, func(dir *inode) syscall.Errno {
 		n, err := v.d.tree.create(dir, name, n)
 		if err == nil {
 			fillEntry(n, out)
@@ -132,7 +142,7 @@ func (v *device) Readlink(_ <-chan struct{}, h *fuse.InHeader) (link []byte, st 
 }
 
 func (v *device) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	return v.with(in.NodeId, func(dir *inode) syscall.Errno {
+	return v.change(in.NodeId, func(dir *inode) syscall.Errno {
 		n := v.d.tree.nodes[in.Oldnodeid]
 		switch {
 		case n == nil:
@@ -147,15 +157,15 @@ func (v *device) Link(_ <-chan struct{}, in *fuse.LinkIn, name string, out *fuse
 }
 
 func (v *device) Unlink(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	return v.with(h.NodeId, func(dir *inode) syscall.Errno { return errno(v.d.tree.unlink(dir, name, false)) })
+	return v.change(h.NodeId, func(dir *inode) syscall.Errno { return errno(v.d.tree.unlink(dir, name, false)) })
 }
 
 func (v *device) Rmdir(_ <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	return v.with(h.NodeId, func(dir *inode) syscall.Errno { return errno(v.d.tree.unlink(dir, name, true)) })
+	return v.change(h.NodeId, func(dir *inode) syscall.Errno { return errno(v.d.tree.unlink(dir, name, true)) })
 }
 
 func (v *device) Rename(_ <-chan struct{}, in *fuse.RenameIn, name, as string) fuse.Status {
-	return v.with(in.NodeId, func(from *inode) syscall.Errno {
+	return v.change(in.NodeId, func(from *inode) syscall.Errno {
 		to := v.d.tree.nodes[in.Newdir]
 		switch {
 		case to == nil:
@@ -218,7 +228,7 @@ func (v *device) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.Read
 }
 
 func (v *device) Write(_ <-chan struct{}, in *fuse.WriteIn, p []byte) (uint32, fuse.Status) {
-	st := v.with(in.NodeId, func(n *inode) syscall.Errno {
+	st := v.change(in.NodeId, func(n *inode) syscall.Errno {
 		if n.data == nil {
 			return syscall.EINVAL
 		}
@@ -264,7 +274,7 @@ const (
 )
 
 func (v *device) Fallocate(_ <-chan struct{}, in *fuse.FallocateIn) fuse.Status {
-	return v.with(in.NodeId, func(n *inode) syscall.Errno {
+	return v.change(in.NodeId, func(n *inode) syscall.Errno {
 		from, to := int64(in.Offset), int64(in.Offset+in.Length)
 		switch {
 		case n.data == nil:

@@ -9,6 +9,8 @@ import (
 type Fault struct {
 	// Full prevents files from growing. Allocated space can still be overwritten.
 	Full bool
+	// ReadOnly makes writes, and changes of directories, fail with EROFS.
+	ReadOnly bool
 	// Delay is added to every sync.
 	Delay time.Duration
 	// Stuck blocks syncs and O_DIRECT reads and writes until the fault is cleared.

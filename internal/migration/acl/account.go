@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/migration/hosting"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -26,19 +27,20 @@ func (n Name) compare(o Name) int {
 const ImportUser = "cluster-import"
 
 // reservedUsers are the user names that belong to the MySQL server itself, to its operating system
-// package or to a hosting service.
-var reservedUsers = []string{
-	"mysql.sys", "mysql.session", "mysql.infoschema", "debian-sys-maint", "rdsadmin", "rdsrepladmin", "azure_superuser", ImportUser,
-}
+// package or to the import.
+var reservedUsers = []string{"mysql.sys", "mysql.session", "mysql.infoschema", "debian-sys-maint", ImportUser}
 
 func (n Name) reserved() bool {
-	return slices.Contains(reservedUsers, n.User) || strings.HasPrefix(n.User, "phxsql_")
+	return slices.Contains(reservedUsers, n.User) || hosting.OwnsUser(n.User) || strings.HasPrefix(n.User, "phxsql_")
 }
 
 // root reports whether the user name is root. The source server's root account is imported only on
 // request, because a cluster has its own root account. The cluster's root is locked, and serves as
 // the DEFINER of views and stored programs.
 func (n Name) root() bool { return n.User == "root" }
+
+// local reports whether only the server's own machine can use the account.
+func (n Name) local() bool { return slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, n.Host) }
 
 // Credentials are the authentication data that a server verifies a login against.
 type Credentials struct {

@@ -67,6 +67,11 @@ var findingKinds = []Finding{
 		After: "grant the privileges in the cluster",
 	},
 	{
+		Name: problem.LockedOnSource, What: "accounts that were locked on the source for the cut-over, and stay unlocked in the cluster",
+		Do:    "no action is needed; if one must not be used at all, lock it in the cluster after the cut-over",
+		After: "if one must not be used at all, lock it in the cluster",
+	},
+	{
 		Name: problem.DormantGrants, What: "privileges on columns or routines that do not exist, which MySQL keeps but cannot grant",
 		Do:    "no action is needed; if the object is created again after the cut-over, grant them again",
 		After: "if the object is created again, grant them again",
@@ -86,7 +91,7 @@ var findingKinds = []Finding{
 // findings lists the accounts that do not work in the cluster as they do on the source, grouped by
 // cause. The parameter failed holds the statements that could not be applied.
 func (r *Reconciler) findings(j *Job, t *target, failed []step) []Finding {
-	accounts := map[string][]string{problem.DormantGrants: t.dormant}
+	accounts := map[string][]string{problem.DormantGrants: t.dormant, problem.LockedOnSource: t.unlocked}
 	reachable := map[string]bool{}
 	for _, a := range j.Source {
 		reachable[a.User] = reachable[a.User] || (!a.Locked && t.matchesClients(a.Host))
@@ -131,7 +136,7 @@ func (r *Reconciler) classify(j *Job, t *target, a *Account, reachable bool) (na
 	case a.Locked, a.Plugin == "mysql_no_login", a.Plugin == "":
 	case !managed && same && !have.Locked:
 	case !managed && a.root():
-		if !slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, a.Host) {
+		if !a.local() {
 			names = append(names, problem.Root)
 		}
 	case !managed:

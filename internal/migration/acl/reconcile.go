@@ -35,6 +35,9 @@ type Job struct {
 	// Replicated is true if the source's account statements are replicated to the cluster, as they
 	// are between two PhxSQL clusters. Run then only reports findings, and changes no account.
 	Replicated bool
+	// Fenced holds the accounts that the operator was asked to lock on the source, to stop their
+	// writes for the cut-over. Those that are unlocked in the cluster stay so.
+	Fenced map[Name]string
 }
 
 // Refusal is the error of a statement that the server has rejected.
@@ -85,15 +88,17 @@ func Examine(ctx context.Context, j Job) ([]Finding, error) {
 
 // run implements Run. The last argument lists accounts whose passwords must be copied from the
 // source, even if the import did not create those accounts.
-func (r *Reconciler) run(ctx context.Context, j *Job, requested map[Name]bool) ([]Finding, error) {
+func (r *Reconciler) run(ctx context.Context, job *Job, requested map[Name]bool) ([]Finding, error) {
 	if r.refused == nil {
 		r.refused = map[string]error{}
 	}
 	for pass := 0; ; pass++ {
-		t, err := readTarget(ctx, j.Cluster)
+		t, err := readTarget(ctx, job.Cluster)
 		if err != nil {
 			return nil, err
 		}
+		j := new(*job)
+		j.Source, t.unlocked = job.keepUnlocked(t)
 		steps, err := r.steps(ctx, j, t, requested)
 		if err != nil {
 			return nil, err

@@ -8,10 +8,15 @@ import (
 )
 
 // restrictions returns the partial revokes of a source account that the cluster cannot represent.
-// It ignores partial revokes of write privileges on the mysql schema, because no client of a
-// cluster can write to that schema anyway.
 func (t *target) restrictions(a *Account) []Grant {
-	return slices.DeleteFunc(a.grantsAt(PartialRevoke), func(g Grant) bool { return t.restricts || g.writesSystemSchema() })
+	return slices.DeleteFunc(a.grantsAt(PartialRevoke), func(g Grant) bool { return t.restricts || g.protectsServer() })
+}
+
+// protectsServer reports whether a partial revoke only protects the server's own schemas, as those
+// of hosted services do. A cluster protects its mysql schema by other means, and sys holds no data.
+// A revoked SELECT on the other system schemas hides password hashes or statements, so it counts.
+func (g Grant) protectsServer() bool {
+	return g.Schema == "sys" || (slices.Contains(systemSchemas, g.Schema) && g.Privilege != "SELECT")
 }
 
 func (g Grant) writesSystemSchema() bool {

@@ -18,6 +18,7 @@ type target struct {
 	schemas    []string        // all schemas except system schemas
 	absent     map[Grant]bool  // grant scopes whose table does not exist; set by the grantable method
 	dormant    []string        // grants that were omitted, because their column or routine does not exist
+	unlocked   []string        // accounts that are locked only on the source; see Job.Fenced
 	lowercase  bool            // lower_case_table_names
 	restricts  bool            // true if partial_revokes is on, as in a cluster from an earlier release whose grants are not converted yet
 	localhost  bool            // true if all clients appear to the server to come from localhost

@@ -68,7 +68,19 @@ func Open(ctx context.Context, c *mysql.Config) (*Server, error) {
 	if !allowed {
 		return nil, errors.Join(hint.Add(fmt.Errorf("the account %s lacks privileges on the source server", c.User), privilegesHint), s.Close())
 	}
+	s.About.NoKeyring = s.lacksKeyring(ctx)
 	return s, nil
+}
+
+// lacksKeyring reports whether the server has neither a keyring plugin nor a keyring component. It returns false if that is
+// unknown, because replication that stops is better than tables that lose their encryption unnoticed.
+func (s *Server) lacksKeyring(ctx context.Context) bool {
+	query := "SELECT NOT EXISTS (SELECT 1 FROM information_schema.plugins WHERE plugin_type = 'KEYRING' AND plugin_status = 'ACTIVE')"
+	if !s.version.Before(8, 0, 24) {
+		query += " AND NOT EXISTS (SELECT 1 FROM performance_schema.keyring_component_status)"
+	}
+	var lacks bool
+	return s.db.QueryRowContext(ctx, query).Scan(&lacks) == nil && lacks
 }
 
 const privilegesHint = "use an account with SUPER, RELOAD and EVENT on *.*, such as root"

@@ -6,6 +6,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/migration/acl"
+	"github.com/phxsql/phxsql/internal/migration/hosting"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/problem"
@@ -22,7 +23,8 @@ type assessment struct {
 	objects   []Object // the objects that the filter selects
 	// member is true if the source server is a member of a PhxSQL cluster. In that case, the binary
 	// log is served by the member's agent, not by mysqld.
-	member bool
+	member  bool
+	service hosting.Service
 }
 
 // These clauses of findings apply only to an import with a cut-over.
@@ -55,6 +57,14 @@ func (a *assessment) diskSpace() {
 	}
 }
 
+// privilegesHint omits the privileges that no hosted service grants.
+func (a *assessment) privilegesHint() string {
+	if a.service != hosting.None {
+		return withoutCutover.Replace(grantPrivilegesHint)
+	}
+	return a.worded(grantPrivilegesHint)
+}
+
 // missingPrivileges reports what the import's account lacks, given its global privileges.
 func (a *assessment) missingPrivileges(have map[string]bool) {
 	want := []string{"SELECT", "PROCESS", "SHOW VIEW", "TRIGGER", "EVENT"}
@@ -71,21 +81,40 @@ func (a *assessment) missingPrivileges(have map[string]bool) {
 		lacks = append(lacks, "LOCK TABLES")
 	}
 	if len(lacks) > 0 {
-		a.report.add(Finding{Name: "privileges", Severity: Blocker, What: "the account lacks " + strings.Join(lacks, ", "), Do: a.worded(grantPrivilegesHint)})
+		a.report.add(Finding{Name: "privileges", Severity: Blocker, What: "the account lacks " + strings.Join(lacks, ", "), Do: a.privilegesHint()})
 	}
-	if pauses := have["ALL PRIVILEGES"] || (have["LOCK TABLES"] && (have["RELOAD"] || have["FLUSH_TABLES"])); !pauses {
+	a.snapshotPause(have)
+	a.readOnlyPrivileges(have)
+}
+
+// snapshotPause reports that the import cannot pause all writers for a snapshot.
+func (a *assessment) snapshotPause(have map[string]bool) {
+	if a.service == hosting.RDS || a.service == hosting.Aurora {
+		a.report.add(Finding{
+			Name: "snapshot_wait", Severity: Note,
+			What: string(a.service) + " refuses the global read lock, so a snapshot of a busy server briefly locks its tables, with one connection for each",
+			Do:   "no action is needed; if the import keeps retrying, run it when there are fewer writes, or stop them for a second",
+		})
+	} else if pauses := have["ALL PRIVILEGES"] || (have["LOCK TABLES"] && (have["RELOAD"] || have["FLUSH_TABLES"])); !pauses {
 		a.report.add(Finding{
 			Name: "snapshot_wait", Severity: Note, What: "without RELOAD and LOCK TABLES, a snapshot can start only during a gap in the writes",
 			Do: "no action is needed; if the import keeps retrying, grant both ON *.*, or stop writes for a second",
 		})
 	}
-	if !a.facts.CopyOnly && !have["ALL PRIVILEGES"] && !have["SUPER"] && !(have["SYSTEM_VARIABLES_ADMIN"] && have["CONNECTION_ADMIN"]) {
-		a.report.add(Finding{
-			Name: "read_only", Severity: Note, What: "the account cannot make the source server read-only for 'phxsql import finish'",
-			Do: "GRANT SUPER (5.7), or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN (8.0), ON *.* to it; " +
-				"on a hosted service, set the read_only parameter before the cut-over",
-		})
+}
+
+// readOnlyPrivileges reports that the operator must stop the writes for the cut-over.
+func (a *assessment) readOnlyPrivileges(have map[string]bool) {
+	if a.facts.CopyOnly || have["ALL PRIVILEGES"] || have["SUPER"] || (have["SYSTEM_VARIABLES_ADMIN"] && have["CONNECTION_ADMIN"]) {
+		return
 	}
+	const wait = "cut over with 'phxsql import finish --wait', and only when it asks for that, "
+	do := wait + a.service.SetReadOnly()
+	if a.service == hosting.None {
+		do = "GRANT SUPER (5.7), or SYSTEM_VARIABLES_ADMIN and CONNECTION_ADMIN (8.0), ON *.* to it; on a hosted service, " +
+			wait + "set the read_only parameter"
+	}
+	a.report.add(Finding{Name: "read_only", Severity: Note, What: "the account cannot make the source server read-only for 'phxsql import finish'", Do: do})
 }
 
 // accountFinding reports accounts that will behave differently in the cluster.

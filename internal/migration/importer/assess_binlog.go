@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/migration/hosting"
 )
 
 // binlogOptions reports the options of the source's binary log that affect replication.
@@ -13,19 +15,16 @@ func (a *assessment) binlogOptions() {
 	if !o.on("log_bin") {
 		a.report.add(Finding{
 			Name: "no_binlog", Severity: Blocker, What: "the source server has no binary log to replicate from",
-			Do: "set log_bin and a server_id in its my.cnf and restart it; or use --copy-only",
+			Do: a.service.EnableBinaryLog() + "; or use --copy-only",
 		})
 		return
 	}
-	for _, w := range []struct{ variable, want, do string }{
-		{"binlog_format", "ROW", "SET GLOBAL binlog_format = 'ROW'; open sessions keep the previous value until they reconnect"},
-		{"binlog_row_image", "FULL", "SET GLOBAL binlog_row_image = 'FULL'; open sessions keep the previous value until they reconnect"},
-		{"binlog_row_value_options", "", "SET GLOBAL binlog_row_value_options = ''; open sessions keep the previous value until they reconnect"},
-	} {
+	for _, w := range []struct{ variable, want string }{{"binlog_format", "ROW"}, {"binlog_row_image", "FULL"}, {"binlog_row_value_options", ""}} {
 		if have, known := v[w.variable]; known && !strings.EqualFold(have, w.want) {
 			a.report.add(Finding{
 				Name: w.variable, Severity: Blocker,
-				What: fmt.Sprintf("%s is %q on the source server and must be %q", w.variable, have, w.want), Do: w.do,
+				What: fmt.Sprintf("%s is %q on the source server and must be %q", w.variable, have, w.want),
+				Do:   a.service.Set(w.variable, "'"+w.want+"'") + "; open sessions keep the previous value until they reconnect",
 			})
 		}
 	}
@@ -64,28 +63,56 @@ func (a *assessment) replicaSource() {
 // copies at least this fast.
 const minCopyRate = 5 << 20
 
-// retention compares the binary log retention with the estimated duration of the copy.
+// retention checks a source whose system variables determine when its binary log expires.
 func (a *assessment) retention() {
-	if a.facts.CopyOnly || a.member || !a.source.on("log_bin") {
+	if a.facts.CopyOnly || a.member || (!a.source.on("log_bin") && a.service == hosting.None) {
 		return
 	}
-	retention := time.Duration(a.source.number("binlog_expire_logs_seconds")) * time.Second
+	kept := time.Duration(a.source.number("binlog_expire_logs_seconds")) * time.Second
 	days := a.source.number("expire_logs_days")
-	inDays := (retention == 0 && days > 0) || a.source.Version.Before(8, 0, 0)
-	if inDays {
-		retention = time.Duration(days) * 24 * time.Hour
+	change := a.service.Set("binlog_expire_logs_seconds", strconv.Itoa(int(a.advisedRetention()/time.Second)))
+	if kept == 0 && (days > 0 || (a.source.Version.Before(8, 0, 0) && a.service != hosting.Azure)) {
+		kept = time.Duration(days) * 24 * time.Hour
+		change = a.service.Set("expire_logs_days", strconv.Itoa(int(a.advisedRetention()/(24*time.Hour))+1))
 	}
-	need := time.Duration(a.report.Bytes/minCopyRate)*time.Second + time.Hour
-	if retention == 0 || retention >= need {
-		return // 0 means no expiry
+	if kept > 0 || a.service == hosting.Azure { // elsewhere, 0 means no expiry
+		a.requireRetention(kept, change)
 	}
-	change := "binlog_expire_logs_seconds = " + strconv.Itoa(int(2*need/time.Second))
-	if inDays {
-		change = "expire_logs_days = " + strconv.Itoa(int(2*need/(24*time.Hour))+1)
+}
+
+// amazonRetention checks the setting "binlog retention hours" of RDS and Aurora, which ignore the
+// system variables. Without the setting, RDS keeps nothing, and Aurora promises nothing.
+func (a *assessment) amazonRetention(kept time.Duration) {
+	hours := int(a.advisedRetention() / time.Hour)
+	if a.service == hosting.RDS {
+		hours = min(hours, 168) // the maximum
+	}
+	a.requireRetention(kept, fmt.Sprintf("CALL mysql.rds_set_configuration('binlog retention hours', %d)", hours))
+}
+
+// copyTime is a conservative estimate of the time until replication begins.
+func (a *assessment) copyTime() time.Duration {
+	return time.Duration(a.report.Bytes/minCopyRate)*time.Second + time.Hour
+}
+
+func (a *assessment) advisedRetention() time.Duration {
+	if a.service != hosting.None { // a service purges promptly, so leave time to resolve a paused import
+		return max(2*a.copyTime(), 7*24*time.Hour)
+	}
+	return 2 * a.copyTime()
+}
+
+// requireRetention compares the time for which the binary log is kept with the duration of the copy.
+func (a *assessment) requireRetention(kept time.Duration, change string) {
+	if kept >= a.copyTime() {
+		return
+	}
+	what := fmt.Sprintf("the source server keeps its binary log for %v", kept)
+	if kept == 0 {
+		what = string(a.service) + " may purge the binary log as soon as it has no use for it"
 	}
 	a.report.add(Finding{
-		Name: "binlog_expires", Severity: Blocker,
-		What: fmt.Sprintf("the source server keeps its binary log for %v, and the copy may take %v", retention, need.Round(time.Minute)),
-		Do:   "SET GLOBAL " + change + " until the cut-over",
+		Name: "binlog_expires", Severity: Blocker, What: fmt.Sprintf("%s, and the copy may take %v", what, a.copyTime().Round(time.Minute)),
+		Do: change + " until the cut-over",
 	})
 }

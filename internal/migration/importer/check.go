@@ -5,7 +5,9 @@ import (
 	"database/sql"
 	"fmt"
 	"strings"
+	"time"
 
+	"github.com/phxsql/phxsql/internal/migration/hosting"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -54,9 +56,10 @@ var checks = []check{
 	{"table sizes", (*checker).sizes},
 	{"the account's privileges", (*checker).privileges},
 	{"the binary log", (*checker).binlog},
-	{"binary log retention", withoutQueries((*assessment).retention)},
+	{"binary log retention", (*checker).logRetention},
 	{"definitions", (*checker).definitions},
 	{"tables", (*checker).tables},
+	{"compressed columns", (*checker).compressedColumns},
 	{"JSON columns", (*checker).jsonColumns},
 	{"ascii columns", (*checker).asciiColumns},
 	{"spatial reference systems", (*checker).referenceSystems},
@@ -67,6 +70,8 @@ var checks = []check{
 	{"stored programs", (*checker).storedPrograms},
 	{"what is not copied", (*checker).omissions},
 	{"accounts", (*checker).accounts},
+	{"writers that read_only does not stop", (*checker).fencing},
+	{"sessions without a binary log", (*checker).unloggedSessions},
 	{"the MySQL series", (*checker).engine},
 	{"options", withoutQueries((*assessment).options)},
 	{"new sessions", (*checker).sessions},
@@ -116,12 +121,16 @@ func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Repor
 		return r, fmt.Errorf("read the accounts of the source server: %w", err)
 	}
 	c.member = len(agents) > 0
+	if c.service, err = hosting.Detect(ctx, conn); err != nil {
+		return r, err
+	}
+	r.Service = c.service
 	for _, l := range list {
 		err := l.run(c, ctx)
 		if wire.HasCode(err, denied...) {
 			r.add(Finding{
 				Name: "not_seen", Severity: Blocker,
-				What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: c.worded(grantPrivilegesHint),
+				What: "the account lacks a privilege to check " + l.what + ": " + err.Error(), Do: c.privilegesHint(),
 			})
 			continue
 		}
@@ -219,6 +228,21 @@ func (c *checker) binlog(ctx context.Context) error {
 	}
 	c.replicaSource()
 	return nil
+}
+
+// logRetention checks for how long the source server keeps its binary log.
+func (c *checker) logRetention(ctx context.Context) error {
+	if c.facts.CopyOnly || (c.service != hosting.RDS && c.service != hosting.Aurora) {
+		c.retention()
+		return nil
+	}
+	var hours int64
+	const query = "SELECT COALESCE(MAX(value + 0), 0) DIV 1 FROM mysql.rds_configuration WHERE name = 'binlog retention hours'"
+	err := c.conn.QueryRowContext(ctx, query).Scan(&hours)
+	if err == nil {
+		c.amazonRetention(time.Duration(hours) * time.Hour)
+	}
+	return err
 }
 
 // replica returns the replica status of the source server, or nil if it is not a replica.

@@ -212,6 +212,7 @@ func (m *objectCreator) createSchema(ctx context.Context, conn *sql.Conn, o Obje
 func replace(ctx context.Context, conn *sql.Conn, o Object) error {
 	if o.Kind == catalog.Table {
 		o.Text = rewrite.WithoutLocations(o.Text, sqltext.Mode{})
+		o.Text = rewrite.WithoutColumnCompression(o.Text, sqltext.Mode{})
 	}
 	o.SQLMode = withoutRemovedModes("sql_mode", o.SQLMode)
 	var extra []string

@@ -1,6 +1,10 @@
 package importer
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/phxsql/phxsql/internal/migration/hosting"
+)
 
 // Severity is the impact of a finding on the migration.
 type Severity string
@@ -42,6 +46,8 @@ type Report struct {
 	Tables  int    `json:"tables"`
 	Rows    int64  `json:"rows"`  // estimated row count
 	Bytes   int64  `json:"bytes"` // size of the data, including indexes
+	// Service is the hosted service that runs the server, if it is recognized.
+	Service hosting.Service `json:"service,omitempty"`
 	// Series is the recommended MySQL series for the cluster, such as "8.4".
 	Series string `json:"recommended_series,omitempty"`
 	// Findings are sorted by descending severity.

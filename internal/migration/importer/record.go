@@ -9,13 +9,14 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // RecordSchema is the schema in the cluster that holds the Record until the import ends.
-const RecordSchema = "phxsql_import"
+const RecordSchema = sqladmin.ImportSchema
 
 // Record is the state of an import, stored in the cluster.
 type Record struct {

@@ -32,6 +32,10 @@ type snapshot struct {
 	stop    func() // ends the watchdog
 	// start begins the transactions whose position is to be proved.
 	start func(context.Context) error
+	// batch replaces the field start unless it is nil. With a batch, a snapshot may give up readers
+	// that have missed the gap between two commits, but it keeps as many as the field least says.
+	batch []batchStep
+	least int
 }
 
 func (s *snapshot) close() {
@@ -51,6 +55,8 @@ const (
 	// long the import keeps trying to start a snapshot.
 	pauseInterval   = 2 * time.Second
 	snapshotTimeout = 10 * time.Minute
+	// fullRounds is the number of pauses after which the import accepts a snapshot with fewer readers.
+	fullRounds = 3
 )
 
 // errBusy means that every attempt at a snapshot overlapped a commit.
@@ -58,14 +64,21 @@ var errBusy = errors.New("the source server was committing transactions during e
 
 // awaitSnapshot starts a snapshot, and retries while the source server is too busy.
 func (o *Source) awaitSnapshot(ctx context.Context, n int, notify func(string)) (*snapshot, error) {
-	for began := time.Now(); ; {
-		s, err := o.snapshot(ctx, n)
+	for began, round := time.Now(), 0; ; round++ {
+		least := n
+		if round >= fullRounds {
+			least = 1
+		}
+		s, err := o.snapshotOfAtLeast(ctx, n, least)
+		if err == nil && s.batch != nil && len(s.readers) < n {
+			notify(fmt.Sprintf("the source server is so busy that only %d of %d sessions share a snapshot, so the copy is slower", len(s.readers), n))
+		}
 		if !errors.Is(err, errBusy) {
 			return s, err
 		}
 		if time.Since(began) > snapshotTimeout {
 			return nil, hint.Add(err,
-				"GRANT RELOAD, LOCK TABLES ON *.* to the account and end prepared XA transactions; or stop writes for a second, or import from a replica")
+				"end prepared XA transactions, stop writes for a second, or import from a replica; except on RDS and Aurora, RELOAD and LOCK TABLES also help")
 		}
 		notify("retrying: " + err.Error())
 		if retry.Sleep(ctx, pauseInterval) != nil {
@@ -82,6 +95,10 @@ func (o *Source) awaitSnapshot(ctx context.Context, n int, notify func(string)) 
 //   - For a read-only MariaDB server, copier.confirm later proves that the data has not changed. A
 //     writable MariaDB server gets only one session.
 func (o *Source) snapshot(ctx context.Context, n int) (*snapshot, error) {
+	return o.snapshotOfAtLeast(ctx, n, n)
+}
+
+func (o *Source) snapshotOfAtLeast(ctx context.Context, n, least int) (*snapshot, error) {
 	if !o.hasPositions() && !o.readOnlyMariaDB() {
 		n = 1
 	}
@@ -89,12 +106,18 @@ func (o *Source) snapshot(ctx context.Context, n int) (*snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &snapshot{control: sessions[0], stop: func() {}}
+	s := &snapshot{control: sessions[0], stop: func() {}, least: least}
 	s.start = s.startReaders
 	for _, r := range sessions[1:] {
 		s.readers = append(s.readers, newReader(r))
 	}
-	if err = o.begin(ctx, s); err == nil {
+	if o.hasPositions() {
+		s.batch, err = o.planBatch(ctx, s.control)
+	}
+	if err == nil {
+		err = o.begin(ctx, s)
+	}
+	if err == nil {
 		err = s.control.identify(ctx)
 	}
 	if err == nil {
@@ -165,6 +188,9 @@ func (o *Source) attempt(ctx context.Context, s *snapshot) error {
 	if !o.hasPositions() {
 		return s.start(ctx)
 	}
+	if s.batch != nil {
+		return o.attemptBatches(ctx, s)
+	}
 	before, err := o.position(ctx, s.control.Conn)
 	if err != nil {
 		return err
@@ -201,6 +227,9 @@ func (s *snapshot) each(f func(*Reader) error) error {
 // ownersQuery counts the sessions that own a GTID; gtid_owned lists each as uuid:number#session.
 const ownersQuery = `SELECT @@GLOBAL.gtid_mode = 'ON', LENGTH(@@GLOBAL.gtid_owned) - LENGTH(REPLACE(@@GLOBAL.gtid_owned, '#', ''))`
 
+// anonymousQuery counts the sessions that own an anonymous GTID.
+const anonymousQuery = "SHOW GLOBAL STATUS LIKE 'Ongoing_anonymous_transaction_count'"
+
 // waitingAppliersQuery lists the source's replication applier threads that are waiting in the
 // middle of a transaction. Such a thread owns a GTID, but has not written its transaction to the
 // binary log.
@@ -236,7 +265,7 @@ func (s *snapshot) owners(ctx context.Context) (int, error) {
 	var identified, anonymous int
 	err := s.control.QueryRowContext(ctx, ownersQuery).Scan(&gtidsOnly, &identified)
 	if err == nil && !gtidsOnly {
-		err = s.control.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'Ongoing_anonymous_transaction_count'").Scan(new(string), &anonymous)
+		err = s.control.QueryRowContext(ctx, anonymousQuery).Scan(new(string), &anonymous)
 	}
 	return identified + anonymous, err
 }
@@ -255,10 +284,14 @@ func (s *snapshot) noPreparedXA(ctx context.Context) error {
 // preparedXA counts prepared XA transactions. It returns 0 if the account may not list them.
 func preparedXA(ctx context.Context, conn *sql.Conn) (int, error) {
 	prepared, err := table.Strings(ctx, conn, "XA RECOVER")
-	if wire.HasCode(err, wire.CodeXAResourceManager) || wire.HasCode(err, denied...) {
+	if mayNotListXA(err) {
 		return 0, nil
 	}
 	return len(prepared), err
+}
+
+func mayNotListXA(err error) bool {
+	return wire.HasCode(err, wire.CodeXAResourceManager) || wire.HasCode(err, denied...)
 }
 
 const (

@@ -16,10 +16,11 @@ const (
 	// pauseLimit is the maximum time for which the source's writers are paused. If the import hangs
 	// or is disconnected, the server's own timeouts end the pause after one second.
 	pauseLimit = 600 * time.Millisecond
-	// maxLockedTables limits the number of tables that are locked to pause the writers. Tables are
-	// locked individually, each in a separate session, only if the account lacks the RELOAD
-	// privilege.
-	maxLockedTables = 16
+	// If the server refuses the global read lock, tables are locked individually, each in a separate
+	// session. These are the minLockedTables most recently written ones, and all that were written in
+	// the last minute. The limits are maxLockedTables, and half of the server's free connections.
+	minLockedTables = 16
+	maxLockedTables = 256
 )
 
 // pause briefly delays the source server's writers, so that a snapshot is likely to start while no
@@ -31,7 +32,7 @@ const (
 // all open tables for reopening. Sessions that use those tables would wait for the longest running
 // SELECT, even if the FLUSH is killed.
 //
-// If the account lacks the privilege for FLUSH, the pause instead locks the most recently written
+// If the server refuses the FLUSH, the pause instead locks the most recently written
 // tables for reading, each in a separate session. None of these sessions waits for a lock while it
 // holds another, so no writer becomes a deadlock victim.
 type pause struct {
@@ -171,17 +172,33 @@ func (r *request) awaitState(ctx context.Context, control *session, state string
 }
 
 func (p *pause) lockTables(ctx context.Context, control *session) error {
-	tables, err := table.Strings(ctx, control, `SELECT table_schema, table_name FROM information_schema.tables
-		WHERE engine = 'InnoDB' AND table_schema NOT IN (`+systemSchemas+`) ORDER BY update_time DESC LIMIT ?`, maxLockedTables)
+	tables, err := busyTables(ctx, control)
 	if err != nil {
 		return err
 	}
 	sessions, err := p.source.sessions(ctx, len(tables))
+	for n := len(tables) / 2; n > 0 && wire.HasCode(err, wire.CodeTooManyConnections, wire.CodeTooManyUserConnections, wire.CodeUserLimit); n /= 2 {
+		sessions, err = p.source.sessions(ctx, n)
+	}
 	p.began = time.Now()
 	for i, s := range sessions {
 		p.requests = append(p.requests, s.request(lockTimeouts, "LOCK TABLES "+table.Name{Schema: tables[i][0], Name: tables[i][1]}.Quoted()+" READ"))
 	}
 	return err
+}
+
+// busyTables returns the schemas and names of the tables to lock, the most recently written first.
+func busyTables(ctx context.Context, control *session) ([][]string, error) {
+	free, err := table.Values[int](ctx, control, "SELECT CAST(@@GLOBAL.max_connections AS SIGNED) - COUNT(*) FROM information_schema.processlist")
+	if err != nil {
+		return nil, err
+	}
+	tables, err := table.Strings(ctx, control, `SELECT table_schema, table_name, update_time > NOW() - INTERVAL 1 MINUTE FROM information_schema.tables
+		WHERE engine = 'InnoDB' AND table_schema NOT IN (`+systemSchemas+`) ORDER BY update_time DESC LIMIT ?`, min(max(free[0]/2, 1), maxLockedTables))
+	for len(tables) > minLockedTables && tables[len(tables)-1][2] != "1" && tables[0][2] != "" { // a server may not record these times at all
+		tables = tables[:len(tables)-1]
+	}
+	return tables, err
 }
 
 func (p *pause) expired() bool { return time.Since(p.began) > pauseLimit }

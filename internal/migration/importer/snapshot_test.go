@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -63,15 +64,24 @@ func writers(t *testing.T, old *sourceServer, n int) func() (stop func()) {
 	return func() func() { return insertConcurrently(t, old.db, n) }
 }
 
-// commitsBefore counts the InnoDB transactions in the binary log between two positions.
-func commitsBefore(t *testing.T, db *sql.DB, from, to Position) (n int) {
+// binlogEvents returns the rows of SHOW BINLOG EVENTS between two positions.
+func binlogEvents(t *testing.T, db *sql.DB, from, to Position) [][]string {
 	t.Helper()
 	events, err := table.Strings(testContext(t), db, fmt.Sprintf("SHOW BINLOG EVENTS IN '%s' FROM %d", from.File, from.Offset))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, e := range events {
-		if start, _ := strconv.ParseUint(e[1], 10, 64); e[2] == "Xid" && start < to.Offset {
+	return slices.DeleteFunc(events, func(e []string) bool {
+		start, _ := strconv.ParseUint(e[1], 10, 64)
+		return start >= to.Offset
+	})
+}
+
+// commitsBefore counts the InnoDB transactions in the binary log between two positions.
+func commitsBefore(t *testing.T, db *sql.DB, from, to Position) (n int) {
+	t.Helper()
+	for _, e := range binlogEvents(t, db, from, to) {
+		if e[2] == "Xid" {
 			n++
 		}
 	}

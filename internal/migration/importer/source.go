@@ -58,6 +58,7 @@ func OpenSource(ctx context.Context, c *mysql.Config) (*Source, error) {
 	c.MaxAllowedPacket = 0     // use the server's value
 	c.InterpolateParams = true // avoid prepared statements, so that rows arrive as text, which can be forwarded unchanged
 	c.ParseTime = false
+	c.MultiStatements = true // see batchStep
 	db, err := endpoint.Open(c)
 	if err != nil {
 		return nil, err
@@ -151,10 +152,14 @@ type Position struct {
 
 // binlogStatus returns the result of SHOW BINARY LOG STATUS, or of its equivalent in older versions.
 func (o *Source) binlogStatus(ctx context.Context, conn *sql.Conn) (map[string]string, error) {
+	return table.FirstRecord(ctx, conn, o.binlogStatusStatement())
+}
+
+func (o *Source) binlogStatusStatement() string {
 	if o.Version.Before(8, 2, 0) {
-		return table.FirstRecord(ctx, conn, "SHOW MASTER STATUS")
+		return "SHOW MASTER STATUS"
 	}
-	return table.FirstRecord(ctx, conn, "SHOW BINARY LOG STATUS")
+	return "SHOW BINARY LOG STATUS"
 }
 
 // position reads the current binary log position. The server must have one; see hasPositions.
@@ -163,7 +168,12 @@ func (o *Source) position(ctx context.Context, conn *sql.Conn) (Position, error)
 	if err != nil || row == nil {
 		return Position{}, fmt.Errorf("read the position of the source server's binary log: %w", errors.Join(err, errNoRow(row)))
 	}
-	p := Position{File: row["file"]}
+	return o.parsePosition(row)
+}
+
+// parsePosition converts the result of binlogStatus.
+func (o *Source) parsePosition(row map[string]string) (p Position, err error) {
+	p.File = row["file"]
 	if p.Offset, err = strconv.ParseUint(row["position"], 10, 64); err != nil {
 		return p, fmt.Errorf("read the position of the source server's binary log: %w", err)
 	}

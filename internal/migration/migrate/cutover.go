@@ -11,14 +11,22 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 )
 
+// Waiting has the callbacks that report what a cut-over waits for.
+type Waiting struct {
+	ForComparison func(*api.FollowCompared)
+	// ForOperator is called if api.FollowFinish.AwaitReadOnly is set, whenever what the operator
+	// must do to stop the source's writes has changed.
+	ForOperator func(*api.Error)
+}
+
 // Finish cuts over to the cluster, and then removes the import's bookkeeping, such as the schema
 // phxsql_import. If the cluster is not replicating, Finish only removes the bookkeeping. In that
-// case, it fails unless the latest import has had its cut-over or req.Force is set. The callback
-// onWait is called while the cut-over waits for the rows to be compared.
-func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (res api.FollowResult, err error) {
+// case, it fails unless the latest import has had its cut-over or req.Force is set.
+func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait Waiting) (res api.FollowResult, err error) {
 	st, err := api.GetFollowStatus.Call(ctx, c)
 	if err != nil {
 		return res, err
@@ -28,7 +36,7 @@ func Finish(ctx context.Context, c *api.Client, req api.FollowFinish, onWait fun
 	}
 	if st.State != api.FollowNone {
 		req.By = c.By
-		if res, err = finishWhenCompared(ctx, c, req, onWait); err != nil {
+		if res, err = finishWhenReady(ctx, c, req, onWait); err != nil {
 			return res, err
 		}
 	}
@@ -65,12 +73,20 @@ func forgetCompleted(ctx context.Context, c *api.Client, to *importer.Cluster) e
 	return importer.Forget(ctx, to)
 }
 
-// finishWhenCompared requests the cut-over. The cluster refuses the request while rows are still
-// being compared, and finishWhenCompared then repeats the request. No delay between the requests is
-// needed, because each refusal takes several seconds.
-func finishWhenCompared(ctx context.Context, f *api.Client, req api.FollowFinish, onWait func(*api.FollowCompared)) (api.FollowResult, error) {
+// finishWhenReady requests the cut-over, and repeats the request while rows are still being compared
+// or the operator has yet to stop the source's writes. No delay between the requests is needed,
+// because each refusal takes several seconds.
+func finishWhenReady(ctx context.Context, f *api.Client, req api.FollowFinish, onWait Waiting) (api.FollowResult, error) {
+	asked := ""
 	for rows, lastProgress := int64(0), time.Now(); ; {
 		res, err := api.FinishFollow.Call(ctx, f, req)
+		if refused, ok := errors.AsType[*api.Error](err); ok && refused.Name == problem.SourceWritable {
+			if refused.Reason != asked {
+				onWait.ForOperator(refused)
+			}
+			asked, lastProgress = refused.Reason, time.Now()
+			continue
+		}
 		if !repeatsFinish(err, time.Since(lastProgress)) {
 			return res, err
 		}
@@ -78,7 +94,7 @@ func finishWhenCompared(ctx context.Context, f *api.Client, req api.FollowFinish
 			if st.Compared.Rows != rows { // the count drops when the comparison begins again
 				rows, lastProgress = st.Compared.Rows, time.Now()
 			}
-			onWait(st.Compared)
+			onWait.ForComparison(st.Compared)
 		}
 	}
 }

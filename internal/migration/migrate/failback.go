@@ -46,7 +46,7 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 	if s.NeedsNativePassword() {
 		about.NativeHash, password = wire.BridgedPassword(link.Password)
 	}
-	cutover, err := api.SetFormerSource.Call(ctx, c, about)
+	cutover, err := setFormerSource(ctx, c, about)
 	if err != nil {
 		return res, err
 	}
@@ -80,6 +80,29 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 	res.Encrypted, err = s.Start(ctx, link, from, failback.Position{File: end.File, Offset: end.Offset})
 	if errors.Is(err, failback.ErrDiscards) && !r.Configured { // remove the new channel, which a restart of the server would start
 		err = errors.Join(err, s.Detach(ctx))
+	}
+	return res, err
+}
+
+// setFormerSource tells the cluster which server will replicate from it, and adds a notice if that server does not get the
+// cluster's encryption.
+func setFormerSource(ctx context.Context, c *api.Client, about api.FormerSource) (api.FollowResult, error) {
+	st, err := c.Status(ctx)
+	if err != nil {
+		return api.FollowResult{}, err
+	}
+	encrypted := slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.Encryption != nil })
+	res, err := api.SetFormerSource.Call(ctx, c, about)
+	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusBadRequest && about.NoKeyring && !encrypted {
+		about.NoKeyring = false // an earlier release does not know the field
+		return api.SetFormerSource.Call(ctx, c, about)
+	}
+	if encrypted && about.NoKeyring {
+		res.Notices = append(res.Notices, api.Problem{
+			Name:   problem.FailbackUnencrypted,
+			Reason: "the source server has no keyring, so it stores the cluster's encrypted tables without encryption",
+			Hint:   remedy.Of(problem.FailbackUnencrypted, remedy.English),
+		})
 	}
 	return res, err
 }

@@ -26,7 +26,7 @@ func denied(err error) bool {
 
 // reconcileAccounts makes the imported accounts equal to the source's.
 func (m *mirror) reconcileAccounts(ctx context.Context, s *mirrorSessions) (findings []acl.Finding, err error) {
-	if s.job.Source, err = acl.Read(ctx, s.source); denied(err) {
+	if err = m.readSourceAccounts(ctx, s); denied(err) {
 		return []acl.Finding{{
 			Name: "accounts_unread", What: "the source's accounts cannot be compared with the cluster's", Accounts: []string{err.Error()},
 			Do: "GRANT SELECT ON mysql.* to the import's account", After: "repeat in the cluster what was changed on the source during the import",
@@ -36,6 +36,19 @@ func (m *mirror) reconcileAccounts(ctx context.Context, s *mirrorSessions) (find
 		return nil, err
 	}
 	return m.reconciler.Run(ctx, s.job)
+}
+
+// readSourceAccounts fills in the source's side of the job.
+func (m *mirror) readSourceAccounts(ctx context.Context, s *mirrorSessions) (err error) {
+	if s.job.Source, err = acl.Read(ctx, s.source); err != nil {
+		return err
+	}
+	if st, _ := m.state(); !st.LocksRequested {
+		return nil
+	}
+	exemptions, err := acl.ReadExemptions(ctx, s.source, s.job.Source)
+	s.job.Fenced = exemptions.Accounts()
+	return err
 }
 
 // executeAccount runs a statement such as CREATE USER or GRANT on all members. If their servers
@@ -63,13 +76,11 @@ func (m *mirror) onReset(ctx context.Context, _ paxos.NodeID, req api.ResetReque
 		return res, errNotReplicating
 	}
 	var names []acl.Name
-	var source []acl.Account
 	user, host := req.Name()
 	err = m.withNewConn(ctx, st, func(ctx context.Context, s *mirrorSessions) (err error) {
-		if source, err = acl.Read(ctx, s.source); err != nil {
+		if err := m.readSourceAccounts(ctx, s); err != nil {
 			return err
 		}
-		s.job.Source = source
 		if names, err = m.reconciler.SetPassword(ctx, s.job, acl.Name{User: user, Host: host}, req.Password); err != nil {
 			return err
 		}

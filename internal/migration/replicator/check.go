@@ -43,7 +43,7 @@ func (f *Replicator) tryDump(ctx context.Context, creds login) error {
 	}
 	defer src.close()
 	info, err := src.info(ctx)
-	if err != nil {
+	if err != nil || !info.binlog { // the command's own check reports a missing binary log
 		return err
 	}
 	end, err := src.end(ctx)

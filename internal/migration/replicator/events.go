@@ -57,7 +57,8 @@ func (m *mirror) readScheduler(ctx context.Context, s *mirrorSessions) (eventSta
 	now, _ := m.o.Journal.Settings()
 	transient := s.cluster && (readOnly || (off && m.sawScheduler))
 	m.sawScheduler = !off || readOnly
-	if transient || eventsKey.Get(now).SchedulerOff == off {
+	st, _ := ReadState(now)
+	if transient || (off && st.LocksRequested) || eventsKey.Get(now).SchedulerOff == off {
 		return eventsKey.Get(now), nil
 	}
 	now, err := m.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {

@@ -95,6 +95,7 @@ func (b *Failback) FormerSource() *binlogserver.FormerSource {
 	if v, err := importer.ParseVersion(former.Version); err == nil {
 		f.UUID = former.UUID
 		f.GTIDs = former.GTIDs
+		f.NoKeyring = former.NoKeyring
 		f.Version = v.Major*10000 + v.Minor*100 + v.Patch
 		f.Users = []string{failback.User, former.User}
 	}

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/remedy"
+	"github.com/phxsql/phxsql/internal/migration/acl"
+	"github.com/phxsql/phxsql/internal/migration/hosting"
+	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -26,19 +30,55 @@ type fencing struct {
 	readOnly     bool
 	hadReadOnly  bool // the current value of read_only
 	hadPersisted bool // super_read_only = ON is persisted
+
+	asksForLocks bool          // the operator must stop writers that read_only does not apply to
+	notices      []api.Problem // about such writers that the operator has accepted
 }
 
-// judgeQuiesce decides whether a cut-over can stop the writes on a source that has super_read_only
-// off. Its arguments are the source's read_only and the result of source.mayQuiesce. It reports
-// whether writes count as stopped already; see fencing.readOnly.
-func judgeQuiesce(readOnly bool, probe error) (stopped bool, err error) {
-	switch {
-	case probe == nil:
-		return false, nil
-	case readOnly && wire.HasCode(probe, wire.CodePrivilegeNeeded):
-		return true, nil
+// judgeStopped decides whether writes have stopped on a source that the cut-over cannot make
+// read-only itself. The writers are those that read_only does not stop. Each must be accepted,
+// except for a local root account, which every server has.
+func (f *fencing) judgeStopped(service hosting.Service, writers []acl.Writer, req api.FollowFinish) error {
+	const what = "writers that read_only does not stop, and whose writes after the cut-over never reach the cluster"
+	var all, refused, names []string
+	for _, w := range writers {
+		all = append(all, w.Text)
+		if !w.LocalRoot && !req.Force && !slices.Contains(req.Accept, w.Name) && !slices.Contains(req.Accept, problem.ReadOnlyExempt) {
+			refused, names = append(refused, w.Text), append(names, w.Name)
+		}
 	}
-	return false, readOnlyHint(probe)
+	f.asksForLocks = len(refused) > 0
+	f.readOnly = f.hadReadOnly && !f.asksForLocks
+	var reason, do []string
+	if !f.hadReadOnly {
+		reason = append(reason, "the source still accepts writes, and the import's account may not make it read-only")
+		do = append(do, makeReadOnlyHint(service))
+	}
+	if f.asksForLocks {
+		reason = append(reason, notice("", what, refused, "").Reason)
+		list := strings.Join(names[:min(len(names), maxNamed)], ",")
+		do = append(do, importer.StopExemptHint(service)+"; or accept those that will not write: --accept "+list)
+	}
+	if !req.AwaitReadOnly {
+		do = append(do, "then repeat the command within 10 minutes")
+	}
+	switch {
+	case !f.hadReadOnly:
+		return api.Refused(problem.NotTakenOver, strings.Join(reason, "; "), strings.Join(do, "; "))
+	case f.asksForLocks:
+		return api.Refused(problem.ReadOnlyExempt, strings.Join(reason, "; "), strings.Join(do, "; "))
+	case len(all) > 0:
+		f.notices = []api.Problem{notice(problem.ReadOnlyExempt, what, all, remedy.Of(problem.ReadOnlyExempt, remedy.English))}
+	}
+	return nil
+}
+
+func makeReadOnlyHint(service hosting.Service) string {
+	if service != hosting.None {
+		return service.SetReadOnly()
+	}
+	return "grant the account SYSTEM_VARIABLES_ADMIN (SUPER on 5.7), or make the source read-only first: with the read_only parameter " +
+		"of a hosted service, or 'phxsql read-only on' for a PhxSQL cluster"
 }
 
 // judgeReadiness refuses a cut-over unless replication runs and is nearly current. The status and
@@ -165,14 +205,14 @@ func judgeUnreachable(st State, elapsed time.Duration, why error) (proceed bool,
 
 // isLateWrite reports whether a transaction, as far as it has been read, prevents the cut-over if
 // the source has committed it after it became read-only. Writes to tables that are not imported,
-// such as a hosted service's heartbeat table, do not. Neither does a statement such as FLUSH
-// STATUS, which MySQL logs even on a read-only server.
+// such as a hosted service's heartbeat table, and DDL on them do not. Neither does a
+// statement such as FLUSH STATUS, which MySQL logs even on a read-only server.
 func (t *transaction) isLateWrite() bool {
 	if t.changes > 0 || t.refused != nil {
 		return true
 	}
-	// Except for FLUSH, a transaction without BEGIN is DDL or an account statement.
-	return t.complete && !t.open && !t.onlyFlushes
+	// An account statement has no BEGIN, and does not count as a change.
+	return t.complete && !t.open && !t.harmless
 }
 
 // supersedeOutcome takes the result of source.supersede, and returns an error if the cut-over must

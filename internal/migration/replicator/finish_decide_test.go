@@ -12,6 +12,8 @@ import (
 	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/migration/acl"
+	"github.com/phxsql/phxsql/internal/migration/hosting"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -58,22 +60,31 @@ func TestCutoverBeginsOnlyIfReplicationIsCurrent(t *testing.T) {
 	}
 }
 
-func TestCutoverNeedsSourceThatIsOrCanBeMadeReadOnly(t *testing.T) {
-	denied := &mysql.MySQLError{Number: wire.CodePrivilegeNeeded}
+func TestWritesCountAsStoppedOnlyWithoutExemptWriters(t *testing.T) {
+	app, root := acl.Writer{Name: "app@%", Text: "app@%"}, acl.Writer{Name: "root@localhost", Text: "root@localhost", LocalRoot: true}
 	for name, c := range map[string]struct {
-		readOnly, stopped bool
-		probe             error
-		remedy            string // empty if the cut-over proceeds
+		service  hosting.Service
+		readOnly bool
+		writers  []acl.Writer
+		req      api.FollowFinish
+		remedy   string // empty if writes count as stopped
+		noticed  bool
 	}{
-		"privileged":                {},
-		"privileged, read_only":     {readOnly: true},
-		"hosted service, read_only": {readOnly: true, probe: denied, stopped: true},
-		"hosted service, writable":  {probe: denied, remedy: "grant the account"},
-		"blocked, read_only":        {readOnly: true, probe: context.DeadlineExceeded, remedy: "end long transactions"},
+		"writable":            {remedy: "grant the account"},
+		"writable, hosted":    {service: hosting.Azure, remedy: "set the server parameter read_only to ON"},
+		"read-only":           {readOnly: true},
+		"local root":          {readOnly: true, writers: []acl.Writer{root}, noticed: true},
+		"exempt":              {service: hosting.Aurora, readOnly: true, writers: []acl.Writer{app}, remedy: "rds_kill"},
+		"another is accepted": {readOnly: true, writers: []acl.Writer{app}, req: api.FollowFinish{Accept: []string{"job@%"}}, remedy: "--accept app@%"},
+		"accepted":            {readOnly: true, writers: []acl.Writer{app}, req: api.FollowFinish{Accept: []string{"app@%"}}, noticed: true},
+		"all are accepted":    {readOnly: true, writers: []acl.Writer{app}, req: api.FollowFinish{Accept: []string{"read_only_exempt"}}, noticed: true},
+		"forced":              {readOnly: true, writers: []acl.Writer{app}, req: api.FollowFinish{Force: true}, noticed: true},
 	} {
-		stopped, err := judgeQuiesce(c.readOnly, c.probe)
-		if stopped != c.stopped || (err == nil) != (c.remedy == "") || !strings.HasPrefix(hint.Of(err), c.remedy) {
-			t.Errorf("%s: stopped %t, %v (%s)", name, stopped, err, hint.Of(err))
+		f := fencing{hadReadOnly: c.readOnly}
+		err := f.judgeStopped(c.service, c.writers, c.req)
+		stopped := c.remedy == ""
+		if f.readOnly != stopped || (err == nil) != stopped || !strings.Contains(hint.Of(err), c.remedy) || (f.notices != nil) != c.noticed {
+			t.Errorf("%s: %+v, %v (%s)", name, f, err, hint.Of(err))
 		}
 	}
 }
@@ -110,7 +121,7 @@ func TestSourceIsReleasedOnlyIfCutoverMadeItReadOnly(t *testing.T) {
 			req := api.FollowFinish{Force: step == "force"}
 			switch {
 			case (step == "finish" || step == "force") && !st.Aborting && !st.isRepeated(req):
-				next.beginCutover(req, fencing{readOnly, readOnly, readOnly}, nil, time.Time{})
+				next.beginCutover(req, fencing{readOnly: readOnly, hadReadOnly: readOnly, hadPersisted: readOnly}, nil, time.Time{})
 				now = true
 				if next.Release || next.Force != req.Force || next.Refused != "" || next.HadReadOnly != original || next.HadPersisted != original {
 					t.Fatalf("read-only at first: %t; after %v and %s: %+v", original, steps, step, next)

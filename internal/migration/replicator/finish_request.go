@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -83,11 +82,11 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 	} else {
 		notices = staleNotices(st)
 	}
-	found, err := c.checkFencing(ctx, st, req.Force)
-	if err != nil && !req.Force {
-		return 0, api.Refused(problem.NotTakenOver, err.Error(), hint.Of(err))
+	found, err := c.awaitFencing(ctx, st, req)
+	if err != nil {
+		return 0, err
 	}
-	found.readOnly = found.readOnly || err != nil // a forced cut-over leaves a source alone that it cannot make read-only
+	notices = append(notices, found.notices...)
 	return c.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		cur, ok := ReadState(now)
 		if !ok || cur.Aborting {
@@ -96,28 +95,6 @@ func (c *cutover) onFinish(ctx context.Context, _ paxos.NodeID, req api.FollowFi
 		cur.beginCutover(req, found, notices, time.Now().UTC())
 		return stateKey.Change(req.By, cur)
 	})
-}
-
-// checkFencing checks that writes on the source have stopped, or that the cut-over can stop them.
-func (c *cutover) checkFencing(ctx context.Context, st State, force bool) (f fencing, err error) {
-	err = c.account.withSource(st, func(src *source) error {
-		if err := src.checkSoleWriter(ctx); err != nil && !force {
-			return err
-		}
-		a, err := src.info(ctx)
-		if f.readOnly, f.hadReadOnly = a.superRO, a.readOnly; err != nil || f.readOnly {
-			return err
-		}
-		if f.hadPersisted, err = src.persistsReadOnly(ctx); err != nil {
-			return err
-		}
-		f.readOnly, err = judgeQuiesce(a.readOnly, src.mayQuiesce(ctx))
-		if err != nil || f.readOnly || force {
-			return err
-		}
-		return src.checkIdle(ctx)
-	})
-	return f, err
 }
 
 // check runs the checks that precede a cut-over, while the source stays writable. It returns
@@ -206,7 +183,7 @@ func (c *cutover) comparisonStart(now time.Time, status *api.FollowCompared, may
 // requireComparison waits for a complete comparison of all rows, and refuses the cut-over if no
 // comparison finishes in time.
 func (c *cutover) requireComparison(ctx context.Context, st State, accept []string) error {
-	mayBeUnlogged := !c.stream.Load().readsCluster() && !slices.Contains(accept, acceptEarlierComparison)
+	mayBeUnlogged := c.needsNewComparison(ctx, st, accept)
 	since := c.comparisonStart(time.Now(), c.comparison.compared(st), mayBeUnlogged)
 	c.comparison.demand(since)
 	err := await(ctx, readyTimeout, func() bool {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/remedy"
+	"github.com/phxsql/phxsql/internal/migration/hosting"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -270,8 +271,7 @@ func (s *source) release(ctx context.Context, st State) error {
 }
 
 func readOnlyHint(err error) error {
-	next := "grant the account SYSTEM_VARIABLES_ADMIN (SUPER on 5.7), or make the source read-only first: with the read_only parameter " +
-		"of a hosted service, or 'phxsql read-only on' for a PhxSQL cluster"
+	next := makeReadOnlyHint(hosting.None)
 	if !wire.IsServerError(err) || wire.HasCode(err, wire.CodeLockWaitTimeout) {
 		next = "end long transactions and LOCK TABLES on the source, then repeat the command"
 	}

@@ -86,6 +86,10 @@ type State struct {
 	// HadPersisted means that the operator had already persisted super_read_only = ON on the source.
 	// If the cut-over is undone, that value stays.
 	HadPersisted bool `json:"had_persisted,omitempty"`
+	// LocksRequested is true once a cut-over has asked the operator to stop the writers that
+	// read_only does not apply to. From then on, the cluster does not copy the locks of those
+	// accounts, nor a stop of the source's event scheduler.
+	LocksRequested bool `json:"locks_requested,omitempty"`
 	// Aborting is true if the operator has aborted the import. The import ends once the leader's
 	// server has applied the whole log.
 	Aborting bool `json:"aborting,omitempty"`

@@ -65,7 +65,7 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 		t.ended = s.Is(0, "commit", "rollback") && !s.Is(s.Skip(1, "work"), "to")
 	default:
 		t.ended = !t.open
-		t.onlyFlushes = s.Is(0, "flush") && s.Find(1, "privileges") < 0
+		t.harmless = s.Is(0, "flush") && s.Find(1, "privileges") < 0
 		if q, ok, err = r.effectOfDrop(q); err != nil || !ok {
 			return err
 		}
@@ -176,6 +176,7 @@ func (r *eventReader) definition(q query) []byte {
 		t.refuse(q, err.Error())
 	}
 	if !keep {
+		t.harmless = true
 		return nil
 	}
 	failed := queryevent.ErrorCode(q.event)

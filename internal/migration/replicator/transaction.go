@@ -61,8 +61,9 @@ type transaction struct {
 	soleEvent []byte
 	ifNotSole *api.FollowPause // the refusal that applies if the transaction has any other change
 
-	// The field onlyFlushes is true if the statement is a FLUSH that does not reload the accounts.
-	onlyFlushes bool
+	// The field harmless is true if the statement is a FLUSH that does not reload the accounts, or
+	// DDL on objects that are not replicated.
+	harmless bool
 
 	// The field lastInsertID is true if an Intvar event gave a value of LAST_INSERT_ID() for the
 	// next statement. Intvar events are not replicated. Unlike events with other session state,

@@ -87,11 +87,10 @@ func suspect(before, now importer.Activity, logged func(table.Name) bool) (s sus
 	return s
 }
 
-// suspectUnlogged looks for signs of unlogged changes since the last complete comparison began. The
+// findUnlogged looks for signs of unlogged changes since the last complete comparison began. The
 // check relies on the cluster having read the source's recent transactions; otherwise, a logged
-// change looks like an unlogged one. If the suspected tables are too large to compare while writes
-// are stopped, suspectUnlogged refuses the cut-over and requires a new comparison.
-func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string) (s suspectTables, err error) {
+// change looks like an unlogged one.
+func (c *cutover) findUnlogged(ctx context.Context, st State, accept []string) (s suspectTables, err error) {
 	base := c.comparison.coveredBaseline(st)
 	if base == nil || slices.Contains(accept, problem.UnloggedWrites) {
 		return s, nil
@@ -107,7 +106,15 @@ func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string
 		return s, err
 	}
 	maps.DeleteFunc(now.Tables, func(n table.Name, _ importer.TableActivity) bool { return slices.Contains(accept, n.String()) })
-	s = suspect(base.Activity, now, func(n table.Name) bool { return c.altered.loggedSince(n, base.at.Add(-clockSlack)) })
+	return suspect(base.Activity, now, func(n table.Name) bool { return c.altered.loggedSince(n, base.at.Add(-clockSlack)) }), nil
+}
+
+// suspectUnlogged calls findUnlogged. If the suspected tables are too large to compare while writes
+// are stopped, it refuses the cut-over and requires a new comparison.
+func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string) (s suspectTables, err error) {
+	if s, err = c.findUnlogged(ctx, st, accept); err != nil {
+		return s, err
+	}
 	if err = s.refusal(); err != nil {
 		c.altered.record(nil)
 	}

@@ -101,11 +101,10 @@ func (a *Clients) LocalhostAccounts(ctx context.Context) ([]string, error) {
 // user logs in. This is the case if the account requires TLS (REQUIRE SSL, X509 and similar), or if
 // the account's authentication plugin accepts only TLS as a secure transport.
 func (a *Clients) WantsTLS(ctx context.Context, user string) (bool, error) {
-	var n int
-	row := a.server.DB().QueryRowContext(ctx,
-		"SELECT COUNT(*) FROM mysql.user WHERE user IN (?, '') AND (ssl_type <> '' OR plugin NOT IN ('caching_sha2_password', 'mysql_native_password'))", user)
-	if err := row.Scan(&n); err != nil {
+	query, args := selectAccounts("ssl_type <> '' OR plugin NOT IN ('caching_sha2_password', 'mysql_native_password')", user)
+	wants, err := table.Values[bool](ctx, a.server.DB(), query, args...)
+	if err != nil {
 		return true, fmt.Errorf("read the requirements of user %q: %w", user, err)
 	}
-	return n > 0, nil
+	return slices.Contains(wants, true), nil
 }

@@ -14,10 +14,10 @@ import (
 
 // Credentials returns the accounts that a user name can log in to, including the anonymous ones.
 func Credentials(ctx context.Context, q table.Queryer, user string) ([]credential.Account, error) {
-	rows, err := table.Strings(ctx, q, `SELECT host, user = '', plugin, CAST(authentication_string AS BINARY),
+	query, args := selectAccounts(`host, user = '', plugin, CAST(authentication_string AS BINARY),
 		CAST(user_attributes->>'$.additional_password' AS BINARY), user_attributes->'$.Password_locking.failed_login_attempts',
-		account_locked = 'Y', user, user_attributes->'$.Password_locking.password_lock_time_days', ssl_type
-		FROM mysql.user WHERE user IN (?, '')`, user)
+		account_locked = 'Y', user, user_attributes->'$.Password_locking.password_lock_time_days', ssl_type`, user)
+	rows, err := table.Strings(ctx, q, query, args...)
 	if err != nil {
 		return nil, fmt.Errorf("read the credentials of user %q: %w", user, err)
 	}
@@ -37,18 +37,19 @@ func Credentials(ctx context.Context, q table.Queryer, user string) ([]credentia
 	return accounts, nil
 }
 
-// PasswordHashes returns the current and the retained caching_sha2_password hashes of each user name.
-func PasswordHashes(ctx context.Context, q table.Queryer) (map[string][][]byte, error) {
-	rows, err := table.Strings(ctx, q, `SELECT user, CAST(authentication_string AS BINARY), CAST(user_attributes->>'$.additional_password' AS BINARY)
-		FROM mysql.user WHERE plugin = 'caching_sha2_password'`)
+// PasswordHashes returns the current and the retained caching_sha2_password hashes of the given user names and the
+// anonymous one, or of all if none is given.
+func PasswordHashes(ctx context.Context, q table.Queryer, users ...string) (map[string][][]byte, error) {
+	query, args := selectAccounts(`plugin, user, CAST(authentication_string AS BINARY), CAST(user_attributes->>'$.additional_password' AS BINARY)`, users...)
+	rows, err := table.Strings(ctx, q, query, args...)
 	if err != nil {
 		return nil, fmt.Errorf("read the password hashes: %w", err)
 	}
 	hashes := map[string][][]byte{}
 	for _, r := range rows {
-		for _, hash := range r[1:] {
-			if hash != "" {
-				hashes[r[0]] = append(hashes[r[0]], []byte(hash))
+		for _, hash := range r[2:] {
+			if r[0] == "caching_sha2_password" && hash != "" {
+				hashes[r[1]] = append(hashes[r[1]], []byte(hash))
 			}
 		}
 	}

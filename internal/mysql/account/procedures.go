@@ -1,11 +1,13 @@
 package account
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // obsoleteProcedures are the stored procedures with which earlier releases execute GRANT and
@@ -30,7 +32,7 @@ func procedures() []string {
 		definitions[rewrite.TruncateProcedure(table)] = "() SQL SECURITY INVOKER TRUNCATE TABLE mysql." + table
 	}
 	for _, key := range rewrite.MasterKeys {
-		definitions[rewrite.RotateProcedure(key)] = "() SQL SECURITY DEFINER ALTER INSTANCE ROTATE " + strings.ToUpper(key) + " MASTER KEY"
+		definitions[rewrite.RotateProcedure(key)] = rotateProcedure(key)
 	}
 	var lines []string
 	for _, name := range obsoleteProcedures {
@@ -58,6 +60,13 @@ func dropUserProcedure() string {
 	return "(u TEXT, h TEXT) SQL SECURITY INVOKER IF CAST(CURRENT_USER() AS BINARY) <> CAST(CONCAT(u, '@', LOWER(h)) AS BINARY) THEN" +
 		executeConcat("'DROP USER IF EXISTS '", identifierOf("u"), "'@'", identifierOf("h")) +
 		" ELSE SIGNAL SQLSTATE '01000' SET MESSAGE_TEXT = 'phxsql: the account that loads the dump is not dropped'; END IF"
+}
+
+// rotateProcedure explains the errors with which MySQL reports that the node has refused a new key; see keyring.Ring.Guard.
+func rotateProcedure(key string) string {
+	const message = "phxsql: a member has no keyring, or its key volume cannot take a new key (hint: run phxsql status)"
+	handler := fmt.Sprintf("DECLARE EXIT HANDLER FOR %d, %d RESIGNAL SET MESSAGE_TEXT = '%s'", wire.CodeKeyNotInKeyring, wire.CodeBinlogKeyNotStored, message)
+	return "() SQL SECURITY DEFINER BEGIN " + handler + "; ALTER INSTANCE ROTATE " + strings.ToUpper(key) + " MASTER KEY; END"
 }
 
 const testGrantsProcedure = "() SQL SECURITY INVOKER IF EXISTS (SELECT 1 " + rewrite.TestGrants + ") THEN" +

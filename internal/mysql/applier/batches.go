@@ -124,6 +124,9 @@ func (b *Batches) step(ctx context.Context) error {
 		if late, err = b.replica.waitOnce(wait, label.String(), stalledAfter); err != nil {
 			return err
 		}
+		if !late {
+			b.Ledger().Committed(label) // if nothing else is in progress, store need not read gtid_executed
+		}
 	}
 	if err := b.store(ctx); err != nil || !late {
 		return err

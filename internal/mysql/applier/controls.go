@@ -15,7 +15,8 @@ type Controls struct {
 	*sqladmin.Admin
 	// evicted is set when EvictPrepared rolls back prepared XA transactions. It is cleared at the
 	// server's next start.
-	evicted atomic.Bool
+	evicted   atomic.Bool
+	confirmed atomic.Pointer[confirmedSet] // see AwaitSet
 
 	Replica   *Replica         // replication, whose source is the node's own agent
 	Blockers  Blockers         // the clients whose locks delay the node
@@ -25,6 +26,8 @@ type Controls struct {
 	Repairs   *Repairs         // data changes that are local to this server
 	Alters    *Alters          // ALTER TABLE statements that run on the master and its followers at once
 	FullText  *FullTextIndexes // indexes that are rebuilt after a crash
+
+	Histograms *Histograms // the statistics that a read-only server does not maintain
 }
 
 // New returns the controls of a server.
@@ -32,6 +35,7 @@ func New(admin *sqladmin.Admin) *Controls {
 	c := admin.Client
 	s := &Controls{Admin: admin}
 	s.Spatial = &SpatialIndexes{server: s}
+	s.Histograms = &Histograms{server: s}
 	s.Blockers = Blockers{diagnostics.Queries{Sessions: s.Sessions}}
 	s.Replica = &Replica{Client: c, blockers: s.Blockers, spatial: s.Spatial}
 	s.Variables = &Variables{replica: s.Replica}
@@ -49,6 +53,7 @@ func New(admin *sqladmin.Admin) *Controls {
 func (s *Controls) ResetProcessState() {
 	s.Binlog.ResetState()
 	s.evicted.Store(false)
+	s.confirmed.Store(nil)
 	s.FullText.record = nil
 }
 

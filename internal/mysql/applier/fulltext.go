@@ -259,7 +259,9 @@ func (f *FullTextIndexes) rebuildOn(ctx context.Context, conn *sql.Conn, t fullT
 	if err != nil {
 		return err
 	}
-	if err := useStopwords(ctx, conn, stopwords); err != nil {
+	if err := stopwords.Use(ctx, conn); errors.Is(err, table.ErrDefaultStopwords) {
+		return fmt.Errorf("%w: %w", errRebuildUnsafe, err)
+	} else if err != nil {
 		return err
 	}
 	f.Logger().Info("rebuilding FULLTEXT indexes after a crash or a clone", telemetry.KeyName, t.name.String(), "bytes", t.size)

@@ -71,7 +71,7 @@ func (b *Batches) lockGTIDTable(ctx context.Context) (unlock func(), err error) 
 		}
 		if b.unusedUnderReadLock(ctx, id) {
 			cancel()
-			<-result
+			_ = <-result // the connection is abandoned, whatever the result
 			b.abandon(ctx, conn, id)
 			return func() {}, nil
 		}

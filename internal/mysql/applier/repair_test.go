@@ -53,7 +53,7 @@ func TestInterruptedRepairStillRunsCleanupStatements(t *testing.T) {
 	if got := sqltest.Scan[string](t, replica, "SELECT GROUP_CONCAT(id ORDER BY id) FROM d.t"); got != "1,2,3,4" {
 		t.Errorf("the rows are %s", got)
 	}
-	if !sqltest.Scan[bool](t, replica, "SELECT @@GLOBAL.super_read_only") || sqltest.Executed(t, replica) != before {
+	if !sqltest.Scan[bool](t, replica, "SELECT @@GLOBAL.super_read_only") || sqltest.Executed(t, replica) != before.String() {
 		t.Error("the replica is writable, or has another GTID set")
 	}
 	checkCanceledWrites(t, replica.Repairs)
@@ -74,7 +74,7 @@ func TestInterruptedRepairStillRunsCleanupStatements(t *testing.T) {
 		}
 	}
 	if got := sqltest.Scan[string](t, replica, "SELECT GROUP_CONCAT(id ORDER BY id) FROM d.t"); !strings.HasSuffix(got, "4,5") ||
-		sqltest.Executed(t, replica) != before {
+		sqltest.Executed(t, replica) != before.String() {
 		t.Errorf("after a kill the rows are %s", got)
 	}
 	if _, err := os.Stat(replica.Repairs.pending()); err == nil {

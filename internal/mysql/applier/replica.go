@@ -49,6 +49,8 @@ type Replica struct {
 	detection deadlockDetection
 	maxDelay  atomic.Pointer[func() time.Duration] // see EndBlockingReaders
 
+	precedence precedence
+
 	// mu is held for each stop and start of replication threads. It guards source and the state of variables.
 	mu     sync.Mutex
 	source Source // as last passed to Start or SetCredentials
@@ -133,6 +135,7 @@ func (r *Replica) removeLeftovers(ctx context.Context) error {
 // it also removes the source configuration and the relay logs. It ends the clients that delay it for LockTolerance,
 // or only for writerTolerance without a reset, as in a promotion.
 func (r *Replica) Stop(ctx context.Context, reset bool) error {
+	defer r.precedence.claim()()
 	limit := writerTolerance
 	if reset {
 		limit = LockTolerance
@@ -268,6 +271,7 @@ func workerError(ctx context.Context, c *sqladmin.Client, channel, coordinator s
 // WaitForExecutedKillingClients therefore kills the sessions in its way whenever LockTolerance passes
 // without any progress.
 func (r *Replica) WaitForExecutedKillingClients(ctx context.Context, set string) error {
+	defer r.precedence.claim()()
 	before := "none" // differs from every GTID set
 	stalled := false // the previous step made no progress either
 	for {

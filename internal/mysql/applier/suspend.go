@@ -14,9 +14,9 @@ import (
 const backupLockPause = 50 * time.Millisecond
 
 // replicating is the SQL condition for the sessions on which replication depends: the workers, and the agent's
-// sessions that stop or start them, that hide or show indexes, or that add the GTIDs of batches.
+// sessions that stop or start them, that hide or show indexes, that change histograms, or that add the GTIDs of batches.
 const replicating = "(" + sqladmin.IsApplierSession + " OR " + locksGTIDTable + " OR (" + sqladmin.IsAgentSession +
-	" AND (info LIKE 'ST% REPLICA %' OR info LIKE 'RESET REPLICA %' OR info LIKE 'ALTER TABLE %')))"
+	" AND (info LIKE 'ST% REPLICA %' OR info LIKE 'RESET REPLICA %' OR info LIKE 'ALTER TABLE %' OR info LIKE 'ANALYZE % DROP HISTOGRAM %')))"
 
 // threads selects the replication threads in STOP REPLICA and START REPLICA.
 type threads string

@@ -215,6 +215,20 @@ func (l *Ledger) Stored(executed *gtid.Set) {
 	}
 }
 
+// Committed tells the ledger that gtid_executed has a label. A batch of several transactions stays pending until Stored.
+func (l *Ledger) Committed(label gtid.GTID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.pending) > 0 {
+		return
+	}
+	l.marks = slices.DeleteFunc(l.marks, func(m mark) bool { return m.label == label })
+	if l.single == label {
+		l.single = gtid.GTID{}
+	}
+	l.changed.Send()
+}
+
 // Next returns the label (last GTID) of a batch in progress. The caller should wait until the
 // replica has committed this batch, and then add the GTIDs of all committed batches to
 // gtid_executed. Without a pending batch, Next returns another transaction that has been sent. It

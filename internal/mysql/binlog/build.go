@@ -16,6 +16,9 @@ const magic = "\xfebin"
 // MagicSize is the offset of the first event in a file.
 const MagicSize = len(magic)
 
+// HasMagic reports whether the beginning of a file is that of an unencrypted binary or relay log.
+func HasMagic(head []byte) bool { return len(head) >= MagicSize && string(head[:MagicSize]) == magic }
+
 // postHeaderLengths are the post-header lengths of event types 1 to 42, as MySQL 8.4 and 9.x write
 // them. Types 41 and 42 (heartbeat v2, tagged GTID) have no post-header.
 var postHeaderLengths = [42]byte{

@@ -173,7 +173,7 @@ func TestWarningsNameOldAndDefectiveReleases(t *testing.T) {
 		"9.7.1":  {"old patch release", "cascade_orphans"},
 		"9.7.4":  {NativeForeignKeys + " = ON"},
 	} {
-		if got := Warnings(release); !slices.EqualFunc(got, want, strings.Contains) {
+		if got := Warnings("MySQL", release); !slices.EqualFunc(got, want, strings.Contains) {
 			t.Errorf("%s: %q, want %q", release, got, want)
 		}
 	}

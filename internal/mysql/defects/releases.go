@@ -12,11 +12,14 @@ import (
 // recommended is the oldest patch release of each LTS series that is installed without a warning.
 var recommended = []string{"8.4.11", "9.7.4"}
 
+// recommendedPercona is the same for Percona Server, which publishes its releases later.
+var recommendedPercona = []string{"8.4.11", "9.7.2"}
+
 // Warnings returns what an operator should know before running a release: that it lacks later
-// fixes, and which defects it is known to have.
-func Warnings(release string) []string {
+// fixes, and which defects it is known to have. The vendor is as for Outdated.
+func Warnings(vendor, release string) []string {
 	var warnings []string
-	if outdated := Outdated(release); outdated != "" {
+	if outdated := Outdated(vendor, release); outdated != "" {
 		warnings = append(warnings, outdated)
 	}
 	bugs := slices.DeleteFunc(Of(release), func(d Defect) bool { return d.Intended })
@@ -40,8 +43,13 @@ func Warnings(release string) []string {
 }
 
 // Outdated returns why a release lacks fixes that later ones have, or may soon lack them, or "".
-func Outdated(release string) string {
-	for _, r := range recommended {
+// The vendor is the Flavor of an install.Version, or empty if it is unknown.
+func Outdated(vendor, release string) string {
+	current := recommended
+	if vendor == install.FlavorPercona {
+		current = recommendedPercona
+	}
+	for _, r := range current {
 		switch {
 		case install.NewerSeries(release, r):
 		case sqltext.ParseVersion(release) >= sqltext.ParseVersion(r):

@@ -2,6 +2,7 @@ package gtid
 
 import (
 	"iter"
+	"math"
 	"slices"
 	"sort"
 )
@@ -12,6 +13,8 @@ type Interval struct{ First, Last int64 }
 // Set is a set of GTIDs. The zero value and a nil *Set are empty; a nil set is read-only. A Set
 // must not be copied by value. Concurrent use is safe only while it is not modified.
 type Set struct {
+	shared *shared // nil in a small set
+	// sources takes precedence over shared. A list is empty only if it hides a source of shared.
 	sources map[Source]*intervals
 	// newest caches the intervals of the source that most recently got a new GTID, because a master
 	// keeps adding to the same source.
@@ -23,11 +26,18 @@ type intervals struct {
 	list   []Interval
 }
 
+func (iv *intervals) clone() *intervals {
+	return &intervals{source: iv.source, list: slices.Clone(iv.list)}
+}
+
 // Add adds g to the set, and reports whether it was newly added. A GTID whose number is outside 1
 // to MaxGNO is never added.
 func (s *Set) Add(g GTID) bool {
 	if g.GNO < 1 || g.GNO > MaxGNO {
 		return false
+	}
+	if len(s.sources) > maxOwn {
+		s.replace(s.share())
 	}
 	iv := s.at(g.Source)
 	if n := len(iv.list); n > 0 && iv.list[n-1].Last+1 == g.GNO {
@@ -41,6 +51,13 @@ func (s *Set) Add(g GTID) bool {
 	return true
 }
 
+// replace gives s the contents of o, which must not be used afterward.
+func (s *Set) replace(o *Set) {
+	s.shared = o.shared
+	s.sources = o.sources
+	s.newest = nil
+}
+
 // AddInterval puts a whole interval of a source into the set. An empty interval
 // adds nothing.
 func (s *Set) AddInterval(src Source, in Interval) {
@@ -50,7 +67,7 @@ func (s *Set) AddInterval(src Source, in Interval) {
 	}
 }
 
-// at returns the interval list of a source, and creates an empty list if the source is new. The
+// at returns the modifiable interval list of a source, and creates an empty list if the source is new. The
 // caller must then add an interval, because a set must not contain an empty list.
 func (s *Set) at(src Source) *intervals {
 	if s.newest != nil && s.newest.source == src {
@@ -59,6 +76,9 @@ func (s *Set) at(src Source) *intervals {
 	iv := s.sources[src]
 	if iv == nil {
 		iv = &intervals{source: src}
+		if inherited := s.shared.find(src); inherited != nil {
+			iv.list = slices.Clone(inherited.list)
+		}
 		if s.sources == nil {
 			s.sources = make(map[Source]*intervals)
 		}
@@ -74,10 +94,17 @@ func (s *Set) find(src Source) *intervals {
 	if s == nil {
 		return nil
 	}
-	if s.newest != nil && s.newest.source == src {
-		return s.newest
+	iv := s.newest
+	if iv == nil || iv.source != src {
+		iv = s.sources[src]
 	}
-	return s.sources[src]
+	if iv == nil {
+		return s.shared.find(src)
+	}
+	if len(iv.list) == 0 {
+		return nil
+	}
+	return iv
 }
 
 // Contains reports whether g is in the set.
@@ -88,11 +115,8 @@ func (s *Set) Contains(g GTID) bool {
 
 // ContainsSet reports whether every member of o is in s.
 func (s *Set) ContainsSet(o *Set) bool {
-	if o == nil {
-		return true
-	}
-	for src, theirs := range o.sources {
-		ours := s.find(src)
+	for theirs := range o.notKnownIn(s) {
+		ours := s.find(theirs.source)
 		if ours == nil || !ours.containsAll(theirs.list) {
 			return false
 		}
@@ -102,11 +126,11 @@ func (s *Set) ContainsSet(o *Set) bool {
 
 // Union adds every member of o to s.
 func (s *Set) Union(o *Set) {
-	if o == nil {
-		return
-	}
-	for src, theirs := range o.sources {
-		iv := s.at(src)
+	for theirs := range o.notKnownIn(s) {
+		if ours := s.find(theirs.source); ours != nil && ours.containsAll(theirs.list) {
+			continue
+		}
+		iv := s.at(theirs.source)
 		for _, in := range theirs.list {
 			iv.add(in)
 		}
@@ -115,8 +139,21 @@ func (s *Set) Union(o *Set) {
 
 // Minus returns a new set of the members of s that are not in o.
 func (s *Set) Minus(o *Set) *Set {
-	c := s.Clone()
-	c.Subtract(o)
+	if s.isShared() && !o.isShared() {
+		c := s.Clone()
+		c.Subtract(o)
+		return c
+	}
+	c := &Set{}
+	for ours := range s.notKnownIn(o) {
+		var theirs []Interval
+		if iv := o.find(ours.source); iv != nil {
+			theirs = iv.list
+		}
+		if left := subtract(ours.list, theirs); len(left) > 0 {
+			c.at(ours.source).list = left
+		}
+	}
 	return c
 }
 
@@ -125,81 +162,97 @@ func (s *Set) Intersect(o *Set) *Set { return s.Minus(s.Minus(o)) }
 
 // Subtract removes every member of o from s.
 func (s *Set) Subtract(o *Set) {
-	if o == nil {
+	if s.Empty() {
 		return
 	}
-	for src, theirs := range o.sources {
-		ours := s.sources[src]
-		if ours == nil {
+	if o.isShared() {
+		s.replace(s.Minus(o))
+		return
+	}
+	for theirs := range o.each {
+		if s.find(theirs.source) == nil {
 			continue
 		}
+		ours := s.at(theirs.source)
 		ours.list = subtract(ours.list, theirs.list)
-		if len(ours.list) == 0 {
-			delete(s.sources, src)
-			if s.newest == ours {
-				s.newest = nil
-			}
+		if len(ours.list) == 0 && s.shared.find(ours.source) == nil {
+			delete(s.sources, ours.source)
+			s.newest = nil
 		}
 	}
 }
 
-// Clone returns a copy that shares nothing with s.
+// Clone returns a copy. A change of either set does not affect the other.
 func (s *Set) Clone() *Set {
-	c := &Set{}
 	if s.Empty() {
-		return c
+		return &Set{}
 	}
-	c.sources = make(map[Source]*intervals, len(s.sources))
+	if len(s.sources) > maxOwn {
+		return s.share()
+	}
+	c := &Set{shared: s.shared, sources: make(map[Source]*intervals, len(s.sources))}
 	for src, iv := range s.sources {
-		c.sources[src] = &intervals{source: src, list: slices.Clone(iv.list)}
+		c.sources[src] = iv.clone()
 	}
 	return c
 }
 
 // Equal reports whether both sets have the same members.
-func (s *Set) Equal(o *Set) bool {
-	if s.Empty() || o.Empty() {
-		return s.Empty() && o.Empty()
-	}
-	if len(s.sources) != len(o.sources) {
+func (s *Set) Equal(o *Set) bool { return s.ContainsSet(o) && o.ContainsSet(s) }
+
+// Empty reports whether the set has no member.
+func (s *Set) Empty() bool {
+	for range s.each {
 		return false
-	}
-	for src, iv := range s.sources {
-		theirs := o.sources[src]
-		if theirs == nil || !slices.Equal(iv.list, theirs.list) {
-			return false
-		}
 	}
 	return true
 }
 
-// Empty reports whether the set has no member.
-func (s *Set) Empty() bool { return s == nil || len(s.sources) == 0 }
-
 // Count returns the number of members, saturating at the largest uint64.
-func (s *Set) Count() uint64 {
-	var n uint64
+func (s *Set) Count() (n uint64) {
 	if s == nil {
 		return 0
 	}
-	for _, iv := range s.sources {
-		for _, in := range iv.list {
-			next := n + uint64(in.Last-in.First) + 1
-			if next < n {
-				return ^uint64(0)
-			}
-			n = next
+	if s.shared != nil && s.shared.count == math.MaxUint64 {
+		for iv := range s.each {
+			n = iv.addCount(n)
 		}
+		return n
+	}
+	if s.shared != nil {
+		n = s.shared.count
+	}
+	for src := range s.sources {
+		if hidden := s.shared.find(src); hidden != nil {
+			n -= hidden.addCount(0)
+		}
+	}
+	for _, iv := range s.sources {
+		n = iv.addCount(n)
 	}
 	return n
 }
 
-// Intervals returns the total number of intervals, which determines the set's memory use.
-func (s *Set) Intervals() int {
-	n := 0
-	if s != nil {
-		for _, iv := range s.sources {
-			n += len(iv.list)
+// addCount returns n plus the number of members, saturating at the largest uint64.
+func (iv *intervals) addCount(n uint64) uint64 {
+	for _, in := range iv.list {
+		n += min(uint64(in.Last-in.First)+1, math.MaxUint64-n)
+	}
+	return n
+}
+
+// Intervals returns the total number of intervals, which limits the set's memory use.
+func (s *Set) Intervals() (n int) {
+	if s == nil {
+		return 0
+	}
+	if s.shared != nil {
+		n = s.shared.intervals
+	}
+	for src, iv := range s.sources {
+		n += len(iv.list)
+		if hidden := s.shared.find(src); hidden != nil {
+			n -= len(hidden.list)
 		}
 	}
 	return n
@@ -233,15 +286,7 @@ func (s *Set) All() iter.Seq[GTID] {
 }
 
 func (s *Set) sorted() []*intervals {
-	if s.Empty() {
-		return nil
-	}
-	all := make([]*intervals, 0, len(s.sources))
-	for _, iv := range s.sources {
-		all = append(all, iv)
-	}
-	slices.SortFunc(all, func(a, b *intervals) int { return a.source.compare(b.source) })
-	return all
+	return slices.SortedFunc(s.each, func(a, b *intervals) int { return a.source.compare(b.source) })
 }
 
 func (iv *intervals) contains(n int64) bool {

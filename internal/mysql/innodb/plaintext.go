@@ -11,7 +11,8 @@ import (
 )
 
 const (
-	flagEncrypted = 1 << 13 // among the tablespace flags
+	flagEncrypted    = 1 << 13 // among the tablespace flags
+	offsetPageNumber = 4
 
 	// A redo log file has a header, and then blocks. The top bit of a block's fifth byte marks it as encrypted.
 	redoHeaderSize      = 2048
@@ -27,6 +28,46 @@ var rowPageTypes = []uint16{17855, 17854, 14, 10, 11, 12, 23, 24, 25, 26, 28}
 func Encrypted(path string) (bool, error) {
 	flags, err := headerField(path, offsetFlags)
 	return flags&flagEncrypted != 0, err
+}
+
+// IsPlain reports whether a tablespace file can have unencrypted rows. A file with a damaged header can. A file whose header
+// has not been written, as during a clone, is judged by its other pages.
+func IsPlain(path string) (bool, error) {
+	header, err := readHeader(path)
+	switch {
+	case err != nil:
+		return false, err
+	case !slices.ContainsFunc(header, func(b byte) bool { return b != 0 }):
+		return hasPlainRows(path, defaultPageSize, func([]byte) bool { return false })
+	}
+	return !header.isFileHeader() || header.u32(offsetFlags)&flagEncrypted == 0, nil
+}
+
+// readHeader returns the beginning of a tablespace's first page. Bytes beyond the end of the file read as zero.
+func readHeader(path string) (page, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() //nolint:errcheck // only read
+	header := make(page, offsetFlags+4)
+	if _, err := f.ReadAt(header, 0); err != nil && !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	return header, nil
+}
+
+// isFileHeader reports whether a page has the number 0, and both copies of the tablespace's ID.
+func (p page) isFileHeader() bool {
+	return p.u32(offsetPageNumber) == 0 && p.u32(offsetSpace) == p.u32(offsetSpace+4)
+}
+
+// pageSize returns the size of uncompressed pages that a file header declares, or the default if it is invalid.
+func (p page) pageSize() int64 {
+	if shift := p.u32(offsetFlags) >> 6 & 15; p.isFileHeader() && shift >= 3 && shift <= 7 {
+		return 512 << shift
+	}
+	return defaultPageSize
 }
 
 // headerField reads four bytes of a tablespace's first page.
@@ -56,10 +97,14 @@ func DoublewriteHasPlainRows(path string, ignored ...string) (bool, error) {
 	return hasPlainRows(path, pageSize, func(header []byte) bool { return skipped[binary.BigEndian.Uint32(header[offsetSpace:])] })
 }
 
-// SystemHasRows reports whether a file of the system tablespace has a page of a table, even of a dropped one.
-func SystemHasRows(path string, pageSize int64) (bool, error) {
+// SystemHasRows reports whether a file of the system tablespace or of a temporary one has a page of a table, even of a dropped one.
+func SystemHasRows(path string) (bool, error) {
+	first, err := readHeader(path)
+	if err != nil {
+		return false, err
+	}
 	const changeBuffer = 0xFFFFFFFF00000000 // the ID of the server's only index there
-	return hasPlainRows(path, pageSize, func(header []byte) bool { return binary.BigEndian.Uint64(header[offsetIndexID:]) == changeBuffer })
+	return hasPlainRows(path, first.pageSize(), func(header []byte) bool { return binary.BigEndian.Uint64(header[offsetIndexID:]) == changeBuffer })
 }
 
 func hasPlainRows(path string, pageSize int64, ignored func(header []byte) bool) (bool, error) {

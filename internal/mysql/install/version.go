@@ -14,6 +14,9 @@ type Version struct {
 	Flavor string
 }
 
+// FlavorPercona is the Flavor of Percona Server.
+const FlavorPercona = "Percona Server"
+
 // minMajor and minMinor give the oldest supported MySQL release. Earlier releases lack the
 // "replica" terminology and tagged GTIDs. Also, package mysqld resets the binary log before each
 // start, and that procedure has not been verified with them.
@@ -36,7 +39,7 @@ func (v Version) Series() string { return fmt.Sprintf("%d.%d", v.Major, v.Minor)
 // Server's telemetry component is unsafe in a cluster, because it creates an account with the
 // REPLICATION SLAVE privilege outside the replicated log.
 func (v Version) vendorOptions() []string {
-	if v.Flavor != "Percona Server" {
+	if v.Flavor != FlavorPercona {
 		return nil
 	}
 	return []string{"--loose-percona-telemetry-disable=1"}
@@ -73,7 +76,7 @@ func parseVersion(line string) (Version, error) {
 		*field, _ = strconv.Atoi(m[i+1]) // cannot fail: the pattern matches at most four digits
 	}
 	v.Flavor = "MySQL"
-	for _, flavor := range []string{"MariaDB", "Percona Server"} {
+	for _, flavor := range []string{"MariaDB", FlavorPercona} {
 		if strings.Contains(line, flavor) {
 			v.Flavor = flavor
 		}

@@ -30,9 +30,9 @@ const (
 	ivTag          = 3
 )
 
-// Binlog returns the plain content of a binary log file, which may be encrypted with a key of the key directory. For
+// Binlog returns the plain content of a binary log file, which may be encrypted with one of the keys. For
 // a header that a crash has left incomplete, the error is binlog.ErrMalformed.
-func Binlog(file io.ReaderAt, keyDir string) (*io.SectionReader, error) {
+func Binlog(file io.ReaderAt, keys Keys) (*io.SectionReader, error) {
 	header := make([]byte, headerSize)
 	n, err := file.ReadAt(header, 0)
 	switch {
@@ -43,7 +43,7 @@ func Binlog(file io.ReaderAt, keyDir string) (*io.SectionReader, error) {
 	case n < headerSize:
 		return nil, fmt.Errorf("decrypt binary log: incomplete header: %w", binlog.ErrMalformed)
 	}
-	password, err := filePassword(header, keyDir)
+	password, err := filePassword(header, keys)
 	if err != nil {
 		return nil, fmt.Errorf("decrypt binary log: %w", err)
 	}
@@ -55,16 +55,12 @@ func Binlog(file io.ReaderAt, keyDir string) (*io.SectionReader, error) {
 	return io.NewSectionReader(decrypter{file, block, [8]byte(digest[keySize:])}, 0, math.MaxInt64-headerSize), nil
 }
 
-func filePassword(header []byte, keyDir string) ([]byte, error) {
+func filePassword(header []byte, keys Keys) ([]byte, error) {
 	fields, known := bytes.CutPrefix(header, []byte(headerPrefix))
 	name := string(fields[1:][:fields[0]])
 	fields = fields[1+len(name):]
 	if !known || fields[0] != passwordTag || fields[1+keySize] != ivTag {
 		return nil, errors.New("its header has an unknown format")
-	}
-	keys, err := read(Path(keyDir))
-	if err != nil {
-		return nil, err
 	}
 	key, _ := keys.find(name)
 	value, err := hex.DecodeString(key.Hex)

@@ -34,11 +34,13 @@ func fileOf(digits string) []byte {
 func prepared(t *testing.T) (r *Ring, keyDir string) {
 	t.Helper()
 	keyDir = t.TempDir()
-	r, err := Open(keyDir, filepath.Join(t.TempDir(), "record"))
+	r, err := Open(keyDir, t.TempDir())
 	must(t, err)
 	must(t, r.Prepare(masterKeys("AB")))
 	return r, keyDir
 }
+
+func serverDir(r *Ring) string { return filepath.Dir(r.store.record) }
 
 func TestOpenNeedsEveryRecordedKey(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -55,24 +57,24 @@ func TestOpenNeedsEveryRecordedKey(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			old, keyDir := prepared(t)
-			must(t, old.Close(), os.Remove(old.path))
-			for path, text := range map[string][]byte{old.path: c.file, old.path + announcedSuffix: c.announced} {
+			must(t, old.Close(), os.Remove(old.store.path))
+			for path, text := range map[string][]byte{old.store.path: c.file, old.store.path + announcedSuffix: c.announced} {
 				if text != nil {
 					must(t, os.WriteFile(path, text, 0o600))
 				}
 			}
-			r, err := Open(keyDir, old.record)
+			r, err := Open(keyDir, serverDir(old))
 			if !c.usable {
-				if after, _ := os.ReadFile(old.path); !errors.Is(err, ErrUnusable) || !bytes.Equal(after, c.file) {
+				if after, _ := os.ReadFile(old.store.path); !errors.Is(err, ErrUnusable) || !bytes.Equal(after, c.file) {
 					t.Errorf("Open returned %v, and left %q", err, after)
 				}
 				return
 			}
 			must(t, err)
-			must(t, r.Prepare(nil), r.Close())
-			files, _ := os.ReadDir(filepath.Dir(r.path))
-			if keys, err := ReadFile(r.path); len(keys) < 2 || len(files) != 1 {
-				t.Errorf("the files %v have %d keys: %v", files, len(keys), err)
+			defer r.Close()
+			files, _ := filepath.Glob(guarded(t, r, nil) + "*")
+			if keys, err := ReadFile(r.store.path); len(keys) < 2 || len(files) != 1 {
+				t.Errorf("the keyring has %d keys, and mysqld gets the files %v: %v", len(keys), files, err)
 			}
 		})
 	}
@@ -81,7 +83,7 @@ func TestOpenNeedsEveryRecordedKey(t *testing.T) {
 func TestKeysAreNeitherSharedNorOverwritten(t *testing.T) {
 	r, keyDir := prepared(t)
 	defer r.Close()
-	if _, err := Open(keyDir, r.record+"2"); !errors.Is(err, ErrUnusable) {
+	if _, err := Open(keyDir, t.TempDir()); !errors.Is(err, ErrUnusable) {
 		t.Errorf("a second server: %v", err)
 	}
 	if err := r.Prepare(masterKeys("C")); !errors.Is(err, ErrUnusable) {
@@ -89,30 +91,12 @@ func TestKeysAreNeitherSharedNorOverwritten(t *testing.T) {
 	}
 }
 
-func TestGuardSavesBeforeWriterContinues(t *testing.T) {
-	r, _ := prepared(t)
-	defer r.Close()
-	killed := make(chan error, 1)
-	must(t, r.Guard(func(cause error) { killed <- cause }))
-	for _, digits := range []string{"ABC", "ABCD", "ABCDE"} {
-		must(t, os.WriteFile(r.path+announcedSuffix, fileOf(digits), 0o600), os.WriteFile(r.path, []byte("torn"), 0o600))
-		if keys, err := ReadFile(r.path); len(keys) != len(digits) {
-			t.Fatalf("the keyring has %d keys, want %d: %v", len(keys), len(digits), err)
-		}
-	}
-	must(t, os.WriteFile(r.path+announcedSuffix, nil, 0o600), os.WriteFile(r.path, nil, 0o600)) // as on a full disk
-	if len(killed) == 0 {
-		t.Error("a writer whose change was not saved could continue")
-	}
-}
-
 func FuzzBinlogHeader(f *testing.F) {
 	f.Add([]byte("\x01\x01\xff"))
 	f.Add([]byte("\x01\x01\x01k\x02" + strings.Repeat("p", keySize) + "\x03"))
-	keyDir := f.TempDir()
 	f.Fuzz(func(t *testing.T, fields []byte) {
 		file := encryptedMagic + string(fields) + string(make([]byte, headerSize))
-		if _, err := Binlog(strings.NewReader(file), keyDir); err == nil {
+		if _, err := Binlog(strings.NewReader(file), nil); err == nil {
 			t.Error("a file was decrypted without a key")
 		}
 	})

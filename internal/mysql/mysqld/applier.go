@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/phxsql/phxsql/internal/mysql/applier"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 )
 
 // Applier combines the controls that a replication source needs to feed this server.
@@ -25,6 +26,11 @@ func (s *Server) Applier() *Applier {
 
 // Workers returns how many transactions the server should apply concurrently; see Server.Parallelism.
 func (a *Applier) Workers() (n int, diskBound bool) { return a.workers() }
+
+// Analyze does what the server would skip of a replicated ANALYZE TABLE; see applier.Histograms.
+func (a *Applier) Analyze(ctx context.Context, executed string, q queryevent.Query) error {
+	return a.server.Histograms.Analyze(ctx, executed, q)
+}
 
 // EndPartialRevokes turns partial_revokes off once the server has executed the GTID set.
 func (a *Applier) EndPartialRevokes(ctx context.Context, executed string) error {

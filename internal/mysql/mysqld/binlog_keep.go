@@ -55,7 +55,7 @@ func (s *Server) readBinlogs() {
 		if info, err := os.Stat(path); s.cfg.ReadBinlog == nil || (err == nil && info.Size() > maxReadBinlogSize) {
 			return
 		}
-		content, err := s.cfg.readBinlog(path)
+		content, err := s.readBinlog(path)
 		if err != nil {
 			s.cfg.Logger.Warn("binary log not read", telemetry.KeyError, err)
 			return
@@ -64,13 +64,13 @@ func (s *Server) readBinlogs() {
 	}
 }
 
-func (c Config) readBinlog(path string) ([]byte, error) {
+func (s *Server) readBinlog(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // only read
-	plain, err := keyring.Binlog(f, c.KeyDir)
+	plain, err := keyring.Binlog(f, s.Encryption.Keys())
 	if err != nil {
 		return nil, err
 	}

@@ -52,6 +52,8 @@ var (
 	refusedEngine   = refusal{"tables must use InnoDB: changes in other storage engines cannot be rolled back", "remove it"}
 	refusedHidden   = refusal{"Percona Server would create an account that the cluster neither replicates nor restricts", "remove it"}
 	refusedIdleKill = refusal{"Percona Server would also end the node's own idle snapshots", "remove it"}
+	refusedSalvage  = refusal{"Percona Server would skip damaged pages, and return wrong results without an error", "remove it, and rebuild the damaged member"}
+	refusedStopword = refusal{"the full-text indexes of the members could differ", "set innodb_ft_enable_stopword = OFF"}
 	refusedPool     = refusal{"a full thread pool would delay the node's health probe, and cause a failover", "remove it"}
 	refusedMemcache = refusal{"writes that bypass SQL are not recorded in the log", "remove it"}
 )
@@ -78,7 +80,12 @@ var refusedValues = map[string]func(value string) *refusal{
 	"replica_exec_mode":      strictMode,
 	"slave_exec_mode":        strictMode,
 	"default_storage_engine": func(v string) *refusal { return unless(strings.EqualFold(v, "InnoDB"), refusedEngine) },
-	"kill_idle_transaction":  func(v string) *refusal { return unless(v == "0", refusedIdleKill) },
+	"enforce_storage_engine": func(v string) *refusal { return unless(strings.EqualFold(v, "InnoDB"), refusedEngine) },
+	"innodb_corrupt_table_action": func(v string) *refusal {
+		return unless(strings.EqualFold(v, "assert") || strings.EqualFold(v, "warn"), refusedSalvage)
+	},
+	"innodb_ft_ignore_stopwords": func(v string) *refusal { return unless(IsOff(v), refusedStopword) },
+	"kill_idle_transaction":      func(v string) *refusal { return unless(v == "0", refusedIdleKill) },
 	"thread_handling": func(v string) *refusal {
 		return unless(v == "0" || strings.EqualFold(v, "one-thread-per-connection"), refusedPool)
 	},
@@ -190,7 +197,7 @@ var initOptions = makeSet("lower_case_table_names innodb_page_size innodb_data_f
 
 func makeSet(words string) map[string]bool {
 	set := map[string]bool{}
-	for _, w := range strings.Fields(words) {
+	for w := range strings.FieldsSeq(words) {
 		set[w] = true
 	}
 	return set

@@ -30,11 +30,7 @@ func (c *Clones) CopyTo(second Config, clone func(dir string) error) error {
 	if err := c.cfg.copyKeys(data); err != nil {
 		return err
 	}
-	keys, err := c.encryption.DataKeys()
-	if err != nil {
-		return err
-	}
-	if err := second.AddKeys(keys); err != nil {
+	if err := second.AddKeys(c.encryption.DataKeys()); err != nil {
 		return err
 	}
 	return second.MarkData(data)

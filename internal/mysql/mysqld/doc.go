@@ -32,6 +32,7 @@
 //	DIR/plugins        the server's plugin_dir: a link to the installation's, or to DIR/plugins.runtime
 //	DIR/plugins.keyring  with Config.KeyDir, links to the installation, and the keyring's configuration
 //	DIR/keyring.json   with Config.KeyDir, fingerprints of the keys that the data needs
+//	DIR/keyring.*      with Config.KeyDir, further files of package keyring
 //	DIR/data           the data directory; DIR/data.new during initialization
 //	DIR/data.copy      a clone of another server, while it is being received
 //	DIR/data.old       the data that a clone replaced, until the clone is verified

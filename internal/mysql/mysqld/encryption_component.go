@@ -28,7 +28,7 @@ const (
 
 // addKeyring creates the directory keyringPluginsName.
 func (p *pluginLink) addKeyring() error {
-	config, err := json.Marshal(map[string]any{"path": keyring.Path(p.cfg.KeyDir), "read_only": false})
+	config, err := json.Marshal(map[string]any{"path": p.keyring, "read_only": false})
 	if err != nil {
 		return err
 	}
@@ -76,18 +76,18 @@ func (c Config) readComponentFile(global string) (f componentFile, err error) {
 	return f, nil
 }
 
-// userKeys returns the keys of a keyring that the user has added to the installation. The node's keyring takes its place, so
-// a keyring whose keys cannot be copied is an error.
-func (p *pluginLink) userKeys(ctx context.Context) (keyring.Keys, error) {
+// userKeyring returns the file of a keyring that the user has added to the installation, or "". The node's keyring takes
+// its place, so a keyring whose keys cannot be copied is an error.
+func (p *pluginLink) userKeyring(ctx context.Context) (string, error) {
 	if err := p.locate(ctx); err != nil {
-		return nil, err
+		return "", err
 	}
 	if !exists(filepath.Join(p.engine, componentName+".so")) {
-		return nil, hint.Add(fmt.Errorf("%s lacks %s.so", p.engine, componentName), "use a complete installation of MySQL")
+		return "", hint.Add(fmt.Errorf("%s lacks %s.so", p.engine, componentName), "use a complete installation of MySQL")
 	}
 	manifest, err := p.cfg.readComponentFile(p.cfg.Install.Server + ".my")
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	loaded := manifest.Components
 	for name, value := range p.cfg.Options {
@@ -97,20 +97,29 @@ func (p *pluginLink) userKeys(ctx context.Context) (keyring.Keys, error) {
 	}
 	switch loaded {
 	case "":
-		return nil, nil
+		return "", nil
 	case componentURN:
-		return p.readUserKeyring()
+		return p.configuredKeyring()
 	}
-	return nil, hint.Add(fmt.Errorf("MySQL is configured to load %s, which encryption.key_dir would replace", loaded),
+	return "", hint.Add(fmt.Errorf("MySQL is configured to load %s, which encryption.key_dir would replace", loaded),
 		"move its keys to "+componentName+" with mysql_migrate_keyring, and load only that")
 }
 
-func (p *pluginLink) readUserKeyring() (keyring.Keys, error) {
+func (p *pluginLink) configuredKeyring() (string, error) {
 	config, err := p.cfg.readComponentFile(filepath.Join(p.engine, componentConfig))
 	if err != nil || config.Path == "" {
+		return "", err
+	}
+	return p.cfg.resolve(config.Path), nil
+}
+
+// userKeys returns the keys of userKeyring, and remembers the file for Encryption.Plain.
+func (e *Encryption) userKeys(ctx context.Context) (keyring.Keys, error) {
+	path, err := e.life.plugins.userKeyring(ctx)
+	if err != nil || path == "" {
 		return nil, err
 	}
-	path := p.cfg.resolve(config.Path)
+	e.formerKeyring.Store(&path)
 	// The file is empty until it gets a key, and the user may delete it once its keys are copied.
 	if st, err := os.Stat(path); err != nil || st.Size() == 0 {
 		return nil, ignoreMissing(err)

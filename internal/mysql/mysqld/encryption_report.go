@@ -13,9 +13,12 @@ import (
 )
 
 // Plain describes the unencrypted files of a running server that an operator can get rid of, except for tables.
+// PlainCopies describes the copies of its data.
 func (e *Encryption) Plain(ctx context.Context) ([]string, error) {
 	var all []string
-	for _, list := range []func(context.Context) ([]string, error){e.plainLogs, e.plainPages, e.plainSystem, e.queryLogs, e.plainCopies, e.plainTemporary} {
+	for _, list := range []func(context.Context) ([]string, error){
+		e.plainData, e.plainLogs, e.plainPages, e.plainSystem, e.queryLogs, e.plainTemporary, e.plainKeyring,
+	} {
 		some, err := list(ctx)
 		if err != nil {
 			return nil, err
@@ -23,6 +26,16 @@ func (e *Encryption) Plain(ctx context.Context) ([]string, error) {
 		all = append(all, some...)
 	}
 	return all, nil
+}
+
+// plainData reads the headers of the files, so it also finds those that belong to no table.
+func (e *Encryption) plainData(context.Context) ([]string, error) {
+	reportedElsewhere := []string{dictionaryName, "mysql/slow_log.CSV", "mysql/general_log.CSV"}
+	file, err := firstPlainFile(e.cfg.path(dataName), rowFiles, reportedElsewhere)
+	if file == "" {
+		return nil, err
+	}
+	return []string{"MySQL's data files, such as " + file}, nil
 }
 
 func (e *Encryption) plainLogs(ctx context.Context) ([]string, error) {
@@ -37,15 +50,10 @@ func (e *Encryption) plainLogs(ctx context.Context) ([]string, error) {
 
 func (e *Encryption) plainPages(ctx context.Context) ([]string, error) {
 	found := e.cfg.hasPlainUndo() || exists(e.cfg.dataPath(plainRedoName))
-	system, err := filesIn(e.cfg.dataPath("mysql"), "*.ibd") // even a new server has written plain pages of these
-	if err != nil {
-		return nil, err
-	}
-	system = append(system, e.cfg.dataPath("mysql.ibd"), e.cfg.dataPath("sys/sys_config.ibd"))
 	files, err := e.doublewriteFiles(ctx)
 	for _, path := range files {
 		if !found && err == nil {
-			found, err = innodb.DoublewriteHasPlainRows(path, system...)
+			found, err = doublewriteHasUserRows(path, e.cfg.path(dataName))
 		}
 	}
 	if !found {
@@ -57,13 +65,12 @@ func (e *Encryption) plainPages(ctx context.Context) ([]string, error) {
 // plainSystem examines the system tablespace, which MySQL neither encrypts nor shrinks.
 func (e *Encryption) plainSystem(ctx context.Context) ([]string, error) {
 	var files string
-	var pageSize int64
-	if err := e.QueryRow(ctx, "find the system tablespace", "SELECT @@innodb_data_file_path, @@innodb_page_size", &files, &pageSize); err != nil {
+	if err := e.QueryRow(ctx, "find the system tablespace", "SELECT @@innodb_data_file_path", &files); err != nil {
 		return nil, err
 	}
 	for file := range strings.SplitSeq(strings.TrimSuffix(files, ";"), ";") {
 		name, _, _ := strings.Cut(file, ":")
-		switch found, err := innodb.SystemHasRows(e.cfg.dataPath(name), pageSize); {
+		switch found, err := innodb.SystemHasRows(e.cfg.dataPath(name)); {
 		case err != nil:
 			return nil, err
 		case found:
@@ -73,39 +80,36 @@ func (e *Encryption) plainSystem(ctx context.Context) ([]string, error) {
 	return nil, nil
 }
 
+// queryLogs includes the files that were written under another name of the host.
 func (e *Encryption) queryLogs(ctx context.Context) (plain []string, err error) {
+	files, err := filesIn(e.cfg.path(dataName), "*")
+	if err != nil {
+		return nil, err
+	}
+	files = slices.DeleteFunc(files, func(path string) bool { return !isQueryLog(path) })
 	for _, log := range []struct{ option, table string }{{"slow_query_log", "slow_log"}, {"general_log", "general_log"}} {
 		var on bool
 		var file string
 		if err := e.QueryRow(ctx, "check the query logs", "SELECT @@"+log.option+", @@"+log.option+"_file", &on, &file); err != nil {
 			return nil, err
 		}
+		own := []string{e.cfg.resolve(file), e.cfg.resolve(file + ".1")}
+		files = slices.DeleteFunc(files, func(path string) bool { return slices.Contains(own, path) })
 		if on {
 			plain = append(plain, "MySQL's "+log.option+" (turn it off)")
 			continue
 		}
-		for _, path := range []string{e.cfg.resolve(file), e.cfg.resolve(file + ".1")} {
-			if hasContent(path) {
-				plain = append(plain, path+" (delete it)")
-			}
-		}
+		files = append(files, own...)
 		if hasContent(e.cfg.dataPath("mysql/" + log.table + ".CSV")) {
 			plain = append(plain, "mysql."+log.table+" (truncate it)")
 		}
 	}
-	return plain, nil
-}
-
-// plainCopies lists the replaced data directories whose conversion was not complete.
-func (e *Encryption) plainCopies(context.Context) (plain []string, err error) {
-	dirs, err := filesIn(e.cfg.Dir, dataOldName+"*")
-	for _, dir := range append(dirs, e.cfg.path(dataRefusedName)) {
-		encrypted, _ := innodb.Encrypted(filepath.Join(dir, "mysql.ibd")) // damaged data counts as plain
-		if exists(dir) && (!encrypted || exists(filepath.Join(dir, plainRedoName))) {
-			plain = append(plain, "the replaced data in "+dir)
+	for _, path := range files {
+		if hasContent(path) {
+			plain = append(plain, path+" (delete it)")
 		}
 	}
-	return plain, err
+	return plain, nil
 }
 
 // temporaryPaths returns where the server writes its temporary files, which it cannot encrypt.
@@ -140,17 +144,26 @@ func (e *Encryption) plainTemporary(ctx context.Context) ([]string, error) {
 	return []string{"MySQL's temporary tables and sort files (set engine.options.tmpdir to a tmpfs or an encrypted file system)"}, nil
 }
 
+// plainKeyring reports the file from which the node has copied the user's master keys. They still open the tables.
+func (e *Encryption) plainKeyring(context.Context) ([]string, error) {
+	path := e.formerKeyring.Load()
+	if path == nil || !hasContent(*path) || !datadir.SameVolume(*path, e.cfg.Dir) {
+		return nil, nil
+	}
+	return []string{"the former keyring " + *path + " (move it to another volume, and run 'phxsql encryption rotate')"}, nil
+}
+
 // Unencryptable describes the other files on disk that can hold column values, and that MySQL cannot encrypt.
 func (e *Encryption) Unencryptable(ctx context.Context) (plain []string, err error) {
 	_, elsewhere, err := e.temporaryPaths(ctx)
 	if err != nil {
 		return nil, err
 	}
-	onDisk := func(path string) bool { return !inMemory(path) }
+	onDisk := func(path string) bool { return !datadir.InMemory(path) }
 	if slices.ContainsFunc(elsewhere, onDisk) {
 		plain = append(plain, "MySQL's temporary files, unless their file system is encrypted")
 	}
-	if log := e.cfg.path(errorLogName); hasContent(log) && onDisk(log) {
+	if log := e.cfg.path(errorLogName); (hasContent(log) || hasContent(log+".1")) && onDisk(e.cfg.Dir) {
 		plain = append(plain, "MySQL's error log, which can quote values after a crash or a replication error")
 	}
 	return plain, nil

@@ -20,7 +20,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/innodb"
 	"github.com/phxsql/phxsql/internal/mysql/keyring"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -101,7 +103,7 @@ func TestEncryptedServerNeedsItsCurrentKeyring(t *testing.T) {
 	if plain, err := s.Encryption.Plain(ctx); err != nil || len(plain)+len(filesWithSecret(t, s)) > 0 {
 		t.Errorf("rows are readable in %v, and the report is %q: %v", filesWithSecret(t, s), plain, err)
 	}
-	if rest, err := s.Encryption.Unencryptable(ctx); err != nil || (len(rest) == 0) != (inMemory(cfg.Dir) && inMemory(cfg.Options["tmpdir"])) {
+	if rest, err := s.Encryption.Unencryptable(ctx); err != nil || (len(rest) == 0) != (datadir.InMemory(cfg.Dir) && datadir.InMemory(cfg.Options["tmpdir"])) {
 		t.Errorf("the unencryptable files are %q: %v", rest, err)
 	}
 	if s.Options.CheckKeyring(ctx, map[string]string{"innodb_redo_log_encrypt": "OFF"}) == nil {
@@ -172,7 +174,19 @@ func TestKeysOfOwnKeyringAreTakenOver(t *testing.T) {
 	s := startWithKeyring(t, 7)
 	writeSecrets(t, s, "Y")
 	s = reopenEncrypted(t, s)
-	noError(t, s.Kill(), os.Remove(s.cfg.path("keyring")), s.Start(sqltest.Context(t)))
+	isReported := func() bool {
+		plain, err := s.Encryption.Plain(sqltest.Context(t))
+		noError(t, err)
+		return strings.Contains(strings.Join(plain, "; "), "the former keyring "+s.cfg.path("keyring"))
+	}
+	if !isReported() {
+		t.Error("the former keyring is beside the data, but is not reported")
+	}
+	noError(t, os.Remove(s.cfg.path("keyring")))
+	if isReported() {
+		t.Error("the former keyring is reported after its removal")
+	}
+	noError(t, s.Kill(), s.Start(sqltest.Context(t)))
 	checkSecrets(t, s)
 	noError(t, s.Kill())
 	write(t, s.cfg.dataPath(manifestName), `{"components": "file://component_keyring_kmip"}`)
@@ -290,5 +304,45 @@ func TestCloneDuringRotations(t *testing.T) {
 		sqltest.Start(t, other)
 		checkSecrets(t, other)
 		noError(t, other.Shutdown(ctx))
+	}
+}
+
+// EXCHANGE PARTITION swaps the files of two tables, but not their options.
+func TestExchangedFilesAreFoundAndEncrypted(t *testing.T) {
+	testenv.OnlyFull(t)
+	t.Parallel()
+	cfg := testConfig(t)
+	cfg.KeyDir = t.TempDir()
+	s := startServer(t, cfg)
+	ctx, tables := sqltest.Context(t), sqladmin.Tablespaces{Client: s.Client}
+	sqltest.SetWritable(t, s, true)
+	const partitions = " PARTITION BY HASH (id) (PARTITION `x#p#é`, PARTITION y)"
+	for _, statement := range []string{
+		"CREATE DATABASE `d/é` ENCRYPTION 'Y'", "CREATE TABLE `d/é`.untouched (id INT)",
+		"CREATE TABLE `d/é`.plain_parts (id INT) ENCRYPTION 'N'" + partitions, "CREATE TABLE `d/é`.`Gets#p#plain` (id INT)",
+		"CREATE TABLE `d/é`.`gets.plain_part` (id INT)" + partitions, "CREATE TABLE `d/é`.plain (id INT) ENCRYPTION 'N'",
+		"ALTER TABLE `d/é`.plain_parts EXCHANGE PARTITION y WITH TABLE `d/é`.`Gets#p#plain`",
+		"ALTER TABLE `d/é`.`gets.plain_part` EXCHANGE PARTITION `x#p#é` WITH TABLE `d/é`.plain",
+		"CREATE DATABASE " + sqladmin.ImportSchema, "CREATE TABLE " + sqladmin.ImportSchema + ".state (id INT)",
+	} {
+		sqltest.Exec(t, s, statement)
+	}
+	objects, err := tables.Plain(ctx)
+	noError(t, err)
+	list, err := tables.PlainTables(ctx, 10)
+	if err != nil || objects.Tables != 4 || len(list) != 4 || len(objects.Schemas) > 0 {
+		t.Fatalf("got %+v and %v, %v; want four tables", objects, list, err)
+	}
+	for _, plain := range list {
+		noError(t, tables.EncryptTable(ctx, plain.Name, func(...uint32) {}))
+	}
+	files, err := filepath.Glob(cfg.dataPath("d@*/*.ibd"))
+	if err != nil || len(files) != 7 {
+		t.Fatalf("the files are %q: %v", files, err)
+	}
+	for _, path := range files {
+		if encrypted, err := innodb.Encrypted(path); !encrypted {
+			t.Errorf("%s is plain: %v", path, err)
+		}
 	}
 }

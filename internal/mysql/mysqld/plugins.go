@@ -33,6 +33,8 @@ var runtimeComponents = []string{"component_classic_hashing.", "component_valida
 type pluginLink struct {
 	cfg    Config
 	engine string // the installation's plugin directory; empty until it is first needed
+	// keyring is the file from which a server with Config.KeyDir loads its keys; see keyring.Ring.Guard.
+	keyring string
 }
 
 // open points plugin_dir to the MySQL installation's own plugin directory, so that the server can

@@ -238,6 +238,7 @@ func (s *Server) launch(ctx context.Context, args ...string) (p *process, offset
 	if s.cfg.Wrap != nil {
 		defer s.cfg.Wrap(cmd)()
 	}
+	s.ResetGlobals()
 	p, err = s.spawn(ctx, cmd)
 	if err == nil {
 		s.ResetProcessState()
@@ -261,13 +262,13 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	data, version := s.cfg.path(dataName), s.Install().Version.Release()
 	s.keepBinlog()
-	if err := errors.Join(s.cfg.renewUUID(), resetBinlog(data, version, s.cfg.ServerID, time.Now())); err != nil {
+	if err := errors.Join(s.cfg.renewUUID(), resetBinlog(data, version, s.cfg.ServerID, time.Now()), removeExportFiles(data)); err != nil {
 		return fmt.Errorf("start mysqld: %w", err)
 	}
 	if err := s.run(ctx); err != nil {
-		return err
+		return s.Encryption.explainStart(err)
 	}
-	if err := errors.Join(s.Recover(ctx), removeDroppedDirectories(ctx, s.DB(), data)); err != nil {
+	if err := errors.Join(s.Recover(ctx), removeDroppedDirectories(ctx, s.DB(), data), s.Binlog.RotateIfMisordered(ctx)); err != nil {
 		return errors.Join(fmt.Errorf("start mysqld: %w", err), s.Kill())
 	}
 	s.Encryption.eraseUndo(ctx)

@@ -288,7 +288,7 @@ func TestFlushSyncsRedoLog(t *testing.T) {
 	before := sqltest.Scan[uint64](t, s, lsn, "log_lsn_current")
 	want := sqltest.Executed(t, s)
 	set, err := s.Flush(sqltest.Context(t))
-	if err != nil || set != want {
+	if err != nil || set.String() != want {
 		t.Fatalf("%s, %v, want %s", set, err, want)
 	}
 	if got := sqltest.Scan[uint64](t, s, lsn, "log_lsn_last_flush"); got < before {

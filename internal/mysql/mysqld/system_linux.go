@@ -22,9 +22,3 @@ func childAttributes() *syscall.SysProcAttr {
 func openProcess(pid int) (pidfd int, err error) { return unix.PidfdOpen(pid, 0) }
 
 func killProcess(pidfd int) error { return unix.PidfdSendSignal(pidfd, unix.SIGKILL, nil, 0) }
-
-// inMemory reports whether a file is on a file system without a disk.
-func inMemory(path string) bool {
-	var st unix.Statfs_t
-	return unix.Statfs(path, &st) == nil && (st.Type == unix.TMPFS_MAGIC || st.Type == unix.RAMFS_MAGIC)
-}

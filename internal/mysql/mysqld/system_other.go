@@ -16,5 +16,3 @@ func childAttributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgi
 func openProcess(int) (pidfd int, err error) { return 0, errors.ErrUnsupported }
 
 func killProcess(int) error { return errors.ErrUnsupported }
-
-func inMemory(string) bool { return false }

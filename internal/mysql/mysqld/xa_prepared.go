@@ -91,11 +91,7 @@ func (s *Server) finalGTIDs(ctx context.Context) (*gtid.Set, error) {
 	// The returned GTID set is written to the new binary log file. The restarted server counts
 	// those GTIDs as executed, even if InnoDB has lost their transactions. The transactions must
 	// therefore be durable before the server is killed.
-	executed, err := s.Flush(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return gtid.ParseSet(executed)
+	return s.Flush(ctx)
 }
 
 // stillPrepared checks that the given XA transactions are still prepared after a restart. If one is

@@ -15,21 +15,36 @@ const statusDatabaseCollation = 8
 // event's checksum is not updated.
 func MapCollations(event []byte, with func(id uint16) uint16) {
 	le := binary.LittleEndian
+	editStatus(event, func(kind byte, value []byte) {
+		for at := 0; at < len(value) && (kind == statusCharset || kind == statusDatabaseCollation); at += 2 {
+			le.PutUint16(value[at:], with(le.Uint16(value[at:])))
+		}
+	})
+}
+
+// ClearDefaultEncryption turns off default_table_encryption in a query event, in place. Like MapCollations, it needs only
+// the beginning of the event, and does not update the checksum.
+func ClearDefaultEncryption(event []byte) {
+	editStatus(event, func(kind byte, value []byte) {
+		if kind == statusDefaultEncryption {
+			clear(value)
+		}
+	})
+}
+
+// editStatus calls edit for each status variable of a query event, up to the first that is unknown or incomplete.
+func editStatus(event []byte, edit func(kind byte, value []byte)) {
 	if len(event) < binlog.HeaderSize+queryFixed {
 		return
 	}
 	body := event[binlog.HeaderSize:]
-	b := body[queryFixed:min(len(body), queryFixed+int(le.Uint16(body[11:])))]
+	b := body[queryFixed:min(len(body), queryFixed+int(binary.LittleEndian.Uint16(body[11:])))]
 	for len(b) > 0 {
 		n := statusSize(b)
 		if n == 0 || n > len(b) {
 			return
 		}
-		if b[0] == statusCharset || b[0] == statusDatabaseCollation {
-			for at := 1; at < n; at += 2 {
-				le.PutUint16(b[at:], with(le.Uint16(b[at:])))
-			}
-		}
+		edit(b[0], b[1:n])
 		b = b[n:]
 	}
 }

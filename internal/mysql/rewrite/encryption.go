@@ -19,3 +19,19 @@ func (r *rewriter) schemaEncryption(s sqltext.Tokens) {
 		}
 	}
 }
+
+// temporaryEncryption removes the option ENCRYPTION from a temporary table, given the tokens after its name. MySQL refuses
+// that option, but an application gets it with every definition that it copies from SHOW CREATE TABLE.
+func (r *rewriter) temporaryEncryption(s sqltext.Tokens) {
+	at := s.Find(0, "encryption", "select")
+	value := s.Skip(at+1, "=")
+	if !r.Encrypted || !s.Is(at, "encryption") || s.At(value).Kind != sqltext.String {
+		return
+	}
+	if s.Is(at-1, ",") {
+		at--
+	} else if s.Is(value+1, ",") {
+		value++
+	}
+	r.replace(s[at:value+1], "", ruleTemporaryEncryption)
+}

@@ -21,3 +21,15 @@ func TestOnlyEncryptedClusterEncryptsDatabases(t *testing.T) {
 		}
 	}
 }
+
+func TestTemporaryTableLosesEncryptionOption(t *testing.T) {
+	for text, want := range map[string]string{
+		"CREATE TEMPORARY TABLE t (a INT) ENGINE=InnoDB ENCRYPTION='Y'": "CREATE TEMPORARY TABLE t (a INT) ENGINE=InnoDB",
+		"CREATE TEMPORARY TABLE t (a INT) ENCRYPTION 'Y', COMMENT 'c'":  "CREATE TEMPORARY TABLE t (a INT) COMMENT 'c'",
+		"CREATE TEMPORARY TABLE t SELECT encryption = 'Y' FROM u":       "CREATE TEMPORARY TABLE t SELECT encryption = 'Y' FROM u",
+	} {
+		if got, _ := new(Session).Rewrite(text, Context{Encrypted: true}); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}

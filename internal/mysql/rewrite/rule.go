@@ -9,6 +9,7 @@ const (
 	ruleTableOption
 	ruleEncryption
 	ruleSchemaEncryption
+	ruleTemporaryEncryption
 	ruleNumbering
 	ruleSQLMode
 	ruleFixedVariable
@@ -46,6 +47,7 @@ var messages = [numRules]string{
 	ruleTableOption:          "MariaDB table option ignored",
 	ruleEncryption:           "MariaDB table option ENCRYPTED replaced with ENCRYPTION",
 	ruleSchemaEncryption:     "the cluster encrypts all databases",
+	ruleTemporaryEncryption:  "MySQL cannot encrypt a temporary table",
 	ruleNumbering:            "the table is copied, so that all members number its rows identically",
 	ruleSQLMode:              "obsolete SQL mode ignored",
 	ruleFixedVariable:        "restricted variable keeps its configured value",

@@ -36,6 +36,9 @@ func (r *rewriter) definition(s sqltext.Tokens) {
 		if at := max(s.Skip(i, "create", "table"), s.Skip(i, "create", "temporary", "table"), s.Skip(i, "alter", "table")); at > i {
 			_, _, next := s.QualifiedName(s.SkipIfExists(at))
 			r.table(s.From(next), s.Is(i, "alter"))
+			if s.Is(i+1, "temporary") {
+				r.temporaryEncryption(s.From(next))
+			}
 			if s.Is(i, "alter") {
 				r.numbering(s.From(next))
 			}

@@ -20,9 +20,12 @@ func FromExternalSource(schema, text string, mode sqltext.Mode) (instead, why st
 		return "", ReasonNoEffect // skip the statement, because accounts are synchronized separately, from the source's grant tables
 	case d.Kind == ddl.Global && s.Is(d.Keyword, "tablespace"):
 		return "", ReasonNoEffect // each table gets its own file; see WithoutLocations
+	case definesCompressionDictionary(s):
+		return "", ReasonNoEffect // see WithoutColumnCompression
 	case s.Is(0, "install", "uninstall"), d.Kind == ddl.Function && s.Is(d.Next, "returns"):
 		return "", "members do not load plugins, components or loadable functions"
 	case d.Verb == ddl.Create, d.Verb == ddl.Alter:
+		text = WithoutColumnCompression(text, mode)
 		text, _ = new(Session).Rewrite(WithoutLocations(text, mode), Context{Mode: mode, Schema: schema})
 	}
 	return text, ""

@@ -126,7 +126,7 @@ func Open(cfg Config, supervisor Supervisor) (*Admin, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{cfg: cfg, db: db, defaults: defaults}
+	c := &Client{cfg: cfg, db: db, defaults: defaults, globals: new(globalChanges)}
 	life := &Lifecycle{Supervisor: supervisor}
 	binlog := &Binlog{Client: c}
 	s := &Admin{

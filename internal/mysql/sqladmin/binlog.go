@@ -2,7 +2,10 @@ package sqladmin
 
 import (
 	"context"
+	"fmt"
 	"sync"
+
+	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 // Binlog manages the server's binary log: whether writes are allowed, whether commits wait for an
@@ -32,6 +35,29 @@ func (b *Binlog) ResetState() {
 // dump begins within a file, the server first reads all earlier events, at about 10 ms per MB.
 func (b *Binlog) Rotate(ctx context.Context) error {
 	return b.Exec(ctx, "rotate the binary log", "FLUSH LOCAL BINARY LOGS")
+}
+
+// previousGTIDs is the type of the event that normally follows the format description in each file.
+const previousGTIDs = "Previous_gtids"
+
+// RotateIfMisordered starts a new file if the current one has a transaction before its Previous_gtids event, because
+// the server refuses a binlog dump by GTIDs from such a file. A starting server writes that event late, and
+// can complete an interrupted ALTER TABLESPACE before it.
+func (b *Binlog) RotateIfMisordered(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
+	defer cancel()
+	status, err := table.FirstRecord(ctx, b.db, "SHOW BINARY LOG STATUS")
+	if err != nil {
+		return fmt.Errorf("read the name of the binary log: %w", err)
+	}
+	second, err := table.FirstRecord(ctx, b.db, "SHOW BINLOG EVENTS IN '"+status["file"]+"' LIMIT 1, 1")
+	if err != nil {
+		return fmt.Errorf("read binary log: %w", err)
+	}
+	if second["event_type"] == previousGTIDs {
+		return nil
+	}
+	return b.Rotate(ctx)
 }
 
 // SetReadOnly sets or clears both super_read_only and read_only. Setting them blocks new writers,

@@ -79,37 +79,50 @@ func (b *Binlog) read(ctx context.Context, at binlogPosition, pass func(gtid.GTI
 		return fmt.Errorf("read binary log: %w", err)
 	}
 	defer rows.Close() //nolint:errcheck // checked by rows.Err
-	var txn gtid.GTID
-	open, ok := false, false
-	end := func() {
-		if open {
-			pass(txn, ok)
-		}
-		open, ok = false, true
-	}
+	judge := transactionJudge{pass: pass, harmless: harmless}
 	for rows.Next() {
 		var name, pos, kind, id, endPos, info string
 		if err := rows.Scan(&name, &pos, &kind, &id, &endPos, &info); err != nil {
 			return fmt.Errorf("read binary log: %w", err)
 		}
-		switch {
-		case strings.HasPrefix(kind, "Gtid"):
-			end()
-			text := strings.TrimSuffix(info[strings.IndexByte(info, '\'')+1:], "'")
-			if txn, err = gtid.Parse(text); err != nil {
-				return fmt.Errorf("read binary log: %w", err)
-			}
-			open = true
-		case kind == "Query":
-			sql := withoutUse(info)
-			ok = ok && (sql == "BEGIN" || sql == "COMMIT" || harmless(sql))
-		case kind == "Rotate", kind == "Stop":
-		default:
-			ok = false
+		if err := judge.add(kind, info); err != nil {
+			return fmt.Errorf("read binary log: %w", err)
 		}
 	}
-	end()
+	judge.end()
 	return rows.Err()
+}
+
+// transactionJudge divides the rows of SHOW BINLOG EVENTS into transactions; see Binlog.read.
+type transactionJudge struct {
+	pass     func(gtid.GTID, bool)
+	harmless func(string) bool
+
+	current  gtid.GTID
+	open, ok bool
+}
+
+func (j *transactionJudge) add(kind, info string) (err error) {
+	switch {
+	case strings.HasPrefix(kind, "Gtid"):
+		j.end()
+		j.current, err = gtid.Parse(strings.TrimSuffix(info[strings.IndexByte(info, '\'')+1:], "'"))
+		j.open, j.ok = true, true
+	case kind == "Query":
+		sql := withoutUse(info)
+		j.ok = j.ok && (sql == "BEGIN" || sql == "COMMIT" || j.harmless(sql))
+	case kind == "Rotate", kind == "Stop", kind == previousGTIDs: // these belong to the file
+	default:
+		j.ok = false
+	}
+	return err
+}
+
+func (j *transactionJudge) end() {
+	if j.open {
+		j.pass(j.current, j.ok)
+	}
+	j.open = false
 }
 
 // withoutUse removes the prefix "use `schema`; " that SHOW BINLOG EVENTS adds to a statement.

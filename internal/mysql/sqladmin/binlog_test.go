@@ -3,16 +3,39 @@ package sqladmin
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
 func harmlessFlush(q string) bool { return strings.HasPrefix(q, "FLUSH") }
+
+// MySQL 9.7.4 writes the first four events if it completes an interrupted statement early in its start.
+func TestEventsOfFileDoNotBelongToTransaction(t *testing.T) {
+	const next = "SET @@SESSION.GTID_NEXT= '100396c3-0940-11f2-881d-02fc00000001:"
+	var verdicts []bool
+	judge := transactionJudge{pass: func(_ gtid.GTID, ok bool) { verdicts = append(verdicts, ok) }, harmless: queryevent.ChangesNothing}
+	for _, event := range [][2]string{
+		{"Format_desc", "Server ver: 9.7.4-2, Binlog ver: 4"},
+		{"Gtid", next + "1'"}, {"Query", "ALTER TABLESPACE mysql ENCRYPTION = 'Y' /* xid=2 */"}, {"Previous_gtids", ""},
+		{"Gtid", next + "2'"}, {"Query", "BEGIN"}, {"Table_map", ""}, {"Write_rows", ""}, {"Xid", ""},
+		{"Gtid", next + "3'"}, {"Query", "FLUSH STATUS"}, {"Rotate", ""},
+	} {
+		if err := judge.add(event[0], event[1]); err != nil {
+			t.Fatal(err)
+		}
+	}
+	judge.end()
+	if want := []bool{true, false, true}; !slices.Equal(verdicts, want) {
+		t.Errorf("harmless: %v, want %v", verdicts, want)
+	}
+}
 
 // A read-only server still writes statements such as FLUSH STATUS to its binary log, where
 // Binlog.FindHarmless finds them. These statements must not wait for a semi-sync acknowledgement.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/go-sql-driver/mysql"
@@ -70,8 +71,12 @@ type Client struct {
 	db  *sql.DB // connects as AgentUser
 
 	defaults  *sessionDefaults
+	globals   *globalChanges
 	batches   batch.Ledger
+	executed  gtid.Parser // reads gtid_executed
 	passwords passwordValidation
+	// seemsWritable is odd while LocalWriter.ClearReadOnly is in effect, and grows when that begins or ends.
+	seemsWritable atomic.Uint64
 }
 
 // Separate returns a Client with a connection pool of its own, which the caller must close.
@@ -80,7 +85,7 @@ func (c *Client) Separate() (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Client{cfg: c.cfg, db: db, defaults: c.defaults}, nil
+	return &Client{cfg: c.cfg, db: db, defaults: c.defaults, globals: c.globals}, nil
 }
 
 // Config returns the description of the server.
@@ -174,6 +179,10 @@ func (c *Client) execIdentified(ctx context.Context, query string, args []any) (
 	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
 		return 0, err
 	}
+	if changesGlobals(query) {
+		c.globals.begin()
+		defer func() { c.globals.end(err) }()
+	}
 	_, err = conn.ExecContext(ctx, query, args...)
 	return id, err
 }
@@ -236,12 +245,26 @@ func (c *Client) ExecutedSet(ctx context.Context) (*gtid.Set, error) {
 // ExecutedInBatches is like ExecutedSet, and also returns the GTIDs that gtid_executed still lacks.
 func (c *Client) ExecutedInBatches(ctx context.Context) (all, missing *gtid.Set, err error) {
 	return c.batches.Executed(func() (*gtid.Set, error) {
-		var text string
-		if err := c.QueryRow(ctx, "read gtid_executed", "SELECT @@GLOBAL.gtid_executed", &text); err != nil {
-			return nil, err
-		}
-		return gtid.ParseSet(text)
+		value := parsedSet{parser: &c.executed}
+		err := c.QueryRow(ctx, "read gtid_executed", "SELECT @@GLOBAL.gtid_executed", &value)
+		return value.set, err
 	})
+}
+
+// parsedSet scans a GTID set without copying its text.
+type parsedSet struct {
+	parser *gtid.Parser
+	set    *gtid.Set
+}
+
+// Scan implements sql.Scanner.
+func (p *parsedSet) Scan(value any) (err error) {
+	text, ok := value.([]byte)
+	if !ok {
+		return fmt.Errorf("parse GTID set: unexpected type %T", value)
+	}
+	p.set, err = p.parser.Parse(text)
+	return err
 }
 
 // ServerUUID returns the server's own UUID, under which it writes GTIDs.
@@ -263,12 +286,12 @@ func (c *Client) ReadOnly(ctx context.Context) (bool, error) {
 // Flush makes all transactions that were committed before the call durable, including their GTIDs.
 // It returns a GTID set whose transactions are sure to survive a power failure: the executed set
 // from just before the flush. Flush waits for the disk, but not for semi-sync acknowledgements.
-func (s *Admin) Flush(ctx context.Context) (executed string, err error) {
-	if executed, err = s.GTIDExecuted(ctx); err != nil {
-		return "", err
+func (s *Admin) Flush(ctx context.Context) (executed *gtid.Set, err error) {
+	if executed, err = s.ExecutedSet(ctx); err != nil {
+		return nil, err
 	}
 	if err := s.SyncRedoLog(ctx); err != nil {
-		return "", err
+		return nil, err
 	}
 	return executed, nil
 }
@@ -280,11 +303,12 @@ func (c *Client) SyncRedoLog(ctx context.Context) error {
 	return c.Exec(ctx, "flush the engine's log", "FLUSH LOCAL ENGINE LOGS")
 }
 
-// AnyReadOnly reports whether read_only or super_read_only is set.
+// AnyReadOnly reports whether read_only or super_read_only is set, or is cleared only for a local write of a replica.
 func (c *Client) AnyReadOnly(ctx context.Context) (bool, error) {
 	var on bool
+	before := c.seemsWritable.Load()
 	err := c.QueryRow(ctx, "read super_read_only", "SELECT @@GLOBAL.super_read_only OR @@GLOBAL.read_only", &on)
-	return on, err
+	return on || before%2 == 1 || c.seemsWritable.Load() != before, err
 }
 
 // Session opens a dedicated session as the agent. The returned function closes the session instead

@@ -24,6 +24,37 @@ type GTIDTable struct {
 	mu   sync.Mutex // held during each operation
 	pid  int        // the process that is protected; 0 if none
 	seen *gtid.Set  // the table's content when it was last found correct
+	// foreign holds the rows of other UUIDs than the server's. They rarely change, and can be thousands.
+	foreign foreignRows
+	// periods counts the calls of CheckIsDue since the table was last found correct.
+	periods int
+}
+
+type foreignRows struct {
+	checksum string
+	set      *gtid.Set
+	valid    bool
+}
+
+// read is like readGTIDTable, but transfers the rows of other servers only if their checksum has changed. The caller holds mu.
+func (g *GTIDTable) read(ctx context.Context) (set *gtid.Set, valid bool, err error) {
+	const isOwn = " WHERE (source_uuid = CONVERT(@@GLOBAL.server_uuid USING ascii))"
+	var checksum string
+	err = g.QueryRow(ctx, "read mysql.gtid_executed", "SELECT CONCAT_WS(' ', COUNT(*), SUM(CRC32(CONCAT_WS(':', source_uuid, gtid_tag, "+
+		"interval_start, interval_end)))) FROM mysql.gtid_executed"+isOwn+" IS FALSE", &checksum)
+	if err != nil {
+		return nil, false, err
+	}
+	if checksum != g.foreign.checksum {
+		if set, valid, err = readGTIDTable(ctx, g.db, isOwn+" IS FALSE"); err != nil {
+			return nil, false, err
+		}
+		g.foreign = foreignRows{checksum, set.Clone(), valid}
+	}
+	own, valid, err := readGTIDTable(ctx, g.db, isOwn)
+	set = g.foreign.set.Clone()
+	set.Union(own)
+	return set, valid && g.foreign.valid, err
 }
 
 // Protect starts watching mysql.gtid_executed for changes by clients, by recording its current
@@ -32,7 +63,7 @@ func (g *GTIDTable) Protect(ctx context.Context) (err error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.pid = g.life.PID()
-	if g.seen, _, err = readGTIDTable(ctx, g.db, ""); err != nil {
+	if g.seen, _, err = g.read(ctx); err != nil {
 		g.pid = 0
 	}
 	return err
@@ -50,6 +81,15 @@ func (g *GTIDTable) Release() {
 // been called since. The caller holds mu.
 func (g *GTIDTable) protected() bool { return g.pid != 0 && g.pid == g.life.PID() }
 
+// CheckIsDue is called once per period, and reports whether Changed should be called. A large table is checked less often.
+// A check that has failed or found a change is repeated in the next period.
+func (g *GTIDTable) CheckIsDue() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.periods++
+	return g.periods >= g.seen.ReadPeriods()
+}
+
 // Changed reports whether mysql.gtid_executed has lost a GTID, or has one that the server has not
 // executed. It returns false unless the table is being watched. Watching begins with Protect, and
 // ends with Release or a server restart.
@@ -59,7 +99,7 @@ func (g *GTIDTable) Changed(ctx context.Context) (bool, error) {
 	if !g.protected() {
 		return false, nil
 	}
-	stored, valid, err := readGTIDTable(ctx, g.db, "")
+	stored, valid, err := g.read(ctx)
 	if err != nil {
 		return false, err
 	}
@@ -70,7 +110,7 @@ func (g *GTIDTable) Changed(ctx context.Context) (bool, error) {
 	if !valid || !stored.ContainsSet(g.seen) || !committing.ContainsSet(stored.Minus(executed)) {
 		return g.protected(), nil
 	}
-	g.seen = stored
+	g.seen, g.periods = stored, 0
 	return false, nil
 }
 
@@ -152,12 +192,13 @@ func (g *GTIDTable) replaceRows(ctx context.Context, conn *sql.Conn) error {
 		}
 	}
 	g.seen = content
+	g.foreign = foreignRows{}
 	return nil
 }
 
 // readGTIDTable returns the GTIDs in mysql.gtid_executed, and reports whether all rows are valid.
-func readGTIDTable(ctx context.Context, db table.Queryer, locking string) (set *gtid.Set, valid bool, err error) {
-	rows, err := db.QueryContext(ctx, "SELECT source_uuid, gtid_tag, interval_start, interval_end FROM mysql.gtid_executed"+locking)
+func readGTIDTable(ctx context.Context, db table.Queryer, clause string) (set *gtid.Set, valid bool, err error) {
+	rows, err := db.QueryContext(ctx, "SELECT source_uuid, gtid_tag, interval_start, interval_end FROM mysql.gtid_executed"+clause)
 	if err != nil {
 		return nil, false, fmt.Errorf("read mysql.gtid_executed: %w", err)
 	}

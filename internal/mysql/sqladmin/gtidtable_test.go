@@ -102,3 +102,32 @@ func TestOwnedGTIDsWithSeveralUUIDsAreRead(t *testing.T) {
 		t.Errorf("owned GTIDs: %v, %v; want %v", committing, err, owned)
 	}
 }
+
+func TestLargeGTIDTableIsCheckedLessOften(t *testing.T) {
+	t.Parallel()
+	s, ctx := startServer(t, sqltest.Config{}), sqltest.Context(t)
+	checks := func() (count int) {
+		if err := s.GTIDTable.Protect(ctx); err != nil {
+			t.Fatal(err)
+		}
+		for range 12 {
+			if !s.GTIDTable.CheckIsDue() {
+				continue
+			}
+			count++
+			if changed, err := s.GTIDTable.Changed(ctx); changed || err != nil {
+				t.Fatalf("changed is %t, error %v", changed, err)
+			}
+		}
+		return count
+	}
+	few := checks()
+	var entries []string
+	for n := range 1500 {
+		entries = append(entries, fmt.Sprintf("%08x-71ca-11e1-9e33-c80aa9429562:1", n))
+	}
+	sqltest.Exec(t, s, "SET GLOBAL gtid_purged = ?", "+"+strings.Join(entries, ","))
+	if many := checks(); few != 12 || many != 2 {
+		t.Errorf("%d checks in 12 periods with few UUIDs, and %d with 1,500", few, many)
+	}
+}

@@ -101,12 +101,23 @@ func (w *LocalWriter) ClearSuperReadOnly(ctx context.Context, conn *sql.Conn) (r
 	return func() error { return w.restoreReadOnly(ctx, conn, statements) }, err
 }
 
+// ClearReadOnly also clears read_only, for statements that the server skips under that variable. It may be called only
+// between ClearSuperReadOnly and its restore function, which sets both variables again. The safeguards described there
+// apply to the writes of all clients.
+func (w *LocalWriter) ClearReadOnly(ctx context.Context, conn *sql.Conn) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), CleanupTimeout)
+	defer cancel()
+	w.seemsWritable.Or(1)
+	return ExecOn(ctx, conn, "clear read_only", "SET GLOBAL read_only = OFF")
+}
+
 // restoreReadOnly executes the statements that undo clearSuperReadOnly. If that fails, it kills the
 // server.
 func (w *LocalWriter) restoreReadOnly(ctx context.Context, conn *sql.Conn, statements []string) error {
 	defer w.active.Add(-1)
 	w.binlog.switching.Lock()
 	defer w.binlog.switching.Unlock()
+	defer func() { w.seemsWritable.Add(w.seemsWritable.Load() % 2) }()
 	ctx, cancel := context.WithTimeout(ctx, CleanupTimeout)
 	defer cancel()
 	err := table.Exec(ctx, conn, statements...)

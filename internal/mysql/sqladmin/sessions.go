@@ -23,7 +23,7 @@ type Sessions struct {
 
 // SessionsOf returns a Sessions for a server that this process does not manage.
 func SessionsOf(db *sql.DB) *Sessions {
-	return &Sessions{Client: &Client{db: db, cfg: Config{Logger: slog.New(slog.DiscardHandler)}}}
+	return &Sessions{Client: &Client{db: db, globals: new(globalChanges), cfg: Config{Logger: slog.New(slog.DiscardHandler)}}}
 }
 
 // openTransactionsQuery adds the owners of metadata locks to INNODB_TRX, because that table is not
@@ -61,7 +61,8 @@ const (
 	isReceiverSession    = "(user = 'system user' AND host = 'connecting host')"
 	isReplicationSession = "(" + IsApplierSession + " OR " + isReceiverSession + ")"
 	IsAgentSession       = "(user = '" + AgentUser + "' AND host = '" + AgentHost + "')"
-	IsClientSession      = "NOT (" + isReplicationSession + " OR " + IsAgentSession + " OR command = 'Daemon')"
+	// IsClientSession includes the statements of a table's conversion to encryption, so that all guards treat them as a client's.
+	IsClientSession = "(" + isConversion + " OR NOT (" + isReplicationSession + " OR " + IsAgentSession + " OR command = 'Daemon'))"
 	// IsNotClone excludes the donor's sessions of a clone, which IsClientSession includes.
 	IsNotClone = "user <> '" + CopyUser + "'"
 )

@@ -55,15 +55,12 @@ type LongOperation struct {
 // includes a port.
 const isEventSession = "(command = 'Connect' AND " + isLoggedInClient + " AND CAST(host AS CHAR) NOT REGEXP '[^:]:[0-9]+$')"
 
-// isConversion selects the statements of Tablespaces.
-const isConversion = "(" + IsAgentSession + " AND info LIKE 'ALTER TABLE% ENCRYPTION = _Y_')"
-
 // workQuery returns the sessions that may be in a long operation. It omits the rollback of a whole transaction, which
 // neither delays a demotion nor has work to lose.
 const workQuery = `SELECT id, IF(` + isEventSession + `, 'event', IF(` + IsAgentSession + `, 'agent', 'client')), user, COALESCE(host, ''),
 		COALESCE(LEFT(info, ?), ''), time, command = 'Killed', COALESCE(` + WaitsForLock + ` OR state = 'User lock', FALSE)
 	FROM information_schema.processlist
-	WHERE ` + isEventSession + ` OR ` + isConversion + ` OR (` + isLoggedInClient + ` AND (LEFT(info, 8) <> 'rollback' OR (command = 'Sleep' AND time < ?)))
+	WHERE ` + isEventSession + ` OR (` + isLoggedInClient + ` AND (LEFT(info, 8) <> 'rollback' OR (command = 'Sleep' AND time < ?)))
 	ORDER BY id`
 
 // LongOperations returns the work that takes long to repeat or to roll back, or that nobody would repeat. It reads

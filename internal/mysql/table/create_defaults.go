@@ -54,11 +54,18 @@ func sameFloat(a, b string) bool {
 	return errX == nil && errY == nil && x == y
 }
 
-// storedDefault returns the exact default value of a column. It needs only the SELECT privilege.
+// DefaultQuery returns a query for an expression on the default value of a column. It needs only the SELECT privilege.
+// Both names must be quoted.
 //
 // The SQL function DEFAULT() needs a row, but the table may be empty. The query therefore produces
 // a row of NULLs with an outer join. Applied directly to that row, DEFAULT() would return NULL, so
 // the query first copies the row into a derived table.
+func DefaultQuery(expression, column, table string) string {
+	return "SELECT CAST(" + expression + " AS BINARY) FROM (SELECT t." + column + " FROM (SELECT 1) one LEFT JOIN " + table +
+		" t ON FALSE LIMIT 1) copied LIMIT 1"
+}
+
+// storedDefault returns the exact default value of a column.
 func (d Definition) storedDefault(ctx context.Context, s Session, c Column) (string, error) {
 	name := sqltext.Name(c.Name)
 	value := "DEFAULT(" + name + ")"
@@ -66,8 +73,7 @@ func (d Definition) storedDefault(ctx context.Context, s Session, c Column) (str
 		value = c.exactFloat(value)
 	}
 	var stored sql.NullString
-	err := Each(ctx, s, "SELECT CAST("+value+" AS BINARY) FROM (SELECT t."+name+" FROM (SELECT 1) one LEFT JOIN "+d.Name.Quoted()+" t ON FALSE LIMIT 1) copied",
-		nil, func(rows *sql.Rows) error { return rows.Scan(&stored) })
+	err := Each(ctx, s, DefaultQuery(value, name, d.Name.Quoted()), nil, func(rows *sql.Rows) error { return rows.Scan(&stored) })
 	if err == nil && !stored.Valid {
 		err = ErrInexact
 	}

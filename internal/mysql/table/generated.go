@@ -125,11 +125,17 @@ func (p *Planner) prepare(ctx context.Context, s Session) error {
 		return nil
 	}
 	create, err := p.table.CreateStatement(ctx, s)
-	if err != nil {
-		return err
+	if err == nil {
+		p.create, err = p.table.scratchStatement(ctx, s, create, []string{scratchKey}, nil)
 	}
-	clauses := []string{scratchKey}
-	for _, c := range p.table.Columns {
+	return err
+}
+
+// scratchStatement returns the statement that creates the scratch table with the columns of a CREATE TABLE statement,
+// between two lists of other clauses.
+func (d Definition) scratchStatement(ctx context.Context, s Session, create string, before, after []string) (string, error) {
+	clauses := slices.Clone(before)
+	for _, c := range d.Columns {
 		clause := c.Clause(create)
 		if c.AutoIncrement {
 			clause = sqltext.Name(c.Name) + " " + c.Type
@@ -137,14 +143,13 @@ func (p *Planner) prepare(ctx context.Context, s Session) error {
 		clauses = append(clauses, clause)
 	}
 	var collation string
-	err = Each(ctx, s, "SELECT table_collation FROM information_schema.tables WHERE table_schema = ? AND table_name = ?",
-		[]any{p.table.Name.Schema, p.table.Name.Name}, func(rows *sql.Rows) error { return rows.Scan(&collation) })
+	err := Each(ctx, s, "SELECT table_collation FROM information_schema.tables WHERE table_schema = ? AND table_name = ?",
+		[]any{d.Name.Schema, d.Name.Name}, func(rows *sql.Rows) error { return rows.Scan(&collation) })
 	if err != nil {
-		return fmt.Errorf("read the collation of %v: %w", p.table.Name, err)
+		return "", fmt.Errorf("read the collation of %v: %w", d.Name, err)
 	}
-	p.create = "CREATE TEMPORARY TABLE " + p.table.scratch().Quoted() + " (" + strings.Join(clauses, ", ") + ") ENGINE = InnoDB COLLATE = " +
-		sqltext.Name(collation)
-	return nil
+	return "CREATE TEMPORARY TABLE " + d.scratch().Quoted() + " (" + strings.Join(append(clauses, after...), ", ") + ") ENGINE = InnoDB COLLATE = " +
+		sqltext.Name(collation), nil
 }
 
 // match tests the rows with the given session variables. It returns a Group of the rows whose

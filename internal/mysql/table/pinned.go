@@ -20,6 +20,7 @@ type PinnedVariable struct {
 
 	operations []string // the operators and functions that depend on the variable
 	formatters []string // date formatting functions, which depend on the variable only if the format includes a month or day name
+	unit       string   // the unit of EXTRACT that depends on the variable
 }
 
 // PinnedVariables lists the session variables that must keep their global value if a table's stored
@@ -28,6 +29,8 @@ var PinnedVariables = [...]PinnedVariable{
 	{Name: "div_precision_increment", operations: []string{"/"}},
 	{Name: "block_encryption_mode", operations: []string{"aes_encrypt", "aes_decrypt"}},
 	{Name: "lc_time_names", operations: []string{"monthname", "dayname"}, formatters: []string{"date_format", "from_unixtime"}},
+	// WEEK() takes the format when it is parsed, but EXTRACT reads it for each row.
+	{Name: "default_week_format", unit: "week"},
 }
 
 var localizedFormat = regexp.MustCompile(`%[MWab]`)
@@ -39,7 +42,18 @@ func (v PinnedVariable) Affects(expression sqltext.Tokens) bool {
 	isLocalized := func(t sqltext.Token) bool {
 		return (t.Kind == sqltext.String || (t.Kind == sqltext.Quoted && t.Text[0] == '"')) && localizedFormat.MatchString(t.Text)
 	}
-	return applies(expression, v.operations) || (applies(expression, v.formatters) && slices.ContainsFunc(expression, isLocalized))
+	return applies(expression, v.operations) || v.isExtractedIn(expression) ||
+		(applies(expression, v.formatters) && slices.ContainsFunc(expression, isLocalized))
+}
+
+// isExtractedIn reports whether an expression calls EXTRACT with the unit that depends on the variable.
+func (v PinnedVariable) isExtractedIn(e sqltext.Tokens) bool {
+	for i := 0; v.unit != "" && i < len(e); i++ {
+		if e.Match(i, "extract", "(") && e.Is(i+2, v.unit, "sql_tsi_"+v.unit) {
+			return true
+		}
+	}
+	return false
 }
 
 // applies reports whether an expression uses one of the given operations, which are operators or

@@ -66,14 +66,38 @@ func Strings(ctx context.Context, q Queryer, query string, args ...any) ([][]str
 // the empty string. Use it for SHOW statements and system tables, whose column names are more
 // stable across versions than their column order.
 func Records[R ~map[string]string](ctx context.Context, q Queryer, query string, args ...any) ([]R, error) {
-	return collect(ctx, q, query, args, func(rows *sql.Rows) (R, error) {
-		names, values, err := scanStrings(rows)
-		record := make(R, len(values))
-		for i, value := range values {
-			record[strings.ToLower(names[i])] = value
+	return collect(ctx, q, query, args, scanRecord[R])
+}
+
+func scanRecord[R ~map[string]string](rows *sql.Rows) (R, error) {
+	names, values, err := scanStrings(rows)
+	record := make(R, len(values))
+	for i, value := range values {
+		record[strings.ToLower(names[i])] = value
+	}
+	return record, err
+}
+
+// ResultSets returns the rows of each result set of a multi-statement query, as Records does. The
+// first statement must have a result set.
+func ResultSets(ctx context.Context, q Queryer, query string) (sets [][]map[string]string, err error) {
+	rows, err := q.QueryContext(ctx, query)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for more := true; more; more = rows.NextResultSet() {
+		var set []map[string]string
+		for rows.Next() {
+			record, err := scanRecord[map[string]string](rows)
+			if err != nil {
+				return nil, err
+			}
+			set = append(set, record)
 		}
-		return record, err
-	})
+		sets = append(sets, set)
+	}
+	return sets, rows.Err()
 }
 
 // FirstRecord returns the first row of a query as a map, as Records does. It returns nil if there

@@ -12,6 +12,16 @@ import (
 // ErrNoStopwords means that InnoDB does not report a table's stopword configuration.
 var ErrNoStopwords = errors.New("the stopword configuration of its FULLTEXT indexes cannot be read")
 
+// ErrDefaultStopwords means that a table's indexes use the default stopword list, while the server has a stopword table. A
+// session cannot override that table with the default list.
+var ErrDefaultStopwords = errors.New("its indexes were built before " + ServerStopwords + " was set")
+
+// These variables name the stopword table of a new FULLTEXT index. The session's table takes precedence.
+const (
+	ServerStopwords = "innodb_ft_server_stopword_table"
+	UserStopwords   = "innodb_ft_user_stopword_table"
+)
+
 // auxTable serializes the use of innodb_ft_aux_table, which is a global-only variable.
 var auxTable sync.Mutex
 
@@ -31,6 +41,22 @@ func (s Stopwords) String() string {
 		return "none"
 	}
 	return fmt.Sprintf("table %q", s.Table)
+}
+
+// Use makes a session build FULLTEXT indexes with this configuration, or returns ErrDefaultStopwords.
+func (s Stopwords) Use(ctx context.Context, session Session) error {
+	list := sql.NullString{String: s.Table, Valid: s.Enabled && s.Table != ""}
+	if _, err := session.ExecContext(ctx, "SET SESSION innodb_ft_enable_stopword = ?, "+UserStopwords+" = ?", s.Enabled, list); err != nil {
+		return err
+	}
+	if !s.Enabled || list.Valid {
+		return nil
+	}
+	server, err := Values[string](ctx, session, "SELECT COALESCE(@@GLOBAL."+ServerStopwords+", '')")
+	if err == nil && server[0] != "" {
+		return ErrDefaultStopwords
+	}
+	return err
 }
 
 // Tablespace returns the ID and the file path of a table's file-per-table tablespace. It returns

@@ -23,7 +23,7 @@ const timeZone = 1
 var variables = [...]variable{
 	divPrecision: {"div_precision_increment", defaultOr(slices.Concat(numbers(4, 30), numbers(0, 3)))},
 	timeZone:     {"time_zone", timeZones()},
-	{"default_week_format", numbers(0, 7)},
+	{"default_week_format", defaultOr(numbers(0, 7))},
 	{"sql_mode", []string{"'" + SQLMode + "'", "'" + SQLMode + ",TIME_TRUNCATE_FRACTIONAL'", "'" + SQLMode + ",PAD_CHAR_TO_FULL_LENGTH'"}},
 	{"lc_time_names", defaultOr(numbers(0, 110))},
 	{"block_encryption_mode", defaultOr(encryptionModes())},

@@ -91,6 +91,7 @@ const (
 	CodeFunctionNameCollision     = 1630  // ER_FUNC_INEXISTENT_NAME_COLLISION
 	CodeSignalWarning             = 1642  // ER_SIGNAL_WARN
 	CodeSignal                    = 1644  // ER_SIGNAL_EXCEPTION
+	CodeDataOutOfRange            = 1690  // ER_DATA_OUT_OF_RANGE
 	CodeReadOnlyTransaction       = 1792  // ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION
 	CodeTablespaceDiscarded       = 1814  // ER_TABLESPACE_DISCARDED
 	CodeReadOnlyMode              = 1836  // ER_READ_ONLY_MODE
@@ -111,6 +112,7 @@ const (
 	CodeDigestParse               = 3676  // ER_PARSE_ERROR_IN_DIGEST_FN
 	CodeDigestParseUndisclosed    = 3677  // ER_UNDISCLOSED_PARSE_ERROR_IN_DIGEST_FN
 	CodeNoPrimaryKey              = 3750  // ER_TABLE_WITHOUT_PK
+	CodeBinlogKeyNotStored        = 3807  // ER_BINLOG_MASTER_KEY_ROTATION_FAIL_TO_OPERATE_KEY
 	CodeCheckViolated             = 3819  // ER_CHECK_CONSTRAINT_VIOLATED
 	CodeCannotConvert             = 3854  // ER_CANNOT_CONVERT_STRING
 	CodeStopWhileLockedForBackup  = 3857  // ER_RPL_CANT_STOP_REPLICA_WHILE_LOCKED_BACKUP

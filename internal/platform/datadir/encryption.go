@@ -2,7 +2,6 @@ package datadir
 
 import (
 	"fmt"
-	"path/filepath"
 	"time"
 )
 
@@ -13,6 +12,8 @@ type Encryption struct {
 	Since  time.Time `json:"since"`      // when the master key was created
 	// DataKeys holds all data keys, oldest first, encrypted with the master key.
 	DataKeys string `json:"data_keys"`
+	// Owner identifies the data directory that has created the master key. It differs from that of a copy.
+	Owner string `json:"owner,omitempty"`
 	// Retired is the ID of the previous master key, until that key has been deleted.
 	Retired string `json:"retired_key,omitempty"`
 }
@@ -34,12 +35,4 @@ func WriteEncryption(dir string, e Encryption) error {
 	}
 	f.Encryption = &e
 	return f.write(dir)
-}
-
-// PlainFormer returns the name of the content that Settle has moved aside, or "" unless it exists and is plain.
-func PlainFormer(dir string) string {
-	if e, _ := ReadEncryption(filepath.Join(dir, formerName)); e != nil || !HasFormer(dir) {
-		return ""
-	}
-	return formerName
 }

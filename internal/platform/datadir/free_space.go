@@ -47,8 +47,10 @@ func FreeSpace(dir string) int64 {
 	}
 }
 
-// SameVolume reports whether two paths are on one file system. It returns true if that is unknown.
-func SameVolume(a, b string) bool {
-	var x, y unix.Stat_t
-	return unix.Stat(a, &x) != nil || unix.Stat(b, &y) != nil || x.Dev == y.Dev
+// ExistingPart returns a path, or its nearest ancestor that exists.
+func ExistingPart(path string) string {
+	for path != filepath.Dir(path) && unix.Access(path, unix.F_OK) != nil {
+		path = filepath.Dir(path)
+	}
+	return path
 }

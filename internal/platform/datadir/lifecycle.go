@@ -103,6 +103,9 @@ func Discard(dir string) error {
 // HasFormer reports whether a data directory holds old content that Settle has moved aside.
 func HasFormer(dir string) bool { return has(dir, formerName) }
 
+// FormerDir returns the directory to which Settle moves old content.
+func FormerDir(dir string) string { return filepath.Join(dir, formerName) }
+
 // RemoveFormer deletes the old content that Settle has moved aside.
 func RemoveFormer(dir string) error {
 	former := filepath.Join(dir, formerName)

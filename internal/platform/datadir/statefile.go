@@ -64,6 +64,15 @@ func Remove(path string) error {
 	return Sync(filepath.Dir(path))
 }
 
+// RemoveTree is like os.RemoveAll, but only reads the volume if the path is missing. Even the removal of a missing
+// file fails on a read-only volume, and blocks on a frozen one.
+func RemoveTree(path string) error {
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return os.RemoveAll(path)
+}
+
 // WriteFile writes a file atomically and durably.
 func WriteFile(path string, b []byte) error {
 	return ReplaceFile(path, 0o640, func(f *os.File) error {

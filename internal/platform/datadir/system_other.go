@@ -21,3 +21,6 @@ func syncData(f *os.File) error { return f.Sync() }
 func syncFileSystem(*os.File) error { return unix.Sync() }
 
 func startWriteBack(*os.File) {}
+
+// InMemory recognizes no file system.
+func InMemory(string) bool { return false }

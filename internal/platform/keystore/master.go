@@ -39,7 +39,7 @@ func makeKeyDir(dir string) error {
 func writeMaster(keyDir string, k key) error {
 	text := fmt.Appendf(nil, "%x\n", k.secret)
 	if err := datadir.WriteFileWithMode(masterPath(keyDir, k.name()), text, 0o600, datadir.DefaultGroup); err != nil {
-		return hint.Add(fmt.Errorf("store a master key: %w", err), "the user that runs the node must be able to write to encryption.key_dir")
+		return hint.Add(fmt.Errorf("store a master key: %w", err), "encryption.key_dir must have free space, and be writable for the user that runs the node")
 	}
 	return nil
 }

@@ -6,7 +6,8 @@
 // Invariants:
 //
 //   - A key is durable before anything is encrypted with it.
-//   - A master key is deleted only when the data directory durably refers to its successor.
+//   - A master key is deleted only when the data directory durably refers to its successor, and never by a copy of
+//     that directory.
 //   - A missing or wrong key is ErrKey, never damage, and nothing is changed.
 package keystore
 
@@ -14,10 +15,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -76,7 +80,7 @@ func Find(dataDir, keyDir string) (*Store, error) {
 }
 
 // Open is like Read, for the process that has claimed the data directory. If keyDir is set, it creates the
-// first keys, or completes an interrupted rotation.
+// first keys. It writes to the key directory only then.
 func Open(dataDir, keyDir string) (*Store, error) {
 	s, err := Read(dataDir, keyDir)
 	if err != nil || keyDir == "" {
@@ -92,18 +96,52 @@ func Open(dataDir, keyDir string) (*Store, error) {
 	return s, s.addKeys(state{Encryption: datadir.Encryption{KeyDir: keyDir}})
 }
 
-// resume completes the work of a killed process. It usually writes nothing, so a node can start on a full disk.
+// resume records where the keys and the data directory are. It usually writes nothing, so a node can start on a full disk.
 func (s *Store) resume() error {
 	if err := datadir.Sync(s.dataDir); err != nil {
 		return fmt.Errorf("make the data keys durable: %w", err)
 	}
 	stored, err := datadir.ReadEncryption(s.dataDir)
-	if now := s.state.Load(); stored != nil && stored.KeyDir != now.KeyDir {
-		err = s.commit(*now)
-	}
-	if err != nil {
+	if stored == nil {
 		return err
 	}
+	now := *s.state.Load()
+	now.Owner = cmp.Or(now.Owner, identify(s.dataDir)) // earlier releases have recorded none
+	if stored.KeyDir != now.KeyDir {
+		return s.commit(now)
+	}
+	if stored.Owner != now.Owner {
+		_ = s.commit(now) // until this succeeds, a rotation keeps the old key
+	}
+	return nil
+}
+
+// identify distinguishes a directory from its copies and mounted snapshots.
+func identify(dir string) string {
+	var st unix.Stat_t
+	path, err := filepath.EvalSymlinks(dir)
+	if err == nil {
+		path, err = filepath.Abs(path)
+	}
+	if err != nil || unix.Stat(path, &st) != nil {
+		return ""
+	}
+	return fmt.Sprintf("%s:%d", path, st.Ino)
+}
+
+// InheritedKey returns the file of the master key if another data directory has created it, and otherwise "". That
+// directory may still exist, so Rotate does not delete the file.
+func (s *Store) InheritedKey() string {
+	if now := s.state.Load(); now.Owner == "" || now.Owner != identify(s.dataDir) {
+		return masterPath(now.KeyDir, now.Master)
+	}
+	return ""
+}
+
+// FinishRotation deletes the master key that an interrupted rotation has left, if any.
+func (s *Store) FinishRotation() error {
+	s.rotating.Lock()
+	defer s.rotating.Unlock()
 	return s.deleteRetired()
 }
 
@@ -134,7 +172,11 @@ func (s *Store) addKeys(next state) error {
 	}
 	next.keys = append(slices.Clone(next.keys), randomKey())
 	next.DataKeys = next.keys.wrap(master)
-	next.Retired, next.Master = next.Master, master.name()
+	here := identify(s.dataDir)
+	if next.Owner == here && here != "" {
+		next.Retired = next.Master
+	}
+	next.Master, next.Owner = master.name(), here
 	next.Since = time.Now().UTC().Truncate(time.Second)
 	return s.commit(next)
 }

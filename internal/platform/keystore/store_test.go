@@ -93,7 +93,7 @@ func TestRotationRetiresMasterKeyAndKeepsDataReadable(t *testing.T) {
 	noError(t, datadir.Claim(s.dataDir, 2)) // a blank node can change its ID
 	moved := keyDir + "2"
 	noError(t, os.Rename(keyDir, moved))
-	must(Open(s.dataDir, moved))
+	noError(t, must(Open(s.dataDir, moved)).FinishRotation())
 
 	got := must(must(Find(s.dataDir, "")).UnsealAll(append(before, after...)))
 	if files := must(os.ReadDir(moved)); len(files) != 1 || string(got) != "beforeafter" {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -29,10 +30,10 @@ func TestLogFileIsRotatedAtSizeLimit(t *testing.T) {
 		t.Fatalf("%q, %v", files, err)
 	}
 	var all string
-	for i := len(files) - 1; i >= 0; i-- {
-		b, err := os.ReadFile(files[i])
+	for _, file := range slices.Backward(files) {
+		b, err := os.ReadFile(file)
 		if err != nil || len(b) > 100 {
-			t.Errorf("%s has %d bytes, %v", files[i], len(b), err)
+			t.Errorf("%s has %d bytes, %v", file, len(b), err)
 		}
 		all += string(b)
 	}

@@ -51,6 +51,8 @@ func (o LogOptions) plainAttr(groups []string, a slog.Attr) slog.Attr {
 	switch {
 	case len(groups) == 0 && a.Key == slog.TimeKey && a.Value.Kind() == slog.KindTime:
 		a.Value = slog.TimeValue(a.Value.Time().UTC())
+	case a.Key == KeyError && a.Value.Any() == nil: // Rewrite would make it look like an error that is hidden
+		return slog.Attr{}
 	case a.Value.Kind() == slog.KindDuration:
 		a.Value = slog.StringValue(a.Value.Duration().String())
 	case a.Value.Kind() == slog.KindString, a.Value.Kind() == slog.KindAny:

@@ -11,6 +11,9 @@ import (
 // Check returns a *wire.Error if the command must be refused, or a *Replaced. Any other error means that the
 // connection has failed. The script has the command's text as the client has sent it.
 func Check(c *state.Command, script *sqltext.Script, conn state.Conn, programs state.Programs) error {
+	if err := replaceTemporaryLike(c, script, conn); err != nil {
+		return err
+	}
 	prepared, err := resolvePrepares(c, script, conn)
 	if err != nil {
 		return err
@@ -28,11 +31,12 @@ func Check(c *state.Command, script *sqltext.Script, conn state.Conn, programs s
 }
 
 // Replaced is the error that Check returns if the caller must dispatch Payload in place of the command.
-// There are two causes:
+// There are three causes:
 //
 //   - A statement other than the first is refused. MySQL would execute the statements before it, so Payload
 //     holds those, followed by a SIGNAL that raises the refusal.
 //   - Payload has a literal in place of the variable of a PREPARE statement; see resolvePrepares.
+//   - Payload has a definition in place of the LIKE of a temporary table; see replaceTemporaryLike.
 type Replaced struct{ Payload []byte }
 
 func (*Replaced) Error() string { return "another command replaces this one" }

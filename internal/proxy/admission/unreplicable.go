@@ -104,6 +104,9 @@ func (r *review) statements(a *statement.Analysis) error {
 	for i := range a.Statements {
 		var err error
 		switch s := &a.Statements[i]; {
+		case slices.Contains(s.Variables, "innodb_ft_ignore_stopwords"): // a variable of Percona Server
+			err = state.Unsupported("innodb_ft_ignore_stopwords is not replicated, so followers would index other words",
+				"set innodb_ft_enable_stopword = OFF before you create the index")
 		case s.Tokens != nil:
 			err = r.statement(s.Tokens)
 		case s.Kind == statement.Prepare && s.Source.Kind == sqltext.String:

@@ -4,6 +4,7 @@ package authcache
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/aes"
 	"crypto/cipher"
 	"crypto/hmac"
@@ -39,12 +40,25 @@ import (
 //
 // Cache is safe for concurrent use.
 type Cache struct {
-	mu         sync.Mutex
-	byUser     map[string][]Record // newest first; a list is replaced, and never modified
-	changed    notify.Broadcast    // signaled when the records change
+	mu      sync.Mutex
+	users   map[string]*cachedUser
+	limit   int                 // see Evict
+	removed map[string]removals // by user name
+	version Version
+	changes []change // oldest first
+	swept   Version  // see Sweep
+
+	unstored, unreviewed, missing userSet
+
+	changed    notify.Broadcast // signaled when the records change
 	missed     notify.Wakeup
-	removed    map[removal]time.Time
 	unverified notify.Wakeup
+}
+
+type cachedUser struct {
+	records []Record // newest first; the list is replaced, and never modified
+	version Version
+	used    time.Time // the latest login that this node knows of
 }
 
 // Record holds one encrypted password for a user name.
@@ -62,22 +76,43 @@ type Record struct {
 }
 
 const (
-	// maxPasswordUsers and maxPasswordsPerUser limit the size of the cache. One user name can have
-	// several passwords: one for each host, or two for a host whose password is being rotated.
-	maxPasswordUsers    = 10_000
+	// maxPasswordsPerUser limits the records of a user name, which can have several passwords: one for each host, or two
+	// for a host whose password is being rotated. At the limit, the oldest is removed.
 	maxPasswordsPerUser = 8
+	// maxMissing limits the user names that TakeMissed returns. Others are asked for at their next login.
+	maxMissing = 100
 )
 
 // New returns an empty cache.
 func New() *Cache {
-	return &Cache{byUser: map[string][]Record{}, removed: map[removal]time.Time{}, missed: notify.NewWakeup(), unverified: notify.NewWakeup()}
+	return &Cache{
+		users: map[string]*cachedUser{}, limit: maxUsers, removed: map[string]removals{},
+		unstored: userSet{}, unreviewed: userSet{}, missing: userSet{}, missed: notify.NewWakeup(), unverified: notify.NewWakeup(),
+	}
 }
 
 // Miss records that an accepted session's password is not in the cache. Another member may have it.
-func (p *Cache) Miss() {
-	if p != nil {
-		p.missed.Send()
+func (p *Cache) Miss(user string) {
+	if p == nil {
+		return
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.miss(user)
+}
+
+func (p *Cache) miss(user string) {
+	if len(p.missing) < maxMissing {
+		p.missing[user] = struct{}{}
+	}
+	p.missed.Send()
+}
+
+// TakeMissed returns the arguments of Miss since the last call.
+func (p *Cache) TakeMissed() []string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.missing.take(maxMissing)
 }
 
 // Missed returns a channel that receives a value after Miss.
@@ -122,7 +157,10 @@ func (p *Cache) Lookup(user string, nonce, answer []byte) (*Record, []byte) {
 		return nil, nil
 	}
 	p.mu.Lock()
-	records := p.byUser[user]
+	records := p.recordsOf(user)
+	if records != nil {
+		p.users[user].used = time.Now()
+	}
 	p.mu.Unlock()
 	for _, r := range records {
 		password, ok := r.Open(nonce, answer)
@@ -165,12 +203,13 @@ func (p *Cache) Merge(records []Record) (changed bool) {
 	defer p.mu.Unlock()
 	for _, r := range records {
 		r, ok := p.withoutRemoved(r)
-		known := p.byUser[r.User]
-		if !ok || len(r.Verifier) != sha256.Size || len(r.Sealed) > 2*credential.MaxPassword || (len(known) == 0 && len(p.byUser) >= maxPasswordUsers) {
+		known := p.recordsOf(r.User)
+		if !ok || len(r.Verifier) != sha256.Size || len(r.Sealed) > 2*credential.MaxPassword {
 			continue
 		}
 		if list := merged(known, r); r.password != nil || !slices.EqualFunc(known, list, sameRecord) {
 			changed = p.set(r.User, list) || changed
+			p.unreviewed[r.User] = struct{}{}
 		}
 		if r.password != nil {
 			p.unverified.Send()
@@ -197,17 +236,35 @@ func merged(known []Record, r Record) []Record {
 	return list
 }
 
+// recordsOf returns a list that must not be modified. The caller holds mu.
+func (p *Cache) recordsOf(user string) []Record {
+	if u := p.users[user]; u != nil {
+		return u.records
+	}
+	return nil
+}
+
 // set replaces a user's records, and reports whether their stored form has changed. The caller holds mu.
 func (p *Cache) set(user string, records []Record) (changed bool) {
-	changed = !slices.EqualFunc(p.byUser[user], records, sameRecord)
-	p.byUser[user] = records
+	u := cmp.Or(p.users[user], &cachedUser{})
+	changed = !slices.EqualFunc(u.records, records, sameRecord)
+	u.records = records
+	if !changed {
+		return false
+	}
 	if len(records) == 0 {
-		delete(p.byUser, user)
+		delete(p.users, user)
+		delete(p.unreviewed, user)
+	} else {
+		p.users[user] = u
+		p.noteChange(user, u)
+		if records[0].Learned.After(u.used) {
+			u.used = records[0].Learned
+		}
 	}
-	if changed {
-		p.changed.Send()
-	}
-	return changed
+	p.unstored[user] = struct{}{}
+	p.changed.Send()
+	return true
 }
 
 func indexOf(list []Record, r Record) int {
@@ -223,33 +280,6 @@ func newestFirst(a, b Record) int {
 		return c
 	}
 	return bytes.Compare(a.Verifier, b.Verifier)
-}
-
-// Changed returns a channel that is closed when the records change.
-func (p *Cache) Changed() <-chan struct{} {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.changed.Wait()
-}
-
-// Records returns all records in a fixed order, and a channel that is closed when they change.
-func (p *Cache) Records() ([]Record, <-chan struct{}) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	var all []Record
-	for _, list := range p.byUser {
-		for _, r := range list {
-			r.password = nil
-			all = append(all, r)
-		}
-	}
-	slices.SortFunc(all, func(a, b Record) int {
-		if a.User != b.User {
-			return bytes.Compare([]byte(a.User), []byte(b.User))
-		}
-		return newestFirst(a, b)
-	})
-	return all, p.changed.Wait()
 }
 
 func sealer(hash []byte) (cipher.AEAD, error) {

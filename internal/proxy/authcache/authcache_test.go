@@ -67,3 +67,26 @@ func TestOnlyNewestPasswordsAreRetained(t *testing.T) {
 		t.Error("a malformed record was stored")
 	}
 }
+
+func TestFullCacheEvictsUnusedUsers(t *testing.T) {
+	p := New()
+	p.limit = 20
+	nonce := make([]byte, wire.NonceSize)
+	has := func(user string) bool {
+		_, ok := p.Find(user, nonce, wire.Scramble("secret", nonce))
+		return ok
+	}
+	p.Learn("busy", []byte("secret"))
+	p.Learn("late", []byte("secret"))
+	for i := range 10 * p.limit {
+		user := fmt.Sprint(i)
+		p.Learn(user, []byte("secret"))
+		if !has(user) || !has("busy") {
+			t.Fatalf("user %d, or one that is in use, is not cached", i)
+		}
+		p.Evict(func() { has("late") }) // a login after the choice of the candidates
+	}
+	if len(p.users) > p.limit || len(p.changes) > 3*p.limit || len(p.unreviewed) > p.limit || has("0") || !has("late") {
+		t.Errorf("%d users, %d changes and %d reviews remain, or the wrong users were evicted", len(p.users), len(p.changes), len(p.unreviewed))
+	}
+}

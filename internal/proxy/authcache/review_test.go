@@ -38,7 +38,8 @@ func logIn(p *Cache, password string) bool {
 // requireAfterReview checks which of the passwords a, b and c remain.
 func requireAfterReview(t *testing.T, p *Cache, later time.Duration, want string, hashes ...[]byte) {
 	t.Helper()
-	if err := p.Review(time.Now().Add(later), func() (Hashes, error) { return Hashes{"app": hashes}, nil }); err != nil {
+	p.Sweep(time.Now())
+	if _, err := p.Review(time.Now().Add(later), func([]string) (Hashes, error) { return Hashes{"app": hashes}, nil }); err != nil {
 		t.Fatal(err)
 	}
 	got := ""
@@ -95,7 +96,7 @@ func TestRecordsOfEarlierReleaseAreVerifiedOrRemoved(t *testing.T) {
 
 func TestLoginDuringReviewIsKept(t *testing.T) {
 	p := cacheOf("a")
-	err := p.Review(time.Now(), func() (Hashes, error) {
+	_, err := p.Review(time.Now(), func([]string) (Hashes, error) {
 		p.Learn("app", []byte("a"))
 		return nil, nil
 	})

@@ -33,8 +33,8 @@ type Journal interface {
 
 // Server is the local server.
 type Server interface {
-	// AwaitExecuted waits until the server has executed all transactions of a GTID set.
-	AwaitExecuted(ctx context.Context, set string) error
+	// AwaitSet waits until the server has executed all transactions of a GTID set.
+	AwaitSet(ctx context.Context, set *gtid.Set) error
 	// PID returns the server's process ID, which reveals a restart. After a restart, the server may
 	// lack transactions that it had executed before.
 	PID() int
@@ -144,7 +144,7 @@ func (r *Reads) runRound() error {
 			return err
 		}
 		through = r.journal.Through() // read the log position before the GTID set, so that the set covers this position
-		if err := r.server.AwaitExecuted(ctx, r.journal.Executed().String()); err != nil {
+		if err := r.server.AwaitSet(ctx, r.journal.Executed()); err != nil {
 			return err
 		}
 	}

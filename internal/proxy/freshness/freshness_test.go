@@ -39,7 +39,7 @@ func (w *fakeNode) Through() paxos.Instance {
 
 func (w *fakeNode) Executed() *gtid.Set { return &gtid.Set{} }
 
-func (w *fakeNode) AwaitExecuted(context.Context, string) error {
+func (w *fakeNode) AwaitSet(context.Context, *gtid.Set) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.awaitCalls++

@@ -4,15 +4,14 @@
 //
 // The catalog loads the definitions from a server. It also reads statements such as CREATE
 // PROCEDURE from the replicated log, where they appear before that server applies them. The
-// catalog remembers how a dropped program changed session state, because a session may have run it
-// before it was dropped.
+// catalog remembers for some time how a dropped program changed session state, because a session may
+// have run it before it was dropped.
 package programs
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -39,26 +38,18 @@ type Catalog struct {
 	source Source
 	reload notify.Wakeup
 
-	mu        sync.Mutex
-	loaded    []definition
-	observed  []definition                     // definitions seen in the log since the last load began
-	effects   effectsByName                    // combined effects of the loaded and observed definitions; nil if they must be recomputed
-	bits      uint64                           // the union of bitOf for the names in effects; it saves most lookups there
-	byName    map[statement.Name][]*definition // computed together with effects, and immutable
-	variables variables
-	retired   map[object]retirement
-	evicted   retirement // the combined entries that were removed from retired; it applies to every name
-	gaps      int        // number of times that statements may have been missed; see Invalidate
-	complete  bool       // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
+	mu       sync.Mutex
+	loaded   []definition
+	observed []definition                     // definitions seen in the log since the last load began
+	effects  effectsByName                    // combined effects of the loaded and observed definitions; nil if they must be recomputed
+	bits     uint64                           // the union of bitOf for the names in effects; it saves most lookups there
+	byName   map[statement.Name][]*definition // computed together with effects, and immutable
+	read     statement.NameSet                // computed together with effects: the user variables that programs read
+	retired  retirements
+	gaps     int  // number of times that statements may have been missed; see Invalidate
+	complete bool // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
 	// unavailable is set if the catalog is incomplete, and a load has since returned errors.ErrUnsupported.
 	unavailable bool
-}
-
-// retirement records the effects that a stored program had before it was dropped or redefined. The
-// field "at" is the start time of the catalog reload that noticed the change.
-type retirement struct {
-	effects statement.Effects
-	at      time.Time
 }
 
 const (
@@ -70,15 +61,11 @@ const (
 	// maxObserved limits the number of program definitions that Observe keeps until the catalog is
 	// next loaded from the server. Beyond the limit, the catalog is marked as incomplete.
 	maxObserved = 100_000
-	// maxRetired limits the number of dropped or redefined programs that are remembered by name.
-	// Beyond the limit, the catalog forgets the names of the older half. Every session that began
-	// before those programs were dropped or redefined is then assumed to have run them.
-	maxRetired = 10_000
 )
 
 // New returns a catalog that is incomplete until Run has loaded it.
 func New(source Source) *Catalog {
-	return &Catalog{source: source, reload: notify.NewWakeup(), retired: map[object]retirement{}, variables: variables{overwritten: map[string]bool{}}}
+	return &Catalog{source: source, reload: notify.NewWakeup()}
 }
 
 // Observe updates the catalog for a committed statement.
@@ -90,7 +77,7 @@ func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.unavailable { // the statement may drop a program that the catalog will never see
-		c.evicted = retirement{lastingEffects, time.Now()}
+		c.retired.evict(retirement{effects: lastingEffects, at: time.Now()})
 	}
 	if len(c.observed) >= maxObserved {
 		c.gaps = c.gaps + 1
@@ -98,7 +85,6 @@ func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 		defined = nil
 	}
 	for _, p := range defined {
-		c.variables.add(p)
 		c.observed, c.effects = append(c.observed, definition{Program: p}), nil
 	}
 	c.reload.Send()
@@ -122,7 +108,7 @@ func (c *Catalog) Run(ctx context.Context) {
 			return
 		}
 		began, pause := time.Now(), minPause
-		if err := c.load(ctx, began); err != nil { // no server is available, so schedule another load
+		if err := c.load(ctx, time.Now); err != nil { // no server is available, so schedule another load
 			c.reload.Send()
 		} else {
 			pause = min(max(pause, pauseFactor*time.Since(began)), maxPause)
@@ -131,7 +117,7 @@ func (c *Catalog) Run(ctx context.Context) {
 	}
 }
 
-func (c *Catalog) load(ctx context.Context, began time.Time) error {
+func (c *Catalog) load(ctx context.Context, now func() time.Time) error {
 	c.mu.Lock()
 	observed, gaps := len(c.observed), c.gaps
 	c.mu.Unlock()
@@ -156,41 +142,20 @@ func (c *Catalog) load(ctx context.Context, began time.Time) error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	before := c.current()
-	for _, d := range loaded {
-		c.variables.add(d.Program)
-	}
+	before := c.version()
 	c.loaded = loaded
-	c.variables.loaded = time.Now()
 	c.observed = slices.Clone(c.observed[observed:])
 	c.effects = nil
 	c.complete = gaps == c.gaps
 	c.unavailable = false
-	for name, schemas := range before {
-		for schema, effects := range schemas {
-			if o, gone := (object{schema, name}), effects&lastingEffects&^c.current()[name][schema]; gone != 0 {
-				c.retired[o] = retirement{c.retired[o].effects | gone, began}
-			}
-		}
-	}
-	if len(c.retired) > maxRetired {
-		c.evictRetired()
-	}
+	c.retired.addChanges(before, c.version(), now())
 	return nil
 }
 
-// evictRetired frees space in c.retired, the map of dropped or redefined programs. It removes at
-// least the older half of the entries, and keeps only their combined effects, in c.evicted. The
-// caller holds mu.
-func (c *Catalog) evictRetired() {
-	byAge := slices.SortedFunc(maps.Values(c.retired), func(a, b retirement) int { return a.at.Compare(b.at) })
-	c.evicted.at = byAge[len(byAge)/2].at
-	for o, r := range c.retired {
-		if !r.at.After(c.evicted.at) {
-			c.evicted.effects |= r.effects
-			delete(c.retired, o)
-		}
-	}
+// version returns the existing programs. The caller holds mu.
+func (c *Catalog) version() version {
+	effects := c.current()
+	return version{effects, c.byName}
 }
 
 // current returns the effects of the existing programs. The caller holds mu.
@@ -198,6 +163,7 @@ func (c *Catalog) current() effectsByName {
 	if c.effects == nil {
 		all := slices.Concat(c.loaded, c.observed)
 		c.effects, c.byName = closure(all), indexByName(all)
+		c.read = readVariables(all)
 		c.bits = 0
 		for name := range c.effects {
 			c.bits |= bitOf(name)
@@ -279,20 +245,15 @@ func (c *Catalog) LeavesSchema(used *statement.NameSet, schema statement.Name, s
 func (c *Catalog) visit(used *statement.NameSet, since time.Time, f func(statement.Name, statement.Effects)) (complete bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for name, schemas := range c.current() {
+	for _, schemas := range statement.Matching(c.current(), used) {
 		for schema, e := range schemas {
-			if (object{schema, name}).in(used) {
+			if mayUseSchema(used, schema) {
 				f(schema, e)
 			}
 		}
 	}
-	for o, r := range c.retired {
-		if !r.at.Before(since) && o.in(used) {
-			f(o.schema, r.effects)
-		}
-	}
-	if !c.evicted.at.Before(since) {
-		f(anySchema, c.evicted.effects)
+	for r := range c.retired.since(used, since) {
+		f(r.schema, r.effects)
 	}
 	return c.complete
 }

@@ -12,6 +12,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
+func clockAt(second int64) func() time.Time {
+	return func() time.Time { return time.Unix(second, 0) }
+}
+
 // A witness cannot load the catalog from a master of an earlier release.
 func TestProgramDroppedBeforeCatalogIsAvailableMayHaveHadAnyEffect(t *testing.T) {
 	failure := errors.ErrUnsupported
@@ -21,13 +25,13 @@ func TestProgramDroppedBeforeCatalogIsAvailableMayHaveHadAnyEffect(t *testing.T)
 	})
 	var used statement.NameSet
 	login := time.Now()
-	c.load(t.Context(), login)
+	c.load(t.Context(), time.Now)
 	if _, err := c.EffectsSince(t.Context(), &used, login); err == nil {
 		t.Error("the effects are known without a catalog")
 	}
 	c.Observe("DROP PROCEDURE take", sqltext.Mode{})
 	failure = nil
-	c.load(t.Context(), time.Now())
+	c.load(t.Context(), time.Now)
 	for since, want := range map[time.Time]statement.Effects{login: statement.TakesLocks, login.Add(time.Hour): 0} {
 		if got, err := c.EffectsSince(t.Context(), &used, since); err != nil || got&statement.TakesLocks != want {
 			t.Errorf("%v after the first login: effects %d, %v", since.Sub(login), got, err)
@@ -52,14 +56,14 @@ func TestCatalogTracksSideEffectsOfStoredPrograms(t *testing.T) {
 		}
 	}
 	expect("s", "t", 0, 0, false)
-	c.load(t.Context(), time.Unix(10, 0))
+	c.load(t.Context(), clockAt(10))
 	expect("s", "T", 0, statement.TakesLocks, true)
 	expect("other", "t", 0, 0, true)
 	c.Observe("RENAME TABLE t TO u", sqltext.Mode{})
 	c.Observe("ALTER TABLE u ADD a INT, RENAME TO v", sqltext.Mode{})
 	expect("s", "v", 0, statement.TakesLocks, true)
 	stored = nil
-	c.load(t.Context(), time.Unix(20, 0))
+	c.load(t.Context(), clockAt(20))
 	expect("s", "v", 15, statement.TakesLocks, true)
 	expect("s", "v", 25, 0, true)
 	c.Invalidate()
@@ -69,15 +73,16 @@ func TestCatalogTracksSideEffectsOfStoredPrograms(t *testing.T) {
 		for i := range maxRetired {
 			c.Observe(fmt.Sprintf(format, i), sqltext.Mode{})
 		}
-		c.load(t.Context(), time.Unix(at, 0))
-		if len(c.retired) > maxRetired {
-			t.Errorf("%d dropped programs are remembered, limit %d", len(c.retired), maxRetired)
+		c.load(t.Context(), clockAt(at))
+		c.load(t.Context(), clockAt(at+int64(retention.Seconds())))
+		if c.retired.size > maxRetired {
+			t.Errorf("%d dropped programs are remembered, limit %d", c.retired.size, maxRetired)
 		}
 	}
 	createAndDrop("CREATE VIEW v%d AS SELECT 1", 30)
 	expect("other", "t", 15, 0, true) // views that change no session state cause no eviction
 	createAndDrop("CREATE PROCEDURE p%d() SET @a = 1", 40)
-	expect("s", "v", 15, statement.TakesLocks|statement.SetsUserVariables, true)
+	expect("s", "v", 15, statement.TakesLocks|statement.SetsUserVariables|statement.SetsAnyVariable, true)
 	expect("s", "v", 45, 0, true)
 }
 

@@ -14,12 +14,16 @@ type definition struct {
 	schema statement.Name
 }
 
-type object struct{ schema, name statement.Name }
+// mayUseSchema reports whether a session may have referred to the objects of a schema, given the identifiers
+// that the session has used.
+func mayUseSchema(used *statement.NameSet, schema statement.Name) bool {
+	return schema == anySchema || used.Has(schema)
+}
 
-// in reports whether a session may have referred to the object, given the identifiers that the
-// session has used.
-func (o object) in(used *statement.NameSet) bool {
-	return used.Has(o.name) && (o.schema == anySchema || used.Has(o.schema))
+// version is the immutable state of a catalog at one time.
+type version struct {
+	effects effectsByName
+	byName  map[statement.Name][]*definition
 }
 
 // effectsByName maps a program's name and schema to its effects. It omits programs without effects,

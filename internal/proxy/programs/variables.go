@@ -1,73 +1,91 @@
 package programs
 
 import (
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// maxVariables limits the names that the catalog remembers.
-const maxVariables = 1000
+// assignments has a key for each user variable that programs may assign. The value is true if they may overwrite it;
+// see statement.Program.Overwritten.
+type assignments map[string]bool
 
-// variables records how all programs use user variables, including the dropped programs.
-type variables struct {
-	overwritten map[string]bool // has a key for each assigned variable
-	read        statement.NameSet
-	loaded      time.Time // when the last load ended; only a load removes definitions
-}
-
-func (v *variables) add(p statement.Program) {
-	for _, name := range p.Assigned {
-		if len(v.overwritten) <= maxVariables {
-			v.overwritten[name] = v.overwritten[name] || slices.Contains(p.Overwritten, name)
-		}
-	}
-	if p.Inputs == nil {
-		return
-	}
-	for _, name := range p.Inputs.Variables {
-		v.read.Add(statement.NameOf(name))
-	}
-	for _, a := range p.Inputs.Arguments {
-		v.read.Add(statement.NameOf(a.Variable))
+func (a assignments) add(other assignments) {
+	for name, overwritten := range other {
+		a[name] = a[name] || overwritten
 	}
 }
 
-// AssignedVariables returns the user variables that a session's programs may have assigned by name. The arguments
-// are as for EffectsSince, which must precede it for a certain result. The second result is false if there are too many.
-func (c *Catalog) AssignedVariables(used *statement.NameSet, since time.Time) (uses map[string]statement.VariableUse, complete bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	v := &c.variables
-	uses = map[string]statement.VariableUse{}
-	add := func(name string, overwritten bool) {
-		uses[name] = statement.VariableUse{Overwritten: overwritten || uses[name].Overwritten, Read: v.read.Has(statement.NameOf(name))}
-	}
-	if !v.loaded.Before(since) { // the session may have run a program that is gone
-		for name, overwritten := range v.overwritten {
-			add(name, overwritten)
-		}
-		return uses, len(uses) <= maxVariables
-	}
-	for _, d := range c.usedPrograms(used) {
+func (a assignments) subtract(other assignments) {
+	maps.DeleteFunc(a, func(name string, overwritten bool) bool {
+		still, assigned := other[name]
+		return assigned && (still || !overwritten)
+	})
+}
+
+// assignedBy returns the assignments of a program, and of those that it uses.
+func (v version) assignedBy(name, schema statement.Name) assignments {
+	inOtherSchema := func(d *definition) bool { return d.schema != schema }
+	return v.assignedByAll(slices.DeleteFunc(slices.Clone(v.byName[name]), inOtherSchema))
+}
+
+func (v version) assignedByAll(programs []*definition) assignments {
+	a := assignments{}
+	for _, d := range reachable(programs, v.byName) {
 		for _, name := range d.Assigned {
-			add(name, slices.Contains(d.Overwritten, name))
+			a[name] = a[name] || slices.Contains(d.Overwritten, name)
 		}
 	}
-	return uses, true
+	return a
 }
 
-// usedPrograms returns the programs that a session with the given identifiers may have run. The caller holds mu.
-func (c *Catalog) usedPrograms(used *statement.NameSet) []*definition {
-	c.current()
-	var named []*definition
-	for name, definitions := range c.byName {
+// named returns the programs that a session with the given identifiers may have run directly.
+func (v version) named(used *statement.NameSet) (named []*definition) {
+	for _, definitions := range statement.Matching(v.byName, used) {
 		for _, d := range definitions {
-			if (object{d.schema, name}).in(used) {
+			if mayUseSchema(used, d.schema) {
 				named = append(named, d)
 			}
 		}
 	}
-	return reachable(named, c.byName)
+	return named
+}
+
+// readVariables returns the user variables among the inputs of the programs.
+func readVariables(all []definition) (read statement.NameSet) {
+	var names []statement.Name
+	for _, d := range all {
+		if d.Inputs == nil {
+			continue
+		}
+		for _, name := range d.Inputs.Variables {
+			names = append(names, statement.NameOf(name))
+		}
+		for _, a := range d.Inputs.Arguments {
+			names = append(names, statement.NameOf(a.Variable))
+		}
+	}
+	read.Add(names...)
+	return read
+}
+
+// AssignedVariables returns the user variables that a session's programs may have assigned by name. The arguments
+// are as for EffectsSince, which must precede it for a certain result. The second result is false if some may
+// belong to evicted programs.
+func (c *Catalog) AssignedVariables(used *statement.NameSet, since time.Time) (uses map[string]statement.VariableUse, complete bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	v := c.version()
+	assigned := v.assignedByAll(v.named(used))
+	for r := range c.retired.since(used, since) {
+		assigned.add(r.assigned)
+	}
+	uses = make(map[string]statement.VariableUse, len(assigned))
+	for name, overwritten := range assigned {
+		uses[name] = statement.VariableUse{Overwritten: overwritten, Read: c.read.Has(statement.NameOf(name))}
+	}
+	evicted := c.retired.evicted
+	return uses, evicted.at.Before(since) || evicted.effects&statement.SetsAnyVariable == 0
 }

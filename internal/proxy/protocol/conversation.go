@@ -20,6 +20,7 @@ type Conversation struct {
 
 	viaMember   bool
 	parser      parser
+	posted      posted
 	begun       bool // at least one packet of the response has arrived
 	seq         byte // sequence number of the last packet in either direction
 	uploading   bool // the client's last packet had the maximum size, so a continuation follows

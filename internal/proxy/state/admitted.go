@@ -5,6 +5,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -43,6 +44,14 @@ func (c *Command) WithText(text string) []byte {
 	return slices.Concat(c.payload[:len(c.payload)-len(c.Text)], []byte(text))
 }
 
+// AsQuery returns the payload of a COM_QUERY that takes the place of a query or of a COM_STMT_EXECUTE.
+func (c *Command) AsQuery(text string) []byte {
+	if c.Code() == wire.ComQuery {
+		return c.WithText(text)
+	}
+	return protocol.Query(text, c.session.caps)
+}
+
 // UsesUTF8MB4 reports whether the client and the connection are known to have that character set.
 func (c *Command) UsesUTF8MB4() bool {
 	return c.settings != nil && c.settings.client == "utf8mb4" && c.settings.connection == "utf8mb4"
@@ -52,6 +61,8 @@ func (c *Command) UsesUTF8MB4() bool {
 type Preparation struct {
 	Text     string
 	Analysis *statement.Analysis
+	// InDoubt is set if a stored program may have replaced or deallocated the statement.
+	InDoubt bool
 
 	then, now *settings
 }
@@ -73,7 +84,7 @@ func (c *Command) preparation(p *prepared) *Preparation {
 	if p == nil {
 		return nil
 	}
-	return &Preparation{Text: p.text, Analysis: p.analysis, then: p.settings, now: c.session.settings}
+	return &Preparation{Text: p.text, Analysis: p.analysis, InDoubt: p.existenceUnknown, then: p.settings, now: c.session.settings}
 }
 
 // SettingsKnown reports whether the settings at the time of the preparation are known. Only then may the
@@ -89,6 +100,9 @@ func (p *Preparation) Changed(name string) bool {
 	after, _ := p.now.get(name)
 	return before != after
 }
+
+// SchemaChanged reports whether the session has another default schema than the statement.
+func (p *Preparation) SchemaChanged() bool { return p.then.schema != p.now.schema }
 
 // Modes returns the mode at the time of the preparation, and the current one.
 func (p *Preparation) Modes() (then, now sqltext.Mode) { return p.then.mode, p.now.mode }

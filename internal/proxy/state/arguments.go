@@ -102,23 +102,29 @@ func (s *Session) SaveArguments(conn Conn) error {
 		return nil
 	}
 	server := server{conn, s.caps}
-	if err := s.Refresh(conn); err != nil {
-		return UnlessRefused(err)
-	}
-	// A query would overwrite a FOUND_ROWS() that is too large to be restored. This statement keeps it, and fails for such a value.
-	err := server.exec(fmt.Sprintf("SET %s = IF(FOUND_ROWS() <= %d, 1, 2)", trackSchema, maxFoundRows))
-	if err != nil {
-		return UnlessRefused(cmp.Or(UnlessRefused(err), server.exec(clearDiagnostics), s.last.restoreRowCount(server)))
-	}
-	if err := s.last.capture(server); err != nil {
-		return UnlessRefused(err)
+	if preserved, err := s.preserveLastResult(server); !preserved {
+		return err
 	}
 	before := maps.Clone(s.user.values)
-	err = s.saveValues(server, names)
+	err := s.saveValues(server, names)
 	for _, name := range names {
 		if s.user.values[name].sql == "" { // it is too long, but recoverArguments may still know it
 			s.user.put(name, before[name])
 		}
 	}
 	return cmp.Or(UnlessRefused(err), s.last.reinstate(server))
+}
+
+// preserveLastResult reads the values that lastResult.reinstate needs. If it returns false, no query may follow.
+func (s *Session) preserveLastResult(server server) (bool, error) {
+	if err := s.Refresh(server.conn); err != nil {
+		return false, UnlessRefused(err)
+	}
+	// A query would overwrite a FOUND_ROWS() that is too large to be restored. This statement keeps it, and fails for such a value.
+	err := server.exec(fmt.Sprintf("SET %s = IF(FOUND_ROWS() <= %d, 1, 2)", trackSchema, maxFoundRows))
+	if err != nil {
+		return false, UnlessRefused(cmp.Or(UnlessRefused(err), server.exec(clearDiagnostics), s.last.restoreRowCount(server)))
+	}
+	err = s.last.capture(server)
+	return err == nil, UnlessRefused(err)
 }

@@ -62,6 +62,9 @@ func (s *Session) preparedWithoutReport(a *statement.Analysis) {
 }
 
 func (s *Session) addUnreported(names []statement.Name) {
+	if !s.tracked {
+		return
+	}
 	schema := statement.NameOf(s.settings.schema)
 	s.use(schema) // CheckPrograms waits for the catalog only if the session has used a name
 	s.trackers.unreported.Add(schema)
@@ -81,15 +84,23 @@ func (s *Session) recordDatabaseCollation(variables []string) {
 // a report.
 func (s *Session) checkDatabaseCollation(p Programs) error {
 	names := &s.trackers.unreported
-	if !names.Empty() && p.LeavesSchema(names, statement.NameOf(s.settings.schema), s.since) {
+	if s.trackers.leftSchema || (!names.Empty() && p.LeavesSchema(names, statement.NameOf(s.settings.schema), s.usage.since)) {
 		return &Obstacle{UnknownState, "a stored program may have changed @@" + databaseCollation}
 	}
 	return nil
 }
 
+// summarizeUnreported replaces the identifiers in trackers.unreported with their effect. The catalog must be current.
+func (s *Session) summarizeUnreported(p Programs) {
+	if s.checkDatabaseCollation(p) != nil {
+		s.trackers.leftSchema = true
+	}
+	s.trackers.unreported = statement.NameSet{}
+}
+
 // readDatabaseCollation asks the server for collation_database, if a change may not have been reported.
 func (s *Session) readDatabaseCollation(server server) error {
-	if s.trackers.unreported.Empty() {
+	if s.trackers.unreported.Empty() && !s.trackers.leftSchema {
 		return nil
 	}
 	values, err := server.values("@@SESSION."+databaseCollation, "@@GLOBAL."+databaseCollation)
@@ -101,6 +112,6 @@ func (s *Session) readDatabaseCollation(server server) error {
 	case values[0] != values[1]:
 		s.schemaSelected(s.settings.schema)
 	}
-	s.trackers.unreported = statement.NameSet{}
+	s.trackers.unreported, s.trackers.leftSchema = statement.NameSet{}, false
 	return nil
 }

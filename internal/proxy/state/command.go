@@ -57,6 +57,7 @@ var noStatements = &statement.Analysis{}
 func (s *Session) Describe(c *Command, payload []byte) {
 	*c = Command{Analysis: noStatements, Mode: s.Mode(), Schema: s.settings.schema, session: s, payload: payload, own: c.own,
 		rewriter: s.rewriter}
+	s.forgetDroppedTables()
 	if s.trackers.enabled && !s.trackers.refused && s.trackers.settingsKnown() {
 		c.settings = s.settings
 	}
@@ -80,6 +81,11 @@ func (s *Session) Describe(c *Command, payload []byte) {
 	}
 }
 
+// Encrypted reports whether the cluster encrypts its tables.
+func (c *Command) Encrypted() bool {
+	return c.session.shared != nil && c.session.shared.Encrypted.Load()
+}
+
 func (c *Command) describeQuery() {
 	s := c.session
 	at, ok := protocol.ArgumentOffset(c.payload, s.caps)
@@ -88,8 +94,7 @@ func (c *Command) describeQuery() {
 		return
 	}
 	c.Text = string(c.payload[at:])
-	encrypted := s.shared != nil && s.shared.Encrypted.Load()
-	text, notices := c.rewriter.Rewrite(c.Text, rewrite.Context{Mode: c.Mode, Schema: c.Schema, MultiStatements: s.multi, Encrypted: encrypted})
+	text, notices := c.rewriter.Rewrite(c.Text, rewrite.Context{Mode: c.Mode, Schema: c.Schema, MultiStatements: s.multi, Encrypted: c.Encrypted()})
 	if text != c.Text && at+len(text) < wire.MaxPayload {
 		c.Text = text
 		c.notices = notices

@@ -3,20 +3,25 @@ package state
 import (
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// DefaultsCache lets sessions share equal defaults, and predicts those of a new session. The server confirms each
-// prediction, so the cache needs no invalidation. It is safe for concurrent use, and its zero value is empty.
+// DefaultsCache lets sessions share equal defaults, and predicts those of a new session. The server confirms a
+// prediction, unless it follows from a knownStart. The cache is safe for concurrent use, and its zero value is empty.
 type DefaultsCache struct {
 	// Encrypted is set while the cluster encrypts all databases.
 	Encrypted atomic.Bool
+	// Lifetime is how long sessions rely on a knownStart before the server confirms it again. It must not change.
+	Lifetime time.Duration
 
 	mu          sync.Mutex
 	latest      map[loginKind]*defaults
 	byCondition map[string]*defaults
+	starts      map[loginKind]*knownStart
+	initConnect initConnect
 }
 
 // maxCachedDefaults limits each map of a DefaultsCache. At the limit, the cache is emptied.
@@ -25,13 +30,16 @@ const maxCachedDefaults = 128
 // loginKind holds the properties of a connection that affect its defaults.
 type loginKind struct {
 	version               int
+	caps                  uint32
 	collation             uint16
-	interactive, wasReset bool
+	changedUser, wasReset bool
 }
 
 func (c *connection) loginKind() loginKind {
-	const interactive = 1 << 10 // CLIENT_INTERACTIVE
-	return loginKind{version: c.version, collation: c.collation, interactive: c.caps&interactive != 0, wasReset: c.wasReset}
+	const ignoreSpace, interactive = 1 << 8, 1 << 10 // CLIENT_IGNORE_SPACE, CLIENT_INTERACTIVE
+	return loginKind{
+		version: c.version, caps: c.caps & (ignoreSpace | interactive), collation: c.collation, changedUser: c.changedUser, wasReset: c.wasReset,
+	}
 }
 
 // predict returns the defaults of the latest such login, or nil.
@@ -111,6 +119,9 @@ func (s *Session) learnDefaults(server server) (*defaults, error) {
 	}
 	d, err := readDefaults(server, defaultVariables)
 	if err != nil {
+		return nil, err
+	}
+	if err := s.readInitConnect(server); err != nil {
 		return nil, err
 	}
 	if err := s.last.restoreFoundRows(server); err != nil {

@@ -58,6 +58,9 @@ func (k *keptStatement) parse() *sqltext.Statement {
 func (s *Session) awaitCatalog(programs Programs) (statement.Effects, bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), catalogLimit)
 	defer cancel()
-	effects, err := programs.EffectsSince(ctx, &s.used, s.since)
+	if _, err := programs.EffectsSince(ctx, &s.usage.names, s.usage.since); err != nil {
+		return 0, false
+	}
+	effects, err := s.usage.effects(known(programs))
 	return effects, err == nil
 }

@@ -43,10 +43,10 @@ func (c *Command) refuseOnlyCommand(err error) error {
 		return e.error
 	}
 	o, ok := errors.AsType[*Obstacle](err)
-	if !ok || o.Reason != LostValue || s.refusals[o.Detail] == maxRefusals || len(s.refusals) == maxResources || len(c.payload) == wire.MaxPayload {
+	if !ok || o.Reason != LostValue || s.refusals[o.Detail] == maxRefusals || len(c.payload) == wire.MaxPayload {
 		return err
 	}
-	if s.refusals == nil {
+	if s.refusals == nil || len(s.refusals) > maxResources {
 		s.refusals = map[string]int{}
 	}
 	s.refusals[o.Detail]++

@@ -22,7 +22,7 @@ func (l *lostVariables) any() bool            { return l.all || len(l.except) > 
 func (l *lostVariables) has(name string) bool { return l.all != l.except[name] }
 
 // maxFoundVariables limits the exceptions from the loss of all variables. Beyond it, each read asks the server.
-const maxFoundVariables = 4096
+const maxFoundVariables = 2 * maxVariables
 
 func (l *lostVariables) set(lost bool, names ...string) {
 	for _, name := range names {
@@ -55,8 +55,9 @@ var implicitVariable = regexp.MustCompile(`^(phxsql_|sys\.|rpl_semi_sync_|(sourc
 // loseVariables gives up the user variables whose values are not known, given the effects of the session's programs.
 func (s *Session) loseVariables(programs Programs, effects statement.Effects) error {
 	s.recoverArguments(programs)
+	s.loseUnrecordedVariables()
 	if effects&statement.SetsUserVariables != 0 {
-		uses, complete := programs.AssignedVariables(&s.used, s.since)
+		uses, complete := s.usage.assignedVariables(programs)
 		for name, use := range uses {
 			if !s.user.withstands(name, use) {
 				s.lost.set(true, name)
@@ -86,6 +87,18 @@ func (s *Session) loseVariables(programs Programs, effects statement.Effects) er
 		}
 	}
 	return nil
+}
+
+// loseUnrecordedVariables gives up the variables beyond maxVariables, whose names are not known.
+func (s *Session) loseUnrecordedVariables() {
+	if !s.user.overflow {
+		return
+	}
+	lost := lostVariables{all: true, byClient: s.lost.byClient}
+	for name := range s.user.values {
+		lost.set(s.lost.has(name), name)
+	}
+	s.lost, s.user.overflow = lost, false
 }
 
 // checkVariables returns an Obstacle if the command may read a lost user variable.

@@ -44,7 +44,7 @@ func (s *Session) Settle(conn Conn) error {
 // reveal all that an inventory would list. Capture then needs neither an inventory nor Review. Call it after
 // Settle has succeeded.
 func (s *Session) KnowsResources(ctx context.Context, programs Programs) bool {
-	if s.unknown != 0 || len(s.prepared.byName) > 0 || s.tx.dependsOnPrograms() || s.Check() != nil || s.user.check() != nil {
+	if s.unknown != 0 || len(s.prepared.byName) > 0 || s.tx.dependsOnPrograms() || s.Check() != nil || !s.user.known() {
 		return false
 	}
 	if _, complete := programs.Effects(nil); !complete { // an inventory is available sooner
@@ -71,8 +71,6 @@ func (s *Session) Review(ctx context.Context, inventory *Inventory, programs Pro
 	switch {
 	case s.trackers.failure != "":
 		return s.trackers.check()
-	case inventory == nil && s.user.overflow:
-		return s.user.check()
 	case inventory == nil:
 		effects, err := s.lastingEffects(ctx, programs)
 		if err := cmp.Or(s.checkUnobserved(s.unknown, "a statement"), err, s.checkUnobserved(effects, byProgram)); err != nil {
@@ -136,7 +134,7 @@ func (s *Session) Capture(conn Conn, inventory *Inventory) error {
 
 // captureUserVariables reads the user variables from the server, unless the proxy knows all of their values.
 func (s *Session) captureUserVariables(server server, inventory *Inventory) (userVariables, error) {
-	if inventory == nil && s.user.check() == nil {
+	if inventory == nil && s.user.known() {
 		return s.user, nil
 	}
 	names := s.user.names()
@@ -145,6 +143,7 @@ func (s *Session) captureUserVariables(server server, inventory *Inventory) (use
 	}
 	user, err := readUserVariables(server, names)
 	user.inherit(s.user, s.settings)
+	user.overflow = user.overflow || (inventory == nil && s.user.overflow)
 	return user, err
 }
 

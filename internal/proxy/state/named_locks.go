@@ -33,14 +33,40 @@ func literalName(name string) lockName {
 	return lockName{expression: stringLiteral([]byte(name), "utf8mb4", "")}
 }
 
-// namedLock is one level of a lock, which can be nested.
+// namedLock is one or more levels of a lock.
 type namedLock struct {
 	lockName
 	granted bool // false if the session may or may not hold it
+	nested  int  // the number of further levels
 }
 
-// namedLocks has an element for each level that a session may hold. It is immutable.
+// namedLocks lists the levels that a session may hold. It is immutable.
 type namedLocks []namedLock
+
+func (l namedLocks) levels() (n int) {
+	for _, x := range l {
+		n += 1 + x.nested
+	}
+	return n
+}
+
+// push adds a level, and pop removes one from an element. Both change the list.
+func (l namedLocks) push(name lockName, granted bool) namedLocks {
+	i := slices.IndexFunc(l, func(x namedLock) bool { return x.lockName == name && x.granted == granted })
+	if i < 0 {
+		return append(l, namedLock{lockName: name, granted: granted})
+	}
+	l[i].nested++
+	return l
+}
+
+func (l namedLocks) pop(i int) namedLocks {
+	if l[i].nested == 0 {
+		return slices.Delete(l, i, i+1)
+	}
+	l[i].nested--
+	return l
+}
 
 // lockUse is one execution of a statement.LockCall.
 type lockUse struct {
@@ -62,7 +88,7 @@ const (
 func (l namedLocks) after(u lockUse) namedLocks {
 	same := func(x namedLock) bool { return u.name.known() && x.lockName == u.name }
 	l = slices.Clone(l)
-	held := slices.Index(l, namedLock{u.name, true})
+	held := slices.IndexFunc(l, func(x namedLock) bool { return x.lockName == u.name && x.granted })
 	switch {
 	case u.action == statement.ReleaseAll && u.certain:
 		return nil
@@ -71,18 +97,18 @@ func (l namedLocks) after(u lockUse) namedLocks {
 	case u.result == resultOther:
 		return slices.DeleteFunc(l, same)
 	case u.action == statement.Acquire:
-		return append(l, namedLock{u.name, u.result == resultOne && u.name.known()})
+		return l.push(u.name, u.result == resultOne && u.name.known())
 	case u.certain && held >= 0:
-		return slices.Delete(l, held, held+1)
+		return l.pop(held)
 	}
 	for i := range l {
 		l[i].granted = l[i].granted && !l[i].mayEqual(u.name)
 	}
 	if i := slices.IndexFunc(l, same); u.certain && i >= 0 {
-		return slices.Delete(l, i, i+1)
+		return l.pop(i)
 	}
 	if u.result == resultOne && len(l) > 0 { // only the number of levels is still known
-		return make(namedLocks, len(l)-1)
+		return namedLocks{{nested: l.levels() - 1}}.pop(0)
 	}
 	return l
 }
@@ -95,14 +121,14 @@ func (l namedLocks) exact() bool {
 // inspected returns the locks, given the names that the server has listed. The server does not show the levels,
 // but each lock has one if the session cannot hold more.
 func (l namedLocks) inspected(names []string) (known namedLocks, ok bool) {
-	if len(names) > 0 && len(l) >= len(names) && l.exact() {
+	if len(names) > 0 && l.levels() >= len(names) && l.exact() {
 		return l, true
 	}
-	if len(names) == 0 || len(l) != len(names) {
+	if len(names) == 0 || l.levels() != len(names) {
 		return l, false
 	}
 	for _, name := range names {
-		known = append(known, namedLock{literalName(name), true})
+		known = append(known, namedLock{lockName: literalName(name), granted: true})
 	}
 	return known, true
 }
@@ -271,6 +297,9 @@ func (s *Session) ReclaimLocks(conn Conn, interrupted *Command, programs Program
 			return false, s.LockLost("its name depends on a character set that has changed")
 		}
 		calls = append(calls, "GET_LOCK("+name+", 1)") // the session's own previous connection may still be closing
+		if l.nested > 0 {
+			calls = append(calls, fmt.Sprintf("1 + BENCHMARK(%d, GET_LOCK(%s, 0))", l.nested, name))
+		}
 	}
 	server := server{conn, s.caps}
 	values, err := server.values(calls...)
@@ -304,7 +333,7 @@ func (c *Command) locksToReclaim() (locks namedLocks, ok bool) {
 			locks = append(locks, l)
 		}
 	}
-	if len(locks) == len(held)-1 {
+	if locks.levels() == held.levels()-1 {
 		return locks, true
 	}
 	return held, true

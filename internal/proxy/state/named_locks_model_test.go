@@ -42,6 +42,17 @@ func (m lockModel) call(random *rand.Rand) lockUse {
 	return u
 }
 
+// A client that renews its lock by acquiring it again must not reach a limit.
+func TestNestedLevelsShareOneElement(t *testing.T) {
+	var locks namedLocks
+	for range 2 * maxResources {
+		locks = locks.after(lockUse{action: statement.Acquire, name: lockName{plain: "a"}, certain: true, result: resultOne})
+	}
+	if len(locks) != 1 || !locks.exact() || locks.levels() != 2*maxResources {
+		t.Errorf("locks: %v", locks)
+	}
+}
+
 // Whenever the proxy would let a session migrate, it must know precisely which levels the session holds.
 func TestNamedLocksMatchModel(t *testing.T) {
 	moved := 0
@@ -59,7 +70,7 @@ func TestNamedLocksMatchModel(t *testing.T) {
 			}
 			believed := lockModel{}
 			for _, l := range locks {
-				believed[l.plain+l.expression]++
+				believed[l.plain+l.expression] += 1 + l.nested
 				moved++
 			}
 			if !maps.Equal(believed, model) {

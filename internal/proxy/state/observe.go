@@ -262,11 +262,11 @@ func (c *Command) recordStatements(code uint16) {
 // recordFailure records the names of the programs that an error may have interrupted.
 func (c *Command) recordFailure() {
 	s := c.session
-	s.failed.Add(c.Analysis.Names...)
-	s.failed.Add(statement.NameOf(c.Schema))
+	s.usage.failed.Add(c.Analysis.Names...)
+	s.usage.failed.Add(statement.NameOf(c.Schema))
 	for _, p := range s.prepared.byName {
 		if p.settings != nil {
-			s.failed.Add(statement.NameOf(p.settings.schema))
+			s.usage.failed.Add(statement.NameOf(p.settings.schema))
 		}
 	}
 }

@@ -48,20 +48,18 @@ type Obstacle struct {
 func (o *Obstacle) Error() string { return fmt.Sprintf("[%s] %s", o.Reason, o.Detail) }
 
 // maxSize is a size limit in bytes. It applies separately to a session's user variables, and to its
-// prepared statements including their long data. A session that exceeds the limit does not migrate.
+// prepared statements including their long data. A migration loses the values and statements beyond
+// the limit. A session with more long data does not migrate until it has executed that statement.
 const maxSize = 8 << 20
-
-func tooLarge(what string) error {
-	return &Obstacle{TooLarge, fmt.Sprintf("its %s exceed %d MiB", what, maxSize>>20)}
-}
 
 // Programs reports what stored programs can do; see programs.Catalog.
 type Programs interface {
-	Effects(names []statement.Name) (effects statement.Effects, complete bool)
+	Catalog
 	EffectsSince(ctx context.Context, used *statement.NameSet, since time.Time) (statement.Effects, error)
 	LeavesSchema(used *statement.NameSet, schema statement.Name, since time.Time) bool
 	Inputs(names []statement.Name) []*statement.Inputs
 	AssignedVariables(used *statement.NameSet, since time.Time) (uses map[string]statement.VariableUse, complete bool)
+	AsksForSummary(since time.Time) bool
 }
 
 // Holds returns an Obstacle if the session may hold a resource that cannot migrate, such as a lock
@@ -91,8 +89,6 @@ func (s *Session) Check() error {
 	switch {
 	case err != nil:
 		return err
-	case s.user.overflow:
-		return s.user.check()
 	case s.role.unknown:
 		return &Obstacle{UnknownState, "its active roles are not known"}
 	case s.trackers.pending && s.tx.characteristics != "" && !s.tx.active() && !s.tx.mayHaveBegun: // a replay or a rollback would settle them
@@ -148,29 +144,21 @@ const byProgram = "a stored routine, trigger or view"
 func (s *Session) lastingEffects(ctx context.Context, p Programs) (statement.Effects, error) {
 	ctx, cancel := context.WithTimeout(ctx, catalogLimit)
 	defer cancel()
-	effects, err := s.programEffects(ctx, p)
-	if effects&(statement.CreatesTemporaryTables|statement.KeepsTemporaryTables) == statement.CreatesTemporaryTables {
-		var interrupted statement.Effects
-		interrupted, err = p.EffectsSince(ctx, &s.failed, s.since)
-		effects = effects&^statement.CreatesTemporaryTables | interrupted
-	}
+	effects, err := s.usage.lastingEffects(awaited(ctx, p))
 	if err != nil {
 		return 0, &Obstacle{UnknownState, "it may have run stored programs: " + err.Error()}
 	}
 	s.tx.mayHaveSavepoint(effects)
-	return effects, nil
+	return effects | s.tx.rechecked, nil
 }
 
 // catalogLimit bounds the wait for the catalog of stored programs.
 const catalogLimit = 5 * time.Second
 
 func (s *Session) programEffects(ctx context.Context, p Programs) (statement.Effects, error) {
-	if s.used.Empty() {
-		return 0, nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, catalogLimit)
 	defer cancel()
-	return p.EffectsSince(ctx, &s.used, s.since)
+	return s.usage.effects(awaited(ctx, p))
 }
 
 // checkUnobserved returns an Obstacle if the effects include a change of session state that the

@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -36,8 +35,6 @@ type Definitions interface {
 type splitting struct {
 	generation uint64 // increases with each DDL or account statement; see Definitions
 	snapshot   snapshot
-	// sinceInspection holds the identifiers that the session has used since Recheck. It is nil before the first.
-	sinceInspection *statement.NameSet
 	// called caches the effects of the stored programs that the session may have run. The cache is
 	// valid until DDL is executed or the session uses a new identifier. To detect these changes,
 	// two values are saved when the cache is filled: the generation field in calledGeneration, and
@@ -210,7 +207,7 @@ func (o *Offload) analyze() (why placement.Reason) {
 		o.Read, why = c.read()
 		return why
 	}
-	if p == nil || p.missing || p.overflow || p.longData != nil ||
+	if p == nil || p.text == "" || p.missing || p.overflow || p.longData != nil ||
 		len(c.payload) < 10 || len(c.payload) >= wire.MaxPayload/2 || c.payload[5]&cursorFlags != 0 {
 		return placement.Protocol
 	}
@@ -292,17 +289,16 @@ func (o *Offload) checkSession() placement.Reason {
 // updateCalled brings splitting.called up to date. It returns false if the catalog is incomplete.
 func (s *Session) updateCalled(catalog Catalog) bool {
 	p := &s.split
-	used := cmp.Or(p.sinceInspection, &s.used)
-	if p.calledGeneration == p.generation && p.calledNames == used.Size() {
+	if p.calledGeneration == p.generation && p.calledNames == s.usage.size() {
 		return true
 	}
-	effects, complete := catalog.KnownEffectsSince(used, s.since)
-	if complete {
+	effects, err := s.usage.effects(known(catalog))
+	if err == nil {
 		p.called = effects
 		p.calledGeneration = p.generation
-		p.calledNames = used.Size()
+		p.calledNames = s.usage.size()
 	}
-	return complete
+	return err == nil
 }
 
 // checkSettings checks that a follower can be given the session's settings, and sets o.profile.

@@ -186,8 +186,8 @@ func (ps *preparedStatements) hasMissingName() bool {
 
 func (ps *preparedStatements) check() error {
 	for _, p := range ps.byID {
-		if p.text == "" || p.overflow {
-			return tooLarge("prepared statements and their long data")
+		if p.overflow {
+			return &Obstacle{TooLarge, fmt.Sprintf("its prepared statements and their long data exceed %d MiB", maxSize>>20)}
 		}
 	}
 	return nil

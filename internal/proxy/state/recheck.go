@@ -2,7 +2,6 @@ package state
 
 import (
 	"cmp"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -14,59 +13,53 @@ const rechecked = statement.TakesLocks | statement.CreatesTemporaryTables | stat
 // so that its queries can run on followers again. It changes nothing if the session still holds a resource. The
 // inventory must be newer than the session's last statement. Call it only after Offload has returned
 // placement.Held or placement.UnknownState: the command then reads no value of the previous statement.
-func (c *Command) Recheck(conn Conn, inventory *Inventory) error {
+func (c *Command) Recheck(conn Conn, inventory *Inventory, programs Programs) error {
 	s := c.session
 	held := s.held
 	held.inspected(inventory)
-	if held.any() || s.trackers.overridden {
+	if held.any() || s.trackers.overridden || !s.Summarize(programs) {
 		return nil
 	}
 	in := c.Inspect(conn)
-	values, err := in.Values("CURRENT_ROLE()", "@@"+trackVariables, "@@"+trackTransaction)
+	values, err := in.Values(unreportedState...)
 	if values != nil {
 		err = UnlessRefused(s.readStale(in.server))
 	}
 	if err := cmp.Or(err, in.Restore()); err != nil || values == nil {
 		return err
 	}
-	if values[1] != "*" || values[2] != "CHARACTERISTICS" {
-		s.trackers.failure = changedTrackers
-		return nil
+	if s.tx.active() {
+		s.tx.rechecked |= s.usage.earlier.effects & rechecked
 	}
-	s.role = role{argument: values[0]}
-	s.held = held
-	s.unknown &^= rechecked // the inspection has begun with a flush, so all variables are reported
-	s.split.sinceInspection, s.split.calledNames = new(statement.NameSet), -1
-	s.useSchemas()
+	s.confirm(held, values)
 	return nil
 }
 
-// forgetPrograms is called when the recorded state includes all that the session's stored programs have done.
-func (s *Session) forgetPrograms() {
-	s.used, s.failed = statement.NameSet{}, statement.NameSet{}
-	s.since = time.Now()
-	s.split.calledNames = -1
-	if len(s.prepared.byName) > 0 {
-		s.useSchemas()
+// unreportedState lists the expressions whose values confirm needs.
+var unreportedState = []string{"CURRENT_ROLE()", "@@" + trackVariables, "@@" + trackTransaction}
+
+// confirm replaces the assumptions about the effects in rechecked with what the server has shown. The session must have
+// been summarized, and its pending reports flushed.
+func (s *Session) confirm(held resources, values []string) {
+	if values[1] != "*" || values[2] != "CHARACTERISTICS" {
+		s.trackers.failure = changedTrackers
+		return
 	}
+	s.role = role{argument: values[0]}
+	s.held = held
+	s.absorbEffects(rechecked | statement.KeepsTemporaryTables)
 }
 
-// useSchemas records the schemas in which a statement can run without naming them.
-func (s *Session) useSchemas() {
-	s.use(statement.NameOf(s.settings.schema))
-	for _, p := range s.prepared.byName {
-		if p.settings != nil {
-			s.use(statement.NameOf(p.settings.schema))
-		}
+// absorbEffects is called when the recorded state includes the given effects of all statements and summarized programs.
+func (s *Session) absorbEffects(effects statement.Effects) {
+	u := &s.usage
+	if u.earlier.effects&effects&(statement.SetsSystemVariables|statement.SetsUserVariables) != 0 {
+		u.generation++
 	}
+	s.unknown &^= effects
+	u.earlier.effects &^= effects
+	u.earlier.interrupted &^= effects
+	s.split.calledNames = -1
 }
 
 func (r *resources) any() bool { return r.check() != nil }
-
-// use records identifiers that may name stored programs or their schemas.
-func (s *Session) use(names ...statement.Name) {
-	s.used.Add(names...)
-	if s.split.sinceInspection != nil {
-		s.split.sinceInspection.Add(names...)
-	}
-}

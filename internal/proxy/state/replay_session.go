@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -23,9 +22,9 @@ type sessionPoint struct {
 	schemaChanged bool
 	hasTemporary  bool
 	// uncertain is set if the settings may be wrong. If unreported is set, they are wrong if a stored program has
-	// changed them, which Session.used can show while Session.since keeps the given value.
+	// changed them, which Session.usage can show during the given generation.
 	uncertain, unreported bool
-	since                 time.Time
+	generation            uint64
 }
 
 // settingsStatus has the status flags that follow from system variables.
@@ -36,7 +35,7 @@ func (s *Session) sessionPoint() sessionPoint {
 	return sessionPoint{
 		settings: s.settings, status: s.tx.status & settingsStatus, schemaChanged: s.schemaChanged, hasTemporary: s.HasTemporaryTables(),
 		uncertain:  len(t.stale) > 0 || t.staleSchema || (t.pending && s.unknown&statement.SetsSystemVariables != 0),
-		unreported: t.pending, since: s.since,
+		unreported: t.pending, generation: s.usage.generation,
 	}
 }
 
@@ -50,9 +49,9 @@ func (s *Session) assume(p *sessionPoint) {
 // earlierVariable is the value of a user variable before a step that may assign it.
 type earlierVariable struct {
 	value
-	name   string
-	exists bool
-	since  time.Time // see sessionPoint
+	name       string
+	exists     bool
+	generation uint64 // see sessionPoint
 }
 
 // earlierVariables returns those of the variables that a statement may assign whose values are known.
@@ -62,7 +61,7 @@ func (s *Session) earlierVariables(assigned []statement.Assignment) (list []earl
 	}
 	for _, a := range assigned {
 		if v, exists := s.user.values[a.Name]; !s.lost.has(a.Name) && (!exists || v.sql != "") {
-			list = append(list, earlierVariable{v, a.Name, exists, s.since})
+			list = append(list, earlierVariable{v, a.Name, exists, s.usage.generation})
 		}
 	}
 	return list
@@ -92,10 +91,10 @@ func (r *Replay) planVariables(programs Programs) bool {
 func (r *Replay) planVariable(p *plannedStep, name string, programs Programs) bool {
 	s := r.session
 	i := slices.IndexFunc(p.earlier, func(v earlierVariable) bool { return v.name == name })
-	if i < 0 || s.lost.all || !p.earlier[i].since.Equal(s.since) {
+	if i < 0 || s.lost.all || p.earlier[i].generation != s.usage.generation {
 		return false
 	}
-	uses, complete := programs.AssignedVariables(&s.used, s.since)
+	uses, complete := s.usage.assignedVariables(programs)
 	if _, byProgram := uses[name]; byProgram || !complete {
 		return false
 	}
@@ -117,7 +116,7 @@ func (r *Replay) knowsStart(programs Programs) bool {
 		return true
 	}
 	effects, err := s.programEffects(context.Background(), programs)
-	return err == nil && effects&statement.SetsSystemVariables == 0 && start.since.Equal(s.since)
+	return err == nil && effects&statement.SetsSystemVariables == 0 && start.generation == s.usage.generation
 }
 
 // replayedVariables are the system variables that a replayed SET can assign, apart from defaultVariables.

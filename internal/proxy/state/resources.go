@@ -31,7 +31,7 @@ type resources struct {
 }
 
 // maxResources limits the length of each list of resources. A resource beyond the limit makes the
-// session's state unknown.
+// session's state unknown, until Reconcile finds that it holds nothing.
 const maxResources = 256
 
 // apply records the resources that a statement acquires or releases. It returns the statement's
@@ -126,6 +126,17 @@ func userLock(name string) *Obstacle {
 
 // HasTemporaryTables reports whether the session's own statements have left a temporary table.
 func (s *Session) HasTemporaryTables() bool { return len(s.held.temporary) > 0 }
+
+// forgetDroppedTables reduces temporaryNames to the existing tables, if those are known.
+func (s *Session) forgetDroppedTables() {
+	if s.temporaryNames.Size() == len(s.held.temporary) || s.unknown&statement.CreatesTemporaryTables != 0 {
+		return
+	}
+	s.temporaryNames = statement.NameSet{}
+	for _, t := range s.held.temporary {
+		s.temporaryNames.Add(statement.NameOf(t.Name))
+	}
+}
 
 // HoldsBackupLock reports whether LOCK INSTANCE FOR BACKUP may be in effect.
 func (s *Session) HoldsBackupLock() bool { return s.held.backup }

@@ -39,7 +39,7 @@ func (u *userVariables) withstands(name string, use statement.VariableUse) bool 
 // hasUnsaved reports whether a failover would lose a variable that programs assign and read. For a busy session, it
 // ignores those whose saved value the next statement could outdate.
 func (s *Session) hasUnsaved(programs Programs, busy bool) bool {
-	uses, _ := programs.AssignedVariables(&s.used, s.since)
+	uses, _ := s.usage.assignedVariables(programs)
 	for name, use := range uses {
 		if use.Read && !s.user.withstands(name, use) && (!busy || !use.Overwritten) {
 			return true
@@ -117,7 +117,7 @@ func (s *Session) variablesToSave(programs Programs) ([]string, error) {
 	if effects&(statement.SetsUserVariables|statement.SetsAnyVariable|statement.SetsReadPolicy) != statement.SetsUserVariables {
 		return nil, nil
 	}
-	uses, complete := programs.AssignedVariables(&s.used, s.since)
+	uses, complete := s.usage.assignedVariables(programs)
 	if !complete || len(uses) > batchSize || s.checkUnobserved(effects&^statement.SetsUserVariables, byProgram) != nil {
 		return nil, nil
 	}

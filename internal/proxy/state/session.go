@@ -35,7 +35,8 @@ type Session struct {
 	rewriter rewrite.Session
 	split    splitting
 
-	// temporaryNames holds the names of the temporary tables that the session's own statements have created.
+	// temporaryNames holds the names of the temporary tables that the session's own statements have created,
+	// including those that the current command has dropped.
 	temporaryNames statement.NameSet
 
 	// definedProgram is set from the session's definition of a stored program until its next call of one.
@@ -48,13 +49,10 @@ type Session struct {
 	forcedReadOnly bool
 
 	// unknown holds the kinds of state that the session may have changed without the proxy learning
-	// the details, such as user variables. The field used holds the identifiers in the session's
-	// statements, which may name stored programs. Both fields are cleared when Capture reads the
-	// state from the server.
+	// the details, such as user variables. The field usage is its counterpart for stored programs.
+	// Both are cleared when Capture or Reconcile reads the state from the server.
 	unknown statement.Effects
-	used    statement.NameSet
-	failed  statement.NameSet // the part of used that is from failed commands
-	since   time.Time
+	usage   usage
 }
 
 // connection is the part of a session that survives COM_RESET_CONNECTION.
@@ -64,11 +62,13 @@ type connection struct {
 	collation uint16 // the collation that the login or COM_CHANGE_USER requested
 	multi     bool   // multiple statements are enabled
 	wasReset  bool
-	tracked   bool
-	defaults  TrackerSettings
-	shared    *DefaultsCache // can be nil
-	log       Redefinitions  // can be nil
-	sentAt    uint64         // see Sending
+	// changedUser is set if the last login was not the first.
+	changedUser bool
+	tracked     bool
+	defaults    TrackerSettings
+	shared      *DefaultsCache // can be nil
+	log         Redefinitions  // can be nil
+	sentAt      uint64         // see Sending
 }
 
 type role struct {
@@ -85,23 +85,21 @@ func (s *Session) LoggedIn(h *protocol.Handshake, defaults TrackerSettings) {
 	}
 	s.connection = connection{
 		caps: h.Caps, version: sqltext.ParseVersion(h.Greeting.Version), multi: multi, tracked: h.Track, defaults: defaults,
-		collation: h.Login.CollationID(),
+		collation: h.Login.CollationID(), changedUser: s.settings != nil,
 	}
 	s.role = role{}
-	s.used = statement.NameSet{}
-	s.since = time.Now()
+	s.usage = usage{since: time.Now()}
 	s.tx.status = h.Status
 	s.reset(h.Schema)
 }
 
-// reset discards the state that the server discards at COM_RESET_CONNECTION. Active roles survive a
-// reset. The identifiers in Session.used are therefore kept too, because they may name stored
-// programs that have changed the roles.
+// reset discards the state that the server discards at COM_RESET_CONNECTION. Active roles survive a reset.
 func (s *Session) reset(schema string) {
+	s.usage.reset()
 	*s = Session{
-		connection: s.connection, role: s.role, used: s.used, since: s.since, settings: &settings{schema: schema, mode: sqltext.Mode{Version: s.version}},
+		connection: s.connection, role: s.role, usage: s.usage, settings: &settings{schema: schema, mode: sqltext.Mode{Version: s.version}},
 		trackers: trackers{client: s.defaults}, prepared: preparedStatements{highest: s.prepared.highest}, tx: transaction{status: s.tx.status},
-		last: s.last.afterReset(),
+		last: s.last.afterReset(), split: splitting{calledNames: -1},
 	}
 }
 

@@ -184,7 +184,7 @@ func (s *session) offload() []byte {
 		}
 	}
 	if s.rechecks && (why == placement.Held || why == placement.UnknownState) {
-		s.recording.check(s.command.Recheck(s.master, s.master.inventory()))
+		s.recording.check(s.command.Recheck(s.master, s.master.inventory(), s.catalog))
 	}
 	if protocol.HasResponse(s.command.Code()) {
 		_, err := s.command.CatchUp(s.master)

@@ -87,8 +87,10 @@ type trackers struct {
 	failure  string          // if not empty, explains why the proxy may have missed state changes that it cannot read later
 	// staleSchema is set if a change of the default schema may not have been reported.
 	staleSchema bool
+	doubted     bool // see Session.DoubtDefaults
 	// unreported holds the identifiers of the commands that may have changed collation_database without a report.
 	unreported statement.NameSet
+	leftSchema bool // the summary of earlier such identifiers: one may have changed it
 	// unsettled is a prepared statement whose settings are not known yet. When the statement was
 	// prepared, the proxy did not know the current values of some variables. This happens, for
 	// example, if one command has SET CHARACTER SET followed by PREPARE.
@@ -232,7 +234,7 @@ func (s *Session) schemaSelected(name string) {
 	s.settings = s.settings.withSchema(name)
 	s.schemaChanged = true
 	s.trackers.staleSchema = false
-	s.trackers.unreported = statement.NameSet{}
+	s.trackers.unreported, s.trackers.leftSchema = statement.NameSet{}, false
 	delete(s.trackers.stale, databaseCollation)
 	s.settings = s.settings.without(databaseCharset).without(databaseCollation) // the server resets these variables without reporting it
 	s.use(statement.NameOf(name))
@@ -264,7 +266,9 @@ func (s *Session) variableChanged(name, value string, transient bool) {
 
 // outdated reports whether the recorded schema or system variables may be out of date, so that the
 // proxy must read them from the server again; see Session.retrack.
-func (t *trackers) outdated() bool { return t.overridden || t.staleSchema || t.syntaxUnknown() }
+func (t *trackers) outdated() bool {
+	return t.overridden || t.staleSchema || t.doubted || t.syntaxUnknown()
+}
 
 func (s *Session) needsTracking() bool {
 	return s.tracked && !s.trackers.refused && (!s.trackers.enabled || s.trackers.outdated())
@@ -312,20 +316,30 @@ func (s *Session) Track(conn Conn) error {
 		err = s.retrack(server)
 	}
 	if refused(err) {
-		t.refused = true
-		t.failure = fmt.Sprintf("session tracking could not be enabled: %v", err)
+		s.TrackingRefused(err)
 		err = nil
 	}
 	return err
 }
 
+// TrackingRefused records that the server has refused a statement of Track.
+func (s *Session) TrackingRefused(err error) {
+	s.trackers.refused = true
+	s.trackers.failure = fmt.Sprintf("session tracking could not be enabled: %v", err)
+}
+
 func (s *Session) enableTrackers(server server) error {
+	generation := s.generationOf(server.conn)
+	if known := s.shared.knownStart(s.loginKind(), generation); known != nil {
+		return s.startAs(known, server.conn)
+	}
 	r, defaults, err := s.setAndConfirmDefaults(server)
 	if err != nil {
 		return err
 	}
+	report := reportOf(r.Result)
 	s.absorb(&r.Result, nil)
-	if defaults == nil {
+	if defaults == nil || s.shared.needsInitConnect(generation) {
 		if defaults, err = s.learnDefaults(server); err != nil {
 			return err
 		}
@@ -334,6 +348,8 @@ func (s *Session) enableTrackers(server server) error {
 	s.trackers.enabled = true
 	if s.settings.client == "" {
 		s.trackers.failure = "the server does not report session state"
+	} else if generation != 0 && s.generationOf(server.conn) == generation {
+		s.shared.recordStart(s.loginKind(), knownStart{generation: generation, defaults: defaults, report: report})
 	}
 	if r.Result.Warnings > 0 { // clear the warnings of the proxy's own SET, which concern a deprecated character set or SQL mode
 		return server.exec(clearDiagnostics)
@@ -373,6 +389,7 @@ func (s *Session) retrack(server server) error {
 	}
 	s.absorb(&r.Result, nil)
 	s.trackers.overridden, s.trackers.staleSchema = false, false
+	s.trackers.doubted = false
 	if schema[0] != s.settings.schema {
 		s.schemaSelected(schema[0])
 	}

@@ -32,6 +32,8 @@ type transaction struct {
 	// untracked is true if the proxy does not know the characteristics. It stays true until a
 	// transaction ends.
 	changed, untracked bool
+	// rechecked holds the effects of programs that Recheck has ruled out during the transaction. A replay would repeat them.
+	rechecked statement.Effects
 }
 
 // rollback ends a transaction, whatever completion_type says.
@@ -60,6 +62,9 @@ func (t *transaction) reported(status uint16) {
 		t.savepoints = savepoints{}
 	}
 	t.status = status
+	if !t.active() {
+		t.rechecked = 0
+	}
 	t.mayHaveBegun = t.mayHaveBegun && t.lossPending // the current server cannot remove a doubt about the previous one
 	t.mayHaveEnded = false
 	t.mayBeRolledBack = false

@@ -150,7 +150,7 @@ func (c *Command) classify() commandClass {
 		return classSession
 	case wire.ComQuery:
 	case wire.ComStmtExecute:
-		if p == nil || p.overflow || protocol.RequestsCursor(c.payload) || c.keepsEarlierCharset() {
+		if p == nil || p.text == "" || p.overflow || protocol.RequestsCursor(c.payload) || c.keepsEarlierCharset() {
 			return classUnsafe
 		}
 	default:
@@ -323,7 +323,7 @@ func (t *Transcript) endStatement(p *prepared, after *point) {
 // beginsAnew reports whether the steps of a transaction that is still empty can be forgotten after the current statement.
 // A replay of those steps is needed for the user variables whose values only the server knows.
 func (t *Transcript) beginsAnew(after *point) bool {
-	return t.class == classUnsafe || (t.class == classSession && after.user.check() == nil)
+	return t.class == classUnsafe || (t.class == classSession && after.user.known())
 }
 
 func (t *Transcript) add(p *prepared, after *point) {

@@ -21,7 +21,7 @@ import (
 type userVariables struct {
 	values   map[string]value
 	size     int
-	overflow bool      // some assignments were not recorded, because they exceeded maxSize
+	overflow bool      // the session has further variables, because values has reached maxVariables
 	checked  time.Time // see Command.SavesVariablesFirst
 }
 
@@ -46,12 +46,20 @@ type value struct {
 // entrySize is the approximate memory use of a map entry, in bytes.
 const entrySize = 100
 
+// maxVariables limits the user variables that a session records. A migration loses the others.
+const maxVariables = maxSize / entrySize
+
 func (v value) size() int {
 	size := entrySize + len(v.sql)/2 // halved, because v.sql encodes strings in hexadecimal
 	if v.passed != nil {
 		size += len(v.passed.call.text) + v.passed.before.size()
 	}
 	return size
+}
+
+// fits reports whether there is room for a value of the given length. Short values always fit.
+func (u *userVariables) fits(length int) bool {
+	return length <= entrySize || u.size-len(u.values)*entrySize+length < maxSize
 }
 
 func (u *userVariables) remove(name string) {
@@ -61,13 +69,17 @@ func (u *userVariables) remove(name string) {
 	}
 }
 
+// put records a variable. Beyond maxSize, its value is unknown until it is assigned again.
 func (u *userVariables) put(name string, v value) {
 	u.remove(name)
-	size := v.size()
-	if u.size+size >= maxSize {
+	if len(u.values) >= maxVariables && !implicitVariable.MatchString(name) {
 		u.overflow = true
 		return
 	}
+	if !u.fits(v.size() - entrySize) {
+		v = value{byClient: v.byClient}
+	}
+	size := v.size()
 	if u.values == nil {
 		u.values = map[string]value{}
 	}
@@ -144,16 +156,14 @@ func stringLiteral(b []byte, charset, collation string) string {
 
 func (u *userVariables) names() []string { return slices.Sorted(maps.Keys(u.values)) }
 
-func (u *userVariables) check() error {
-	if u.overflow {
-		return tooLarge("user variables")
-	}
-	for _, name := range u.names() {
-		if u.values[name].sql == "" {
-			return unknownVariable(name)
+// known reports whether all variables have recorded values.
+func (u *userVariables) known() bool {
+	for _, v := range u.values {
+		if v.sql == "" {
+			return false
 		}
 	}
-	return nil
+	return !u.overflow
 }
 
 func unknownVariable(name string) error {
@@ -181,22 +191,35 @@ func readUserVariables(server server, names []string) (userVariables, error) {
 	return u, nil
 }
 
-func (u *userVariables) read(server server, names []string) error {
-	var lengths, expressions []string
+// readable returns the variables whose values fit. It records the others as unknown.
+func (u *userVariables) readable(server server, names []string) (fitting []string, err error) {
+	var lengths []string
 	for _, name := range names {
-		v := "@" + sqltext.Name(name)
-		lengths, expressions = append(lengths, "LENGTH("+v+")"), append(expressions, v, "COLLATION("+v+")")
+		lengths = append(lengths, "LENGTH(@"+sqltext.Name(name)+")")
 	}
 	sizes, err := server.values(lengths...)
-	if err != nil {
+	total := 0
+	for i, size := range sizes {
+		n, _ := strconv.Atoi(size) // NULL counts as 0
+		if n > entrySize && !u.fits(total+n) {
+			u.put(names[i], value{})
+			continue
+		}
+		total += n
+		fitting = append(fitting, names[i])
+	}
+	return fitting, err
+}
+
+func (u *userVariables) read(server server, names []string) error {
+	names, err := u.readable(server, names)
+	if err != nil || len(names) == 0 {
 		return err
 	}
-	total := u.size
-	for _, size := range sizes {
-		n, _ := strconv.Atoi(size) // NULL counts as 0
-		if total += n; total >= maxSize {
-			return tooLarge("user variables")
-		}
+	var expressions []string
+	for _, name := range names {
+		v := "@" + sqltext.Name(name)
+		expressions = append(expressions, v, "COLLATION("+v+")")
 	}
 	columns, fields, err := server.row(expressions)
 	if err != nil {

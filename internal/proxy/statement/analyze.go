@@ -356,7 +356,7 @@ func variableReads(name string) Effects {
 
 func (s *Statement) assign(a Assignment) {
 	switch {
-	case !isComparable(a.Name):
+	case !IsComparable(a.Name):
 		s.Effects |= SetsUserVariables
 		return
 	case a.Name == ReadPolicyVariable:
@@ -365,6 +365,6 @@ func (s *Statement) assign(a Assignment) {
 	s.Assigned = append(s.Assigned, a)
 }
 
-// isComparable reports whether the proxy can compare the name of a user variable as the server does, which ignores
+// IsComparable reports whether the proxy can compare the name of a user variable as the server does, which ignores
 // accents and trailing spaces.
-func isComparable(name string) bool { return charset.IsASCII(name) && !strings.HasSuffix(name, " ") }
+func IsComparable(name string) bool { return charset.IsASCII(name) && !strings.HasSuffix(name, " ") }

@@ -112,7 +112,7 @@ func (f *flow) call(s sqltext.Tokens) (assigned []string) {
 	_, _, list := s.QualifiedName(1)
 	for position, a := range listAt(s, list) {
 		name := a.At(1).Lower()
-		if len(a) != 2 || !a.Is(0, "@") || !isComparable(name) || f.known.variables[name] {
+		if len(a) != 2 || !a.Is(0, "@") || !IsComparable(name) || f.known.variables[name] {
 			f.variables(a)
 			continue
 		}
@@ -156,7 +156,7 @@ func (f *flow) variables(s sqltext.Tokens) (into []string) {
 		case inList:
 			into = append(into, name)
 		case s.Is(i+2, ":="):
-		case !isComparable(name):
+		case !IsComparable(name):
 			f.AnyVariable = true
 		case !f.known.variables[name] && !initialized[name]:
 			f.Variables = append(f.Variables, name)

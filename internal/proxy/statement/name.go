@@ -3,8 +3,8 @@ package statement
 import "slices"
 
 // Name is a case-insensitive hash of an identifier. A Name is never zero. A hash collision only
-// makes the analysis more conservative.
-type Name uint32
+// makes the analysis more conservative. With 32 bits, a session that keeps using new names would meet one within months.
+type Name uint64
 
 // nonASCII is the Name that all non-ASCII identifiers share, because their bytes depend on the
 // character set.
@@ -54,53 +54,15 @@ func callClass(procedure, ascii bool) Name {
 
 // NameOf returns the Name of an identifier.
 func NameOf(identifier string) Name {
-	h := uint32(2166136261) // FNV-1a
+	h := uint64(14695981039346656037) // FNV-1a
 	for i := range len(identifier) {
 		if identifier[i] >= 0x80 {
 			return nonASCII
 		}
-		h = (h ^ uint32(identifier[i]|0x20)) * 16777619
+		h = (h ^ uint64(identifier[i]|0x20)) * 1099511628211
 	}
 	return Name(h | 1)
 }
-
-// maxNames limits the size of a NameSet. A set that exceeds the limit is treated as containing
-// every name.
-const maxNames = 16384
-
-// NameSet is a set of names. The zero value is empty.
-type NameSet struct {
-	sorted []Name
-	full   bool
-}
-
-// Add adds names to the set.
-func (s *NameSet) Add(names ...Name) {
-	for _, n := range names {
-		if i, found := slices.BinarySearch(s.sorted, n); !found && !s.full {
-			if s.sorted = slices.Insert(s.sorted, i, n); len(s.sorted) > maxNames {
-				*s = NameSet{full: true}
-			}
-		}
-	}
-}
-
-// Has reports whether the set contains a name.
-func (s *NameSet) Has(n Name) bool {
-	_, found := slices.BinarySearch(s.sorted, n)
-	return found || s.full
-}
-
-// Size returns a number that changes whenever the set grows.
-func (s *NameSet) Size() int {
-	if s.full {
-		return maxNames + 1
-	}
-	return len(s.sorted)
-}
-
-// Empty reports whether the set contains no name.
-func (s *NameSet) Empty() bool { return len(s.sorted) == 0 && !s.full }
 
 // appendName appends a name to a list. If the list is long and at capacity, appendName first
 // removes duplicates.

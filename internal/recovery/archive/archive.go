@@ -48,8 +48,7 @@ func Of(store Store, cluster string) *Archive {
 	store = Sub(store, cluster)
 	return &Archive{
 		store: store, Cluster: cluster, keyCache: NewKeyCache(),
-		progress: &record{store: store, name: currentName}, testRestore: &record{store: store, name: testRestoreName},
-		members: &record{store: store, name: membersName},
+		progress: newRecord(store, currentName), testRestore: newRecord(store, testRestoreName), members: newRecord(store, membersName),
 	}
 }
 

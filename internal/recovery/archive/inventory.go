@@ -70,10 +70,8 @@ func (a *Archive) inventory(ctx context.Context, checked map[string]error) (*Inv
 // data, and then its manifest. list reads the folders in the opposite order, so it finds everything
 // that a listed manifest depends on.
 func (a *Archive) list(ctx context.Context, checked map[string]error) (*Inventory, error) {
-	v := &Inventory{
-		archive: a, runs: map[string][]Span{}, parts: map[string]storedParts{}, longTerm: map[string]bool{},
-		damaged: map[string]error{}, checked: checked != nil,
-	}
+	v := a.emptyInventory()
+	v.checked = checked != nil
 	maps.Copy(v.damaged, checked)
 	if v.Progress, v.currentErr = a.current(ctx); v.currentErr != nil && !IsLost(v.currentErr) {
 		return nil, v.currentErr
@@ -92,6 +90,10 @@ func (a *Archive) list(ctx context.Context, checked map[string]error) (*Inventor
 		return nil, err
 	}
 	return v, v.listFolder(ctx, logFolder, v.addLog)
+}
+
+func (a *Archive) emptyInventory() *Inventory {
+	return &Inventory{archive: a, runs: map[string][]Span{}, parts: map[string]storedParts{}, longTerm: map[string]bool{}, damaged: map[string]error{}}
 }
 
 func (v *Inventory) listFolder(ctx context.Context, folder string, add func(Object)) error {
@@ -310,7 +312,7 @@ func (v *Inventory) isReplaced(s Span) bool {
 // that marker behind when they delete an expired backup. A backup counts as expired if its data is
 // gone too, and no remaining backup is older.
 func (v *Inventory) lostManifest(backup FullBackup) bool {
-	if slices.ContainsFunc(v.FullBackups, func(c FullBackup) bool { return c.ID == backup.ID }) {
+	if v.hasManifest(backup) {
 		return false
 	}
 	_, hasData := v.parts[backup.name()]

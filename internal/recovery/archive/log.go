@@ -20,6 +20,10 @@ import (
 // a large transaction, the object is fetched again.
 const maxCachedSpans = 4
 
+// listAhead is the number of log objects that a Log lists at a time, so that a restore to an early
+// point in time does not list and keep all later ones.
+const listAhead = s3Page
+
 // Log presents the archived part of the replicated log, up to the point in time that is being
 // restored. It starts out empty: Read returns an entry only after Advance has reached that entry.
 // Log implements journal.Log and is safe for concurrent use.
@@ -37,8 +41,8 @@ type Log struct {
 	onRelease  func(string) error
 
 	reading    sync.Mutex     // held while an object is read; guards the fields below
-	spans      []Span         // the log objects, ordered by their last instance; nil until the first read
-	longest    paxos.Instance // the largest difference between Last and First among them
+	spans      []Span         // the log objects listed so far, ordered by their last instance; nil until the first read
+	longest    paxos.Instance // at least the largest difference between Last and First among them
 	unreadable map[Span]error
 	history    continuity
 	cache      []cachedSpan // most recently used last
@@ -148,7 +152,7 @@ func (l *Log) fetch(ctx context.Context, i paxos.Instance) (Span, []paxos.Entry,
 			return s, nil, err
 		}
 		if err != nil {
-			if err := l.list(ctx); err != nil {
+			if err := l.list(ctx, i); err != nil {
 				return s, nil, err
 			}
 			listed = true
@@ -169,20 +173,36 @@ func (l *Log) fetch(ctx context.Context, i paxos.Instance) (Span, []paxos.Entry,
 	}
 }
 
-func (l *Log) list(ctx context.Context) (err error) {
-	l.spans, err = l.archive.Spans(ctx, l.base.Next)
-	for _, s := range l.spans {
+// list lists the log objects from instance i onward. It stops after listAhead objects, unless it has
+// not found one that may provide the instance. It keeps the earlier objects for the readers that follow Advance.
+func (l *Log) list(ctx context.Context, i paxos.Instance) error {
+	l.spans = l.spans[:l.countBefore(i)]
+	found := false
+	for s, err := range l.archive.eachSpan(ctx, i) {
+		if err != nil {
+			return err
+		}
+		l.spans = append(l.spans, s)
 		l.longest = max(l.longest, s.Last-s.First)
+		found = found || (s.First <= i && l.unreadable[s] == nil)
+		if found && len(l.spans) >= listAhead {
+			break
+		}
 	}
-	return err
+	return nil
+}
+
+// countBefore returns the number of listed objects that end before instance i.
+func (l *Log) countBefore(i paxos.Instance) int {
+	n, _ := slices.BinarySearchFunc(l.spans, i, func(s Span, i paxos.Instance) int { return cmp.Compare(s.Last, i) })
+	return n
 }
 
 // nextCandidate returns the object with instance i that extends furthest and has not failed. If there is
 // none, it returns the reason. Damage takes precedence over a missing key.
 func (l *Log) nextCandidate(i paxos.Instance) (best Span, reason error) {
 	reason = &GapError{i, i}
-	n, _ := slices.BinarySearchFunc(l.spans, i, func(s Span, i paxos.Instance) int { return cmp.Compare(s.Last, i) })
-	for _, s := range l.spans[n:] {
+	for _, s := range l.spans[l.countBefore(i):] {
 		if s.Last > i+l.longest {
 			break
 		}

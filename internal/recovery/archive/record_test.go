@@ -1,8 +1,13 @@
 package archive
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -62,4 +67,47 @@ func TestRepeatedAttemptsAddNoVersions(t *testing.T) {
 	if got := names(t, b, "C/members.versions", ""); len(got) != 1 {
 		t.Errorf("unchanged members were written as %q", got)
 	}
+}
+
+// Writers take turns after random pauses. Each must read what the other has written: at once from a
+// writer of this release, and after relistEvery from one that chooses random names.
+func TestWriterSeesOtherWritersWithoutListingEachTime(t *testing.T) {
+	for seed := range uint64(6) {
+		synctest.Test(t, func(t *testing.T) {
+			random := rand.New(rand.NewPCG(seed, 0))
+			_, b := openVersioned(t)
+			ctx, writers := t.Context(), []*Archive{Of(b, "C"), Of(b, "C")}
+			for n, w := range writers {
+				must(t, w.PrepareWrites(ctx, b, fmt.Sprint("C-", n)))
+			}
+			w := writers[0]
+			for i := paxos.Instance(1); i < 150; i++ {
+				must(t, retry.Sleep(ctx, time.Duration(random.IntN(40))*time.Second))
+				switch random.IntN(40) {
+				case 0:
+					putWithRandomName(t, b, i)
+					must(t, retry.Sleep(ctx, relistEvery))
+				case 1, 2:
+					w = writers[random.IntN(2)]
+					fallthrough
+				default:
+					must(t, w.PutCurrent(ctx, Progress{End: i}))
+				}
+				for n, reader := range []*Archive{writers[0], writers[1], Of(b, "C")} {
+					if got, err := reader.current(ctx); err != nil || got.End != i {
+						t.Fatalf("seed %d: wrote %d, and reader %d has read %+v, %v", seed, i, n, got, err)
+					}
+				}
+			}
+		})
+	}
+}
+
+// putWithRandomName writes the next version of the progress as release 1.3 does.
+func putWithRandomName(t *testing.T, b *bucket, end paxos.Instance) {
+	var last uint64
+	for _, name := range names(t, b, "C/current.versions", "") {
+		last = versionOf(Object{Name: name})
+	}
+	must(t, b.Put(t.Context(), fmt.Sprintf("C/current.versions/%020d-RANDOM%02d", last+1, end%100), fmt.Appendf(nil, `{"end":%d}`, end)))
 }

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -52,6 +53,7 @@ func openS3(p config.Bucket, o Options, transport http.RoundTripper) (Store, err
 		return nil, err
 	}
 	lookup := map[string]minio.BucketLookupType{config.AddressingVirtual: minio.BucketLookupDNS, config.AddressingPath: minio.BucketLookupPath}
+	transport = listingFilter{countingTransport{transport, o.Requests}}
 	c, err := minio.New(p.Endpoint.Host, &minio.Options{
 		Creds: credentials.New(keys), Secure: p.Endpoint.Scheme == "https", Region: p.Region,
 		BucketLookup: lookup[p.Addressing], Transport: transport, MaxRetries: 1, // disable the client's retries, because bucket.attempt retries requests itself
@@ -214,11 +216,13 @@ func (b *bucket) wrapError(ctx context.Context, verb, name string, err error) er
 	if errors.As(err, &r) && (r.Code == minio.NoSuchKey || (r.StatusCode == http.StatusNotFound && r.Code != minio.NoSuchBucket)) {
 		err = ErrNotFound
 	}
-	err = fmt.Errorf("%s %s%s in bucket %s at %s: %w", verb, b.Prefix, name, b.Name, b.Endpoint.Host, err)
+	err = fmt.Errorf("%s %s in bucket %s at %s: %w", verb, cmp.Or(b.Prefix+name, "all objects"), b.Name, b.Endpoint.Host, err)
 	_, unknownCA := errors.AsType[x509.UnknownAuthorityError](err)
 	switch {
 	case unknownCA:
 		return hint.Add(err, caHint)
+	case isMalformed(err):
+		return hint.Add(err, "check that the target's endpoint is the store's S3 API, and that no proxy answers in its place")
 	case r.StatusCode == http.StatusForbidden && (verb == listVersions || verb == readVersion):
 		return hint.Add(err, versionsHint)
 	case r.StatusCode == http.StatusInsufficientStorage, strings.Contains(r.Code, "Quota"), strings.Contains(r.Code, "StorageFull"):

@@ -28,13 +28,17 @@ const (
 	longestRetry = 5 * time.Second
 )
 
+// malformedRetries is how often a request is repeated if its response cannot be parsed. The response
+// may have been cut off, but more likely the store will never send another.
+const malformedRetries = 2
+
 // attempt repeats a request until it succeeds, fails permanently, or has failed for RetryFor.
 func (b *bucket) attempt(ctx context.Context, request func() error) error {
 	err := request()
 	deadline, backoff := time.Now().Add(b.options.RetryFor), retry.Backoff{Min: firstRetry, Max: longestRetry}
-	retried := false
-	for b.transient(err) && ctx.Err() == nil && time.Now().Before(deadline) {
-		retried = true
+	retries := 0
+	for (b.transient(err) || (isMalformed(err) && retries < malformedRetries)) && ctx.Err() == nil && time.Now().Before(deadline) {
+		retries++
 		b.options.OnRetry(err)
 		if r, ok := errors.AsType[minio.ErrorResponse](err); ok && r.StatusCode < http.StatusInternalServerError && strings.Contains(r.Code, "Token") {
 			b.keys.rejected.Store(true)
@@ -43,7 +47,7 @@ func (b *bucket) attempt(ctx context.Context, request func() error) error {
 			err = request()
 		}
 	}
-	if retried {
+	if retries > 0 {
 		b.options.OnRetry(nil)
 	}
 	if err == nil {
@@ -60,7 +64,7 @@ func (b *bucket) transient(err error) bool {
 	}
 	r, answered := errors.AsType[minio.ErrorResponse](err)
 	if !answered {
-		return true
+		return !isMalformed(err) && !errors.Is(err, errForeignVersions)
 	}
 	switch r.Code {
 	case "ExpiredToken", "InvalidToken", "TokenRefreshRequired", "InvalidAccessKeyId", "SignatureDoesNotMatch":

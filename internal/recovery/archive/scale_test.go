@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -52,6 +54,68 @@ func TestInventoryDoesNotGrowWithTheNumberOfObjects(t *testing.T) {
 	v := inventory(t, Of(hugeStore{newMemStore(), objects}, "C"))
 	if grown := liveHeap() - before; grown > 10*objects || v.Objects != 2*objects || len(v.Gaps(1)) > 0 {
 		t.Errorf("%d objects take %d bytes; gaps: %v", v.Objects, grown, v.Gaps(1))
+	}
+}
+
+// listCounter counts the objects that listings have yielded.
+type listCounter struct {
+	*memStore
+	listed *int
+}
+
+func (s listCounter) List(ctx context.Context, folder, after string) iter.Seq2[Object, error] {
+	return func(yield func(Object, error) bool) {
+		for o, err := range s.memStore.List(ctx, folder, after) {
+			*s.listed++
+			if !yield(o, err) {
+				return
+			}
+		}
+	}
+}
+
+// The early instances are only in an object that sorts after more than listAhead others.
+func TestReaderListsOnlyTheLogObjectsNearItsPosition(t *testing.T) {
+	testenv.OnlyFull(t)
+	const last, large = 4 * listAhead, listAhead + 500
+	listed := 0
+	a := Of(listCounter{newMemStore(), &listed}, "C")
+	putLog(t, a, 1, large)
+	for i := paxos.Instance(10); i <= last; i++ {
+		putLog(t, a, i, i)
+	}
+	l := inventory(t, a).Log(t.Context(), journal.Base{Next: 1}, RecoveryTarget{}, Keys{})
+	listed = 0
+	for i := paxos.Instance(1); i <= last; i++ {
+		if e, err := l.read(t.Context(), i); err != nil || e.Instance != i {
+			t.Fatalf("instance %d: %+v, %v", i, e, err)
+		}
+		if listed > int(i)+large {
+			t.Fatalf("%d objects are listed to read instance %d", listed, i)
+		}
+	}
+}
+
+// During a restore, Advance reads far ahead of the server that applies the log.
+func TestReadersAtDistantPositionsListEachLogObjectOnce(t *testing.T) {
+	testenv.OnlyFull(t)
+	const last = 3 * listAhead
+	listed := 0
+	a := Of(listCounter{newMemStore(), &listed}, "C")
+	for i := paxos.Instance(1); i <= last; i++ {
+		putLog(t, a, i, i)
+	}
+	l := inventory(t, a).Log(t.Context(), journal.Base{Next: 1}, RecoveryTarget{}, Keys{})
+	listed = 0
+	for ahead := paxos.Instance(1); ahead <= last; ahead++ {
+		for _, i := range []paxos.Instance{ahead, ahead/4 + 1} {
+			if e, err := l.read(t.Context(), i); err != nil || e.Instance != i {
+				t.Fatalf("instance %d: %+v, %v", i, e, err)
+			}
+		}
+	}
+	if listed > last {
+		t.Errorf("%d objects are listed to read %d", listed, last)
 	}
 }
 

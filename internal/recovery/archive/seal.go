@@ -93,7 +93,7 @@ func ParseKeys(text []byte) (Keys, error) {
 // NewKey generates a key pair. It returns the public key, and the contents of a key file with both
 // keys.
 func NewKey() (public string, file []byte, err error) {
-	id, err := age.GenerateX25519Identity()
+	id, err := age.GenerateX25519Identity() //nolint:staticcheck // every release and every version of age can use these keys
 	if err != nil {
 		return "", nil, fmt.Errorf("generate a key: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"net/http"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
@@ -59,6 +60,10 @@ type Options struct {
 	// Now, if set, returns the time and whether a majority of the members agrees on it. Only then
 	// does a listing delete the temporary files that a crash has left in a directory.
 	Now func() (time.Time, bool)
+	// Requests, if set, counts the requests to a bucket.
+	Requests *RequestCounter
+	// Transport, if set, carries the requests to a bucket instead of the network.
+	Transport http.RoundTripper
 }
 
 // Open returns the store that a target names, without accessing it.
@@ -72,6 +77,9 @@ func Open(target string, o Options) (Store, error) {
 	}
 	if t.Bucket == nil {
 		return newTimeoutStore(folder{root: t.Dir, inUse: o.InUse, now: o.Now}, baseTimeout(defaultTimeout)), nil
+	}
+	if o.Transport != nil {
+		return openS3(*t.Bucket, o, o.Transport)
 	}
 	transport, err := newTransport(*t.Bucket)
 	if err != nil {

@@ -29,7 +29,30 @@ func (a *Archive) Sweep(ctx context.Context, r Retention, now time.Time) error {
 	if err != nil {
 		return err
 	}
+	return v.Sweep(ctx, r, now)
+}
+
+// NeedsSweep reports whether Sweep would change the backups or the defects that an inventory shows.
+func (v *Inventory) NeedsSweep(r Retention, now time.Time) bool {
 	e := v.expiry(r, now)
+	unmarked := slices.ContainsFunc(e.longTerm, func(c FullBackup) bool { return !v.longTerm[c.ID] })
+	return unmarked || len(e.old)+len(v.abandoned(now))+len(v.replaced())+len(v.obsoleteMarkers()) > 0
+}
+
+// SweepRecords is the part of Sweep that needs no inventory: it deletes the earlier contents of the
+// records. Those that are still locked are left for a later call.
+func (a *Archive) SweepRecords(ctx context.Context) error {
+	for _, r := range a.records() {
+		if err := a.deleteAll(ctx, r.superseded(ctx)); err != nil && !errors.Is(err, ErrLocked) {
+			return err
+		}
+	}
+	return nil
+}
+
+// Sweep is like Archive.Sweep, for an inventory that has just been taken.
+func (v *Inventory) Sweep(ctx context.Context, r Retention, now time.Time) error {
+	a, e := v.archive, v.expiry(r, now)
 	for _, c := range e.longTerm {
 		if v.longTerm[c.ID] {
 			continue

@@ -17,6 +17,7 @@ import (
 // The intervals and limits of an AccessCheck.
 const (
 	accessCheckEvery = time.Minute
+	bucketCheckEvery = 5 * time.Minute // replaces accessCheckEvery for the probes in a bucket, whose requests cost money
 	accessRetryEvery = 5 * time.Second // after a check that has failed or was incomplete, and while the sender fails
 	// accessTimeout limits the writing of a probe.
 	accessTimeout = 12 * time.Second
@@ -48,7 +49,7 @@ type AccessCheck struct {
 func (c AccessCheck) Run(ctx context.Context) {
 	b := c.Backup
 	var checked string
-	var last time.Time
+	var last, measured time.Time // when the target and the disk were last checked
 	var passed bool
 	for range retry.Every(ctx, pollInterval) {
 		target := b.o.Config().Target
@@ -56,26 +57,47 @@ func (c AccessCheck) Run(ctx context.Context) {
 			target = ""
 		}
 		if target != checked {
-			checked, last = target, time.Time{}
+			checked = target
+			last, measured = time.Time{}, time.Time{}
 			b.setChecked("", false)
 			b.recordResult("access", nil)
 			b.recordResult("space", nil)
 		}
-		interval := accessCheckEvery
-		if !passed || b.Ability().Obstacle >= CannotCopy || c.SenderFails() || (b.Status() != nil && !b.advancing()) {
-			interval = accessRetryEvery
+		if target == "" {
+			continue
 		}
-		if target == "" || time.Since(last) < interval {
+		probe, measure := c.intervals(target, passed)
+		if time.Since(measured) >= measure {
+			b.recordResult("space", b.checkSpace())
+			measured = time.Now()
+		}
+		if time.Since(last) < probe {
 			continue
 		}
 		complete, err := c.check(ctx, target)
 		if complete {
 			b.recordResult("access", err)
 		}
-		b.recordResult("space", b.checkSpace())
 		b.setChecked(target, complete)
 		last, passed = time.Now(), complete && err == nil
 	}
+}
+
+// intervals returns how often to probe the target, and how often to measure the disk space.
+func (c AccessCheck) intervals(target string, passed bool) (probe, measure time.Duration) {
+	b := c.Backup
+	obstacle := b.Ability().Obstacle
+	if !passed || obstacle >= CannotArchive || c.SenderFails() || (b.Status() != nil && !b.advancing()) {
+		return accessRetryEvery, accessRetryEvery
+	}
+	probe, measure = accessCheckEvery, accessCheckEvery
+	if isBucket(target) {
+		probe = bucketCheckEvery
+	}
+	if obstacle >= CannotCopy {
+		measure = accessRetryEvery
+	}
+	return probe, measure
 }
 
 func (b *Backup) setChecked(target string, complete bool) {

@@ -6,17 +6,22 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/keyring"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/staging"
@@ -31,11 +36,12 @@ const (
 	// pollInterval is the interval at which the node checks whether it is the backup sender. The
 	// node reads the master's last chosen instance at the same interval.
 	pollInterval = time.Second
-	// batchDelay is how long log entries are batched into one object. A commit reaches the target
-	// after this delay plus the store's latency.
-	batchDelay = time.Second
-	// idleUpdateInterval is how often archive.Progress is rewritten while nothing is committed.
-	idleUpdateInterval = 5 * time.Second
+	// idleUpdateInterval is how often archive.Progress is rewritten while nothing is committed. In a
+	// bucket, quietUpdateInterval applies once nothing has been committed for quietAfter. Together
+	// with backup.log_delay, it must stay below the limit of archive.CheckEnd.
+	idleUpdateInterval  = 5 * time.Second
+	quietUpdateInterval = 20 * time.Second
+	quietAfter          = 30 * time.Second
 	// minBackoff and maxBackoff bound the delay between retries after a failure.
 	minBackoff = time.Second
 	maxBackoff = 10 * time.Second
@@ -67,7 +73,7 @@ type Options struct {
 	Size    func() (int64, error) // size of the server's data in bytes
 	Engine  func() string         // returns the server version
 	// DataKeys returns the master keys of the server's completed clones; see archive.Manifest.Keyring.
-	DataKeys func() (keyring.Keys, error)
+	DataKeys func() keyring.Keys
 	// Cluster returns the cluster ID, or "" if there is none yet.
 	Cluster func() string
 	Config  func() config.Backup
@@ -81,6 +87,8 @@ type Options struct {
 	Now func() (time.Time, bool)
 	// CredentialsFile holds the access keys of a bucket; see archive.Options.
 	CredentialsFile string
+	// Transport is archive.Options.Transport.
+	Transport http.RoundTripper
 	// StagingDir is this node's directory for staging full backups and test restores. Its parent
 	// directory must exist. If StagingDir is "", the data directory is used.
 	StagingDir string
@@ -122,6 +130,7 @@ type Options struct {
 type Backup struct {
 	o        Options
 	requests *pendingRequests
+	flush    flushRequest
 	// keyCache holds the encryption keys of the objects that this process has uploaded.
 	// keyCacheScope identifies the backup target, public key and cluster for which the cache is
 	// valid. Only Run uses these fields.
@@ -129,10 +138,13 @@ type Backup struct {
 	keyCacheScope string
 	timeline      string // the name of the archive that keyCache belongs to
 
+	bucketRequests archive.RequestCounter
+
 	loadUsed sync.Once
 	used     atomic.Pointer[Location] // see Used
 
-	staging sync.Mutex // held while this member has a copy on its disk
+	surveying *semaphore.Weighted // held while an inventory is taken; guards session.hadBackup and session.listed
+	staging   sync.Mutex          // held while this member has a copy on its disk
 
 	mu          sync.Mutex
 	status      *api.Backup // nil if this node is not the sender
@@ -172,7 +184,10 @@ func New(o Options) *Backup {
 	if o.Now == nil {
 		o.Now = func() (time.Time, bool) { return time.Now(), true }
 	}
-	return &Backup{o: o, requests: newPendingRequests(), failing: map[string]failure{}, passed: map[string]bool{}}
+	return &Backup{
+		o: o, surveying: semaphore.NewWeighted(1), requests: newPendingRequests(), flush: flushRequest{wake: notify.NewWakeup()},
+		failing: map[string]failure{}, passed: map[string]bool{},
+	}
 }
 
 // now returns the time for stamps and schedules, which need no agreement because they delete nothing.
@@ -183,11 +198,11 @@ func (b *Backup) now() time.Time {
 
 // Run uploads backups whenever this node is the sender, until ctx is canceled.
 func (b *Backup) Run(ctx context.Context) {
-	for _, dir := range []string{b.cloneDir(), b.testRestoreDir(), filepath.Join(b.serverDir(), cloneName), filepath.Join(b.dataDir(), testRestoreName)} {
+	for _, dir := range []string{b.cloneDir(), b.testRestoreDir(), filepath.Join(b.serverDir(), cloneName), filepath.Join(b.dataDir(), TestRestoreName)} {
 		_ = os.RemoveAll(dir) // remove what a crash may have left; on error, the next full backup or test restore tries again
 	}
 	if member := b.o.TestRestores.Config; member != nil {
-		_ = os.RemoveAll(restore.TestRestoreKeyDir(member()))
+		_ = datadir.RemoveTree(restore.TestRestoreKeyDir(member()))
 	}
 	var previous config.Backup
 	for range retry.Every(ctx, pollInterval) {

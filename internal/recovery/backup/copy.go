@@ -83,9 +83,7 @@ func (s *session) cloneAndUpload(ctx context.Context, base journal.Base, dir str
 		return err
 	}
 	cloned()
-	if m.Keyring, err = o.DataKeys(); err != nil {
-		return err
-	}
+	m.Keyring = o.DataKeys()
 	c := archive.FullBackup{Through: o.Log.Chosen(), Next: base.Next, Bytes: total}
 	archived, err := s.awaitThrough(ctx, c.Through)
 	if err != nil {

@@ -32,7 +32,7 @@ type logWriter struct {
 	newest   time.Time      // upper bound on the commit times of the archived transactions; see archive.Span
 	unmerged []unmergedSpan // consecutive objects of this writer that are not merged yet; other writers' may have other keys
 	// interrupted is set when the restorable points in time may have changed, and makes
-	// session.advance list the archive again. There are two causes: the writer has just started,
+	// session.advance invalidate the inventory. There are two causes: the writer has just started,
 	// possibly after a gap in the log, or it has recorded a row repair.
 	interrupted bool
 	diverged    divergence

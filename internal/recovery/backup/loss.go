@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
@@ -14,9 +13,9 @@ import (
 
 // noticeLoss compares the full backups with those of the previous inventory. The caller holds surveying.
 func (s *session) noticeLoss(listed []archive.FullBackup) {
-	horizon := s.b.now().Add(-s.config.Keep.D())
+	horizon := s.retention(s.b.now()).Horizon
 	lost := slices.DeleteFunc(s.listed, func(c archive.FullBackup) bool {
-		mayExpire := len(listed) > 0 && (!c.Newest.After(horizon) || !c.Completed.After(horizon))
+		mayExpire := len(listed) > 0 && c.MayExpire(horizon)
 		return mayExpire || slices.ContainsFunc(listed, func(other archive.FullBackup) bool { return other.ID == c.ID })
 	})
 	s.listed = slices.Clone(listed)
@@ -25,7 +24,7 @@ func (s *session) noticeLoss(listed []archive.FullBackup) {
 	}
 	err := fmt.Errorf("full backups (%d) were deleted before they expired; noticed at %s", len(lost), s.b.now().UTC().Format("2006-01-02 15:04:05 UTC"))
 	s.b.o.Logger.Warn("backups have disappeared", telemetry.KeyError, err)
-	if t, _ := config.ParseTarget(s.location); t.Bucket == nil {
+	if !s.isBucket() {
 		return // a directory has no versions to rescue, and counts as not mounted if it is empty
 	}
 	s.relocate.Store(true)

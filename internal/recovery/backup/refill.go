@@ -45,6 +45,11 @@ func (s *session) refillLog(ctx context.Context, v *archive.Inventory, next paxo
 	return nil
 }
 
+// mayRefill reports whether the archive lacks entries that this node still has.
+func (s *session) mayRefill(v *archive.Inventory) bool {
+	return slices.ContainsFunc(v.Gaps(v.FirstNeeded()), func(gap *archive.GapError) bool { return gap.Last >= s.b.o.Log.First() })
+}
+
 // newestBefore returns an upper bound on the commit times before instance i.
 func newestBefore(spans []archive.Span, i paxos.Instance, fallback time.Time) time.Time {
 	if n := slices.IndexFunc(spans, func(s archive.Span) bool { return s.Last+1 >= i }); n >= 0 {

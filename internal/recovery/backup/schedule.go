@@ -29,6 +29,7 @@ const catchUpTimeout = 10 * time.Second
 // makeCopies takes full backups and runs test restores when they are due or requested. It returns
 // at the first error.
 func (s *session) makeCopies(ctx context.Context) error {
+	began := time.Now()
 	if _, err := s.awaitThrough(ctx, 1); err != nil { // wait until archiving of the log has begun, because a full backup is useless without the log
 		return err
 	}
@@ -41,6 +42,9 @@ func (s *session) makeCopies(ctx context.Context) error {
 		s.b.recordResult("restore", errors.New(t.Failure))
 	}
 	s.b.recordPassed("restore")
+	if _, err := s.sweep(ctx, began); err != nil { // an earlier sweep may have been interrupted
+		return err
+	}
 	for {
 		asked, request := s.b.takeRequests()
 		newest, err := s.copyIfDue(ctx, asked)
@@ -65,14 +69,16 @@ func (s *session) makeCopies(ctx context.Context) error {
 
 // copyIfDue makes a full backup if a new backup is needed, and returns the newest full backup.
 func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.FullBackup, error) {
-	v, err := s.sweep(ctx) // delete expired objects first, so that a full target regains free space
+	if l := s.validListing(); l != nil && !s.hasWork(l.Inventory, asked) {
+		return newestCopy(l.Inventory), s.archive.SweepRecords(ctx)
+	}
+	v, err := s.sweep(ctx, time.Now()) // delete expired objects first, so that a full target regains free space
 	if err != nil {
 		return archive.FullBackup{}, err
 	}
 	newest := newestCopy(v)
-	_, forTestRestore := s.planTestRestore(newest, asked.testRestore)
-	replace := s.replacement.due() || (asked.testRestore && s.replacement.pending())
-	if !asked.copy && !forTestRestore && !replace && (len(v.FullBackups) == 0 || s.untilDue(newest) > 0) {
+	due, replace := s.copyDue(v, asked)
+	if !due {
 		return newest, nil
 	}
 	if err := s.makeCopy(ctx, v); err != nil {
@@ -82,37 +88,66 @@ func (s *session) copyIfDue(ctx context.Context, asked requestSet) (archive.Full
 	if replace {
 		s.replacement.done()
 	}
-	if v, err = s.sweep(ctx); err != nil {
+	if v, err = s.sweep(ctx, time.Now()); err != nil {
 		return newest, err
 	}
 	return newestCopy(v), nil
 }
 
-// sweep deletes expired objects and returns an inventory of the remaining objects.
-func (s *session) sweep(ctx context.Context) (*archive.Inventory, error) {
+// hasWork reports whether there is a reason to take a new inventory, given the last one.
+func (s *session) hasWork(v *archive.Inventory, asked requestSet) bool {
+	now := s.b.now()
+	due, _ := s.copyDue(v, asked)
+	return due || asked.testRestore || s.b.hasOverdue() || v.NeedsSweep(s.retention(now), now)
+}
+
+// copyDue reports whether a full backup is needed, and whether it replaces an unusable one.
+func (s *session) copyDue(v *archive.Inventory, asked requestSet) (due, replace bool) {
+	newest := newestCopy(v)
+	_, forTestRestore := s.planTestRestore(newest, asked.testRestore)
+	replace = s.replacement.due() || (asked.testRestore && s.replacement.pending())
+	scheduled := len(v.FullBackups) > 0 && s.untilDue(newest) <= 0
+	return asked.copy || forTestRestore || replace || scheduled, replace
+}
+
+// sweep deletes expired objects and returns an inventory of the remaining objects. It can use an
+// inventory that was begun after the given time.
+func (s *session) sweep(ctx context.Context, since time.Time) (*archive.Inventory, error) {
+	v, err := s.inventoryAfter(ctx, since)
+	if err != nil {
+		return nil, err
+	}
 	if !s.configIsCurrent(ctx) { // skip the deletion, because newer settings may retain more backups
 		s.b.o.Logger.Warn("expired backups are kept for now: this node's settings may be outdated")
-		return s.refreshInventory(ctx)
+		return v, nil
 	}
 	now, agreed := s.awaitAgreedTime(ctx)
 	if !agreed {
 		s.b.o.Logger.Warn("expired backups are kept for now: no majority agrees on the time")
-		return s.refreshInventory(ctx)
+		return v, nil
 	}
-	c := s.config
-	r := archive.Retention{Horizon: now.Add(-c.Keep.D()), Daily: c.KeepDaily, Weekly: c.KeepWeekly, Monthly: c.KeepMonthly, Zone: c.Zone()}
-	r.Deleted = func(old archive.FullBackup) {
-		s.b.o.Logger.Info("expired full backup deleted", telemetry.KeyName, old.ID, telemetry.KeyBytes, old.Bytes, telemetry.KeyReason,
-			fmt.Sprintf("it was completed at %s, and backup.keep is %v", old.Completed.UTC().Format(time.RFC3339), c.Keep.D()))
-	}
-	err := s.archive.Sweep(ctx, r, now)
+	r := s.retention(now)
+	err = v.Sweep(ctx, r, now)
 	if errors.Is(err, archive.ErrLocked) {
 		s.b.o.Logger.Info("expired objects are kept until the target allows deleting them", telemetry.KeyError, err)
 	} else if err != nil {
 		return nil, err
 	}
 	s.b.recordResult("expiry", err)
+	if !v.NeedsSweep(r, now) {
+		return v, nil
+	}
 	return s.refreshInventory(ctx)
+}
+
+func (s *session) retention(now time.Time) archive.Retention {
+	c := s.config
+	r := archive.Retention{Horizon: now.Add(-c.Keep.D()), Daily: c.KeepDaily, Weekly: c.KeepWeekly, Monthly: c.KeepMonthly, Zone: c.Zone()}
+	r.Deleted = func(old archive.FullBackup) {
+		s.b.o.Logger.Info("expired full backup deleted", telemetry.KeyName, old.ID, telemetry.KeyBytes, old.Bytes, telemetry.KeyReason,
+			fmt.Sprintf("it was completed at %s, and backup.keep is %v", old.Completed.UTC().Format(time.RFC3339), c.Keep.D()))
+	}
+	return r
 }
 
 // expiryNotices reports the expired backups that the last sweep could not delete. Other refusals are
@@ -125,6 +160,12 @@ func (b *Backup) expiryNotices() []api.Problem {
 	return []api.Problem{{
 		Name: problem.BackupNotDeleted, Reason: overdue.Error(),
 	}}
+}
+
+func (b *Backup) hasOverdue() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.expiryNotices()) > 0
 }
 
 // awaitAgreedTime waits up to catchUpTimeout for a majority to agree on the time.

@@ -28,7 +28,7 @@ func TestOverdueBackupIsReportedUntilItIsDeleted(t *testing.T) {
 		_ = retry.Sleep(t.Context(), 2*time.Hour)
 		b := newSender(dir, target, &fakeLog{first: 1, end: 7, size: 10}, false)
 		s := &session{b: b, config: b.o.Config(), archive: archive.Of(undeletable{open(t, target)}, "C")}
-		v, err := s.sweep(t.Context())
+		v, err := s.sweep(t.Context(), time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +36,7 @@ func TestOverdueBackupIsReportedUntilItIsDeleted(t *testing.T) {
 			t.Errorf("notices: %+v", got)
 		}
 		s.archive = archive.Of(open(t, target), "C")
-		if _, err := s.sweep(t.Context()); err != nil || len(b.Notices()) > 0 {
+		if _, err := s.sweep(t.Context(), time.Now()); err != nil || len(b.Notices()) > 0 {
 			t.Errorf("after the deletion: %+v, %v", b.Notices(), err)
 		}
 	})

@@ -8,10 +8,8 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 // session is the state of the member that uploads the backups (the sender), for one backup target.
@@ -32,6 +30,7 @@ type session struct {
 
 	archived atomic.Pointer[archive.Span] // Last and Newest describe the end of the archived log
 	chosen   progressSamples              // samples of the master's chosen position; owned by the goroutine that sends the log
+	grown    time.Time                    // when the archived log last grew; owned by the same goroutine
 
 	testRestore        archive.TestRestore // the result of the latest test restore; owned by the goroutine that takes full backups
 	copied             time.Time           // when this session completed its last full backup
@@ -40,11 +39,11 @@ type session struct {
 	restarts           int                 // number of restarts of the requested test restore
 
 	rewriting   sync.Mutex           // held while log objects are uploaded again
-	surveying   sync.Mutex           // serializes the surveys of the target, and guards hadBackup and listed
 	listed      []archive.FullBackup // at the last inventory
 	hadBackup   bool
-	restorable  atomic.Bool // whether the archive was restorable at the last inventory
-	relocate    atomic.Bool // objects were lost, so the log writer must record its keys again
+	listing     atomic.Pointer[listing] // the last inventory
+	changes     atomic.Uint64           // see invalidate
+	relocate    atomic.Bool             // objects were lost, so the log writer must record its keys again
 	replacement replacement
 }
 
@@ -82,6 +81,7 @@ func (s *session) followLog(ctx context.Context) error {
 		return err
 	}
 	stored.End = 0
+	next := batch{due: time.Now()}
 	for more := false; ; {
 		if s.relocate.Swap(false) {
 			if err := w.locate(ctx, s.b.now()); err != nil {
@@ -94,7 +94,7 @@ func (s *session) followLog(ctx context.Context) error {
 		if w.next > w.log.Chosen() {
 			s.b.recordResult("log", nil)
 		}
-		if !more && !s.awaitLog(ctx, w.next) {
+		if !more && !next.await(ctx, w, s.config.LogDelay.D(), &s.b.flush) {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
@@ -106,19 +106,9 @@ func (s *session) followLog(ctx context.Context) error {
 		if more, err = w.write(ctx); err != nil {
 			return err
 		}
+		next = batch{}
 		s.b.recordResult("log", nil)
 	}
-}
-
-// awaitLog waits up to pollInterval for the given instance to be chosen. It then waits for
-// batchDelay, so that further entries can accumulate. It returns false on timeout or cancellation.
-func (s *session) awaitLog(ctx context.Context, next paxos.Instance) bool {
-	wait, cancel := context.WithTimeout(ctx, pollInterval)
-	defer cancel()
-	if s.b.o.Log.WaitChosen(wait, next) != nil {
-		return false
-	}
-	return retry.Sleep(ctx, batchDelay) == nil
 }
 
 // advance records how far the log has been uploaded, first in the archive and then in the backup
@@ -132,27 +122,36 @@ func (s *session) advance(ctx context.Context, w *logWriter, stored *archive.Pro
 	if !ok {
 		now = *stored
 	}
-	if now.End = w.next - 1; now.End != stored.End || now.At.Sub(stored.At) >= idleUpdateInterval {
+	if now.End = w.next - 1; now.End != stored.End {
+		s.grown = time.Now()
+	}
+	if now.End != stored.End || now.At.Sub(stored.At) >= s.updateInterval() {
 		if err := s.putCurrent(ctx, now); err != nil {
 			return err
 		}
 		*stored = now
 	}
 	if w.interrupted {
-		if _, err := s.refreshInventory(ctx); err != nil {
-			return err
-		}
+		s.invalidate()
 		w.interrupted = false
 	}
 	s.b.recordAdvance()
 	s.archived.Store(&archive.Span{Last: now.End, Newest: w.newest})
 	s.b.updateStatus(func(st *api.Backup) {
 		st.Through = now.End
-		if s.restorable.Load() && stored.At.After(st.At) {
+		if s.restorable() && stored.At.After(st.At) {
 			st.At = stored.At
 		}
 	})
 	return nil
+}
+
+// updateInterval returns how often archive.Progress is rewritten while the archived log does not grow.
+func (s *session) updateInterval() time.Duration {
+	if time.Since(s.grown) > quietAfter && s.isBucket() {
+		return quietUpdateInterval
+	}
+	return min(max(idleUpdateInterval, s.config.LogDelay.D()), quietUpdateInterval)
 }
 
 // putCurrent stores the archive's end position, together with the fingerprint of the log at that

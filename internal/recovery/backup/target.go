@@ -101,13 +101,25 @@ func (b *Backup) trackTarget(previous, target string) {
 func (b *Backup) storeOptions(target string) archive.Options {
 	return archive.Options{
 		CredentialsFile: b.o.CredentialsFile, Located: true, RetryFor: archive.RetryInteractive, Now: b.o.Now,
+		Requests: &b.bucketRequests, Transport: b.o.Transport,
 		InUse: func() bool { return b.Used().Target == target },
 	}
 }
 
+// BucketRequests returns the number of requests that this node has sent to buckets, by kind.
+func (b *Backup) BucketRequests() map[string]uint64 { return b.bucketRequests.Counts() }
+
+// isBucket reports whether a target is a bucket, whose requests cost money.
+func isBucket(target string) bool {
+	t, err := config.ParseTarget(target)
+	return err == nil && t.Bucket != nil
+}
+
+func (s *session) isBucket() bool { return isBucket(s.location) }
+
 // OpenOnce returns the store of a target, which does not repeat failed requests.
 func (b *Backup) OpenOnce(target string) (archive.Store, error) {
-	return archive.Open(b.Locate(target), archive.Options{CredentialsFile: b.o.CredentialsFile, Located: true})
+	return archive.Open(b.Locate(target), archive.Options{CredentialsFile: b.o.CredentialsFile, Located: true, Requests: &b.bucketRequests})
 }
 
 // claimTarget selects the timeline to write to, and prepares its archive for writing.

@@ -37,8 +37,8 @@ import (
 // restore needs other objects, the follower takes a new full backup first.
 
 const (
-	// testRestoreName is the scratch directory of test restores, in the staging or data directory.
-	testRestoreName = "trial"
+	// TestRestoreName is the scratch directory of test restores, in the staging or data directory.
+	TestRestoreName = "trial"
 	// The buffer pool of a test restore is at most the size of the data divided by dataPerPool.
 	dataPerPool = 4
 	// recordTimeout limits the wait for the consistency check that computes the expected row
@@ -66,6 +66,8 @@ type TestRestores struct {
 	// IsFollower reports whether this node is a follower that is not about to become the master.
 	// Only such a node may run a test restore, because a test restore causes load.
 	IsFollower func() bool
+	// CheckKeyVolume returns an error if the key directory cannot take the keys of a test restore. It does not hang.
+	CheckKeyVolume func(context.Context) error
 	// Publish publishes an event, such as the result of a test restore, to all members.
 	Publish func(events.Event)
 }
@@ -160,7 +162,7 @@ func (s *session) runTestRestore(ctx context.Context, newest archive.FullBackup)
 		o.Logger.Error("the latest backup cannot be restored", telemetry.KeyError, r.defect,
 			telemetry.KeyHint, remedy.Of(problem.BackupNotRestorable, remedy.English))
 	} else {
-		e.Reason = fmt.Sprintf("the latest backup was restored and served a write, and its rows match the cluster's: %d were compared", r.rows)
+		e.Reason = fmt.Sprintf("the latest backup was restored and served a write, and its rows match the cluster's: %d compared", r.rows)
 		if r.partial {
 			e.Reason += ", which is not all of them"
 		}
@@ -182,6 +184,9 @@ func (s *session) saveTestRestore(ctx context.Context, backup archive.FullBackup
 	}
 	if err := errors.Join(s.archive.MarkDamaged(ctx, defect), s.archive.PutTestRestore(ctx, t)); err != nil {
 		return err
+	}
+	if defect != nil {
+		s.invalidate() // the inventory lacks the damage marker
 	}
 	s.setTestRestore(t)
 	return nil
@@ -233,6 +238,9 @@ func redactedReason(err error) string {
 // restored rows with those checksums.
 func (s *session) recordAndRestore(ctx context.Context, backup archive.FullBackup) testRestoreResult {
 	o := &s.b.o
+	if err := o.TestRestores.CheckKeyVolume(ctx); err != nil {
+		return testRestoreResult{err: err}
+	}
 	ctx, unstage, err := s.b.stage(ctx, staging.Copy{Purpose: "a test restore", Dir: s.b.testRestoreDir(), Bytes: backup.Bytes})
 	if err != nil {
 		return testRestoreResult{err: err}
@@ -275,7 +283,7 @@ func (s *session) restoreAgainst(ctx context.Context, backup archive.FullBackup,
 		},
 	}, restore.TestRestore{Want: want, Serve: o.TestRestores.Serve, Expendable: o.Space.Expendable})
 	r := testRestoreResult{err: cmp.Or(context.Cause(ctx), err)}
-	if err != nil && (ctx.Err() != nil || store.failed.Load() || r.interrupted() || overloaded(err)) {
+	if err != nil && (ctx.Err() != nil || store.failed.Load() || r.interrupted() || overloaded(err) || o.TestRestores.CheckKeyVolume(ctx) != nil) {
 		return r
 	}
 	return testRestoreResult{rows: rows, partial: want.Partial(), defect: err}
@@ -288,7 +296,7 @@ func overloaded(err error) bool {
 
 // testRestoreDir returns the scratch directory of test restores.
 func (b *Backup) testRestoreDir() string {
-	return filepath.Join(cmp.Or(b.o.StagingDir, b.dataDir()), testRestoreName)
+	return filepath.Join(cmp.Or(b.o.StagingDir, b.dataDir()), TestRestoreName)
 }
 
 // guardTestRestore cancels a test restore when the node stops being a follower, or a full backup is needed.

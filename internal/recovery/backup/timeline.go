@@ -128,6 +128,9 @@ func (s *session) verifyTimeline(ctx context.Context) error {
 	if err != nil || stored == s.anchor {
 		return err
 	}
+	if stored == (archive.Anchor{}) {
+		s.invalidate() // the record has been lost, and other objects may have been too
+	}
 	c, err := s.compare(ctx, s.archive)
 	if err != nil {
 		return err

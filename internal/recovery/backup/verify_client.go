@@ -36,7 +36,7 @@ func VerifyAndWait(ctx context.Context, c *api.Client, show func(restore.Progres
 
 // verifyOnce requests a test restore and polls the status for its result.
 func verifyOnce(ctx context.Context, c *api.Client, show func(restore.Progress)) (*api.BackupVerification, error) {
-	request, err := api.VerifyBackup.Call(ctx, c, api.BackupRequest{By: c.By})
+	request, err := Request(ctx, c, api.VerifyBackup)
 	if err != nil {
 		return nil, err
 	}

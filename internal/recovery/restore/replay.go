@@ -17,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/internal/replication/relay/source"
@@ -108,9 +109,20 @@ func (r *restorer) replay(ctx context.Context, p *replay, fail func(error)) (*gt
 	defer stop()
 	executed, err := r.awaitApplied(working, p, end)
 	if err == nil {
+		r.refreshHistograms(working, p)
 		err = p.stopReplica(working)
 	}
 	return executed, explainStall(working, err)
+}
+
+// refreshHistograms makes up for the master's automatic updates, which the log does not hold.
+func (r *restorer) refreshHistograms(ctx context.Context, p *replay) {
+	if r.temporary {
+		return
+	}
+	if err := p.server.Histograms.Refresh(ctx); err != nil {
+		p.server.Logger().Warn("histograms not updated", telemetry.KeyError, err, telemetry.KeyHint, "run ANALYZE TABLE after the restore")
+	}
 }
 
 func (p *replay) stopReplica(ctx context.Context) error {

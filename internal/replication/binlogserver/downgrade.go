@@ -14,6 +14,7 @@ import (
 const (
 	versionUCA9           = 80000 // the utf8mb4_0900 collations
 	versionRoles          = 80000
+	versionSchemaKeys     = 80016 // the ENCRYPTION option of a database
 	versionAtomicCreate   = 80021 // CREATE TABLE ... START TRANSACTION
 	versionLoggedCascades = 90600
 )
@@ -45,6 +46,7 @@ const stopStatement = "CALL phxsql.excluded_from_import # "
 //     cascades that are already logged as rows.
 //   - The cluster's internal changes become empty transactions and ignorable events.
 //   - DDL on an object that the import has excluded is replaced with stopStatement.
+//   - A server without a keyring gets no encryption; see FormerSource.removeEncryption.
 //   - Statements are converted by FormerSource.convert.
 //
 // Anything else is passed on unchanged, and stops the replica if it cannot be applied.
@@ -99,7 +101,12 @@ func (d *downgrader) statement(h binlog.Header, event []byte) (instead []byte, r
 	if d.to.changesExcluded(q) {
 		return queryevent.AppendSubstitute(nil, h, stopStatement+strings.Join(strings.Fields(q.Text), " ")), true
 	}
-	d.to.convert(q, event[len(event)-binlog.ChecksumSize-len(q.Text):][:len(q.Text)])
+	if d.events == 2 && d.to.onlyEncrypts(q) {
+		return queryevent.AppendNoOp(nil, h)
+	}
+	text := event[len(event)-binlog.ChecksumSize-len(q.Text):][:len(q.Text)]
+	d.to.convert(q, text)
+	d.to.removeEncryption(q, text)
 	return nil, false
 }
 
@@ -126,6 +133,9 @@ func (d *downgrader) convertHead(kind binlog.Type, event []byte) {
 		return
 	case binlog.Query:
 		queryevent.MapCollations(event, d.to.collation)
+		if d.to.NoKeyring {
+			queryevent.ClearDefaultEncryption(event)
+		}
 		return
 	case binlog.TableMap:
 		if name := body[rowsHead:]; len(name) > 0 && len(name) > int(name[0]) && d.to.isInternalSchema(string(name[1:1+int(name[0])])) {

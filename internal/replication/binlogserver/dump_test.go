@@ -359,8 +359,7 @@ func TestFirstAndLastEventsOfFileHaveTimestamps(t *testing.T) {
 }
 
 func refusedWith(err error) uint16 {
-	var e *wire.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*wire.Error](err); ok {
 		return e.Code
 	}
 	return 0

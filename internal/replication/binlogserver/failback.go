@@ -22,6 +22,8 @@ type FormerSource struct {
 	Version int
 	// GTIDs is set if the former source's gtid_mode is ON.
 	GTIDs bool
+	// NoKeyring is set if the former source is known to have no keyring.
+	NoKeyring bool
 	// File and Position are where the cluster's binary log ended at the cut-over, and Executed is
 	// the cluster's GTID set at that time.
 	File     string

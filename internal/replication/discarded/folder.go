@@ -71,10 +71,17 @@ type Evidence struct {
 // methods. The other methods must be called one at a time.
 type Folder struct {
 	Dir string
-	// With encryption at rest, KeyDir has the keys of the binary logs, and Keys encrypts the preserved transactions.
-	KeyDir string
-	Keys   *keystore.Store
-	mu     sync.Mutex // keeps Pending from mistaking the files of a running Save for those of an interrupted one
+	// With encryption at rest, Keyring returns the keys of the binary logs, and Keys encrypts the preserved transactions.
+	Keyring func() keyring.Keys
+	Keys    *keystore.Store
+	mu      sync.Mutex // keeps Pending from mistaking the files of a running Save for those of an interrupted one
+}
+
+func (f *Folder) decrypt(file io.ReaderAt) (*io.SectionReader, error) {
+	if f.Keyring == nil {
+		return keyring.Binlog(file, nil)
+	}
+	return keyring.Binlog(file, f.Keyring())
 }
 
 // errFound ends a scan.
@@ -88,7 +95,7 @@ func (f *Folder) Save(file string, l Origin) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("keep binary log: %w", err)
 	}
-	plain, err := keyring.Binlog(r, f.KeyDir)
+	plain, err := f.decrypt(r)
 	if err == nil {
 		_, err = scan(plain, func(Txn) error { return errFound })
 	}
@@ -182,7 +189,7 @@ func (f *Folder) Compare(p Pending, known Known, through uint64, now time.Time) 
 		return k, "", fmt.Errorf("check binary log: %w", err)
 	}
 	defer file.Close() //nolint:errcheck // the file was only read
-	r, err := keyring.Binlog(file, f.KeyDir)
+	r, err := f.decrypt(file)
 	if err != nil {
 		return k, "", fmt.Errorf("check binary log %s: %w", p.File, err)
 	}

@@ -23,7 +23,7 @@ var debianPackages = []string{
 	"wordpress", "wordpress-theme-twentytwentyone", "python3-django", "python3-asgiref", "python3-sqlparse", "python3-tz", "python3-mysqldb", "libmariadb3",
 }
 
-const mysql2Version = "mysql2@3.11.5"
+const mysql2Version = "mysql2@3.27.0"
 
 // application is a script that serves requests for the number of seconds in its argument, and prints their number.
 type application struct {

@@ -18,7 +18,8 @@ import (
 func TestClusterSurvivesDisruptiveOperatorsAndClients(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
-	s := fixture.Share(t, drill.Options{Extra: "max_connections = 20\n"})
+	// A master is killed after large transactions, and their crash recovery can hang in a buffer pool below 64 MiB.
+	s := fixture.Share(t, drill.Options{BufferPool: "128MiB", Extra: "max_connections = 20\n"})
 	for _, part := range []struct {
 		name string
 		run  func(*testing.T, *drill.Cluster)

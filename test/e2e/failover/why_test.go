@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -161,9 +162,9 @@ func awaitFailoverReport(t *testing.T, c *drill.Cluster, old *drill.Node, want f
 			if err := json.Unmarshal([]byte(text), &res); err != nil {
 				return err
 			}
-			for i := len(res.Failovers) - 1; i >= 0; i-- {
-				if res.Failovers[i].Old == paxos.NodeID(old.ID) {
-					found = res.Failovers[i]
+			for _, v := range slices.Backward(res.Failovers) {
+				if v.Old == paxos.NodeID(old.ID) {
+					found = v
 					return want(found)
 				}
 			}
@@ -181,8 +182,7 @@ func awaitFailoverReport(t *testing.T, c *drill.Cluster, old *drill.Node, want f
 func readEvidence(t *testing.T, dir string) {
 	t.Helper()
 	out, err := fixture.Engine.Command(t.Context(), "mysqlbinlog", "--verbose", "--base64-output=decode-rows", filepath.Join(dir, "tail.binlog")).Output()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		t.Fatalf("read evidence: %v: %s", err, exit.Stderr)
 	}
 	if err != nil {

@@ -43,7 +43,7 @@ func (m *machine) killAllIfOutOfMemory() {
 		return
 	}
 	list, _ := os.ReadFile(filepath.Join(m.cgroup, "cgroup.procs"))
-	for _, field := range strings.Fields(string(list)) {
+	for field := range strings.FieldsSeq(string(list)) {
 		if pid, _ := strconv.Atoi(field); pid > 0 {
 			unix.Kill(pid, unix.SIGKILL)
 		}

@@ -308,7 +308,8 @@ func TestImportFromMySQL57(t *testing.T) {
 	source.exec("STOP SLAVE")
 	m.refused("read_only parameter", "import", "finish")
 	source.exec("SET GLOBAL read_only = ON")
-	if out := m.run("import", "finish"); strings.Contains(out, "possibly missing") || strings.Contains(out, "definitions_") {
+	m.refused("mover@% (by calling shop.p)", "import", "finish") // read_only does not stop the procedure's definer
+	if out := m.run("import", "finish", "--accept", "mover@%"); strings.Contains(out, "possibly missing") || strings.Contains(out, "definitions_") {
 		t.Error(out)
 	}
 	m.agrees(allRows)

@@ -203,6 +203,11 @@ func (l *sourceLoad) adapt(text string) string {
 	// Avoid large TIME values. MySQL 8.4.2 prints a TIME of 32 hours or more incorrectly in
 	// JSON, so the values could not be compared.
 	adapted := strings.ReplaceAll(text, "TIME'-838:", "TIME'-31:")
+	// A server that generates a primary key logs the definition that SHOW CREATE TABLE prints, in
+	// which this member becomes another character. The cut-over would refuse the table's rows.
+	if l.source.generatesKeys && !strings.Contains(text, "PRIMARY KEY") {
+		adapted = strings.ReplaceAll(adapted, "(x'8790','a') CHARSET cp932", "(x'81E0','a') CHARSET cp932")
+	}
 	if l.source.series == "5.7" {
 		adapted = forMySQL57.Replace(adapted)
 	}

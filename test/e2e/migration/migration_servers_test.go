@@ -35,6 +35,8 @@ type migrationSource struct {
 	// fenced, if true, adds --super-read-only=ON when the source server next starts. The PhxSQL
 	// manual requires this option for MySQL 5.7 after a cut-over.
 	fenced bool
+	// generatesKeys is true if sql_generate_invisible_primary_key is on.
+	generatesKeys bool
 	// scheduler is the state of the event scheduler, which the test preserves across restarts.
 	scheduler string
 	// options are the options of the next start, without dashes.

@@ -40,7 +40,7 @@ func TestDiagnoseAndBufferPool(t *testing.T) {
 	follower := plantRows(t, ctx, c)
 	files, out := diagnose(t, ctx, c, secrets, "--profile", "200ms", "--log", follower.Log())
 	for _, n := range c.Nodes {
-		for _, name := range strings.Fields("status.json events.json settings.json config.json node.log mysqld-error.log goroutines.txt cpu.pprof") {
+		for name := range strings.FieldsSeq("status.json events.json settings.json config.json node.log mysqld-error.log goroutines.txt cpu.pprof") {
 			if files[fmt.Sprintf("member-%d/%s", n.ID, name)] == "" {
 				t.Errorf("node %d has no %s:\n%s", n.ID, name, out)
 			}

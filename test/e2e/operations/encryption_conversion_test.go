@@ -134,7 +134,8 @@ func TestNewClusterEncryptsDumpsAndReportsPlainTable(t *testing.T) {
 	fixture.CheckRefused(t, c, "cannot be changed", "config", "set", "mysqld.default_table_encryption", "OFF")
 	fixture.MustRun(t, ctx, c, convertArgs...)
 	fixture.MustRun(t, ctx, c, "encryption", "rotate")
-	if out, err := c.Run(ctx, "encryption", "status"); err == nil || !strings.Contains(out, "engine.options.tmpdir") {
-		t.Errorf("the status accepts temporary files in the data directory: %v\n%s", err, out)
+	out, err := c.Run(ctx, "encryption", "status")
+	if err == nil || !strings.Contains(out, "engine.options.tmpdir") || !strings.Contains(out, "the keys, which are on the volume of the data") {
+		t.Errorf("the status accepts temporary files or keys beside the data: %v\n%s", err, out)
 	}
 }

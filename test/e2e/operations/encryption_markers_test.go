@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
@@ -30,6 +32,9 @@ func onlyEncryption(t *testing.T) {
 	}
 }
 
+// convertLosingArgs also converts tables with histograms.
+var convertLosingArgs = []string{"encryption", "convert", "--accept", "blocked_writes,lost_features"}
+
 // markedCluster has three data nodes and a witness, and stores the marker in every way that it can.
 type markedCluster struct {
 	*drill.Cluster
@@ -38,13 +43,24 @@ type markedCluster struct {
 	patch func() // installs a later release of MySQL; nil if there is none
 }
 
+// separateTmpdir configures what the manual asks for: MySQL cannot encrypt temporary tables, so they are kept off the
+// volume that is searched.
+func separateTmpdir(t *testing.T) string {
+	return fmt.Sprintf("[engine.options]\ntmpdir = %q\n", t.TempDir())
+}
+
+func startMarked(t *testing.T, engine install.Install, encrypted bool) *markedCluster {
+	options := drill.Options{Nodes: 3, Extra: separateTmpdir(t) + fixture.LongLease, SkipTimeZones: true, Encrypted: encrypted}
+	m := &markedCluster{Cluster: fixture.StartWithEngine(t, options, engine), t: t, ctx: fixture.Timeout(t, 15*time.Minute)}
+	m.run("config", "set", config.AcceptSharedVolumeKey, "true")
+	return m
+}
+
 // forEachSeries runs a test on the default MySQL, and on the series of which two releases are available.
 func forEachSeries(t *testing.T, encrypted bool, test func(*markedCluster)) {
 	run := func(t *testing.T, engine install.Install, patch func()) {
-		// MySQL cannot encrypt temporary tables, so the manual moves them off the volume that is searched.
-		tmpdir := fmt.Sprintf("[engine.options]\ntmpdir = %q\n", t.TempDir())
-		options := drill.Options{Nodes: 3, Extra: tmpdir + fixture.LongLease, SkipTimeZones: true, Encrypted: encrypted}
-		m := &markedCluster{Cluster: fixture.StartWithEngine(t, options, engine), t: t, ctx: fixture.Timeout(t, 15*time.Minute), patch: patch}
+		m := startMarked(t, engine, encrypted)
+		m.patch = patch
 		test(m)
 	}
 	t.Run("default", func(t *testing.T) { run(t, fixture.Engine, nil) })
@@ -80,11 +96,9 @@ func TestMarkersAreFoundUntilClusterIsConverted(t *testing.T) {
 				m.t.Errorf("the search has found nothing in %s, only in %q", place, found)
 			}
 		}
-		for _, n := range m.Nodes {
-			fixture.NoError(m.t, n.Encrypt())
-		}
+		fixture.NoError(m.t, m.Encrypt())
 		m.run("rolling-restart")
-		m.run(convertArgs...)
+		m.run(convertLosingArgs...)
 		m.run("rolling-restart")
 		m.requireEncrypted()
 	})
@@ -173,8 +187,16 @@ func (m *markedCluster) failOver() {
 
 func (m *markedCluster) rebuild() {
 	n := fixture.SomeFollower(m.t, m.Cluster)
+	before := m.rebuilds(n)
 	fixture.RestartWithDamage(m.t, n, fixture.OverwriteSystemTablespace)
-	fixture.AwaitRebuilt(m.t, "damaged data", n, 1)
+	fixture.AwaitRebuilt(m.t, "damaged data", n, before+1)
+}
+
+// rebuilds returns the count that fixture.AwaitRebuilt waits for.
+func (m *markedCluster) rebuilds(n *drill.Node) int {
+	log, err := os.ReadFile(n.Log())
+	fixture.NoError(m.t, err)
+	return bytes.Count(log, []byte(`"node is restored"`))
 }
 
 func (m *markedCluster) repair() {

@@ -40,7 +40,7 @@ func createOverlapSchema(t testing.TB, c *drill.Cluster) {
 		"GRANT RELOAD, EXECUTE ON *.* TO " + strings.Join(users, ", "),
 		"CREATE DATABASE o",
 	}
-	for _, name := range strings.Fields("orders source read_locked write_locked exported opened row_locked flushed") {
+	for name := range strings.FieldsSeq("orders source read_locked write_locked exported opened row_locked flushed") {
 		statements = append(statements, "CREATE TABLE o."+name+" (id INT PRIMARY KEY, v INT) SELECT -1 id, 0 v")
 	}
 	statements = append(statements, "INSERT INTO o.source SELECT i, i FROM ("+fixture.Sequence(30)+") s")

@@ -151,6 +151,14 @@ func (c meteredClient) measureConnection(t *testing.T, work func(meteredSession)
 	return all.since(before)
 }
 
+// visit runs one statement in a new session.
+func (c meteredClient) visit(t *testing.T) {
+	t.Helper()
+	s := c.connect(t)
+	s.exec("DO 1")
+	c.disconnect(s)
+}
+
 // measureStep returns the usage of the function that prepare returns, in an established session.
 func (c meteredClient) measureStep(t *testing.T, prepare func(meteredSession) func()) usage {
 	t.Helper()

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 )
 
 // overhead is what the proxy adds to the usage of the same client on mysqld's Unix socket.
-type overhead struct{ roundTrips, received, sent int }
+type overhead struct{ commands, received, sent int }
 
 // statementIDMargin is the number of bytes by which a response may differ from its expected size. mysqld reports
 // the statement's ID to the proxy in decimal. The expected sizes are those with three digits.
@@ -21,11 +22,15 @@ const statementIDMargin = 2
 
 const updateFigures = "If that is intended, update test/e2e/proxy/costs_test.go and docs/internals/performance-design.md."
 
-// connectionCosts has the overhead of a new connection by MySQL series, which differ in their variables.
-var connectionCosts = map[string]struct{ first, repeated overhead }{
-	"9.7": {first: overhead{1, 3210, 513}, repeated: overhead{1, 2973, 513}},
-	"8.4": {first: overhead{1, 3147, 513}, repeated: overhead{1, 2910, 513}},
-}
+// confirmedConnection has the overhead of a new connection whose defaults the server confirms, by MySQL series. They
+// differ in their variables.
+var confirmedConnection = map[string]overhead{"9.7": {1, 2973, 513}, "8.4": {1, 2910, 513}}
+
+// knownConnection is the overhead at the master's node, if the server has confirmed the defaults within the last second.
+var knownConnection = overhead{1, 147, 191}
+
+// fullAuthentication is the number of bytes that the first login of an account adds.
+const fullAuthentication = 237
 
 const (
 	readRow   = "SELECT n FROM costs.t WHERE id = 1"
@@ -71,7 +76,7 @@ func TestCostsOfClientWork(t *testing.T) {
 	clients := newCostClients(t, c)
 
 	t.Run("first login", func(t *testing.T) {
-		for _, u := range clients.compare(t, expectedConnection(t, true), shortConnection) {
+		for _, u := range clients.compare(t, shortConnection, expectedConnections(t, fullAuthentication)...) {
 			// A slow master bypasses its cache, and then repeats the same query.
 			if n := len(slices.Compact(slices.Clone(u.lookups))); n != 1 {
 				t.Errorf("%d different lookups of the account, want 1. %s\nmysqld %v", n, updateFigures, u)
@@ -80,27 +85,30 @@ func TestCostsOfClientWork(t *testing.T) {
 	})
 	t.Run("repeated login", func(t *testing.T) {
 		clients.logInAll(t)
-		clients.compare(t, expectedConnection(t, false), shortConnection)
+		clients.compare(t, shortConnection, expectedConnections(t, 0)...)
 	})
+	t.Run("known defaults", clients.awaitLoginWithKnownDefaults)
 	t.Run("cached account", clients.awaitLoginsWithoutLookup)
 	for _, step := range stepCosts {
 		t.Run(step.name, func(t *testing.T) {
-			clients.compare(t, step.want, func(t *testing.T, c meteredClient) usage { return c.measureStep(t, step.prepare) })
+			clients.compare(t, func(t *testing.T, c meteredClient) usage { return c.measureStep(t, step.prepare) }, step.want)
 		})
 	}
+	t.Run("login after SET GLOBAL", func(t *testing.T) { clients.checkLoginAfterSetGlobal(t, c) })
 	t.Run("syncs of mysqld", func(t *testing.T) { checkCommitsDoNotSync(t, c) })
 }
 
-func expectedConnection(t *testing.T, first bool) overhead {
+// expectedConnections returns the possible overheads of a new connection whose login sends further bytes.
+func expectedConnections(t *testing.T, further int) []overhead {
 	t.Helper()
-	costs, ok := connectionCosts[fixture.Engine.Version.Series()]
+	confirmed, ok := confirmedConnection[fixture.Engine.Version.Series()]
 	if !ok {
-		t.Fatalf("connectionCosts has no figures for MySQL %s", fixture.Engine.Version.Series())
+		t.Fatalf("confirmedConnection has no figures for MySQL %s", fixture.Engine.Version.Series())
 	}
-	if first {
-		return costs.first
-	}
-	return costs.repeated
+	known := knownConnection
+	known.received += further
+	confirmed.received += further
+	return []overhead{confirmed, known}
 }
 
 // shortConnection measures what a script without a connection pool does. If the client is slow, a timer enables
@@ -151,8 +159,8 @@ func (c costClients) logInAll(t *testing.T) {
 	}
 }
 
-// compare checks the overhead of each proxied client, and returns their usage.
-func (c costClients) compare(t *testing.T, want overhead, measure func(*testing.T, meteredClient) usage) []usage {
+// compare checks that each proxied client has one of the given overheads, and returns their usage.
+func (c costClients) compare(t *testing.T, measure func(*testing.T, meteredClient) usage, want ...overhead) []usage {
 	t.Helper()
 	direct := measure(t, c.direct)
 	t.Logf("directly: %d commands, %d bytes received, %d sent", len(direct.commands), direct.received, direct.sent)
@@ -160,15 +168,45 @@ func (c costClients) compare(t *testing.T, want overhead, measure func(*testing.
 	for _, p := range c.proxied {
 		u := measure(t, p)
 		all = append(all, u)
-		got := overhead{len(u.commands) - len(direct.commands), u.received - direct.received, u.sent - direct.sent}
-		t.Logf("%s: the proxy adds %+v", p.user, got)
-		margin := statementIDMargin * len(u.commands)
-		if got.roundTrips != want.roundTrips || got.received != want.received || max(got.sent-want.sent, want.sent-got.sent) > margin {
-			t.Errorf("%s: the proxy adds %+v, want %+v with a margin of %d bytes sent. %s\nThrough the proxy, mysqld %v\nDirectly, it %v",
-				p.user, got, want, margin, updateFigures, u, direct)
+		if err := checkOverhead(u, direct, want...); err != nil {
+			t.Errorf("%s: %v", p.user, err)
 		}
 	}
 	return all
+}
+
+func checkOverhead(u, direct usage, want ...overhead) error {
+	got := overhead{len(u.commands) - len(direct.commands), u.received - direct.received, u.sent - direct.sent}
+	margin := statementIDMargin * len(u.commands)
+	matches := func(want overhead) bool {
+		return got.commands == want.commands && got.received == want.received && max(got.sent-want.sent, want.sent-got.sent) <= margin
+	}
+	if slices.ContainsFunc(want, matches) {
+		return nil
+	}
+	return fmt.Errorf("the proxy adds %+v, want one of %+v with a margin of %d bytes sent. %s\nThrough the proxy, mysqld %v\nDirectly, it %v",
+		got, want, margin, updateFigures, u, direct)
+}
+
+// awaitLoginWithKnownDefaults has to wait, because a slow machine can take more than a second from one login to the next.
+func (c costClients) awaitLoginWithKnownDefaults(t *testing.T) {
+	direct := shortConnection(t, c.direct)
+	testenv.EventuallyNil(t, "a login with known defaults", func() error {
+		return checkOverhead(shortConnection(t, c.proxied[0]), direct, knownConnection)
+	})
+}
+
+// checkLoginAfterSetGlobal checks that the master's node does not rely on defaults that may have changed.
+func (c costClients) checkLoginAfterSetGlobal(t *testing.T, cluster *drill.Cluster) {
+	atMaster := c.proxied[0]
+	before := atMaster.meter.logged(t, atMaster.user)
+	atMaster.visit(t)
+	fixture.NoError(t, cluster.Exec(t.Context(), "SET GLOBAL div_precision_increment = 7"))
+	atMaster.visit(t)
+	u := atMaster.meter.logged(t, atMaster.user).since(before)
+	if !slices.ContainsFunc(u.commands, func(text string) bool { return strings.Contains(text, "@@init_connect") }) {
+		t.Errorf("the proxy has not read the defaults again: mysqld %v", u)
+	}
 }
 
 // awaitLoginsWithoutLookup checks that the master caches accounts. It has to wait for that, because the master

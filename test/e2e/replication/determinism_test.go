@@ -361,6 +361,10 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 	execAll(t, ctx, conn, "CREATE TABLE consumes (id SERIAL)", "INSERT INTO consumes VALUES ()", "USE refused", "DROP DATABASE unrelated")
 	execAll(t, ctx, conn, "SELECT COUNT(*) / 3 FROM t", "SET div_precision_increment = 4", "INSERT INTO q (a) VALUES (1)")
 	refused("SELECT /*+ SET_VAR(div_precision_increment = 9) */ * FROM q", "refused.q")
+	const extracts = "CREATE TABLE weeks (d DATE, w INT AS (EXTRACT(WEEK FROM d)) STORED)"
+	execAll(t, ctx, conn, extracts, "SET default_week_format = 3", "SELECT EXTRACT(WEEK FROM NOW()) FROM q")
+	refused("INSERT INTO weeks (d) VALUES ('2021-01-01')", "default_week_format must have")
+	execAll(t, ctx, conn, "SET default_week_format = DEFAULT", "INSERT INTO weeks (d) VALUES ('2021-01-01')", "DROP TABLE weeks")
 	reader, err := c.Open(c.Nodes[2].RO, "", func(c *mysql.Config) {
 		c.Params = map[string]string{"@phxsql_reads": "'fresh'", "lc_time_names": "'de_DE'"}
 	})

@@ -53,11 +53,12 @@ func variablesBehindGrant(t *testing.T, c *drill.Cluster) {
 		})
 	}
 	defer running.Wait()
-	await := func(count int, column, text string) { // SHOW PROCESSLIST does not need the ACL cache lock
-		testenv.Eventually(t, fmt.Sprintf("%d sessions show %q", count, text), func() bool {
-			list, _ := table.Records[map[string]string](ctx, monitor, "SHOW FULL PROCESSLIST")
-			return len(slices.DeleteFunc(list, func(s map[string]string) bool { return !strings.Contains(s[column], text) })) >= count
-		})
+	showing := func(column, text string) int { // SHOW PROCESSLIST does not need the ACL cache lock
+		list, _ := table.Records[map[string]string](ctx, monitor, "SHOW FULL PROCESSLIST")
+		return len(slices.DeleteFunc(list, func(s map[string]string) bool { return !strings.Contains(s[column], text) }))
+	}
+	await := func(count int, column, text string) {
+		testenv.Eventually(t, fmt.Sprintf("%d sessions show %q", count, text), func() bool { return showing(column, text) >= count })
 	}
 
 	const alter = "ALTER TABLE %s ADD w INT DEFAULT (WEEK(day))"
@@ -101,7 +102,12 @@ func variablesBehindGrant(t *testing.T, c *drill.Cluster) {
 		start(writer, "COMMIT")
 		execAll(t, ctx, reader, "ROLLBACK")
 		await(len(alters)+2, "state", "waiting for handler commit")
-		await(1, "info", "MAX_EXECUTION_TIME(200)") // the master's third attempt to read variables
+		// The lock must outlast the agent's first attempts to read the variables. An agent without an idle connection makes no
+		// visible attempt, because the lock also blocks its login.
+		blocked := time.Now()
+		testenv.Eventually(t, "the agent is at its fourth attempt, or has been blocked for a second", func() bool {
+			return showing("info", "MAX_EXECUTION_TIME(400)") > 0 || time.Since(blocked) > time.Second
+		})
 	}()
 	running.Wait()
 	for _, name := range append(slices.Collect(maps.Keys(alters)), "zoned") {

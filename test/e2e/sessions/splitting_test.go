@@ -420,14 +420,25 @@ func (s *splitting) newIdentity(t *testing.T) {
 
 // A session keeps the values that the global variables had at its login.
 func (s *splitting) globalVariables(t *testing.T) {
-	const query = "SELECT WEEK('2021-01-01') + n FROM split.t ORDER BY n, k LIMIT 1"
+	const negation = "SELECT NOT 1 BETWEEN -5 AND 5 + n FROM split.t ORDER BY n, k LIMIT 1"
 	s.write(t, "UPDATE split.t SET n = 0")
 	early := s.connect(t, s.nodes[1].Split)
+	s.write(t, "SET GLOBAL sql_mode = CONCAT(@@GLOBAL.sql_mode, ',HIGH_NOT_PRECEDENCE')")
+	defer s.write(t, "SET GLOBAL sql_mode = DEFAULT")
+	late := s.connect(t, s.nodes[1].Split)
+	s.onFollower(t, func() { early.require(negation, "0") })
+	s.onFollower(t, func() { late.require(negation, "1") })
+
+	// Once a node has applied a change of this variable, the master runs the queries of all sessions that were open on that node.
+	const week = "SELECT WEEK('2021-01-01') + n FROM split.t WHERE " + takesLong + " ORDER BY n, k LIMIT 1"
 	s.write(t, "SET GLOBAL default_week_format = 3")
 	defer s.write(t, "SET GLOBAL default_week_format = DEFAULT")
-	late := s.connect(t, s.nodes[1].Split)
-	s.onFollower(t, func() { early.require(query, "0") })
-	s.onFollower(t, func() { late.require(query, "53") })
+	before := masterReads(t, s.nodes, "setting")
+	testenv.Eventually(t, "the earlier session stays on the master", func() bool {
+		early.require(week, "0")
+		return masterReads(t, s.nodes, "setting") > before
+	})
+	s.onFollower(t, func() { s.connect(t, s.nodes[1].Split).require(week, "53") })
 }
 
 func (s *splitting) largeResults(t *testing.T) {

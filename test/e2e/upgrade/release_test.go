@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,12 +18,18 @@ import (
 // restarted nodes use this release.
 func startPrevious(t *testing.T) (c *drill.Cluster, install func() error) {
 	t.Helper()
+	return startPreviousWith(t, drill.Options{Extra: fixture.LongLease})
+}
+
+func startPreviousWith(t *testing.T, options drill.Options) (c *drill.Cluster, install func() error) {
+	t.Helper()
 	if *previousRelease == "" {
 		testenv.RunBy(t, "test-mixed")
 	}
 	program := filepath.Join(t.TempDir(), "phxsql")
 	fixture.NoError(t, replaceProgram(program, *previousRelease))
-	c = fixture.Start(t, drill.Options{Program: program, Extra: fixture.LongLease})
+	options.Program = program
+	c = fixture.Start(t, options)
 	return c, func() error { return replaceProgram(program, fixture.Program) }
 }
 
@@ -51,6 +58,18 @@ func TestWritesAndBackupsDuringUpgrade(t *testing.T) {
 	backup.Await(t)
 	before := *backup
 
+	upgradeUnderLoad(t, ctx, c, install)
+
+	backup.RecordPoint(t)
+	backup.Await(t)
+	nothing := func(*testing.T, *fixture.Backup, *drill.Node) {}
+	before.Restore(t, 4, nothing)
+	backup.Restore(t, 5, nothing)
+}
+
+// upgradeUnderLoad upgrades all nodes with a rolling restart, and checks that no write is lost.
+func upgradeUnderLoad(t *testing.T, ctx context.Context, c *drill.Cluster, install func() error) {
+	t.Helper()
 	load := fixture.Load(t, c)
 	fixture.NoError(t, install())
 	fixture.NoError(t, load.AtFullSpeed(ctx, func() error {
@@ -66,10 +85,4 @@ func TestWritesAndBackupsDuringUpgrade(t *testing.T) {
 			t.Errorf("member %d still runs version %s", m.ID, m.Version)
 		}
 	}
-
-	backup.RecordPoint(t)
-	backup.Await(t)
-	nothing := func(*testing.T, *fixture.Backup, *drill.Node) {}
-	before.Restore(t, 4, nothing)
-	backup.Restore(t, 5, nothing)
 }

@@ -19,7 +19,7 @@ export const errors: Record<string, string> = {
   no_such_route: "该节点的版本不支持此功能。",
   time_unconfirmed: "多数成员的时钟尚未达成一致，无法确认当前时间。",
   old_release: "部分成员的版本不支持此功能。",
-  unknown_outcome: "leader 无响应，操作结果未知。",
+  unknown_outcome: "领导者无响应，操作结果未知。",
   member_down: "该成员不可达。",
 
   // Switchover
@@ -34,9 +34,9 @@ export const errors: Record<string, string> = {
   target_not_able: "目标成员报告自己无法成为主库。",
   target_behind: "目标成员的复制延迟过大。",
   target_restarted: "目标成员刚刚重启，暂时不能当选。",
-  target_slow: "目标成员已成为 leader，但未能及时接受写入。",
+  target_slow: "目标成员已成为领导者，但未能及时接受写入。",
   target_lost: "目标成员在切换期间失去了成为主库的条件。",
-  target_declined: "目标成员没有接任 leader。",
+  target_declined: "目标成员没有接任领导者。",
   other_leader: "另一个成员已经接管。",
   cannot_quiesce: "进行中的提交未能及时完成。",
   long_operation: "大事务或 DDL 尚未完成，切换未执行。",

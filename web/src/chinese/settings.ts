@@ -16,6 +16,8 @@ export const settings: Record<string, string> = {
   "backup.keep_daily": "即使超过 backup.keep，也保留每天第一个全量备份的天数。",
   "backup.keep_monthly": "保留每月第一个全量备份的月数。",
   "backup.keep_weekly": "保留每周第一个全量备份的周数。每周从周一开始。",
+  "backup.log_delay":
+    "提交的事务在归档前最多积攒多久，上限为 30 秒。延迟越长，对存储桶的请求越少，但整个集群丢失时，备份会缺少相应秒数的事务。",
   "backup.member": "负责发送备份的成员的 ID 或名称，仅在它是从库时生效。为空时由任一从库发送。",
   "backup.public_key":
     "用于加密备份的公钥。'phxsql backup key' 可生成密钥对，私钥请保存在集群之外。\"none\" 表示不加密。",
@@ -24,8 +26,10 @@ export const settings: Record<string, string> = {
   "backup.time":
     '全量备份的开始时刻，如 "02:30"（UTC）或 "02:30 Asia/Shanghai"。此时 backup.interval 必须是 24 小时的约数或倍数。为空时不限。',
   "backup.verify": '两次恢复演练之间的间隔。演练时，一个从库把最新备份恢复到临时集群并校验全部数据。"0s" 表示不演练。',
-  "consensus.lease": "leader 收不到多数派应答时还能继续服务的时间，至少为三个心跳。主库崩溃后的故障切换比它略长。",
+  "consensus.lease": "领导者收不到多数派应答时还能继续服务的时间，至少为三个心跳。主库崩溃后的故障切换比它略长。",
   "copy.rate": "克隆、全量备份等数据复制合计的每秒最大字节数。复制拖慢提交时，最低降到该值的十六分之一。",
+  "encryption.accept_shared_volume":
+    "即使 key_dir 与数据位于同一个卷，也把成员视为已加密。这样一来，该卷的副本可以被解密。",
   "engine.buffer_pool_size": "InnoDB 缓冲池的大小。在专用机器上建议使用一半以上的内存。集群级的值会在线调整缓冲池。",
   "engine.max_connections": "mysqld 中客户端会话数的上限。",
   "engine.run_events": "在主库上运行定时事件。从备份恢复的新集群会关闭此项。",

@@ -108,7 +108,7 @@ function options(current: () => Props, onCursor: (index?: number) => void): uPlo
 /** A time series chart. Dragging across it selects a time range. */
 export function Chart(props: Props) {
   const element = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot>();
+  const plot = useRef<uPlot | undefined>(undefined);
   const latest = useRef(props);
   latest.current = props;
   const [cursor, setCursor] = useState<number>();

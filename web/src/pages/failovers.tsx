@@ -7,6 +7,7 @@ import { ago, dateTime, duration } from "../format";
 import { language, t, term } from "../i18n";
 import { usePoll } from "../poll";
 import { discardText, EventDetails, Evidence, eventName, OtherEvents, replaysText, sessionsText } from "./events";
+import { LoadCharts } from "./load";
 
 type Change = Schema["MasterChange"];
 
@@ -19,7 +20,9 @@ export function Failovers({ status }: PageProps) {
       {({ accounts, beside, cut_off }) => (
         <>
           <Incomplete reasons={cut_off && [t("eventsMissing")]} />
-          {!accounts?.some((change) => change.old) && (
+          {accounts?.some((change) => change.old) ? (
+            <LoadCharts brief status={status} changes={accounts.filter((change) => change.old)} />
+          ) : (
             <Panel title={t("noChange")}>
               <Empty text={t("trySwitchover")}>
                 <Command text="phxsql switchover" />

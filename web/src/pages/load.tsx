@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { get, type Schema, type Status } from "../api";
 import { membersOf } from "../cluster";
 import { Live, Panel } from "../components/basics";
-import { Chart, colors } from "../components/chart";
+import { Chart, colors, type Line } from "../components/chart";
 import { intervalOf, type Range, RangePicker } from "../components/range";
 import { bytes, count, duration, percent } from "../format";
 import { t } from "../i18n";
@@ -92,8 +92,23 @@ function steps({ from, to, step_seconds, points }: Schema["History"]) {
   return { times, loads: times.map((time) => byTime.get(time)) };
 }
 
-/** Charts the load of the members over time. The marks are the times at which the master changed. */
-export function LoadCharts({ status, marks }: { status: Status; marks?: number[] }) {
+/** Returns a gray line with the queries per second of all members together. */
+const totalQueries = (loads: (Load[] | null | undefined)[]): Line => ({
+  label: t("total"),
+  color: colors - 1,
+  values: loads.map((all) => all?.reduce((sum, load) => sum + load.queries_per_second, 0) ?? null),
+});
+
+interface Props {
+  status: Status;
+  /** The changes of master, which the charts mark with dashed lines. */
+  changes?: Schema["MasterChange"][];
+  /** Shows only throughput and latency, which are the wide charts. */
+  brief?: boolean;
+}
+
+/** Charts the load of the members over time. */
+export function LoadCharts({ status, changes, brief }: Props) {
   const [range, setRange] = useState<Range>({ last: "5m" });
   const history = usePoll(
     async (signal) => steps(await get("/v1/history", range, signal)),
@@ -101,6 +116,8 @@ export function LoadCharts({ status, marks }: { status: Status; marks?: number[]
     range,
   );
   const servers = membersOf(status).filter((m) => m.role !== "witness");
+  const marks = changes?.map((change) => Date.parse(change.at));
+  const shown = charts.filter(({ wide }) => wide || !brief);
   return (
     <>
       <div class="heading">
@@ -110,17 +127,20 @@ export function LoadCharts({ status, marks }: { status: Status; marks?: number[]
       <Live of={history}>
         {({ times, loads }) => (
           <div class="charts">
-            {charts.map(({ title, value, format, least, wide }) => (
+            {shown.map(({ title, value, format, least, wide }) => (
               <Panel key={title} title={t(title)} wide={wide}>
                 <Chart
                   {...{ times, format, least, marks }}
                   label={t(title)}
                   onSelect={setRange}
-                  lines={servers.map((m, i) => ({
-                    label: m.name,
-                    color: i % (colors - 1),
-                    values: loads.map((all) => all?.filter((load) => load.id === m.id).map(value)[0] ?? null),
-                  }))}
+                  lines={[
+                    ...servers.map((m, i) => ({
+                      label: m.name,
+                      color: i % (colors - 1),
+                      values: loads.map((all) => all?.filter((load) => load.id === m.id).map(value)[0] ?? null),
+                    })),
+                    ...(brief && title === "queriesPerSecond" ? [totalQueries(loads)] : []),
+                  ]}
                 />
               </Panel>
             ))}

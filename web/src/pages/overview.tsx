@@ -41,7 +41,7 @@ export function Overview({ status, may }: PageProps) {
         <Topology status={status} />
       </Panel>
       <Clients status={status} />
-      <LoadCharts status={status} marks={changes?.map((change) => Date.parse(change.at))} />
+      <LoadCharts status={status} changes={changes} />
     </>
   );
 }

@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// maxUsers limits the entries of a cache. At the limit, all of them are removed.
+	// maxUsers limits the entries of one generation. At the limit, a new generation begins, and the entries that were not
+	// used during the last one are removed.
 	maxUsers = 10_000
 	// maxNameLength is the length in bytes of the longest user name that is cached.
 	maxNameLength = 128
@@ -35,6 +36,7 @@ type Cache[V any] struct {
 	mu        sync.Mutex
 	statement uint64 // the result of Log.LastStatement for which the values are valid
 	values    map[string]V
+	older     map[string]V // the previous generation
 }
 
 // New returns a cache of the function load, which reads the local server.
@@ -66,6 +68,11 @@ func (c *Cache[V]) find(statement uint64, user string) (V, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	value, ok := c.values[user]
+	if !ok {
+		if value, ok = c.older[user]; ok {
+			c.add(user, value)
+		}
+	}
 	return value, ok && c.statement == statement
 }
 
@@ -75,9 +82,17 @@ func (c *Cache[V]) store(statement uint64, user string, value V) {
 	if statement < c.statement {
 		return
 	}
-	if statement > c.statement || len(c.values) == maxUsers {
-		clear(c.values)
+	if statement > c.statement {
+		c.values, c.older = map[string]V{}, nil
 	}
 	c.statement = statement
+	c.add(user, value)
+}
+
+// add stores a value in the current generation. The caller holds mu.
+func (c *Cache[V]) add(user string, value V) {
+	if len(c.values) == maxUsers {
+		c.values, c.older = map[string]V{}, c.values
+	}
 	c.values[user] = value
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"strconv"
 	"testing"
 )
 
@@ -54,3 +55,27 @@ func TestValueReflectsEveryCommittedStatement(t *testing.T) {
 		t.Errorf("%d of %d reads have reached the server", s.loads, reads)
 	}
 }
+
+func TestUsedValueOutlivesUnusedOnes(t *testing.T) {
+	loads := map[string]int{}
+	cache := New(steadyLog{}, func(_ context.Context, user string) (int, error) {
+		loads[user]++
+		return 0, nil
+	})
+	for i := range 3 * maxUsers {
+		for _, user := range []string{"app", strconv.Itoa(i)} {
+			if _, err := cache.Get(t.Context(), user); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	if n := len(cache.values) + len(cache.older); loads["app"] != 1 || n > 2*maxUsers {
+		t.Errorf("a value in use was loaded %d times, and the cache has %d", loads["app"], n)
+	}
+}
+
+type steadyLog struct{}
+
+func (steadyLog) LastStatement(context.Context) (uint64, error) { return 1, nil }
+
+func (steadyLog) AwaitApplied(context.Context) error { return nil }

@@ -4,77 +4,164 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
 
-	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/keystore"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 )
 
+// The cache is stored in segments, so that a change rewrites only one small file, and a removed password still leaves the
+// disk at once. The first segment is the file "passwords", in which earlier releases store all records. The others
+// are "passwords.d/1" and so on. Each is a JSON array of records, encrypted with the cluster's secret and the node's keys.
+
 const (
-	passwordsFile  = "passwords"
-	passwordsLabel = "client passwords file"
+	passwordsFile   = "passwords"
+	passwordsLabel  = "client passwords file"
+	usersPerSegment = 128
 )
 
-// updateFile writes or removes the file. It returns false if it does not know yet whether the file is needed.
-func (p *Shared) updateFile(records []authcache.Record, digest string) bool {
-	known := p.o.Replayed()
-	switch {
-	case !known:
-	case !p.requiresTLS.Load():
-		p.storeIfChanged(records, digest)
-	default:
-		p.removeFile()
-	}
-	return known
+// files is the stored form of a cache. It is not safe for concurrent use.
+type files struct {
+	path   string // of the first segment
+	secret *identity.Secret
+	keys   *keystore.Store
+
+	segments  [][]string // the users of each segment
+	segmentOf map[string]int
+	outdated  map[int]bool // the segments that differ from their files
 }
 
-func (p *Shared) removeFile() {
-	p.stored = ""
-	if err := errors.Join(os.RemoveAll(p.path), os.RemoveAll(p.path+".new")); err != nil {
-		p.o.Logger.Warn("password cache not removed", telemetry.KeyError, err)
+func newFiles(dir string, secret *identity.Secret, keys *keystore.Store) *files {
+	return &files{
+		path: filepath.Join(dir, passwordsFile), secret: secret, keys: keys,
+		segments: [][]string{nil}, segmentOf: map[string]int{}, outdated: map[int]bool{},
 	}
 }
 
-// storeIfChanged writes the records to the file, unless the file already has the records with the
-// given digest. After a failed write, the next call tries again.
-func (p *Shared) storeIfChanged(records []authcache.Record, digest string) {
-	if digest == p.stored {
-		return
+func (f *files) dir() string { return f.path + ".d" }
+
+func (f *files) pathOf(segment int) string {
+	if segment == 0 {
+		return f.path
 	}
-	if err := p.store(records); err != nil {
-		p.o.Logger.Warn("password cache not stored", telemetry.KeyError, err)
-		return
-	}
-	p.stored = digest
+	return filepath.Join(f.dir(), strconv.Itoa(segment))
 }
 
-func (p *Shared) store(records []authcache.Record) error {
-	text, err := json.Marshal(records)
-	if err != nil {
-		return fmt.Errorf("encode passwords: %w", err)
+// load merges the readable files into a cache. The next call of store rewrites or removes all files.
+func (f *files) load(cache *authcache.Cache) (failure error) {
+	entries, _ := os.ReadDir(f.dir()) // a small cache has no such directory
+	for _, entry := range entries {
+		n, err := strconv.ParseUint(entry.Name(), 10, 16)
+		for err == nil && len(f.segments) <= int(n) {
+			f.segments = append(f.segments, nil)
+		}
 	}
-	sealed, err := p.o.Secret.Seal(passwordsLabel, text)
-	if err != nil {
-		return err
+	for segment := range len(f.segments) {
+		records, err := f.read(segment)
+		if !errors.Is(err, fs.ErrNotExist) {
+			failure = errors.Join(failure, err)
+		}
+		cache.Merge(records)
+		for _, r := range records {
+			f.place(r.User, segment)
+		}
 	}
-	if err := os.WriteFile(p.path+".new", p.o.Keys.Seal(sealed), 0o600); err != nil {
-		return fmt.Errorf("write passwords: %w", err)
+	f.invalidate()
+	return failure
+}
+
+// place returns the segment of a user. A new user gets the first segment with room, beginning at the given one.
+func (f *files) place(user string, first int) int {
+	segment, known := f.segmentOf[user]
+	if known {
+		return segment
 	}
-	if err := os.Rename(p.path+".new", p.path); err != nil {
-		return fmt.Errorf("write passwords: %w", err)
+	for segment = first; segment < len(f.segments) && len(f.segments[segment]) == usersPerSegment; {
+		segment++
+	}
+	if segment == len(f.segments) {
+		f.segments = append(f.segments, nil)
+	}
+	f.segments[segment] = append(f.segments[segment], user)
+	f.segmentOf[user] = segment
+	return segment
+}
+
+// invalidate makes the next call of store rewrite all files.
+func (f *files) invalidate() {
+	for segment := range f.segments {
+		f.outdated[segment] = true
+	}
+}
+
+// note takes the changes of the cache. It must also be called while no files are stored.
+func (f *files) note(cache *authcache.Cache) {
+	for _, user := range cache.TakeUnstored() {
+		segment := f.place(user, 0)
+		f.outdated[segment] = true
+		if len(cache.RecordsOf(user)) == 0 {
+			f.segments[segment] = slices.DeleteFunc(f.segments[segment], func(u string) bool { return u == user })
+			delete(f.segmentOf, user)
+		}
+	}
+}
+
+// store writes the outdated segments. After a failure, the next call tries again.
+func (f *files) store(cache *authcache.Cache) error {
+	for segment, users := range slices.Backward(f.segments) { // the file of an earlier release is replaced last
+		if !f.outdated[segment] {
+			continue
+		}
+		if err := f.write(segment, cache.RecordsOf(users...)); err != nil {
+			return fmt.Errorf("write passwords: %w", err)
+		}
+		delete(f.outdated, segment)
 	}
 	return nil
 }
 
-func (p *Shared) load() ([]authcache.Record, error) {
-	sealed, err := os.ReadFile(p.path)
+// remove deletes all files.
+func (f *files) remove() error {
+	f.invalidate()
+	return errors.Join(os.RemoveAll(f.path), os.RemoveAll(f.path+".new"), os.RemoveAll(f.dir()))
+}
+
+func (f *files) write(segment int, records []authcache.Record) error {
+	path := f.pathOf(segment)
+	if segment > 0 && len(records) == 0 {
+		return os.RemoveAll(path)
+	}
+	text, err := json.Marshal(records)
+	if err != nil {
+		return err
+	}
+	sealed, err := f.secret.Seal(passwordsLabel, text)
+	if err == nil && segment > 0 {
+		err = os.MkdirAll(f.dir(), 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(f.path+".new", f.keys.Seal(sealed), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(f.path+".new", path)
+}
+
+func (f *files) read(segment int) ([]authcache.Record, error) {
+	sealed, err := os.ReadFile(f.pathOf(segment))
 	if err == nil {
-		sealed, err = p.o.Keys.Unseal(sealed)
+		sealed, err = f.keys.Unseal(sealed)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read passwords: %w", err)
 	}
-	text, err := p.o.Secret.Open(passwordsLabel, sealed)
+	text, err := f.secret.Open(passwordsLabel, sealed)
 	if err != nil {
 		return nil, err
 	}

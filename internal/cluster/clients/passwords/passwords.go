@@ -1,16 +1,11 @@
-// Package passwords shares the proxy's cache of client passwords among the members, and keeps it in an
-// encrypted file. Clients without TLS can then log in after a failover or a restart.
+// Package passwords shares the proxy's cache of client passwords among the members, and keeps it in
+// encrypted files. Clients without TLS can then log in after a failover or a restart.
 package passwords
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"errors"
-	"fmt"
-	"io/fs"
+	"crypto/rand"
 	"log/slog"
-	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,16 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
-	"github.com/phxsql/phxsql/paxos"
 )
-
-// The password cache (see authcache.Cache) is the same on all members. Each member sends its new
-// records to the other members, and also polls those members periodically, and when it misses a password.
-// The cache is stored in a file encrypted with the cluster's secret, so that clients without TLS can still log in
-// after all members have restarted.
-
-// callPasswords is the peer call with which members exchange cached passwords.
-var callPasswords = peers.Declare[passwordsMessage, passwordsMessage]("client_passwords")
 
 const (
 	passwordsInterval   = time.Minute
@@ -40,11 +26,6 @@ const (
 	passwordsMissDelay  = 250 * time.Millisecond // limits the rate of exchanges for a password that no member has
 	passwordsTimeout    = 5 * time.Second
 )
-
-type passwordsMessage struct {
-	Digest  string             `json:"digest"` // hash of all records in the sender's cache
-	Records []authcache.Record `json:"records,omitempty"`
-}
 
 // Options configures Open.
 type Options struct {
@@ -54,74 +35,52 @@ type Options struct {
 	Peers  *peers.Peers
 	// Replayed reports whether the node has read the settings that its log had at startup.
 	Replayed func() bool
-	// Hashes reads the local server once it has applied the whole log.
-	Hashes func(context.Context) (authcache.Hashes, error)
-	// BeforeReview is called before records are removed.
-	BeforeReview func()
-	Logger       *slog.Logger
+	// Hashes reads the hashes of the given users, or else of all, from the local server once it has applied the whole log.
+	Hashes func(ctx context.Context, users []string) (authcache.Hashes, error)
+	// BeforeRemoval is called before records are removed.
+	BeforeRemoval func()
+	Logger        *slog.Logger
 }
 
-// Shared synchronizes the password cache with its file, the accounts and the other members.
+// Shared synchronizes the password cache with its files, the accounts and the other members.
 type Shared struct {
-	o               Options
-	cache           *authcache.Cache // nil if caching is disabled
-	path            string
-	accountsChanged notify.Wakeup
-	reseal          notify.Wakeup // requests a rewrite of the file
-	stored          string        // the digest of the records in the file; only Run uses it
-	requiresTLS     atomic.Bool
+	o           Options
+	cache       *authcache.Cache // nil if caching is disabled
+	files       *files           // only Run uses it
+	exchanger   *exchanger
+	reseal      notify.Wakeup // requests a rewrite of the files
+	requiresTLS atomic.Bool
 }
 
-// Open loads the cache from its file, or removes the file if caching is disabled.
+// Open loads the cache from its files, or removes the files if caching is disabled.
 func Open(o Options) *Shared {
-	p := &Shared{o: o, path: filepath.Join(o.Config.Node.DataDir, passwordsFile), accountsChanged: notify.NewWakeup(), reseal: notify.NewWakeup()}
+	p := &Shared{o: o, files: newFiles(o.Config.Node.DataDir, o.Secret, o.Keys), reseal: notify.NewWakeup()}
 	callHashes.Handle(o.Peers, p.onHashes)
 	if !o.Config.Proxy.KeepPasswords {
-		p.removeFile()
+		p.removeFiles()
 		return p
 	}
 	p.cache = authcache.New()
-	records, err := p.load()
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := p.files.load(p.cache); err != nil {
 		o.Logger.Warn("password cache not read", telemetry.KeyError, err, telemetry.KeyHint, "clients without TLS may have to log in with TLS once")
 	}
-	p.cache.Merge(records)
-	callPasswords.Handle(o.Peers, p.onPasswords)
+	p.exchanger = &exchanger{cache: p.cache, peers: o.Peers, self: o.Config.Node.ID, process: rand.Text()}
+	callChanges.Handle(o.Peers, p.exchanger.onChanges)
+	callPasswords.Handle(o.Peers, p.exchanger.onPasswords)
 	return p
 }
 
 // Cache returns the cache, or nil if caching is disabled.
 func (p *Shared) Cache() *authcache.Cache { return p.cache }
 
-// Reseal has the file rewritten after the cluster's secret has changed.
+// Reseal has the files rewritten after the cluster's secret has changed.
 func (p *Shared) Reseal() { p.reseal.Send() }
 
-// SetRequireTLS has the file written or removed when that setting changes.
+// SetRequireTLS has the files written or removed when that setting changes.
 func (p *Shared) SetRequireTLS(required bool) {
 	if p.requiresTLS.Swap(required) != required {
 		p.reseal.Send()
 	}
-}
-
-func (p *Shared) onPasswords(_ context.Context, _ paxos.NodeID, m passwordsMessage) (passwordsMessage, error) {
-	p.cache.Merge(m.Records)
-	records, _ := p.cache.Records()
-	mine := passwordsMessage{Digest: digestOf(records)}
-	if mine.Digest != m.Digest {
-		mine.Records = records
-	}
-	return mine, nil
-}
-
-func digestOf(records []authcache.Record) string {
-	h := sha256.New()
-	for _, r := range records {
-		fmt.Fprintf(h, "%q %x\n", r.User, r.Verifier)
-		if len(r.Hashes) > 0 || !r.Expires.IsZero() {
-			fmt.Fprintln(h, r.Hashes)
-		}
-	}
-	return hex.EncodeToString(h.Sum(nil))
 }
 
 // Run synchronizes the cache until ctx is canceled.
@@ -132,39 +91,48 @@ func (p *Shared) Run(ctx context.Context) {
 	var reviews sync.WaitGroup
 	defer reviews.Wait()
 	reviews.Go(func() { p.runReviews(ctx) })
-	sent := ""
-	for {
-		records, changed := p.cache.Records()
-		m := passwordsMessage{Digest: digestOf(records)}
-		updated := p.updateFile(records, m.Digest)
-		if m.Digest != sent {
-			sent, m.Records = m.Digest, records
+	for ctx.Err() == nil {
+		changed := p.cache.Changed()
+		p.cache.Evict(p.o.BeforeRemoval)
+		updated := p.updateFiles()
+		answered, more := p.exchanger.exchange(ctx)
+		if more {
+			continue
 		}
 		pause := passwordsInterval
-		if !p.exchange(ctx, m) || !updated {
+		if !answered || !updated {
 			pause = passwordsRetryDelay
 		}
 		select {
 		case <-ctx.Done():
-			return
 		case <-changed:
 		case <-p.cache.Missed():
-			_ = retry.Sleep(ctx, passwordsMissDelay) // the next round checks the context
+			_ = retry.Sleep(ctx, passwordsMissDelay) // the loop checks the context
 		case <-p.reseal:
-			p.stored = ""
+			p.files.invalidate()
 		case <-time.After(pause):
 		}
 	}
 }
 
-// exchange sends m to the peers. It returns true if at least one peer has responded. A new member
-// does not know its peers at first.
-func (p *Shared) exchange(ctx context.Context, m passwordsMessage) bool {
-	ctx, cancel := context.WithTimeout(ctx, passwordsTimeout)
-	defer cancel()
-	answers, _ := callPasswords.AskOthers(ctx, p.o.Peers, m)
-	for _, x := range answers {
-		p.cache.Merge(x.Records)
+// updateFiles writes or removes the files. It returns false if it does not know yet whether they are needed.
+func (p *Shared) updateFiles() bool {
+	p.files.note(p.cache)
+	known := p.o.Replayed()
+	switch {
+	case !known:
+	case p.requiresTLS.Load():
+		p.removeFiles()
+	default:
+		if err := p.files.store(p.cache); err != nil {
+			p.o.Logger.Warn("password cache not stored", telemetry.KeyError, err)
+		}
 	}
-	return len(answers) > 0
+	return known
+}
+
+func (p *Shared) removeFiles() {
+	if err := p.files.remove(); err != nil {
+		p.o.Logger.Warn("password cache not removed", telemetry.KeyError, err)
+	}
 }

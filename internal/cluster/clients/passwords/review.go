@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -14,7 +15,12 @@ import (
 )
 
 // callHashes asks the leader for Options.Hashes.
-var callHashes = peers.Declare[peers.Nothing, hashesMessage]("client_password_hashes")
+var callHashes = peers.Declare[hashesRequest, hashesMessage]("client_password_hashes")
+
+// hashesRequest is empty in releases before 1.4, which also ignore it, and respond with all hashes.
+type hashesRequest struct {
+	Users []string `json:"users,omitempty"`
+}
 
 type hashesMessage struct {
 	Hashes authcache.Hashes `json:"hashes"`
@@ -28,49 +34,75 @@ const reviewPause = 250 * time.Millisecond
 
 // Observe must be called for each statement in the log. It does not block.
 func (p *Shared) Observe(s journal.Statement) {
-	if head := sqltext.Head(s.Text, s.Mode, 2); head.Is(1, "user", "role", "password") {
-		p.accountsChanged.Send()
+	if p.cache == nil || !sqltext.Head(s.Text, s.Mode, 2).Is(1, "user", "role", "password") {
+		return
 	}
+	if users, all := possibleUsers(s.Query); all {
+		p.cache.RecheckAll()
+	} else {
+		p.cache.Recheck(users...)
+	}
+}
+
+// possibleUsers returns the words and strings of an account statement, which include its user names. It sets all if the
+// statement has no name for an account, or names an anonymous one, to which any user name can log in.
+func possibleUsers(q queryevent.Query) (users []string, all bool) {
+	tokens := sqltext.Tokenize(q.Text, q.Mode)
+	for i, t := range tokens {
+		value := t.Value()
+		if t.Is("current_user") || tokens.Match(i, "user", "(") || (value == "" && tokens.Is(i-1, "user", "exists", "for", "to", ",")) {
+			return nil, true
+		}
+		users = append(users, q.ToUTF8(value))
+	}
+	return users, false
 }
 
 // runReviews compares the cache with the accounts after each change of either, until ctx is canceled.
 func (p *Shared) runReviews(ctx context.Context) {
+	sweeps := time.NewTicker(passwordsInterval)
+	defer sweeps.Stop()
 	for ctx.Err() == nil {
 		changed := p.cache.Changed()
-		if err := p.review(ctx); err != nil {
+		more, err := p.review(ctx)
+		if err != nil {
 			p.o.Logger.Debug("password cache not reviewed", telemetry.KeyError, err)
 			_ = retry.Sleep(ctx, passwordsRetryDelay) // the loop checks the context
 			continue
 		}
 		_ = retry.Sleep(ctx, reviewPause)
+		if more {
+			continue
+		}
 		select {
 		case <-ctx.Done():
 		case <-changed:
 		case <-p.cache.Unverified():
-		case <-p.accountsChanged:
-		case <-time.After(passwordsInterval):
+		case <-sweeps.C:
+			now, _ := p.o.Peers.Now()
+			p.cache.Sweep(now)
 		}
 	}
 }
 
-func (p *Shared) review(ctx context.Context) error {
+func (p *Shared) review(ctx context.Context) (more bool, err error) {
 	if err := p.o.Peers.Require(removal); err != nil {
-		return err
+		return false, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, passwordsTimeout)
 	defer cancel()
-	p.o.BeforeReview()
+	p.o.BeforeRemoval()
 	now, _ := p.o.Peers.Now()
-	return p.cache.Review(now, func() (authcache.Hashes, error) {
+	return p.cache.Review(now, func(users []string) (authcache.Hashes, error) {
 		var m hashesMessage
-		err := callHashes.CallLeader(ctx, p.o.Peers, peers.Nothing{}, &m)
+		err := callHashes.CallLeader(ctx, p.o.Peers, hashesRequest{users}, &m)
 		return m.Hashes, err
 	})
 }
 
-func (p *Shared) onHashes(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (hashesMessage, error) {
+func (p *Shared) onHashes(ctx context.Context, _ paxos.NodeID, req hashesRequest) (hashesMessage, error) {
 	ctx, cancel := context.WithTimeout(ctx, passwordsTimeout)
 	defer cancel()
-	hashes, err := p.o.Hashes(ctx)
+	hashes, err := p.o.Hashes(ctx, req.Users)
 	return hashesMessage{hashes}, err
 }

@@ -96,7 +96,7 @@ func (c *Clients) end(ctx context.Context, req api.EndSessionRequest) (api.EndSe
 		return api.EndSessionResult{Session: c.describeDetached(x)}, nil
 	}
 	gone := api.NotFound("no_such_session", fmt.Sprintf("member %d has no client session %d", req.Server, req.ID),
-		"it may have ended or migrated; 'phxsql session list' lists the sessions")
+		"it may have ended or migrated, or be one of the node's own; 'phxsql session list' lists the sessions of clients")
 	clients := c.proxy.Clients()
 	i := slices.IndexFunc(clients, func(x proxy.Client) bool { return x.Connection == req.ID })
 	if i < 0 {

@@ -156,11 +156,21 @@ func (l *loop) observe() {
 		return
 	}
 	run, steps := l.server.run, l.work.steps
+	last, reusable := l.server.reusableObservation(l.now, read, steps)
 	go func() {
 		ctx, cancel := context.WithTimeout(l.ctx, observeTimeout)
 		defer cancel()
+		if reusable {
+			if readOnly, err := l.o.Server.ObserveReadOnly(ctx); err == nil && readOnly == last.ReadOnly {
+				l.post(func() { l.observed(run, steps, last, nil) })
+				return
+			}
+		}
 		o, err := l.o.Server.Observe(ctx)
-		l.post(func() { l.observed(run, steps, o, err) })
+		l.post(func() {
+			l.server.noteFullPoll(fullPoll{run: run, steps: steps, through: read, at: time.Now(), valid: err == nil})
+			l.observed(run, steps, o, err)
+		})
 	}()
 }
 

@@ -45,6 +45,8 @@ type fakeEnv struct {
 	unplaced  bool   // RepositionLog finds no log that continues from the server's position
 	lacks     string // GTIDs that are in the log, but that the server never executes
 	has       string // GTIDs that the server has executed
+	readOnly  bool
+	polls     int // the calls of Observe
 }
 
 func newFakeEnv() *fakeEnv {
@@ -201,7 +203,8 @@ func (w *fakeEnv) Observe(context.Context) (Observation, error) {
 	if err != nil {
 		return Observation{}, err
 	}
-	o := Observation{Executed: set}
+	w.polls++
+	o := Observation{Executed: set, ReadOnly: w.readOnly}
 	if w.replica {
 		o.Replica = decide.ReplicaRunning
 	}
@@ -209,6 +212,12 @@ func (w *fakeEnv) Observe(context.Context) (Observation, error) {
 		o.Replica, o.ReplicaErrno = decide.ReplicaBroken, w.errno
 	}
 	return o, nil
+}
+
+func (w *fakeEnv) ObserveReadOnly(context.Context) (bool, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.readOnly, nil
 }
 
 // WaitExecuted returns once the server is replicating and has no backlog.

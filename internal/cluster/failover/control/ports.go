@@ -78,6 +78,8 @@ type Server interface {
 	EnableEvents(ctx context.Context) error
 	DisableEvents(ctx context.Context) error
 	Observe(ctx context.Context) (Observation, error)
+	// ObserveReadOnly returns only Observation.ReadOnly. Its cost does not depend on the size of the GTID set.
+	ObserveReadOnly(ctx context.Context) (bool, error)
 	// WaitExecuted blocks until the server has executed all transactions in the GTID set.
 	WaitExecuted(ctx context.Context, set *gtid.Set) error
 }

@@ -147,8 +147,7 @@ func (s *scenario) command(what string, args []string) (said string, err error) 
 		}()
 	case "answer":
 		err := <-s.answer
-		var refused *api.Error
-		if errors.As(err, &refused) {
+		if refused, ok := errors.AsType[*api.Error](err); ok {
 			return "refused: " + refused.Name + "\n", nil
 		}
 		return "done\n", err

@@ -52,12 +52,21 @@ type server struct {
 	observing    bool
 	seen         Observation
 	seenAt       time.Time
+	full         fullPoll
 	applied      appliedTracker
 	counted      paxos.Instance // the log position through which the backlog is counted
 	movedAt      time.Time      // when the server was last seen to apply a transaction
 	backlogSince time.Time      // when the replicating server began to have a backlog
 	diskFullAt   time.Time      // when the data disk was last seen full
 	diskFullRun  int            // the process generation when the disk was last seen full
+}
+
+// fullPoll describes the last poll that has read the server's GTID set and replication status.
+type fullPoll struct {
+	run, steps int            // server.run and work.steps when it began
+	through    paxos.Instance // the end of the log when it began
+	at         time.Time      // when it ended
+	valid      bool
 }
 
 // prepare updates the recorded state of mysqld when a background action of the given kind, such as
@@ -255,7 +264,7 @@ func (s *server) stuckAfterDiskFull(diskFull, silent bool, now time.Time) bool {
 // log: a server that has applied all of it is queried less often.
 func (s *server) beginPoll(now time.Time, through paxos.Instance) bool {
 	pause := observeEvery
-	if s.counted == through && s.view.Behind == 0 && s.view.Replica != decide.ReplicaBroken {
+	if s.idle(through) {
 		pause = observeIdle
 	}
 	if s.observing || s.view.State != decide.EngineRunning || now.Sub(s.seenAt) < pause {
@@ -263,6 +272,23 @@ func (s *server) beginPoll(now time.Time, through paxos.Instance) bool {
 	}
 	s.observing = true
 	return true
+}
+
+// idle reports whether the server has applied the log, which ends at the given position.
+func (s *server) idle(through paxos.Instance) bool {
+	return s.counted == through && s.view.Behind == 0 && s.view.Replica != decide.ReplicaBroken
+}
+
+func (s *server) noteFullPoll(p fullPoll) { s.full = p }
+
+// reusableObservation returns the last observation, and whether a poll may repeat it if the read-only mode is still the same. An
+// idle server with a large GTID set then prints that set less often. Any new log entry, action or restart ends the reuse.
+func (s *server) reusableObservation(now time.Time, through paxos.Instance, steps int) (Observation, bool) {
+	f := s.full
+	unchanged := f.valid && f.run == s.run && f.steps == steps && f.through == through
+	periods := s.seen.Executed.ReadPeriods()
+	recent := periods > 1 && now.Sub(f.at) < time.Duration(periods)*observeIdle
+	return s.seen, unchanged && recent && s.idle(through) && s.view.Errant == ""
 }
 
 // endPoll marks the poll as finished, and reports whether its result is from the current process.

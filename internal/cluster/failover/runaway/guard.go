@@ -2,8 +2,8 @@
 // of master would not help, because the statement would do the same on the next node.
 //
 // A Guard watches the free amount of one resource. Only while that amount falls does it examine the
-// sessions, to learn which of them grow. It never ends replication, the agent's own sessions, a commit, or a
-// session that uses little.
+// sessions, to learn which of them grow. It never ends replication, a commit, a session that uses little, or the
+// agent's own work, except for the conversion of a table to encryption.
 package runaway
 
 import (

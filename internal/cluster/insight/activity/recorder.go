@@ -307,6 +307,19 @@ func (r *Recorder) TopSQL(ctx context.Context, span api.TimeRange) api.TopSQL {
 	return res
 }
 
+// Seen returns the applications' statements in the history, which omits those that took little time. The second result
+// explains any gaps.
+func (r *Recorder) Seen(ctx context.Context) (list []api.Statement, incomplete []string) {
+	now := time.Now()
+	all, incomplete := r.rank(ctx, newTopQuery(api.TimeRange{From: now.Add(-api.HistoryLength), To: now}, now))
+	for _, s := range all.top(len(all)) {
+		if !s.System && s.Text != "" {
+			list = append(list, s.Statement)
+		}
+	}
+	return list, incomplete
+}
+
 // rank sends a query for statement statistics to all members, and adds up their responses. The
 // second result explains any gaps in the statistics, such as a member that did not respond.
 func (r *Recorder) rank(ctx context.Context, q topQuery) (all ranking, incomplete []string) {

@@ -65,7 +65,7 @@ func missingWords(t *testing.T) []string {
 // programMessages returns the string literals of a node's code that are lowercase phrases.
 func programMessages(t *testing.T) (messages []string) {
 	phrase := regexp.MustCompile(`^[^\n]*\b[a-z]+ [a-z]+\b[^\n]*$`)
-	skipped := regexp.MustCompile(`^(\.\w.*|bin|cmd|harness|lab|samples|test|testdata|tools|vendor|web)$`)
+	skipped := regexp.MustCompile(`^(\.\w.*|bin|cmd|harness|lab|samples|site|test|testdata|tools|vendor|web)$`)
 	err := filepath.WalkDir("../../../..", func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && skipped.MatchString(d.Name()) {
 			return fs.SkipDir

@@ -17,6 +17,7 @@ type assignment struct {
 	current, next string // those values, as the plan shows them
 	changes       bool   // the plan changes the item; different digests can have the same meaning
 	isGiven       bool   // the value is from the command line, and not from the deployment file
+	signOfAge     string // evidence outside the history that the value is outdated; see predatesHistory
 }
 
 func (a assignment) String() string { return a.item + ": " + a.current + " -> " + a.next }
@@ -43,7 +44,7 @@ func (p *plan) settingAssignments() (list []assignment) {
 			current := p.setting(key).Value
 			list = append(list, assignment{
 				item: key, from: digest(current), to: digest(value), current: cmp.Or(current, "(none)"), next: value,
-				changes: p.sets(key, value), isGiven: isGiven,
+				changes: p.sets(key, value), isGiven: isGiven, signOfAge: p.signOfAgeInSetting(key, value),
 			})
 		}
 	}
@@ -65,6 +66,7 @@ func (p *plan) keyAssignments(m *machine) (list []assignment) {
 		list = append(list, assignment{
 			item: itemName(m.name, key), from: digest(m.Values[key]), to: digest(wanted[key]),
 			current: shown(key, m.Values[key]), next: shown(key, wanted[key]), changes: changes, isGiven: given[key] == wanted[key],
+			signOfAge: p.signOfAgeInKey(m),
 		})
 	}
 	return list
@@ -76,6 +78,7 @@ func (p *plan) fileAssignments(m *machine) (list []assignment) {
 		a := assignment{
 			item: itemName(m.name, host.CopyPath(key)), from: digest(m.Copies[key]), to: digest(host.Checksum(m.files[key])),
 			current: "(none)", next: m.expand(p.o.Files[key]), changes: changes, isGiven: p.o.commandLine().Files[key] != "",
+			signOfAge: p.signOfAgeInCopy(m, key),
 		}
 		if m.Copies[key] != "" {
 			a.current = "other contents"
@@ -100,7 +103,7 @@ func (p *plan) membershipAssignment(n *node) assignment {
 	})
 	return assignment{
 		item: itemName(n.name, membershipKey), to: digest(memberValue), current: "(none)", next: n.setup.Role,
-		changes: true, isGiven: isListed || p.o.Replace != "",
+		changes: true, isGiven: isListed || p.o.Replace != "", signOfAge: p.signOfAgeInMembership(),
 	}
 }
 

@@ -84,6 +84,7 @@ func (p *plan) noteVerdict(m *machine, v host.Verdict) {
 func (r *run) needsOf(m *machine) host.Needs {
 	p, n := r.plan, r.plan.nodeOn(m)
 	needs := host.Needs{Change: m.change, Witness: !p.runsMySQL(m), Engine: m.mysql.root}
+	needs.SharedVolume = p.setting(config.AcceptSharedVolumeKey).Value == "true"
 	if n != nil && !m.HasData {
 		needs.Node = &n.setup
 		needs.Restoring = r.restores() && slices.Contains(p.founders, n)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -37,7 +38,7 @@ func (p *plan) reviewClusterID() {
 		}
 	case o.fileCluster == "":
 		if !p.history.Complete && o.Save == "" {
-			p.note("note: if %s is up to date, add the first line cluster = %q, so that later edits need no confirmation", o.File, p.cluster.Cluster)
+			p.note("note: %s has no cluster ID, so its modification time counts as its age; check the changes above, and add --save %[1]s once", o.File)
 		}
 	case p.cluster == nil:
 		p.doubts = append(p.doubts, fmt.Sprintf(another, o.fileCluster, "no listed host is a member, so the plan creates an empty cluster"))
@@ -47,19 +48,27 @@ func (p *plan) reviewClusterID() {
 }
 
 // doubtAbout returns the reason why an assignment may undo a later change, or "". The history has every
-// value of a file that was saved or applied, so any other value is an edit.
+// value of a file that was saved or applied since its beginning, so any other value of such a file is an edit.
 func (p *plan) doubtAbout(a assignment) string {
 	switch item := p.history.Items[a.item]; {
 	case !a.changes, a.isGiven, item.Pending == a.transition():
 		return ""
 	case slices.Contains(item.Values, a.to):
-		return "an earlier state"
-	case !p.history.Complete && p.o.fileCluster != p.cluster.Cluster:
-		return "the age of the file is unknown"
+		return earlierState
+	case p.predatesHistory() && !hasUndescribedChange(item, a.from):
+		return a.signOfAge
 	case item.Described != a.from:
-		return "the current value may be newer"
+		return changedLater
 	}
 	return ""
+}
+
+// hasUndescribedChange reports whether the history shows that an item got its current value by other means than a file.
+func hasUndescribedChange(item host.Item, current string) bool {
+	if item.Described == "" {
+		return current != "" && len(item.Values) > 1
+	}
+	return item.Described != current
 }
 
 // code identifies the plan's changes at this revision of the history, so that a script cannot confirm others.

@@ -9,6 +9,7 @@ import (
 	"crypto/x509"
 	"debug/elf"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -82,7 +83,7 @@ func CheckNewFile(path string) error {
 func (o *Options) readFiles(m *machine) error {
 	pathOf := func(key string) string { return m.expand(o.Files[key]) }
 	m.files = host.Files{}
-	for key := range o.Files {
+	for _, key := range slices.Sorted(maps.Keys(o.Files)) {
 		data, err := os.ReadFile(pathOf(key))
 		if err != nil {
 			return fmt.Errorf("read %s: %w", fileFlags[key], err)
@@ -148,8 +149,9 @@ func (r *run) connect(ctx context.Context) (faults []string, err error) {
 	if len(faults) > 0 {
 		return faults, nil
 	}
-	return faultsOf(r.machines, func(m *machine) (err error) {
-		m.Facts, err = host.Inspect.Call(ctx, m.conn, cmp.Or(r.Restore.From, r.BackupTarget), link.Streams{})
+	return faultsOf(r.machines, func(m *machine) error {
+		facts, err := host.Inspect.Call(ctx, m.conn, cmp.Or(r.Restore.From, r.BackupTarget), link.Streams{})
+		m.setFacts(facts, time.Now())
 		return err
 	}), nil
 }

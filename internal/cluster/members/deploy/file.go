@@ -78,6 +78,7 @@ func (o *Options) ReadFile() error {
 		return fmt.Errorf("read %s: %w", o.File, err)
 	}
 	o.fileCluster = d.Cluster
+	o.fileModified = modificationTime(o.File)
 	o.Program = cmp.Or(o.Program, d.Program)
 	o.SSH.Config = cmp.Or(o.SSH.Config, d.SSHConfig)
 	if !o.Uninstall {

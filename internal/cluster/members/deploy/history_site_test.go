@@ -9,10 +9,12 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
+	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -24,11 +26,25 @@ type simulatedSite struct {
 	cluster  string
 	members  map[string]*host.Facts
 	settings map[string]api.Setting
+	changes  []api.SettingsChange
+	clock    time.Time     // that of the operator's machine
+	offset   time.Duration // how far the hosts' clocks are ahead
 }
 
 func newSimulatedSite(t *testing.T) *simulatedSite {
-	return &simulatedSite{t: t, dir: t.TempDir(), cluster: "C", members: map[string]*host.Facts{}, settings: map[string]api.Setting{}}
+	return &simulatedSite{
+		t: t, dir: t.TempDir(), cluster: "C", members: map[string]*host.Facts{}, settings: map[string]api.Setting{},
+		clock: time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), offset: time.Hour,
+	}
 }
+
+// advance lets a second pass, and returns the time of the operator's machine.
+func (s *simulatedSite) advance() time.Time {
+	s.clock = s.clock.Add(time.Second)
+	return s.clock
+}
+
+func (s *simulatedSite) hostTime() time.Time { return s.advance().Add(s.offset) }
 
 func (s *simulatedSite) must(err error) {
 	s.t.Helper()
@@ -39,14 +55,38 @@ func (s *simulatedSite) must(err error) {
 
 func (s *simulatedSite) names() []string { return slices.Sorted(maps.Keys(s.members)) }
 
-func (s *simulatedSite) write(name, text string) string {
+func (s *simulatedSite) write(name, text string) string { return s.writeAt(name, text, s.advance()) }
+
+func (s *simulatedSite) writeAt(name, text string, modified time.Time) string {
 	path := filepath.Join(s.dir, name)
 	s.must(os.WriteFile(path, []byte(text), 0o600))
+	s.must(os.Chtimes(path, modified, modified))
 	return path
 }
 
 func (s *simulatedSite) set(key, value string) {
 	s.settings[key] = api.Setting{Value: value, From: "cluster"}
+	s.logChange(key, value)
+}
+
+func (s *simulatedSite) logChange(key, value string) {
+	change := api.SettingsChange{Time: s.hostTime(), Set: map[string]string{key: value}}
+	if value == "" {
+		change = api.SettingsChange{Time: change.Time, Unset: []string{key}}
+	}
+	s.changes = append(s.changes, change)
+}
+
+// configure changes the configuration file of a member.
+func (s *simulatedSite) configure(name string, values config.Values) {
+	facts := s.members[name]
+	facts.Values = applied(facts.Values, values)
+	facts.Modified[config.PackagedFile] = s.hostTime()
+}
+
+func (s *simulatedSite) removeMember(name string) {
+	s.logChange(string(membership.RetiredKey), fmt.Sprint(s.members[name].ID))
+	delete(s.members, name)
 }
 
 func newOptions(hosts ...string) *Options {
@@ -66,7 +106,9 @@ func (s *simulatedSite) inspect(machines []*machine) {
 	}
 	for _, m := range machines {
 		if facts := s.members[m.name]; facts != nil {
-			m.Facts = *facts
+			facts.Clock = s.hostTime()
+			m.setFacts(*facts, s.clock)
+			m.SettingsChanges = slices.Clone(s.changes)
 			m.Status = st
 			m.Settings = maps.Clone(s.settings)
 		}
@@ -104,10 +146,12 @@ func (s *simulatedSite) begin(r *run, selects func() bool) {
 		if n := p.nodeOn(m); n != nil {
 			s.addMember(m.name, n.setup.ID, n.setup.Values)
 		}
-		facts := s.members[m.name]
-		facts.Values = applied(facts.Values, m.change.Values)
+		if len(m.change.Values) > 0 {
+			s.configure(m.name, m.change.Values)
+		}
 		for key, data := range m.change.Files {
-			facts.Copies[key] = host.Checksum(data)
+			s.members[m.name].Copies[key] = host.Checksum(data)
+			s.members[m.name].Modified[host.CopyPath(key)] = s.hostTime()
 		}
 	}
 	if p.sets(config.VirtualIPKey, r.VirtualIP) && selects() {
@@ -127,7 +171,7 @@ func (s *simulatedSite) addMember(name string, id paxos.NodeID, values config.Va
 	}
 	s.members[name] = &host.Facts{
 		ID: id, Version: version, Running: true, HasData: true, Copies: map[string]string{},
-		Values: applied(values, config.Values{"node.id": fmt.Sprint(id)}),
+		Values: applied(values, config.Values{"node.id": fmt.Sprint(id)}), Modified: map[string]time.Time{config.PackagedFile: s.hostTime()},
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
@@ -33,8 +34,9 @@ type operator struct {
 }
 
 type datedFile struct {
-	text string
-	at   int
+	text     string
+	at       int
+	modified time.Time
 }
 
 func TestOlderFilesNeverUndoChangesSilently(t *testing.T) {
@@ -48,7 +50,8 @@ func TestOlderFilesNeverUndoChangesSilently(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			random := rand.New(rand.NewPCG(seed, uint64(n)))
 			o := &operator{simulatedSite: newSimulatedSite(t), random: random, changedAt: map[string]int{}, counts: counts}
-			o.runHistory(n%2 == 0)
+			o.offset = pick(random, -time.Hour, time.Hour)
+			o.runHistory(n%2 == 0, n%4 == 0)
 		})
 	}
 	t.Log(counts)
@@ -57,7 +60,7 @@ func TestOlderFilesNeverUndoChangesSilently(t *testing.T) {
 	}
 }
 
-func (o *operator) runHistory(beginsWithEarlierRelease bool) {
+func (o *operator) runHistory(beginsWithEarlierRelease, keepsEditing bool) {
 	options := newOptions("db1", "db2", "db3")
 	options.BackupTarget, options.PublicKey = "/first", config.NoKey
 	o.credentials = o.write("credentials", "first")
@@ -68,12 +71,21 @@ func (o *operator) runHistory(beginsWithEarlierRelease bool) {
 	operations := []func(){o.save, o.changeSetting, o.changeKey, o.editHost, o.renewCredentials, o.changeMembers}
 	o.perform(operations, 8)
 	if beginsWithEarlierRelease {
-		o.forgetHistory()
-		for i, f := range o.files {
-			o.files[i].text = withoutLine(f.text, "cluster")
-		}
+		o.upgrade()
+	}
+	if keepsEditing { // a script continues with the latest file of that release
+		o.editLatestFile()
 	}
 	o.perform(append(operations, o.editFile, o.applyOlderFile, o.applyOlderFile, o.applyOlderFile), 25)
+}
+
+// upgrade leaves the hosts and the files as release 1.2 does.
+func (o *operator) upgrade() {
+	o.save()
+	o.forgetHistory()
+	for i, f := range o.files {
+		o.files[i].text = withoutLine(f.text, "cluster")
+	}
 }
 
 func (o *operator) perform(operations []func(), count int) {
@@ -126,7 +138,7 @@ func (o *operator) save() {
 	text, err := os.ReadFile(options.Save)
 	o.must(err)
 	o.tick()
-	o.files = append(o.files, datedFile{string(text), o.now})
+	o.files = append(o.files, datedFile{string(text), o.now, o.advance()})
 }
 
 // changeSetting is 'phxsql config set' or 'unset'.
@@ -154,10 +166,7 @@ func (o *operator) changeKey() {
 }
 
 // editHost changes a node's file without deploy.
-func (o *operator) editHost() {
-	facts := o.members[pick(o.random, o.names()...)]
-	facts.Values = applied(facts.Values, o.someTmpdir())
-}
+func (o *operator) editHost() { o.configure(pick(o.random, o.names()...), o.someTmpdir()) }
 
 func (o *operator) renewCredentials() {
 	o.credentials = o.write(fmt.Sprint("credentials", o.now), fmt.Sprint(o.now))
@@ -174,7 +183,7 @@ func (o *operator) changeMembers() {
 		options.Files[host.CredentialsKey] = o.credentials
 		o.executeWithoutQuestion(options)
 	case len(o.members) > minVoters:
-		delete(o.members, name)
+		o.removeMember(name)
 	}
 }
 
@@ -186,31 +195,36 @@ func (o *operator) executeWithoutQuestion(options *Options) {
 	o.execute(r)
 }
 
-func (o *operator) withFile(text string) *Options {
+func (o *operator) withFile(text string, modified time.Time) *Options {
 	options := newOptions()
-	options.File = o.write("cluster.toml", text)
+	options.File = o.writeAt("cluster.toml", text, modified)
 	options.Accepted = o.codes
 	return options
 }
 
-// editFile gives a current file new values twice, and applies it each time, after an interrupted attempt.
 func (o *operator) editFile() {
 	o.save()
+	o.editLatestFile()
+}
+
+// editLatestFile gives a current file new values twice, and applies it each time, after an interrupted attempt.
+func (o *operator) editLatestFile() {
 	text := o.files[len(o.files)-1].text
 	for range 2 {
 		address := fmt.Sprint("10.0.1.", o.now)
 		text = withoutLine(withoutLine(text, "virtual_ip"), "config."+tmpdirKey)
 		text = fmt.Sprintf("virtual_ip = %q\n%s", address, text)
 		text = strings.ReplaceAll(text, "[[host]]\n", fmt.Sprintf("[[host]]\nconfig.%s = '/new%d'\n", tmpdirKey, o.now))
-		first := o.prepare(o.withFile(text))
+		edited := o.advance()
+		first := o.prepare(o.withFile(text, edited))
 		o.must(first.confirm())
 		o.begin(first, o.toss)
-		o.executeWithoutQuestion(o.withFile(text))
+		o.executeWithoutQuestion(o.withFile(text, edited))
 		o.tick()
 		if o.state[config.VirtualIPKey] != address {
 			o.t.Fatalf("the edit has no effect:\n%s", text)
 		}
-		o.files = append(o.files, datedFile{text, o.now})
+		o.files = append(o.files, datedFile{text, o.now, o.advance()})
 		o.counts["edited"]++
 	}
 }
@@ -218,7 +232,7 @@ func (o *operator) editFile() {
 // applyOlderFile confirms every other question, to see whether it was necessary.
 func (o *operator) applyOlderFile() {
 	f := pick(o.random, o.files...)
-	r := o.prepare(o.withFile(f.text))
+	r := o.prepare(o.withFile(f.text, f.modified))
 	asked := r.confirm() != nil
 	o.counts[map[bool]string{true: "asked", false: "not asked"}[asked]]++
 	if asked && o.toss() {
@@ -226,7 +240,7 @@ func (o *operator) applyOlderFile() {
 	}
 	if asked {
 		o.codes = append(o.codes, r.plan.code())
-		r = o.prepare(o.withFile(f.text))
+		r = o.prepare(o.withFile(f.text, f.modified))
 		o.must(r.confirm())
 	}
 	o.execute(r)

@@ -17,6 +17,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
@@ -44,8 +45,9 @@ type Options struct {
 	Accepted []string
 	Ask      func(prompt string) (string, error)
 
-	given       *Options // the options before ReadFile; see commandLine
-	fileCluster string   // the ID of the cluster that the file describes, if it has one
+	given        *Options  // the options before ReadFile; see commandLine
+	fileCluster  string    // the ID of the cluster that the file describes, if it has one
+	fileModified time.Time // the modification time of the file
 
 	// The following describe the nodes.
 	Witnesses, Learners, voters []string                 // names of hosts
@@ -104,7 +106,8 @@ type machine struct {
 	address     string // the name or IP address at which the other hosts reach it
 	files       host.Files
 	conn        *link.Conn
-	hasAddress  bool // the operator has given the address
+	hasAddress  bool          // the operator has given the address
+	clockOffset time.Duration // how far its clock is ahead of this machine's
 	host.Facts
 
 	change host.Change // what the plan changes in its files, apart from setup

@@ -330,8 +330,11 @@ func skipsSeveralReleases(from, to string) bool {
 	return err == nil && install.NewerSeries(to, fmt.Sprintf("%d.%d", major, minor+2))
 }
 
-// memberWith returns the cluster's member that satisfies a condition, or nil.
+// memberWith returns the cluster's member that satisfies a condition, or nil. A new cluster has no members.
 func (p *plan) memberWith(match func(api.MemberStatus) bool) *api.MemberStatus {
+	if p.cluster == nil {
+		return nil
+	}
 	if i := slices.IndexFunc(p.cluster.Members, match); i >= 0 {
 		return &p.cluster.Members[i]
 	}

@@ -152,8 +152,31 @@ func TestPlanDoesWhatIsMissingOrRefuses(t *testing.T) {
 			listed = append(listed, all[name])
 		}
 		c.o.Version = version
-		if got := describe(makePlan(&c.o, listed)); !strings.Contains(got, c.want) {
+		p := makePlan(&c.o, listed)
+		if got := describe(p); !strings.Contains(got, c.want) {
 			t.Errorf("%s with %+v:\ngot  %s\nwant %s", c.list, c.o, got, c.want)
+		}
+		if len(p.faults) == 0 {
+			expectDryRunShowsHosts(t, p)
+		}
+	}
+}
+
+// expectDryRunShowsHosts prints a plan as a dry run does, after the new hosts have tried their MySQL.
+func expectDryRunShowsHosts(t *testing.T, p *plan) {
+	t.Helper()
+	for _, n := range p.nodes() {
+		n.mysql.release = "8.4.2"
+	}
+	var out strings.Builder
+	p.o.Out = &out
+	r := &run{Options: p.o, machines: p.machines, plan: p}
+	p.review()
+	r.printSummary()
+	r.printSteps(slices.Concat(r.changes(), r.lastSteps()))
+	for _, m := range p.machines {
+		if !strings.Contains(out.String(), "\n"+m.name+" ") {
+			t.Errorf("the summary has no row for %s:\n%s", m.name, &out)
 		}
 	}
 }

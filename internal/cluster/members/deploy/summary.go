@@ -33,7 +33,11 @@ func (r *run) printSummary() {
 		r.printf("%v, from %s", r.source.Build, r.source.name)
 	}
 	for _, m := range where(p.machines, func(m *machine) bool { return m.mysql.staged || (p.nodeOn(m) != nil && m.mysql.release != "") }) {
-		for _, warning := range defects.Warnings(m.mysql.release) {
+		var vendor string // unknown for a new host
+		if member := p.memberByID(m.ID); member != nil {
+			vendor = member.Engine.Vendor
+		}
+		for _, warning := range defects.Warnings(vendor, m.mysql.release) {
 			p.note("warning: %s", warning)
 		}
 	}

@@ -110,7 +110,7 @@ func (o *Options) checkValues(m *machine) error {
 		case isDirectory && textOf(value) != "" && !filepath.IsAbs(textOf(value)):
 			return hint.Usage(textOf(value)+" is not an absolute path", "specify the directory as the hosts see it")
 		case key == config.KeyDirKey && unfitForKeys.MatchString(filepath.Clean(textOf(value))):
-			return hint.Usage(textOf(value)+" is temporary, or closed to the service", "mount a volume for the keys, such as /var/lib/phxsql-keys")
+			return hint.Usage(textOf(value)+" is temporary, or closed to the service", "mount a volume for the keys, such as /mnt/keys")
 		case isSet && o.Files[key] != "":
 			return hint.Usage(key+" and "+fileFlags[key]+" are mutually exclusive", "")
 		}

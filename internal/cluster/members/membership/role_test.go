@@ -34,8 +34,7 @@ func TestInvalidRoleChangesAreRejected(t *testing.T) {
 }
 
 func refusedBy(err error) api.Problem {
-	var e *api.Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*api.Error](err); ok {
 		return e.Problem
 	}
 	return api.Problem{}

@@ -28,7 +28,7 @@ func (r *Restarter) CheckEngine(ctx context.Context, q api.EngineQuery) (api.Eng
 	}
 	if install.NewerSeries(report.Release, install.DefaultSeries) {
 		report.Findings = append(report.Findings, api.EngineFinding{
-			Name: "untested_series", New: true, Summary: defects.Outdated(report.Release), Affected: []string{"all members"},
+			Name: "untested_series", New: true, Summary: defects.Outdated("", report.Release), Affected: []string{"all members"},
 			Remedy: "keep the current series, because the upgrade cannot be undone",
 		})
 	}

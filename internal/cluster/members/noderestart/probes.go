@@ -19,7 +19,7 @@ const Unresolved = "unresolved"
 // Describe returns the check of a build without any results.
 func Describe(in install.Install) api.EngineCheck {
 	release := in.Version.Release()
-	return api.EngineCheck{Release: release, Basedir: in.Basedir, Outdated: defects.Outdated(release), Probes: []api.EngineProbe{}}
+	return api.EngineCheck{Release: release, Basedir: in.Basedir, Outdated: defects.Outdated(in.Version.Flavor, release), Probes: []api.EngineProbe{}}
 }
 
 // Probe runs the probes for known defects on a temporary server in dir, and then removes dir.

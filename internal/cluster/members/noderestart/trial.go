@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/defects"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/staging"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -180,7 +181,7 @@ func ResolveAll(ctx context.Context, s *mysqld.Server) (api.TrialResult, error) 
 }
 
 func (r *Restarter) removeTrial() {
-	if err := errors.Join(os.RemoveAll(r.o.TrialDir), os.RemoveAll(r.o.TrialKeyDir)); err != nil {
+	if err := errors.Join(os.RemoveAll(r.o.TrialDir), datadir.RemoveTree(r.o.TrialKeyDir)); err != nil {
 		r.o.Logger.Warn("copy of an upgrade trial not removed", telemetry.KeyDir, r.o.TrialDir, telemetry.KeyError, err)
 	}
 }

@@ -43,6 +43,9 @@ func (s *setup) checkMachine(ctx context.Context) error {
 		return &CheckError{exit.ExitCode()}
 	}
 	s.checkSpace(cmp.Or(c.Node.LogDir, c.Node.DataDir), c.Log.Limit)
+	for _, f := range c.KeyVolumeWarnings() {
+		s.warn("%s: %s", f.Reason, f.Hint)
+	}
 	s.checkAddresses(ctx, &c)
 	s.checkClock()
 	s.checkNames(ctx)

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"syscall"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/phxsql/phxsql/internal/admin/config"
 )
 
@@ -65,7 +67,7 @@ func BecomeOwner(dir string) error {
 }
 
 // Become switches a root process to user o. It also sets HOME to o's home directory, where o's
-// MySQL downloads are stored.
+// MySQL downloads are stored, and unsets TMPDIR if o cannot write there.
 func (o Owner) Become() error {
 	if !o.NeedsSwitch() {
 		return nil
@@ -73,6 +75,9 @@ func (o Owner) Become() error {
 	err := errors.Join(syscall.Setgroups([]int{o.gid}), syscall.Setgid(o.gid), syscall.Setuid(o.uid))
 	if u, unknown := user.LookupId(strconv.Itoa(o.uid)); err == nil && unknown == nil {
 		err = errors.Join(os.Setenv("HOME", u.HomeDir), os.Unsetenv("XDG_CACHE_HOME"))
+	}
+	if err == nil && unix.Access(os.TempDir(), unix.W_OK|unix.X_OK) != nil {
+		err = os.Unsetenv("TMPDIR")
 	}
 	if err != nil {
 		return fmt.Errorf("switch to user %d: %w", o.uid, err)

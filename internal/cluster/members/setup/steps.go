@@ -52,13 +52,13 @@ func (s *setup) makeUser(ctx context.Context) (err error) {
 }
 
 // asUser returns a command that runs this program with the service user's privileges and home
-// directory, like the systemd service.
+// directory, like the systemd service. It does not inherit TMPDIR, which is often private to root.
 func (s *setup) asUser(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, s.Program, args...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uint32(s.uid), Gid: uint32(s.gid)}}
 	cmd.Dir = "/"
 	for _, kv := range os.Environ() {
-		if name, _, _ := strings.Cut(kv, "="); name != "HOME" && name != "USER" && !strings.HasPrefix(name, "XDG_") {
+		if name, _, _ := strings.Cut(kv, "="); name != "HOME" && name != "USER" && name != "TMPDIR" && !strings.HasPrefix(name, "XDG_") {
 			cmd.Env = append(cmd.Env, kv)
 		}
 	}

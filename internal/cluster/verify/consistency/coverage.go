@@ -119,7 +119,7 @@ func (p *checkRun) noteGaps(chunks []Chunk, results []Result) {
 			switch why := s.Why(chunks[i]); {
 			case s.Indexes.Omitted != "":
 				p.skip(omission(chunks[i].Table, s.Indexes.Omitted))
-			case why == "":
+			case why == "", s.lacksHistogramRule():
 			case s.unsupported() || !chunks[i].ofTable():
 				p.skip(fmt.Sprintf("some accounts, definitions or indexes of node %d: %s", r.Node, why))
 			default:

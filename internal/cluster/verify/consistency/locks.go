@@ -77,10 +77,18 @@ func openReader(ctx context.Context, server Database) (r *reader, end func(), er
 	return r, end, nil
 }
 
+// openReadView makes InnoDB take the snapshot of the current transaction. It reads a table of the
+// data dictionary, on which no DDL can need a lock.
+const openReadView = "SELECT character_set_name FROM information_schema.character_sets LIMIT 1"
+
 // takeSnapshot starts a transaction, so that all further reads see the data as it is now.
+//
+// It does not use WITH CONSISTENT SNAPSHOT. In Percona Server, that clause waits for the commits in
+// progress, and the master withholds their acknowledgements until it has its snapshot. The
+// savepoint must follow the first read, because a rollback to an earlier one would end the snapshot.
 func (r *reader) takeSnapshot(ctx context.Context) error {
 	r.snapshot = true
-	return table.Exec(ctx, r, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY", "SAVEPOINT unlocked")
+	return table.Exec(ctx, r, "START TRANSACTION READ ONLY", openReadView, "SAVEPOINT unlocked")
 }
 
 // read calls f, which queries one table, and then releases the table's metadata lock. If the query

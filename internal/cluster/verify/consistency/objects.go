@@ -77,6 +77,7 @@ func object(kind, view, columns, condition string) source {
 // temporarily (see applier.SpatialIndexes), so the expression for is_visible returns YES for that
 // index.
 var normalized = map[string]string{
+	"histogram":      histogramSettings,
 	"column_default": "IF(t.extra LIKE '%DEFAULT_GENERATED%' OR t.data_type = 'timestamp', t.column_default IS NULL, t.column_default)",
 	"is_visible": `IF(t.is_visible = 'NO' AND t.index_type = 'SPATIAL' AND EXISTS (SELECT 1 FROM information_schema.tables_extensions x
 		WHERE x.table_schema = t.table_schema AND x.table_name = t.table_name

@@ -46,7 +46,9 @@ type source struct {
 }
 
 // sources returns all sources, in the order in which they are compared.
-func sources() []source { return slices.Concat(grantTables, nonASCIIGrants(), definitions, objects) }
+func sources() []source {
+	return slices.Concat(grantTables, nonASCIIGrants(), definitions, objects, []source{histograms})
+}
 
 func sourceOf(p Chunk) (source, bool) {
 	all := sources()
@@ -159,6 +161,8 @@ func (src source) line(r row) (l Line, ok bool) {
 		ok = ok && !r.ascii()
 	case objectRule:
 		l, ok = objectLine(src.kind, r), true
+	case histogramRule:
+		l, ok = histogramLine(r), true
 	default:
 		l, ok = definitionLine(r)
 	}

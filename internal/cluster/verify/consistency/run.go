@@ -123,7 +123,7 @@ func (p *checkRun) remark() string {
 		parts = append(parts, Uncompared(p.res.Skipped))
 	}
 	for _, a := range p.res.Advice {
-		parts = append(parts, a+" (hint: "+api.AdviceHint+")")
+		parts = append(parts, a+" (hint: "+api.AdviceHintFor(a)+")")
 	}
 	return strings.Join(parts, "; ")
 }
@@ -418,5 +418,10 @@ func (p *checkRun) leads() bool {
 func (p *checkRun) advise(chunk Chunk, d *Difference) {
 	what := fmt.Sprintf("%v of nodes %v differs from that of nodes %v: %s", chunk.Table, d.Wrong, d.Right, d.Place(chunk))
 	p.res.Advice = append(p.res.Advice, what)
-	p.a.o.Logger.Warn("grants differ, but no member is considered inconsistent", telemetry.KeyReason, what, telemetry.KeyHint, api.AdviceHint)
+	details := []any{telemetry.KeyReason, what, telemetry.KeyHint, api.AdviceHintFor(what)}
+	if chunk.Rule == histogramRule {
+		p.a.o.Logger.Warn("histograms differ, but no member is considered inconsistent", details...)
+		return
+	}
+	p.a.o.Logger.Warn("grants differ, but no member is considered inconsistent", details...)
 }

@@ -69,14 +69,13 @@ func (a *Amender) inBackground(f func()) bool {
 	}
 }
 
-// runBackground runs the queued functions until ctx ends.
+// runBackground runs the queued functions until ctx has ended and the queue is empty.
 func (a *Amender) runBackground(ctx context.Context) {
-	for {
+	for ctx.Err() == nil || len(a.background) > 0 {
 		select {
 		case f := <-a.background:
 			f()
 		case <-ctx.Done():
-			return
 		}
 	}
 }

@@ -42,7 +42,7 @@ func needsCheck(s *sqltext.Statement) bool {
 	text := s.Text()
 	if !s.Verb.Is(plainVerbs...) {
 		return s.Verb.Is("truncate", "optimize", "repair", "drop") ||
-			containsAny(text, "alter", "call", "execute", "prepare", "create", "_increment", "serial", timeZone, pinned[1].Name, pinned[2].Name)
+			containsAny(text, "alter", "call", "execute", "prepare", "create", "_increment", "serial", timeZone) || mentionsPinned(text)
 	}
 	// Even a statement without DDL may need a check: SELECT ... INTO @v can build the text of a prepared
 	// statement, and an optimizer hint can set a variable.

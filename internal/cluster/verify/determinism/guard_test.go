@@ -13,7 +13,8 @@ func TestSessionIsMonitoredAfterOverridingUnreplicatedVariable(t *testing.T) {
 		"SET sql_mode = '', div_precision_increment = DEFAULT, lc_time_names = DEFAULT":    false,
 		"SET div_precision_increment = DEFAULT, lc_time_names = 'de_DE'":                   true,
 		"SET div_precision_increment = 8; DO 1 / 3; SET div_precision_increment = DEFAULT": true,
-		"SET div_precision_increment = @saved":                                             true,
+		"SET default_week_format = 3":          true,
+		"SET div_precision_increment = @saved": true,
 	} {
 		var session proxy.GuardedSession
 		if _, err := New(Options{}).Admit(t.Context(), &proxy.GuardedCommand{Script: scriptOf(text), Session: &session}); err != nil ||

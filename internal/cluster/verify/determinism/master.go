@@ -110,7 +110,7 @@ func (m *Master) NewAmender(ctx context.Context) *Amender {
 		if err == nil {
 			err = m.ReadGlobals(ctx, began)
 		}
-		if err != nil {
+		if err != nil && ctx.Err() == nil {
 			m.o.Logger.Warn("sessions cannot be inspected", telemetry.KeyError, err)
 		}
 	}()

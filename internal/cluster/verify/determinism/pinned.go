@@ -61,7 +61,7 @@ func affectedBy(text string) *[len(pinned)]bool {
 }
 
 func mentionsPinned(text string) bool {
-	return containsAny(text, pinned[0].Name, pinned[1].Name, pinned[2].Name)
+	return containsAny(text, pinned[0].Name, pinned[1].Name, pinned[2].Name, pinned[3].Name)
 }
 
 // dependents lists the database objects that depend on pinned variables (see pinned), with one map
@@ -109,7 +109,7 @@ type dependentsCache struct {
 
 // mayDepend is a quick filter. If it returns false, the text has no expression that depends on a
 // pinned variable.
-func mayDepend(text string) bool { return containsAny(text, "/", "aes_", "name", "%") }
+func mayDepend(text string) bool { return containsAny(text, "/", "aes_", "name", "%", "week") }
 
 // Observe keeps track of which tables depend on pinned variables (see pinned). It is called for
 // each statement in the log, before any server commits the statement. It does not block.

@@ -98,7 +98,7 @@ var guarantees = []Mutant{
 
 	{Name: "fresh-before-applied", Guarantee: 11, Why: "a fresh read does not wait for the applier",
 		File: "internal/proxy/freshness/freshness.go", Test: "TestReadIndexIsSharedByConcurrentReaders",
-		Old: `r.server.AwaitExecuted(ctx, r.journal.Executed().String())`, New: `error(nil)`},
+		Old: `r.server.AwaitSet(ctx, r.journal.Executed())`, New: `error(nil)`},
 	{Name: "fresh-despite-error", Guarantee: 11, Why: "a fresh read runs although the leader has not confirmed its position",
 		File: "internal/proxy/freshness/freshness.go", Test: "TestFreshReadFailsOnLogErrorOrTimeout",
 		Old: `current.err = r.runRound()`, New: `_ = r.runRound()`},

@@ -56,7 +56,7 @@ func parseList(text string) []source {
 }
 
 func listOption(options, name string) string {
-	for _, o := range strings.Fields(options) {
+	for o := range strings.FieldsSeq(options) {
 		if k, v, ok := strings.Cut(o, "="); ok && strings.EqualFold(k, name) {
 			return keyringPath(v)
 		}
@@ -72,8 +72,8 @@ func parseDeb822(text string) []source {
 		if !slices.Contains(strings.Fields(fields["types"]), "deb") || isNo(fields["enabled"]) {
 			continue
 		}
-		for _, uri := range strings.Fields(fields["uris"]) {
-			for _, suite := range strings.Fields(fields["suites"]) {
+		for uri := range strings.FieldsSeq(fields["uris"]) {
+			for suite := range strings.FieldsSeq(fields["suites"]) {
 				out = append(out, source{
 					URI: uri, Suite: suite,
 					Components: strings.Fields(fields["components"]),

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/tabledef"
 )
 
@@ -16,6 +17,7 @@ type Applier interface {
 	Variables
 	Workers() (n int, diskBound bool)
 	EndPartialRevokes(ctx context.Context, executed string) error
+	Analyze(ctx context.Context, executed string, q queryevent.Query) error
 }
 
 // ForCopy returns the options of a source for a copy of this source's replica. The copy may have errant
@@ -37,5 +39,6 @@ func (o Options) For(a Applier) Options {
 	o.SpatialIndexes = a
 	o.Variables = a
 	o.EndPartialRevokes = a.EndPartialRevokes
+	o.Analyze = a.Analyze
 	return o
 }

@@ -363,7 +363,7 @@ func repeatedPromotion(t *testing.T, r *rig) {
 	m := r.master
 	readOnly := func() { m.exec("SET GLOBAL super_read_only = ON") }
 	release := func(context.Context) { m.exec("SET GLOBAL rpl_semi_sync_source_enabled = OFF") }
-	tails := tail.NewTails(r.ctx, func(uint64) *tail.Tail { return tail.New(r.log, r.journal, r.options()) }, release)
+	tails := tail.NewTails(r.ctx, func(context.Context, uint64) *tail.Tail { return tail.New(r.log, r.journal, r.options()) }, release)
 	readOnly()
 	release(r.ctx)
 	const rounds = 7

@@ -27,6 +27,7 @@ var preparations = []func(*dump, *transaction) error{
 	(*dump).prepareIndexes,
 	(*dump).prepareVariables,
 	(*dump).endPartialRevokes,
+	(*dump).analyze,
 }
 
 // buildFilters connects the rewrites through which the events of a separate transaction stream. Each

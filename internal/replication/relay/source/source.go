@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/tabledef"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/display"
@@ -99,6 +100,9 @@ type Options struct {
 	// partial_revokes off (see rewrite.RecordsConversion), and the source calls this function
 	// before sending the marker.
 	EndPartialRevokes func(ctx context.Context, executed string) error
+	// Analyze, if set, is called before an ANALYZE TABLE is sent. It waits until the replica has executed the given
+	// GTID set, and then does the part of the statement that a read-only server skips.
+	Analyze func(ctx context.Context, executed string, q queryevent.Query) error
 	// Options, if set, restarts the replica when necessary, so that it executes each transaction
 	// with the same mysqld startup options as the master.
 	Options ServerOptions

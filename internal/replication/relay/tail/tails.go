@@ -22,7 +22,7 @@ const emptyAckInterval = 2 * time.Millisecond
 // Tails runs at most one Tail at a time.
 type Tails struct {
 	ctx     context.Context // lasts as long as the node runs
-	newTail func(epoch uint64) *Tail
+	newTail func(ctx context.Context, epoch uint64) *Tail
 	release func(context.Context)
 
 	mu   sync.Mutex              // held by Attach and Detach
@@ -33,10 +33,10 @@ type Tails struct {
 	newest  atomic.Pointer[Tail]
 }
 
-// NewTails returns a Tails that creates each Tail with newTail. All its Tails stop when ctx is
-// done. Detach calls the function release before it stops a Tail. If the server is read-only,
-// release must disable semi-sync, so that commits do not wait for a Tail that is gone.
-func NewTails(ctx context.Context, newTail func(epoch uint64) *Tail, release func(context.Context)) *Tails {
+// NewTails returns a Tails that creates each Tail with newTail, whose context ends with that Tail.
+// All its Tails stop when ctx is done. Detach calls the function release before it stops a Tail. If the
+// server is read-only, release must disable semi-sync, so that commits do not wait for a Tail that is gone.
+func NewTails(ctx context.Context, newTail func(ctx context.Context, epoch uint64) *Tail, release func(context.Context)) *Tails {
 	return &Tails{ctx: ctx, newTail: newTail, release: release}
 }
 
@@ -65,9 +65,9 @@ func (t *Tails) Attach(ctx context.Context, epoch uint64, ended func(error)) err
 	if t.end != nil {
 		return errors.New("attach tail: a tail is already running")
 	}
-	tail := t.newTail(epoch)
-	t.newest.Store(tail)
 	run, end := context.WithCancelCause(t.ctx)
+	tail := t.newTail(run, epoch)
+	t.newest.Store(tail)
 	done := make(chan struct{})
 	var failure error
 	go func() {

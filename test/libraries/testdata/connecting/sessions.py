@@ -1,6 +1,7 @@
 # Holds sessions from the example's connect. See ../../connecting_test.go.
 import os
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 from example import connect
 
@@ -27,4 +28,6 @@ sessions = [open_session() for _ in range(int(os.environ["SESSIONS"]))]
 print("open", flush=True)
 sys.stdin.read()
 for db in sessions:
-    print(check(db))
+    # Python reports the error of a broken TLS connection for the thread's other connections too (CPython issue 148594).
+    with ThreadPoolExecutor() as thread:
+        print(thread.submit(check, db).result())

@@ -19,7 +19,7 @@ class Jooq {
     static void upsert(Transfer transfer) {
         run(transfer, sql -> {
             sql.insertInto(ACCOUNTS, ID, BALANCE).values(transfer.fee, 1)
-                    .onDuplicateKeyUpdate().set(BALANCE, BALANCE.plus(DSL.field("VALUES(balance)", Integer.class))).execute();
+                    .onDuplicateKeyUpdate().set(BALANCE, DSL.field("accounts.balance + VALUES(balance)", Integer.class)).execute();
             transfer.charged = true;
         });
     }

@@ -44,7 +44,7 @@ class JooqService {
     static void writeWithWarnings(DSLContext sql, Run run) {
         run.saw(take(sql, run.id(3)).execute());
         run.saw(insertExisting(sql, run).onDuplicateKeyIgnore().execute());
-        var sum = STOCK.plus(field("VALUES({0})", Integer.class, STOCK));
+        var sum = field(name("products", "stock"), Integer.class).plus(field("VALUES({0})", Integer.class, STOCK));
         run.saw(insertExisting(sql, run).onDuplicateKeyUpdate().set(STOCK, sum).execute());
         run.saw(take(sql, run.id(2)).execute());
     }

@@ -1,5 +1,7 @@
+import com.fasterxml.jackson.databind.ObjectMapper;
 import io.debezium.engine.DebeziumEngine;
 import io.debezium.engine.format.Json;
+import java.io.IOException;
 import java.sql.SQLException;
 import java.util.Properties;
 import java.util.concurrent.CompletableFuture;
@@ -38,23 +40,15 @@ public class Reader {
     Harness.halt(success ? null : new IllegalStateException(message, error));
   }
 
-  static Properties settings() {
-    var settings = new Properties();
+  /** Returns the recipe's settings, with files in place of Kafka's topics for the offsets and the schema history. */
+  static Properties settings() throws IOException {
+    var settings = new ObjectMapper().readValue(Harness.read("connector.json"), Properties.class);
     settings.put("name", "reader");
     settings.put("offset.storage", "org.apache.kafka.connect.storage.FileOffsetBackingStore");
     settings.put("offset.storage.file.filename", "offsets");
     settings.put("offset.flush.interval.ms", "0"); // without a stored offset, a restart takes another snapshot
     settings.put("schema.history.internal", "io.debezium.storage.file.history.FileSchemaHistory");
     settings.put("schema.history.internal.file.filename", "history");
-
-    settings.put("connector.class", "io.debezium.connector.mysql.MySqlConnector");
-    settings.put("topic.prefix", "reader");
-    settings.put("database.hostname", Harness.HOST);
-    settings.put("database.port", String.valueOf(Harness.PORT));
-    settings.put("database.user", Harness.USER);
-    settings.put("database.password", Harness.PASSWORD);
-    settings.put("database.server.id", Harness.SERVER_ID);
-    settings.put("database.include.list", Harness.DATABASE);
     return settings;
   }
 }

@@ -1,21 +1,33 @@
 import java.io.IOException;
 import java.io.OutputStream;
 import java.io.PrintStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
 
 /** The environment, input and output of a reader's program. See the package's doc.go. */
 final class Harness {
   static final String HOST = System.getenv("DB_HOST");
   static final int PORT = Integer.parseInt(System.getenv("DB_PORT"));
-  static final String USER = System.getenv("DB_USER");
-  static final String PASSWORD = System.getenv("DB_PASSWORD");
-  static final String SERVER_ID = System.getenv("SERVER_ID");
-  static final String DATABASE = "shop";
   static final int NO_CONNECTION = 75; // an exit code
 
   private static final PrintStream EVENTS = System.out;
 
   static {
     System.setOut(System.err); // some tools log to the standard output
+  }
+
+  /** Returns a file of the recipe, in which each ${NAME} is replaced by that environment variable. */
+  static String read(String file) throws IOException {
+    var text = Files.readString(Path.of(file));
+    for (var variable : System.getenv().entrySet()) {
+      text = text.replace("${" + variable.getKey() + "}", variable.getValue());
+    }
+    return text;
+  }
+
+  /** Delivers whatever the program prints from now on. */
+  static void deliverStandardOutput() {
+    System.setOut(EVENTS);
   }
 
   static void deliver(String event) {

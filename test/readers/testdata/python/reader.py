@@ -14,7 +14,7 @@ from pymysqlreplication.gtid import Gtid, GtidSet
 from pymysqlreplication.row_event import DeleteRowsEvent, UpdateRowsEvent, WriteRowsEvent
 
 ENV = os.environ
-SERVER = {"host": ENV["DB_HOST"], "port": int(ENV["DB_PORT"]), "user": ENV["DB_USER"], "password": ENV["DB_PASSWORD"]}
+SERVER = {"host": ENV["DB_HOST"], "port": int(ENV["DB_PORT"]), "user": ENV["DB_USER"], "password": "..."}  # as in the manual
 POSITION = pathlib.Path("position")
 REFUSED = 1236
 
@@ -92,7 +92,7 @@ def follow():
     """Reads from the end of the last complete transaction, until the stream ends."""
     start = load_position()
     executed = GtidSet(start.get("auto_position"))
-    stream = BinLogStreamReader(dict(SERVER), server_id=int(ENV["SERVER_ID"]), blocking=True, resume_stream=True,
+    stream = BinLogStreamReader(dict(SERVER), server_id=5420, blocking=True, resume_stream=True,
                                 pymysql_wrapper=without_reconnection(), **start)
     try:
         for event in stream:

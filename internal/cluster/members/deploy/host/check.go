@@ -42,6 +42,8 @@ type Needs struct {
 	VirtualIP netip.Addr // an address that the host must be able to hold, if valid
 	Unused    bool       // no machine may have VirtualIP yet
 	Backups   string     // a backup target that the service must be able to use, if not empty
+	// SharedVolume is set if the cluster has accepted keys on the volume of the data.
+	SharedVolume bool
 }
 
 // Verdict is the result of Check.
@@ -114,6 +116,7 @@ func (v *Verdict) checkMachine(ctx context.Context, t *trial, c *config.Config) 
 		v.checkBackupDirectory(t)
 	}
 	v.checkFreePorts(t, c)
+	v.checkKeyVolume(t, c)
 	if t.Node == nil {
 		v.checkNewKeyDir(t, c)
 		return
@@ -127,13 +130,13 @@ func (v *Verdict) checkMachine(ctx context.Context, t *trial, c *config.Config) 
 
 // checkDirectory examines a directory of the node, which root creates or adopts if necessary.
 func (v *Verdict) checkDirectory(t *trial, dir string) {
-	switch err := unix.Access(existingPart(dir), writable); {
+	switch err := unix.Access(datadir.ExistingPart(dir), writable); {
 	case err != nil:
-		v.fault(fmt.Sprintf("%s is not writable: %v", existingPart(dir), err), "")
+		v.fault(fmt.Sprintf("%s is not writable: %v", datadir.ExistingPart(dir), err), "")
 	case exists(dir) && !isAdoptable(dir):
 		t.Access[dir] |= writable
 	default:
-		t.Access[existingPart(filepath.Dir(dir))] |= unix.X_OK
+		t.Access[datadir.ExistingPart(filepath.Dir(dir))] |= unix.X_OK
 	}
 }
 

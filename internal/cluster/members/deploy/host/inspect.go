@@ -38,6 +38,8 @@ type Facts struct {
 	BackupOwner int    // the ID of the user who owns the backups in a directory; 0 if there is none
 	Installed   bool   // Uninstall has something to delete
 
+	Clock time.Time // the host's time at the end of the inspection
+
 	ID      paxos.NodeID
 	Values  config.Values    // the keys of the configuration file
 	Secret  string           // the fingerprint of the cluster secret, if the host has one
@@ -52,12 +54,14 @@ type Facts struct {
 	History History
 	Status  *api.Status // nil unless the node has data and responds
 
-	CertExpiry time.Time // when the certificate in proxy.tls_cert expires; zero if there is none
+	Modified               map[string]time.Time // the modification times of the configuration file and the copies, by path
+	CertIssued, CertExpiry time.Time            // the validity of the certificate in proxy.tls_cert; zero if there is none
 
 	// The following are set together with Status.
-	RunningEngine string                 // like Engine, for the running mysqld
-	Settings      map[string]api.Setting // the cluster-wide keys
-	Users         []string               // the names of the usable client accounts; nil if they are unknown
+	RunningEngine   string                 // like Engine, for the running mysqld
+	Settings        map[string]api.Setting // the cluster-wide keys
+	SettingsChanges []api.SettingsChange   // their latest changes, oldest first
+	Users           []string               // the names of the usable client accounts; nil if they are unknown
 }
 
 const (
@@ -68,6 +72,7 @@ const (
 )
 
 func (s *server) inspect(ctx context.Context, backups string, _ link.Streams) (f Facts, err error) {
+	defer func() { f.Clock = time.Now() }()
 	if _, err := os.Stat("/run/systemd/system"); err != nil {
 		return f, hint.Add(errors.New("it does not run systemd"), "see 'Manual setup' in the installation page")
 	}
@@ -129,6 +134,11 @@ func (s *server) askNode(ctx context.Context, f *Facts) error {
 			}
 		}
 	}
+	history, err := api.GetSettingsHistory.Call(ctx, c)
+	if err != nil {
+		return err
+	}
+	f.SettingsChanges = history.Changes
 	res, err := api.GetSettings.Call(ctx, c)
 	f.Settings = map[string]api.Setting{}
 	for _, setting := range res.Settings {
@@ -161,15 +171,7 @@ func (f *Facts) readNode(c *config.Config) error {
 	f.ID = c.Node.ID
 	f.Series = c.Series()
 	f.DataDir = c.Node.DataDir
-	f.Copies = map[string]string{}
-	for key := range copiedNames {
-		if data, err := os.ReadFile(CopyPath(key)); err == nil {
-			f.Copies[key] = Checksum(data)
-		}
-	}
-	if pair, err := tls.LoadX509KeyPair(c.Proxy.TLSCert, c.Proxy.TLSKey); err == nil {
-		f.CertExpiry = pair.Leaf.NotAfter
-	}
+	f.readFiles(c)
 	text, err := os.ReadFile(config.PackagedFile)
 	if err == nil {
 		f.Values, err = config.ValuesOf(text)
@@ -200,6 +202,28 @@ func (f *Facts) readNode(c *config.Config) error {
 	blank, err := datadir.Blank(c.Node.DataDir)
 	f.HasData = !blank && !datadir.Restoring(c.Node.DataDir)
 	return err
+}
+
+// readFiles describes the configuration file, the copies and the certificate. It skips those that are missing.
+func (f *Facts) readFiles(c *config.Config) {
+	paths := []string{config.PackagedFile}
+	f.Copies = map[string]string{}
+	for key := range copiedNames {
+		if data, err := os.ReadFile(CopyPath(key)); err == nil {
+			f.Copies[key] = Checksum(data)
+			paths = append(paths, CopyPath(key))
+		}
+	}
+	f.Modified = map[string]time.Time{}
+	for _, path := range paths {
+		if info, err := os.Stat(path); err == nil {
+			f.Modified[path] = info.ModTime()
+		}
+	}
+	if pair, err := tls.LoadX509KeyPair(c.Proxy.TLSCert, c.Proxy.TLSKey); err == nil {
+		f.CertIssued = pair.Leaf.NotBefore
+		f.CertExpiry = pair.Leaf.NotAfter
+	}
 }
 
 // execStart finds the program and its arguments in the property ExecStart of a service.

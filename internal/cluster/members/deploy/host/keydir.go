@@ -9,6 +9,18 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
 )
 
+// checkKeyVolume refuses to put keys on the volume of the data, as would happen on a new host that lacks a mount.
+// A member that has its keys there already reports that itself. It also refuses to put keys on a tmpfs.
+func (v *Verdict) checkKeyVolume(t *trial, c *config.Config) {
+	isNew := t.Node != nil || t.changes(config.KeyDirKey)
+	if why := c.SharedKeyVolume(); why != "" && isNew && !t.SharedVolume && !c.Encryption.AcceptSharedVolume {
+		v.fault(why, config.SharedVolumeHint)
+	}
+	if why := c.VolatileKeyVolume(); why != "" && isNew {
+		v.fault(why, config.VolatileVolumeHint)
+	}
+}
+
 // checkNewKeyDir examines a key directory that a member is about to get. If the service cannot use it before root
 // has provided it, the trial gets a temporary one.
 func (v *Verdict) checkNewKeyDir(t *trial, c *config.Config) {

@@ -22,6 +22,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -76,7 +77,7 @@ func (s *server) scratchDir(ctx context.Context) (string, error) {
 		return s.scratch, nil
 	}
 	a := s.account(ctx)
-	parent := existingPart(a.Home)
+	parent := datadir.ExistingPart(a.Home)
 	if info, err := os.Stat(parent); err == nil && ownerOf(parent) != a.UID && info.Mode()&0o001 == 0 {
 		parent = filepath.Dir(parent)
 	}

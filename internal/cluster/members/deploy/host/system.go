@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -35,14 +34,6 @@ func copySelf(path string) error {
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
-}
-
-// existingPart returns a path, or else the nearest of its ancestors that exists.
-func existingPart(path string) string {
-	for !exists(path) && path != filepath.Dir(path) {
-		path = filepath.Dir(path)
-	}
-	return path
 }
 
 // ownerOf returns the ID of a file's owner, or 0 if that is unknown.

@@ -33,7 +33,7 @@ var nodeFiles = strings.Fields(`
 	trust.json verification.json node.json`)
 
 // keyFiles matches what a node creates in its key directory.
-var keyFiles = []string{keystore.FilePattern, keystore.FilePattern + ".tmp", "mysql", "trial", "test-restore"}
+var keyFiles = []string{keystore.FilePattern, keystore.FilePattern + ".tmp", keystore.ProbeName, "mysql", "trial", "test-restore"}
 
 func stopService(ctx context.Context, _ None, _ link.Streams) (None, error) {
 	if serviceProperty(ctx, "LoadState") == "not-found" {

@@ -10,7 +10,8 @@ from service import program
 
 
 def connect(run, **options):
-    return mysql.connector.connect(database=run.database, **run.arguments(), **options)
+    # With use_pure=False, a missing C extension is an error.
+    return mysql.connector.connect(use_pure=False, database=run.database, **run.arguments(), **options)
 
 
 def service(**options):

@@ -1,0 +1,230 @@
+package encryption
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/platform/display"
+)
+
+// What MySQL refuses for encrypted tables.
+const (
+	noTemporaryLike = "CREATE TEMPORARY TABLE ... LIKE an encrypted table fails in a stored program (error 3833); list the columns instead"
+	noRewrite       = "CREATE TEMPORARY TABLE ... LIKE this table fails (error 3833), because the proxy cannot repeat its definition; list the columns"
+	noHistogram     = "ANALYZE TABLE ... UPDATE HISTOGRAM fails for an encrypted table"
+	noTablespace    = "an encrypted table cannot be put into a plain tablespace (error 3825)"
+)
+
+const (
+	// maxLosses limits a preview. The last entry then counts the others.
+	maxLosses = 1000
+	// maxStatementShown limits the text that identifies a statement.
+	maxStatementShown = 120
+	// suspectWords is a regular expression for the words of which a text needs one to be affected.
+	suspectWords = "temporary|histogram|tablespace"
+)
+
+// plainSet holds the plain tables, by their names in lowercase.
+type plainSet map[table.Name]bool
+
+func folded(schema, name string) table.Name {
+	return table.Name{Schema: strings.ToLower(schema), Name: strings.ToLower(name)}
+}
+
+// findLosses lists what works with the given tables, and would not work once they are encrypted. It adds the statements in
+// the server's digest table to those that the cluster has seen.
+func findLosses(ctx context.Context, server *sqladmin.Client, tables []sqladmin.PlainTable, seen []api.Statement) ([]api.EncryptionLoss, error) {
+	if len(tables) == 0 {
+		return []api.EncryptionLoss{}, nil
+	}
+	plain := plainSet{}
+	for _, t := range tables {
+		plain[folded(t.Schema, t.Name.Name)] = true
+	}
+	histograms, err := plain.histograms(ctx, server.DB())
+	if err != nil {
+		return nil, fmt.Errorf("list histograms: %w", err)
+	}
+	programs, err := plain.programs(ctx, server)
+	if err != nil {
+		return nil, fmt.Errorf("read stored programs: %w", err)
+	}
+	statements, err := plain.statements(ctx, server.DB(), seen)
+	if err != nil {
+		return nil, fmt.Errorf("read statement digests: %w", err)
+	}
+	all := append([]api.EncryptionLoss{}, slices.Concat(programs, statements, histograms)...)
+	if len(all) > maxLosses {
+		all = append(all[:maxLosses], api.EncryptionLoss{Object: display.Count(len(all)-maxLosses, "other object"), Reason: "not listed"})
+	}
+	return all, nil
+}
+
+func (p plainSet) histograms(ctx context.Context, db table.Queryer) (losses []api.EncryptionLoss, err error) {
+	rows, err := table.Strings(ctx, db, `SELECT schema_name, table_name, GROUP_CONCAT(column_name ORDER BY column_name SEPARATOR ', ')
+		FROM information_schema.column_statistics GROUP BY 1, 2 ORDER BY 1, 2`)
+	for _, row := range rows {
+		if p[folded(row[0], row[1])] {
+			losses = append(losses, api.EncryptionLoss{
+				Object: "table " + row[0] + "." + row[1],
+				Reason: "an encrypted table has no histograms, so query plans can change; those of these columns are dropped: " + row[2],
+			})
+		}
+	}
+	return losses, err
+}
+
+func (p plainSet) programs(ctx context.Context, server *sqladmin.Client) (losses []api.EncryptionLoss, err error) {
+	session, end, err := server.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	ids, err := table.Collect(ctx, session, `SELECT kind, db, name FROM (
+			SELECT LOWER(routine_type) kind, routine_schema db, routine_name name, routine_definition body FROM information_schema.routines
+			UNION ALL SELECT 'trigger', trigger_schema, trigger_name, action_statement FROM information_schema.triggers
+			UNION ALL SELECT 'event', event_schema, event_name, event_definition FROM information_schema.events) p
+		WHERE db NOT IN ('mysql', 'sys') AND LOWER(body) REGEXP '`+suspectWords+`' ORDER BY db, name`,
+		nil, func(id *catalog.ID) []any { return []any{&id.Kind, &id.Schema, &id.Name} })
+	for _, id := range ids {
+		program, err := catalog.Read(ctx, session, id)
+		if err != nil && !catalog.IsDropped(err) {
+			return nil, err
+		}
+		for _, reason := range p.refusedInProgram(program.Tokens(), id.Schema) {
+			losses = append(losses, api.EncryptionLoss{Object: id.String(), Reason: reason})
+		}
+	}
+	return losses, err
+}
+
+// statements omits CREATE TEMPORARY TABLE ... LIKE if the proxy can rewrite it.
+func (p plainSet) statements(ctx context.Context, db table.Queryer, seen []api.Statement) (losses []api.EncryptionLoss, err error) {
+	recent, err := table.Collect(ctx, db, `SELECT COALESCE(schema_name, ''), digest_text FROM performance_schema.events_statements_summary_by_digest
+		WHERE count_star > sum_errors AND LOWER(digest_text) REGEXP '`+suspectWords+`' ORDER BY 1, 2`,
+		nil, func(s *api.Statement) []any { return []any{&s.Schema, &s.Text} })
+	for _, s := range slices.Concat(recent, seen) {
+		t := sqltext.Tokenize(s.Text, sqltext.Mode{})
+		for _, reason := range p.refused(t, s.Schema) {
+			if reason == noTemporaryLike {
+				if exact, err := isRewritable(ctx, db, t, s.Schema); err != nil {
+					return nil, err
+				} else if !exact {
+					reason = noRewrite
+				}
+			}
+			loss := api.EncryptionLoss{Object: "statement " + display.Clip(s.Text, maxStatementShown), Reason: reason}
+			if reason != noTemporaryLike && !slices.Contains(losses, loss) {
+				losses = append(losses, loss)
+			}
+		}
+	}
+	return losses, err
+}
+
+// isRewritable reports whether the proxy can replace the LIKE of a temporary table in a session with default settings.
+func isRewritable(ctx context.Context, db table.Queryer, t sqltext.Tokens, schema string) (bool, error) {
+	_, source, ok := rewrite.TemporaryLike(t.Split(";")[0])
+	if !ok {
+		return true, nil
+	}
+	qualifier, name, _ := source.QualifiedName(0)
+	rows, err := table.Strings(ctx, db, "SHOW CREATE TABLE "+table.Name{Schema: cmp.Or(qualifier, schema), Name: name}.Quoted())
+	if wire.IsServerError(err) { // the table has been dropped, or its name differs in case
+		return true, nil
+	} else if err != nil {
+		return false, err
+	}
+	shown := rewrite.ShownTable{Text: rows[0][1], UTF8: true, ExplicitDefaults: true, FloatDefault: func(string) string { return "0" }}
+	return shown.TemporaryDefinition() != "", nil
+}
+
+// dynamicSQL has the patterns for the string literals of a program that prepares statements. Their tables are unknown.
+var dynamicSQL = []struct {
+	pattern *regexp.Regexp
+	reason  string
+}{
+	{regexp.MustCompile(`(?is)\bcreate\s+temporary\s+table\b(\s+if\s+not\s+exists)?[^\s(]*\s*[^\s(]*[\s(]*\blike\b`), noTemporaryLike},
+	{regexp.MustCompile(`(?is)\bupdate\s+histogram\b`), noHistogram},
+}
+
+// refusedInProgram is like refused, for the definition of a stored program.
+func (p plainSet) refusedInProgram(t sqltext.Tokens, schema string) []string {
+	reasons := p.refused(t, schema)
+	var literals strings.Builder
+	prepares := false
+	for _, k := range t {
+		prepares = prepares || k.Is("prepare")
+		if k.Kind == sqltext.String {
+			literals.WriteString(k.Value())
+		}
+	}
+	for _, d := range dynamicSQL {
+		if prepares && d.pattern.MatchString(literals.String()) && !slices.Contains(reasons, d.reason) {
+			reasons = append(reasons, "its dynamic SQL may be affected: "+d.reason)
+		}
+	}
+	return reasons
+}
+
+// refused returns the reasons for which MySQL would refuse statements in a text once the plain tables are encrypted.
+func (p plainSet) refused(t sqltext.Tokens, schema string) (reasons []string) {
+	for _, statement := range t.Split(";") {
+		for i := range statement {
+			if reason := p.refusal(statement[i:], schema); reason != "" && !slices.Contains(reasons, reason) {
+				reasons = append(reasons, reason)
+			}
+		}
+	}
+	return reasons
+}
+
+// refusal examines the statement that begins with the first token, if one does.
+func (p plainSet) refusal(t sqltext.Tokens, schema string) string {
+	isPlain := func(at int) (plain bool, next int) {
+		qualifier, name, next := t.QualifiedName(at)
+		return p[folded(cmp.Or(qualifier, schema), name)], next
+	}
+	switch {
+	case t.Match(0, "create", "temporary", "table"):
+		_, next := isPlain(t.SkipIfExists(3))
+		next = t.Skip(next, "(")
+		if plain, _ := isPlain(next + 1); plain && t.Is(next, "like") {
+			return noTemporaryLike
+		}
+	case t.Is(0, "analyze"):
+		if plain, next := isPlain(t.Find(0, "table", "tables") + 1); plain && t.Match(next, "update", "histogram") {
+			return noHistogram
+		}
+	case t.Match(0, "create", "table"):
+		if _, next := isPlain(t.SkipIfExists(2)); namesSharedTablespace(t.From(next)) && t.Find(next, "select") < 0 {
+			return noTablespace
+		}
+	case t.Match(0, "alter", "table"):
+		if plain, next := isPlain(2); plain && namesSharedTablespace(t.From(next)) {
+			return noTablespace
+		}
+	}
+	return ""
+}
+
+// namesSharedTablespace reports whether the clauses of CREATE or ALTER TABLE put the table into a shared tablespace, without
+// an ENCRYPTION option.
+func namesSharedTablespace(t sqltext.Tokens) bool {
+	at := t.Find(0, "tablespace")
+	if at < 0 || t.Find(0, "encryption") >= 0 || t.Is(at-1, "discard", "import", "add", "drop", "column", "change", "modify") {
+		return false
+	}
+	return t.At(t.Skip(at+1, "=")).Lower() != "innodb_file_per_table"
+}

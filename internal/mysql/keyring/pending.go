@@ -1,0 +1,73 @@
+package keyring
+
+import (
+	"crypto/aes"
+	"crypto/cipher"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io/fs"
+
+	"github.com/phxsql/phxsql/internal/platform/datadir"
+)
+
+// sealedKeys is the content of the pending file, which is as unreadable without the key directory as the data beside it.
+type sealedKeys struct {
+	// Key names an InnoDB key in the key directory, from which HKDF-SHA-256 derives a key for AES-256-GCM.
+	Key string `json:"key"`
+	// Keyring is a nonce of 12 bytes, the ciphertext of a keyring file, and its tag.
+	Keyring []byte `json:"keyring"`
+}
+
+func (k Key) sealer() (cipher.AEAD, error) {
+	secret, err := hex.DecodeString(k.Hex)
+	if err != nil {
+		return nil, fmt.Errorf("the key %s is not hexadecimal", k.Name)
+	}
+	derived, err := hkdf.Key(sha256.New, secret, nil, "phxsql pending keyring", keySize)
+	if err != nil {
+		return nil, err
+	}
+	block, err := aes.NewCipher(derived)
+	if err != nil {
+		return nil, err
+	}
+	return cipher.NewGCMWithRandomNonce(block)
+}
+
+func writePending(path string, keys Keys, with Key) error {
+	text, err := keys.encode()
+	if err != nil {
+		return err
+	}
+	sealer, err := with.sealer()
+	if err != nil {
+		return err
+	}
+	return datadir.Save(path, sealedKeys{Key: with.Name, Keyring: sealer.Seal(nil, nil, text, nil)})
+}
+
+// readPending also returns the key, one of those stored, with which the file is encrypted.
+func readPending(path string, stored Keys) (keys Keys, with Key, err error) {
+	sealed, found, err := datadir.Load[sealedKeys](path)
+	if err != nil {
+		return nil, with, err
+	}
+	if !found {
+		return nil, with, fs.ErrNotExist
+	}
+	if with, found = stored.find(sealed.Key); !found {
+		return nil, with, fmt.Errorf("decrypt %s: the keyring lacks the key %s, so it is outdated or belongs to another node", path, sealed.Key)
+	}
+	sealer, err := with.sealer()
+	if err != nil {
+		return nil, with, err
+	}
+	text, err := sealer.Open(nil, nil, sealed.Keyring, nil)
+	if err != nil {
+		return nil, with, fmt.Errorf("decrypt %s with the key %s: %w", path, with.Name, err)
+	}
+	keys, err = decode(path, text)
+	return keys, with, err
+}
