@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -95,12 +96,24 @@ func (a *Keeper) CreateFirst(ctx context.Context, name, password string) error {
 			break
 		}
 	}
-	if _, err := a.convert(ctx, a.upgraded()); err != nil {
+	if err := a.convertWhenUnlocked(ctx); err != nil {
 		return err
 	}
 	a.converting.Lock()
 	defer a.converting.Unlock()
 	return a.o.Clients.Create(ctx, name, password)
+}
+
+// convertWhenUnlocked repeats the conversion for up to conversionTimeout while its lock waits time out. A new
+// encrypted cluster encrypts the tablespace mysql at the same time, which locks the grant tables.
+func (a *Keeper) convertWhenUnlocked(ctx context.Context) error {
+	deadline := time.Now().Add(conversionTimeout)
+	for {
+		_, err := a.convert(ctx, a.upgraded())
+		if !sqladmin.IsLockTimeout(err) || time.Now().After(deadline) {
+			return err
+		}
+	}
 }
 
 // Problems reports the grants and database objects that prevent the master from turning
