@@ -18,17 +18,24 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
+// reviewQuery is how the general query log begins the query of account.PasswordHashes.
+const reviewQuery = "Query SELECT plugin, user, CAST(authentication_string AS BINARY)"
+
 // usage is what mysqld has recorded for one account.
 type usage struct {
 	commands       []string // of the account's sessions; a login counts as one
-	lookups        []string // statements of the node's own sessions that name the account
+	lookups        []string // statements of the node's own sessions that name the account, except reviews
+	reviews        []string // comparisons of a member's password cache with the account, which run in the background
 	received, sent int      // bytes of the account's open session
 }
 
 func (u usage) since(earlier usage) usage {
 	return usage{
-		commands: u.commands[len(earlier.commands):], lookups: u.lookups[len(earlier.lookups):],
-		received: u.received - earlier.received, sent: u.sent - earlier.sent,
+		commands: u.commands[len(earlier.commands):],
+		lookups:  u.lookups[len(earlier.lookups):],
+		reviews:  u.reviews[len(earlier.reviews):],
+		received: u.received - earlier.received,
+		sent:     u.sent - earlier.sent,
 	}
 }
 
@@ -38,7 +45,7 @@ func (u usage) String() string {
 	for _, command := range u.commands {
 		fmt.Fprintf(&b, "\n  %.160s", command)
 	}
-	for _, lookup := range u.lookups {
+	for _, lookup := range slices.Concat(u.lookups, u.reviews) {
 		fmt.Fprintf(&b, "\n  in a session of the node: %.300s", lookup)
 	}
 	return b.String()
@@ -98,6 +105,8 @@ func (m meter) logged(t *testing.T, user string) usage {
 		switch {
 		case slices.Contains(sessions, row["thread_id"]):
 			u.commands = append(u.commands, text)
+		case strings.Contains(text, user) && strings.HasPrefix(text, reviewQuery):
+			u.reviews = append(u.reviews, text)
 		case strings.Contains(text, user):
 			u.lookups = append(u.lookups, text)
 		}

@@ -83,6 +83,7 @@ func TestCostsOfClientWork(t *testing.T) {
 			}
 		}
 	})
+	t.Run("review of a new password", clients.awaitReviews)
 	t.Run("repeated login", func(t *testing.T) {
 		clients.logInAll(t)
 		clients.compare(t, shortConnection, expectedConnections(t, 0)...)
@@ -188,6 +189,16 @@ func checkOverhead(u, direct usage, want ...overhead) error {
 		got, want, margin, updateFigures, u, direct)
 }
 
+// awaitReviews checks that the passwords of the first logins are reviewed, and that the meter does not count those queries
+// as lookups of a login.
+func (c costClients) awaitReviews(t *testing.T) {
+	for _, p := range c.proxied {
+		testenv.Eventually(t, "a review of the password of "+p.user, func() bool {
+			return len(p.meter.logged(t, p.user).reviews) > 0
+		})
+	}
+}
+
 // awaitLoginWithKnownDefaults has to wait, because a slow machine can take more than a second from one login to the next.
 func (c costClients) awaitLoginWithKnownDefaults(t *testing.T) {
 	direct := shortConnection(t, c.direct)
@@ -209,12 +220,12 @@ func (c costClients) checkLoginAfterSetGlobal(t *testing.T, cluster *drill.Clust
 	}
 }
 
-// awaitLoginsWithoutLookup checks that the master caches accounts. It has to wait for that, because the master
-// bypasses the cache whenever the log or mysqld responds slowly.
+// awaitLoginsWithoutLookup checks that the master caches accounts, and that a known password needs no further review. It has
+// to wait for that, because the master bypasses the cache whenever the log or mysqld responds slowly.
 func (c costClients) awaitLoginsWithoutLookup(t *testing.T) {
 	for _, p := range c.proxied {
 		testenv.EventuallyNil(t, "a login of "+p.user+" without a lookup", func() error {
-			if u := shortConnection(t, p); len(u.lookups) > 0 {
+			if u := shortConnection(t, p); len(u.lookups) > 0 || len(u.reviews) > 0 {
 				return fmt.Errorf("mysqld %v", u)
 			}
 			return nil
