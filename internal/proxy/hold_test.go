@@ -348,6 +348,40 @@ func TestKillThatLosesItsServerSaysSo(t *testing.T) {
 	}
 }
 
+// The killer's session notices a crash of the master before the target's does. No server has seen the KILL yet, so it
+// cannot be the reason why the target loses its server.
+func TestKillFindsTargetThatLosesItsServerMeanwhile(t *testing.T) {
+	n := startHoldingNodes(t)
+	conn, id := n.victim(obstacle{member: 2})
+	killer := n.connect(n.all[1].rw, "sha2", "SET @a = 7")
+	target := n.all[2].Proxy.rw.ids.find(id)
+	announced, proceed := make(chan struct{}), make(chan struct{})
+	var calls atomic.Int32
+	n.all[1].opt.Members = losingMembers{n.all[1].opt.Members, func() {
+		if calls.Add(1) == 2 { // the first call is the announcement, and the second its result
+			close(announced)
+			<-proceed
+		}
+	}}
+	n.loseRoute(n.all[1])
+	killed := make(chan error, 1)
+	go func() {
+		_, err := killer.ExecContext(t.Context(), fmt.Sprint("KILL ", id))
+		killed <- err
+	}()
+	<-announced
+	n.loseRoute(n.all[0])
+	n.awaitSessions("the target's loss", func(s *session) bool {
+		return s == target && s.ending == nil && s.migration.stage == attached
+	}, false)
+	close(proceed)
+	n.route()
+	if err := <-killed; err != nil {
+		t.Errorf("the KILL has ended with %v", err)
+	}
+	testenv.Eventually(t, "the end of the target", func() bool { return conn.PingContext(t.Context()) != nil })
+}
+
 // checkSessionGoesOn checks that the session has kept its variable, and that its diagnostics area has the error.
 func checkSessionGoesOn(t *testing.T, conn *sql.Conn, code uint16) {
 	t.Helper()

@@ -30,7 +30,7 @@ func (d *dispatcher) killWithoutServer() result {
 	defer cancel()
 	known := p.AnnounceKill(ctx, Kill{ID: uint32(id), Query: query, Urgent: true})
 	kills := len(known) == 1 && known[0].Connection == 0 && known[0].User == s.handshake.Login.User
-	p.AnnounceKill(ctx, Kill{ID: uint32(id), Query: query, Done: kills, Failed: !kills})
+	p.AnnounceKill(ctx, Kill{ID: uint32(id), Query: query, Urgent: true, Done: kills, Failed: !kills})
 	if !kills {
 		return next()
 	}

@@ -27,7 +27,8 @@ const whyKilled = "the session was killed"
 // its methods take, are relative to the variable started. They are zero if the event has not occurred.
 type killRecord struct {
 	// The fields queries and connections count the announced KILL QUERY and KILL CONNECTION statements whose results
-	// are not known.
+	// are not known. An urgent KILL CONNECTION counts among the queries: no server executes it, so it must hold the
+	// current command, but cannot explain why a server has closed the connection.
 	queries, connections int32
 	announcedAt          time.Duration // the last announcement of either kind
 	executedAt           time.Duration // the last KILL QUERY that has succeeded
@@ -45,7 +46,7 @@ const maxListingLength = 2048
 // expect records the announcement of a KILL of this session, or its result.
 func (k *killRecord) expect(kill Kill) {
 	n := &k.connections
-	if kill.Query {
+	if kill.Query || kill.Urgent {
 		n = &k.queries
 	}
 	switch {
