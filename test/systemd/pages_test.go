@@ -7,7 +7,6 @@ import (
 	"cmp"
 	"flag"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -21,23 +20,16 @@ import (
 
 var deb = flag.String("deb", "", "the package to install; see 'make test-systemd'")
 
-var shellBlock = regexp.MustCompile("(?s)```sh\n(.*?)\n```")
-
 // blocks returns the shell code blocks in a section of the manual, such as
 // "operate/membership.md#Add a machine". It adds --buffer-pool 32MiB to each 'phxsql setup'
 // command, because all nodes share one host.
 func blocks(t *testing.T, section string) []string {
 	t.Helper()
 	page, heading, _ := strings.Cut(section, "#")
-	b, err := os.ReadFile("../../docs/" + page)
-	_, text, found := strings.Cut(string(b), "# "+heading+"\n")
-	if !found {
-		t.Fatalf("there is no section %s: %v", section, err)
-	}
-	text, _, _ = strings.Cut(text, "\n##")
 	var list []string
-	for _, block := range shellBlock.FindAllStringSubmatch(text, -1) {
-		list = append(list, strings.ReplaceAll(block[1], "phxsql setup", "phxsql setup --buffer-pool 32MiB"))
+	for _, block := range testenv.BlocksUnder(t, "../../docs/"+page, heading, "sh") {
+		block = strings.TrimSuffix(block, "\n") // callers append options to the last command
+		list = append(list, strings.ReplaceAll(block, "phxsql setup", "phxsql setup --buffer-pool 32MiB"))
 	}
 	return list
 }

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -73,12 +72,10 @@ func leaveCluster(t *testing.T, c *drill.Cluster) {
 // leavingBlocks returns the code blocks of the section whose heading begins with the given text.
 func leavingBlocks(t *testing.T, heading string) (blocks []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../../docs/migrate/leaving.md")
-	fixture.NoError(t, err)
-	_, text, _ := strings.Cut(string(page), "\n## "+heading)
-	text, _, _ = strings.Cut(text, "\n## ")
-	for _, block := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(text, -1) {
-		blocks = append(blocks, block[1])
+	for _, block := range testenv.Blocks(t, "../../../docs/migrate/leaving.md") {
+		if strings.HasPrefix(block.Heading, heading) {
+			blocks = append(blocks, block.Text)
+		}
 	}
 	if len(blocks) == 0 {
 		t.Fatalf("the section %q has no code", heading)

@@ -191,12 +191,3 @@ func (m Mutant) Search(ctx context.Context, program string, seed uint64, limit t
 	}
 	return r, nil
 }
-
-// Root finds the root of the module, from the working directory upwards.
-func Root() (string, error) {
-	out, err := exec.Command("go", "env", "GOMOD").Output()
-	if err != nil {
-		return "", fmt.Errorf("find module: %w", err)
-	}
-	return filepath.Dir(strings.TrimSpace(string(out))), nil
-}

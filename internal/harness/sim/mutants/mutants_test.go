@@ -15,7 +15,7 @@ import (
 
 // TestMutationsApplyToCurrentSource detects mutants that no longer match the source.
 func TestMutationsApplyToCurrentSource(t *testing.T) {
-	root, err := Root()
+	root, err := testenv.ModuleRoot()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestMutationsApplyToCurrentSource(t *testing.T) {
 }
 
 func TestEachGuaranteeHasTwoMutants(t *testing.T) {
-	root, err := Root()
+	root, err := testenv.ModuleRoot()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func readFile(t *testing.T, path string) string {
 func TestSimulatorDetectsClassicPaxosBugs(t *testing.T) {
 	testenv.OnlyFull(t)
 	testenv.NotShort(t) // builds a program
-	root, err := Root()
+	root, err := testenv.ModuleRoot()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/sim/mutants"
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
 func main() {
@@ -39,7 +40,7 @@ func run(limit time.Duration, seed uint64, only string) (missed int, err error) 
 	if len(selected) == 0 {
 		return 0, fmt.Errorf("select mutants: no name matches %q", only)
 	}
-	root, err := mutants.Root()
+	root, err := testenv.ModuleRoot()
 	if err != nil {
 		return 0, err
 	}
