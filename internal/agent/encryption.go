@@ -15,7 +15,7 @@ func newEncryption(a *Agent) *encryption.Service {
 		Self: a.cfg.Node.ID, Tables: sqladmin.Tablespaces{Client: a.db.Client}, Witness: a.witness,
 		Writable:    func() bool { return a.gateOpen() && !a.wantsReadOnly() },
 		Postponed:   func() bool { return a.proxy.IsPostponing() },
-		Replicating: a.replicator.Active, SharedVolume: a.cfg.SharedKeyVolume(),
+		Replicating: a.replicator.Active, SharedVolume: a.cfg.SharedKeyVolume(), VolatileVolume: a.cfg.VolatileKeyVolume(),
 		Leader: a.group.Leader, Peers: a.peers, Journal: a.journal.Journal, Settings: a.settings, Logger: a.log,
 	}
 	o.MinFree, o.DiskFree = int64(a.cfg.Health.MinFree), func() int64 { return datadir.FreeSpace(a.cfg.Node.DataDir) }

@@ -50,11 +50,13 @@ type Options struct {
 	Replicating func() bool
 	// SharedVolume is the result of config.Config.SharedKeyVolume.
 	SharedVolume string
-	Leader       func() host.View
-	Peers        *peers.Peers
-	Journal      *journal.Journal
-	Settings     *settings.Shared
-	Logger       *slog.Logger
+	// VolatileVolume is the result of config.Config.VolatileKeyVolume.
+	VolatileVolume string
+	Leader         func() host.View
+	Peers          *peers.Peers
+	Journal        *journal.Journal
+	Settings       *settings.Shared
+	Logger         *slog.Logger
 
 	// DiskFree returns the free bytes on the data's volume, of which a conversion leaves MinFree.
 	DiskFree func() int64

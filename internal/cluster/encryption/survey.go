@@ -122,6 +122,9 @@ func (s *Service) Problems() (problems []api.Problem) {
 	if s.exposesKeys() {
 		problems = append(problems, api.Problem{Name: problem.KeysOnDataVolume, Reason: s.o.SharedVolume})
 	}
+	if s.o.VolatileVolume != "" {
+		problems = append(problems, api.Problem{Name: problem.KeysInMemory, Reason: s.o.VolatileVolume})
+	}
 	if plain := slices.DeleteFunc(slices.Clone(v.Plain), func(entry string) bool { return entry == exposedKeys }); len(plain) > 0 {
 		problems = append(problems, s.plainNotice(plain))
 	}

@@ -117,6 +117,7 @@ var (
 	KeyVolumeUnwritable = declare("key_volume_unwritable", Fault, public)
 	NotEncrypted        = declare("not_encrypted", Notice, public)
 	KeysOnDataVolume    = declare("keys_on_data_volume", Notice, public)
+	KeysInMemory        = declare("keys_in_memory", Notice, public)
 	EventsOff           = declare("events_off", Varies, redacted)
 	GrantsNotConverted  = declare("grants_not_converted", Fault, redacted)
 )

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/powerloss"
@@ -68,6 +69,25 @@ func TestFailingKeyVolumeStopsOnlyRotations(t *testing.T) {
 	if log, err := os.ReadFile(n.LogFile); err != nil || strings.Contains(string(log), "data copied") {
 		t.Errorf("the node was rebuilt: %v", err)
 	}
+}
+
+// The data is on a simulated disk, so a reboot would erase only the keys.
+func TestKeysInMemoryAreReported(t *testing.T) {
+	testenv.OnlyFull(t)
+	fixture.Parallel(t)
+	c := fixture.Prepare(t, drill.Options{Nodes: 1, Encrypted: true, Disks: true, SkipTimeZones: true}, fixture.Engine)
+	n := c.Nodes[0]
+	keys, err := os.MkdirTemp("/dev/shm", "keys") //nolint:usetesting // the directory must be on a tmpfs
+	fixture.NoError(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(keys) })
+	fixture.NoError(t, os.Symlink(keys, n.KeyDir))
+	fixture.NoError(t, n.Start())
+	notices := func(ctx context.Context) ([]api.Problem, error) {
+		self, err := n.Self(ctx)
+		return self.Notices, err
+	}
+	fixture.AwaitProblem(t, "the node", notices, problem.KeysInMemory, "unreadable after a reboot")
+	fixture.NoError(t, n.KillAll())
 }
 
 func checkRotationsRefused(t *testing.T, ctx context.Context, c *drill.Cluster) {

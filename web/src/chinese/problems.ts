@@ -60,6 +60,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   joining: ["该节点正在加入集群。", "无需处理，加入过程会自动继续。"],
   key_volume_unwritable: ["密钥卷已满、只读或响应缓慢。该成员继续提供服务，但无法轮换密钥。", "释放 encryption.key_dir 所在卷的空间，使其可写，或修复该卷。之后节点会自行恢复，无需重启。"],
   keyring_missing: ["缺少加密表的密钥。复制或克隆遇到这类表时会停止，数据保持不变。", "设置该成员的 encryption.key_dir，或检查该目录或自备的 keyring。然后对该成员执行 'phxsql member restart'，它会从停止处继续。如果其密钥文件已丢失，请替换该成员。"],
+  keys_in_memory: ["成员的密钥目录位于 tmpfs 上。主机重启会清除密钥，此后该成员的数据将无法读取。", "请在主机重启之前把密钥移到磁盘上。"],
   keys_on_data_volume: ["成员的密钥目录与其数据位于同一个卷上，因此该卷的副本可以被解密。", "请把密钥移到另一个卷。如果要接受这一风险，请执行 'phxsql config set encryption.accept_shared_volume true'。"],
   lists_differ: ["使用自动成员管理时，各主机的 bootstrap.members 不一致，因此不会创建集群。", "在所有节点上使用内容和顺序都相同的列表。"],
   log_disk_full: ["日志盘已满。数据不会丢失。", "释放该磁盘的空间，节点会自动恢复。绝不要删除 DATA_DIR/log 中的文件。"],
