@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +32,7 @@ type conversion struct {
 	progress     io.Writer
 	acceptsWaits bool
 	otherRisks   []string
-	previewed    bool
+	sizes        map[api.TableName]int64 // from the preview, which is more exact than the report; nil before it is shown
 	tried        map[api.TableName]bool
 	complete     bool
 }
@@ -112,14 +113,17 @@ func (v *conversion) run(ctx context.Context, c *api.Client) (api.EncryptionRepo
 
 // confirm shows the preview once, and returns an error unless the user has accepted its risks.
 func (v *conversion) confirm(ctx context.Context, c *api.Client) error {
-	if v.previewed {
+	if v.sizes != nil {
 		return nil
 	}
 	preview, err := api.PreviewEncryption.Call(ctx, c)
 	if err != nil {
 		return err
 	}
-	v.previewed = true
+	v.sizes = map[api.TableName]int64{}
+	for _, t := range preview.Tables {
+		v.sizes[t.TableName] = t.Bytes
+	}
 	renderEncryptionPreview(v.progress, preview)
 	fmt.Fprintln(v.progress)
 	switch {
@@ -139,7 +143,7 @@ func (v *conversion) encrypt(ctx context.Context, c *api.Client, tables []api.Pl
 	}
 	for _, t := range tables {
 		v.tried[t.TableName] = true
-		fmt.Fprintf(v.progress, "%s (%s): ", qualified(t.TableName), display.Size(t.Bytes))
+		fmt.Fprintf(v.progress, "%s (%s): ", qualified(t.TableName), display.Size(cmp.Or(v.sizes[t.TableName], t.Bytes)))
 		res, err := api.EncryptTable.Call(ctx, c, api.EncryptRequest{TableName: t.TableName, By: c.By})
 		switch {
 		case err == nil:

@@ -32,21 +32,22 @@ func renderEncryptionPreview(w io.Writer, p api.EncryptionPreview) {
 	}
 }
 
-// renderPreviewTables lists the largest tables, and all that would be refused.
+// renderPreviewTables lists the largest tables, and all that can be refused.
 func renderPreviewTables(w io.Writer, p api.EncryptionPreview) {
-	fmt.Fprintf(w, "to be copied: %s with %s; writes to each table wait during its copy\n\n", display.Count(p.TableCount, "table"), display.Size(p.Bytes))
+	fmt.Fprintf(w, "to be copied: %s with %s; writes to each table wait during its copy\n", display.Count(p.TableCount, "table"), display.Size(p.Bytes))
+	fmt.Fprint(w, "if a transaction keeps a table open at the end of its copy, reads wait too, for up to 10s\n\n")
 	t := newTable(w)
 	fmt.Fprintln(t, "TABLE\tSIZE\tNOTE")
 	shown := 0
 	for i, table := range p.Tables {
-		if i < plainTablesShown || table.Obstacle != "" {
+		if i < plainTablesShown || table.Obstacle != "" || table.Computed {
 			shown++
 			fmt.Fprintf(t, "%s\t%s\t%s\n", qualified(table.TableName), display.Size(table.Bytes), previewNote(table))
 		}
 	}
 	_ = t.Flush() // like the other lines, whose errors are not checked
 	if shown < p.TableCount {
-		fmt.Fprintf(w, "and %s\n", display.Count(p.TableCount-shown, "smaller table"))
+		fmt.Fprintf(w, "and %s, which -o json lists\n", display.Count(p.TableCount-shown, "smaller table"))
 	}
 }
 

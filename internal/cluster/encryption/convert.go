@@ -3,10 +3,13 @@ package encryption
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"github.com/go-sql-driver/mysql"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -22,15 +25,40 @@ import (
 // rolePoll is the interval at which a running conversion checks that its server is still the writable master.
 const rolePoll = 20 * time.Millisecond
 
-var callEncrypt = peers.Declare[api.TableName, api.EncryptResult]("encryption_convert")
+var (
+	callEncrypt = peers.Declare[encryptRequest, api.EncryptResult]("encryption_convert")
+	// callAbandon ends the callEncrypt with the given ID. The transport does not tell a handler that its caller has stopped waiting.
+	callAbandon = peers.Declare[string, peers.Nothing]("encryption_abandon")
+)
 
-// EncryptTable serves api.EncryptTable.
+type encryptRequest struct {
+	api.TableName
+	// ID identifies the request for callAbandon. It is empty in releases before 1.4.
+	ID string `json:"id,omitempty"`
+}
+
+// EncryptTable serves api.EncryptTable. If ctx ends, it ends the copy, because writes to the table wait for that.
 func (s *Service) EncryptTable(ctx context.Context, req api.EncryptRequest) (res api.EncryptResult, err error) {
-	err = callEncrypt.CallMaster(ctx, s.o.Peers, 0, req.TableName, &res)
+	id := rand.Text()
+	err = callEncrypt.CallMaster(ctx, s.o.Peers, 0, encryptRequest{req.TableName, id}, &res)
+	if ctx.Err() != nil {
+		callAbandon.AskOthers(context.WithoutCancel(ctx), s.o.Peers, id) // nobody waits for the result
+	}
 	return res, peers.ExplainOldRelease(err)
 }
 
-func (s *Service) onEncrypt(ctx context.Context, _ paxos.NodeID, name api.TableName) (res api.EncryptResult, err error) {
+func (s *Service) onAbandon(_ context.Context, _ paxos.NodeID, id string) (peers.Nothing, error) {
+	if cancel, found := s.requests.Load(id); found {
+		cancel.(context.CancelFunc)()
+	}
+	return peers.Nothing{}, nil
+}
+
+func (s *Service) onEncrypt(ctx context.Context, _ paxos.NodeID, req encryptRequest) (res api.EncryptResult, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	s.requests.Store(req.ID, cancel)
+	defer s.requests.Delete(req.ID)
 	if err := s.enable(ctx); err != nil {
 		return res, err
 	}
@@ -51,7 +79,7 @@ func (s *Service) onEncrypt(ctx context.Context, _ paxos.NodeID, name api.TableN
 		}
 	}
 	began := time.Now()
-	err = s.convert(ctx, table.Name{Schema: name.Schema, Name: name.Table})
+	err = s.convert(ctx, table.Name{Schema: req.Schema, Name: req.Table})
 	return api.EncryptResult{Took: api.Seconds(time.Since(began))}, err
 }
 
@@ -92,10 +120,20 @@ func (c *runningCopy) explain(err error) error {
 	case errors.Is(err, sqladmin.ErrNotPreserved):
 		return api.Refused(problem.NotEncrypted, err.Error(),
 			"the table is unchanged; to accept the change, run ALTER TABLE ... ENCRYPTION='Y' in a session with the application's settings")
-	case wire.IsServerError(err), errors.Is(err, table.ErrNotFound):
+	case errors.Is(err, table.ErrNotFound):
 		return api.Refused(problem.NotEncrypted, err.Error(), repeat)
 	}
+	if refusal, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		return api.Refused(problem.NotEncrypted, refusal.Error(), cmp.Or(remedies[refusal.Number], repeat))
+	}
 	return err
+}
+
+// remedies has the hints for those errors of MySQL whose messages do not say what to do.
+var remedies = map[uint16]string{
+	wire.CodeLockWaitTimeout: "a long transaction or statement uses the table; find it with 'phxsql session list', and repeat the command",
+	wire.CodeSchemaReadOnly:  "run ALTER DATABASE ... READ ONLY = 0, repeat the command, and make the database read-only again",
+	wire.CodeInvalidDocID:    "the values of FTS_DOC_ID have a gap; drop the FULLTEXT indexes, repeat the command, and add them again",
 }
 
 // Interrupting tells a conversion why the statement of a connection is about to be ended, if that is one of its own.

@@ -3,6 +3,7 @@ package encryption
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -24,6 +25,7 @@ const (
 	noRewrite       = "CREATE TEMPORARY TABLE ... LIKE this table fails (error 3833), because the proxy cannot repeat its definition; list the columns"
 	noHistogram     = "ANALYZE TABLE ... UPDATE HISTOGRAM fails for an encrypted table"
 	noTablespace    = "an encrypted table cannot be put into a plain tablespace (error 3825)"
+	noFilePerTable  = "while it is off, CREATE TABLE and the conversion fail (error 3825); turn it on"
 )
 
 const (
@@ -35,8 +37,14 @@ const (
 	suspectWords = "temporary|histogram|tablespace"
 )
 
-// plainSet holds the plain tables, by their names in lowercase.
+// plainSet tells for each existing table whether it is plain, by its name in lowercase.
 type plainSet map[table.Name]bool
+
+// willChange reports whether a table is plain, or does not exist now. It would be encrypted when it is created.
+func (p plainSet) willChange(name table.Name) bool {
+	plain, exists := p[name]
+	return plain || !exists
+}
 
 func folded(schema, name string) table.Name {
 	return table.Name{Schema: strings.ToLower(schema), Name: strings.ToLower(name)}
@@ -48,9 +56,17 @@ func findLosses(ctx context.Context, server *sqladmin.Client, tables []sqladmin.
 	if len(tables) == 0 {
 		return []api.EncryptionLoss{}, nil
 	}
-	plain := plainSet{}
-	for _, t := range tables {
-		plain[folded(t.Schema, t.Name.Name)] = true
+	plain, err := newPlainSet(ctx, server.DB(), tables)
+	if err != nil {
+		return nil, fmt.Errorf("list tables: %w", err)
+	}
+	options, err := optionLosses(ctx, server)
+	if err != nil {
+		return nil, err
+	}
+	stopwords, err := stopwordLosses(ctx, server, plain)
+	if err != nil {
+		return nil, fmt.Errorf("read stopword tables: %w", err)
 	}
 	histograms, err := plain.histograms(ctx, server.DB())
 	if err != nil {
@@ -64,11 +80,61 @@ func findLosses(ctx context.Context, server *sqladmin.Client, tables []sqladmin.
 	if err != nil {
 		return nil, fmt.Errorf("read statement digests: %w", err)
 	}
-	all := append([]api.EncryptionLoss{}, slices.Concat(programs, statements, histograms)...)
+	all := append([]api.EncryptionLoss{}, slices.Concat(options, programs, statements, stopwords, histograms)...)
 	if len(all) > maxLosses {
 		all = append(all[:maxLosses], api.EncryptionLoss{Object: display.Count(len(all)-maxLosses, "other object"), Reason: "not listed"})
 	}
 	return all, nil
+}
+
+func newPlainSet(ctx context.Context, db table.Queryer, tables []sqladmin.PlainTable) (plainSet, error) {
+	rows, err := table.Strings(ctx, db, "SELECT table_schema, table_name FROM information_schema.tables")
+	p := plainSet{}
+	for _, row := range rows {
+		p[folded(row[0], row[1])] = false
+	}
+	for _, t := range tables {
+		p[folded(t.Schema, t.Name.Name)] = true
+	}
+	return p, err
+}
+
+// optionLosses lists the server's option with which no table can be encrypted, if it is set.
+func optionLosses(ctx context.Context, server *sqladmin.Client) ([]api.EncryptionLoss, error) {
+	var on bool
+	if err := server.QueryRow(ctx, "read innodb_file_per_table", "SELECT @@innodb_file_per_table", &on); err != nil || on {
+		return nil, err
+	}
+	return []api.EncryptionLoss{{Object: "option innodb_file_per_table", Reason: noFilePerTable}}, nil
+}
+
+// stopwordLosses lists the tables whose FULLTEXT indexes use a stopword table. InnoDB does not record which words that table
+// had when an index was built.
+func stopwordLosses(ctx context.Context, server *sqladmin.Client, plain plainSet) (losses []api.EncryptionLoss, err error) {
+	session, end, err := server.Session(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer end()
+	rows, err := table.Strings(ctx, session,
+		"SELECT DISTINCT table_schema, table_name FROM information_schema.statistics WHERE index_type = 'FULLTEXT' ORDER BY 1, 2")
+	for _, row := range rows {
+		if !plain[folded(row[0], row[1])] {
+			continue
+		}
+		stopwords, err := table.ReadStopwords(ctx, session, table.Name{Schema: row[0], Name: row[1]})
+		switch {
+		case errors.Is(err, table.ErrNoStopwords), wire.IsServerError(err): // the table is gone, or the conversion refuses it
+		case err != nil:
+			return nil, err
+		case stopwords.Enabled && stopwords.Table != "":
+			losses = append(losses, api.EncryptionLoss{
+				Object: "table " + row[0] + "." + row[1],
+				Reason: "full-text searches can change if the stopword table " + stopwords.Table + " was edited after the index was built",
+			})
+		}
+	}
+	return losses, err
 }
 
 func (p plainSet) histograms(ctx context.Context, db table.Queryer) (losses []api.EncryptionLoss, err error) {
@@ -180,9 +246,10 @@ func (p plainSet) refusedInProgram(t sqltext.Tokens, schema string) []string {
 
 // refused returns the reasons for which MySQL would refuse statements in a text once the plain tables are encrypted.
 func (p plainSet) refused(t sqltext.Tokens, schema string) (reasons []string) {
+	temporary := map[table.Name]bool{}
 	for _, statement := range t.Split(";") {
 		for i := range statement {
-			if reason := p.refusal(statement[i:], schema); reason != "" && !slices.Contains(reasons, reason) {
+			if reason := p.refusal(statement[i:], schema, temporary); reason != "" && !slices.Contains(reasons, reason) {
 				reasons = append(reasons, reason)
 			}
 		}
@@ -190,15 +257,21 @@ func (p plainSet) refused(t sqltext.Tokens, schema string) (reasons []string) {
 	return reasons
 }
 
-// refusal examines the statement that begins with the first token, if one does.
-func (p plainSet) refusal(t sqltext.Tokens, schema string) string {
-	isPlain := func(at int) (plain bool, next int) {
+// refusal examines the statement that begins with the first token, if one does. The set temporary has the temporary tables
+// that earlier statements of the same text create, which are never encrypted; refusal adds to it.
+func (p plainSet) refusal(t sqltext.Tokens, schema string, temporary map[table.Name]bool) string {
+	nameAt := func(at int) (table.Name, int) {
 		qualifier, name, next := t.QualifiedName(at)
-		return p[folded(cmp.Or(qualifier, schema), name)], next
+		return folded(cmp.Or(qualifier, schema), name), next
+	}
+	isPlain := func(at int) (plain bool, next int) {
+		name, next := nameAt(at)
+		return p.willChange(name) && !temporary[name], next
 	}
 	switch {
 	case t.Match(0, "create", "temporary", "table"):
-		_, next := isPlain(t.SkipIfExists(3))
+		created, next := nameAt(t.SkipIfExists(3))
+		defer func() { temporary[created] = true }() // the source can have the same name
 		next = t.Skip(next, "(")
 		if plain, _ := isPlain(next + 1); plain && t.Is(next, "like") {
 			return noTemporaryLike

@@ -49,13 +49,24 @@ func (s *Service) describeTables(ctx context.Context, p *api.EncryptionPreview, 
 	if err != nil {
 		return err
 	}
+	readOnly, err := s.o.Tables.InReadOnlySchemas(ctx)
+	if err != nil {
+		return err
+	}
+	obstacles := map[table.Name]string{}
+	for name := range shared {
+		obstacles[name] = "it is in a shared tablespace; move it out with TABLESPACE innodb_file_per_table"
+	}
+	for name := range readOnly {
+		obstacles[name] = "its database is read-only"
+	}
 	slices.SortStableFunc(plain, func(a, b sqladmin.PlainTable) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	for i, t := range plain {
 		if i < api.MaxPlainTables {
 			if t.Bytes, err = s.o.Tables.CopySize(ctx, t.Name); err != nil {
 				return err
 			}
-			p.Tables = append(p.Tables, previewTable(t, computed, shared, p.Space))
+			p.Tables = append(p.Tables, previewTable(t, computed[t.Name], cmp.Or(obstacles[t.Name], lackOfSpace(p.Space, t.Bytes))))
 		}
 		p.TableCount++
 		p.Bytes += t.Bytes
@@ -64,12 +75,9 @@ func (s *Service) describeTables(ctx context.Context, p *api.EncryptionPreview, 
 	return nil
 }
 
-func previewTable(t sqladmin.PlainTable, computed, shared map[table.Name]bool, space []api.MemberSpace) api.PreviewTable {
-	p := api.PreviewTable{Computed: computed[t.Name], Obstacle: lackOfSpace(space, t.Bytes)}
+func previewTable(t sqladmin.PlainTable, computed bool, obstacle string) api.PreviewTable {
+	p := api.PreviewTable{Computed: computed, Obstacle: obstacle}
 	p.PlainTable = api.PlainTable{TableName: api.TableName{Schema: t.Schema, Table: t.Name.Name}, Bytes: t.Bytes}
-	if shared[t.Name] {
-		p.Obstacle = "it is in a shared tablespace; move it out with TABLESPACE innodb_file_per_table"
-	}
 	return p
 }
 

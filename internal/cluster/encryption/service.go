@@ -75,6 +75,7 @@ type Service struct {
 	surveyed   notify.Wakeup
 	converting sync.Mutex // limits a conversion to the disk space of one table
 	copying    atomic.Pointer[runningCopy]
+	requests   sync.Map // the context.CancelFunc of each running callEncrypt, by its ID
 }
 
 // New returns a Service, and registers its peer calls.
@@ -85,6 +86,7 @@ func New(o Options) *Service {
 	callSurvey.Handle(o.Peers, s.onSurvey)
 	callPreview.Handle(o.Peers, s.onPreview)
 	callEncrypt.Handle(o.Peers, s.onEncrypt)
+	callAbandon.Handle(o.Peers, s.onAbandon)
 	callRotate.Handle(o.Peers, s.onRotate)
 	callCheckVolume.Handle(o.Peers, s.onCheckVolume)
 	return s

@@ -9,5 +9,6 @@
 // Only B-trees in the COMPACT and DYNAMIC row formats are translated, and only if they are neither
 // compressed nor encrypted.
 //
-// For encryption at rest, the package also finds and erases the unencrypted parts of InnoDB's recovery files.
+// For encryption at rest, the package also finds and erases the unencrypted parts of InnoDB's recovery files
+// and of its change buffer.
 package innodb

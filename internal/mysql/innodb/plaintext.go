@@ -37,8 +37,8 @@ func IsPlain(path string) (bool, error) {
 	switch {
 	case err != nil:
 		return false, err
-	case !slices.ContainsFunc(header, func(b byte) bool { return b != 0 }):
-		return hasPlainRows(path, defaultPageSize, func([]byte) bool { return false })
+	case isZero(header):
+		return hasPlainRows(path, defaultPageSize, func(page) bool { return false })
 	}
 	return !header.isFileHeader() || header.u32(offsetFlags)&flagEncrypted == 0, nil
 }
@@ -83,7 +83,7 @@ func headerField(path string, offset int64) (uint32, error) {
 }
 
 // DoublewriteHasPlainRows reports whether a doublewrite file has an unencrypted page with rows. It ignores the
-// system tablespace and the given tablespace files.
+// given tablespace files, and the system tablespace except for its change buffer.
 func DoublewriteHasPlainRows(path string, ignored ...string) (bool, error) {
 	skipped := map[uint32]bool{0: true}
 	for _, file := range ignored {
@@ -94,7 +94,7 @@ func DoublewriteHasPlainRows(path string, ignored ...string) (bool, error) {
 	if _, err := fmt.Sscanf(filepath.Base(path), "#ib_%d_", &pageSize); err != nil || pageSize <= 0 {
 		return false, fmt.Errorf("read %s: its name has no page size", path)
 	}
-	return hasPlainRows(path, pageSize, func(header []byte) bool { return skipped[binary.BigEndian.Uint32(header[offsetSpace:])] })
+	return hasPlainRows(path, pageSize, func(p page) bool { return skipped[p.u32(offsetSpace)] && !p.hasBufferedEntries() })
 }
 
 // SystemHasRows reports whether a file of the system tablespace or of a temporary one has a page of a table, even of a dropped one.
@@ -103,24 +103,35 @@ func SystemHasRows(path string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	const changeBuffer = 0xFFFFFFFF00000000 // the ID of the server's only index there
-	return hasPlainRows(path, first.pageSize(), func(header []byte) bool { return binary.BigEndian.Uint64(header[offsetIndexID:]) == changeBuffer })
+	return hasPlainRows(path, first.pageSize(), page.isChangeBuffer) // the server's only index there
 }
 
-func hasPlainRows(path string, pageSize int64, ignored func(header []byte) bool) (bool, error) {
+func isZero(b []byte) bool { return !slices.ContainsFunc(b, func(c byte) bool { return c != 0 }) }
+
+// hasPlainRows reports whether a file has a page with column values, other than those that are ignored.
+func hasPlainRows(path string, pageSize int64, ignored func(page) bool) (bool, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return false, err
 	}
 	defer f.Close() //nolint:errcheck // only read
-	header := make([]byte, offsetIndexID+8)
+	content := make(page, pageSize)
+	header := content[:offsetIndexID+8]
 	for at := int64(0); ; at += pageSize {
 		if _, err := f.ReadAt(header, at); errors.Is(err, io.EOF) {
 			return false, nil
 		} else if err != nil {
 			return false, err
 		}
-		if !ignored(header) && slices.Contains(rowPageTypes, binary.BigEndian.Uint16(header[offsetType:])) {
+		if !slices.Contains(rowPageTypes, binary.BigEndian.Uint16(header[offsetType:])) {
+			continue
+		}
+		n, err := f.ReadAt(content, at)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return false, err
+		}
+		clear(content[n:])
+		if !ignored(content) {
 			return true, nil
 		}
 	}

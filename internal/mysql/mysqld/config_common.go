@@ -199,8 +199,10 @@ func (o *Options) wanted() map[string]string {
 		all = map[string]string{}
 	}
 	maps.Copy(all, o.forAll)
-	if o.cfg.KeyDir != "" { // see encryptedLogs
-		maps.DeleteFunc(all, func(name, _ string) bool { return keyringOptions[canonical(name)] })
+	if o.cfg.KeyDir != "" { // see encryptedLogs and noChangeBuffer
+		maps.DeleteFunc(all, func(name, _ string) bool {
+			return keyringOptions[canonical(name)] || canonical(name) == changeBuffering
+		})
 	}
 	return o.withForeignKeys(withoutCacheLimits(all))
 }

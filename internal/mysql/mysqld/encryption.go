@@ -17,6 +17,10 @@ import (
 // the temporary files of large transactions.
 var encryptedLogs = []string{"--binlog-encryption=ON", "--innodb-redo-log-encrypt=ON", "--innodb-undo-log-encrypt=ON"}
 
+// noChangeBuffer is also among those options, because InnoDB buffers the index entries of encrypted tables in plain text.
+// MySQL 9.7 does so by default.
+const noChangeBuffer = "--innodb-change-buffering=none"
+
 // deferSemiSync leaves it to the end of the init file to enable semi-sync, which is still before the first connection.
 // A starting server completes an interrupted ALTER TABLESPACE mysql ENCRYPTION, and logs it. The init file waits for that
 // statement, which must therefore not wait for an acknowledgement.
@@ -77,5 +81,5 @@ func (o *Options) encryptionArgs() ([]string, error) {
 	options := o.applied.options // this map is replaced, and never modified
 	o.mu.Unlock()
 	args, err := o.cfg.placeTemporaryTablespaces(options)
-	return slices.Concat(args, encryptedLogs, []string{deferSemiSync}), err
+	return slices.Concat(args, encryptedLogs, []string{noChangeBuffer, deferSemiSync}), err
 }

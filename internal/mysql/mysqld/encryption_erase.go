@@ -18,12 +18,15 @@ import (
 )
 
 // InnoDB encrypts only what it writes from now on, so older rows stay readable in its logs. The first start
-// with encryption truncates the undo tablespaces. A normal shutdown erases the redo log and the doublewrite files.
+// with encryption truncates the undo tablespaces. A normal shutdown erases the redo log, the doublewrite files, and the
+// merged entries of the change buffer.
 
 const (
 	// These empty files in the data directory exist while the respective log may have plain rows.
 	plainUndoName = "phxsql_plain_undo"
 	plainRedoName = "phxsql_plain_redo"
+	// erasingName is the file in the data directory that lists the files of the system tablespace while they are overwritten.
+	erasingName = "phxsql_erasing"
 
 	// spareUndo is an undo tablespace that exists during the truncation, because two must stay active.
 	spareUndo     = "phxsql_undo"
@@ -118,11 +121,39 @@ func (e *Encryption) planErasure(ctx context.Context) (erase func()) {
 	if err != nil || e.QueryRow(ctx, "read the kind of shutdown", "SELECT @@innodb_fast_shutdown < 2", &flushes) != nil || !flushes {
 		return func() {} // the next start may need the files
 	}
+	system, unknown := e.systemFiles(ctx)
 	return func() {
-		if err := e.cfg.eraseRecoveryFiles(doublewrite); err != nil {
+		if err := errors.Join(e.cfg.eraseRecoveryFiles(doublewrite), unknown, e.cfg.eraseChangeBuffer(system)); err != nil {
 			e.cfg.Logger.Warn("unencrypted pages are not erased", telemetry.KeyError, err)
 		}
 	}
+}
+
+// eraseChangeBuffer takes the names of the system tablespace's files.
+func (c Config) eraseChangeBuffer(names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	if err := datadir.Save(c.dataPath(erasingName), names); err != nil {
+		return err
+	}
+	return c.finishErasure()
+}
+
+// finishErasure erases the change buffer if that has been begun. A start must call it, because a power failure can tear a page.
+func (c Config) finishErasure() error {
+	names, _, err := datadir.Load[[]string](c.dataPath(erasingName))
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	var files []string
+	for _, name := range names {
+		files = append(files, c.dataPath(name))
+	}
+	if err := innodb.EraseChangeBuffer(files); err != nil {
+		return fmt.Errorf("erase the change buffer: %w", err)
+	}
+	return datadir.Remove(c.dataPath(erasingName))
 }
 
 func (e *Encryption) doublewriteFiles(ctx context.Context) ([]string, error) {

@@ -38,10 +38,17 @@ var rowFiles = []fileKind{
 
 // settingFiles are the files whose places depend on options. Encryption.Plain asks a running server for them.
 var settingFiles = []fileKind{
-	{regexp.MustCompile(`^ibdata\d+$|^ibtmp\d+$|\.ibt$`), innodb.SystemHasRows},
+	{regexp.MustCompile(`^ibdata\d+$|^ibtmp\d+$|\.ibt$`), hasRowsOrBufferedEntries},
 	{regexp.MustCompile(`^#ib_\d+_\d+\.dblwr$`), func(path string) (bool, error) { return doublewriteHasUserRows(path, filepath.Dir(path)) }},
 	{regexp.MustCompile(`^(` + plainRedoName + `|` + plainUndoName + `)$`), func(string) (bool, error) { return true, nil }},
 	{regexp.MustCompile(`\.log(\.1)?$`), func(path string) (bool, error) { return isQueryLog(path) && hasContent(path), nil }},
+}
+
+func hasRowsOrBufferedEntries(path string) (bool, error) {
+	if found, err := innodb.SystemHasRows(path); found || err != nil {
+		return found, err
+	}
+	return innodb.ChangeBufferHasEntries(path)
 }
 
 // isQueryLog recognizes the default paths of the slow and general query logs, which contain the name of the host.

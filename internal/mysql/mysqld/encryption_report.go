@@ -56,28 +56,46 @@ func (e *Encryption) plainPages(ctx context.Context) ([]string, error) {
 			found, err = doublewriteHasUserRows(path, e.cfg.path(dataName))
 		}
 	}
+	if !found && err == nil {
+		_, found, err = e.findInSystem(ctx, innodb.ChangeBufferHasEntries)
+	}
 	if !found {
 		return nil, err
 	}
-	return []string{"old pages in InnoDB's recovery files (run 'phxsql rolling-restart' once all tables are encrypted)"}, err
+	return []string{"old pages in InnoDB's recovery files or change buffer (run 'phxsql rolling-restart' once all tables are encrypted)"}, err
 }
 
 // plainSystem examines the system tablespace, which MySQL neither encrypts nor shrinks.
 func (e *Encryption) plainSystem(ctx context.Context) ([]string, error) {
+	name, found, err := e.findInSystem(ctx, innodb.SystemHasRows)
+	if !found {
+		return nil, err
+	}
+	return []string{"current or former tables in " + name + " (move them out, and import the data into a new cluster)"}, nil
+}
+
+// findInSystem returns the name of the first file of the system tablespace that matches.
+func (e *Encryption) findInSystem(ctx context.Context, matches func(path string) (bool, error)) (name string, found bool, err error) {
+	names, err := e.systemFiles(ctx)
+	for _, name := range names {
+		if found, err := matches(e.cfg.dataPath(name)); found || err != nil {
+			return name, found, err
+		}
+	}
+	return "", false, err
+}
+
+// systemFiles returns the names of the system tablespace's files, which are in the data directory.
+func (e *Encryption) systemFiles(ctx context.Context) (names []string, err error) {
 	var files string
 	if err := e.QueryRow(ctx, "find the system tablespace", "SELECT @@innodb_data_file_path", &files); err != nil {
 		return nil, err
 	}
 	for file := range strings.SplitSeq(strings.TrimSuffix(files, ";"), ";") {
 		name, _, _ := strings.Cut(file, ":")
-		switch found, err := innodb.SystemHasRows(e.cfg.dataPath(name)); {
-		case err != nil:
-			return nil, err
-		case found:
-			return []string{"current or former tables in " + name + " (move them out, and import the data into a new cluster)"}, nil
-		}
+		names = append(names, name)
 	}
-	return nil, nil
+	return names, nil
 }
 
 // queryLogs includes the files that were written under another name of the host.

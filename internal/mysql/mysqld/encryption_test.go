@@ -106,8 +106,13 @@ func TestEncryptedServerNeedsItsCurrentKeyring(t *testing.T) {
 	if rest, err := s.Encryption.Unencryptable(ctx); err != nil || (len(rest) == 0) != (datadir.InMemory(cfg.Dir) && datadir.InMemory(cfg.Options["tmpdir"])) {
 		t.Errorf("the unencryptable files are %q: %v", rest, err)
 	}
-	if s.Options.CheckKeyring(ctx, map[string]string{"innodb_redo_log_encrypt": "OFF"}) == nil {
-		t.Error("the encryption of the redo log can be turned off")
+	for option, values := range map[string]struct{ safe, unsafe string }{
+		"innodb_redo_log_encrypt": {"ON", "OFF"}, "innodb_change_buffering": {"NONE", "inserts"}, "innodb_file_per_table": {"ON", "OFF"},
+	} {
+		noError(t, s.Options.CheckKeyring(ctx, map[string]string{option: values.safe}))
+		if s.Options.CheckKeyring(ctx, map[string]string{option: values.unsafe}) == nil {
+			t.Errorf("%s = %s is accepted", option, values.unsafe)
+		}
 	}
 	noError(t, s.Kill(), os.Rename(file, file+".current"), os.WriteFile(file, outdated, 0o600))
 	if err := s.Start(ctx); !errors.Is(err, keyring.ErrUnusable) || !s.Keyring.NoteStart(err) {
@@ -166,6 +171,74 @@ func TestRowsLeftInSystemTablespaceAreReported(t *testing.T) {
 	sqltest.Exec(t, s, "ALTER TABLE d.t TABLESPACE innodb_file_per_table")
 	if plain, err := s.Encryption.plainSystem(ctx); len(plain) != 1 {
 		t.Errorf("rows are readable in %v, and the report is %q: %v", filesWithSecret(t, s), plain, err)
+	}
+}
+
+// insertBuffered writes index entries with secretValue after a restart. InnoDB buffers them if it may, because their pages
+// are not in the buffer pool.
+func insertBuffered(t *testing.T, s *Server, encryption string) {
+	const insert = `INSERT INTO d.t (v) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000)
+		SELECT CONCAT(SHA2(RAND(), 256), '` + secretValue + `', REPEAT('.', 500)) FROM n`
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE DATABASE IF NOT EXISTS d")
+	sqltest.Exec(t, s, "CREATE TABLE d.t (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(700), KEY (v)) STATS_AUTO_RECALC = 0 ENCRYPTION = '"+encryption+"'")
+	for range 2 {
+		sqltest.SetWritable(t, s, true)
+		sqltest.Exec(t, s, insert)
+		restartNormally(t, s)
+	}
+}
+
+func restartNormally(t *testing.T, s *Server) {
+	ctx := sqltest.Context(t)
+	sqltest.SetWritable(t, s, false)
+	noError(t, s.Shutdown(ctx), s.Start(ctx))
+}
+
+func TestChangeBufferIsErasedAndStaysEmpty(t *testing.T) {
+	testenv.OnlyFull(t)
+	t.Parallel()
+	cfg := testConfig(t)
+	cfg.Options = map[string]string{changeBuffering: "all", "innodb_buffer_pool_load_at_startup": "OFF"}
+	s := startServer(t, cfg)
+	ctx := sqltest.Context(t)
+	system := s.cfg.dataPath("ibdata1")
+	readable := func() bool {
+		content, err := os.ReadFile(system)
+		noError(t, err)
+		found := bytes.Contains(content, []byte(secretValue))
+		if reported, err := innodb.ChangeBufferHasEntries(system); err != nil || (found && !reported) {
+			t.Fatalf("entries are readable, but not reported: %v", err)
+		}
+		return found
+	}
+	insertBuffered(t, s, "N")
+	s = reopenEncrypted(t, s)
+	if !readable() {
+		t.Fatal("InnoDB has buffered no entry")
+	}
+	const countEntries = "SELECT COUNT(*) FROM d.t FORCE INDEX (v) WHERE v > ''" // reading the index merges its entries
+	if got := sqltest.Scan[int](t, s, countEntries); got != 2000 {
+		t.Errorf("the index has %d entries", got)
+	}
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "DROP TABLE d.t")
+	restartNormally(t, s)
+	if plain, err := s.Encryption.plainPages(ctx); err != nil || len(plain) > 0 || readable() {
+		t.Errorf("after a restart, the report is %q: %v", plain, err)
+	}
+
+	insertBuffered(t, s, "Y")
+	if readable() {
+		t.Error("InnoDB has buffered the entries of an encrypted table")
+	}
+	// InnoDB verifies the checksums of the erased pages when it takes them from the free list.
+	sqltest.Exec(t, s, "SET GLOBAL "+changeBuffering+" = 'all'")
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "INSERT INTO d.t (v) SELECT CONCAT(SHA2(RAND(), 256), MID(v, 65)) FROM d.t FORCE INDEX (PRIMARY)")
+	restartNormally(t, s)
+	if got := sqltest.Scan[int](t, s, countEntries); got != 4000 {
+		t.Errorf("the index has %d entries", got)
 	}
 }
 

@@ -1,6 +1,9 @@
 package mysqld
 
-import "context"
+import (
+	"context"
+	"strings"
+)
 
 // keyringOptions are the options with which mysqld does not start unless it has a keyring. Neither
 // --validate-config nor SET GLOBAL reports that: the statement succeeds, and changes nothing.
@@ -11,14 +14,28 @@ var refusedWithoutKeyring = refusal{
 	"set encryption.key_dir on every node instead; see docs/operate/encryption.md",
 }
 
-var refusedWithKeyDir = refusal{"encryption.key_dir keeps this log encrypted", "remove it"}
+const changeBuffering = "innodb_change_buffering"
+
+// refusalWithKeyDir returns the reason why a server with Config.KeyDir cannot have an option, if there is one.
+func refusalWithKeyDir(name, value string) (r refusal, refused bool) {
+	switch option := canonical(name); {
+	case keyringOptions[option]:
+		return refusal{"encryption.key_dir keeps this log encrypted", "remove it"}, !enables(name, value)
+	case option == changeBuffering:
+		return refusal{"the change buffer stores index entries of encrypted tables in plain text", "remove it"},
+			!strings.EqualFold(value, "none") && value != "0"
+	case option == "innodb_file_per_table":
+		return refusal{"the system tablespace cannot hold encrypted tables, so CREATE TABLE would fail", "leave it on"}, !enables(name, value)
+	}
+	return refusal{}, false
+}
 
 // CheckKeyring returns an error if one of the options needs a keyring, and the running server has none. It also
-// refuses to turn off what Config.KeyDir encrypts.
+// refuses the options that defeat the encryption of a server with Config.KeyDir.
 func (o *Options) CheckKeyring(ctx context.Context, options map[string]string) error {
 	for name, value := range options {
-		if keyringOptions[canonical(name)] && !enables(name, value) && o.cfg.KeyDir != "" {
-			return refusedWithKeyDir.of(name)
+		if r, refused := refusalWithKeyDir(name, value); refused && o.cfg.KeyDir != "" {
+			return r.of(name)
 		}
 		if !keyringOptions[canonical(name)] || !enables(name, value) {
 			continue

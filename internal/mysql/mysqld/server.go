@@ -319,7 +319,7 @@ func (s *Server) beforeStart(ctx context.Context) error {
 	if err := s.Encryption.prepareKeyring(ctx); err != nil {
 		return err
 	}
-	if err := s.cfg.notePlainLogs(); err != nil {
+	if err := errors.Join(s.cfg.finishErasure(), s.cfg.notePlainLogs()); err != nil {
 		return err
 	}
 	if err := s.syncData(ctx); err != nil {

@@ -58,6 +58,12 @@ func (t Tablespaces) InSharedTablespaces(ctx context.Context) (map[table.Name]bo
 		WHERE space_type <> 'Single'`)
 }
 
+// InReadOnlySchemas returns the tables that ALTER DATABASE ... READ ONLY protects from a copy.
+func (t Tablespaces) InReadOnlySchemas(ctx context.Context) (map[table.Name]bool, error) {
+	return t.tableSet(ctx, `SELECT table_schema, table_name FROM information_schema.schemata_extensions
+		JOIN information_schema.tables ON table_schema = schema_name WHERE options LIKE '%READ ONLY=1%'`)
+}
+
 func (t Tablespaces) tableSet(ctx context.Context, query string) (map[table.Name]bool, error) {
 	names, err := table.Collect(ctx, t.db, query, nil, func(n *table.Name) []any { return []any{&n.Schema, &n.Name} })
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 // The error codes that the product sends or tests for; see the MySQL Error Message Reference.
 const (
 	CodeFileWrite                 = 3     // EE_WRITE
+	CodeInvalidDocID              = 182   // HA_FTS_INVALID_DOCID
 	CodeDiskFull                  = 1021  // ER_DISK_FULL
 	CodeErrorOnWrite              = 1026  // ER_ERROR_ON_WRITE
 	CodeStorageEngine             = 1030  // ER_GET_ERRNO
@@ -119,6 +120,7 @@ const (
 	CodePartialRevokesExist       = 3896  // ER_PARTIAL_REVOKES_EXIST
 	CodeLocalFilesDisabled        = 3948  // ER_CLIENT_LOCAL_FILES_DISABLED
 	CodeAccountBlocked            = 3955  // ER_USER_ACCESS_DENIED_FOR_USER_ACCOUNT_BLOCKED_BY_PASSWORD_LOCK
+	CodeSchemaReadOnly            = 3989  // ER_SCHEMA_READ_ONLY
 	CodeIdleTimeout               = 4031  // ER_CLIENT_INTERACTION_TIMEOUT
 	CodeInvisibleKeyColumnExists  = 4108  // ER_GIPK_COLUMN_EXISTS
 	CodeInvisibleKeyAutoIncrement = 4109  // ER_GIPK_FAILED_AUTOINC_COLUMN_EXISTS

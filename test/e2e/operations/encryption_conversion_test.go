@@ -3,7 +3,9 @@ package operations
 import (
 	"bytes"
 	"context"
+	"database/sql"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,6 +32,7 @@ func TestConversionSurvivesInterruptionsUnderLoad(t *testing.T) {
 	addKeysNodeByNode(t, ctx, c)
 	fixture.CheckRefused(t, c, "odd.held", "encryption", "convert")
 
+	abandonConversion(t, ctx, c)
 	interruptConversion(t, ctx, c, func(master *drill.Node) {
 		before, _ := master.ServerPID()
 		for _, flag := range []string{"--dry-run", "--accept=long_operation"} {
@@ -83,14 +86,45 @@ func addKeysNodeByNode(t *testing.T, ctx context.Context, c *drill.Cluster) {
 
 // interruptConversion injects a fault while the copy of a table waits for a lock that the cluster cannot release.
 func interruptConversion(t *testing.T, ctx context.Context, c *drill.Cluster, fault func(master *drill.Node)) {
+	duringConversion(t, ctx, c, func() <-chan error { return begin(ctx, c, convertArgs...) }, fault)
+}
+
+// abandonConversion ends the command, which a follower has passed on. The master must kill the copy. Otherwise the copy
+// would go on blocking clients, here until its lock wait has timed out.
+func abandonConversion(t *testing.T, ctx context.Context, c *drill.Cluster) {
+	running, interrupt := context.WithCancel(ctx)
+	defer interrupt()
+	args := slices.Concat(convertArgs, []string{"--config", fixture.SomeFollower(t, c).Config()})
+	duringConversion(t, ctx, c, func() <-chan error { return begin(running, c, args...) }, func(master *drill.Node) {
+		db := fixture.OpenSocket(t, master)
+		defer db.Close()
+		kills := func() (count int) {
+			fixture.NoError(t, db.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'Com_kill'").Scan(new(string), &count))
+			return count
+		}
+		before := kills()
+		interrupt()
+		testenv.Eventually(t, "the end of the copy", func() bool {
+			return errors.Is(db.QueryRowContext(ctx, runningCopy).Scan(new(int)), sql.ErrNoRows)
+		})
+		if kills() == before {
+			t.Error("the copy has outlived its command")
+		}
+	})
+}
+
+const runningCopy = "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'ALTER TABLE%held%'"
+
+// duringConversion starts a conversion, and calls fault while its copy waits for a lock.
+func duringConversion(t *testing.T, ctx context.Context, c *drill.Cluster, start func() <-chan error, fault func(master *drill.Node)) {
 	master := fixture.Master(t, c, ctx)
 	db := fixture.OpenSocket(t, master)
 	holder, err := fixture.OpenSocket(t, master).BeginTx(ctx, nil)
 	fixture.NoError(t, err)
 	fixture.NoError(t, holder.QueryRowContext(ctx, "SELECT COUNT(*) FROM odd.held").Scan(new(int)))
-	done := begin(ctx, c, convertArgs...)
+	done := start()
 	testenv.EventuallyNil(t, "the copy", func() error {
-		return db.QueryRowContext(ctx, "SELECT 1 FROM information_schema.processlist WHERE info LIKE 'ALTER TABLE%held%'").Scan(new(int))
+		return db.QueryRowContext(ctx, runningCopy).Scan(new(int))
 	})
 	fault(master)
 	_ = holder.Rollback() // its server may be gone

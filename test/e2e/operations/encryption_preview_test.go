@@ -70,6 +70,33 @@ func TestConversionIsPreviewedAndKeepsStatementsWorking(t *testing.T) {
 		}
 	}
 	checkLikeNeedsSelect(t, ctx, c, session)
+	checkObstaclesHaveRemedies(t, ctx, c, session)
+}
+
+// checkObstaclesHaveRemedies converts tables that MySQL refuses to copy, and applies the remedies that the command gives.
+func checkObstaclesHaveRemedies(t *testing.T, ctx context.Context, c *drill.Cluster, session *sql.Conn) {
+	fixture.NoError(t, table.Exec(ctx, session, "DROP TABLE mixed",
+		"CREATE PROCEDURE nightly() BEGIN CREATE TABLE work (id INT); CREATE TEMPORARY TABLE staged LIKE work; END",
+		"CREATE TABLE documents (FTS_DOC_ID BIGINT UNSIGNED NOT NULL PRIMARY KEY, body TEXT, FULLTEXT words (body)) ENCRYPTION = 'N'",
+		"INSERT INTO documents VALUES (1, 'first')", "INSERT INTO documents VALUES (60000, 'second')",
+		"INSERT INTO documents VALUES (120000, 'third')", "DELETE FROM documents WHERE FTS_DOC_ID = 60000",
+		"CREATE TABLE stopwords (value VARCHAR(30))", "SET innodb_ft_user_stopword_table = 'shop/stopwords'",
+		"CREATE TABLE notes (id INT PRIMARY KEY, body TEXT, FULLTEXT (body)) ENCRYPTION = 'N'", "SET innodb_ft_user_stopword_table = DEFAULT",
+		"CREATE DATABASE archive", "CREATE TABLE archive.orders (id INT PRIMARY KEY) ENCRYPTION = 'N'", "ALTER DATABASE archive READ ONLY = 1"))
+	convert := []string{"encryption", "convert", "--accept", "blocked_writes,lost_features"}
+	_, err := c.Run(ctx, convert...)
+	for _, want := range []string{
+		"procedure shop.nightly", "table shop.notes: full-text searches can change", "refused: its database is read-only",
+		"READ ONLY = 0", "drop the FULLTEXT indexes",
+	} {
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("the output lacks %q: %v", want, err)
+		}
+	}
+	fixture.NoError(t, table.Exec(ctx, session, "ALTER DATABASE archive READ ONLY = 0", "ALTER TABLE documents DROP INDEX words"))
+	fixture.MustRun(t, ctx, c, convert...)
+	fixture.NoError(t, table.Exec(ctx, session, "ALTER TABLE documents ADD FULLTEXT words (body)"))
+	fixture.NoError(t, fixture.CheckValue(c, c.Nodes[0], "SELECT FTS_DOC_ID FROM shop.documents WHERE MATCH (body) AGAINST ('third')", "120000"))
 }
 
 func checkLikeNeedsSelect(t *testing.T, ctx context.Context, c *drill.Cluster, admin *sql.Conn) {
