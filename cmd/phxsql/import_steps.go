@@ -73,7 +73,7 @@ func renderFinished(w io.Writer, res api.FollowResult) error {
 	}
 	if res.Lost == "" {
 		fmt.Fprintf(w, "to be able to fail back: phxsql import failback start --source USER@%s "+
-			"(on a former primary cluster: phxsql standby rejoin)\n", res.Source)
+			"(on a former primary cluster: phxsql standby rejoin; not possible with a hosted service)\n", res.Source)
 	}
 	fmt.Fprintln(w, "a cut-over does not verify views' queries, expressions, table and index options, partition bounds, AUTO_INCREMENT counters, "+
 		"definers, routines' parameters, events' start and end times, or defaults of binary, floating-point and TIMESTAMP columns")

@@ -228,8 +228,10 @@ type FollowFinish struct {
 	Accept []string `json:"accept,omitempty"`
 	// AwaitReadOnly applies if only the operator can stop the source's writes. After its checks, the
 	// request waits several seconds for that. It then fails with source_writable, and can be repeated.
-	AwaitReadOnly bool   `json:"await_read_only,omitempty"`
-	By            string `json:"by,omitempty"`
+	AwaitReadOnly bool `json:"await_read_only,omitempty"`
+	// Asked is the reason of the last such failure. The request fails after only a second if the reason has changed.
+	Asked string `json:"asked,omitempty"`
+	By    string `json:"by,omitempty"`
 }
 
 // FollowResult describes a cut-over.

@@ -25,6 +25,8 @@ type Writer struct {
 	Text string
 	// LocalRoot is true for a root account that only the server's own machine can use.
 	LocalRoot bool
+	// Running is true for a session that is executing a stored program. Its Name is "session:" and its ID.
+	Running bool
 }
 
 // Exemptions holds the facts that determine who can write to a server in spite of read_only.
@@ -42,9 +44,11 @@ type storedProgram struct {
 	body    string
 }
 
-// clientSession is a row of the process list. The host is the client's, not the account's.
+// clientSession is a row of the process list. The host is the client's, not the account's. While the session executes a
+// stored program, the name is that of the program's definer instead.
 type clientSession struct {
-	id string
+	id      string
+	command string
 	Name
 }
 
@@ -66,10 +70,10 @@ func ReadExemptions(ctx context.Context, q Queryer, accounts []Account) (Exempti
 		{`SELECT event_schema s, event_name n, definer d, event_definition b FROM information_schema.events
 			WHERE status = 'ENABLED' AND @@GLOBAL.event_scheduler = 'ON' AND event_schema NOT IN ('mysql', 'sys') ORDER BY 1, 2`,
 			func(r row) { e.events = append(e.events, program(r)) }},
-		{`SELECT id, user, TRIM(TRAILING CONCAT(':', SUBSTRING_INDEX(host, ':', -1)) FROM host) host
-			FROM information_schema.processlist WHERE command NOT IN ('Daemon', 'Binlog Dump', 'Binlog Dump GTID')
+		{`SELECT id, command, user, TRIM(TRAILING CONCAT(':', SUBSTRING_INDEX(host, ':', -1)) FROM host) host
+			FROM information_schema.processlist WHERE id <> CONNECTION_ID() AND command NOT IN ('Daemon', 'Binlog Dump', 'Binlog Dump GTID')
 			AND user NOT IN ('system user', 'unauthenticated user', 'event_scheduler') AND (command <> 'Connect' OR host NOT LIKE '%:%') ORDER BY id`,
-			func(r row) { e.sessions = append(e.sessions, clientSession{r["id"], r.name("")}) }},
+			func(r row) { e.sessions = append(e.sessions, clientSession{r["id"], r["command"], r.name("")}) }},
 	} {
 		rows, err := query(ctx, q, source.query)
 		if err != nil {
@@ -201,7 +205,7 @@ func (e Exemptions) Accounts() map[Name]string {
 }
 
 // Writers lists the exempt accounts that are not locked or still have sessions, the sessions of
-// dropped accounts, which keep SUPER, and the exempt scheduled events.
+// dropped accounts, which keep SUPER, the exempt scheduled events, and the exempt programs that are running.
 func (e Exemptions) Writers() (writers []Writer) {
 	exempt, sessions := e.Accounts(), map[Name][]string{}
 	for _, s := range e.sessions {
@@ -221,7 +225,7 @@ func (e Exemptions) Writers() (writers []Writer) {
 	for _, event := range e.exemptPrograms(e.holders(bypassesReadOnly), e.events) {
 		writers = append(writers, Writer{Name: event.String(), Text: event.String() + " (an event that runs as " + event.definer + ")"})
 	}
-	return writers
+	return append(writers, e.runningPrograms(exempt)...)
 }
 
 // accountsOf returns the accounts that a session may have, which the process list does not show.

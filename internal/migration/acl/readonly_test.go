@@ -108,6 +108,11 @@ func logIn(t *testing.T, s *mysqltest.Server, user string) *sql.Conn {
 
 func readWriters(t *testing.T, s *mysqltest.Server) []Writer {
 	t.Helper()
+	return readExemptions(t, s).Writers()
+}
+
+func readExemptions(t *testing.T, s *mysqltest.Server) Exemptions {
+	t.Helper()
 	accounts, err := Read(t.Context(), s.DB)
 	if err != nil {
 		t.Fatal(err)
@@ -116,7 +121,7 @@ func readWriters(t *testing.T, s *mysqltest.Server) []Writer {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return e.Writers()
+	return e
 }
 
 func TestOnlyRevokesThatProtectDataWithholdPrivileges(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -36,6 +37,23 @@ var serviceUsers = strings.Fields(`
 
 // OwnsUser reports whether a user name belongs to a hosted service, and not to its customer.
 func OwnsUser(user string) bool { return slices.Contains(serviceUsers, user) }
+
+// UsedRoutine returns the name of a service's routine that a text calls, or "". A stock server has no routines in the mysql
+// schema. Aurora also has two native functions that invoke AWS Lambda.
+func UsedRoutine(t sqltext.Tokens) string {
+	for i, token := range t {
+		schema, name, next := t.QualifiedName(i)
+		called := t.Is(i-1, "call") || (t.Is(next, "(") && !t.Is(i-1, "into", "insert", "replace", "table", "references", "."))
+		switch {
+		case !called:
+		case strings.EqualFold(schema, "mysql"):
+			return "mysql." + name
+		case schema == "" && token.Is("lambda_sync", "lambda_async"):
+			return name
+		}
+	}
+	return ""
+}
 
 // Detect returns the service that runs a server. It needs no privilege, but recognizes fewer
 // servers if the account may not read the mysql schema.

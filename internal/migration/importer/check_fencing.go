@@ -13,7 +13,7 @@ import (
 
 // ExemptWriters lists what can write to a MySQL server in spite of read_only, except for the
 // service that runs it. If the account may not find that out, the only element says so.
-func ExemptWriters(ctx context.Context, server table.Queryer, service hosting.Service) ([]acl.Writer, error) {
+func ExemptWriters(ctx context.Context, server table.Queryer, service hosting.Service, watch *acl.Watch) ([]acl.Writer, error) {
 	var e acl.Exemptions
 	accounts, err := acl.Read(ctx, server)
 	if err == nil {
@@ -22,7 +22,10 @@ func ExemptWriters(ctx context.Context, server table.Queryer, service hosting.Se
 	if wire.HasCode(err, denied...) {
 		return []acl.Writer{{Name: problem.ReadOnlyExempt, Text: "possibly any account (" + err.Error() + ")"}}, nil
 	}
-	return slices.DeleteFunc(e.Writers(), func(w acl.Writer) bool { return w.LocalRoot && service != hosting.None }), err
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(watch.Writers(e), func(w acl.Writer) bool { return w.LocalRoot && service != hosting.None }), nil
 }
 
 // StopExemptHint returns the instruction that stops the writers that ExemptWriters lists.
@@ -38,10 +41,10 @@ func (c *checker) fencing(ctx context.Context) error {
 	if err != nil || c.facts.CopyOnly || c.member || have["ALL PRIVILEGES"] || have["SUPER"] || have["SYSTEM_VARIABLES_ADMIN"] {
 		return err
 	}
-	writers, err := ExemptWriters(ctx, c.conn, c.service)
+	writers, err := ExemptWriters(ctx, c.conn, c.service, new(acl.Watch))
 	var texts []string
 	for _, w := range writers {
-		if !w.LocalRoot {
+		if !w.LocalRoot && !w.Running {
 			texts = append(texts, w.Text)
 		}
 	}

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/migration/hosting"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -143,13 +145,16 @@ func (c *checker) foreignKeys(ctx context.Context) error {
 // storedPrograms reports loadable functions, and stored programs that would fail when they run in
 // the cluster.
 func (c *checker) storedPrograms(ctx context.Context) error {
-	var broken, collated, writers []string
+	var broken, collated, writers, hosted []string
 	for _, o := range byKind(c.objects, catalog.Function, catalog.Procedure, catalog.View, catalog.Trigger, catalog.Event) {
 		if m := unsupportedSyntax(o.Text, o.Mode()); m != "" {
 			broken = append(broken, fmt.Sprintf("%s.%s: %s", o.Schema, o.Name, m))
 		}
 		if c.source.Version.Before(8, 0, 1) && rewrite.ConvertsToUTF8MB4(o.Text, o.Mode()) {
 			collated = append(collated, o.Schema+"."+o.Name)
+		}
+		if routine := hosting.UsedRoutine(sqltext.Tokenize(o.Text, o.Mode())); routine != "" && c.service != hosting.None {
+			hosted = append(hosted, fmt.Sprintf("%s.%s: %s", o.Schema, o.Name, routine))
 		}
 		if changes, err := rowsafety.ChangesSystemSchema(ctx, c.conn, o); err != nil {
 			return err
@@ -161,6 +166,11 @@ func (c *checker) storedPrograms(ctx context.Context) error {
 		Name: "changes_mysql_schema", Severity: Blocker,
 		What: "stored programs and updatable views that can change the mysql schema: in a cluster, each such change fails and causes a failover",
 		Do:   "drop or change them on the source server; define such a view with ALGORITHM = TEMPTABLE",
+	})
+	c.report.addFor(hosted, Finding{
+		Name: "service_routines", Severity: Blocker,
+		What: "stored programs and views that use a routine of " + string(c.service) + ": in the cluster they fail, and so does each write that fires such a trigger",
+		Do:   "drop or change them on the source server, or accept this and change them in the cluster after the cut-over",
 	})
 	c.report.addFor(collated, Finding{
 		Name: "utf8mb4_collation", Severity: Warning,

@@ -75,16 +75,15 @@ func forgetCompleted(ctx context.Context, c *api.Client, to *importer.Cluster) e
 
 // finishWhenReady requests the cut-over, and repeats the request while rows are still being compared
 // or the operator has yet to stop the source's writes. No delay between the requests is needed,
-// because each refusal takes several seconds.
+// because each refusal takes at least a second.
 func finishWhenReady(ctx context.Context, f *api.Client, req api.FollowFinish, onWait Waiting) (api.FollowResult, error) {
-	asked := ""
 	for rows, lastProgress := int64(0), time.Now(); ; {
 		res, err := api.FinishFollow.Call(ctx, f, req)
 		if refused, ok := errors.AsType[*api.Error](err); ok && refused.Name == problem.SourceWritable {
-			if refused.Reason != asked {
+			if refused.Reason != req.Asked {
 				onWait.ForOperator(refused)
 			}
-			asked, lastProgress = refused.Reason, time.Now()
+			req.Asked, lastProgress = refused.Reason, time.Now()
 			continue
 		}
 		if !repeatsFinish(err, time.Since(lastProgress)) {

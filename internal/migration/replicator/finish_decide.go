@@ -143,12 +143,19 @@ func (st *State) failCutover(why error) {
 	st.Hint = hint.Of(why)
 }
 
+// stillReadOnly completes the hint of a failed cut-over if the operator has stopped the source's writes.
+const stillReadOnly = "the source is still read-only, and the next attempt may compare all rows again: let it accept writes until then"
+
 // refusal returns the error for the operator after failCutover or beginAbort.
 func (st State) refusal() error {
 	if st.Refused == errRecopying.Error() {
 		return errRecopying
 	}
-	return api.Refused(problem.NotTakenOver, st.Refused, st.Hint)
+	remedies := st.Hint
+	if st.ReadOnly && st.HadReadOnly && !st.Aborting {
+		remedies = strings.TrimPrefix(remedies+"; "+stillReadOnly, "; ")
+	}
+	return api.Refused(problem.NotTakenOver, st.Refused, remedies)
 }
 
 // beginAbort records that an abort begins at the given time. It cancels a cut-over in progress.

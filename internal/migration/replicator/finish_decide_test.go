@@ -89,6 +89,17 @@ func TestWritesCountAsStoppedOnlyWithoutExemptWriters(t *testing.T) {
 	}
 }
 
+func TestFailedCutoverSaysIfOperatorMustRestoreWrites(t *testing.T) {
+	for _, byOperator := range []bool{true, false} {
+		var st State
+		st.beginCutover(api.FollowFinish{}, fencing{readOnly: byOperator, hadReadOnly: byOperator}, nil, time.Now())
+		st.failCutover(hint.Add(errors.New("rows differ"), "import again"))
+		if got := hint.Of(st.refusal()); !strings.HasPrefix(got, "import again") || strings.Contains(got, stillReadOnly) != byOperator {
+			t.Errorf("stopped by the operator: %t, the hint is %q", byOperator, got)
+		}
+	}
+}
+
 func TestOnlyForceReplacesCutoverInProgress(t *testing.T) {
 	for _, c := range []struct{ finishing, forced, force, repeated bool }{
 		{},

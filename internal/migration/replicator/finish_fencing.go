@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/migration/hosting"
 	"github.com/phxsql/phxsql/internal/migration/importer"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -22,8 +23,12 @@ import (
 // fencingInterval is the interval at which a waiting cut-over looks whether writes have stopped.
 const fencingInterval = 200 * time.Millisecond
 
+// promptDelay is how long a waiting cut-over polls before it tells the operator that something else remains to be done. It
+// limits the rate of requests, each of which repeats the checks.
+const promptDelay = time.Second
+
 // awaitFencing calls checkFencing, and returns its error as a refusal. If the request says so, it
-// first waits for up to readyTimeout for the operator to stop the writes.
+// first waits for up to readyTimeout for the operator to stop the writes, unless the operator has yet to learn what to do.
 func (c *cutover) awaitFencing(ctx context.Context, st State, req api.FollowFinish) (f fencing, err error) {
 	for began := time.Now(); ; {
 		if f, err = c.checkFencing(ctx, st, req); err == nil || req.Force {
@@ -40,7 +45,7 @@ func (c *cutover) awaitFencing(ctx context.Context, st State, req api.FollowFini
 			return f, api.Refused(problem.NotTakenOver, err.Error(), hint.Of(err))
 		case !req.AwaitReadOnly:
 			return f, refused
-		case time.Since(began) > readyTimeout || retry.Sleep(ctx, fencingInterval) != nil:
+		case refused.Reason != req.Asked && time.Since(began) > promptDelay, time.Since(began) > readyTimeout || retry.Sleep(ctx, fencingInterval) != nil:
 			return f, api.Refused(problem.SourceWritable, refused.Reason, refused.Hint)
 		}
 	}
@@ -75,7 +80,7 @@ func (c *cutover) checkFencing(ctx context.Context, st State, req api.FollowFini
 		case wire.HasCode(err, wire.CodePrivilegeNeeded) && r != nil && r.readsCluster(): // its read-only mode applies to all accounts
 			return f.judgeStopped(hosting.None, nil, req)
 		case wire.HasCode(err, wire.CodePrivilegeNeeded):
-			return src.checkStopped(ctx, &f, req)
+			return src.checkStopped(ctx, &f, req, &c.writers)
 		case err != nil:
 			return readOnlyHint(err)
 		case req.Force:
@@ -88,14 +93,14 @@ func (c *cutover) checkFencing(ctx context.Context, st State, req api.FollowFini
 
 // checkStopped checks that the operator has stopped the writes on a source that the cut-over cannot
 // make read-only itself, and records the result in f.
-func (s *source) checkStopped(ctx context.Context, f *fencing, req api.FollowFinish) error {
+func (s *source) checkStopped(ctx context.Context, f *fencing, req api.FollowFinish, watch *acl.Watch) error {
 	ctx, cancel := context.WithTimeout(ctx, mirrorTimeout)
 	defer cancel()
 	service, err := hosting.Detect(ctx, s.db)
 	if err != nil {
 		return err
 	}
-	writers, err := importer.ExemptWriters(ctx, s.db, service)
+	writers, err := importer.ExemptWriters(ctx, s.db, service, watch)
 	if err != nil {
 		return err
 	}

@@ -155,6 +155,8 @@ func (s *source) persistReadOnly(ctx context.Context) []api.Problem {
 		return nil
 	case wire.HasCode(err, wire.CodeSyntax):
 		reason = "its MySQL version lacks SET PERSIST"
+	case wire.HasCode(err, wire.CodePrivilegeNeeded):
+		reason = "the import's account may not run SET PERSIST"
 	case err != nil:
 		reason = err.Error()
 	}
