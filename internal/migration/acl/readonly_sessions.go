@@ -1,6 +1,7 @@
 package acl
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -26,41 +27,58 @@ func (e Exemptions) runningPrograms(exempt map[Name]string) (writers []Writer) {
 		case !defines:
 			continue
 		}
-		name := "session:" + s.id
+		name := s.writerName()
 		writers = append(writers, Writer{Name: name, Text: name + " (runs " + what + " as " + account.String() + ")", Running: true})
 	}
 	return writers
 }
 
-// Watch remembers the sessions of exempt accounts. A session keeps its global privileges after a REVOKE, so it can still
-// write when its account is no longer exempt. The zero value is ready to use, also concurrently.
+func (s clientSession) writerName() string { return "session:" + s.id }
+
+// Watch notices when an account ceases to be exempt. Its open sessions keep their global privileges after a REVOKE, so they
+// can still write. The zero value is ready to use, also concurrently.
 type Watch struct {
 	mu       sync.Mutex
-	sessions map[string]Name // the account of each session, by its ID
+	accounts []Account       // as last observed
+	suspects map[string]Name // the sessions that may have kept privileges, by ID, and the accounts that have lost them
 }
 
-// Writers is like Exemptions.Writers, and adds the sessions whose accounts were exempt at an earlier call.
-func (w *Watch) Writers(e Exemptions) []Writer {
+// Observe must be called after each change of the accounts.
+func (w *Watch) Observe(e Exemptions) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	writers, exempt, open := e.Writers(), e.Accounts(), map[string]Name{}
-	isExempt := func(name Name) bool {
-		_, found := exempt[name]
-		return found
-	}
+	earlier := e
+	earlier.accounts, w.accounts = w.accounts, e.accounts
+	revoked, exempt := earlier.Accounts(), e.Accounts()
+	maps.DeleteFunc(revoked, func(name Name, _ string) bool {
+		_, still := exempt[name]
+		return still || !slices.ContainsFunc(e.accounts, func(a Account) bool { return a.Name == name })
+	})
+	running, suspects := e.runningPrograms(exempt), map[string]Name{}
 	for _, s := range e.sessions {
-		candidates := e.accountsOf(s)
-		earlier, known := w.sessions[s.id]
-		switch at := slices.IndexFunc(candidates, isExempt); {
-		case known && !isExempt(earlier) && slices.Contains(candidates, earlier):
-			writers = append(writers, Writer{Name: earlier.String(), Text: earlier.String() + " (session " + s.id + " may have kept revoked privileges)"})
-			open[s.id] = earlier
-		case known: // also while the process list shows a definer
-			open[s.id] = earlier
-		case at >= 0:
-			open[s.id] = candidates[at]
+		// A session inside a routine may belong to any account.
+		hidden := s.command != "Connect" && slices.ContainsFunc(running, func(w Writer) bool { return w.Name == s.writerName() })
+		if account, known := w.suspects[s.id]; known {
+			suspects[s.id] = account
+		}
+		for account := range revoked {
+			if hidden || slices.Contains(e.accountsOf(s), account) {
+				suspects[s.id] = account
+			}
 		}
 	}
-	w.sessions = open
+	w.suspects = suspects
+}
+
+// Writers calls Observe, and adds the sessions that may have kept revoked privileges to Exemptions.Writers.
+func (w *Watch) Writers(e Exemptions) []Writer {
+	w.Observe(e)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	writers := e.Writers()
+	for _, id := range slices.Sorted(maps.Keys(w.suspects)) {
+		account := w.suspects[id].String()
+		writers = append(writers, Writer{Name: account, Text: account + " (session " + id + " may have kept revoked privileges)"})
+	}
 	return writers
 }

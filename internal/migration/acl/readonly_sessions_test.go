@@ -35,7 +35,10 @@ func testSessionsThatOutliveRemedies(t *testing.T, s *mysqltest.Server) {
 		t.Fatal(err)
 	}
 	var watch Watch
-	watch.Writers(readExemptions(t, s))
+	watch.Observe(readExemptions(t, s))
+	s.Exec(t, "REVOKE SUPER ON *.* FROM revoked")
+	watch.Observe(readExemptions(t, s))
+	logIn(t, s, "revoked") // a later session does not have the privilege
 	s.Exec(t, "SET GLOBAL read_only = ON")
 	called := make(chan error, 1)
 	go func() { called <- table.Exec(ctx, caller, "CALL shop.slow()") }()
@@ -44,7 +47,7 @@ func testSessionsThatOutliveRemedies(t *testing.T, s *mysqltest.Server) {
 		want, _ = table.Values[string](ctx, s.DB, "SELECT CONCAT('session:', id) FROM information_schema.processlist WHERE state = 'User lock'")
 		return len(want) == 2
 	})
-	s.Exec(t, "SET GLOBAL event_scheduler = OFF", "ALTER USER caller ACCOUNT LOCK", "REVOKE SUPER ON *.* FROM revoked")
+	s.Exec(t, "SET GLOBAL event_scheduler = OFF", "ALTER USER caller ACCOUNT LOCK")
 	named := func() (names []string) {
 		for _, w := range watch.Writers(readExemptions(t, s)) {
 			if !w.LocalRoot && w.Name != "admin@%" {

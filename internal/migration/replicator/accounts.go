@@ -3,6 +3,7 @@ package replicator
 import (
 	"context"
 	"errors"
+	"reflect"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -38,17 +39,25 @@ func (m *mirror) reconcileAccounts(ctx context.Context, s *mirrorSessions) (find
 	return m.reconciler.Run(ctx, s.job)
 }
 
-// readSourceAccounts fills in the source's side of the job.
+// readSourceAccounts fills in the source's side of the job. It also tells m.writers of changed accounts.
 func (m *mirror) readSourceAccounts(ctx context.Context, s *mirrorSessions) (err error) {
 	if s.job.Source, err = acl.Read(ctx, s.source); err != nil {
 		return err
 	}
-	if st, _ := m.state(); !st.LocksRequested {
+	st, _ := m.state()
+	if !st.LocksRequested && (s.cluster || reflect.DeepEqual(s.job.Source, m.observed)) {
 		return nil
 	}
 	exemptions, err := acl.ReadExemptions(ctx, s.source, s.job.Source)
-	s.job.Fenced = exemptions.Accounts()
-	return err
+	if err != nil {
+		return err
+	}
+	m.writers.Observe(exemptions)
+	m.observed = s.job.Source
+	if st.LocksRequested {
+		s.job.Fenced = exemptions.Accounts()
+	}
+	return nil
 }
 
 // executeAccount runs a statement such as CREATE USER or GRANT on all members. If their servers

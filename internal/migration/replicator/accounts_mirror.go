@@ -49,10 +49,13 @@ type mirror struct {
 	account *sourceAccount
 	applier *applier
 
+	writers acl.Watch
+
 	waited atomic.Int64 // nanoseconds spent executing statements in the cluster; left out of the duration that determines the next interval
 
-	sem          chan struct{} // held while a reconciliation runs; guards the next three fields
+	sem          chan struct{} // held while a reconciliation runs; guards the next four fields
 	reconciler   acl.Reconciler
+	observed     []acl.Account    // the source's accounts when they were last passed to writers
 	refused      map[string]error // errors of rejected ALTER EVENT statements, by statement text
 	sawScheduler bool             // false if the last reconciliation found the source's event scheduler off while the source was writable
 

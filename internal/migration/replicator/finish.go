@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -57,7 +56,6 @@ type cutover struct {
 	verifyAnchor        func(context.Context, State, *source) error
 	checkNothingFollows func(context.Context, State, *source, binlogPos) error
 	altered             alterations
-	writers             acl.Watch
 	stream              atomic.Pointer[stream] // the latest stream; nil until this node has connected to the source
 
 	mu        sync.Mutex

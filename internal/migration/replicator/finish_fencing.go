@@ -80,7 +80,7 @@ func (c *cutover) checkFencing(ctx context.Context, st State, req api.FollowFini
 		case wire.HasCode(err, wire.CodePrivilegeNeeded) && r != nil && r.readsCluster(): // its read-only mode applies to all accounts
 			return f.judgeStopped(hosting.None, nil, req)
 		case wire.HasCode(err, wire.CodePrivilegeNeeded):
-			return src.checkStopped(ctx, &f, req, &c.writers)
+			return src.checkStopped(ctx, &f, req, &c.mirror.writers)
 		case err != nil:
 			return readOnlyHint(err)
 		case req.Force:
