@@ -208,6 +208,10 @@ func (l *sourceLoad) adapt(text string) string {
 	if l.source.generatesKeys && !strings.Contains(text, "PRIMARY KEY") {
 		adapted = strings.ReplaceAll(adapted, "(x'8790','a') CHARSET cp932", "(x'81E0','a') CHARSET cp932")
 	}
+	// With this mode, MySQL 8.0.33 disables all roles at a RENAME USER, until the next FLUSH PRIVILEGES.
+	if l.source.needsRoles && strings.Contains(strings.ToUpper(text), "RENAME USER") {
+		adapted = "SET sql_mode = REPLACE(@@sql_mode, 'PAD_CHAR_TO_FULL_LENGTH', ''); " + adapted
+	}
 	if l.source.series == "5.7" {
 		adapted = forMySQL57.Replace(adapted)
 	}

@@ -37,6 +37,7 @@ type migrationSource struct {
 	fenced bool
 	// generatesKeys is true if sql_generate_invisible_primary_key is on.
 	generatesKeys bool
+	needsRoles    bool // the load's account has its privileges from a role
 	// scheduler is the state of the event scheduler, which the test preserves across restarts.
 	scheduler string
 	// options are the options of the next start, without dashes.
