@@ -29,7 +29,8 @@ func testSessionsThatOutliveRemedies(t *testing.T, s *mysqltest.Server) {
 		"GRANT EXECUTE ON shop.* TO caller", "GRANT SUPER, INSERT ON *.* TO revoked",
 		"CREATE DEFINER = admin PROCEDURE shop.slow() BEGIN DO GET_LOCK('routine', 600); INSERT INTO shop.t VALUES (1); END",
 		"SET GLOBAL event_scheduler = ON")
-	gate, caller, revoked := logIn(t, s, "admin"), logIn(t, s, "caller"), logIn(t, s, "revoked")
+	gate := logIn(t, s, "admin")
+	caller, revoked := logIn(t, s, "caller"), logIn(t, s, "revoked")
 	if err := table.Exec(ctx, gate, "DO GET_LOCK('routine', 0), GET_LOCK('event', 0)",
 		"CREATE EVENT shop.nightly ON SCHEDULE EVERY 1 DAY DO BEGIN DO GET_LOCK('event', 600); INSERT INTO shop.t VALUES (2); END"); err != nil {
 		t.Fatal(err)

@@ -169,7 +169,7 @@ func (c *checker) storedPrograms(ctx context.Context) error {
 	})
 	c.report.addFor(hosted, Finding{
 		Name: "service_routines", Severity: Blocker,
-		What: "stored programs and views that use a routine of " + string(c.service) + ": in the cluster they fail, and so does each write that fires such a trigger",
+		What: "stored programs and views that use a routine of " + string(c.service) + ": in the cluster they fail, as do writes that fire such a trigger",
 		Do:   "drop or change them on the source server, or accept this and change them in the cluster after the cut-over",
 	})
 	c.report.addFor(collated, Finding{
