@@ -13,19 +13,23 @@ import (
 // buffer pool, and holds them in plain text even if their table is encrypted. After a merge, its pages go to a free list
 // with their content. An empty change buffer consists of its root, which InnoDB has then cleared.
 //
-//	0          4                26     38                 125                 size-12     size-8     size-4
-//	+----------+----------------+------+------------------+-------------------+-----------+----------+-----+
-//	| checksum | number to type | ...  | header, infimum, | records, and the  | two slots | checksum | LSN |
-//	|          |                |      | supremum         | page directory    |           |          |     |
-//	+----------+----------------+------+------------------+-------------------+-----------+----------+-----+
+//	0          4                26    38       74          86       125       size-12     size-8     size-4
+//	+----------+----------------+-----+--------+-----------+--------+---------+-----------+----------+-----+
+//	| checksum | number to type | ... | header | node of   | header | records | two slots | checksum | LSN |
+//	|          |                |     |        | free list |        |         |           |          |     |
+//	+----------+----------------+-----+--------+-----------+--------+---------+-----------+----------+-----+
 //
 // The checksum is the XOR of the CRC-32C of bytes 4 to 26 and that of bytes 38 to size-8.
 const (
 	changeBufferID   = 0xFFFFFFFF00000000
 	changeBufferRoot = 4 // its page number
+	// typeFreeList is the type of a page on the free list that has not been used. Only its list node is not zero.
+	typeFreeList = 4
 
 	offsetFlushLSN = 26
 	offsetPageData = 38
+	offsetListNode = 74
+	listNodeSize   = 12
 	firstRecord    = 125
 	trailerSize    = 8
 	emptyDirectory = 4
@@ -35,10 +39,19 @@ func (p page) isChangeBuffer() bool {
 	return p.u16(offsetType) == typeIndex && p.indexID() == changeBufferID
 }
 
-// bufferedEntries returns the part of a change buffer's page that is zero unless the page has or has had entries.
-func (p page) bufferedEntries() []byte { return p[firstRecord : len(p)-trailerSize-emptyDirectory] }
+// hasBufferedEntries reports whether a page of the change buffer has entries, or the remains of some.
+func (p page) hasBufferedEntries() bool {
+	return p.isChangeBuffer() && !isZero(p[firstRecord:len(p)-trailerSize-emptyDirectory])
+}
 
-func (p page) hasBufferedEntries() bool { return p.isChangeBuffer() && !isZero(p.bufferedEntries()) }
+// makeUnused gives a page of the free list the form that it had before its first use. It must not remain an index page,
+// because InnoDB validates the records of such a page whenever it writes a change of the list node.
+func (p page) makeUnused() {
+	binary.BigEndian.PutUint16(p[offsetType:], typeFreeList)
+	clear(p[offsetPageData:offsetListNode])
+	clear(p[offsetListNode+listNodeSize : len(p)-trailerSize])
+	p.setChecksum()
+}
 
 func (p page) setChecksum() {
 	castagnoli := crc32.MakeTable(crc32.Castagnoli)
@@ -104,12 +117,12 @@ func eraseBufferedEntries(path string, pageSize int64) error {
 		} else if err != nil {
 			return err
 		}
-		if !stored.isChangeBuffer() || stored.u32(offsetPageNumber) == changeBufferRoot {
+		free := stored.isChangeBuffer() || stored.u16(offsetType) == typeFreeList // a torn page has either type
+		if !free || stored.u32(offsetPageNumber) == changeBufferRoot {
 			continue
 		}
 		erased := page(bytes.Clone(stored))
-		clear(erased.bufferedEntries())
-		erased.setChecksum()
+		erased.makeUnused()
 		if bytes.Equal(erased, stored) {
 			continue
 		}

@@ -175,21 +175,24 @@ func TestRowsLeftInSystemTablespaceAreReported(t *testing.T) {
 }
 
 // insertBuffered writes index entries with secretValue after a restart. InnoDB buffers them if it may, because their pages
-// are not in the buffer pool.
+// are not in the buffer pool. The index has 200 pages, of which few overflow and must be read, so the entries fill
+// several pages of the change buffer. Entries that fit into its root would leave no trace.
 func insertBuffered(t *testing.T, s *Server, encryption string) {
-	const insert = `INSERT INTO d.t (v) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1000)
-		SELECT CONCAT(SHA2(RAND(), 256), '` + secretValue + `', REPEAT('.', 500)) FROM n`
+	t.Helper()
+	const insert = `INSERT INTO d.t (v) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 400)
+		SELECT CONCAT(SHA2(RAND(), 256), '` + secretValue + `', REPEAT('.', 500)) FROM n, n copies WHERE copies.i <= ?`
 	sqltest.SetWritable(t, s, true)
 	sqltest.Exec(t, s, "CREATE DATABASE IF NOT EXISTS d")
 	sqltest.Exec(t, s, "CREATE TABLE d.t (id INT AUTO_INCREMENT PRIMARY KEY, v VARCHAR(700), KEY (v)) STATS_AUTO_RECALC = 0 ENCRYPTION = '"+encryption+"'")
-	for range 2 {
+	for _, copies := range []int{10, 1} {
 		sqltest.SetWritable(t, s, true)
-		sqltest.Exec(t, s, insert)
+		sqltest.Exec(t, s, insert, copies)
 		restartNormally(t, s)
 	}
 }
 
 func restartNormally(t *testing.T, s *Server) {
+	t.Helper()
 	ctx := sqltest.Context(t)
 	sqltest.SetWritable(t, s, false)
 	noError(t, s.Shutdown(ctx), s.Start(ctx))
@@ -199,9 +202,9 @@ func TestChangeBufferIsErasedAndStaysEmpty(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
 	cfg := testConfig(t)
-	cfg.Options = map[string]string{changeBuffering: "all", "innodb_buffer_pool_load_at_startup": "OFF"}
+	// The low I/O capacity keeps the merges in the background from emptying the buffer while it is filled.
+	cfg.Options = map[string]string{changeBuffering: "all", "innodb_buffer_pool_load_at_startup": "OFF", "innodb_io_capacity": "100"}
 	s := startServer(t, cfg)
-	ctx := sqltest.Context(t)
 	system := s.cfg.dataPath("ibdata1")
 	readable := func() bool {
 		content, err := os.ReadFile(system)
@@ -218,13 +221,13 @@ func TestChangeBufferIsErasedAndStaysEmpty(t *testing.T) {
 		t.Fatal("InnoDB has buffered no entry")
 	}
 	const countEntries = "SELECT COUNT(*) FROM d.t FORCE INDEX (v) WHERE v > ''" // reading the index merges its entries
-	if got := sqltest.Scan[int](t, s, countEntries); got != 2000 {
+	if got := sqltest.Scan[int](t, s, countEntries); got != 4400 {
 		t.Errorf("the index has %d entries", got)
 	}
 	sqltest.SetWritable(t, s, true)
 	sqltest.Exec(t, s, "DROP TABLE d.t")
 	restartNormally(t, s)
-	if plain, err := s.Encryption.plainPages(ctx); err != nil || len(plain) > 0 || readable() {
+	if plain, err := s.Encryption.plainPages(sqltest.Context(t)); err != nil || len(plain) > 0 || readable() {
 		t.Errorf("after a restart, the report is %q: %v", plain, err)
 	}
 
@@ -232,12 +235,12 @@ func TestChangeBufferIsErasedAndStaysEmpty(t *testing.T) {
 	if readable() {
 		t.Error("InnoDB has buffered the entries of an encrypted table")
 	}
-	// InnoDB verifies the checksums of the erased pages when it takes them from the free list.
+	// InnoDB verifies the erased pages when it takes them from the free list, and when it writes them again.
 	sqltest.Exec(t, s, "SET GLOBAL "+changeBuffering+" = 'all'")
 	sqltest.SetWritable(t, s, true)
-	sqltest.Exec(t, s, "INSERT INTO d.t (v) SELECT CONCAT(SHA2(RAND(), 256), MID(v, 65)) FROM d.t FORCE INDEX (PRIMARY)")
+	sqltest.Exec(t, s, "INSERT INTO d.t (v) SELECT CONCAT(SHA2(RAND(), 256), MID(v, 65)) FROM d.t FORCE INDEX (PRIMARY) LIMIT 400")
 	restartNormally(t, s)
-	if got := sqltest.Scan[int](t, s, countEntries); got != 4000 {
+	if got := sqltest.Scan[int](t, s, countEntries); got != 4800 {
 		t.Errorf("the index has %d entries", got)
 	}
 }
