@@ -49,6 +49,9 @@ func (m *mirror) readSourceAccounts(ctx context.Context, s *mirrorSessions) (err
 		return nil
 	}
 	exemptions, err := acl.ReadExemptions(ctx, s.source, s.job.Source)
+	if denied(err) && !st.LocksRequested {
+		return nil // the accounts can still be copied, and a cut-over that needs these facts reports their lack
+	}
 	if err != nil {
 		return err
 	}
