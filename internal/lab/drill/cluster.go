@@ -309,6 +309,9 @@ func (c *Cluster) Run(ctx context.Context, args ...string) (string, error) {
 // API returns an admin API client for all nodes.
 func (c *Cluster) API() *api.Client { return c.clients.Any }
 
+// API returns an admin API client for this node alone.
+func (n *Node) API() *api.Client { return n.client }
+
 // Status asks any node for the status of the cluster.
 func (c *Cluster) Status(ctx context.Context) (api.Status, error) { return c.API().Status(ctx) }
 

@@ -6,9 +6,12 @@ import (
 	"io/fs"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -23,11 +26,7 @@ type resource struct {
 }
 
 var resources = []resource{
-	// Pools hold a varying number of connections, each with about two goroutines. Those would hide a leak.
-	{"other goroutines", 8, func(a *aging, n *drill.Node) float64 {
-		page := fixture.Metrics(a.T, n)
-		return a.valueIn(page, "go_goroutines") - 2*a.valueIn(page, "process_open_fds")
-	}},
+	{"other goroutines", 8, (*aging).countGoroutines},
 	{"descriptors", 16, func(a *aging, n *drill.Node) float64 { return a.metric(n, "process_open_fds") }},
 	// With GOGC=100, the goal of the next collection is twice the live heap.
 	{"MiB of live heap", 16, func(a *aging, n *drill.Node) float64 { return a.metric(n, "go_memstats_next_gc_bytes") / 2 / (1 << 20) }},
@@ -52,6 +51,30 @@ func (a *aging) valueIn(metrics []byte, name string) float64 {
 	value, err := strconv.ParseFloat(string(found[1]), 64)
 	fixture.NoError(a.T, err)
 	return value
+}
+
+// varyingGoroutine matches the stacks of pooled connections, whose varying number would hide a leak, and those of the
+// measurement itself. A leak of connections shows in the descriptors.
+var varyingGoroutine = regexp.MustCompile(`mysqlConn\)\.startWatcher|net/http\.\(\*(persistConn|conn|connReader)\)|insight/diagnose\.`)
+
+// countGoroutines reads the node's goroutine profile, which has a paragraph for each stack that begins with its count.
+func (a *aging) countGoroutines(n *drill.Node) (count float64) {
+	d, err := api.GetDiagnostics.Call(a.ctx, n.API(), api.DiagnosticsQuery{})
+	fixture.NoError(a.T, err)
+	at := slices.IndexFunc(d.Files, func(f api.DiagnosticFile) bool { return f.Name == "goroutines.txt" })
+	if at < 0 {
+		a.Fatalf("node %d has no goroutine profile: %v", n.ID, d.Missing)
+	}
+	_, stacks, _ := strings.Cut(string(d.Files[at].Content), "\n") // the first line has the total
+	for stack := range strings.SplitSeq(strings.TrimSpace(stacks), "\n\n") {
+		var goroutines float64
+		_, err := fmt.Sscan(stack, &goroutines)
+		fixture.NoError(a.T, err)
+		if !varyingGoroutine.MatchString(stack) {
+			count += goroutines
+		}
+	}
+	return count
 }
 
 // countFiles omits what expires by the clock, which the drill cannot compress: the load history, and mysqld's binary logs.
