@@ -57,6 +57,9 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	if err != nil {
 		return err
 	}
+	for _, f := range config.Removed(path, os.Environ()) {
+		fmt.Fprintln(out, "warning:", f)
+	}
 	path = cmp.Or(path, "the environment")
 	faults := append(config.CheckStart(&c), checkBinding(ctx, c)...)
 	forming := c.Node.ID == 0 && !running // a node that uses bootstrap.members has no ID until it joins or creates a cluster

@@ -149,7 +149,7 @@ type Agent struct {
 	virtualIP  *virtualip.Keeper
 	staleness  *freshness.Monitor
 	forwarder  *readforward.Forwarder
-	fullText   fullTextRebuilder
+	searches   *searchGuard
 
 	// Failover and switchover.
 	loop        *control.Control

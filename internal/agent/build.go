@@ -316,6 +316,8 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.traitsAt)
 	a.programs = newPrograms(a)
 	po.Programs = a.programs
+	po.Searches = a.searches
+	a.db.events.Allowed = a.searches.holdEvents(a.db.events.Allowed)
 	a.claims.Index = newChangeIndex(a)
 	a.claims.Group, a.claims.Sessions = a.group, a.db.Sessions
 	po.Recovery = a.claims
@@ -354,7 +356,7 @@ func (a *Agent) buildControlLoop(g *gates) {
 	unproved := a.needsVerification()
 	a.loop = control.New(control.Options{
 		Self: a.cfg.Node.ID, Consensus: consensusAdapter{a.group}, Journal: a.journal, Server: a.db, Tail: a.tail, Gate: g, Restorer: a.rebuild,
-		Peers: a.peers.Table, HealthChecks: healthChecks{a.canaries, a.db.Controls, a.diskGuard},
+		Peers: a.peers.Table, HealthChecks: healthChecks{a.canaries, a.db.Controls, a.diskGuard, a.searches},
 		Findings: &a.checker.Eligibility, Reporter: a.reporter(), Logger: a.log,
 		AwaitCatchUp: func(ctx context.Context, next paxos.NodeID) bool {
 			return a.intake.AwaitCatchUp(ctx, func(ctx context.Context) error { return a.progress.await(ctx, next, a.group.Chosen()) })

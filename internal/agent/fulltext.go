@@ -2,71 +2,157 @@ package agent
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/mysql/applier"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
-	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/proxy/programs"
+	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
 const (
-	// fullTextCheckEvery is the interval at which a running rebuild checks that it may go on.
-	fullTextCheckEvery = 100 * time.Millisecond
-	// fullTextRetryAfter is the pause after a rebuild has failed or was interrupted.
-	fullTextRetryAfter = 30 * time.Second
+	// suspectsCheckEvery is the interval at which a node checks whether its suspect tables still exist.
+	suspectsCheckEvery = 2 * time.Second
+	// catalogWait is how long a command waits for the catalog of stored programs, which it polls at
+	// the interval catalogPoll. After that time, the command is taken for a search.
+	catalogWait = 3 * time.Second
+	catalogPoll = 20 * time.Millisecond
 )
 
-// fullTextRebuilder rebuilds, on a follower, the FULLTEXT indexes that the server's start has left out.
-type fullTextRebuilder struct {
-	active atomic.Bool // announced to the other members
+// searchGuard keeps clients and scheduled events from searching the tables whose FULLTEXT indexes
+// the server's start could not rebuild. It implements proxy.SearchGuard.
+type searchGuard struct {
+	*Agent
+	// mayYield is set while the server has no prepared XA transaction. The next master would
+	// otherwise restart with that transaction, and get the same suspects.
+	mayYield atomic.Bool
 }
 
-// run rebuilds tables until ctx ends.
-func (r *fullTextRebuilder) run(ctx context.Context, a *Agent) {
-	allowed := func() bool {
-		s := a.loop.Last()
-		return s != nil && !s.Unresponsive && s.View.MayRebuildIndexes(r.active.Load())
-	}
-	for range retry.Every(ctx, time.Second) {
-		if !a.db.FullText.CanRebuild() || !allowed() {
+// Run notices that suspect tables were rebuilt or dropped, until ctx ends.
+func (g *searchGuard) Run(ctx context.Context) {
+	for range retry.Every(ctx, suspectsCheckEvery) {
+		if !g.Active() {
+			g.mayYield.Store(false)
 			continue
 		}
-		r.active.Store(true)
-		err := retry.Sleep(ctx, peers.AnnouncedWithin) // of two members that begin at once, one must give way
-		if err == nil && allowed() {
-			err = rebuildWhile(ctx, a, allowed)
-		}
-		r.active.Store(false)
-		if err != nil && !errors.Is(err, sqladmin.ErrBusy) && ctx.Err() == nil {
-			a.log.Warn("FULLTEXT indexes were not rebuilt in the background", telemetry.KeyError, err)
-			_ = retry.Sleep(ctx, fullTextRetryAfter)
-		}
+		_, _ = g.db.FullText.Refresh(ctx) // after an error, the tables remain suspect
+		prepared, err := g.db.Prepared(ctx)
+		g.mayYield.Store(err == nil && len(prepared) == 0)
 	}
 }
 
-// rebuildWhile rebuilds tables until none is left, or allowed returns false.
-func rebuildWhile(ctx context.Context, a *Agent, allowed func() bool) error {
-	ctx, cancel := context.WithCancel(ctx)
+// Active implements proxy.SearchGuard.
+func (g *searchGuard) Active() bool { return len(g.db.FullText.Suspects()) > 0 }
+
+// Admit implements proxy.SearchGuard.
+func (g *searchGuard) Admit(script *sqltext.Script) error {
+	ctx, cancel := context.WithTimeout(context.Background(), sqladmin.QueryTimeout)
 	defer cancel()
-	go func() {
-		for range retry.Every(ctx, fullTextCheckEvery) {
-			if !allowed() {
-				cancel()
-			}
-		}
-	}()
-	release, ok := roleGuard{a}.Keep()
-	if !ok {
-		return sqladmin.ErrBusy
+	searches := programs.UnknownSearches
+	if script != nil && g.awaitPrograms(ctx) == nil {
+		searches = g.programs.Searches(script)
 	}
-	defer release()
-	for a.db.FullText.CanRebuild() {
-		if err := a.db.FullText.RebuildNext(ctx); err != nil {
+	if s, found := g.searchedSuspect(ctx, searches); found {
+		return state.Unsupported(fmt.Sprintf("the statement may search a FULLTEXT index of %v, which may miss rows on this member", s.Table),
+			"run ALTER TABLE "+s.Table.Quoted()+" FORCE; see fulltext_not_rebuilt in 'phxsql status'")
+	}
+	return nil
+}
+
+// awaitPrograms waits until the catalog has all stored programs of the local server. A follower reads
+// a definition from the log before its server has it, but the master only afterward.
+func (g *searchGuard) awaitPrograms(ctx context.Context) error {
+	if g.gateOpen() {
+		if err := g.awaitAcknowledged(ctx); err != nil {
 			return err
 		}
 	}
-	return nil
+	_, err := retry.Within(ctx, catalogWait, catalogPoll, func() (bool, error) {
+		_, complete := g.programs.Effects(nil)
+		return complete, nil
+	})
+	return err
+}
+
+// searchedSuspect returns a suspect table that the searches may use.
+func (g *searchGuard) searchedSuspect(ctx context.Context, searches programs.Searches) (applier.Suspect, bool) {
+	if !searches.Possible() {
+		return applier.Suspect{}, false
+	}
+	suspects, err := g.db.FullText.Refresh(ctx)
+	if err != nil {
+		suspects = g.db.FullText.Suspects()
+	}
+	for _, s := range suspects {
+		if err != nil || s.NameUnsure || searches.MayUse(s.Table.Name) {
+			return s, true
+		}
+	}
+	return applier.Suspect{}, false
+}
+
+// holdEvents wraps eventscheduler.Scheduler.Allowed, so that the scheduler stays off while an event
+// may search a suspect table. Events do not pass the proxy.
+func (g *searchGuard) holdEvents(allowed func() (bool, <-chan struct{})) func() (bool, <-chan struct{}) {
+	return func() (bool, <-chan struct{}) {
+		ok, changed := allowed()
+		return ok && (!g.Active() || !g.eventMaySearch()), changed
+	}
+}
+
+func (g *searchGuard) eventMaySearch() bool {
+	ctx, cancel := context.WithTimeout(context.Background(), sqladmin.QueryTimeout)
+	defer cancel()
+	session, end, err := g.db.Session(ctx)
+	if err != nil {
+		return true
+	}
+	defer end()
+	events, err := table.Strings(ctx, session, "SELECT event_schema, event_name FROM information_schema.events")
+	return err != nil || slices.ContainsFunc(events, func(event []string) bool {
+		shown, err := table.ShowCreate(ctx, session, "EVENT "+table.Name{Schema: event[0], Name: event[1]}.Quoted())
+		if err != nil {
+			return true
+		}
+		var script sqltext.Script
+		rewrite.Recognize(&script, shown["Create Event"], rewrite.Syntax{Mode: sqltext.Mode{}.WithSQLMode(shown["sql_mode"])})
+		_, found := g.searchedSuspect(ctx, g.programs.Searches(&script))
+		return found
+	})
+}
+
+// Problems reports the suspect tables. A master that has one hands over to a member that has none.
+func (g *searchGuard) Problems() []decide.Problem {
+	suspects := g.db.FullText.Suspects()
+	if len(suspects) == 0 {
+		return nil
+	}
+	return []decide.Problem{{
+		Name: problem.FulltextNotRebuilt, Deprioritized: true, Yield: g.mayYield.Load(),
+		Reason: fmt.Sprintf("this member refuses FULLTEXT searches that may miss rows; tables not rebuilt: %d, the first is %v: %v",
+			len(suspects), suspects[0].Table, suspects[0].Reason),
+	}}
+}
+
+// Notices reports the rebuild for which the server's start is waiting.
+func (g *searchGuard) Notices() []api.Problem {
+	p := g.db.FullText.Progress()
+	if p == nil {
+		return nil
+	}
+	return []api.Problem{{
+		Name: problem.FulltextRebuilding,
+		Reason: fmt.Sprintf("the member serves when it has rebuilt its FULLTEXT indexes; tables left: %d with %d MiB, now %v",
+			p.Tables, p.Bytes>>20, p.Table),
+	}}
 }

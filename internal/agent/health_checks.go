@@ -15,8 +15,9 @@ import (
 // healthChecks adds what the server's start has found to the problems that affect elections.
 type healthChecks struct {
 	*health.Checks
-	server *applier.Controls
-	disk   *runaway.Disks
+	server   *applier.Controls
+	disk     *runaway.Disks
+	searches *searchGuard
 }
 
 func (h healthChecks) Problems(passed time.Duration) []decide.Problem {
@@ -24,21 +25,11 @@ func (h healthChecks) Problems(passed time.Duration) []decide.Problem {
 	if h.disk.Relieving() {
 		problems = health.TolerateShortage(problems)
 	}
-	if tables := h.server.FullText.Damaged(); len(tables) > 0 {
-		problems = append(problems, fullTextProblem(tables))
-	}
+	problems = append(problems, h.searches.Problems()...)
 	if name, blocks := h.server.Keyring.Unreadable(), h.server.Keyring.Blocks(); name != nil || blocks {
 		problems = append(problems, keyringProblem(name, blocks))
 	}
 	return problems
-}
-
-func fullTextProblem(tables []error) decide.Problem {
-	return decide.Problem{
-		Name: problem.FulltextNotRebuilt, Deprioritized: true,
-		Reason: fmt.Sprintf("FULLTEXT searches on this member may miss rows after a crash or a clone; tables not rebuilt: %d, the first is %v",
-			len(tables), tables[0]),
-	}
 }
 
 func keyringProblem(unreadable *table.Name, blocks bool) decide.Problem {

@@ -61,11 +61,13 @@ func Run(ctx context.Context, cfg config.Config, opt Options) error {
 
 // newAgent returns a node whose components are not built yet. The caller must call Agent.close.
 func newAgent(ctx context.Context, cfg config.Config, opt Options) *Agent {
-	return &Agent{
+	a := &Agent{
 		cfg: cfg, opt: opt, log: opt.Logger.With(telemetry.KeyNode, uint64(cfg.Node.ID)), boot: rand.Text(),
 		tasks:    newTasks(ctx),
 		canaries: health.New(time.Duration(cfg.Health.StallLimit), int64(cfg.Health.MinFree)),
 	}
+	a.searches = &searchGuard{Agent: a}
+	return a
 }
 
 // inbound dispatches messages from other nodes to the components that handle them.
@@ -136,7 +138,7 @@ func (a *Agent) start() {
 			a.endBlockingReaders,
 			a.protectWriters,
 			a.db.runRemedies,
-			func(ctx context.Context) { a.fullText.run(ctx, a) },
+			a.searches.Run,
 			a.resources.Run,
 			func(ctx context.Context) { a.counters.Run(ctx, a.db.Client, a.gateOpen, a.log) },
 			logRotator{a.db, int64(a.cfg.Engine.MaxLogSize)}.Run,

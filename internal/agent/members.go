@@ -30,7 +30,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		Readers:     a.readers.kept.Known(), TerminatesTLS: a.frontend.ports != nil, SplitPort: a.listeners.splitPort(),
 		Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(), Memory: a.settings.Memory(),
 		Key: a.key.Public(), ElectableIn: new(a.group.ElectableIn()), Outage: s.AnnouncedOutage(time.Now()),
-		SystemTimeZone: a.systemTimeZone(), Unresponsive: s.Unresponsive, RebuildsIndexes: a.fullText.active.Load(),
+		SystemTimeZone: a.systemTimeZone(), Unresponsive: s.Unresponsive,
 		BackupKey: &a.cfg.Backup.PublicKey, BackupMember: a.backups.named(),
 		BackupLocation: new(peers.BackupLocation(a.backups.Used())), BackupAbility: a.backups.announcedAbility(),
 		Alerted: a.alerts.Reported(), Alerts: a.alerts.Announced(),

@@ -118,6 +118,7 @@ func (a *Agent) member() api.MemberStatus {
 	m.Report(releaseNotices(m)...)
 	m.Report(a.frontend.notices...)
 	m.Report(a.settings.Unenforced()...)
+	m.Report(a.searches.Notices()...)
 	problems, notices := a.virtualIP.Problems()
 	m.Problems = append(m.Problems, problems...)
 	m.Notices = slices.Concat(m.Notices, notices, a.preference.Notices(), a.planned.Notices(), a.forwarder.Notices())

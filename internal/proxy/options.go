@@ -124,6 +124,8 @@ type Options struct {
 	// statements that the server would write to its binary log, such as FLUSH STATUS. Like
 	// Writable, it must be cheap, and may be nil.
 	WritesLocally func() bool
+	// Searches, if set, refuses the full-text searches that could miss rows.
+	Searches SearchGuard
 	// Outage, if set, may explain to a refused client why the read-write port has no route. It returns
 	// "" if it has nothing to add, and must not block.
 	Outage func() string

@@ -67,6 +67,7 @@ var trackedStages = []stage{
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).keepDeniedSetting},
 	{on: anyOrigin, run: (*dispatcher).intercept},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).substitutePrepare},
+	{on: anyOrigin, run: (*dispatcher).guardSearches},
 	{on: anyOrigin, run: (*dispatcher).consultGuard},
 	{on: anyOrigin, run: (*dispatcher).translate},
 	{on: afterWait, run: (*dispatcher).confirmRelease},
@@ -96,6 +97,7 @@ var forwardedStages = []stage{
 	{on: anyOrigin, run: (*dispatcher).noteNamedLocks},
 	{on: anyOrigin, run: (*dispatcher).rememberPrepared},
 	{on: anyOrigin, run: (*dispatcher).intercept},
+	{on: anyOrigin, run: (*dispatcher).guardSearches},
 	{on: anyOrigin, run: (*dispatcher).consultGuard},
 	{on: anyOrigin, run: (*dispatcher).setGlobals},
 	{on: anyOrigin, run: (*dispatcher).bindVariables},
@@ -109,6 +111,7 @@ var forwardedStages = []stage{
 var linkStages = []stage{
 	{on: anyOrigin, run: (*dispatcher).advanceLink},
 	{on: anyOrigin, run: (*dispatcher).rememberPrepared},
+	{on: anyOrigin, run: (*dispatcher).guardSearches},
 	{on: anyOrigin, run: (*dispatcher).sendForLink},
 }
 

@@ -163,9 +163,6 @@ type Engine struct {
 	// StrictFlush makes mysqld sync its own files at every commit. It is not needed for durability,
 	// which the replicated log provides.
 	StrictFlush bool `toml:"strict_flush"`
-	// FullTextRebuildLimit is the maximum total size of the tables whose FULLTEXT indexes are
-	// rebuilt after a crash.
-	FullTextRebuildLimit Size `toml:"fulltext_rebuild_limit"`
 	// TimeZone is the system time zone of mysqld. The default is the machine's.
 	TimeZone string `toml:"time_zone" scope:"cluster"`
 	// RunEvents allows the master to run scheduled events. Restoring a backup turns this setting
@@ -337,13 +334,12 @@ func Default() Config {
 		Cluster:   Cluster{SecretFile: "/etc/phxsql/cluster.secret", CertificateLifetime: Duration(identity.CertificateLifetime)},
 		Bootstrap: Bootstrap{Create: true, ReportOutdated: true, User: "app"},
 		Engine: Engine{
-			BufferPoolSize:       128 << 20,
-			FullTextRebuildLimit: mysqld.DefaultFullTextRebuildLimit,
-			PerformanceSchema:    mysqld.PerformanceSchemaLean,
-			MaxConnections:       2000,
-			RunEvents:            true,
-			MaxLogSize:           128 << 20,
-			Options:              map[string]string{},
+			BufferPoolSize:    128 << 20,
+			PerformanceSchema: mysqld.PerformanceSchemaLean,
+			MaxConnections:    2000,
+			RunEvents:         true,
+			MaxLogSize:        128 << 20,
+			Options:           map[string]string{},
 		},
 		ValidatePassword: ValidatePassword{Policy: "MEDIUM", Length: 8, MixedCaseCount: 1, NumberCount: 1, SpecialCharCount: 1, CheckUserName: true},
 		Consensus: Consensus{

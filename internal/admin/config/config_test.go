@@ -94,7 +94,6 @@ func TestLoadReadsFullConfiguration(t *testing.T) {
 		Cluster:   Cluster{SecretFile: filepath.Join(filepath.Dir(here), "cluster.secret"), CertificateLifetime: Duration(48 * time.Hour)},
 		Engine: Engine{
 			Basedir: "/opt/mysql", BufferPoolSize: 2 << 30, PerformanceSchema: mysqld.PerformanceSchemaFull, MaxConnections: 500, StrictFlush: true,
-			FullTextRebuildLimit: mysqld.DefaultFullTextRebuildLimit,
 			Options: map[string]string{
 				"innodb_io_capacity": "2000", "long_query_time": "0.5", "slow_query_log": "ON",
 				"sql_mode": "ANSI,TRADITIONAL", "binlog_row_image": "FULL",

@@ -115,6 +115,9 @@ func (b *binder) table(prefix string, tree map[string]any, dst reflect.Value) {
 	for key, v := range tree {
 		full := prefix + key
 		f, ok := fields[key]
+		if IsRemoved(full) {
+			continue
+		}
 		if !ok {
 			b.fault(full, "unknown key", didYouMean(key, prefix, names))
 			continue

@@ -17,7 +17,7 @@ func (c *Config) Server(in install.Install) mysqld.Config {
 	return mysqld.Config{
 		Install: in, Dir: filepath.Dir(c.SocketPath()), ServerID: uint32(c.Node.ID), KeyDir: c.Encryption.KeyDir,
 		BufferPool: int64(e.BufferPoolSize), MaxConnections: e.MaxConnections, PerformanceSchema: e.PerformanceSchema,
-		StrictFlush: e.StrictFlush, FullTextRebuildLimit: int64(e.FullTextRebuildLimit), Options: e.Options,
+		StrictFlush: e.StrictFlush, Options: e.Options,
 	}
 }
 

@@ -228,7 +228,6 @@ func (c *Config) checkAudit(k *checker) {
 
 func (c *Config) checkEngine(k *checker) {
 	e := c.Engine
-	k.add(e.FullTextRebuildLimit >= 1<<20, "engine.fulltext_rebuild_limit", fmt.Sprintf("is %v, must be at least 1MiB", e.FullTextRebuildLimit), "")
 	for name, v := range e.Options {
 		key := "engine.options." + name
 		why, hint := optionFault(name, v)

@@ -49,9 +49,6 @@ type Announcement struct {
 	// GTIDs is set only in transit. GTIDBases lists the bases that the sender has received. Releases before 1.4 omit both.
 	GTIDs     *AbridgedGTIDs          `json:"gtids,omitempty"`
 	GTIDBases map[paxos.NodeID]string `json:"gtid_bases,omitempty"`
-	// RebuildsIndexes is set while the sender rebuilds FULLTEXT indexes in the background. Older releases
-	// omit the field.
-	RebuildsIndexes bool `json:"rebuilds_indexes,omitempty"`
 	// ReadsClosed is set if the sender's mysqld accepts no reads from clients, for example because
 	// the sender is stopping. Older releases omit the field.
 	ReadsClosed bool `json:"reads_closed,omitempty"`

@@ -43,7 +43,7 @@ func New(admin *sqladmin.Admin) *Controls {
 	s.Replica.variables = s.Variables
 	s.Replica.batched = s.Batches
 	s.Repairs = &Repairs{Client: c, life: s.Life, local: s.Local, replica: s.Replica}
-	s.FullText = &FullTextIndexes{Client: c, local: s.Local, repairs: s.Repairs}
+	s.FullText = &FullTextIndexes{Client: c, local: s.Local}
 	s.Alters = &Alters{Client: c, life: s.Life, replica: s.Replica}
 	return s
 }

@@ -3,35 +3,23 @@ package applier
 import (
 	"cmp"
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-const (
-	// fullTextName is the name of the file that records which tables had intact FULLTEXT indexes at
-	// the server's last start. The file is in the data directory, but a clone does not include it.
-	fullTextName = "phxsql_fulltext.json"
-	// minRebuildSize is a size in bytes. A smaller table counts as this size toward
-	// Config.FullTextRebuildLimit. Even a small table is costly to rebuild, because each rebuild
-	// creates a dozen files.
-	minRebuildSize = 1 << 20
-)
+// fullTextName is the name of the file that records which tables had intact FULLTEXT indexes at
+// the server's last start. The file is in the data directory, but a clone does not include it.
+const fullTextName = "phxsql_fulltext.json"
 
 // FullTextIndexes rebuilds FULLTEXT indexes after a crash or a clone, because InnoDB does not recover
 // them exactly. Searches would miss rows:
@@ -42,18 +30,27 @@ const (
 //     and its rows are not indexed.
 //   - Recovery tokenizes only rows whose document IDs are higher than those already written from
 //     the index cache to disk. It misses a row with a lower ID that committed after that write.
+//   - The rows of an XA transaction that stays prepared during a restart are not indexed when it
+//     commits, even if the shutdown was normal.
 //
 // SQL cannot detect this damage. After a crash or a clone, every table with a FULLTEXT index is
-// therefore rebuilt, unless its file is known to be unchanged since the last start.
+// therefore rebuilt, unless its file is known to be unchanged since the last start. A table that
+// cannot be rebuilt becomes a Suspect, which must not be searched.
 type FullTextIndexes struct {
 	*sqladmin.Client
-	local   *sqladmin.LocalWriter
-	repairs *Repairs
-	record  *fullTextRecord // nil until RecoverAtStart has run; guarded by Supervisor.Work
+	local  *sqladmin.LocalWriter
+	record *fullTextRecord // nil until RecoverAtStart has run; guarded by Supervisor.Work
 
-	mu         sync.Mutex
-	unrepaired []fullTextTable
-	damaged    atomic.Pointer[[]error] // see Damaged
+	progress atomic.Pointer[RebuildProgress]
+	suspects atomic.Pointer[[]Suspect]
+}
+
+// RebuildProgress describes the rebuild for which the server's start is waiting.
+type RebuildProgress struct {
+	Table table.Name
+	// Tables and Bytes are what remains to be rebuilt, including Table.
+	Tables int
+	Bytes  int64
 }
 
 // fullTextRecord describes the tables with FULLTEXT indexes as they were at the server's last
@@ -68,7 +65,10 @@ type fullTextRecord struct {
 }
 
 func (r fullTextRecord) mayBeDamaged(t fullTextTable) bool {
-	return slices.Contains(r.Unrepaired, t.id) || (!r.Clean && (t.file == nil || !r.Intact[t.id].Equal(t.file.ModTime())))
+	if t.file == nil { // the ID of such a table changes when it is renamed
+		return !r.Clean || len(r.Unrepaired) > 0
+	}
+	return slices.Contains(r.Unrepaired, t.id) || (!r.Clean && !r.Intact[t.id].Equal(t.file.ModTime()))
 }
 
 // fullTextTable is a table with a FULLTEXT index.
@@ -78,66 +78,101 @@ type fullTextTable struct {
 	size int64
 	path string
 	file os.FileInfo // nil if the table is in a shared tablespace
-	err  error       // why the table was not rebuilt
 }
 
-// Unrepaired returns an error for each table in which FULLTEXT searches may miss rows. It does not
-// query the server.
-func (f *FullTextIndexes) Unrepaired() (errs []error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.unrepaired = slices.DeleteFunc(f.unrepaired, func(t fullTextTable) bool { // forget tables that were rebuilt or dropped
-		now, err := os.Stat(t.path)
-		return t.file != nil && (errors.Is(err, os.ErrNotExist) || (err == nil && !os.SameFile(now, t.file)))
-	})
-	for _, t := range f.unrepaired {
-		errs = append(errs, fmt.Errorf("%v: %w", t.name, t.err))
-	}
-	f.damaged.Store(&errs)
-	return errs
-}
+// Progress returns the running rebuild, or nil. It never blocks.
+func (f *FullTextIndexes) Progress() *RebuildProgress { return f.progress.Load() }
 
-// RecoverAtStart rebuilds the tables whose FULLTEXT indexes may be damaged. It must run before
-// anything changes rows. The caller holds Supervisor.Work.
+// RecoverAtStart rebuilds the tables whose FULLTEXT indexes may be damaged, however long that takes.
+// It must run before anything changes or searches rows. The caller holds Supervisor.Work.
 func (f *FullTextIndexes) RecoverAtStart(ctx context.Context) error {
-	tables, err := f.list(ctx)
+	if f.Config().NeverSearched {
+		return nil
+	}
+	record := &fullTextRecord{Intact: map[string]time.Time{}}
+	damaged, err := f.findDamaged(ctx, record.Intact)
 	if err != nil {
 		return err
 	}
-	previous, record := f.load(), &fullTextRecord{Intact: map[string]time.Time{}}
-	var unrepaired []fullTextTable
-	budget := f.Config().FullTextRebuildLimit
-	for _, t := range tables {
-		if !previous.mayBeDamaged(t) {
-			if t.file != nil {
-				record.Intact[t.id] = t.file.ModTime()
-			}
-			continue
-		}
-		if size := max(t.size, minRebuildSize); size > budget {
-			t.err = fmt.Errorf("its %d MiB exceed %w", size>>20, errOverLimit)
-		} else if t.err = f.rebuild(ctx, t); t.err == nil {
-			budget -= size
-			continue
-		} else if !ruledOutRebuild(t.err) {
-			return fmt.Errorf("rebuild the FULLTEXT indexes of %v: %w", t.name, t.err)
-		}
-		f.Logger().Warn("FULLTEXT indexes were not rebuilt; searches may miss rows", telemetry.KeyName, t.name.String(), telemetry.KeyError, t.err)
-		unrepaired, record.Unrepaired = append(unrepaired, t), append(record.Unrepaired, t.id)
+	var left int64
+	for _, t := range damaged {
+		left += t.size
 	}
-	f.mu.Lock()
-	f.unrepaired = unrepaired
-	f.mu.Unlock()
-	f.Unrepaired()
+	defer f.progress.Store(nil)
+	var suspects []Suspect
+	for i, t := range damaged {
+		f.progress.Store(&RebuildProgress{Table: t.name, Tables: len(damaged) - i, Bytes: left})
+		left -= t.size
+		reason := f.rebuild(ctx, t)
+		if reason == nil {
+			continue
+		}
+		if !ruledOutRebuild(reason) {
+			return fmt.Errorf("rebuild the FULLTEXT indexes of %v: %w", t.name, reason)
+		}
+		stored, err := table.FindInnoDBTable(ctx, f.DB(), t.name)
+		if err != nil {
+			return fmt.Errorf("look up %v: %w", t.name, err)
+		}
+		f.Logger().Warn("FULLTEXT indexes were not rebuilt; searches are refused", telemetry.KeyName, t.name.String(), telemetry.KeyError, reason)
+		suspects = append(suspects, Suspect{Table: t.name, Reason: reason, NameUnsure: stored.ID == "", stored: stored})
+		record.Unrepaired = append(record.Unrepaired, t.id)
+	}
+	f.suspects.Store(&suspects)
 	f.record = record
 	// If the list of intact tables cannot be saved, for example because the disk is full, remove
 	// the outdated file. The next start then rebuilds all tables with FULLTEXT indexes.
 	if f.store() != nil {
-		if err := datadir.Remove(f.recordPath()); err != nil {
-			return err
-		}
+		return datadir.Remove(f.recordPath())
 	}
 	return nil
+}
+
+// findDamaged returns the tables that need a rebuild, and adds the others to intact.
+func (f *FullTextIndexes) findDamaged(ctx context.Context, intact map[string]time.Time) (damaged []fullTextTable, err error) {
+	tables, err := f.list(ctx)
+	if err != nil {
+		return nil, err
+	}
+	previous := f.load()
+	for _, t := range tables {
+		suspect := previous.mayBeDamaged(t)
+		if !suspect {
+			if suspect, err = f.changedByPrepared(ctx, t.name); err != nil {
+				return nil, fmt.Errorf("check the locks on %v: %w", t.name, err)
+			}
+		}
+		if suspect {
+			damaged = append(damaged, t)
+		} else if t.file != nil {
+			intact[t.id] = t.file.ModTime()
+		}
+	}
+	return damaged, nil
+}
+
+// changedByPrepared reports whether a prepared XA transaction has changed a table. No client has
+// connected yet, so only such a transaction can hold a lock that conflicts with a read lock.
+func (f *FullTextIndexes) changedByPrepared(ctx context.Context, name table.Name) (bool, error) {
+	if prepared, err := hasPrepared(ctx, f.DB()); err != nil || !prepared {
+		return false, err
+	}
+	conn, end, err := f.Session(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer end()
+	err = table.Exec(ctx, conn, sqladmin.ShortLockWait, "LOCK TABLES "+name.Quoted()+" READ", "UNLOCK TABLES")
+	if wire.IsServerError(err) {
+		return true, nil
+	}
+	return false, err
+}
+
+// Exist reports whether the server has a FULLTEXT index, or may have one.
+func (f *FullTextIndexes) Exist(ctx context.Context) bool {
+	found, err := table.Values[string](ctx, f.DB(), "SELECT 1 FROM information_schema.statistics WHERE index_type = 'FULLTEXT' LIMIT 1")
+	return err != nil || len(found) > 0
 }
 
 // StoppedCleanly records that the server has shut down normally. A normal shutdown writes InnoDB's
@@ -198,83 +233,4 @@ func (f *FullTextIndexes) locate(ctx context.Context, t *fullTextTable) (err err
 		`SELECT /*+ SET_VAR(information_schema_stats_expiry = 0) */ CONCAT_WS('/', table_schema, table_name, UNIX_TIMESTAMP(create_time)),
 		COALESCE(data_length + index_length, 0) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?`,
 		t.name.Schema, t.name.Name).Scan(&t.id, &t.size)
-}
-
-var errRebuildUnsafe = errors.New("rebuilding the table on one member could make it diverge")
-
-// ruledOutRebuild reports whether err concerns one table, rather than the connection to the server.
-func ruledOutRebuild(err error) bool {
-	return wire.IsServerError(err) || errors.Is(err, errRebuildUnsafe) || errors.Is(err, table.ErrNoStopwords)
-}
-
-// introducer matches the character set prefix of a string literal, such as _utf8mb4, in an
-// expression as information_schema shows it.
-var introducer = regexp.MustCompile(`\b_([a-z0-9]+)\\'`)
-
-// checkRebuildSafe returns errRebuildUnsafe if a rebuild could change the table's data or
-// definition. This can happen because ALTER TABLE evaluates expressions, such as those of generated
-// columns, again. It also converts their literals to the character sets of the columns.
-func (f *FullTextIndexes) checkRebuildSafe(ctx context.Context, conn *sql.Conn, name table.Name) error {
-	shown, err := table.ShowCreate(ctx, conn, "TABLE "+name.Quoted())
-	if err != nil {
-		return err
-	}
-	if _, depends := table.ZoneDependence(shown["Create Table"]); depends {
-		return fmt.Errorf("%w: an expression depends on the time zone", errRebuildUnsafe)
-	}
-	if !strings.Contains(shown["Create Table"], "'") {
-		return nil
-	}
-	d, err := table.Describe(ctx, conn, name)
-	if err != nil {
-		return err
-	}
-	expressions, err := (&sqladmin.Inspector{Client: f.Client}).StoredExpressions(ctx, true)
-	for _, e := range expressions {
-		for _, literal := range introducer.FindAllStringSubmatch(e.Text, -1) {
-			if e.Schema == name.Schema && e.Name == name.Name && slices.ContainsFunc(d.Columns, func(c table.Column) bool {
-				return c.Collation != "" && !strings.HasPrefix(c.Collation, literal[1]+"_") && strings.Contains(e.Text, sqltext.Name(c.Name))
-			}) {
-				return fmt.Errorf("%w: an expression has a %s literal, and a column in another character set", errRebuildUnsafe, literal[1])
-			}
-		}
-	}
-	return err
-}
-
-// rebuild rebuilds the whole table with ALTER TABLE ... FORCE. Recreating only the indexes would
-// not suffice, because InnoDB would keep the list of deleted documents.
-func (f *FullTextIndexes) rebuild(ctx context.Context, t fullTextTable) error {
-	return f.local.Write(ctx, func(conn *sql.Conn) error { return f.rebuildOn(ctx, conn, t) })
-}
-
-func (f *FullTextIndexes) rebuildOn(ctx context.Context, conn *sql.Conn, t fullTextTable) error {
-	if err := table.Exec(ctx, conn, lockTimeout(ctx, conn), sqladmin.AcceptDefinitions, "SET SESSION foreign_key_checks = OFF"); err != nil {
-		return err
-	}
-	if err := f.checkRebuildSafe(ctx, conn, t.name); err != nil {
-		return err
-	}
-	stopwords, err := table.ReadStopwords(ctx, conn, t.name)
-	if err != nil {
-		return err
-	}
-	if err := stopwords.Use(ctx, conn); errors.Is(err, table.ErrDefaultStopwords) {
-		return fmt.Errorf("%w: %w", errRebuildUnsafe, err)
-	} else if err != nil {
-		return err
-	}
-	f.Logger().Info("rebuilding FULLTEXT indexes after a crash or a clone", telemetry.KeyName, t.name.String(), "bytes", t.size)
-	return table.Exec(ctx, conn, "ALTER TABLE "+t.name.Quoted()+" FORCE")
-}
-
-// lockTimeout returns the SET statement that limits the lock waits of a FULLTEXT rebuild. Normally,
-// the limit is long, because the table may be locked by a transaction that crash recovery is still
-// rolling back. If a prepared XA transaction exists, the limit is short, because waiting does not
-// make such a transaction release its locks.
-func lockTimeout(ctx context.Context, conn *sql.Conn) string {
-	if prepared, err := table.Records[map[string]string](ctx, conn, "XA RECOVER"); err != nil || len(prepared) > 0 {
-		return sqladmin.ShortLockWait + ", innodb_lock_wait_timeout = 1"
-	}
-	return "SET SESSION lock_wait_timeout = 60, innodb_lock_wait_timeout = 60"
 }

@@ -3,6 +3,7 @@ package applier
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,9 +19,7 @@ import (
 func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
-	var cfg sqltest.Config
-	cfg.FullTextRebuildLimit = 8 << 20
-	s := startServer(t, cfg)
+	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, true)
 	session := func(statements ...string) func(...string) {
 		conn, err := s.DB().Conn(sqltest.Context(t))
@@ -60,8 +59,8 @@ func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
 	sqltest.Exec(t, s, "CREATE DATABASE d")
 	session("CREATE TABLE idle (a TEXT, FULLTEXT (a))", "INSERT INTO idle VALUES ('word')",
 		"CREATE TABLE `reused 表` (a TEXT, FULLTEXT (a))",
-		"CREATE TABLE large (a TEXT, b LONGBLOB, FULLTEXT (a))",
-		"CREATE TABLE zoned (a TEXT, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED, FULLTEXT (a))",
+		"CREATE TABLE `shared 表-é` (a TEXT, FULLTEXT (a)) TABLESPACE innodb_system",
+		"CREATE TABLE zoned (a TEXT, at TIMESTAMP NULL, day DATE AS (DATE(at)) STORED, FULLTEXT (a))", "CREATE TABLE zones LIKE zoned",
 		"CREATE TABLE stop (value VARCHAR(9))", "INSERT INTO stop VALUES ('stopped')", "SET innodb_ft_user_stopword_table = 'd/stop'",
 		"CREATE TABLE shared (a TEXT, FULLTEXT (a)) TABLESPACE innodb_system", "SET innodb_ft_enable_stopword = OFF",
 		`CREATE TABLE overtaken (id SERIAL, a TEXT, j JSON, g CHAR(9) AS (j->>'$.a') STORED, at TIMESTAMP DEFAULT '2020-01-01', b INT DEFAULT (1 + 1),
@@ -79,9 +78,11 @@ func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
 	testenv.Eventually(t, "the cache is written", func() bool {
 		return sqltest.Scan[bool](t, s, "SELECT value > 2 FROM information_schema.innodb_ft_config c WHERE c.key = 'synced_doc_id'")
 	})
-	first("COMMIT", "INSERT INTO large VALUES ('word', REPEAT('x', 9 << 20))", "INSERT INTO zoned (a) VALUES ('word')", "INSERT INTO mixed VALUES ('word')")
-	for _, name := range []string{"`reused 表`", "shared"} {
-		first("INSERT INTO "+name+" VALUES ('word about stopped'), ('deleted'), ('deleted'), ('deleted')", "DELETE FROM "+name+" WHERE a = 'deleted'")
+	first("COMMIT", "INSERT INTO mixed VALUES ('word')",
+		"SET time_zone = '-10:00'", "INSERT INTO zones (at) VALUES (FROM_UNIXTIME(86400 * 9))",
+		"SET time_zone = '+10:00'", "INSERT INTO zones (at) VALUES (FROM_UNIXTIME(86400 * 9))", "INSERT INTO zoned (at) VALUES ('2020-01-01 01:00')")
+	for _, name := range []string{"`reused 表`", "shared", "`shared 表-é`", "zoned"} {
+		first("INSERT INTO "+name+" (a) VALUES ('word about stopped'), ('deleted'), ('deleted'), ('deleted')", "DELETE FROM "+name+" WHERE a = 'deleted'")
 	}
 	before, gtids := definition(), sqltest.Executed(t, s)
 	first("FLUSH LOCAL ENGINE LOGS")
@@ -89,13 +90,17 @@ func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
 	if after := definition(); after != before || sqltest.Executed(t, s) != gtids {
 		t.Errorf("the rebuild has changed the GTIDs, or the definition from\n%s\nto\n%s", before, after)
 	}
-	session("INSERT INTO `reused 表` VALUES ('word')", "INSERT INTO shared VALUES ('word')")
+	session("INSERT INTO `reused 表` VALUES ('word')", "INSERT INTO shared VALUES ('word')", "INSERT INTO `shared 表-é` VALUES ('word')",
+		"INSERT INTO zoned (a) VALUES ('word')")
+	if day := sqltest.Scan[string](t, s, "SELECT CAST(MAX(day) AS CHAR) FROM d.zoned"); day != "2020-01-01" {
+		t.Errorf("the rebuild has changed a generated value to %s", day)
+	}
 	for _, c := range []struct {
 		table, word string
 		rows        int
 	}{
 		{"idle", "word", 1}, {"overtaken", "word", 3}, {"overtaken", "about", 1}, {"`reused 表`", "word", 2}, {"`reused 表`", "about", 0},
-		{"shared", "word", 2}, {"shared", "about", 1}, {"shared", "stopped", 0},
+		{"shared", "word", 2}, {"shared", "about", 1}, {"shared", "stopped", 0}, {"`shared 表-é`", "word", 2}, {"zoned", "word", 2},
 	} {
 		if n := sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM d."+c.table+" WHERE MATCH (a) AGAINST (? IN BOOLEAN MODE)", c.word); n != c.rows {
 			t.Errorf("%s: %q is found in %d rows, want %d", c.table, c.word, n, c.rows)
@@ -105,13 +110,33 @@ func TestFullTextFindsAllRowsAfterACrash(t *testing.T) {
 		t.Error("a table was rebuilt after a clean shutdown, or without changes")
 	}
 
-	restart(shutDown())
-	if list := s.FullText.Unrepaired(); len(list) != 3 || !errors.Is(list[0], errRebuildUnsafe) || !errors.Is(list[1], errRebuildUnsafe) ||
-		!strings.Contains(fmt.Sprint(list[2]), "large") {
-		t.Errorf("unrepaired: %v", list)
+	requireSuspects := func(want ...string) {
+		t.Helper()
+		list, err := s.FullText.Refresh(sqltest.Context(t))
+		var got []string
+		for _, suspect := range list {
+			got = append(got, suspect.Table.Name)
+		}
+		slices.Sort(got)
+		if err != nil || !slices.Equal(got, want) {
+			t.Fatalf("the suspects are %v, want %v: %v", list, want, err)
+		}
 	}
-	session("ALTER TABLE large FORCE", "DROP TABLE zoned, mixed")
-	if list := s.FullText.Unrepaired(); len(list) > 0 {
-		t.Errorf("unrepaired after a rebuild: %v", list)
+	session("RENAME TABLE zones TO renamed")
+	requireSuspects("mixed", "renamed")
+	restart(shutDown())
+	requireSuspects("mixed", "renamed")
+	session("ALTER TABLE renamed FORCE", "DROP TABLE mixed")
+	requireSuspects()
+
+	// The restart for a prepared transaction affects only the table that the transaction has changed.
+	session("XA START 'x'", "INSERT INTO zoned (a) VALUES ('word')", "XA END 'x'", "XA PREPARE 'x'", "INSERT INTO idle VALUES ('word')")
+	sqltest.Exec(t, s, "SET GLOBAL super_read_only = ON")
+	if _, err := s.AdoptPrepared(sqltest.Context(t)); err != nil {
+		t.Fatal(err)
+	}
+	requireSuspects("zoned")
+	if space("idle") != idle {
+		t.Error("the restart has rebuilt another table")
 	}
 }

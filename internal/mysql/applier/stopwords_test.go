@@ -1,7 +1,6 @@
 package applier
 
 import (
-	"errors"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
@@ -19,12 +18,9 @@ func TestRebuildKeepsDefaultStopwords(t *testing.T) {
 	sqltest.Exec(t, s, "CREATE TABLE d.stop (value VARCHAR(9))")
 	sqltest.Exec(t, s, "CREATE TABLE d.t (a TEXT, FULLTEXT (a))")
 	sqltest.Exec(t, s, "INSERT INTO d.t VALUES ('about')")
-	for _, c := range []struct {
-		variable string
-		want     error
-	}{{userStopwords, nil}, {ServerStopwords, errRebuildUnsafe}} {
+	for _, variable := range []string{userStopwords, ServerStopwords} {
 		ctx := sqltest.Context(t)
-		sqltest.Exec(t, s, "SET GLOBAL "+c.variable+" = 'd/stop'")
+		sqltest.Exec(t, s, "SET GLOBAL "+variable+" = 'd/stop'")
 		conn, end, err := s.FullText.Session(ctx)
 		if err != nil {
 			t.Fatal(err)
@@ -32,13 +28,16 @@ func TestRebuildKeepsDefaultStopwords(t *testing.T) {
 		if err := table.Exec(ctx, conn, "SET SESSION "+userStopwords+" = DEFAULT"); err != nil { // as in a new session
 			t.Fatal(err)
 		}
-		if err := s.FullText.rebuildOn(ctx, conn, fullTextTable{name: table.Name{Schema: "d", Name: "t"}}); !errors.Is(err, c.want) {
-			t.Errorf("%s: the rebuild returns %v, want %v", c.variable, err, c.want)
+		if err := s.FullText.rebuildOn(ctx, conn, fullTextTable{name: table.Name{Schema: "d", Name: "t"}}); err != nil {
+			t.Errorf("%s: %v", variable, err)
+		}
+		if got := sqltest.Scan[string](t, s, "SELECT @@GLOBAL."+variable); got != "d/stop" {
+			t.Errorf("the rebuild has changed %s to %q", variable, got)
 		}
 		end()
 		if sqltest.Scan[int](t, s, "SELECT COUNT(*) FROM d.t WHERE MATCH (a) AGAINST ('about' IN BOOLEAN MODE)") != 0 {
-			t.Errorf("%s: the rebuild has indexed a stopword", c.variable)
+			t.Errorf("%s: the rebuild has indexed a stopword", variable)
 		}
-		sqltest.Exec(t, s, "SET GLOBAL "+c.variable+" = NULL")
+		sqltest.Exec(t, s, "SET GLOBAL "+variable+" = NULL")
 	}
 }

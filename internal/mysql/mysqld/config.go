@@ -38,10 +38,9 @@ type Config struct {
 	// StrictFlush makes InnoDB sync its redo log at every commit. Commits are durable either way,
 	// because they are in the replicated log.
 	StrictFlush bool
-	// FullTextRebuildLimit limits the total size, in bytes, of the tables whose FULLTEXT indexes
-	// are rebuilt when the server starts; see applier.FullTextIndexes. Zero means
-	// DefaultFullTextRebuildLimit.
-	FullTextRebuildLimit int64
+	// NeverSearched is set for a temporary server whose FULLTEXT indexes need no rebuild; see
+	// applier.FullTextIndexes.
+	NeverSearched bool
 	// Options are additional server options. Options that could compromise safety are rejected. An
 	// option with an empty value is written to the option file as a bare name, unless it is a
 	// string option such as sql_mode.
@@ -68,10 +67,6 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// DefaultFullTextRebuildLimit is small enough that FULLTEXT rebuilds delay a start by a few minutes
-// at most.
-const DefaultFullTextRebuildLimit = 512 << 20
-
 const (
 	defaultBufferPool     = 128 << 20
 	defaultMaxConnections = 2000
@@ -83,7 +78,6 @@ const (
 func (c Config) withDefaults() Config {
 	c.BufferPool = cmp.Or(c.BufferPool, defaultBufferPool)
 	c.MaxConnections = cmp.Or(c.MaxConnections, defaultMaxConnections)
-	c.FullTextRebuildLimit = cmp.Or(c.FullTextRebuildLimit, DefaultFullTextRebuildLimit)
 	c.StartTimeout = cmp.Or(c.StartTimeout, defaultStartTimeout)
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)

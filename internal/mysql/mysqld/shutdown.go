@@ -42,24 +42,33 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	complete := s.survivesRestart(ctx)
 	erase := s.Encryption.planErasure(ctx)
 	stuck.Stop()
+	clean, err := s.terminate(ctx, p)
+	if clean {
+		erase()
+	}
+	if clean && complete {
+		s.cfg.keepUUID()
+	}
+	return err
+}
+
+// terminate asks the server to shut down, and kills it when ctx ends. It reports whether the
+// shutdown was normal. The caller holds s.work.
+func (s *Server) terminate(ctx context.Context, p *process) (clean bool, err error) {
 	p.exitRequested.Store(true)
 	if err := p.signal(syscall.SIGTERM); err != nil {
-		return err
+		return false, err
 	}
 	select {
 	case <-p.exited:
 		if p.err == nil {
 			s.FullText.StoppedCleanly()
-			erase()
 		}
-		if p.err == nil && complete {
-			s.cfg.keepUUID()
-		}
-		return nil
+		return p.err == nil, nil
 	case <-ctx.Done():
 	}
 	s.log.Warn("mysqld killed because it did not stop", "pid", p.pid)
-	return p.kill()
+	return false, p.kill()
 }
 
 // prepareShutdown returns the context that limits the duration of the shutdown. A read-only server

@@ -54,7 +54,7 @@ func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) 
 	} else {
 		s.cfg.Logger.Info("restarting mysqld to adopt prepared transactions", "transactions", len(list))
 	}
-	if err := s.Kill(); err != nil {
+	if err := s.stopForRestart(ctx); err != nil {
 		return true, fmt.Errorf("adopt prepared transactions: %w", err)
 	}
 	err = s.beforeStart(ctx)
@@ -71,6 +71,20 @@ func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) 
 		return true, fmt.Errorf("adopt prepared transactions: %w", err)
 	}
 	return true, s.stillPrepared(ctx, list)
+}
+
+// stopForRestart stops a read-only server in the way that lets it serve again soonest. That is a
+// kill, unless the start would then have to rebuild FULLTEXT indexes. The caller holds s.work.
+func (s *Server) stopForRestart(ctx context.Context) error {
+	p := s.current()
+	if p == nil || s.Alters.Holding() || !s.FullText.Exist(ctx) {
+		return s.Kill()
+	}
+	s.Sessions.EndDumps(ctx)
+	ctx, cancel := s.WhileWorking(ctx, shutdownStallTimeout)
+	defer cancel()
+	_, err := s.terminate(ctx, p)
+	return err
 }
 
 // finalGTIDs returns the gtid_executed of a server that is about to be killed. It first checks that

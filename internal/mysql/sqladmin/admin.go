@@ -50,9 +50,8 @@ type Config struct {
 	OwnsDigests bool
 	// EventScheduler is set if scheduled events run on a master.
 	EventScheduler bool
-	// FullTextRebuildLimit limits the total size, in bytes, of the tables whose FULLTEXT indexes
-	// are rebuilt when the server starts.
-	FullTextRebuildLimit int64
+	// NeverSearched is set for a temporary server whose FULLTEXT indexes need no rebuild.
+	NeverSearched bool
 	// Password returns the current password of AgentUser.
 	Password func() string
 	// CopiesAllowed reports whether CopyUser can log in.

@@ -25,10 +25,7 @@ const (
 // auxTable serializes the use of innodb_ft_aux_table, which is a global-only variable.
 var auxTable sync.Mutex
 
-var (
-	plainName = regexp.MustCompile(`^\w+/\w+$`)
-	fileName  = regexp.MustCompile(`([^/]+/[^/]+)\.ibd$`)
-)
+var plainName = regexp.MustCompile(`^\w+/\w+$`)
 
 // Stopwords is the configuration that InnoDB has stored for the FULLTEXT indexes of a table.
 type Stopwords struct {
@@ -71,16 +68,14 @@ func Tablespace(ctx context.Context, s Session, t Name) (id, path string, err er
 // needs the privilege to set global variables.
 func ReadStopwords(ctx context.Context, s Session, t Name) (config Stopwords, err error) {
 	name := t.Schema + "/" + t.Name
-	if !plainName.MatchString(name) { // InnoDB encodes special characters in table names, so take the encoded name from the tablespace's file path
-		_, path, err := Tablespace(ctx, s, t)
+	if !plainName.MatchString(name) {
+		stored, err := FindInnoDBTable(ctx, s, t)
 		if err != nil {
 			return config, err
 		}
-		match := fileName.FindStringSubmatch(path)
-		if match == nil {
+		if name = stored.Encoded; name == "" {
 			return config, ErrNoStopwords
 		}
-		name = match[1]
 	}
 	auxTable.Lock()
 	defer auxTable.Unlock()

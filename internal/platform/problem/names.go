@@ -113,6 +113,7 @@ var (
 	ReplicationStands   = declare("replication_stands", Fault, public)
 	StepFailing         = declare("step_failing", Fault, redacted)
 	FulltextNotRebuilt  = declare("fulltext_not_rebuilt", Fault, redacted)
+	FulltextRebuilding  = declare("fulltext_rebuilding", Notice, redacted)
 	KeyringMissing      = declare("keyring_missing", Fault, redacted)
 	KeyVolumeUnwritable = declare("key_volume_unwritable", Fault, public)
 	NotEncrypted        = declare("not_encrypted", Notice, public)

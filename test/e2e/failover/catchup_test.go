@@ -48,9 +48,7 @@ func blockingReadersAreToldWhy(t *testing.T, c *drill.Cluster) {
 func TestFollowersThatAreBehindOrDamaged(t *testing.T) {
 	testenv.OnlyLong(t)
 	fixture.Parallel(t)
-	const engine = "fulltext_rebuild_limit = \"1MiB\"\n" // the configuration ends with that section
-	s := fixture.Share(t, drill.Options{Extra: engine + fixture.LongLease})
-	s.Run("FULLTEXT indexes are rebuilt in the background", fullTextIsRebuiltInBackground)
+	s := fixture.Share(t, drill.Options{Extra: fixture.LongLease})
 	s.Run("damaged FULLTEXT indexes lower the priority", damagedFullTextIsNotPreferred)
 	s.Run("the backlog is reported", backlogIsReported)
 }
@@ -72,31 +70,10 @@ func awaitProblem(t *testing.T, ctx context.Context, n *drill.Node, name string,
 	return reason
 }
 
-// fullTextIsRebuiltInBackground crashes a follower after a deletion, so that InnoDB would reuse the IDs of
-// deleted documents. The table exceeds the limit for rebuilds at a start.
-func fullTextIsRebuiltInBackground(t *testing.T, c *drill.Cluster) {
-	ctx := fixture.Timeout(t, 4*time.Minute)
-	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE words", "CREATE TABLE words.t (a TEXT, pad LONGBLOB, FULLTEXT (a))",
-		"INSERT INTO words.t VALUES ('word', REPEAT('x', 3 << 20)), ('deleted', ''), ('deleted', '')", "DELETE FROM words.t WHERE a = 'deleted'"))
-	fixture.RequireConverged(t, c)
-	follower := fixture.OtherNode(c, fixture.Master(t, c, ctx))
-	fixture.NoError(t, follower.KillServer())
-	awaitProblem(t, ctx, follower, "fulltext_not_rebuilt", true)
-	fixture.NoError(t, c.Exec(ctx, "INSERT INTO words.t VALUES ('word', '')"))
-	awaitProblem(t, ctx, follower, "fulltext_not_rebuilt", false)
-	fixture.RequireConverged(t, c)
-	if n, err := count(ctx, c, follower.RO, "SELECT COUNT(*) FROM words.t WHERE MATCH (a) AGAINST ('word' IN BOOLEAN MODE)"); err != nil || n != 2 {
-		t.Errorf("the follower finds %d of 2 rows: %v", n, err)
-	}
-	awaitRows(t, ctx, c, follower.RO, "(SELECT 1) t WHERE @@GLOBAL.super_read_only", "super_read_only is not set again")
-	fixture.NoError(t, c.Exec(ctx, "DROP TABLE words.t"))
-}
-
 // damagedFullTextIsNotPreferred uses a table that one member alone must not rebuild.
 func damagedFullTextIsNotPreferred(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 4*time.Minute)
-	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE zoned",
-		"CREATE TABLE zoned.t (a TEXT, at TIMESTAMP, d DATE AS (DATE(at)) STORED, FULLTEXT (a))", "INSERT INTO zoned.t (a) VALUES ('word')"))
+	fixture.NoError(t, c.Exec(ctx, unrebuildable("zoned")...))
 	fixture.RequireConverged(t, c)
 	old := fixture.Master(t, c, ctx)
 	damaged := fixture.OtherNode(c, old)

@@ -335,8 +335,6 @@ type Peer struct {
 	Unverified bool
 	// Rebuilding is set if the peer needs a clone of another member.
 	Rebuilding bool
-	// RebuildsIndexes is set while the peer rebuilds indexes in the background.
-	RebuildsIndexes bool
 	// Declined is set if a recent leadership transfer to the peer has failed.
 	Declined bool
 	// ElectableIn is the time until a restarted peer takes part in elections again.

@@ -105,7 +105,7 @@ func (o *Options) checkValues(m *machine) error {
 		switch isDirectory := key == basedirKey || key == "node.data_dir" || key == "node.log_dir" || key == config.KeyDirKey; {
 		case key == "node.id", strings.HasPrefix(key, "bootstrap."):
 			return hint.Usage("deploy cannot set "+key, "it chooses the members and their IDs itself")
-		case value == "" && defaultValues()[key] == "" && !strings.HasPrefix(key, config.OptionKey("")):
+		case value == "" && defaultValues()[key] == "" && !config.IsRemoved(key) && !strings.HasPrefix(key, config.OptionKey("")):
 			return hint.Usage(key+": unknown key", "'phxsql config sample' lists the keys")
 		case isDirectory && textOf(value) != "" && !filepath.IsAbs(textOf(value)):
 			return hint.Usage(textOf(value)+" is not an absolute path", "specify the directory as the hosts see it")

@@ -83,7 +83,7 @@ func (r *Restarter) copyForTrial(ctx context.Context, t *Trial) (mysqld.Config, 
 	}
 	later.BufferPool = trialBufferPool
 	later.MaxConnections = trialConnections
-	later.FullTextRebuildLimit = 1 // nobody searches the copy
+	later.NeverSearched = true
 	return t.Copy(ctx, later, func(int64) {})
 }
 

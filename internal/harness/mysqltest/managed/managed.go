@@ -74,7 +74,7 @@ func StartComponents(t *testing.T, c sqltest.Config) sqltest.Components {
 	t.Helper()
 	cfg := mysqld.Config{
 		ServerID: cmp.Or(c.ServerID, 7), BufferPool: c.BufferPool, MaxConnections: 50,
-		FullTextRebuildLimit: c.FullTextRebuildLimit, Options: c.Options, StartTimeout: sqltest.Timeout,
+		Options: c.Options, StartTimeout: sqltest.Timeout,
 	}
 	if c.LeanPerformanceSchema {
 		cfg.PerformanceSchema = mysqld.PerformanceSchemaLean
