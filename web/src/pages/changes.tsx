@@ -30,7 +30,7 @@ interface Found {
 }
 
 function collect(found: Found, change: Change): void {
-  if (change.kind === "note") {
+  if (change.kind === "note" || change.kind === "warning") {
     if (found.notes.length < maxRows) found.notes.push(change.text ?? "");
     return;
   }
