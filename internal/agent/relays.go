@@ -218,6 +218,7 @@ func (a *Agent) newTail(ctx context.Context, epoch uint64) *tail.Tail {
 		Socket: a.db.Socket(), User: user, Password: password, ReplicaID: tailServerID, ReplicaUUID: deriveUUID(a.secret, "tail"),
 		Epoch: epoch, Node: uint64(a.cfg.Node.ID), Errant: a.db.errant.Harmless, Amender: a.inputs.NewAmender(ctx), Logger: a.component("tail"),
 		ExpandDeletions: true, Saturated: func() bool { return a.settings.Now().Replication.GroupCommit && proc.Saturated() },
+		Refuse:  func(connection uint32, e *wire.Error) { a.proxy.Refuse(connection, e) },
 		Grouped: a.group.Coalesce, UseBatchPolicy: func() (func() error, error) { return proc.UseBatchPolicy(a.db.PID()) },
 	})
 }

@@ -30,6 +30,8 @@ type query struct {
 	event []byte
 	s     sqltext.Tokens
 	ddl   ddl.Statement // the parsed statement; object names are in UTF-8 and qualified with a schema
+	// inexact is the reason why the text would not make members store what the source has stored.
+	inexact error
 }
 
 func parseQuery(event []byte) (query, bool) {
@@ -41,7 +43,7 @@ func newQuery(parsed queryevent.Query, event []byte) query {
 	s := sqltext.Head(parsed.Text, parsed.Mode, maxTokens)
 	d := ddl.Parse(s)
 	d.Resolve(parsed.Schema, parsed.ToUTF8)
-	return query{parsed, event, s, d}
+	return query{Query: parsed, event: event, s: s, ddl: d}
 }
 
 // statement processes a query event.
@@ -50,10 +52,12 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	if err != nil {
 		return err
 	}
+	event, inexact := r.repair(event)
 	q, ok := parseQuery(event)
 	if !ok {
 		return fmt.Errorf("read statement: %w", binlog.ErrMalformed)
 	}
+	q.inexact = inexact
 	t := r.txn
 	switch s := q.s; {
 	case !t.open && (s.Is(0, "begin") || (s.Is(0, "xa") && s.Is(1, "start", "begin"))):
@@ -82,6 +86,19 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	}
 	_, err = t.body.Write(event)
 	return err
+}
+
+// repair corrects the text that the source has logged inexactly; see queryevent.RepairText. A cluster
+// has already done that. If the repair fails, the event is returned unchanged.
+func (r *eventReader) repair(event []byte) ([]byte, error) {
+	if r.trusted {
+		return event, nil
+	}
+	repaired, err := queryevent.RepairText(event)
+	if repaired == nil {
+		return event, err
+	}
+	return repaired, nil
 }
 
 // storesRows reports whether a DDL statement makes an earlier comparison of its table's rows
@@ -198,6 +215,8 @@ func (r *eventReader) definition(q query) []byte {
 	case why != "":
 		t.omitted = [2]string{q.display(), why}
 		return nil
+	case q.inexact != nil:
+		t.refuse(q, q.inexact.Error())
 	case failed != 0:
 		t.refuse(q, fmt.Sprintf("the statement failed on the source with error %d after it had partially taken effect", failed))
 	case r.version < rewrite.NewUTF8MB4Default && q.ddl.Kind != ddl.Table && rewrite.ConvertsToUTF8MB4(q.Text, q.Mode):
@@ -206,8 +225,6 @@ func (r *eventReader) definition(q query) []byte {
 	event := queryevent.WithText(q.event, text)
 	if r.trusted {
 		queryevent.RepairEscapes(event)
-	} else {
-		queryevent.RepairCharset(event)
 	}
 	// Allow zero dates: for CREATE TABLE ... SELECT, MySQL 5.7 logs zero dates as column defaults, even if the
 	// logged sql_mode forbids them.

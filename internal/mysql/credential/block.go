@@ -24,10 +24,8 @@ const maxUserLength = 96
 // UserOf returns the user name that the server looks up for a login.
 func UserOf(login *wire.Login) string {
 	user := login.User
-	if e := charset.Client(login.CollationID()); e != nil {
-		if converted, err := e.NewDecoder().String(user); err == nil {
-			user = converted
-		}
+	if set := charset.ByCollation(login.CollationID()); set != nil && set.Name != "binary" && !charset.IsUTF8(login.CollationID()) {
+		user, _ = set.Decode(user) // the server also looks up a name that it could not convert completely
 	}
 	if len(user) > 1 && strings.HasPrefix(user, "'") && strings.HasSuffix(user, "'") {
 		user = user[1 : len(user)-1]

@@ -1,62 +1,136 @@
 package queryevent
 
 import (
+	"encoding/binary"
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// The server logs some statements not as the client sent them, but in a form that it generates
-// itself in UTF-8: account statements with the password hash, grants with the effective roles, and
-// CREATE TABLE with a generated key. The query event still declares the client's character set. If
-// that character set is not UTF-8, replicas misread the names: they create the wrong account, or
-// fail to find a schema and stop (observed on 9.7.4). RepairCharset therefore changes the declared
-// character set to utf8mb4 in the replicated log. Statements that were logged verbatim are
-// unchanged.
-//
-// For views and routines, the server generates only the text before the body, such as the definer
-// and the name. That text is converted to the client's character set instead; see
-// convertHeadToClientCharset.
-
-// generatedKeyColumn starts the column list of a table with a generated invisible primary key.
-const generatedKeyColumn = "(\n  `my_row_id` bigint unsigned NOT NULL AUTO_INCREMENT /*!80023 INVISIBLE */,\n"
-
-// isServerGenerated reports whether the server generated the entire text of a logged statement,
-// including all names.
-func isServerGenerated(text string, mode sqltext.Mode) bool {
-	if utf8.ValidString(text) {
-		mode.Encoding = sqltext.UTF8
+// repairGenerated repairs a statement whose whole text the server has generated. It changes the
+// status variables in place, and returns the text. It reports false for any other statement.
+func repairGenerated(text string, st queryStatus) (repaired string, generated bool) {
+	switch {
+	case strings.HasPrefix(text, "SAVEPOINT "), strings.HasPrefix(text, "ROLLBACK TO "):
+		generated = utf8.ValidString(text)
+	case strings.HasPrefix(text, "DROP EVENT "):
+		text, generated = repairExpiry(text, st)
+	case strings.HasPrefix(text, "CREATE LIBRARY "):
+		text, generated = repairLibrary(text, st)
+	case strings.HasPrefix(text, "CREATE TABLE "):
+		generated = isGeneratedTable(text, st.serverMode())
+		if generated && st.sqlModeAt != nil && strings.Contains(text, `\`) {
+			binary.LittleEndian.PutUint64(st.sqlModeAt, st.sqlMode&^modeNoBackslashEscapes)
+		}
+	default:
+		generated = isGeneratedAccountStatement(text, st)
 	}
-	switch s, _ := tokenize(text, mode, false, headTokens); {
-	case s.Is(0, "create"):
-		return s.Is(1, "user") || (s.Is(1, "table") && isGeneratedCreateTable(text, mode))
-	case s.Match(0, "alter", "user"): // DEFAULT ROLE is logged verbatim
-		account := s.From(s.SkipIfExists(2))
-		return len(account) > 0 && !account.Is(1, "default") && !(account.Is(1, "@") && account.Is(3, "default"))
-	case s.Is(0, "grant"): // grants of roles and of PROXY are logged verbatim
-		s = sqltext.Tokenize(text, mode)
-		return s.Is(s.Find(1, "on", "to", "proxy"), "on") && utf8.ValidString(text)
+	if generated {
+		st.declareUTF8(text)
 	}
-	return false
+	return text, generated
 }
 
-// isGeneratedCreateTable reports whether the server generated the text of a CREATE TABLE. The
-// server generates the text for a table with a generated invisible primary key, and for CREATE
-// TABLE ... SELECT.
-func isGeneratedCreateTable(text string, mode sqltext.Mode) bool {
-	return utf8.ValidString(text) && ((strings.HasPrefix(text, "CREATE TABLE `") && strings.Contains(text, generatedKeyColumn)) || isCreateSelect(text, mode))
+// declareUTF8 changes the character sets of the client and of the connection to utf8mb4, unless
+// that makes no difference to the text. Both must change, because a replica converts each string
+// from the first to the second.
+func (st queryStatus) declareUTF8(text string) {
+	client, connection := setOf(st.client), setOf(st.connection)
+	switch {
+	case st.isUTF8() && charset.IsUTF8(binary.LittleEndian.Uint16(st.connection)):
+	case charset.IsASCII(text) && (client == nil || client.ExtendsASCII()) && (connection == nil || connection.ExtendsASCII()):
+	default:
+		binary.LittleEndian.PutUint16(st.client, wire.CharsetUTF8MB4)
+		binary.LittleEndian.PutUint16(st.connection, wire.CharsetUTF8MB4)
+	}
 }
 
-// isCreateSelect reports whether the text is the CREATE TABLE statement that the server logs in
-// place of CREATE TABLE ... SELECT.
-func isCreateSelect(text string, mode sqltext.Mode) bool {
-	if !strings.HasPrefix(text, "CREATE TABLE ") || !strings.Contains(text, " (\n  ") {
+// serverMode returns the lexer settings for text that the server has generated with backslash escapes.
+func (st queryStatus) serverMode() sqltext.Mode {
+	mode := st.mode()
+	mode.Encoding, mode.NoBackslashEscapes = sqltext.UTF8, false
+	return mode
+}
+
+// inUTF8 reports whether a statement is in UTF-8, apart from the strings that the server logs as
+// raw bytes. A replica stores those bytes unchanged if the statement is declared as UTF-8.
+func inUTF8(s sqltext.Tokens) bool {
+	for i, t := range s {
+		introduced := s.At(i-1).Kind == sqltext.Word && s[i-1].Text[0] == '_'
+		raw := t.Kind == sqltext.String && (introduced || (!s.Is(1, "table") && s.Is(i-1, "as", "attribute", "cipher", "comment", "issuer", "subject")))
+		if !raw && !utf8.ValidString(t.Text) {
+			return false
+		}
+	}
+	return true
+}
+
+// isGeneratedAccountStatement reports whether a text is a CREATE USER, ALTER USER or GRANT that the
+// server has generated. SET PASSWORD is logged as such an ALTER USER. Grants of roles and ALTER
+// USER ... DEFAULT ROLE are logged verbatim.
+func isGeneratedAccountStatement(text string, st queryStatus) bool {
+	mode := st.mode()
+	switch verbatim := sqltext.Head(text, mode, headTokens); {
+	case verbatim.Match(0, "create", "user"):
+	case verbatim.Match(0, "alter", "user"):
+		if verbatim.Is(verbatim.Find(verbatim.SkipIfExists(2)+1, "default", "identified", "password", "require", "comment", "attribute"), "default") {
+			return false
+		}
+	case !verbatim.Is(0, "grant"):
+		return false
+	case verbatim.Is(verbatim.Find(1, "on", "to"), "to"):
 		return false
 	}
-	mode.NoBackslashEscapes = false // the server escapes generated strings in any case
 	mode.Encoding = sqltext.UTF8
-	return StartTransactionClause(sqltext.Tokenize(text, mode)) != nil
+	s := sqltext.Tokenize(text, mode)
+	return inUTF8(s) && (!s.Is(0, "grant") || s.Is(s.Find(1, "on", "to"), "on"))
+}
+
+// expiry matches the statement with which the event scheduler drops an event that has ended. It has
+// no space after EXISTS. Older servers omit IF EXISTS.
+var expiry = regexp.MustCompile("(?s)^DROP EVENT (IF EXISTS[^ \\t\\r\\n/]|[`\"].+[`\"]\\.[`\"].+[`\"]$)")
+
+// repairExpiry recognizes the DROP EVENT of the event scheduler, whose threads have sql_auto_is_null
+// set. If sql_quote_show_create is off, the name follows EXISTS directly, so a space is inserted.
+func repairExpiry(text string, st queryStatus) (string, bool) {
+	if st.options&optionAutoIsNull == 0 || !expiry.MatchString(text) || !utf8.ValidString(text) {
+		return text, false
+	}
+	const verb = "DROP EVENT IF EXISTS"
+	if name, ok := strings.CutPrefix(text, verb); ok && name[0] != '`' && name[0] != '"' {
+		text = verb + " " + name
+	}
+	return text, true
+}
+
+// repairLibrary removes the escapes from the comment of a CREATE LIBRARY, if sql_mode disables them.
+// The library keeps the sql_mode, so that cannot be changed instead.
+func repairLibrary(text string, st queryStatus) (string, bool) {
+	if st.mode().NoBackslashEscapes {
+		s := sqltext.Head(text, st.serverMode(), headTokens)
+		if comment := s.At(s.Find(0, "comment") + 1); comment.Kind == sqltext.String {
+			text = text[:comment.From] + st.mode().Text(comment.Value()) + text[comment.To():]
+		}
+	}
+	return text, true
+}
+
+// generatedKey matches the beginning of a table with a generated invisible primary key.
+var generatedKey = regexp.MustCompile(" \\(\n  [`\"]?my_row_id[`\"]? bigint unsigned NOT NULL AUTO_INCREMENT /\\*!80023 INVISIBLE \\*/,\n")
+
+// isGeneratedTable reports whether the server has generated the text of a CREATE TABLE. It does so
+// for CREATE TABLE ... SELECT, and for a table to which it adds a primary key. A client could send
+// the same text. The proxy refuses that where the difference matters.
+func isGeneratedTable(text string, mode sqltext.Mode) bool {
+	if !strings.Contains(text, " (\n  ") {
+		return false
+	}
+	s := sqltext.Tokenize(text, mode)
+	return (generatedKey.MatchString(text) || StartTransactionClause(s) != nil) && inUTF8(s)
 }
 
 // StartTransactionClause returns the two words that the server adds to the logged form of CREATE TABLE ... SELECT,

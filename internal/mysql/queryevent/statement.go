@@ -33,7 +33,7 @@ func tokenize(text string, mode sqltext.Mode, cut bool, limit int) (s sqltext.To
 	l := sqltext.NewLexer(text, mode)
 	s = l.Take(limit)
 	if mode.Encoding != sqltext.UTF8 && s.Match(0, "create", "definer") && !s.DefinesProgram() {
-		mode.Encoding = sqltext.UTF8 // the definer is still in UTF-8, because RepairCharset could not convert it
+		mode.Encoding = sqltext.UTF8 // the definer is in UTF-8 if the event has not been repaired; see RepairText
 		return tokenize(text, mode, cut, limit)
 	}
 	incomplete = cut || l.Unterminated()

@@ -40,12 +40,19 @@ var statusSizes = map[byte]int{
 
 const maxStatusDatabases = 16
 
+// optionAutoIsNull is the bit of statusOptions for sql_auto_is_null.
+const optionAutoIsNull = 1 << 14
+
 // queryStatus holds the status variables that this package needs.
 type queryStatus struct {
 	sqlMode   uint64
 	sqlModeAt []byte // the bytes of sql_mode within the event; nil if absent
 	effective bool   // the statement was committed in the storage engine (atomic DDL), so it was not a no-op
 	client    []byte // the client's u16 collation ID within the event; nil if absent
+	// connection is like client, for collation_connection.
+	connection []byte
+	options    uint32
+	invoker    []byte // the value of statusInvoker, which is the account that CURRENT_USER stands for; nil if absent
 }
 
 // readStatus reads the status variables of a query event. The body must be complete up to the start
@@ -63,7 +70,11 @@ func readStatus(body []byte) queryStatus {
 		case statusSQLMode:
 			st.sqlMode, st.sqlModeAt = binary.LittleEndian.Uint64(b[1:]), b[1:n]
 		case statusCharset:
-			st.client = b[1:3]
+			st.client, st.connection = b[1:3], b[3:5]
+		case statusOptions:
+			st.options = binary.LittleEndian.Uint32(b[1:])
+		case statusInvoker:
+			st.invoker = b[1:n]
 		case statusXID:
 			st.effective = true
 		}

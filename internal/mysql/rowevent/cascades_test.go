@@ -185,7 +185,7 @@ func TestForeignKeyChecksStayEnabledWhenTooManyRowsChange(t *testing.T) {
 func TestFaultyCascadeEventsAreDetectedInCompressedTransaction(t *testing.T) {
 	var p Payloads
 	defer p.Close()
-	if _, corrected, err := p.Measure(cascades(t)[5]); !corrected || err != nil {
+	if _, corrected, err := p.Measure(cascades(t)[5], func([]byte) error { return nil }); !corrected || err != nil {
 		t.Errorf("corrected: %v, %v", corrected, err)
 	}
 }

@@ -7,13 +7,13 @@ type Payloads struct{ expander expander }
 
 // Measure returns the uncompressed size of a payload's events, including the checksums that Expand
 // adds. The result corrected is true if a Corrector would change these events, for example because
-// of a foreign key cascade.
-func (p *Payloads) Measure(payload []byte) (size int, corrected bool, err error) {
+// of a foreign key cascade. The function observe receives the events, as from Expand.
+func (p *Payloads) Measure(payload []byte, observe func([]byte) error) (size int, corrected bool, err error) {
 	c := NewCorrector(func([]byte) error { return nil })
 	err = p.Expand(payload, func(b []byte) error {
 		size += len(b)
-		if corrected {
-			return nil
+		if err := observe(b); err != nil || corrected {
+			return err
 		}
 		err := c.Write(b)
 		corrected = c.marked || c.cascades.changed

@@ -48,9 +48,7 @@ func (s *stream) amend(whole bool) error {
 	if s.t.o.Amender == nil {
 		return nil
 	}
-	events := s.bl.Open()
-	rest := binlog.AfterGTID(events)
-	a, err := s.t.o.Amender.Amend(s.ctx, rest, whole)
+	a, err := s.t.o.Amender.Amend(s.ctx, binlog.AfterGTID(s.bl.Open()), whole)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrRefused, err)
 	}
@@ -58,14 +56,21 @@ func (s *stream) amend(whole bool) error {
 	if a.Events == nil {
 		return nil
 	}
-	head := events[:len(events)-len(rest)]
-	size := int(s.txn.Size) - len(head) + a.Growth
+	return s.replaceEvents(a.Events, a.Growth)
+}
+
+// replaceEvents replaces the events that have been collected after the GTID event. The whole
+// transaction grows by the given number of bytes.
+func (s *stream) replaceEvents(with []byte, growth int) error {
+	events := s.bl.Open()
+	head := events[:len(events)-len(binlog.AfterGTID(events))]
+	size := int(s.txn.Size) - len(head) + growth
 	amended, ok := binlog.AppendWithLength(nil, head, size)
 	if !ok {
 		return fmt.Errorf("%w: GTID event of transaction %v: %w", ErrRefused, s.txn.GTID, binlog.ErrMalformed)
 	}
 	s.txn.Size = uint64(len(amended) + size)
-	s.bl.Replace(amended, a.Events)
+	s.bl.Replace(amended, with)
 	return nil
 }
 

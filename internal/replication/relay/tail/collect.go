@@ -109,16 +109,15 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 		if err := s.readPayload(h); err != nil {
 			return err
 		}
+	case h.Type == binlog.Query:
+		if err := s.readQuery(h); err != nil {
+			return err
+		}
 	case s.mode == grouping:
-		if err := s.readRepaired(h, s.bl.Extend(int(h.Size))); err != nil {
+		if err := s.read(s.bl.Extend(int(h.Size))); err != nil {
 			return err
 		}
-	case h.Type == binlog.Query: // the repair needs the whole event, which may not fit in the current chunk
-		event := make([]byte, h.Size)
-		if err := s.readRepaired(h, event); err != nil {
-			return err
-		}
-		if err := s.collect(event); err != nil {
+		if err := s.endEvent(h); err != nil {
 			return err
 		}
 	default:
@@ -130,16 +129,6 @@ func (s *stream) readTxnEvent(h binlog.Header) error {
 		}
 	}
 	return s.advance(int(h.Size))
-}
-
-// readRepaired reads an event into a buffer of the event's size. If the event is a query event that
-// the master has logged in the wrong character set, readRepaired corrects the event.
-func (s *stream) readRepaired(h binlog.Header, event []byte) error {
-	if err := s.read(event); err != nil {
-		return err
-	}
-	queryevent.RepairCharset(event)
-	return s.endEvent(h)
 }
 
 // fillChunks reads n bytes of the transaction into as many chunks as needed. A full chunk is proposed

@@ -10,7 +10,8 @@ import (
 // readPayload reads a Transaction_payload event, which holds a compressed transaction. Some
 // transactions must later be corrected for external binary log readers (see rowevent.Corrector),
 // without a change in size. Correcting compressed data would change its size. If a transaction will
-// need a correction, readPayload therefore decompresses it before it enters the log.
+// need a correction, readPayload therefore decompresses it before it enters the log. It does the same
+// to repair a statement; see payloadRepairer.
 //
 // The whole payload is held in memory, because the transaction's final size must be known before
 // its first chunk is proposed. MySQL limits a payload to 1 GiB, and also holds it in memory.
@@ -22,12 +23,13 @@ func (s *stream) readPayload(h binlog.Header) error {
 	if err := s.endEvent(h); err != nil {
 		return err
 	}
-	size, corrected, err := s.t.payloads.Measure(payload)
+	trial := payloadRepairer{out: func([]byte) error { return nil }}
+	size, corrected, err := s.t.payloads.Measure(payload, trial.write)
 	if err != nil {
 		return fmt.Errorf("read dump: %w: transaction %v: %w", ErrUnsuitableMaster, s.txn.GTID, err)
 	}
 	gtidEvent, resized := binlog.AppendWithLength(nil, s.bl.Open(), size)
-	if !corrected || !resized {
+	if (!corrected && !trial.changed) || !resized {
 		return s.collect(payload)
 	}
 	s.bl.Replace()
@@ -38,7 +40,8 @@ func (s *stream) readPayload(h binlog.Header) error {
 		s.t.begin()
 	}
 	s.bl.Append(gtidEvent)
-	return s.t.payloads.Expand(payload, s.collect)
+	repairer := payloadRepairer{out: s.collect}
+	return s.t.payloads.Expand(payload, repairer.write)
 }
 
 // collect adds events that are already in memory to the current transaction.

@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/notify"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -81,9 +82,12 @@ type Options struct {
 	Errant relay.ErrantFunc
 	// Amender, if set, sees each transaction before it is proposed.
 	Amender Amender
+	// Refuse, if set, gives a connection the error for a statement whose text cannot be replicated.
+	Refuse func(connection uint32, e *wire.Error)
 	// ExpandDeletions makes the Tail decompress certain compressed transactions before proposing
 	// them. These are the transactions whose delete events or foreign key cascades must later be
-	// corrected for external binary log readers; see rowevent.Corrector.
+	// corrected for external binary log readers (see rowevent.Corrector), and those with a savepoint
+	// whose name needs a repair.
 	ExpandDeletions bool
 	// Saturated, if set, reports whether threads are queued for the CPUs. While it returns true,
 	// commits wait briefly for each other; see groupCommit.
