@@ -6,6 +6,8 @@ type rule uint8
 const (
 	ruleEngine rule = iota
 	ruleRowFormat
+	ruleBlockSize
+	ruleForeignKey
 	ruleTableOption
 	ruleEncryption
 	ruleSchemaEncryption
@@ -44,6 +46,8 @@ const (
 var messages = [numRules]string{
 	ruleEngine:               "storage engine replaced with InnoDB",
 	ruleRowFormat:            "row format replaced with DYNAMIC",
+	ruleBlockSize:            "KEY_BLOCK_SIZE ignored, because it would compress the table in InnoDB",
+	ruleForeignKey:           "foreign key ignored, as by the storage engine that the statement names",
 	ruleTableOption:          "MariaDB table option ignored",
 	ruleEncryption:           "MariaDB table option ENCRYPTED replaced with ENCRYPTION",
 	ruleSchemaEncryption:     "the cluster encrypts all databases",

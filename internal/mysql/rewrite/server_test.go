@@ -90,6 +90,7 @@ func stockServer(t *testing.T) *mysqltest.Server {
 func TestOnlyStorageEnginesAreRewrittenInRandomScripts(t *testing.T) {
 	testenv.OnlyFull(t)
 	server, rng := stockServer(t), rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))
+	t.Run("converted tables", func(t *testing.T) { convertedTablesEqualOriginals(t, server) })
 	c := rewrite.Context{Schema: "d", MultiStatements: true, Mode: sqltext.Mode{Version: 80400}}
 	scripts, accepted := 250, 0
 	if testenv.Long() {

@@ -78,22 +78,27 @@ func (r *rewriter) mariaDBTable(s stmt) bool {
 // table rewrites the options of a CREATE TABLE or ALTER TABLE, given the tokens after the table
 // name.
 func (r *rewriter) table(s sqltext.Tokens, alter bool) {
-	i := r.tableOptions(s, s.SkipParentheses(0), alter)
+	var c conversion
+	i := r.tableOptions(s, s.SkipParentheses(0), alter, &c)
 	for alter {
 		if i = s.Find(i, ","); i < 0 {
 			break
 		}
-		i = max(r.tableOptions(s, i, alter), i+1)
+		i = max(r.tableOptions(s, i, alter, &c), i+1)
 	}
 	for i := s.Find(0, "("); i >= 0; i = s.Find(s.SkipParentheses(i), "(") {
 		if s.Is(i+1, "partition") && !s.Is(i+2, "by") {
-			r.partitionEngines(s[i:s.SkipParentheses(i)])
+			r.partitionEngines(s[i:s.SkipParentheses(i)], &c)
 		}
+	}
+	if c.ignoresClauses {
+		r.neutralizeOptions(c)
+		r.removeForeignKeys(s, alter)
 	}
 }
 
 // tableOptions rewrites consecutive table options from i on, and returns the index after them.
-func (r *rewriter) tableOptions(s sqltext.Tokens, i int, alter bool) int {
+func (r *rewriter) tableOptions(s sqltext.Tokens, i int, alter bool, c *conversion) int {
 	for first := i; ; {
 		key := s.Skip(s.Skip(i, ","), "default")
 		value := s.Skip(max(s.Skip(key+1, "set"), s.Skip(key+1, "directory")), "=")
@@ -102,9 +107,13 @@ func (r *rewriter) tableOptions(s sqltext.Tokens, i int, alter bool) int {
 		}
 		switch {
 		case s.Is(key, "engine"):
-			r.engine(s[value])
+			r.engine(s[value], c)
 		case s.Is(key, "row_format") && s.Is(value, otherFormats...):
 			r.replace(s[value:value+1], "DYNAMIC", ruleRowFormat)
+		case s.Is(key, "row_format"):
+			c.formats = append(c.formats, s[value])
+		case s.Is(key, "key_block_size"):
+			c.blockSizes = append(c.blockSizes, s[value])
 		case s.Is(key+1, "=") && s[key].Lower() == "encrypted" && mariadb.Encrypts(s[value]):
 			r.replace(s[key:value+1], "ENCRYPTION='Y'", ruleEncryption) // without a keyring, the server refuses the statement
 		case s.Is(key+1, "=") && s[key].Lower() == "encrypted" && alter && s[value].Lower() != "default":
@@ -125,16 +134,19 @@ func (r *rewriter) tableOptions(s sqltext.Tokens, i int, alter bool) int {
 // partitionEngines rewrites the ENGINE options in a list of partition definitions. Partition
 // definitions contain no column names, so a column named "engine" cannot be mistaken for the
 // option.
-func (r *rewriter) partitionEngines(s sqltext.Tokens) {
+func (r *rewriter) partitionEngines(s sqltext.Tokens, c *conversion) {
 	for i := range s {
 		if s.Is(i, "engine") && !s.Is(i-1, "partition", "subpartition", "tablespace", "=") {
-			r.engine(s.At(s.Skip(i+1, "=")))
+			r.engine(s.At(s.Skip(i+1, "=")), c)
 		}
 	}
 }
 
-func (r *rewriter) engine(name sqltext.Token) {
-	if slices.Contains(otherEngines, name.Lower()) {
+// engine replaces another storage engine with InnoDB. If a statement names several, the last one counts.
+func (r *rewriter) engine(name sqltext.Token, c *conversion) {
+	other := slices.Contains(otherEngines, name.Lower())
+	c.ignoresClauses = other && name.Lower() != "xtradb" // XtraDB is a variant of InnoDB
+	if other {
 		r.replace(sqltext.Tokens{name}, "InnoDB", ruleEngine)
 	}
 }
