@@ -169,6 +169,9 @@ func (t *restoreTable) databaseRestore(io stdio) (*partialRestore, error) {
 		r, err := l.Copy(ctx, s, from, tell)
 		summary := fmt.Sprintf("restored database %s (tables: %d, rows: %d, triggers: %d, routines: %d, views: %d)",
 			into, r.Tables, r.Rows, r.Triggers, r.Routines, r.Views)
+		if r.Libraries > 0 {
+			summary += fmt.Sprintf("\nrestored libraries: %d", r.Libraries)
+		}
 		for _, event := range r.Events {
 			summary += fmt.Sprintf("\nevent %q is disabled; start it with ALTER EVENT ... ENABLE", event)
 		}

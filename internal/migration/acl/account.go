@@ -85,6 +85,7 @@ const (
 	Procedure
 	Role
 	DefaultRole
+	Library
 )
 
 // grantOption is the privilege that lets an account grant its static privileges to others.

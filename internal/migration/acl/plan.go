@@ -32,7 +32,7 @@ type step struct {
 // a global privilege through GRANT ... AS root@localhost inherits those partial revokes.
 var restricted = Name{"root", "localhost"}
 
-var routineTypes = map[Level]string{Function: "FUNCTION", Procedure: "PROCEDURE"}
+var routineTypes = map[Level]string{Function: "FUNCTION", Procedure: "PROCEDURE", Library: "LIBRARY"}
 
 // plan returns statements that move an account from its current state (have) toward its desired
 // state (want). The current state is nil if the account does not exist. Some statements also change
@@ -113,7 +113,7 @@ func subject(group []Grant) string {
 		return g.Role.quoted()
 	case Schema, PartialRevoke:
 		on = sqltext.Name(g.Schema) + ".*"
-	case Table, Function, Procedure:
+	case Table, Function, Procedure, Library:
 		on = strings.TrimSpace(routineTypes[g.Level] + " " + sqltext.Name(g.Schema) + "." + sqltext.Name(g.Object))
 	}
 	return strings.Join(list, ", ") + " ON " + on

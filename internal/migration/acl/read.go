@@ -44,8 +44,10 @@ var grantTables = []struct {
 	}},
 	{"procs_priv", "", func(r row) []Grant {
 		g := Grant{Level: Procedure, Schema: r["db"], Object: strings.ToLower(r["routine_name"])}
-		if r["routine_type"] == "FUNCTION" {
-			g.Level = Function
+		for level, name := range routineTypes {
+			if r["routine_type"] == name {
+				g.Level = level
+			}
 		}
 		return perPrivilege(g, strings.Split(r["proc_priv"], ","))
 	}},

@@ -82,10 +82,15 @@ func (t *target) grantable(ctx context.Context, q Queryer, g Grant) (bool, error
 	return there, err
 }
 
-// exists reports whether the cluster has the table, column or routine of a grant.
+// exists reports whether the cluster has the table, column, routine or library of a grant.
 func exists(ctx context.Context, q Queryer, g Grant) (bool, error) {
 	text, args := "tables WHERE table_schema = ? AND table_name = ?", []any{g.Schema, g.Object}
 	switch {
+	case g.Level == Library:
+		if supported, err := catalog.HasLibraries(ctx, q); err != nil || !supported {
+			return false, err
+		}
+		text = "libraries WHERE library_schema = ? AND library_name = ?"
 	case g.Level != Table:
 		text, args = "routines WHERE routine_schema = ? AND routine_name = ? AND routine_type = ?", append(args, routineTypes[g.Level])
 	case g.Column != "":

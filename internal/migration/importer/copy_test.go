@@ -44,7 +44,7 @@ var edgeCaseSchema = []string{
 	"CREATE TABLE `we``ird db`.`sel'ect \"x\"` (`or``der` INT PRIMARY KEY, `gr oup` VARCHAR(10) COMMENT 'it''s CHARACTER SET utf8mb4')",
 	"INSERT INTO `we``ird db`.`sel'ect \"x\"` VALUES (1, 'a')",
 	"CREATE TABLE shop.large (a INT PRIMARY KEY, b LONGBLOB)", "INSERT INTO shop.large VALUES (1, REPEAT(x'00ff5c0a0d', 20000000)), (2, 'small')",
-	"CREATE TABLE shop.my (a INT PRIMARY KEY) ENGINE = MyISAM", "INSERT INTO shop.my VALUES (1)",
+	"CREATE TABLE shop.my (a INT PRIMARY KEY) ENGINE = MyISAM ROW_FORMAT = COMPACT KEY_BLOCK_SIZE = 1024", "INSERT INTO shop.my VALUES (1)",
 	"CREATE TABLE shop.log (what VARCHAR(100) CHARACTER SET utf8mb4)",
 	"CREATE TRIGGER shop.note AFTER INSERT ON shop.parent FOR EACH ROW INSERT INTO log VALUES (CONCAT('new ', NEW.id))",
 	"CREATE FUNCTION shop.twice(x INT) RETURNS INT DETERMINISTIC RETURN x * 2", "CREATE PROCEDURE shop.files() SELECT LOAD_FILE('/none')",
@@ -53,6 +53,8 @@ var edgeCaseSchema = []string{
 	"CREATE EVENT shop.tidy ON SCHEDULE EVERY 1 SECOND DO DELETE FROM log WHERE what = 'old'",
 	"CREATE EVENT shop.off ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM log",
 	"CREATE USER joe@'%' IDENTIFIED BY 'secret-1'", "GRANT SELECT, INSERT ON shop.* TO joe@'%'",
+	"/*!90200 CREATE LIBRARY shop.Prices LANGUAGE JAVASCRIPT AS 'export const vat = 19' */", "/*!90200 GRANT EXECUTE ON LIBRARY shop.Prices TO joe */",
+	"/*!90200 CREATE FUNCTION `we``ird db`.gross() RETURNS INT NO SQL LANGUAGE JAVASCRIPT USING (shop.Prices) AS 'return Prices.vat' */",
 	"CREATE USER ann@localhost IDENTIFIED BY 'secret-1'", "GRANT ALL ON *.* TO ann@localhost",
 }
 
@@ -146,6 +148,11 @@ func TestCopyPreservesRowsAndDefinitions(t *testing.T) {
 		if got := scanText(t, to.db, query); got != want {
 			t.Errorf("%s: %q, want %q", query, got, want)
 		}
+	}
+	const routines = "SELECT CONCAT_WS(' ', (SELECT COUNT(*) FROM information_schema.routines WHERE routine_name = 'gross'), " +
+		"(SELECT LOWER(routine_name) FROM mysql.procs_priv WHERE user = 'joe' AND routine_type = 'LIBRARY'))"
+	if got, want := scanText(t, to.db, routines), scanText(t, old.db, routines); got != want {
+		t.Errorf("the users of a library are %q, want %q", got, want)
 	}
 	// A second copy finds all rows unchanged and writes none.
 	before, err := server.GTIDExecuted(testContext(t))

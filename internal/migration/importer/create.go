@@ -27,7 +27,7 @@ type objectCreator struct {
 
 // creationOrder lists the kinds of objects in the order of their creation. An object depends only
 // on objects of the same kind or of an earlier kind.
-var creationOrder = []catalog.Kind{catalog.Schema, catalog.Table, catalog.Function, catalog.Procedure, catalog.View, catalog.Event}
+var creationOrder = []catalog.Kind{catalog.Schema, catalog.Table, catalog.Library, catalog.Function, catalog.Procedure, catalog.View, catalog.Event}
 
 // prepare creates all objects that must exist before the rows are copied. Triggers and accounts are
 // created after the rows, unless a view needs the accounts. However, prepare briefly creates each

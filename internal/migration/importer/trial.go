@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -90,8 +91,8 @@ func (t *trial) create(ctx context.Context, o Object) error {
 }
 
 // inScratchSchema rewrites an object's definition so that it is created in a scratch schema.
-// References to other objects need rewriting only in tables and views. The server resolves those
-// references at creation, but does not resolve references in the body of a stored program.
+// References to other objects need rewriting only in tables, views and the libraries of a routine.
+// The server resolves those references at creation, but not those in the body of a stored program.
 func (t *trial) inScratchSchema(o Object) Object {
 	s, e := o.Tokens(), sqltext.Editor{Text: o.Text}
 	d := ddl.Parse(s)
@@ -100,12 +101,14 @@ func (t *trial) inScratchSchema(o Object) Object {
 		e.Replace(s[name:name+1], t.scratch[o.Name])
 		return Object{ID: schemaID(t.scratch[o.Name]), Text: e.String()}
 	}
+	libraries := o.LibraryClause()
 	for i, token := range s {
+		isResolved := o.Kind == catalog.Table || o.Kind == catalog.View || slices.Contains(libraries, token)
 		switch {
 		case !s.Is(i+1, ".") || s.Is(i-1, "."):
 		case i == name, i == d.On.From && o.Kind == catalog.Trigger:
 			e.Replace(s[i:i+1], " "+t.scratch[o.Schema])
-		case (o.Kind == catalog.Table || o.Kind == catalog.View) && t.known[[2]string{token.Value(), s.At(i + 2).Value()}]:
+		case isResolved && t.known[[2]string{token.Value(), s.At(i + 2).Value()}]:
 			e.Replace(s[i:i+1], " "+t.scratch[token.Value()])
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -33,6 +34,8 @@ var programQueries = []string{
 	"SELECT 'event', event_schema, '', event_name" + fmt.Sprintf(programColumns, "event_definition", "last_altered", "events"),
 }
 
+var librariesQuery = "SELECT 'library', library_schema, '', library_name" + fmt.Sprintf(programColumns, "library_definition", "created", "libraries")
+
 var (
 	displayWidth = regexp.MustCompile(`(int|year)\(\d+\)`)
 	// adaptedClauses matches the clauses that the import may rewrite in the body of a stored
@@ -56,7 +59,13 @@ func readContents(ctx context.Context, s table.Session, of map[definition]bool) 
 			all[definition{"column", c[0], c[1], c[2]}] = columnContent(c[3], c[4], c[5], c[6], c[7], c[8])
 		}
 	}
-	for _, query := range programQueries {
+	queries := programQueries
+	if supported, err := catalog.HasLibraries(ctx, s); err != nil {
+		return nil, err
+	} else if supported {
+		queries = append(slices.Clip(queries), librariesQuery)
+	}
+	for _, query := range queries {
 		programs, err := table.Strings(ctx, s, query)
 		if err != nil {
 			return nil, fmt.Errorf("read stored programs: %w", err)

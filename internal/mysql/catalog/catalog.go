@@ -26,6 +26,7 @@ type Kind string
 const (
 	Schema    Kind = "schema"
 	Table     Kind = "table"
+	Library   Kind = "library" // code for routines in other languages than SQL; since MySQL 9.2
 	Function  Kind = "function"
 	Procedure Kind = "procedure"
 	View      Kind = "view"
@@ -101,6 +102,7 @@ type Entry struct {
 var listings = map[Kind]struct{ from, condition, schema, name, table, order string }{
 	Table:     {"tables", "table_type IN ('BASE TABLE', 'SYSTEM VERSIONED')", "table_schema", "table_name", "table_name", "1, 2"},
 	View:      {"views", "TRUE", "table_schema", "table_name", "table_name", "1, 2"},
+	Library:   {"libraries", "TRUE", "library_schema", "library_name", "''", "1, 2"},
 	Function:  {"routines", "routine_type = 'FUNCTION'", "routine_schema", "routine_name", "''", "1, 2"},
 	Procedure: {"routines", "routine_type = 'PROCEDURE'", "routine_schema", "routine_name", "''", "1, 2"},
 	Event:     {"events", "TRUE", "event_schema", "event_name", "''", "1, 2"},
@@ -108,8 +110,9 @@ var listings = map[Kind]struct{ from, condition, schema, name, table, order stri
 		"1, 3, action_timing, event_manipulation, action_order"},
 }
 
-// Contents are the kinds of objects that a schema contains. Callers must not modify the slice.
-var Contents = []Kind{Table, Function, Procedure, View, Trigger, Event}
+// Contents are the kinds of objects that a schema contains, in an order in which they can be created.
+// Callers must not modify the slice.
+var Contents = []Kind{Table, Library, Function, Procedure, View, Trigger, Event}
 
 // List returns the objects of the given kinds, grouped by kind. Each kind must be listed in
 // Contents. Triggers are in firing order, which is the order in which they must be recreated. Other
@@ -117,6 +120,13 @@ var Contents = []Kind{Table, Function, Procedure, View, Trigger, Event}
 func List(ctx context.Context, q table.Queryer, scope Scope, kinds ...Kind) ([]Entry, error) {
 	var all []Entry
 	for _, kind := range kinds {
+		if kind == Library {
+			if supported, err := HasLibraries(ctx, q); err != nil {
+				return nil, err
+			} else if !supported {
+				continue
+			}
+		}
 		l := listings[kind]
 		where, args := scope.where(l.schema, l.table)
 		query := fmt.Sprintf("SELECT %s, %s, %s FROM information_schema.%s WHERE %s AND %s ORDER BY %s",
@@ -126,7 +136,7 @@ func List(ctx context.Context, q table.Queryer, scope Scope, kinds ...Kind) ([]E
 			return []any{&e.Schema, &e.Name, &e.Table}
 		})
 		if err != nil {
-			return nil, fmt.Errorf("list %ss: %w", kind, err)
+			return nil, fmt.Errorf("list each %s: %w", kind, err)
 		}
 		all = append(all, entries...)
 	}

@@ -42,7 +42,8 @@ func IsExpired(err error) bool {
 
 // Read returns the definition of an object. The object's kind must be listed in Contents. Read uses
 // SHOW CREATE, and corrects the output where it would not recreate the object exactly. In a view's
-// definition, a name has no schema qualifier if it belongs to the session's default schema.
+// definition, a name has no schema qualifier if it belongs to the session's default schema. In a
+// routine's, a library has none if it belongs to the routine's schema.
 //
 // If the object cannot be recreated exactly, the error is table.ErrInexact or ErrUnrepresentable.
 func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
@@ -66,6 +67,8 @@ func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
 		return o, err
 	case id.Kind == Table, id.Kind == View:
 		return o, nil
+	case id.Kind == Library:
+		return o.exactLibrary()
 	}
 	text, err := o.encodeProgram(ctx, s)
 	if err != nil {
@@ -75,7 +78,7 @@ func Read(ctx context.Context, s table.Session, id ID) (Object, error) {
 	if id.Kind == Event && o.eventStatus() == nil {
 		return o, errSyntax // Object.Statements needs the status clause, to replace it with DISABLE
 	}
-	return o, nil
+	return o.withRelativeLibraries(ctx, s)
 }
 
 // Mode returns the mode in which the server parses Text.

@@ -35,8 +35,8 @@ type DatabaseLoader struct {
 
 // DatabaseResult counts the restored objects.
 type DatabaseResult struct {
-	Rows                              int64
-	Tables, Triggers, Routines, Views int
+	Rows                                         int64
+	Tables, Triggers, Routines, Libraries, Views int
 	// Events lists the scheduled events, which are restored in a disabled state.
 	Events []table.Name
 	// Warnings describes what was omitted or adapted, and what connects the database with others.

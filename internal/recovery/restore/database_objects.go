@@ -28,7 +28,7 @@ type database struct {
 	collation string
 	tables    []*tableCopy
 	triggers  []*object // defined on the staged tables
-	objects   []*object // routines, views and events
+	objects   []*object // libraries, routines, views and events
 	warnings  []string
 }
 
@@ -52,6 +52,8 @@ func (d *database) result() DatabaseResult {
 			r.Triggers++
 		case catalog.View:
 			r.Views++
+		case catalog.Library:
+			r.Libraries++
 		case catalog.Event:
 			r.Events = append(r.Events, o.Qualified())
 		default:

@@ -30,6 +30,8 @@ var shopObjects = []string{
 	"CREATE TRIGGER shop.b BEFORE INSERT ON shop.orders FOR EACH ROW PRECEDES a SET NEW.n = NEW.n + 1",
 	"CREATE TABLE shop (id INT PRIMARY KEY)", "CREATE VIEW namesake AS SELECT id FROM shop",
 	"CREATE VIEW z AS SELECT twice(n) AS n, 'é👍' AS s FROM orders", "CREATE SQL SECURITY INVOKER VIEW y AS SELECT * FROM z",
+	"/*!90200 CREATE LIBRARY prices LANGUAGE JAVASCRIPT AS 'export const vat = 19' */",
+	"/*!90200 CREATE FUNCTION gross() RETURNS INT NO SQL LANGUAGE JAVASCRIPT USING (prices) AS 'return prices.vat' */",
 	"SET sql_mode = 'ANSI_QUOTES,NO_BACKSLASH_ESCAPES', time_zone = '+08:00'", "SET NAMES latin1",
 	"CREATE FUNCTION \"on\"() RETURNS TEXT DETERMINISTIC RETURN '\xe9\\'", "CREATE VIEW latin AS SELECT '\xe9' AS s",
 	"CREATE TRIGGER \"on\" AFTER UPDATE ON \"users\" FOR EACH ROW SET @s = '\xe9\\'",
