@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -79,7 +80,7 @@ func (s Queries) Explain(ctx context.Context, x Sample) (plan Plan, err error) {
 
 func explainOn(ctx context.Context, conn *sql.Conn, x Sample, query string) ([]PlanRow, error) {
 	err := table.Exec(ctx, conn, "USE "+OwnSchema, "SET NAMES utf8mb4",
-		"SET SESSION sql_mode = '', lock_wait_timeout = 1, transaction_isolation = 'READ-COMMITTED'", "START TRANSACTION READ ONLY")
+		"SET SESSION optimizer_switch = DEFAULT, sql_mode = '', lock_wait_timeout = 1, transaction_isolation = 'READ-COMMITTED'", "START TRANSACTION READ ONLY")
 	if err != nil {
 		return nil, err
 	}
@@ -87,13 +88,18 @@ func explainOn(ctx context.Context, conn *sql.Conn, x Sample, query string) ([]P
 	// computing the digest again and comparing it with the recorded one. In a multi-statement
 	// query, the digest includes the semicolon that follows the statement.
 	var same bool
-	err = conn.QueryRowContext(ctx, "SELECT STATEMENT_DIGEST(?) = ?", x.Text, x.Digest).Scan(&same)
+	var switches string
+	err = conn.QueryRowContext(ctx, "SELECT STATEMENT_DIGEST(?) = ?, @@optimizer_switch", x.Text, x.Digest).Scan(&same, &switches)
 	if (err == nil && !same) || wire.HasCode(err, wire.CodeDigestParse, wire.CodeDigestParseUndisclosed) {
 		return nil, errMisread
 	} else if err != nil {
 		return nil, fmt.Errorf("compute the digest: %w", err)
 	}
-	explain := "EXPLAIN FORMAT=TRADITIONAL "
+	classic, _ := ClassicOptimizer(switches) // the session ends after this EXPLAIN
+	if err := table.Exec(ctx, conn, classic...); err != nil {
+		return nil, err
+	}
+	explain := ExplainAsTable
 	if x.Schema != "" {
 		explain += "FOR SCHEMA " + sqltext.Name(x.Schema) + " "
 	}
@@ -112,8 +118,14 @@ func explainOn(ctx context.Context, conn *sql.Conn, x Sample, query string) ([]P
 		})
 		return err
 	})
+	if len(classic) > 0 && len(rows) > 0 {
+		rows[0].Extra = strings.TrimPrefix(rows[0].Extra+"; "+classicPlan, "; ")
+	}
 	return rows, err
 }
+
+// classicPlan is added to a plan that the server need not use.
+const classicPlan = "Plan of the classic optimizer, while the server uses the hypergraph optimizer"
 
 // lockBaseTables acquires the metadata locks that a query needs, without evaluating the query. The
 // locks are held until the transaction ends, so no table can be replaced with a view.

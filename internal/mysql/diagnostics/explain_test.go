@@ -206,6 +206,17 @@ func TestExplainExecutesNoPartOfStatement(t *testing.T) {
 		})
 	}
 
+	t.Run("hypergraph optimizer", func(t *testing.T) {
+		x, conn := e.sample(t, "", "SELECT * FROM t WHERE n = 1"), e.client(t)
+		if _, err := conn.ExecContext(t.Context(), "SET GLOBAL optimizer_switch = 'hypergraph_optimizer=on'"); err != nil {
+			return // MySQL 8.4 lacks it
+		}
+		defer conn.ExecContext(t.Context(), "SET GLOBAL optimizer_switch = DEFAULT")
+		plan, err := e.sessions.Explain(t.Context(), x)
+		if err != nil || len(plan.Rows) != 1 || plan.Rows[0].Key != "n" || !strings.HasSuffix(plan.Rows[0].Extra, classicPlan) {
+			t.Errorf("got %+v, %v", plan, err)
+		}
+	})
 	t.Run("prepared statement", func(t *testing.T) {
 		if x := e.sample(t, "", "SELECT * FROM t WHERE n = ?", 1); x.Text != "" {
 			refused(t, x, "prepared statement")

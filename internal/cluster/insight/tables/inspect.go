@@ -11,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -26,7 +27,7 @@ const batchSize = 200
 // table, the server waits for lock_wait_timeout, reports a warning, and continues with the next
 // table.
 const settings = `SET information_schema_stats_expiry = 0, show_gipk_in_create_table_and_information_schema = ON,
-	lock_wait_timeout = 1, max_execution_time = 10000, sql_big_selects = ON, optimizer_switch = DEFAULT`
+	lock_wait_timeout = 1, max_execution_time = 10000, sql_big_selects = ON, ` + diagnostics.StandardOptimizer
 
 // inspected is what the server knows about one table.
 type inspected struct {

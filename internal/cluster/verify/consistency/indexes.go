@@ -10,6 +10,7 @@ import (
 
 	"github.com/go-sql-driver/mysql"
 
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -260,7 +261,7 @@ func (p *prober) through(x index) string {
 // index x. If the parameter parts is positive, every lookup must also either have the join type
 // eq_ref, or have the join type ref and use at least that many key parts.
 func (p *prober) requirePlan(ctx context.Context, query string, args []any, x index, parts int) error {
-	plan, err := table.Records[map[string]string](ctx, p.s, "EXPLAIN FORMAT = TRADITIONAL "+query, args...)
+	plan, err := table.Records[map[string]string](ctx, p.s, diagnostics.ExplainAsTable+query, args...)
 	for _, step := range plan {
 		lookup := step["type"] == "eq_ref" || (step["type"] == "ref" && strings.Count(step["ref"], ",")+1 >= parts)
 		if step["table"] == searchedAlias && (step["key"] != x.name || (!lookup && (parts > 0 || step["type"] != "range"))) {

@@ -18,6 +18,7 @@ func TestCheckComparesSecondaryIndexes(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
 	conn, other := loggingServer(t)
+	invertOptimizerSwitch(t, conn)
 	t.Run("Differences", func(t *testing.T) { differingIndexesAreFound(t, conn) })
 	t.Run("Linear", func(t *testing.T) { searchesAreLinear(t, conn) })
 	t.Run("Snapshot", func(t *testing.T) { searchesUseTheSnapshot(t, conn, other) })
@@ -31,6 +32,25 @@ func TestCheckComparesSecondaryIndexes(t *testing.T) {
 			t.Error(got)
 		}
 	})
+}
+
+// invertOptimizerSwitch gives each global flag that the server lets change its other value, and
+// prepares the session again. That must restore the values that the server was built with.
+func invertOptimizerSwitch(t *testing.T, conn *sql.Conn) {
+	var standard, now string
+	if err := queryValue(t.Context(), conn, &standard, "SELECT @@GLOBAL.optimizer_switch"); err != nil {
+		t.Fatal(err)
+	}
+	for flag := range strings.SplitSeq(strings.NewReplacer("=on", "=off", "=off", "=on").Replace(standard), ",") {
+		_, err := conn.ExecContext(t.Context(), "SET GLOBAL optimizer_switch = ?", flag)
+		if err != nil && !strings.HasPrefix(flag, "hypergraph") { // MySQL 8.4 lacks that optimizer
+			t.Fatal(err)
+		}
+	}
+	tablegen.Exec(t, conn, "SET optimizer_switch = DEFAULT, explain_format = JSON", Settings)
+	if err := queryValue(t.Context(), conn, &now, "SELECT @@optimizer_switch"); err != nil || now != standard {
+		t.Errorf("the session has %s, want %s: %v", now, standard, err)
+	}
 }
 
 // indexColumns adds an index on each indexable column of a table, in the schemas "one" and "two".

@@ -19,7 +19,7 @@ type Session = table.Session
 // Settings is the statement that prepares a session for a comparison, so that a chunk selects the
 // same rows on every member.
 const Settings = table.Settings + `, transaction_isolation = 'REPEATABLE-READ', information_schema_stats_expiry = 0,
-	show_gipk_in_create_table_and_information_schema = ON, optimizer_switch = DEFAULT, lock_wait_timeout = 5, collation_connection = utf8mb4_bin`
+	show_gipk_in_create_table_and_information_schema = ON, lock_wait_timeout = 5, collation_connection = utf8mb4_bin, ` + diagnostics.StandardOptimizer
 
 // markAsOwn is a statement that selects the agent's schema as the default database. The session's
 // later statements are then attributed to the agent, and not to the application.

@@ -149,6 +149,11 @@ func TestComparisonOfSameBuildFindsNothing(t *testing.T) {
 			t.Errorf("%s\n%s %+v", samples[i].Text, s.Reason, s.Differences)
 		}
 	}
+	const hypergraph = "SET optimizer_switch = 'hypergraph_optimizer=on'"
+	if _, err := p.baseline.DB.Exec(hypergraph + ", optimizer_switch = DEFAULT"); err == nil { // MySQL 8.4 lacks it
+		write := withSettings(sampleOf(proxy.Explain, "DELETE FROM keyed WHERE k = 1"), hypergraph)
+		checkOutcomes(t, p, Limits{}, []expectedOutcome{{sample: write, depth: api.DepthExplained}})
+	}
 	compared, undetermined := 0, 0
 	for _, c := range report.Coverage {
 		t.Logf("%+v", c)

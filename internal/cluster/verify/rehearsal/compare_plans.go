@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
@@ -94,10 +95,28 @@ func (p queryPlan) scanned() (n int) {
 	return n
 }
 
+// explain runs a query that begins with diagnostics.ExplainAsTable.
+func (s *sideSession) explain(q sideQuery) (*response, error) {
+	row, err := s.row("SELECT @@optimizer_switch LIMIT 1", 1) // the sample's settings can have changed it
+	if err != nil {
+		return nil, err
+	}
+	before, after := diagnostics.ClassicOptimizer(row[0])
+	if err := s.must(before...); err != nil {
+		return nil, err
+	}
+	got, err := s.execute(q)
+	if err != nil {
+		return nil, err
+	}
+	got.otherOptimizer = len(before) > 0
+	return got, s.must(after...)
+}
+
 // comparePlans explains a query on both servers. A query that cannot be explained has no outcome here.
 func (c *sampleCheck) comparePlans(q sideQuery) error {
-	q.text, q.keepFields = "EXPLAIN FORMAT=TRADITIONAL "+q.text, true
-	got, err := c.executeOnBoth(q)
+	q.text, q.keepFields = diagnostics.ExplainAsTable+q.text, true
+	got, err := c.round.onBoth(func(s *sideSession) (*response, error) { return s.explain(q) })
 	if err != nil {
 		return err
 	}
@@ -117,7 +136,7 @@ func (c *sampleCheck) comparePlans(q sideQuery) error {
 	c.depth = api.DepthExplained
 	plans := both[queryPlan]{planOf(got.baseline), planOf(got.candidate)}
 	paths := both[string]{plans.baseline.path(), plans.candidate.path()}
-	c.samePlan = plans.baseline.equal(plans.candidate)
+	c.samePlan = plans.baseline.equal(plans.candidate) && !got.baseline.otherOptimizer && !got.candidate.otherOptimizer
 	switch lost := lostIndex(plans, !c.round.sameOptimizer()); {
 	case c.samePlan:
 	case lost != "":

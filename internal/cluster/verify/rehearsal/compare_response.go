@@ -28,6 +28,9 @@ const discardFactor = 10
 
 // response is what a server has returned for a statement.
 type response struct {
+	// otherOptimizer is set for a plan that is not from the optimizer that executes the query.
+	otherOptimizer bool
+
 	failure     *wire.Error
 	interrupted string // the reason for which the statement was interrupted
 	longText    bool   // a value is longer than sortedLength

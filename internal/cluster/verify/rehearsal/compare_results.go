@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/client"
+	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
@@ -153,7 +154,7 @@ func (c *sampleCheck) askBaseline(first *response) (why string, err error) {
 	if err := s.must("SET sql_mode = CONCAT_WS(',', NULLIF(@@sql_mode, ''), 'ONLY_FULL_GROUP_BY')"); err != nil {
 		return "", err
 	}
-	switch strict, err := s.execute(c.query("EXPLAIN " + string(c.Text))); {
+	switch strict, err := s.explain(c.query(diagnostics.ExplainAsTable + string(c.Text))); {
 	case err != nil || strict.ok():
 		return "", err
 	case strict.obstacle() == whyLocked:
