@@ -52,7 +52,8 @@ after the change. Case and accents matter as in the column's collation. Write va
 TIMESTAMP columns in UTC, binary data as 0x followed by hexadecimal digits.
 
 Statements that remove rows, such as TRUNCATE TABLE, are also shown with --key. A note reports
-what could not be searched, for example a period that log.keep has trimmed from the log.
+what could not be searched, for example a period that log.keep has trimmed from the log. Notes
+go to standard error; as JSON, they follow the changes, and have no GTID.
 
 A transaction that is in the access log is shown with the user and the address of its client.`,
 		Example: `  phxsql log find --table 'shop.*' --since 30m --min-rows 1000
@@ -101,17 +102,43 @@ func (o *findOptions) applyDefaults(terminal, hasLimit bool) {
 	}
 }
 
-// find passes the results to emit, and writes warnings to the given writer.
+// find passes the results to emit, and writes warnings to the given writer. A script may take the
+// first line of the output for a match, so notes are written there too, or last in JSON.
 func (o *findOptions) find(ctx context.Context, c *api.Client, q api.LogQuery, emit func(api.LogChange) error, warnings io.Writer) error {
+	var notes []string
 	search := func(q api.LogQuery, f func(api.LogChange) error) error {
 		return api.FindChanges.Call(ctx, c, q, func(change api.LogChange) error {
-			if change.Kind != api.LogWarning {
+			switch change.Kind {
+			case api.LogWarning:
+				fmt.Fprintln(warnings, "warning: "+singleLine(change.Text))
+			case api.LogNote:
+				notes = append(notes, change.Text)
+			default:
 				return f(change)
 			}
-			fmt.Fprintln(warnings, "warning: "+singleLine(change.Text))
 			return nil
 		})
 	}
+	err := o.findMatches(search, q, emit, warnings)
+	written := map[string]bool{} // a second search repeats the notes of the first
+	for _, text := range notes {
+		switch {
+		case written[text]:
+		case o.output == formatJSON:
+			err = cmp.Or(err, emit(api.LogChange{Kind: api.LogNote, Text: text}))
+		default:
+			fmt.Fprintln(warnings, "note: "+singleLine(text))
+		}
+		written[text] = true
+	}
+	return err
+}
+
+// logSearch passes the row changes and statements that a query selects to a function.
+type logSearch func(api.LogQuery, func(api.LogChange) error) error
+
+// findMatches applies the options that a node does not know.
+func (o *findOptions) findMatches(search logSearch, q api.LogQuery, emit func(api.LogChange) error, warnings io.Writer) error {
 	first := q
 	first.Warnings = true
 	first.Summary = o.summary || o.limit > 0 || o.minRows > 0
@@ -121,7 +148,7 @@ func (o *findOptions) find(ctx context.Context, c *api.Client, q api.LogQuery, e
 	// To show rows, first select their transactions from a summary.
 	selected := &gtid.Set{}
 	filter := transactionFilter{minRows: o.minRows, limit: o.limit, emit: func(change api.LogChange) error {
-		if o.summary || change.GTID == "" {
+		if o.summary {
 			return emit(change)
 		}
 		g, err := gtid.Parse(change.GTID)
@@ -140,7 +167,7 @@ func (o *findOptions) find(ctx context.Context, c *api.Client, q api.LogQuery, e
 }
 
 // searchTransactions repeats a search for the selected transactions only.
-func searchTransactions(search func(api.LogQuery, func(api.LogChange) error) error, q api.LogQuery, selected *gtid.Set, emit func(api.LogChange) error) error {
+func searchTransactions(search logSearch, q api.LogQuery, selected *gtid.Set, emit func(api.LogChange) error) error {
 	if text := selected.String(); len(text) <= maxGTIDsParam {
 		q.GTIDs = text
 	}
@@ -179,10 +206,6 @@ func (o *findOptions) query() (api.LogQuery, error) {
 func changePrinter() func(io.Writer, api.LogChange) error {
 	last := ""
 	return func(w io.Writer, c api.LogChange) error {
-		if c.GTID == "" { // a change without a GTID is a note about the log as a whole
-			_, err := fmt.Fprintln(w, changeLine(c))
-			return err
-		}
 		if c.GTID != last {
 			last = c.GTID
 			if _, err := fmt.Fprintln(w, transactionLine(c)); err != nil {
@@ -205,10 +228,7 @@ func transactionLine(c api.LogChange) string {
 // changeLine formats a change as one line. For an update, the line shows the old row, followed by
 // the new value of each changed column.
 func changeLine(c api.LogChange) string {
-	switch c.Kind {
-	case api.LogNote:
-		return "note: " + singleLine(c.Text)
-	case api.LogStatement:
+	if c.Kind == api.LogStatement {
 		if c.Schema != "" {
 			return "in " + singleLine(c.Schema) + ": " + singleLine(c.Text)
 		}

@@ -9,7 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 )
 
-// foundTransaction is the summary of a transaction: its row counts, statements and notes.
+// foundTransaction is the summary of a transaction: its row counts and statements.
 type foundTransaction []api.LogChange
 
 // add appends a change. It counts single rows, which a node of an earlier release sends in place
@@ -27,7 +27,7 @@ func (t foundTransaction) add(c api.LogChange) foundTransaction {
 }
 
 // reaches reports whether the transaction has changed at least the given number of rows. The number
-// is unknown for a statement, such as TRUNCATE TABLE, or with a note, so these always count.
+// is unknown for a statement, such as TRUNCATE TABLE, so a statement always counts.
 func (t foundTransaction) reaches(rows int) bool {
 	for _, c := range t {
 		rows -= c.Rows
@@ -38,26 +38,17 @@ func (t foundTransaction) reaches(rows int) bool {
 	return rows <= 0
 }
 
-// matches reports whether the transaction has more than notes.
-func (t foundTransaction) matches() bool {
-	return slices.ContainsFunc(t, func(c api.LogChange) bool { return c.Kind != api.LogNote })
-}
-
 // transactionFilter passes on the summaries of those transactions that --min-rows and --limit select.
 type transactionFilter struct {
 	minRows, limit int // a limit of 0 selects all
 	emit           func(api.LogChange) error
 
-	current  foundTransaction
-	latest   []foundTransaction // with a limit, the latest transactions, which close emits
-	matching int                // the transactions in latest that count toward the limit
-	omitted  int                // transactions that the limit has displaced
+	current foundTransaction
+	latest  []foundTransaction // with a limit, the latest transactions, which close emits
+	omitted int                // transactions that the limit has displaced
 }
 
 func (f *transactionFilter) add(c api.LogChange) error {
-	if c.GTID == "" { // a note about the log as a whole
-		return f.emit(c)
-	}
 	if len(f.current) > 0 && f.current[0].GTID != c.GTID {
 		if err := f.endTransaction(); err != nil {
 			return err
@@ -77,18 +68,9 @@ func (f *transactionFilter) endTransaction() error {
 		return f.emitAll(t)
 	}
 	f.latest = append(f.latest, t)
-	if t.matches() {
-		f.matching++
-	}
-	for f.matching > f.limit {
-		oldest := f.latest[0]
+	if len(f.latest) > f.limit {
 		f.latest = f.latest[1:]
-		if oldest.matches() {
-			f.matching--
-			f.omitted++
-		} else if err := f.emitAll(oldest); err != nil { // a note also applies to later transactions
-			return err
-		}
+		f.omitted++
 	}
 	return nil
 }

@@ -12,11 +12,12 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
-// findRowsOnly answers like a node of an earlier release, which sends no summaries. Transaction n
-// deletes 3, 1, 3 and 1 rows, and transaction 5 is a statement.
+// findRowsOnly answers like a node of an earlier release, which sends no summaries, and gives a
+// note the GTID of an unrelated transaction. Transaction n deletes 3, 1, 3 and 1 rows, and
+// transaction 5 is a statement.
 func findRowsOnly(_ context.Context, _ api.LogQuery, f func(api.LogChange) error) error {
 	name := func(n int) string { return fmt.Sprint("6e3b1a5e-7c1d-11f0-8a52-0242ac120002:", n) }
-	changes := []api.LogChange{{Kind: api.LogNote, Text: "trimmed"}}
+	changes := []api.LogChange{{GTID: name(9), Committed: time.Now(), Kind: api.LogNote, Text: "trimmed"}}
 	for _, n := range []int{1, 1, 1, 2, 3, 3, 3, 4} {
 		changes = append(changes, api.LogChange{GTID: name(n), Kind: api.LogDelete, Table: "s.t"})
 	}
@@ -37,7 +38,7 @@ func TestLogFindSelectsTransactions(t *testing.T) {
 		"--min-rows 2 --limit 2": ":3 delete s.t delete s.t delete s.t :5 TRUNCATE t earlier transactions not shown: 1;",
 	} {
 		code, out, errOut := phxsql(t, "", append([]string{"log", "find", "--config", cfg}, strings.Fields(flags)...)...)
-		if got := singleLine(header.ReplaceAllString(out, "$1") + errOut); code != exitDone || !strings.HasPrefix(got, "note: trimmed "+want) {
+		if got := singleLine(header.ReplaceAllString(out, "$1") + errOut); code != exitDone || !strings.HasPrefix(got, want) || !strings.HasSuffix(errOut, "note: trimmed\n") {
 			t.Errorf("%s: exit %d: %s", flags, code, got)
 		}
 	}
@@ -90,13 +91,11 @@ func TestParsePastTime(t *testing.T) {
 	}
 }
 
-func TestNotesDoNotCountTowardLimit(t *testing.T) {
-	got := ""
-	f := transactionFilter{limit: 1, emit: func(c api.LogChange) error { got += c.GTID; return nil }}
-	for i, kind := range []string{api.LogNote, api.LogStatement, api.LogStatement, api.LogNote} {
-		f.add(api.LogChange{GTID: "abcd"[i : i+1], Kind: kind})
-	}
-	if err := f.close(); err != nil || got != "acd" || f.omitted != 1 {
-		t.Errorf("got %s, %d omitted, %v", got, f.omitted, err)
+func TestLogFindPrintsNotesLastInJSON(t *testing.T) {
+	cfg := node(t, &fakeNode{}, apiserver.HandleStream(api.FindChanges, findRowsOnly))
+	code, out, _ := phxsql(t, "", "log", "find", "-o", "json", "--limit", "1", "--config", cfg)
+	lines := strings.Split(strings.TrimSpace(out), "\n")
+	if code != exitDone || len(lines) != 2 || !strings.Contains(lines[0], "TRUNCATE t") || lines[1] != `{"kind":"note","text":"trimmed"}` {
+		t.Errorf("exit %d: %s", code, out)
 	}
 }

@@ -67,9 +67,7 @@ func TestLogFindCommand(t *testing.T) {
 
 func TestLogFindDoesNotTruncateLongStatements(t *testing.T) {
 	text := "DROP TABLE " + strings.Repeat("other, ", 20) + "orders"
-	for _, kind := range []string{api.LogNote, api.LogStatement} {
-		if got := changeLine(api.LogChange{Kind: kind, Text: text + "\x1b\n"}); !strings.HasSuffix(got, text) {
-			t.Errorf("%s: got %q", kind, got)
-		}
+	if got := changeLine(api.LogChange{Kind: api.LogStatement, Text: text + "\x1b\n"}); !strings.HasSuffix(got, text) {
+		t.Errorf("got %q", got)
 	}
 }

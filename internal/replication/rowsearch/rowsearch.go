@@ -46,7 +46,7 @@ type Query struct {
 // Found is one search result: a row change, a count of row changes, a statement, or a note about
 // something that could not be searched.
 type Found struct {
-	// GTID and At are zero in a note about the log as a whole.
+	// GTID and At are zero in a note, because the query may not select the transaction that has caused it.
 	GTID gtid.GTID
 	At   time.Time
 	// Change is the row change, or nil.
@@ -163,7 +163,7 @@ func (s *search) Events(b []byte) error {
 		return s.failed
 	}
 	s.decoder.Skip()
-	return s.report(Found{Note: "the rest of the transaction cannot be read: " + err.Error()})
+	return s.note("the rest of the transaction at " + formatTime(s.current.At) + " cannot be read: " + err.Error())
 }
 
 // Committed implements journal.Visitor.
@@ -198,8 +198,7 @@ func (s *search) reportCounts() error {
 // Begin implements rowevent.Handler.
 func (s *search) Begin(at time.Time) bool {
 	if s.trimmed && s.q.From.Before(at) {
-		s.failed = s.f(Found{Note: "changes before " + at.UTC().Format("2006-01-02 15:04:05.000 UTC") +
-			" were not searched: they are not in the log; see log.keep"})
+		s.failed = s.note("changes before " + formatTime(at) + " were not searched: they are not in the log; see log.keep")
 	}
 	s.current.At, s.trimmed = at, false
 	return s.failed == nil && (s.inRange() || len(s.undecided) > 0)
@@ -225,18 +224,26 @@ func (s *search) report(f Found) error {
 	return s.failed
 }
 
+// note passes a note to the caller.
+func (s *search) note(text string) error {
+	s.failed = s.f(Found{Note: text})
+	return s.failed
+}
+
+func formatTime(at time.Time) string { return at.UTC().Format("2006-01-02 15:04:05.000 UTC") }
+
 // noteOnce reports a note that explains why rows of a table may be missing from the results. If the
 // same note applies to several transactions, it is reported only once.
 func (s *search) noteOnce(table, why string) error {
-	text := "rows of " + table + " may be missing from this point: " + why
-	if s.reportedNotes[text] {
+	subject := table + ": " + why
+	if s.reportedNotes[subject] {
 		return nil
 	}
 	if len(s.reportedNotes) == maxNotes {
 		clear(s.reportedNotes)
 	}
-	s.reportedNotes[text] = true
-	return s.report(Found{Note: text})
+	s.reportedNotes[subject] = true
+	return s.note("rows of " + table + " may be missing from " + formatTime(s.current.At) + " on: " + why)
 }
 
 // Statement implements rowevent.Handler.

@@ -79,8 +79,16 @@ func TestUnloggedCascadesAreReported(t *testing.T) {
 	var notes []string
 	s := newSearch(Query{Tables: []string{"d.leaf"}, Cascades: func(*rowevent.RawChange) ([]string, error) {
 		return []string{"d.child", "d.leaf"}, nil
-	}}, func(f Found) error { notes = append(notes, f.Note); return nil }, false)
+	}}, func(f Found) error {
+		if f.GTID.GNO != 0 || !f.At.IsZero() {
+			t.Errorf("a note belongs to a transaction that the query does not select: %+v", f)
+		}
+		notes = append(notes, f.Note)
+		return nil
+	}, false)
 	defer s.decoder.Close()
+	s.current.GTID.GNO = 7
+	s.Begin(time.Unix(1, 0))
 	parent, row := &rowevent.Table{Schema: "d", Name: "parent"}, rowevent.Image{{}}
 	for _, c := range []struct {
 		change rowevent.RawChange
