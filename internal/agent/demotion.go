@@ -37,6 +37,7 @@ func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	}
 	var clearing sync.WaitGroup
 	defer clearing.Wait()
+	demoting := ctx
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	clearing.Go(func() { giveUp(d.endBlockers(ctx)) })
@@ -44,6 +45,8 @@ func (d *localServer) MakeReadOnly(ctx context.Context) error {
 		d.disconnectReaders()
 		return cmp.Or(context.Cause(ctx), err)
 	}
+	giveUp(nil) // nothing blocks the demotion any longer
+	d.events.End(demoting)
 	return nil
 }
 

@@ -2,8 +2,6 @@ package agent
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"strings"
 	"time"
 
@@ -11,6 +9,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/clients/sessions"
 	"github.com/phxsql/phxsql/internal/cluster/failover/control"
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
+	"github.com/phxsql/phxsql/internal/cluster/failover/eventscheduler"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/replicator"
@@ -43,12 +42,14 @@ type readOnlyMode struct {
 	journal  *journal.Journal
 	chosen   func() paxos.Instance
 	fencing  *fencing
+	events   *eventscheduler.Scheduler
 	sessions *sessions.Clients
 }
 
 func newReadOnlyMode(a *Agent) *readOnlyMode {
 	m := &readOnlyMode{peers: a.peers, settings: a.settings, loop: a.loop, journal: a.journal.Journal, chosen: a.group.Chosen}
 	m.fencing, m.sessions = &a.db.fencing, a.sessions
+	m.events = &a.db.events
 	m.fencing.wanted = a.wantsReadOnly
 	m.fencing.drain = func() time.Duration { return a.settings.Now().Switchover.Drain.D() }
 	callReadOnly.Handle(a.peers, m.onRequest)
@@ -97,10 +98,13 @@ func (m *readOnlyMode) onRequest(ctx context.Context, _ paxos.NodeID, req api.Re
 		last := files[len(files)-1]
 		res.File, res.Position = journal.FileName(last.Number), last.Size
 	}
-	if list := m.journal.Disabled().Encode(); list != nil {
-		if err := json.Unmarshal(list, &res.DisabledEvents); err != nil {
-			return api.ReadOnlyResult{}, fmt.Errorf("list disabled events: %w", err)
-		}
+	ended, through, err := m.events.Handover(ctx)
+	if err != nil {
+		return api.ReadOnlyResult{}, err
+	}
+	res.EventsStartedThrough = through
+	for _, e := range ended {
+		res.DisabledEvents = append(res.DisabledEvents, api.EventName{Schema: e.Schema, Name: e.Name})
 	}
 	return res, nil
 }

@@ -19,7 +19,7 @@ func (d *localServer) EnableEvents(ctx context.Context) error {
 
 // DisableEvents prevents further scheduled events from starting.
 func (d *localServer) DisableEvents(ctx context.Context) error {
-	d.events.Stop()
+	d.events.End(ctx)
 	return d.Events.Disable(ctx)
 }
 

@@ -303,6 +303,9 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 	d.role.Lock()
 	defer d.role.Unlock()
 	d.xa.done.Store(false)
+	if d.events.Journal != nil {
+		d.events.Begin(d.Exited())
+	}
 	if d.recordOptions != nil {
 		if err := d.recordOptions(ctx); err != nil {
 			return fmt.Errorf("record the server's options: %w", err)

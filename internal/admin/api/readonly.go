@@ -1,6 +1,10 @@
 package api
 
-import "github.com/phxsql/phxsql/internal/platform/telemetry"
+import (
+	"time"
+
+	"github.com/phxsql/phxsql/internal/platform/telemetry"
+)
 
 // ReadOnlyRequest turns the cluster's read-only mode on or off.
 type ReadOnlyRequest struct {
@@ -35,10 +39,13 @@ type ReadOnlyResult struct {
 	// File and Position are the end of the last transaction in the cluster's binary log.
 	File     string `json:"file,omitempty"`
 	Position uint64 `json:"position,omitempty"`
-	// DisabledEvents lists the scheduled events that are disabled on the master. A failback enables
-	// all other scheduled events on the former source server. That server cannot tell by itself
-	// which ones to enable, because MySQL disables every replicated event on a replica.
+	// DisabledEvents lists the scheduled events that are disabled on the master, or have run for the
+	// last time. A failback enables all other scheduled events on the former source server. That
+	// server cannot tell by itself which ones to enable, because MySQL disables every replicated
+	// event on a replica.
 	DisabledEvents []EventName `json:"disabled_events,omitempty"`
+	// EventsStartedThrough is the latest due time for which the cluster may have started an event.
+	EventsStartedThrough time.Time `json:"events_started_through,omitzero"`
 	Harm
 }
 

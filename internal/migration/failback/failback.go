@@ -17,7 +17,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/importer"
-	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -308,18 +307,12 @@ func (s *Server) MakeWritable(ctx context.Context) error {
 }
 
 // EnableEvents enables the scheduled events that are disabled on this server only because it was a
-// replica. Events that are disabled in the cluster stay disabled.
-func (s *Server) EnableEvents(ctx context.Context, disabled []api.EventName) error {
-	events, err := catalog.Events(ctx, s.db, catalog.Scope{})
-	if err != nil {
-		return err
+// replica. Events that are disabled in the cluster, or have ended there, become DISABLED.
+func (s *Server) EnableEvents(ctx context.Context, cluster api.ReadOnlyResult) error {
+	disabled := func(schema, name string) bool {
+		return slices.ContainsFunc(cluster.DisabledEvents, func(d api.EventName) bool {
+			return strings.EqualFold(d.Schema, schema) && strings.EqualFold(d.Name, name)
+		})
 	}
-	enable := map[api.EventName]bool{}
-	for _, e := range events {
-		same := func(d api.EventName) bool {
-			return strings.EqualFold(d.Schema, e.Schema) && strings.EqualFold(d.Name, e.Name)
-		}
-		enable[api.EventName{Schema: e.Schema, Name: e.Name}] = strings.HasSuffix(e.Status, "SIDE_DISABLED") && !slices.ContainsFunc(disabled, same)
-	}
-	return sqladmin.EnableEvents(ctx, s.db, func(schema, name string) bool { return enable[api.EventName{Schema: schema, Name: name}] })
+	return sqladmin.TakeOverEvents(ctx, s.db, cluster.EventsStartedThrough, disabled)
 }

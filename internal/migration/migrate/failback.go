@@ -233,7 +233,7 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 	case err != nil:
 		return err
 	}
-	if err := errors.Join(supersede(ctx, c), s.EnableEvents(ctx, end.DisabledEvents), forgetFailback(ctx, c)); err != nil {
+	if err := errors.Join(supersede(ctx, c), s.EnableEvents(ctx, end), forgetFailback(ctx, c)); err != nil {
 		return hint.Add(err, "the source server accepts writes; repeat the command to complete the failback")
 	}
 	return s.Detach(ctx)

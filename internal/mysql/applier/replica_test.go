@@ -250,7 +250,7 @@ func TestEventsRunOnlyOnMaster(t *testing.T) {
 		}
 	}
 	reconnect.Discard(conn)
-	disabled := func(schema, name string) bool { return schema == "d" && strings.Contains(name, "off") }
+	disabled := sqladmin.Takeover{Disabled: func(schema, name string) bool { return schema == "d" && strings.Contains(name, "off") }}
 	caughtUp(t, source, replica)
 	want := eventStatus(t, source)
 	text, daily := eventText(t, source, "tick"), eventText(t, source, "täglich")
@@ -311,7 +311,7 @@ func TestEventsRunOnlyOnMaster(t *testing.T) {
 	// replicated log, reports it as enabled. Enable must keep the event disabled, and write that
 	// status to the binary log.
 	want, before := eventStatus(t, replica), executedSet(t, replica).Count()
-	if err := replica.Events.Enable(sqltest.Context(t), func(_, name string) bool { return name != "now_off" }); err != nil {
+	if err := replica.Events.Enable(sqltest.Context(t), sqladmin.Takeover{Disabled: func(_, name string) bool { return name != "now_off" }}); err != nil {
 		t.Fatal(err)
 	}
 	if n := executedSet(t, replica).Count() - before; n != 1 || !cmp.Equal(want, eventStatus(t, replica)) {

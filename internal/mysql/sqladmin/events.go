@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
 // Scheduled events run only on the master. Two mechanisms ensure this:
@@ -27,7 +29,13 @@ import (
 //
 // A replica cannot distinguish disabled from enabled events, because both arrive as
 // REPLICA_SIDE_DISABLED. The caller of Enable must therefore say which scheduled events were
-// disabled on the source.
+// disabled on the source, and how far the source may have run the others; see Horizon.
+
+// The statuses of a scheduled event on a server that is not a replica.
+const (
+	StatusEnabled  = "ENABLED"
+	StatusDisabled = "DISABLED"
+)
 
 // ErrReadOnly is returned for an attempt to write on a server that is not the master.
 var ErrReadOnly = errors.New("mysqld is read-only")
@@ -41,9 +49,11 @@ type Event struct {
 	// SQLMode and the collation IDs are numbers, encoded as in the binary log.
 	SQLMode               uint64
 	ClientID, CollationID uint16
+	Timing
 
 	definer, sqlMode         string
 	client, collation, dbCol string
+	times                    timingRow
 }
 
 // replicated reports whether the scheduled event has the status REPLICA_SIDE_DISABLED, which a
@@ -56,26 +66,32 @@ func (e Event) replicated() bool {
 // Events manages the scheduled events of a server.
 type Events struct{ *Client }
 
-// Enable lets scheduled events run on this server, which must be the writable master. Enable runs
-// ALTER EVENT for each scheduled event with the status REPLICA_SIDE_DISABLED. These statements are
-// written to the binary log and wait for an acknowledgement, so the agent must already be connected
-// as the semi-sync replica. The callback returns true for the events that must stay disabled.
-// Enable can be called repeatedly.
+// Takeover is what a server must know to take over the scheduled events of earlier servers.
+type Takeover struct {
+	Horizon
+	// Disabled reports whether the log says that an event is disabled.
+	Disabled func(schema, name string) bool
+	// OnEnded, if not nil, is called for each one-time event that only the horizon keeps from running.
+	OnEnded func(Event)
+}
+
+// Enable lets scheduled events run on this server, which must be the writable master. It enables
+// each event with the status REPLICA_SIDE_DISABLED, unless the event is disabled or has ended. The
+// statements are written to the binary log and wait for an acknowledgement, so the agent must
+// already be connected as the semi-sync replica. Enable can be called repeatedly.
 //
-// An event whose scheduled time has passed is left unchanged. If an event cannot be altered, the
-// error names it, and the other events still run. If the configuration disables the scheduler, the
-// scheduler stays off.
-func (e *Events) Enable(ctx context.Context, disabled func(schema, name string) bool) error {
-	return e.restoreStatus(ctx, disabled, e.cfg.EventScheduler)
+// If an event cannot be altered, the error names it, and the other events still run. If the
+// configuration disables the scheduler, the scheduler stays off.
+func (e *Events) Enable(ctx context.Context, t Takeover) error {
+	return e.restoreStatus(ctx, t, e.cfg.EventScheduler)
 }
 
-// RestoreStatus gives each scheduled event with the status REPLICA_SIDE_DISABLED the status that it
-// had on the source. Unlike Enable, it does not start the scheduler.
-func (e *Events) RestoreStatus(ctx context.Context, disabled func(schema, name string) bool) error {
-	return e.restoreStatus(ctx, disabled, false)
+// RestoreStatus is like Enable, but does not start the scheduler.
+func (e *Events) RestoreStatus(ctx context.Context, t Takeover) error {
+	return e.restoreStatus(ctx, t, false)
 }
 
-func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name string) bool, start bool) error {
+func (e *Events) restoreStatus(ctx context.Context, t Takeover, start bool) error {
 	readOnly, err := e.AnyReadOnly(ctx)
 	if err != nil {
 		return err
@@ -83,25 +99,99 @@ func (e *Events) restoreStatus(ctx context.Context, disabled func(schema, name s
 	if readOnly {
 		return fmt.Errorf("enable events: %w", ErrReadOnly)
 	}
+	if !start {
+		_, err := e.settle(ctx, t, func(Event) bool { return true })
+		return err
+	}
+	// When the scheduler starts, it discards each one-time event that this server has run before,
+	// even under another schedule. Such an event is therefore enabled after the start.
+	var rearmed bool
+	isRearmed := func(e Event) bool { return e.Once && e.HasRun && t.decide(e) == enableEvent }
+	changed, err := e.settle(ctx, t, func(e Event) bool {
+		rearmed = rearmed || isRearmed(e)
+		return !isRearmed(e)
+	})
+	for changed { // further events may have ended meanwhile; see Horizon.Ended
+		var failed error
+		changed, failed = e.settle(ctx, t, func(e Event) bool { return e.Status == StatusEnabled })
+		changed, err = changed && failed == nil, errors.Join(err, failed)
+	}
+	if failed := e.Exec(ctx, "start the event scheduler", "SET GLOBAL event_scheduler = ON"); failed != nil || !rearmed {
+		return errors.Join(err, failed)
+	}
+	failed := e.awaitScheduler(ctx)
+	if failed == nil {
+		_, failed = e.settle(ctx, t, isRearmed)
+	}
+	return errors.Join(err, failed)
+}
+
+// settle executes the decision about each selected event, and reports whether any needed a statement.
+func (e *Events) settle(ctx context.Context, t Takeover, selected func(Event) bool) (changed bool, err error) {
 	conn, end, err := e.Session(ctx)
 	if err != nil {
-		return fmt.Errorf("enable events: %w", err)
+		return false, fmt.Errorf("enable events: %w", err)
 	}
 	defer end()
-	events, err := ListEvents(ctx, conn)
+	events, err := t.list(ctx, conn)
 	if err != nil {
-		return err
+		return false, err
 	}
-	// Select the events that need an ALTER EVENT. These are the events with the status
-	// REPLICA_SIDE_DISABLED, and the DISABLED events that the callback does not know to be
-	// disabled, which can exist after an upgrade. The latter stay disabled: their ALTER EVENT ...
-	// DISABLE only records the status in the replicated log.
-	events = slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() && (e.Status != "DISABLED" || disabled(e.Schema, e.Name)) })
-	err = AlterEvents(ctx, conn, events, func(e Event) bool { return e.replicated() && !disabled(e.Schema, e.Name) })
-	if !start {
-		return err
+	events = slices.DeleteFunc(events, func(e Event) bool { return t.decide(e) == keepEvent || !selected(e) })
+	return len(events) > 0, t.apply(ctx, conn, events)
+}
+
+// awaitScheduler waits until a scheduler that has just been started has examined its events.
+func (e *Events) awaitScheduler(ctx context.Context) error {
+	const query = `SELECT COUNT(*) > 0 FROM performance_schema.threads WHERE name = 'thread/sql/event_scheduler'
+		AND processlist_state IN ('Waiting on empty queue', 'Waiting for next activation')`
+	_, err := retry.Within(ctx, QueryTimeout, 10*time.Millisecond, func() (waits bool, err error) {
+		err = e.QueryRow(ctx, "find the event scheduler", query, &waits)
+		return waits, err
+	})
+	return err
+}
+
+func (t Takeover) decide(e Event) eventAction { return t.action(e, t.Disabled(e.Schema, e.Name)) }
+
+// list returns the events to decide about, once it is safe to run them. It leaves the enabled
+// events to a scheduler that is already running.
+func (t Takeover) list(ctx context.Context, conn *sql.Conn) ([]Event, error) {
+	var running, recurring bool
+	const query = `SELECT @@GLOBAL.event_scheduler = 'ON',
+		EXISTS (SELECT 1 FROM information_schema.events WHERE event_type = 'RECURRING' AND status <> 'DISABLED')`
+	if err := conn.QueryRowContext(ctx, query).Scan(&running, &recurring); err != nil {
+		return nil, fmt.Errorf("list events: %w", err)
 	}
-	return errors.Join(err, e.Exec(ctx, "start the event scheduler", "SET GLOBAL event_scheduler = ON"))
+	if recurring {
+		if err := t.await(ctx, conn); err != nil {
+			return nil, err
+		}
+	}
+	events, err := ListEvents(ctx, conn)
+	return slices.DeleteFunc(events, func(e Event) bool { return running && e.Status == StatusEnabled }), err
+}
+
+// apply executes the decision about each event, and continues after a failure. The caller must
+// discard the session afterward.
+func (t Takeover) apply(ctx context.Context, conn *sql.Conn, events []Event) error {
+	var altered []Event
+	var failed []error
+	for _, e := range events {
+		action := t.decide(e)
+		if action == dropEvent { // IF EXISTS, because a former master drops it unlogged when it restarts
+			if _, err := conn.ExecContext(ctx, "DROP EVENT IF EXISTS "+sqltext.Name(e.Schema)+"."+sqltext.Name(e.Name)); err != nil {
+				failed = append(failed, fmt.Errorf("drop event %s.%s: %w", e.Schema, e.Name, err))
+			}
+		} else if action != keepEvent {
+			altered = append(altered, e)
+		}
+		if t.OnEnded != nil && e.Once && e.Status != StatusDisabled && action == disableEvent && !t.Disabled(e.Schema, e.Name) {
+			t.OnEnded(e)
+		}
+	}
+	err := AlterEvents(ctx, conn, altered, func(e Event) bool { return t.decide(e) == enableEvent })
+	return errors.Join(append(failed, err)...)
 }
 
 // Disable prevents further events from starting. A running event continues until super_read_only or
@@ -116,8 +206,24 @@ func (e *Events) Count(ctx context.Context) (n int, err error) {
 	return n, err
 }
 
-// EnableEvents enables the scheduled events for which the callback returns true. It uses the given
-// connection pool instead of the agent's.
+// TakeOverEvents gives the replicated events of a former replica their status, and leaves its
+// scheduler as it is. The callback returns true for the events that are disabled or have ended on
+// the source. No event runs until the server's clock has passed the given horizon.
+func TakeOverEvents(ctx context.Context, db *sql.DB, through time.Time, disabled func(schema, name string) bool) error {
+	conn, err := db.Conn(ctx)
+	if err != nil {
+		return fmt.Errorf("enable events: %w", err)
+	}
+	defer reconnect.Discard(conn)
+	events, err := Takeover{Horizon: Horizon{Through: through}}.list(ctx, conn)
+	if err != nil {
+		return err
+	}
+	return Takeover{Disabled: disabled}.apply(ctx, conn, slices.DeleteFunc(events, func(e Event) bool { return !e.replicated() }))
+}
+
+// EnableEvents enables the copies of events that keep running on another server, if the callback
+// selects them and they have a due time left. It uses the given connection pool.
 func EnableEvents(ctx context.Context, db *sql.DB, selected func(schema, name string) bool) error {
 	conn, err := db.Conn(ctx)
 	if err != nil {
@@ -128,7 +234,7 @@ func EnableEvents(ctx context.Context, db *sql.DB, selected func(schema, name st
 	if err != nil {
 		return err
 	}
-	all = slices.DeleteFunc(all, func(e Event) bool { return e.Status == "ENABLED" || !selected(e.Schema, e.Name) })
+	all = slices.DeleteFunc(all, func(e Event) bool { return e.Status == StatusEnabled || e.IsOver() || !selected(e.Schema, e.Name) })
 	return AlterEvents(ctx, conn, all, func(Event) bool { return true })
 }
 
@@ -137,16 +243,19 @@ func ListEvents(ctx context.Context, conn *sql.Conn) ([]Event, error) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
 	const query = `SELECT event_schema, event_name, status, definer, sql_mode, CAST(sql_mode AS UNSIGNED), time_zone,
-		character_set_client, collation_connection, database_collation, client.id, connection.id
+		character_set_client, collation_connection, database_collation, client.id, connection.id, ` + timingColumns + `
 		FROM information_schema.events
 		JOIN information_schema.collations client ON client.character_set_name = character_set_client AND client.is_default = 'Yes'
 		JOIN information_schema.collations connection ON connection.collation_name = collation_connection ORDER BY 1, 2`
 	events, err := table.Collect(ctx, conn, query, nil, func(e *Event) []any {
-		return []any{&e.Schema, &e.Name, &e.Status, &e.definer, &e.sqlMode, &e.SQLMode, &e.TimeZone,
-			&e.client, &e.collation, &e.dbCol, &e.ClientID, &e.CollationID}
+		return append([]any{&e.Schema, &e.Name, &e.Status, &e.definer, &e.sqlMode, &e.SQLMode, &e.TimeZone,
+			&e.client, &e.collation, &e.dbCol, &e.ClientID, &e.CollationID}, e.times.fields()...)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("list events: %w", err)
+	}
+	for i := range events {
+		events[i].Timing = events[i].times.timing()
 	}
 	return events, nil
 }

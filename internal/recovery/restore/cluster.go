@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -45,7 +47,9 @@ func (r *restorer) createCluster(ctx context.Context, p *replay, res *Result) er
 	}
 	base := journal.Base{Next: p.journal.Through() + 1, Executed: decided, Settings: inherited, Disabled: p.journal.Disabled()}
 	if res.Events > 0 {
-		pauseEvents(base.Settings)
+		if err := pauseEvents(base.Settings, p.eventHorizon(res.Newest)); err != nil {
+			return err
+		}
 	}
 	res.Cluster, err = bootstrap(bootstrapOptions{
 		Dir: c.Node.DataDir, KeyDir: c.Encryption.KeyDir, Group: r.o.Group, Self: c.Node.ID, Name: c.DisplayName(), Peer: addr.Peer,
@@ -55,6 +59,15 @@ func (r *restorer) createCluster(ctx context.Context, p *replay, res *Result) er
 		return err
 	}
 	return datadir.EndRestore(c.Node.DataDir)
+}
+
+// eventHorizon returns how far the old cluster had run its scheduled events at the restored moment,
+// given Result.Newest. An event that was due later has left nothing in the restored data.
+func (p *replay) eventHorizon(newest time.Time) sqladmin.Horizon {
+	if newest.After(p.from.Newest) {
+		return sqladmin.Horizon{Through: newest}
+	}
+	return sqladmin.Horizon{Through: p.from.Newest}
 }
 
 // persistGTIDs ensures that the server's gtid_executed still includes all completed transactions

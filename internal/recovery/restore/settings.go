@@ -8,9 +8,12 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/failover/eventscheduler"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/recovery/archive"
+	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
@@ -30,8 +33,18 @@ func inheritedSettings(s *journal.Settings) *journal.Settings {
 }
 
 // pauseEvents keeps scheduled events from changing the restored data until an operator allows it.
-func pauseEvents(s *journal.Settings) {
-	s.Values[config.RunEventsKey] = journal.Setting{Value: "false", Instance: s.At, Time: time.Now().UTC(), By: "restore"}
+// The new cluster's log lacks the restored transactions, so pauseEvents also records the horizon of
+// the events.
+func pauseEvents(s *journal.Settings, h sqladmin.Horizon) error {
+	var c entry.Change
+	c.Assign(config.RunEventsKey, "false")
+	if err := eventscheduler.StopKey.Set(&c, eventscheduler.Stop{Horizon: h}); err != nil {
+		return err
+	}
+	for key, value := range c.Set {
+		s.Values[key] = journal.Setting{Value: value, Instance: s.At, Time: time.Now().UTC(), By: "restore"}
+	}
+	return nil
 }
 
 // chooseForeignKeys gives the new cluster native foreign keys by default. It keeps MySQL's SQL layer

@@ -76,6 +76,7 @@ type Journal struct {
 	lastStatement paxos.Instance
 	record        Recorder         // called for each valid transaction; may be nil
 	changed       notify.Broadcast // signaled whenever the journal advances
+	eventsChanged notify.Broadcast // see EventsChanged
 
 	openXA
 	binlogFiles
@@ -303,6 +304,7 @@ func (j *Journal) step(i paxos.Instance) error {
 	}
 	for _, c := range found.events {
 		j.disabled = j.disabled.with(c)
+		j.eventsChanged.Send()
 	}
 	j.next = i + 1
 	j.bytes += uint64(len(e.Data))

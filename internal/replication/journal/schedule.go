@@ -15,6 +15,10 @@ import (
 // events to enable. Instead, the journal derives each event's status from the statements in the
 // log, and keeps the result as part of its state.
 
+// EventsChanged returns a channel that is closed by the next statement that creates, alters or drops
+// a scheduled event. The master's sessions may not see that change yet.
+func (j *Journal) EventsChanged() <-chan struct{} { return j.eventsChanged.Wait() }
+
 // DisabledEvents is the set of disabled scheduled events at one log position. It is immutable, and
 // the same on every member at that position. Nil is the empty set.
 type DisabledEvents struct {

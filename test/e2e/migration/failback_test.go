@@ -71,13 +71,18 @@ func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
 
 func (r *failbackRun) run() {
 	t, to := r.t, "mover@"+r.source.Addr
+	copied := fixture.PlantEvents(t, r.source.DB, "ev_copied", "mover")
 	fixture.MustRun(t, r.ctx, r.cluster, "import", "--source", to, "--exclude", "archive.log")
+	replicated := fixture.PlantEvents(t, r.source.DB, "ev_replicated", "mover")
 	r.abortIsRefusedWithClient()
 	r.source.Exec(t, "SET GLOBAL super_read_only = ON")
 	if out, err := r.cluster.Run(r.ctx, "import", "finish"); err != nil || strings.Contains(out, "read_only_not_persisted") != r.legacy {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	r.write("INSERT INTO shop.t VALUES (2)")
+	cluster := fixture.OpenAs(t, r.cluster.Nodes[0].RW, r.cluster.User, r.cluster.Password)
+	copied.Check(cluster)
+	replicated.Check(cluster)
 	r.source.Exec(t, "FLUSH BINARY LOGS", "FLUSH PRIVILEGES") // MySQL logs FLUSH PRIVILEGES even on a read-only server
 	r.refused("has committed transactions since the cut-over", "import", "failback", "start", "--source", to)
 	r.source.Exec(t, "CHANGE REPLICATION FILTER REPLICATE_IGNORE_DB = (shop)")
@@ -102,6 +107,7 @@ func (r *failbackRun) run() {
 	r.refusedIfChangesAreDiscarded(to)
 	r.excludedTableSurvives()
 	r.write(failbackWork...)
+	returned := fixture.PlantEvents(t, cluster, "ev_returned", "mover")
 	if !r.legacy || !r.gtids {
 		r.write("CREATE TABLE shop.copied AS SELECT id, note FROM shop.parent")
 	}
@@ -133,6 +139,9 @@ func (r *failbackRun) run() {
 		return nil
 	})
 	r.verify()
+	for _, events := range []fixture.EventProbe{copied, replicated, returned} {
+		events.Check(r.source.DB)
+	}
 	r.refused("another server has taken over", "read-only", "off")
 	fixture.MustRun(t, r.ctx, r.cluster, "read-only", "off", "--accept", "split_brain")
 	r.copiedEventStaysDisabled(to)
@@ -324,10 +333,10 @@ func (r *failbackRun) verify() {
 		t.Error(err)
 	}
 	for query, want := range map[string]string{
-		"SELECT GROUP_CONCAT(event_name ORDER BY event_name) FROM information_schema.events WHERE status = 'ENABLED'": "added,daily",
-		"SELECT HEX(routine_name) FROM information_schema.routines WHERE routine_schema = 'shop'":                     "636166C3A9",
-		"SELECT CONCAT(process_priv, repl_slave_priv, reload_priv) FROM mysql.user WHERE user = 'app'":                "YYN",
-		"SELECT COUNT(*) FROM mysql.user WHERE user LIKE 'cluster-%' OR user = 'root' AND host = '%'":                 "0",
+		"SELECT GROUP_CONCAT(event_name ORDER BY event_name) FROM information_schema.events WHERE status = 'ENABLED' AND event_name <> 'future'": "added,daily",
+		"SELECT HEX(routine_name) FROM information_schema.routines WHERE routine_schema = 'shop'":                                                "636166C3A9",
+		"SELECT CONCAT(process_priv, repl_slave_priv, reload_priv) FROM mysql.user WHERE user = 'app'":                                           "YYN",
+		"SELECT COUNT(*) FROM mysql.user WHERE user LIKE 'cluster-%' OR user = 'root' AND host = '%'":                                            "0",
 	} {
 		if got := r.value(r.source.DB, query); got != want {
 			t.Errorf("%s: %s, want %s", query, got, want)

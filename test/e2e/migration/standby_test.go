@@ -112,6 +112,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 		filepath.Join(first.Nodes[0].Dir(), "mysqld", "data", "ca.pem")); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
+	events := fixture.PlantEvents(t, fixture.OpenAs(t, first.Nodes[0].RW, first.User, first.Password), "ev", "CURRENT_USER")
 	if err := first.Exec(ctx, "INSERT INTO shop.t VALUES (2)"); err != nil {
 		t.Fatal(err)
 	}
@@ -133,6 +134,7 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	if err := second.Exec(ctx, "INSERT INTO shop.t VALUES (3)"); err != nil {
 		t.Fatal(err)
 	}
+	events.Check(fixture.OpenAs(t, second.Nodes[0].RW, second.User, second.Password))
 
 	if err := first.Nodes[0].Start(); err != nil {
 		t.Fatal(err)

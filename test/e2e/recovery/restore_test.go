@@ -65,6 +65,7 @@ func TestArchiveFromEarlierReleaseIsRestorable(t *testing.T) {
 // restoreRepaired checks that repairing a member's rows triggers a new full backup. It also checks
 // that a restore reproduces two special cases. The first is DDL that depends on session variables
 // which MySQL does not log. The second is a prepared XA transaction that spans several log entries.
+// The restored cluster must repeat no run of a scheduled event.
 func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	t.Helper()
 	ctx := fixture.Timeout(t, 5*time.Minute)
@@ -86,11 +87,15 @@ func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	before := s.At
 	s.At = time.Now()
 	s.Await(t)
-	err = s.Cluster.Exec(ctx, "SET default_week_format = 3", "ALTER TABLE weeks.t ADD w INT DEFAULT (WEEK(d))",
+	events := fixture.PlantEvents(t, fixture.OpenAs(t, s.Cluster.Nodes[0].RW, s.Cluster.User, s.Cluster.Password), "ev", "CURRENT_USER")
+	fixture.MustRun(t, ctx, s.Cluster, "config", "set", "engine.run_events", "false")
+	err = s.Cluster.Exec(ctx, "CREATE TABLE weeks.due (id INT PRIMARY KEY AUTO_INCREMENT)", "SET default_week_format = 3", "ALTER TABLE weeks.t ADD w INT DEFAULT (WEEK(d))",
 		"XA START 'x'", "INSERT INTO weeks.large VALUES (1, REPEAT('x', 2500000))", "XA END 'x'", "XA PREPARE 'x'")
 	if err != nil {
 		t.Fatal(err)
 	}
+	// This event is due after the last restored commit, so it must run.
+	fixture.NoError(t, s.Cluster.Exec(ctx, "CREATE EVENT weeks.due ON SCHEDULE AT NOW() + INTERVAL 5 SECOND DO INSERT INTO weeks.due VALUES ()"))
 	s.At = time.Now()
 	s.Await(t)
 	list, err := api.ListBackups.Call(ctx, s.Cluster.API())
@@ -101,10 +106,14 @@ func restoreRepaired(t *testing.T, s *fixture.Backup) {
 		t.Errorf("want a range around %v and a full backup after the repair, got %+v", before, b)
 	}
 	c, _ := fixture.RestoreAlone(t, s.Target, s.Key, s.Cluster.User, s.Cluster.Password)
+	awaitValue(t, c, c.Nodes[0], "SELECT execute_at < NOW() FROM information_schema.events WHERE event_name = 'due'", "1")
 	if err := c.Exec(ctx, "XA COMMIT 'x'"); err != nil {
 		t.Fatal(err)
 	}
 	awaitValue(t, c, c.Nodes[0], "SELECT CONCAT(w, ' ', LENGTH(b)) FROM weeks.t, weeks.large", "27 2500000")
+	fixture.MustRun(t, ctx, c, "config", "set", "engine.run_events", "true")
+	awaitValue(t, c, c.Nodes[0], "SELECT COUNT(*) FROM weeks.due", "1")
+	events.Check(fixture.OpenAs(t, c.Nodes[0].RW, c.User, c.Password))
 	if err := c.Nodes[0].KillAll(); err != nil {
 		t.Error(err)
 	}

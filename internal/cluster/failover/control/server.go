@@ -101,6 +101,7 @@ func (s *server) succeeded(k decide.Kind, now time.Time) {
 		s.view.Replica = decide.ReplicaOff
 	case decide.KindMakeWritable:
 		s.view.Writable, s.view.Fenced = true, false
+		s.view.Events = false // a demotion that was given up has stopped them
 	case decide.KindFence:
 		s.view.Writable, s.view.Fenced = false, true
 	case decide.KindMakeReadOnly:

@@ -1,4 +1,5 @@
 // Package eventscheduler runs the scheduled events on the master, as engine.run_events permits.
+// An event starts at most once for each due time, across all masters.
 package eventscheduler
 
 import (
@@ -16,6 +17,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 // maxEventRetryDelay is the maximum backoff between attempts to enable scheduled events.
@@ -24,10 +26,12 @@ const maxEventRetryDelay = 15 * time.Second
 // Scheduler enables the server's scheduled events while the server is the master. The work is
 // done in the background, so that an event that cannot be enabled never blocks a promotion.
 type Scheduler struct {
-	Events *sqladmin.Events
-	Logger *slog.Logger
-	// Disabled returns a function that reports whether a given scheduled event must stay disabled.
-	// The field is set before the server first starts.
+	Events  *sqladmin.Events
+	Logger  *slog.Logger
+	Journal *journal.Journal
+	Change  journal.ChangeFunc
+	// Disabled waits until events may run and the journal is current. It returns a function that
+	// reports whether the log says that an event is disabled.
 	Disabled func(ctx context.Context) (func(schema, name string) bool, error)
 	// Allowed returns engine.run_events and a channel that is closed when the settings change.
 	Allowed func() (bool, <-chan struct{})
@@ -35,6 +39,9 @@ type Scheduler struct {
 	// server that the cluster was imported from. The ENABLE or DISABLE status of each event is
 	// restored anyway.
 	OffAsOnSource func() bool
+
+	term    *term            // nil unless the server accepts writes; the control loop orders Begin, Start and End
+	started notify.Broadcast // is sent when the event scheduler has been started
 
 	mu          sync.Mutex
 	end         context.CancelFunc // cancels the background goroutine; nil if none is running
@@ -44,10 +51,14 @@ type Scheduler struct {
 	paused      notify.Broadcast // is sent when Postpone has stopped the event scheduler, or ends a pause
 }
 
-// Start begins to enable the scheduled events. It retries failures until Stop is called, or until the
-// channel is closed because the server has exited.
+// Start begins to enable the scheduled events, after Begin. It retries failures until Stop is called,
+// or until the channel is closed because the server has exited.
 func (e *Scheduler) Start(exited <-chan struct{}) {
 	e.Stop()
+	if e.term == nil { // the server has stayed writable since End
+		e.Begin(exited)
+	}
+	t := e.term
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan struct{})
 	e.mu.Lock()
@@ -62,14 +73,17 @@ func (e *Scheduler) Start(exited <-chan struct{}) {
 	}()
 	go func() {
 		defer close(ended)
-		e.keepEnabling(ctx)
+		var logging sync.WaitGroup
+		logging.Go(func() { (&endLogger{Scheduler: e}).keepLogging(ctx) })
+		e.keepEnabling(ctx, t)
 		cancel()
+		logging.Wait()
 	}()
 }
 
 // keepEnabling starts or stops the event scheduler according to the setting engine.run_events,
 // until ctx ends.
-func (e *Scheduler) keepEnabling(ctx context.Context) {
+func (e *Scheduler) keepEnabling(ctx context.Context, t *term) {
 	backoff := retry.Backoff{Min: time.Second, Max: maxEventRetryDelay}
 	for enabled := false; ctx.Err() == nil; {
 		allowed, changed := e.Allowed()
@@ -77,9 +91,9 @@ func (e *Scheduler) keepEnabling(ctx context.Context) {
 		left := e.pauseLeft()
 		var err error
 		if !allowed {
-			err = e.pauseEvents(ctx)
+			err = e.pauseEvents(ctx, t)
 		} else if !enabled && left <= 0 {
-			err = e.enableEvents(ctx)
+			err = e.enableEvents(ctx, t)
 		}
 		if ctx.Err() != nil {
 			return
@@ -108,31 +122,34 @@ var errEventsPaused = hint.Add(errors.New(config.RunEventsKey+" is false, as it 
 	"to run them: phxsql config set "+config.RunEventsKey+" true")
 
 // pauseEvents stops the event scheduler. It returns errEventsPaused if any events exist.
-func (e *Scheduler) pauseEvents(ctx context.Context) error {
-	if err := e.Events.Disable(ctx); err != nil {
+func (e *Scheduler) pauseEvents(ctx context.Context, t *term) error {
+	events, err := e.stopScheduler(ctx, t)
+	if err != nil || len(events) == 0 {
 		return err
 	}
 	if e.OffAsOnSource() {
-		disabled, err := e.Disabled(ctx)
+		takeover, err := e.takeover(ctx, t)
 		if err == nil {
-			err = e.Events.RestoreStatus(ctx, disabled)
+			err = e.Events.RestoreStatus(ctx, takeover)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if n, err := e.Events.Count(ctx); err != nil || n == 0 {
-		return err
-	}
 	return errEventsPaused
 }
 
-func (e *Scheduler) enableEvents(ctx context.Context) error {
-	disabled, err := e.Disabled(ctx)
+func (e *Scheduler) enableEvents(ctx context.Context, t *term) error {
+	takeover, err := e.takeover(ctx, t)
 	if err != nil {
 		return err
 	}
-	return e.Events.Enable(ctx, disabled)
+	if err := e.record(ctx, t, nil); err != nil {
+		return err
+	}
+	t.running = true
+	defer e.started.Send()
+	return e.Events.Enable(ctx, takeover)
 }
 
 // Stop cancels the goroutine that Start started, and waits for it.

@@ -6,10 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/memlog"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/managed"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
+	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
 func TestPauseEndsByItselfAndSkipsNoInfrequentRun(t *testing.T) {
@@ -20,6 +23,7 @@ func TestPauseEndsByItselfAndSkipsNoInfrequentRun(t *testing.T) {
 	sqltest.Exec(t, s, "CREATE EVENT d.nightly ON SCHEDULE EVERY 1 DAY STARTS NOW() + INTERVAL 1 HOUR DO DO 1")
 	e := &Scheduler{
 		Events: s.Events, Logger: slog.New(slog.DiscardHandler),
+		Journal: journal.New(memlog.New(t), journal.Base{Executed: &gtid.Set{}}, slog.New(slog.DiscardHandler)),
 		Allowed: func() (bool, <-chan struct{}) { return true, nil },
 		Disabled: func(context.Context) (func(string, string) bool, error) {
 			return func(string, string) bool { return false }, nil
