@@ -6,6 +6,9 @@
 // PROCEDURE from the replicated log, where they appear before that server applies them. The
 // catalog remembers for some time how a dropped program changed session state, because a session may
 // have run it before it was dropped.
+//
+// The catalog also keeps the programs' code. Index.Expand tells the guards which statements a command may
+// run through programs and prepared statements.
 package programs
 
 import (
@@ -14,6 +17,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -37,6 +41,9 @@ type Source struct {
 type Catalog struct {
 	source Source
 	reload notify.Wakeup
+	// loading is a semaphore that admits one load at a time.
+	loading chan struct{}
+	index   atomic.Pointer[Index] // nil if it must be rebuilt; written with mu
 
 	mu       sync.Mutex
 	loaded   []definition
@@ -50,6 +57,12 @@ type Catalog struct {
 	complete bool // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
 	// unavailable is set if the catalog is incomplete, and a load has since returned errors.ErrUnsupported.
 	unavailable bool
+
+	loadedBodies, observedBodies []*Body
+	// changes counts the statements that may define or remove a program. loadedChanges is its value when the
+	// last successful load began.
+	changes, loadedChanges uint64
+	refreshFailed          time.Time
 }
 
 const (
@@ -65,7 +78,7 @@ const (
 
 // New returns a catalog that is incomplete until Run has loaded it.
 func New(source Source) *Catalog {
-	return &Catalog{source: source, reload: notify.NewWakeup()}
+	return &Catalog{source: source, reload: notify.NewWakeup(), loading: make(chan struct{}, 1)}
 }
 
 // Observe updates the catalog for a committed statement.
@@ -74,16 +87,22 @@ func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 	if !relevant {
 		return
 	}
+	bodies := bodiesOf(text, mode, "", "")
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.changes++
+	if len(bodies) > 0 {
+		c.index.Store(nil)
+	}
 	if c.unavailable { // the statement may drop a program that the catalog will never see
 		c.retired.evict(retirement{effects: lastingEffects, at: time.Now()})
 	}
 	if len(c.observed) >= maxObserved {
 		c.gaps = c.gaps + 1
 		c.complete = false
-		defined = nil
+		defined, bodies = nil, nil
 	}
+	c.observedBodies = append(c.observedBodies, bodies...)
 	for _, p := range defined {
 		c.observed, c.effects = append(c.observed, definition{Program: p}), nil
 	}
@@ -96,6 +115,7 @@ func (c *Catalog) Invalidate() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.gaps, c.complete = c.gaps+1, false
+	c.index.Store(nil)
 	c.reload.Send()
 }
 
@@ -118,8 +138,23 @@ func (c *Catalog) Run(ctx context.Context) {
 }
 
 func (c *Catalog) load(ctx context.Context, now func() time.Time) error {
+	return c.loadIf(ctx, now, func() bool { return true })
+}
+
+// loadIf waits for other loads, and then loads the catalog if that is still needed.
+func (c *Catalog) loadIf(ctx context.Context, now func() time.Time, needed func() bool) error {
+	select {
+	case c.loading <- struct{}{}:
+		defer func() { <-c.loading }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if !needed() {
+		return nil
+	}
 	c.mu.Lock()
 	observed, gaps := len(c.observed), c.gaps
+	observedBodies, changes := len(c.observedBodies), c.changes
 	c.mu.Unlock()
 	stored, err := c.source.Load(ctx)
 	if errors.Is(err, errors.ErrUnsupported) {
@@ -131,8 +166,11 @@ func (c *Catalog) load(ctx context.Context, now func() time.Time) error {
 		return err
 	}
 	var loaded []definition
+	var bodies []*Body
 	for _, s := range stored {
-		defined, _ := statement.Programs(s.Definition, sqltext.Mode{}.WithSQLMode(s.SQLMode))
+		mode := sqltext.Mode{}.WithSQLMode(s.SQLMode)
+		bodies = append(bodies, bodiesOf(s.Definition, mode, s.Schema, s.SQLMode)...)
+		defined, _ := statement.Programs(s.Definition, mode)
 		for _, p := range defined {
 			if p.Inputs != nil {
 				p.Inputs.Schema = s.Schema
@@ -146,6 +184,9 @@ func (c *Catalog) load(ctx context.Context, now func() time.Time) error {
 	c.loaded = loaded
 	c.observed = slices.Clone(c.observed[observed:])
 	c.effects = nil
+	c.loadedBodies, c.loadedChanges = bodies, changes
+	c.observedBodies = slices.Clone(c.observedBodies[observedBodies:])
+	c.index.Store(nil)
 	c.complete = gaps == c.gaps
 	c.unavailable = false
 	c.retired.addChanges(before, c.version(), now())
