@@ -6,12 +6,14 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Suspect marks tables whose rows may differ between members. The master compares these tables
-// soon, and in any case before a planned switchover. Suspect does not block.
+// Suspect marks tables in which followers may have computed other values than the master. The master compares
+// these tables soon, and in any case before a planned switchover. As after DDL, its rows count as correct even
+// if all followers agree, because they make the same mistake. Suspect does not block.
 func (a *Checker) Suspect(names []table.Name) {
-	var tables []Table
+	l, now := a.altered, time.Now()
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	for _, name := range names {
-		tables = append(tables, Table(name))
+		l.put(&alteredTable{name: Table(name).folded(), ddl: true, risk: riskKnown, seen: now, due: now.Add(alteredAfter)})
 	}
-	a.altered.retry(tables, time.Now())
 }
