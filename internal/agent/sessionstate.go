@@ -17,6 +17,7 @@ import (
 func newPrograms(a *Agent) *programs.Catalog {
 	c := programs.New(programs.Source{Load: a.dictionary.Programs, CatchUp: a.awaitAcknowledged})
 	a.journal.Statements.Subscribe(c)
+	a.inputs.UsePrograms(c)
 	return c
 }
 

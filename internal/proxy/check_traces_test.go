@@ -27,11 +27,6 @@ var tracesSchema = []string{
 	"CREATE TABLE t.other (id INT PRIMARY KEY)",
 	"CREATE TABLE t.parent (id INT PRIMARY KEY, n INT)",
 	"CREATE TABLE t.child (id INT, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)",
-	"CREATE TABLE t.keyed (id INT PRIMARY KEY, v INT, j JSON)",
-	"CREATE TABLE t.unique_key (id INT NOT NULL UNIQUE, v INT, j JSON)",
-	"CREATE TABLE t.keyless (v INT, j JSON)",
-	"CREATE TABLE t.twins (v INT, j JSON)",
-	"INSERT INTO t.twins VALUES (0, JSON_ARRAY(1.5)), (0, JSON_ARRAY(1.5e0))",
 	"CREATE TABLE t.wide (e ENUM('😀'))",
 	"CREATE VIEW t.shown AS SELECT 1",
 	"CREATE PROCEDURE t.existing() DO 0",
@@ -54,7 +49,7 @@ var transactionStates = []struct {
 	{"SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED", false},
 	{"SET autocommit = 0; SET TRANSACTION ISOLATION LEVEL READ COMMITTED", false},
 	{"SET autocommit = 0; SET TRANSACTION READ ONLY", false},
-	{"SET autocommit = 0; LOCK TABLES marker READ, parent WRITE, child WRITE, keyed WRITE, keyless WRITE, twins WRITE, wide READ; COMMIT", false},
+	{"SET autocommit = 0; LOCK TABLES marker READ, parent WRITE, child WRITE, wide READ; COMMIT", false},
 	{"BEGIN", true},
 	{"BEGIN; SAVEPOINT p; REPLACE INTO other VALUES (1)", true},
 	{"SET autocommit = 0; REPLACE INTO other VALUES (1)", true},
@@ -71,10 +66,6 @@ var checkedStatements = []struct {
 }{
 	{text: "UPDATE parent JOIN child ON p = parent.id SET n = 1"},
 	{text: "DELETE parent, child FROM parent JOIN child"},
-	{text: "UPDATE keyed SET v = 1 WHERE JSON_TYPE(j) = 'NULL'"},
-	{text: "UPDATE unique_key SET v = 1 WHERE JSON_TYPE(j) = 'NULL'"},
-	{text: "UPDATE keyless SET v = 1 WHERE JSON_TYPE(j) = 'NULL'", reads: "keyless"},
-	{text: "UPDATE twins SET v = 1 WHERE JSON_TYPE(j->'$[0]') = 'DOUBLE'", reads: "twins"},
 	{text: "UPDATE mysql.user SET plugin = ''"},
 	{text: "CREATE TABLE child (p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE CASCADE)", reads: "dictionary"},
 	{text: "CREATE TRIGGER g BEFORE DELETE ON child FOR EACH ROW DELETE FROM parent WHERE id = OLD.p", reads: "dictionary"},
@@ -139,31 +130,6 @@ func TestGuardThatReadsTableNeitherOpensNorEndsTransaction(t *testing.T) {
 		if got.code != wire.CodeNotSupported || got.status != c.want || (got.locks == "") != (c.want == 0) {
 			t.Errorf("%q: %+v, want the status %d", c.before, got, c.want)
 		}
-	}
-}
-
-// If a check is the victim of a deadlock, the client's statement must not run in another transaction.
-func TestDeadlockOfCheckIsReported(t *testing.T) {
-	s, n := startTracesServer(t, nil)
-	victim, rival := logInAsApp(t, "tcp", n.rw), logInAsApp(t, "unix", s.Socket)
-	mustExec(t, victim, "BEGIN", "INSERT INTO other VALUES (1)")
-	mustExec(t, rival, "BEGIN", "INSERT INTO keyless (v) VALUES (1), (2), (3), (4), (5), (6), (7), (8)") // InnoDB rolls back the smaller one
-	done := make(chan error, 1)
-	go func() { done <- rival.Exec("DELETE FROM other WHERE id = 1") }()
-	testenv.Eventually(t, "the rival waits", func() bool { return s.value(t, "SELECT COUNT(*) FROM performance_schema.data_lock_waits") != "0" })
-	const update = "UPDATE keyless SET v = 1 WHERE JSON_TYPE(j) = 'NULL'"
-	if err := victim.SendText(wire.ComQuery, update); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	mustExec(t, rival, "ROLLBACK")
-	if _, err := victim.ReadResult(nil); codeOfClientError(err) != wire.CodeDeadlock {
-		t.Errorf("got %v, want a deadlock", err)
-	}
-	if status := pingStatus(t, victim); status != wire.StatusAutocommit {
-		t.Errorf("the status is %d", status)
 	}
 }
 

@@ -22,7 +22,8 @@ import (
 // other members forward to this node, whichever release those members run.
 type Guard interface {
 	// Checks reports whether Admit must be called for a command. It must be cheap, because it is
-	// called for every query, except a single SELECT without variables and optimizer hints.
+	// called for every query, except a single SELECT without variables and optimizer hints while no stored
+	// function needs a check.
 	Checks(script *sqltext.Script, session *GuardedSession) bool
 	// Admit is called before the command is executed, and returns a *wire.Error to reject the
 	// command. Otherwise it may return a function done, which must not block. The proxy calls done
@@ -38,6 +39,7 @@ type GuardedCommand struct {
 	Script        *sqltext.Script // valid only until Admit returns
 	Executes      bool            // true if the master executes the statement; false if it is only prepared, or sent to the read-only port
 	InTransaction bool
+	Autocommit    bool
 	Session       *GuardedSession
 	// Query runs a statement in the session, and returns the number of result rows. Query is nil if
 	// another member executes the command; the Guard must then only update Session.
@@ -98,11 +100,11 @@ func (d *dispatcher) consultGuard() result {
 	s, guard := d.s, d.s.port.proxy.opt.Guard
 	g := &s.stages.guard
 	g.Watched = g.watched()
-	if d.selects && !g.Watched && !hasVariableOrHint(d.command.Text) {
+	if guard == nil || (d.selects && !g.Watched && !hasVariableOrHint(d.command.Text) && s.port.proxy.opt.Programs.Index().Queried() == 0) {
 		return next()
 	}
 	script := d.script()
-	if guard == nil || len(script.Statements) == 0 || state.OnlyReadsDefaults(script.Text) {
+	if len(script.Statements) == 0 || state.OnlyReadsDefaults(script.Text) {
 		return next()
 	}
 	if !g.Watched && !guard.Checks(script, &g.GuardedSession) {
@@ -119,10 +121,11 @@ func (d *dispatcher) consultGuard() result {
 		g.ctx, _ = s.context(math.MaxInt64)
 	}
 	s.mu.Lock()
-	open := s.conversation.Status()&wire.StatusInTransaction != 0
+	status := s.conversation.Status()
 	s.mu.Unlock()
 	done, err := guard.Admit(g.ctx, &GuardedCommand{
-		Connection: s.handshake.Greeting.Connection, Script: script, InTransaction: open,
+		Connection: s.handshake.Greeting.Connection, Script: script,
+		InTransaction: status&wire.StatusInTransaction != 0, Autocommit: status&wire.StatusAutocommit != 0,
 		Executes: s.port.rw && d.payload[0] != wire.ComStmtPrepare, Session: &g.GuardedSession, Query: d.countRows, ReadTable: d.readTable,
 	})
 	s.mu.Lock()

@@ -26,8 +26,6 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 		onDelete = "CREATE TRIGGER g BEFORE DELETE ON child FOR EACH ROW "
 		prune    = "DELETE FROM parent WHERE id = OLD.p"
 		rekey    = "UPDATE parent SET n = 0, id = id + 1 WHERE id = OLD.p"
-		document = "CREATE TABLE d (v INT, j JSON)"
-		twins    = "INSERT INTO d VALUES (0, JSON_ARRAY(1.5)), (0, JSON_ARRAY(1.5e0))"
 	)
 	unlogged := !mysqltest.Engine(t).Version.AtLeast(9, 6)
 	for _, c := range []struct {
@@ -73,12 +71,6 @@ func TestStatementsThatFollowersCannotApplyAreRefused(t *testing.T) {
 			"ALTER TABLE parent ADD CONSTRAINT k FOREIGN KEY (n) REFERENCES other (id) ON DELETE CASCADE"}},
 		{true, []string{"CREATE TABLE child (id INT PRIMARY KEY, p INT, FOREIGN KEY (p) REFERENCES parent (id) ON DELETE SET NULL)", onDelete + prune,
 			"ALTER TABLE child DROP PRIMARY KEY"}},
-
-		{true, []string{document, twins, "DELETE FROM d WHERE JSON_TYPE(j->'$[0]') = 'DOUBLE'"}},
-		{true, []string{document, twins, "UPDATE d AS x, other SET x.v = 1 WHERE JSON_TYPE(JSON_EXTRACT(x.j, CONCAT('$[', other.id, ']'))) = 'DOUBLE'"}},
-		{false, []string{document, twins, "DELETE FROM d WHERE JSON_TYPE(j) = 'ARRAY'"}},
-		{false, []string{document, twins, "UPDATE d SET v = (@v := IFNULL(@v, 0) + 1)", "DELETE FROM d WHERE JSON_TYPE(j->'$[0]') = 'DOUBLE'"}},
-		{false, []string{"CREATE TABLE d (id SERIAL, j JSON)", twins, "DELETE FROM d WHERE JSON_TYPE(j->'$[0]') = 'DOUBLE'"}},
 	} {
 		s.exec(t, "DROP DATABASE IF EXISTS safety")
 		s.exec(t, "CREATE DATABASE safety")

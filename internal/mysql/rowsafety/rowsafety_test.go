@@ -3,6 +3,8 @@ package rowsafety
 import (
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 // FuzzChecks checks that no SQL text causes a panic. The proxy's tests verify the results of this
@@ -26,19 +28,8 @@ func FuzzChecks(f *testing.F) {
 	}}
 	f.Fuzz(func(_ *testing.T, text string) {
 		_, _ = s.CheckDefinitions(text)
-		_, _ = s.CheckChanges(text)
+		_ = Summarize(sqltext.Tokenize(text, s.Mode))
+		_ = KeylessWithJSON(sqltext.Tokenize(text, s.Mode))
 		_, _ = s.CheckJoins(text)
 	})
-}
-
-func TestRowSafetyCheckHonorsUseStatement(t *testing.T) {
-	s := Session{Schema: "other", Query: func(text string) ([][]string, error) {
-		if strings.Contains(text, "other") {
-			return nil, nil
-		}
-		return [][]string{{"t", "CREATE TABLE t (j json)"}}, nil
-	}}
-	if reason, err := s.CheckChanges("USE d; DELETE FROM t WHERE JSON_TYPE(j) = 'DOUBLE'"); err != nil || reason == "" {
-		t.Errorf("the statement is not rejected: %v", err)
-	}
 }

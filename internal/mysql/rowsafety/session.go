@@ -1,14 +1,10 @@
 package rowsafety
 
 import (
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // Session is the client session in which the checked statements will run.
@@ -21,9 +17,6 @@ type Session struct {
 	// Warn, if set, receives a warning for each statement that followers apply correctly, but that
 	// external readers of the binary log may apply incorrectly.
 	Warn func(text string)
-	// KeepsSnapshot, if set, reports whether a read without locks would fix the snapshot of the session's transaction.
-	// It is called after a query.
-	KeepsSnapshot func() bool
 	// Dynamic is set if the checked SQL calls a routine that uses dynamic SQL. The routine might
 	// execute its string arguments, so string literals are then checked as statements too.
 	Dynamic bool
@@ -82,17 +75,17 @@ func (s Session) list(rest string, expressions ...string) ([][]string, error) {
 // column describes a table column. The key field is set for columns of the primary key, or of a
 // unique key on NOT NULL columns that acts as the primary key.
 type column struct {
-	name      string
-	json, key bool
+	name string
+	key  bool
 }
 
 func (s Session) columns(table name) ([]column, error) {
 	rows, err := s.list(fmt.Sprintf("FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = _utf8mb4 X'%x' AND TABLE_NAME = _utf8mb4 X'%x'",
 		table.schema, table.name),
-		"COLUMN_NAME", "DATA_TYPE", "COLUMN_KEY")
+		"COLUMN_NAME", "COLUMN_KEY")
 	columns := make([]column, len(rows))
 	for i, r := range rows {
-		columns[i] = column{name: strings.ToLower(r[0]), json: r[1] == "json", key: r[2] == "PRI"}
+		columns[i] = column{name: strings.ToLower(r[0]), key: r[1] == "PRI"}
 	}
 	return columns, err
 }
@@ -106,38 +99,4 @@ func (s Session) definition(table name) (sqltext.Tokens, error) {
 	}
 	s.Mode.NoBackslashEscapes = false
 	return sqltext.Tokenize(rows[0][1], s.Mode), nil
-}
-
-// definedColumns is like columns, but reads information_schema only for a view, or if the session may use just some
-// of the table's columns. It returns nothing for a temporary table, which is not replicated.
-func (s Session) definedColumns(table name) ([]column, error) {
-	definition, err := s.definition(table)
-	switch refusal, refused := errors.AsType[*wire.Error](err); {
-	case refused && refusal.Code == wire.CodeNoSuchTable, definition.Is(1, "temporary"):
-		return nil, nil
-	case refused && refusal.Code == wire.CodeTableAccessDenied, err == nil && definition == nil:
-		return s.columns(table)
-	case err != nil:
-		return nil, err
-	}
-	var columns []column
-	var key []string
-	notNull := map[string]bool{}
-	for _, clause := range ddl.Parse(definition).Clauses { // the columns precede the keys
-		d := clause.Definition
-		if clause.Op == ddl.AddColumn {
-			columns = append(columns, column{name: d.At(0).Lower(), json: d.Is(1, "json")})
-			notNull[d.At(0).Lower()] = d.Match(d.Find(1, "not"), "not", "null")
-			continue
-		}
-		parts := columnList(d, d.Find(0, "("))
-		nullable := slices.ContainsFunc(parts, func(part string) bool { return !notNull[part] })
-		if key == nil && clause.Tokens.Is(0, "primary", "unique") && !nullable {
-			key = parts
-		}
-	}
-	for i := range columns {
-		columns[i].key = slices.Contains(key, columns[i].name)
-	}
-	return columns, nil
 }

@@ -27,6 +27,9 @@ func Check(c *state.Command, script *sqltext.Script, conn state.Conn, programs s
 	if err := refuseUnreplicable(c, conn); err != nil {
 		return err
 	}
+	if err := refuseIndirect(c, script, conn, programs); err != nil {
+		return err
+	}
 	return refuseUneditedGrants(c, conn)
 }
 

@@ -38,7 +38,7 @@ func (r *review) checkCreateTableSelect(t sqltext.Tokens, d ddl.Statement) error
 	if len(options) == 0 {
 		return nil
 	}
-	values, err := r.Values("@@sql_mode", "@@character_set_database", "@@collation_database")
+	values, err := r.Values(r.sqlMode(), "@@character_set_database", "@@collation_database")
 	if values == nil || (!r.ansi && !hasANSI(values[0])) {
 		return err
 	}
@@ -61,9 +61,9 @@ func (r *review) checkColumns(columns, query sqltext.Tokens) error {
 		return state.Unsupported("CREATE TABLE ... SELECT does not replicate "+what, createThenInsert)
 	}
 	for _, c := range columnsOf(columns) {
-		what := inexactPart(c, r.c.SessionMode())
+		what := inexactPart(c, r.mode())
 		if what == inexactFloat && c.Is(1, "real") {
-			if values, err := r.Values("@@sql_mode"); err != nil {
+			if values, err := r.Values(r.sqlMode()); err != nil {
 				return err
 			} else if values != nil && !r.realIsFloat(values[0]) {
 				continue
@@ -148,12 +148,12 @@ func hasExpression(column sqltext.Tokens) bool {
 // the statement. Followers parse that output with the client's sql_mode and character set, which
 // can change its meaning.
 func (r *review) checkCreateTableLike(source sqltext.Tokens) error {
-	values, err := r.Values("@@sql_mode", "@@character_set_client")
+	values, err := r.Values(r.sqlMode(), "@@character_set_client")
 	if values == nil {
 		return err
 	}
 	ansi, utf8 := r.ansi || hasANSI(values[0]), strings.HasPrefix(values[1], "utf8") || values[1] == "binary"
-	literal := r.c.SessionMode().NoBackslashEscapes
+	literal := r.mode().NoBackslashEscapes
 	definition, err := r.temporaryDefinition(source)
 	if err != nil {
 		return err

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -46,7 +47,11 @@ func definesWideMember(column sqltext.Tokens, mode sqltext.Mode) bool {
 func (r *review) wideSource(query sqltext.Tokens) (column string, err error) {
 	var names []string
 	for _, t := range query {
-		if t.IsName() {
+		switch {
+		case !t.IsName():
+		case r.program != nil && utf8.ValidString(t.Text): // the program's character set is not the session's
+			names = append(names, fmt.Sprintf("_utf8mb4 X'%x'", t.Value()))
+		default:
 			names = append(names, r.c.SessionMode().Text(t.Value()))
 		}
 	}
@@ -129,7 +134,7 @@ func (r *review) wideTemporary(source sqltext.Tokens, definition string, copied 
 	_, table, _ := source.QualifiedName(0)
 	if planned, ok := r.temporaries[table]; ok {
 		for _, c := range columnsOf(planned) {
-			if definesWideMember(c, r.c.SessionMode()) && copied(c[0]) {
+			if definesWideMember(c, r.mode()) && copied(c[0]) {
 				return c[0].Value(), nil
 			}
 		}

@@ -55,7 +55,7 @@ func checkLongStatement(c *state.Command, s *sqltext.Statement, schema string, c
 	}
 	r := review{c: c, Inspection: c.Inspect(conn)}
 	var err error
-	if s.Verb.Is("create", "alter", "rename", "xa", "grant", "revoke") {
+	if s.Verb.Is(reviewedVerbs...) {
 		err = r.statement(t.Parts()[0])
 	}
 	checked := rowsafety.Session{Schema: schema, Mode: s.Mode(), Query: r.Query, Dynamic: s.Verb.Is("call")}

@@ -9,24 +9,18 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-var jsonType = statement.NameOf(rowsafety.TypeFunction)
-
 // checkRowSafety returns a *wire.Error if the command would produce row events that followers
 // cannot apply exactly. If the session lacks the privilege to read the table definitions, the
 // command is allowed.
 func checkRowSafety(c *state.Command, conn state.Conn) error {
 	defines := c.Analysis.Has(statement.Other, statement.RenameTable, statement.Compound) && rowsafety.MayDefine(c.Text, c.Mode)
-	changes := c.Analysis.Has(statement.Update) && slices.Contains(c.Analysis.Names, jsonType)
 	joins := slices.ContainsFunc(c.Analysis.Statements, func(s statement.Statement) bool { return s.Joins })
-	if !defines && !changes && !joins {
+	if !defines && !joins {
 		return nil
 	}
 	in := c.Inspect(conn)
-	s := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.Query, Warn: c.AddNotice, KeepsSnapshot: in.KeepsSnapshot}
+	s := rowsafety.Session{Schema: c.Schema, Mode: c.Mode, Query: in.Query, Warn: c.AddNotice}
 	reason, err := s.CheckDefinitions(c.Text)
-	if changes && reason == "" && err == nil {
-		reason, err = s.CheckChanges(c.Text)
-	}
 	if joins && reason == "" && err == nil {
 		reason, err = s.CheckJoins(c.Text)
 	}
@@ -37,7 +31,11 @@ func checkRowSafety(c *state.Command, conn state.Conn) error {
 		return err
 	}
 	if reason != "" {
-		return &wire.Error{Code: wire.CodeNotSupported, State: "42000", Message: "phxsql: " + reason}
+		return unsafeRows(reason)
 	}
 	return nil
+}
+
+func unsafeRows(reason string) error {
+	return &wire.Error{Code: wire.CodeNotSupported, State: "42000", Message: "phxsql: " + reason}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -29,7 +30,15 @@ type review struct {
 	// temporaries holds the temporary tables that earlier statements of the command create. The key
 	// is a table's name, and the value is the rest of its CREATE statement.
 	temporaries map[string]sqltext.Tokens
+
+	program     *programs.Body // the stored program that has the current statement, or nil
+	programMode sqltext.Mode
 }
+
+const ignoreStopwords = "innodb_ft_ignore_stopwords" // a variable of Percona Server
+
+var errIgnoresStopwords = state.Unsupported(ignoreStopwords+" is not replicated, so followers would index other words",
+	"set innodb_ft_enable_stopword = OFF before you create the index")
 
 // refuseUnreplicable returns a *wire.Error if the command contains a statement that cannot be
 // replicated. The master would accept such a statement, but the followers would stop or diverge.
@@ -90,7 +99,7 @@ func (r *review) unanalyzed() error {
 		}
 	}
 	for _, s := range rewrite.ScriptOf(r.c.Text, r.c.Mode).Statements {
-		if s.Verb.From <= analyzed || !s.Verb.Is("create", "alter", "rename", "xa", "grant", "revoke") {
+		if s.Verb.From <= analyzed || !s.Verb.Is(reviewedVerbs...) {
 			continue
 		}
 		if err := r.statement(s.Tokens().Parts()[0]); err != nil {
@@ -104,9 +113,8 @@ func (r *review) statements(a *statement.Analysis) error {
 	for i := range a.Statements {
 		var err error
 		switch s := &a.Statements[i]; {
-		case slices.Contains(s.Variables, "innodb_ft_ignore_stopwords"): // a variable of Percona Server
-			err = state.Unsupported("innodb_ft_ignore_stopwords is not replicated, so followers would index other words",
-				"set innodb_ft_enable_stopword = OFF before you create the index")
+		case slices.Contains(s.Variables, ignoreStopwords):
+			err = errIgnoresStopwords
 		case s.Tokens != nil:
 			err = r.statement(s.Tokens)
 		case s.Kind == statement.Prepare && s.Source.Kind == sqltext.String:
@@ -165,7 +173,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 	case d.Kind == ddl.Event:
 		return checkSchedule(t)
 	case d.Kind == ddl.Account:
-		return cmp.Or(checkCertificate(t, r.c.SessionMode()), r.emptyPassword(t), r.warnOfHostName(t))
+		return cmp.Or(checkCertificate(t, r.mode()), r.emptyPassword(t), r.warnOfHostName(t))
 	case d.Is(ddl.Create, ddl.Procedure, ddl.Function):
 		return r.creatorGrants(cmp.Or(d.Object().Schema, r.c.Schema))
 	}
@@ -178,8 +186,8 @@ func (r *review) statement(t sqltext.Tokens) error {
 // corrects this by converting the name in place; see queryevent.RepairCharset. The correction is
 // impossible if the client's character set cannot represent the name, or needs more bytes for it.
 func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
-	mode, altersView := r.c.SessionMode(), d.Is(ddl.Alter, ddl.View)
-	if mode.Encoding == sqltext.UTF8 || slices.Contains(r.assigned, "character_set_client") ||
+	mode, altersView := r.mode(), d.Is(ddl.Alter, ddl.View)
+	if mode.Encoding == sqltext.UTF8 || r.program != nil || slices.Contains(r.assigned, "character_set_client") ||
 		(!altersView && !d.Is(ddl.Create, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event)) {
 		return nil
 	}

@@ -16,7 +16,7 @@ import (
 //   - A query that reads a table, also one of INFORMATION_SCHEMA, uses up the characteristics that SET TRANSACTION has
 //     given to the next transaction. Without autocommit, it begins that transaction.
 //
-// Nothing can remove a snapshot from a transaction that the client has open; see KeepsSnapshot.
+// Nothing can remove a snapshot from a transaction that the client has open.
 type Inspection struct {
 	session *Session
 	server  server
@@ -81,13 +81,6 @@ func (in *Inspection) restoreTransaction() error {
 		return err
 	}
 	return savepoints.restore(in.server)
-}
-
-// KeepsSnapshot reports whether a query that reads a table without locks could fix the snapshot of the client's
-// transaction. The client's later reads would then miss what others have committed in between.
-func (in *Inspection) KeepsSnapshot() bool {
-	level := in.session.isolation()
-	return in.session.tx.open() && level != readCommitted && level != readUncommitted
 }
 
 // inspectedConn is the Conn for the queries that may read a table.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
@@ -60,6 +61,8 @@ type Programs interface {
 	Inputs(names []statement.Name) []*statement.Inputs
 	AssignedVariables(used *statement.NameSet, since time.Time) (uses map[string]statement.VariableUse, complete bool)
 	AsksForSummary(since time.Time) bool
+	Index() *programs.Index
+	Refresh(ctx context.Context) *programs.Index
 }
 
 // Holds returns an Obstacle if the session may hold a resource that cannot migrate, such as a lock

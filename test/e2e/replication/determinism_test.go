@@ -420,6 +420,7 @@ func refusedComputations(t *testing.T, c *drill.Cluster) {
 		t.Errorf("the history gives no remedy: %v\n%s", err, why)
 	}
 	conn = sessionOn(t, ctx, db, nil, "nested")
+	execAll(t, ctx, conn, "DROP DATABASE refused") // while its tables exist, the proxy refuses dynamic SQL that it cannot read
 	execAll(t, ctx, conn, "CREATE TABLE t (a INT)", "INSERT INTO t VALUES (1)", "CREATE PROCEDURE adds() ALTER TABLE t ADD b DOUBLE AS (a / 3) STORED",
 		"CREATE PROCEDURE calls() CALL adds()", "SET div_precision_increment = 9")
 	refused("CALL calls()", "phxsql: div_precision_increment must have")

@@ -21,6 +21,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rowevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/proxy/admission"
 	"github.com/phxsql/phxsql/internal/replication/relay/tail"
 )
 
@@ -115,6 +116,7 @@ func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) 
 		q, _ := queryevent.Parse(next)
 		a.noteStatement(q, q.DDL())
 		clear(a.emptyTables)
+		err = a.refuseLogged(first, checkMembers(created, rest))
 	default:
 		amended, err = a.statement(ctx, first, len(rest) > 0)
 	}
@@ -203,10 +205,15 @@ func (a *Amender) rows(ctx context.Context, begin, rest []byte, whole bool) []by
 	if !whole {
 		clear(a.emptyTables)
 	}
-	if !needed || (whole && len(tables) == 0) {
+	added := a.zoneOfEvent(ctx, begin, rest)
+	if added == "" && needed && (!whole || len(tables) > 0) {
+		added = a.zoneOf(ctx, begin, tables)
+	}
+	a.resolveDoubts(ctx, begin, rest, added)
+	if added == "" {
 		return nil
 	}
-	return queryevent.WithTimeZone(begin, a.zoneOf(ctx, begin, tables))
+	return queryevent.WithTimeZone(begin, added)
 }
 
 // mayBeZoned reports whether a table of a transaction may depend on the time zone. An unneeded zone
@@ -233,6 +240,9 @@ func (a *Amender) statement(ctx context.Context, event []byte, fills bool) ([]by
 	q, _ := queryevent.Parse(event)
 	d := q.DDL()
 	a.noteStatement(q, d)
+	if err := a.refuseLogged(event, admission.CheckLogged(d, q.Text, q.Mode)); err != nil {
+		return nil, err
+	}
 	if d.Kind == ddl.View && d.Verb != ddl.Drop { // a view's stored query embeds session settings
 		return a.withSession(ctx, event), nil
 	}

@@ -5,14 +5,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/proxy"
 )
 
 // Both PREPARE and EXECUTE open the tables of a prepared statement. If one of those tables depends
 // on a pinned variable (see pinned), the session must have the variable's global value at both
-// times. The node knows the statement's text only if PREPARE gives it as a string literal.
-// Otherwise, as in PREPARE s FROM @sql, the node assumes that the statement opens every table.
+// times. The node knows the statement's text if PREPARE gives it as a string literal, or is a command
+// of its own. Otherwise the node assumes that the statement opens every table.
 
 // These constants limit the number and the length of the prepared statement texts that are stored
 // per session, in proxy.GuardedSession.Named. A statement beyond these limits is assumed to open
@@ -27,12 +28,16 @@ type dynamicStatement struct {
 	name     string // in lowercase
 	prepares bool
 	text     string // the text that PREPARE prepares, or "" if it is unknown
+	variable string // the user variable that has the text, in lowercase
 }
 
 func readDynamic(t sqltext.Tokens) dynamicStatement {
 	d := dynamicStatement{name: t.At(1).Lower(), prepares: t.Is(0, "prepare")}
 	if k := t.At(3); d.prepares && len(t) == 4 && k.Kind == sqltext.String {
 		d.text = k.Value()
+	}
+	if rowsafety.PreparesVariable(t) {
+		d.variable = t[4].Lower()
 	}
 	return d
 }

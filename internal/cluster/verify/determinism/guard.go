@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/programs"
 )
 
 // maxNotes limits how many SQL texts are remembered per session in case a later EXECUTE runs them
@@ -25,7 +26,8 @@ var plainVerbs = []string{"select", "insert", "update", "delete", "begin", "comm
 
 // Checks implements proxy.Guard.
 func (m *Master) Checks(recognized *sqltext.Script, session *proxy.GuardedSession) bool {
-	return concerns(recognized) || m.needsZone(recognized, session) || m.concernsLaterSeries(recognized)
+	return concerns(recognized) || m.needsZone(recognized, session) || m.concernsLaterSeries(recognized) ||
+		m.needsExamination(recognized, m.index())
 }
 
 // concerns reports whether the text of a command needs a check in any session.
@@ -73,6 +75,9 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 	for _, a := range s.assigned { // ignore DEFAULT, which is the global value
 		c.Session.Watched = c.Session.Watched || slices.ContainsFunc(a.values, func(v string) bool { return v != "default" })
 	}
+	if s.single && len(s.dynamic) == 1 && s.dynamic[0].variable != "" && c.Query != nil {
+		s.dynamic[0].text = m.userVariable(ctx, c.Connection, s.dynamic[0].variable)
+	}
 	if s.quotesNumbering {
 		notes := c.Session.Notes
 		c.Session.Notes = append(notes[max(0, len(notes)+1-maxNotes):], c.Script.Text)
@@ -85,6 +90,7 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 	// prepared statements as they were before this command.
 	defer func() { notePrepared(c.Session, s, s.single && c.Query != nil && err == nil) }()
 	if c.Query == nil {
+		m.watchForwarded(c)
 		return nil, nil
 	}
 	if c.Session.Watched && c.Executes {
@@ -97,8 +103,14 @@ func (m *Master) Admit(ctx context.Context, c *proxy.GuardedCommand) (done func(
 		}
 	}
 	untrack, err := m.admitPinned(ctx, c, s)
+	var steps []programs.Step
+	if err == nil {
+		var ended func()
+		steps, ended, err = m.examine(ctx, c)
+		untrack = both(untrack, ended)
+	}
 	if err == nil && c.Executes {
-		done, err = m.admitExecution(ctx, c, s)
+		done, err = m.admitExecution(ctx, c, s, steps)
 	}
 	if err != nil {
 		if untrack != nil {
@@ -139,7 +151,7 @@ func noteDefinitions(session *proxy.GuardedSession, texts, calls []string) {
 	}
 }
 
-func (m *Master) admitExecution(ctx context.Context, c *proxy.GuardedCommand, s script) (done func(), err error) {
+func (m *Master) admitExecution(ctx context.Context, c *proxy.GuardedCommand, s script, steps []programs.Step) (done func(), err error) {
 	if err := refuseUncertain(c.Script); err != nil {
 		return nil, err
 	}
@@ -149,10 +161,7 @@ func (m *Master) admitExecution(ctx context.Context, c *proxy.GuardedCommand, s 
 	if err := m.noteSchema(ctx, c, s); err != nil {
 		return nil, refusal(err.Error())
 	}
-	if err := m.admitZone(ctx, c, s); err != nil {
-		return nil, err
-	}
-	if done, err := m.admitXA(ctx, c); done != nil || err != nil {
+	if done, err := m.admitXA(ctx, c, steps); done != nil || err != nil {
 		return done, err
 	}
 	hidden, err := m.hiddenTexts(ctx, c, s)

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/programs"
 )
 
 // Options holds the dependencies of a Master.
@@ -45,6 +46,8 @@ type Master struct {
 	o             Options
 	scratchPrefix string // name prefix of this process's scratch tables
 	dependents    dependentsCache
+	tables        tableCache
+	programs      *programs.Catalog
 	preparing     chan struct{}           // semaphore for XA PREPARE; see serializeXA
 	verifying     chan struct{}           // semaphore for verify
 	readingAhead  chan struct{}           // semaphore for readInTurn
@@ -55,6 +58,8 @@ type Master struct {
 	watches         map[uint32]*watch          // the commands being monitored, by connection ID
 	scratches       map[string]target          // the real table behind each scratch table, by scratch table name
 	changedTimeZone map[uint32]bool            // connections that may have changed their time zone within a transaction
+	doubts          map[uint32]*sessionDoubts  // by connection ID
+	paced           map[table.Name]*pacedTable // see suspect
 	zoneCommands    map[uint32]*zoneCommands   // by connection ID
 	sessions        map[uint32]reading         // each session's variables as last read, by connection ID
 	commands        map[uint32]*commandReading // the variables of running DDL commands, by connection ID
@@ -80,7 +85,8 @@ func New(o Options) *Master {
 		o: o, scratchPrefix: sqladmin.ScratchPrefix + strings.ToLower(rand.Text()[:8]) + "_",
 		dependents: dependentsCache{pending: map[table.Name]announcement{}, running: map[*running]bool{}},
 		preparing:  make(chan struct{}, 1), verifying: make(chan struct{}, 1), readingAhead: make(chan struct{}, 1),
-		watches: map[uint32]*watch{}, scratches: map[string]target{}, changedTimeZone: map[uint32]bool{},
+		watches: map[uint32]*watch{}, scratches: map[string]target{}, changedTimeZone: map[uint32]bool{}, doubts: map[uint32]*sessionDoubts{},
+		paced:        map[table.Name]*pacedTable{},
 		zoneCommands: map[uint32]*zoneCommands{}, sessions: map[uint32]reading{}, commands: map[uint32]*commandReading{},
 	}
 	m.catalog.Store(&catalog{})
@@ -94,13 +100,14 @@ func (m *Master) Inspections() uint64 { return m.inspections.Load() }
 // the server stops.
 func (m *Master) NewAmender(ctx context.Context) *Amender {
 	m.forgetProcedures()
+	m.tables.reset()
 	began := time.Now()
 	m.mu.Lock()
 	m.login = reading{} // the server may have been restarted with other options
 	clear(m.sessions)
 	m.mu.Unlock()
 	a := &Amender{
-		m: m, catalog: &catalog{began: began, stored: programs{since: began}}, background: make(chan func(), maxBackground),
+		m: m, catalog: &catalog{began: began, stored: storedPrograms{since: began}}, background: make(chan func(), maxBackground),
 		emptyTables: map[string]bool{}, conflicts: map[uint32]uint64{},
 	}
 	m.catalog.Store(a.catalog)

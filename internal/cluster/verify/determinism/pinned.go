@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -114,6 +115,7 @@ func mayDepend(text string) bool { return containsAny(text, "/", "aes_", "name",
 // Observe keeps track of which tables depend on pinned variables (see pinned). It is called for
 // each statement in the log, before any server commits the statement. It does not block.
 func (m *Master) Observe(s journal.Statement) {
+	m.tables.observe(s.Query.DDL(), s.GTID)
 	if interrupt := m.announce(s.Query, s.GTID); interrupt != nil {
 		go interrupt(context.Background())
 	}
@@ -132,20 +134,32 @@ func (m *Master) Observe(s journal.Statement) {
 // Dependent returns the name of a table that depends on the given pinned variable, or "" if there
 // is none. A table also counts if DDL in progress is about to create the dependency.
 func (m *Master) Dependent(ctx context.Context, variable string) (string, error) {
-	announced, err := m.allAnnounced(ctx)
-	if err != nil {
-		return "", err
-	}
-	d, err := m.readDependents(ctx)
+	d, err := m.allDependents(ctx)
 	if err != nil {
 		return "", err
 	}
 	for i, p := range pinned {
-		if tables := slices.AppendSeq(slices.Collect(maps.Values(d[i])), maps.Values(announced[i])); p.Name == variable && len(tables) > 0 {
-			return slices.Min(tables), nil
+		if p.Name == variable && len(d[i]) > 0 {
+			return slices.Min(slices.Collect(maps.Values(d[i]))), nil
 		}
 	}
 	return "", nil
+}
+
+// allDependents is like readDependents, but includes the dependencies that DDL in progress is about to create.
+func (m *Master) allDependents(ctx context.Context) (*dependents, error) {
+	announced, err := m.allAnnounced(ctx)
+	if err != nil {
+		return nil, err
+	}
+	d, err := m.readDependents(ctx)
+	if err != nil || !announced.any() {
+		return d, err
+	}
+	for i := range announced {
+		maps.Copy(announced[i], d[i])
+	}
+	return &announced, nil
 }
 
 type dependentsResult struct {
@@ -244,16 +258,16 @@ func dependentIn(recognized *sqltext.Script, schema string, names map[string]str
 		s := &recognized.Statements[i]
 		if s.Verb.Is("use") {
 			schema = s.Head(2).At(1).Value()
-		} else if table := dependentInStatement(s, schema, names); table != "" {
+		} else if table := dependentInTokens(s.All(), schema, names); table != "" {
 			return table
 		}
 	}
 	return ""
 }
 
-func dependentInStatement(s *sqltext.Statement, schema string, names map[string]string) string {
+func dependentInTokens(tokens iter.Seq[sqltext.Token], schema string, names map[string]string) string {
 	var previous, earlier sqltext.Token
-	for t := range s.All() {
+	for t := range tokens {
 		in := schema
 		if previous.Is(".") && earlier.IsName() {
 			in = earlier.Value()
@@ -307,7 +321,7 @@ func (m *Master) admitPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 // must return a table that the command opens and that depends on that variable, or "".
 func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s script, uses func(variable int) string) error {
 	for i, p := range pinned {
-		table := "the table that it defines"
+		table := definedTable
 		if !slices.ContainsFunc(s.expressions, p.Affects) {
 			if table = uses(i); table == "" {
 				continue
@@ -325,9 +339,15 @@ func (m *Master) checkPinned(ctx context.Context, c *proxy.GuardedCommand, s scr
 			return err
 		}
 		if differs {
-			return refusal(fmt.Sprintf("%s must have its global value, %s, for this statement: %s has expressions that depend on it, and followers "+
-				"compute them with that value; set it to DEFAULT", p.Name, global[p.Name], table))
+			return refusal(pinnedReason(p.Name, global[p.Name], table))
 		}
 	}
 	return nil
+}
+
+const definedTable = "the table that it defines"
+
+func pinnedReason(variable, global, table string) string {
+	return fmt.Sprintf("%s must have its global value, %s, for this statement: %s has expressions that depend on it, and followers "+
+		"compute them with that value; set it to DEFAULT", variable, global, table)
 }

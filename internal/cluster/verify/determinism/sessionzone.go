@@ -150,7 +150,7 @@ func (a *Amender) knownZone(begin []byte) string {
 }
 
 // provenZone returns a session's time zone, or "" if the evidence does not prove it.
-func (m *Master) provenZone(connection uint32, reported proxy.ReportedVariable, p programs) string {
+func (m *Master) provenZone(connection uint32, reported proxy.ReportedVariable, p storedPrograms) string {
 	if p.may(setZone) {
 		return ""
 	}

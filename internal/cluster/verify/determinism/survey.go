@@ -42,14 +42,14 @@ var abilityWords = map[ability][]string{
 	runDynamicSQL: {"execute", "session_track_", "javascript"},
 }
 
-// programs describes all stored programs that have existed since a point in time.
-type programs struct {
+// storedPrograms describes all stored programs that have existed since a point in time.
+type storedPrograms struct {
 	known     bool // the survey has ended
 	since     time.Time
 	abilities ability
 }
 
-func (p programs) may(a ability) bool { return !p.known || p.abilities&a != 0 }
+func (p storedPrograms) may(a ability) bool { return !p.known || p.abilities&a != 0 }
 
 // catalog is what the tail and the sessions share of the data dictionary in one epoch. It is safe for
 // concurrent use.
@@ -57,11 +57,11 @@ type catalog struct {
 	began time.Time
 
 	mu     sync.Mutex
-	stored programs
+	stored storedPrograms
 	zoned  []string // lowercase names of tables that depend on the time zone; only a hint for Master.readAhead
 }
 
-func (c *catalog) programs() programs {
+func (c *catalog) programs() storedPrograms {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.stored

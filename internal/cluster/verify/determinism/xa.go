@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy"
+	"github.com/phxsql/phxsql/internal/proxy/programs"
 )
 
 // Any replica can become the master, and must then hold all XA transactions that are prepared but
@@ -29,11 +30,11 @@ const keyHint = " (hint: roll the transaction back, and add a primary key or use
 
 // admitXA refuses an XA PREPARE if a replica could not reproduce it. The problem arises only for a
 // transaction that changes a table without a key. The returned function can be nil.
-func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand) (done func(), err error) {
-	if !containsAny(c.Script.Text, "prepare") {
+func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand, steps []programs.Step) (done func(), err error) {
+	if steps == nil && !containsAny(c.Script.Text, "prepare") {
 		return nil, nil
 	}
-	changed, prepares, alone := readXA(c.Script)
+	changed, prepares, alone := readXA(headsOf(c.Script, steps))
 	server := m.o.Server
 	if !prepares || !server.Enabled() {
 		return nil, nil
@@ -121,16 +122,26 @@ func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table
 	return nil
 }
 
-// readXA parses SQL text. The result changed lists the tables that are changed by a single-table
+// headsOf returns the beginning of each statement that a command may run. If the command has not been expanded, steps is nil.
+func headsOf(recognized *sqltext.Script, steps []programs.Step) (heads []sqltext.Tokens) {
+	for s := range programs.Statements(steps) {
+		heads = append(heads, s.Tokens)
+	}
+	for i := 0; steps == nil && i < len(recognized.Statements); i++ {
+		const enough = 16 // tokens up to the name of the table
+		heads = append(heads, recognized.Statements[i].Head(enough))
+	}
+	return heads
+}
+
+// readXA parses the statements of an SQL text. The result changed lists the tables that are changed by a single-table
 // UPDATE or DELETE in a transaction that the text then prepares. The result prepares is true if the
 // text contains an XA PREPARE. The result alone is true if the text has only XA statements.
-func readXA(recognized *sqltext.Script) (changed []table.Name, prepares, alone bool) {
+func readXA(statements []sqltext.Tokens) (changed []table.Name, prepares, alone bool) {
 	var pending []table.Name
 	var schema string
 	alone = true
-	for i := range recognized.Statements {
-		const enough = 16 // tokens up to the name of the table
-		t := recognized.Statements[i].Head(enough)
+	for _, t := range statements {
 		alone = alone && t.Is(0, "xa")
 		switch {
 		case t.Is(0, "use"):

@@ -1,0 +1,105 @@
+package rowsafety
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math/big"
+	"slices"
+	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/mysql/table"
+)
+
+// Twins are rows of a table without a key that differ only in the types of JSON values, such as a DECIMAL 1.5
+// and a DOUBLE 1.5, or 1 and 1.0. A replica treats them as equal, and changes whichever it finds first. That
+// is correct only if a statement changes all of them.
+
+// Column describes a column of a table.
+type Column struct {
+	Name          string // in lowercase
+	JSON, Virtual bool
+}
+
+// KeylessWithJSON returns the columns in the output of SHOW CREATE TABLE, if the table has a JSON column and no
+// key. A unique key counts if its columns are NOT NULL.
+func KeylessWithJSON(definition sqltext.Tokens) (columns []Column) {
+	notNull := map[string]bool{}
+	for _, clause := range ddl.Parse(definition).Clauses { // the columns precede the keys
+		d := clause.Definition
+		if clause.Op == ddl.AddColumn {
+			columns = append(columns, Column{Name: strings.ToLower(d.At(0).Value()), JSON: d.Is(1, "json"), Virtual: d.Find(1, "virtual") > 0})
+			notNull[columns[len(columns)-1].Name] = d.Match(d.Find(1, "not"), "not", "null")
+			continue
+		}
+		nullable := slices.ContainsFunc(columnList(d, d.Find(0, "(")), func(part string) bool { return !notNull[part] })
+		if clause.Tokens.Is(0, "primary", "unique") && !nullable {
+			return nil
+		}
+	}
+	if !slices.ContainsFunc(columns, func(c Column) bool { return c.JSON }) {
+		return nil
+	}
+	return columns
+}
+
+// MaySeparateTwins reports whether an UPDATE or DELETE may change some twins and not others: it can stop
+// early, uses a JSON column, or has a value that varies between rows. It does not consider stored functions.
+func MaySeparateTwins(s sqltext.Tokens, columns []Column) bool {
+	return slices.ContainsFunc(s, func(t sqltext.Token) bool {
+		named := func(c Column) bool { return (c.JSON || c.Virtual) && strings.EqualFold(c.Name, t.Value()) }
+		return t.Is("limit", "ignore", "natural", ":=", "rand", "random_bytes", "uuid", "uuid_short", "sysdate") ||
+			(t.IsName() && slices.ContainsFunc(columns, named))
+	})
+}
+
+// HasTwins searches a table with the given function. It fails if the table has more than maxRows rows.
+func HasTwins(name table.Name, columns []Column, maxRows int, query func(string) ([][]string, error)) (bool, error) {
+	beyond, err := query(fmt.Sprintf("SELECT 1 FROM %s LIMIT %d, 1", name.Quoted(), maxRows))
+	if len(beyond) > 0 || err != nil {
+		return false, cmp.Or(err, fmt.Errorf("search %v: it has more than %d rows", name, maxRows))
+	}
+	var others, documents []string
+	for _, c := range columns {
+		switch {
+		case c.Virtual:
+		case c.JSON:
+			documents = append(documents, "CAST("+sqltext.Name(c.Name)+" AS BINARY)", table.JSONTypes(c.Name))
+		default:
+			others = append(others, "IFNULL(SHA2(CAST("+sqltext.Name(c.Name)+" AS BINARY), 224), '')")
+		}
+	}
+	// The server cannot be relied on to group documents, so it only selects the rows whose other columns are not unique.
+	rest := "SHA2(CONCAT_WS(',', " + strings.Join(append(others, "''"), ", ") + "), 224)"
+	rows, err := query(fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[3]s IN (SELECT %[3]s phxsql_rest FROM %[2]s GROUP BY phxsql_rest HAVING COUNT(*) > 1)",
+		strings.Join(append(documents, rest), ", "), name.Quoted(), rest))
+	exact := map[string]string{}
+	for _, row := range rows {
+		alike := row[len(row)-1]
+		for i := 0; i < len(documents); i += 2 {
+			alike += "\x00" + withoutNumberFormats(row[i])
+		}
+		own := strings.Join(row, "\x00")
+		if other, found := exact[alike]; found && other != own {
+			return true, nil
+		}
+		exact[alike] = own
+	}
+	return false, err
+}
+
+// withoutNumberFormats returns a text that is equal for documents that differ only in how numbers are written.
+func withoutNumberFormats(document string) string {
+	var b strings.Builder
+	d := json.NewDecoder(strings.NewReader(document))
+	d.UseNumber()
+	for token, err := d.Token(); err == nil; token, err = d.Token() {
+		if number, ok := token.(json.Number); ok {
+			token, _ = new(big.Rat).SetString(string(number))
+		}
+		fmt.Fprintf(&b, "%T%v\x01", token, token)
+	}
+	return b.String()
+}
