@@ -151,8 +151,9 @@ func TestComparisonOfSameBuildFindsNothing(t *testing.T) {
 	}
 	const hypergraph = "SET optimizer_switch = 'hypergraph_optimizer=on'"
 	if _, err := p.baseline.DB.Exec(hypergraph + ", optimizer_switch = DEFAULT"); err == nil { // MySQL 8.4 lacks it
-		write := withSettings(sampleOf(proxy.Explain, "DELETE FROM keyed WHERE k = 1"), hypergraph)
-		checkOutcomes(t, p, Limits{}, []expectedOutcome{{sample: write, depth: api.DepthExplained}})
+		p.candidate.Exec(t, "ALTER TABLE app.keyed ALTER INDEX k INVISIBLE") // the only real difference, which only a plan shows
+		query := withSettings(sampleOf(proxy.Run, "SELECT id FROM keyed WHERE k = 1"), hypergraph)
+		checkOutcomes(t, p, Limits{}, []expectedOutcome{{sample: query, kinds: "plan", depth: api.DepthCompared}})
 	}
 	compared, undetermined := 0, 0
 	for _, c := range report.Coverage {
