@@ -122,7 +122,7 @@ func (e *Scheduler) takeover(ctx context.Context, t *term) (sqladmin.Takeover, e
 	}
 	warn := func(event sqladmin.Event) {
 		e.Logger.Warn("one-time event disabled, because an earlier master may have started it",
-			telemetry.KeyName, event.Schema+"."+event.Name, telemetry.KeyHint, "if its work is missing, run ALTER EVENT ... ENABLE")
+			telemetry.KeyName, event.Schema+"."+event.Name, telemetry.KeyHint, "if its work is missing, give it a new schedule with ALTER EVENT")
 	}
 	return sqladmin.Takeover{Horizon: *t.horizon, Disabled: disabled, OnEnded: warn}, nil
 }
