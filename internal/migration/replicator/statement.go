@@ -177,7 +177,7 @@ func (r *eventReader) selection(q query) selection {
 	}
 }
 
-var droppable = []ddl.Kind{ddl.Table, ddl.View, ddl.Procedure, ddl.Function, ddl.Trigger, ddl.Event, ddl.Database}
+var droppable = []ddl.Kind{ddl.Table, ddl.View, ddl.Procedure, ddl.Function, ddl.Library, ddl.Trigger, ddl.Event, ddl.Database}
 
 // definition rewrites a DDL statement of the source into an event that members can apply. It
 // returns nil if the statement must not be replicated.
