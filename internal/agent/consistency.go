@@ -34,6 +34,7 @@ func (a *Agent) buildChecks(ctx context.Context) {
 		Peers: a.peers, Server: a.db.Server, Journal: a.journal.Journal, Serves: a.serves, Follows: a.isFollower,
 		CatchUp: a.catchUp, Logger: a.component("audit"),
 	})
+	a.journal.Statements.OnChange(a.checker.ObserveChange)
 	a.journal.OnStatement(func(s journal.Statement) {
 		a.checker.Observe(s)
 		a.inputs.Observe(s)

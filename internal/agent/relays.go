@@ -145,7 +145,7 @@ func (a *Agent) buildRelays(ctx context.Context, base journal.Base) error {
 		Options:     replicaOptions{a.settings, a},
 		SyncLog:     func(ctx context.Context) error { return syncChosen(ctx, a.wal, a.group.Chosen()) },
 		CaughtUp:    a.caughtUp, Errant: a.db.errant.Harmless, OnRefuse: a.sourceRefused,
-		HoldForCheck: func(ctx context.Context, text []byte) { a.checker.Hold(ctx, text) }, Logger: a.component("source"),
+		HoldForCheck: func(ctx context.Context, text []byte) bool { return a.checker.Hold(ctx, text) }, Logger: a.component("source"),
 	}.For(a.db.Applier()))
 	a.rebuild = rebuild.New(rebuild.Options{
 		Self: a.cfg.Node.ID, Version: a.release, Admin: a.advertised.Admin, Credentials: a.creds,

@@ -203,10 +203,11 @@ func (r *restorer) serve(ctx context.Context, p *replay, fail func(error)) (appl
 		OnRefuse: fail,
 	}
 	if r.o.AtCheck != nil {
-		options.HoldForCheck = func(ctx context.Context, text []byte) {
+		options.HoldForCheck = func(ctx context.Context, text []byte) bool {
 			if err := r.o.AtCheck(ctx, p.server, text); err != nil {
 				fail(err)
 			}
+			return false
 		}
 	}
 	p.source = source.New(p.log, p.journal, options.For(p.server.Applier()))

@@ -1,6 +1,7 @@
 package journal
 
 import (
+	"bytes"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,37 @@ type StatementObserver interface {
 type StatementFeed struct {
 	observer atomic.Pointer[StatementObserver]
 	large    bool // the unfinished chunked transaction may be a DDL statement
+
+	change      atomic.Pointer[func(Statement)]
+	largeChange *Statement // the statement of the unfinished chunked transaction, if it has one
+}
+
+// OnChange arranges for f to be called from now on for each transaction that can change a definition
+// or an account. Unlike Journal.OnStatement, it includes CREATE TABLE ... SELECT, and statements that
+// span several log entries. The text of the latter is empty. f must not block or call the journal.
+func (f *StatementFeed) OnChange(observe func(Statement)) { f.change.Store(&observe) }
+
+// changeOf returns the statement with which a transaction can change a definition or an account, or
+// nil if it has none. The argument holds the transaction's first events.
+func changeOf(events []byte) *Statement {
+	rest := binlog.AfterGTID(events)
+	if !queryevent.IsStatement(events) {
+		// CREATE TABLE ... SELECT is logged as BEGIN, CREATE TABLE and the rows.
+		_, rest, _ = binlog.Cut(rest)
+		h, body, _, err := binlog.Peek(rest)
+		if _, text := queryevent.SplitBody(body); err != nil || h.Type != binlog.Query || !bytes.HasPrefix(text, []byte("CREATE ")) {
+			return nil
+		}
+	}
+	q, _ := queryevent.Parse(rest)
+	return &Statement{Query: q}
+}
+
+func (f *StatementFeed) changed(g gtid.GTID, s *Statement) {
+	if observe := f.change.Load(); observe != nil && s != nil {
+		s.GTID = g
+		(*observe)(*s)
+	}
 }
 
 // Subscribe sets the observer.
@@ -65,9 +97,11 @@ func (f *StatementFeed) statement(s Statement) {
 func (f *StatementFeed) firstChunk(events []byte) {
 	_, complete := queryevent.First(binlog.AfterGTID(events))
 	f.large = !complete || queryevent.IsStatement(events)
+	f.largeChange = changeOf(events)
 }
 
-func (f *StatementFeed) lastChunk() {
+func (f *StatementFeed) lastChunk(g gtid.GTID) {
+	f.changed(g, f.largeChange)
 	if f.large {
 		f.skipped()
 	}

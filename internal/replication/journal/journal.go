@@ -350,10 +350,11 @@ func (j *Journal) apply(i paxos.Instance, v *entry.Value) {
 						j.observe(s)
 					}
 				}
+				j.Statements.changed(v.Txns[k].GTID, changeOf(rest[:n]))
 				j.recordTransaction(i, rest[:n], queryevent.IsStatement(rest[:n]))
 				rest = rest[n:]
 			} else {
-				j.Statements.lastChunk()
+				j.Statements.lastChunk(v.Txns[k].GTID)
 				j.recordTransaction(i, nil, j.Statements.large)
 			}
 			j.counts.Transactions++

@@ -53,6 +53,9 @@ type Options struct {
 	AwaitVerified func(ctx context.Context, candidates []paxos.NodeID, deadline time.Time) (unverified []paxos.NodeID, err error)
 	// Unverified returns a refusal if a member's rows must first be compared; see consistency.Checker.Unverified.
 	Unverified func(paxos.NodeID) *api.Error
+	// VerifyChanges returns a refusal unless the definitions and accounts that a member has changed
+	// equal the master's; see consistency.Checker.VerifyChanges.
+	VerifyChanges func(context.Context, paxos.NodeID) *api.Error
 	// PreviewDeparture is departure.Node.Preview.
 	PreviewDeparture func(context.Context) (api.SwitchoverPreview, error)
 	// Pin keeps the master role on a member that an operator has chosen.

@@ -180,7 +180,7 @@ func (p *preparation) awaitApplied(ctx context.Context) {
 }
 
 // veto returns the function for control.SwitchRequest.Veto. A switchover that has already cost a session ends
-// the long operations, so that the next attempt does not cost another. It never accepts unverified rows.
+// the long operations, so that the next attempt does not cost another. It never accepts unverified data.
 func (p *preparation) veto() func(ctx context.Context, target paxos.NodeID, last bool) error {
 	began := time.Now()
 	return func(ctx context.Context, target paxos.NodeID, last bool) error {
@@ -196,10 +196,14 @@ func (p *preparation) veto() func(ctx context.Context, target paxos.NodeID, last
 			refusal = cmp.Or(p.canceled(), refusal)
 		}
 		refusal = cmp.Or(refusal, p.checkRows(target))
-		if refusal == nil {
-			p.o.Clients.NoteInterrupted(ctx, last)
+		if refusal != nil {
+			return refusal
 		}
-		return refusal
+		if unverified := p.o.VerifyChanges(ctx, target); unverified != nil {
+			return unverified
+		}
+		p.o.Clients.NoteInterrupted(ctx, last)
+		return nil
 	}
 }
 

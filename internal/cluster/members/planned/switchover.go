@@ -118,7 +118,12 @@ func (c *Coordinator) switchOverToStop(ctx context.Context) error {
 		defer func() { <-c.busy }()
 	case <-overdue:
 	}
-	note := func(ctx context.Context, _ paxos.NodeID, last bool) error {
+	note := func(ctx context.Context, target paxos.NodeID, last bool) error {
+		if !last { // the target can still be repaired from this node, but the node stops in any case
+			verifying, cancel := context.WithTimeout(ctx, limit/4)
+			defer cancel()
+			_ = c.o.VerifyChanges(verifying, target)
+		}
 		c.o.Clients.NoteInterrupted(ctx, last)
 		return nil
 	}

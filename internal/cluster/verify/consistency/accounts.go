@@ -10,6 +10,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
@@ -123,10 +124,10 @@ func granted(ctx context.Context, s Session) (string, error) {
 }
 
 // accountLine converts a grant table row into the line that is compared. It returns false if the
-// row is excluded.
-func accountLine(table string, r row) (Line, bool) {
+// row is excluded. The line leaves out the given attributes of the account.
+func accountLine(table string, r row, ignored ...string) (Line, bool) {
 	who := account{r.values[0].String, r.values[1].String}
-	l := Line{Name: who.String()}
+	l := Line{Name: who.String(), id: catalog.ID{Kind: accountKind, Schema: who.user, Name: who.host}}
 	switch {
 	case table == "role_edges", table == "default_roles": // compared for every account, because no member grants roles locally
 	case who.reserved() && table == "user":
@@ -142,7 +143,7 @@ func accountLine(table string, r row) (Line, bool) {
 		l.Name += " on " + r.value("db") + "." + r.value("table_name")
 	}
 	if i := slices.Index(r.columns, "user_attributes"); i >= 0 {
-		r.values[i] = attributes(r.values[i])
+		r.values[i] = attributes(r.values[i], ignored...)
 	}
 	l.Text = r.text()
 	return l, true
@@ -156,16 +157,19 @@ func hasNonASCII(v sql.NullString) bool {
 // revoked.
 const partialRevokes = "Restrictions"
 
+// accountComment is the account attribute that holds the COMMENT and ATTRIBUTE clauses.
+const accountComment = "metadata"
+
 // attributes normalizes a value of mysql.user.user_attributes for comparison. It removes partial
-// revokes and account comments. It also removes the multi-factor authentication data, because each
+// revokes and the given keys. It also removes the multi-factor authentication data, because each
 // member holds a different random value while a factor is being registered. An empty JSON object is
 // treated as NULL.
-func attributes(v sql.NullString) sql.NullString {
+func attributes(v sql.NullString, ignored ...string) sql.NullString {
 	var all map[string]any
 	if !v.Valid || json.Unmarshal([]byte(v.String), &all) != nil {
 		return v
 	}
-	for _, name := range []string{partialRevokes, "multi_factor_authentication", "metadata"} {
+	for _, name := range append([]string{partialRevokes, "multi_factor_authentication"}, ignored...) {
 		delete(all, name)
 	}
 	if len(all) == 0 {

@@ -30,7 +30,7 @@ func TestEquivalentAccountAttributesCompareEqual(t *testing.T) {
 		{"no object", `[1]`, `[2]`, false},
 	} {
 		of := func(text string) sql.NullString {
-			return attributes(sql.NullString{String: text, Valid: text != ""})
+			return attributes(sql.NullString{String: text, Valid: text != ""}, accountComment)
 		}
 		if a, b := of(c.a), of(c.b); (a == b) != c.same {
 			t.Errorf("%s: %q and %q", c.name, a.String, b.String)

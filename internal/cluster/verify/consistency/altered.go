@@ -89,6 +89,13 @@ func (l *alteredTables) retry(tables []Table, now time.Time) {
 	}
 }
 
+// created schedules a comparison of a new table whose expressions differ between members.
+func (l *alteredTables) created(t Table, now time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.put(&alteredTable{name: t.folded(), ddl: true, risk: riskExpression, seen: now})
+}
+
 // put adds or replaces the entry for a table, which restarts its comparison. The caller holds mu.
 func (l *alteredTables) put(t *alteredTable) {
 	old := l.tables[t.name]

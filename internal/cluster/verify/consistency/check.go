@@ -11,6 +11,9 @@
 // secondary indexes (see indexRule). It also covers the definitions of all schema objects, accounts
 // and privileges. A table without a key suitable for chunking is one chunk.
 //
+// Each follower also verifies what a DDL or account statement has changed, soon after it has executed
+// that statement; see changed_run.go.
+//
 // Each member runs one Checker, which accesses its node through the interfaces in Options.
 //
 // Invariants:
@@ -26,8 +29,9 @@
 //   - No metadata lock is held between two queries, and a query ends when a lock request for its
 //     table is pending. A locked table is retried or reported, and never causes a rebuild.
 //   - A round uses the newest checksum version that all its participants support.
-//   - A repair is one local transaction that is not written to the binary log and changes no GTID
-//     set. It commits only if the resulting rows match the master's.
+//   - A repair is not written to the binary log, and changes no GTID set. A repair of rows is one
+//     transaction, which commits only if the resulting rows match the master's. A repair of
+//     definitions never drops a table that has rows.
 package consistency
 
 import (
@@ -90,6 +94,7 @@ type Chunk struct {
 	table.Range
 	Rule   string `json:"rule,omitempty"`
 	Engine string `json:"engine,omitempty"`
+	Scope  Scope  `json:"scope,omitzero"` // only for the rules in changedSources
 	// Checksum is the version of the row checksums. Older releases neither send nor read it.
 	Checksum table.Checksum `json:"checksum,omitempty"`
 }

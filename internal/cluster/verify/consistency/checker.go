@@ -121,8 +121,11 @@ type Checker struct {
 	soon     atomic.Bool     // a check is due immediately
 	passes   atomic.Uint64   // number of checks started
 	altered  *alteredTables
-	pacer    pacer
-	claims   claims
+	changes  *changeList
+	// changesLock is a semaphore that is held while changes are verified.
+	changesLock chan struct{}
+	pacer       pacer
+	claims      claims
 
 	listed    atomic.Pointer[tableList]
 	progress  atomic.Pointer[api.AuditProgress]
@@ -144,6 +147,7 @@ type outcome struct {
 // New returns the Checker of a node that runs until ctx ends, and registers its RPC handlers.
 func New(ctx context.Context, o Options) *Checker {
 	a := &Checker{o: o, running: ctx, requests: make(chan runRequest, 8), stepLock: make(chan struct{}, 1), altered: newAlteredTables()}
+	a.changes, a.changesLock = newChangeList(), make(chan struct{}, 1)
 	a.Eligibility.a = a
 	a.Eligibility.findings.load(o.Findings)
 	a.Eligibility.overwritten.dir, a.Eligibility.overwritten.limit = o.Overwritten, maxOverwritten
@@ -155,6 +159,9 @@ func New(ctx context.Context, o Options) *Checker {
 	callRows.Handle(o.Peers, a.onRows)
 	callNow.Handle(o.Peers, a.onNow)
 	callVerify.Handle(o.Peers, a.onVerify)
+	callSettle.Handle(o.Peers, a.onSettle)
+	callChangeSums.Handle(o.Peers, a.onChangeSums)
+	callCompareChange.Handle(o.Peers, a.onCompareChange)
 	file := &checkpointFile{path: o.Checkpoint, keys: o.Keys}
 	callStore.Handle(o.Peers, file.store)
 	callCheckpoint.Handle(o.Peers, file.load)
@@ -177,11 +184,12 @@ func (a *Checker) Repaired() *api.Repaired { return a.repaired.Load() }
 
 // Serve does the background work of the consistency check until ctx ends. While this node is the
 // master, it starts the scheduled and the requested checks. It also compares each table that DDL
-// has recently altered.
+// has recently altered. On a follower, it verifies what DDL and account statements have changed.
 func (a *Checker) Serve(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { a.serveAltered(ctx) })
+	wg.Go(func() { a.serveChanges(ctx) })
 	wg.Go(func() { a.watchPace(ctx) })
 	wg.Go(func() { a.Eligibility.serveRechecks(ctx) })
 	t := retry.NewTicker(tick)

@@ -55,5 +55,5 @@ func definitionLine(r row) (Line, bool) {
 			r.values[i] = sql.NullString{}
 		}
 	}
-	return Line{Name: kind + " " + r.values[0].String + "." + r.values[1].String, Text: r.text()}, true
+	return lineOf(kind, r), true
 }

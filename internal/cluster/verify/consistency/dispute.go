@@ -60,7 +60,7 @@ func (p *checkRun) accepts(t Table) bool {
 // match each other. The master's rows then count as correct. This is the case, for example, if the
 // operator has accepted the master's rows, or if recent DDL accounts for the difference.
 func (p *checkRun) explained(t Table) bool {
-	return p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.explainedTables, t) || slices.Contains(p.explainedTables, allTables)
+	return p.afterStatement || p.accepts(t) || p.a.altered.explains(t) || slices.Contains(p.explainedTables, t) || slices.Contains(p.explainedTables, allTables)
 }
 
 // undisputed returns the differences that may be repaired. The arguments first and second are the

@@ -112,11 +112,15 @@ func (e *Eligibility) onDiffers(ctx context.Context, _ paxos.NodeID, req differs
 // service. Safety does not depend on this call, which can fail, and which a master of an earlier
 // release does not make. A member also goes out of service by itself before it repairs a row.
 func (p *checkRun) announce(ctx context.Context, verdicts []Verdict) {
+	reason := "found by a consistency check"
+	if p.afterStatement {
+		reason = "found after a DDL or account statement"
+	}
 	for _, v := range verdicts {
 		var req differsRequest
 		for _, chunk := range v.Where {
 			if !slices.ContainsFunc(req.Findings, func(f finding) bool { return f.Table == chunk.Table }) {
-				req.Findings = append(req.Findings, finding{Table: chunk.Table, Reason: "found by a consistency check", Explained: p.explained(chunk.Table)})
+				req.Findings = append(req.Findings, finding{Table: chunk.Table, Reason: reason, Explained: p.explained(chunk.Table)})
 			}
 		}
 		ctx, cancel := context.WithTimeout(ctx, prepareLimit)

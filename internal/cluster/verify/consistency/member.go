@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -54,6 +55,8 @@ type localRound struct {
 
 	source repairSource
 	ddl    recentDDL // DDL logged since the round was announced
+	// redefined holds the schema objects of all kinds that DDL has changed in that time.
+	redefined ddl.Tracker
 }
 
 // begin marks the round as started. It returns false if the round had already started.
@@ -90,7 +93,7 @@ func (a *Checker) onPrepare(_ context.Context, _ paxos.NodeID, req request) (rea
 		return ready{Reason: s.Unable}, nil
 	}
 	a.rounds.register(a.running, req)
-	var explained []Table
+	explained := a.changes.systemTables()
 	for _, f := range a.Eligibility.findings.where(func(f finding) bool { return f.Explained }) {
 		explained = append(explained, f.Table)
 	}
@@ -127,6 +130,18 @@ func (m *roundTracker) observe(q queryevent.Query) {
 	}
 }
 
+// observeChange is like observe, for the repair of definitions.
+func (m *roundTracker) observeChange(q queryevent.Query) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.current == nil || m.current.ctx.Err() != nil {
+		return
+	}
+	if d := q.DDL(); d.Unknown || len(d.Objects) > 0 {
+		m.current.redefined.Record(append(d.Tables(), d.Objects...), time.Now())
+	}
+}
+
 func (m *roundTracker) of(id string) *localRound {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -139,20 +154,22 @@ func (m *roundTracker) of(id string) *localRound {
 // Hold performs this member's part of a comparison round. The text argument is the log entry that
 // announces the round. Hold is called when the local server has been sent all transactions before
 // that entry, and none after it. Replication stays paused until Hold returns. Hold returns after
-// taking a snapshot, after repairing rows, or after a failure.
-func (a *Checker) Hold(ctx context.Context, text []byte) {
+// taking a snapshot, after a repair, or after a failure. It reports whether it may have changed the
+// definitions of tables, which the caller must then read again.
+func (a *Checker) Hold(ctx context.Context, text []byte) (redefined bool) {
 	r, err := DecodeRound(text)
 	if err != nil {
 		a.o.Logger.Warn("audit round cannot be read", telemetry.KeyError, err)
-		return
+		return false
 	}
 	t := a.rounds.of(r.ID)
 	if t == nil || !t.begin() {
-		return // ignore a stale round, or a round in which this node takes no part
+		return false // ignore a stale round, or a round in which this node takes no part
 	}
 	ctx, cancel := context.WithTimeout(ctx, holdReplication)
 	defer cancel()
 	a.runLocalRound(ctx, t, &r)
+	return r.Repair
 }
 
 // runLocalRound performs this member's part of a round at the round's log position. Checksums are

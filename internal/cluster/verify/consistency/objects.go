@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
 )
 
 // Object definitions are queried from information_schema. Unlike SHOW CREATE, such a query uses
@@ -77,8 +79,9 @@ func object(kind, view, columns, condition string) source {
 // temporarily (see applier.SpatialIndexes), so the expression for is_visible returns YES for that
 // index.
 var normalized = map[string]string{
-	"histogram":      histogramSettings,
-	"column_default": "IF(t.extra LIKE '%DEFAULT_GENERATED%' OR t.data_type = 'timestamp', t.column_default IS NULL, t.column_default)",
+	"histogram":         histogramSettings,
+	"column_expression": "IF(t.extra LIKE '%DEFAULT_GENERATED%', t.column_default, t.generation_expression)",
+	"column_default":    "IF(t.extra LIKE '%DEFAULT_GENERATED%' OR t.data_type = 'timestamp', t.column_default IS NULL, t.column_default)",
 	"is_visible": `IF(t.is_visible = 'NO' AND t.index_type = 'SPATIAL' AND EXISTS (SELECT 1 FROM information_schema.tables_extensions x
 		WHERE x.table_schema = t.table_schema AND x.table_name = t.table_name
 		AND JSON_CONTAINS(x.secondary_engine_attribute, JSON_QUOTE(t.index_name), '$.phxsql_hidden_indexes')), 'YES', t.is_visible)`,
@@ -92,16 +95,22 @@ func objectLine(kind string, r row) Line {
 		case "sql_mode":
 			modes := slices.DeleteFunc(strings.Split(v.String, ","), func(m string) bool { return m == "NO_DIR_IN_CREATE" })
 			*v = sql.NullString{String: strings.Join(modes, ","), Valid: true}
-		case "expression", "check_clause", "partition_expression", "subpartition_expression", "view_definition":
+		case "expression", "column_expression", "check_clause", "partition_expression", "subpartition_expression", "view_definition":
 			v.String = strings.ReplaceAll(v.String, "`", "")
 		}
-	}
-	name := r.values[0].String
-	if kind != "schema" {
-		name += "." + r.values[1].String
 	}
 	if kind == "" {
 		kind = strings.ToLower(r.value("routine_type"))
 	}
-	return Line{Name: kind + " " + name, Text: r.text()}
+	return lineOf(kind, r)
+}
+
+// lineOf returns the line of an object whose schema, if it has one, and name begin the row.
+func lineOf(kind string, r row) Line {
+	id := catalog.ID{Kind: catalog.Kind(kind), Name: r.values[0].String}
+	if slices.Contains([]string{"schema", "tablespace", "reference system"}, kind) {
+		return Line{Name: kind + " " + id.Name, Text: r.text(), id: id}
+	}
+	id.Schema, id.Name = id.Name, r.values[1].String
+	return Line{Name: kind + " " + id.Schema + "." + id.Name, Text: r.text(), id: id}
 }

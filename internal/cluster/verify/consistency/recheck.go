@@ -204,7 +204,7 @@ func (p *checkRun) listToRecheck(ctx context.Context, t Table, from *Cursor) err
 		return err
 	}
 	p.tables = slices.DeleteFunc(p.tables, func(o Table) bool { return o != t })
-	p.ruleChunks = slices.DeleteFunc(p.ruleChunks, func(chunk Chunk) bool { return chunk.Table != t || chunk.Advisory() })
+	p.ruleChunks = slices.DeleteFunc(p.ruleChunks, func(chunk Chunk) bool { return chunk.Table != t })
 	if from != nil {
 		p.from = *from
 	}

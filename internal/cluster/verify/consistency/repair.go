@@ -42,8 +42,8 @@ func Repair(ctx context.Context, s Session, chunks []Chunk, from Master, until t
 	for i := range chunks {
 		r := repair{s: s, from: from, at: i, chunk: chunks[i], guards: guards}
 		switch {
-		case chunks[i].Rule != "":
-			res.Sums[i] = Sum{Unknown: "the chunk does not consist of rows"}
+		case chunks[i].Rule != "" && !chunks[i].repairable():
+			res.Sums[i] = Sum{Unknown: notRepairable}
 			continue
 		case time.Now().After(until):
 			res.Sums[i] = Sum{Unknown: "the time limit was reached"}
@@ -85,8 +85,11 @@ type repair struct {
 	verb         table.Verb // the statement that writes the master's rows
 }
 
-// run makes the chunk match the master's in one transaction, or leaves it unchanged.
+// run makes the chunk match the master's. It changes rows in one transaction, or not at all.
 func (r *repair) run(ctx context.Context) (Sum, Repaired, error) {
+	if r.chunk.Rule != "" {
+		return r.runOnObjects(ctx)
+	}
 	master, err := r.from.Sums(ctx, r.at)
 	if err != nil {
 		why := fmt.Sprintf("the master's rows cannot be read: %v", err)

@@ -24,9 +24,9 @@ func planRepairs(verdicts []Verdict, now time.Time) (todo []Chunk) {
 		v := &verdicts[i]
 		for _, chunk := range v.Where {
 			switch {
-			case chunk.Rule != "":
-				v.fail(chunk, "accounts, grants, definitions and indexes cannot be repaired individually", now)
-			case chunk.Large:
+			case chunk.Rule != "" && !chunk.repairable():
+				v.fail(chunk, "indexes, tablespaces and reference systems cannot be repaired individually", now)
+			case chunk.Large && chunk.Rule == "":
 				v.fail(chunk, table.ErrNoChunkKey.Error()+", so its rows cannot be repaired individually", now)
 			case !slices.ContainsFunc(todo, chunk.is):
 				todo = append(todo, chunk)
@@ -100,6 +100,9 @@ func (a repairAttempt) record(i int) (next chunkRetry) {
 		v := a.verdictOf(r.Node, chunk, done)
 		if v == nil || a.cannotRepair(r, i) {
 			continue
+		}
+		if r.Sums[i].Unknown == notRepairable && v.differsIn(chunk.Table) {
+			done.Failed = "its release cannot repair accounts and definitions"
 		}
 		v.Repaired += done.Rows
 		v.answered = true
@@ -247,7 +250,8 @@ func repairOutcome(own Sum, err error) (Sum, Repaired, error) {
 		return own, Repaired{Later: errLarge.Error(), Large: true}, nil
 	case errors.As(err, &refused) && slices.Contains(transientErrors, refused.Number), errors.Is(err, errMaster), errors.Is(err, errInService):
 		return Sum{Unknown: err.Error()}, Repaired{Later: err.Error()}, nil
-	case errors.As(err, &refused), errors.Is(err, errStillDiffers), errors.Is(err, errNotKept), errors.Is(err, table.ErrInexact):
+	case errors.As(err, &refused), errors.Is(err, errStillDiffers), errors.Is(err, errNotKept), errors.Is(err, table.ErrInexact),
+		errors.Is(err, errNotRecreated):
 		return own, Repaired{Failed: err.Error()}, nil
 	}
 	return own, Repaired{}, err

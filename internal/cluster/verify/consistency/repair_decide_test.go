@@ -37,7 +37,7 @@ func TestRepairPlanListsEachRepairableChunkOnce(t *testing.T) {
 	for i, want := range []string{
 		"",
 		"s.large: " + table.ErrNoChunkKey.Error() + ", so its rows cannot be repaired individually",
-		"s.t: accounts, grants, definitions and indexes cannot be repaired individually",
+		"s.t: indexes, tablespaces and reference systems cannot be repaired individually",
 	} {
 		if v := verdicts[i]; v.Failed != want || v.failedAt.Equal(now) != (want != "") {
 			t.Errorf("verdict %d failed at %v with %q, want %q", i, v.failedAt, v.Failed, want)

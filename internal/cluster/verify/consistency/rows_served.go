@@ -69,12 +69,12 @@ func (t *localRound) readChunk(ctx context.Context, n int, f func(Session, Chunk
 	switch {
 	case g.session == nil:
 		return errors.New("send rows: the round has ended")
-	case n < 0 || n >= len(g.chunks) || g.chunks[n].Rule != "":
-		return fmt.Errorf("send rows: the round has no row chunk %d", n)
+	case n < 0 || n >= len(g.chunks):
+		return fmt.Errorf("send rows: the round has no chunk %d", n)
 	}
 	p := g.chunks[n]
 	err := g.session.read(ctx, p.Table, func() error { return f(g.session, p) })
-	if t.ddl.changed(p.Table) {
+	if p.ofTable() && t.ddl.changed(p.Table) {
 		return errChanged
 	}
 	return err
@@ -89,7 +89,9 @@ func (a *Checker) onRowSums(ctx context.Context, from paxos.NodeID, req rowsRequ
 	defer t.source.mu.Unlock()
 	var sums RowSums
 	err = t.readChunk(ctx, req.Chunk, func(s Session, p Chunk) (err error) {
-		if sums, err = RowChecksums(ctx, s, p); err == nil && sums.Sum.Computed != "" {
+		if p.Rule != "" {
+			sums, err = objectChecksums(ctx, s, p)
+		} else if sums, err = RowChecksums(ctx, s, p); err == nil && sums.Sum.Computed != "" {
 			sums.Columns, err = definitionsOf(ctx, s, p.Table)
 		}
 		return err
@@ -112,7 +114,11 @@ func (a *Checker) onRows(ctx context.Context, from paxos.NodeID, req rowsRequest
 	if req.From == 0 {
 		var b []byte
 		err := t.readChunk(ctx, req.Chunk, func(s Session, p Chunk) (err error) {
-			b, err = Rows(ctx, s, p, decodeSums(req.Sums, p.Checksum), req.JSONTypes)
+			if sums := decodeSums(req.Sums, p.Checksum); p.Rule != "" {
+				b, err = encodeRecipes(ctx, s, p, sums, &t.redefined)
+			} else {
+				b, err = Rows(ctx, s, p, sums, req.JSONTypes)
+			}
 			return err
 		})
 		if errors.Is(err, errLarge) {

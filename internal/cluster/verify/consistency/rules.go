@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
@@ -43,7 +45,14 @@ type source struct {
 	advisory bool
 	kind     string // the kind of object that the rows describe; see objectLine
 	optional bool   // some versions of MySQL lack the table
+
+	// The sources in changedSources have these fields too.
+	subject        ddl.Kind // the kind of subject that the rows describe
+	schemas, names []string // the columns that a Scope applies to
 }
+
+// global reports whether the source's objects belong to no schema, and are not accounts.
+func (src source) global() bool { return src.subject == ddl.Global }
 
 // sources returns all sources, in the order in which they are compared.
 func sources() []source {
@@ -51,7 +60,7 @@ func sources() []source {
 }
 
 func sourceOf(p Chunk) (source, bool) {
-	all := sources()
+	all := append(sources(), changedSources...)
 	i := slices.IndexFunc(all, func(s source) bool { return s.rule == p.Rule && s.Table == p.Table })
 	if i < 0 {
 		return source{}, false
@@ -63,15 +72,22 @@ func sourceOf(p Chunk) (source, bool) {
 // definitions instead of table rows. Only members that run the same MySQL version as this server
 // compare them.
 func RuleChunks(ctx context.Context, s Session) ([]Chunk, error) {
-	version := ""
-	if err := queryValue(ctx, s, &version, "SELECT VERSION()"); err != nil {
-		return nil, fmt.Errorf("read the server's version: %w", err)
+	version, err := serverVersion(ctx, s)
+	if err != nil {
+		return nil, err
 	}
 	var chunks []Chunk
 	for _, src := range sources() {
 		chunks = append(chunks, Chunk{Table: src.Table, Range: table.Range{Key: []string{noKey}}, Rule: src.rule, Engine: version})
 	}
 	return chunks, nil
+}
+
+func serverVersion(ctx context.Context, s Session) (version string, err error) {
+	if err := queryValue(ctx, s, &version, "SELECT VERSION()"); err != nil {
+		return "", fmt.Errorf("read the server's version: %w", err)
+	}
+	return version, nil
 }
 
 // Advisory reports whether a difference in the chunk is only reported, with no member considered
@@ -85,6 +101,7 @@ func (p Chunk) Advisory() bool {
 type Line struct {
 	Name string // name of the account or object that the row describes
 	Text string // the row's values as text
+	id   catalog.ID
 }
 
 // row is one row read from a system table; see source.
@@ -113,9 +130,9 @@ func (r row) text() string {
 	return text.String()
 }
 
-// read queries the system table, and calls f with each row in normalized form. Errors from the
-// server are of type *mysql.MySQLError.
-func (src source) read(ctx context.Context, s Session, f func(Line)) error {
+// read queries the system table, and calls f with each row of the scope in normalized form. Errors
+// from the server are of type *mysql.MySQLError.
+func (src source) read(ctx context.Context, s Session, scope Scope, f func(Line)) error {
 	where, err := "TRUE", error(nil)
 	if src.where != nil {
 		where, err = src.where(ctx, s)
@@ -129,7 +146,8 @@ func (src source) read(ctx context.Context, s Session, f func(Line)) error {
 	for i, c := range r.columns {
 		list[i], into[i] = "CAST("+cmp.Or(normalized[c], "t."+sqltext.Name(c))+" AS BINARY)", &r.values[i]
 	}
-	err = table.Each(ctx, s, "SELECT "+strings.Join(list, ", ")+" FROM "+src.String()+" t WHERE "+where, nil, func(rows *sql.Rows) error {
+	query := "SELECT " + strings.Join(list, ", ") + " FROM " + src.String() + " t WHERE " + where + " AND " + src.within(scope)
+	err = table.Each(ctx, s, query, nil, func(rows *sql.Rows) error {
 		if err := rows.Scan(into...); err != nil {
 			return err
 		}
@@ -148,18 +166,21 @@ func (src source) read(ctx context.Context, s Session, f func(Line)) error {
 func (src source) line(r row) (l Line, ok bool) {
 	switch src.rule {
 	case accountRule:
-		l, ok = accountLine(src.Name, r)
+		l, ok = accountLine(src.Name, r, accountComment)
 		ok = ok && r.ascii()
 	case revokeRule:
 		l, ok = revokeLine(r)
 		ok = ok && r.ascii()
 	case nonASCII + accountRule:
-		l, ok = accountLine(src.Name, r)
+		l, ok = accountLine(src.Name, r, accountComment)
 		ok = ok && !r.ascii()
 	case nonASCII + revokeRule:
 		l, ok = revokeLine(r)
 		ok = ok && !r.ascii()
-	case objectRule:
+	case objectRule, changedRule, expressionRule:
+		if src.subject == ddl.Account {
+			return accountLine(src.Name, r)
+		}
 		l, ok = objectLine(src.kind, r), true
 	case histogramRule:
 		l, ok = histogramLine(r), true
@@ -203,9 +224,9 @@ func sumRule(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	if !ok && p.Rule != indexRule {
 		return Sum{Unknown: unknownRule + p.Rule + " for it"}, nil, nil
 	}
-	version := ""
-	if err := queryValue(ctx, s, &version, "SELECT VERSION()"); err != nil {
-		return Sum{}, nil, fmt.Errorf("read the server's version: %w", err)
+	version, err := serverVersion(ctx, s)
+	if err != nil {
+		return Sum{}, nil, err
 	}
 	if version != p.Engine {
 		return Sum{Unknown: fmt.Sprintf("%s%s, the master's %s", otherVersion, version, p.Engine)}, nil, nil
@@ -216,7 +237,7 @@ func sumRule(ctx context.Context, s *reader, p Chunk) (Sum, []Named, error) {
 	sum := Sum{}
 	add := uint64(0)
 	names := map[string]uint64{}
-	err := src.read(ctx, s, func(l Line) {
+	err = src.read(ctx, s, p.Scope, func(l Line) {
 		c := l.sum()
 		sum.Rows = sum.Rows + 1
 		sum.Xor = sum.Xor ^ c

@@ -56,8 +56,11 @@ type checkRun struct {
 	// noRetry makes checkRun.step return an error as soon as a comparison round fails, instead of
 	// retrying the round. Callers that repeat a failed step themselves set noRetry.
 	noRetry bool
-	stored  bool // the members have stored a checkpoint of this check
-	last    stepResult
+	// afterStatement means that the chunks cover what a statement has just changed, which explains
+	// any difference.
+	afterStatement bool
+	stored         bool // the members have stored a checkpoint of this check
+	last           stepResult
 }
 
 // position is the point at which the next step of a check starts.

@@ -110,8 +110,11 @@ func split(ctx context.Context, s Session, chunk Chunk, n int) (parts []Chunk, e
 }
 
 // split divides a chunk into about splitFactor parts. If the table is locked, it returns the chunk
-// undivided.
+// undivided. A chunk of definitions or accounts has no parts.
 func (p *checkRun) split(ctx context.Context, chunk Chunk) (parts []Chunk, err error) {
+	if chunk.Rule != "" {
+		return nil, nil
+	}
 	err = p.session.read(ctx, chunk.Table, func() (err error) {
 		parts, err = split(ctx, p.session, chunk, splitFactor)
 		return err
@@ -230,6 +233,9 @@ func (p *checkRun) recordVerdict(v *Verdict, e *events.Audit) {
 		return
 	case wasRepaired:
 		ev.Reason = fmt.Sprintf("node %d has repaired %d rows that differed from the master, in %s", v.Node, v.Repaired, strings.Join(e.Differ, ", "))
+		if !slices.ContainsFunc(v.Where, Chunk.ofTable) {
+			ev.Reason = fmt.Sprintf("node %d differed from the master in %s, and now has the master's definition", v.Node, v.Place)
+		}
 	}
 	if v.Kept != "" {
 		ev.Reason += "; its previous rows are in " + v.Kept

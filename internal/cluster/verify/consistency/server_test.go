@@ -115,6 +115,7 @@ func TestChunkChecksumsDetectSingleChangedRow(t *testing.T) {
 		t.Errorf("a key that is not there: %+v, %v", s, err)
 	}
 	t.Run("Rules", func(t *testing.T) { rulesDetectChanges(t, conn) })
+	t.Run("ChangesAreInScope", func(t *testing.T) { changesAreInScope(t, conn) })
 	t.Run("RulesInASnapshot", func(t *testing.T) { rulesUseSnapshot(t, conn, other) })
 }
 

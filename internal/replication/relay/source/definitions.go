@@ -60,6 +60,12 @@ func (f *definitions) noteStatement(g gtid.GTID, events []byte) {
 	}
 }
 
+// forget must be called after the replica's tables have changed without a statement in the log.
+func (f *definitions) forget() {
+	f.cache = tabledef.Cache{}
+	f.d.omitter.Forget()
+}
+
 // Definition implements rowevent.Catalog.
 func (f *definitions) Definition(name table.Name) *tabledef.Definition {
 	found := f.cache.Definition(name)

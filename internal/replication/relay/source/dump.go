@@ -237,7 +237,9 @@ func (d *dump) sendNext() error {
 		}
 		return eachMissing(d.cursor, v, d.send)
 	case v.Kind == entry.Audit && d.s.o.HoldForCheck != nil:
-		d.s.o.HoldForCheck(d.ctx, v.Events)
+		if d.s.o.HoldForCheck(d.ctx, v.Events) {
+			d.tables.forget()
+		}
 	case v.Kind == entry.Alter && d.s.o.Alters != nil && !d.cursor.InGap():
 		// The announcement of an ALTER TABLE is skipped if the replica already has later
 		// transactions (InGap), because the replica may have executed the statement. If the

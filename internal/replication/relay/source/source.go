@@ -86,8 +86,8 @@ type Options struct {
 	// consistency check compares the members' data, and receives the announcement's text. At the
 	// time of the call, the replica has been sent exactly the transactions before that entry. The
 	// source sends nothing more until the function returns, so the function must return within
-	// seconds.
-	HoldForCheck func(ctx context.Context, text []byte)
+	// seconds. It reports whether it may have changed the definitions of the replica's tables.
+	HoldForCheck func(ctx context.Context, text []byte) (redefined bool)
 	// Alters, if set, can run an ALTER TABLE on the replica before the source sends that statement.
 	Alters Alters
 	// SpatialIndexes, if set, lets the replica apply row changes to tables that have a SPATIAL
