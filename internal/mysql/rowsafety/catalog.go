@@ -17,6 +17,7 @@ type catalog struct {
 
 	triggers    []trigger
 	routines    map[routine]*body
+	views       map[name]view
 	foreignKeys []foreignKey      // only foreign keys with CASCADE or SET NULL
 	primaryKeys map[name][]string // loaded on demand; empty for a table without a primary key
 	err         error             // error of the first failed query
@@ -82,10 +83,11 @@ func (c *catalog) loadSettings() {
 	}
 }
 
-// load reads the server's settings, routines and foreign keys. It does not read triggers (see
+// load reads the server's settings, routines, views and foreign keys. It does not read triggers (see
 // loadTriggers) or primary keys, which are read on demand.
 func (c *catalog) load() {
 	c.loadSettings()
+	c.loadViews()
 	c.routines, c.primaryKeys = map[routine]*body{}, map[name][]string{}
 	for _, r := range c.list("FROM information_schema.ROUTINES WHERE ROUTINE_SCHEMA <> 'sys'",
 		"ROUTINE_SCHEMA", "ROUTINE_NAME", "ROUTINE_TYPE", "ROUTINE_DEFINITION", "SQL_MODE") {

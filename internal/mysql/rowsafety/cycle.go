@@ -10,12 +10,12 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// MayDefine reports whether a text contains a CREATE or ALTER statement. If it returns false, the
+// MayDefine reports whether a text contains a CREATE, ALTER or RENAME statement. If it returns false, the
 // caller can skip CheckDefinitions. MayDefine does not allocate.
 func MayDefine(text string, mode sqltext.Mode) bool {
 	l, first := sqltext.NewLexer(text, mode), true
 	for t := l.Next(); t.Kind != sqltext.End; t = l.Next() {
-		if first && t.Is("create", "alter") {
+		if first && t.Is("create", "alter", "rename") {
 			return true
 		}
 		first = t.Is(";")
@@ -138,8 +138,7 @@ func (w *walk) execute(b *body) {
 		w.execute(w.catalog.routines[routine{n, "procedure"}])
 		w.execute(w.catalog.routines[routine{n, "function"}])
 	}
-	for _, ch := range b.changes {
-		ch.table = w.catalog.table(ch.table)
+	for _, ch := range w.catalog.throughViews(b.changes) {
 		w.cascade(ch)
 		for _, t := range w.catalog.triggers {
 			if t.table != ch.table || t.event != ch.event {

@@ -10,11 +10,14 @@ import (
 )
 
 // mayCloseCycle reports whether a DDL statement could let a trigger change the row that fired it,
-// through a foreign key cascade. The result is true if the statement creates a trigger, a routine
-// or a foreign key action, or drops a primary key.
+// through a foreign key cascade. The result is true if the statement creates a trigger, a routine, a
+// view or a foreign key action, drops a primary key, or renames a table.
 func mayCloseCycle(s sqltext.Tokens) bool {
 	d := ddl.Parse(s)
 	if d.Is(ddl.Create, ddl.Trigger, ddl.Procedure, ddl.Function) || d.Has(ddl.DropPrimaryKey) {
+		return true
+	}
+	if (d.Kind == ddl.View && d.Verb != ddl.Drop) || (d.Kind == ddl.Table && len(d.Renames) > 0) {
 		return true
 	}
 	for i := 0; i < len(s) && d.Kind == ddl.Table; i++ {
@@ -53,6 +56,12 @@ func (c *catalog) apply(s sqltext.Tokens) {
 		} else if d.Verb == ddl.Create && c.routines[r] == nil {
 			c.routines[r] = readBody(rewrite.Body(s), n.schema)
 		}
+	case d.Is(ddl.Drop, ddl.View):
+		for _, dropped := range d.Objects {
+			delete(c.views, c.table(nameOf(dropped)))
+		}
+	case d.Kind == ddl.View:
+		c.views[c.table(n)] = readView(s.From(s.Find(d.Next, "as")+1), columnList(s, d.Next), c.session.Schema)
 	case d.Temporary:
 	case d.Is(ddl.Drop, ddl.Table):
 		for _, table := range d.Objects {
@@ -60,6 +69,9 @@ func (c *catalog) apply(s sqltext.Tokens) {
 		}
 	case len(d.Clauses) > 0:
 		c.alterTable(c.table(nameOf(d.Table())), d.Clauses)
+	}
+	for i := 0; i < len(d.Renames) && d.Kind == ddl.Table; i++ {
+		c.rename(c.table(nameOf(d.Renames[i].Old)), c.table(nameOf(d.Renames[i].New)))
 	}
 }
 

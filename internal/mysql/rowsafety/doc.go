@@ -5,7 +5,7 @@
 // systemschema.
 //
 // The package reads the data dictionary through a Session, so it sees only the objects that are
-// visible to that session. It does not follow views or renamed tables. Its callers find the statements of
-// stored programs and dynamic SQL; see package programs. Some
-// faulty row events can be corrected after they are logged; package rowevent does that.
+// visible to that session. Its callers find the statements of stored programs and dynamic SQL; see
+// package programs. Some faulty row events can be corrected after they are logged; package rowevent
+// does that.
 package rowsafety

@@ -19,6 +19,7 @@ func FuzzChecks(f *testing.F) {
 		"DELETE FROM p.*, q USING p, q; INSERT p SET v = 1 ON DUPLICATE KEY UPDATE id = 2; CALL s.r; END; DROP TRIGGER g; DROP TABLE a, b")
 	add("CREATE TABLE c (a INT PRIMARY KEY REFERENCES p, CONSTRAINT k FOREIGN KEY i (a, b) REFERENCES s.p (x, y) ON DELETE SET NULL ON UPDATE CASCADE); " +
 		"ALTER TABLE c DROP PRIMARY KEY, DROP FOREIGN KEY k, CHANGE a b INT PRIMARY KEY; CREATE FUNCTION f() RETURNS INT RETURN 1")
+	add("CREATE VIEW v (a, b) AS (SELECT x AS y, p.z w FROM p JOIN v); RENAME TABLE v TO w, c TO d; ALTER TABLE d RENAME p; DROP VIEW w")
 	add("WITH w AS (SELECT 1) DELETE d FROM d, w WHERE JSON_TYPE(j->'$[0]') = 'DOUBLE'")
 	s := Session{Schema: "s", Query: func(text string) ([][]string, error) {
 		if strings.Contains(text, "TRIGGERS") {

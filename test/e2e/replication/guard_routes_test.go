@@ -290,7 +290,7 @@ func narrowRefusals(t *testing.T, c *drill.Cluster) {
 	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE narrow"))
 }
 
-// doubtedTablesAreRepaired checks an event that is older than its procedure, and twins that a procedure inserts itself.
+// doubtedTablesAreRepaired checks events that are older than their procedure or table, and twins that a procedure inserts itself.
 func doubtedTablesAreRepaired(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	fixture.MustRun(t, ctx, c, "config", "set", "audit.enabled", "true")
@@ -302,9 +302,15 @@ func doubtedTablesAreRepaired(t *testing.T, c *drill.Cluster) {
 		"CREATE PROCEDURE sells() "+block(saveZone, "SET time_zone = CONCAT('+0', 8, ':00')", sell, restoreZone),
 		"CREATE PROCEDURE prunes() "+block(addTwins, "DELETE FROM readings ORDER BY JSON_TYPE(j->'$[0]') DESC LIMIT 1"), "CALL prunes()")
 	testenv.Eventually(t, "the event has run", func() bool { return queryIsTrue(ctx, conn, "SELECT COUNT(*) FROM sales") })
+	execAll(t, ctx, conn, "CREATE EVENT divides ON SCHEDULE EVERY 1 SECOND DO "+
+		block("DECLARE CONTINUE HANDLER FOR SQLEXCEPTION DO 0", "SET div_precision_increment = 12", "INSERT INTO q (a) VALUES (1)"), thirds)
+	testenv.Eventually(t, "the second event has run", func() bool { return queryIsTrue(ctx, conn, "SELECT COUNT(*) FROM q") })
+	before, err := queryResult(ctx, db, "doubted", "SELECT b FROM q")
+	fixture.NoError(t, err)
 	const query = "SELECT (SELECT MIN(day) FROM sales), JSON_TYPE(j->'$[0]') FROM readings"
 	fixture.MustRun(t, ctx, c, "switchover")
 	checkResultOnMembers(t, ctx, c, "doubted", query, "{2027-01-02 true}{DECIMAL true}")
+	checkResultOnMembers(t, ctx, c, "doubted", "SELECT b FROM q", before)
 	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE doubted"))
 }
 
