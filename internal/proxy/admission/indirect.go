@@ -89,6 +89,11 @@ func (r *review) indirect(s *programs.Statement) error {
 	if !s.Is(0, reviewedVerbs...) {
 		return nil
 	}
+	if s.Prepared {
+		if err := checkPreparedSchedule(s.Parts()[0]); err != nil {
+			return inProgram(err, s)
+		}
+	}
 	r.program, r.programMode = s.Program, s.Mode
 	if err := r.statement(s.Parts()[0]); err != nil {
 		return inProgram(err, s)

@@ -83,8 +83,10 @@ func (r *review) samePreparation(p *state.Preparation) error {
 		then.ANSIQuotes != now.ANSIQuotes && strings.Contains(p.Text, `"`),
 		changed("sql_mode") && (has("real") || strings.Contains(p.Text, "||")):
 		setting = "sql_mode"
+	case changed("time_zone") && scheduleOf(t) != nil:
+		setting = "time_zone"
 	default:
-		return nil
+		return checkPreparedSchedule(t)
 	}
 	return state.Unsupported(setting+" has changed since this statement was prepared, so followers would parse it differently", "prepare it again")
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -25,6 +26,7 @@ func TestEventsRunOnce(t *testing.T) {
 	s := fixture.Share(t, drill.Options{})
 	s.Run("events that the server disables", eventsThatTheServerDisables)
 	s.Run("generated schedules", generatedSchedules)
+	s.Run("prepared schedules", preparedSchedules)
 }
 
 // eventRun is a cluster with a schema for scheduled events.
@@ -120,6 +122,60 @@ func eventsThatTheServerDisables(t *testing.T, c *drill.Cluster) {
 	r.switchover(first)
 	r.run("config", "set", "engine.run_events", "true")
 	r.await(runs, "again")
+}
+
+// preparedSchedules prepares and executes statements at different times. Unless a statement is
+// refused, all members must have the same schedule.
+func preparedSchedules(t *testing.T, c *drill.Cluster) {
+	if !fixture.Engine.Version.AtLeast(9, 0) {
+		t.Skip(testenv.OtherSuite + "only MySQL 9 can prepare CREATE EVENT")
+	}
+	r := newEventRun(t, c)
+	const later = "SET timestamp = UNIX_TIMESTAMP() + 100, @at = '2036-01-01'"
+	r.exec("CREATE EVENT ev.e ON SCHEDULE AT '2037-01-01' DO DO 1")
+	conn := holdSession(t, r.ctx, c, r.master().RW)
+	forms := map[string]func(text, between string) error{
+		"text": func(text, between string) error {
+			return table.Exec(r.ctx, conn, `PREPARE s FROM "`+text+`"`, between, "EXECUTE s")
+		},
+		"binary": func(text, between string) error {
+			s, err := conn.PrepareContext(r.ctx, text)
+			fixture.NoError(t, err)
+			defer s.Close()
+			fixture.NoError(t, table.Exec(r.ctx, conn, between))
+			_, err = s.ExecContext(r.ctx)
+			return err
+		},
+		"procedure": func(text, between string) error {
+			r.exec("DROP PROCEDURE IF EXISTS ev.p", `CREATE PROCEDURE ev.p() BEGIN PREPARE s FROM "`+text+`"; `+between+"; EXECUTE s; END")
+			return table.Exec(r.ctx, conn, "CALL ev.p()")
+		},
+	}
+	const schedules = "SELECT GROUP_CONCAT(CONCAT_WS(' ', event_name, execute_at, starts, ends) ORDER BY event_name) FROM information_schema.events"
+	for form, execute := range forms {
+		for schedule, refused := range map[string]bool{
+			"EVERY 1 DAY": true, "AT NOW() + INTERVAL 1 DAY": true, "AT @at": true,
+			"EVERY 1 DAY STARTS '2021-01-01' ENDS CURRENT_TIMESTAMP + INTERVAL 1 YEAR": true,
+			"AT TIMESTAMP '2035-01-01 00:00:00' + INTERVAL 1 DAY":                      false, "EVERY '1:30' HOUR_MINUTE STARTS '2035-01-01'": false,
+		} {
+			for _, text := range []string{"CREATE EVENT ev.new ON SCHEDULE " + schedule + " DO DO NOW()", "ALTER EVENT ev.e ON SCHEDULE " + schedule} {
+				fixture.NoError(t, table.Exec(r.ctx, conn, "SET timestamp = DEFAULT, @at = '2035-01-01'", "DROP EVENT IF EXISTS ev.new"))
+				if err := execute(text, later); wire.HasCode(err, wire.CodeNotSupported) != refused || (!refused && err != nil) {
+					t.Fatalf("%s, as %s: %v", text, form, err)
+				}
+				want := fixture.Column(t, r.ctx, c, r.master(), schedules, 0)[0]
+				follower := fixture.SomeFollower(t, c)
+				testenv.EventuallyNil(t, text, func() error { return fixture.CheckValue(c, follower, schedules, want) })
+			}
+		}
+		if form != "procedure" {
+			err := execute("ALTER EVENT ev.e ON SCHEDULE AT '2035-01-01'", "SET time_zone = '+05:00'")
+			if !wire.HasCode(err, wire.CodeNotSupported) {
+				t.Errorf("a new time zone, as %s: %v", form, err)
+			}
+			fixture.NoError(t, table.Exec(r.ctx, conn, "SET time_zone = DEFAULT"))
+		}
+	}
 }
 
 // modelEvent is a generated event, with what one server that never fails would do.
