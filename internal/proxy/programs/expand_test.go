@@ -77,7 +77,8 @@ func TestExpansionIsLimitedButHasEachProgram(t *testing.T) {
 // FuzzExpand checks that no text causes a panic, as a definition or as a command.
 func FuzzExpand(f *testing.F) {
 	for _, text := range append(slices.Clip(sampleDefinitions),
-		"SET @a = (SELECT CASE WHEN 1 THEN REPLACE(QUOTE('a'), 'a', CONCAT_WS()) ELSE _utf8 'b' END), @@session.time_zone = 1; SELECT 1 INTO @a; LOAD DATA INTO t",
+		"SET @a = (SELECT CASE WHEN 1 THEN REPLACE(QUOTE('a'), 'a', CONCAT_WS()) ELSE _utf8 'b' END), @@session.time_zone = 1",
+		"SELECT 1 INTO @a; LOAD DATA INTO t",
 		"CREATE EVENT e ON SCHEDULE AT NOW() DO WHILE 1 DO PREPARE s FROM @a; EXECUTE s; END WHILE") {
 		for n := range len(text) + 1 {
 			f.Add(text[:n])
@@ -85,7 +86,8 @@ func FuzzExpand(f *testing.F) {
 	}
 	f.Fuzz(func(_ *testing.T, text string) {
 		x := indexOf(text)
-		x.Expand(rewrite.ScriptOf("CALL plain(); CALL computes('a'); UPDATE v SET n = f(); "+text, sqltext.Mode{}), Session{Prepared: func(string) string { return text }})
+		script := rewrite.ScriptOf("CALL plain(); CALL computes('a'); UPDATE v SET n = f(); "+text, sqltext.Mode{})
+		x.Expand(script, Session{Prepared: func(string) string { return text }})
 		x.Reachable(KeyOf("plain"))
 	})
 }
