@@ -26,7 +26,7 @@ func scheduleOf(t sqltext.Tokens) sqltext.Tokens {
 		return nil
 	}
 	schedule := t.From(d.Next + 2)
-	if end := schedule.Find(0, "on", "rename", "enable", "disable", "comment", "do", ";"); end >= 0 {
+	if end := schedule.Find(0, "on", "rename", "enable", "disable", "comment", "do"); end >= 0 {
 		return schedule[:end]
 	}
 	return schedule
