@@ -114,7 +114,8 @@ func (a *Checker) onRows(ctx context.Context, from paxos.NodeID, req rowsRequest
 	if req.From == 0 {
 		var b []byte
 		err := t.readChunk(ctx, req.Chunk, func(s Session, p Chunk) (err error) {
-			if sums := decodeSums(req.Sums, p.Checksum); p.Rule != "" {
+			sums := decodeSums(req.Sums, p.Checksum)
+			if p.Rule != "" {
 				b, err = encodeRecipes(ctx, s, p, sums, &t.redefined)
 			} else {
 				b, err = Rows(ctx, s, p, sums, req.JSONTypes)
