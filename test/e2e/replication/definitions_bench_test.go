@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -28,6 +29,7 @@ func migration(schema string) []string {
 // BenchmarkVerifiedMigration reports how much longer a migration takes because its statements are
 // verified. Each iteration runs one with audit.enabled and one without, in alternating order.
 func BenchmarkVerifiedMigration(b *testing.B) {
+	testenv.OnlyLong(b)
 	c := fixture.Start(b, drill.Options{Extra: fixture.LongLease})
 	ctx := fixture.Timeout(b, time.Hour)
 	must := func(err error) {
