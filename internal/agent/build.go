@@ -318,6 +318,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	po.Programs = a.programs
 	po.Searches = a.searches
 	a.db.events.Allowed = a.searches.holdEvents(a.db.events.Allowed)
+	a.db.events.Held = a.searches.heldEvents
 	a.claims.Index = newChangeIndex(a)
 	a.claims.Group, a.claims.Sessions = a.group, a.db.Sessions
 	po.Recovery = a.claims

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -14,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
@@ -106,8 +108,17 @@ func (g *searchGuard) searchedSuspect(ctx context.Context, searches programs.Sea
 func (g *searchGuard) holdEvents(allowed func() (bool, <-chan struct{})) func() (bool, <-chan struct{}) {
 	return func() (bool, <-chan struct{}) {
 		ok, changed := allowed()
-		return ok && (!g.Active() || !g.eventMaySearch()), changed
+		return ok && g.heldEvents() == nil, changed
 	}
+}
+
+// heldEvents implements eventscheduler.Scheduler.Held.
+func (g *searchGuard) heldEvents() error {
+	if !g.Active() || !g.eventMaySearch() {
+		return nil
+	}
+	return hint.Add(errors.New("an event may search a FULLTEXT index that this node could not rebuild"),
+		"follow the hint of the problem "+problem.FulltextNotRebuilt)
 }
 
 func (g *searchGuard) eventMaySearch() bool {

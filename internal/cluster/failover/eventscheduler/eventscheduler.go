@@ -3,6 +3,7 @@
 package eventscheduler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -39,6 +40,8 @@ type Scheduler struct {
 	// server that the cluster was imported from. The ENABLE or DISABLE status of each event is
 	// restored anyway.
 	OffAsOnSource func() bool
+	// Held returns the reason if Allowed is false for another cause than the setting. It can be nil.
+	Held func() error
 
 	term    *term            // nil unless the server accepts writes; the control loop orders Begin, Start and End
 	started notify.Broadcast // is sent when the event scheduler has been started
@@ -135,6 +138,9 @@ func (e *Scheduler) pauseEvents(ctx context.Context, t *term) error {
 		if err != nil {
 			return err
 		}
+	}
+	if e.Held != nil {
+		return cmp.Or(e.Held(), errEventsPaused)
 	}
 	return errEventsPaused
 }
