@@ -18,6 +18,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
+	"github.com/phxsql/phxsql/paxos"
 )
 
 // buildChecks builds the component that runs consistency checks on this member.
@@ -106,4 +107,11 @@ func (l checkLog) Hold(ctx context.Context) (*gtid.Set, func(), error) {
 // Place implements consistency.Log.
 func (l checkLog) Place(ctx context.Context, round []byte) error {
 	return l.a.events.AppendNotice(ctx, entry.Audit, round)
+}
+
+// awaitVerified implements planned.Options.AwaitVerified. It includes the tables whose comparison
+// the guards have deferred.
+func (a *Agent) awaitVerified(ctx context.Context, candidates []paxos.NodeID, deadline time.Time) ([]paxos.NodeID, error) {
+	a.inputs.EndPauses()
+	return a.checker.AwaitVerified(ctx, candidates, deadline)
 }

@@ -14,7 +14,7 @@ import (
 func (a *Agent) buildPlanned() {
 	a.planned = planned.New(planned.Options{
 		Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Loop: a.loop, Settings: a.settings.Now, Paused: a.pauses.Paused,
-		AwaitVerified: a.checker.AwaitVerified, Unverified: a.checker.Unverified, VerifyChanges: a.checker.VerifyChanges,
+		AwaitVerified: a.awaitVerified, Unverified: a.checker.Unverified, VerifyChanges: a.checker.VerifyChanges,
 		Clients: a.sessions, Chosen: a.group.Chosen, Logger: a.log,
 		PreviewDeparture: a.departure.Preview,
 		Pin:              func(ctx context.Context, master paxos.NodeID) error { return a.preference.Pin(ctx, master) },

@@ -137,6 +137,20 @@ func (m *Master) suspect(tables []table.Name) {
 	}
 }
 
+// EndPauses requests the comparisons that wait for the end of a pause. A planned switchover calls it,
+// so that it waits for them too.
+func (m *Master) EndPauses() {
+	var waiting []table.Name
+	m.mu.Lock()
+	for name, p := range m.paced {
+		if p.again {
+			waiting, p.again = append(waiting, name), false
+		}
+	}
+	m.mu.Unlock()
+	m.o.Suspect(waiting)
+}
+
 func (m *Master) requestComparison(name table.Name, p *pacedTable) {
 	m.o.Suspect([]table.Name{name})
 	time.AfterFunc(p.pause, func() {

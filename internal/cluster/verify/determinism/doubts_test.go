@@ -2,12 +2,28 @@ package determinism
 
 import (
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
+
+func TestSwitchoverEndsPauseOfDoubtedTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var requests atomic.Int64
+		m := New(Options{Suspect: func(tables []table.Name) { requests.Add(int64(len(tables))) }})
+		for range 2 {
+			m.suspect([]table.Name{{Schema: "d", Name: "t"}})
+		}
+		m.EndPauses()
+		if got := requests.Load(); got != 2 {
+			t.Errorf("got %d requests, want 2", got)
+		}
+		<-time.After(time.Minute)
+	})
+}
 
 // A table that is always in doubt must leave time for a comparison, and its last doubt must not be lost.
 func TestComparisonsOfDoubtedTableAreSpacedOut(t *testing.T) {

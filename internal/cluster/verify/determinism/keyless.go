@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 )
@@ -20,6 +21,9 @@ const (
 	maxSearchedRows = 5000
 	// searchTimeout limits that search, which can wait for DDL that waits for the client.
 	searchTimeout = 2 * time.Second
+	// A statement that calls JSON_TYPE is likely to separate twins, so its table is searched up to
+	// these limits, and it is refused beyond them.
+	maxTypedRows, typedTimeout = 1_000_000, time.Minute
 )
 
 // checkKeylessJSON examines a statement that may change only some of the twins in a table; see
@@ -51,7 +55,12 @@ func (x *examination) checkKeylessJSON(s *programs.Statement) error {
 			if base.keyless == nil || (base.name == name && !x.separatesTwins(s, base)) || slices.Contains(x.doubts.tables, base.name) {
 				continue
 			}
-			found, certain := x.hasTwins(base)
+			typed := x.c != nil && slices.ContainsFunc(s.Tokens, func(t sqltext.Token) bool { return t.Is("json_type") })
+			found, certain := x.hasTwins(base, typed)
+			if typed && !certain {
+				return x.hazard(s, base.name, fmt.Sprintf("%v is too large or locked, so it cannot be searched for rows that differ only in a JSON type; "+
+					"add a primary key to the table first", base.name))
+			}
 			if found {
 				return x.hazard(s, base.name, fmt.Sprintf("rows of %v differ only in a JSON type, so followers cannot distinguish them; "+
 					"add a primary key to the table first", base.name))
@@ -70,12 +79,16 @@ func (x *examination) separatesTwins(s *programs.Statement, t baseTable) bool {
 
 // hasTwins searches a table without locks, and sees the session's uncommitted rows. The result is not
 // certain if the search fails or is not possible.
-func (x *examination) hasTwins(t baseTable) (found, certain bool) {
+func (x *examination) hasTwins(t baseTable, typed bool) (found, certain bool) {
 	if x.c == nil {
 		return false, false
 	}
 	server := x.m.o.Server
-	ctx, cancel := context.WithTimeout(x.ctx, searchTimeout)
+	maxRows, timeout := maxSearchedRows, searchTimeout
+	if typed {
+		maxRows, timeout = maxTypedRows, typedTimeout
+	}
+	ctx, cancel := context.WithTimeout(x.ctx, timeout)
 	defer cancel()
 	if locks, err := server.TableLocks(ctx, t.name, x.c.Connection); err == nil && (locks.Locked || locks.Awaited) {
 		return false, false
@@ -85,7 +98,7 @@ func (x *examination) hasTwins(t baseTable) (found, certain bool) {
 		return false, false
 	}
 	defer func() { _ = tx.Rollback() }() // it has changed nothing
-	found, err = rowsafety.HasTwins(t.name, t.keyless, maxSearchedRows, func(query string) ([][]string, error) {
+	found, err = rowsafety.HasTwins(t.name, t.keyless, maxRows, func(query string) ([][]string, error) {
 		return table.Strings(ctx, tx, query)
 	})
 	return found, err == nil
