@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/histogram"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
@@ -134,10 +135,13 @@ func replay(ctx context.Context, conn *sql.Conn, q queryevent.Query, tokens sqlt
 	if slices.ContainsFunc(q.DDL().Objects, func(n ddl.Name) bool { return n.Schema == q.Schema }) { // otherwise it need not exist
 		settings = append(settings, "USE "+sqltext.Name(q.Schema))
 	}
+	if set := charset.ByCollation(q.Collation); set != nil { // only the server knows what it makes of invalid bytes
+		settings = append(settings, "SET SESSION character_set_client = '"+set.Name+"'")
+	}
 	if err := table.Exec(ctx, conn, settings...); err != nil {
 		return err
 	}
-	return histogram.Analyze(ctx, conn, q.ToUTF8(tokens.Join()))
+	return histogram.Analyze(ctx, conn, tokens.Join())
 }
 
 // Refresh updates the histograms with AUTO UPDATE. Call it after a replay that no master can be copied from.

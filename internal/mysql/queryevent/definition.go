@@ -2,6 +2,7 @@ package queryevent
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -136,7 +137,7 @@ func (c *conversion) convert(i int) int {
 		text, ok = c.name(t)
 	case t.Kind != sqltext.String, c.s.Is(i-1, "x"):
 	case t.Text[0] == '$':
-		text, ok = c.encode(t.Text)
+		text, ok = c.body(t.Text)
 	case c.s.Is(i-1, "comment"):
 		text, ok = c.text(t)
 	default:
@@ -163,6 +164,22 @@ func (c *conversion) encode(text string) (string, bool) {
 	return c.client.Encode(text)
 }
 
+// body returns the body of a routine in another language than SQL. The server has converted each byte of
+// a binary client's body to the character with that number.
+func (c *conversion) body(text string) (string, bool) {
+	if c.client == nil || c.client.Name != "binary" {
+		return c.encode(text)
+	}
+	var b []byte
+	for _, r := range text {
+		if r > math.MaxUint8 {
+			return "", false
+		}
+		b = append(b, byte(r))
+	}
+	return string(b), true
+}
+
 // name returns a name in the client's character set.
 func (c *conversion) name(t sqltext.Token) (string, bool) {
 	if t.Kind == sqltext.Word && charset.IsASCII(t.Text) {
@@ -172,16 +189,24 @@ func (c *conversion) name(t sqltext.Token) (string, bool) {
 	if name == t.Value() {
 		return t.Text, ok
 	}
-	// If a name has a doubled backtick, the server also takes the second byte of a character for one.
-	quoted := c.st.mode().Name(name)
-	doubled := len(quoted) - len(name) - len("``")
-	return quoted, ok && (doubled == 0 || doubled == strings.Count(name, "`"))
+	return c.st.mode().Name(name), ok && !IsMisread(name, c.st.mode())
+}
+
+// IsMisread reports whether the server would read a quoted name as another. If a name has a backtick,
+// the server also takes the second byte of a character for one, and drops the next byte.
+func IsMisread(name string, mode sqltext.Mode) bool {
+	backticks := len(mode.Name(name)) - len(name) - len("``")
+	return backticks > 0 && backticks < strings.Count(name, "`")
 }
 
 // definer converts a DEFINER clause. If the client's character set cannot express the account, the
 // client has not named it. The clause then says what the client's statement has implied.
 func (c *conversion) definer(clause sqltext.Tokens) bool {
 	user, userOK := c.name(clause[2])
+	if !userOK { // unlike other names, it can be a string
+		user, userOK = c.encode(clause[2].Value())
+		user = c.st.mode().Text(user)
+	}
 	host, hostOK := c.name(clause[4])
 	var account []byte
 	for _, part := range [...]string{clause[2].Value(), clause[4].Value()} {

@@ -27,7 +27,7 @@ func repairGenerated(text string, st queryStatus) (repaired string, generated bo
 			binary.LittleEndian.PutUint64(st.sqlModeAt, st.sqlMode&^modeNoBackslashEscapes)
 		}
 	default:
-		generated = isGeneratedAccountStatement(text, st)
+		text, generated = repairAccountStatement(text, st)
 	}
 	if generated {
 		st.declareUTF8(text)
@@ -56,9 +56,9 @@ func (st queryStatus) serverMode() sqltext.Mode {
 	return mode
 }
 
-// inUTF8 reports whether a statement is in UTF-8, apart from the strings that the server logs as
+// InUTF8 reports whether a statement is in UTF-8, apart from the strings that the server logs as
 // raw bytes. A replica stores those bytes unchanged if the statement is declared as UTF-8.
-func inUTF8(s sqltext.Tokens) bool {
+func InUTF8(s sqltext.Tokens) bool {
 	for i, t := range s {
 		introduced := s.At(i-1).Kind == sqltext.Word && s[i-1].Text[0] == '_'
 		raw := t.Kind == sqltext.String && (introduced || (!s.Is(1, "table") && s.Is(i-1, "as", "attribute", "cipher", "comment", "issuer", "subject")))
@@ -69,25 +69,43 @@ func inUTF8(s sqltext.Tokens) bool {
 	return true
 }
 
-// isGeneratedAccountStatement reports whether a text is a CREATE USER, ALTER USER or GRANT that the
-// server has generated. SET PASSWORD is logged as such an ALTER USER. Grants of roles and ALTER
-// USER ... DEFAULT ROLE are logged verbatim.
-func isGeneratedAccountStatement(text string, st queryStatus) bool {
+// repairAccountStatement recognizes a CREATE USER, ALTER USER or GRANT that the server has generated.
+// SET PASSWORD is logged as such an ALTER USER. Grants of roles and ALTER USER ... DEFAULT ROLE are
+// logged verbatim.
+func repairAccountStatement(text string, st queryStatus) (string, bool) {
 	mode := st.mode()
 	switch verbatim := sqltext.Head(text, mode, headTokens); {
 	case verbatim.Match(0, "create", "user"):
 	case verbatim.Match(0, "alter", "user"):
 		if verbatim.Is(verbatim.Find(verbatim.SkipIfExists(2)+1, "default", "identified", "password", "require", "comment", "attribute"), "default") {
-			return false
+			return text, false
 		}
-	case !verbatim.Is(0, "grant"):
-		return false
-	case verbatim.Is(verbatim.Find(1, "on", "to"), "to"):
-		return false
+	case !verbatim.Is(0, "grant"), verbatim.Is(verbatim.Find(1, "on", "to"), "to"):
+		return text, false
 	}
 	mode.Encoding = sqltext.UTF8
-	s := sqltext.Tokenize(text, mode)
-	return inUTF8(s) && (!s.Is(0, "grant") || s.Is(s.Find(1, "on", "to"), "on"))
+	escaped := escapeRequirements(text, mode)
+	s := sqltext.Tokenize(escaped, mode)
+	if !InUTF8(s) || (s.Is(0, "grant") && !s.Is(s.Find(1, "on", "to"), "on")) {
+		return text, false
+	}
+	return escaped, true
+}
+
+// escapeRequirements escapes the backslashes in the values of a REQUIRE clause, which the server logs as
+// raw bytes. In sjis, for example, the second byte of a character can be one.
+func escapeRequirements(text string, mode sqltext.Mode) string {
+	if mode.NoBackslashEscapes {
+		return text
+	}
+	l, e := sqltext.NewLexer(text, mode), sqltext.Editor{Text: text}
+	for t := l.Next(); t.Kind != sqltext.End; t = l.Next() {
+		if l.Mode.NoBackslashEscapes && t.Kind == sqltext.String {
+			e.ReplaceRange(t.From, t.To(), strings.ReplaceAll(t.Text, `\`, `\\`))
+		}
+		l.Mode.NoBackslashEscapes = t.Is("subject", "issuer", "cipher")
+	}
+	return e.String()
 }
 
 // expiry matches the statement with which the event scheduler drops an event that has ended. It has
@@ -130,7 +148,7 @@ func isGeneratedTable(text string, mode sqltext.Mode) bool {
 		return false
 	}
 	s := sqltext.Tokenize(text, mode)
-	return (generatedKey.MatchString(text) || StartTransactionClause(s) != nil) && inUTF8(s)
+	return (generatedKey.MatchString(text) || StartTransactionClause(s) != nil) && InUTF8(s)
 }
 
 // StartTransactionClause returns the two words that the server adds to the logged form of CREATE TABLE ... SELECT,
