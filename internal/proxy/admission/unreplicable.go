@@ -150,6 +150,9 @@ func (r *review) statement(t sqltext.Tokens) error {
 	if err := r.checkDefiner(t, d); err != nil {
 		return err
 	}
+	if err := r.checkGeneratedText(t, d); err != nil {
+		return err
+	}
 	switch {
 	case t.Match(0, "xa", "prepare"):
 		return checkFormatID(t[2:])
