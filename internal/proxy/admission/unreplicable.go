@@ -188,7 +188,7 @@ func (r *review) statement(t sqltext.Tokens) error {
 // checkDefiner refuses a statement that defines a view or a stored program, if the name of the
 // implicit definer cannot be replicated. The server adds a DEFINER clause in UTF-8 to the statement
 // in the binary log, although the rest of the statement is in the client's character set. The node
-// corrects this by converting the name in place; see queryevent.RepairCharset. The correction is
+// corrects this by converting the name; see queryevent.RepairText. The correction is
 // impossible if the client's character set cannot represent the name, or needs more bytes for it.
 func (r *review) checkDefiner(t sqltext.Tokens, d ddl.Statement) error {
 	mode, altersView := r.mode(), d.Is(ddl.Alter, ddl.View)
