@@ -21,6 +21,9 @@ func Check(c *state.Command, script *sqltext.Script, conn state.Conn, programs s
 	if err := protectSystemSchema(c, conn, programs, prepared); err != nil {
 		return err
 	}
+	if err := refuseMisreadName(c); err != nil {
+		return err
+	}
 	if err := checkRowSafety(c, conn); err != nil {
 		return err
 	}

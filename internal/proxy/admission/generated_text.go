@@ -20,14 +20,8 @@ func (r *review) checkGeneratedText(t sqltext.Tokens, d ddl.Statement) error {
 		return state.Unsupported("GRANT PROXY ON CURRENT_USER cannot be replicated", "name the account")
 	}
 	mode := r.mode()
-	if mode.Encoding >= sqltext.GBK && strings.Contains(r.c.Text+t.Join(), "``") {
-		// The text has the body of a stored program, and the tokens may come from a prepared statement.
-		misread := func(name sqltext.Token) bool {
-			return name.Kind == sqltext.Quoted && queryevent.IsMisread(name.Value(), mode)
-		}
-		if slices.ContainsFunc(t, misread) || slices.ContainsFunc(sqltext.Tokenize(r.c.Text, mode), misread) {
-			return state.Unsupported("MySQL misreads a name with both a backtick and a character that ends in the same byte", "use SET NAMES utf8mb4")
-		}
+	if mode.Encoding >= sqltext.GBK && hasMisreadName(t, mode) { // the statement may come from a variable
+		return errMisreadName
 	}
 	// The catalog has a program's text in UTF-8, so the caller's character set stands in for the program's.
 	if d.Is(ddl.Alter, ddl.Table) && (mode.Encoding != sqltext.UTF8 || r.c.SessionMode().Encoding != sqltext.UTF8) {
@@ -40,6 +34,24 @@ func (r *review) checkGeneratedText(t sqltext.Tokens, d ddl.Statement) error {
 		return err
 	}
 	return r.checkGeneratedKey(t.From(d.Next), mode)
+}
+
+var errMisreadName = state.Unsupported("MySQL misreads a name with both a backtick and a character that ends in the same byte", "use SET NAMES utf8mb4")
+
+func hasMisreadName(t sqltext.Tokens, mode sqltext.Mode) bool {
+	return slices.ContainsFunc(t, func(k sqltext.Token) bool { return k.Kind == sqltext.Quoted && queryevent.IsMisread(k.Value(), mode) })
+}
+
+// refuseMisreadName refuses a command with a name that the server would misread. It reads past the end of
+// that name, and logs what it finds there in statements such as SAVEPOINT and DROP TABLE.
+func refuseMisreadName(c *state.Command) error {
+	if c.Mode.Encoding < sqltext.GBK || !strings.Contains(c.Text, "``") {
+		return nil
+	}
+	if hasMisreadName(sqltext.Tokenize(c.Text, c.Mode), c.Mode) {
+		return errMisreadName
+	}
+	return nil
 }
 
 // checkPartitionValues refuses an ALTER TABLE from a client that does not use UTF-8, if the table's partition
