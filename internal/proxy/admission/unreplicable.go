@@ -83,8 +83,6 @@ func (r *review) samePreparation(p *state.Preparation) error {
 		then.ANSIQuotes != now.ANSIQuotes && strings.Contains(p.Text, `"`),
 		changed("sql_mode") && (has("real") || strings.Contains(p.Text, "||")):
 		setting = "sql_mode"
-	case changed("time_zone") && scheduleOf(t) != nil:
-		setting = "time_zone"
 	default:
 		return checkPreparedSchedule(t)
 	}

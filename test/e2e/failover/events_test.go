@@ -124,8 +124,8 @@ func eventsThatTheServerDisables(t *testing.T, c *drill.Cluster) {
 	r.await(runs, "again")
 }
 
-// preparedSchedules prepares and executes statements at different times. Unless a statement is
-// refused, all members must have the same schedule.
+// preparedSchedules prepares and executes statements at different times. One with a schedule
+// must be refused, and leave the same schedules on all members.
 func preparedSchedules(t *testing.T, c *drill.Cluster) {
 	if !fixture.Engine.Version.AtLeast(9, 0) {
 		t.Skip(testenv.OtherSuite + "only MySQL 9 can prepare CREATE EVENT")
@@ -153,14 +153,13 @@ func preparedSchedules(t *testing.T, c *drill.Cluster) {
 	}
 	const schedules = "SELECT GROUP_CONCAT(CONCAT_WS(' ', event_name, execute_at, starts, ends) ORDER BY event_name) FROM information_schema.events"
 	for form, execute := range forms {
-		for schedule, refused := range map[string]bool{
-			"EVERY 1 DAY": true, "AT NOW() + INTERVAL 1 DAY": true, "AT @at": true,
-			"EVERY 1 DAY STARTS '2021-01-01' ENDS CURRENT_TIMESTAMP + INTERVAL 1 YEAR": true,
-			"AT TIMESTAMP '2035-01-01 00:00:00' + INTERVAL 1 DAY":                      false, "EVERY '1:30' HOUR_MINUTE STARTS '2035-01-01'": false,
+		for _, schedule := range []string{
+			"EVERY 1 DAY", "AT NOW() + INTERVAL 1 DAY", "AT @at", "EVERY 1 DAY STARTS '2021-01-01' ENDS CURRENT_TIMESTAMP + INTERVAL 1 YEAR",
+			"AT TIMESTAMP '2035-01-01 00:00:00' + INTERVAL 1 DAY", "EVERY '1:30' HOUR_MINUTE STARTS '2035-01-01'",
 		} {
 			for _, text := range []string{"CREATE EVENT ev.new ON SCHEDULE " + schedule + " DO DO NOW()", "ALTER EVENT ev.e ON SCHEDULE " + schedule} {
 				fixture.NoError(t, table.Exec(r.ctx, conn, "SET timestamp = DEFAULT, @at = '2035-01-01'", "DROP EVENT IF EXISTS ev.new"))
-				if err := execute(text, later); wire.HasCode(err, wire.CodeNotSupported) != refused || (!refused && err != nil) {
+				if err := execute(text, later); !wire.HasCode(err, wire.CodeNotSupported) {
 					t.Fatalf("%s, as %s: %v", text, form, err)
 				}
 				want := fixture.Column(t, r.ctx, c, r.master(), schedules, 0)[0]
@@ -168,12 +167,8 @@ func preparedSchedules(t *testing.T, c *drill.Cluster) {
 				testenv.EventuallyNil(t, text, func() error { return fixture.CheckValue(c, follower, schedules, want) })
 			}
 		}
-		if form != "procedure" {
-			err := execute("ALTER EVENT ev.e ON SCHEDULE AT '2035-01-01'", "SET time_zone = '+05:00'")
-			if !wire.HasCode(err, wire.CodeNotSupported) {
-				t.Errorf("a new time zone, as %s: %v", form, err)
-			}
-			fixture.NoError(t, table.Exec(r.ctx, conn, "SET time_zone = DEFAULT"))
+		if err := execute("ALTER EVENT ev.e COMMENT '"+form+"'", later); err != nil {
+			t.Errorf("a statement without a schedule, as %s: %v", form, err)
 		}
 	}
 }
