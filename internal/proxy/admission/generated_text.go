@@ -24,8 +24,8 @@ func (r *review) checkGeneratedText(t sqltext.Tokens, d ddl.Statement) error {
 		return errMisreadName
 	}
 	// The catalog has a program's text in UTF-8, so the caller's character set stands in for the program's.
-	if d.Is(ddl.Alter, ddl.Table) && (mode.Encoding != sqltext.UTF8 || r.c.SessionMode().Encoding != sqltext.UTF8) {
-		return r.checkPartitionValues(d.Object(), mode)
+	if d.MayRebuild() && (mode.Encoding != sqltext.UTF8 || r.c.SessionMode().Encoding != sqltext.UTF8) {
+		return r.checkPartitionValues(d.Table(), mode)
 	}
 	if !d.Is(ddl.Create, ddl.Table) || d.Temporary || !t.Is(d.Next, "(") {
 		return nil
@@ -54,7 +54,7 @@ func refuseMisreadName(c *state.Command) error {
 	return nil
 }
 
-// checkPartitionValues refuses an ALTER TABLE from a client that does not use UTF-8, if the table's partition
+// checkPartitionValues refuses DDL on a table from a client that does not use UTF-8, if the table's partition
 // values are not ASCII. A session that opens the table parses the server's UTF-8 text of these values in its own
 // character set, and ALTER TABLE stores the result. That depends on each member's table cache.
 func (r *review) checkPartitionValues(name ddl.Name, mode sqltext.Mode) error {
