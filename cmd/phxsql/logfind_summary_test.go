@@ -38,7 +38,8 @@ func TestLogFindSelectsTransactions(t *testing.T) {
 		"--min-rows 2 --limit 2": ":3 delete s.t delete s.t delete s.t :5 TRUNCATE t earlier transactions not shown: 1;",
 	} {
 		code, out, errOut := phxsql(t, "", append([]string{"log", "find", "--config", cfg}, strings.Fields(flags)...)...)
-		if got := singleLine(header.ReplaceAllString(out, "$1") + errOut); code != exitDone || !strings.HasPrefix(got, want) || !strings.HasSuffix(errOut, "note: trimmed\n") {
+		got := singleLine(header.ReplaceAllString(out, "$1") + errOut)
+		if code != exitDone || !strings.HasPrefix(got, want) || !strings.HasSuffix(errOut, "note: trimmed\n") {
 			t.Errorf("%s: exit %d: %s", flags, code, got)
 		}
 	}

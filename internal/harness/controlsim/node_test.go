@@ -167,9 +167,9 @@ func (n *node) buildOperations() {
 		Self: n.id, Group: g, Peers: n.peers, Loop: watchedLoop{n.loop, n}, Settings: n.settings, Paused: n.pauses.Paused,
 		Members: n.status, AwaitVerified: n.awaitVerified, Clients: ports{n}, Logger: discard,
 		VerifyChanges: func(context.Context, paxos.NodeID) *api.Error { return nil },
-		Chosen:     func() paxos.Instance { return 0 },
-		Unverified: func(paxos.NodeID) *api.Error { return nil },
-		Pin:        func(ctx context.Context, master paxos.NodeID) error { return n.preference.Pin(ctx, master) },
+		Chosen:        func() paxos.Instance { return 0 },
+		Unverified:    func(paxos.NodeID) *api.Error { return nil },
+		Pin:           func(ctx context.Context, master paxos.NodeID) error { return n.preference.Pin(ctx, master) },
 	})
 	n.pauses.Admit = n.planned.Admit
 	n.preference = placement.New(placement.Options{

@@ -89,7 +89,8 @@ func restoreRepaired(t *testing.T, s *fixture.Backup) {
 	s.Await(t)
 	events := fixture.PlantEvents(t, fixture.OpenAs(t, s.Cluster.Nodes[0].RW, s.Cluster.User, s.Cluster.Password), "ev", "CURRENT_USER")
 	fixture.MustRun(t, ctx, s.Cluster, "config", "set", "engine.run_events", "false")
-	err = s.Cluster.Exec(ctx, "CREATE TABLE weeks.due (id INT PRIMARY KEY AUTO_INCREMENT)", "SET default_week_format = 3", "ALTER TABLE weeks.t ADD w INT DEFAULT (WEEK(d))",
+	err = s.Cluster.Exec(ctx, "CREATE TABLE weeks.due (id INT PRIMARY KEY AUTO_INCREMENT)",
+		"SET default_week_format = 3", "ALTER TABLE weeks.t ADD w INT DEFAULT (WEEK(d))",
 		"XA START 'x'", "INSERT INTO weeks.large VALUES (1, REPEAT('x', 2500000))", "XA END 'x'", "XA PREPARE 'x'")
 	if err != nil {
 		t.Fatal(err)

@@ -101,7 +101,7 @@ func (a repairAttempt) record(i int) (next chunkRetry) {
 		if v == nil || a.cannotRepair(r, i) {
 			continue
 		}
-		if r.Sums[i].Unknown == notRepairable && v.differsIn(chunk.Table) {
+		if chunk.Rule != "" && r.Sums[i].Unknown == notRepairable && v.differsIn(chunk.Table) {
 			done.Failed = "its release cannot repair accounts and definitions"
 		}
 		v.Repaired += done.Rows
