@@ -23,7 +23,8 @@ import (
 )
 
 const (
-	// suspectsCheckEvery is the interval at which a node checks whether its suspect tables still exist.
+	// suspectsCheckEvery is the interval at which a node checks whether its suspect tables still
+	// exist.
 	suspectsCheckEvery = 2 * time.Second
 	// catalogWait is how long a command waits for the catalog of stored programs, which it polls at
 	// the interval catalogPoll. After that time, the command is taken for a search.
@@ -71,8 +72,8 @@ func (g *searchGuard) Admit(script *sqltext.Script) error {
 	return nil
 }
 
-// awaitPrograms waits until the catalog has all stored programs of the local server. A follower reads
-// a definition from the log before its server has it, but the master only afterward.
+// awaitPrograms waits until the catalog has all stored programs of the local server. A follower
+// reads a definition from the log before its server has it, but the master only afterward.
 func (g *searchGuard) awaitPrograms(ctx context.Context) error {
 	if g.gateOpen() {
 		if err := g.awaitAcknowledged(ctx); err != nil {

@@ -22,8 +22,8 @@ import (
 // other members forward to this node, whichever release those members run.
 type Guard interface {
 	// Checks reports whether Admit must be called for a command. It must be cheap, because it is
-	// called for every query, except a single SELECT without variables and optimizer hints while no stored
-	// function needs a check.
+	// called for every query, except a single SELECT without variables and optimizer hints while no
+	// stored function needs a check.
 	Checks(script *sqltext.Script, session *GuardedSession) bool
 	// Admit is called before the command is executed, and returns a *wire.Error to reject the
 	// command. Otherwise it may return a function done, which must not block. The proxy calls done

@@ -15,8 +15,8 @@ type SearchGuard interface {
 	Admit(script *sqltext.Script) error
 }
 
-// guardSearches is the stage that consults the SearchGuard. It acts on the node whose server executes
-// the command.
+// guardSearches is the stage that consults the SearchGuard. It acts on the node whose server
+// executes the command.
 func (d *dispatcher) guardSearches() result {
 	guard := d.s.port.proxy.opt.Searches
 	if guard == nil || !guard.Active() || d.s.target.Kind != RouteLocal {

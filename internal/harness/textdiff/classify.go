@@ -21,7 +21,8 @@ var (
 		begin commit rollback savepoint rollback_to_savepoint xa_start xa_end xa_prepare xa_commit xa_rollback`)
 	// loggedWithoutNames have no text outside ASCII.
 	loggedWithoutNames = strings.Fields("alter_instance")
-	// unavailable need a privilege that no client of a cluster has, or a component that the community server lacks.
+	// unavailable need a privilege that no client of a cluster has, or a component that the
+	// community server lacks.
 	unavailable = strings.Fields(`
 		alter_tablespace create_spatial_reference_system drop_spatial_reference_system create_udf create_masking_policy drop_masking_policy`)
 	// notLoggedAsText are logged as rows or not at all, or only run other statements. So are all kinds
@@ -39,21 +40,23 @@ var (
 
 // These tables of information_schema are not compared.
 var (
-	// derivedTables repeat what catalogs or grantTables have, or hold attributes for other engines than InnoDB.
+	// derivedTables repeat what catalogs or grantTables have, or hold attributes for other engines
+	// than InnoDB.
 	derivedTables = strings.Fields(`
 		administrable_role_authorizations applicable_roles enabled_roles role_column_grants role_routine_grants role_table_grants
 		column_privileges schema_privileges table_privileges user_privileges user_attributes
 		key_column_usage table_constraints view_routine_usage view_table_usage st_geometry_columns files
 		json_duality_views json_duality_view_links json_duality_view_tables
 		columns_extensions schemata_extensions tables_extensions table_constraints_extensions`)
-	// serverTables describe the server or the session, or objects that clients cannot create. So do the tables of InnoDB.
+	// serverTables describe the server or the session, or objects that clients cannot create. So do
+	// the tables of InnoDB.
 	serverTables = strings.Fields(`
 		character_sets collations collation_character_set_applicability engines keywords plugins st_units_of_measure
 		optimizer_trace processlist profiling resource_groups st_spatial_reference_systems tablespaces_extensions`)
 )
 
-// CheckClassified returns an error for each kind of statement or object that a server has, and that this package
-// neither generates nor knows to be irrelevant.
+// CheckClassified returns an error for each kind of statement or object that a server has, and that
+// this package neither generates nor knows to be irrelevant.
 func CheckClassified(ctx context.Context, stock *sql.DB) error {
 	counters, err := statementCounters(ctx, stock)
 	errs := []error{err}
@@ -74,7 +77,8 @@ func CheckClassified(ctx context.Context, stock *sql.DB) error {
 	return errors.Join(append(errs, err)...)
 }
 
-// CheckCovered returns an error for each kind of statement that is logged as text, and that a server has not received.
+// CheckCovered returns an error for each kind of statement that is logged as text, and that a
+// server has not received.
 func CheckCovered(ctx context.Context, stock *sql.DB) error {
 	counters, err := statementCounters(ctx, stock)
 	errs := []error{err}

@@ -108,7 +108,8 @@ func (c catalog) add(ctx context.Context, db *sql.DB, schema string, facts inven
 	return err
 }
 
-// definitions returns the scripts' objects on a server, and the rows of the tables whose names begin with rows_.
+// definitions returns the scripts' objects on a server, and the rows of the tables whose names
+// begin with rows_.
 func definitions(ctx context.Context, db *sql.DB) (inventory.Inventory, error) {
 	facts := inventory.Inventory{}
 	for schema, tables := range map[string][]catalog{"information_schema": catalogs, "mysql": grantTables} {

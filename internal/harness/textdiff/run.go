@@ -15,7 +15,8 @@ import (
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
-// foreignAccount has a name that only the encodings of Unicode can express. Its password is Runner.Password.
+// foreignAccount has a name that only the encodings of Unicode can express. Its password is
+// Runner.Password.
 const foreignAccount = "ü中я한"
 
 // catchUpTimeout limits each wait for the members.
@@ -87,7 +88,8 @@ func (r *Runner) begin(ctx context.Context, script *Script) (s *session, err err
 	return s, errors.Join(s.must(ctx, setup...), s.author.must(ctx, setup...))
 }
 
-// Run runs scripts side by side, compares the servers after each phase, and drops the scripts' objects.
+// Run runs scripts side by side, compares the servers after each phase, and drops the scripts'
+// objects.
 func (r *Runner) Run(ctx context.Context, scripts []*Script) error {
 	var sessions []*session
 	defer func() { r.disconnect(sessions) }()
@@ -183,7 +185,8 @@ func withoutHashes(facts inventory.Inventory) inventory.Inventory {
 	return facts
 }
 
-// catchUp waits until the events that are due have expired, and the followers have applied everything.
+// catchUp waits until the events that are due have expired, and the followers have applied
+// everything.
 func (r *Runner) catchUp(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()

@@ -18,7 +18,8 @@ const (
 	errNotSupported = 1235
 )
 
-// undeliverable lists the errors for a statement that cannot be prepared, or cannot be in a procedure.
+// undeliverable lists the errors for a statement that cannot be prepared, or cannot be in a
+// procedure.
 var undeliverable = []uint16{1295, 1303, 1314, 1357, 1576}
 
 // errorCode returns the code of a server's error, and 0 for nil or any other error.
@@ -41,15 +42,16 @@ func refusal(err error) string {
 type session struct {
 	*Script
 	cluster, stock *sql.Conn
-	// author is a second pair of connections with the same settings, and account is the name of its account.
+	// author is a second pair of connections with the same settings, and account is the name of its
+	// account.
 	author     *session
 	account    string
 	procedures int
 }
 
-// both sends a statement to the cluster and, unless the cluster refuses it, to the stock server. The
-// first result is the error that the client has got. The second reports that the two have answered
-// differently, or that a connection has failed.
+// both sends a statement to the cluster and, unless the cluster refuses it, to the stock server.
+// The first result is the error that the client has got. The second reports that the two have
+// answered differently, or that a connection has failed.
 func (s *session) both(ctx context.Context, text string, prepare bool) (answer, err error) {
 	send := func(conn *sql.Conn) error {
 		if !prepare {
@@ -74,7 +76,8 @@ func (s *session) both(ctx context.Context, text string, prepare bool) (answer, 
 	return answer, nil
 }
 
-// send sends a statement in the given way, or directly if MySQL does not allow that way. It has the results of both.
+// send sends a statement in the given way, or directly if MySQL does not allow that way. It has the
+// results of both.
 func (s *session) send(ctx context.Context, text string, way delivery) (answer, err error) {
 	switch way {
 	case direct, prepared:
@@ -92,7 +95,8 @@ func (s *session) send(ctx context.Context, text string, way delivery) (answer, 
 	return answer, err
 }
 
-// call runs a body as a procedure. Another session of the script creates it, so that no transaction is committed.
+// call runs a body as a procedure. Another session of the script creates it, so that no transaction
+// is committed.
 func (s *session) call(ctx context.Context, body string) (answer, err error) {
 	s.procedures++
 	name := fmt.Sprintf("wrapper%d()", s.procedures)

@@ -9,8 +9,8 @@ import (
 
 // Tally counts the outcomes of statements. The zero value is empty.
 type Tally struct {
-	// Executed, Rejected and Refused count the statements that have succeeded, that the stock server has
-	// rejected too, and that only the cluster has refused.
+	// Executed, Rejected and Refused count the statements that have succeeded, that the stock
+	// server has rejected too, and that only the cluster has refused.
 	Executed, Rejected, Refused int
 
 	facts     int

@@ -88,8 +88,8 @@ func (r *eventReader) statement(h binlog.Header, head []byte) error {
 	return err
 }
 
-// repair corrects the text that the source has logged inexactly; see queryevent.RepairText. A cluster
-// has already done that. If the repair fails, the event is returned unchanged.
+// repair corrects the text that the source has logged inexactly; see queryevent.RepairText. A
+// cluster has already done that. If the repair fails, the event is returned unchanged.
 func (r *eventReader) repair(event []byte) ([]byte, error) {
 	if r.trusted {
 		return event, nil

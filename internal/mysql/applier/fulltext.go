@@ -83,8 +83,8 @@ type fullTextTable struct {
 // Progress returns the running rebuild, or nil. It never blocks.
 func (f *FullTextIndexes) Progress() *RebuildProgress { return f.progress.Load() }
 
-// RecoverAtStart rebuilds the tables whose FULLTEXT indexes may be damaged, however long that takes.
-// It must run before anything changes or searches rows. The caller holds Supervisor.Work.
+// RecoverAtStart rebuilds the tables whose FULLTEXT indexes may be damaged, however long that
+// takes. It must run before anything changes or searches rows. The caller holds Supervisor.Work.
 func (f *FullTextIndexes) RecoverAtStart(ctx context.Context) error {
 	if f.Config().NeverSearched {
 		return nil

@@ -149,9 +149,9 @@ func withDefaultStopwords(ctx context.Context, conn *sql.Conn, build func() erro
 }
 
 // lockTimeout returns the SET statement that limits the lock waits of a FULLTEXT rebuild. Normally,
-// the limit is a week, because the table may be locked by a transaction that crash recovery is still
-// rolling back. If a prepared XA transaction exists, the limit is short, because waiting does not
-// make such a transaction release its locks.
+// the limit is a week, because the table may be locked by a transaction that crash recovery is
+// still rolling back. If a prepared XA transaction exists, the limit is short, because waiting does
+// not make such a transaction release its locks.
 func lockTimeout(ctx context.Context, conn *sql.Conn) string {
 	if prepared, err := hasPrepared(ctx, conn); err != nil || prepared {
 		return sqladmin.ShortLockWait + ", innodb_lock_wait_timeout = 1"

@@ -110,8 +110,8 @@ var listings = map[Kind]struct{ from, condition, schema, name, table, order stri
 		"1, 3, action_timing, event_manipulation, action_order"},
 }
 
-// Contents are the kinds of objects that a schema contains, in an order in which they can be created.
-// Callers must not modify the slice.
+// Contents are the kinds of objects that a schema contains, in an order in which they can be
+// created. Callers must not modify the slice.
 var Contents = []Kind{Table, Library, Function, Procedure, View, Trigger, Event}
 
 // List returns the objects of the given kinds, grouped by kind. Each kind must be listed in

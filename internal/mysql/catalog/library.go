@@ -20,8 +20,8 @@ func HasLibraries(ctx context.Context, q table.Queryer) (bool, error) {
 }
 
 // exactLibrary corrects the output of SHOW CREATE LIBRARY, which is in UTF-8. The server prints the
-// comment with backslash escapes in every SQL mode. It also puts the code between dollar quotes that
-// end too early if the code ends with a dollar sign.
+// comment with backslash escapes in every SQL mode. It also puts the code between dollar quotes
+// that end too early if the code ends with a dollar sign.
 func (o Object) exactLibrary() (Object, error) {
 	o.Client, o.Collation = "utf8mb4", "utf8mb4_0900_ai_ci"
 	mode := o.Mode()
@@ -62,8 +62,8 @@ func (o Object) LibraryClause() sqltext.Tokens {
 	return t[at:t.SkipParentheses(at+1)]
 }
 
-// withRelativeLibraries removes the routine's own schema from the names of its libraries. The server
-// prints it always, so a copy in another schema would use the libraries of the original.
+// withRelativeLibraries removes the routine's own schema from the names of its libraries. The
+// server prints it always, so a copy in another schema would use the libraries of the original.
 func (o Object) withRelativeLibraries(ctx context.Context, q table.Queryer) (Object, error) {
 	clause := o.LibraryClause()
 	e := sqltext.Editor{Text: o.Text}

@@ -1,4 +1,5 @@
-// Package charset converts text between MySQL's character sets and UTF-8, exactly as the server does.
+// Package charset converts text between MySQL's character sets and UTF-8, exactly as the server
+// does.
 //
 // The server's mappings differ from the published ones. For example, its latin1 assigns the five
 // bytes that Windows-1252 leaves out. The files in the directory tables are therefore generated

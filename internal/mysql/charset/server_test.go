@@ -24,8 +24,8 @@ type serverSet struct {
 	collations []string
 }
 
-// candidates holds, for each size, a query for the byte strings that could be codes. checkCharacters
-// would find a code of another form.
+// candidates holds, for each size, a query for the byte strings that could be codes.
+// checkCharacters would find a code of another form.
 var candidates = map[int]string{
 	1: "SELECT b AS code FROM bytes",
 	2: "SELECT CONCAT(x.b, y.b) AS code FROM bytes x, bytes y WHERE x.n >= 128",
@@ -34,8 +34,8 @@ var candidates = map[int]string{
 		"SELECT CONCAT(x.b, y.b) AS code FROM halves x, halves y",
 }
 
-// The oracle is the server's CONVERT function, for every code of every character set that the server has.
-// With -update, the test writes the tables, and passes at the next run.
+// The oracle is the server's CONVERT function, for every code of every character set that the
+// server has. With -update, the test writes the tables, and passes at the next run.
 func TestTablesEqualServer(t *testing.T) {
 	testenv.OnlyFull(t)
 	server := mysqltest.Start(t, mysqltest.Options{})
@@ -122,7 +122,8 @@ func checkCollations(t *testing.T, set *charset.Set, s serverSet) {
 	}
 }
 
-// checkCodes requires that exactly the assigned codes are decoded, and that their characters can be encoded.
+// checkCodes requires that exactly the assigned codes are decoded, and that their characters can be
+// encoded.
 func checkCodes(t *testing.T, set *charset.Set, assigned []charset.Assignment) {
 	short := map[string]bool{}
 	for _, a := range assigned {
@@ -151,7 +152,8 @@ func checkCodes(t *testing.T, set *charset.Set, assigned []charset.Assignment) {
 	}
 }
 
-// checkCharacters lets the server encode the Basic Multilingual Plane and two planes above it, and decode the result.
+// checkCharacters lets the server encode the Basic Multilingual Plane and two planes above it, and
+// decode the result.
 func checkCharacters(t *testing.T, db *sql.DB, set *charset.Set) {
 	planes := "0"
 	if _, ok := set.Encode("\U00010000"); ok || !charset.HasTable(set.Name) {
@@ -178,7 +180,8 @@ func checkCharacters(t *testing.T, db *sql.DB, set *charset.Set) {
 	}
 }
 
-// Windows-1252 leaves these five bytes unassigned, but they are common in UTF-8 that a client declares as latin1.
+// Windows-1252 leaves these five bytes unassigned, but they are common in UTF-8 that a client
+// declares as latin1.
 func TestReadTextAcceptsEveryByteOfLatin1(t *testing.T) {
 	const latin1 = 8
 	if got, ok := charset.ReadText([]byte("\x80\x81\x8d\x8f\x90\x9d"), latin1); got != "€\u0081\u008d\u008f\u0090\u009d" || !ok {

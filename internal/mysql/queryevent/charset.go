@@ -71,7 +71,8 @@ func (st queryStatus) utf8Of(name string) (string, bool) {
 	return name, st.readable(name)
 }
 
-// setOf returns the character set of a collation ID within an event, or nil if it is absent or unknown.
+// setOf returns the character set of a collation ID within an event, or nil if it is absent or
+// unknown.
 func setOf(collation []byte) *charset.Set {
 	if collation == nil {
 		return nil

@@ -150,7 +150,8 @@ func (c *conversion) convert(i int) int {
 		c.editor.Replace(c.s[i:i+1], text)
 		return 1
 	case t.IsName() && c.s.Is(i+1, "."):
-		// The client cannot have written this schema, so it is the default. The server names it for a library.
+		// The client cannot have written this schema, so it is the default. The server names it for
+		// a library.
 		c.editor.Remove(c.s[i : i+2])
 		return 2
 	}
@@ -164,8 +165,8 @@ func (c *conversion) encode(text string) (string, bool) {
 	return c.client.Encode(text)
 }
 
-// body returns the body of a routine in another language than SQL. The server has converted each byte of
-// a binary client's body to the character with that number.
+// body returns the body of a routine in another language than SQL. The server has converted each
+// byte of a binary client's body to the character with that number.
 func (c *conversion) body(text string) (string, bool) {
 	if c.client == nil || c.client.Name != "binary" {
 		return c.encode(text)
@@ -192,8 +193,8 @@ func (c *conversion) name(t sqltext.Token) (string, bool) {
 	return c.st.mode().Name(name), ok && !IsMisread(name, c.st.mode())
 }
 
-// IsMisread reports whether the server would read a quoted name as another. If a name has a backtick,
-// the server also takes the second byte of a character for one, and drops the next byte.
+// IsMisread reports whether the server would read a quoted name as another. If a name has a
+// backtick, the server also takes the second byte of a character for one, and drops the next byte.
 func IsMisread(name string, mode sqltext.Mode) bool {
 	backticks := len(mode.Name(name)) - len(name) - len("``")
 	return backticks > 0 && backticks < strings.Count(name, "`")
@@ -243,8 +244,8 @@ func (c *conversion) text(t sqltext.Token) (string, bool) {
 	return mode.Text(encoded), ok
 }
 
-// member returns a member of the ENUM or SET that a function returns. A replica converts a string to
-// the connection's character set, and then to that of the type. If that would change the member,
+// member returns a member of the ENUM or SET that a function returns. A replica converts a string
+// to the connection's character set, and then to that of the type. If that would change the member,
 // it is written in hexadecimal.
 func (c *conversion) member(i int) (string, bool) {
 	value, connection := generatedValue(c.s[i]), setOf(c.st.connection)

@@ -49,7 +49,8 @@ func (st queryStatus) declareUTF8(text string) {
 	}
 }
 
-// serverMode returns the lexer settings for text that the server has generated with backslash escapes.
+// serverMode returns the lexer settings for text that the server has generated with backslash
+// escapes.
 func (st queryStatus) serverMode() sqltext.Mode {
 	mode := st.mode()
 	mode.Encoding, mode.NoBackslashEscapes = sqltext.UTF8, false
@@ -69,9 +70,9 @@ func InUTF8(s sqltext.Tokens) bool {
 	return true
 }
 
-// repairAccountStatement recognizes a CREATE USER, ALTER USER or GRANT that the server has generated.
-// SET PASSWORD is logged as such an ALTER USER. Grants of roles and ALTER USER ... DEFAULT ROLE are
-// logged verbatim.
+// repairAccountStatement recognizes a CREATE USER, ALTER USER or GRANT that the server has
+// generated. SET PASSWORD is logged as such an ALTER USER. Grants of roles and ALTER USER ...
+// DEFAULT ROLE are logged verbatim.
 func repairAccountStatement(text string, st queryStatus) (string, bool) {
 	mode := st.mode()
 	switch verbatim := sqltext.Head(text, mode, headTokens); {
@@ -92,8 +93,8 @@ func repairAccountStatement(text string, st queryStatus) (string, bool) {
 	return escaped, true
 }
 
-// escapeRequirements escapes the backslashes in the values of a REQUIRE clause, which the server logs as
-// raw bytes. In sjis, for example, the second byte of a character can be one.
+// escapeRequirements escapes the backslashes in the values of a REQUIRE clause, which the server
+// logs as raw bytes. In sjis, for example, the second byte of a character can be one.
 func escapeRequirements(text string, mode sqltext.Mode) string {
 	if mode.NoBackslashEscapes {
 		return text
@@ -112,8 +113,9 @@ func escapeRequirements(text string, mode sqltext.Mode) string {
 // no space after EXISTS. Older servers omit IF EXISTS.
 var expiry = regexp.MustCompile("(?s)^DROP EVENT (IF EXISTS[^ \\t\\r\\n/]|[`\"].+[`\"]\\.[`\"].+[`\"]$)")
 
-// repairExpiry recognizes the DROP EVENT of the event scheduler, whose threads have sql_auto_is_null
-// set. If sql_quote_show_create is off, the name follows EXISTS directly, so a space is inserted.
+// repairExpiry recognizes the DROP EVENT of the event scheduler, whose threads have
+// sql_auto_is_null set. If sql_quote_show_create is off, the name follows EXISTS directly, so a
+// space is inserted.
 func repairExpiry(text string, st queryStatus) (string, bool) {
 	if st.options&optionAutoIsNull == 0 || !expiry.MatchString(text) || !utf8.ValidString(text) {
 		return text, false
@@ -125,8 +127,8 @@ func repairExpiry(text string, st queryStatus) (string, bool) {
 	return text, true
 }
 
-// repairLibrary removes the escapes from the comment of a CREATE LIBRARY, if sql_mode disables them.
-// The library keeps the sql_mode, so that cannot be changed instead.
+// repairLibrary removes the escapes from the comment of a CREATE LIBRARY, if sql_mode disables
+// them. The library keeps the sql_mode, so that cannot be changed instead.
 func repairLibrary(text string, st queryStatus) (string, bool) {
 	if st.mode().NoBackslashEscapes {
 		s := sqltext.Head(text, st.serverMode(), headTokens)

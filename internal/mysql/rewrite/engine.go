@@ -7,9 +7,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// Some clauses mean little or nothing to MyISAM and the other replaced engines, but would take effect
-// in InnoDB. ROW_FORMAT = COMPACT limits the lengths of rows and keys, KEY_BLOCK_SIZE asks for
-// compression, and a foreign key refuses or deletes rows. This file removes those effects.
+// Some clauses mean little or nothing to MyISAM and the other replaced engines, but would take
+// effect in InnoDB. ROW_FORMAT = COMPACT limits the lengths of rows and keys, KEY_BLOCK_SIZE asks
+// for compression, and a foreign key refuses or deletes rows. This file removes those effects.
 
 // conversion is what the options of one CREATE TABLE or ALTER TABLE say.
 type conversion struct {

@@ -79,8 +79,8 @@ func (g *foreignTables) script() string {
 	return text
 }
 
-// convertedTablesEqualOriginals requires that each table that the server accepts with its own engine also
-// loads as an InnoDB table, with the same columns, indexes and constraints.
+// convertedTablesEqualOriginals requires that each table that the server accepts with its own
+// engine also loads as an InnoDB table, with the same columns, indexes and constraints.
 func convertedTablesEqualOriginals(t *testing.T, server *mysqltest.Server) {
 	server.Exec(t, "USE d; SET NAMES utf8mb4, sql_mode = DEFAULT; CREATE TABLE p (id INT PRIMARY KEY, n INT, UNIQUE (id, n))")
 	version, err := table.Values[string](t.Context(), server.DB, "SELECT VERSION()")

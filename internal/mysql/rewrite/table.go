@@ -142,7 +142,8 @@ func (r *rewriter) partitionEngines(s sqltext.Tokens, c *conversion) {
 	}
 }
 
-// engine replaces another storage engine with InnoDB. If a statement names several, the last one counts.
+// engine replaces another storage engine with InnoDB. If a statement names several, the last one
+// counts.
 func (r *rewriter) engine(name sqltext.Token, c *conversion) {
 	other := slices.Contains(otherEngines, name.Lower())
 	c.ignoresClauses = other && name.Lower() != "xtradb" // XtraDB is a variant of InnoDB

@@ -83,8 +83,8 @@ func (c *catalog) loadSettings() {
 	}
 }
 
-// load reads the server's settings, routines, views and foreign keys. It does not read triggers (see
-// loadTriggers) or primary keys, which are read on demand.
+// load reads the server's settings, routines, views and foreign keys. It does not read triggers
+// (see loadTriggers) or primary keys, which are read on demand.
 func (c *catalog) load() {
 	c.loadSettings()
 	c.loadViews()

@@ -10,8 +10,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
-// MayDefine reports whether a text contains a CREATE, ALTER or RENAME statement. If it returns false, the
-// caller can skip CheckDefinitions. MayDefine does not allocate.
+// MayDefine reports whether a text contains a CREATE, ALTER or RENAME statement. If it returns
+// false, the caller can skip CheckDefinitions. MayDefine does not allocate.
 func MayDefine(text string, mode sqltext.Mode) bool {
 	l, first := sqltext.NewLexer(text, mode), true
 	for t := l.Next(); t.Kind != sqltext.End; t = l.Next() {

@@ -10,8 +10,8 @@ import (
 )
 
 // mayCloseCycle reports whether a DDL statement could let a trigger change the row that fired it,
-// through a foreign key cascade. The result is true if the statement creates a trigger, a routine, a
-// view or a foreign key action, drops a primary key, or renames a table.
+// through a foreign key cascade. The result is true if the statement creates a trigger, a routine,
+// a view or a foreign key action, drops a primary key, or renames a table.
 func mayCloseCycle(s sqltext.Tokens) bool {
 	d := ddl.Parse(s)
 	if d.Is(ddl.Create, ddl.Trigger, ddl.Procedure, ddl.Function) || d.Has(ddl.DropPrimaryKey) {

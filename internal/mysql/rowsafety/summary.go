@@ -7,8 +7,8 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Summary describes what one statement does itself, without the programs that it runs. A name has no
-// schema unless the statement qualifies it.
+// Summary describes what one statement does itself, without the programs that it runs. A name has
+// no schema unless the statement qualifies it.
 type Summary struct {
 	Changes []Change
 	Calls   []table.Name // routines and built-in functions

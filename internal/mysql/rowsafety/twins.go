@@ -13,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Twins are rows of a table without a key that differ only in the types of JSON values, such as a DECIMAL 1.5
-// and a DOUBLE 1.5, or 1 and 1.0. A replica treats them as equal, and changes whichever it finds first. That
-// is correct only if a statement changes all of them.
+// Twins are rows of a table without a key that differ only in the types of JSON values, such as a
+// DECIMAL 1.5 and a DOUBLE 1.5, or 1 and 1.0. A replica treats them as equal, and changes whichever
+// it finds first. That is correct only if a statement changes all of them.
 
 // Column describes a column of a table.
 type Column struct {
@@ -23,8 +23,8 @@ type Column struct {
 	JSON, Virtual bool
 }
 
-// KeylessWithJSON returns the columns in the output of SHOW CREATE TABLE, if the table has a JSON column and no
-// key. A unique key counts if its columns are NOT NULL.
+// KeylessWithJSON returns the columns in the output of SHOW CREATE TABLE, if the table has a JSON
+// column and no key. A unique key counts if its columns are NOT NULL.
 func KeylessWithJSON(definition sqltext.Tokens) (columns []Column) {
 	notNull := map[string]bool{}
 	for _, clause := range ddl.Parse(definition).Clauses { // the columns precede the keys
@@ -45,8 +45,9 @@ func KeylessWithJSON(definition sqltext.Tokens) (columns []Column) {
 	return columns
 }
 
-// MaySeparateTwins reports whether an UPDATE or DELETE may change some twins and not others: it can stop
-// early, uses a JSON column, or has a value that varies between rows. It does not consider stored functions.
+// MaySeparateTwins reports whether an UPDATE or DELETE may change some twins and not others: it can
+// stop early, uses a JSON column, or has a value that varies between rows. It does not consider
+// stored functions.
 func MaySeparateTwins(s sqltext.Tokens, columns []Column) bool {
 	return slices.ContainsFunc(s, func(t sqltext.Token) bool {
 		named := func(c Column) bool { return (c.JSON || c.Virtual) && strings.EqualFold(c.Name, t.Value()) }
@@ -55,7 +56,8 @@ func MaySeparateTwins(s sqltext.Tokens, columns []Column) bool {
 	})
 }
 
-// HasTwins searches a table with the given function. It fails if the table has more than maxRows rows.
+// HasTwins searches a table with the given function. It fails if the table has more than maxRows
+// rows.
 func HasTwins(name table.Name, columns []Column, maxRows int, query func(string) ([][]string, error)) (bool, error) {
 	beyond, err := query(fmt.Sprintf("SELECT 1 FROM %s LIMIT %d, 1", name.Quoted(), maxRows))
 	if len(beyond) > 0 || err != nil {
@@ -71,7 +73,8 @@ func HasTwins(name table.Name, columns []Column, maxRows int, query func(string)
 			others = append(others, "IFNULL(SHA2(CAST("+sqltext.Name(c.Name)+" AS BINARY), 224), '')")
 		}
 	}
-	// The server cannot be relied on to group documents, so it only selects the rows whose other columns are not unique.
+	// The server cannot be relied on to group documents, so it only selects the rows whose other
+	// columns are not unique.
 	rest := "SHA2(CONCAT_WS(',', " + strings.Join(append(others, "''"), ", ") + "), 224)"
 	rows, err := query(fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[3]s IN (SELECT %[3]s phxsql_rest FROM %[2]s GROUP BY phxsql_rest HAVING COUNT(*) > 1)",
 		strings.Join(append(documents, rest), ", "), name.Quoted(), rest))
@@ -90,7 +93,8 @@ func HasTwins(name table.Name, columns []Column, maxRows int, query func(string)
 	return false, err
 }
 
-// withoutNumberFormats returns a text that is equal for documents that differ only in how numbers are written.
+// withoutNumberFormats returns a text that is equal for documents that differ only in how numbers
+// are written.
 func withoutNumberFormats(document string) string {
 	var b strings.Builder
 	d := json.NewDecoder(strings.NewReader(document))

@@ -73,7 +73,8 @@ func (c *catalog) throughViews(changes []change) (found []change) {
 	return found
 }
 
-// rename gives a table or view another name. The bodies of programs and views keep the names in their texts.
+// rename gives a table or view another name. The bodies of programs and views keep the names in
+// their texts.
 func (c *catalog) rename(from, to name) {
 	follow := func(n *name) {
 		if *n == from {

@@ -126,7 +126,8 @@ func (e *Events) restoreStatus(ctx context.Context, t Takeover, start bool) erro
 	return errors.Join(err, failed)
 }
 
-// settle executes the decision about each selected event, and reports whether any needed a statement.
+// settle executes the decision about each selected event, and reports whether any needed a
+// statement.
 func (e *Events) settle(ctx context.Context, t Takeover, selected func(Event) bool) (changed bool, err error) {
 	conn, end, err := e.Session(ctx)
 	if err != nil {

@@ -48,8 +48,8 @@ func (t Timing) IsOver() bool { return !t.Last.IsZero() && !t.Last.After(t.Now) 
 // server that restarts.
 //
 // A recurring event also counts as ended in the second before its last due time, which may pass
-// before the scheduler has started. An enabled event without a next due time would corrupt the order
-// of MySQL's queue, so that other events start late or never.
+// before the scheduler has started. An enabled event without a next due time would corrupt the
+// order of MySQL's queue, so that other events start late or never.
 func (h Horizon) Ended(e Event) bool {
 	switch {
 	case !e.Once:

@@ -13,8 +13,8 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
 
-// checkGeneratedText refuses a statement for which the server would generate a text that says something
-// else, and that queryevent.RepairText cannot correct.
+// checkGeneratedText refuses a statement for which the server would generate a text that says
+// something else, and that queryevent.RepairText cannot correct.
 func (r *review) checkGeneratedText(t sqltext.Tokens, d ddl.Statement) error {
 	if t.Match(0, "grant", "proxy", "on", "current_user") { // the master stores an empty name, but logs the account
 		return state.Unsupported("GRANT PROXY ON CURRENT_USER cannot be replicated", "name the account")
@@ -23,7 +23,8 @@ func (r *review) checkGeneratedText(t sqltext.Tokens, d ddl.Statement) error {
 	if mode.Encoding >= sqltext.GBK && hasMisreadName(t, mode) { // the statement may come from a variable
 		return errMisreadName
 	}
-	// The catalog has a program's text in UTF-8, so the caller's character set stands in for the program's.
+	// The catalog has a program's text in UTF-8, so the caller's character set stands in for the
+	// program's.
 	if d.MayRebuild() && (mode.Encoding != sqltext.UTF8 || r.c.SessionMode().Encoding != sqltext.UTF8) {
 		return r.checkPartitionValues(d.Table(), mode)
 	}
@@ -42,8 +43,8 @@ func hasMisreadName(t sqltext.Tokens, mode sqltext.Mode) bool {
 	return slices.ContainsFunc(t, func(k sqltext.Token) bool { return k.Kind == sqltext.Quoted && queryevent.IsMisread(k.Value(), mode) })
 }
 
-// refuseMisreadName refuses a command with a name that the server would misread. It reads past the end of
-// that name, and logs what it finds there in statements such as SAVEPOINT and DROP TABLE.
+// refuseMisreadName refuses a command with a name that the server would misread. It reads past the
+// end of that name, and logs what it finds there in statements such as SAVEPOINT and DROP TABLE.
 func refuseMisreadName(c *state.Command) error {
 	if c.Mode.Encoding < sqltext.GBK || !strings.Contains(c.Text, "``") {
 		return nil
@@ -54,9 +55,10 @@ func refuseMisreadName(c *state.Command) error {
 	return nil
 }
 
-// checkPartitionValues refuses DDL on a table from a client that does not use UTF-8, if the table's partition
-// values are not ASCII. A session that opens the table parses the server's UTF-8 text of these values in its own
-// character set, and ALTER TABLE stores the result. That depends on each member's table cache.
+// checkPartitionValues refuses DDL on a table from a client that does not use UTF-8, if the table's
+// partition values are not ASCII. A session that opens the table parses the server's UTF-8 text of
+// these values in its own character set, and ALTER TABLE stores the result. That depends on each
+// member's table cache.
 func (r *review) checkPartitionValues(name ddl.Name, mode sqltext.Mode) error {
 	var literals []func(string) string
 	if mode.Encoding != sqltext.UTF8 {
@@ -82,9 +84,10 @@ func (r *review) checkPartitionValues(name ddl.Name, mode sqltext.Mode) error {
 	return nil
 }
 
-// checkImitation refuses a CREATE TABLE that looks like one that the server has generated, such as the output of
-// SHOW CREATE TABLE for a table with a generated key. The binary log does not tell the two apart. Followers read
-// both in UTF-8 and with backslash escapes, so the statement is refused if the master would read it otherwise.
+// checkImitation refuses a CREATE TABLE that looks like one that the server has generated, such as
+// the output of SHOW CREATE TABLE for a table with a generated key. The binary log does not tell
+// the two apart. Followers read both in UTF-8 and with backslash escapes, so the statement is
+// refused if the master would read it otherwise.
 func (r *review) checkImitation(t, columns sqltext.Tokens, mode sqltext.Mode) error {
 	hasKey := columns.At(0).Value() == "my_row_id" && columns.Match(1, "bigint", "unsigned", "not", "null", "auto_increment", "invisible", ",")
 	if !hasKey && queryevent.StartTransactionClause(t) == nil {
@@ -105,9 +108,9 @@ func (r *review) checkImitation(t, columns sqltext.Tokens, mode sqltext.Mode) er
 	return state.Unsupported(reason+"in UTF-8", "send it directly, after SET NAMES utf8mb4")
 }
 
-// checkGeneratedKey refuses a table to which the server would add a primary key, if the server would describe it
-// inexactly. As for CREATE TABLE ... SELECT, it logs the output of SHOW CREATE TABLE. The definition begins
-// with the column list.
+// checkGeneratedKey refuses a table to which the server would add a primary key, if the server
+// would describe it inexactly. As for CREATE TABLE ... SELECT, it logs the output of SHOW CREATE
+// TABLE. The definition begins with the column list.
 func (r *review) checkGeneratedKey(definition sqltext.Tokens, mode sqltext.Mode) error {
 	end := definition.SkipParentheses(0)
 	if slices.ContainsFunc(definition[:end], func(k sqltext.Token) bool { return k.Is("primary") }) {

@@ -16,14 +16,15 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// A procedure is judged when it is called, because only then are its arguments and tables known, and so that
-// a dump with such a procedure still loads. An event is judged when it is defined, because no client runs it.
+// A procedure is judged when it is called, because only then are its arguments and tables known,
+// and so that a dump with such a procedure still loads. An event is judged when it is defined,
+// because no client runs it.
 
 // reviewedVerbs begin the statements that review.statement examines.
 var reviewedVerbs = []string{"create", "alter", "rename", "xa", "grant", "revoke"}
 
-// refuseIndirect applies the rules for a client's statements to those that the command runs through stored
-// programs and prepared statements.
+// refuseIndirect applies the rules for a client's statements to those that the command runs through
+// stored programs and prepared statements.
 func refuseIndirect(c *state.Command, script *sqltext.Script, conn state.Conn, catalog state.Programs) error {
 	if c.Code() == wire.ComStmtPrepare || !c.Analysis.Has(statement.Call, statement.Execute, statement.Compound, statement.Other) {
 		return nil
@@ -125,7 +126,8 @@ func (r *review) mode() sqltext.Mode {
 	return r.c.SessionMode()
 }
 
-// sqlMode returns an expression for the sql_mode of the current statement. An event gets the session's.
+// sqlMode returns an expression for the sql_mode of the current statement. An event gets the
+// session's.
 func (r *review) sqlMode() string {
 	if r.program != nil && r.program.Kind != ddl.Event {
 		return "'" + r.program.SQLMode + "'"
@@ -133,8 +135,8 @@ func (r *review) sqlMode() string {
 	return "@@sql_mode"
 }
 
-// CheckLogged applies the rules that need only a statement's tokens to a statement in the binary log. That
-// finds those which no proxy could see, such as dynamic SQL that is read from a table.
+// CheckLogged applies the rules that need only a statement's tokens to a statement in the binary
+// log. That finds those which no proxy could see, such as dynamic SQL that is read from a table.
 func CheckLogged(d ddl.Statement, text string, mode sqltext.Mode) error {
 	switch {
 	case d.Is(ddl.Alter, ddl.Table):
@@ -145,8 +147,8 @@ func CheckLogged(d ddl.Statement, text string, mode sqltext.Mode) error {
 	return nil
 }
 
-// CheckLoggedMembers refuses a logged CREATE TABLE ... SELECT, given the real members of the new table's
-// ENUM and SET columns, if its text does not have them.
+// CheckLoggedMembers refuses a logged CREATE TABLE ... SELECT, given the real members of the new
+// table's ENUM and SET columns, if its text does not have them.
 func CheckLoggedMembers(members []string) error {
 	if slices.ContainsFunc(members, hasWideCharacter) {
 		return state.Unsupported("CREATE TABLE ... SELECT does not replicate "+wideMembers, createThenInsert)

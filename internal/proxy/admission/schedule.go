@@ -10,8 +10,8 @@ import (
 // evaluates the schedule when it prepares the statement, and logs neither that time nor the time
 // zone. Even with literal times, followers would therefore store another schedule, or no event.
 //
-// The statement is refused at its execution, so that drivers still get error 1295 from a server that
-// cannot prepare it.
+// The statement is refused at its execution, so that drivers still get error 1295 from a server
+// that cannot prepare it.
 func checkPreparedSchedule(t sqltext.Tokens) error {
 	if d := ddl.Parse(t); d.Kind != ddl.Event || !t.Match(d.Next, "on", "schedule") {
 		return nil

@@ -33,8 +33,8 @@ const (
 // TimeZone is the first of Variables.
 const TimeZone = "time_zone"
 
-// Variables lists the session variables on which the expressions of a table can depend: the time zone,
-// and then table.PinnedVariables. It must not be changed.
+// Variables lists the session variables on which the expressions of a table can depend: the time
+// zone, and then table.PinnedVariables. It must not be changed.
 var Variables = func() (names [1 + len(table.PinnedVariables)]string) {
 	names[0] = TimeZone
 	for i, v := range table.PinnedVariables {

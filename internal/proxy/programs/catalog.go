@@ -7,8 +7,8 @@
 // catalog remembers for some time how a dropped program changed session state, because a session may
 // have run it before it was dropped.
 //
-// The catalog also keeps the programs' code. Index.Expand tells the guards which statements a command may
-// run through programs and prepared statements.
+// The catalog also keeps the programs' code. Index.Expand tells the guards which statements a
+// command may run through programs and prepared statements.
 package programs
 
 import (
@@ -59,8 +59,8 @@ type Catalog struct {
 	unavailable bool
 
 	loadedBodies, observedBodies []*Body
-	// changes counts the statements that may define or remove a program. loadedChanges is its value when the
-	// last successful load began.
+	// changes counts the statements that may define or remove a program. loadedChanges is its value
+	// when the last successful load began.
 	changes, loadedChanges uint64
 	refreshFailed          time.Time
 }

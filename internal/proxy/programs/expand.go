@@ -15,9 +15,10 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
 
-// A guard must judge a statement wherever it runs. Expand therefore replaces a command with everything that
-// it may run. For CALL p('t'), where p prepares CONCAT('DELETE FROM ', name), that is the CALL, the statements
-// of p, DELETE FROM t, and the statements of the triggers of t. The guards see only these statements.
+// A guard must judge a statement wherever it runs. Expand therefore replaces a command with
+// everything that it may run. For CALL p('t'), where p prepares CONCAT('DELETE FROM ', name), that
+// is the CALL, the statements of p, DELETE FROM t, and the statements of the triggers of t. The
+// guards see only these statements.
 
 const (
 	// maxSteps limits an expansion. Beyond it, a program that has already been expanded is omitted.
@@ -31,7 +32,8 @@ const (
 // Step is a part of what a command may run.
 type Step struct {
 	Kind rewrite.StepKind
-	// Statement is set for a simple step. Its Parts are the functions and triggers that can run during it.
+	// Statement is set for a simple step. Its Parts are the functions and triggers that can run
+	// during it.
 	Statement *Statement
 	Parts     []Step
 	Label     string
@@ -44,7 +46,8 @@ type Step struct {
 type Statement struct {
 	sqltext.Tokens
 	rowsafety.Summary
-	// Text includes optimizer hints. In dynamic SQL, rowsafety.UnknownPart stands for what cannot be known in advance.
+	// Text includes optimizer hints. In dynamic SQL, rowsafety.UnknownPart stands for what cannot
+	// be known in advance.
 	Text   string
 	Mode   sqltext.Mode
 	Schema string // the default schema, or "" if it is not known
@@ -85,13 +88,16 @@ func eachStatement(steps []Step, yield func(*Statement) bool) bool {
 // Session is what Expand needs to know about the client's session.
 type Session struct {
 	Schema string // "" if it is not known
-	// Prepared returns the text of a statement that PREPARE has created earlier, or "" if that is not known.
+	// Prepared returns the text of a statement that PREPARE has created earlier, or "" if that is
+	// not known.
 	Prepared func(name string) string
-	// Variable returns the text in a user variable before the command, or "" if that is not known. It may be nil.
+	// Variable returns the text in a user variable before the command, or "" if that is not known.
+	// It may be nil.
 	Variable func(name string) string
 }
 
-// Expand returns what a script may run. It does not evaluate conditions, and follows a recursion only once.
+// Expand returns what a script may run. It does not evaluate conditions, and follows a recursion
+// only once.
 func (x *Index) Expand(script *sqltext.Script, session Session) []Step {
 	e := expander{index: x, session: session, running: map[*Body]bool{}, texts: texts{}}
 	return e.script(script, &scope{schema: session.Schema}, false)
@@ -123,7 +129,8 @@ func (e *expander) script(script *sqltext.Script, in *scope, prepared bool) (ste
 	return steps
 }
 
-// read describes a statement of a script. Of a long list of rows, it keeps only the calls of stored functions.
+// read describes a statement of a script. Of a long list of rows, it keeps only the calls of stored
+// functions.
 func (e *expander) read(text string, s *sqltext.Statement) *Statement {
 	var kept sqltext.Tokens
 	var calls []table.Name
@@ -253,8 +260,8 @@ func (e *expander) program(b *Body, schema string, arguments [][]string) []Step 
 	return []Step{{Kind: rewrite.Sequence, Program: b, Parts: parts}}
 }
 
-// during expands the functions and triggers that a statement may run. If the statement is the query of a
-// view, events lists the changes that are made through the view.
+// during expands the functions and triggers that a statement may run. If the statement is the query
+// of a view, events lists the changes that are made through the view.
 func (e *expander) during(s *Statement, schema string, events []string, seen map[*Body]bool) (steps []Step) {
 	for _, name := range s.Calls {
 		name.Schema = cmp.Or(name.Schema, schema)

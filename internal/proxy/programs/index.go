@@ -79,11 +79,12 @@ func (c *Catalog) Index() *Index {
 	return c.index.Load()
 }
 
-// refreshTimeout limits how long Refresh waits for a server, and how soon it tries again after a failure.
+// refreshTimeout limits how long Refresh waits for a server, and how soon it tries again after a
+// failure.
 const refreshTimeout = 10 * time.Second
 
-// Refresh returns an index without the programs that have been dropped. It loads the catalog if that
-// may be outdated. If no load succeeds, it returns the same as Index.
+// Refresh returns an index without the programs that have been dropped. It loads the catalog if
+// that may be outdated. If no load succeeds, it returns the same as Index.
 func (c *Catalog) Refresh(ctx context.Context) *Index {
 	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
@@ -125,8 +126,9 @@ func (x *Index) reach(verb sqltext.Token) Traits {
 	return x.implicit
 }
 
-// Invoked returns the names in a script through which it may run a program with one of the wanted traits,
-// each with those of the traits that it has. It does not follow the script's own dynamic SQL.
+// Invoked returns the names in a script through which it may run a program with one of the wanted
+// traits, each with those of the traits that it has. It does not follow the script's own dynamic
+// SQL.
 func (x *Index) Invoked(script *sqltext.Script, wanted Traits) iter.Seq2[statement.Name, Traits] {
 	return func(yield func(statement.Name, Traits) bool) {
 		for i := range script.Statements {
@@ -147,7 +149,8 @@ func (x *Index) Invoked(script *sqltext.Script, wanted Traits) iter.Seq2[stateme
 	}
 }
 
-// Reachable returns each statement of the programs that a name may invoke, directly or through others.
+// Reachable returns each statement of the programs that a name may invoke, directly or through
+// others.
 func (x *Index) Reachable(key statement.Name) (all []Statement) {
 	seen := map[statement.Name]bool{key: true}
 	for pending := []statement.Name{key}; len(pending) > 0; pending = pending[1:] {
@@ -179,7 +182,8 @@ func (x *Index) find(kind ddl.Kind, name table.Name) (found []*Body) {
 	return found
 }
 
-// maySpell reports whether two names may be the same. A name in another character set than UTF-8 cannot be compared.
+// maySpell reports whether two names may be the same. A name in another character set than UTF-8
+// cannot be compared.
 func maySpell(a, b string) bool {
 	return strings.EqualFold(a, b) || !utf8.ValidString(a) || !utf8.ValidString(b) || sqltext.FoldRoutineName(a) == sqltext.FoldRoutineName(b)
 }

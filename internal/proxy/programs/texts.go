@@ -14,7 +14,8 @@ import (
 const (
 	// maxCandidates limits the texts that a variable may have. The oldest ones are dropped.
 	maxCandidates = 16
-	// maxText limits the length of a computed text, and maxDepth the nesting of an expression. The rest is unknown.
+	// maxText limits the length of a computed text, and maxDepth the nesting of an expression. The
+	// rest is unknown.
 	maxText  = 64 << 10
 	maxDepth = 32
 	// preparedPrefix makes the name of a prepared statement differ from that of any variable.
@@ -23,7 +24,8 @@ const (
 
 // Assignment is an assignment to a variable.
 type Assignment struct {
-	// Target is in lowercase. It begins with @ for a user variable, and with @@ for a system variable of the session.
+	// Target is in lowercase. It begins with @ for a user variable, and with @@ for a system
+	// variable of the session.
 	Target string
 	Value  sqltext.Tokens
 }
@@ -54,7 +56,8 @@ func union(a, b []string) []string {
 	return a[max(0, len(a)-maxCandidates):]
 }
 
-// assignments returns those of SET, DECLARE, FETCH and SELECT ... INTO. It records declared variables.
+// assignments returns those of SET, DECLARE, FETCH and SELECT ... INTO. It records declared
+// variables.
 func (in *scope) assignments(t sqltext.Tokens) (list []Assignment) {
 	switch {
 	case t.Is(0, "set"):
@@ -124,7 +127,8 @@ func (e *expander) assign(assignments []Assignment, in *scope) {
 	}
 }
 
-// source returns the texts that PREPARE may get. Only for these is the session asked for a variable.
+// source returns the texts that PREPARE may get. Only for these is the session asked for a
+// variable.
 func (e *expander) source(t sqltext.Tokens, in *scope) []string {
 	name := t.At(1).Lower()
 	if _, assigned := e.texts[variable{name: "@" + name}]; t.Is(0, "@") && !assigned && e.session.Variable != nil {

@@ -30,9 +30,10 @@ type StatementFeed struct {
 	largeChange *Statement // the statement of the unfinished chunked transaction, if it has one
 }
 
-// OnChange arranges for f to be called from now on for each transaction that can change a definition
-// or an account. Unlike Journal.OnStatement, it includes CREATE TABLE ... SELECT, and statements that
-// span several log entries. The text of the latter is empty. f must not block or call the journal.
+// OnChange arranges for f to be called from now on for each transaction that can change a
+// definition or an account. Unlike Journal.OnStatement, it includes CREATE TABLE ... SELECT, and
+// statements that span several log entries. The text of the latter is empty. f must not block or
+// call the journal.
 func (f *StatementFeed) OnChange(observe func(Statement)) { f.change.Store(&observe) }
 
 // changeOf returns the statement with which a transaction can change a definition or an account, or

@@ -15,8 +15,8 @@ import (
 // events to enable. Instead, the journal derives each event's status from the statements in the
 // log, and keeps the result as part of its state.
 
-// EventsChanged returns a channel that is closed by the next statement that creates, alters or drops
-// a scheduled event. The master's sessions may not see that change yet.
+// EventsChanged returns a channel that is closed by the next statement that creates, alters or
+// drops a scheduled event. The master's sessions may not see that change yet.
 func (j *Journal) EventsChanged() <-chan struct{} { return j.eventsChanged.Wait() }
 
 // DisabledEvents is the set of disabled scheduled events at one log position. It is immutable, and

@@ -46,7 +46,8 @@ type Query struct {
 // Found is one search result: a row change, a count of row changes, a statement, or a note about
 // something that could not be searched.
 type Found struct {
-	// GTID and At are zero in a note, because the query may not select the transaction that has caused it.
+	// GTID and At are zero in a note, because the query may not select the transaction that has
+	// caused it.
 	GTID gtid.GTID
 	At   time.Time
 	// Change is the row change, or nil.

@@ -99,8 +99,8 @@ func recordRun(name string) string {
 	return "INSERT INTO ev.runs (name, at) VALUES ('" + name + "', UNIX_TIMESTAMP())"
 }
 
-// eventsThatTheServerDisables covers the events about which the commit times say nothing, in a cluster
-// without other writes.
+// eventsThatTheServerDisables covers the events about which the commit times say nothing, in a
+// cluster without other writes.
 func eventsThatTheServerDisables(t *testing.T, c *drill.Cluster) {
 	r := newEventRun(t, c)
 	first := r.master()
@@ -297,7 +297,8 @@ func (r *eventRun) round(round int, fault func() time.Time, random *rand.Rand) (
 	return events
 }
 
-// keepWriting commits to another table until stop is called. The commits advance the horizon of the events.
+// keepWriting commits to another table until stop is called. The commits advance the horizon of the
+// events.
 func (r *eventRun) keepWriting() (stop func()) {
 	ctx, cancel := context.WithCancel(r.ctx)
 	var writers sync.WaitGroup

@@ -21,8 +21,8 @@ func unrebuildable(schema string) []string {
 	}
 }
 
-// All servers crash after a deletion, so that InnoDB would reuse the IDs of deleted documents. Each search then
-// finds all rows, or is refused.
+// All servers crash after a deletion, so that InnoDB would reuse the IDs of deleted documents. Each
+// search then finds all rows, or is refused.
 func TestNoSuspectFullTextIndexIsSearched(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)

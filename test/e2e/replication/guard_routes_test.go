@@ -18,7 +18,8 @@ import (
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
-// guardedCase is a sequence of statements that a guard must judge, whichever way it reaches the server.
+// guardedCase is a sequence of statements that a guard must judge, whichever way it reaches the
+// server.
 type guardedCase struct {
 	name string
 	// tables is run once, after the routines have been created. rows is run before each route.
@@ -54,7 +55,8 @@ var (
 	familyRows = []string{"DELETE FROM parent", "INSERT INTO parent VALUES (1, 0)", "INSERT INTO child VALUES (1, 0)"}
 )
 
-// pinnedCase writes to a table whose expression depends on a variable, with another value of that variable.
+// pinnedCase writes to a table whose expression depends on a variable, with another value of that
+// variable.
 func pinnedCase(variable, value, expression string) guardedCase {
 	return guardedCase{
 		name: variable, tables: []string{"CREATE TABLE t (id SERIAL, d DATE, v VARCHAR(99) AS (" + expression + ") STORED)"},
@@ -125,8 +127,8 @@ var guardedCases = []guardedCase{
 // route is a way to run statements.
 type route struct {
 	name string
-	// define returns the statements that create the route's programs, and run those that use them. A statement
-	// that begins with a question mark is prepared with the binary protocol.
+	// define returns the statements that create the route's programs, and run those that use them.
+	// A statement that begins with a question mark is prepared with the binary protocol.
 	define, run func(statements []string) []string
 	detached    bool // the statements run in another session, which ends by writing to the table ended
 }
@@ -194,8 +196,8 @@ func tryAll(ctx context.Context, conn *sql.Conn, statements ...string) error {
 	return nil
 }
 
-// Each guarded statement is refused, or leaves all members equal, whichever way it runs. Consistency checks are
-// off, so that no repair can hide a difference.
+// Each guarded statement is refused, or leaves all members equal, whichever way it runs.
+// Consistency checks are off, so that no repair can hide a difference.
 func TestGuardsApplyOnEveryRoute(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
@@ -293,7 +295,8 @@ func narrowRefusals(t *testing.T, c *drill.Cluster) {
 	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE narrow"))
 }
 
-// doubtedTablesAreRepaired checks events that are older than their procedure or table, and twins that a procedure inserts itself.
+// doubtedTablesAreRepaired checks events that are older than their procedure or table, and twins
+// that a procedure inserts itself.
 func doubtedTablesAreRepaired(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	fixture.MustRun(t, ctx, c, "config", "set", "audit.enabled", "true")
@@ -317,7 +320,8 @@ func doubtedTablesAreRepaired(t *testing.T, c *drill.Cluster) {
 	fixture.NoError(t, c.Exec(ctx, "DROP DATABASE doubted"))
 }
 
-// loggedStatementsAreRefused runs dynamic SQL that is read from a table. Its refusal restarts the master's server.
+// loggedStatementsAreRefused runs dynamic SQL that is read from a table. Its refusal restarts the
+// master's server.
 func loggedStatementsAreRefused(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 4*time.Minute)
 	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE logged", "USE logged", "CREATE TABLE texts (id INT PRIMARY KEY, q TEXT, vote ENUM('👍', '👎'))",

@@ -23,7 +23,8 @@ var (
 	textStories = flag.String("text-stories", "", "run only these stories of TestTextReachesFollowers, such as view,savepoint")
 )
 
-// The oracle is a stock server that gets the same statements, apart from those that the cluster refuses.
+// The oracle is a stock server that gets the same statements, apart from those that the cluster
+// refuses.
 func TestTextReachesFollowers(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
@@ -89,8 +90,8 @@ func newTextRunner(t *testing.T, ctx context.Context, c *drill.Cluster, stock *m
 	return r
 }
 
-// requireNoIncident fails if a node has a problem, or has recorded anything but a clean consistency check.
-// A repair or a rebuild could otherwise hide a difference.
+// requireNoIncident fails if a node has a problem, or has recorded anything but a clean consistency
+// check. A repair or a rebuild could otherwise hide a difference.
 func requireNoIncident(t *testing.T, ctx context.Context, c *drill.Cluster, since time.Time) {
 	t.Helper()
 	fixture.NoError(t, c.WaitHealthy(ctx))

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// MySQL disables an event when it starts the last run, or if the schedule lies in the past, and does
-// not log that. The master logs it instead. The horizon alone would miss a run that has written
-// nothing so far, and a disabled event that later gets a new schedule without ENABLE.
+// MySQL disables an event when it starts the last run, or if the schedule lies in the past, and
+// does not log that. The master logs it instead. The horizon alone would miss a run that has
+// written nothing so far, and a disabled event that later gets a new schedule without ENABLE.
 
 const (
 	// minLook and maxLook bound the time between two looks at the events, while one of them can end.
@@ -38,8 +38,8 @@ type eventEnd struct {
 
 func endOf(e sqladmin.Event) eventEnd { return eventEnd{e.Schema, e.Name, e.Last.Unix()} }
 
-// keepLogging logs the ends of events until ctx ends. It is idle unless an event changes or is about
-// to end.
+// keepLogging logs the ends of events until ctx ends. It is idle unless an event changes or is
+// about to end.
 func (l *endLogger) keepLogging(ctx context.Context) {
 	backoff := retry.Backoff{Min: time.Second, Max: maxEventRetryDelay}
 	for changedAt := time.Now(); ctx.Err() == nil; {

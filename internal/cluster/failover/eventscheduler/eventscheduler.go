@@ -54,8 +54,8 @@ type Scheduler struct {
 	paused      notify.Broadcast // is sent when Postpone has stopped the event scheduler, or ends a pause
 }
 
-// Start begins to enable the scheduled events, after Begin. It retries failures until Stop is called,
-// or until the channel is closed because the server has exited.
+// Start begins to enable the scheduled events, after Begin. It retries failures until Stop is
+// called, or until the channel is closed because the server has exited.
 func (e *Scheduler) Start(exited <-chan struct{}) {
 	e.Stop()
 	if e.term == nil { // the server has stayed writable since End

@@ -16,7 +16,8 @@ import (
 // A new master must know how far earlier masters have run the events. That horizon is the commit
 // time of the last transaction in the log: a run that was due later has committed nothing, whether
 // its master was killed or partitioned. The commit time and the due times come from the same clock.
-// The rule also holds for the source of an import, and for a log that an earlier release has written.
+// The rule also holds for the source of an import, and for a log that an earlier release has
+// written.
 //
 // A master that keeps committing after it has stopped its scheduler would push that horizon past
 // events that never ran. It therefore records the true horizon in StopKey.
@@ -25,7 +26,8 @@ import (
 const StopKey journal.Key[Stop] = "events.stopped"
 
 const (
-	// maxPending limits Horizon.Pending, so that it fits into a setting. Further events count as started.
+	// maxPending limits Horizon.Pending, so that it fits into a setting. Further events count as
+	// started.
 	maxPending = 50
 	// stopTimeout limits how long the record of a stop can delay a demotion.
 	stopTimeout = 2 * time.Second
@@ -83,8 +85,8 @@ type term struct {
 	running bool              // the scheduler may have run since the horizon
 }
 
-// Begin must be called before the server accepts writes. Later commits do not count for the horizon.
-// The channel is closed when the server has exited.
+// Begin must be called before the server accepts writes. Later commits do not count for the
+// horizon. The channel is closed when the server has exited.
 func (e *Scheduler) Begin(exited <-chan struct{}) {
 	e.Stop()
 	e.term = &term{epoch: e.Journal.Epoch(), exited: exited, before: e.Journal.Executed()}

@@ -180,7 +180,8 @@ func (p *preparation) awaitApplied(ctx context.Context) {
 }
 
 // veto returns the function for control.SwitchRequest.Veto. A switchover that has already cost a session ends
-// the long operations, so that the next attempt does not cost another. It never accepts unverified data.
+// the long operations, so that the next attempt does not cost another. It never accepts unverified
+// data.
 func (p *preparation) veto() func(ctx context.Context, target paxos.NodeID, last bool) error {
 	began := time.Now()
 	return func(ctx context.Context, target paxos.NodeID, last bool) error {

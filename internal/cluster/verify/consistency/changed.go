@@ -27,8 +27,8 @@ type change struct {
 	seen  time.Time // when that statement reached this node
 }
 
-// changeList holds what the statements in the log have changed, until this member has found it equal
-// to the master's. It is safe for concurrent use.
+// changeList holds what the statements in the log have changed, until this member has found it
+// equal to the master's. It is safe for concurrent use.
 type changeList struct {
 	wake notify.Wakeup // is sent for each statement
 

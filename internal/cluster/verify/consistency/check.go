@@ -11,8 +11,8 @@
 // secondary indexes (see indexRule). It also covers the definitions of all schema objects, accounts
 // and privileges. A table without a key suitable for chunking is one chunk.
 //
-// Each follower also verifies what a DDL or account statement has changed, soon after it has executed
-// that statement; see changed_run.go.
+// Each follower also verifies what a DDL or account statement has changed, soon after it has
+// executed that statement; see changed_run.go.
 //
 // Each member runs one Checker, which accesses its node through the interfaces in Options.
 //

@@ -13,12 +13,13 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// A repair treats the objects in a chunk of definitions or accounts as it treats rows: it fetches the
-// master's checksum of each, removes its own objects that have none of those checksums, and creates
-// those that it lacks. An interrupted repair needs no recovery, because the member stays out of
-// service until a later one has succeeded.
+// A repair treats the objects in a chunk of definitions or accounts as it treats rows: it fetches
+// the master's checksum of each, removes its own objects that have none of those checksums, and
+// creates those that it lacks. An interrupted repair needs no recovery, because the member stays
+// out of service until a later one has succeeded.
 
-// notRepairable is the value of Sum.Unknown for a chunk that a member was asked to repair, but cannot.
+// notRepairable is the value of Sum.Unknown for a chunk that a member was asked to repair, but
+// cannot.
 const notRepairable = "the chunk does not consist of rows"
 
 // repairable reports whether a difference in a chunk with a rule can be repaired without a rebuild.

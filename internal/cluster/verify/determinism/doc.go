@@ -16,8 +16,9 @@
 // non-global value of a pinned variable cannot use the tables whose expressions depend on that
 // variable. Every member enforces this rule.
 //
-// The rules apply to everything that a command may run, also in stored programs and prepared statements;
-// see examination.go. What cannot be refused puts its tables in doubt, and they are compared; see doubts.go.
+// The rules apply to everything that a command may run, also in stored programs and prepared
+// statements; see examination.go. What cannot be refused puts its tables in doubt, and they are
+// compared; see doubts.go.
 //
 // The type Master has two roles. It provides the tail.Amender for the binary log reader (the
 // tail), which adds a session's variables while that session's commit waits. Master also

@@ -10,9 +10,9 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// Some hazards cannot be refused: an event runs without a client, and dynamic SQL can compute its table.
-// Others depend on what happens after the examination. The tables are then in doubt. When the session commits,
-// the master has them compared, and repairs them in its own favor.
+// Some hazards cannot be refused: an event runs without a client, and dynamic SQL can compute its
+// table. Others depend on what happens after the examination. The tables are then in doubt. When
+// the session commits, the master has them compared, and repairs them in its own favor.
 
 // doubts lists the tables that must be compared after a commit.
 type doubts struct {
@@ -29,14 +29,16 @@ func (d *doubts) add(name table.Name) {
 	}
 }
 
-// sessionDoubts holds the doubts of a session until its first commit after the command that has raised them.
+// sessionDoubts holds the doubts of a session until its first commit after the command that has
+// raised them.
 type sessionDoubts struct {
 	doubts
 	running bool
 	stop    func() bool // cancels the removal at the end of the session
 }
 
-// noteDoubts records the doubts of a command. The result is nil, or must be called when the command has ended.
+// noteDoubts records the doubts of a command. The result is nil, or must be called when the command
+// has ended.
 func (m *Master) noteDoubts(ctx context.Context, connection uint32, d doubts) (done func()) {
 	if len(d.tables) == 0 && !d.all && d.zone == "" {
 		return nil
@@ -83,8 +85,8 @@ func (m *Master) takeDoubts(connection uint32) doubts {
 	return d.doubts
 }
 
-// resolveDoubts is called for each transaction with rows. The parameter logged is the time zone that the node
-// has added to it, if any.
+// resolveDoubts is called for each transaction with rows. The parameter logged is the time zone
+// that the node has added to it, if any.
 func (a *Amender) resolveDoubts(ctx context.Context, begin, rest []byte, logged string) {
 	m := a.m
 	d := m.takeDoubts(queryevent.Connection(begin))
@@ -98,7 +100,8 @@ func (a *Amender) resolveDoubts(ctx context.Context, begin, rest []byte, logged 
 	a.resolveDoubtsOfEvents(ctx, begin, rest)
 }
 
-// zonedTables returns the tables of a transaction that may depend on the time zone, without a query.
+// zonedTables returns the tables of a transaction that may depend on the time zone, without a
+// query.
 func (a *Amender) zonedTables(ctx context.Context, events []byte) []table.Name {
 	return slices.DeleteFunc(mappedTables(events), func(name table.Name) bool {
 		t, known := a.traitsOf(ctx, []byte(name.Schema), []byte(name.Name))
@@ -106,8 +109,9 @@ func (a *Amender) zonedTables(ctx context.Context, events []byte) []table.Name {
 	})
 }
 
-// A comparison starts again at each request, and a planned switchover waits for it. The requests for a table that
-// is in doubt all the time are therefore spaced out, with a pause that doubles within these limits.
+// A comparison starts again at each request, and a planned switchover waits for it. The requests
+// for a table that is in doubt all the time are therefore spaced out, with a pause that doubles
+// within these limits.
 const (
 	minDoubtPause = time.Second
 	maxDoubtPause = time.Hour
@@ -137,8 +141,8 @@ func (m *Master) suspect(tables []table.Name) {
 	}
 }
 
-// EndPauses requests the comparisons that wait for the end of a pause. A planned switchover calls it,
-// so that it waits for them too.
+// EndPauses requests the comparisons that wait for the end of a pause. A planned switchover calls
+// it, so that it waits for them too.
 func (m *Master) EndPauses() {
 	var waiting []table.Name
 	m.mu.Lock()

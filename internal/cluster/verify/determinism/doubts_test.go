@@ -25,7 +25,8 @@ func TestSwitchoverEndsPauseOfDoubtedTable(t *testing.T) {
 	})
 }
 
-// A table that is always in doubt must leave time for a comparison, and its last doubt must not be lost.
+// A table that is always in doubt must leave time for a comparison, and its last doubt must not be
+// lost.
 func TestComparisonsOfDoubtedTableAreSpacedOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began, requests := time.Now(), make(chan time.Duration, 100)

@@ -12,8 +12,8 @@ import (
 
 // Both PREPARE and EXECUTE open the tables of a prepared statement. If one of those tables depends
 // on a pinned variable (see pinned), the session must have the variable's global value at both
-// times. The node knows the statement's text if PREPARE gives it as a string literal, or is a command
-// of its own. Otherwise the node assumes that the statement opens every table.
+// times. The node knows the statement's text if PREPARE gives it as a string literal, or is a
+// command of its own. Otherwise the node assumes that the statement opens every table.
 
 // These constants limit the number and the length of the prepared statement texts that are stored
 // per session, in proxy.GuardedSession.Named. A statement beyond these limits is assumed to open

@@ -17,18 +17,19 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 )
 
-// An event is refused only for what is known when it is defined. Its tables and procedures can change later, and
-// it can be older than a rule. The master therefore examines all events again when one of them commits after DDL.
+// An event is refused only for what is known when it is defined. Its tables and procedures can
+// change later, and it can be older than a rule. The master therefore examines all events again
+// when one of them commits after DDL.
 //
-// The Performance Schema does not show the variables of an event's session. The examination therefore also
-// determines the time zone that the log needs for an event's transaction.
+// The Performance Schema does not show the variables of an event's session. The examination
+// therefore also determines the time zone that the log needs for an event's transaction.
 
 // eventFindings is the result of examining all events.
 type eventFindings struct {
 	doubts     doubts
 	changeZone bool // an event may change its time zone within a transaction
-	// zones has the time zone in which events write to each table that depends on it, by foldedName. The value
-	// is "" if that zone is not always the same, or is computed.
+	// zones has the time zone in which events write to each table that depends on it, by
+	// foldedName. The value is "" if that zone is not always the same, or is computed.
 	zones map[string]string
 }
 
@@ -55,7 +56,8 @@ func (a *Amender) isUnseen(begin []byte) bool {
 	return a.isOwn(begin) && o.Reported(connection, timeZone).Reset.IsZero() && o.Variables(connection).Reset.IsZero()
 }
 
-// zoneOfEvent returns the time zone to log for a transaction, if it is an event's and that zone is known.
+// zoneOfEvent returns the time zone to log for a transaction, if it is an event's and that zone is
+// known.
 func (a *Amender) zoneOfEvent(ctx context.Context, begin, rest []byte) string {
 	m := a.m
 	if findings, known := lookup(&m.tables, &m.tables.events, m.index()); (known && len(findings.zones) == 0) || !a.isUnseen(begin) {
@@ -83,7 +85,8 @@ func (a *Amender) zoneOfEvent(ctx context.Context, begin, rest []byte) string {
 	return found
 }
 
-// resolveDoubtsOfEvents has the tables of a transaction compared if an event puts them in doubt. It does not wait.
+// resolveDoubtsOfEvents has the tables of a transaction compared if an event puts them in doubt. It
+// does not wait.
 func (a *Amender) resolveDoubtsOfEvents(ctx context.Context, begin, rest []byte) {
 	m := a.m
 	if findings, known := lookup(&m.tables, &m.tables.events, m.index()); (known && len(findings.doubts.tables) == 0 && !findings.doubts.all) ||
@@ -129,8 +132,8 @@ func (m *Master) examineEvents(ctx context.Context) (eventFindings, error) {
 	})
 }
 
-// event examines one event. It uses SHOW CREATE, because INFORMATION_SCHEMA shows a body without the escape
-// characters of its string literals.
+// event examines one event. It uses SHOW CREATE, because INFORMATION_SCHEMA shows a body without
+// the escape characters of its string literals.
 func (x *examination) event(index *programs.Index, name table.Name, zone string) error {
 	shown, err := table.FirstRecord(x.ctx, x.m.o.Server.DB(), "SHOW CREATE EVENT "+name.Quoted())
 	const noSuchEvent = 1539

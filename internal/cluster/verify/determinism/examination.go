@@ -16,11 +16,12 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 )
 
-// This file applies the rules for rows to everything that a command may run; see programs.Index.Expand.
+// This file applies the rules for rows to everything that a command may run; see
+// programs.Index.Expand.
 //
-// Most commands need no query for that. A first pass assumes the worst about the session: any default
-// schema, any values of the variables, and a transaction that has written to any table. Only if that pass
-// finds something is the session read, for a second pass that decides.
+// Most commands need no query for that. A first pass assumes the worst about the session: any
+// default schema, any values of the variables, and a transaction that has written to any table.
+// Only if that pass finds something is the session read, for a second pass that decides.
 
 // errNeedsSession ends the first pass.
 var errNeedsSession = errors.New("the result depends on the session")
@@ -75,8 +76,8 @@ func (m *Master) index() *programs.Index {
 
 var noPrograms = programs.NewIndex()
 
-// needsExamination reports whether examine has anything to do for a command. It runs no query, and is
-// false for ordinary statements and calls once their tables and programs are cached.
+// needsExamination reports whether examine has anything to do for a command. It runs no query, and
+// is false for ordinary statements and calls once their tables and programs are cached.
 func (m *Master) needsExamination(script *sqltext.Script, index *programs.Index) bool {
 	for key, traits := range index.Invoked(script, allTraits) {
 		if harmless, _ := lookup(&m.tables, &m.tables.harmless, programKey{index, key}); traits != programs.SearchesRows || !harmless {
@@ -124,8 +125,9 @@ func searchedTables(s *sqltext.Statement) iter.Seq[string] {
 
 var beforeTable = []string{"update", "from", "join", "straight_join", "using", "low_priority", "ignore", ",", ".", "("}
 
-// examine applies the rules for rows to a command. It returns the statements that the command may run, or nil
-// if it did not have to find them. The result done is nil, or must be called when the command has ended.
+// examine applies the rules for rows to a command. It returns the statements that the command may
+// run, or nil if it did not have to find them. The result done is nil, or must be called when the
+// command has ended.
 func (m *Master) examine(ctx context.Context, c *proxy.GuardedCommand) (steps []programs.Step, done func(), err error) {
 	index := m.index()
 	if !m.needsExamination(c.Script, index) {
@@ -221,8 +223,8 @@ func (m *Master) watchForwarded(c *proxy.GuardedCommand) {
 	}
 }
 
-// setsPinned reports whether a program or a prepared statement may leave the session with a non-global value
-// of a pinned variable. One that restores the variable can fail before it does so.
+// setsPinned reports whether a program or a prepared statement may leave the session with a
+// non-global value of a pinned variable. One that restores the variable can fail before it does so.
 func setsPinned(steps []programs.Step) bool {
 	for s := range programs.Statements(steps) {
 		for _, a := range s.Assignments {
@@ -234,7 +236,8 @@ func setsPinned(steps []programs.Step) bool {
 	return false
 }
 
-// checkJoin applies rowsafety.Session.CheckJoins. The proxy has done so for the client's own statements.
+// checkJoin applies rowsafety.Session.CheckJoins. The proxy has done so for the client's own
+// statements.
 func (x *examination) checkJoin(s *programs.Statement) error {
 	if !s.Joins || !s.Indirect() || x.c == nil {
 		return nil
@@ -286,7 +289,8 @@ func (m *Master) noteHarmless(ctx context.Context, c *proxy.GuardedCommand, inde
 	return nil
 }
 
-// isHarmless reports whether checkJoin and checkKeylessJSON would find nothing in a statement, whatever the rows.
+// isHarmless reports whether checkJoin and checkKeylessJSON would find nothing in a statement,
+// whatever the rows.
 func (m *Master) isHarmless(ctx context.Context, s *programs.Statement) (bool, error) {
 	for _, change := range s.Changes {
 		if change.Event == "insert" {

@@ -17,14 +17,15 @@ import (
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 )
 
-// This file follows programs.Variables through everything that a command may run, and enforces two rules:
+// This file follows programs.Variables through everything that a command may run, and enforces two
+// rules:
 //
-//   - The log has one time zone for each transaction: the session's zone at the commit. All writes to
-//     tables whose expressions depend on the zone must therefore happen in that zone.
+//   - The log has one time zone for each transaction: the session's zone at the commit. All writes
+//     to tables whose expressions depend on the zone must therefore happen in that zone.
 //   - A table that depends on a pinned variable is opened only with the variable's global value.
 //
-// For example, a procedure may save the zone, set it, write to such a table and restore the zone, if the write
-// commits by itself. Within a transaction it may do the same only with other tables.
+// For example, a procedure may save the zone, set it, write to such a table and restore the zone,
+// if the write commits by itself. Within a transaction it may do the same only with other tables.
 //
 // Conditions are not evaluated, so each statement is reached with a set of possible states.
 
@@ -41,7 +42,8 @@ const (
 const (
 	// maxStates limits a set of states. Beyond it, states are dropped and the tables are in doubt.
 	maxStates = 256
-	// maxVisits limits the visits of statements, which double with each level of loops. Beyond it, a loop is followed once.
+	// maxVisits limits the visits of statements, which double with each level of loops. Beyond it,
+	// a loop is followed once.
 	maxVisits = 100_000
 )
 
@@ -53,7 +55,8 @@ type sessionState struct {
 	values [len(programs.Variables)]string
 	open   bool // START TRANSACTION is in effect
 	manual bool // autocommit is off
-	// written is a table that depends on the zone, and to which the transaction has written in the zone writtenIn.
+	// written is a table that depends on the zone, and to which the transaction has written in the
+	// zone writtenIn.
 	written   table.Name
 	writtenIn string
 }
@@ -222,8 +225,8 @@ func (f *flow) event(step *programs.Step, in states) {
 	f.compound(step, first)
 }
 
-// compound follows a sequence or a loop. The statements of a handler are checked, but do not affect later
-// statements, because they run only after an error.
+// compound follows a sequence or a loop. The statements of a handler are checked, but do not affect
+// later statements, because they run only after an error.
 func (f *flow) compound(step *programs.Step, in states) states {
 	own := &frame{step: step, left: states{}, repeated: states{}}
 	f.frames = append(f.frames, own)
@@ -274,10 +277,12 @@ func (f *flow) jump(s *programs.Statement, in states) {
 
 var variableHint = regexp.MustCompile(`set_var\s*\(\s*(\w+)\s*=\s*['"]?([^'")\s]*)`)
 
-// statement follows a simple step. Its functions and triggers can run before, between and after its rows.
+// statement follows a simple step. Its functions and triggers can run before, between and after its
+// rows.
 //
-// The server restores the variables of a SET_VAR hint before it commits. If the statement is a whole
-// transaction, MySQL normally logs the hint's zone itself, so the node keeps that zone and has the table compared.
+// The server restores the variables of a SET_VAR hint before it commits. If the statement is a
+// whole transaction, MySQL normally logs the hint's zone itself, so the node keeps that zone and
+// has the table compared.
 func (f *flow) statement(step *programs.Step, in states) states {
 	s := step.Statement
 	f.visits++
@@ -334,8 +339,8 @@ func (f *flow) rows(step *programs.Step, s sessionState) states {
 	return current
 }
 
-// assignedValues evaluates a statement's assignments, and records those that copy a variable. A value that
-// is not known gets a new symbol.
+// assignedValues evaluates a statement's assignments, and records those that copy a variable. A
+// value that is not known gets a new symbol.
 func (f *flow) assignedValues(s *programs.Statement, in states) map[int]string {
 	values := map[int]string{}
 	for _, a := range s.Assignments {
@@ -365,12 +370,14 @@ func keyOfSaved(s *programs.Statement, name string) savedKey {
 	return savedKey{s.Program, name}
 }
 
-// evaluate returns the value of a literal, of a variable that has the same value in all states, or of a copy of one.
+// evaluate returns the value of a literal, of a variable that has the same value in all states, or
+// of a copy of one.
 func (f *flow) evaluate(s *programs.Statement, t sqltext.Tokens, in states) (value string, known bool) {
 	last := t.At(len(t) - 1)
 	switch i := variableOf("@@" + last.Lower()); {
 	case len(t) == 1 && (last.Is("default") || last.Kind == sqltext.Number || last.Kind == sqltext.String):
-		// The branches of a condition can assign different literals to a variable, so only a system variable keeps one.
+		// The branches of a condition can assign different literals to a variable, so only a system
+		// variable keeps one.
 		assignsSystem := slices.ContainsFunc(s.Assignments, func(a programs.Assignment) bool {
 			return len(a.Value) == 1 && a.Value[0].From == last.From && variableOf(a.Target) >= 0
 		})
@@ -503,8 +510,8 @@ func (f *flow) useTables(s *programs.Statement, state sessionState) sessionState
 	return state
 }
 
-// zonedBase returns a table that depends on the zone and that a write to the name changes. It returns
-// anyTable if that is not known, and the zero value if there is none.
+// zonedBase returns a table that depends on the zone and that a write to the name changes. It
+// returns anyTable if that is not known, and the zero value if there is none.
 func (f *flow) zonedBase(name table.Name) table.Name {
 	name.Schema = cmp.Or(name.Schema, f.schema)
 	if name.Schema == "" || name.Name == anyTable.Name || programs.IsUnknown(name.Schema+name.Name) {
@@ -544,7 +551,8 @@ func (f *flow) checkPinned(s *programs.Statement, variable int) {
 	}
 }
 
-// dependentOf is like dependentIn, for one statement. It ignores the procedure of a CALL, whose statements follow.
+// dependentOf is like dependentIn, for one statement. It ignores the procedure of a CALL, whose
+// statements follow.
 func dependentOf(s *programs.Statement, names map[string]string) string {
 	if len(names) == 0 {
 		return ""

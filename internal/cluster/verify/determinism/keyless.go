@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// maxSearchedRows limits the tables that are searched for twins before a statement, because the search
-	// reads all rows. A larger table is only compared afterward.
+	// maxSearchedRows limits the tables that are searched for twins before a statement, because the
+	// search reads all rows. A larger table is only compared afterward.
 	maxSearchedRows = 5000
 	// searchTimeout limits that search, which can wait for DDL that waits for the client.
 	searchTimeout = 2 * time.Second
@@ -27,8 +27,8 @@ const (
 )
 
 // checkKeylessJSON examines a statement that may change only some of the twins in a table; see
-// rowsafety.HasTwins. It is refused if the table has twins. The table is in doubt if it cannot be searched
-// now, or if another statement of the command could add twins.
+// rowsafety.HasTwins. It is refused if the table has twins. The table is in doubt if it cannot be
+// searched now, or if another statement of the command could add twins.
 func (x *examination) checkKeylessJSON(s *programs.Statement) error {
 	for _, change := range s.Changes {
 		if change.Event == "insert" || !s.Is(0, "update", "delete", "with") {
@@ -77,8 +77,8 @@ func (x *examination) separatesTwins(s *programs.Statement, t baseTable) bool {
 	return rowsafety.MaySeparateTwins(s.Tokens, t.keyless) || programs.IsUnknown(s.Text) || slices.ContainsFunc(s.Calls, x.m.index().HasFunction)
 }
 
-// hasTwins searches a table without locks, and sees the session's uncommitted rows. The result is not
-// certain if the search fails or is not possible.
+// hasTwins searches a table without locks, and sees the session's uncommitted rows. The result is
+// not certain if the search fails or is not possible.
 func (x *examination) hasTwins(t baseTable, typed bool) (found, certain bool) {
 	if x.c == nil {
 		return false, false

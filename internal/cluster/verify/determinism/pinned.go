@@ -146,7 +146,8 @@ func (m *Master) Dependent(ctx context.Context, variable string) (string, error)
 	return "", nil
 }
 
-// allDependents is like readDependents, but includes the dependencies that DDL in progress is about to create.
+// allDependents is like readDependents, but includes the dependencies that DDL in progress is about
+// to create.
 func (m *Master) allDependents(ctx context.Context) (*dependents, error) {
 	announced, err := m.allAnnounced(ctx)
 	if err != nil {

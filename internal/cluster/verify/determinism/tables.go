@@ -22,27 +22,31 @@ import (
 type baseTable struct {
 	name  table.Name
 	zoned bool // an expression depends on the time zone
-	// keyless lists the columns of a table that has a JSON column and no key. It is nil for other tables.
+	// keyless lists the columns of a table that has a JSON column and no key. It is nil for other
+	// tables.
 	keyless []rowsafety.Column
 }
 
-// tableCache holds what the guard has read from the data dictionary, and what it has concluded. It is filled on
-// demand, and DDL removes what it may affect. It is safe for concurrent use.
+// tableCache holds what the guard has read from the data dictionary, and what it has concluded. It
+// is filled on demand, and DDL removes what it may affect. It is safe for concurrent use.
 type tableCache struct {
 	mu sync.Mutex
-	// pending is the newest DDL statement, until it is known to be committed. Before that, nothing is cached.
+	// pending is the newest DDL statement, until it is known to be committed. Before that, nothing
+	// is cached.
 	pending    gtid.GTID
 	generation uint64
 
 	bases map[table.Name][]baseTable // a table itself, or the tables of a view
 	names map[string]keylessName     // by a name without its schema
 	joins map[joinKey]string         // the reason to refuse a statement, or ""
-	// harmless tells whether the programs that a name invokes can update and delete rows without an examination.
+	// harmless tells whether the programs that a name invokes can update and delete rows without an
+	// examination.
 	harmless map[programKey]bool
 	events   map[*programs.Index]eventFindings
 }
 
-// keylessName tells whether a name, in any schema, may be that of a table with a JSON column and no key.
+// keylessName tells whether a name, in any schema, may be that of a table with a JSON column and no
+// key.
 type keylessName struct {
 	found bool
 	// changed lists the schemas in which DDL has named the table since.
@@ -143,15 +147,16 @@ func refill[K comparable, V any](ctx context.Context, m *Master, entries *map[K]
 	return value, err
 }
 
-// dictionary returns a session with the node's privileges. A client may be unable to see the tables of a
-// program that it runs.
+// dictionary returns a session with the node's privileges. A client may be unable to see the tables
+// of a program that it runs.
 func (m *Master) dictionary(ctx context.Context, schema string, mode sqltext.Mode) rowsafety.Session {
 	return rowsafety.Session{Schema: schema, Mode: mode, Query: func(text string) ([][]string, error) {
 		return table.Strings(ctx, m.o.Server.DB(), text)
 	}}
 }
 
-// basesOf returns the tables that a change of a table or view can affect. The name must have a schema.
+// basesOf returns the tables that a change of a table or view can affect. The name must have a
+// schema.
 func (m *Master) basesOf(ctx context.Context, name table.Name) ([]baseTable, error) {
 	return cached(ctx, m, &m.tables.bases, name, func() (bases []baseTable, err error) {
 		for names, i := []table.Name{name}, 0; i < len(names); i++ {
@@ -192,8 +197,8 @@ func (m *Master) knownToHaveKey(name string) bool {
 	return found && !known.found && len(known.changed) == 0
 }
 
-// mayBeKeyless reports whether any schema has a table or view of the given name with a JSON column and no key.
-// That saves most statements the query for their default schema.
+// mayBeKeyless reports whether any schema has a table or view of the given name with a JSON column
+// and no key. That saves most statements the query for their default schema.
 func (m *Master) mayBeKeyless(ctx context.Context, name string) (bool, error) {
 	known, found := lookup(&m.tables, &m.tables.names, name)
 	if found && len(known.changed) == 0 {

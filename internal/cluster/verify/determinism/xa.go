@@ -122,7 +122,8 @@ func (m *Master) checkKeyless(ctx context.Context, connection uint32, name table
 	return nil
 }
 
-// headsOf returns the beginning of each statement that a command may run. If the command has not been expanded, steps is nil.
+// headsOf returns the beginning of each statement that a command may run. If the command has not
+// been expanded, steps is nil.
 func headsOf(recognized *sqltext.Script, steps []programs.Step) (heads []sqltext.Tokens) {
 	for s := range programs.Statements(steps) {
 		heads = append(heads, s.Tokens)
@@ -134,9 +135,10 @@ func headsOf(recognized *sqltext.Script, steps []programs.Step) (heads []sqltext
 	return heads
 }
 
-// readXA parses the statements of an SQL text. The result changed lists the tables that are changed by a single-table
-// UPDATE or DELETE in a transaction that the text then prepares. The result prepares is true if the
-// text contains an XA PREPARE. The result alone is true if the text has only XA statements.
+// readXA parses the statements of an SQL text. The result changed lists the tables that are changed
+// by a single-table UPDATE or DELETE in a transaction that the text then prepares. The result
+// prepares is true if the text contains an XA PREPARE. The result alone is true if the text has
+// only XA statements.
 func readXA(statements []sqltext.Tokens) (changed []table.Name, prepares, alone bool) {
 	var pending []table.Name
 	var schema string

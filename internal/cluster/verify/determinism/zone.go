@@ -1,8 +1,8 @@
 package determinism
 
-// noteZoneChange records whether a connection may change its time zone within a transaction. MySQL may then
-// log the transaction's BEGIN event with the zone from before the change, so the Amender replaces that with the
-// session's zone at the commit.
+// noteZoneChange records whether a connection may change its time zone within a transaction. MySQL
+// may then log the transaction's BEGIN event with the zone from before the change, so the Amender
+// replaces that with the session's zone at the commit.
 func (m *Master) noteZoneChange(connection uint32, changes bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

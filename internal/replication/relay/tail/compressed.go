@@ -10,8 +10,8 @@ import (
 // readPayload reads a Transaction_payload event, which holds a compressed transaction. Some
 // transactions must later be corrected for external binary log readers (see rowevent.Corrector),
 // without a change in size. Correcting compressed data would change its size. If a transaction will
-// need a correction, readPayload therefore decompresses it before it enters the log. It does the same
-// to repair a statement; see payloadRepairer.
+// need a correction, readPayload therefore decompresses it before it enters the log. It does the
+// same to repair a statement; see payloadRepairer.
 //
 // The whole payload is held in memory, because the transaction's final size must be known before
 // its first chunk is proposed. MySQL limits a payload to 1 GiB, and also holds it in memory.
