@@ -60,7 +60,7 @@ func TestNoAcknowledgementWithoutQuorum(t *testing.T) {
 		follower := fixture.OtherNode(c, m)
 		search := func(wantNote bool) {
 			out := fixture.MustRun(t, ctx, c, "log", "find", "--table", "quorum.t", "--limit", "1", "--addr", follower.Admin, "-o", "json")
-			if !strings.Contains(out, `"quorum"`) || strings.Contains(out, "may be missing") != wantNote {
+			if !strings.Contains(out, "quorum.t") || strings.Contains(out, "may be missing") != wantNote {
 				t.Errorf("want a note: %t; got:\n%s", wantNote, out)
 			}
 		}
