@@ -121,7 +121,7 @@ func (h hostedMigration) run() {
 
 	h.ledger.awaitWrite(h.to.Nodes[0].RW)
 	h.requireEqual("the accounts", accounts, h.admin, inventory.Accounts)
-	h.requireEqual("the events", events, h.admin, inventory.Events)
+	h.requireEventsTakenOver(events)
 	h.requireEqual("the logins", logins, h.admin, inventory.Logins(h.to.Nodes[0].RW, statements.Passwords))
 	h.requireSameRows()
 	h.requireNoServiceAccounts()

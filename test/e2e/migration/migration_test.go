@@ -219,7 +219,7 @@ func (m *migration) run() {
 	written := m.ledger.awaitWrite(m.to.Nodes[0].RW)
 	m.mustRun(m.to.Run(m.ctx, "import", "finish"))
 	m.requireRefusedImport(importer.ClusterInUse) // the ledger's clients now live in the cluster
-	m.requireEqual("the events after the cut-over", events, m.admin, inventory.Events)
+	m.requireEventsTakenOver(events)
 	m.requireEqual("the logins after the cut-over", logins, m.admin, inventory.Logins(m.to.Nodes[0].RW, statements.Passwords))
 	m.requireSameData("after the cut-over", written)
 	m.ledger.verify(m.admin, events["event scheduler"] == "ON", 1)
@@ -254,6 +254,13 @@ func (m *migration) requireEqual(what string, want inventory.Inventory, db *sql.
 	if err := differences(want, m.take(db, parts...)); err != nil {
 		m.t.Errorf("%s: %v", what, err)
 	}
+}
+
+// requireEventsTakenOver compares the cluster's scheduled events with those of the source. A new
+// master enables them in the background, once the second of the source's last commit has passed.
+func (m *migration) requireEventsTakenOver(want inventory.Inventory) {
+	m.t.Helper()
+	testenv.EventuallyNil(m.t, "the events after the cut-over", func() error { return differences(want, m.take(m.admin, inventory.Events)) })
 }
 
 // requireSameData compares rows, definitions and accounts of the source server and every member.
