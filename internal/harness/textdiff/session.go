@@ -22,6 +22,10 @@ const (
 // procedure.
 var undeliverable = []uint16{1295, 1303, 1314, 1357, 1576}
 
+// sendDirectly is the hint with which the cluster refuses to prepare a statement, as MySQL 8.4 does
+// with error 1295.
+const sendDirectly = "send the statement without preparing it"
+
 // errorCode returns the code of a server's error, and 0 for nil or any other error.
 func errorCode(err error) uint16 {
 	if e, ok := errors.AsType[*mysql.MySQLError](err); ok {
@@ -89,7 +93,7 @@ func (s *session) send(ctx context.Context, text string, way delivery) (answer, 
 			answer, err = s.call(ctx, "BEGIN PREPARE s FROM @text; EXECUTE s; END")
 		}
 	}
-	if err == nil && way != direct && slices.Contains(undeliverable, errorCode(answer)) {
+	if err == nil && way != direct && (slices.Contains(undeliverable, errorCode(answer)) || strings.Contains(refusal(answer), sendDirectly)) {
 		return s.both(ctx, text, false)
 	}
 	return answer, err
