@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
@@ -35,6 +36,8 @@ type Guard interface {
 // GuardedCommand is a command that the Guard checks: a query, or a request to prepare or execute a
 // prepared statement.
 type GuardedCommand struct {
+	// Charset is the character set of Script, or nil if it is not known.
+	Charset       *charset.Set
 	Connection    uint32          // the session's connection ID on the server
 	Script        *sqltext.Script // valid only until Admit returns
 	Executes      bool            // true if the master executes the statement; false if it is only prepared, or sent to the read-only port
@@ -124,7 +127,7 @@ func (d *dispatcher) consultGuard() result {
 	status := s.conversation.Status()
 	s.mu.Unlock()
 	done, err := guard.Admit(g.ctx, &GuardedCommand{
-		Connection: s.handshake.Greeting.Connection, Script: script,
+		Connection: s.handshake.Greeting.Connection, Script: script, Charset: d.command.ClientCharset(),
 		InTransaction: status&wire.StatusInTransaction != 0, Autocommit: status&wire.StatusAutocommit != 0,
 		Executes: s.port.rw && d.payload[0] != wire.ComStmtPrepare, Session: &g.GuardedSession, Query: d.countRows, ReadTable: d.readTable,
 	})

@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
 
 // utf8mb4General is the ID of utf8mb4_general_ci, which every supported server has.
@@ -95,4 +96,15 @@ func (q Query) ToUTF8(text string) string {
 		return s
 	}
 	return strings.ToValidUTF8(text, "\uFFFD")
+}
+
+// InUTF8 returns the whole text in UTF-8, and the mode in which to read it. If the text cannot be
+// converted, it returns the statement's own text and mode.
+func (q Query) InUTF8() (string, sqltext.Mode) {
+	if set := charset.ByCollation(q.Collation); set != nil && q.Mode.Encoding != sqltext.UTF8 {
+		if text, ok := set.Decode(q.Text); ok {
+			q.Text, q.Mode.Encoding = text, sqltext.UTF8
+		}
+	}
+	return q.Text, q.Mode
 }

@@ -3,8 +3,12 @@ package sqladmin
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/catalog"
+	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -12,7 +16,7 @@ import (
 // Program is a stored routine, a trigger or a view.
 type Program struct {
 	Schema     string `json:"schema"`
-	Definition string `json:"definition"` // a CREATE statement
+	Definition string `json:"definition"` // a CREATE statement in UTF-8
 	SQLMode    string `json:"sql_mode"`
 
 	kind, name string
@@ -41,8 +45,34 @@ func (s *Sessions) Programs(ctx context.Context) ([]Program, error) {
 		if p.Definition == "" {
 			return nil, fmt.Errorf("read %s %s.%s: the server does not show its definition", p.kind, p.Schema, p.name)
 		}
+		if err := s.decodeProgram(ctx, p, row["character_set_client"]); err != nil {
+			return nil, fmt.Errorf("read %s %s.%s: %w", p.kind, p.Schema, p.name, err)
+		}
 	}
 	return programs, nil
+}
+
+// decodeProgram reads the definition of a program that was not written in UTF-8 again. SHOW CREATE
+// converts all of it from the program's character set, although the names in its head are in UTF-8.
+// The definition is left as it is if that character set cannot express those names.
+func (s *Sessions) decodeProgram(ctx context.Context, p *Program, client string) error {
+	set := charset.ByName(client)
+	if set == nil || sqltext.EncodingOf(client) == sqltext.UTF8 || charset.IsASCII(p.Definition) {
+		return nil
+	}
+	conn, end, err := s.Session(ctx)
+	if err != nil {
+		return err
+	}
+	defer end()
+	o, err := catalog.Read(ctx, conn, catalog.ID{Kind: catalog.Kind(strings.ToLower(p.kind)), Schema: p.Schema, Name: p.name})
+	if errors.Is(err, catalog.ErrUnrepresentable) || errors.Is(err, table.ErrInexact) {
+		return nil
+	}
+	if text, ok := set.Decode(o.Text); ok {
+		p.Definition = text
+	}
+	return err
 }
 
 func (s *Sessions) listPrograms(ctx context.Context) ([]Program, error) {

@@ -30,6 +30,9 @@ func Check(c *state.Command, script *sqltext.Script, conn state.Conn, programs s
 	if err := refuseUnreplicable(c, conn); err != nil {
 		return err
 	}
+	if err := refuseComputed(c, conn, prepared); err != nil {
+		return err
+	}
 	if err := refuseIndirect(c, script, conn, programs); err != nil {
 		return err
 	}

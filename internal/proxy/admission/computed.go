@@ -1,6 +1,7 @@
 package admission
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/rowsafety"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
 )
@@ -245,6 +247,28 @@ func resolvePrepares(c *state.Command, script *sqltext.Script, conn state.Conn) 
 		return nil, &Replaced{c.WithText(text)}
 	}
 	return texts, nil
+}
+
+// refuseComputed applies the rules for a client's statements to the texts of variables that no literal
+// has replaced. That includes any text outside ASCII from a client that does not use UTF-8.
+func refuseComputed(c *state.Command, conn state.Conn, prepared []rowsafety.PreparedText) error {
+	for _, p := range prepared {
+		text := p.Text // in UTF-8, but the rules send names back to the client's session
+		if set := c.ClientCharset(); set != nil {
+			if encoded, ok := set.Encode(text); ok {
+				text = encoded
+			}
+		}
+		if !sqltext.Head(text, c.Mode, 1).Is(0, reviewedVerbs...) {
+			continue
+		}
+		r := review{c: c, Inspection: c.Inspect(conn)}
+		s := &programs.Statement{Tokens: sqltext.Tokenize(text, c.Mode), Mode: c.Mode, Prepared: true}
+		if err := cmp.Or(r.indirect(s), r.Restore()); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readsLastResult reports whether a statement may read what a query of the proxy's own would overwrite.

@@ -76,6 +76,12 @@ func KeyOf(name string) statement.Name {
 	return statement.NameOf(name)
 }
 
+// keys returns the keys of the names that invoke a body. A name with accents has two, because KeyOf
+// can remove them only from a name in UTF-8.
+func (b *Body) keys() []statement.Name {
+	return slices.Compact([]statement.Name{KeyOf(b.invokedBy), statement.NameOf(b.invokedBy)})
+}
+
 // bodiesOf returns the code that a DDL statement defines. A renamed table counts as a view of its
 // former name, so that it keeps its triggers.
 func bodiesOf(text string, mode sqltext.Mode, schema, sqlMode string) (bodies []*Body) {

@@ -36,13 +36,14 @@ func NewIndex(bodies ...*Body) *Index {
 	x := &Index{bodies: map[statement.Name][]*Body{}, traits: map[statement.Name]Traits{}}
 	bodies = append(slices.Clip(bodies), executeArgument)
 	for _, b := range bodies {
-		key := KeyOf(b.invokedBy)
-		x.bodies[key] = append(x.bodies[key], b)
+		for _, key := range b.keys() {
+			x.bodies[key] = append(x.bodies[key], b)
+		}
 	}
 	for changed := true; changed; {
 		changed = false
 		for _, b := range bodies {
-			key, traits := KeyOf(b.invokedBy), b.traits
+			traits := b.traits
 			for _, used := range b.uses {
 				traits |= x.traits[used]
 			}
@@ -55,9 +56,9 @@ func NewIndex(bodies ...*Body) *Index {
 			if b.Kind == ddl.Function {
 				x.queried |= traits
 			}
-			if traits&^x.traits[key] != 0 {
+			for _, key := range b.keys() {
+				changed = changed || traits&^x.traits[key] != 0
 				x.traits[key] |= traits
-				changed = true
 			}
 		}
 	}

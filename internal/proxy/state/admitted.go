@@ -3,6 +3,7 @@ package state
 import (
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
@@ -50,6 +51,14 @@ func (c *Command) AsQuery(text string) []byte {
 		return c.WithText(text)
 	}
 	return protocol.Query(text, c.session.caps)
+}
+
+// ClientCharset returns the character set of the command's text, or nil if it is not known.
+func (c *Command) ClientCharset() *charset.Set {
+	if c.settings == nil {
+		return nil
+	}
+	return charset.ByName(c.settings.client)
 }
 
 // UsesUTF8MB4 reports whether the client and the connection are known to have that character set.

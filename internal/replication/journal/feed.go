@@ -12,7 +12,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// StatementObserver receives the DDL statements in the log, in order. It must not call the journal.
+// StatementObserver receives the DDL statements in the log, in order, and in UTF-8 if they can be
+// converted. It must not call the journal.
 type StatementObserver interface {
 	Observe(text string, mode sqltext.Mode)
 	// Invalidate is called when the observer has missed statements, because they were skipped or
@@ -89,7 +90,7 @@ func statementOf(g gtid.GTID, events []byte) (Statement, bool) {
 
 func (f *StatementFeed) statement(s Statement) {
 	if o := f.observer.Load(); o != nil {
-		(*o).Observe(s.Text, s.Mode)
+		(*o).Observe(s.InUTF8())
 	}
 }
 

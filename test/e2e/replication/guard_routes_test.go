@@ -206,6 +206,7 @@ func TestGuardsApplyOnEveryRoute(t *testing.T) {
 		shared.Run(guarded.name, func(t *testing.T, c *drill.Cluster) { guarded.tryRoutes(t, c, i) })
 	}
 	shared.Run("narrow refusals", narrowRefusals)
+	shared.Run("names in other character sets", guardsReadEachCharset)
 	shared.Run("hazards that cannot be refused", doubtedTablesAreRepaired)
 	shared.Run("statements that no proxy can read", loggedStatementsAreRefused)
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/mysql/charset"
+	"github.com/phxsql/phxsql/internal/mysql/rewrite"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
@@ -61,6 +63,17 @@ func (x *examination) hazard(s *programs.Statement, name table.Name, reason stri
 		reason = "in the " + s.Program.String() + ", " + reason
 	}
 	return refusal(reason)
+}
+
+// inUTF8 returns a command's script with its names as the data dictionary has them.
+func inUTF8(c *proxy.GuardedCommand) *sqltext.Script {
+	mode := c.Script.Statements[0].Mode()
+	if c.Charset == nil || mode.Encoding == sqltext.UTF8 || charset.IsASCII(c.Script.Text) {
+		return c.Script
+	}
+	text, _ := c.Charset.Decode(c.Script.Text) // only a literal can have bytes that are no characters
+	mode.Encoding = sqltext.UTF8
+	return rewrite.ScriptOf(text, mode)
 }
 
 // UsePrograms sets the catalog of stored programs. Call it before the first command.
@@ -175,7 +188,7 @@ func (x *examination) run(index *programs.Index) ([]programs.Step, error) {
 	x.changeZone, x.trustsHint = false, false
 	session := programs.Session{Schema: x.schema, Prepared: func(name string) string { return x.c.Session.Named[name] }}
 	session.Variable = func(name string) string { return x.m.userVariable(x.ctx, x.c.Connection, name) }
-	steps := index.Expand(x.c.Script, session)
+	steps := index.Expand(inUTF8(x.c), session)
 	x.c.Session.Watched = x.c.Session.Watched || setsPinned(steps)
 	return steps, x.judge(steps)
 }
