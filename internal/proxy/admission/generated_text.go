@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/phxsql/phxsql/internal/mysql/charset"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
@@ -60,28 +59,26 @@ func refuseMisreadName(c *state.Command) error {
 // these values in its own character set, and ALTER TABLE stores the result. That depends on each
 // member's table cache.
 func (r *review) checkPartitionValues(name ddl.Name, mode sqltext.Mode) error {
-	var literals []func(string) string
-	if mode.Encoding != sqltext.UTF8 {
-		literals = append(literals, mode.Text)
-	}
-	if (r.program != nil || mode.Encoding == sqltext.UTF8) && utf8.ValidString(name.Schema+name.Name) { // the catalog and variables are read in UTF-8
-		literals = append(literals, func(text string) string { return fmt.Sprintf("_utf8mb3 x'%x'", text) })
-	}
-	for _, literal := range literals {
-		schema := "DATABASE()"
-		if name.Schema != "" {
-			schema = literal(name.Schema)
+	// A name outside ASCII is compared in hexadecimal, because the session may not express it.
+	named := func(column, name string) string {
+		if charset.IsASCII(name) { // lets the server use an index
+			return column + " = " + mode.Text(name)
 		}
-		values, err := r.Values("EXISTS (SELECT 1 FROM information_schema.partitions WHERE table_schema = "+schema+" AND table_name = "+
-			literal(name.Name)+" AND LENGTH(partition_description) > CHAR_LENGTH(partition_description))", "@@character_set_client")
-		if err != nil {
-			return err
+		if set := r.c.ClientCharset(); set != nil && mode.Encoding != sqltext.UTF8 {
+			name, _ = set.Decode(name) // like the server, it replaces unknown bytes
 		}
-		if values != nil && values[0] != "0" && values[1] != "binary" {
-			return state.Unsupported("MySQL can garble the table's non-ASCII partition values in this character set", "use SET NAMES utf8mb4")
-		}
+		return fmt.Sprintf("HEX(LOWER(%s)) = '%X'", column, strings.ToLower(name))
 	}
-	return nil
+	schema := "table_schema = DATABASE()"
+	if name.Schema != "" {
+		schema = named("table_schema", name.Schema)
+	}
+	values, err := r.Values("EXISTS (SELECT 1 FROM information_schema.partitions WHERE "+schema+" AND "+named("table_name", name.Name)+
+		" AND LENGTH(partition_description) > CHAR_LENGTH(partition_description))", "@@character_set_client")
+	if values == nil || values[0] == "0" || values[1] == "binary" {
+		return err
+	}
+	return state.Unsupported("MySQL can garble the table's non-ASCII partition values in this character set", "use SET NAMES utf8mb4")
 }
 
 // checkImitation refuses a CREATE TABLE that looks like one that the server has generated, such as

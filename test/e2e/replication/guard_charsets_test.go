@@ -14,7 +14,9 @@ import (
 func guardsReadEachCharset(t *testing.T, c *drill.Cluster) {
 	ctx := fixture.Timeout(t, 2*time.Minute)
 	m := fixture.Master(t, c, ctx)
-	for _, set := range []struct{ name, encoded, text string }{{"latin1", "\xe4", "ä"}, {"gbk", "\xb6\xa9", "订"}, {"sjis", "\x95\x5c", "表"}} {
+	for _, set := range []struct{ name, encoded, text string }{
+		{"latin1", "\xe4", "ä"}, {"koi8r", "\xd1", "я"}, {"gbk", "\xb6\xa9", "订"}, {"sjis", "\x95\x5c", "表"},
+	} {
 		schema := "in_" + set.name
 		db, err := c.Open(m.RW, "")
 		sessionOn(t, ctx, db, err, schema)
