@@ -99,9 +99,10 @@ func (q Query) ToUTF8(text string) string {
 }
 
 // InUTF8 returns the whole text in UTF-8, and the mode in which to read it. If the text cannot be
-// converted, it returns the statement's own text and mode.
+// converted, it returns the statement's own text and mode. That includes swe7, which has letters in
+// place of characters of SQL's syntax.
 func (q Query) InUTF8() (string, sqltext.Mode) {
-	if set := charset.ByCollation(q.Collation); set != nil && !charset.IsUTF8(q.Collation) {
+	if set := charset.ByCollation(q.Collation); set != nil && set.ExtendsASCII() && !charset.IsUTF8(q.Collation) {
 		if text, ok := set.Decode(q.Text); ok {
 			q.Text, q.Mode.Encoding = text, sqltext.UTF8
 		}

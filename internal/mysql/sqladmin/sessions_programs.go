@@ -69,7 +69,9 @@ func (s *Sessions) decodeProgram(ctx context.Context, p *Program, client string)
 	if errors.Is(err, catalog.ErrUnrepresentable) || errors.Is(err, table.ErrInexact) {
 		return nil
 	}
-	if text, ok := set.Decode(o.Text); ok {
+	if charset.IsASCII(o.Text) { // swe7 would read characters of SQL's syntax as letters
+		p.Definition = o.Text
+	} else if text, ok := set.Decode(o.Text); ok {
 		p.Definition = text
 	}
 	return err
