@@ -35,6 +35,9 @@ func TestEncryptionDuringUpgrade(t *testing.T) {
 			return err
 		})
 	}
+	if bytes.Contains(sample, []byte("accept_shared_volume")) {
+		fixture.MustRun(t, ctx, c, "config", "set", config.AcceptSharedVolumeKey, "true")
+	}
 	backup := fixture.EnableBackups(t, c, fixture.TempDir(t))
 	backup.Await(t)
 	rotateAndRecord := func() fixture.Backup {
