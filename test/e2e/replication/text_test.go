@@ -29,7 +29,7 @@ func TestTextReachesFollowers(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[engine.options]\nsql_generate_invisible_primary_key = 'ON'\n"})
-	stock := mysqltest.Start(t, mysqltest.Options{TCP: true, Args: []string{
+	stock := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}, TCP: true, Args: []string{
 		"--log-bin", "--gtid-mode=ON", "--enforce-gtid-consistency", "--sql-generate-invisible-primary-key",
 	}})
 	stock.Exec(t, "CREATE USER "+c.User+" IDENTIFIED BY '"+c.Password+"'", "GRANT ALL ON *.* TO "+c.User+" WITH GRANT OPTION")
