@@ -19,11 +19,11 @@ func (r *review) checkGeneratedText(t sqltext.Tokens, d ddl.Statement) error {
 		return state.Unsupported("GRANT PROXY ON CURRENT_USER cannot be replicated", "name the account")
 	}
 	mode := r.mode()
-	if mode.Encoding >= sqltext.GBK && hasMisreadName(t, mode) { // the statement may come from a variable
-		return errMisreadName
-	}
 	// The catalog has a program's text in UTF-8, so the caller's character set stands in for the
 	// program's.
+	if r.hasMisreadName(t, mode) {
+		return errMisreadName
+	}
 	if d.MayRebuild() && (mode.Encoding != sqltext.UTF8 || r.c.SessionMode().Encoding != sqltext.UTF8) {
 		return r.checkPartitionValues(d.Table(), mode)
 	}
@@ -40,6 +40,19 @@ var errMisreadName = state.Unsupported("MySQL misreads a name with both a backti
 
 func hasMisreadName(t sqltext.Tokens, mode sqltext.Mode) bool {
 	return slices.ContainsFunc(t, func(k sqltext.Token) bool { return k.Kind == sqltext.Quoted && queryevent.IsMisread(k.Value(), mode) })
+}
+
+// hasMisreadName is like the function of that name, for a statement that can come from a variable or
+// a program. Such a text may have been converted to UTF-8.
+func (r *review) hasMisreadName(t sqltext.Tokens, mode sqltext.Mode) bool {
+	session, set := r.c.SessionMode(), r.c.ClientCharset()
+	if mode.Encoding == sqltext.UTF8 && session.Encoding >= sqltext.GBK && set != nil {
+		return slices.ContainsFunc(t, func(k sqltext.Token) bool {
+			name, _ := set.Encode(k.Value())
+			return k.Kind == sqltext.Quoted && queryevent.IsMisread(name, session)
+		})
+	}
+	return mode.Encoding >= sqltext.GBK && hasMisreadName(t, mode)
 }
 
 // refuseMisreadName refuses a command with a name that the server would misread. It reads past the
