@@ -93,6 +93,11 @@ func (c catalog) add(ctx context.Context, db *sql.DB, schema string, facts inven
 	if code := errorCode(err); code == errUnknownTable || code == errNoSuchTable { // the server is older
 		return nil
 	}
+	if errorCode(err) == errSyntax && c.table == "json_duality_view_columns" {
+		// MySQL cannot parse a duality view that a swe7 client has created. All servers must fail alike.
+		facts[c.table] = "unreadable"
+		return nil
+	}
 	for _, row := range r.rows {
 		name, value := c.table, ""
 		for _, column := range key {

@@ -13,6 +13,7 @@ import (
 
 // These are error codes of MySQL.
 const (
+	errSyntax       = 1064
 	errUnknownTable = 1109
 	errNoSuchTable  = 1146
 	errNotSupported = 1235
