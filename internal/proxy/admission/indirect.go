@@ -69,6 +69,10 @@ func reviewIndirect(c *state.Command, script *sqltext.Script, conn state.Conn, i
 		}
 		return ""
 	}, Variable: func(name string) string {
+		if set := c.ClientCharset(); set != nil && !set.ExtendsASCII() { // it has letters in place of characters of SQL's syntax
+			failure = cmp.Or(failure, state.Unsupported("dynamic SQL cannot be examined in the character set "+set.Name, "use SET NAMES utf8mb4"))
+			return ""
+		}
 		values, err := r.Values("@" + sqltext.Name(name))
 		failure = cmp.Or(failure, err)
 		return strings.Join(values, "")
