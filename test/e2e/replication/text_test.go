@@ -31,6 +31,7 @@ func TestTextReachesFollowers(t *testing.T) {
 	c := fixture.Start(t, drill.Options{Extra: fixture.LongLease + "[engine.options]\nsql_generate_invisible_primary_key = 'ON'\n"})
 	stock := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}, TCP: true, Args: []string{
 		"--log-bin", "--gtid-mode=ON", "--enforce-gtid-consistency", "--sql-generate-invisible-primary-key",
+		"--character-set-server=utf8mb4", "--collation-server=utf8mb4_0900_ai_ci", // some builds have other defaults
 	}})
 	stock.Exec(t, "CREATE USER "+c.User+" IDENTIFIED BY '"+c.Password+"'", "GRANT ALL ON *.* TO "+c.User+" WITH GRANT OPTION")
 	ctx := fixture.Timeout(t, 3*time.Hour)
