@@ -199,6 +199,7 @@ var loggedStatements = []struct {
 	{"ALTER USER IF EXISTS 'é'@'%' DEFAULT ROLE NONE", false},
 	{"alter user é default role all", false},
 	{"GRANT SELECT (`é`), INSERT ON `d`.`t` TO 'é'@'%'", true},
+	{"GRANT SELECT (`c) 歿`), INSERT ON `d`.`a) 歿` TO 'g`)'@'%'", true}, // in GBK, a character would include a backtick
 	{"GRANT DELETE ON *.* TO 'é'@'%' AS 'admin'@'%' WITH ROLE NONE", true},
 	{"ALTER USER 'é'@'%' COMMENT '\\\xd6\\\xd0 default role'", true},
 	{"ALTER USER CURRENT_USER() DEFAULT ROLE 'é'", false},

@@ -81,7 +81,8 @@ func repairAccountStatement(text string, st queryStatus) (string, bool) {
 		if verbatim.Is(verbatim.Find(verbatim.SkipIfExists(2)+1, "default", "identified", "password", "require", "comment", "attribute"), "default") {
 			return text, false
 		}
-	case !verbatim.Is(0, "grant"), verbatim.Is(verbatim.Find(1, "on", "to"), "to"):
+	// A column list shows that privileges are granted. The text after it may be misread here.
+	case !verbatim.Is(0, "grant"), verbatim.Is(verbatim.Find(1, "on", "to", "("), "to"):
 		return text, false
 	}
 	mode.Encoding = sqltext.UTF8
