@@ -72,15 +72,12 @@ func refuseMisreadName(c *state.Command) error {
 // these values in its own character set, and ALTER TABLE stores the result. That depends on each
 // member's table cache.
 func (r *review) checkPartitionValues(name ddl.Name, mode sqltext.Mode) error {
-	// A name outside ASCII is compared in hexadecimal, because the session may not express it.
+	// A name is sent in hexadecimal, because the session's character set may not express it.
 	named := func(column, name string) string {
-		if charset.IsASCII(name) { // lets the server use an index
-			return column + " = " + mode.Text(name)
-		}
 		if set := r.c.ClientCharset(); set != nil && mode.Encoding != sqltext.UTF8 {
 			name, _ = set.Decode(name) // like the server, it replaces unknown bytes
 		}
-		return fmt.Sprintf("HEX(LOWER(%s)) = '%X'", column, strings.ToLower(name))
+		return fmt.Sprintf("%s = _utf8mb3 x'%x'", column, name)
 	}
 	schema := "table_schema = DATABASE()"
 	if name.Schema != "" {
