@@ -212,7 +212,9 @@ func (p *preparation) veto() func(ctx context.Context, target paxos.NodeID, last
 func (p *preparation) retries(failure error) bool {
 	repairing := slices.ContainsFunc(p.o.Peers.All(peers.AliveFor), func(an peers.Announcement) bool { return an.Repairing })
 	name := api.ToError(failure).Name
-	if name == consistency.UnverifiedName || (name == "target_lost" && repairing) {
+	// A verification can take the remaining candidates out of service just before an attempt.
+	withdrawn := name == "no_target" && repairing && len(p.candidates(p.To)) > 0
+	if name == consistency.UnverifiedName || (name == "target_lost" && repairing) || withdrawn {
 		return time.Now().Before(p.verifyBy)
 	}
 	return name == api.LongOperationName && time.Now().Before(p.deadline)
