@@ -68,7 +68,7 @@ func TestClusterAccountsMatchSourceOnMySQL84(t *testing.T) {
 
 func reconcileInto(t *testing.T, cfg mysqld.Config) {
 	server := managed.StartWritable(t, cfg)
-	if c, err := server.Accounts.Convert(t.Context(), true); err != nil || !c.Done {
+	if c, err := server.Accounts.Convert(t.Context()); err != nil || !c.Done {
 		t.Fatal(c, err)
 	}
 	user, password := server.Agent()

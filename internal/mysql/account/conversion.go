@@ -62,12 +62,11 @@ type Conversion struct {
 // account keeps its access. It writes to the binary log, and can be interrupted at any point and
 // repeated on any master.
 //
-// The parameter upgraded reports whether all members support the conversion. If they do not, or if
-// a grant or stored program prevents it (see Conversion.Obstacles), Convert leaves partial_revokes
-// on. Even then, Convert revokes leftover grants of the following kind. Earlier PhxSQL releases
-// expand a grant on a pattern, such as `app%`, into a grant on each matching schema. Those grants
-// are left over if a client has since revoked the grant on the pattern.
-func (a *Clients) Convert(ctx context.Context, upgraded bool) (Conversion, error) {
+// If a grant or stored program prevents the conversion (see Conversion.Obstacles), Convert leaves
+// partial_revokes on. Even then, Convert revokes leftover grants of the following kind. Builds
+// before 1.0 expand a grant on a pattern, such as `app%`, into a grant on each matching schema.
+// Those grants are left over if a client has since revoked the grant on the pattern.
+func (a *Clients) Convert(ctx context.Context) (Conversion, error) {
 	conn, err := a.server.DB().Conn(ctx)
 	if err != nil {
 		return Conversion{}, fmt.Errorf("convert grants: %w", err)
@@ -81,11 +80,7 @@ func (a *Clients) Convert(ctx context.Context, upgraded bool) (Conversion, error
 		return Conversion{Done: err == nil}, err
 	}
 	if g.stage == "" {
-		statements := g.completeRevokes()
-		if upgraded {
-			statements = append(statements, g.liftRestrictions(false)...)
-		}
-		if err := execAll(ctx, conn, statements); err != nil || !upgraded {
+		if err := execAll(ctx, conn, append(g.completeRevokes(), g.liftRestrictions(false)...)); err != nil {
 			return Conversion{}, err
 		}
 		writers, err := systemWriters(ctx, conn)

@@ -44,8 +44,8 @@ func access(t *testing.T, s *Server, users ...string) (allowed []string) {
 }
 
 // Accounts that an earlier release created have the same access after partial_revokes is turned
-// off, even if that conversion is interrupted. The conversion is postponed while a member runs an
-// earlier release, or while there is a grant whose effect it cannot preserve.
+// off, even if that conversion is interrupted. The conversion is postponed while there is a grant
+// whose effect it cannot preserve.
 func TestTurningOffPartialRevokesPreservesAccess(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
@@ -58,9 +58,9 @@ func TestTurningOffPartialRevokesPreservesAccess(t *testing.T) {
 			}
 		}
 	}
-	convert := func(upgraded bool, want Conversion) {
+	convert := func(want Conversion) {
 		t.Helper()
-		got, err := s.Accounts.Convert(sqltest.Context(t), upgraded)
+		got, err := s.Accounts.Convert(sqltest.Context(t))
 		var on bool
 		if err == nil {
 			err = s.QueryRow(sqltest.Context(t), "read", "SELECT @@partial_revokes", &on)
@@ -80,15 +80,14 @@ func TestTurningOffPartialRevokesPreservesAccess(t *testing.T) {
 	exec(slices.Concat(joe("pattern"), joe("mixed"), joe("r"), joe("revoked"), joe("gap"), expanded("wide", "my%", "my_app", "myxapp"))...)
 	exec("REVOKE SELECT ON joe2.* FROM gap", "REVOKE SELECT ON `joe%`.* FROM revoked")
 
-	convert(false, Conversion{})
-	if got := access(t, s, "revoked"); got != nil {
-		t.Errorf("a revoked pattern leaves %q", got)
-	}
-	convert(true, Conversion{Obstacles: []string{
+	convert(Conversion{Obstacles: []string{
 		"`gap`@`%` would gain privileges on `joe2` through its grant on `joe%`",
 		"`wide`@`%` would gain privileges on `mysql` through its grant on `my%`",
 		"`writer`@`%` has a partial revoke on `other`",
 	}})
+	if got := access(t, s, "revoked"); got != nil {
+		t.Errorf("a revoked pattern leaves %q", got)
+	}
 	exec("DROP USER gap, wide", "GRANT SELECT ON other.* TO writer")
 
 	exec("CREATE EVENT other.e ON SCHEDULE EVERY 1 DAY DISABLE DO TRUNCATE mysql.slow_log",
@@ -104,7 +103,7 @@ func TestTurningOffPartialRevokesPreservesAccess(t *testing.T) {
 		id.Schema = "other"
 		writers = append(writers, fmt.Sprintf("%v can change the mysql schema", id))
 	}
-	convert(true, Conversion{Obstacles: writers})
+	convert(Conversion{Obstacles: writers})
 	exec("DROP EVENT other.e", "DROP PROCEDURE other.p", "DROP TRIGGER other.g", "DROP VIEW other.v")
 
 	// Simulate a master that fails during the conversion, just before it turns partial_revokes off.
@@ -119,7 +118,7 @@ func TestTurningOffPartialRevokesPreservesAccess(t *testing.T) {
 		sqltest.Exec(t, s, q)
 	}
 	for range 2 {
-		convert(true, Conversion{Done: true})
+		convert(Conversion{Done: true})
 		if got := access(t, s, users...); !slices.Equal(got, want) {
 			t.Errorf("allowed are\n%q, want\n%q", got, want)
 		}
@@ -135,7 +134,7 @@ func TestTurningOffPartialRevokesPreservesAccess(t *testing.T) {
 	}
 	sqltest.Start(t, s)
 	sqltest.SetWritable(t, s, true) // a crash can roll back the last commits, which a node would replay from the log
-	convert(true, Conversion{Done: true})
+	convert(Conversion{Done: true})
 	var left int
 	if err := s.QueryRow(sqltest.Context(t), "count",
 		"SELECT COUNT(*) FROM mysql.user WHERE INSTR(user_attributes, '"+patternAttribute+"')", &left); err != nil || left > 0 {

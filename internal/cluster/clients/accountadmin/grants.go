@@ -7,10 +7,8 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/problem"
-	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -24,9 +22,6 @@ const (
 	// Clients' account statements are blocked during an attempt. After a timeout, the next attempt
 	// resumes the work.
 	conversionTimeout = time.Minute
-	// announcementWait is how long CreateFirst waits for the members of a new cluster to announce
-	// which PhxSQL release they run.
-	announcementWait = 3 * time.Second
 	// maxObstacles limits how many obstacles the status lists. An obstacle is a grant or an object
 	// that prevents the conversion of grants.
 	maxObstacles = 5
@@ -36,41 +31,32 @@ const (
 // partial_revokes=ON. On the master, it turns partial_revokes off, and changes the grants so that
 // each account keeps its access; see account.Clients.Convert.
 type converter struct {
-	done     bool           // true once this node has seen the conversion complete since it became the master
-	through  paxos.Instance // log position of the last attempt
-	upgraded bool           // whether all members supported the conversion at the last attempt
-	pause    time.Time
+	done    bool           // true once this node has seen the conversion complete since it became the master
+	through paxos.Instance // log position of the last attempt
+	pause   time.Time
 }
 
 // step makes one attempt to convert the grants, if an attempt is due. If the previous attempt left
-// the conversion unfinished, a new attempt is due once the log position (through) or the result of
-// Keeper.upgraded has changed. If the previous attempt returned an error, a new attempt is due
-// after grantsRetryDelay.
+// the conversion unfinished, a new attempt is due once the log position (through) has changed. If
+// the previous attempt returned an error, a new attempt is due after grantsRetryDelay.
 func (c *converter) step(ctx context.Context, a *Keeper, through paxos.Instance) {
 	if !a.o.Master() {
 		*c = converter{}
 		return
 	}
-	upgraded := a.upgraded()
-	if c.done || (through == c.through && upgraded == c.upgraded) || time.Now().Before(c.pause) {
+	if c.done || through == c.through || time.Now().Before(c.pause) {
 		return
 	}
-	done, err := a.convert(ctx, upgraded)
+	done, err := a.convert(ctx)
 	if err != nil {
 		c.pause = time.Now().Add(grantsRetryDelay)
 		a.o.Logger.Warn("grants not converted yet", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
 		return
 	}
-	*c = converter{done: done, through: through, upgraded: upgraded}
+	*c = converter{done: done, through: through}
 }
 
-// upgraded reports whether all members are known to run a release that supports turning
-// partial_revokes off; see converter.
-func (a *Keeper) upgraded() bool {
-	return a.o.Peers.Require(peers.Capability{Feature: peers.ConvertsGrants, Strict: true}) == nil
-}
-
-func (a *Keeper) convert(ctx context.Context, upgraded bool) (done bool, err error) {
+func (a *Keeper) convert(ctx context.Context) (done bool, err error) {
 	a.converting.Lock()
 	defer a.converting.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, conversionTimeout)
@@ -78,7 +64,7 @@ func (a *Keeper) convert(ctx context.Context, upgraded bool) (done bool, err err
 	if err := a.o.Clients.RenewAdmins(ctx); err != nil {
 		return false, err
 	}
-	result, err := a.o.Clients.Convert(ctx, upgraded)
+	result, err := a.o.Clients.Convert(ctx)
 	if err == nil {
 		a.obstacles.Store(&result.Obstacles)
 	}
@@ -86,16 +72,8 @@ func (a *Keeper) convert(ctx context.Context, upgraded bool) (done bool, err err
 }
 
 // CreateFirst creates the first client account of a new cluster, on the master. It turns
-// partial_revokes off beforehand, so that clients never see partial_revokes=ON. The variable stays
-// on if a member runs an earlier PhxSQL release.
+// partial_revokes off beforehand, so that clients never see partial_revokes=ON.
 func (a *Keeper) CreateFirst(ctx context.Context, name, password string) error {
-	wait, cancel := context.WithTimeout(ctx, announcementWait)
-	defer cancel()
-	for range retry.Every(wait, accountsEvery/10) {
-		if a.upgraded() {
-			break
-		}
-	}
 	if err := a.convertWhenUnlocked(ctx); err != nil {
 		return err
 	}
@@ -109,7 +87,7 @@ func (a *Keeper) CreateFirst(ctx context.Context, name, password string) error {
 func (a *Keeper) convertWhenUnlocked(ctx context.Context) error {
 	deadline := time.Now().Add(conversionTimeout)
 	for {
-		_, err := a.convert(ctx, a.upgraded())
+		_, err := a.convert(ctx)
 		if !sqladmin.IsLockTimeout(err) || time.Now().After(deadline) {
 			return err
 		}
