@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/notify"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -39,6 +40,8 @@ type Options struct {
 	Known func() []paxos.Member
 	// Recorded returns a member's record in the replicated log, which is zero if there is none.
 	Recorded func(paxos.NodeID) FeatureRecord
+	// Version returns the cluster's version. If it is nil, all members run this release.
+	Version func() release.Number
 	// Cluster returns the identity of the cluster that this node belongs to or is joining, or "".
 	Cluster func() string
 	// Describe returns this node's announcement, or false if it is not available yet. Peers fills
