@@ -11,10 +11,9 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// independentStreams says that a member answers the following calls, with which others serve the streams of their
-// read-write ports themselves.
-var independentStreams = peers.DeclareFeature("independent_streams")
+var _ = peers.DeclareFeature("independent_streams")
 
+// With these calls, other members serve the streams of their read-write ports themselves.
 var (
 	callExecuted = peers.Declare[peers.Nothing, string]("binlog_executed") // returns the GTID set of the called node's server
 	callMayRead  = peers.Declare[string, bool]("binlog_may_read")          // takes an account as user@host
@@ -42,10 +41,7 @@ func newStreamSupport(a *Agent) streamSupport {
 
 // servesStreams implements proxy.Options.ServesStreams. The local log must have everything that was committed before the
 // request, because a non-blocking dump stops at its end.
-func (s streamSupport) servesStreams(ctx context.Context, master string) bool {
-	if _, an := s.peers.MemberAt(master); an == nil || !independentStreams.In(*an) {
-		return false
-	}
+func (s streamSupport) servesStreams(ctx context.Context) bool {
 	newest, err := s.group.ReadIndex(ctx)
 	return err == nil && s.journal.WaitThrough(ctx, newest) == nil && len(s.journal.Binlog().Files) > 0
 }
@@ -56,8 +52,8 @@ func (s streamSupport) localExecuted(ctx context.Context) (*gtid.Set, error) {
 	return s.db.ExecutedSet(ctx)
 }
 
-// masterExecuted returns the transactions that the leader's server has committed. If the leader does not tell, as one
-// of an earlier release, it returns those of the local server.
+// masterExecuted returns the transactions that the leader's server has committed. If the leader does not tell,
+// it returns those of the local server.
 func (s streamSupport) masterExecuted(ctx context.Context) (*gtid.Set, error) {
 	if leader, ok := s.otherLeader(); ok {
 		brief, cancel := context.WithTimeout(ctx, executedTimeout)

@@ -26,7 +26,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -88,7 +87,6 @@ func (d *frontend) configureProxy(o *proxy.Options) {
 	o.Passwords = d.passwords.Cache()
 	o.Member = d.mayBeMember
 	o.Locate = d.peers.ClientAddrs
-	o.Peer = d.peer
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)
 	o.Generation = d.db.GlobalsGeneration
 	o.Trusted, _ = d.cfg.Proxy.Trusted() // validated when the configuration was loaded
@@ -215,22 +213,6 @@ func (d *frontend) security() proxy.Security {
 		return nil
 	}
 	return d.ports
-}
-
-// peer describes the member at addr. It returns the version of the forwarding header (see package
-// header) that the member's proxy understands, and whether that proxy passes TLS through to mysqld.
-// It implements proxy.Options.Peer.
-func (d *frontend) peer(addr string) (v header.Version, passesTLS bool) {
-	switch _, an := d.peers.MemberAt(addr); {
-	case an == nil:
-	case peers.DrainNotices.In(*an):
-		return header.Notices, !an.TerminatesTLS
-	case !an.TerminatesTLS:
-		return header.Plain, true
-	case peers.ReportsPosition.In(*an):
-		return header.Positions, false
-	}
-	return header.Markers, false
 }
 
 // hopLabel is the key derivation label for the keys that members use when they forward client

@@ -79,17 +79,14 @@ func (c *splitCluster) Readers() (master uint64, followers []proxy.Follower) {
 }
 
 // splitReaders returns the master's ID, and the followers that may run queries in place of the
-// master. A follower is listed only if all of these conditions hold:
+// master. A follower is listed only if both of these conditions hold:
 //
-//   - Neither the master nor the follower passes TLS through to mysqld, because both proxies must
-//     parse their clients' statements.
 //   - The follower has the master's SYSTEM time zone, because TIMESTAMP values are shown in that
 //     zone by default.
 //   - The follower's mysqld responds. The proxy waits for the result of a query for as long as the
 //     follower is listed, so a hung follower must be removed from the list.
 func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.Follower) {
 	isMaster := func(s peers.ReadServer) bool { return s.Announcement.Member.State == api.StateMaster }
-	able := func(s peers.ReadServer) bool { return peers.Links.In(*s.Announcement) && s.Announcement.TerminatesTLS }
 	i := slices.IndexFunc(servers, isMaster)
 	if i < 0 {
 		return 0, nil
@@ -99,8 +96,8 @@ func splitReaders(servers []peers.ReadServer) (master uint64, followers []proxy.
 		return uint64(m.ID), nil
 	}
 	for _, s := range servers {
-		if s.ID != m.ID && able(m) && able(s) && !s.Announcement.Unresponsive && s.Announcement.SystemTimeZone == m.Announcement.SystemTimeZone {
-			followers = append(followers, proxy.Follower{ID: uint64(s.ID), Addr: s.ROAddr, SingleReads: peers.SingleReads.In(*s.Announcement)})
+		if s.ID != m.ID && !s.Announcement.Unresponsive && s.Announcement.SystemTimeZone == m.Announcement.SystemTimeZone {
+			followers = append(followers, proxy.Follower{ID: uint64(s.ID), Addr: s.ROAddr})
 		}
 	}
 	return uint64(m.ID), followers

@@ -11,15 +11,11 @@ import (
 
 func TestReadsAreSplitOnlyToFollowersCompatibleWithMaster(t *testing.T) {
 	master := func(zone string) peers.Announcement {
-		return peers.Announcement{Features: peers.Features(), TerminatesTLS: true, SystemTimeZone: zone, Member: api.MemberStatus{State: api.StateMaster}}
+		return peers.Announcement{SystemTimeZone: zone, Member: api.MemberStatus{State: api.StateMaster}}
 	}
 	follower := func(zone string) peers.Announcement {
 		a := master(zone)
 		a.Member.State = api.StateFollower
-		return a
-	}
-	passthrough := func(a peers.Announcement) peers.Announcement {
-		a.TerminatesTLS = false
 		return a
 	}
 	hung := follower("UTC")
@@ -28,13 +24,11 @@ func TestReadsAreSplitOnlyToFollowersCompatibleWithMaster(t *testing.T) {
 		members []peers.Announcement // with the IDs 1, 2, and so on
 		want    []uint64
 	}{
-		"same zone":                {[]peers.Announcement{follower("UTC"), master("UTC"), follower("UTC")}, []uint64{1, 3}},
-		"one follower restarted":   {[]peers.Announcement{follower("Asia/Shanghai"), master("UTC"), follower("UTC")}, []uint64{3}},
-		"unresponsive server":      {[]peers.Announcement{hung, master("UTC"), follower("UTC")}, []uint64{3}},
-		"no master":                {[]peers.Announcement{follower("UTC"), follower("UTC")}, nil},
-		"two masters":              {[]peers.Announcement{master("UTC"), master("Asia/Shanghai"), follower("UTC")}, nil},
-		"passthrough on master":    {[]peers.Announcement{passthrough(master("UTC")), follower("UTC")}, nil},
-		"passthrough on followers": {[]peers.Announcement{master("UTC"), passthrough(follower("UTC"))}, nil},
+		"same zone":              {[]peers.Announcement{follower("UTC"), master("UTC"), follower("UTC")}, []uint64{1, 3}},
+		"one follower restarted": {[]peers.Announcement{follower("Asia/Shanghai"), master("UTC"), follower("UTC")}, []uint64{3}},
+		"unresponsive server":    {[]peers.Announcement{hung, master("UTC"), follower("UTC")}, []uint64{3}},
+		"no master":              {[]peers.Announcement{follower("UTC"), follower("UTC")}, nil},
+		"two masters":            {[]peers.Announcement{master("UTC"), master("Asia/Shanghai"), follower("UTC")}, nil},
 	} {
 		var servers []peers.ReadServer
 		for i := range c.members {

@@ -65,7 +65,7 @@ func (d *dispatcher) countLostServer() {
 // causedLoss reports whether the interrupted command has crashed its server. Only a member that has closed the
 // connection is asked, because waiting for a silent one would prolong the failover.
 func (i *interruption) causedLoss(p *Proxy) bool {
-	return !i.returned && (i.closed || i.server.Addr == "") && p.explainLoss(i.server) == LossByCommand
+	return (i.closed || i.server.Addr == "") && p.explainLoss(i.server) == LossByCommand
 }
 
 // linkFailed is called when a query on a follower has ended with err. It returns errCausedCrash if the master must

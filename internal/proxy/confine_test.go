@@ -9,7 +9,6 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/panics"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/limit"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 	"github.com/phxsql/phxsql/internal/proxy/statement"
@@ -129,7 +128,6 @@ func trackingMember(tb testing.TB, s *realServer, master *node) *node {
 	opt := testOptions(s.socket)
 	s.withTracking(tb, &opt)
 	opt.Node = 2
-	opt.Peer = func(string) (header.Version, bool) { return header.Notices, false }
 	member := startNode(tb, opt)
 	member.SetRoute(Remote(master.rw))
 	return member

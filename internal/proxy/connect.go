@@ -206,12 +206,12 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 		h.Phase = protocol.PhaseOpaque
 		s.tap = newTap(s.port.proxy)
 	}
-	h.TerminatesTLS, h.RequireTLS = opt.TLS != nil && !w.passesTLS, s.port.proxy.requireTLS.Load()
+	h.TerminatesTLS, h.RequireTLS = opt.TLS != nil, s.port.proxy.requireTLS.Load()
 	socket.Pair(s.socket, conn)
 	s.server = conn
 	s.serverReader = down
 	s.attempt = nil
-	s.viaMember = w.hop.WantsMarker()
+	s.viaMember = w.route.Kind == RouteRemote
 	s.connected = time.Now()
 	s.drainer.admitted = w.admitted
 	m.version, m.closedByServer = w.version, false

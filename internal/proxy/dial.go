@@ -166,16 +166,13 @@ func (c *serverConn) Close() error {
 // greet waits for the first bytes from the server. If the target is another member, greet first
 // sends the hop header, which carries the client's address.
 func (w resolvedRoute) greet(conn net.Conn, down *connReader, hop header.Hop, proofFor func(string) []byte) ([]byte, error) {
-	marked := w.hop.WantsMarker()
+	var first []byte
+	var err error
 	if w.route.Kind == RouteRemote {
 		hop.Version = w.hop
 		if _, err := conn.Write(header.AppendHop(nil, proofFor(w.route.Addr), hop)); err != nil {
 			return nil, fmt.Errorf("forward to the master: %w", err)
 		}
-	}
-	var first []byte
-	var err error
-	if marked {
 		first, err = markedGreeting(down)
 	} else {
 		first, err = down.next()

@@ -170,15 +170,11 @@ func (d *drainer) ending() ending {
 	return ending{kind: endDrained}
 }
 
-// returnsCommands reports whether a drained session must send its unexecuted commands back to the
-// member that forwarded them, after a protocol.Marker message. Normally, this node instead sends
-// protocol.DrainStarted, which asks the forwarding member to migrate the session. That is
-// impossible if the member runs an earlier release, or forwards the session from its read-only
-// port.
-func (d *drainer) returnsCommands() bool {
+// endsWithMarker reports whether a session ends with protocol.Marker, which tells the member that
+// forwards it from its read-only port that a command in transit was not executed.
+func (d *drainer) endsWithMarker() bool {
 	s := d.s
-	return s.ending.kind == endDrained && s.hop.Version.TakesCommandsBack() &&
-		s.handshake.Phase == protocol.PhaseCommand && s.conversation.Idle() && !s.stages.interception.peerOpaque && !s.stages.interception.streaming
+	return s.ending.kind == endDrained && s.role == roleForwardedRead && s.handshake.Phase == protocol.PhaseCommand && s.conversation.Idle()
 }
 
 // appendNotice appends to b the message protocol.DrainStarted or protocol.DrainCanceled, if a drain

@@ -10,8 +10,8 @@ import (
 // greeting. The member sends the header with the last packet of the TCP handshake. It is therefore there
 // when the connection is accepted, and a client need not be delayed to tell the two apart.
 //
-// The header comes later from a member of an earlier release, or through a relay. The session then connects
-// again; see session.markGreeting.
+// The header comes later through a relay. The session then connects again;
+// see session.markGreeting.
 
 const (
 	// headerTimeout limits the wait for the rest of a header whose first bytes have arrived.

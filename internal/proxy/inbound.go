@@ -159,7 +159,7 @@ func (in *inbound) identify(o origin) {
 		s.stop(ending{kind: endRefused})
 	case s.target.isRemote() && s.attempt != nil:
 		s.attempt()
-	case o.hop.Version.WantsMarker() && s.greeted:
+	case s.greeted:
 		close(s.lateHop)
 	}
 }
@@ -266,8 +266,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	s.mu.Lock()
 	// If another member forwards the session, leave compression to the server. If this proxy
 	// compressed the stream, the out-of-band messages for the forwarding member (see
-	// protocol.Message) would be compressed too. A member that runs an earlier release would then
-	// pass those messages on to its client.
+	// protocol.Message) would be compressed too.
 	h.PassCompression = s.isForwarded()
 	h.Track = s.port.rw && s.port.proxy.opt.Inspector != nil && s.role.tracksState()
 	first, seq := h.Phase == protocol.PhaseLogin, packet[3]+1
@@ -354,23 +353,12 @@ func (in *inbound) skipLongCommand() (skipped byte) {
 
 // linger reads and discards any bytes that the client sends after the session has ended. Closing a
 // socket with unread bytes would reset the connection, and the client could lose the last response.
-// If its argument is true, linger sends the bytes back to the forwarding member instead, because
-// the bytes are commands that were not executed; see drainer.returnsCommands.
-func (in *inbound) linger(returns bool) {
+func (in *inbound) linger() {
 	s := in.s
 	s.mu.Lock()
 	rest := io.MultiReader(bytes.NewReader(slices.Concat(in.packets.Flush(), in.unsent)), s.client)
 	parsed := s.handshake.Phase == protocol.PhaseCommand
 	s.mu.Unlock()
-	if returns {
-		_ = s.client.SetDeadline(time.Now().Add(returnTimeout))
-		if _, err := io.Copy(s.client, rest); err == nil {
-			if h, ok := s.client.(halfCloser); ok {
-				_ = h.CloseWrite()
-			}
-		}
-		return
-	}
 	_ = s.client.SetReadDeadline(time.Now().Add(lingerTimeout))
 	for head := make([]byte, wire.HeaderSize+1); ; {
 		if _, err := io.ReadFull(rest, head); err != nil {

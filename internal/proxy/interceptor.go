@@ -64,9 +64,6 @@ type Exchange struct {
 type interception struct {
 	responding bool // the Interceptor is responding
 	streaming  bool // its response is an unbounded stream
-	// peerOpaque is set if the session is forwarded by a member with an earlier release, and that member has
-	// stopped parsing the session.
-	peerOpaque bool
 }
 
 // withholdIntercepted is the filter that keeps the server's bytes out of the Interceptor's response.
@@ -133,7 +130,6 @@ func (x *Exchange) run() (forward []byte, err error) {
 		return nil, errDetached
 	}
 	i.responding = true
-	i.peerOpaque = i.peerOpaque || (protocol.IsStream(x.Command) && d.role != roleForwarded)
 	s.stages.stream.sent = protocol.Framing{}
 	d.last = x.Command
 	s.mu.Unlock()

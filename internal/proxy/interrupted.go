@@ -26,11 +26,9 @@ type Outcomes interface {
 
 // interruption is a command whose response was lost. The dispatcher still holds the command.
 type interruption struct {
-	lost outcome.Lost
-	seq  byte // sequence number of the response packet
-	// returned is set if the old master's proxy has sent the command back to this node without passing it to a server.
-	returned bool
-	begun    bool // the client has received a part of the response, so the command cannot be repeated
+	lost  outcome.Lost
+	seq   byte // sequence number of the response packet
+	begun bool // the client has received a part of the response, so the command cannot be repeated
 
 	batch *state.Batch // set if the command is a batch, or the rest of one
 
@@ -185,9 +183,9 @@ func (i *interruption) retry(d *dispatcher) error {
 			return d.refuse(&state.RolledBack, i.seq)
 		}
 		return d.refuse(&errCausedCrash, i.seq)
-	case !i.returned && d.command.Analysis.Kind() == statement.Kill:
+	case d.command.Analysis.Kind() == statement.Kill:
 		return d.refuse(&errKillInDoubt, i.seq)
-	case !i.returned && !i.repeatable(d):
+	case !i.repeatable(d):
 		d.s.recordRollback()
 		return d.refuse(&state.RolledBack, i.seq)
 	}
@@ -209,7 +207,7 @@ func (i *interruption) repeatable(d *dispatcher) bool {
 func (i *interruption) killed(d *dispatcher) bool {
 	d.s.mu.Lock()
 	defer d.s.mu.Unlock()
-	return !i.returned && d.s.kill.mayHaveKilled(d.current.arrivedAt) && d.isInterruptible()
+	return d.s.kill.mayHaveKilled(d.current.arrivedAt) && d.isInterruptible()
 }
 
 // renamesTables reports whether the command runs RENAME TABLE, which must not be retried on a new

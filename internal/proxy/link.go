@@ -259,7 +259,7 @@ func (l *link) query(o *state.Offload, f Follower, keepAlive func() error) (r fo
 		return a.Result.AffectedRows, nil
 	}
 	err = l.exchange(func(in *bufio.Reader) (err error) {
-		if r.from, err = position(in, protocol.ComFresh); err != nil {
+		if r.from, err = position(in, protocol.ComRead); err != nil {
 			return err
 		}
 		healthy := time.Now()
@@ -281,16 +281,13 @@ func (l *link) query(o *state.Offload, f Follower, keepAlive func() error) (r fo
 			r.through, err = position(in, protocol.ComConfirm)
 		}
 		return err
-	}, l.proxy.readCommands(f, payload)...)
+	}, l.proxy.readCommands(payload)...)
 	r.link, r.took = l, time.Since(began)
 	return r, err
 }
 
 // readCommands returns the commands with which a follower runs a query on fresh data.
-func (p *Proxy) readCommands(f Follower, query []byte) [][]byte {
-	if !f.SingleReads {
-		return [][]byte{{protocol.ComFresh}, query, {protocol.ComConfirm}}
-	}
+func (p *Proxy) readCommands(query []byte) [][]byte {
 	read := []byte{protocol.ComRead}
 	// Read the log position first: if the gate is open afterward, no other master has acknowledged a write.
 	if position := p.rw.chosen(true); position != 0 && p.opt.Gate() {

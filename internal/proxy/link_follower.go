@@ -29,12 +29,12 @@ func (s *session) admitLink() error {
 	if s.role != roleLink {
 		return nil
 	}
-	_, err := s.advanceLink(protocol.ComFresh)
+	_, err := s.advanceLink(protocol.ComRead)
 	return err
 }
 
 // advanceLink runs on a follower before and after a query from the splitting port. Before the query
-// (protocol.ComFresh), it waits until the local server has applied every acknowledged write. After
+// (protocol.ComRead), it waits until the local server has applied every acknowledged write. After
 // the query (protocol.ComConfirm), it waits until the master has committed every transaction that
 // the query can have seen. It returns the log position that it has waited for.
 func (s *session) advanceLink(code byte) (position uint64, err error) {
@@ -71,7 +71,7 @@ func (d *dispatcher) advanceLink() result {
 	if code == protocol.ComRead {
 		return d.beginRead(argument)
 	}
-	if len(argument) != 0 || (code != protocol.ComFresh && code != protocol.ComConfirm) {
+	if len(argument) != 0 || code != protocol.ComConfirm {
 		return next()
 	}
 	position, err := d.s.advanceLink(code)
@@ -104,7 +104,7 @@ func (d *dispatcher) beginRead(position []byte) result {
 		link.applied, known = cluster.HasApplied(binary.BigEndian.Uint64(position))
 	}
 	if !known {
-		if _, err := s.advanceLink(protocol.ComFresh); err != nil {
+		if _, err := s.advanceLink(protocol.ComRead); err != nil {
 			return d.closeLink(err)
 		}
 	}

@@ -18,7 +18,7 @@ func TestOnlyLeaseHolderSendsPositionWithSplitRead(t *testing.T) {
 			return lease
 		}}}
 		p.rw = &port{proxy: p}
-		if got := p.readCommands(Follower{SingleReads: true}, nil)[0]; !bytes.Equal(got, want) {
+		if got := p.readCommands(nil)[0]; !bytes.Equal(got, want) {
 			t.Errorf("lease %t: sent %v, want %v", lease, got, want)
 		}
 	}

@@ -49,7 +49,7 @@ func switchesToLocalhost(t *testing.T, c *testClient, prefix []byte) bool {
 // All connections of this test come from a loopback address, and their headers claim one too.
 func TestClientBehindHeaderNeverBecomesLocalhost(t *testing.T) {
 	balanced := localhostNode(t, netip.MustParsePrefix("127.0.0.0/8"))
-	hop := header.Hop{Client: netip.MustParseAddrPort("127.0.0.1:40000"), Node: 2, Version: header.Plain}
+	hop := header.Hop{Client: netip.MustParseAddrPort("127.0.0.1:40000"), Node: 2, Version: header.Notices}
 	for _, prefix := range []string{"PROXY TCP4 127.0.0.1 127.0.0.1 1234 3306\r\n", "PROXY UNKNOWN\r\n"} {
 		if switchesToLocalhost(t, &testClient{tb: t, conn: dial(t, balanced.rw)}, []byte(prefix)) {
 			t.Errorf("the client behind %q became localhost", prefix)

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/lifecycle"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
@@ -259,28 +258,6 @@ func (m *migration) serverClosed() {
 }
 
 var errLoginLost = &state.Obstacle{Reason: state.Authentication, Detail: "the connection to the master was lost during the login"}
-
-// handleDrainMarker migrates or ends a forwarded session after the member that served it has sent
-// protocol.Marker. That message means that the member has closed the session for a drain. Any
-// command that is still unanswered was not executed. Only read-only ports, and masters that run an
-// earlier release, end sessions in this way. The caller holds mu, and must write the last response
-// to the client afterward.
-func (m *migration) handleDrainMarker() {
-	s, c := m.s, &m.s.conversation
-	if s.role == roleReadRelay {
-		s.conclude(ending{kind: endDrained, failure: notExecuted("the member that served it is shutting down")})
-		return
-	}
-	if !m.applies() || (c.ClientBusy() && (!c.Unanswered() || len(s.dispatcher.packet) > wire.MaxPayload)) || c.Streaming() {
-		s.conclude(ending{kind: endDrained, failure: notExecuted("the master is changing")})
-		return
-	}
-	if c.ClientBusy() {
-		s.interruptAttempt(&interruption{seq: 1, returned: true})
-		s.dispatcher.current.step(lifecycle.Resolve)
-	}
-	m.detach()
-}
 
 // fail ends a session that cannot migrate, and tells its client why. The caller holds mu.
 func (m *migration) fail(err error) {

@@ -14,7 +14,6 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
 )
@@ -146,12 +145,7 @@ func TestSessionStateSurvivesMigration(t *testing.T) {
 
 // Each client keeps its connection and gets no error, and every write is executed exactly once.
 func TestSwitchoversUnderLoadCauseNoClientErrors(t *testing.T) {
-	t.Run("current release", func(t *testing.T) { switchoversUnderLoad(t, header.Notices) })
-	t.Run("hop header of an earlier release", func(t *testing.T) { switchoversUnderLoad(t, header.Positions) })
-}
-
-func switchoversUnderLoad(t *testing.T, version header.Version) {
-	n := startNodes(t, func(o *Options) { o.Peer = func(string) (header.Version, bool) { return version, false } })
+	n := startNodes(t)
 	n.exec(t, "CREATE TABLE t.moved (id BIGINT PRIMARY KEY AUTO_INCREMENT, v INT)")
 	defer n.exec(t, "DROP TABLE t.moved")
 	ctx, stop := context.WithCancel(t.Context())

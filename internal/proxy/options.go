@@ -13,7 +13,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/socket"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/internal/proxy/state"
@@ -44,10 +43,6 @@ type Options struct {
 	Programs  state.Programs
 	// Trackers are the server's global settings for session tracking.
 	Trackers state.TrackerSettings
-	// Peer describes the member at a Route's address. It returns the newest hop header version that
-	// the member supports, and whether the member passes TLS through to its server. If Peer is nil,
-	// the proxy assumes the newest version and no passthrough.
-	Peer func(addr string) (v header.Version, passesTLS bool)
 	// Outcomes determines the outcome of commands whose master was lost. If Outcomes is nil, the
 	// outcome of these commands is reported as unknown.
 	Outcomes Outcomes
@@ -143,8 +138,8 @@ type Options struct {
 	// Interceptor, if set, responds to some commands in place of the local server.
 	Interceptor Interceptor
 	// ServesStreams reports whether the local Interceptor can serve a binary log stream to a session that is forwarded to the
-	// master at the given address. It may block until ctx ends. If it is nil, the master serves such streams.
-	ServesStreams func(ctx context.Context, master string) bool
+	// master. It may block until ctx ends. If it is nil, the master serves such streams.
+	ServesStreams func(ctx context.Context) bool
 	// Binder, if set, supplies values to some prepared statements of the local server.
 	Binder Binder
 	// ShownTables, if its function is set, edits the result of SHOW CREATE TABLE on the read-only port.
@@ -260,7 +255,7 @@ const (
 	inspectTimeout = 5 * time.Second
 	inspectPause   = 250 * time.Millisecond
 	// returnTimeout limits how long the proxy reads from the client of an ended session, to consume
-	// commands that were not executed; see inbound.linger.
+	// the rest of a long command; see inbound.skipLongCommand.
 	returnTimeout = 5 * time.Second
 	// acceptRetryDelay is the delay after a failed accept, for example when file descriptors run
 	// out.
@@ -286,9 +281,6 @@ func (o Options) withDefaults() Options {
 	}
 	if o.VerificationKeysOf == nil {
 		o.VerificationKeysOf = func(uint64) [][]byte { return nil }
-	}
-	if o.Peer == nil {
-		o.Peer = func(string) (header.Version, bool) { return header.Notices, false }
 	}
 	if o.Programs == nil {
 		o.Programs = programs.New(programs.Source{CatchUp: func(context.Context) error { return errors.ErrUnsupported }})

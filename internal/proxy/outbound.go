@@ -63,7 +63,7 @@ func (s *session) greet(b []byte) sequel {
 // "again". The session must then reconnect.
 func (s *session) markGreeting(b []byte) (again, ok bool) {
 	s.mu.Lock()
-	marks := s.hop.Version.WantsMarker()
+	marks := s.isForwarded()
 	again = marks && s.serverSeenAddr.IsValid() && s.serverSeenAddr != s.hop.Client && s.ending == nil
 	s.greeted = !again
 	if again {
@@ -114,7 +114,6 @@ func (s *session) deliver(b []byte) bool {
 	if ends {
 		out = append(out, s.showPackets(s.lastPacket(), true)...)
 	}
-	closes := ends && !s.drainer.returnsCommands()
 	ordered := len(out) == 0 || s.writing.TryLock() // lock s.writing while mu is still held, so that a later response cannot overtake this response
 	s.mu.Unlock()
 	if len(step.ToServer) > 0 {
@@ -135,7 +134,7 @@ func (s *session) deliver(b []byte) bool {
 	if unconfirmed {
 		go s.confirmRead()
 	}
-	if closes { // the session closes after this response, and the client must receive EOF together with the response
+	if ends { // the session closes after this response, and the client must receive EOF together with the response
 		cork(s.socket)
 	}
 	err := s.send(client, out)
@@ -219,8 +218,8 @@ func (s *session) parseHandshake(b []byte) (step protocol.Step, rest []byte) {
 func (s *session) followUpstream() {
 	switch {
 	case s.ending != nil:
-	case s.conversation.Upstream.Closed:
-		s.migration.handleDrainMarker()
+	case s.conversation.Upstream.Closed: // only a read-only port ends a session in this way
+		s.conclude(ending{kind: endDrained, failure: notExecuted("the member that served it is shutting down")})
 	case s.handshake.Phase == protocol.PhaseOpaque && s.target.Kind == RouteRemote && s.serverReader.ended():
 		s.conclude(ending{kind: endClosed})
 	default:
@@ -252,7 +251,7 @@ func (s *session) authenticated(step protocol.Step) {
 // appendMessages appends the control messages that a forwarding member receives after a response.
 // The caller holds mu.
 func (s *session) appendMessages(b []byte) []byte {
-	if s.hop.Version.WantsPositions() && s.port.proxy.opt.Outcomes != nil && !s.stages.interception.peerOpaque {
+	if s.role == roleForwarded && s.port.proxy.opt.Outcomes != nil {
 		b = protocol.AppendPosition(b, s.position)
 	}
 	return s.drainer.appendNotice(b)

@@ -157,7 +157,7 @@ func (d *dispatcher) requestPermits(rules []*limit.Active, yields bool) error {
 	defer d.s.mu.Unlock()
 	d.s.stages.rules.permits.upstream.Store(r.Err == nil && d.connected() &&
 		slices.ContainsFunc(rules, func(r *limit.Active) bool { return r.Concurrency > 0 }))
-	if r.Err != nil && r.Err.Code != wire.CodeUnknownCommand { // a master of an earlier release has no permits
+	if r.Err != nil {
 		return r.Err
 	}
 	return nil

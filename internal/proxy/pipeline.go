@@ -119,7 +119,6 @@ var linkStages = []stage{
 var stagesOf = [...][]stage{
 	roleClient:        trackedStages,
 	roleForwardedRead: trackedStages,
-	roleForwardedOld:  trackedStages,
 	roleForwarded:     forwardedStages,
 	roleReadRelay:     {{on: anyOrigin, run: (*dispatcher).send}},
 	roleLink:          linkStages,

@@ -68,10 +68,7 @@ type resolvedRoute struct {
 	route   Route
 	version uint64
 	changed <-chan struct{}
-	// hop and passesTLS describe the target member of a RouteRemote: its hop header version, and
-	// whether it passes TLS through to its server.
-	hop       header.Version
-	passesTLS bool
+	hop     header.Version // the version of the header for a RouteRemote
 	// poll is set if the route can become available without a signal on the changed channel, so the
 	// caller must poll.
 	poll bool
@@ -94,11 +91,10 @@ func (pt *port) routeFor(forwarded bool) resolvedRoute {
 		w.route = None("the connection was forwarded to this node, which is not the master")
 	case pt.rw && w.route.Kind == RouteLocal && !pt.proxy.opt.Gate():
 		w.route, w.poll = None("this node has no valid lease"), true
+	case w.route.Kind == RouteRemote && pt.rw:
+		w.hop = header.Notices
 	case w.route.Kind == RouteRemote:
-		w.hop, w.passesTLS = pt.proxy.opt.Peer(w.route.Addr)
-		if !pt.rw {
-			w.hop = header.Markers // with a later hop version, the target would expect this node to track the session's state
-		}
+		w.hop = header.Markers
 	}
 	return w
 }

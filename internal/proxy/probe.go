@@ -41,7 +41,7 @@ type PathFault struct {
 type probeAnswer struct {
 	Fault *PathFault `json:"fault,omitempty"`
 	TLS   bool       `json:"tls,omitempty"`
-	// TLSState is the port's Security.MemberState. Earlier releases do not send it.
+	// TLSState is the port's Security.MemberState.
 	TLSState string `json:"tls_state,omitempty"`
 }
 
@@ -49,8 +49,8 @@ const (
 	// maxProbeAnswer limits the length of a probeAnswer in bytes.
 	maxProbeAnswer = 4096
 	// maxUnrecognized is the number of consecutive probes that a port may take for clients. For
-	// unrecognizedPause, Probe then only tests that the port is reachable. Earlier releases do not know
-	// probes, and a TCP proxy in front of a port separates the header from the connection.
+	// unrecognizedPause, Probe then only tests that the port is reachable. A TCP proxy in front
+	// of a port causes this, because it separates the header from the connection.
 	maxUnrecognized   = 2
 	unrecognizedPause = 10 * time.Minute
 )

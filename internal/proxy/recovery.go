@@ -236,14 +236,14 @@ func (s *session) withdrawClaim() {
 // claimSize is the length of the payload of protocol.ComClaim.
 const claimSize = 10
 
-// answerClaim responds to protocol.ComClaim. Members of release 1.2 take their time from the response.
+// answerClaim responds to protocol.ComClaim.
 func (d *dispatcher) answerClaim() error {
 	s := d.s
 	if !s.stepClaim(binary.BigEndian.Uint64(d.payload[2:]), d.payload[1] == 1) {
 		return d.respond(wire.AppendError(nil, 1, errLateClaim))
 	}
 	s.mu.Lock()
-	ok := protocol.Result{AffectedRows: uint64(time.Now().UnixMicro()), Status: s.conversation.SessionStatus()}
+	ok := protocol.Result{Status: s.conversation.SessionStatus()}
 	s.mu.Unlock()
 	return d.respond(wire.AppendPacket(nil, 1, ok.Append(nil)))
 }

@@ -63,7 +63,7 @@ func addWitnessToPipeline() {
 type sameData struct{ follower *string }
 
 func (c sameData) Readers() (uint64, []Follower) {
-	return 1, []Follower{{ID: 3, Addr: *c.follower, SingleReads: true}}
+	return 1, []Follower{{ID: 3, Addr: *c.follower}}
 }
 func (sameData) CatchUp(context.Context) (uint64, error)         { return 1, nil }
 func (sameData) HasApplied(uint64) (uint64, bool)                { return 1, true }

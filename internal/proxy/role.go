@@ -3,7 +3,7 @@ package proxy
 import "github.com/phxsql/phxsql/internal/proxy/header"
 
 // role is the part that this node plays for a session. It selects the stages of the session's commands;
-// see pipeline.go. With TLS passthrough, the proxy sees no commands in any role.
+// see pipeline.go.
 type role uint8
 
 const (
@@ -16,8 +16,6 @@ const (
 	// roleForwarded is for a client of another member's read-write port. That member tracks the session's
 	// state, and migrates the session.
 	roleForwarded
-	// roleForwardedOld is like roleForwarded, for a member whose release does not migrate sessions.
-	roleForwardedOld
 	// roleForwardedRead is the other end of roleReadRelay.
 	roleForwardedRead
 	// roleLink is for the connection on which a session of a splitting port runs queries on this follower.
@@ -34,18 +32,14 @@ func roleOf(hop header.Version, readWrite bool, route RouteKind) role {
 		return roleReadRelay
 	case hop == 0:
 		return roleClient
-	case hop == header.Notices:
-		return roleForwarded
 	case !readWrite && hop == header.Markers:
 		return roleForwardedRead
 	}
-	return roleForwardedOld
+	return roleForwarded
 }
 
 // tracksState reports whether this node follows the session's state, and applies rules to it.
-func (r role) tracksState() bool {
-	return r == roleClient || r == roleForwardedOld || r == roleForwardedRead
-}
+func (r role) tracksState() bool { return r == roleClient || r == roleForwardedRead }
 
 // drainsItself reports whether this node decides when a drain closes or migrates the session.
 func (r role) drainsItself() bool { return r != roleForwarded && r != roleLink }

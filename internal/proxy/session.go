@@ -341,7 +341,7 @@ func (s *session) end() {
 	s.leaveServer() // a stage may have been running until now
 	s.ending.closing = true
 	_ = s.client.SetWriteDeadline(time.Now().Add(errorWriteTimeout))
-	last, returns := s.lastPacket(), s.drainer.returnsCommands()
+	last := s.lastPacket()
 	_, betweenPackets := s.streamSeq()
 	resets := s.stages.stream.resets
 	if len(last) > 0 && s.interruption() == nil && !s.conversation.ClientBusy() && !s.stages.interception.streaming {
@@ -361,7 +361,7 @@ func (s *session) end() {
 		resets = false
 		socket.ResetOnClose(s.socket, false)
 	}
-	if h, ok := conn.(halfCloser); ok && !returns && !resets {
+	if h, ok := conn.(halfCloser); ok && !resets {
 		_ = h.CloseWrite()
 	}
 	s.port.proxy.log.Debug("session ended", "port", s.port.name, "client", s.addr(), "reason", why.failure.Message)
@@ -373,7 +373,7 @@ func (s *session) end() {
 		_ = s.socket.Close()
 		return
 	}
-	s.inbound.linger(returns)
+	s.inbound.linger()
 	_ = conn.Close()
 }
 
@@ -397,13 +397,13 @@ func (s *session) lastPacket() []byte {
 	s.ending.reported = true
 	seq, ok := s.conversation.ErrorSeq()
 	switch i := s.interruption(); {
-	case s.wantsStream() && !s.drainer.returnsCommands():
+	case s.wantsStream():
 		return s.lastStreamPacket()
-	case s.drainer.returnsCommands():
+	case s.drainer.endsWithMarker():
 		return protocol.Marker.Append(nil)
 	case s.ending.failure.Code == 0, s.stages.interception.responding:
 		return nil
-	case s.ending.kind == endCut && (s.hop.Version.WantsPositions() || s.role == roleLink):
+	case s.ending.kind == endCut && (s.role == roleForwarded || s.role == roleLink):
 		// Send no error, because the forwarding member looks up the command's outcome in the log.
 		return nil
 	case s.handshake.Phase != protocol.PhaseCommand:

@@ -214,7 +214,7 @@ func TestForgedHopHeaderIsRefused(t *testing.T) {
 	n, _ := fakeMaster(t, nil)
 	n.SetRoute(None("nobody"))
 	client := dial(t, n.rw)
-	forged := header.AppendHop(nil, []byte("another secret"), header.Hop{Node: 2, Sent: time.Now(), Version: header.Plain})
+	forged := header.AppendHop(nil, []byte("another secret"), header.Hop{Node: 2, Sent: time.Now(), Version: header.Notices})
 	write(t, client, forged)
 	if _, p := readPacket(t, client); errorOf(t, p) != wire.CodeBadHandshake {
 		t.Errorf("got %q", p)

@@ -59,9 +59,8 @@ type Cluster interface {
 
 // Follower is a member that serves reads. Addr is its read-only port.
 type Follower struct {
-	ID          uint64
-	Addr        string
-	SingleReads bool // it accepts protocol.ComRead
+	ID   uint64
+	Addr string
 }
 
 // Changes reports which tables and definitions the transactions in the log have changed; see

@@ -66,7 +66,7 @@ func (d *dispatcher) takesStream() bool {
 	socket.HandOff(s.socket)
 	ctx, cancel := s.context(streamCatchUp)
 	defer cancel()
-	return serves(ctx, s.target.Addr)
+	return serves(ctx)
 }
 
 // Stream declares that the response is a stream, with which the session ends. Query must not be called afterward. Like MySQL,

@@ -133,7 +133,7 @@ func TestFollowerServesStreamOfReadWritePort(t *testing.T) {
 	master, f := fakeMaster(t, nil)
 	follower := startFollower(t, master, func(o *Options) {
 		h.install(o)
-		o.ServesStreams = func(context.Context, string) bool { return true }
+		o.ServesStreams = func(context.Context) bool { return true }
 	})
 	client, _ := h.open(t, f, follower.rw)
 	_ = master.Close()
@@ -142,7 +142,7 @@ func TestFollowerServesStreamOfReadWritePort(t *testing.T) {
 	readInterruption(t, client, 2)
 }
 
-// A member of an earlier release leaves streams to the master, and passes on the error with which a drain ends them.
+// A member that leaves a stream to the master passes on the error with which a drain ends them.
 func TestDrainInterruptsForwardedStream(t *testing.T) {
 	h := newScriptedStream()
 	master, f := fakeMaster(t, h.install)

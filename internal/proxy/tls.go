@@ -17,7 +17,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/socket"
-	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -29,8 +28,6 @@ type Security interface {
 	// Client returns the certificate that the client presented to this proxy or to the forwarding
 	// member, or nil if it presented none.
 	Client(cs tls.ConnectionState, forwarded bool) (*x509.Certificate, error)
-	// FromMember reports whether the other end of a forwarded TLS connection is the member, and not its client.
-	FromMember(cs tls.ConnectionState) bool
 	// ToServer returns the configuration for TLS to the local server, on behalf of a client with
 	// this certificate, which may be nil.
 	ToServer(client *x509.Certificate) (*tls.Config, error)
@@ -62,10 +59,6 @@ func (in *inbound) startTLS(early []byte) ([]byte, error) {
 	}
 	s.mu.Lock()
 	s.client, s.certificate = tlsConn{c, below}, cert
-	if forwarded && s.port.rw && !sec.FromMember(c.ConnectionState()) {
-		s.hop.Version = header.Plain // the member passes TLS through, so messages for it would reach the client
-		s.decideRole()
-	}
 	s.mu.Unlock()
 	packet, err := readLogin(c)
 	if err == nil {

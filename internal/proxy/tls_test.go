@@ -7,10 +7,12 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/binary"
 	"encoding/pem"
 	"errors"
 	"math/big"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,6 +23,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/pki"
+	"github.com/phxsql/phxsql/internal/proxy/header"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
@@ -300,18 +303,20 @@ func TestHandshakesTakeTurnsOnlyToCompute(t *testing.T) {
 	}
 }
 
-// emptyLog makes a master send log positions to the members that forward sessions.
-type emptyLog struct{ Outcomes }
-
-func (emptyLog) Chosen() uint64 { return 0 }
-
-// A member with TLS passthrough cannot remove the master's messages from the encrypted stream. Such a pair occurs
-// during an upgrade, if only the newer release implements a TLS option.
-func TestMemberWithPassthroughForwardsToMasterThatTerminatesTLS(t *testing.T) {
-	master, _, s := tlsNodes(t, func(o *Options) { o.Outcomes = emptyLog{} })
-	member := startNode(t, testOptions(s.socket))
-	member.SetRoute(Remote(master.rw))
-	if out, err := mysqlClient(t, s, member.rw, "sha2", "--ssl-mode=REQUIRED", "-e", "SELECT 1; SELECT 2"); err != nil || out != "1\n2" {
-		t.Errorf("got %q, %v", out, err)
+// A member must terminate its client's TLS. The client of one that relays it gets no session.
+func TestForwardedHandshakeOfClientIsRefused(t *testing.T) {
+	master, _, _ := tlsNodes(t)
+	c := dial(t, master.rw)
+	hop := header.Hop{Client: netip.MustParseAddrPort("192.0.2.7:40000"), Node: 2, Version: header.Notices}
+	write(t, c, header.AppendHop(nil, hopSecret, hop))
+	if _, err := markedGreeting(newConnReader(c)); err != nil {
+		t.Fatal(err)
+	}
+	request := make([]byte, wire.TLSRequestSize)
+	binary.LittleEndian.PutUint32(request, wire.CapProtocol41|wire.CapSSL)
+	write(t, c, wire.AppendPacket(nil, 1, request))
+	err := tls.Client(c, &tls.Config{InsecureSkipVerify: true}).Handshake()
+	if err == nil || !strings.Contains(err.Error(), "remote error") {
+		t.Errorf("the handshake has ended with %v", err)
 	}
 }

@@ -48,7 +48,7 @@ func handshake(t *testing.T, p *Ports, client *tls.Config) (server, peer tls.Con
 		t.Fatal(err)
 	}
 	defer a.Close()
-	s, c := tls.Server(a, p.Config(true)), tls.Client(b, client)
+	s, c := tls.Server(a, p.Config(client.ServerName == innerName)), tls.Client(b, client)
 	done := make(chan error, 1)
 	go func() {
 		err := s.Handshake()
@@ -234,8 +234,8 @@ func clientCertificate(t *testing.T, by *authority) *tls.Certificate {
 // A client certificate is verified against the current CAs, also when a TLS session is resumed.
 func TestClientCertificateIsVerifiedOnTLSResumption(t *testing.T) {
 	users := newPorts(t, func(o *Options) { o.Derive = func(l string) []byte { return derive("user " + l) } })
-	for _, name := range []string{"db1", innerName} {
-		for _, signer := range []string{"member", "cluster", "user"} {
+	for name, signers := range map[string][]string{"db1": {"cluster", "user"}, innerName: {"member", "cluster", "user"}} {
+		for _, signer := range signers {
 			now, dir := time.Now(), t.TempDir()
 			path, cluster := filepath.Join(dir, "ca.pem"), newPorts(t, nil)
 			write := func(from *Ports) {

@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto/tls"
+	"errors"
 	"reflect"
 	"slices"
 	"strings"
@@ -67,21 +68,17 @@ func (p *Ports) Config(forwarded bool) *tls.Config {
 	return p.toClients
 }
 
-// FromMember reports whether a forwarded connection was made with ToMember, and not by a client whose member
-// passes TLS through.
-func (*Ports) FromMember(cs tls.ConnectionState) bool { return cs.ServerName == innerName }
-
-// memberConfig applies the policy only if a member with TLS passthrough relays the client's own handshake.
+// memberConfig accepts only connections made with ToMember. The handshake of a client that a member
+// merely relays is refused, because that member could not remove this node's messages from the stream.
 func (p *Ports) memberConfig(y Policy) *tls.Config {
-	relayed := p.serverConfig(y, true)
-	own := p.serverConfig(Policy{Lowest: tls.VersionTLS13, ResumeFor: y.ResumeFor}, true)
-	own.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-		if hello.ServerName == innerName {
-			return own, nil
+	c := p.serverConfig(Policy{Lowest: tls.VersionTLS13, ResumeFor: y.ResumeFor}, true)
+	c.GetConfigForClient = func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+		if hello.ServerName != innerName {
+			return nil, errors.New("the forwarding member has not terminated its client's TLS")
 		}
-		return relayed, nil
+		return nil, nil
 	}
-	return own
+	return c
 }
 
 func (p *Ports) serverConfig(y Policy, forwarded bool) *tls.Config {

@@ -25,7 +25,7 @@ import (
 //	14  length of the rest u16, big-endian
 //	16  client address, own address (4 or 16 bytes each), client port u16, own port u16
 //	    field type u8 = 0xe5, length u16 = 65
-//	    version u8 = 1 to 5, plus 0x80 for localhost | node u64 | time i64, ms since 1970 | nonce 16 bytes | MAC 32 bytes
+//	    version u8 = 2, 4 or 5, plus 0x80 for localhost | node u64 | time i64, ms since 1970 | nonce 16 bytes | MAC 32 bytes
 //
 // All integers are big-endian. The MAC is HMAC-SHA256, keyed by a secret that the two members
 // share, of a fixed label and everything before the MAC.
@@ -46,31 +46,19 @@ const (
 )
 
 // Version is the version of a hop header. It tells the receiving member which out-of-band messages
-// to send back to the forwarding member. Each version up to Notices includes the messages of the
-// earlier versions.
+// to send back to the forwarding member. With each version, a marker precedes the greeting.
 type Version uint8
 
 // The versions of the hop header.
 const (
-	Plain     Version = iota + 1 // no messages
-	Markers                      // a marker before the greeting, and a marker that ends a drained session
-	Positions                    // the log position after each response
-	Notices                      // drain notices, which ask the forwarding member to migrate the session
-	// Reads is the version for a connection on which a session of the splitting port runs queries
-	// on a follower. Despite its higher number, this version does not include the messages of the
-	// versions above. Its only message is the marker before the greeting.
-	Reads
+	// Markers is for probes, and for sessions of the read-only port. A second marker ends a drained session.
+	Markers Version = 2
+	// Notices is for sessions of the read-write port. The log position follows each response, and drain
+	// notices ask the forwarding member to migrate the session.
+	Notices Version = 4
+	// Reads is for a connection on which a session of the splitting port runs queries on a follower.
+	Reads Version = 5
 )
-
-// WantsMarker reports whether the forwarding member waits for a marker before the greeting.
-func (v Version) WantsMarker() bool { return v >= Markers }
-
-// WantsPositions reports whether the forwarding member expects the log position after each response.
-func (v Version) WantsPositions() bool { return v == Positions || v == Notices }
-
-// TakesCommandsBack reports whether a drain must end the session with a marker, and return the commands
-// that were not executed.
-func (v Version) TakesCommandsBack() bool { return v == Markers || v == Positions }
 
 // Hop is the header of a connection that one member forwards to another.
 type Hop struct {
@@ -79,8 +67,7 @@ type Hop struct {
 	Node    uint64         // the sender's node ID
 	Sent    time.Time
 	Version Version
-	// Localhost is set if the server must see the client as localhost. Earlier releases refuse such
-	// a header, so they never log the client in to another account.
+	// Localhost is set if the server must see the client as localhost.
 	Localhost bool
 }
 
@@ -191,8 +178,8 @@ func checkHop(b []byte, proofsOf func(node uint64) [][]byte) (Hop, error) {
 	}
 	field := b[at+3:]
 	version := Version(field[0] &^ hopLocalhost)
-	if version < Plain || version > Reads {
-		return Hop{}, fmt.Errorf("read hop: version %d of the proof, want %d to %d: %w", field[0], Plain, Reads, ErrRefused)
+	if version != Markers && version != Notices && version != Reads {
+		return Hop{}, fmt.Errorf("read hop: unknown version %d: %w", version, ErrRefused)
 	}
 	end := len(b) - sha256.Size
 	be := binary.BigEndian

@@ -18,7 +18,7 @@ var (
 func testHop(client string) Hop {
 	return Hop{
 		Client: netip.MustParseAddrPort(client), Local: netip.MustParseAddrPort("10.0.0.2:3306"),
-		Node: 2, Sent: hopTime, Version: Plain,
+		Node: 2, Sent: hopTime, Version: Notices,
 	}
 }
 
@@ -83,7 +83,7 @@ func TestLoginPacketIsNotAHopHeader(t *testing.T) {
 func TestHopHeaderMatchesDocumentedFormat(t *testing.T) {
 	b := AppendHop(nil, hopSecret, testHop("192.0.2.7:40000"))
 	want, _ := hex.DecodeString("0d0a0d0a000d0a515549540a" + "2111" + "0050" +
-		"c0000207" + "0a000002" + "9c40" + "0cea" + "e50041" + "01" + "0000000000000002" + "000001a3185c5000")
+		"c0000207" + "0a000002" + "9c40" + "0cea" + "e50041" + "04" + "0000000000000002" + "000001a3185c5000")
 	if !bytes.HasPrefix(b, want) || len(b) != len(want)+16+32 {
 		t.Errorf("got %x", b)
 	}

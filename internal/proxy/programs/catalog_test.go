@@ -16,7 +16,6 @@ func clockAt(second int64) func() time.Time {
 	return func() time.Time { return time.Unix(second, 0) }
 }
 
-// A witness cannot load the catalog from a master of an earlier release.
 func TestProgramDroppedBeforeCatalogIsAvailableMayHaveHadAnyEffect(t *testing.T) {
 	failure := errors.ErrUnsupported
 	c := New(Source{

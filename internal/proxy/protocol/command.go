@@ -11,19 +11,16 @@ import (
 // proxy which resources a forwarded session holds. The response is one packet.
 const ComInspect = 0xf0
 
-// ComFresh and ComConfirm are command codes that only proxies use, when the splitting port runs a
-// query on a follower (hop version header.Reads). ComFresh precedes the query, and waits until the
-// follower has caught up. ComConfirm follows the query, and waits until the master has committed
-// everything that the query can have seen. The follower's proxy responds to each with an OK packet;
-// see docs/internals/proxy.md.
-const (
-	ComFresh   = 0xf2
-	ComConfirm = 0xf3
-)
-
-// ComRead replaces ComFresh and ComConfirm, and gets the responses of both. It can carry a log position that
-// covers all acknowledged writes, so that the follower need not ask the master for one.
+// ComRead is a command code that only proxies use. It precedes a query that the splitting port runs
+// on a follower (hop version header.Reads), and gets two OK packets: one before the query's result,
+// when the follower has caught up, and one after it, when the master has committed everything that
+// the query can have seen. It can carry a log position that covers all acknowledged writes, so that
+// the follower need not ask the master for one. See docs/internals/proxy.md.
 const ComRead = 0xf5
+
+// ComConfirm is the command that a follower submits to itself if the second response to ComRead
+// must wait for the master.
+const ComConfirm = 0xf3
 
 // ComPermit is a command code that only proxies use. It asks the master's proxy for the permits
 // that a forwarded session's next command needs under the statement rules. It also releases the
@@ -31,7 +28,7 @@ const ComRead = 0xf5
 const ComPermit = 0xf4
 
 // ComClaim is a command code that only proxies use. It begins or finishes a forwarded session's claim in the
-// master's recovery phase. The affected rows of the OK packet are the master's Unix time in microseconds.
+// master's recovery phase.
 //
 //	f6 | finishes u8 | log position of the master's epoch u64, big-endian
 const ComClaim = 0xf6

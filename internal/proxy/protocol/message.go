@@ -45,7 +45,7 @@ type Upstream struct {
 	Position uint64
 	Current  bool // Position was reported after the last response
 	Draining bool
-	Closed   bool // the master's proxy has closed the session; see Marker
+	Closed   bool // the other member has closed the session; see Marker
 }
 
 // receive consumes the message at the beginning of b. It returns 0 if the message is incomplete.

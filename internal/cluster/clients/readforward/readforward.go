@@ -171,13 +171,13 @@ func (f *Forwarder) targets() (targets []readTarget) {
 		} else if m.Zone == f.o.Zone {
 			t.tier = tierSameZone
 		}
-		if !s.Self && peers.ReadHops.In(*s.Announcement) {
+		if !s.Self {
 			targets = append(targets, t)
 		}
 	}
 	for _, m := range members.List {
 		listed := slices.ContainsFunc(targets, func(t readTarget) bool { return t.id == m.ID })
-		if an, _, ok := f.o.Peers.Get(m.ID, time.Now()); ok && peers.ReadHops.In(an) && !listed && m.Role != paxos.Witness && f.silent(m.ID) {
+		if an, _, ok := f.o.Peers.Get(m.ID, time.Now()); ok && !listed && m.Role != paxos.Witness && f.silent(m.ID) {
 			targets = append(targets, readTarget{m.ID, an.Member.ROAddr, tierSilent})
 		}
 	}

@@ -15,7 +15,6 @@ import (
 // proxy.Members.
 var (
 	callExpectKill = peers.Declare[proxy.Kill, []proxy.Client]("client_expect_kill")
-	callKnown      = peers.Declare[uint32, []proxy.Client]("client_known") // the form of callExpectKill in earlier releases; takes only the ID
 	callHeldIDs    = peers.Declare[peers.Nothing, []uint32]("client_held_ids")
 	callKill       = peers.Declare[proxy.Kill, peers.Nothing]("client_kill")
 )
@@ -23,9 +22,6 @@ var (
 func (c *Clients) handleKills() {
 	callExpectKill.Handle(c.peers, func(_ context.Context, _ paxos.NodeID, k proxy.Kill) ([]proxy.Client, error) {
 		return c.proxy.ExpectKill(k), nil
-	})
-	callKnown.Handle(c.peers, func(_ context.Context, _ paxos.NodeID, id uint32) ([]proxy.Client, error) {
-		return c.proxy.ExpectKill(proxy.Kill{ID: id, Query: true}), nil
 	})
 	callHeldIDs.Handle(c.peers, func(context.Context, paxos.NodeID, peers.Nothing) ([]uint32, error) {
 		return c.proxy.HeldIDs(), nil
@@ -61,7 +57,7 @@ func (m *Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Cli
 	var mu sync.Mutex
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var known []proxy.Client
-		if callExpectKill.Call(ctx, m.Peers, id, k, &known) != nil && callKnown.Call(ctx, m.Peers, id, k.ID, &known) != nil {
+		if callExpectKill.Call(ctx, m.Peers, id, k, &known) != nil {
 			return
 		}
 		mu.Lock()
@@ -72,9 +68,7 @@ func (m *Members) ExpectKill(ctx context.Context, k proxy.Kill) (all []proxy.Cli
 }
 
 // HeldIDs asks the other members for the connection IDs that their clients have been told. A new
-// master must not assign those IDs to new sessions. A member that runs an earlier PhxSQL release
-// reports no IDs; that member itself prevents the reuse of its clients' IDs. HeldIDs implements
-// proxy.Members.
+// master must not assign those IDs to new sessions. HeldIDs implements proxy.Members.
 //
 // It first passes on each member's previous response, because the clients of a failed member may still
 // send a KILL for their lost sessions.
