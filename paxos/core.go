@@ -75,9 +75,6 @@ type PendingAck struct{ m Message }
 // Records of the Effects that contained this PendingAck, and the Records of all earlier Effects.
 func (a PendingAck) AfterSync() Message { return a.m }
 
-// Vow is the earlier name of PendingAck.
-type Vow = PendingAck
-
 // Fetch asks the caller of the Core to read chosen entries from the log and send them in a
 // MsgLearn. The field To identifies the recipient, and the fields First and Through give the range
 // of instances. The message holds at most Limit bytes of entries, but always at least one entry.

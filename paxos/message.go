@@ -39,13 +39,6 @@ const (
 	MsgHistory MessageKind = 14 // has a single entry, whose data is the sender's report on its log
 )
 
-const (
-	// MsgCanvass is the earlier name of MsgPreVote.
-	MsgCanvass = MsgPreVote
-	// MsgOpinion is the earlier name of MsgPreVoteResp.
-	MsgOpinion = MsgPreVoteResp
-)
-
 // carriesLease reports whether messages of this kind may carry Message.Lease. On the wire, the
 // lease duration takes the place of Message.Consent, which these message kinds do not use.
 func (k MessageKind) carriesLease() bool {

@@ -113,7 +113,6 @@ func (o *deployOptions) checkFlags(flags *pflag.FlagSet) (err error) {
 	flags.Visit(func(f *pflag.Flag) {
 		isAmong := func(names string) bool { return slices.Contains(strings.Fields(names), f.Name) }
 		switch {
-		case f.Hidden:
 		case o.Uninstall && !isAmong("uninstall delete-data dry-run deployment program ssh-config accept"):
 			err = hint.Usage("--uninstall and --"+f.Name+" are mutually exclusive", "")
 		case f.Value.String() == "" && isAmong("remove-host from deployment save save-mysql sha256 backup-public-key as-of"):

@@ -320,8 +320,6 @@ func checkFlags(cmd *cobra.Command, args []string, complete bool) (operands []st
 		switch {
 		case flag == nil:
 			return nil, fmt.Errorf("%s has no flag %s", cmd.CommandPath(), name)
-		case len(name) > 2 && name != "--"+flag.Name:
-			return nil, fmt.Errorf("%s is an alias of --%s", name, flag.Name)
 		case hasValue:
 		case flag.NoOptDefVal != "":
 			value = flag.NoOptDefVal

@@ -37,7 +37,7 @@ func (n findNode) FindChanges(_ context.Context, q api.LogQuery, f func(api.LogC
 func TestLogFindCommand(t *testing.T) {
 	var query api.LogQuery
 	cfg := node(t, &fakeNode{}, apiserver.HandleStream(api.FindChanges, findNode{&query}.FindChanges))
-	code, out, errOut := phxsql(t, "", "log", "find", "--config", cfg, "--table", "shop.orders", "--key", "42", "--from", "2026-12-18 10:42:07 +01:00")
+	code, out, errOut := phxsql(t, "", "log", "find", "--config", cfg, "--table", "shop.orders", "--key", "42", "--since", "2026-12-18 10:42:07 +01:00")
 	for _, want := range []string{
 		"  update  shop.orders  id=42  note=NULL -> 'it\\'s\\x1b[2J'  doc='{}' -> (partial update)\n",
 		"  delete  shop.orders  @1=7  (the log does not have the other columns)\n", "  in shop: DROP TABLE x\n",
@@ -57,7 +57,7 @@ func TestLogFindCommand(t *testing.T) {
 		t.Errorf("as JSON:\n%s", out)
 	}
 	for _, wrong := range [][]string{
-		{"--table", "orders"}, {"--from", "yesterday"}, {"--gtid", "7"}, {"--from", "2026-12-18 10:42", "--to", "2026-12-18 10:41"},
+		{"--table", "orders"}, {"--since", "yesterday"}, {"--gtid", "7"}, {"--since", "2026-12-18 10:42", "--until", "2026-12-18 10:41"},
 	} {
 		if code, _, errOut := phxsql(t, "", append([]string{"log", "find", "--config", cfg}, wrong...)...); code != exitUsage || errOut == "" {
 			t.Errorf("%v: exit %d: %s", wrong, code, errOut)

@@ -37,7 +37,7 @@ func phxsql(t *testing.T, stdin string, args ...string) (code int, out, errOut s
 
 func TestLogDumpOutput(t *testing.T) {
 	cfg := node(t, &fakeNode{})
-	for name, args := range map[string][]string{"log_dump.golden": nil, "log_dump.json.golden": {"-o", "json", "--from", "5"}} {
+	for name, args := range map[string][]string{"log_dump.golden": nil, "log_dump.json.golden": {"-o", "json", "--start-position", "5"}} {
 		code, out, errOut := phxsql(t, "", append([]string{"log", "dump", "--config", cfg}, args...)...)
 		if code != 0 || errOut != "" {
 			t.Errorf("exit %d: %s", code, errOut)
@@ -453,7 +453,7 @@ func TestErrorsDoNotNameGoFunctions(t *testing.T) {
 	for want, args := range map[string][]string{
 		`invalid argument "x" for "--limit" flag: must be an integer`: {"why", "--limit", "x"},
 		`must be a duration like "30s"`:                               {"top", "--last", "x"},
-		"must be a non-negative integer":                              {"log", "dump", "--from", "-1"},
+		"must be a non-negative integer":                              {"log", "dump", "--start-position", "-1"},
 	} {
 		if _, _, errOut := phxsql(t, "", args...); !strings.Contains(errOut, want) {
 			t.Errorf("%v: %s", args, errOut)

@@ -57,19 +57,19 @@ func writeLog(t *testing.T, dataDir string) {
 func TestLogDumpReadsDataDirectoryOfStoppedNode(t *testing.T) {
 	dir := t.TempDir()
 	writeLog(t, dir)
-	code, out, errOut := phxsql(t, "", "log", "dump", "--dir", dir)
+	code, out, errOut := phxsql(t, "", "log", "dump", "--data-dir", dir)
 	if code != 0 || errOut != "" {
 		t.Fatalf("exit %d: %s", code, errOut)
 	}
 	golden.Compare(t, "log_offline.golden", out)
-	if _, out, _ = phxsql(t, "", "log", "dump", "--dir", dir, "--from", "4", "--to", "4"); strings.Count(out, "\n") != 1 || !strings.Contains(out, "VOID") {
+	if _, out, _ = phxsql(t, "", "log", "dump", "--data-dir", dir, "--start-position", "4", "--stop-position", "4"); strings.Count(out, "\n") != 1 || !strings.Contains(out, "VOID") {
 		t.Errorf("one entry: %s", out)
 	}
 }
 
 func TestLogDumpOfEmptyDirectoryFailsAndCreatesNoFiles(t *testing.T) {
 	dir := t.TempDir()
-	code, _, errOut := phxsql(t, "", "log", "dump", "--dir", dir)
+	code, _, errOut := phxsql(t, "", "log", "dump", "--data-dir", dir)
 	if code != exitFailed || !strings.Contains(errOut, "hint: specify the data directory") {
 		t.Errorf("exit %d: %s", code, errOut)
 	}

@@ -58,7 +58,7 @@ func TestRestoreRejectsInvalidArguments(t *testing.T) {
 		"restore --latest":                                                                                      "no backup target",
 		"restore --latest --from " + dir:                                                                        "location of the restored node",
 		"restore --latest --from " + dir + " --config x --dir " + full:                                          "mutually exclusive",
-		"restore --latest --from " + dir + " --key /none":                                                       "read the key",
+		"restore --latest --from " + dir + " --key-file /none":                                                  "read the key",
 		"restore --latest --from " + dir + " --dir " + full:                                                     "not empty",
 		"restore --latest --from " + dir + " --base-port 4306 --config x":                                       "the file sets the ports",
 		"restore --latest --from " + dir + " --engine /none --config x":                                         "--engine requires --dir",

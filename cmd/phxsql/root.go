@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"runtime"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -125,7 +127,9 @@ To try it, run 'phxsql demo'.`,
 	if runtime.GOOS != "linux" {
 		refuseNodeCommands(root)
 	}
-	addAliases(root)
+	for _, noun := range []string{"account", "alert", "backup", "member", "reader", "rule", "session", "token"} {
+		commandAt(root, noun).Aliases = []string{noun + "s"}
+	}
 	return root
 }
 
@@ -148,7 +152,7 @@ var missingCommands = map[string]string{
 	"phxsql config get":     "did you mean 'phxsql config show'?",
 	"phxsql logs":           "'phxsql events' shows a node's recent messages, and 'journalctl -u phxsql' all of them",
 	"phxsql audit-log":      "did you mean 'phxsql access-log'? 'phxsql check-consistency' compares the members' data",
-	"phxsql audit log":      "did you mean 'phxsql access-log'? 'phxsql check-consistency' compares the members' data",
+	"phxsql audit":          "did you mean 'phxsql access-log'? 'phxsql check-consistency' compares the members' data",
 	"phxsql log slow":       "did you mean 'phxsql slow-log'?",
 	"phxsql start":          "start a node with 'systemctl start phxsql' or 'phxsql server', and the demo with 'phxsql demo'",
 	"phxsql stop":           "stop a node with 'systemctl stop phxsql', and the demo with 'phxsql demo stop'",
@@ -199,10 +203,23 @@ func group(use, short string, sub ...*cobra.Command) *cobra.Command {
 
 // collection returns a group with the subcommands list and sub. Run by itself, the group runs list.
 func collection(noun, short string, list *cobra.Command, sub ...*cobra.Command) *cobra.Command {
-	cmd := renamed(list, noun)
+	cmd := new(*list) // shares its flags and its action with list
+	cmd.Use = noun + strings.TrimPrefix(list.Use, list.Name())
 	cmd.Short = short
 	cmd.Long = short + ". Without a subcommand, this is 'phxsql " + noun + " list'."
 	cmd.Example = ""
 	cmd.AddCommand(append(sub, list)...)
+	return cmd
+}
+
+// commandAt returns the command with a path such as "member add". It panics if there is none.
+func commandAt(cmd *cobra.Command, path string) *cobra.Command {
+	for name := range strings.FieldsSeq(path) {
+		i := slices.IndexFunc(cmd.Commands(), func(sub *cobra.Command) bool { return sub.Name() == name })
+		if i < 0 {
+			panic("phxsql has no command " + path)
+		}
+		cmd = cmd.Commands()[i]
+	}
 	return cmd
 }

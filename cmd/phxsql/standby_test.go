@@ -42,7 +42,7 @@ func TestStandbyPromoteRequestsCutover(t *testing.T) {
 			got = req
 			return api.FollowResult{}, api.Refused("busy", "the request has arrived", "try again")
 		}))
-	code, _, errOut := phxsql(t, "", "standby", "promote", "--force", "--accept", "shop.t", "--config", cfg)
+	code, _, errOut := phxsql(t, "", "standby", "promote", "--accept", "data_loss", "--accept", "shop.t", "--config", cfg)
 	want := api.FollowFinish{Force: true, Accept: []string{"shop.t"}, By: operatorName()}
 	if code != exitFailed || !strings.Contains(errOut, "the request has arrived") || !reflect.DeepEqual(got, want) {
 		t.Errorf("exit %d, request %+v: %s", code, got, errOut)
@@ -50,7 +50,7 @@ func TestStandbyPromoteRequestsCutover(t *testing.T) {
 }
 
 func TestStandbyCreateRunsImport(t *testing.T) {
-	for _, args := range []string{"", "--from site@db1:3306 --workers 0", "--from site@db1:3306 --no-copy --verify"} {
+	for _, args := range []string{"", "--source site@db1:3306 --workers 0", "--source site@db1:3306 --no-copy --verify"} {
 		wantCode, _, want := phxsql(t, "", strings.Fields("import "+args)...)
 		want = strings.ReplaceAll(want, "phxsql import --help", "phxsql standby create --help")
 		if code, _, got := phxsql(t, "", strings.Fields("standby create "+args)...); code == exitDone || code != wantCode || got != want {

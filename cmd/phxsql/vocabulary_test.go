@@ -119,19 +119,10 @@ func TestFlagHasOneTypeAndMeaning(t *testing.T) {
 // A list is printed by its noun in the singular or the plural, with or without "list".
 func TestListsBehaveAlike(t *testing.T) {
 	root := newRoot(stdio{})
-	nouns := []string{"event", "orphan", "table"}
-	for _, cmd := range visibleCommands(root) {
-		if cmd.Name() == "list" && cmd.Parent().Name() != "drill" { // it lists faults, not drills
-			nouns = append(nouns, cmd.Parent().Name())
-		}
-	}
-	for _, noun := range nouns {
-		var want *pflag.FlagSet // commands share their flags if one is a copy of the other
-		for _, line := range []string{noun + " list", noun, noun + "s", noun + "s list"} {
+	for _, noun := range []string{"account", "alert", "backup", "member", "reader", "rule", "session", "token"} {
+		want := commandAt(root, noun+" list").Flags() // commands share their flags if one is a copy of the other
+		for _, line := range []string{noun, noun + "s", noun + "s list"} {
 			cmd, rest, err := root.Find(strings.Fields(line))
-			if want == nil {
-				want = cmd.Flags()
-			}
 			if err != nil || len(rest) > 0 || cmd.Flags() != want || cmd.Flag("output") == nil {
 				t.Errorf("'phxsql %s' is not the list of %ss, or lacks -o: %v", line, noun, err)
 			}
@@ -145,15 +136,8 @@ func TestListsBehaveAlike(t *testing.T) {
 	}
 }
 
-func TestHelpShowsNoAlias(t *testing.T) {
+func TestExamplesAreValid(t *testing.T) {
 	for _, cmd := range visibleCommands(newRoot(stdio{})) {
-		path := strings.TrimPrefix(cmd.CommandPath(), "phxsql ")
-		help := cmd.Long + cmd.UsageString()
-		for alias := range flagAliases[path] {
-			if regexp.MustCompile(`--` + alias + `[^a-z-]`).MatchString(help) {
-				t.Errorf("the help of %s has --%s", path, alias)
-			}
-		}
 		for _, s := range snippets("```sh\n" + cmd.Example + "\n```") {
 			for _, args := range invocations(s.text) {
 				if err := checkInvocation(args, true); err != nil {

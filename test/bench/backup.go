@@ -250,7 +250,7 @@ func (b *backups) restore(ctx context.Context) error {
 	dir := filepath.Join(b.dir, "restored")
 	defer os.RemoveAll(dir)
 	began := time.Now()
-	_, err := b.s.c.Run(ctx, "restore", "--from", b.target(), "--latest", "--key", b.key, "--dir", dir)
+	_, err := b.s.c.Run(ctx, "restore", "--from", b.target(), "--latest", "--key-file", b.key, "--dir", dir)
 	b.times[phxsqlTool].restore = time.Since(began)
 	return err
 }

@@ -20,7 +20,7 @@ const progressInterval = 30 * time.Second
 // runImport copies all data with 'phxsql import'. If the benchmark has writers, the cluster then
 // keeps replicating from the source server.
 func (b *bench) runImport(ctx context.Context) error {
-	args := []string{"import", "--from", b.source.User + "@" + b.source.Addr, "--workers", fmt.Sprint(b.threads), "-o", "json"}
+	args := []string{"import", "--source", b.source.User + "@" + b.source.Addr, "--workers", fmt.Sprint(b.threads), "-o", "json"}
 	if b.writers == 0 {
 		args = append(args, "--copy-only")
 	}

@@ -67,8 +67,8 @@ func TestChart(t *testing.T) {
 		"podLabels.team=a":                    `"app.kubernetes.io/name":"phxsql","team":"a"`,
 		"metrics.podMonitor=true":             "kind: PodMonitor",
 		"metrics.alerts=true":                 `absent(phxsql_node_master{job="shop/db-phxsql",namespace="shop"})`,
-		"fork.from=X,fork.ordinal=1":          `["fork","--from","X","--keep","db-phxsql-1.shop.svc"]`,
-		"move.fromNamespace=old":              `["member","move","--from","db-phxsql-$(POD_INDEX).old.svc"]`,
+		"fork.from=X,fork.ordinal=1":          `["fork","--cluster","X","--donor","db-phxsql-1.shop.svc"]`,
+		"move.fromNamespace=old":              `["member","move","--former-host","db-phxsql-$(POD_INDEX).old.svc"]`,
 		"bootstrap.create=auto":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "2`,
 		"bootstrap.create=true":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: ""`,
 

@@ -65,7 +65,7 @@ func newLife(t *testing.T) *life {
 func TestDeployManagesAClusterForItsWholeLife(t *testing.T) {
 	l := newLife(t)
 	l.operator.run(t, "/media/previous deploy db1 db2 db3 --series 8.4 --password-file password --set engine.options.lower_case_table_names=1"+small+
-		" --backup-target /mnt/backup --backup-key backup.key --virtual-ip "+l.virtualIP)
+		" --backup-target /mnt/backup --key-file backup.key --virtual-ip "+l.virtualIP)
 	l.operator.run(t, "echo ' RemoteCommand tmux' >>.ssh/config")
 	verify := l.write(t)
 	type task struct {

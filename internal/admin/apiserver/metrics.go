@@ -57,9 +57,7 @@ func newStatusMetrics(status func(context.Context) (api.Status, error)) promethe
 		{"phxsql_flow_lag_seconds", "On the master: replication lag of the best failover candidate.", nil},
 		{"phxsql_flow_rate_bytes", "On the master: flow control limit in bytes per second; 0 means no limit.", nil},
 		{"phxsql_flow_waited_seconds_total", "Time for which flow control has delayed log entries on this node.", nil},
-		{"phxsql_flow_waited_seconds", "Deprecated: use phxsql_flow_waited_seconds_total.", nil},
 		{"phxsql_repaired_rows_total", "Rows that this node has repaired from the master.", nil},
-		{"phxsql_repaired_rows", "Deprecated: use phxsql_repaired_rows_total.", nil},
 		{"phxsql_commit_latency_seconds", "On the master: 95th percentile of the last second's waits for a quorum; absent without commits.", nil},
 		{"phxsql_follow_leader", "1 while this node leads a cluster that imports or is a standby, and therefore has no master.", nil},
 		{"phxsql_follow_connected", "1 while this node replicates from the source server of an import.", nil},
@@ -134,8 +132,7 @@ func (m *statusMetrics) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// collectTotals sends the counters in a member's status. Each is also sent under its deprecated
-// name, as a gauge.
+// collectTotals sends the counters in a member's status.
 func (m *statusMetrics) collectTotals(s api.MemberStatus, ch chan<- prometheus.Metric) {
 	var waited, repaired float64
 	if s.Flow != nil {
@@ -144,10 +141,8 @@ func (m *statusMetrics) collectTotals(s api.MemberStatus, ch chan<- prometheus.M
 	if s.Repaired != nil {
 		repaired = float64(s.Repaired.Rows)
 	}
-	for name, v := range map[string]float64{"phxsql_flow_waited_seconds": waited, "phxsql_repaired_rows": repaired} {
-		ch <- prometheus.MustNewConstMetric(m.Descriptions[name+"_total"], prometheus.CounterValue, v)
-		ch <- prometheus.MustNewConstMetric(m.Descriptions[name], prometheus.GaugeValue, v)
-	}
+	ch <- prometheus.MustNewConstMetric(m.Descriptions["phxsql_flow_waited_seconds_total"], prometheus.CounterValue, waited)
+	ch <- prometheus.MustNewConstMetric(m.Descriptions["phxsql_repaired_rows_total"], prometheus.CounterValue, repaired)
 }
 
 // problemMetrics sends one series for each name, which can occur several times.

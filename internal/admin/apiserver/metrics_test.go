@@ -49,14 +49,14 @@ func TestProblemsOfTheNodeAndTheClusterAreNamedOnce(t *testing.T) {
 	}
 }
 
-func TestTotalsAreCountersAndKeepTheirDeprecatedNames(t *testing.T) {
+func TestTotalsAreCounters(t *testing.T) {
 	n := &fakeNode{status: api.Status{Self: 2, Members: []api.MemberStatus{
 		{ID: 2, Flow: &api.Flow{Waited: api.Seconds(3 * time.Second)}, Repaired: &api.Repaired{Rows: 7}},
 	}}}
 	got := serveRequest(newServer(n, Options{}), "GET", "/metrics", "").Body.String()
 	for _, want := range []string{
-		"# TYPE phxsql_flow_waited_seconds_total counter", "phxsql_flow_waited_seconds_total 3", "phxsql_flow_waited_seconds 3",
-		"# TYPE phxsql_repaired_rows_total counter", "phxsql_repaired_rows_total 7", "phxsql_repaired_rows 7",
+		"# TYPE phxsql_flow_waited_seconds_total counter", "phxsql_flow_waited_seconds_total 3",
+		"# TYPE phxsql_repaired_rows_total counter", "phxsql_repaired_rows_total 7",
 	} {
 		if !strings.Contains(got, "\n"+want+"\n") {
 			t.Errorf("no %s in\n%s", want, got)

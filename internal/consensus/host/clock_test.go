@@ -86,8 +86,8 @@ func TestLeaseGrantIsNotBackdated(t *testing.T) {
 	mu.Unlock()
 	out.wait(t, func(m paxos.Message) bool { return m.Kind == paxos.MsgAccepted && m.Sent == 2 })
 
-	h.HandleMessages(3, 0, []paxos.Message{{Kind: paxos.MsgCanvass, From: 3, To: 2, Ballot: paxos.Ballot{Round: 9, Node: 3}, First: 1}})
-	m := out.wait(t, func(m paxos.Message) bool { return m.Kind == paxos.MsgOpinion })
+	h.HandleMessages(3, 0, []paxos.Message{{Kind: paxos.MsgPreVote, From: 3, To: 2, Ballot: paxos.Ballot{Round: 9, Node: 3}, First: 1}})
+	m := out.wait(t, func(m paxos.Message) bool { return m.Kind == paxos.MsgPreVoteResp })
 	if m.Reject != paxos.RejectLease {
 		t.Fatalf("the follower lets another candidate in (%v) although it has just heard from the leader", m.Reject)
 	}

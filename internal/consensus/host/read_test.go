@@ -100,8 +100,8 @@ func grantAll(h *Host, out chanSender, stop *atomic.Bool) {
 		}
 		a := paxos.Message{From: 2, To: m.From, Ballot: m.Ballot, First: m.First, Sent: m.Sent}
 		switch m.Kind {
-		case paxos.MsgCanvass:
-			a.Kind = paxos.MsgOpinion
+		case paxos.MsgPreVote:
+			a.Kind = paxos.MsgPreVoteResp
 		case paxos.MsgPrepare:
 			a.Kind = paxos.MsgPromise
 		case paxos.MsgAccept:

@@ -67,7 +67,7 @@ type waiter struct {
 // unsynced holds messages that must wait until the log is synced up to the position lsn.
 type unsynced struct {
 	lsn  wal.LSN
-	acks []paxos.Vow
+	acks []paxos.PendingAck
 }
 
 // Replica is one member of one group. It is not safe for concurrent use.

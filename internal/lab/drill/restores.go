@@ -160,7 +160,7 @@ func (r *restores) restore(ctx context.Context, dir string, at time.Time) (err e
 	}()
 	c.User, c.Password = r.c.User, r.c.Password
 	node := c.Nodes[0]
-	if _, err := c.Run(ctx, "restore", "--from", r.target, "--key", r.key, "--config", node.ConfigFile, "--at", at.Format(time.RFC3339Nano)); err != nil {
+	if _, err := c.Run(ctx, "restore", "--from", r.target, "--key-file", r.key, "--config", node.ConfigFile, "--at", at.Format(time.RFC3339Nano)); err != nil {
 		return err
 	}
 	if err := node.Start(); err != nil {

@@ -276,5 +276,5 @@ func (s *scaleRun) backUp() error {
 }
 
 func (s *scaleRun) restore() error {
-	return s.run("restore", "--from", s.backup.Target, "--key", s.backup.Key, "--latest", "--dir", filepath.Join(mysqltest.Dir(s.t), "restored"))
+	return s.run("restore", "--from", s.backup.Target, "--key-file", s.backup.Key, "--latest", "--dir", filepath.Join(mysqltest.Dir(s.t), "restored"))
 }

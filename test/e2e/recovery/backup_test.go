@@ -129,7 +129,7 @@ func awaitTestRestore(t *testing.T, s *fixture.Backup, since time.Time) api.Back
 func verifyCorruptBackup(t *testing.T, s *fixture.Backup) {
 	t.Helper()
 	if out, err := s.Cluster.Run(fixture.Timeout(t, 5*time.Minute), "backup", "test-restore", "--wait"); err != nil {
-		t.Fatalf("verify --wait: %v\n%s", err, out)
+		t.Fatalf("test-restore --wait: %v\n%s", err, out)
 	}
 	store, err := archive.Open(s.Target, archive.Options{})
 	if err != nil {
@@ -143,7 +143,7 @@ func verifyCorruptBackup(t *testing.T, s *fixture.Backup) {
 	since := time.Now()
 	out, err := s.Cluster.Run(fixture.Timeout(t, 5*time.Minute), "backup", "test-restore", "--wait")
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 4 {
-		t.Fatalf("verify --wait with a damaged backup: %v\n%s", err, out)
+		t.Fatalf("test-restore --wait with a damaged backup: %v\n%s", err, out)
 	}
 	if trial := awaitTestRestore(t, s, since); !strings.Contains(string(trial.Defect), archive.ErrDamaged.Error()) {
 		t.Errorf("the test restore did not detect the corruption: %+v", trial)

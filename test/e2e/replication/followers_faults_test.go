@@ -95,7 +95,7 @@ func (r *followerRound) beginRepair() {
 	r.must(db.QueryRowContext(r.ctx, count).Scan(&planted))
 	checking, cancel := context.WithCancel(r.ctx)
 	defer cancel()
-	go r.Run(checking, "audit", "now", "--addr", r.old.Admin)
+	go r.Run(checking, "check-consistency", "--addr", r.old.Admin)
 	r.eventually("the check does not find the damage", func(ctx context.Context) error {
 		var left int
 		if err := db.QueryRowContext(ctx, count).Scan(&left); err != nil || left < planted {

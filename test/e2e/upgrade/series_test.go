@@ -151,7 +151,7 @@ func TestRestoreIntoLaterSeriesPassesDroppedTable(t *testing.T) {
 	b.Await(t)
 
 	dir := filepath.Join(fixture.TempDir(t), "r")
-	cmd := exec.CommandContext(fixture.Timeout(t, 5*time.Minute), fixture.Program, "restore", "--from", b.Target, "--key", b.Key, "--dir", dir,
+	cmd := exec.CommandContext(fixture.Timeout(t, 5*time.Minute), fixture.Program, "restore", "--from", b.Target, "--key-file", b.Key, "--dir", dir,
 		"--engine", cmp.Or(fixture.Engine.Root, fixture.Engine.Basedir), "--series", fixture.Engine.Version.Series(), "--latest")
 	cmd.Env = append(os.Environ(), install.EnvBasedir+"=", "PATH="+filepath.Dir(earlier.Server)+":"+os.Getenv("PATH"))
 	out, err := cmd.CombinedOutput()

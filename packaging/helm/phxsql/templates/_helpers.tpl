@@ -87,9 +87,9 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- if ge (int $fork.ordinal) (int .Values.replicas) -}}
 {{- fail "fork.ordinal must be less than replicas" -}}
 {{- end -}}
-{{- list "fork" "--from" $fork.from "--keep" (printf "%s-%d.%s.svc" $name (int $fork.ordinal) .Release.Namespace) | toJson -}}
+{{- list "fork" "--cluster" $fork.from "--donor" (printf "%s-%d.%s.svc" $name (int $fork.ordinal) .Release.Namespace) | toJson -}}
 {{- else if $moved -}}
-{{- list "member" "move" "--from" (printf "%s-$(POD_INDEX).%s.svc" ($move.fromName | default $name) ($move.fromNamespace | default .Release.Namespace)) | toJson -}}
+{{- list "member" "move" "--former-host" (printf "%s-$(POD_INDEX).%s.svc" ($move.fromName | default $name) ($move.fromNamespace | default .Release.Namespace)) | toJson -}}
 {{- end -}}
 {{- end -}}
 
