@@ -42,7 +42,7 @@ func loadStore(path, serverDir string) (*store, error) {
 	if err != nil {
 		return nil, hint.Add(fmt.Errorf("%w: it cannot be checked: %w", ErrUnusable, err), "if the keyring is the current one, remove "+s.record)
 	}
-	needed := recorded.innoDB()
+	needed := recorded.innoDB() // release 1.4 also records other keys
 	s.keys, err = read(path)
 	if errors.Is(err, fs.ErrNotExist) && len(needed) == 0 {
 		return s, nil
@@ -105,15 +105,9 @@ func (s *store) recorded() bool {
 	return found && maps.Equal(recorded.innoDB(), s.current().fingerprints())
 }
 
-// writeRecord records the InnoDB keys. Release 1.3 ignores the pending file, and would create other keys under the same
-// names. The record of a pending keyring therefore has all master keys, so that 1.3 refuses the key directory until the flush.
-func (s *store) writeRecord(keys Keys, pending bool) error {
+// writeRecord records the InnoDB keys.
+func (s *store) writeRecord(keys Keys) error {
 	needed := keys.fingerprints()
-	for _, k := range keys {
-		if pending && k.isMaster() {
-			needed[k.Name] = k.fingerprint()
-		}
-	}
 	if recorded, found, _ := datadir.Load[fingerprints](s.record); found && maps.Equal(recorded, needed) {
 		return nil
 	}
@@ -139,7 +133,7 @@ func (s *store) save(keys Keys) error {
 	if err := s.replace(keys, pending); err != nil {
 		return errors.Join(failure, err)
 	}
-	return s.writeRecord(keys, pending)
+	return s.writeRecord(keys)
 }
 
 // replace makes the keys the current ones. If the key directory lacks them, it first writes the pending file.
@@ -187,7 +181,7 @@ func (s *store) write(keys Keys) error {
 	s.mu.Lock()
 	s.durable = keys.InnoDB()
 	s.mu.Unlock()
-	return datadir.Remove(s.path + announcedSuffix) // from an earlier release, whose mysqld wrote here
+	return datadir.Remove(s.path + announcedSuffix) // from release 1.3, whose mysqld wrote here
 }
 
 func (s *store) flush(ctx context.Context) error {

@@ -3,11 +3,9 @@ package keyring
 import (
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/lab/powerloss"
-	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 // killed leaves the working copy behind, as the death of the node's process does.
@@ -69,33 +67,4 @@ func TestFullVolumeOfWorkingCopyIsReported(t *testing.T) {
 	}
 	guarded(t, r, nil)
 	must(t, r.CheckWorkingCopy())
-}
-
-// Release 1.3 reads only the key directory, and requires every key that the record names.
-func TestEarlierReleaseRefusesUntilPendingKeysAreFlushed(t *testing.T) {
-	r, keyDir := prepared(t)
-	accepted := func() bool {
-		recorded, _, failed := datadir.Load[fingerprints](r.store.record)
-		keys, err := ReadFile(Path(keyDir))
-		must(t, failed, err)
-		for name, value := range recorded {
-			if k, _ := keys.find(name); k.fingerprint() != value {
-				return false
-			}
-		}
-		return true
-	}
-	blocker := Path(keyDir) + ".tmp"
-	must(t, os.MkdirAll(filepath.Join(blocker, "file"), 0o700))
-	must(t, r.store.save(append(masterKeys("AB"), Key{Name: "MySQLReplicationKey_uuid_1", Hex: strings.Repeat("C", 64)})), r.Close())
-	if accepted() {
-		t.Error("the key directory is accepted without the key of the binary log")
-	}
-	r, err := Open(keyDir, serverDir(r))
-	must(t, err, os.RemoveAll(blocker))
-	defer r.Close()
-	must(t, r.Flush(t.Context()))
-	if !accepted() {
-		t.Error("the key directory is refused after the flush")
-	}
 }
