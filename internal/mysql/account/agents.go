@@ -25,11 +25,7 @@ type Agents struct {
 	hasKeyring bool // the server can encrypt tablespaces
 
 	twoPasswords atomic.Bool // true while the server accepts both the old and the new passwords; see Rotate
-	// copies holds the function that resumes batched apply (see package batch). It is non-nil while
-	// other nodes may clone this server through the account CopyUser. Batched apply is suspended
-	// during that time, because a member with an earlier PhxSQL release cannot recover the full
-	// GTID set from a clone that contains a batch.
-	copies atomic.Pointer[func()]
+	copies       atomic.Bool // true while other nodes may clone this server through the account CopyUser
 
 	mu     sync.Mutex
 	secret string // password of AgentUser
@@ -126,16 +122,11 @@ func (a *Agents) DiscardOldPasswords(ctx context.Context) error {
 }
 
 // CopiesAllowed reports whether CopyUser can log in.
-func (a *Agents) CopiesAllowed() bool { return a.copies.Load() != nil }
+func (a *Agents) CopiesAllowed() bool { return a.copies.Load() }
 
-// EndCopies records that other nodes can no longer clone this server, and so allows batched apply
-// again. Call EndCopies whenever mysqld starts, because every start locks the account that is used
-// for cloning (CopyUser).
-func (a *Agents) EndCopies() {
-	if resume := a.copies.Swap(nil); resume != nil {
-		(*resume)()
-	}
-}
+// EndCopies records that other nodes can no longer clone this server. Call it whenever mysqld
+// starts, because every start locks CopyUser.
+func (a *Agents) EndCopies() { a.copies.Store(false) }
 
 // AllowCopies unlocks or locks the account CopyUser, with which other nodes clone this server.
 // Every server start locks the account. The caller must meet the same conditions as for Rotate.
@@ -146,10 +137,6 @@ func (a *Agents) AllowCopies(ctx context.Context, on bool) error {
 	lock := "LOCK"
 	if on {
 		lock = "UNLOCK"
-		defer a.server.Batches.Ledger().Suspend()()
-		if drained, err := a.server.Batches.Drain(ctx); err != nil || !drained {
-			return cmp.Or(err, sqladmin.ErrBusy)
-		}
 	}
 	return a.change(ctx, "allow copies", func(conn *sql.Conn) error {
 		if conn == nil {
@@ -162,10 +149,7 @@ func (a *Agents) AllowCopies(ctx context.Context, on bool) error {
 		if err != nil {
 			return err
 		}
-		a.EndCopies()
-		if on {
-			a.copies.Store(new(a.server.Batches.Ledger().Suspend()))
-		}
+		a.copies.Store(on)
 		return nil
 	})
 }

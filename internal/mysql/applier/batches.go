@@ -153,27 +153,19 @@ func (b *Batches) ResetRetrievedSet(ctx context.Context, executed string) error 
 // that variable. It briefly suspends batching, and waits for the batches in progress. It stops
 // waiting if the applier is blocked, for example by the client's global read lock.
 func (b *Batches) Settle(ctx context.Context) error {
-	resume := b.Ledger().Pause()
-	defer func() { time.AfterFunc(settledFor, resume) }()
-	_, err := b.Drain(ctx)
-	return err
-}
-
-// Drain waits for the pending batches as long as the applier makes progress. It reports whether all
-// of them have committed.
-func (b *Batches) Drain(ctx context.Context) (drained bool, err error) {
 	ledger := b.Ledger()
+	resume := ledger.Pause()
+	defer func() { time.AfterFunc(settledFor, resume) }()
 	defer ledger.AddWaiter()()
 	for left := ledger.Pending(); left > 0; left = ledger.Pending() {
 		stalled := time.After(stalledAfter)
 		for changed := ledger.Changed(); ledger.Pending() >= left; changed = ledger.Changed() {
 			if !await(ctx, changed, stalled) {
-				err := b.store(ctx)
-				return ledger.Pending() == 0, err
+				return b.store(ctx)
 			}
 		}
 	}
-	return true, nil
+	return nil
 }
 
 // gtidMessageRules is the value for dragnet.log_error_filter_rules. It drops the two messages that

@@ -78,7 +78,6 @@ type Ledger struct {
 	marks     []mark
 	lostSince time.Time // see forgetLost
 
-	suspended   int       // calls of Suspend that have not ended
 	paused      int       // calls of Pause that have not ended
 	split       uint64    // transactions of large batches that were sent one by one during the current pause
 	idleSince   time.Time // when the last batch was removed or the first pause began, whichever is later
@@ -137,7 +136,7 @@ func (l *Ledger) complete(set *gtid.Set) {
 func (l *Ledger) Reserve(s Stream, label gtid.GTID, all *gtid.Set) (slot int, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if s != l.stream || l.suspended > 0 || l.failed != nil {
+	if s != l.stream || l.failed != nil {
 		return 0, ErrSuspended
 	}
 	if all.Count() == 1 {
@@ -278,35 +277,22 @@ func (l *Ledger) Pending() int {
 	return len(l.pending)
 }
 
-// Suspend disables batching until resume is called. Transactions are sent separately meanwhile.
-func (l *Ledger) Suspend() (resume func()) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.increment(&l.suspended)
-}
-
-// Pause is like Suspend, but for a fraction of a second. It disables batching until resume is
-// called. Meanwhile, large batches wait instead of being split, because applying a backlog one
-// transaction at a time could take many seconds; see minHeld for the details. If overlapping pauses
-// leave the applier idle for maxIdle, the waiting batches are split anyway.
+// Pause disables batching until resume is called, for a fraction of a second. Meanwhile, small batches
+// are split, and large ones wait, because applying a backlog one transaction at a time could take
+// many seconds; see minHeld for the details. If overlapping pauses leave the applier idle for
+// maxIdle, the waiting batches are split anyway.
 func (l *Ledger) Pause() (resume func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.paused == 0 {
 		l.idleSince, l.split = time.Now(), 0
 	}
-	return l.increment(&l.paused)
-}
-
-// increment adds 1 to a counter, and returns a function that subtracts it again. The caller holds
-// mu.
-func (l *Ledger) increment(counter *int) (undo func()) {
-	*counter++
+	l.paused++
 	l.changed.Send()
 	return sync.OnceFunc(func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		*counter--
+		l.paused--
 		l.changed.Send()
 	})
 }
@@ -374,7 +360,7 @@ func (l *Ledger) urgent() bool { return l.waiters > 0 || time.Now().Before(l.urg
 func (l *Ledger) WaiterArrived() <-chan struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.urgent() || l.suspended > 0 || l.paused > 0 || l.failed != nil {
+	if l.urgent() || l.paused > 0 || l.failed != nil {
 		return nil
 	}
 	return l.wake.Wait()

@@ -78,12 +78,6 @@ func (s *Server) prepareShutdown(ctx context.Context, p *process) (context.Conte
 	if fenced, err := s.ReadOnly(ctx); err != nil || !fenced {
 		return context.WithTimeout(ctx, unfencedGrace)
 	}
-	settle, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	// Applying several transactions as one batch leaves temporary gaps in gtid_executed. Fill the
-	// gaps now, because the node may be restarted with an earlier PhxSQL release, which cannot fill
-	// them.
-	_ = s.Batches.Settle(settle)
 	s.Sessions.EndDumps(ctx)
 	return withProgressTimeout(ctx, shutdownStallTimeout, func() resourceUsage { return usageOf(p.pid) })
 }

@@ -28,7 +28,7 @@ import (
 )
 
 var (
-	batchFaults     = flag.Int("batch-faults", 6, "number of faults in TestBatchedApply")
+	batchFaults     = flag.Int("batch-faults", 7, "number of faults in TestBatchedApply")
 	batchNativeKeys = flag.Bool("batch-native-keys", false, "give the master of TestBatchedApply native foreign keys, which the follower always has")
 )
 
@@ -70,7 +70,7 @@ func TestBatchedApply(t *testing.T) {
 		enabled = append(enabled, "loose_innodb_native_foreign_keys")
 	}
 	b := newBatchRig(t, mysqld.PerformanceSchemaLean, enabled...)
-	faults := []func(){b.kill, b.stop, b.reconnect, b.readUnderLock, b.kill, b.restartReplication}
+	faults := []func(){b.kill, b.stop, b.reconnect, b.readUnderLock, b.kill, b.restartReplication, b.shutDown}
 	for i := range *batchFaults {
 		b.interrupt(faults[i%len(faults)])
 		if i%50 == 49 {
@@ -84,6 +84,8 @@ func TestBatchedApply(t *testing.T) {
 	if stats.Batched < stats.Transactions/10 {
 		t.Error("too few transactions were batched")
 	}
+	b.checkClone()
+	b.compare()
 	b.checkLongTransactions()
 	b.checkBlockedApplier()
 	b.checkFullText()
@@ -208,6 +210,40 @@ func (b *batchRig) kill() {
 	must(b.t, b.follower.Start(b.ctx))
 	b.checkPrefix("after a crash")
 	b.restartReplication()
+}
+
+func (b *batchRig) shutDown() {
+	must(b.t, b.follower.Shutdown(b.ctx))
+	must(b.t, b.follower.Start(b.ctx))
+	b.checkPrefix("after a shutdown")
+	b.restartReplication()
+}
+
+// checkClone clones the follower while it applies batches. The clone must have the GTIDs of its rows.
+func (b *batchRig) checkClone() {
+	cfg := mysqld.Config{Install: b.follower.Install(), Dir: mysqltest.Dir(b.t), ServerID: 103, Logger: quiet()}
+	before := b.source.Stats().Batched
+	cloned := make(chan error, 1)
+	go func() {
+		cloned <- b.follower.Clones.CopyTo(cfg, func(dir string) error {
+			return b.follower.Clones.CloneLocal(b.ctx, dir, mysqld.Throttle{Wait: func(int) {}})
+		})
+	}()
+	for len(cloned) == 0 {
+		b.write(400)
+	}
+	must(b.t, <-cloned)
+	b.t.Logf("%d transactions were batched during the clone", b.source.Stats().Batched-before)
+	clone, err := mysqld.Open(cfg)
+	must(b.t, err)
+	follower := b.follower
+	defer func() {
+		b.follower = follower
+		must(b.t, clone.Close())
+	}()
+	must(b.t, clone.Start(b.ctx))
+	b.follower = clone
+	b.checkPrefix("in a clone")
 }
 
 func (b *batchRig) stop() {
