@@ -82,6 +82,9 @@ func (a *Agent) build(ctx context.Context) (err error) {
 	if err := a.buildRelays(ctx, base); err != nil {
 		return err
 	}
+	if err := a.migrate(ctx); err != nil { // the journal has the cluster's version
+		return err
+	}
 	if err := a.buildEvents(); err != nil {
 		return err
 	}
@@ -145,6 +148,7 @@ func (a *Agent) buildDatabase() error {
 	c.KeepBinlog, c.Logger = func(file string) error { return a.salvage.Keep(file) }, a.component("mysqld")
 	c.ReadBinlog = func(content []byte) { a.db.errant.ReadBinlog(content) }
 	c.VolumeSize, _ = datadir.Volume(a.cfg.Node.DataDir)
+	c.AtLeast = a.peers.AtLeast
 	a.frontend.configureServer(&c)
 	if a.opt.staged != nil {
 		c.AddWrap(a.opt.staged.Expendable)

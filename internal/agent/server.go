@@ -33,9 +33,8 @@ type localServer struct {
 	lockHolders     func() []uint32 // see proxy.Proxy.LockHolders
 	// configure, if not nil, gives the server the cluster's current options before each start.
 	configure func(context.Context)
-	// chooseForeignKeys, if not nil, derives the default implementation of foreign keys from the
-	// running server's data; see settings.Shared.ChooseForeignKeys.
-	chooseForeignKeys func(context.Context) error
+	// migrate, if not nil, runs the cluster's migrations during a promotion; see settings.Shared.Migrate.
+	migrate func(context.Context) error
 	// recordOptions, if not nil, records the server's startup options in the log before the server
 	// becomes writable.
 	recordOptions func(context.Context) error
@@ -96,7 +95,7 @@ func (d *localServer) Start(ctx context.Context, exited func(cause error)) error
 	if d.configure != nil {
 		d.configure(ctx)
 	}
-	if err := d.startProcess(ctx); d.Keyring.NoteStart(err) || errors.Is(err, mysqld.ErrNoProgress) || errors.Is(err, install.ErrSeriesChanged) {
+	if err := d.Server.Start(ctx); d.Keyring.NoteStart(err) || errors.Is(err, mysqld.ErrNoProgress) || errors.Is(err, install.ErrSeriesChanged) {
 		return control.HarmlessError{Err: err}
 	} else if err != nil {
 		return err
@@ -124,26 +123,6 @@ func (d *localServer) Start(ctx context.Context, exited func(cause error)) error
 	d.xa.killing.Store(false)
 	d.watch(exited)
 	return nil
-}
-
-// startProcess starts mysqld. It starts it a second time if the data requires another implementation
-// of foreign keys, which happens only during an upgrade from PhxSQL 1.0 or earlier.
-func (d *localServer) startProcess(ctx context.Context) error {
-	if err := d.Server.Start(ctx); err != nil || d.chooseForeignKeys == nil {
-		return err
-	}
-	if err := d.chooseForeignKeys(ctx); err != nil {
-		// The choice matters only on a master, and a promotion repeats it.
-		d.log.Warn("foreign keys not inspected", telemetry.KeyError, err)
-	}
-	if !d.Options.ForeignKeysOutdated() {
-		return nil
-	}
-	d.log.Info("restarting mysqld to apply the cluster's options", telemetry.KeyReason, mysqld.NativeForeignKeysOption)
-	if err := d.Shutdown(ctx); err != nil {
-		return errors.Join(err, d.Server.Kill())
-	}
-	return d.Server.Start(ctx)
 }
 
 // prepareAsReplica prepares a newly started server to run as a replica, by turning off the wait for
@@ -193,8 +172,8 @@ func (d *localServer) exitCause() error {
 // OwnPrepared runs once per promotion. It makes the server adopt the prepared XA transactions that
 // it has received through replication, so that clients can commit or roll them back. OwnPrepared
 // may restart the server, either to adopt the transactions or because the startup options have
-// changed. OwnPrepared first completes any interrupted DROP statements for stored routines; see
-// finishDrops.
+// changed. OwnPrepared first completes any interrupted DROP statements for stored routines (see
+// finishDrops), and runs the cluster's migrations, which can change those options.
 func (d *localServer) OwnPrepared(ctx context.Context) error {
 	d.role.Lock()
 	err := errors.Join(d.finishDrops(ctx), d.reconcilePrepared(ctx))
@@ -205,8 +184,8 @@ func (d *localServer) OwnPrepared(ctx context.Context) error {
 	if err := d.endReuseChecks(ctx); err != nil {
 		return err
 	}
-	if d.chooseForeignKeys != nil {
-		if err := d.chooseForeignKeys(ctx); err != nil {
+	if d.migrate != nil {
+		if err := d.migrate(ctx); err != nil {
 			return err
 		}
 	}

@@ -41,7 +41,7 @@ func (a *Agent) buildSettings() (err error) {
 	a.pauses = &settings.Pauses{Self: a.cfg.Node.ID, Group: a.group, Peers: a.peers, Journal: a.journal.Journal, Change: a.settings.Change, Logger: a.log}
 	a.pauses.Register()
 	a.db.configure, a.db.recordOptions = a.configureEngine, a.settings.RecordRunning
-	a.db.chooseForeignKeys = a.settings.ChooseForeignKeys
+	a.db.migrate = a.settings.Migrate
 	a.db.events.Journal, a.db.events.Change = a.journal.Journal, a.settings.Change
 	a.keys, err = membership.NewKeys(membership.KeysOptions{
 		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, Log: a.wal.Identity(), Key: a.key, Secret: a.secret, SecretFile: a.cfg.Cluster.SecretFile,

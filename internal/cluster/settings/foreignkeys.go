@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -25,10 +24,7 @@ import (
 // A cluster uses InnoDB's native foreign keys, unless an operator sets innodb_native_foreign_keys.
 // The exception is a cluster that PhxSQL 1.0 or earlier has run with MySQL's default, and that has
 // cascading foreign keys. Its readers of the binary log may depend on logged cascades, so it keeps
-// them until an operator decides.
-//
-// Until a master has stored the decision in NativeForeignKeysKey, each member derives it from its
-// own data whenever its server starts. An upgrade therefore needs no further restart or switchover.
+// them until an operator decides; see chooseForeignKeys.
 
 // NativeForeignKeysKey is the key of the setting that holds the cluster's default for
 // innodb_native_foreign_keys.
@@ -37,52 +33,16 @@ const NativeForeignKeysKey journal.Key[bool] = "engine.native_foreign_keys"
 // cascadesEvery is how often a master with foreign keys in the SQL layer looks for cascading keys.
 const cascadesEvery = 10 * time.Second
 
-// foreignKeys holds what a member has learned from its own data.
-type foreignKeys struct {
-	// keepLogged is the default for as long as NativeForeignKeysKey is not set.
-	keepLogged atomic.Bool
-	// parents lists the tables that have cascading foreign keys; see watchCascades.
-	parents atomic.Pointer[[]string]
-}
-
 // keepsLoggedCascades reports whether the cluster's default is MySQL's SQL layer.
-func (sh *Shared) keepsLoggedCascades(s *journal.Settings) bool {
-	if native, decided := NativeForeignKeysKey.Lookup(s); decided {
-		return !native
-	}
-	return sh.foreignKeys.keepLogged.Load()
+func keepsLoggedCascades(s *journal.Settings) bool {
+	native, decided := NativeForeignKeysKey.Lookup(s)
+	return decided && !native
 }
 
 // logsCascades reports whether a server with the given configuration executes foreign key actions
 // in the SQL layer.
 func (sh *Shared) logsCascades(c *config.Config, s *journal.Settings) bool {
-	return mysqld.LogsCascades(sh.o.Server.Install().Version, c.Engine.Options, sh.keepsLoggedCascades(s))
-}
-
-// ChooseForeignKeys derives the default for innodb_native_foreign_keys from the running server's
-// data, unless the cluster has one already. Call it after each start of the server, and before a
-// promotion. The server must then restart if mysqld.Options.ForeignKeysOutdated says so.
-func (sh *Shared) ChooseForeignKeys(ctx context.Context) error {
-	s, _ := sh.o.Journal.Settings()
-	if !NativeForeignKeysKey.IsSet(s) && mysqld.CanLogCascades(sh.o.Server.Install().Version) {
-		cascades, err := sh.o.Server.Tables.Cascades(ctx)
-		if err != nil {
-			return fmt.Errorf("choose the implementation of foreign keys: %w", err)
-		}
-		sh.foreignKeys.keepLogged.Store(len(cascades) > 0)
-	}
-	sh.reload()
-	return nil
-}
-
-// recordForeignKeys stores the master's default for innodb_native_foreign_keys, unless the cluster
-// has one already.
-func (sh *Shared) recordForeignKeys(ctx context.Context) error {
-	if s, _ := sh.o.Journal.Settings(); NativeForeignKeysKey.IsSet(s) {
-		return nil
-	}
-	_, err := NativeForeignKeysKey.Store(ctx, sh.Change, "", !sh.foreignKeys.keepLogged.Load())
-	return err
+	return mysqld.LogsCascades(sh.o.Server.Install().Version, c.Engine.Options, keepsLoggedCascades(s))
 }
 
 // checkForeignKeys returns an error if the proposed configuration has native foreign keys, but needs
@@ -125,7 +85,7 @@ func (k optionKeeper) watchCascades(ctx context.Context) {
 	for now := range retry.Every(ctx, optionsEvery) {
 		last := k.loop.Last()
 		if last == nil || !last.Serves() || !k.o.Server.Options.LogsCascades() {
-			k.foreignKeys.parents.Store(nil)
+			k.cascadeParents.Store(nil)
 			due = time.Time{}
 			continue
 		}
@@ -138,14 +98,14 @@ func (k optionKeeper) watchCascades(ctx context.Context) {
 			k.o.Logger.Debug("foreign keys not listed", telemetry.KeyError, err)
 			continue
 		}
-		k.foreignKeys.parents.Store(new(slices.Sorted(maps.Keys(cascades))))
+		k.cascadeParents.Store(new(slices.Sorted(maps.Keys(cascades))))
 	}
 }
 
 // ForeignKeyRisks reports cascading foreign keys that the master executes in the SQL layer. That is
 // a problem, or only a notice if an operator has chosen the SQL layer.
 func (sh *Shared) ForeignKeyRisks() (problems, notices []api.Problem) {
-	parents := sh.foreignKeys.parents.Load()
+	parents := sh.cascadeParents.Load()
 	if parents == nil || len(*parents) == 0 || !mysqld.NeedsNativeForeignKeys(sh.o.Server.Install().Version) {
 		return nil, nil
 	}

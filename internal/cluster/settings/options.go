@@ -53,6 +53,9 @@ func (k optionKeeper) run(ctx context.Context) {
 			continue
 		}
 		if k.loop.Last().Serves() {
+			if err := k.Migrate(ctx); err != nil && ctx.Err() == nil {
+				k.o.Logger.Warn("settings not migrated yet", telemetry.KeyError, err, telemetry.KeyHint, "retried automatically")
+			}
 			if err := k.agree(ctx); err != nil && ctx.Err() == nil {
 				k.logNotRecorded(err)
 			}
@@ -138,9 +141,6 @@ func (k optionKeeper) restartDelay() time.Duration {
 // When every member's configuration has the same new values, agree stores these values in the
 // replicated log.
 func (k optionKeeper) agree(ctx context.Context) error {
-	if err := k.recordForeignKeys(ctx); err != nil {
-		return err
-	}
 	all, complete := k.announcedOptions()
 	if all == nil {
 		return nil

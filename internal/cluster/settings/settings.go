@@ -81,6 +81,7 @@ type Options struct {
 type Shared struct {
 	o         Options
 	changing  sync.Mutex // serializes changes on the leader
+	migrating sync.Mutex // serializes calls of Migrate
 	loading   sync.Mutex // serializes calls of reload, so that older settings never replace newer ones
 	applying  sync.Mutex // serializes calls of apply, so that no option changes while Options.Applied reads them
 	now       atomic.Pointer[effective]
@@ -90,9 +91,9 @@ type Shared struct {
 	replica   replicaOptions
 	followed  atomic.Uint64 // the log position of the last change that Run has passed to its callback
 
-	requiresCipher atomic.Bool // this node is the master, and an account has REQUIRE CIPHER
+	requiresCipher atomic.Bool              // this node is the master, and an account has REQUIRE CIPHER
+	cascadeParents atomic.Pointer[[]string] // the tables that have cascading foreign keys; see watchCascades
 
-	foreignKeys foreignKeys
 	replaced    atomic.Pointer[config.Config] // see ReplaceFile
 	fileChanged notify.Wakeup
 }
@@ -204,7 +205,7 @@ func (sh *Shared) reload() <-chan struct{} {
 		maps.Copy(options, config.InnerTLSOptions(&c))
 	}
 	sh.o.Server.Options.SetClusterWide(options)
-	sh.o.Server.Options.KeepLoggedCascades(sh.keepsLoggedCascades(s))
+	sh.o.Server.Options.KeepLoggedCascades(keepsLoggedCascades(s))
 	sh.o.Server.Options.SetMaxConnections(c.Engine.MaxConnections)
 	sh.o.Server.Options.SetBufferPool(int64(now.Engine.BufferPoolSize))
 	sh.o.Server.Options.SetPersisted(persistedVariables(sharedValues(s)))

@@ -81,12 +81,8 @@ func (sh *Shared) keepRunning(c *entry.Change) error {
 // RecordRunning tells the followers which startup options the new master's mysqld runs with, by
 // storing them in RunningKey. This is needed if the settings changed during the promotion, after
 // mysqld had started. If the settings in the log already specify those options, it stores nothing.
-// The first master also stores its default for foreign keys. Call RecordRunning before the master's
-// first transaction.
+// Call RecordRunning before the master's first transaction.
 func (sh *Shared) RecordRunning(ctx context.Context) error {
-	if err := sh.recordForeignKeys(ctx); err != nil {
-		return err
-	}
 	running := sh.o.Server.Options.Running()
 	if maps.Equal(running, sh.effectiveStartup(sh.o.Journal.Point())) {
 		return nil

@@ -61,31 +61,6 @@ func (a *Clients) MakeAdmin(ctx context.Context, user, host string) error {
 	return a.restrict(ctx, user, host)
 }
 
-// RenewAdmins updates the administrator accounts that an earlier PhxSQL release created, so that
-// they have the same privileges as a new administrator. It recognizes these accounts by their
-// partial revokes on the mysql schema. It writes to the binary log.
-func (a *Clients) RenewAdmins(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
-	defer cancel()
-	old, err := table.Collect(ctx, a.server.DB(), `SELECT u.user, u.host FROM mysql.user u
-		WHERE u.create_user_priv = 'Y' AND u.grant_priv = 'Y' AND `+isClientAccount+`
-		AND JSON_CONTAINS(u.user_attributes->'$.Restrictions', '{"Database": "mysql", "Privileges": ["EVENT", "LOCK TABLES", "ALTER ROUTINE"]}')`,
-		nil, func(c *Client) []any { return []any{&c.User, &c.Host} })
-	if err != nil {
-		return fmt.Errorf("look for administrators: %w", err)
-	}
-	for _, c := range old {
-		if err := a.server.Exec(ctx, "grant privileges", "GRANT EVENT, LOCK TABLES, TRIGGER ON mysql.* TO ?@?", c.User, c.Host); err != nil {
-			return err
-		}
-		if err := a.MakeAdmin(ctx, c.User, c.Host); err != nil {
-			return err
-		}
-		a.server.Logger().Info("administrator has the privileges of this release", "name", c.User)
-	}
-	return nil
-}
-
 // LocalhostAccounts returns the unlocked accounts whose host is localhost, except the server's and
 // the agent's own accounts.
 func (a *Clients) LocalhostAccounts(ctx context.Context) ([]string, error) {

@@ -172,7 +172,7 @@ func TestStartRecreatesAgentAccounts(t *testing.T) {
 	}
 }
 
-// An administrator account that the previous release created gets the same privileges as a new
+// An administrator account that a build before 1.0 created gets the same privileges as a new
 // administrator account.
 func TestAdminsFromEarlierReleaseGetCurrentPrivileges(t *testing.T) {
 	t.Parallel()
@@ -186,7 +186,7 @@ func TestAdminsFromEarlierReleaseGetCurrentPrivileges(t *testing.T) {
 		sqltest.Exec(t, s, q)
 	}
 	for range 2 { // the second call must succeed too, although no account is left to update
-		if err := s.Accounts.RenewAdmins(sqltest.Context(t)); err != nil {
+		if _, err := s.Accounts.Convert(sqltest.Context(t)); err != nil {
 			t.Fatal(err)
 		}
 	}

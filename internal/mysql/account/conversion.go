@@ -80,6 +80,12 @@ func (a *Clients) Convert(ctx context.Context) (Conversion, error) {
 		return Conversion{Done: err == nil}, err
 	}
 	if g.stage == "" {
+		if err := a.renewAdmins(ctx); err != nil {
+			return Conversion{}, err
+		}
+		if g, err = readGrantTables(ctx, conn); err != nil {
+			return Conversion{}, err
+		}
 		if err := execAll(ctx, conn, append(g.completeRevokes(), g.liftRestrictions(false)...)); err != nil {
 			return Conversion{}, err
 		}
@@ -93,6 +99,30 @@ func (a *Clients) Convert(ctx context.Context) (Conversion, error) {
 		return Conversion{}, err
 	}
 	return convertLocked(ctx, conn)
+}
+
+// renewAdmins gives the administrators that builds before 1.0 created the privileges of a new one. It
+// recognizes them by their partial revokes on the mysql schema, which the conversion then removes.
+func (a *Clients) renewAdmins(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, sqladmin.QueryTimeout)
+	defer cancel()
+	old, err := table.Collect(ctx, a.server.DB(), `SELECT u.user, u.host FROM mysql.user u
+		WHERE u.create_user_priv = 'Y' AND u.grant_priv = 'Y' AND `+isClientAccount+`
+		AND JSON_CONTAINS(u.user_attributes->'$.Restrictions', '{"Database": "mysql", "Privileges": ["EVENT", "LOCK TABLES", "ALTER ROUTINE"]}')`,
+		nil, func(c *Client) []any { return []any{&c.User, &c.Host} })
+	if err != nil {
+		return fmt.Errorf("look for administrators: %w", err)
+	}
+	for _, c := range old {
+		if err := a.server.Exec(ctx, "grant privileges", "GRANT EVENT, LOCK TABLES, TRIGGER ON mysql.* TO ?@?", c.User, c.Host); err != nil {
+			return err
+		}
+		if err := a.MakeAdmin(ctx, c.User, c.Host); err != nil {
+			return err
+		}
+		a.server.Logger().Info("administrator has the privileges of this release", "name", c.User)
+	}
+	return nil
 }
 
 // convertLocked performs the conversion on a connection that has locked the grant tables.

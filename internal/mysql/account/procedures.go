@@ -10,10 +10,6 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-// obsoleteProcedures are the stored procedures with which earlier releases execute GRANT and
-// REVOKE. This release drops them. If the proxy of an earlier release calls one, the call fails.
-var obsoleteProcedures = []string{"phxsql_grant", "phxsql_keep_grants", "phxsql_record_patterns", "phxsql_revoke_all", "phxsql_revoke_dynamic"}
-
 // procedures returns the statements that create PhxSQL's stored procedures. Package rewrite
 // replaces some client statements with calls of these procedures. The procedures are in the mysql
 // schema, where no client can change them.
@@ -35,9 +31,6 @@ func procedures() []string {
 		definitions[rewrite.RotateProcedure(key)] = rotateProcedure(key)
 	}
 	var lines []string
-	for _, name := range obsoleteProcedures {
-		lines = append(lines, "DROP PROCEDURE IF EXISTS mysql."+name)
-	}
 	for _, name := range slices.Sorted(maps.Keys(definitions)) {
 		lines = append(lines, "DROP PROCEDURE IF EXISTS mysql."+name, "CREATE DEFINER = "+agentAccount+" PROCEDURE mysql."+name+definitions[name])
 	}

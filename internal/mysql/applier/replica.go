@@ -118,13 +118,11 @@ func (r *Replica) SetCredentials(ctx context.Context, src Source) error {
 	return r.suspend(ctx, suspension{threads: receiverOnly, wanted: receives, work: noWork})
 }
 
-// removeLeftovers runs RESET REPLICA ALL on a newly started server in two cases. Either an
-// interrupted HeldAlter has left its replication channel behind, or an earlier PhxSQL release has
-// stored the replication credentials in mysql.slave_master_info.
+// removeLeftovers runs RESET REPLICA ALL on a newly started server if an interrupted HeldAlter has
+// left its replication channel behind.
 func (r *Replica) removeLeftovers(ctx context.Context) error {
 	var n int
-	err := r.QueryRow(ctx, "read the replication channels",
-		"SELECT COUNT(*) FROM mysql.slave_master_info WHERE User_name <> '' OR User_password <> '' OR Channel_name <> ''", &n)
+	err := r.QueryRow(ctx, "read the replication channels", "SELECT COUNT(*) FROM mysql.slave_master_info WHERE Channel_name <> ''", &n)
 	if err != nil || n == 0 {
 		return err
 	}

@@ -101,23 +101,6 @@ func checkNoStoredCredentials(t *testing.T, s *Server, secrets ...string) {
 	}
 }
 
-// Earlier PhxSQL releases stored the replication credentials in mysql.slave_master_info. Starting
-// the server must remove these credentials.
-func TestStartRemovesStoredReplicationCredentials(t *testing.T) {
-	testenv.OnlyFull(t)
-	t.Parallel()
-	s := startServer(t, sqltest.Config{})
-	sqltest.Exec(t, s, "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = 1, SOURCE_USER = 'old', SOURCE_PASSWORD = 'secret'")
-	if got := sqltest.Scan[string](t, s, "SELECT User_password FROM mysql.slave_master_info"); got != "secret" {
-		t.Fatalf("the server keeps %q", got)
-	}
-	if err := s.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	sqltest.Start(t, s)
-	checkNoStoredCredentials(t, s, "old", "secret")
-}
-
 // A killed replica restarts with exactly the transactions in its storage engine, and resumes
 // replication.
 func TestKilledReplicaResumes(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/release"
 )
 
 // Config describes one server. Install, Dir and ServerID are required.
@@ -63,6 +64,8 @@ type Config struct {
 	// StartTimeout is how long a starting server may make no progress before it is killed; zero
 	// means 10 minutes. Crash recovery may take longer if it keeps making progress.
 	StartTimeout time.Duration
+	// AtLeast compares the cluster's version; see migrations.Options. It may be nil.
+	AtLeast func(release.Number) bool
 	// Logger may be nil.
 	Logger *slog.Logger
 }

@@ -22,7 +22,7 @@ var (
 // removeDroppedDirectories removes the empty directories that belong to no database from the data
 // directory of a running server. A clone keeps the directory of a database that was dropped while
 // the clone was taken. A later CREATE DATABASE with that name would fail with error 3678.
-// It runs at each start, because data that an earlier release has cloned or backed up can have them too.
+// It runs at each start, which includes the first one of a clone or a restored backup.
 func removeDroppedDirectories(ctx context.Context, q table.Queryer, data string) error {
 	databases, err := table.Values[string](ctx, q, "SELECT schema_name FROM information_schema.schemata")
 	if err != nil {

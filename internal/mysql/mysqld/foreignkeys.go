@@ -77,9 +77,9 @@ func (o *Options) LogsCascades() bool {
 	return o.applied.logsCascades()
 }
 
-// ForeignKeysOutdated reports whether the server must restart to use the desired implementation of
+// foreignKeysOutdated reports whether the server must restart to use the desired implementation of
 // foreign keys.
-func (o *Options) ForeignKeysOutdated() bool {
+func (o *Options) foreignKeysOutdated() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.applied.logsCascades() != newRuntimeOptions(o.wanted(), o.zone).logsCascades()

@@ -268,7 +268,7 @@ func (s *Server) Start(ctx context.Context) error {
 	if err := s.run(ctx); err != nil {
 		return s.Encryption.explainStart(err)
 	}
-	if err := errors.Join(s.Recover(ctx), removeDroppedDirectories(ctx, s.DB(), data), s.Binlog.RotateIfMisordered(ctx)); err != nil {
+	if err := errors.Join(s.migrate(ctx), s.Recover(ctx), removeDroppedDirectories(ctx, s.DB(), data), s.Binlog.RotateIfMisordered(ctx)); err != nil {
 		return errors.Join(fmt.Errorf("start mysqld: %w", err), s.Kill())
 	}
 	s.Encryption.eraseUndo(ctx)

@@ -35,7 +35,7 @@ var errNotQuiesced = errors.New("the server is writable or replicating")
 func (s *Server) AdoptPrepared(ctx context.Context) (restarted bool, err error) {
 	s.Options.Pin(nil)
 	list, err := s.Prepared(ctx)
-	outdated := s.Options.outdated() || s.Options.ForeignKeysOutdated()
+	outdated := s.Options.outdated() || s.Options.foreignKeysOutdated()
 	if err != nil || (len(list) == 0 && !outdated) {
 		return false, err
 	}

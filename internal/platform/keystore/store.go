@@ -96,24 +96,32 @@ func Open(dataDir, keyDir string) (*Store, error) {
 	return s, s.addKeys(state{Encryption: datadir.Encryption{KeyDir: keyDir}})
 }
 
-// resume records where the keys and the data directory are. It usually writes nothing, so a node can start on a full disk.
+// resume records where the keys are. It usually writes nothing, so a node can start on a full disk.
 func (s *Store) resume() error {
 	if err := datadir.Sync(s.dataDir); err != nil {
 		return fmt.Errorf("make the data keys durable: %w", err)
 	}
 	stored, err := datadir.ReadEncryption(s.dataDir)
-	if stored == nil {
-		return err
+	if now := s.state.Load(); stored != nil && stored.KeyDir != now.KeyDir {
+		return s.commit(*now)
 	}
-	now := *s.state.Load()
-	now.Owner = cmp.Or(now.Owner, identify(s.dataDir)) // earlier releases have recorded none
-	if stored.KeyDir != now.KeyDir {
-		return s.commit(now)
+	return err
+}
+
+// AdoptOwnerless makes this data directory the owner of a master key that has none, because release 1.3
+// has created it. Rotate then deletes that key.
+func (s *Store) AdoptOwnerless() error {
+	if s == nil {
+		return nil
 	}
-	if stored.Owner != now.Owner {
-		_ = s.commit(now) // until this succeeds, a rotation keeps the old key
+	s.rotating.Lock()
+	defer s.rotating.Unlock()
+	next := *s.state.Load()
+	if next.Owner != "" {
+		return nil
 	}
-	return nil
+	next.Owner = identify(s.dataDir)
+	return s.commit(next)
 }
 
 // identify distinguishes a directory from its copies and mounted snapshots.

@@ -17,10 +17,10 @@ func TestCopyKeepsOriginalsMasterKey(t *testing.T) {
 				record := s.state.Load().Encryption
 				record.Owner = ""
 				noError(t, datadir.WriteEncryption(s.dataDir, record))
-				must(Open(s.dataDir, keyDir))
+				noError(t, must(Open(s.dataDir, keyDir)).AdoptOwnerless())
 			}
 			copied := must(Open(copyOf(t, s.dataDir), keyDir))
-			noError(t, errors.Join(rotate(copied), rotate(copied)))
+			noError(t, errors.Join(copied.AdoptOwnerless(), rotate(copied), rotate(copied)))
 			original, err := Open(s.dataDir, keyDir)
 			noError(t, err)
 			noError(t, errors.Join(rotate(original), copied.Verify()))

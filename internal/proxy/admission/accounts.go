@@ -28,7 +28,7 @@ func (r *review) schemaPattern(t sqltext.Tokens) error {
 	if values == nil || values[0] != "1" {
 		return err
 	}
-	return state.Unsupported("schema names in grants cannot be patterns until all members are upgraded and the grants are converted",
+	return state.Unsupported("schema names in grants cannot be patterns until the grants are converted",
 		"name each schema without escape characters, or see 'phxsql status'")
 }
 

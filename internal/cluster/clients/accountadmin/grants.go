@@ -61,9 +61,6 @@ func (a *Keeper) convert(ctx context.Context) (done bool, err error) {
 	defer a.converting.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, conversionTimeout)
 	defer cancel()
-	if err := a.o.Clients.RenewAdmins(ctx); err != nil {
-		return false, err
-	}
 	result, err := a.o.Clients.Convert(ctx)
 	if err == nil {
 		a.obstacles.Store(&result.Obstacles)

@@ -71,11 +71,11 @@ func hostOf(addr string) string {
 // directory cannot be used elsewhere. It fails if the directory belongs to a member at another
 // address.
 //
-// A directory from an earlier release has no recorded address. What Bind accepts then depends on
-// the parameter automatic, which is true if the cluster was created from the setting
-// bootstrap.members. In such a cluster, the advertised address must match the member list. In other
-// clusters, any address is accepted, because the operator may have listed the machine under a
-// different name.
+// A directory has no recorded address after a restore, if its damaged file was deleted, or if it is
+// from a build before 1.0. What Bind accepts then depends on the parameter automatic, which is true
+// if the cluster was created from the setting bootstrap.members. In such a cluster, the advertised
+// address must match the member list. In other clusters, any address is accepted, because the
+// operator may have listed the machine under a different name.
 func Bind(dir string, ms paxos.Members, self paxos.NodeID, peer string, automatic bool) (Binding, error) {
 	b, err := ReadBinding(dir)
 	if err != nil || b.Peer == peer {
