@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -222,18 +223,18 @@ func (b *batchRig) shutDown() {
 // checkClone clones the follower while it applies batches. The clone must have the GTIDs of its rows.
 func (b *batchRig) checkClone() {
 	cfg := mysqld.Config{Install: b.follower.Install(), Dir: mysqltest.Dir(b.t), ServerID: 103, Logger: quiet()}
-	before := b.source.Stats().Batched
-	cloned := make(chan error, 1)
-	go func() {
-		cloned <- b.follower.Clones.CopyTo(cfg, func(dir string) error {
-			return b.follower.Clones.CloneLocal(b.ctx, dir, mysqld.Throttle{Wait: func(int) {}})
-		})
-	}()
-	for len(cloned) == 0 {
-		b.write(400)
-	}
-	must(b.t, <-cloned)
-	b.t.Logf("%d transactions were batched during the clone", b.source.Stats().Batched-before)
+	must(b.t, b.follower.Replica.Stop(b.ctx, false))
+	b.rounds = 0 // the sessions get equal settings, and thus large batches
+	b.write(2000)
+	before := b.one("SELECT COUNT(*) FROM b.marks")
+	var replicate sync.Once
+	var started error
+	must(b.t, b.follower.Clones.CopyTo(cfg, func(dir string) error {
+		return b.follower.Clones.CloneLocal(b.ctx, dir, mysqld.Throttle{Wait: func(int) {
+			replicate.Do(func() { started = b.follower.Replica.Start(b.ctx, b.from) })
+		}})
+	}))
+	must(b.t, started)
 	clone, err := mysqld.Open(cfg)
 	must(b.t, err)
 	follower := b.follower
@@ -244,6 +245,7 @@ func (b *batchRig) checkClone() {
 	must(b.t, clone.Start(b.ctx))
 	b.follower = clone
 	b.checkPrefix("in a clone")
+	b.t.Logf("the backlog has the transactions %s to %d, and the clone ends at %s", before, len(b.marked), b.one("SELECT COUNT(*) FROM b.marks"))
 }
 
 func (b *batchRig) stop() {
