@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
+	"golang.org/x/term"
 
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
@@ -78,40 +78,49 @@ func isRegularFile(r io.Reader) bool {
 // is not a terminal.
 func askPassword(ctx context.Context, io stdio, prompt string) (string, error) {
 	f, ok := io.in.(*os.File)
-	if !ok {
+	if !ok || !isTerminal(f) {
 		return "", nil
 	}
-	was, err := unix.IoctlGetTermios(int(f.Fd()), getTerminal)
+	fd := int(f.Fd())
+	state, err := term.GetState(fd)
 	if err != nil {
-		return "", nil //nolint:nilerr // standard input is not a terminal
-	}
-	hidden := *was
-	hidden.Lflag &^= unix.ECHO
-	if err := unix.IoctlSetTermios(int(f.Fd()), setTerminal, &hidden); err != nil {
 		return "", fmt.Errorf("hide the password: %w", err)
 	}
-	defer func() {
-		_ = unix.IoctlSetTermios(int(f.Fd()), setTerminal, was) // nothing can be done about an error
-		fmt.Fprintln(io.err)
-	}()
-	return ask(ctx, io, prompt)
+	defer fmt.Fprintln(io.err)
+	// After Ctrl-C, ReadPassword is still waiting for input, and has not restored the terminal.
+	defer term.Restore(fd, state) //nolint:errcheck // nothing can be done about an error
+	return awaitAnswer(ctx, io, prompt, func() (string, error) {
+		password, err := term.ReadPassword(fd)
+		return string(password), err
+	})
 }
 
 // ask prints a prompt, and reads one line.
 func ask(ctx context.Context, io stdio, prompt string) (string, error) {
+	return awaitAnswer(ctx, io, prompt, func() (string, error) {
+		line, err := bufio.NewReader(io.in).ReadString('\n')
+		return strings.TrimRight(line, "\r\n"), err
+	})
+}
+
+// awaitAnswer prints a prompt, and waits until read returns or ctx ends.
+func awaitAnswer(ctx context.Context, io stdio, prompt string, read func() (string, error)) (string, error) {
+	if err := context.Cause(ctx); err != nil {
+		return "", err // read must not change the terminal after the caller has restored it
+	}
 	fmt.Fprint(io.err, prompt)
 	type answer struct {
 		line string
 		err  error
 	}
-	read := make(chan answer, 1)
+	answered := make(chan answer, 1)
 	go func() { // if no input arrives, this goroutine runs until the process exits
-		line, err := bufio.NewReader(io.in).ReadString('\n')
-		read <- answer{line, err}
+		line, err := read()
+		answered <- answer{line, err}
 	}()
 	select {
-	case a := <-read:
-		return strings.TrimRight(a.line, "\r\n"), a.err
+	case a := <-answered:
+		return a.line, a.err
 	case <-ctx.Done():
 		return "", context.Cause(ctx)
 	}

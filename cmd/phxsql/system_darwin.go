@@ -1,15 +1,6 @@
 package main
 
-import (
-	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
-)
-
-// The requests of ioctl(2) for a terminal's attributes.
-const (
-	getTerminal = unix.TIOCGETA
-	setTerminal = unix.TIOCSETA
-)
+import "github.com/spf13/cobra"
 
 // The commands that run nodes are not built for macOS. refuseNodeCommands completes these placeholders.
 
