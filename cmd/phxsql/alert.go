@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -86,6 +87,8 @@ func readAlertSecrets(ctx context.Context, std stdio, req *api.AlertRequest, wit
 	switch {
 	case err != nil:
 		return fmt.Errorf("read the URL: %w", err)
+	case strings.ContainsRune(req.URL+req.Secret, utf8.RuneError):
+		return hint.Usage("the URL or the secret is not UTF-8 text", "save it as UTF-8")
 	case req.URL == "":
 		return hint.Usage("standard input has no URL", "enter it at the prompt, or redirect a file")
 	case withSecret && (req.Secret == "" || strings.Contains(req.Secret, "\n")):

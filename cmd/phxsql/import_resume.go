@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/textfile"
 )
 
 // maxReplacement is the maximum size in bytes of the statement in 'phxsql import replace
@@ -92,11 +93,12 @@ func readReplacement(text string, in io.Reader) (string, error) {
 		}
 		text = string(b)
 	}
+	decoded, err := textfile.DecodeExactly([]byte(text))
 	switch {
-	case len(text) > maxReplacement:
+	case max(len(text), len(decoded)) > maxReplacement:
 		return "", hint.Usage("the statement is longer than "+display.Size(maxReplacement), "skip it, and run it after the cut-over")
-	case !utf8.ValidString(text):
+	case err != nil || !utf8.ValidString(decoded):
 		return "", hint.Usage("the statement is not valid UTF-8", "save it as UTF-8")
 	}
-	return strings.TrimRight(strings.TrimPrefix(text, "\uFEFF"), "; \t\r\n"), nil
+	return strings.TrimRight(decoded, "; \t\r\n"), nil
 }

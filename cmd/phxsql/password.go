@@ -52,14 +52,15 @@ func (p *passwordSource) read(in io.Reader) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("read password: %w", err)
 	}
-	text := strings.TrimRight(textfile.Decode(b), "\n")
+	text, err := textfile.DecodeExactly(b)
+	text = strings.TrimRight(text, "\r\n")
 	if p.file != "" || isRegularFile(in) {
 		text = textfile.Trim(text)
 	}
 	switch {
-	case !utf8.ValidString(text) || strings.Contains(text, "\x00"):
+	case err != nil || !utf8.ValidString(text) || strings.Contains(text, "\x00"):
 		return "", hint.Usage("the password is not UTF-8 text", "save it as UTF-8")
-	case text == "" || len(text) > maxPassword || len(b) == 4*maxPassword || strings.Contains(text, "\n"):
+	case text == "" || len(text) > maxPassword || len(b) == 4*maxPassword || strings.ContainsAny(text, "\r\n"):
 		return "", hint.Usage("the password is empty, too long, or more than one line", "")
 	}
 	return text, nil

@@ -11,6 +11,7 @@ func TestPasswordFileIsDecodedAndTrimmed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "password")
 	for saved, want := range map[string]string{
 		"\ufeffa b\r\n": "a b", "a b \t\n\n": "a b", "\xff\xfea\x00 \x00b\x00": "a b",
+		"\xff\xfea\x00\x00\xd8b\x00": "", "a\rb\r": "",
 		"a\x00b\x00": "", "caf\xe9\n": "", "a\nb\n": "", " \n": "", "a" + strings.Repeat(" ", 5000) + "b": "",
 	} {
 		if err := os.WriteFile(path, []byte(saved), 0o600); err != nil {

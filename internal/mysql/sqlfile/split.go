@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/rewrite"
@@ -25,11 +26,16 @@ type Statement struct {
 	Line int // of the first token, from 1
 }
 
-// Read returns the statements of a file.
+// Read returns the statements of a file. As with mysql --binary-mode, they keep their carriage
+// returns, which are white space to the server except in a literal or a quoted name.
 func Read(path string) ([]Statement, error) {
-	text, err := textfile.ReadUpTo(path, maxSize)
+	data, err := textfile.ReadBytes(path, maxSize)
 	if err != nil {
 		return nil, err
+	}
+	text, err := textfile.DecodeExactly(data)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", path, err)
 	}
 	statements, err := split(text)
 	if err != nil {
@@ -64,6 +70,9 @@ func (s *splitter) next() error {
 	lexer := sqltext.NewLexer(s.rest, s.mode)
 	first := lexer.Next()
 	if first.Is("delimiter") {
+		if err := s.checkComments(first.From); err != nil {
+			return err
+		}
 		s.skip(first.To())
 		return s.readDelimiter()
 	}
@@ -72,12 +81,36 @@ func (s *splitter) next() error {
 	if end == len(s.rest) && lexer.Unterminated() {
 		return fmt.Errorf("line %d: a string, a quoted name or a comment is not closed", line)
 	}
+	if err := s.checkComments(end); err != nil {
+		return err
+	}
 	if end > first.From {
 		s.statements = append(s.statements, Statement{Text: strings.TrimSpace(s.rest[:end]), Line: line})
 		s.followMode(s.rest[:end])
 	}
 	s.skip(min(end+len(s.delimiter), len(s.rest)))
 	return nil
+}
+
+// overlongComment matches a one-line comment that continues after a carriage return.
+var overlongComment = regexp.MustCompile(`(--|#).*\r[ \t]*\S`)
+
+// checkComments examines the text between the tokens before an offset. Only a line feed ends a
+// comment, so one that ends with a carriage return would hide the statements after it.
+func (s *splitter) checkComments(end int) error {
+	text := s.rest[:end]
+	lexer := sqltext.NewLexer(text, s.mode)
+	for from := 0; ; {
+		t := lexer.Next()
+		if at := overlongComment.FindStringIndex(text[from:t.From]); at != nil {
+			line := s.line + strings.Count(text[:from+at[0]], "\n")
+			return fmt.Errorf("line %d: a carriage return does not end a comment; save the file with LF or CRLF line endings", line)
+		}
+		if t.Kind == sqltext.End {
+			return nil
+		}
+		from = t.To()
+	}
 }
 
 func (s *splitter) skip(bytes int) {

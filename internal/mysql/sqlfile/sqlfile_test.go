@@ -22,6 +22,13 @@ func TestSplit(t *testing.T) {
 
 		`SET sql_mode='NO_BACKSLASH_ESCAPES';DO '\';SET sql_mode=@a;DO '\';';`: `{DO '\' 1} {SET sql_mode=@a 1} {DO '\';' 1}]`,
 
+		"--\r\nDO 1; # a\r\r\nDO '#\rb';\r\n-- c\r": "1 2} {# a\r\r\nDO '#\rb' 3}]",
+		"DELIMITER //\rDO 1//\rDO 2//\r":            "[{DO 1 1} {DO 2 1}]",
+
+		"DO 1;\n-- a\rDO 2;\r":     "line 2: a carriage return",
+		"DO 1 # a\r+ 1;":           "line 1: a carriage return",
+		"# a\rDO 1;\nDELIMITER //": "line 1: a carriage return",
+
 		"DO 1;\nDO 'secret;\n": "line 2: a string",
 		"DO 1; /* DO 2;":       "line 1: a string",
 		"\nDELIMITER\nDO 1;":   "line 2: DELIMITER needs",
