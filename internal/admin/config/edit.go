@@ -38,10 +38,9 @@ func literal(value any) string {
 
 // ValuesOf returns the keys that the contents of a configuration file set.
 func ValuesOf(data []byte) (Values, error) {
-	var tree map[string]any
-	text := textfile.Decode(data)
-	if _, err := toml.Decode(text, &tree); err != nil {
-		return nil, Faults{syntaxFault(text, err)}
+	tree, err := decodeTOML(data)
+	if err != nil {
+		return nil, err
 	}
 	v := Values{}
 	v.flatten("", tree)

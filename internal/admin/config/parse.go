@@ -64,10 +64,9 @@ func Parse(data []byte) (Config, error) { return parse(Default(), data, nil) }
 
 // parse applies the contents of a file to c, and then the environment variables.
 func parse(c Config, data []byte, environ []string) (Config, error) {
-	var tree map[string]any
-	text := textfile.Decode(data)
-	if _, err := toml.Decode(text, &tree); err != nil {
-		return Config{}, Faults{syntaxFault(text, err)}
+	tree, err := decodeTOML(data)
+	if err != nil {
+		return Config{}, err
 	}
 	b := binder{}
 	b.table("", tree, reflect.ValueOf(&c).Elem())
@@ -77,12 +76,17 @@ func parse(c Config, data []byte, environ []string) (Config, error) {
 	return c, b.faults.orNil()
 }
 
-func syntaxFault(text string, err error) Fault {
-	if pe, ok := errors.AsType[toml.ParseError](err); ok {
-		reason := strings.TrimSuffix(pe.Message, ".")
-		return Fault{Reason: fmt.Sprintf("line %d: %s", pe.Position.Line, reason), Hint: syntaxHint(text, pe.Position.Line, reason)}
+// decodeTOML returns the tree of a file. The error is of type Faults.
+func decodeTOML(data []byte) (tree map[string]any, err error) {
+	// Without the final line feed, ErrorWithPosition panics for a file that ends in an escape sequence.
+	_, err = toml.Decode(textfile.Decode(data)+"\n", &tree)
+	if syntax, ok := errors.AsType[toml.ParseError](err); ok {
+		return nil, Faults{{Reason: strings.TrimSpace(strings.TrimPrefix(syntax.ErrorWithPosition(), "toml: error: "))}}
 	}
-	return Fault{Reason: err.Error(), Hint: "the file is not valid TOML"}
+	if err != nil {
+		return nil, Faults{{Reason: err.Error()}}
+	}
+	return tree, nil
 }
 
 // binder decodes a TOML tree into a struct and collects all faults.
