@@ -3,11 +3,9 @@ package mariadb
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
-	"strconv"
-	"unicode"
-	"unicode/utf16"
 
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 )
@@ -29,7 +27,7 @@ const maxJSONDepth = 100
 // ValidInMySQL reports whether MySQL's JSON_VALID accepts a UTF-8 text. MariaDB also accepts unknown
 // escape sequences, numbers such as "1." and numbers beyond the range of DOUBLE.
 func ValidInMySQL(document []byte) bool {
-	if !json.Valid(document) || hasLoneSurrogate(document) {
+	if !jsontext.Value(document).IsValid(jsontext.AllowDuplicateNames(true)) { // like MySQL, it refuses lone surrogates
 		return false
 	}
 	d := json.NewDecoder(bytes.NewReader(document))
@@ -44,31 +42,4 @@ func ValidInMySQL(document []byte) bool {
 		}
 	}
 	return false
-}
-
-// hasLoneSurrogate reports whether well-formed JSON escapes half of a UTF-16 surrogate pair.
-func hasLoneSurrogate(document []byte) bool {
-	const size = len(`\uXXXX`)
-	unit := func(text []byte) rune {
-		if !bytes.HasPrefix(text, []byte(`\u`)) {
-			return 0
-		}
-		n, _ := strconv.ParseUint(string(text[2:size]), 16, 16) // the document is well formed
-		return rune(n)
-	}
-	for rest := document; ; {
-		i := bytes.IndexByte(rest, '\\')
-		if i < 0 {
-			return false
-		}
-		rest = rest[i:]
-		switch first := unit(rest); {
-		case !utf16.IsSurrogate(first):
-			rest = rest[2:]
-		case utf16.DecodeRune(first, unit(rest[size:])) == unicode.ReplacementChar:
-			return true
-		default:
-			rest = rest[2*size:]
-		}
-	}
 }
