@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/dustin/go-humanize"
 )
 
 // ellipsis marks the end of a text that was truncated.
@@ -62,18 +64,8 @@ func Count[N int | int64 | uint64](n N, noun string) string {
 }
 
 // Size formats a number of bytes in binary units, such as KiB or MiB. Values below 10 are shown
-// with one decimal place.
-func Size(n int64) string {
-	units := []string{"B", "KiB", "MiB", "GiB", "TiB"}
-	f, k := float64(n), 0
-	for f >= 1024 && k < len(units)-1 {
-		f, k = f/1024, k+1
-	}
-	if f < 10 && k > 0 {
-		return strconv.FormatFloat(f, 'f', 1, 64) + " " + units[k]
-	}
-	return strconv.FormatFloat(f, 'f', 0, 64) + " " + units[k]
-}
+// with one decimal place. A negative number, such as overdrawn free space, is shown as 0.
+func Size(n int64) string { return humanize.IBytes(uint64(max(n, 0))) }
 
 // ShellWord returns a word as it must be typed in a shell, with quotes if it needs them.
 func ShellWord(s string) string {

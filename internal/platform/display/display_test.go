@@ -29,7 +29,9 @@ func TestTruncationByCharacterCount(t *testing.T) {
 }
 
 func TestSizeIsFormattedInBinaryUnits(t *testing.T) {
-	for n, want := range map[int64]string{0: "0 B", 1023: "1023 B", 1536: "1.5 KiB", 10 << 20: "10 MiB", 1 << 50: "1024 TiB"} {
+	for n, want := range map[int64]string{
+		-5: "0 B", 0: "0 B", 1023: "1023 B", 1536: "1.5 KiB", 10 << 20: "10 MiB", 1 << 30: "1.0 GiB", 1 << 40: "1.0 TiB", 1 << 50: "1.0 PiB",
+	} {
 		if got := Size(n); got != want {
 			t.Errorf("%d: %q, want %q", n, got, want)
 		}
