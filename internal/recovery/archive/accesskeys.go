@@ -1,19 +1,21 @@
 package archive
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
+	"unicode/utf8"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"gopkg.in/ini.v1"
 
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/textfile"
@@ -52,23 +54,31 @@ func readProfile(path string, names ...string) (AccessKeys, error) {
 	if err != nil {
 		return AccessKeys{}, fmt.Errorf("read the object store's access keys: %w", err)
 	}
-	sections, where := parseProfiles(b), ""
+	sections, err := parseProfiles(b)
+	if err != nil {
+		return AccessKeys{}, fmt.Errorf("read the object store's access keys in %s: %w", path, err)
+	}
+	where := ""
 	for _, name := range names {
 		if name == "" {
 			continue
 		}
-		k := sections[name]
-		if k != nil && k.role() == role(k.Machine) && k.Web.Role != "" {
+		values, found := sections[name]
+		k := keysOf(values)
+		if strings.ContainsRune(k.ID+k.Secret+k.Session, utf8.RuneError) {
+			return AccessKeys{}, hint.Add(fmt.Errorf("read %s: an access key is not UTF-8 text", path), "save the file as UTF-8")
+		}
+		if k.role() == role(k.Machine) && k.Web.Role != "" {
 			return AccessKeys{}, hint.Add(fmt.Errorf("read %s: role_arn is not supported with credential_source", path),
 				"remove role_arn, and give the machine's own role access to the bucket")
 		}
-		if k != nil && k.usable() {
-			return *k, nil
+		if k.usable() {
+			return k, nil
 		}
 		if len(names) == 1 {
 			where = " for the profile " + name
 		}
-		if k != nil {
+		if found {
 			break
 		}
 	}
@@ -97,47 +107,37 @@ func (k AccessKeys) role() role {
 // have this name.
 const firstSection = "\n"
 
-func parseProfiles(b []byte) map[string]*AccessKeys {
-	sections := map[string]*AccessKeys{}
-	section := ""
-	lines := bufio.NewScanner(strings.NewReader(textfile.Decode(b)))
-	for lines.Scan() {
-		line := strings.TrimSpace(lines.Text())
-		if strings.HasPrefix(line, "[") {
-			section = strings.TrimPrefix(strings.Trim(line, "[] "), "profile ")
+// parseProfiles returns the values of each section that has any.
+func parseProfiles(b []byte) (map[string]map[string]string, error) {
+	file, err := ini.LoadSources(ini.LoadOptions{
+		InsensitiveKeys: true, KeyValueDelimiters: "=", SkipUnrecognizableLines: true,
+		IgnoreInlineComment: true, IgnoreContinuation: true, PreserveSurroundedQuote: true, // a secret can contain these characters
+	}, []byte(textfile.Decode(b)))
+	if err != nil {
+		return nil, errors.New("a bracket or a quote is not closed, or a section has no name") // err can quote a secret
+	}
+	sections := map[string]map[string]string{}
+	for _, section := range file.Sections() {
+		name, values := strings.TrimPrefix(strings.TrimSpace(section.Name()), "profile "), section.KeysHash()
+		if len(values) == 0 {
 			continue
 		}
-		key, value, ok := strings.Cut(line, "=")
-		if !ok || strings.HasPrefix(line, "#") || strings.HasPrefix(line, ";") {
-			continue
+		if sections[name] == nil {
+			sections[name] = values
 		}
-		if sections[section] == nil {
-			sections[section] = &AccessKeys{}
-		}
+		maps.Copy(sections[name], values) // [p] and [profile p] are one profile
 		if sections[firstSection] == nil {
-			sections[firstSection] = sections[section]
-		}
-		value = strings.TrimSpace(value)
-		switch strings.ToLower(strings.TrimSpace(key)) {
-		case "aws_access_key_id":
-			sections[section].ID = value
-		case "aws_secret_access_key":
-			sections[section].Secret = value
-		case "aws_session_token":
-			sections[section].Session = value
-		case "web_identity_token_file":
-			sections[section].Web.TokenFile = value
-		case "role_arn":
-			sections[section].Web.Role = value
-		case "sts_endpoint":
-			sections[section].Web.Endpoint = value
-		case "credential_source":
-			sections[section].Machine.Source = value
-		case "ec2_metadata_service_endpoint":
-			sections[section].Machine.MetadataService = value
+			sections[firstSection] = sections[name]
 		}
 	}
-	return sections
+	return sections, nil
+}
+
+func keysOf(values map[string]string) AccessKeys {
+	k := AccessKeys{ID: values["aws_access_key_id"], Secret: values["aws_secret_access_key"], Session: values["aws_session_token"]}
+	k.Web = WebIdentity{TokenFile: values["web_identity_token_file"], Role: values["role_arn"], Endpoint: values["sts_endpoint"]}
+	k.Machine.Source, k.Machine.MetadataService = values["credential_source"], values["ec2_metadata_service_endpoint"]
+	return k
 }
 
 // keySource is a credentials.Provider that reads the access keys again for every request, so that

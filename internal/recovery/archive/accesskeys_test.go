@@ -17,6 +17,8 @@ func TestAccessKeysAreParsedFromCredentialsFile(t *testing.T) {
 		"no section":        {"\ufeff# mine\n" + both + "aws_session_token = T\n", AccessKeys{ID: "A", Secret: "S=/+", Session: "T"}},
 		"the default one":   {"[other]\naws_access_key_id = B\n[ default ]\n" + both, AccessKeys{ID: "A", Secret: "S=/+"}},
 		"only another one":  {"[backup]\n" + both + "[x]\naws_access_key_id = B\n", AccessKeys{ID: "A", Secret: "S=/+"}},
+		"special signs":     {"AWS_ACCESS_KEY_ID = \"A\"\naws_secret_access_key = a #b;%(c)s\\\nx = 1", AccessKeys{ID: `"A"`, Secret: `a #b;%(c)s\`}},
+		"two headers":       {"[p]\naws_access_key_id = A\r[profile p]\raws_secret_access_key = S", AccessKeys{ID: "A", Secret: "S"}},
 		"half of it":        {"aws_access_key_id = A", AccessKeys{}},
 		"nothing at all":    {"", AccessKeys{}},
 		"something else":    {"access: A", AccessKeys{}},
@@ -40,6 +42,15 @@ func TestAccessKeysAreParsedFromCredentialsFile(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "E")
 	if got, err := ReadAccessKeys(""); err != nil || got.ID != "E" {
 		t.Errorf("from the environment: %+v, %v", got, err)
+	}
+}
+
+func TestMalformedCredentialsFileIsRefusedWithoutQuotingIt(t *testing.T) {
+	for _, secret := range []string{"`hunter22", "hunter22\xe9", "S\n[hunter22"} {
+		_, err := ReadAccessKeys(tempFile(t, "aws_access_key_id = A\naws_secret_access_key = "+secret))
+		if err == nil || strings.Contains(err.Error(), "hunter22") {
+			t.Errorf("%q: %v", secret, err)
+		}
 	}
 }
 
