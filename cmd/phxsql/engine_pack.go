@@ -15,6 +15,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
@@ -66,17 +67,15 @@ func packToFile(ctx context.Context, path, root string, hash io.Writer) error {
 	if _, err := os.Lstat(path); err == nil {
 		return hint.Add(fmt.Errorf("create tarball %s: %w", path, os.ErrExist), "remove it, or choose another name")
 	}
-	f, err := os.OpenFile(fmt.Sprintf("%s.%d.partial", path, os.Getpid()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	err := datadir.ReplaceThrough(fmt.Sprintf("%s.%d.partial", path, os.Getpid()), path, 0o644, func(f *os.File) error {
+		defer context.AfterFunc(ctx, func() { _ = f.Close() })() // makes the next write fail
+		err := cmp.Or(install.Pack(io.MultiWriter(f, hash), root), f.Sync())
+		return cmp.Or(ctx.Err(), err)
+	})
 	if err != nil {
 		return fmt.Errorf("create tarball: %w", err)
 	}
-	defer os.Remove(f.Name())
-	defer context.AfterFunc(ctx, func() { _ = f.Close() })() // makes the next write fail
-	err = cmp.Or(install.Pack(io.MultiWriter(f, hash), root), f.Sync(), f.Close())
-	if err := cmp.Or(ctx.Err(), err); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
+	return nil
 }
 
 // downloadRoot returns the directory to pack. Root leaves the search to a child process, which becomes the

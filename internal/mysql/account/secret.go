@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"os"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 // secretSize is the number of random bytes in a password. In hex, these bytes take 32 characters,
@@ -41,14 +43,7 @@ func isHex(s string) bool {
 
 // writeSecret replaces a file that only its owner may read.
 func writeSecret(path, text string) error {
-	tmp := path + ".tmp"
-	if err := os.Remove(tmp); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	if err := os.WriteFile(tmp, []byte(text), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(tmp, path)
+	return datadir.ReplaceThrough(path+datadir.TempSuffix, path, 0o600, datadir.Content([]byte(text)))
 }
 
 // copySecret derives the password of CopyUser from the agent's password.

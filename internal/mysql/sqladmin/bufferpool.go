@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/innodb"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -124,14 +125,7 @@ func (b BufferPool) Load(ctx context.Context, set WorkingSet) error {
 		return err
 	}
 	// The file needs no fsync: the server ignores a page list that a power failure has damaged.
-	list, err := os.OpenFile(b.listPath()+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o640)
-	if err == nil {
-		defer os.Remove(list.Name())
-		err = errors.Join(writePageList(list, pages, spaces), list.Close())
-	}
-	if err == nil {
-		err = os.Rename(list.Name(), b.listPath())
-	}
+	err = datadir.ReplaceThrough(b.listPath()+".new", b.listPath(), 0o640, func(list *os.File) error { return writePageList(list, pages, spaces) })
 	if err != nil {
 		return fmt.Errorf("write the buffer pool list: %w", err)
 	}

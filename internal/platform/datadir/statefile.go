@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -74,12 +75,7 @@ func RemoveTree(path string) error {
 }
 
 // WriteFile writes a file atomically and durably.
-func WriteFile(path string, b []byte) error {
-	return ReplaceFile(path, 0o640, func(f *os.File) error {
-		_, err := f.Write(b)
-		return err
-	})
-}
+func WriteFile(path string, b []byte) error { return ReplaceFile(path, 0o640, Content(b)) }
 
 // DefaultGroup leaves the choice of a file's group to the system.
 const DefaultGroup = -1
@@ -97,21 +93,37 @@ const TempSuffix = ".tmp"
 
 // ReplaceFile creates a temporary file with the given mode, calls write, and renames the file durably.
 func ReplaceFile(path string, mode fs.FileMode, write func(*os.File) error) error {
-	tmp := path + TempSuffix
-	_ = os.Remove(tmp) // the remains of an interrupted call can have another mode
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, mode)
+	err := ReplaceThrough(path+TempSuffix, path, mode, func(f *os.File) error { return errors.Join(write(f), f.Sync()) })
 	if err != nil {
-		return err
-	}
-	err = errors.Join(write(f), f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		_ = os.Remove(tmp)
 		return err
 	}
 	return Sync(filepath.Dir(path))
+}
+
+// ReplaceThrough is like ReplaceFile, but takes the path of the temporary file, and syncs nothing.
+// Unless write syncs the file, a power failure can leave it incomplete.
+func ReplaceThrough(temporary, path string, mode fs.FileMode, write func(*os.File) error) error {
+	_ = os.Remove(temporary) // the remains of an interrupted call can have another mode
+	f, err := os.OpenFile(temporary, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
+	if err != nil {
+		return err
+	}
+	err = cmp.Or(write(f), f.Close())
+	if err == nil {
+		err = os.Rename(temporary, path)
+	}
+	if err != nil {
+		_ = os.Remove(temporary)
+	}
+	return err
+}
+
+// Content returns a function for ReplaceFile or ReplaceThrough that writes b.
+func Content(b []byte) func(*os.File) error {
+	return func(f *os.File) error {
+		_, err := f.Write(b)
+		return err
+	}
 }
 
 // Sync makes the content of a file, or the entries of a directory, durable.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/keystore"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
@@ -147,10 +148,7 @@ func (f *files) write(segment int, records []authcache.Record) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(f.path+".new", f.keys.Seal(sealed), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(f.path+".new", path)
+	return datadir.ReplaceThrough(f.path+".new", path, 0o600, datadir.Content(f.keys.Seal(sealed)))
 }
 
 func (f *files) read(segment int) ([]authcache.Record, error) {

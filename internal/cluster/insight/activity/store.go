@@ -15,6 +15,7 @@ import (
 	"unique"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/keystore"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -137,10 +138,7 @@ func writeFiles(keys *keystore.Store, dir string, files map[string][]byte) (fail
 			err = fmt.Errorf("write %s: %d bytes exceed the limit of %d", name, b.Len(), maxFile)
 		}
 		if err == nil {
-			err = os.WriteFile(temporary, keys.Seal(b.Bytes()), 0o640)
-		}
-		if err == nil {
-			err = os.Rename(temporary, filepath.Join(dir, name))
+			err = datadir.ReplaceThrough(temporary, filepath.Join(dir, name), 0o640, datadir.Content(keys.Seal(b.Bytes())))
 		}
 		if err != nil {
 			failure = err

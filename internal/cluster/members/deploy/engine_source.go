@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/link"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 )
@@ -132,15 +133,12 @@ func (r *run) saveEngine(ctx context.Context) error {
 	if err := m.inspectAgain(ctx); err != nil {
 		return err
 	}
-	file, err := os.Create(r.SaveMySQL + ".part")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(file.Name())
 	sum := sha256.New()
-	if err := errors.Join(m.packEngine(ctx, m.Engine, io.MultiWriter(file, sum)), file.Sync(), file.Close()); err != nil {
-		return err
+	err := datadir.ReplaceThrough(r.SaveMySQL+".part", r.SaveMySQL, 0o666, func(file *os.File) error {
+		return errors.Join(m.packEngine(ctx, m.Engine, io.MultiWriter(file, sum)), file.Sync())
+	})
+	if err == nil {
+		r.printf("  to install it: --tarball %s --sha256 %x", display.ShellWord(r.SaveMySQL), sum.Sum(nil))
 	}
-	r.printf("  to install it: --tarball %s --sha256 %x", display.ShellWord(r.SaveMySQL), sum.Sum(nil))
-	return os.Rename(file.Name(), r.SaveMySQL)
+	return err
 }
