@@ -6,12 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"math"
 	"net/http"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
@@ -52,20 +53,13 @@ func (l *load) transactions() (n int) {
 }
 
 func readWakeUps(pid int) (total float64, err error) {
-	threads, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
-	if err != nil {
+	threads, err := procfs.AllThreads(pid)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // a process that has exited has no threads
 		return 0, err
 	}
 	for _, thread := range threads {
-		text, err := os.ReadFile(thread)
-		if err != nil {
-			continue // the thread has ended
-		}
-		n, err := numberAfter(string(text), "voluntary_ctxt_switches:")
-		if err != nil {
-			return 0, err
-		}
-		total += n
+		status, _ := thread.NewStatus() // zero if the thread has ended
+		total += float64(status.VoluntaryCtxtSwitches)
 	}
 	return total, nil
 }

@@ -2,11 +2,11 @@ package main
 
 import (
 	"context"
-	"fmt"
-	"os"
 	"runtime"
 	"syscall"
 	"time"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -47,18 +47,19 @@ func usageOf(pids [][]int) (usage, error) {
 // othersCPU returns the total CPU time used on the machine, excluding this process and its finished
 // children.
 func othersCPU() (time.Duration, error) {
-	text, err := os.ReadFile("/proc/stat")
+	fs, err := procfs.NewDefaultFS()
 	if err != nil {
 		return 0, err
 	}
-	var user, nice, system int64
-	if _, err := fmt.Sscanf(string(text), "cpu %d %d %d", &user, &nice, &system); err != nil {
-		return 0, fmt.Errorf("parse /proc/stat: %w", err)
+	stat, err := fs.Stat()
+	if err != nil {
+		return 0, err
 	}
+	all := time.Duration((stat.CPUTotal.User + stat.CPUTotal.Nice + stat.CPUTotal.System) * float64(time.Second))
 	var own syscall.Tms
 	_, err = syscall.Times(&own)
 	const tick = 10 * time.Millisecond
-	return time.Duration(user+nice+system-own.Utime-own.Stime-own.Cutime-own.Cstime) * tick, err
+	return all - time.Duration(own.Utime+own.Stime+own.Cutime+own.Cstime)*tick, err
 }
 
 // disturbance returns the percentage of the machine's CPU that unrelated processes used between an

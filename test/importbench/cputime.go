@@ -2,10 +2,10 @@ package main
 
 import (
 	"os"
-	"path/filepath"
-	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
@@ -14,11 +14,10 @@ import (
 // machine it is more meaningful than elapsed time.
 func cpuTime() time.Duration {
 	all := map[int]proc.Stat{}
-	dirs, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
-	for _, path := range dirs {
-		pid, _ := strconv.Atoi(filepath.Base(path))
-		if s, err := proc.StatOf(pid); err == nil { // an error means that the process has exited
-			all[pid] = s
+	processes, _ := procfs.AllProcs()
+	for _, p := range processes {
+		if s, err := proc.StatOf(p.PID); err == nil { // an error means that the process has exited
+			all[p.PID] = s
 		}
 	}
 	total := time.Duration(0)

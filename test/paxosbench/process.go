@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/prometheus/procfs"
+
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
 
@@ -199,40 +201,23 @@ func (c *cluster) usage() usage {
 		if i == 0 {
 			u.leader = s.Busy
 		}
-		u.peak = max(u.peak, procField(m.cmd.Process.Pid, "status", "VmHWM:")<<10)
-		u.written += procField(m.cmd.Process.Pid, "io", "write_bytes:")
+		if p, err := procfs.NewProc(m.cmd.Process.Pid); err == nil {
+			status, _ := p.NewStatus()
+			io, _ := p.IO()
+			u.peak = max(u.peak, int64(status.VmHWM))
+			u.written += int64(io.WriteBytes)
+		}
 	}
 	return u
 }
 
-// clockTick is the unit of CPU times in /proc: Linux fixes USER_HZ at 100.
-const clockTick = time.Second / 100
-
-func ticks(s string) time.Duration {
-	n, _ := strconv.ParseInt(s, 10, 64)
-	return time.Duration(n) * clockTick
-}
-
-// machineCPU returns the CPU time that all processes of the machine have used.
+// machineCPU returns the CPU time that all processes of the machine have used, or 0 if it is unknown.
 func machineCPU() time.Duration {
-	b, _ := os.ReadFile("/proc/stat")
-	line, _, _ := strings.Cut(string(b), "\n")
-	var sum time.Duration
-	for i, f := range strings.Fields(line) {
-		if i > 0 && i != 4 && i != 5 && i < 9 { // sum all columns except idle and iowait; user time already includes guest time
-			sum += ticks(f)
-		}
+	fs, err := procfs.NewDefaultFS()
+	if err != nil {
+		return 0
 	}
-	return sum
-}
-
-func procField(pid int, file, name string) int64 {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, file))
-	for l := range strings.Lines(string(b)) {
-		if rest, ok := strings.CutPrefix(l, name); ok {
-			n, _ := strconv.ParseInt(strings.Fields(rest)[0], 10, 64)
-			return n
-		}
-	}
-	return 0
+	stat, _ := fs.Stat()
+	c := stat.CPUTotal // user time already includes guest time
+	return time.Duration((c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal) * float64(time.Second))
 }

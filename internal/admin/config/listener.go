@@ -1,13 +1,15 @@
 package config
 
 import (
-	"bytes"
 	"fmt"
-	"os"
-	"path/filepath"
+	"slices"
 	"strconv"
-	"strings"
+
+	"github.com/prometheus/procfs"
 )
+
+// tcpListen is the kernel's number for the state of a listening socket.
+const tcpListen = 10
 
 // PortHolder names the process that listens on a TCP port, such as "mysqld (pid 42)". It returns ""
 // if that cannot be determined, because the process belongs to another user or /proc is missing.
@@ -16,43 +18,30 @@ func PortHolder(port string) string {
 	if err != nil {
 		return ""
 	}
-	inodes := map[string]bool{}
-	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} {
-		data, err := os.ReadFile(table)
-		if err != nil {
-			continue
-		}
-		listeningInodes(data, uint16(n), inodes)
-	}
-	if len(inodes) == 0 {
+	proc, err := procfs.NewDefaultFS()
+	if err != nil {
 		return ""
 	}
-	links, _ := filepath.Glob("/proc/[0-9]*/fd/*")
-	for _, link := range links {
-		to, err := os.Readlink(link)
-		if err != nil || !inodes[to] {
+	v4, _ := proc.NetTCP()
+	v6, _ := proc.NetTCP6() // fails on a machine without IPv6
+	sockets := map[string]bool{}
+	for _, s := range slices.Concat(v4, v6) {
+		if s.St == tcpListen && s.LocalPort == n {
+			sockets[fmt.Sprintf("socket:[%d]", s.Inode)] = true
+		}
+	}
+	if len(sockets) == 0 {
+		return ""
+	}
+	processes, _ := proc.AllProcs()
+	for _, p := range processes {
+		files, _ := p.FileDescriptorTargets()
+		if !slices.ContainsFunc(files, func(file string) bool { return sockets[file] }) {
 			continue
 		}
-		proc := filepath.Dir(filepath.Dir(link))
-		name, err := os.ReadFile(filepath.Join(proc, "comm"))
-		if err != nil {
-			continue
+		if name, err := p.Comm(); err == nil {
+			return fmt.Sprintf("%s (pid %d)", name, p.PID)
 		}
-		return fmt.Sprintf("%s (pid %s)", bytes.TrimSpace(name), filepath.Base(proc))
 	}
 	return ""
-}
-
-// listeningInodes searches the contents of /proc/net/tcp or /proc/net/tcp6 for the sockets that
-// listen on the given port. It adds each one to the set into as "socket:[INODE]", which is how the
-// links in /proc/PID/fd name a socket. The file's columns are: number, local address, remote
-// address, state (0A is LISTEN), queues, timer, retransmits, user, timeout, inode.
-func listeningInodes(table []byte, port uint16, into map[string]bool) {
-	suffix := fmt.Sprintf(":%04X", port)
-	for line := range strings.Lines(string(table)) {
-		f := strings.Fields(line)
-		if len(f) > 9 && f[3] == "0A" && strings.HasSuffix(f[1], suffix) {
-			into["socket:["+f[9]+"]"] = true
-		}
-	}
 }

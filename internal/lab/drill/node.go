@@ -8,12 +8,13 @@ import (
 	"io"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/prometheus/procfs"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
@@ -179,18 +180,14 @@ func (n *Node) KillAgent() error {
 
 // ServerPID returns the process ID of the node's mysqld.
 func (n *Node) ServerPID() (int, error) {
-	es, err := os.ReadDir("/proc")
+	all, err := procfs.AllProcs()
 	if err != nil {
 		return 0, fmt.Errorf("find server of node %d: %w", n.ID, err)
 	}
-	for _, e := range es {
-		pid, err := strconv.Atoi(e.Name())
-		if err != nil {
-			continue
-		}
-		line, err := os.ReadFile(filepath.Join("/proc", e.Name(), "cmdline"))
-		if err == nil && strings.Contains(string(line), n.DataDir+"/") && strings.Contains(string(line), "mysqld") {
-			return pid, nil
+	for _, p := range all {
+		args, _ := p.CmdLine() // empty if the process has exited
+		if line := strings.Join(args, " "); strings.Contains(line, n.DataDir+"/") && strings.Contains(line, "mysqld") {
+			return p.PID, nil
 		}
 	}
 	return 0, fmt.Errorf("find server of node %d: no mysqld with a file in %s", n.ID, n.DataDir)

@@ -9,12 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -185,21 +185,17 @@ func Possible() error {
 }
 
 // removeDead unmounts the disks whose serving process has exited without calling Close. It finds
-// them by the process IDs in /proc/self/mounts. It does not probe the disks themselves, because
+// them by the process IDs in the mount table. It does not probe the disks themselves, because
 // accessing a frozen or stuck disk of a running process would block.
 func removeDead() {
-	table, err := os.ReadFile("/proc/self/mounts")
-	if err != nil {
-		return
-	}
-	for line := range strings.Lines(string(table)) {
-		f := strings.Fields(line)
-		if len(f) < 3 || f[2] != "fuse."+fsName {
+	mounts, _ := procfs.GetMounts() // without the list, the disks stay mounted
+	for _, m := range mounts {
+		if m.FSType != "fuse."+fsName {
 			continue
 		}
-		pid, err := strconv.Atoi(f[0])
+		pid, err := strconv.Atoi(m.Source)
 		if err == nil && pid > 0 && errors.Is(unix.Kill(pid, 0), unix.ESRCH) {
-			_ = unix.Unmount(f[1], unix.MNT_DETACH)
+			_ = unix.Unmount(m.MountPoint, unix.MNT_DETACH)
 		}
 	}
 }

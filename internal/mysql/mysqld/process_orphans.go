@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -33,15 +33,14 @@ var ErrSocketTaken = errors.New("the server's socket is in use by another proces
 // the full path in the command line excludes other servers. The pid file is not used, because it
 // may be missing or stale.
 func (c Config) orphans() ([]int, error) {
-	entries, err := os.ReadDir("/proc")
+	all, err := procfs.AllProcs()
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
 	var pids []int
-	for _, e := range entries {
-		pid, err := strconv.Atoi(e.Name())
-		if err == nil && pid != os.Getpid() && c.isOurs(pid) {
-			pids = append(pids, pid)
+	for _, p := range all {
+		if p.PID != os.Getpid() && c.isOurs(p.PID) {
+			pids = append(pids, p.PID)
 		}
 	}
 	return pids, nil
@@ -51,11 +50,11 @@ func (c Config) orphans() ([]int, error) {
 // for a zombie, whose command line is empty. It is also false for another node's server that uses
 // the same paths inside a container.
 func (c Config) isOurs(pid int) bool {
-	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
+	p, err := procfs.NewProc(pid)
 	if err != nil {
 		return false
 	}
-	args := strings.Split(string(b), "\x00")
+	args, _ := p.CmdLine() // empty if the process has exited
 	named := slices.Contains(args, "--defaults-file="+c.path(cnfName)) ||
 		slices.Contains(args, "--defaults-file="+c.path(initCnfName))
 	return named && c.sharesDirWith(pid)
@@ -104,36 +103,32 @@ func (c Config) killOrphans(ctx context.Context) error {
 // the process's command line in /proc would not suffice, because the command line disappears while
 // the socket is still open.
 func (c Config) killOrphan(ctx context.Context, pid int) error {
-	fd, err := openProcess(pid)
-	if errors.Is(err, unix.ESRCH) {
-		return nil
-	}
-	if errors.Is(err, unix.ENOSYS) { // before Linux 5.3; clearSocket then waits for the exit
-		if err := unix.Kill(pid, unix.SIGKILL); !errors.Is(err, unix.ESRCH) {
-			return err
-		}
-		return nil
-	}
+	p, err := os.FindProcess(pid)
 	if err != nil {
 		return fmt.Errorf("open process: %w", err)
 	}
-	defer unix.Close(fd) //nolint:errcheck // nothing was written
+	defer p.Release() //nolint:errcheck // it only closes the pidfd
 	if !c.isOurs(pid) {
 		return nil
 	}
-	if err := killProcess(fd); err != nil && !errors.Is(err, unix.ESRCH) {
+	if err := p.Kill(); err != nil && !errors.Is(err, os.ErrProcessDone) {
 		return fmt.Errorf("send signal: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, orphanTimeout)
 	defer cancel()
-	if !waitUntil(ctx, func() bool { return hasEnded(fd) }) {
+	ended := true
+	// There is no pidfd if the process is gone, or before Linux 5.4. Then only clearSocket waits.
+	_ = p.WithHandle(func(pidfd uintptr) {
+		ended = waitUntil(ctx, func() bool { return hasEnded(pidfd) })
+	})
+	if !ended {
 		return fmt.Errorf("wait for it to exit: %w", ctx.Err())
 	}
 	return nil
 }
 
 // hasEnded polls a pidfd, which becomes readable when the process exits.
-func hasEnded(pidfd int) bool {
+func hasEnded(pidfd uintptr) bool {
 	n, err := unix.Poll([]unix.PollFd{{Fd: int32(pidfd), Events: unix.POLLIN}}, 0)
 	return err == nil && n == 1
 }

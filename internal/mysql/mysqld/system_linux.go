@@ -18,7 +18,3 @@ var reliableSyncfs = map[int64]bool{
 func childAttributes() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setpgid: true}
 }
-
-func openProcess(pid int) (pidfd int, err error) { return unix.PidfdOpen(pid, 0) }
-
-func killProcess(pidfd int) error { return unix.PidfdSendSignal(pidfd, unix.SIGKILL, nil, 0) }

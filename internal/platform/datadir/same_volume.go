@@ -1,10 +1,10 @@
 package datadir
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -14,9 +14,9 @@ func SameVolume(a, b string) bool {
 	if unix.Stat(a, &x) != nil || unix.Stat(b, &y) != nil || x.Dev == y.Dev {
 		return true
 	}
-	mounts, _ := os.ReadFile("/proc/self/mountinfo") // only Linux has this file, and Btrfs
-	device := btrfsDevice(string(mounts), canonical(a))
-	return device != "" && device == btrfsDevice(string(mounts), canonical(b))
+	mounts, _ := procfs.GetMounts() // only Linux has mountinfo, and Btrfs
+	device := btrfsDevice(mounts, canonical(a))
+	return device != "" && device == btrfsDevice(mounts, canonical(b))
 }
 
 // canonical returns an absolute path without links, or "".
@@ -26,26 +26,21 @@ func canonical(path string) string {
 	return path
 }
 
-// mountEscapes reverses the escapes of a path in mountinfo.
+// mountEscapes reverses the escapes of a path in mountinfo, which procfs keeps.
 var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
 // btrfsDevice returns the device number of the Btrfs file system that has a path, or "". Each subvolume has
 // its own number in stat(2), but all have the same in mountinfo.
-func btrfsDevice(mountinfo, path string) (device string) {
-	const deviceField, mountPointField = 2, 4
+func btrfsDevice(mounts []*procfs.MountInfo, path string) (device string) {
 	longest := 0
-	for line := range strings.Lines(mountinfo) {
-		fields := strings.Split(line, " ")
-		if len(fields) <= mountPointField {
-			continue
-		}
-		prefix := strings.TrimSuffix(mountEscapes.Replace(fields[mountPointField]), "/") + "/"
+	for _, m := range mounts {
+		prefix := strings.TrimSuffix(mountEscapes.Replace(m.MountPoint), "/") + "/"
 		if len(prefix) < longest || !strings.HasPrefix(path+"/", prefix) {
 			continue
 		}
 		longest, device = len(prefix), ""
-		if strings.Contains(line, " - btrfs ") {
-			device = fields[deviceField]
+		if m.FSType == "btrfs" {
+			device = m.MajorMinorVer
 		}
 	}
 	return device

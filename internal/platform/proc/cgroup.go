@@ -46,7 +46,7 @@ type Limits struct {
 // limits can change while the process runs.
 func CurrentLimits() Limits {
 	membership, _ := os.ReadFile("/proc/self/cgroup") // if this fails, only the root cgroup is read
-	machine := Limits{CPUs: float64(allowedCPUs()), Memory: memory(os.DirFS("/proc"), 0)}
+	machine := Limits{CPUs: float64(allowedCPUs()), Memory: MachineMemory()}
 	return machine.within(os.DirFS("/sys/fs/cgroup"), string(membership))
 }
 

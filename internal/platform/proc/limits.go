@@ -2,7 +2,6 @@ package proc
 
 import (
 	"cmp"
-	"fmt"
 	"io/fs"
 	"os"
 	"path"
@@ -26,16 +25,10 @@ func MemoryLimit() int64 { return memoryLimit(os.DirFS("/sys/fs/cgroup")) }
 // Memory returns how many bytes of memory this process and its children can use, or 0 if that is
 // unknown. It reads /proc/meminfo rather than calling sysinfo(2). In a system container,
 // /proc/meminfo shows the container's memory, but sysinfo reports the host's memory.
-func Memory() int64 { return memory(os.DirFS("/proc"), MemoryLimit()) }
+func Memory() int64 { return lowestKnown(MachineMemory(), MemoryLimit()) }
 
-func memory(proc fs.FS, limit int64) int64 {
-	b, _ := fs.ReadFile(proc, "meminfo") // if this fails, only the cgroup limit is used
-	var kib int64
-	if _, err := fmt.Sscanf(string(b), "MemTotal: %d kB", &kib); err != nil || (limit > 0 && limit < kib<<10) {
-		return limit
-	}
-	return kib << 10
-}
+// lowestKnown returns the lower of two amounts. Zero stands for an unknown amount.
+func lowestKnown(a, b int64) int64 { return cmp.Or(min(a, b), a, b) }
 
 // noMemoryLimit is a threshold: a memory limit of this size or more is treated as unlimited. Cgroup
 // v1 reports "no limit" as a number above this threshold.

@@ -22,9 +22,11 @@ func TestMemoryLimitIsReadFromCgroupV1AndV2(t *testing.T) {
 }
 
 func TestUsableMemoryIsCappedByCgroupLimit(t *testing.T) {
-	proc := fstest.MapFS{"meminfo": {Data: []byte("MemTotal:        4194304 kB\nMemFree:         1024 kB\n")}}
+	if got := MachineMemory(); got < 64<<20 || lowestKnown(0, got) != got {
+		t.Errorf("the machine has %d bytes", got)
+	}
 	for limit, want := range map[int64]int64{0: 4 << 30, 1 << 30: 1 << 30, 8 << 30: 4 << 30} {
-		if got := memory(proc, limit); got != want {
+		if got := lowestKnown(4<<30, limit); got != want {
 			t.Errorf("with the limit %d: %d", limit, got)
 		}
 	}

@@ -2,8 +2,8 @@ package proc
 
 import (
 	"fmt"
-	"io/fs"
-	"os"
+
+	"github.com/prometheus/procfs"
 )
 
 // Load is the demand for the machine's CPUs by all programs.
@@ -21,19 +21,22 @@ type Load struct {
 // MachineLoad returns the current load. It does not access any disk.
 func MachineLoad() Load {
 	_, cpus := machine()
-	return readLoad(os.DirFS("/proc"), cpus)
+	return readLoad(procfs.DefaultMountPoint, cpus)
 }
 
-func readLoad(proc fs.FS, cpus int) Load {
-	l := Load{CPUs: cpus}
-	text, _ := fs.ReadFile(proc, "loadavg") // a missing file fails to parse
-	if _, err := fmt.Sscan(string(text), &l.Average); err != nil {
+func readLoad(procDir string, cpus int) Load {
+	proc, err := procfs.NewFS(procDir)
+	if err != nil {
 		return Load{}
 	}
-	text, _ = fs.ReadFile(proc, "pressure/cpu")
-	_, err := fmt.Sscanf(string(text), "some avg10=%f", &l.Pressure)
-	l.Pressure /= 100
-	l.HasPressure = err == nil
+	average, err := proc.LoadAvg()
+	if err != nil {
+		return Load{}
+	}
+	l := Load{Average: average.Load1, CPUs: cpus}
+	if pressure, err := proc.PSIStatsForResource("cpu"); err == nil && pressure.Some != nil {
+		l.Pressure, l.HasPressure = pressure.Some.Avg10/100, true
+	}
 	return l
 }
 

@@ -1,13 +1,12 @@
 package proc
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"os"
-	"strconv"
 	"syscall"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 // Stat holds selected fields of /proc/PID/stat.
@@ -21,45 +20,44 @@ type Stat struct {
 }
 
 // StatOf reads the state of a process.
-func StatOf(pid int) (Stat, error) { return readStat(fmt.Sprintf("/proc/%d/stat", pid)) }
+func StatOf(pid int) (Stat, error) { return readStat(procfs.NewProc(pid)) }
 
 // ThreadStat is like StatOf, for one thread of a process.
-func ThreadStat(pid, thread int) (Stat, error) {
-	return readStat(fmt.Sprintf("/proc/%d/task/%d/stat", pid, thread))
-}
+func ThreadStat(pid, thread int) (Stat, error) { return readStat(findThread(pid, thread)) }
 
-func readStat(file string) (Stat, error) {
-	b, err := os.ReadFile(file)
+func findThread(pid, thread int) (procfs.Proc, error) {
+	p, err := procfs.NewProc(pid)
 	if err != nil {
-		return Stat{}, fmt.Errorf("read state of process: %w", err)
+		return p, err
 	}
-	return parseStat(b)
+	return p.Thread(thread)
 }
 
 // tick is the unit of CPU time in /proc. Linux uses hundredths of a second, regardless of its timer
 // frequency.
 const tick = 10 * time.Millisecond
 
-// parseStat reads the parent PID, the user and system times, the resident pages, the minor faults and the flags, which are
-// fields 4, 14, 15, 24, 10 and 9. It counts the fields from the last closing parenthesis, because field 2
-// is a name in parentheses that can contain any character.
-func parseStat(b []byte) (Stat, error) {
-	f := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
-	if len(f) < 22 {
-		return Stat{}, fmt.Errorf("read state of process: unknown format: %q", b)
+// readStat and readIO take the results of a search for a process or a thread.
+func readStat(p procfs.Proc, err error) (Stat, error) {
+	var s procfs.ProcStat
+	if err == nil {
+		s, err = p.Stat()
 	}
-	var n [6]int
-	for i, at := range []int{1, 11, 12, 21, 7, 6} {
-		var err error
-		if n[i], err = strconv.Atoi(string(f[at])); err != nil {
-			return Stat{}, fmt.Errorf("read state of process: %w", err)
-		}
+	if err != nil {
+		return Stat{}, fmt.Errorf("read state of process: %w", err)
 	}
 	const flagExiting = 0x4 // PF_EXITING
 	return Stat{
-		Parent: n[0], Busy: time.Duration(n[1]+n[2]) * tick, Resident: int64(n[3]) * int64(os.Getpagesize()),
-		Faults: int64(n[4]), Stopped: string(f[0]) == "T", exiting: n[5]&flagExiting != 0,
+		Parent: s.PPID, Busy: time.Duration(s.UTime+s.STime) * tick, Resident: int64(s.ResidentMemory()),
+		Faults: int64(s.MinFlt), Stopped: s.State == "T", exiting: s.Flags&flagExiting != 0,
 	}, nil
+}
+
+func readIO(p procfs.Proc, err error) (procfs.ProcIO, error) {
+	if err != nil {
+		return procfs.ProcIO{}, err
+	}
+	return p.IO()
 }
 
 // Exiting reports whether a process has begun to exit, or is gone.
@@ -73,27 +71,23 @@ func Exiting(pid int) bool {
 
 // IO returns the bytes that a process has read and written on any kind of file, or zeros if it has
 // exited.
-func IO(pid int) (read, written uint64) { return readIO(fmt.Sprintf("/proc/%d/io", pid)) }
+func IO(pid int) (read, written uint64) {
+	io, _ := readIO(procfs.NewProc(pid))
+	return io.RChar, io.WChar
+}
 
 // ThreadIO is like IO, for one thread of a process.
 func ThreadIO(pid, thread int) (read, written uint64) {
-	return readIO(fmt.Sprintf("/proc/%d/task/%d/io", pid, thread))
+	io, _ := readIO(findThread(pid, thread))
+	return io.RChar, io.WChar
 }
 
-func readIO(file string) (read, written uint64) {
-	b, err := os.ReadFile(file)
+// DiskRead returns how many bytes a process has read from storage. Reads from the page cache do not
+// count.
+func DiskRead(pid int) (uint64, error) {
+	io, err := readIO(procfs.NewProc(pid))
 	if err != nil {
-		return 0, 0
+		return 0, fmt.Errorf("read I/O counters of process %d: %w", pid, err)
 	}
-	for line := range bytes.Lines(b) {
-		name, value, _ := bytes.Cut(line, []byte(": "))
-		n, _ := strconv.ParseUint(string(bytes.TrimSpace(value)), 10, 64)
-		switch string(name) {
-		case "rchar":
-			read = n
-		case "wchar":
-			written = n
-		}
-	}
-	return read, written
+	return io.ReadBytes, nil
 }

@@ -2,19 +2,30 @@ package proc
 
 import (
 	"os"
+	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
+
+	"github.com/prometheus/procfs"
 )
 
 func TestParseProcStat(t *testing.T) {
-	s, err := parseStat([]byte("7 (my) sqld (x) S 1 2 3 4 5 6 7 8 9 10 21 34 0 0 20 0 1 0 77 4096 3"))
+	dir := t.TempDir()
+	line := "7 (my) sqld (x) S 1 2 3 4 5 6 7 8 9 10 21 34 0 0 20 0 1 0 77 4096 3" + strings.Repeat(" 0", 28)
+	if err := os.CopyFS(dir, fstest.MapFS{"7/stat": {Data: []byte(line)}}); err != nil {
+		t.Fatal(err)
+	}
+	proc, err := procfs.NewFS(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := readStat(proc.Proc(7))
 	if want := (Stat{Parent: 1, Busy: 550 * time.Millisecond, Resident: 3 * int64(os.Getpagesize()), Faults: 7, exiting: true}); err != nil || s != want {
 		t.Errorf("%+v, %v; want %+v", s, err, want)
 	}
-	for _, wrong := range []string{"", "7 (x", "7 (x) S 1 2", "7 (x) S 1 2 3 4 5 6 7 8 9 10 x 34 0 0 20 0 1 0 77 4096 3"} {
-		if s, err := parseStat([]byte(wrong)); err == nil {
-			t.Errorf("%q was understood: %+v", wrong, s)
-		}
+	if s, err := ThreadStat(os.Getpid(), os.Getpid()); err != nil || s.Parent != os.Getppid() {
+		t.Errorf("the main thread: %+v, %v", s, err)
 	}
 	if s, err := StatOf(os.Getpid()); err != nil || s.Parent != os.Getppid() {
 		t.Errorf("this process: %+v, %v", s, err)

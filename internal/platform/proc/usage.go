@@ -5,6 +5,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -32,9 +33,9 @@ func UsageWith(pid int) (Usage, error) {
 	if err := errors.Join(selfErr, ownErr, err); err != nil {
 		return Usage{}, err
 	}
-	read, written, ioErr := diskIO(pid)
+	io, ioErr := readIO(procfs.NewProc(pid))
 	return Usage{
 		Busy: own.Busy + other.Busy, Resident: own.Resident + other.Resident,
-		Read: read + uint64(self.Inblock)*blockSize, Written: written + uint64(self.Oublock)*blockSize, HasIO: ioErr == nil,
+		Read: io.ReadBytes + uint64(self.Inblock)*blockSize, Written: io.WriteBytes + uint64(self.Oublock)*blockSize, HasIO: ioErr == nil,
 	}, nil
 }
