@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 )
 
 // latencyReport prints the results of the latency benchmark.
@@ -33,7 +35,7 @@ func (r latencyReport) add(c latencyCell, targets []*latencyTarget) {
 		for i, p := range t.pools {
 			fmt.Fprintf(r.w, "| %s | %s | %s | %d |", t.label, cpu, p.name, len(p.latencies))
 			for _, q := range []float64{0.5, 0.99, 0.999} {
-				fmt.Fprintf(r.w, " %s |", figure(func(t *latencyTarget) float64 { return quantile(t.pools[i].latencies, q) }))
+				fmt.Fprintf(r.w, " %s |", figure(func(t *latencyTarget) float64 { return quantile.Of(t.pools[i].latencies, q) }))
 			}
 			fmt.Fprintf(r.w, " %s |\n", r.disturbance(c, t, p))
 		}
@@ -43,7 +45,7 @@ func (r latencyReport) add(c latencyCell, targets []*latencyTarget) {
 // disturbance returns the ratio of a pool's p99 to that in the latest cell with the same load and no condition.
 func (r latencyReport) disturbance(c latencyCell, t *latencyTarget, p *sessionPool) string {
 	key := c.load + " " + p.name + " " + t.label
-	p99 := quantile(p.latencies, 0.99)
+	p99 := quantile.Of(p.latencies, 0.99)
 	if c.name == c.load {
 		r.undisturbed[key] = p99
 	} else if base, found := r.undisturbed[key]; found {

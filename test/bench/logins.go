@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/php"
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 )
 
 //go:embed logins.php
@@ -129,14 +130,15 @@ func reportLogins(targets []loginTarget, times [][]loginTimes) {
 	for i, t := range targets {
 		fmt.Printf("| %s |", t.label)
 		for step := range len(loginTimes{}) {
-			fmt.Printf(" %.0f |", median(times[i], func(t loginTimes) float64 { return t[step] }))
+			fmt.Printf(" %.0f |", quantile.MedianBy(times[i], func(t loginTimes) float64 { return t[step] }))
 		}
 		var ratios []float64
 		for round, own := range times[i] {
 			ratios = append(ratios, own.total()/times[0][round].total())
 		}
 		slices.Sort(ratios)
-		total := median(times[i], loginTimes.total)
-		fmt.Printf(" %.0f | %.2f | %.2f to %.2f |\n", total, total/median(times[0], loginTimes.total), quantile(ratios, 0.25), quantile(ratios, 0.75))
+		total := quantile.MedianBy(times[i], loginTimes.total)
+		fmt.Printf(" %.0f | %.2f | %.2f to %.2f |\n", total, total/quantile.MedianBy(times[0], loginTimes.total),
+			quantile.Of(ratios, 0.25), quantile.Of(ratios, 0.75))
 	}
 }

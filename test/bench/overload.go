@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
@@ -62,10 +63,10 @@ func runOverload(ctx context.Context, e *environment) error {
 			}
 			rounds = append(rounds, figures)
 		}
-		fmt.Printf("| %s | %.0f |", rule.Limits(), median(rounds, func(r []float64) float64 { return r[0] }))
+		fmt.Printf("| %s | %.0f |", rule.Limits(), quantile.MedianBy(rounds, func(r []float64) float64 { return r[0] }))
 		for i := 1; i < len(rounds[0]); i++ {
 			slices.SortFunc(rounds, func(a, b []float64) int { return int(1e6 * (a[i] - b[i])) })
-			fmt.Printf(" %.2f [%.2f-%.2f] |", median(rounds, func(r []float64) float64 { return r[i] }), rounds[0][i], rounds[len(rounds)-1][i])
+			fmt.Printf(" %.2f [%.2f-%.2f] |", quantile.MedianBy(rounds, func(r []float64) float64 { return r[i] }), rounds[0][i], rounds[len(rounds)-1][i])
 		}
 		fmt.Println()
 	}

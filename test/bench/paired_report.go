@@ -6,6 +6,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 )
 
 // column is a figure of the paired benchmark.
@@ -17,7 +19,7 @@ type column struct {
 func columnsOf(r row) []column {
 	columns := []column{
 		{"transactions/s", func(s sliceSample) float64 { return s.rate }},
-		{"median latency, us", func(s sliceSample) float64 { return quantile(s.latencies, 0.5) }},
+		{"median latency, us", func(s sliceSample) float64 { return quantile.Median(s.latencies) }},
 		{"CPU us per statement: agent or HAProxy", func(s sliceSample) float64 { return s.proxyCPU }},
 		{"master's mysqld", func(s sliceSample) float64 { return s.serverCPU }},
 		{"other nodes", func(s sliceSample) float64 { return s.followersCPU }},
@@ -26,8 +28,8 @@ func columnsOf(r row) []column {
 	}
 	if r.reconnects {
 		columns = append(columns,
-			column{"bystander's median latency, us", func(s sliceSample) float64 { return quantile(s.bystander, 0.5) }},
-			column{"its p99", func(s sliceSample) float64 { return quantile(s.bystander, 0.99) }})
+			column{"bystander's median latency, us", func(s sliceSample) float64 { return quantile.Median(s.bystander) }},
+			column{"its p99", func(s sliceSample) float64 { return quantile.Of(s.bystander, 0.99) }})
 	}
 	return columns
 }
@@ -44,9 +46,9 @@ func (p *paired) report(w io.Writer, r row, targets []target, samples [][]sliceS
 	for i, t := range targets {
 		fmt.Fprintf(w, "| %s |", t.label)
 		for _, c := range columns {
-			fmt.Fprint(w, " ", formatFigure(median(samples[i], c.of)))
+			fmt.Fprint(w, " ", formatFigure(quantile.MedianBy(samples[i], c.of)))
 			if ratios := pairedRatios(samples[i], samples[t.base], c.of); t.base != i && len(ratios) > 0 {
-				fmt.Fprintf(w, " x%.2f [%.2f-%.2f]", quantile(ratios, 0.5), quantile(ratios, 0.25), quantile(ratios, 0.75))
+				fmt.Fprintf(w, " x%.2f [%.2f-%.2f]", quantile.Median(ratios), quantile.Of(ratios, 0.25), quantile.Of(ratios, 0.75))
 			}
 			fmt.Fprint(w, " |")
 		}
@@ -75,14 +77,4 @@ func pairedRatios(own, base []sliceSample, of func(sliceSample) float64) []float
 	}
 	slices.Sort(ratios)
 	return ratios
-}
-
-// quantile returns a quantile of sorted values, or NaN if there are none. A quantile between two
-// values is their mean.
-func quantile(sorted []float64, q float64) float64 {
-	if len(sorted) == 0 {
-		return math.NaN()
-	}
-	at := q * float64(len(sorted)-1)
-	return (sorted[int(math.Floor(at))] + sorted[int(math.Ceil(at))]) / 2
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 )
@@ -100,7 +101,7 @@ func reportProxyCosts(s settings, got map[string][]cost) {
 
 // medianCost returns the median query rate and the median CPU time of several measurements.
 func medianCost(cs []cost) cost {
-	return cost{median(cs, func(c cost) float64 { return c.queries }), median(cs, func(c cost) float64 { return c.cpu })}
+	return cost{quantile.MedianBy(cs, func(c cost) float64 { return c.queries }), quantile.MedianBy(cs, func(c cost) float64 { return c.cpu })}
 }
 
 // cost measures the CPU time per query of a route's proxy process. The process's idle CPU use is

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/lab/netlab"
 )
@@ -54,7 +55,7 @@ func (b *bench) writes(ctx context.Context, path string) error {
 	for _, threads := range b.threads {
 		var tps [3]float64
 		for i, w := range routes {
-			tps[i] = median(got[key(w, threads)], func(s sample) float64 { return s.tps })
+			tps[i] = quantile.MedianBy(got[key(w, threads)], func(s sample) float64 { return s.tps })
 		}
 		fmt.Printf("| %d | %.0f | %.0f | %.0f | %.2f | %.2f |\n", threads, tps[0], tps[1], tps[2], tps[0]/tps[2], tps[1]/tps[2])
 	}

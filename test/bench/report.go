@@ -5,16 +5,9 @@ import (
 	"io"
 	"slices"
 	"strings"
-)
 
-func median[T any](xs []T, f func(T) float64) float64 {
-	var v []float64
-	for _, x := range xs {
-		v = append(v, f(x))
-	}
-	slices.Sort(v)
-	return quantile(v, 0.5)
-}
+	"github.com/phxsql/phxsql/internal/harness/quantile"
+)
 
 // report prints the throughput and the cost per transaction for each workload.
 func (b *bench) report(w io.Writer) {
@@ -22,7 +15,8 @@ func (b *bench) report(w io.Writer) {
 	for _, test := range b.tests {
 		b.table(w, test+", transactions/s (drained)", func(sys system, threads int) string {
 			own := b.samples[cell{test, threads, sys.name()}]
-			text := fmt.Sprintf("%.0f (%.0f)", median(own, func(s sample) float64 { return s.tps }), median(own, func(s sample) float64 { return s.drained }))
+			text := fmt.Sprintf("%.0f (%.0f)", quantile.MedianBy(own, func(s sample) float64 { return s.tps }),
+				quantile.MedianBy(own, func(s sample) float64 { return s.drained }))
 			if sys == first {
 				return text
 			}
@@ -30,16 +24,16 @@ func (b *bench) report(w io.Writer) {
 			for round, s := range b.samples[cell{test, threads, first.name()}] {
 				client, drained = append(client, s.tps/own[round].tps), append(drained, s.drained/own[round].drained)
 			}
-			same := func(r float64) float64 { return r }
-			return text + fmt.Sprintf(" x%.2f (x%.2f [%.2f-%.2f])", median(client, same), median(drained, same), slices.Min(drained), slices.Max(drained))
+			return text + fmt.Sprintf(" x%.2f (x%.2f [%.2f-%.2f])", quantile.Median(client), quantile.Median(drained), slices.Min(drained), slices.Max(drained))
 		})
 		b.table(w, test+", mean latency in ms", func(sys system, threads int) string {
 			return b.latencyText(cell{test, threads, sys.name()})
 		})
 		b.table(w, test+", p95 in ms; CPU us per transaction on all nodes, and the busiest; KiB read from disk", func(sys system, threads int) string {
 			own := b.samples[cell{test, threads, sys.name()}]
-			return fmt.Sprintf("%.1f; %.0f, %.0f; %.0f", median(own, func(s sample) float64 { return s.p95 }), median(own, sample.totalCPU),
-				median(own, sample.busiestCPU), median(own, func(s sample) float64 { return s.read / 1024 }))
+			return fmt.Sprintf("%.1f; %.0f, %.0f; %.0f", quantile.MedianBy(own, func(s sample) float64 { return s.p95 }),
+				quantile.MedianBy(own, sample.totalCPU),
+				quantile.MedianBy(own, sample.busiestCPU), quantile.MedianBy(own, func(s sample) float64 { return s.read / 1024 }))
 		})
 		b.table(w, test+", CPU us per transaction by node and process, master and agent first", func(sys system, threads int) string {
 			own := b.samples[cell{test, threads, sys.name()}]
@@ -47,7 +41,7 @@ func (b *bench) report(w io.Writer) {
 			for n, node := range own[0].cpu {
 				var processes []string
 				for p := range node {
-					processes = append(processes, fmt.Sprintf("%.0f", median(own, func(s sample) float64 { return s.cpu[n][p] })))
+					processes = append(processes, fmt.Sprintf("%.0f", quantile.MedianBy(own, func(s sample) float64 { return s.cpu[n][p] })))
 				}
 				nodes = append(nodes, strings.Join(processes, "+"))
 			}
@@ -62,7 +56,7 @@ func (b *bench) report(w io.Writer) {
 // latencyText returns the mean latency in a cell, and the ratio of the first system's latency to it.
 func (b *bench) latencyText(c cell) string {
 	own := b.samples[c]
-	text := fmt.Sprintf("%.1f", median(own, func(s sample) float64 { return s.mean }))
+	text := fmt.Sprintf("%.1f", quantile.MedianBy(own, func(s sample) float64 { return s.mean }))
 	first := b.systems[0].name()
 	if c.system == first {
 		return text
@@ -72,7 +66,7 @@ func (b *bench) latencyText(c cell) string {
 		ratios = append(ratios, s.mean/own[round].mean)
 	}
 	slices.Sort(ratios)
-	return text + fmt.Sprintf(" x%.2f [%.2f-%.2f]", quantile(ratios, 0.5), slices.Min(ratios), slices.Max(ratios))
+	return text + fmt.Sprintf(" x%.2f [%.2f-%.2f]", quantile.Median(ratios), slices.Min(ratios), slices.Max(ratios))
 }
 
 // table prints a line for each system and a column for each number of threads.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
@@ -96,13 +97,15 @@ func (e *environment) comparePorts(ctx context.Context, portSets []portSet, titl
 		}
 		var nodes []string
 		for n := range own[0].cpu {
-			of := func(process int) float64 { return median(own, func(s sample) float64 { return s.cpu[n][process] }) }
+			of := func(process int) float64 {
+				return quantile.MedianBy(own, func(s sample) float64 { return s.cpu[n][process] })
+			}
 			nodes = append(nodes, fmt.Sprintf("%.0f+%.0f", of(0), of(1)))
 		}
-		rate := median(own, func(s sample) float64 { return s.tps })
+		rate := quantile.MedianBy(own, func(s sample) float64 { return s.tps })
 		fmt.Printf("| %s | %.0f | %.2f [%.2f-%.2f] | %.3f | %s | %.0f%% |\n", portSets[i].title, rate,
-			median(ratios, func(r float64) float64 { return r }), slices.Min(ratios), slices.Max(ratios),
-			1000*float64(threads)/rate, strings.Join(nodes, ", "), median(own, func(s sample) float64 { return s.others }))
+			quantile.Median(ratios), slices.Min(ratios), slices.Max(ratios),
+			1000*float64(threads)/rate, strings.Join(nodes, ", "), quantile.MedianBy(own, func(s sample) float64 { return s.others }))
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 )
 
@@ -62,7 +63,7 @@ func (e *environment) takeOver(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	earlier := median(rates[max(0, len(rates)-baselineSeconds):], func(r float64) float64 { return r })
+	earlier := quantile.Median(rates[max(0, len(rates)-baselineSeconds):])
 	fmt.Printf("%s: %.0f queries/s; percent of that in each second after taking over:\n", name, earlier)
 	measure := func(label string, target *drill.Node) error {
 		if _, err := s.c.Run(ctx, "switchover", "--to", strconv.Itoa(target.ID)); err != nil {

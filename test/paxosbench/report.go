@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 )
 
 // cell identifies a row of the table.
@@ -44,12 +46,7 @@ func median[S any](list []S, f func(S) float64) float64 {
 	if len(list) == 0 {
 		return 0
 	}
-	v := make([]float64, len(list))
-	for i, s := range list {
-		v[i] = f(s)
-	}
-	slices.Sort(v)
-	return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
+	return quantile.MedianBy(list, f)
 }
 
 func rate(s sample) float64 { return float64(s.Commits) / s.Time.Seconds() }

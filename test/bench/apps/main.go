@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/platform/proc"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -200,7 +201,7 @@ func printRow(name, node string, readWrite, splitting []cost) {
 		ratios = append(ratios, (s.agent+s.server)/(readWrite[i].agent+readWrite[i].server))
 	}
 	fmt.Printf("| %s | %s | %s | %s | %.2f [%.2f-%.2f] |\n", name, node, medians(readWrite), medians(splitting),
-		median(ratios), slices.Min(ratios), slices.Max(ratios))
+		quantile.Median(ratios), slices.Min(ratios), slices.Max(ratios))
 }
 
 func medians(costs []cost) string {
@@ -208,7 +209,5 @@ func medians(costs []cost) string {
 	for _, c := range costs {
 		agent, server = append(agent, c.agent), append(server, c.server)
 	}
-	return fmt.Sprintf("%.2f+%.2f", median(agent), median(server))
+	return fmt.Sprintf("%.2f+%.2f", quantile.Median(agent), quantile.Median(server))
 }
-
-func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }

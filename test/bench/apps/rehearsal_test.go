@@ -17,6 +17,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -229,7 +230,8 @@ func TestRehearsalLatency(t *testing.T) {
 			before, after = append(before, without[round][i]), append(after, with[round][i])
 			ratios = append(ratios, with[round][i]/without[round][i])
 		}
-		fmt.Printf("| %s | %.3f | %.3f | %.2f [%.2f-%.2f] |\n", name, median(before), median(after), median(ratios), slices.Min(ratios), slices.Max(ratios))
+		fmt.Printf("| %s | %.3f | %.3f | %.2f [%.2f-%.2f] |\n", name, quantile.Median(before), quantile.Median(after),
+			quantile.Median(ratios), slices.Min(ratios), slices.Max(ratios))
 	}
 }
 

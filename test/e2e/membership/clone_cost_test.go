@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/harness/quantile"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
@@ -122,18 +123,10 @@ func (s *latencyProbe) measure(done func()) lap {
 
 // medianLap combines several laps by taking the median of each figure separately.
 func medianLap(ls []lap) lap {
-	mid := func(f func(lap) float64) float64 {
-		var v []float64
-		for _, l := range ls {
-			v = append(v, f(l))
-		}
-		slices.Sort(v)
-		return (v[(len(v)-1)/2] + v[len(v)/2]) / 2
-	}
 	return lap{
-		time.Duration(mid(func(l lap) float64 { return float64(l.p50) })),
-		time.Duration(mid(func(l lap) float64 { return float64(l.p99) })),
-		mid(func(l lap) float64 { return l.rate }),
+		time.Duration(quantile.MedianBy(ls, func(l lap) float64 { return float64(l.p50) })),
+		time.Duration(quantile.MedianBy(ls, func(l lap) float64 { return float64(l.p99) })),
+		quantile.MedianBy(ls, func(l lap) float64 { return l.rate }),
 	}
 }
 
