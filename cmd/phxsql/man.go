@@ -1,3 +1,5 @@
+//go:build manpage
+
 package main
 
 import (
@@ -9,15 +11,14 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// manCommand prints the manual page, for use in packaging.
-func manCommand(io stdio) *cobra.Command {
-	return &cobra.Command{
+// addManCommand adds the command with which packaging/build prints the manual page.
+func addManCommand(root *cobra.Command, io stdio) {
+	root.AddCommand(&cobra.Command{
 		Use:    "man",
 		Short:  "Print the manual page",
 		Hidden: true,
 		Args:   noArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			root := cmd.Root()
+		RunE: func(*cobra.Command, []string) error {
 			root.Long = strings.NewReplacer("\n\n", "\n", "\n", " ").Replace(root.Long) // mango, the man page generator, treats each line as a paragraph
 			page, err := mango.NewManPage(1, root)
 			if err != nil {
@@ -28,5 +29,5 @@ func manCommand(io stdio) *cobra.Command {
 			_, err = fmt.Fprintln(io.out, page.Build(roff.NewDocument()))
 			return err
 		},
-	}
+	})
 }

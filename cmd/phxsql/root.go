@@ -123,7 +123,8 @@ To try it, run 'phxsql demo'.`,
 	group("Security", accountsCommand(io), tokenCommand(io), secretCommand(io), caCommand(io), encryptionCommand(io), accessLogCommand(io))
 	group("Backup, recovery and migration", backupCommand(io), restoreCommand(io), logCommand(io),
 		undoCommand(io), promoteCommand(io), recoverCommand(io), forkCommand(io), standbyCommand(io), importCommand(io))
-	root.AddCommand(versionCommand(io), manCommand(io), deployHostCommand(io))
+	root.AddCommand(versionCommand(io), deployHostCommand(io))
+	addManCommand(root, io)
 	if runtime.GOOS != "linux" {
 		refuseNodeCommands(root)
 	}
