@@ -23,7 +23,8 @@ MIXED_TESTS   ?= DuringUpgrade
 SUITE_TESTS   ?= ^main[.]
 REPLAY_TESTS  ?= ^main[.](sp|sp-(bugs|dynamic|error|prelocking|vars)|sp_trans|signal|get_diagnostics|ps|ps_(1general|3innodb|10nestset|11bugs|ddl1)|multi_statement)$$
 
-# The parameters of 'drill', 'bench' and 'mutants'. These names are too common to take from the environment.
+# The parameters of 'drill', 'bench', 'mutants' and 'store-release'. These names are too common to take
+# from the environment.
 NAME  =
 SEED  =
 RUNS  =
@@ -105,6 +106,10 @@ endef
 pin-mysql: ## pin the MySQL packages that Debian unstable has now; needs Debian
 	$(GO_ENV) $(GO) run ./internal/mysql/install/debian/renew
 
+store-release: ## store the files that the commit PREVIOUS writes as the test data NAME; needs zstd
+	previous=$$(test/previous $(PREVIOUS)); \
+	  $(GO_ENV) $(GO) test ./test/e2e/upgrade -count=1 -v -run 'TestStoreRelease$$' -previous "$$previous" -store '$(NAME)'
+
 clean: ## remove bin/, with the records of passed tests, dist/ and the rendered site
 	rm -rf bin dist site/.build
 
@@ -179,7 +184,7 @@ lint: ## run golangci-lint; the first run builds it
 
 ##@ Long tests
 
-LONG_PARTS ?= test-fresh test-mysql84 sim fuzz test-s3 test-upgrade test-encryption test-mixed test-mixed-old test-drivers test-connecting test-sessions
+LONG_PARTS ?= test-fresh test-mysql84 sim fuzz test-s3 test-upgrade test-encryption test-mixed test-drivers test-connecting test-sessions
 
 test-long: export SESSIONS = 12000
 test-long: ## fresh seeds, fuzzing and the other LONG_PARTS; continues after a failure
@@ -197,12 +202,6 @@ test-mysql84: ## 'test-e2e' with MySQL 8.4 as the engine; needs micromamba
 
 test-mixed: ## MIXED_TESTS on clusters that mix this release with the previous one from the git history
 	previous=$$(test/previous $(PREVIOUS)); test/run e2e -run '$(MIXED_TESTS)' -previous "$$previous" $(TEST_FLAGS)
-
-test-mixed-old: ## the same with 1.2, 1.1, 1.0 and a build before it
-	$(MAKE) test-mixed PREVIOUS=6aeb3ec6
-	$(MAKE) test-mixed PREVIOUS=027c4827
-	$(MAKE) test-mixed PREVIOUS=89c43c2e
-	$(MAKE) test-mixed PREVIOUS=2aca8ef9
 
 sim: ## simulate consensus with fresh seeds for SIM_TIME
 	$(GO) run ./internal/harness/sim/cmd/phxsim -for $(SIM_TIME)
@@ -267,9 +266,9 @@ test-systemd: ## the manual's commands on the deb, in containers; needs root, sy
 
 test-deploy: $(S3_SERVER) ## a deployment's whole life, interruptions and two recipes, in containers; needs Debian, root, systemd-nspawn, debootstrap, micromamba
 	ARCHES=$$($(GO) env GOARCH) GO=$(GO) packaging/build $(VERSION)
-	previous=$$(test/previous 027c4827); release12=$$(test/previous 6aeb3ec6); \
+	previous=$$(test/previous); \
 	  $(GO_ENV) $(GO) test ./test/systemd -count=1 -v -timeout 90m -run 'Deploy' -deb $(CURDIR)/dist/phxsql_*.deb \
-	    -previous "$$previous" -release-1.2 "$$release12" -s3 $(S3_SERVER) $(TEST_FLAGS)
+	    -previous "$$previous" -s3 $(S3_SERVER) $(TEST_FLAGS)
 
 test-software: build ## eight programs from Debian 12 through switchovers and kills; needs root, debootstrap, iproute2
 	$(GO_ENV) GO=$(GO) test/software/run $(TEST_FLAGS)

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [test-fresh, test-mysql84, sim, fuzz, test-s3, test-upgrade, test-encryption, test-mixed, test-mixed-old, test-drivers, test-connecting, test-sessions]
+        part: [test-fresh, test-mysql84, sim, fuzz, test-s3, test-upgrade, test-encryption, test-mixed, test-drivers, test-connecting, test-sessions]
     steps:
       - uses: actions/checkout@v4
         with:

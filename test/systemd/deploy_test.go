@@ -38,20 +38,15 @@ type site struct {
 	virtualIP string
 }
 
+// newSite offers the program of the previous release as /media/previous.
 func newSite(t *testing.T) *site {
 	t.Helper()
-	return newSiteWith(t, *previous)
-}
-
-// newSiteWith offers the given program of an earlier release as /media/previous.
-func newSiteWith(t *testing.T, program string) *site {
-	t.Helper()
-	if *deb == "" || program == "" {
+	if *deb == "" || *previous == "" {
 		testenv.RunBy(t, "test-deploy")
 	}
 	engine := defaultBuild(t)
 	m := boot(t, []string{debian13, debian12, debian13, debian12, debian12}, "--bind-ro="+*deb+":/media/"+filepath.Base(*deb),
-		"--bind-ro="+program+":/media/previous", "--bind-ro="+engine+":/media/download", "--bind="+mysqltest.Dir(t)+":/mnt/backup")
+		"--bind-ro="+*previous+":/media/previous", "--bind-ro="+engine+":/media/download", "--bind="+mysqltest.Dir(t)+":/mnt/backup")
 	return prepareSite(t, m)
 }
 
@@ -328,7 +323,7 @@ func TestDeployReplacesAHostAndUpgradesAnEarlierRelease(t *testing.T) {
 	s.operator.refuse(t, "phxsql deploy db2 db3 --upgrade", "the host of db1 is not listed")
 	s.interrupt(t, "phxsql deploy db2 db3 db4 --replace db1 --buffer-pool 32MiB --package /media/*.deb")
 	s.expectMembers(t, "2 db2 voter, 3 db3 voter, 4 db4 voter,")
-	s.interrupt(t, "phxsql deploy db2 db3 db4 --upgrade --set proxy.tls_legacy_ciphers=true") // a key that the earlier release refuses
+	s.interrupt(t, "phxsql deploy db2 db3 db4 --upgrade --set proxy.tls_legacy_ciphers=true")
 	s.operator.run(t, "phxsql config show proxy.tls_legacy_ciphers | grep 'true .* file'")
 	s.operator.run(t, `phxsql status | grep -F "PhxSQL version: $(phxsql version | cut -d' ' -f2) on db2, db3, db4"`)
 	s.hosts[3].run(t, "dpkg --verify phxsql")

@@ -1,23 +1,18 @@
 package systemd
 
-import (
-	"flag"
-	"testing"
-)
+import "testing"
 
-var release12 = flag.String("release-1.2", "", "the program of release 1.2; see 'make test-deploy'")
-
-// Release 1.2 creates a cluster, an access file, a deployment file, tokens, and backups with two keys.
+// The previous release creates a cluster, an access file, a deployment file, tokens, and backups with two keys.
 // This release upgrades the cluster under writes, and uses all of them.
-func TestDeployUpgradesWithTheFilesOfRelease12(t *testing.T) {
-	s := newSiteWith(t, *release12)
+func TestDeployUpgradesWithTheFilesOfThePreviousRelease(t *testing.T) {
+	s := newSite(t)
 	const (
 		old    = "/media/previous "
 		list   = "backup list --from /mnt/backup"
 		access = "cksum .config/phxsql/*.access"
 		apply  = "phxsql deploy --deployment cluster.toml"
 	)
-	s.operator.run(t, old+"deploy db1 db2 db3 --password-file password --backup-target /mnt/backup --backup-key old.key --virtual-ip "+s.virtualIP+small)
+	s.operator.run(t, old+"deploy db1 db2 db3 --password-file password --backup-target /mnt/backup --key-file old.key --virtual-ip "+s.virtualIP+small)
 	verify := s.write(t)
 	s.operator.await(t, old+list+" | grep 'full backups: [1-9]'")
 	s.operator.run(t, s.query("db1", "CREATE TABLE shop.marks (id INT PRIMARY KEY); INSERT INTO shop.marks VALUES (1)"))
@@ -31,9 +26,7 @@ func TestDeployUpgradesWithTheFilesOfRelease12(t *testing.T) {
 	s.operator.run(t, old+"deploy db1 db2 db3 --save cluster.toml")
 	accessBefore := s.operator.run(t, access)
 
-	s.operator.run(t, blocks(t, "release-notes.md#Upgrading to 1.3")[0])
 	s.operator.run(t, apply+" --upgrade")
-	s.operator.run(t, "phxsql config unset proxy.replay_transactions")
 
 	s.expectMembers(t, "1 db1 voter, 2 db2 voter, 3 db3 voter,")
 	s.operator.run(t, `phxsql status | grep -F "PhxSQL version: $(phxsql version | cut -d' ' -f2) on db1, db2, db3"`)
