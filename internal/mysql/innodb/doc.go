@@ -9,6 +9,6 @@
 // Only B-trees in the COMPACT and DYNAMIC row formats are translated, and only if they are neither
 // compressed nor encrypted.
 //
-// For encryption at rest, the package also finds and erases the unencrypted parts of InnoDB's recovery files
-// and of its change buffer.
+// For encryption at rest, the package also finds the unencrypted parts of InnoDB's files. An Editor
+// erases those of the redo log and the change buffer. It is the only writer in this package.
 package innodb

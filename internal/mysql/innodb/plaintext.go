@@ -13,11 +13,6 @@ import (
 const (
 	flagEncrypted    = 1 << 13 // among the tablespace flags
 	offsetPageNumber = 4
-
-	// A redo log file has a header, and then blocks. The top bit of a block's fifth byte marks it as encrypted.
-	redoHeaderSize      = 2048
-	redoBlockSize       = 512
-	offsetRedoEncrypted = 4
 )
 
 // rowPageTypes are the types of unencrypted pages with column values: those of B-trees, R-trees, page
@@ -135,41 +130,4 @@ func hasPlainRows(path string, pageSize int64, ignored func(page) bool) (bool, e
 			return true, nil
 		}
 	}
-}
-
-// ErasePlainRedo durably overwrites the unencrypted blocks of a redo log file with zeros. A server that encrypts its redo log
-// must have shut down normally. The next start then reads only the last block, which is encrypted.
-func ErasePlainRedo(path string) error {
-	f, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		return err
-	}
-	defer f.Close() //nolint:errcheck // Sync reports write errors
-	chunk := make([]byte, 1<<20)
-	for at := int64(redoHeaderSize); ; at += int64(len(chunk)) {
-		n, err := f.ReadAt(chunk, at)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return err
-		}
-		blocks := chunk[:n-n%redoBlockSize]
-		if len(blocks) == 0 {
-			return f.Sync()
-		}
-		if !clearPlainBlocks(blocks) {
-			continue
-		}
-		if _, err := f.WriteAt(blocks, at); err != nil {
-			return err
-		}
-	}
-}
-
-func clearPlainBlocks(blocks []byte) (changed bool) {
-	for block := range slices.Chunk(blocks, redoBlockSize) {
-		if block[offsetRedoEncrypted]&0x80 == 0 && [redoBlockSize]byte(block) != [redoBlockSize]byte{} {
-			clear(block)
-			changed = true
-		}
-	}
-	return changed
 }

@@ -20,12 +20,25 @@ type sealedKeys struct {
 	Keyring []byte `json:"keyring"`
 }
 
-func (k Key) sealer() (cipher.AEAD, error) {
+// pendingPurpose is the purpose of the key that encrypts the pending file; see Keys.Sealer.
+const pendingPurpose = "phxsql pending keyring"
+
+// Sealer returns AES-256-GCM with random nonces. Its key is derived with HKDF-SHA-256 from the master
+// key of the given name, and differs for each purpose.
+func (ks Keys) Sealer(name, purpose string) (cipher.AEAD, error) {
+	k, found := ks.find(name)
+	if !found {
+		return nil, fmt.Errorf("the keyring lacks the key %q", name)
+	}
+	return k.sealer(purpose)
+}
+
+func (k Key) sealer(purpose string) (cipher.AEAD, error) {
 	secret, err := hex.DecodeString(k.Hex)
 	if err != nil {
 		return nil, fmt.Errorf("the key %s is not hexadecimal", k.Name)
 	}
-	derived, err := hkdf.Key(sha256.New, secret, nil, "phxsql pending keyring", keySize)
+	derived, err := hkdf.Key(sha256.New, secret, nil, purpose, keySize)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +54,7 @@ func writePending(path string, keys Keys, with Key) error {
 	if err != nil {
 		return err
 	}
-	sealer, err := with.sealer()
+	sealer, err := with.sealer(pendingPurpose)
 	if err != nil {
 		return err
 	}
@@ -60,7 +73,7 @@ func readPending(path string, stored Keys) (keys Keys, with Key, err error) {
 	if with, found = stored.find(sealed.Key); !found {
 		return nil, with, fmt.Errorf("decrypt %s: the keyring lacks the key %s, so it is outdated or belongs to another node", path, sealed.Key)
 	}
-	sealer, err := with.sealer()
+	sealer, err := with.sealer(pendingPurpose)
 	if err != nil {
 		return nil, with, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/keyring"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -34,6 +35,8 @@ type Encryption struct {
 	life  *supervisor
 	local *sqladmin.LocalWriter
 	ring  *keyring.Ring // nil without Config.KeyDir
+
+	installed func() install.Install // Server.Install
 
 	formerKeyring atomic.Pointer[string] // the file of the user's own keyring, if one is configured
 

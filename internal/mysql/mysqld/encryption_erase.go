@@ -2,118 +2,53 @@ package mysqld
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/innodb"
-	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
-	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// InnoDB encrypts only what it writes from now on, so older rows stay readable in its logs. The first start
-// with encryption truncates the undo tablespaces. A normal shutdown erases the redo log, the doublewrite files, and the
-// merged entries of the change buffer.
+// No statement erases the plain blocks of the redo log, or the merged entries of the change buffer.
+// The node therefore overwrites them itself after a normal shutdown. These formats are private to
+// InnoDB, and a rolling restart would take a mistake to all members, so the erasure has these steps:
+//
+//  1. Find the plain text, and verify its checksums. Without any, or after an error, write nothing.
+//  2. Save the old pages, encrypted, in oldPagesName.
+//  3. Overwrite the pages that this file lists.
+//  4. Before the next start, restore the pages that a power failure has torn.
+//  5. If that start fails, restore all pages. After a successful start, remove the file.
+//
+// Every page is valid in both forms, and innodb.Editor skips those that InnoDB has written since.
+// Any step may therefore be interrupted. The next normal shutdown finds what is left.
 
 const (
-	// These empty files in the data directory exist while the respective log may have plain rows.
-	plainUndoName = "phxsql_plain_undo"
-	plainRedoName = "phxsql_plain_redo"
-	// erasingName is the file in the data directory that lists the files of the system tablespace while they are overwritten.
-	erasingName = "phxsql_erasing"
-
-	// spareUndo is an undo tablespace that exists during the truncation, because two must stay active.
-	spareUndo     = "phxsql_undo"
-	spareUndoFile = spareUndo + ".ibu"
-	// undoTimeout limits how long a start waits for the purge of one undo tablespace. The next start tries again.
-	undoTimeout = 20 * time.Second
+	// erasureFailureName is the file in the data directory that tells why the last erasure failed. It
+	// serves only the report of Encryption.Plain.
+	erasureFailureName = "phxsql_erasure_failed"
+	// unsavedErasureName is the file in which PhxSQL 1.4 listed the files of the system tablespace
+	// while it overwrote them, without saving their pages.
+	unsavedErasureName = "phxsql_erasing"
+	redoDirName        = "#innodb_redo"
 )
 
-func (c Config) dataPath(name string) string { return filepath.Join(c.path(dataName), name) }
+// erasableSeries are the series on which the tests of the erasure run. Both are LTS series, within
+// which MySQL supports an in-place downgrade. Their patch releases thus share the formats of their files.
+var erasableSeries = []string{"8.4", "9.7"}
 
-// notePlainLogs recognizes data that was used without encryption, here or by the server that it was cloned from.
-func (c Config) notePlainLogs() error {
-	used := exists(c.dataPath(binlogName+".index")) || exists(c.dataPath("#clone"))
-	if c.KeyDir == "" || !used {
-		return nil
-	}
-	if encrypted, err := innodb.Encrypted(c.dataPath("undo_001")); encrypted || err != nil {
-		return nil //nolint:nilerr // a crash during a truncation leaves no file, and mysqld reports damage
-	}
-	return errors.Join(datadir.WriteFile(c.dataPath(plainUndoName), nil), datadir.WriteFile(c.dataPath(plainRedoName), nil))
-}
-
-// hasPlainUndo is also true for a clone of a server that has not finished the truncation.
-func (c Config) hasPlainUndo() bool {
-	return exists(c.dataPath(plainUndoName)) || exists(c.dataPath(spareUndoFile))
-}
-
-// eraseUndo truncates the undo tablespaces of a server that has just started, if they have plain pages.
-func (e *Encryption) eraseUndo(ctx context.Context) {
-	if !e.cfg.hasPlainUndo() {
-		return
-	}
-	err := e.local.Write(ctx, func(conn *sql.Conn) error { return truncateUndo(ctx, conn) })
-	if err == nil {
-		err = datadir.Remove(e.cfg.dataPath(plainUndoName))
-	}
-	if err != nil {
-		e.cfg.Logger.Warn("unencrypted pages are not erased", telemetry.KeyError, err)
-	}
-}
-
-func truncateUndo(ctx context.Context, conn *sql.Conn) error {
-	if _, err := undoState(ctx, conn, spareUndo); errors.Is(err, sql.ErrNoRows) {
-		if err := table.Exec(ctx, conn, "CREATE UNDO TABLESPACE "+spareUndo+" ADD DATAFILE '"+spareUndoFile+"'"); err != nil {
-			return err
-		}
-	}
-	// An interrupted attempt can have left one tablespace inactive, which must come first.
-	names, err := table.Values[string](ctx, conn, `SELECT name FROM information_schema.innodb_tablespaces
-		WHERE space_type = 'Undo' AND (name <> '`+spareUndo+`' OR state <> 'active') ORDER BY state = 'active', name`)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if err := emptyUndo(ctx, conn, name, "ALTER UNDO TABLESPACE "+name+" SET ACTIVE"); err != nil {
-			return err
-		}
-	}
-	return emptyUndo(ctx, conn, spareUndo, "DROP UNDO TABLESPACE "+spareUndo)
-}
-
-// emptyUndo makes InnoDB replace the file of an undo tablespace, and then executes a statement.
-func emptyUndo(ctx context.Context, conn *sql.Conn, name, then string) error {
-	if err := table.Exec(ctx, conn, "ALTER UNDO TABLESPACE "+name+" SET INACTIVE"); err != nil {
-		return err
-	}
-	empty, err := retry.Within(ctx, undoTimeout, 50*time.Millisecond, func() (bool, error) {
-		state, err := undoState(ctx, conn, name)
-		return state == "empty", err
-	})
-	if err != nil {
-		return err
-	}
-	if !empty {
-		return fmt.Errorf("truncate %s: a prepared transaction or the purge still needs it", name)
-	}
-	return table.Exec(ctx, conn, then)
-}
-
-func undoState(ctx context.Context, conn *sql.Conn, name string) (state string, err error) {
-	err = conn.QueryRowContext(ctx, "SELECT state FROM information_schema.innodb_tablespaces WHERE name = ?", name).Scan(&state)
-	return state, err
+func isErasable(v install.Version) bool {
+	return v.Flavor == "MySQL" && slices.Contains(erasableSeries, v.Series())
 }
 
 // planErasure is called before a shutdown. Call its result once the server has exited normally.
 func (e *Encryption) planErasure(ctx context.Context) (erase func()) {
-	if e.ring == nil {
+	if e.ring == nil || !isErasable(e.installed().Version) {
 		return func() {}
 	}
 	var flushes bool
@@ -121,39 +56,20 @@ func (e *Encryption) planErasure(ctx context.Context) (erase func()) {
 	if err != nil || e.QueryRow(ctx, "read the kind of shutdown", "SELECT @@innodb_fast_shutdown < 2", &flushes) != nil || !flushes {
 		return func() {} // the next start may need the files
 	}
-	system, unknown := e.systemFiles(ctx)
+	system, err := e.systemFiles(ctx)
+	if err != nil {
+		return func() {}
+	}
 	return func() {
-		if err := errors.Join(e.cfg.eraseRecoveryFiles(doublewrite), unknown, e.cfg.eraseChangeBuffer(system)); err != nil {
-			e.cfg.Logger.Warn("unencrypted pages are not erased", telemetry.KeyError, err)
+		var err error
+		for _, path := range doublewrite { // InnoDB creates them again
+			err = errors.Join(err, os.Remove(path))
 		}
+		if err == nil {
+			err = e.erasePages(system)
+		}
+		e.noteErasure(err)
 	}
-}
-
-// eraseChangeBuffer takes the names of the system tablespace's files.
-func (c Config) eraseChangeBuffer(names []string) error {
-	if len(names) == 0 {
-		return nil
-	}
-	if err := datadir.Save(c.dataPath(erasingName), names); err != nil {
-		return err
-	}
-	return c.finishErasure()
-}
-
-// finishErasure erases the change buffer if that has been begun. A start must call it, because a power failure can tear a page.
-func (c Config) finishErasure() error {
-	names, _, err := datadir.Load[[]string](c.dataPath(erasingName))
-	if err != nil || len(names) == 0 {
-		return err
-	}
-	var files []string
-	for _, name := range names {
-		files = append(files, c.dataPath(name))
-	}
-	if err := innodb.EraseChangeBuffer(files); err != nil {
-		return fmt.Errorf("erase the change buffer: %w", err)
-	}
-	return datadir.Remove(c.dataPath(erasingName))
 }
 
 func (e *Encryption) doublewriteFiles(ctx context.Context) ([]string, error) {
@@ -167,20 +83,114 @@ func (e *Encryption) doublewriteFiles(ctx context.Context) ([]string, error) {
 	return filesIn(e.cfg.resolve(dir), "#ib_*.dblwr")
 }
 
-// eraseRecoveryFiles removes the doublewrite files, which InnoDB creates again, and the plain part of the redo log.
-func (c Config) eraseRecoveryFiles(doublewrite []string) (err error) {
-	for _, path := range doublewrite {
-		err = errors.Join(err, os.Remove(path))
-	}
-	if err != nil || !exists(c.dataPath(plainRedoName)) {
-		return err
-	}
-	redo, err := filesIn(c.dataPath("#innodb_redo"), "#ib_redo*")
-	for _, path := range redo {
-		err = errors.Join(err, innodb.ErasePlainRedo(path))
-	}
+// erasePages takes the names of the system tablespace's files.
+func (e *Encryption) erasePages(system []string) error {
+	find := func(found func(innodb.Extent) error) error { return e.cfg.findPlainPages(system, found) }
+	var size int64
+	err := find(func(x innodb.Extent) error {
+		size += int64(len(x.Old))
+		return nil
+	})
 	if err != nil {
 		return err
 	}
-	return datadir.Remove(c.dataPath(plainRedoName))
+	if size > 0 {
+		if err := datadir.CheckFreeSpace(e.cfg.Dir, size, "add space"); err != nil {
+			return fmt.Errorf("save the old pages: %w", err)
+		}
+		if err := e.saveOldPages(find); err != nil {
+			return fmt.Errorf("save the old pages: %w", err)
+		}
+		if err := e.editOldPages((*innodb.Editor).Erase); err != nil {
+			return fmt.Errorf("overwrite the old pages: %w", err)
+		}
+	}
+	return datadir.Remove(e.cfg.dataPath(plainRedoName))
+}
+
+func (c Config) findPlainPages(system []string, found func(innodb.Extent) error) error {
+	data := c.path(dataName)
+	if err := innodb.FindMergedEntries(data, system, found); err != nil || !exists(c.dataPath(plainRedoName)) {
+		return err
+	}
+	redo, err := filesIn(c.dataPath(redoDirName), "#ib_redo*")
+	if err != nil {
+		return err
+	}
+	for _, path := range redo {
+		if err := innodb.FindPlainRedo(data, filepath.Join(redoDirName, filepath.Base(path)), found); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// noteErasure records the outcome of an erasure for erasureAdvice.
+func (e *Encryption) noteErasure(failure error) {
+	path := e.cfg.dataPath(erasureFailureName)
+	var err error
+	if failure == nil {
+		err = datadir.Remove(path)
+	} else {
+		err = datadir.WriteFile(path, []byte(failure.Error()))
+	}
+	if err := errors.Join(failure, err); err != nil {
+		e.cfg.Logger.Warn("unencrypted pages are not erased", telemetry.KeyError, err)
+	}
+}
+
+// erasureAdvice tells an operator how to get rid of the plain pages that a shutdown would erase.
+func (e *Encryption) erasureAdvice() string {
+	if v := e.installed().Version; !isErasable(v) {
+		return fmt.Sprintf("they are not erased with %s; use MySQL %s, or import the data into a new cluster", v, strings.Join(erasableSeries, " or "))
+	}
+	if failure, err := os.ReadFile(e.cfg.dataPath(erasureFailureName)); err == nil {
+		reason, _, _ := strings.Cut(string(failure), "\n")
+		return "their erasure has failed: " + reason + "; if 'phxsql rolling-restart' does not help, import the data into a new cluster"
+	}
+	return "run 'phxsql rolling-restart' once all tables are encrypted"
+}
+
+// repairErasure restores the pages that an interrupted erasure has torn. It must precede each start.
+func (e *Encryption) repairErasure() error {
+	if exists(e.cfg.dataPath(oldPagesName)) {
+		// A damaged copy must not keep intact data from starting. InnoDB detects a torn page itself.
+		if err := e.editOldPages((*innodb.Editor).RestoreTorn); err != nil {
+			e.cfg.Logger.Warn("erased pages are not checked", telemetry.KeyError, err)
+		}
+	}
+	system, found, err := datadir.Load[[]string](e.cfg.dataPath(unsavedErasureName))
+	if err != nil || !found {
+		return err
+	}
+	if err := innodb.RepairChangeBuffer(e.cfg.path(dataName), system); err != nil {
+		return fmt.Errorf("repair the change buffer: %w", err)
+	}
+	return datadir.Remove(e.cfg.dataPath(unsavedErasureName))
+}
+
+// undoErasure restores the old pages after a failed start, whatever its cause. The file stays until
+// a start succeeds, because the restoration can be interrupted too.
+func (e *Encryption) undoErasure() error {
+	if !exists(e.cfg.dataPath(oldPagesName)) || e.life.PID() != 0 {
+		return nil
+	}
+	// The report must list the redo log before it has plain blocks again.
+	err := datadir.WriteFile(e.cfg.dataPath(plainRedoName), nil)
+	if err == nil {
+		e.noteErasure(errors.New("mysqld did not start afterward"))
+		err = e.editOldPages((*innodb.Editor).Restore)
+	}
+	if err != nil {
+		return fmt.Errorf("restore the erased pages: %w", err)
+	}
+	return nil
+}
+
+// confirmErasure removes the old pages after a successful start.
+func (e *Encryption) confirmErasure() {
+	path := e.cfg.dataPath(oldPagesName)
+	if err := errors.Join(datadir.Remove(path), datadir.Remove(path+datadir.TempSuffix)); err != nil {
+		e.cfg.Logger.Warn("copy of erased pages not removed", telemetry.KeyError, err)
+	}
 }

@@ -62,7 +62,7 @@ func (e *Encryption) plainPages(ctx context.Context) ([]string, error) {
 	if !found {
 		return nil, err
 	}
-	return []string{"old pages in InnoDB's recovery files or change buffer (run 'phxsql rolling-restart' once all tables are encrypted)"}, err
+	return []string{"old pages in InnoDB's recovery files or change buffer (" + e.erasureAdvice() + ")"}, err
 }
 
 // plainSystem examines the system tablespace, which MySQL neither encrypts nor shrinks.

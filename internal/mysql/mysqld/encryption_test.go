@@ -216,6 +216,10 @@ func TestChangeBufferIsErasedAndStaysEmpty(t *testing.T) {
 		return found
 	}
 	insertBuffered(t, s, "N")
+	sqltest.SetWritable(t, s, true)
+	sqltest.Exec(t, s, "CREATE TABLE d.logged (v TEXT)")
+	sqltest.Exec(t, s, "INSERT INTO d.logged VALUES (REPEAT(?, 100))", secretValue) // for the end of the redo log
+	noError(t, s.SyncRedoLog(sqltest.Context(t)))
 	s = reopenEncrypted(t, s)
 	if !readable() {
 		t.Fatal("InnoDB has buffered no entry")
@@ -225,8 +229,8 @@ func TestChangeBufferIsErasedAndStaysEmpty(t *testing.T) {
 		t.Errorf("the index has %d entries", got)
 	}
 	sqltest.SetWritable(t, s, true)
-	sqltest.Exec(t, s, "DROP TABLE d.t")
-	restartNormally(t, s)
+	sqltest.Exec(t, s, "DROP TABLE d.t, d.logged")
+	checkGuardedErasure(t, s)
 	if plain, err := s.Encryption.plainPages(sqltest.Context(t)); err != nil || len(plain) > 0 || readable() {
 		t.Errorf("after a restart, the report is %q: %v", plain, err)
 	}

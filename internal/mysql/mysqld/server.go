@@ -113,7 +113,7 @@ func open(cfg Config) (*Server, error) {
 		return nil, errors.Join(err, s.DB().Close())
 	}
 	s.Accounts = account.NewClients(s.Controls)
-	s.Encryption = &Encryption{Client: s.Client, cfg: cfg, life: life, local: s.Local}
+	s.Encryption = &Encryption{Client: s.Client, cfg: cfg, life: life, local: s.Local, installed: s.Install}
 	s.Clones = &Clones{Client: s.Client, cfg: cfg, life: life, data: s.Data, agents: s.Agents, encryption: s.Encryption}
 	s.Options = &Options{Client: s.Client, cfg: cfg, life: life, variables: s.Variables}
 	s.Logs = &Logs{Client: s.Client, cfg: cfg, seen: map[string]os.FileInfo{}}
@@ -266,11 +266,12 @@ func (s *Server) Start(ctx context.Context) error {
 		return fmt.Errorf("start mysqld: %w", err)
 	}
 	if err := s.run(ctx); err != nil {
-		return s.Encryption.explainStart(err)
+		return errors.Join(s.Encryption.explainStart(err), s.Encryption.undoErasure())
 	}
 	if err := errors.Join(s.migrate(ctx), s.Recover(ctx), removeDroppedDirectories(ctx, s.DB(), data), s.Binlog.RotateIfMisordered(ctx)); err != nil {
-		return errors.Join(fmt.Errorf("start mysqld: %w", err), s.Kill())
+		return errors.Join(fmt.Errorf("start mysqld: %w", err), s.Kill(), s.Encryption.undoErasure())
 	}
+	s.Encryption.confirmErasure()
 	s.Encryption.eraseUndo(ctx)
 	return nil
 }
@@ -319,7 +320,7 @@ func (s *Server) beforeStart(ctx context.Context) error {
 	if err := s.Encryption.prepareKeyring(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(s.cfg.finishErasure(), s.cfg.notePlainLogs()); err != nil {
+	if err := errors.Join(s.Encryption.repairErasure(), s.cfg.notePlainLogs()); err != nil {
 		return err
 	}
 	if err := s.syncData(ctx); err != nil {
