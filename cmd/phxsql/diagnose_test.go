@@ -13,7 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 )
 
-// The fake node lacks the route api.GetDiagnostics, like a node of an earlier release.
+// The fake node lacks the route api.GetDiagnostics.
 func TestDiagnoseNamesWhatIsMissing(t *testing.T) {
 	testenv.NeedsPrograms(t, "tar", "gzip")
 	st := healthy()
@@ -30,7 +30,7 @@ func TestDiagnoseNamesWhatIsMissing(t *testing.T) {
 	if err != nil || !strings.Contains(string(archive), "lease lost  epoch=4") {
 		t.Fatalf("%v: %s", err, archive)
 	}
-	for _, want := range []string{"the member runs an earlier release", "unreachable: query 127.0.0.1:0", "no other member knows its admin address"} {
+	for _, want := range []string{"no profiles, configuration or log of mysqld", "unreachable: query 127.0.0.1:0", "no other member knows its admin address"} {
 		if !strings.Contains(out, want) || !strings.Contains(string(archive), want) {
 			t.Errorf("%q is not in both the output and the archive:\n%s\n%s", want, out, archive)
 		}

@@ -12,20 +12,6 @@ import (
 // foundTransaction is the summary of a transaction: its row counts and statements.
 type foundTransaction []api.LogChange
 
-// add appends a change. It counts single rows, which a node of an earlier release sends in place
-// of row counts.
-func (t foundTransaction) add(c api.LogChange) foundTransaction {
-	if c.Table == "" || c.Rows > 0 {
-		return append(t, c)
-	}
-	i := slices.IndexFunc(t, func(n api.LogChange) bool { return n.Table == c.Table && n.Kind == c.Kind })
-	if i < 0 {
-		return append(t, api.LogChange{GTID: c.GTID, Committed: c.Committed, Kind: c.Kind, Table: c.Table, Rows: 1})
-	}
-	t[i].Rows++
-	return t
-}
-
 // reaches reports whether the transaction has changed at least the given number of rows. The number
 // is unknown for a statement, such as TRUNCATE TABLE, so a statement always counts.
 func (t foundTransaction) reaches(rows int) bool {
@@ -54,7 +40,7 @@ func (f *transactionFilter) add(c api.LogChange) error {
 			return err
 		}
 	}
-	f.current = f.current.add(c)
+	f.current = append(f.current, c)
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,14 +13,17 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
-// findRowsOnly answers like a node of an earlier release, which sends no summaries, and gives a
-// note the GTID of an unrelated transaction. Transaction n deletes 3, 1, 3 and 1 rows, and
-// transaction 5 is a statement.
-func findRowsOnly(_ context.Context, _ api.LogQuery, f func(api.LogChange) error) error {
+// findDeletions gives a note the GTID of an unrelated transaction. Transaction n deletes 3, 1, 3
+// and 1 rows, and transaction 5 is a statement.
+func findDeletions(_ context.Context, q api.LogQuery, f func(api.LogChange) error) error {
 	name := func(n int) string { return fmt.Sprint("6e3b1a5e-7c1d-11f0-8a52-0242ac120002:", n) }
 	changes := []api.LogChange{{GTID: name(9), Committed: time.Now(), Kind: api.LogNote, Text: "trimmed"}}
-	for _, n := range []int{1, 1, 1, 2, 3, 3, 3, 4} {
-		changes = append(changes, api.LogChange{GTID: name(n), Kind: api.LogDelete, Table: "s.t"})
+	for i, rows := range []int{3, 1, 3, 1} {
+		deletion := api.LogChange{GTID: name(i + 1), Kind: api.LogDelete, Table: "s.t"}
+		if q.Summary {
+			deletion.Rows, rows = rows, 1
+		}
+		changes = append(changes, slices.Repeat([]api.LogChange{deletion}, rows)...)
 	}
 	for _, c := range append(changes, api.LogChange{GTID: name(5), Kind: api.LogStatement, Text: "TRUNCATE t"}) {
 		if err := f(c); err != nil {
@@ -30,7 +34,7 @@ func findRowsOnly(_ context.Context, _ api.LogQuery, f func(api.LogChange) error
 }
 
 func TestLogFindSelectsTransactions(t *testing.T) {
-	cfg := node(t, &fakeNode{}, apiserver.HandleStream(api.FindChanges, findRowsOnly))
+	cfg := node(t, &fakeNode{}, apiserver.HandleStream(api.FindChanges, findDeletions))
 	header := regexp.MustCompile(`(?m)^[0-9a-f-]{36}(:\d+) .*$`)
 	for flags, want := range map[string]string{
 		"--summary --limit 2":    ":4 delete s.t 1 row :5 TRUNCATE t earlier transactions not shown: 3;",
@@ -93,7 +97,7 @@ func TestParsePastTime(t *testing.T) {
 }
 
 func TestLogFindPrintsNotesLastInJSON(t *testing.T) {
-	cfg := node(t, &fakeNode{}, apiserver.HandleStream(api.FindChanges, findRowsOnly))
+	cfg := node(t, &fakeNode{}, apiserver.HandleStream(api.FindChanges, findDeletions))
 	code, out, _ := phxsql(t, "", "log", "find", "-o", "json", "--limit", "1", "--config", cfg)
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	if code != exitDone || len(lines) != 2 || !strings.Contains(lines[0], "TRUNCATE t") || lines[1] != `{"kind":"note","text":"trimmed"}` {

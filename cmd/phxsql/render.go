@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/problem"
+	"github.com/phxsql/phxsql/internal/platform/release"
 )
 
 // renderStatus writes the status as text. The notes are printed after the headline.
@@ -116,8 +117,7 @@ func renderLogExtent(w io.Writer, st api.Status) {
 	}
 }
 
-// renderVersions prints the members' PhxSQL versions. Members on older releases do not report a
-// version.
+// renderVersions prints the members' PhxSQL versions.
 func renderVersions(w io.Writer, st api.Status) {
 	var versions []string
 	members := map[string][]string{}
@@ -137,6 +137,9 @@ func renderVersions(w io.Writer, st api.Status) {
 		versions[i] = cmp.Or(v, "unknown") + " on " + strings.Join(members[v], ", ")
 	}
 	fmt.Fprintf(w, "\nPhxSQL version: %s\n", strings.Join(versions, "; "))
+	if st.ClusterVersion != 0 && st.ClusterVersion < release.Current {
+		fmt.Fprintf(w, "Cluster version: %d; the upgrade is complete when all members are running the new release\n", st.ClusterVersion)
+	}
 }
 
 // flowReason describes why commits are throttled.

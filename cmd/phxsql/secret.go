@@ -73,7 +73,7 @@ func secretsIn(st api.Status) secretStatus {
 	}
 	switch {
 	case unknown != "":
-		res.Next = unknown + " is down or runs an older release: give it the secret files of the other members before it restarts"
+		res.Next = unknown + " is down: give it the secret files of the other members before it restarts"
 	case len(active) > 1:
 		res.Next = "the members are switching to the new secret; 'phxsql status' shows why a member is waiting"
 	case both:

@@ -45,7 +45,7 @@ its --lifetime has elapsed.`,
 		}),
 	}, std.out, func(ctx context.Context, c *api.Client, _ []string) (api.TokenResult, error) {
 		req.Lifetime, req.By = api.Seconds(lifetime), c.By
-		req.Role = api.StoredRole(cmp.Or(access, req.Role)) // the node may run an earlier release
+		req.Role = api.StoredRole(cmp.Or(access, req.Role))
 		if lifetime == 0 && api.AccessOf(req.Role) == api.AccessOpen {
 			req.Lifetime = api.Seconds(time.Hour)
 		}

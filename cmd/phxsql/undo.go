@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -63,11 +62,8 @@ command then prints the 'phxsql restore' command that brings the data back.
 // undoConflicts returns an error if later transactions have changed rows that the undo would
 // revert. It returns nil if the user has allowed a partial undo, which skips those rows.
 func undoConflicts(res api.UndoResult, partial bool) error {
-	switch {
-	case res.Changed == 0 || partial:
+	if res.Changed == 0 || partial {
 		return nil
-	case res.Committed:
-		return hint.Add(errors.New("the master runs an older release and has committed a partial undo"), "review the rows that are listed as not done")
 	}
 	return hint.Add(fmt.Errorf("%d of %d row changes conflict", res.Changed, res.Changed+res.Rows), api.UndoConflictHint)
 }

@@ -12,24 +12,23 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// release is the version of PhxSQL, from the file VERSION. The packages and the container image
+// releaseName is the version of PhxSQL, from the file VERSION. The packages and the container image
 // take their version from that file too.
 //
 //go:embed VERSION
-var release string
+var releaseName string
 
 // version is set by 'make build' and the packaging scripts to the output of packaging/version:
 // -ldflags "-X main.version=1.2.3+20261225120000.01234567".
 var version = ""
 
 // buildVersion returns the release number, followed by the Git commit if it is known. The result is
-// for display only: members announce which features they support, and never infer features from a
-// version.
+// for display only: members compare release.Current, and never this text.
 func buildVersion() string {
 	if version != "" {
 		return version
 	}
-	v := strings.TrimSpace(release)
+	v := strings.TrimSpace(releaseName)
 	if bi, ok := debug.ReadBuildInfo(); ok {
 		v += recordedCommit(bi)
 	}

@@ -175,6 +175,7 @@ type Agent struct {
 	roster      *membership.Roster
 	members     *membership.Service
 	keys        *membership.Keys
+	version     *membership.Version
 	tokens      *membership.TokenService
 	bootstrap   *bootstrap.Manager
 

@@ -161,12 +161,8 @@ func hasWritten(s *api.Backup, target string) bool {
 // locatedByOthers implements backup.Options.LocatedByOthers.
 func (b *backups) locatedByOthers(target string) (stores []string) {
 	for _, m := range b.a.group.Leader().Members.List {
-		switch an, ok := b.a.peers.Alive(m.ID); {
-		case !ok:
-		case an.BackupLocation != nil && an.BackupLocation.Target == target:
+		if an, ok := b.a.peers.Alive(m.ID); ok && an.BackupLocation != nil && an.BackupLocation.Target == target {
 			stores = append(stores, an.BackupLocation.Store)
-		case an.BackupLocation == nil && hasWritten(an.Member.Backup, target):
-			stores = append(stores, target) // an earlier release, which ignores AWS's variables
 		}
 	}
 	return stores

@@ -11,8 +11,6 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-var _ = peers.DeclareFeature("independent_streams")
-
 // With these calls, other members serve the streams of their read-write ports themselves.
 var (
 	callExecuted = peers.Declare[peers.Nothing, string]("binlog_executed") // returns the GTID set of the called node's server

@@ -36,11 +36,13 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/proc"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/internal/proxy/outcome"
+	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
 	"github.com/phxsql/phxsql/vfs"
@@ -65,6 +67,9 @@ func (a *Agent) build(ctx context.Context) (err error) {
 		return err
 	}
 	if err := a.buildPeers(ctx); err != nil {
+		return err
+	}
+	if err := a.buildVersion(ctx); err != nil {
 		return err
 	}
 	if err := checkAndRecordSeries(a); err != nil {
@@ -178,11 +183,14 @@ func (a *Agent) buildLog() (base journal.Base, err error) {
 		Credentials: a.creds, Resolver: a.resolver, Logger: a.component("transport"),
 		Accepted: func(id paxos.NodeID) { a.host.Reconnected(id) },
 		Locate:   func(id paxos.NodeID) string { return a.peers.Locate(id) },
-		Admit: func(h transport.Hello) error { // checks the peer's membership, then its key
+		Admit: func(h transport.Hello) error { // checks the peer's membership, then its key and its release
 			if err := a.roster.Admit(h); err != nil {
 				return err
 			}
 			if err := a.keys.Admit(h); err != nil {
+				return err
+			}
+			if err := a.peers.Admit(h); err != nil {
 				return err
 			}
 			a.roster.NoteMove(h)
@@ -236,13 +244,28 @@ func (a *Agent) buildPeers(ctx context.Context) error {
 	a.peers = peers.New(peers.Options{
 		Self: a.cfg.Node.ID, Boot: a.boot, Transport: a.transport, Group: a.group, Known: a.roster.Known, Cluster: a.roster.Cluster,
 		Resolver: a.resolver, Describe: a.announcement, Serves: a.serves, Changed: func() { go a.loop.Wake() }, Logger: a.log,
-		Recorded: func(id paxos.NodeID) peers.FeatureRecord {
-			s, _ := a.journal.Settings()
-			return membership.FeaturesKey.Key(fmt.Sprint(id)).Get(s)
-		},
+		Version: func() release.Number { return a.version.Get() }, Recheck: a.transport.Recheck,
 	})
 	a.addresses = peers.NewAddressCheck(a.peers)
 	return a.checkMembership()
+}
+
+// buildVersion reads the cluster's version, and refuses to start beside members that are too old.
+func (a *Agent) buildVersion(ctx context.Context) error {
+	stored, err := datadir.ReadVersion(a.cfg.Node.DataDir)
+	if err != nil {
+		return err
+	}
+	a.version = &membership.Version{
+		Dir: a.cfg.Node.DataDir, Stored: stored, Group: a.group, Roster: a.roster, Peers: a.peers, Logger: a.log,
+		Settings: func() (*journal.Settings, <-chan struct{}) { return a.journal.Settings() },
+		Change: func(ctx context.Context, change func(*journal.Settings) (entry.Change, error)) (*journal.Settings, error) {
+			return a.settings.Change(ctx, change)
+		},
+	}
+	return a.version.CheckRunning(ctx, transport.Options{
+		Node: a.cfg.Node.ID, Listener: a.listeners.peer, Self: a.roster.Hello, Credentials: a.creds, Resolver: a.resolver,
+	})
 }
 
 // randBelow returns a random number in [0, n).

@@ -2,13 +2,11 @@ package agent
 
 import (
 	"context"
-	"errors"
 
 	"github.com/phxsql/phxsql/internal/cluster/clients/accountcache"
 	"github.com/phxsql/phxsql/internal/cluster/clients/lockout"
 	"github.com/phxsql/phxsql/internal/cluster/clients/passwords"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/account"
 	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
@@ -27,9 +25,6 @@ func (d *frontend) serveCredentials() func(context.Context, string) ([]credentia
 	})
 	return func(ctx context.Context, user string) (accounts []credential.Account, err error) {
 		err = callCredentials.CallLeader(ctx, d.peers, user, &accounts)
-		if transport.IsUnknownMethod(err) { // the leader runs an earlier release
-			return nil, errors.ErrUnsupported
-		}
 		return accounts, err
 	}
 }

@@ -113,6 +113,7 @@ func (a *Agent) start() {
 	t.start(
 		func(ctx context.Context) { a.keys.Follow(ctx, a.transport.Recheck) },
 		a.keys.RunRegistration,
+		a.version.Run,
 		func(ctx context.Context) { a.keys.FollowSecret(ctx, a.frontend.renew) },
 		func(ctx context.Context) { a.peers.Announce(ctx, a.loop.Moved()) },
 	)

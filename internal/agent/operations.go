@@ -19,15 +19,10 @@ func (a *Agent) buildOperations() {
 	})
 }
 
-// switchOver serves api.Switchover. The switchover continues if its caller goes away. It is recorded as an operation,
-// unless a member's release cannot do that.
+// switchOver serves api.Switchover. The switchover continues if its caller goes away.
 func (a *Agent) switchOver(ctx context.Context, r api.SwitchoverRequest) (api.SwitchoverResult, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), api.Switchover.Timeout)
 	defer cancel()
 	defer context.AfterFunc(a.tasks.ctx, cancel)()
-	res, err := a.operations.Switchover(ctx, r)
-	if err != nil && api.ToError(err).Name == "old_release" {
-		return a.planned.Switchover(ctx, r)
-	}
-	return res, err
+	return a.operations.Switchover(ctx, r)
 }

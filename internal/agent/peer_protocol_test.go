@@ -6,24 +6,25 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/harness/golden"
+	"github.com/phxsql/phxsql/internal/platform/release"
 )
 
-// Members of different releases exchange these messages. Calls, features and fields may be added, but
-// one that was released must keep its name and encoding. The names of Go types are not on the wire.
+// Members of different releases exchange these messages. Calls and fields may be added, but one that
+// the previous release uses must keep its name and encoding. The names of Go types are not on the wire.
 func TestPeerProtocol(t *testing.T) {
 	var b strings.Builder
 	structs := messageStructs{}
 	fmt.Fprintln(&b, "announcement", structs.describe(reflect.TypeFor[peers.Announcement]()))
-	for _, f := range peers.Features() {
-		fmt.Fprintln(&b, "feature", f)
-	}
 	calls := peers.Signatures()
 	for _, name := range slices.Sorted(maps.Keys(calls)) {
 		fmt.Fprintf(&b, "call %s: %s -> %s\n", name, structs.describe(calls[name].Request), structs.describe(calls[name].Response))
@@ -32,6 +33,30 @@ func TestPeerProtocol(t *testing.T) {
 		fmt.Fprintf(&b, "\n%s\n", definition)
 	}
 	golden.Compare(t, "peer-protocol.txt", b.String())
+}
+
+// The previous release would fail a call that it lacks, and ignore such a setting.
+func TestNewCallsAndSettingsDeclareTheirRelease(t *testing.T) {
+	text, err := os.ReadFile("testdata/previous-release.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	declared := map[string]release.Number{}
+	for name, signature := range peers.Signatures() {
+		declared["call "+name] = signature.Since
+	}
+	for _, key := range config.SharedKeys() {
+		declared["setting "+key] = settings.Since[key]
+	}
+	for name, since := range declared {
+		want := release.Current
+		if slices.Contains(strings.Split(string(text), "\n"), name) {
+			want = 0
+		}
+		if since != want {
+			t.Errorf("%s declares the release %d, want %d", name, since, want)
+		}
+	}
 }
 
 // messageStructs holds the definitions of the named structs that occur in messages.

@@ -248,9 +248,9 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 	failovers, _ := a.incidents.Problems()
 	st.Problems = slices.Concat(st.Problems, a.bootstrap.SQLProblems(), a.rules.Problems(), failovers)
 	st.Problems = append(st.Problems, mixedVendors(st.Members)...)
-	st.Problems = append(st.Problems, a.peers.Downgrades(st.Members)...)
 	st.Problems = append(st.Problems, a.peers.ClusterClockProblems()...)
 	if belongs {
+		st.ClusterVersion = a.version.Get()
 		st.VirtualIP = a.virtualIP.Status()
 		st.Problems = append(st.Problems, slices.Concat(a.virtualIP.ClusterProblems(), placement.ZoneProblems(st.Members),
 			placement.PreferenceProblems(st.Members, a.settings.Now().Switchover.PreferZone),
@@ -274,7 +274,6 @@ func (a *Agent) memberStatus(m paxos.Member, now time.Time, isCutOff bool) api.M
 	}
 	an, age, ok := a.peers.Get(m.ID, now)
 	ms := an.Member
-	maskHashes(&ms) // it may run an earlier release
 	ms.ID, ms.Role = m.ID, api.RoleName(m.Role)
 	ms.Name = cmp.Or(ms.Name, m.Name)
 	ms.PeerAddr = cmp.Or(ms.PeerAddr, m.Addr)

@@ -157,7 +157,7 @@ func (m *migration) beginClaim() (uint64, error) {
 	return epoch, s.dispatcher.stepClaim(epoch, false)
 }
 
-func (p *Proxy) supportsClaims() bool { return p.opt.Recovery != nil && p.opt.Recovery.Supported() }
+func (p *Proxy) supportsClaims() bool { return p.opt.Recovery != nil }
 
 // checkState returns an Obstacle if the detached session cannot be recreated on another server.
 func (m *migration) checkState() error {

@@ -48,7 +48,7 @@ func (m *migration) checkCredentials(r Route, password string) (digest []byte, e
 	list := p.accountsOf(user)
 	switch unsupported := errors.Is(list.err, errors.ErrUnsupported); {
 	case unsupported && native:
-		return nil, &state.Obstacle{Reason: state.Authentication, Detail: "the master's release cannot take over a mysql_native_password session"}
+		return nil, &state.Obstacle{Reason: state.Authentication, Detail: "the accounts are unknown, which a mysql_native_password session needs"}
 	case unsupported:
 		return nil, nil
 	case list.err != nil:

@@ -102,9 +102,8 @@ type Options struct {
 	// passwords are cached.
 	Passwords *authcache.Cache
 	// Credentials returns the master's accounts that a user name can log in to. The proxy uses them
-	// to check a password before it logs in for a migrating session. If Credentials is nil or
-	// returns errors.ErrUnsupported, the proxy logs in without that check, and
-	// mysql_native_password sessions do not migrate.
+	// to check a password before it logs in for a migrating session. If Credentials is nil, the
+	// proxy logs in without that check, and mysql_native_password sessions do not migrate.
 	Credentials func(ctx context.Context, user string) ([]credential.Account, error)
 	// LocalCredentials is like Credentials, but reads the local server. It may be nil.
 	LocalCredentials func(ctx context.Context, user string) ([]credential.Account, error)

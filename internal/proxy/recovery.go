@@ -22,10 +22,6 @@ import (
 // Recovery connects the recovery phase with the other members and the log. An epoch is identified by the log
 // position at which it begins.
 type Recovery interface {
-	// Supported reports whether all members take part.
-	Supported() bool
-	// KeepsRowLocks reports whether all members keep the locks of open transactions until they have stopped writing.
-	KeepsRowLocks() bool
 	state.Changes
 	// RedefinedAfter reports whether DDL after a log position may have changed an object with one of the names.
 	RedefinedAfter(names []statement.Name, position uint64) bool

@@ -180,7 +180,7 @@ func (r *replayState) consider(s *session) (*state.Replay, state.ReplayFailure) 
 	d, p := &s.dispatcher, s.port.proxy
 	switch i := s.interruption(); {
 	case s.migration.handedOff && s.migration.stage != attached: // the transaction is empty
-	case p.replays.off.Load() || !p.supportsClaims() || (!r.transcript.Empty() && !p.opt.Recovery.KeepsRowLocks()):
+	case p.replays.off.Load() || !p.supportsClaims():
 		return nil, state.ReplayOff
 	case r.transcript.TooSlow(p.opt.RecoveryTime):
 		return nil, state.ReplayLimit

@@ -34,10 +34,6 @@ type claimingNodes struct {
 	pools    []*sql.DB
 }
 
-func (n *claimingNodes) Supported() bool { return true }
-
-func (n *claimingNodes) KeepsRowLocks() bool { return true }
-
 func (n *claimingNodes) Received() uint64 { return 0 }
 
 func (n *claimingNodes) ClockOffset(string) time.Duration { return 0 }

@@ -153,7 +153,7 @@ type ActiveSession struct {
 	// BlockedBy lists the IDs of up to five sessions that block this session. The ID 0 stands for a
 	// prepared XA transaction that has no session.
 	BlockedBy []uint32 `json:"blocked_by,omitempty"`
-	// Blockers holds the MEMBER:ID of each entry of BlockedBy. Members of earlier releases omit it.
+	// Blockers holds the MEMBER:ID of each entry of BlockedBy.
 	Blockers []string `json:"blockers,omitempty"`
 	// Suspect is true if this session's transaction might be blocking other sessions. It is set
 	// only when too many sessions are waiting for locks for the node to identify the exact blockers

@@ -64,9 +64,6 @@ type AlertRequest struct {
 	ClusterName string `json:"cluster_name,omitempty"`
 }
 
-// HasOptions reports whether a request has a field that releases up to 1.3 ignore.
-func (r *AlertRequest) HasOptions() bool { return r.Name != "" || r.hasSettings() }
-
 func (r *AlertRequest) hasSettings() bool { return r.Format+r.Language+r.Secret+r.ClusterName != "" }
 
 var webhookName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,31}$`)
@@ -82,7 +79,7 @@ func (r *AlertRequest) check() error {
 		return BadRequest("bad_request", "the URL is invalid or too long", "use one line that begins with https:// or http://")
 	}
 	switch {
-	case r.Kind == AlertHeartbeat && r.HasOptions():
+	case r.Kind == AlertHeartbeat && (r.Name != "" || r.hasSettings()):
 		return BadRequest("bad_request", "the heartbeat URL has no name and no options", "they apply only to a webhook")
 	case r.URL == "" && r.hasSettings():
 		return BadRequest("bad_request", "the options of a webhook need its URL", "set them together")
@@ -118,14 +115,6 @@ type AlertCall struct {
 	Member string `json:"member"`
 	// Failure is absent if the receiver has accepted the call.
 	Failure string `json:"failure,omitempty"`
-}
-
-// AlertState is what the default webhook has been told, in the form that release 1.3 announces.
-type AlertState struct {
-	// Master is the name of the latest master, and Epoch its epoch.
-	Master   string         `json:"master"`
-	Epoch    uint64         `json:"epoch"`
-	Problems []AlertProblem `json:"problems"`
 }
 
 // AlertProblem names a problem of a member or, without one, of the cluster.

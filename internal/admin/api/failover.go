@@ -166,7 +166,7 @@ type Outage struct {
 	Leader paxos.NodeID `json:"leader,omitempty"`
 	// LeaseHolder is a member that still holds the leader's lease, but has failed or is stepping
 	// down. No other member can be elected until the holder transfers leadership or the lease
-	// expires. Older releases omit this field.
+	// expires.
 	LeaseHolder paxos.NodeID `json:"lease_holder,omitempty"`
 }
 

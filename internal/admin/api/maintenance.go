@@ -54,7 +54,7 @@ type Maintenance struct {
 	Obstacle string `json:"obstacle,omitempty"`
 	// Refusal is the same obstacle, with its name and hint.
 	Refusal *Problem `json:"refusal,omitempty"`
-	// Holds lists the owners of the maintenance. Releases before 1.4 omit it.
+	// Holds lists the owners of the maintenance.
 	Holds []Hold `json:"holds,omitempty"`
 }
 

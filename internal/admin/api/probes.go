@@ -22,7 +22,7 @@ type Balancers struct {
 	Readmitting bool `json:"readmitting,omitempty"`
 }
 
-// ReadinessQuery holds the query parameter of /readyz. Earlier releases ignore it.
+// ReadinessQuery holds the query parameter of /readyz.
 type ReadinessQuery struct {
 	// Port is "rw", "ro", "split" or CombinedPorts. If it is empty, the check covers the whole node.
 	Port string

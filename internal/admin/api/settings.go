@@ -14,7 +14,7 @@ import (
 // Setting describes one configuration key that can be set cluster-wide.
 type Setting struct {
 	Key string `json:"key"`
-	// Description says what the setting does. Older releases omit it.
+	// Description says what the setting does.
 	Description string `json:"description,omitempty"`
 	// Value is the value in effect on the node.
 	Value string `json:"value"`
@@ -57,8 +57,7 @@ type SettingsChange struct {
 	By       string            `json:"by,omitempty"`
 	Set      map[string]string `json:"set,omitempty"`
 	Unset    []string          `json:"unset,omitempty"`
-	// Internal lists the keys in Set and Unset that hold internal state and are not settings. Older
-	// releases omit it.
+	// Internal lists the keys in Set and Unset that hold internal state and are not settings.
 	Internal []string `json:"internal,omitempty"`
 	// Public is the list of keys in Set that are user settings rather than internal state. The
 	// values of all other keys are hidden from callers with the role "viewer".

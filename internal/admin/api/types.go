@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/problem"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -76,6 +77,8 @@ func (s State) Steady() bool {
 type Status struct {
 	// Cluster is the identity of the cluster; empty on a blank node.
 	Cluster string `json:"cluster"`
+	// ClusterVersion is the number of the latest release that all members have run.
+	ClusterVersion release.Number `json:"cluster_version,omitempty"`
 	// Self is the responding node.
 	Self paxos.NodeID `json:"self"`
 	// Time is the time of the response, by the clocks of the majority, or else by the responding
@@ -117,7 +120,7 @@ type MemberStatus struct {
 	Role string `json:"role"`
 	// Zone is the member's node.zone, as it was last announced.
 	Zone string `json:"zone,omitempty"`
-	// Version is the member's PhxSQL release. Older releases omit it.
+	// Version is the member's PhxSQL release.
 	Version string `json:"version,omitempty"`
 	// Boot is generated randomly at each start of the member's agent, so a change indicates a
 	// restart.
@@ -128,11 +131,11 @@ type MemberStatus struct {
 	// and negative if no message has ever arrived.
 	Heard Seconds `json:"heard_seconds"`
 	State State   `json:"state"`
-	// Service is serving, handing_over, withdrawn, draining or drained. Older releases omit it.
+	// Service is serving, handing_over, withdrawn, draining or drained.
 	Service Service `json:"service,omitempty"`
 	// Maintenance is present while an operator has taken the member out of service.
 	Maintenance *Maintenance `json:"maintenance,omitempty"`
-	// Balancers is present if load balancers check the member. Releases before 1.3 omit it.
+	// Balancers is present if load balancers check the member.
 	Balancers Balancers `json:"balancers,omitzero"`
 	// Master is true if the member is the master and currently accepts writes.
 	Master bool `json:"master"`
@@ -147,14 +150,14 @@ type MemberStatus struct {
 	// applied.
 	LagSeconds Seconds `json:"lag_seconds"`
 	Engine     Engine  `json:"engine"`
-	// Backlog is present while the member lags noticeably. Older releases omit it.
+	// Backlog is present while the member lags noticeably.
 	Backlog *Backlog `json:"backlog,omitempty"`
 	// ConcurrentAlter is an ALTER TABLE that the member runs at the same time as the master.
 	ConcurrentAlter *Operation `json:"concurrent_alter,omitempty"`
 	// Commit is the time that the master's commits waited for a quorum during the last second, as
 	// the 95th percentile. It is 0 on other members, and if there were no commits.
 	Commit Seconds `json:"commit_seconds,omitempty"`
-	// Load is the member's current load. Older releases omit it.
+	// Load is the member's current load.
 	Load *Load `json:"load,omitempty"`
 	// StatementErrors counts the failed statements of this member's clients in the last minute, most frequent first.
 	StatementErrors []ErrorCount `json:"statement_errors,omitempty"`
@@ -170,7 +173,7 @@ type MemberStatus struct {
 	// Backup is present on the member that writes backups.
 	Backup *Backup `json:"backup,omitempty"`
 	// Unchecked names problems that the member does not report, but cannot rule out yet. The member
-	// that writes backups speaks for the whole cluster's backups. Releases before 1.4 omit it.
+	// that writes backups speaks for the whole cluster's backups.
 	Unchecked []string `json:"unchecked,omitempty"`
 	// Follow is present while the cluster replicates from an external server.
 	Follow *FollowStatus `json:"follow,omitempty"`
@@ -190,7 +193,7 @@ type MemberStatus struct {
 	// not make the member unhealthy.
 	Notices []Problem `json:"notices,omitempty"`
 	// ClockOffset is how far the member's clock is ahead of the clocks of the majority. It is absent
-	// if no majority agrees on the time. Older releases omit it.
+	// if no majority agrees on the time.
 	ClockOffset *Seconds `json:"clock_offset_seconds,omitempty"`
 	// CertificateExpires is when the member's current certificate expires. The member renews the
 	// certificate well before then. The field is zero if the member runs a PhxSQL release whose
@@ -198,9 +201,9 @@ type MemberStatus struct {
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
 	// Encryption is absent if the member has no key directory.
 	Encryption *Encryption `json:"encryption,omitempty"`
-	// Certificates lists the certificates that the member uses. Older releases omit it.
+	// Certificates lists the certificates that the member uses.
 	Certificates []Certificate `json:"certificates,omitempty"`
-	// Clients describes whether new clients can connect through the member. Older releases omit it.
+	// Clients describes whether new clients can connect through the member.
 	Clients *ClientPath `json:"clients,omitempty"`
 	// SettingsAt is the log position of the latest settings change that the member has applied; 0
 	// if there is none. A release without cluster settings omits it.

@@ -44,7 +44,7 @@ func (s *Service) EncryptTable(ctx context.Context, req api.EncryptRequest) (res
 	if ctx.Err() != nil {
 		callAbandon.AskOthers(context.WithoutCancel(ctx), s.o.Peers, id) // nobody waits for the result
 	}
-	return res, peers.ExplainOldRelease(err)
+	return res, err
 }
 
 func (s *Service) onAbandon(_ context.Context, _ paxos.NodeID, id string) (peers.Nothing, error) {

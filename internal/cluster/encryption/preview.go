@@ -19,7 +19,7 @@ var callPreview = peers.Declare[peers.Nothing, api.EncryptionPreview]("encryptio
 // Preview serves api.PreviewEncryption.
 func (s *Service) Preview(ctx context.Context) (p api.EncryptionPreview, err error) {
 	err = callPreview.CallMaster(ctx, s.o.Peers, 0, peers.Nothing{}, &p)
-	return p, peers.ExplainOldRelease(err)
+	return p, err
 }
 
 func (s *Service) onPreview(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (api.EncryptionPreview, error) {

@@ -11,7 +11,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
@@ -43,7 +42,7 @@ func (s *Service) RotateKeys(ctx context.Context, _ api.RotateRequest) (api.KeyR
 		if stopper != nil {
 			failed[m.ID] = cmp.Or(failed[m.ID], fmt.Sprintf("not attempted, because of the failure on member %d", stopper.ID))
 		} else if _, err := ask(ctx, s, callRotate, m.ID); err != nil {
-			failed[m.ID] = peers.ExplainOldRelease(err).Error()
+			failed[m.ID] = err.Error()
 			if !skipped(err) {
 				stopper = &m
 			}
@@ -67,7 +66,7 @@ func masterLast(members []paxos.Member, master paxos.NodeID) []paxos.Member {
 // skipped reports whether an error of callRotate means that the member has not begun a rotation.
 func skipped(err error) bool {
 	refusal, refused := errors.AsType[*api.Error](err)
-	return errors.Is(err, errUnreachable) || transport.IsUnknownMethod(err) || (refused && refusal.Name == codeNoKeys)
+	return errors.Is(err, errUnreachable) || (refused && refusal.Name == codeNoKeys)
 }
 
 func (s *Service) onRotate(ctx context.Context, _ paxos.NodeID, none peers.Nothing) (peers.Nothing, error) {

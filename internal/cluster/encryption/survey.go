@@ -10,7 +10,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/display"
 	"github.com/phxsql/phxsql/internal/platform/problem"
@@ -166,8 +165,6 @@ func (s *Service) Report(ctx context.Context) (api.EncryptionReport, error) {
 	for _, m := range s.members() {
 		reply, err := ask(ctx, s, callSurvey, m.ID)
 		switch {
-		case transport.IsUnknownMethod(err):
-			reply.State = api.EncryptionOff
 		case err != nil:
 			reply.Encryption = summarize(nil, sqladmin.PlainObjects{}, err).Encryption
 		case len(reply.Tables) > 0:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -40,28 +41,26 @@ type Announcement struct {
 	Electable     bool   `json:"able"`           // the sender can stand for election
 	Deprioritized bool   `json:"wary,omitempty"` // the sender is deprioritized: it leads only if no other member can
 	// Unverified is set if the sender's data is new and not verified yet. Repairing is set if the
-	// sender is out of service until its rows have been repaired. Older releases omit both.
+	// sender is out of service until its rows have been repaired.
 	Unverified bool `json:"unverified,omitempty"`
 	Repairing  bool `json:"repairing,omitempty"`
 	// Draining is set while the sender drains its sessions for a switchover. Members keep routing to it, because
-	// it may admit their connections. Older releases omit the field.
+	// it may admit their connections.
 	Draining bool `json:"draining,omitempty"`
-	// GTIDs is set only in transit. GTIDBases lists the bases that the sender has received. Releases before 1.4 omit both.
+	// GTIDs is set only in transit. GTIDBases lists the bases that the sender has received.
 	GTIDs     *AbridgedGTIDs          `json:"gtids,omitempty"`
 	GTIDBases map[paxos.NodeID]string `json:"gtid_bases,omitempty"`
 	// ReadsClosed is set if the sender's mysqld accepts no reads from clients, for example because
-	// the sender is stopping. Older releases omit the field.
+	// the sender is stopping.
 	ReadsClosed bool `json:"reads_closed,omitempty"`
-	// SwitchingOver is set while the sender leads and carries out a planned switchover. Older releases omit it.
+	// SwitchingOver is set while the sender leads and carries out a planned switchover.
 	SwitchingOver bool `json:"switching_over,omitempty"`
-	// WillLeave is set as soon as the sender knows that it will stop, restart or lose its vote. Releases before 1.3
-	// omit it.
+	// WillLeave is set as soon as the sender knows that it will stop, restart or lose its vote.
 	WillLeave bool `json:"will_leave,omitempty"`
-	// ElectableIn is the time until the sender takes part in elections again after a restart. Older
-	// releases omit it.
+	// ElectableIn is the time until the sender takes part in elections again after a restart.
 	ElectableIn *time.Duration `json:"barred_ns,omitempty"`
 	// Outage is set if the sender knows of no member that accepts writes, although it has seen a
-	// master earlier. Older releases omit it.
+	// master earlier.
 	Outage *Outage `json:"outage,omitempty"`
 	// Counted is the log position up to which the sender has computed its backlog, or 0 if unknown.
 	// Transactions after that position are not included in the reported backlog.
@@ -71,18 +70,16 @@ type Announcement struct {
 	// CatchingUp is set if the sender is replicating, but is still joining, verifying new data or
 	// being repaired. The master throttles writes so that the sender can catch up.
 	CatchingUp bool `json:"arriving,omitempty"`
-	// Clock is the time of day on the sender's machine. Older releases omit it.
+	// Clock is the time of day on the sender's machine.
 	Clock time.Time `json:"clock,omitzero"`
-	// ClockLeads says how far each node's clock is at least ahead of the sender's. Releases before 1.3 omit it.
+	// ClockLeads says how far each node's clock is at least ahead of the sender's.
 	ClockLeads map[paxos.NodeID]time.Duration `json:"clock_leads_ns,omitempty"`
 	// Cluster is the ID of the sender's cluster.
 	Cluster string `json:"cluster"`
-	// Features lists what the sender supports; see DeclareFeature.
-	Features []Feature `json:"features,omitempty"`
-	// Memory is present if the sender applies the setting engine.buffer_pool_size.
+	// Release is the number of the sender's release.
+	Release release.Number `json:"release,omitempty"`
+	// Memory describes what limits the sender's buffer pool.
 	Memory *Memory `json:"memory,omitempty"`
-	// TerminatesTLS is set if the sender terminates client TLS at its client ports.
-	TerminatesTLS bool `json:"ends_tls,omitempty"`
 	// Readers holds the positions of the registered binary log readers, as known to the sender.
 	Readers []api.KeptReader `json:"readers,omitempty"`
 	// SplitPort is the TCP port of the sender's splitting port, unless its read-write port has the same number.
@@ -94,19 +91,15 @@ type Announcement struct {
 	SystemTimeZone string `json:"system_time_zone,omitempty"`
 	// BackupMember is set if the setting backup.member names the sender.
 	BackupMember bool `json:"backup_member,omitempty"`
-	// BackupKey is backup.public_key in the sender's file or environment. Earlier releases omit it.
+	// BackupKey is backup.public_key in the sender's file or environment.
 	BackupKey *string `json:"backup_key,omitempty"`
 	// BackupLocation says where the sender knows the backups to be; it is empty if it knows of none.
-	// Older releases omit it.
 	BackupLocation *BackupLocation `json:"backup_location,omitempty"`
-	// BackupAbility says which backup work the sender can do. Older releases omit it.
+	// BackupAbility says which backup work the sender can do.
 	BackupAbility *BackupAbility `json:"backup_ability,omitempty"`
-	// Alerted is what the webhook has last accepted, as far as the sender knows. Releases before 1.3 omit it.
-	Alerted *api.AlertState `json:"alerted,omitempty"`
-	// Alerts is what each webhook has been told; see tracker.Shared. Releases up to 1.3 omit it, and read Alerted.
+	// Alerts is what each webhook has been told; see tracker.Shared.
 	Alerts json.RawMessage `json:"alerts,omitempty"`
-	// Connected are the nodes that the sender is connected to, with their IP addresses. Older
-	// releases omit it.
+	// Connected are the nodes that the sender is connected to, with their IP addresses.
 	Connected map[paxos.NodeID]string `json:"connected,omitempty"`
 	// Key is the sender's public key.
 	Key identity.PublicKey `json:"key,omitempty"`
@@ -115,6 +108,7 @@ type Announcement struct {
 	Options map[string]string `json:"options,omitempty"`
 	Log     string            `json:"log"` // identity of the sender's log
 	Member  api.MemberStatus  `json:"member"`
+	previousAnnouncement
 }
 
 // Memory describes what limits a node's buffer pool. The sizes are in bytes, and 0 if unknown.
@@ -152,7 +146,7 @@ func (a *Announcement) encode() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("encode announcement: %w", err)
 	}
-	return withFlags(b), nil
+	return b, nil
 }
 
 func decodeAnnouncement(b []byte) (Announcement, error) {
@@ -163,8 +157,7 @@ func decodeAnnouncement(b []byte) (Announcement, error) {
 	if err := json.Unmarshal(b, &a); err != nil {
 		return a, fmt.Errorf("decode announcement: %w", err)
 	}
-	err := a.readFlags(b)
-	return a, err
+	return a, nil
 }
 
 // Announce sends this node's status to the other nodes until ctx is canceled. It sends about once a
@@ -205,10 +198,11 @@ func (p *Peers) NextAnnouncement() *Announcement {
 	p.seq++
 	a.Seq = p.seq
 	a.Cluster = cluster
-	a.Features = Features()
+	a.Release = release.Current
+	a.previousAnnouncement = p.announceForPrevious()
 	a.Connected = p.connected()
-	a.GTIDBases = p.gtids.held(p.others())
-	a.ClockLeads = p.leads.of(p.others()...)
+	a.GTIDBases = p.gtids.held(p.Others())
+	a.ClockLeads = p.leads.of(p.Others()...)
 	a.Clock = time.Now().UTC()
 	p.own.Store(&a)
 	return &a
@@ -219,7 +213,7 @@ func (p *Peers) announceOnce() {
 	if a == nil {
 		return
 	}
-	for _, id := range p.others() {
+	for _, id := range p.Others() {
 		receiver, _, _ := p.Get(id, time.Now())
 		b, err := p.gtids.abridge(*a, p.o.Self, &receiver).encode()
 		if err != nil {
@@ -249,6 +243,9 @@ func (p *Peers) HandleApp(from paxos.NodeID, payload []byte) {
 func (p *Peers) Receive(from paxos.NodeID, a *Announcement) {
 	if a == nil || a.Cluster != p.o.Cluster() {
 		return // the announcement is for another cluster, as can happen before an init
+	}
+	if p.refuseEarlier(from, a) {
+		return
 	}
 	old, _, known := p.Get(from, time.Now())
 	if p.Put(from, *a, time.Now()) && (!known || old.Electable != a.Electable || old.Deprioritized != a.Deprioritized || old.Member.Master != a.Member.Master ||

@@ -7,10 +7,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/platform/release"
 )
 
 func TestAnnouncementRoundTrip(t *testing.T) {
-	a := Announcement{Boot: "b", Seq: 7, Electable: true, Cluster: "c", Features: Features(), Log: "l",
+	a := Announcement{Boot: "b", Seq: 7, Electable: true, Cluster: "c", Release: release.Current, Log: "l",
 		Member: api.MemberStatus{ID: 2, Master: true, RWAddr: "x:1"}}
 	b, err := a.encode()
 	if err != nil {
@@ -20,7 +21,7 @@ func TestAnnouncementRoundTrip(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if d := cmp.Diff(a, got); d != "" {
+	if d := cmp.Diff(a, got, cmp.AllowUnexported(a)); d != "" {
 		t.Error(d)
 	}
 	for _, bad := range [][]byte{nil, []byte("{"), make([]byte, maxAnnouncement+1)} {

@@ -26,6 +26,9 @@ type Nothing struct{}
 // are small and infrequent. If the node refuses the request, Call returns the *api.Error that the
 // node responded with. The response is discarded if res is nil.
 func (m Method[Req, Res]) Call(ctx context.Context, p *Peers, to paxos.NodeID, req Req, res *Res) error {
+	if err := p.Require(m.since, "this request"); err != nil {
+		return err
+	}
 	payload, err := json.Marshal(req)
 	if err != nil {
 		return fmt.Errorf("encode call %s: %w", m.name, err)
@@ -34,7 +37,7 @@ func (m Method[Req, Res]) Call(ctx context.Context, p *Peers, to paxos.NodeID, r
 	if to == p.o.Self {
 		b, err = p.calls[m.name](ctx, to, payload)
 	} else {
-		b, err = p.o.Transport.Call(ctx, to, m.name, payload)
+		b, err = p.o.Transport.Call(ctx, to, m.name, requestForPrevious(m.name, payload))
 	}
 	if err != nil {
 		return err
@@ -67,10 +70,16 @@ func (m Method[Req, Res]) Handle(p *Peers, f func(ctx context.Context, from paxo
 		if err != nil {
 			return nil, err
 		}
-		return json.Marshal(res)
+		if payload, err = json.Marshal(res); err != nil {
+			return nil, fmt.Errorf("encode response of %s: %w", m.name, err)
+		}
+		return responseForPrevious(m.name, payload), nil
 	}
 	p.calls[m.name] = h
 	p.o.Transport.Handle(m.name, h)
+	if name := previousNames[m.name]; name != "" {
+		p.o.Transport.Handle(name, h)
+	}
 }
 
 // Reply is one node's response to a call, or the reason why there is none.
@@ -124,7 +133,7 @@ func (m Method[Req, Res]) AskAll(ctx context.Context, p *Peers, req Req) (got []
 // AskOthers calls the method on all other nodes concurrently. It returns the responses that arrived
 // in time, and the errors of the other calls.
 func (m Method[Req, Res]) AskOthers(ctx context.Context, p *Peers, req Req) (got []Res, failed []error) {
-	for _, r := range m.AskEach(ctx, p, p.others(), req) {
+	for _, r := range m.AskEach(ctx, p, p.Others(), req) {
 		if r.Err != nil {
 			failed = append(failed, r.Err)
 		} else {
@@ -135,7 +144,7 @@ func (m Method[Req, Res]) AskOthers(ctx context.Context, p *Peers, req Req) (got
 }
 
 // Nodes returns the nodes that AskAll calls.
-func (p *Peers) Nodes() []paxos.NodeID { return append(p.others(), p.o.Self) }
+func (p *Peers) Nodes() []paxos.NodeID { return append(p.Others(), p.o.Self) }
 
 // AskEach is like CallEach, but limits the duration of each call as AskAll does.
 func (m Method[Req, Res]) AskEach(ctx context.Context, p *Peers, nodes []paxos.NodeID, req Req) []Reply[Res] {
@@ -150,8 +159,8 @@ func (m Method[Req, Res]) AskEach(ctx context.Context, p *Peers, nodes []paxos.N
 	})
 }
 
-// others returns the known nodes except this node.
-func (p *Peers) others() []paxos.NodeID {
+// Others returns the known nodes except this node.
+func (p *Peers) Others() []paxos.NodeID {
 	return slices.DeleteFunc(IDs(p.o.Known()), func(id paxos.NodeID) bool { return id == p.o.Self })
 }
 
@@ -168,7 +177,7 @@ func IDs(members []paxos.Member) []paxos.NodeID {
 // calls to return.
 func (p *Peers) EachAlive(f func(paxos.NodeID)) {
 	var wg sync.WaitGroup
-	for _, id := range p.others() {
+	for _, id := range p.Others() {
 		if _, alive := p.Alive(id); alive && p.Reaches(id) {
 			wg.Go(func() { f(id) })
 		}

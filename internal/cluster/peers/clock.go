@@ -96,8 +96,7 @@ func (p *Peers) compareClocks(now time.Time) {
 }
 
 // Now returns the cluster's time, and whether a majority of the voters agrees on it at present.
-// Nothing may be deleted by age unless it does. Members of earlier releases announce no time, and
-// count like members that are down.
+// Nothing may be deleted by age unless it does.
 //
 // Without an agreement, the result continues from the last agreed time by the monotonic clock. If
 // there has been none since this node started, it is the time of this node's own clock.

@@ -12,13 +12,10 @@ import (
 )
 
 // The GTID set in an announcement grows with each crashed master. A node therefore sends a long set only once, as a
-// base, and afterward the entries that differ from that base. Each node announces which bases it has. An earlier
-// release announces none, and gets the whole set.
+// base, and afterward the entries that differ from that base. Each node announces which bases it has.
 
 // maxWholeGTIDs is the length of the longest set that is always sent whole.
 const maxWholeGTIDs = 1024
-
-var abridgedGTIDs = DeclareFeature("abridged_gtids")
 
 // AbridgedGTIDs replaces Member.Engine.GTIDExecuted in transit.
 type AbridgedGTIDs struct {
@@ -42,7 +39,7 @@ type receivedGTIDs struct {
 // abridge returns the announcement for a node whose own last announcement is given.
 func (b *gtidBases) abridge(a Announcement, self paxos.NodeID, receiver *Announcement) *Announcement {
 	set := a.Member.Engine.GTIDExecuted
-	if len(set) <= maxWholeGTIDs || !abridgedGTIDs.In(*receiver) {
+	if len(set) <= maxWholeGTIDs {
 		return &a
 	}
 	b.mu.Lock()

@@ -8,7 +8,7 @@ import (
 )
 
 func TestSizeOfAnnouncementDoesNotDependOnUUIDs(t *testing.T) {
-	size := func(uuids int, features ...Feature) (n int) {
+	size := func(uuids int) (n int) {
 		var sender, receiver gtidBases
 		set := &gtid.Set{}
 		for i := range uuids {
@@ -21,11 +21,9 @@ func TestSizeOfAnnouncementDoesNotDependOnUUIDs(t *testing.T) {
 			set.Add(gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{7 * byte(step/2), 0, 1}}, GNO: step + 1})
 			var a Announcement
 			a.Member.Engine.GTIDExecuted = set.String()
-			b, _ := sender.abridge(a, 1, &Announcement{Features: features, GTIDBases: receiver.held([]paxos.NodeID{1})}).encode()
+			b, _ := sender.abridge(a, 1, &Announcement{GTIDBases: receiver.held([]paxos.NodeID{1})}).encode()
 			got, err := decodeAnnouncement(b)
-			if len(features) > 0 {
-				receiver.expand(1, &got)
-			}
+			receiver.expand(1, &got)
 			if err != nil || got.Member.Engine.GTIDExecuted != set.String() {
 				t.Fatalf("step %d: received %q, want %q: %v", step, got.Member.Engine.GTIDExecuted, set, err)
 			}
@@ -33,8 +31,7 @@ func TestSizeOfAnnouncementDoesNotDependOnUUIDs(t *testing.T) {
 		}
 		return n
 	}
-	size(100) // an earlier release
-	if few, many := size(50, abridgedGTIDs), size(1500, abridgedGTIDs); many != few {
+	if few, many := size(50), size(1500); many != few {
 		t.Errorf("%d bytes with 50 UUIDs, and %d with 1,500", few, many)
 	}
 }

@@ -38,8 +38,6 @@ type Options struct {
 	Resolver  *resolver.Resolver // the one that the transport uses
 	// Known returns all nodes that this node communicates with: members and joining nodes.
 	Known func() []paxos.Member
-	// Recorded returns a member's record in the replicated log, which is zero if there is none.
-	Recorded func(paxos.NodeID) FeatureRecord
 	// Version returns the cluster's version. If it is nil, all members run this release.
 	Version func() release.Number
 	// Cluster returns the identity of the cluster that this node belongs to or is joining, or "".
@@ -52,6 +50,8 @@ type Options struct {
 	// Changed is called when another node announces a change that affects decisions. It must not
 	// block.
 	Changed func()
+	// Recheck applies Admit to the open connections again. It must not block.
+	Recheck func()
 	Logger  *slog.Logger
 }
 
@@ -70,11 +70,12 @@ type Peers struct {
 	clocks      atomic.Pointer[clockComparison]
 	leads       clockLeads
 	gtids       gtidBases
+	unnumbered  *unnumbered
 }
 
 // New returns the peers of a node. Register handlers with Handle, then call Announce.
 func New(o Options) *Peers {
-	p := &Peers{Table: NewTable(), o: o, calls: map[string]transport.CallHandler{}, announce: notify.NewWakeup()}
+	p := &Peers{Table: NewTable(), o: o, calls: map[string]transport.CallHandler{}, announce: notify.NewWakeup(), unnumbered: newUnnumbered()}
 	callPing.Handle(p, p.onPing)
 	return p
 }
@@ -117,7 +118,7 @@ func (p *Peers) ConnectedSince(id paxos.NodeID, t time.Time) bool { return laste
 
 // AllConnectedSince reports whether every other member has been able to send to this node since the given time.
 func (p *Peers) AllConnectedSince(t time.Time) bool {
-	for _, id := range p.others() {
+	for _, id := range p.Others() {
 		if s := p.link(id); !s.Accepted || s.AcceptedSince.After(t) {
 			return false
 		}

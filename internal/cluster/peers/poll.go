@@ -12,7 +12,7 @@ import (
 // pingTimeout is how long a member may take to respond to a ping.
 const pingTimeout = 2 * time.Second
 
-// callPing is the liveness check. Releases before 1.3 ignore the request, and send an empty response.
+// callPing is the liveness check.
 var callPing = Declare[ping, ping]("ping")
 
 // ping is a request or a response. A node answers an announcement with its own.

@@ -16,7 +16,7 @@ import (
 // permanentRefusals lists the reasons for a rejected peer connection that need an operator.
 var permanentRefusals = []string{
 	problem.WrongLog, problem.WrongSecret, problem.WrongCluster, problem.CertificateExpired,
-	problem.WrongKey, problem.HistoryConflict, problem.DuplicateNode,
+	problem.WrongKey, problem.HistoryConflict, problem.DuplicateNode, problem.WrongRelease,
 }
 
 // connectionProblem returns the problem for a rejected peer connection.

@@ -181,9 +181,6 @@ func (ps *Pauses) store(ctx context.Context, req api.PauseRequest) (res api.Paus
 			pauseKey.Unset(&c, now)
 			return c, nil
 		}
-		if err := ps.Peers.Require(peers.Capability{Name: "pausing failover", Feature: peers.Pauses}); err != nil {
-			return entry.Change{}, err
-		}
 		res = api.PauseResult{Master: ps.Self, Until: ps.clusterTime().Add(length).UTC().Truncate(time.Second)}
 		return pauseKey.Change(req.By, pause{res.Master, res.Until})
 	})

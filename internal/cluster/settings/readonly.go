@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -74,16 +73,9 @@ func (sh *Shared) ChangeReadOnly(ctx context.Context, req api.ReadOnlyRequest) e
 			supersededKey.Unset(&c, now)
 			ReadOnlyKey.Unset(&c, now)
 		case !ReadOnlyKey.IsSet(now):
-			if err := sh.o.Peers.Require(obeysReadOnly); err != nil {
-				return c, err
-			}
 			return ReadOnlyKey.Change(req.By, true)
 		}
 		return c, nil
 	})
 	return err
 }
-
-// obeysReadOnly is the capability to obey read-only mode. Every member that could become the master
-// must have it.
-var obeysReadOnly = peers.Capability{Name: "read-only mode", Feature: peers.ReadOnlyMode, DataOnly: true, Strict: true}

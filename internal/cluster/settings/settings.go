@@ -374,7 +374,7 @@ func (sh *Shared) onSettings(ctx context.Context, _ paxos.NodeID, req api.Settin
 		if err := sh.checkBackupMember(req.Set["backup.member"]); err != nil {
 			return entry.Change{}, err
 		}
-		if err := sh.checkSupport(req); err != nil {
+		if err := sh.checkVersion(req); err != nil {
 			return entry.Change{}, err
 		}
 		if err := sh.checkBufferPool(req.Set[config.BufferPoolKey]); err != nil {

@@ -1,11 +1,9 @@
 package settings
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/cluster/peers"
 )
 
 func TestInheritedSecuritySettingsGetNotices(t *testing.T) {
@@ -17,12 +15,5 @@ func TestInheritedSecuritySettingsGetNotices(t *testing.T) {
 	}
 	if got := unenforced(&c, true, true); len(got) != 1 {
 		t.Errorf("with TLS passthrough: %v", got)
-	}
-}
-
-func TestLoginOptionNeedsSupportOfWitnesses(t *testing.T) {
-	needed := capabilities(config.OptionKey("tls_version"), "TLSv1.3")
-	if !slices.ContainsFunc(needed, func(c peers.Capability) bool { return c.Feature == enforcesLogins && !c.DataOnly }) {
-		t.Errorf("got %+v", needed)
 	}
 }

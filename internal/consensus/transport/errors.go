@@ -40,6 +40,8 @@ var (
 	ErrNotMember = errors.New("not a member")
 	// ErrVersion means that the two nodes have no version of the protocol in common.
 	ErrVersion = errors.New("incompatible protocol version")
+	// ErrWrongRelease means that a node's release is too old for the cluster.
+	ErrWrongRelease = errors.New("release is too old")
 	// ErrSilent means that an open connection timed out without traffic.
 	ErrSilent = errors.New("peer does not respond")
 	// ErrRefused is any other refusal; the error text has the details.
@@ -82,6 +84,7 @@ var reasons = []struct {
 	{problem.WrongKey, ErrWrongKey},
 	{problem.HistoryConflict, ErrHistoryConflict},
 	{problem.DuplicateNode, ErrDuplicateNode},
+	{problem.WrongRelease, ErrWrongRelease},
 	{"not_member", ErrNotMember},
 	{"version", ErrVersion},
 	{"malformed", ErrMalformed},
@@ -139,14 +142,8 @@ func (e *CallError) Error() string {
 	return fmt.Sprintf("call %s on node %d: %s", e.Method, e.Peer, e.Text)
 }
 
-// unknownMethod begins the text of a CallError for a method without a handler, in all releases.
-const unknownMethod = "no such method"
-
-// IsUnknownMethod reports whether a call failed because the peer's release lacks the method.
-func IsUnknownMethod(err error) bool {
-	e, ok := errors.AsType[*CallError](err)
-	return ok && strings.HasPrefix(e.Text, unknownMethod)
-}
+// UnknownMethod begins the text of a CallError for a method without a handler, in all releases.
+const UnknownMethod = "no such method"
 
 // explain converts a handshake error into an error that states the cause and the remedy. It returns
 // other errors unchanged.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/phxsql/phxsql/internal/platform/problem"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -17,6 +18,8 @@ const Version = 1
 type Hello struct {
 	// Version is the protocol version; the transport fills it in.
 	Version int `json:"version"`
+	// Release is the number of the sender's release; the transport fills it in.
+	Release release.Number `json:"release,omitempty"`
 	// Cluster is the cluster's identity; empty if the node has not joined a cluster yet.
 	Cluster string `json:"cluster,omitempty"`
 	// Node is the sender; the transport fills it in and checks it against the
@@ -32,7 +35,7 @@ type Hello struct {
 	// processes with the same node ID. The transport fills it in.
 	Boot string `json:"boot"`
 	// Unconfirmed is set until another node has connected to the sender; see Transport.RequireConfirmation. The
-	// transport fills it in. Releases before 1.3 omit and ignore it.
+	// transport fills it in.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// TLS is the state of the connection on which the sender authenticated, or nil without TLS. The
 	// transport fills it in.

@@ -378,7 +378,7 @@ func (in *inbound) request(f frame, running *sync.WaitGroup) error {
 	}
 	h, ok := in.t.handlers.Load(r.method)
 	if !ok {
-		in.reply(r.id, nil, errors.New(unknownMethod+" (run the same release on all nodes)"))
+		in.reply(r.id, nil, errors.New(UnknownMethod+" (run the same release on all nodes)"))
 		return nil
 	}
 	select {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/platform/resolver"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -342,6 +343,7 @@ func (t *Transport) clock() int64 { return int64(time.Since(t.start)) }
 func (t *Transport) self() Hello {
 	h := t.opt.Self()
 	h.Version = Version
+	h.Release = release.Current
 	h.Node = t.opt.Node
 	h.Boot = t.boot
 	h.Unconfirmed = t.unconfirmed.Load()

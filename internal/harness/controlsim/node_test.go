@@ -146,10 +146,9 @@ func (n *node) buildControl() {
 	g, s := group{n}, server{n}
 	n.peers = peers.New(peers.Options{
 		Self: n.id, Boot: n.boot, Transport: network{n}, Group: g, Describe: n.describe, Serves: n.serves, Logger: discard,
-		Known:    func() []paxos.Member { return g.Members().List },
-		Cluster:  func() string { return g.Members().Cluster },
-		Changed:  func() { n.loop.Wake() },
-		Recorded: func(paxos.NodeID) peers.FeatureRecord { return peers.FeatureRecord{Last: peers.Features()} }, // all run this release
+		Known:   func() []paxos.Member { return g.Members().List },
+		Cluster: func() string { return g.Members().Cluster },
+		Changed: func() { n.loop.Wake() },
 	})
 	n.pauses = &settings.Pauses{Self: n.id, Group: g, Peers: n.peers, Journal: g, Change: g.changeSettings, Logger: discard}
 	n.pauses.Register()

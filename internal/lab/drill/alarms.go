@@ -11,10 +11,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/panics"
 )
 
-// formerAlarms lists the log messages with which earlier releases reported a violated guarantee.
-// They are still searched for, because a drill can test an earlier release.
-var formerAlarms = []string{"transactions taken back that may have been acknowledged", "rows taken from the master"}
-
 // alarms are the log messages with which an agent reports a violated guarantee. The drill searches
 // the agents' log files for these messages. Comparing the nodes' data at the end is not enough,
 // because an agent may have repaired the damage by then.
@@ -84,11 +80,10 @@ func findAlarms(path string, explained func(alarm, line string) bool) ([]string,
 			found = append(found, line)
 		}
 	}
-	all := slices.Concat(alarms, formerAlarms)
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, maxAlarmLine)
 	for lines.Scan() {
-		for _, a := range all {
+		for _, a := range alarms {
 			if strings.Contains(lines.Text(), a) && !explained(a, lines.Text()) {
 				note(a, lines.Text())
 			}

@@ -50,9 +50,7 @@ func (s Source) startReplication(ctx context.Context, c *api.Client, at importer
 	req.CA = e.CA
 	req.Others = e.Addrs[1:]
 	req.By = c.By
-	if e.TLS != endpoint.TLSPreferred { // omit the default, because earlier releases reject the field
-		req.TLS = string(e.TLS)
-	}
+	req.TLS = string(e.TLS)
 	req.GTIDs = at.GTIDs
 	if at.GTIDs == "" {
 		req.File, req.Position = at.File, at.Offset
@@ -61,22 +59,20 @@ func (s Source) startReplication(ctx context.Context, c *api.Client, at importer
 }
 
 // checkFromLeader asks the cluster's leader to test its connection to the source. It returns a
-// finding if the test fails or cannot be run, and an error if a member's release prevents replication.
-func (s Source) checkFromLeader(ctx context.Context, c *api.Client) ([]importer.Finding, error) {
+// finding if the test fails or cannot be run.
+func (s Source) checkFromLeader(ctx context.Context, c *api.Client) []importer.Finding {
 	e := s.endpoint
 	st, err := api.CheckFollow.Call(ctx, c, api.FollowCheck{Addrs: e.Addrs, User: e.User, Password: e.Password, CA: e.CA, TLS: string(e.TLS), By: c.By})
-	switch refusal, refused := errors.AsType[*api.Error](err); {
-	case refused && refusal.Name == "old_release":
-		return nil, err
+	switch {
 	case err != nil:
-		return []importer.Finding{{Name: "leader_unchecked", Severity: importer.Note, //nolint:nilerr // the finding reports it
+		return []importer.Finding{{Name: "leader_unchecked", Severity: importer.Note,
 			What: "the leader's connection to the source server was not tested: " + err.Error(),
-			Do:   "make sure that every member reaches the source server"}}, nil
+			Do:   "make sure that every member reaches the source server"}}
 	case st.Problem != nil:
 		return []importer.Finding{{Name: st.Problem.Name, Severity: importer.Blocker,
-			What: "the cluster's leader cannot replicate from the source server: " + st.Problem.Reason, Do: st.Problem.Hint}}, nil
+			What: "the cluster's leader cannot replicate from the source server: " + st.Problem.Reason, Do: st.Problem.Hint}}
 	}
-	return nil, nil
+	return nil
 }
 
 // importAccount is a temporary administrator account in the cluster. It exists only while a phxsql

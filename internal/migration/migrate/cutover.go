@@ -161,7 +161,7 @@ func cutoverGTIDs(ctx context.Context, source *mysql.Config) (string, error) {
 	switch {
 	case err != nil:
 		return "", hint.Add(fmt.Errorf("ask %s when it took over: %w", source.Addr, err),
-			"if it runs an older release, pass --gtid as 'phxsql import status' prints them there")
+			"if it is not reachable, pass --gtid as 'phxsql import status' prints them there")
 	case set == "":
 		return "", hint.Add(errors.New(source.Addr+" has not taken over from another cluster"), "run 'phxsql import finish' there first")
 	}

@@ -93,10 +93,6 @@ func setFormerSource(ctx context.Context, c *api.Client, about api.FormerSource)
 	}
 	encrypted := slices.ContainsFunc(st.Members, func(m api.MemberStatus) bool { return m.Encryption != nil })
 	res, err := api.SetFormerSource.Call(ctx, c, about)
-	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusBadRequest && about.NoKeyring && !encrypted {
-		about.NoKeyring = false // an earlier release does not know the field
-		return api.SetFormerSource.Call(ctx, c, about)
-	}
 	if encrypted && about.NoKeyring {
 		res.Notices = append(res.Notices, api.Problem{
 			Name:   problem.FailbackUnencrypted,
@@ -266,11 +262,8 @@ func setReadOnly(ctx context.Context, c *api.Client, on bool) (api.ReadOnlyResul
 }
 
 // supersede records in the cluster that another server has taken over, so that the cluster refuses
-// to leave read-only mode. It does nothing if the cluster runs an earlier release.
+// to leave read-only mode.
 func supersede(ctx context.Context, c *api.Client) error {
 	_, err := api.SetReadOnly.Call(ctx, c, api.ReadOnlyRequest{Enabled: new(true), Superseded: true, By: c.By})
-	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusBadRequest {
-		return nil
-	}
 	return err
 }

@@ -196,7 +196,7 @@ func (i *Import) facts(ctx context.Context, c *api.Client) (importer.Facts, erro
 		}
 	}
 	if err == nil && !i.CopyOnly {
-		f.Findings, err = i.Source.checkFromLeader(ctx, c)
+		f.Findings = i.Source.checkFromLeader(ctx, c)
 	}
 	return f, err
 }

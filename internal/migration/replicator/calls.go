@@ -117,9 +117,6 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 		if err := cmp.Or(checkNotReplicating(now), checkStored(now, st.GTIDs)); err != nil {
 			return entry.Change{}, err
 		}
-		if err := f.o.Peers.Require(supportsImports); err != nil {
-			return entry.Change{}, err
-		}
 		c := endImport(req.By, now)
 		err := errors.Join(stateKey.Set(&c, st), eventsKey.Set(&c, events))
 		if req.Back && settings.ReadOnlyKey.IsSet(now) {

@@ -14,9 +14,6 @@ import (
 // callCheck is the RPC that asks the leader to test its connections to a source.
 var callCheck = peers.Declare[api.FollowCheck, api.FollowStatus]("follow_check")
 
-// supportsImports is required of all members, because one that lacks it would become the master during an import.
-var supportsImports = peers.Capability{Name: "this import", Feature: peers.Imports, Strict: true}
-
 // CheckFollow tests whether the leader can replicate from a source server; see api.CheckFollow.
 func (f *Replicator) CheckFollow(ctx context.Context, req api.FollowCheck) (st api.FollowStatus, err error) {
 	err = callCheck.CallLeader(ctx, f.o.Peers, req, &st)
@@ -24,9 +21,6 @@ func (f *Replicator) CheckFollow(ctx context.Context, req api.FollowCheck) (st a
 }
 
 func (f *Replicator) onCheck(ctx context.Context, _ paxos.NodeID, req api.FollowCheck) (st api.FollowStatus, _ error) {
-	if err := f.o.Peers.Require(supportsImports); err != nil {
-		return st, err
-	}
 	if err := f.tryDump(ctx, login{Addrs: req.Addrs, User: req.User, Password: req.Password, TLS: endpoint.TLSMode(req.TLS), CA: req.CA}); err != nil {
 		st.Problem = &api.Problem{Name: problem.SourceRefuses, Reason: err.Error(),
 			Hint: remedy.Of(problem.SourceRefuses, remedy.English)}

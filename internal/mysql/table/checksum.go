@@ -16,7 +16,7 @@ import (
 type Checksum int
 
 const (
-	// ChecksumCRC32 is the oldest version. It is used only with members that support no newer one.
+	// ChecksumCRC32 is the oldest version. Backups of early releases have such checksums.
 	// It cannot detect three kinds of difference: different low digits in floating-point numbers,
 	// different types inside JSON documents, and text that has moved from one column to the next.
 	ChecksumCRC32 Checksum = iota

@@ -68,17 +68,12 @@ func (d Definition) chunkKeyOf(key Key) chunkKey {
 
 // chooseKey selects the key that divides a table into chunks. It prefers a unique index whose
 // columns can all be used in a chunk boundary, and falls back to the leading columns of the primary
-// key. If the parameter "extended" is false, chooseKey follows the rule of AscendingPrimaryKey: it
-// uses only the primary key, and only in ascending order.
-func chooseKey(keys []chunkKey, extended bool) (key chunkKey) {
-	if i := slices.IndexFunc(keys, func(k chunkKey) bool { return !k.partial && (extended || k.index == PrimaryKey) }); i >= 0 {
+// key.
+func chooseKey(keys []chunkKey) (key chunkKey) {
+	if i := slices.IndexFunc(keys, func(k chunkKey) bool { return !k.partial }); i >= 0 {
 		key = keys[i]
 	} else if len(keys) > 0 && keys[0].index == PrimaryKey {
 		key = keys[0]
-	}
-	key.parts = slices.Clone(key.parts)
-	for i := range key.parts {
-		key.parts[i].descending = key.parts[i].descending && extended
 	}
 	return key
 }

@@ -18,9 +18,6 @@ const (
 	// AnyKey allows any unique index or, if no unique index is suitable, the leading columns of the
 	// primary key.
 	AnyKey KeyChoice = iota
-	// AscendingPrimaryKey allows only the primary key, in ascending order. Members that run earlier
-	// PhxSQL releases understand only ranges of such a key.
-	AscendingPrimaryKey
 	// WholeKey allows only a complete unique index, so that no two rows have the same key.
 	WholeKey
 )
@@ -48,7 +45,7 @@ func NewChunker(ctx context.Context, s Session, name Name, choice KeyChoice) (*C
 			candidates = append(candidates, d.chunkKeyOf(key))
 		}
 	}
-	key := chooseKey(candidates, choice != AscendingPrimaryKey)
+	key := chooseKey(candidates)
 	if choice != WholeKey {
 		key = key.throughPrefix()
 	} else if key.partial {

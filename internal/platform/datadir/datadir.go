@@ -10,9 +10,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -22,18 +24,37 @@ type nodeFile struct {
 	Format     int          `json:"format"`
 	Node       paxos.NodeID `json:"node"`
 	Encryption *Encryption  `json:"encryption,omitempty"`
+	// Version is the cluster's version, or 0 if no release with a number has raised it.
+	Version release.Number `json:"cluster_version,omitempty"`
 }
 
-// format returns the version that the content requires. Releases without encryption refuse version 2 before
-// they open anything else.
+// format returns the version that the content requires. A release refuses an unknown one before it
+// opens anything else.
 func (f nodeFile) format() int {
-	if f.Encryption != nil {
+	switch {
+	case f.Version != 0:
+		return 3
+	case f.Encryption != nil:
 		return 2
 	}
 	return 1
 }
 
-func (f nodeFile) write(dir string) error {
+// updating keeps the components of a node from undoing each other's changes of its nodeFile.
+var updating sync.Mutex
+
+// updateNodeFile changes the record of a directory durably. The record must then name a node.
+func updateNodeFile(dir string, change func(*nodeFile)) error {
+	updating.Lock()
+	defer updating.Unlock()
+	f, err := readNodeFile(dir)
+	if err != nil {
+		return err
+	}
+	change(&f)
+	if f.Node == 0 {
+		return fmt.Errorf("update data directory %s: %s is missing", dir, nodeFileName)
+	}
 	f.Format = f.format()
 	return Save(filepath.Join(dir, nodeFileName), f)
 }
@@ -69,6 +90,10 @@ func Owner(dir string) (paxos.NodeID, error) {
 
 func readNodeFile(dir string) (nodeFile, error) {
 	f, found, err := Load[nodeFile](filepath.Join(dir, nodeFileName))
+	if f.Version > release.Current {
+		return nodeFile{}, hint.Add(fmt.Errorf("open data directory %s: its cluster has completed an upgrade to a later release of PhxSQL", dir),
+			"install the release that the other members run")
+	}
 	if errors.Is(err, ErrCorrupt) || (found && (f.Format != f.format() || f.Node == 0)) {
 		return nodeFile{}, hint.Add(fmt.Errorf("open data directory %s: %s was not written by phxsql", dir, nodeFileName),
 			"set node.data_dir to another directory")
@@ -100,15 +125,18 @@ func checkUnused(dir string) error {
 
 // Mark records the owner of a data directory.
 func Mark(dir string, node paxos.NodeID) error {
+	return updateNodeFile(dir, func(f *nodeFile) { f.Node = node })
+}
+
+// ReadVersion returns the cluster's version as a data directory records it, or 0.
+func ReadVersion(dir string) (release.Number, error) {
 	f, err := readNodeFile(dir)
-	if err != nil {
-		return err
-	}
-	f.Node = node
-	if err := f.write(dir); err != nil {
-		return fmt.Errorf("mark data directory: %w", err)
-	}
-	return nil
+	return f.Version, err
+}
+
+// WriteVersion records the cluster's version. Earlier releases then refuse the directory.
+func WriteVersion(dir string, v release.Number) error {
+	return updateNodeFile(dir, func(f *nodeFile) { f.Version = v })
 }
 
 // MakeDir creates a directory durably, unless it exists.

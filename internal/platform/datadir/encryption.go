@@ -1,7 +1,6 @@
 package datadir
 
 import (
-	"fmt"
 	"time"
 )
 
@@ -26,13 +25,5 @@ func ReadEncryption(dir string) (*Encryption, error) {
 
 // WriteEncryption durably replaces the record of a directory that a node has claimed.
 func WriteEncryption(dir string, e Encryption) error {
-	f, err := readNodeFile(dir)
-	if err != nil {
-		return err
-	}
-	if f.Node == 0 {
-		return fmt.Errorf("record the keys of %s: %s is missing", dir, nodeFileName)
-	}
-	f.Encryption = &e
-	return f.write(dir)
+	return updateNodeFile(dir, func(f *nodeFile) { f.Encryption = &e })
 }

@@ -50,7 +50,7 @@ var (
 	NameLookupFailing  = declare("name_lookup_failing", Notice, public)
 	NameUnresolved     = declare("name_unresolved", Fault, public)
 	WrongSeries        = declare("wrong_series", Fault, public)
-	ReleaseDowngraded  = declare("release_downgraded", Fault, public)
+	WrongRelease       = declare("wrong_release", Fault, public)
 	MixedVendors       = declare("mixed_vendors", Fault, public)
 	WrongLog           = declare("wrong_log", Fault, public)
 	LostState          = declare("lost_state", Fault, public)

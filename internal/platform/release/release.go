@@ -17,3 +17,6 @@ const (
 	// PreviousName is the version under which Previous was published.
 	PreviousName = "1.4"
 )
+
+// SkipHint tells an operator what to do about members that are older than Previous.
+const SkipHint = "upgrade all members to PhxSQL " + PreviousName + " first; the release notes have the path from each earlier release"

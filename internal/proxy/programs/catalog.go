@@ -13,7 +13,6 @@ package programs
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -30,7 +29,7 @@ import (
 // Source connects a Catalog to the node.
 type Source struct {
 	// Load returns the stored programs of a server, after that server has executed all
-	// statements that were passed to Catalog.Observe. It returns errors.ErrUnsupported if waiting for a server is futile.
+	// statements that were passed to Catalog.Observe.
 	Load func(context.Context) ([]sqladmin.Program, error)
 	// CatchUp returns when all statements that were committed before the call have been passed to
 	// Catalog.Observe.
@@ -55,8 +54,6 @@ type Catalog struct {
 	retired  retirements
 	gaps     int  // number of times that statements may have been missed; see Invalidate
 	complete bool // the catalog lacks no program: a load has succeeded, and no statement was missed since that load began
-	// unavailable is set if the catalog is incomplete, and a load has since returned errors.ErrUnsupported.
-	unavailable bool
 
 	loadedBodies, observedBodies []*Body
 	// changes counts the statements that may define or remove a program. loadedChanges is its value
@@ -93,9 +90,6 @@ func (c *Catalog) Observe(text string, mode sqltext.Mode) {
 	c.changes++
 	if len(bodies) > 0 {
 		c.index.Store(nil)
-	}
-	if c.unavailable { // the statement may drop a program that the catalog will never see
-		c.retired.evict(retirement{effects: lastingEffects, at: time.Now()})
 	}
 	if len(c.observed) >= maxObserved {
 		c.gaps = c.gaps + 1
@@ -157,11 +151,6 @@ func (c *Catalog) loadIf(ctx context.Context, now func() time.Time, needed func(
 	observedBodies, changes := len(c.observedBodies), c.changes
 	c.mu.Unlock()
 	stored, err := c.source.Load(ctx)
-	if errors.Is(err, errors.ErrUnsupported) {
-		c.mu.Lock()
-		c.unavailable = !c.complete
-		c.mu.Unlock()
-	}
 	if err != nil {
 		return err
 	}
@@ -188,7 +177,6 @@ func (c *Catalog) loadIf(ctx context.Context, now func() time.Time, needed func(
 	c.observedBodies = slices.Clone(c.observedBodies[observedBodies:])
 	c.index.Store(nil)
 	c.complete = gaps == c.gaps
-	c.unavailable = false
 	c.retired.addChanges(before, c.version(), now())
 	return nil
 }
@@ -244,18 +232,9 @@ func (c *Catalog) EffectsSince(ctx context.Context, used *statement.NameSet, sin
 		if effects, complete := c.KnownEffectsSince(used, since); complete {
 			return effects, nil
 		}
-		if c.isUnavailable() {
-			return 0, errors.New("load stored programs: the master's release does not provide them")
-		}
 		_ = retry.Sleep(ctx, minPause) // ignore the error, because the loop checks the context
 	}
 	return 0, fmt.Errorf("load stored programs: %w", ctx.Err())
-}
-
-func (c *Catalog) isUnavailable() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.unavailable
 }
 
 // KnownEffectsSince returns the effects that a session may have had through stored programs since

@@ -2,7 +2,6 @@ package programs
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -14,28 +13,6 @@ import (
 
 func clockAt(second int64) func() time.Time {
 	return func() time.Time { return time.Unix(second, 0) }
-}
-
-func TestProgramDroppedBeforeCatalogIsAvailableMayHaveHadAnyEffect(t *testing.T) {
-	failure := errors.ErrUnsupported
-	c := New(Source{
-		Load:    func(context.Context) ([]sqladmin.Program, error) { return nil, failure },
-		CatchUp: func(context.Context) error { return nil },
-	})
-	var used statement.NameSet
-	login := time.Now()
-	c.load(t.Context(), time.Now)
-	if _, err := c.EffectsSince(t.Context(), &used, login); err == nil {
-		t.Error("the effects are known without a catalog")
-	}
-	c.Observe("DROP PROCEDURE take", sqltext.Mode{})
-	failure = nil
-	c.load(t.Context(), time.Now)
-	for since, want := range map[time.Time]statement.Effects{login: statement.TakesLocks, login.Add(time.Hour): 0} {
-		if got, err := c.EffectsSince(t.Context(), &used, since); err != nil || got&statement.TakesLocks != want {
-			t.Errorf("%v after the first login: effects %d, %v", since.Sub(login), got, err)
-		}
-	}
 }
 
 func TestCatalogTracksSideEffectsOfStoredPrograms(t *testing.T) {

@@ -1,9 +1,7 @@
 package upgrade
 
 import (
-	"bytes"
 	"fmt"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -17,14 +15,6 @@ import (
 // again, starts with them after a crash of all nodes, and restores points in time from before and after the upgrade.
 func TestEncryptionDuringUpgrade(t *testing.T) {
 	testenv.OnlyFull(t)
-	if *previousRelease == "" {
-		testenv.RunBy(t, "test-mixed")
-	}
-	sample, err := exec.Command(*previousRelease, "config", "sample").Output()
-	fixture.NoError(t, err)
-	if !bytes.Contains(sample, []byte("[encryption]")) {
-		t.Skip(testenv.OtherSuite + "releases before 1.3 have no encryption")
-	}
 	tmpdir := fmt.Sprintf("[engine.options]\ntmpdir = %q\n", t.TempDir())
 	c, install := startPreviousWith(t, drill.Options{Encrypted: true, Extra: tmpdir + fixture.LongLease})
 	ctx := fixture.Timeout(t, 15*time.Minute)
@@ -35,9 +25,7 @@ func TestEncryptionDuringUpgrade(t *testing.T) {
 			return err
 		})
 	}
-	if bytes.Contains(sample, []byte("accept_shared_volume")) {
-		fixture.MustRun(t, ctx, c, "config", "set", config.AcceptSharedVolumeKey, "true")
-	}
+	fixture.MustRun(t, ctx, c, "config", "set", config.AcceptSharedVolumeKey, "true")
 	backup := fixture.EnableBackups(t, c, fixture.TempDir(t))
 	backup.Await(t)
 	rotateAndRecord := func() fixture.Backup {

@@ -2,15 +2,16 @@ package upgrade
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -23,14 +24,19 @@ func startPrevious(t *testing.T) (c *drill.Cluster, install func() error) {
 
 func startPreviousWith(t *testing.T, options drill.Options) (c *drill.Cluster, install func() error) {
 	t.Helper()
+	options.Program = previousProgram(t)
+	return fixture.Start(t, options), func() error { return replaceProgram(options.Program, fixture.Program) }
+}
+
+// previousProgram returns the path of a copy of the previous release, which the test may replace.
+func previousProgram(t *testing.T) string {
+	t.Helper()
 	if *previousRelease == "" {
 		testenv.RunBy(t, "test-mixed")
 	}
 	program := filepath.Join(t.TempDir(), "phxsql")
 	fixture.NoError(t, replaceProgram(program, *previousRelease))
-	options.Program = program
-	c = fixture.Start(t, options)
-	return c, func() error { return replaceProgram(program, fixture.Program) }
+	return program
 }
 
 // replaceProgram installs a copy of a program, as a package manager does.
@@ -78,11 +84,14 @@ func upgradeUnderLoad(t *testing.T, ctx context.Context, c *drill.Cluster, insta
 	}))
 	fixture.NoError(t, load.WaitAck(ctx, time.Now()))
 	fixture.VerifyWorkload(t, c, load)
-	status, err := c.Status(ctx)
-	fixture.NoError(t, err)
-	for _, m := range status.Members {
-		if strings.HasPrefix(m.Version, "0.0.0-") { // see test/previous
-			t.Errorf("member %d still runs version %s", m.ID, m.Version)
-		}
-	}
+	awaitVersion(t, ctx, c, release.Current)
+}
+
+// awaitVersion waits until a node reports the given version of the cluster.
+func awaitVersion(t *testing.T, ctx context.Context, c *drill.Cluster, want release.Number) {
+	t.Helper()
+	testenv.Eventually(t, fmt.Sprint("cluster version ", want), func() bool {
+		status, err := c.Status(ctx)
+		return err == nil && status.ClusterVersion == want
+	})
 }

@@ -48,9 +48,7 @@ func TestSessionsDuringUpgrade(t *testing.T) {
 		})
 	}
 	for _, to := range []*drill.Node{upgraded, old, upgraded, old} {
-		testenv.EventuallyNil(t, "a switchover", func() error { // retry, because the old release fails a switchover if the target cannot be elected yet
-			_, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(to.ID))
-			return errors.Join(err, c.WaitServing(ctx))
-		})
+		_, err := c.Run(ctx, "switchover", "--to", fmt.Sprint(to.ID))
+		fixture.NoError(t, errors.Join(err, c.WaitServing(ctx)))
 	}
 }

@@ -19,13 +19,8 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-var (
-	feature = peers.DeclareFeature("claims")
-	// featureRowLocks is missing in release 1.2, whose demotion lets a waiting statement pass an open transaction.
-	featureRowLocks = peers.DeclareFeature("keeps_row_locks")
-	// callAwait runs Proxy.AwaitClaims for an epoch.
-	callAwait = peers.Declare[uint64, peers.Nothing]("client_await_claims")
-)
+// callAwait runs Proxy.AwaitClaims for an epoch.
+var callAwait = peers.Declare[uint64, peers.Nothing]("client_await_claims")
 
 const (
 	// maxSilence is how long the phase waits for a sign of life from the previous master. A master that was lost
@@ -65,17 +60,6 @@ func (c *Cluster) Serve(p *proxy.Proxy) {
 	})
 }
 
-// Supported implements proxy.Recovery.
-func (c *Cluster) Supported() bool { return c.allHave(feature) }
-
-// KeepsRowLocks implements proxy.Recovery.
-func (c *Cluster) KeepsRowLocks() bool { return c.allHave(featureRowLocks) }
-
-// allHave ignores a member with unknown features, which has not been the master of this process's sessions.
-func (c *Cluster) allHave(f peers.Feature) bool {
-	return c.Peers.Require(peers.Capability{Feature: f}) == nil
-}
-
 // Received implements proxy.Recovery.
 func (c *Cluster) Received() uint64 { return uint64(c.Group.Received()) }
 
@@ -93,9 +77,6 @@ func (c *Cluster) LockWaiters(ctx context.Context) ([]uint64, error) {
 // AwaitMembers implements proxy.Recovery.
 func (c *Cluster) AwaitMembers(ctx context.Context, epoch uint64) {
 	c.Peers.EachAlive(func(id paxos.NodeID) {
-		if a, _ := c.Peers.Alive(id); !feature.In(a) {
-			return
-		}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		go func() {

@@ -41,7 +41,7 @@ func TestPhaseDoesNotWaitForSilentMembers(t *testing.T) {
 			p := peers.New(peers.Options{Self: 1, Transport: claimant{answersPing: c.answersPing},
 				Known: func() []paxos.Member { return []paxos.Member{{ID: 1}, {ID: 2}} }})
 			began := time.Now()
-			p.Put(2, peers.Announcement{Features: peers.Features(), Member: api.MemberStatus{Master: c.master}}, began)
+			p.Put(2, peers.Announcement{Member: api.MemberStatus{Master: c.master}}, began)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			(&Cluster{Peers: p}).AwaitMembers(ctx, 1)

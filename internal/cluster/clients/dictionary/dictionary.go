@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/diagnostics"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
@@ -39,8 +38,7 @@ const (
 
 var errNoServer = errors.New("a witness has no server")
 
-// Reader is safe for concurrent use, but Programs and Cascades can each have only one caller at a time. On a witness,
-// these two return errors.ErrUnsupported if the leader runs an earlier release.
+// Reader is safe for concurrent use, but Programs and Cascades can each have only one caller at a time.
 type Reader struct {
 	peers   *peers.Peers
 	journal *journal.Journal
@@ -95,9 +93,6 @@ func (r *Reader) await(ctx context.Context, executed string) error {
 	return r.local.Replica.AwaitExecuted(ctx, executed)
 }
 
-// unsupported reports whether an error of the leader means that this node has no server to ask.
-func (r *Reader) unsupported(err error) bool { return r.witness() && transport.IsUnknownMethod(err) }
-
 // Programs returns the stored programs and views.
 func (r *Reader) Programs(ctx context.Context) ([]sqladmin.Program, error) {
 	return r.programs.get(ctx)
@@ -139,7 +134,7 @@ func (r *Reader) Traits(ctx context.Context, name table.Name) (diagnostics.Trait
 func (r *Reader) findTraits(ctx context.Context, req traitsRequest) (traits diagnostics.Traits, err error) {
 	for {
 		err = callTraits.CallLeader(ctx, r.peers, req, &traits)
-		if err == nil || r.unsupported(err) {
+		if err == nil {
 			return traits, err
 		}
 		traits, err = r.localTraits(ctx, req)

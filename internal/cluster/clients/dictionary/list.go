@@ -2,7 +2,6 @@ package dictionary
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -38,9 +37,6 @@ func (l *list[T]) get(ctx context.Context) ([]T, error) {
 		err = l.call.CallLeader(ctx, l.reader.peers, pageRequest{executed, cursor}, &p)
 		return p, err
 	})
-	if l.reader.unsupported(err) {
-		return nil, errors.ErrUnsupported
-	}
 	return items, err
 }
 

@@ -66,7 +66,6 @@ func Open(o Options) *Shared {
 	}
 	p.exchanger = &exchanger{cache: p.cache, peers: o.Peers, self: o.Config.Node.ID, process: rand.Text()}
 	callChanges.Handle(o.Peers, p.exchanger.onChanges)
-	callPasswords.Handle(o.Peers, p.exchanger.onPasswords)
 	return p
 }
 

@@ -45,7 +45,7 @@ func add(cache *authcache.Cache, first, end int) *authcache.Cache {
 
 func contents(cache *authcache.Cache) string {
 	records, _ := cache.Records()
-	return digestOf(records)
+	return fmt.Sprint(records)
 }
 
 func save(f *files, cache *authcache.Cache) error {
@@ -149,7 +149,6 @@ func (n *network) start(self paxos.NodeID) *exchanger {
 	e := &exchanger{cache: authcache.New(), peers: p, self: self}
 	e.process = fmt.Sprintf("%p", e)
 	callChanges.Handle(p, e.onChanges)
-	callPasswords.Handle(p, e.onPasswords)
 	return e
 }
 
@@ -197,15 +196,6 @@ func TestCachesConvergeAfterFaults(t *testing.T) {
 	add(a.cache, 1000, 1001)
 	a.sent = 1 // its own message is lost
 	settle(t, "after a restart", b, a)
-
-	a.peers.Put(2, peers.Announcement{Boot: "an earlier release"}, time.Now())
-	delete(n.handlers[2], "client_password_changes")
-	add(a.cache, 2000, 2001)
-	add(b.cache, 3000, 3001)
-	a.exchange(t.Context())
-	if contents(a.cache) != contents(b.cache) {
-		t.Error("the caches differ beside an earlier release")
-	}
 }
 
 func TestAccountStatementNamesItsUsers(t *testing.T) {

@@ -17,7 +17,6 @@ import (
 // callHashes asks the leader for Options.Hashes.
 var callHashes = peers.Declare[hashesRequest, hashesMessage]("client_password_hashes")
 
-// hashesRequest is empty in releases before 1.4, which also ignore it, and respond with all hashes.
 type hashesRequest struct {
 	Users []string `json:"users,omitempty"`
 }
@@ -25,9 +24,6 @@ type hashesRequest struct {
 type hashesMessage struct {
 	Hashes authcache.Hashes `json:"hashes"`
 }
-
-// removal is needed on all members, because an earlier release would send removed records back without end.
-var removal = peers.Capability{Name: "the removal of obsolete passwords", Feature: peers.DeclareFeature("password_removal")}
 
 // reviewPause limits the rate of reviews.
 const reviewPause = 250 * time.Millisecond
@@ -86,9 +82,6 @@ func (p *Shared) runReviews(ctx context.Context) {
 }
 
 func (p *Shared) review(ctx context.Context) (more bool, err error) {
-	if err := p.o.Peers.Require(removal); err != nil {
-		return false, err
-	}
 	ctx, cancel := context.WithTimeout(ctx, passwordsTimeout)
 	defer cancel()
 	p.o.BeforeRemoval()

@@ -22,20 +22,12 @@ type changed struct {
 	At   paxos.Instance `json:"at"`
 }
 
-var appliesExtended = peers.Capability{Name: "rules for reads, writes or very long statements", Feature: peers.ExtendedRules, Strict: true}
-
 // Add creates or replaces a rule for the whole cluster. It serves api.AddRule.
 func (r *Rules) Add(ctx context.Context, req api.RuleRequest) (api.RuleResult, error) {
 	if err := r.normalize(ctx, &req.Rule); err != nil {
 		return api.RuleResult{}, err
 	}
-	if !isExtended(&req.Rule) {
-		return request(ctx, r, callAdd, req)
-	}
-	if err := r.o.Peers.Require(appliesExtended); err != nil {
-		return api.RuleResult{}, err
-	}
-	return request(ctx, r, callAddExtended, req)
+	return request(ctx, r, callAdd, req)
 }
 
 // SetMode sets whether a rule is enforced or only counts its matches. It serves api.SetRuleMode.
@@ -56,9 +48,6 @@ func request[Req any](ctx context.Context, r *Rules, method peers.Method[Req, ch
 		return api.RuleResult{}, err
 	}
 	_, incomplete := r.collect(ctx, c.At)
-	if method.Name() != callRemove.Name() {
-		incomplete = append(incomplete, r.olderMembers(&c.Rule)...)
-	}
 	return api.RuleResult{Rule: c.Rule, Incomplete: incomplete}, nil
 }
 
@@ -104,9 +93,6 @@ func checkKind(rule *api.Rule) error {
 }
 
 func (r *Rules) onAdd(ctx context.Context, _ paxos.NodeID, req api.RuleRequest) (changed, error) {
-	if err := r.o.Peers.Require(peers.Capability{Name: "rules", Feature: peers.Rules}); err != nil {
-		return changed{}, err
-	}
 	return r.change(ctx, req.Name, req.By, func(all map[string]stored) (*stored, error) {
 		switch _, exists := all[req.Name]; {
 		case exists && !req.Replace:

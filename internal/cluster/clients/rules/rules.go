@@ -22,16 +22,14 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// These are the prefixes of the settings that hold the rules. A rule's name follows the prefix. Earlier releases
-// would misread an extended rule, for example a rule for writes as one for all statements, so they must not see it.
+// These are the prefixes of the settings that hold the rules. A rule's name follows the prefix.
 const (
-	basicKeys    journal.Prefix[stored] = "rule."
-	extendedKeys journal.Prefix[stored] = "extended_rule."
-	// Earlier releases would also never let an automatic rule expire.
+	basicKeys     journal.Prefix[stored] = "rule."
+	extendedKeys  journal.Prefix[stored] = "extended_rule."
 	automaticKeys journal.Prefix[stored] = "automatic_rule."
 )
 
-// isExtended reports whether only members with Announcement.ExtendedRules can apply a rule.
+// isExtended reports whether a rule is stored under extendedKeys.
 func isExtended(r *api.Rule) bool { return r.Kind != "" || fingerprint.Pattern(r.Statement).IsHashed() }
 
 // allRules returns the rules by name, except for those that have expired.
@@ -42,19 +40,6 @@ func (r *Rules) allRules(s *journal.Settings) map[string]stored {
 	maps.Insert(all, basicKeys.All(s))
 	maps.Insert(all, extendedKeys.All(s))
 	return all
-}
-
-// olderMembers returns a line for RuleResult.Incomplete if members of an earlier release do not fully apply a rule.
-func (r *Rules) olderMembers(rule *api.Rule) []string {
-	switch {
-	case r.o.Peers.Require(peers.Capability{Feature: peers.ExtendedRules}) == nil:
-	case isExtended(rule):
-		return []string{fmt.Sprintf("members that run an earlier release do not apply the rule %s; upgrade them", rule.Name)}
-	case fingerprint.Pattern(rule.Statement).Matcher().Generalizes():
-		return []string{fmt.Sprintf("members that run an earlier release apply the rule %s only to lists of the same length, "+
-			"and with the same TRUE, FALSE, DEFAULT and NOT", rule.Name)}
-	}
-	return nil
 }
 
 // stored is the value of a rule's setting.
@@ -79,9 +64,7 @@ func (s *stored) keys() journal.Prefix[stored] {
 // The peer calls for rules. The leader answers the calls that change a rule. Every
 // member answers callCounts.
 var (
-	callAdd = peers.Declare[api.RuleRequest, changed]("rule_add")
-	// callAddExtended is like callAdd. A leader of an earlier release rejects it instead of dropping conditions.
-	callAddExtended  = peers.Declare[api.RuleRequest, changed]("rule_add_extended")
+	callAdd          = peers.Declare[api.RuleRequest, changed]("rule_add")
 	callAddAutomatic = peers.Declare[automaticRequest, changed]("rule_add_automatic")
 	callMode         = peers.Declare[api.RuleModeRequest, changed]("rule_mode")
 	callRemove       = peers.Declare[api.RuleTarget, changed]("rule_remove")
@@ -111,7 +94,6 @@ type Rules struct {
 func New(o Options) *Rules {
 	r := &Rules{o: o}
 	callAdd.Handle(o.Peers, r.onAdd)
-	callAddExtended.Handle(o.Peers, r.onAdd)
 	callAddAutomatic.Handle(o.Peers, r.onAddAutomatic)
 	callMode.Handle(o.Peers, r.onMode)
 	callRemove.Handle(o.Peers, r.onRemove)
@@ -227,7 +209,6 @@ func (r *Rules) List(ctx context.Context) (api.RuleList, error) {
 				Ended: a.Ended + b.Ended, Running: a.Running + b.Running, Waiting: a.Waiting + b.Waiting}
 		}
 		list.Rules = append(list.Rules, st)
-		list.Incomplete = append(list.Incomplete, r.olderMembers(&rule.Rule)...)
 	}
 	slices.Sort(list.Incomplete)
 	slices.SortFunc(list.Rules, func(a, b api.RuleStatus) int { return cmp.Compare(a.Name, b.Name) })

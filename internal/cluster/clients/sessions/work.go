@@ -10,7 +10,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
@@ -107,14 +106,14 @@ func (c *Clients) LongOperations(ctx context.Context) ([]api.LongOperation, erro
 }
 
 // OwnLongOperations returns the long operations whose clients are connected to this node. There are none without a
-// master. A master of a release before 1.4 does not tell.
+// master.
 func (c *Clients) OwnLongOperations(ctx context.Context) (list []api.LongOperation, err error) {
 	if !c.proxy.IsWorking() || c.peers.Master() == 0 {
 		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
 	defer cancel()
-	if err := callLongOperations.AskMaster(ctx, c.peers, peers.Nothing{}, &list); err != nil && !transport.IsUnknownMethod(err) {
+	if err := callLongOperations.AskMaster(ctx, c.peers, peers.Nothing{}, &list); err != nil {
 		return nil, err
 	}
 	return slices.DeleteFunc(list, func(o api.LongOperation) bool { return o.Via != c.self || o.Work != "" }), nil

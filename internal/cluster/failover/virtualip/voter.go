@@ -31,7 +31,7 @@ type Response struct {
 	// Eligible is set if the member can hold the address. Routed is set if it reaches a master.
 	Eligible bool `json:"able,omitempty"`
 	Routed   bool `json:"routed,omitempty"`
-	// Impairment is the member's Health.Suspected. Earlier releases omit it.
+	// Impairment is the member's Health.Suspected.
 	Impairment int `json:"impairment,omitempty"`
 }
 

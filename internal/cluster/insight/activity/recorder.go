@@ -341,9 +341,6 @@ func (r *Recorder) rank(ctx context.Context, q topQuery) (all ranking, incomplet
 				continue
 			}
 			all.add(s.Statement, s)
-			if q.Digest != "" && s.Counts == nil {
-				incomplete = append(incomplete, fmt.Sprintf("member %d runs an earlier release, which does not report executions over time", reply.Node))
-			}
 		}
 	}
 	return all, slices.Compact(incomplete)

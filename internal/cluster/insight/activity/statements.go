@@ -252,7 +252,7 @@ func difference(d, before diagnostics.Digest) api.StatementTotals {
 type topQuery struct {
 	api.TimeRange
 	Step time.Duration `json:"step_ns"`
-	// Digest, if set, selects the statements whose digest begins with it. Earlier releases ignore it.
+	// Digest, if set, selects the statements whose digest begins with it.
 	Digest string `json:"digest,omitempty"`
 }
 
@@ -303,7 +303,6 @@ func extended(list []uint64, n int) []uint64 {
 }
 
 // stats extends api.StatementStats with a latency histogram and the executions per time step.
-// Members of earlier releases omit both.
 type stats struct {
 	api.StatementStats
 	Latency histogram `json:"latency,omitempty"`

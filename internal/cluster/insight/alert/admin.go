@@ -59,12 +59,6 @@ func (s *Service) List(ctx context.Context) (api.AlertList, error) {
 
 // Set serves api.SetAlert.
 func (s *Service) Set(ctx context.Context, req api.AlertRequest) (api.AlertList, error) {
-	if err := s.peers.Require(peers.Capability{Name: "alerts", Feature: sendsAlerts}); err != nil && req.URL != "" {
-		return api.AlertList{}, err
-	}
-	if err := s.peers.Require(peers.Capability{Name: "the options of webhooks", Feature: tracksAlerts}); err != nil && req.HasOptions() {
-		return api.AlertList{}, err
-	}
 	var at paxos.Instance
 	if err := callSet.CallLeader(ctx, s.peers, req, &at); err != nil {
 		return api.AlertList{}, err

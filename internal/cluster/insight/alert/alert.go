@@ -38,11 +38,6 @@ const (
 	replayWait = time.Minute
 )
 
-var (
-	sendsAlerts  = peers.DeclareFeature("alerts")
-	tracksAlerts = peers.DeclareFeature("alert_records") // announces tracker.Shared, and knows the options of webhooks
-)
-
 // Options connects a Notifier to the other components.
 type Options struct {
 	Dir    string // the data directory
@@ -78,7 +73,6 @@ type Notifier struct {
 type published struct {
 	shared   json.RawMessage
 	records  map[string]tracker.Record
-	alerted  *api.AlertState
 	sends    bool
 	failures map[string]string
 }
@@ -93,9 +87,6 @@ func NewNotifier(o Options) *Notifier {
 
 // Announced returns the value of peers.Announcement.Alerts.
 func (n *Notifier) Announced() json.RawMessage { return n.published.Load().shared }
-
-// Reported returns the value of peers.Announcement.Alerted.
-func (n *Notifier) Reported() *api.AlertState { return n.published.Load().alerted }
 
 // Notices reports the URLs whose last call by this node has failed.
 func (n *Notifier) Notices() (list []api.Problem) {
@@ -172,12 +163,9 @@ func (n *Notifier) observe(ctx context.Context, now *journal.Settings) tracker.O
 }
 
 func peerOf(an peers.Announcement) tracker.Peer {
-	p := tracker.Peer{Sends: sendsAlerts.In(an), Alerted: an.Alerted, Stopping: an.WillLeave, SwitchingOver: an.SwitchingOver}
-	if tracksAlerts.In(an) {
-		p.Shared = &tracker.Shared{}
-		if an.Alerts != nil && json.Unmarshal(an.Alerts, p.Shared) != nil {
-			p.Shared = &tracker.Shared{}
-		}
+	p := tracker.Peer{Stopping: an.WillLeave, SwitchingOver: an.SwitchingOver}
+	if an.Alerts != nil && json.Unmarshal(an.Alerts, &p.Shared) != nil {
+		p.Shared = tracker.Shared{}
 	}
 	return p
 }
@@ -192,7 +180,7 @@ func (n *Notifier) change(f func(*tracker.Tracker)) {
 
 func (n *Notifier) publish() {
 	shared := n.tracker.Shared()
-	p := &published{records: shared.Records, alerted: shared.Alerted(), sends: n.tracker.Sends(), failures: n.tracker.Failures()}
+	p := &published{records: shared.Records, sends: n.tracker.Sends(), failures: n.tracker.Failures()}
 	if shared.Candidate != 0 || len(shared.Records) > 0 {
 		p.shared, _ = json.Marshal(shared) // our own types cannot fail
 	}

@@ -109,7 +109,7 @@ func (w *world) start(id paxos.NodeID) {
 func (w *world) peer(id paxos.NodeID) peers.Announcement {
 	w.Lock()
 	defer w.Unlock()
-	return peers.Announcement{Features: peers.Features(), Alerts: w.nodes[id].Announced()}
+	return peers.Announcement{Alerts: w.nodes[id].Announced()}
 }
 
 func (w *world) status(self paxos.NodeID) api.Status {
@@ -140,7 +140,7 @@ func (w *world) RoundTrip(r *http.Request) (*http.Response, error) {
 	defer w.Unlock()
 	var names string
 	if r.Method == http.MethodPost {
-		var m api.AlertState
+		var m struct{ Problems []api.AlertProblem }
 		body, _ := io.ReadAll(r.Body)
 		if json.Unmarshal(body, &m) != nil || bytes.Contains(body, []byte("private")) {
 			w.t.Errorf("received %s", body)

@@ -50,7 +50,7 @@ func (t target) suffix() string { return strings.TrimSuffix(t.kind+"."+t.name, "
 
 func (t target) key() journal.Key[[]byte] { return URLKey.Key(t.suffix()) }
 
-// options accompany a URL. They are a setting of their own, because release 1.3 reads the URL's.
+// options accompany a URL. They are a setting of their own.
 type options struct {
 	// ID is the log position at which an operator has set the URL, if it has been encrypted again since.
 	ID       paxos.Instance `json:"id,omitempty"`
@@ -59,7 +59,7 @@ type options struct {
 	Secret   []byte         `json:"secret,omitempty"` // encrypted
 }
 
-// options returns the options of a URL, with its ID. They do not apply to a URL that release 1.3 has set later.
+// options returns the options of a URL, with its ID. They do not apply to a URL that was set without them.
 func (t target) options(now *journal.Settings) (o options) {
 	if key := optionsKey.Key(t.suffix()); key.ChangedAt(now) == t.key().ChangedAt(now) {
 		o = key.Get(now)

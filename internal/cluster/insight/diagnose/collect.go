@@ -129,8 +129,6 @@ func query(ctx context.Context, c *api.Client, s source, profile time.Duration) 
 		m.ID, m.Version = d.Node, d.Version
 		m.reported = true
 		m.add(d)
-	case api.ToError(err).Name == "no_such_route":
-		m.Incomplete = append(m.Incomplete, lacks+"the member runs an earlier release")
 	case len(m.files) == 0:
 		m.Incomplete = []string{api.OneLine(err.Error())}
 	default:

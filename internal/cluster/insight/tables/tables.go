@@ -12,7 +12,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/platform/coalesce"
 	"github.com/phxsql/phxsql/internal/platform/problem"
@@ -55,21 +54,17 @@ func New(o Options) *Reporter {
 
 // Report returns the table report for api.GetTables. It inspects the master, because only the
 // master's AUTO_INCREMENT counters include the values that rolled-back and ignored inserts have
-// used up. If no master is reachable, or the master's release lacks the report, it inspects this
-// node's server.
+// used up. If no master is reachable, it inspects this node's server.
 func (r *Reporter) Report(ctx context.Context, q api.TableQuery) (res api.TableReport, err error) {
-	why := "there is no master"
 	if master := r.o.Peers.Master(); master != 0 && r.o.Peers.Reaches(master) {
-		if err = callReport.Call(ctx, r.o.Peers, master, q, &res); !transport.IsUnknownMethod(err) {
-			return res, err
-		}
-		why = "the master runs an earlier release"
+		err = callReport.Call(ctx, r.o.Peers, master, q, &res)
+		return res, err
 	}
 	if r.o.Server == nil {
-		return res, api.Unavailable(problem.NoMaster, why+", and this node is a witness", "ask another member with --addr")
+		return res, api.Unavailable(problem.NoMaster, "there is no master, and this node is a witness", "ask another member with --addr")
 	}
 	res, err = r.own(ctx, r.o.Self, q)
-	res.Incomplete = append([]string{why + ", so the data can be stale and AUTO_INCREMENT counters too low"}, res.Incomplete...)
+	res.Incomplete = append([]string{"there is no master, so the data can be stale and AUTO_INCREMENT counters too low"}, res.Incomplete...)
 	return res, err
 }
 

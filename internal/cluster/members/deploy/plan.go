@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
 	"github.com/phxsql/phxsql/internal/cluster/members/setup"
 	"github.com/phxsql/phxsql/internal/mysql/install"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -250,8 +251,8 @@ func (p *plan) memberName(m *machine) string {
 	return config.HostName(m.name, names)
 }
 
-// checkPrograms refuses to mix up a package manager's files, and to install an earlier release.
-// It warns of a skipped release.
+// checkPrograms refuses to mix up a package manager's files, to install an earlier release, and to
+// skip a release.
 func (p *plan) checkPrograms() {
 	targets := p.programTargets()
 	hasPackage := func(m *machine) bool { return m.Packaged && m.Version == p.o.Version }
@@ -275,8 +276,9 @@ func (p *plan) checkPrograms() {
 				"run the command with that version or a later one")
 			return
 		}
-		if skipsSeveralReleases(member.Version, p.o.Version) {
-			p.note("warning: going from PhxSQL %s to %s skips several releases, which is not supported; upgrade in smaller steps", member.Version, p.o.Version)
+		if member.Version != "" && isEarlier(member.Version, release.PreviousName+".0") {
+			p.fault(nil, fmt.Sprintf("%s runs PhxSQL %s, and an upgrade cannot skip a release", member.DisplayName(), member.Version), release.SkipHint)
+			return
 		}
 	}
 }
@@ -321,13 +323,6 @@ func isEarlier(a, b string) bool {
 	timeA, _, _ := strings.Cut(buildA, ".")
 	timeB, _, _ := strings.Cut(buildB, ".")
 	return timeA != "" && timeA < timeB
-}
-
-// skipsSeveralReleases reports whether more than one minor release lies between two versions.
-func skipsSeveralReleases(from, to string) bool {
-	var major, minor int
-	_, err := fmt.Sscanf(from, "%d.%d", &major, &minor)
-	return err == nil && install.NewerSeries(to, fmt.Sprintf("%d.%d", major, minor+2))
 }
 
 // memberWith returns the cluster's member that satisfies a condition, or nil. A new cluster has no members.

@@ -19,7 +19,7 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-const version = "1.1.0+20270101000000.aaaaaaaa"
+const version = "1.5.0+20270101000000.aaaaaaaa"
 
 // site returns the hosts db1 to db5. The first three are a cluster, whose third member is down.
 func site() map[string]*machine {
@@ -140,7 +140,7 @@ func TestPlanDoesWhatIsMissingOrRefuses(t *testing.T) {
 		{"db1 db2", Options{Upgrade: true}, nil, "the host of db3 is not listed"},
 		{"db1 db2 db4", Options{Upgrade: true, Replace: "db3"}, nil, "[db4=4 voter for 3]"},
 		{"db1 db4", Options{}, func(h hosts) { h["db4"].Version, h["db4"].Packaged = "1.0.0", true }, "with --package"},
-		{"db1 db4", Options{}, func(h hosts) { h["db1"].Status.Members[1].Version = "1.1.0+20270101000001.00000000" }, "later than this program"},
+		{"db1 db4", Options{}, func(h hosts) { h["db1"].Status.Members[1].Version = "1.5.0+20270101000001.00000000" }, "later than this program"},
 		{"db1 db4", Options{}, func(h hosts) { h["db1"].Status.Members[1].Version = "1.10.0" }, "later than this program"},
 	} {
 		all := site()
@@ -181,16 +181,16 @@ func expectDryRunShowsHosts(t *testing.T, p *plan) {
 	}
 }
 
-func TestPlanWarnsOfSeveralSkippedReleases(t *testing.T) {
-	for target, want := range map[string]bool{
-		"1.1.9": false, "1.2.0+20270201000000.bbbbbbbb": false, "1.3.0": false,
-		"1.4.0": true, "1.10.0": true, "2.1.0": true,
+func TestPlanRefusesSkippedRelease(t *testing.T) {
+	for running, want := range map[string]bool{
+		"0.0.0+20261226134145.2aca8ef9": true, "1.3.0+20270104033130.4de5a72f": true, "1.3.12": true, "1.4.0": false, "1.4.1+20270201000000.bbbbbbbb": false,
+		"": false, // a member that is down can have no known version
 	} {
 		all := site()
-		all["db1"].Status.Members[2].Version = "" // a member that is down can have no known version
-		p := makePlan(&Options{Version: target, Upgrade: true, Replace: "db3"}, []*machine{all["db1"], all["db2"], all["db4"]})
-		if got := strings.Contains(fmt.Sprint(p.notes), "skips several releases"); got != want {
-			t.Errorf("from %s to %s: the notes are %q", version, target, p.notes)
+		all["db1"].Status.Members[2].Version = running
+		p := makePlan(&Options{Version: "2.0.0", Upgrade: true, Replace: "db3"}, []*machine{all["db1"], all["db2"], all["db4"]})
+		if got := strings.Contains(fmt.Sprint(p.faults), "upgrade all members to PhxSQL 1.4 first"); got != want {
+			t.Errorf("from %q: the faults are %q", running, p.faults)
 		}
 	}
 }

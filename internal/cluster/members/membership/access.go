@@ -42,7 +42,7 @@ func (t *TokenService) createAccess(ctx context.Context, req api.TokenRequest) (
 	var r tokenRecord
 	err := callAddAccess.CallLeader(ctx, t.o.Peers, t.addRequest(req, secret), &r)
 	if err != nil {
-		return api.TokenResult{}, peers.ExplainOldRelease(err)
+		return api.TokenResult{}, err
 	}
 	token := identity.Access{Secret: secret, Authority: t.o.Secret.AuthorityKey()}
 	return api.TokenResult{ID: tokenID(r.Hash), Token: token.String(), Role: r.Role, Access: api.AccessName(r.Role), Name: r.Name, Expires: r.Expires}, nil

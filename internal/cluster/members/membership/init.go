@@ -314,13 +314,8 @@ func (s *Service) firstUser(ctx context.Context, req api.InitRequest, res api.In
 	return res, nil
 }
 
-// setDefaults skips a master of an earlier release. The members' status then reports the missing settings.
 func (s *Service) setDefaults(ctx context.Context) error {
-	err := callSetDefaults.Call(ctx, s.o.Peers, s.o.Peers.Master(), peers.Nothing{}, nil)
-	if transport.IsUnknownMethod(err) {
-		return nil
-	}
-	return err
+	return callSetDefaults.Call(ctx, s.o.Peers, s.o.Peers.Master(), peers.Nothing{}, nil)
 }
 
 func (s *Service) onSetDefaults(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (peers.Nothing, error) {

@@ -197,10 +197,7 @@ func (k *Keys) VerifyClient(cs *tls.ConnectionState) error {
 // log.
 const keyCheckInterval = time.Second
 
-// FeaturesKey is the key prefix for what the members support. The node ID follows it.
-const FeaturesKey journal.Prefix[peers.FeatureRecord] = "member.features."
-
-// RunRegistration records the keys and features of all members in the log while this node is the leader.
+// RunRegistration records the keys of all members in the log while this node is the leader.
 // It also revokes the tokens of former secrets. It runs until ctx ends.
 func (k *Keys) RunRegistration(ctx context.Context) {
 	for range retry.Every(ctx, keyCheckInterval) {
@@ -216,11 +213,6 @@ func (k *Keys) RunRegistration(ctx context.Context) {
 		}
 		missing := func(now *journal.Settings) (entry.Change, error) {
 			c, err := trustOf(now).missing(now, v.Members, announced, k.acceptedSecrets())
-			for _, m := range v.Members.List {
-				if r, changed := k.o.Peers.CurrentRecord(m.ID); changed {
-					err = errors.Join(err, FeaturesKey.Key(fmt.Sprint(m.ID)).Set(&c, r))
-				}
-			}
 			if err != nil {
 				return c, err
 			}

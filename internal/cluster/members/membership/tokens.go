@@ -129,7 +129,7 @@ func (t *TokenService) RevokeToken(ctx context.Context, req api.RevokeRequest) (
 		call = callRevokeAccess
 	}
 	err := call.CallLeader(ctx, t.o.Peers, req, &res)
-	return res, peers.ExplainOldRelease(err)
+	return res, err
 }
 
 func (t *TokenService) onRevokeToken(ctx context.Context, _ paxos.NodeID, req api.RevokeRequest) (api.TokenInfo, error) {

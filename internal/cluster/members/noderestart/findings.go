@@ -21,7 +21,7 @@ import (
 func (r *Restarter) CheckEngine(ctx context.Context, q api.EngineQuery) (api.EngineReport, error) {
 	var report api.EngineReport
 	if err := callFindings.AskMaster(ctx, r.o.Peers, q, &report); err != nil {
-		return report, peers.ExplainOldRelease(err)
+		return report, err
 	}
 	if !install.NewerSeries(report.Release, report.Running) {
 		return report, nil
@@ -38,7 +38,7 @@ func (r *Restarter) CheckEngine(ctx context.Context, q api.EngineQuery) (api.Eng
 	}
 	for _, reply := range callTryOptions.CallEach(ctx, r.o.Peers, peers.IDs(r.o.Group.Leader().Members.List), q) {
 		if reply.Err != nil {
-			return report, fmt.Errorf("check the options of member %d: %w", reply.Node, peers.ExplainOldRelease(reply.Err))
+			return report, fmt.Errorf("check the options of member %d: %w", reply.Node, reply.Err)
 		}
 		if reply.Value != "" {
 			options.Affected = append(options.Affected, fmt.Sprintf("member %d: %s", reply.Node, reply.Value))

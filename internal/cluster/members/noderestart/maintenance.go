@@ -18,8 +18,7 @@ var (
 	callMaintenanceSelf = peers.Declare[maintenanceRequest, peers.Nothing]("maintenance_self")
 )
 
-// maintenanceRequest places or releases holds on a member. Releases before 1.4 know only the fields up to End, and the
-// embedded ones.
+// maintenanceRequest places or releases holds on a member.
 type maintenanceRequest struct {
 	restartRequest
 	End bool `json:"end,omitempty"`
@@ -46,12 +45,6 @@ func (r *Restarter) SetMaintenance(ctx context.Context, req api.MaintenanceReque
 	}
 	if req.End {
 		return res, callMaintenanceSelf.Call(ctx, r.o.Peers, id, call, nil)
-	}
-	if err := r.o.Peers.Require(peers.Capability{Name: "maintenance", Feature: peers.Maintenance}); err != nil {
-		return res, err
-	}
-	if err := r.o.Planned.CheckInterruption(req.Interruption); err != nil {
-		return res, err
 	}
 	return res, callMaintenance.CallLeader(ctx, r.o.Peers, call, nil)
 }
@@ -84,7 +77,7 @@ func (r *Restarter) onMaintenance(ctx context.Context, _ paxos.NodeID, req maint
 		if err := callMaintenanceSelf.Call(ctx, r.o.Peers, req.ID, req, nil); err != nil || req.ID == r.o.Self {
 			return err
 		}
-		// The next operation must see that the member is leaving, and release 1.2 does not say so when it is polled.
+		// The next operation must see that the member is leaving, also if it does not poll the members.
 		_, err := retry.Within(ctx, peers.AnnouncedWithin, 10*time.Millisecond, func() (bool, error) {
 			an, _ := r.o.Peers.Alive(req.ID)
 			return an.Leaving(), nil

@@ -237,7 +237,7 @@ func (r *Restarter) onRestartSelf(ctx context.Context, _ paxos.NodeID, req resta
 
 // CheckRestart returns the refusal of a member that could not start again. Releases before 1.4 lack the call.
 func (r *Restarter) CheckRestart(ctx context.Context, id paxos.NodeID) error {
-	return peers.ExplainOldRelease(callCheckSelf.Call(ctx, r.o.Peers, id, peers.Nothing{}, nil))
+	return callCheckSelf.Call(ctx, r.o.Peers, id, peers.Nothing{}, nil)
 }
 
 func (r *Restarter) checkSelf(ctx context.Context) error {

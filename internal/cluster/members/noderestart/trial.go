@@ -7,7 +7,6 @@ import (
 	"os"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/defects"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
@@ -31,7 +30,7 @@ const (
 func (r *Restarter) TryEngine(ctx context.Context, req api.TrialRequest) (api.TrialResult, error) {
 	var res api.TrialResult
 	err := callTrial.Call(ctx, r.o.Peers, req.Member, req, &res)
-	return res, peers.ExplainOldRelease(err)
+	return res, err
 }
 
 func (r *Restarter) onTrial(ctx context.Context, _ paxos.NodeID, req api.TrialRequest) (api.TrialResult, error) {

@@ -30,7 +30,6 @@ const (
 	HandOver      Action = "hand over"      // makes the operation's new master, or any other member, the master
 	PinMaster     Action = "pin the master" // keeps the role from returning to a preferred member
 	PlaceHold     Action = "place the hold"
-	RetryDrain    Action = "retry the drain" // makes a member of release 1.3 try again at once
 	ConfirmHold   Action = "confirm the hold"
 	ReleaseHolds  Action = "release the holds"
 	CheckRestart  Action = "check the restart" // whether the node could start with what is on its disk

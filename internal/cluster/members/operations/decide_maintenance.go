@@ -58,8 +58,7 @@ func (d *decider) declareSafe() Decision {
 }
 
 // readmission returns what to wait for until the load balancers use the members that have returned, or "". A leaving
-// node waits too, but not if it runs an earlier release or restarts only mysqld, and only after the leader has checked
-// the quorum.
+// node waits too, but not if it restarts only mysqld, and only after the leader has checked the quorum.
 func (d *decider) readmission() string {
 	i := slices.IndexFunc(d.Status.Members, func(m api.MemberStatus) bool { return m.ID != d.member.ID && m.Alive && m.Balancers.Readmitting })
 	if i < 0 || d.member.Service.Withdrawn() || d.elapsed() >= d.timeout() {
@@ -109,9 +108,7 @@ func (d *decider) drain() Decision {
 		if d.elapsed() >= time.Duration(d.op.MaxWait) {
 			return d.fail(api.Refused(p.Name, p.Reason, p.Hint))
 		}
-		next := d.paced(RetryDrain)
-		next.Obstacle = cmp.Or(SwitchoverObstacle(m), p)
-		return next
+		return Decision{Obstacle: cmp.Or(SwitchoverObstacle(m), p)} // the member retries by itself
 	}
 	state := m.Service.Describe()
 	if m.Maintenance.Obstacle != "" {

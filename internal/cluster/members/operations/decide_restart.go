@@ -61,12 +61,6 @@ func (d *decider) plan() Decision {
 	if err != nil {
 		return d.fail(err)
 	}
-	if slices.ContainsFunc(d.Status.Members, func(m api.MemberStatus) bool { return m.Alive && m.Service == "" }) {
-		if d.op.EngineOnly || d.op.DrainWait != nil {
-			return d.fail(api.Refused("old_release", "a member runs a release of PhxSQL that knows neither --drain-wait nor --engine-only", "omit the flag"))
-		}
-		d.op.Patch = false
-	}
 	if err := checkCapacity(d.Status, todo, d.op.EngineOnly || d.op.Patch); err != nil {
 		return d.fail(err)
 	}

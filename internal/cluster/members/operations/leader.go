@@ -82,7 +82,7 @@ func (l leader) request(ctx context.Context, op api.PlannedOperation, a Action) 
 		err = l.o.Restarter.CheckRestart(ctx, member)
 	case RestartNode, RestartEngine:
 		_, err = l.o.Restarter.RestartMember(ctx, api.RestartRequest{Member: fmt.Sprint(member), DrainWait: op.DrainWait, EngineOnly: a == RestartEngine})
-	case RetryDrain, HandOver: // a member that supports operations retries its drain by itself
+	case HandOver: // see handOver
 	}
 	return err
 }

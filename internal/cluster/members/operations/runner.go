@@ -19,9 +19,6 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// capability is what each member needs, because any member can become the leader or be held.
-var capability = peers.Capability{Name: "recorded operations", Feature: peers.DeclareFeature("operations"), Strict: true}
-
 // The peer calls, which are sent to the leader.
 var (
 	callStart  = peers.Declare[api.OperationRequest, api.PlannedOperation]("operation_start")
@@ -91,15 +88,12 @@ func (r *Runner) recordsOf(s *journal.Settings) records {
 
 // Start records an operation. It can be called on any member.
 func (r *Runner) Start(ctx context.Context, req api.OperationRequest) (op api.PlannedOperation, err error) {
-	if err := r.o.Peers.Require(capability); err != nil {
-		return op, err
-	}
 	if req.Kind == api.OperationSwitchover {
 		err = callStart.CallMaster(ctx, r.o.Peers, 0, req, &op)
 	} else {
 		err = callStart.CallLeader(ctx, r.o.Peers, req, &op)
 	}
-	return op, peers.ExplainOldRelease(err)
+	return op, err
 }
 
 func (r *Runner) onStart(ctx context.Context, _ paxos.NodeID, req api.OperationRequest) (api.PlannedOperation, error) {
@@ -134,7 +128,7 @@ func (r *Runner) onStart(ctx context.Context, _ paxos.NodeID, req api.OperationR
 // Cancel ends a running operation. It can be called on any member.
 func (r *Runner) Cancel(ctx context.Context, req api.CancelRequest) (op api.PlannedOperation, err error) {
 	err = callCancel.CallLeader(ctx, r.o.Peers, req, &op)
-	return op, peers.ExplainOldRelease(err)
+	return op, err
 }
 
 func (r *Runner) onCancel(ctx context.Context, _ paxos.NodeID, req api.CancelRequest) (op api.PlannedOperation, err error) {

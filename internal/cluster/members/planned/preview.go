@@ -17,16 +17,6 @@ import (
 // callPreview asks the master what a switchover to a member, or to any if that is 0, would do.
 var callPreview = peers.Declare[paxos.NodeID, api.SwitchoverPreview]("switchover_preview")
 
-var forecasts = peers.Capability{Name: "--dry-run or --no-interrupt", Feature: peers.DeclareFeature("switchover_forecast")}
-
-// CheckInterruption returns an error if a member's release would ignore the operator's choice.
-func (c *Coordinator) CheckInterruption(i api.Interruption) error {
-	if !i.NoInterrupt { // an earlier release accepts all interruptions
-		return nil
-	}
-	return c.o.Peers.Require(forecasts)
-}
-
 // Preview returns what a switchover would do, and changes nothing. It can be called on any member.
 func (c *Coordinator) Preview(ctx context.Context, q api.SwitchoverQuery) (res api.SwitchoverPreview, err error) {
 	target, err := c.Find(q.To)
@@ -34,7 +24,7 @@ func (c *Coordinator) Preview(ctx context.Context, q api.SwitchoverQuery) (res a
 		return res, err
 	}
 	err = callPreview.AskMaster(ctx, c.o.Peers, target, &res)
-	return res, peers.ExplainOldRelease(err)
+	return res, err
 }
 
 func (c *Coordinator) onPreview(ctx context.Context, _ paxos.NodeID, to paxos.NodeID) (res api.SwitchoverPreview, err error) {

@@ -21,7 +21,7 @@ func (c *Coordinator) PreviewDrain(ctx context.Context, q api.DrainQuery) (res a
 		return res, err
 	}
 	err = callPreviewDrain.Call(ctx, c.o.Peers, id, peers.Nothing{}, &res)
-	return res, peers.ExplainOldRelease(err)
+	return res, err
 }
 
 func (c *Coordinator) onPreviewDrain(ctx context.Context, from paxos.NodeID, _ peers.Nothing) (api.SwitchoverPreview, error) {

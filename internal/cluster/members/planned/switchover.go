@@ -20,7 +20,7 @@ var callSwitchover = peers.Declare[switchoverRequest, peers.Nothing]("switchover
 
 type switchoverRequest struct {
 	To paxos.NodeID `json:"to"` // 0 means any member
-	// For is the change for which the master makes way. Releases before 1.3 ignore it.
+	// For is the change for which the master makes way.
 	For capacity.Change `json:"for,omitzero"`
 	api.Interruption
 }
@@ -30,7 +30,7 @@ type switchoverRequest struct {
 // the member that its settings prefer as the master.
 func (c *Coordinator) Switchover(ctx context.Context, req api.SwitchoverRequest) (res api.SwitchoverResult, err error) {
 	target, err := c.Find(req.To)
-	if err = cmp.Or(err, c.CheckInterruption(req.Interruption)); err != nil {
+	if err != nil {
 		return res, err
 	}
 	began := time.Now()

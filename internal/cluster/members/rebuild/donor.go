@@ -18,15 +18,7 @@ import (
 )
 
 // callOffer is the peer call that asks a member whether it can be a donor.
-var callOffer = peers.Declare[offerRequest, offer]("copy_offer")
-
-type offerRequest struct {
-	// Inherits is set if the recipient can accept a clone that contains harmless errant
-	// transactions. These have GTIDs that are not in the replicated log, but changed no data. A
-	// recipient that runs an earlier PhxSQL release would treat such a clone as diverged, and would
-	// clone again.
-	Inherits bool `json:"inherits,omitempty"`
-}
+var callOffer = peers.Declare[peers.Nothing, offer]("copy_offer")
 
 // offer describes a node's availability as a donor.
 type offer struct {
@@ -48,7 +40,7 @@ type offer struct {
 // This prevents a deadlock. The recipient votes in elections, but accepts no log entries until it
 // has the clone. If the quorum needs the recipient, the leader therefore cannot become the master
 // before the clone is complete.
-func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, req offerRequest) (offer, error) {
+func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, _ peers.Nothing) (offer, error) {
 	n, _ := s.o.Node.State()
 	o := offer{Node: s.o.Self, Version: s.o.Version(), Admin: s.o.Admin}
 	leads := n.State == api.StateMaster || (n.State == api.StatePromoting && n.AwaitsEpoch)
@@ -61,8 +53,6 @@ func (s *Rebuilder) onOffer(ctx context.Context, _ paxos.NodeID, req offerReques
 		o.Refusal = "it is the donor for another member"
 	case s.o.Node.Altering(ctx):
 		o.Refusal = "it is applying an ALTER TABLE"
-	case !req.Inherits && !s.o.Node.Harmless(ctx).Empty():
-		o.Refusal = "it has GTIDs that are not in the log yet"
 	default:
 		var err error
 		if o.Bytes, err = s.o.Server.Data.Size(); err != nil {
@@ -180,7 +170,7 @@ func (s *Rebuilder) awaitDonor(ctx context.Context) (offer, error) {
 func (s *Rebuilder) findDonor(ctx context.Context) (offer, error) {
 	now := time.Now()
 	failures, waited := s.donors.search(now)
-	offers, failed := callOffer.AskOthers(ctx, s.o.Peers, offerRequest{Inherits: true})
+	offers, failed := callOffer.AskOthers(ctx, s.o.Peers, peers.Nothing{})
 	o, err := chooseDonor(offers, s.o.Version(), failures)
 	if err != nil {
 		return o, errors.Join(append([]error{err}, failed...)...)

@@ -1,14 +1,9 @@
 package rebuild
 
 import (
-	"context"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/harness/memlog"
-	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -63,27 +58,5 @@ func TestLeastLaggedFollowerIsPreferredAsDonor(t *testing.T) {
 	d.endSearch()
 	if failures, waited := d.search(now.Add(time.Minute)); waited != 0 || failures[2] != maxDonorFailures {
 		t.Errorf("after a copy: waited %v, failures %v", waited, failures)
-	}
-}
-
-// flushedFollower is a healthy follower with harmless errant transactions: its server has GTIDs
-// that are not in the replicated log, but that changed no data.
-type flushedFollower struct {
-	Node
-	harmless *gtid.Set
-}
-
-func (flushedFollower) State() (State, bool) {
-	return State{State: api.StateFollower, Intact: true}, true
-}
-func (flushedFollower) Altering(context.Context) bool        { return false }
-func (n flushedFollower) Harmless(context.Context) *gtid.Set { return n.harmless }
-
-// A member with harmless errant transactions refuses to be the donor for a recipient that runs an
-// earlier PhxSQL release. That recipient would treat the cloned data as diverged.
-func TestErrantGTIDsAreNotOfferedToEarlierRelease(t *testing.T) {
-	s := &Rebuilder{o: Options{Version: func() string { return "9.7.4" }, Node: flushedFollower{harmless: memlog.Set(t, memlog.GTID(1).String())}}}
-	if o, err := s.onOffer(t.Context(), 2, offerRequest{}); err != nil || !strings.Contains(o.Refusal, "not in the log") {
-		t.Errorf("offer %+v, %v", o, err)
 	}
 }

@@ -212,7 +212,7 @@ func (s *Rebuilder) measureReplay(ctx context.Context, n State) {
 	if !s.replay.note(n.Data, d.Bytes, int64(passed), time.Now()) {
 		return
 	}
-	offers, _ := callOffer.AskOthers(ctx, s.o.Peers, offerRequest{})
+	offers, _ := callOffer.AskOthers(ctx, s.o.Peers, peers.Nothing{})
 	o, err := chooseDonor(offers, s.o.Version(), nil)
 	if err != nil {
 		return // no donor, so the replay continues

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"time"
 
@@ -14,9 +13,9 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
-// driver is the operations.Executor of an operation that the cluster does not record, because a member's release is
-// older than 1.4, or because it changes the MySQL series. It keeps the record in memory, and uses the API routes of
-// those releases. The operation ends with the command.
+// driver is the operations.Executor of an operation that the cluster does not record, because it has no
+// leader, or because the operation changes the MySQL series. It keeps the record in memory, so the operation ends with
+// the command.
 type driver struct {
 	client *api.Client
 	report report
@@ -28,7 +27,7 @@ type driver struct {
 	hold   *assumedHold
 }
 
-// assumedHold stands for the operation's hold on its current member, which may know no owners.
+// assumedHold stands for the operation's hold on its current member, because the member records only the caller.
 type assumedHold struct {
 	placed time.Time
 	// isShared is set if the member was already in maintenance, which the operation must then not end.
@@ -50,7 +49,10 @@ func (d *driver) run(ctx context.Context, req api.OperationRequest) (_ api.Plann
 	if d.restart != nil {
 		d.op.Progress.Boots = nil // an earlier restart has not changed the series
 	} else if req.Kind.Restarts() {
-		engines, _ := api.ListEngines.Call(ctx, d.client) // an error is ignored, because earlier releases lack this API route
+		engines, err := api.ListEngines.Call(ctx, d.client)
+		if err != nil {
+			return d.op, err
+		}
 		if err := operations.CheckSeries(d.op, engines); err != nil {
 			return d.op, err
 		}
@@ -121,9 +123,6 @@ func (d *driver) showHold() {
 	case d.hold == nil:
 	case m != nil:
 		d.hold.isShown = true
-		if len(m.Holds) == 0 && d.hold.isShared {
-			m.Holds = []api.Hold{{}}
-		}
 		if own := operations.HoldOf(d.op); !d.hold.isLeft && !slices.Contains(m.Holds, own) {
 			m.Holds = append(m.Holds, own)
 		}
@@ -152,7 +151,7 @@ func (d *driver) Perform(ctx context.Context, op api.PlannedOperation, a operati
 		if _, err = api.SetMaintenance.Call(ctx, d.client, begin); err == nil {
 			d.hold = &assumedHold{placed: time.Now(), isShared: m.Maintenance != nil, hadRefusal: m.Maintenance != nil && m.Maintenance.Refusal != nil}
 		}
-	case operations.RetryDrain, operations.ConfirmHold:
+	case operations.ConfirmHold:
 		_, err = api.SetMaintenance.Call(ctx, d.client, begin)
 	case operations.ReleaseHolds:
 		err = d.release(ctx)
@@ -170,18 +169,14 @@ func (d *driver) release(ctx context.Context) error {
 		d.hold.isLeft = true
 		return nil
 	}
-	if m.Service == "" { // an earlier release knows no maintenance
-		return nil
-	}
-	hasOwners := slices.ContainsFunc(m.Holds(), func(h api.Hold) bool { return h.By != "" }) // otherwise the node may refuse the field
 	_, err := api.SetMaintenance.Call(ctx, d.client,
-		api.MaintenanceRequest{Member: fmt.Sprint(m.ID), End: true, AcceptOtherOwner: d.op.AcceptOtherOwner && hasOwners})
+		api.MaintenanceRequest{Member: fmt.Sprint(m.ID), End: true, AcceptOtherOwner: d.op.AcceptOtherOwner})
 	return err
 }
 
 func (d *driver) Harm(ctx context.Context, period time.Duration) api.Harm {
 	harm, err := api.ListInterruptedSessions.Call(ctx, d.client, api.HarmQuery{Last: period})
-	if err != nil && api.ToError(err).Status != http.StatusNotFound { // an earlier release lacks the route
+	if err != nil {
 		harm.Incomplete = []string{api.OneLine(err.Error())}
 	}
 	return harm

@@ -9,6 +9,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/members/operations"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -29,7 +30,7 @@ func run(ctx context.Context, c *api.Client, req api.OperationRequest, out io.Wr
 	}
 	addFallbacks(c, st)
 	op, err := start(ctx, c, req)
-	if isUnsupported(err, req) {
+	if needsNoLeader := req.Kind == api.OperationEndMaintenance || req.EngineOnly; needsNoLeader && isRefusal(err, "no_leader") {
 		return (&driver{client: c, report: report{out: out}}).run(ctx, req)
 	}
 	if err != nil {
@@ -51,14 +52,7 @@ func start(ctx context.Context, c *api.Client, req api.OperationRequest) (api.Pl
 		err = api.Unavailable("unknown_outcome", "the command was interrupted, but the cluster may have recorded the operation",
 			"see 'phxsql operation list'").Because(err)
 	}
-	return op, err
-}
-
-// isUnsupported reports whether the cluster could not record an operation that a command can still drive. The end of
-// maintenance and a restart of mysqld need no leader.
-func isUnsupported(err error, req api.OperationRequest) bool {
-	needsNoLeader := req.Kind == api.OperationEndMaintenance || req.EngineOnly
-	return isRefusal(err, "no_such_route") || isRefusal(err, "old_release") || (needsNoLeader && isRefusal(err, "no_leader"))
+	return op, peers.ExplainSkippedRelease(err)
 }
 
 // Follow prints the progress of an operation until it has ended, and returns its record and its error.
@@ -95,7 +89,7 @@ func follow(ctx context.Context, c *api.Client, st api.Status, op api.PlannedOpe
 		switch now, err := readRecord(ctx, c, st, op.ID); {
 		case err == nil && now.Progress.Revision >= op.Progress.Revision: // another member may know less
 			op, answered = now, time.Now()
-		case err != nil && ctx.Err() == nil && (time.Since(answered) > patience || isRefusal(err, "no_such_route")):
+		case err != nil && ctx.Err() == nil && time.Since(answered) > patience:
 			return op, lost(op, err)
 		}
 	}

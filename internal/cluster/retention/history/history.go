@@ -20,9 +20,6 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Shared says that a member answers the calls of this package.
-var Shared = peers.DeclareFeature("shared_history")
-
 var callStart = peers.Declare[startRequest, startResponse]("history_start")
 
 const (
@@ -85,7 +82,7 @@ func (h *History) holders(before paxos.Instance) (found []holder) {
 func (h *History) announced() (all []holder) {
 	now := time.Now()
 	for _, m := range h.o.Members() {
-		if an, age, ok := h.o.Peers.Get(m.ID, now); ok && m.ID != h.o.Self && age < absenceLimit && Shared.In(an) {
+		if an, age, ok := h.o.Peers.Get(m.ID, now); ok && m.ID != h.o.Self && age < absenceLimit {
 			all = append(all, holder{id: m.ID, first: an.Member.Log.First, chosen: an.Member.Log.Chosen, alive: age < peers.AliveFor})
 		}
 	}

@@ -105,7 +105,7 @@ const running = -time.Hour
 func announce(cluster map[paxos.NodeID]*member, age time.Duration) {
 	for id, m := range cluster {
 		log := api.Log{First: m.log.first, Chosen: m.log.Chosen()}
-		an := peers.Announcement{Boot: fmt.Sprint(age, log), Features: []peers.Feature{Shared}, Member: api.MemberStatus{Log: log}}
+		an := peers.Announcement{Boot: fmt.Sprint(age, log), Member: api.MemberStatus{Log: log}}
 		cluster[3].o.Peers.Put(id, an, time.Now().Add(-age))
 	}
 }

@@ -285,17 +285,10 @@ func (k *Registry) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderReq
 			return entry.Change{}, api.Refused("too_many_readers",
 				fmt.Sprintf("the log is already retained for %d readers", maxKept), "remove one with 'phxsql reader forget NAME'")
 		}
-		if err := k.o.Peers.Require(retainsLog); err != nil {
-			return entry.Change{}, err
-		}
 		return readerKeys.Key(req.Name).Change(req.By, "kept")
 	})
 	return k.lookup(req.Name), err
 }
-
-// retainsLog checks that a member's PhxSQL release can retain the log for registered readers. An
-// earlier release would ignore a reader's registration.
-var retainsLog = peers.Capability{Name: "retaining the log for readers", Feature: peers.KeepsReaders}
 
 func (k *Registry) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
 	was := k.lookup(req.Name)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/cluster/retention/history"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -16,7 +15,7 @@ import (
 type memberLog struct {
 	id            paxos.NodeID
 	first, chosen paxos.Instance
-	// supplies is set if the member is up, and its release can pass its log on to the others.
+	// supplies is set if the member is up, so that it can pass its log on to the others.
 	supplies bool
 }
 
@@ -25,8 +24,7 @@ func (k *Registry) memberLogs(now time.Time) []memberLog {
 	logs := []memberLog{{id: k.o.Self, first: k.o.First(), chosen: k.o.Journal.Through(), supplies: true}}
 	for _, m := range k.o.Members() {
 		if an, age, ok := k.o.Peers.Get(m.ID, now); ok && m.ID != k.o.Self {
-			supplies := age < peers.AliveFor && history.Shared.In(an)
-			logs = append(logs, memberLog{id: m.ID, first: an.Member.Log.First, chosen: an.Member.Log.Chosen, supplies: supplies})
+			logs = append(logs, memberLog{id: m.ID, first: an.Member.Log.First, chosen: an.Member.Log.Chosen, supplies: age < peers.AliveFor})
 		}
 	}
 	return logs

@@ -41,8 +41,7 @@ const (
 	accountRule = "accounts/1"
 	revokeRule  = "partial_revokes/1"
 	// nonASCII is a prefix for rule names. For example, "accounts/1" compares the grant table rows
-	// that are pure ASCII, and "non_ascii_accounts/1" compares the other rows. Earlier releases can
-	// compare only the ASCII rows, so the other rows need a separate rule.
+	// that are pure ASCII, and "non_ascii_accounts/1" compares the other rows.
 	nonASCII = "non_ascii_"
 )
 

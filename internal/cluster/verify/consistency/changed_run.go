@@ -9,9 +9,9 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -45,9 +45,9 @@ const (
 )
 
 var (
-	callSettle        = peers.Declare[peers.Nothing, peers.Nothing]("changes_verify") // to a follower
-	callChangeSums    = peers.Declare[changesRequest, []Sum]("changes_sums")          // to the master
-	callCompareChange = peers.Declare[Chunk, peers.Nothing]("changes_compare")        // to the master
+	callSettle        = peers.Declare[peers.Nothing, peers.Nothing]("changes_verify").Since(release.V5) // to a follower
+	callChangeSums    = peers.Declare[changesRequest, []Sum]("changes_sums").Since(release.V5)          // to the master
+	callCompareChange = peers.Declare[Chunk, peers.Nothing]("changes_compare").Since(release.V5)        // to the master
 )
 
 // changesRequest asks for the checksums of chunks, once the server has executed a GTID set.
@@ -84,6 +84,7 @@ func (a *Checker) serveChanges(ctx context.Context) {
 		case s.Master || !a.o.Settings().Enabled:
 			a.changes.expire(began)
 		case master == 0 || master == a.o.Self || s.Unable != "" || s.Unverified:
+		case !callChangeSums.Available(a.o.Peers): // the changes wait for the end of the upgrade
 		default:
 			if err := a.verifyChanges(ctx, master); err != nil {
 				a.o.Logger.Debug("changed definitions not verified", telemetry.KeyError, err)
@@ -120,7 +121,7 @@ func (a *Checker) verifyChanges(ctx context.Context, master paxos.NodeID) error 
 	var failed error
 	for _, batch := range batches {
 		err := a.verifyBatch(ctx, session, master, batch)
-		if err == nil || transport.IsUnknownMethod(err) { // a master of 1.4 cannot compare them
+		if err == nil {
 			a.changes.remove(batch)
 		} else if failed == nil {
 			failed = err
@@ -255,13 +256,13 @@ func (a *Checker) onSettle(ctx context.Context, master paxos.NodeID, _ peers.Not
 // VerifyChanges is called on the master. It makes a member verify at once what the statements that
 // it has executed have changed. It returns a refusal unless all of that equals the master's.
 func (a *Checker) VerifyChanges(ctx context.Context, node paxos.NodeID) *api.Error {
-	if !a.o.Settings().Enabled || a.o.State().Unverified {
+	if !a.o.Settings().Enabled || a.o.State().Unverified || !callSettle.Available(a.o.Peers) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleLimit)
 	defer cancel()
 	err := callSettle.Call(ctx, a.o.Peers, node, peers.Nothing{}, nil)
-	if err == nil || transport.IsUnknownMethod(err) { // a member of 1.4 cannot verify them
+	if err == nil {
 		return nil
 	}
 	return api.Refused(UnverifiedName, fmt.Sprintf("node %d has not verified the latest DDL and account statements: %v", node, err),

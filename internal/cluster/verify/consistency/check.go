@@ -28,7 +28,6 @@
 //     cannot be computed, for example after DDL, the result is unknown and is not a difference.
 //   - No metadata lock is held between two queries, and a query ends when a lock request for its
 //     table is pending. A locked table is retried or reported, and never causes a rebuild.
-//   - A round uses the newest checksum version that all its participants support.
 //   - A repair is not written to the binary log, and changes no GTID set. A repair of rows is one
 //     transaction, which commits only if the resulting rows match the master's. A repair of
 //     definitions never drops a table that has rows.
@@ -75,10 +74,6 @@ type Cursor struct {
 	Large bool             `json:"large,omitempty"` // the next chunk is large; see Chunk
 }
 
-func descends(key []table.KeyValue) bool {
-	return slices.ContainsFunc(key, func(v table.KeyValue) bool { return v.Descending })
-}
-
 // Chunk is the unit of comparison, normally the rows in a key range of a table.
 //
 // If the field Rule is set, the chunk covers accounts, object definitions or secondary index
@@ -95,15 +90,8 @@ type Chunk struct {
 	Rule   string `json:"rule,omitempty"`
 	Engine string `json:"engine,omitempty"`
 	Scope  Scope  `json:"scope,omitzero"` // only for the rules in changedSources
-	// Checksum is the version of the row checksums. Older releases neither send nor read it.
+	// Checksum is the version of the row checksums.
 	Checksum table.Checksum `json:"checksum,omitempty"`
-}
-
-// extended reports whether earlier releases would misread the chunk, for example because it uses a
-// descending key or compares indexes. A member is asked to compare an extended chunk only if the
-// member has declared that its release supports extended chunks.
-func (p Chunk) extended() bool {
-	return p.Rule == indexRule || p.Rule == objectRule || p.Secondary || p.Large || descends(p.After) || descends(p.Through)
 }
 
 // ofTable reports whether the chunk covers a table's rows or index entries, rather than accounts or
@@ -129,16 +117,13 @@ type Round struct {
 	ID      string `json:"id"`    // random, chosen by the leader
 	Pass    uint64 `json:"pass"`  // sequence number of the leader's check
 	Confirm bool   `json:"check"` // the round is a second comparison of chunks that differed
-	// Repair makes members copy the master's rows where their own rows differ. A member whose
-	// release does not support repairs only computes the checksums.
+	// Repair makes members copy the master's rows where their own rows differ.
 	Repair bool `json:"repair,omitempty"`
 	// Master is the member that wrote the round to the log. Its rows are authoritative.
 	Master paxos.NodeID `json:"master,omitempty"`
 	Chunks []Chunk      `json:"pieces"`
 	// Executed is the GTID set of all transactions that precede this round in the log. If the set
-	// is too large for the log entry, Executed is empty, and Digest identifies the set instead. A
-	// member of an earlier release ignores Digest, so it concludes that it is at the wrong log
-	// position, and returns no checksums.
+	// is too large for the log entry, Executed is empty, and Digest identifies the set instead.
 	Executed string    `json:"executed"`
 	Digest   SetDigest `json:"digest,omitzero"`
 	// Rate is the maximum number of rows per second that a member reads.
@@ -196,8 +181,7 @@ type Sum struct {
 	Xor     uint64 `json:"xor"` // XOR of the row checksums
 	Add     string `json:"add"` // the sum of the rows' checksums
 	// Computed is the checksum of the expressions of defaults and generated columns, prefixed with
-	// the server version and the checksum method. It is empty if the table has no such expressions,
-	// or if the member's release does not report it.
+	// the server version and the checksum method. It is empty if the table has no such expressions.
 	Computed string `json:"computed,omitempty"`
 	// Indexes is set for a chunk with indexRule.
 	Indexes IndexSum `json:"indexes,omitzero"`
@@ -219,14 +203,6 @@ func (s Sum) same(master Sum) bool {
 // keyChanged is the value of Sum.Unknown if the table no longer has one of the key columns that
 // bound the chunk.
 const keyChanged = "its key has changed"
-
-// Why returns the reason that a chunk's checksum is unknown, or "" if the checksum is known.
-func (s Sum) Why(p Chunk) string {
-	if (p.Rule != "" && p.Rule != indexRule && s.Unknown == keyChanged) || strings.HasPrefix(s.Unknown, unknownRule) {
-		return "its release of phxsql does not support this comparison"
-	}
-	return s.Unknown
-}
 
 // Result is one member's answer to a Round: a Sum for each of the round's chunks.
 //

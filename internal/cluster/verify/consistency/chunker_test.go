@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,7 +12,6 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/tablegen"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
@@ -68,33 +66,6 @@ func rowsRead(t *testing.T, conn *sql.Conn, f func()) (n int) {
 	return n
 }
 
-// earlierFilter returns the filter with which earlier releases select the rows of a chunk.
-func earlierFilter(p Chunk) table.Filter {
-	f := table.Filter{Where: "TRUE"}
-	if len(p.Key) > 0 {
-		f.Index = table.PrimaryKey
-	}
-	above := func(key []table.KeyValue) string {
-		var alternatives []string
-		for n := range key {
-			var terms string
-			for i := range n {
-				terms, f.Args = terms+sqltext.Name(p.Key[i])+" = ? AND ", append(f.Args, key[i].Arg())
-			}
-			alternatives, f.Args = append(alternatives, terms+sqltext.Name(p.Key[n])+" > ?"), append(f.Args, key[n].Arg())
-		}
-		return "(" + strings.Join(alternatives, " OR ") + ")"
-	}
-	if p.After != nil {
-		f.Where += " AND " + above(p.After)
-	}
-	if p.Through != nil {
-		f.Where += " AND NOT " + above(p.Through) + " AND " + sqltext.Name(p.Key[0]) + " <= ?"
-		f.Args = append(f.Args, p.Through[0].Arg())
-	}
-	return f
-}
-
 // nextChunk returns the chunk that starts at a cursor, with approximately the given number of rows.
 func nextChunk(t *testing.T, conn *sql.Conn, at Cursor, size int) Chunk {
 	t.Helper()
@@ -106,10 +77,9 @@ func nextChunk(t *testing.T, conn *sql.Conn, at Cursor, size int) Chunk {
 }
 
 // eachChunk divides a table and computes the checksum of each chunk.
-func eachChunk(tb testing.TB, conn *sql.Conn, of Table, extended bool, size int, f func(*table.Chunker, Chunk, Sum)) {
+func eachChunk(tb testing.TB, conn *sql.Conn, of Table, size int, f func(*table.Chunker, Chunk, Sum)) {
 	tb.Helper()
-	choice := map[bool]table.KeyChoice{true: table.AnyKey, false: table.AscendingPrimaryKey}[extended]
-	c, err := table.NewChunker(tb.Context(), conn, table.Name(of), choice)
+	c, err := table.NewChunker(tb.Context(), conn, table.Name(of), table.AnyKey)
 	if err != nil {
 		tb.Fatal(err)
 	}
@@ -140,7 +110,7 @@ func TestChunkingCoversEachRowOnceAtLinearCost(t *testing.T) {
 		var chunks []Chunk
 		var covered uint64
 		read := rowsRead(t, conn, func() {
-			eachChunk(t, conn, of, true, size, func(_ *table.Chunker, p Chunk, sum Sum) { chunks, covered = append(chunks, p), covered+sum.Rows })
+			eachChunk(t, conn, of, size, func(_ *table.Chunker, p Chunk, sum Sum) { chunks, covered = append(chunks, p), covered+sum.Rows })
 		})
 		// Allow up to six reads per row. One read finds the chunk's bounds, one computes the
 		// checksum, one comes from a derived table, and up to two count the rows.
@@ -148,17 +118,6 @@ func TestChunkingCoversEachRowOnceAtLinearCost(t *testing.T) {
 			t.Errorf("(%s: %d chunks cover %d of %d rows, and the server has read %d", shape.columns, len(chunks), covered, rows, read)
 		}
 		requireSplit(t, conn, chunks[len(chunks)/2])
-		covered = 0
-		eachChunk(t, conn, of, false, 10*size, func(c *table.Chunker, p Chunk, sum Sum) {
-			covered += sum.Rows
-			earlier, err := c.Sum(t.Context(), conn, p.Checksum, earlierFilter(p))
-			if err != nil || p.extended() || earlier != (table.Sum{Rows: sum.Rows, Xor: sum.Xor, Add: sum.Add}) {
-				t.Errorf("(%s, %v: got %+v, and an earlier release %+v, %v", shape.columns, p, sum, earlier, err)
-			}
-		})
-		if covered != rows {
-			t.Errorf("(%s: the chunks for earlier releases cover %d of %d rows", shape.columns, covered, rows)
-		}
 	}
 	t.Run("StaleStatistics", func(t *testing.T) { staleStatisticsAreLinear(t, conn) })
 	t.Run("SharedPrefix", func(t *testing.T) { sharedPrefixIsLinear(t, conn) })
@@ -193,7 +152,7 @@ func staleStatisticsAreLinear(t *testing.T, conn *sql.Conn) {
 			"INSERT INTO "+name(of)+" SELECT "+shape.values+" FROM "+numbers(rows/1000), "FLUSH LOCAL TABLES "+name(of))
 		var covered uint64
 		read := rowsRead(t, conn, func() {
-			eachChunk(t, conn, of, true, 60, func(_ *table.Chunker, _ Chunk, sum Sum) { covered += sum.Rows })
+			eachChunk(t, conn, of, 60, func(_ *table.Chunker, _ Chunk, sum Sum) { covered += sum.Rows })
 		})
 		if covered != rows || read > 6*rows {
 			t.Errorf("(%s: the chunks cover %d of %d rows, and the server has read %d", shape.columns, covered, rows, read)
@@ -213,7 +172,7 @@ func sharedPrefixIsLinear(t *testing.T, conn *sql.Conn) {
 		tablegen.Exec(t, conn, "CREATE TABLE "+name(of)+" (a VARCHAR(99), b INT, PRIMARY KEY (a(9), b)) SELECT "+value+" a, i b FROM "+numbers(rows/1000))
 		var covered uint64
 		read := rowsRead(t, conn, func() {
-			eachChunk(t, conn, of, true, 60, func(_ *table.Chunker, _ Chunk, sum Sum) { covered += sum.Rows })
+			eachChunk(t, conn, of, 60, func(_ *table.Chunker, _ Chunk, sum Sum) { covered += sum.Rows })
 		})
 		if covered != rows || read > 12*rows {
 			t.Errorf("%s: the chunks cover %d of %d rows, and the server has read %d", value, covered, rows, read)
@@ -224,24 +183,22 @@ func sharedPrefixIsLinear(t *testing.T, conn *sql.Conn) {
 func largeChunkHasItsOwnRound(t *testing.T, conn *sql.Conn) {
 	tablegen.Exec(t, conn, "CREATE TABLE two.large SELECT i FROM "+numbers(table.LargeRows/1000+1))
 	small, large := Table{"one", "t0"}, Table{"two", "large"}
-	for extended, want := range map[bool]string{true: "[t0 t0][large][t0 t0]", false: "[t0 t0 t0 t0]"} {
-		p := &checkRun{tables: []Table{small, large, small}, session: &reader{Session: conn}, rate: 50_000}
-		var got string
-		for !p.done() {
-			announced := p.from.Large
-			chunks, err := (&roundBuilder{checkRun: p, maxWork: firstWork, extended: extended}).build(t.Context())
-			if err != nil || anyLarge(chunks) != announced {
-				t.Fatalf("got %v, %v", chunks, err)
-			}
-			var names []string
-			for _, chunk := range chunks {
-				names = append(names, chunk.Name)
-			}
-			got += fmt.Sprint(names)
+	p := &checkRun{tables: []Table{small, large, small}, session: &reader{Session: conn}, rate: 50_000}
+	var got string
+	for !p.done() {
+		announced := p.from.Large
+		chunks, err := (&roundBuilder{checkRun: p, maxWork: firstWork}).build(t.Context())
+		if err != nil || anyLarge(chunks) != announced {
+			t.Fatalf("got %v, %v", chunks, err)
 		}
-		if got != want || p.res.Incomplete == extended {
-			t.Errorf("got rounds %s and %+v, want %s", got, p.res, want)
+		var names []string
+		for _, chunk := range chunks {
+			names = append(names, chunk.Name)
 		}
+		got += fmt.Sprint(names)
+	}
+	if want := "[t0 t0][large][t0 t0]"; got != want || p.res.Incomplete {
+		t.Errorf("got rounds %s and %+v, want %s", got, p.res, want)
 	}
 	if _, _, err := table.NextChunk(t.Context(), conn, table.Name(large), table.Range{}, ChunkRows); !errors.Is(err, table.ErrNoChunkKey) {
 		t.Errorf("NextChunk: %v", err)

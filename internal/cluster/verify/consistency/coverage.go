@@ -98,7 +98,7 @@ func (s *stepResult) note(chunks []Chunk, results []Result, second bool) {
 	s.agreed = slices.DeleteFunc(s.agreed, func(node paxos.NodeID) bool { return !slices.Contains(present, node) })
 	for _, r := range results {
 		if i := slices.IndexFunc(r.Sums, func(sum Sum) bool { return sum.Unknown != "" && !sum.unsupported() }); i >= 0 {
-			s.exclude(r.Node, omissionOn(chunks[i].Table, r.Node, r.Sums[i].Why(chunks[i])))
+			s.exclude(r.Node, omissionOn(chunks[i].Table, r.Node, r.Sums[i].Unknown))
 		}
 	}
 }
@@ -116,10 +116,10 @@ func (p *checkRun) noteGaps(chunks []Chunk, results []Result) {
 			p.nodes[r.Node]++
 		}
 		for i, s := range r.Sums {
-			switch why := s.Why(chunks[i]); {
+			switch why := s.Unknown; {
 			case s.Indexes.Omitted != "":
 				p.skip(omission(chunks[i].Table, s.Indexes.Omitted))
-			case why == "", s.lacksHistogramRule():
+			case why == "":
 			case s.unsupported() || !chunks[i].ofTable():
 				p.skip(fmt.Sprintf("some accounts, definitions or indexes of node %d: %s", r.Node, why))
 			default:

@@ -109,8 +109,8 @@ func (e *Eligibility) onDiffers(ctx context.Context, _ paxos.NodeID, req differs
 }
 
 // announce tells each differing member which of its tables differ, so that the member goes out of
-// service. Safety does not depend on this call, which can fail, and which a master of an earlier
-// release does not make. A member also goes out of service by itself before it repairs a row.
+// service. Safety does not depend on this call, which can fail. A member also goes out of service
+// by itself before it repairs a row.
 func (p *checkRun) announce(ctx context.Context, verdicts []Verdict) {
 	reason := "found by a consistency check"
 	if p.afterStatement {

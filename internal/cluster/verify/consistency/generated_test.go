@@ -97,7 +97,6 @@ func TestRepairOfRandomlyGeneratedTables(t *testing.T) {
 }
 
 // With both checksum versions, a repair removes extra rows and preserves the types of JSON values.
-// A member of an older release receives JSON as plain text.
 func TestRepairWithEachChecksumVersion(t *testing.T) {
 	t.Parallel()
 	conn, master := loggingServer(t)
@@ -109,13 +108,7 @@ func TestRepairWithEachChecksumVersion(t *testing.T) {
 			tablegen.RequireEqual(t, tablegen.Images(t, conn, "one", "t"), tablegen.Images(t, conn, "two", "t"))
 		}
 	}
-	old := Chunk{Table: Table{"one", "t"}}
-	sums, sumErr := RowChecksums(t.Context(), master, old)
-	rows, err := Rows(t.Context(), master, old, decodeSums(sums.Each, old.Checksum), false)
-	if sumErr != nil || err != nil || len(sums.Each) != 4 || string(rows) != string(sums.Each)+"\x07[1.50]" {
-		t.Errorf("an older member receives %q: %v, %v", rows, sumErr, err)
-	}
-	if sum, err := ChunkChecksum(t.Context(), master, Chunk{Table: old.Table, Checksum: table.LatestChecksum + 1}); err != nil || sum.Unknown == "" {
+	if sum, err := ChunkChecksum(t.Context(), master, Chunk{Table: Table{"one", "t"}, Checksum: table.LatestChecksum + 1}); err != nil || sum.Unknown == "" {
 		t.Errorf("a future version gives %+v, %v", sum, err)
 	}
 }

@@ -16,7 +16,3 @@ var histograms = source{
 func histogramLine(r row) Line {
 	return Line{Name: "histogram on " + r.value("schema_name") + "." + r.value("table_name") + "." + r.value("column_name"), Text: r.text()}
 }
-
-// lacksHistogramRule reports whether the member runs a release that does not maintain histograms. That does not make a
-// check incomplete, so that checks succeed during an upgrade.
-func (s Sum) lacksHistogramRule() bool { return s.Unknown == unknownRule+histogramRule+" for it" }

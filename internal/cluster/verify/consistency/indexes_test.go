@@ -73,7 +73,7 @@ func indexColumns(t *testing.T, conn *sql.Conn, name string) {
 func indexChunks(t *testing.T, conn *sql.Conn, of Table) (all []Chunk) {
 	t.Helper()
 	for p := (&checkRun{tables: []Table{of}, session: &reader{Session: conn}, rate: 5000}); !p.done(); {
-		chunks, err := (&roundBuilder{checkRun: p, maxWork: firstWork, extended: true, indexes: true}).build(t.Context())
+		chunks, err := (&roundBuilder{checkRun: p, maxWork: firstWork, indexes: true}).build(t.Context())
 		if err != nil || p.res.Incomplete {
 			t.Fatal(err, p.res.Skipped)
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/ddl"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -97,7 +96,7 @@ func (a *Checker) onPrepare(_ context.Context, _ paxos.NodeID, req request) (rea
 	for _, f := range a.Eligibility.findings.where(func(f finding) bool { return f.Explained }) {
 		explained = append(explained, f.Table)
 	}
-	return ready{Able: true, Explained: explained, Checksum: table.LatestChecksum, Extended: true}, nil
+	return ready{Able: true, Explained: explained}, nil
 }
 
 // register records that the master is about to write a comparison round to the replicated log. The

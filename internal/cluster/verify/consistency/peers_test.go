@@ -5,7 +5,6 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
@@ -16,9 +15,6 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// olderNode answers like a release that knows only the first checksum version.
-const olderNode = 3
-
 // loopback delivers calls to the caller's own handlers, with the size limit of the real transport.
 type loopback struct {
 	peers.Transport
@@ -27,10 +23,7 @@ type loopback struct {
 
 func (l loopback) Handle(method string, h transport.CallHandler) { l.handlers[method] = h }
 
-func (l loopback) Call(ctx context.Context, to paxos.NodeID, method string, payload []byte) ([]byte, error) {
-	if to == olderNode {
-		return []byte(`{"able":true}`), nil
-	}
+func (l loopback) Call(ctx context.Context, _ paxos.NodeID, method string, payload []byte) ([]byte, error) {
 	answer, err := l.handlers[method](ctx, 1, payload)
 	if max(len(payload), len(answer)) > transport.MaxCall {
 		return nil, errors.New("the message is too large")
@@ -41,32 +34,13 @@ func (l loopback) Call(ctx context.Context, to paxos.NodeID, method string, payl
 type threeMembers struct{ Membership }
 
 func (threeMembers) Members() paxos.Members {
-	return paxos.Members{List: []paxos.Member{{ID: 1}, {ID: 2}, {ID: olderNode}}}
+	return paxos.Members{List: []paxos.Member{{ID: 1}, {ID: 2}, {ID: 3}}}
 }
 
 func loopbackChecker(t *testing.T) *Checker {
 	p := peers.New(peers.Options{Self: 1, Transport: loopback{handlers: map[string]transport.CallHandler{}}})
 	return New(t.Context(), Options{
 		Self: 1, Peers: p, Membership: threeMembers{}, State: func() State { return State{} }, Checkpoint: filepath.Join(t.TempDir(), "audit.json"),
-	})
-}
-
-func TestComparisonUsesNewestCommonChecksumVersion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		a := loopbackChecker(t)
-		for i, want := range []table.Checksum{table.LatestChecksum, table.ChecksumCRC32} {
-			a.o.Peers.Put(paxos.NodeID(2+i), peers.Announcement{}, time.Now())
-			all := a.prepareRound(t.Context(), request{ID: "round"}, 0)
-			if able, got := all.toRead(nil); len(able) != i+1 || got != want || all.extended() != (i == 0) {
-				t.Errorf("with nodes %v: got version %d, want %d", able, got, want)
-			}
-			for _, p := range []Chunk{{Rule: indexRule}, {Rule: objectRule}, {Range: table.Range{Secondary: true}}, {Range: table.Range{Large: true}},
-				{Range: table.Range{After: []table.KeyValue{{Descending: true}}}}, {Range: table.Range{Through: []table.KeyValue{{Descending: true}}}}} {
-				if able, _ := all.toRead([]Chunk{{}, p}); len(able) != 1 || able[0] == olderNode {
-					t.Errorf("nodes %v are to read %+v", able, p)
-				}
-			}
-		}
 	})
 }
 

@@ -62,7 +62,7 @@ func (f *checkpointFile) load(context.Context, paxos.NodeID, peers.Nothing) (c c
 }
 
 // exchange calls a checkpoint RPC on all reachable members that store data, and returns their
-// answers. Members of earlier releases do not support these RPCs.
+// answers.
 func exchange[Req, Res any](ctx context.Context, a *Checker, method peers.Method[Req, Res], req Req) []Res {
 	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
 	defer cancel()

@@ -102,7 +102,7 @@ func (e *Eligibility) recheckStep(ctx context.Context, r *recheck) (done bool, e
 		return false, errors.New("no master is serving")
 	}
 	if r.from == nil && r.Table != allTables {
-		r.from = &Cursor{Table: r.Table} // a master of an earlier release ignores Recheck, but starts at this cursor
+		r.from = &Cursor{Table: r.Table}
 	}
 	ans, err := verify(ctx, e.a.o.Peers, master, VerifyRequest{From: r.from, Recheck: &r.Table})
 	switch {
@@ -144,7 +144,7 @@ func (e *Eligibility) rechecked(f finding) {
 // recheckStep runs on the master, and compares the next part of a table that differed earlier. The
 // parameter from is the member that has requested the comparison.
 func (p *checkRun) recheckStep(ctx context.Context, from paxos.NodeID, req VerifyRequest) (VerifyAnswer, error) {
-	a, ans := p.a, VerifyAnswer{Extended: true}
+	a, ans := p.a, VerifyAnswer{}
 	_, p.rate = a.pacer.rates(a.o.Settings())
 	p.rechecks, p.noRetry = from, true
 	if err := p.listToRecheck(ctx, *req.Recheck, req.From); err != nil {

@@ -18,14 +18,17 @@ import (
 // have already decided which members differ.
 
 // planRepairs returns the chunks to repair, each one once. If a member differs in a chunk that
-// cannot be repaired, its verdict is marked as failed.
-func planRepairs(verdicts []Verdict, now time.Time) (todo []Chunk) {
+// cannot be repaired, its verdict is marked as failed. The parameter objects says whether all
+// members can repair accounts and definitions.
+func planRepairs(verdicts []Verdict, objects bool, now time.Time) (todo []Chunk) {
 	for i := range verdicts {
 		v := &verdicts[i]
 		for _, chunk := range v.Where {
 			switch {
 			case chunk.Rule != "" && !chunk.repairable():
 				v.fail(chunk, "indexes, tablespaces and reference systems cannot be repaired individually", now)
+			case chunk.Rule != "" && !objects:
+				v.fail(chunk, "accounts and definitions cannot be repaired individually until all members are upgraded", now)
 			case chunk.Large && chunk.Rule == "":
 				v.fail(chunk, table.ErrNoChunkKey.Error()+", so its rows cannot be repaired individually", now)
 			case !slices.ContainsFunc(todo, chunk.is):
@@ -101,9 +104,6 @@ func (a repairAttempt) record(i int) (next chunkRetry) {
 		if v == nil || a.cannotRepair(r, i) {
 			continue
 		}
-		if chunk.Rule != "" && r.Sums[i].Unknown == notRepairable && v.differsIn(chunk.Table) {
-			done.Failed = "its release cannot repair accounts and definitions"
-		}
 		v.Repaired += done.Rows
 		v.answered = true
 		v.Kept = cmp.Or(r.Kept, v.Kept)
@@ -138,8 +138,7 @@ func (a repairAttempt) verdictOf(node paxos.NodeID, chunk Chunk, done Repaired) 
 	return a.by[node]
 }
 
-// cannotRepair reports whether a member differs in chunk i, and has not tried to repair it. Its
-// release then does not support repairs, so it is repaired after its upgrade.
+// cannotRepair reports whether a member differs in chunk i, and has not tried to repair it.
 func (a repairAttempt) cannotRepair(r Result, i int) bool {
 	if r.Repaired[i] != (Repaired{}) {
 		return false

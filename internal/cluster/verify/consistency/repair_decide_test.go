@@ -31,7 +31,7 @@ func TestRepairPlanListsEachRepairableChunkOnce(t *testing.T) {
 	large := Chunk{Table: Table{"s", "large"}, Range: table.Range{Large: true}}
 	indexes := Chunk{Table: t1.Table, Rule: indexRule}
 	verdicts := []Verdict{{Where: []Chunk{t1, t2}}, {Where: []Chunk{chunkThrough("t", 2), large, indexes}}, {Where: []Chunk{indexes, u1}}}
-	if got := planRepairs(verdicts, now); !slices.EqualFunc(got, []Chunk{t1, t2, u1}, Chunk.is) {
+	if got := planRepairs(verdicts, true, now); !slices.EqualFunc(got, []Chunk{t1, t2, u1}, Chunk.is) {
 		t.Errorf("planned %v", got)
 	}
 	for i, want := range []string{
@@ -41,6 +41,15 @@ func TestRepairPlanListsEachRepairableChunkOnce(t *testing.T) {
 	} {
 		if v := verdicts[i]; v.Failed != want || v.failedAt.Equal(now) != (want != "") {
 			t.Errorf("verdict %d failed at %v with %q, want %q", i, v.failedAt, v.Failed, want)
+		}
+	}
+}
+
+func TestAccountsAreRepairedOnlyIfAllMembersCan(t *testing.T) {
+	for _, all := range []bool{false, true} {
+		verdicts := []Verdict{{Where: []Chunk{{Table: Table{"mysql", "user"}, Rule: accountRule}}}}
+		if got := planRepairs(verdicts, all, time.Unix(100, 0)); (len(got) == 1) != all || (verdicts[0].Failed == "") != all {
+			t.Errorf("all members can: %v; planned %v, failed %q", all, got, verdicts[0].Failed)
 		}
 	}
 }
@@ -69,7 +78,7 @@ func TestRepairResultDecidesVerdictAndRetry(t *testing.T) {
 		{"failed", differs, answer(wrong, Repaired{Failed: "no"}), chunkRetry{}, mustRebuild},
 		{"busy", differs, answer(unknown, Repaired{Later: "busy"}), busy, awaitsRepair},
 		{"too large", differs, answer(wrong, Repaired{Later: "busy", Large: true}), split, mustRebuild},
-		{"release without repairs", differs, answer(wrong, Repaired{}), chunkRetry{}, awaitsRepair},
+		{"not attempted", differs, answer(wrong, Repaired{}), chunkRetry{}, awaitsRepair},
 		{"absent", differs, nil, chunkRetry{why: "s.t on node 2: it did not take part in the repair"}, awaitsRepair},
 		{"absent, differs in another table", Verdict{Node: 2, Where: []Chunk{chunkThrough("u", 1)}}, nil, chunkRetry{}, awaitsRepair},
 		{"absent, has already failed", Verdict{Node: 2, Where: differs.Where, Failed: "no"}, nil, chunkRetry{}, mustRebuild},

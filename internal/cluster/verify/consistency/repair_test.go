@@ -33,7 +33,7 @@ func (m localMaster) Sums(ctx context.Context, n int) (sums RowSums, err error) 
 }
 
 func (m localMaster) Rows(ctx context.Context, n int, sums []uint64) ([]byte, error) {
-	return Rows(ctx, m.conn, m.chunk(n), sums, true)
+	return Rows(ctx, m.conn, m.chunk(n), sums)
 }
 
 // allTypes has a column of each type that a table can have, and values at their limits.

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -42,16 +43,13 @@ func (p *checkRun) round(ctx context.Context, r Round) ([]Result, error) {
 	for _, is := range able.ready {
 		p.explainedTables = append(p.explainedTables, is.Explained...)
 	}
-	others, checksum := able.toRead(r.Chunks)
+	others := slices.Collect(maps.Keys(able.ready))
 	if len(others) == 0 {
-		return nil, fmt.Errorf("compare rows: no other member can take part now: %s", cmp.Or(able.why, "they run an earlier release"))
-	}
-	if checksum == table.ChecksumCRC32 {
-		p.skip("some details of values: a member runs a release that supports only the CRC-32 checksum")
+		return nil, fmt.Errorf("compare rows: no other member can take part now: %s", cmp.Or(able.why, "none is reachable"))
 	}
 	r.Chunks = slices.Clone(r.Chunks)
 	for i := range r.Chunks {
-		r.Chunks[i].Checksum = checksum
+		r.Chunks[i].Checksum = table.LatestChecksum
 	}
 	own := a.rounds.register(a.running, req)
 	defer own.end()
@@ -105,35 +103,11 @@ type participants struct {
 	why   string // the reason why a member does not take part, if any member is missing
 }
 
-// extended reports whether all members in the round run a release that supports every kind of
-// chunk, including the chunks that compare indexes.
-func (p participants) extended() bool {
-	for _, is := range p.ready {
-		if !is.Extended {
-			return false
-		}
-	}
-	return true
-}
-
-// toRead returns the members whose release can read the given chunks, and the newest checksum
-// version that all of them support.
-func (p participants) toRead(chunks []Chunk) (members []paxos.NodeID, checksum table.Checksum) {
-	checksum = table.LatestChecksum
-	for id, is := range p.ready {
-		if is.Extended || !slices.ContainsFunc(chunks, Chunk.extended) {
-			members, checksum = append(members, id), min(checksum, is.Checksum)
-		}
-	}
-	return members, checksum
-}
-
 // prepareRound tells the other live members that store data to expect a comparison round in the
 // replicated log, and returns the members that can take part.
 //
 // If the parameter named "only" is not 0, prepareRound contacts just that member. A request without
-// a round ID announces no comparison. It makes the members end the previous round and report which
-// features they support.
+// a round ID announces no comparison. It only makes the members end the previous round.
 func (a *Checker) prepareRound(ctx context.Context, req request, only paxos.NodeID) participants {
 	able := participants{ready: map[paxos.NodeID]ready{}}
 	req.Verify = only != 0
@@ -200,10 +174,6 @@ type request struct {
 type ready struct {
 	Able   bool   `json:"able"`
 	Reason string `json:"reason,omitempty"`
-	// Checksum is the newest checksum version that the member supports.
-	Checksum table.Checksum `json:"checksum,omitempty"`
-	// Extended means that the member can read every kind of chunk; see Chunk.extended.
-	Extended bool `json:"extended,omitempty"`
 	// Explained lists the tables in which this member's rows are known to be the wrong ones, for
 	// example because DDL caused the difference. A new master needs the list to continue the
 	// repair. If the followers agree with each other but differ from the master, and the cause is

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/catalog"
@@ -32,7 +31,6 @@ const (
 // roundBuilder chooses the chunks of one round, and advances the cursor of its check.
 type roundBuilder struct {
 	*checkRun
-	extended      bool // all members can read every kind of chunk
 	indexes       bool // secondary indexes are compared too
 	work, maxWork int  // the work in the round so far, and its limit
 
@@ -46,10 +44,6 @@ type roundBuilder struct {
 func (c *roundBuilder) build(ctx context.Context) ([]Chunk, error) {
 	chunks := c.ruleChunks
 	c.ruleChunks = nil
-	if !c.extended && slices.ContainsFunc(chunks, Chunk.extended) {
-		c.skip("definitions: a member runs an earlier release")
-		chunks = slices.DeleteFunc(slices.Clone(chunks), Chunk.extended)
-	}
 	if anyLarge(chunks) {
 		return chunks, nil
 	}
@@ -100,14 +94,9 @@ func (c *roundBuilder) rowWork() int {
 }
 
 // indexChunk takes a chunk of rows, and returns a chunk that compares the index entries of the same
-// rows. It returns false if there are no indexes to compare, or if a member's release cannot
-// compare them.
+// rows. It returns false if there are no indexes to compare.
 func (c *roundBuilder) indexChunk(p Chunk) (Chunk, bool) {
 	if len(c.layout.indexes) == 0 && (p.After != nil || len(c.layout.details) == 0) {
-		return p, false
-	}
-	if !c.extended {
-		c.skip("indexes: a member runs an earlier release")
 		return p, false
 	}
 	p.Rule, p.Engine = indexRule, c.table.Version
@@ -147,21 +136,13 @@ func (c *roundBuilder) nextChunk(ctx context.Context) (chunk Chunk, rows int, er
 			return Chunk{}, 0, err
 		}
 	}
-	if err == nil && chunk.Large && !c.extended {
-		c.skipRest(table.ErrNoChunkKey.Error() + ", and a member runs an earlier release")
-		return Chunk{}, 0, nil
-	}
 	return chunk, rows, err
 }
 
 // read makes one attempt to find the chunk at the cursor; see nextChunk.
 func (c *roundBuilder) read(ctx context.Context) (chunk Chunk, rows int, err error) {
 	if c.table == nil || Table(c.table.Name) != c.from.Table {
-		choice := table.AscendingPrimaryKey
-		if c.extended {
-			choice = table.AnyKey
-		}
-		if c.table, err = table.NewChunker(ctx, c.session, table.Name(c.from.Table), choice); errors.Is(err, table.ErrNotFound) {
+		if c.table, err = table.NewChunker(ctx, c.session, table.Name(c.from.Table), table.AnyKey); errors.Is(err, table.ErrNotFound) {
 			return Chunk{}, 0, nil
 		} else if err != nil {
 			return Chunk{}, 0, err

@@ -93,14 +93,13 @@ func RowChecksums(ctx context.Context, s Session, p Chunk) (RowSums, error) {
 // errLarge means that the differing rows of a chunk are too large to send for one repair.
 var errLarge = errors.New("the rows that differ are too large for one step")
 
-// Rows encodes the rows of a chunk that have one of the given checksums. Without jsonTypes, JSON
-// values are plain text, as older releases expect.
+// Rows encodes the rows of a chunk that have one of the given checksums.
 //
 //	+----------------+--------------------------------------+-------+----
 //	| checksum; see  | for each value of the table.Row:     | bytes | ...
 //	| encodeSums     | uvarint of length + 1, or 0 for NULL |       |
 //	+----------------+--------------------------------------+-------+----
-func Rows(ctx context.Context, s Session, p Chunk, sums []uint64, jsonTypes bool) ([]byte, error) {
+func Rows(ctx context.Context, s Session, p Chunk, sums []uint64) ([]byte, error) {
 	e, sum, err := extentOf(ctx, s, p)
 	if err != nil {
 		return nil, err
@@ -113,7 +112,7 @@ func Rows(ctx context.Context, s Session, p Chunk, sums []uint64, jsonTypes bool
 	err = e.Read(ctx, s, e.having(sums), func(row table.Row) error {
 		checksum, err := strconv.ParseUint(string(row[len(columns)]), 10, 64)
 		first := len(b) == 0
-		b = encodeValues(encodeSums(b, p.Checksum, checksum), columns, row, jsonTypes)
+		b = encodeValues(encodeSums(b, p.Checksum, checksum), row[:len(columns)])
 		if (!first && len(b) > maxRowsBytes) || len(b) > maxRow {
 			return errLarge
 		}
@@ -125,15 +124,11 @@ func Rows(ctx context.Context, s Session, p Chunk, sums []uint64, jsonTypes bool
 	return b, nil
 }
 
-func encodeValues(b []byte, columns []table.Column, row table.Row, jsonTypes bool) []byte {
-	for i, c := range columns {
-		v := row[i]
+func encodeValues(b []byte, row table.Row) []byte {
+	for _, v := range row {
 		if v == nil {
 			b = append(b, 0)
 			continue
-		}
-		if !jsonTypes {
-			v = c.Text(v)
 		}
 		b = append(binary.AppendUvarint(b, uint64(len(v))+1), v...)
 	}

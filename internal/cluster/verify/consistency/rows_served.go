@@ -14,9 +14,6 @@ type rowsRequest struct {
 	ID    string `json:"id"`
 	Chunk int    `json:"piece"`
 	Sums  []byte `json:"sums,omitempty"` // see encodeSums
-	// JSONTypes is true if the requesting member's release can decode JSON values with type
-	// information. Otherwise the master sends them as plain text.
-	JSONTypes bool `json:"json_types,omitempty"`
 	// From is the byte offset in the encoded rows or checksums at which the answer starts. A long
 	// answer is fetched in several parts. The master queries its server only for the first part,
 	// when From is 0.
@@ -33,11 +30,6 @@ type rowsAnswer struct {
 // answerBytes limits the size of the data in one response. The JSON encoding makes the response a
 // third larger.
 const answerBytes = 2 << 20
-
-// sumsBytes limits the size of the row checksums in the master's first response. The follower
-// fetches any remaining checksums with further requests. Older releases expect all checksums in one
-// response, so the limit is large enough for maxSums of their 4-byte checksums.
-const sumsBytes = 4 * maxSums
 
 // repairSource runs on the master, and sends rows to the members that are being repaired. It reads
 // the rows from a snapshot that the master took for the repair. It is safe for concurrent use.
@@ -99,7 +91,7 @@ func (a *Checker) onRowSums(ctx context.Context, from paxos.NodeID, req rowsRequ
 	if err != nil {
 		return RowSums{}, err
 	}
-	t.source.rows[from], sums.Each = sums.Each, sums.Each[:min(len(sums.Each), sumsBytes)]
+	t.source.rows[from], sums.Each = sums.Each, sums.Each[:min(len(sums.Each), answerBytes)]
 	return sums, nil
 }
 
@@ -118,7 +110,7 @@ func (a *Checker) onRows(ctx context.Context, from paxos.NodeID, req rowsRequest
 			if p.Rule != "" {
 				b, err = encodeRecipes(ctx, s, p, sums, &t.redefined)
 			} else {
-				b, err = Rows(ctx, s, p, sums, req.JSONTypes)
+				b, err = Rows(ctx, s, p, sums)
 			}
 			return err
 		})
@@ -154,7 +146,7 @@ func (m remote) Sums(ctx context.Context, chunk int) (res RowSums, err error) {
 
 // Rows implements Master.
 func (m remote) Rows(ctx context.Context, chunk int, sums []uint64) ([]byte, error) {
-	return m.fetch(ctx, rowsRequest{ID: m.r.ID, Chunk: chunk, Sums: encodeSums(nil, m.r.Chunks[chunk].Checksum, sums...), JSONTypes: true}, nil)
+	return m.fetch(ctx, rowsRequest{ID: m.r.ID, Chunk: chunk, Sums: encodeSums(nil, m.r.Chunks[chunk].Checksum, sums...)}, nil)
 }
 
 // fetch requests the remaining parts of the master's answer, and appends them to b, the part

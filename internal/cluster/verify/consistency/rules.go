@@ -21,8 +21,7 @@ import (
 )
 
 // noKey is a fake key column name for chunks that compare accounts or object definitions instead of
-// rows (see Chunk.Rule). It makes releases that predate such chunks fail safely: they look for a
-// column of this name, find none, and report an unknown checksum.
+// rows (see Chunk.Rule). It is part of the log format.
 const noKey = "(rule)"
 
 // Limits for the chunks that compare accounts or object definitions; see Chunk.Rule.
@@ -51,12 +50,20 @@ type source struct {
 	schemas, names []string // the columns that a Scope applies to
 }
 
+// schemaOf returns a row filter that excludes the rows in which the given column names a system
+// schema.
+func schemaOf(column string) func(context.Context, Session) (string, error) {
+	return func(context.Context, Session) (string, error) {
+		return "t." + sqltext.Name(column) + " NOT IN (" + systemSchemas + ")", nil
+	}
+}
+
 // global reports whether the source's objects belong to no schema, and are not accounts.
 func (src source) global() bool { return src.subject == ddl.Global }
 
 // sources returns all sources, in the order in which they are compared.
 func sources() []source {
-	return slices.Concat(grantTables, nonASCIIGrants(), definitions, objects, []source{histograms})
+	return slices.Concat(grantTables, nonASCIIGrants(), objects, []source{histograms})
 }
 
 func sourceOf(p Chunk) (source, bool) {
@@ -184,8 +191,6 @@ func (src source) line(r row) (l Line, ok bool) {
 		l, ok = objectLine(src.kind, r), true
 	case histogramRule:
 		l, ok = histogramLine(r), true
-	default:
-		l, ok = definitionLine(r)
 	}
 	return l, ok
 }

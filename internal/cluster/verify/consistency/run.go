@@ -214,7 +214,8 @@ func (p *checkRun) step(ctx context.Context) error {
 	began := time.Now()
 	first, _ := p.current()
 	defer func() { p.a.claims.update(p, first, p.pause(began), time.Now()) }()
-	c := &roundBuilder{checkRun: p, maxWork: p.a.pacer.beginStep(), extended: p.a.prepareRound(ctx, request{}, p.verifying).extended()}
+	c := &roundBuilder{checkRun: p, maxWork: p.a.pacer.beginStep()}
+	p.a.prepareRound(ctx, request{}, p.verifying)
 	// Skip the indexes if the tables are being compared because DDL has altered them. Only the row
 	// values are in doubt then, and a switchover may be waiting for the result.
 	c.indexes = !p.noRetry || p.rechecks != 0

@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/rowdata"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -38,7 +39,7 @@ func (p *checkRun) repair(ctx context.Context, verdicts []Verdict) error {
 	for i := range verdicts {
 		by[verdicts[i].Node] = &verdicts[i]
 	}
-	queue := repairQueue{todo: planRepairs(verdicts, time.Now()), noRetry: p.noRetry}
+	queue := repairQueue{todo: planRepairs(verdicts, p.a.o.Peers.AtLeast(release.V5), time.Now()), noRetry: p.noRetry}
 	for len(queue.todo) > 0 {
 		batch := queue.batch()
 		results, err := p.roundWithRetries(ctx, Round{Repair: true, Chunks: batch})

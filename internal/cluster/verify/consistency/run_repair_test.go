@@ -15,8 +15,8 @@ import (
 )
 
 // The test covers three ways in which a repair does not succeed. A member that cannot copy the
-// master's rows is rebuilt. A repair that ran out of time is retried. A member of an earlier
-// release, which cannot repair, is neither repaired nor rebuilt until it is upgraded.
+// master's rows is rebuilt. A repair that ran out of time is retried. A member that has not
+// attempted the repair counts neither as repaired nor as failed.
 func TestFailedRepairIsRetriedOrCausesRebuild(t *testing.T) {
 	p := checkRun{a: &Checker{o: Options{Self: 1, Logger: slog.New(slog.DiscardHandler)}}, found: map[paxos.NodeID]*Verdict{}}
 	batch := []Chunk{{Table: Table{"s", "t"}}}

@@ -119,7 +119,7 @@ func TestMemberThatMissedComparisonsIsReported(t *testing.T) {
 func TestCheckEventReportsWhetherAllRowsWereCompared(t *testing.T) {
 	p := checkRun{nodes: map[paxos.NodeID]int{}}
 	p.res.Advice = []string{"a grant differs"}
-	p.skip("definitions: a member runs an earlier release")
+	p.skip("definitions: a member runs another MySQL version")
 	var unsearchable Sum
 	unsearchable.Indexes.Omitted = "index i: it cannot be searched"
 	p.noteGaps([]Chunk{{Rule: indexRule}}, []Result{{Node: 1, Sums: []Sum{unsearchable}}, {Node: 2, Sums: []Sum{unsearchable}}})

@@ -303,14 +303,10 @@ func rulesUseSnapshot(t *testing.T, conn, other *sql.Conn) {
 }
 
 // unknownToOthers checks the cases in which a member cannot compare accounts or object definitions:
-// it runs an older release, does not know the requested kind of comparison, or has a different
-// MySQL version. In each case, the member must report an unknown checksum.
+// it does not know the requested kind of comparison, or has a different MySQL version.
+// In each case, the member must report an unknown checksum.
 func unknownToOthers(t *testing.T, conn *sql.Conn, chunks []Chunk) {
 	for _, p := range chunks {
-		old, err := ChunkChecksum(t.Context(), conn, p) // ChunkChecksum ignores the rule, as releases without rules do
-		if !p.extended() && (err != nil || old.Unknown != keyChanged || old.Missing || !strings.Contains(old.Why(p), "release")) {
-			t.Errorf("an older release says of %v: %+v, %v", p.Table, old, err)
-		}
 		for _, change := range []func(*Chunk){
 			func(p *Chunk) { p.Rule = "accounts/0" },
 			func(p *Chunk) { p.Engine = "8.4.0" },

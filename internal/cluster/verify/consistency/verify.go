@@ -64,9 +64,6 @@ type VerifyAnswer struct {
 	// differed and were repaired.
 	Missing  bool `json:"missing,omitempty"`
 	Repaired bool `json:"repaired,omitempty"`
-	// Extended is true if the master's release can correctly resume a comparison in the middle of a
-	// table whose key has a descending column.
-	Extended bool `json:"extended,omitempty"`
 }
 
 // Verify asks the master to compare the next rows of this node's new data with the master's rows.
@@ -75,8 +72,7 @@ func (a *Checker) Verify(ctx context.Context, master paxos.NodeID, from *Cursor)
 }
 
 func verify(ctx context.Context, members *peers.Peers, master paxos.NodeID, req VerifyRequest) (VerifyAnswer, error) {
-	from := req.From
-	ctx, cancel := context.WithTimeout(ctx, verifyLimit(from))
+	ctx, cancel := context.WithTimeout(ctx, verifyLimit(req.From))
 	defer cancel()
 	go func() { // cancel the call if the master is lost, instead of waiting for it to return
 		for retry.Sleep(ctx, urgentRetry) == nil {
@@ -87,15 +83,12 @@ func verify(ctx context.Context, members *peers.Peers, master paxos.NodeID, req 
 	}()
 	var ans VerifyAnswer
 	err := callVerify.Call(ctx, members, master, req, &ans)
-	if err == nil && !ans.Extended && ans.Differs == "" && from != nil && descends(from.After) {
-		return VerifyAnswer{Next: &Cursor{Table: from.Table}}, nil // restart the table, because an older master may have skipped some of its rows
-	}
 	return ans, err
 }
 
 // onVerify verifies the next rows of a member's new data against the local rows.
 func (a *Checker) onVerify(ctx context.Context, from paxos.NodeID, req VerifyRequest) (VerifyAnswer, error) {
-	ans := VerifyAnswer{Extended: true}
+	var ans VerifyAnswer
 	switch {
 	case !a.o.State().IsReference:
 		return ans, peers.NotMaster()

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/histogram"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
@@ -110,7 +109,7 @@ func (c *Copier) Run(ctx context.Context) {
 		if !c.o.Follows() || c.o.Peers.Master() == 0 {
 			continue
 		}
-		if err := c.synchronize(ctx); err != nil && !transport.IsUnknownMethod(err) {
+		if err := c.synchronize(ctx); err != nil {
 			c.o.Logger.Debug("histograms not copied", telemetry.KeyError, err)
 			continue
 		}

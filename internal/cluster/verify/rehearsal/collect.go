@@ -2,11 +2,9 @@ package rehearsal
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -15,8 +13,6 @@ var callSamples = peers.Declare[samplesRequest, samplesResponse]("rehearsal.samp
 
 // maxLease limits how long a member goes on sampling after the host of a rehearsal has failed.
 const maxLease = 5 * time.Minute
-
-var errEarlierRelease = errors.New("it runs an earlier release, which cannot sample statements; upgrade it")
 
 type samplesRequest struct {
 	Lease time.Duration `json:"lease"`
@@ -39,11 +35,6 @@ func ServeSamples(p *peers.Peers, from *proxy.Proxy) {
 // member whose clients are not covered.
 func Collect(ctx context.Context, p *peers.Peers, lease time.Duration) (sampled []proxy.Sampled, unreachable []string) {
 	replies := callSamples.AskEach(ctx, p, p.Nodes(), samplesRequest{lease})
-	for i := range replies {
-		if transport.IsUnknownMethod(replies[i].Err) {
-			replies[i].Err = errEarlierRelease
-		}
-	}
 	responses, unreachable := peers.Split(replies)
 	for _, r := range responses {
 		sampled = append(sampled, r.Sampled...)

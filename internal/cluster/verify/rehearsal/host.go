@@ -13,7 +13,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
-	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/keystore"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
@@ -84,7 +83,8 @@ func (h *Host) Run(ctx context.Context) {
 // Start chooses a host and starts a rehearsal there. It can be called on any member.
 func (h *Host) Start(ctx context.Context, req api.RehearsalRequest) (res api.RehearsalStarted, err error) {
 	if h.o.Import.Active() {
-		return res, peers.ExplainOldRelease(callStart.CallLeader(ctx, h.o.Peers, req, &res))
+		err = callStart.CallLeader(ctx, h.o.Peers, req, &res)
+		return res, err
 	}
 	st, err := h.o.Status(ctx)
 	if err != nil {
@@ -96,7 +96,7 @@ func (h *Host) Start(ctx context.Context, req api.RehearsalRequest) (res api.Reh
 		return res, err
 	}
 	err = askInTurn(hosts, func(id paxos.NodeID) error { return callStart.Call(ctx, h.o.Peers, id, req, &res) })
-	return res, peers.ExplainOldRelease(err)
+	return res, err
 }
 
 // askInTurn asks each host until one accepts, because another may have the space, the memory or the installation.
@@ -107,7 +107,7 @@ func askInTurn(hosts []api.MemberStatus, start func(paxos.NodeID) error) (refusa
 		if err == nil {
 			return nil
 		}
-		if refusal == nil || transport.IsUnknownMethod(refusal) {
+		if refusal == nil {
 			refusal = err
 		}
 	}
@@ -242,7 +242,7 @@ func (h *Host) find(ctx context.Context, q api.RehearsalQuery) (found api.Rehear
 	var silent error
 	for _, reply := range callGet.AskEach(ctx, h.o.Peers, h.o.Peers.Nodes(), q) {
 		switch r := reply.Value; {
-		case reply.Err != nil && !transport.IsUnknownMethod(reply.Err):
+		case reply.Err != nil:
 			silent = errors.Join(silent, fmt.Errorf("member %d does not respond", reply.Node))
 		case running(r), !running(found) && r.Began.After(found.Began):
 			found = r

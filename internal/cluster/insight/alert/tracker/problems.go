@@ -141,10 +141,6 @@ func (p *problems) observeUnchecked(o *Observation) {
 				p.unchecked[api.AlertProblem{Name: name}] = o.Now
 			}
 		}
-		// Release 1.3 does not say what it has checked, and needs a quarter of an hour to report failing test restores.
-		if writes && m.ID != o.Status.Self && o.Peers[m.ID].Shared == nil {
-			p.unchecked[api.AlertProblem{Name: problem.BackupNotTried}] = o.Now
-		}
 	}
 	maps.DeleteFunc(p.unchecked, func(_ api.AlertProblem, at time.Time) bool { return o.Now.Sub(at) > recurrenceWindow })
 }

@@ -10,7 +10,7 @@ import (
 func candidate(o *Observation) (id paxos.NodeID) {
 	for _, m := range o.Status.Members {
 		switch {
-		case !m.Alive, m.ID != o.Status.Self && !o.Peers[m.ID].Sends:
+		case !m.Alive:
 		case m.State == api.StateRemoved, m.State == api.StateJoining, m.State == api.StateBlank:
 		case m.ID == leaderOf(&o.Status):
 			return m.ID
@@ -30,7 +30,7 @@ func sender(o *Observation) paxos.NodeID {
 	}
 	for _, m := range o.Status.Members {
 		peer := o.Peers[m.ID].Shared
-		if m.Alive && m.ID != own && peer != nil && peer.Candidate != 0 && (peer.Candidate < own || peer.Candidate == m.Lease.Holder) {
+		if m.Alive && m.ID != own && peer.Candidate != 0 && (peer.Candidate < own || peer.Candidate == m.Lease.Holder) {
 			return peer.Candidate
 		}
 	}

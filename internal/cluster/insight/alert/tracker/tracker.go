@@ -40,11 +40,7 @@ type Observation struct {
 
 // Peer is the part of an announcement that concerns alerts.
 type Peer struct {
-	// Sends is false for releases before 1.3.
-	Sends bool
-	// Shared is nil for releases up to 1.3, which announce only Alerted.
-	Shared  *Shared
-	Alerted *api.AlertState
+	Shared Shared
 	// Stopping is set during and after an orderly shutdown.
 	Stopping, SwitchingOver bool
 }
@@ -131,7 +127,7 @@ func (t *Tracker) Shared() Shared {
 func (t *Tracker) outboxOf(name string) *outbox {
 	id := t.o.Webhooks[name].ID
 	switch box := t.outboxes[name]; {
-	case box == nil: // if release 1.3 has set the URL, the events since then are old news
+	case box == nil: // the URL can be older than any record, and the events since then are old news
 		through := max(id, lastPosition(t.o.Events(), t.o.Status.Time.Add(-time.Minute)))
 		t.outboxes[name] = &outbox{record: Record{Webhook: id, Through: through, Problems: t.openProblems()}}
 	case box.record.Webhook != id:
@@ -155,42 +151,10 @@ func (t *Tracker) openProblems() (list []Entry) {
 // learn merges the other members' records.
 func (t *Tracker) learn(name string, box *outbox) {
 	for _, m := range t.o.Status.Members {
-		if s := t.o.Peers[m.ID].Shared; m.ID != t.o.Status.Self && s != nil && s.Records[name].Webhook == box.record.Webhook {
+		if s := t.o.Peers[m.ID].Shared; m.ID != t.o.Status.Self && s.Records[name].Webhook == box.record.Webhook {
 			box.record = box.record.merge(s.Records[name])
 		}
 	}
-	if peer := t.o.Peers[t.sender]; name == "" && !t.Sends() && !box.calling && peer.Shared == nil && peer.Alerted != nil {
-		t.learnAlerted(box, peer.Alerted)
-	}
-}
-
-// learnAlerted takes over what a sender with release 1.3 has delivered.
-func (t *Tracker) learnAlerted(box *outbox, told *api.AlertState) {
-	r := box.record
-	r.Master, r.Epoch = told.Master, told.Epoch
-	r.Problems = nil
-	for _, key := range told.Problems {
-		r.Problems = append(r.Problems, Entry{AlertProblem: key, State: Open})
-	}
-	if r.Epoch != box.record.Epoch || !slices.Equal(sortEntries(r.Problems), box.record.Problems) {
-		r.Through = max(r.Through, lastPosition(t.o.Events(), t.o.Status.Time))
-		box.record = t.written(r)
-	}
-}
-
-// Alerted returns the default webhook's record in the form that release 1.3 reads, or nil if there is none.
-func (s Shared) Alerted() *api.AlertState {
-	r, ok := s.Records[""]
-	if !ok || len(r.Version) == 0 {
-		return nil
-	}
-	told := &api.AlertState{Master: r.Master, Epoch: r.Epoch, Problems: []api.AlertProblem{}}
-	for _, e := range r.Problems {
-		if e.State != Opening {
-			told.Problems = append(told.Problems, e.AlertProblem)
-		}
-	}
-	return told
 }
 
 // update brings a record up to date, whether or not the receiver can be called.

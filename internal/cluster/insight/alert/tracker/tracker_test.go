@@ -3,7 +3,6 @@ package tracker
 import (
 	"encoding/json"
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -13,7 +12,6 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/cluster/insight/alert/receiver"
 	"github.com/phxsql/phxsql/internal/platform/problem"
-	"github.com/phxsql/phxsql/paxos"
 )
 
 // describe returns a notification as one line. A problem begins with + if it is new, = if it is open, and - if it is
@@ -346,19 +344,6 @@ func TestReceiverCanAskForAPause(t *testing.T) {
 	w.answer = accepts
 	w.expect(14 * time.Minute)
 	w.expect(time.Minute, "+db2 disk_low")
-}
-
-// During an upgrade, a member learns what a sender with release 1.3 has delivered, and announces it in that form.
-func TestSenderOfRelease13IsContinued(t *testing.T) {
-	w, db := story(t)
-	told := &api.AlertState{Master: "db1", Epoch: 1, Problems: []api.AlertProblem{lowDisk}}
-	o := w.observation(db[2])
-	o.Peers = map[paxos.NodeID]Peer{1: {Sends: true, Alerted: told}}
-	db[2].tracker.Observe(o)
-	if got := db[2].tracker.Shared().Alerted(); !reflect.DeepEqual(got, told) {
-		t.Errorf("announces %+v", got)
-	}
-	w.expect(time.Minute, "-db2 disk_low")
 }
 
 func TestRecordStaysBounded(t *testing.T) {

@@ -328,7 +328,7 @@ func (w *world) announce() {
 		if from.tracker == nil {
 			continue
 		}
-		an := announcement{Peer{Sends: true, Shared: new(from.tracker.Shared()), Stopping: from.stopping}, w.member(from), from.knows}
+		an := announcement{Peer{Shared: from.tracker.Shared(), Stopping: from.stopping}, w.member(from), from.knows}
 		for _, to := range w.nodes {
 			if w.reaches(from, to) {
 				to.heard[from.id] = an

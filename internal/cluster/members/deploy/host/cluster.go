@@ -71,8 +71,7 @@ type Restarts struct {
 	Repair bool
 }
 
-// otherRestartWait exceeds the time for which a leader awaits a restarted member. Release 1.1 also awaits
-// one that has been removed since.
+// otherRestartWait exceeds the time for which a leader awaits a restarted member.
 const otherRestartWait = 130 * time.Second
 
 // restart begins when the leader awaits no earlier restart.
@@ -97,8 +96,8 @@ func restart(ctx context.Context, c *api.Client, r Restarts, streams link.Stream
 
 func removeMember(ctx context.Context, c *api.Client, m api.MemberStatus, streams link.Streams) (None, error) {
 	id := fmt.Sprint(m.ID)
-	var notMoved error              // a cluster can afford to remove a voter whose absence it cannot afford, such as one of two
-	if m.Alive && m.Service != "" { // earlier releases have no maintenance
+	var notMoved error // a cluster can afford to remove a voter whose absence it cannot afford, such as one of two
+	if m.Alive {
 		_, notMoved = rolling.BeginMaintenance(ctx, c, id, rolling.Options{Timeout: restartTimeout, Out: io.Discard})
 	}
 	_, err := api.RemoveMember.Call(ctx, c, api.RemoveRequest{Member: id})
