@@ -246,7 +246,7 @@ func BenchmarkChecksum(b *testing.B) {
 			b.Fatal(err)
 		}
 		builtin, began = builtin+time.Since(began), time.Now()
-		eachChunk(b, conn, Table{"s", "t"}, true, roundRows(config.Default().Audit.MaxRate)/MaxChunks, func(*table.Chunker, Chunk, Sum) {})
+		eachChunk(b, conn, Table{"s", "t"}, roundRows(config.Default().Audit.MaxRate)/MaxChunks, func(*table.Chunker, Chunk, Sum) {})
 		chunked += time.Since(began)
 	}
 	b.ReportMetric(chunked.Seconds()/float64(b.N), "s/check")
