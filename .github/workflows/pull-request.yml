@@ -24,7 +24,7 @@ jobs:
           - targets: check check-workflows check-macos race
           - targets: test
           - targets: test-unit
-          - targets: test-mixed MIXED_TESTS=TestSessionsDuringUpgrade
+          - targets: test-mixed MIXED_TESTS=DuringUpgrade
           - targets: check-console test-console
             packages: chromium
             toolchains: true

@@ -441,7 +441,7 @@ tests:
               description: "'phxsql status' shows the problem and its remedy."
       - {eval_time: 230s, alertname: PhxSQLProblem, exp_alerts: *named}
       - {eval_time: 300s, alertname: PhxSQLProblem, exp_alerts: []}
-  - name: problems that keep changing, and a node of an older release
+  - name: problems that keep changing, and a number without names
     interval: 10s
     input_series:
       - {series: 'phxsql_node_problems{job="phxsql",instance="db1"}', values: '0x5 1x11'}

@@ -247,8 +247,7 @@ func (r *CancelRequest) logAttrs() []any {
 
 // The routes for planned operations.
 var (
-	// StartOperation records an operation, and returns at once. It is refused with the name old_release until all
-	// members support it.
+	// StartOperation records an operation, and returns at once.
 	StartOperation = post[OperationRequest, PlannedOperation]("/v1/operations", AccessOperator, commitTimeout,
 		Route{Summary: "Start a switchover, maintenance or restarts", LogMessage: "operation requested"})
 	// ListOperations returns the operations as far as the node knows them.

@@ -4,13 +4,13 @@ groups:
   - name: phxsql
     rules:
       - alert: PhxSQLNoMaster
-        # A standby cluster, or one that imports, has a leader instead of a master. Older releases
-        # report only its connection. Without any series, sum() is empty and would not fire.
+        # A standby cluster, or one that imports, has a leader instead of a master.
+        # Without any series, sum() is empty and would not fire.
         # Nodes are scraped at different moments, so a change of master can look like none or two.
         # The sum therefore does not count while a node's latest scrape is the first to show a change.
         expr: >-
           sum by (job, namespace) (
-          ((phxsql_follow_leader{job="phxsql"} == 1 or phxsql_follow_connected{job="phxsql"} == 1)
+          (phxsql_follow_leader{job="phxsql"} == 1
           unless phxsql_lease_remaining_seconds{job="phxsql"} == 0)
           or phxsql_node_master{job="phxsql"}
           ) != 1
@@ -37,7 +37,7 @@ groups:
           description: Losing another node may mean loss of quorum. Start or replace this one.
       - alert: PhxSQLProblem
         # There is one alert for each name. An alert without a name covers a node on which no name
-        # lasts for a minute, and a node of an older release, which reports only the number.
+        # lasts for a minute.
         expr: >-
           phxsql_problem_info{job="phxsql"}
           or (
