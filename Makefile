@@ -175,6 +175,7 @@ tidy: ## check each module's go.mod and go.sum
 
 vet: ## type-check and run go vet
 	$(GO_ENV) $(GO) vet ./...
+	$(GO_ENV) $(GO) vet -tags manpage ./cmd/phxsql
 
 # Each checkout has its own lint cache, because cached findings contain that checkout's file paths.
 lint: export GOLANGCI_LINT_CACHE ?= $(CURDIR)/bin/lint-cache

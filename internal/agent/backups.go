@@ -74,7 +74,7 @@ func (b *backups) elected() bool {
 			continue
 		}
 		all = append(all, backup.Candidate{
-			ID: m.ID, Master: ms.State == api.StateMaster, Preferred: chosen, Ability: abilityOf(ability), Earlier: ability == nil,
+			ID: m.ID, Master: ms.State == api.StateMaster, Preferred: chosen, Ability: abilityOf(ability),
 			IsSender: ms.Backup != nil, Copying: ms.Backup != nil && ms.Backup.FullBackupProgress != nil,
 		})
 	}

@@ -279,7 +279,7 @@ func (x *Exchange) killLocally(ctx context.Context, k Kill, connection uint32, c
 		result.Done, result.Failed = false, true
 	case !k.Query: // the target's node notices the closed connection
 		return nil
-	case target.Port == p.rw.name: // earlier releases need the current ID
+	case target.Port == p.rw.name: // the session is known by its current ID
 		result.ID = connection
 	}
 	go p.AnnounceKill(context.WithoutCancel(ctx), result)

@@ -20,8 +20,7 @@ const (
 )
 
 // accessRoles lists the two names of each token role. The display name, such as "viewer", is shown
-// to users. The stored name, such as "look", is used in storage and between members, because
-// releases before 1.0 do not know the display name. Both names are accepted as input.
+// to users. The stored name, such as "look", is used in storage and between members. Both names are accepted as input.
 var accessRoles = map[Access]struct{ name, stored string }{
 	AccessViewer:   {"viewer", "look"},
 	AccessOperator: {"operator", "operate"},

@@ -22,9 +22,9 @@ type Load struct {
 	// CommitMS is the 95th percentile of the master's wait for a quorum, in milliseconds; see
 	// MemberStatus.Commit. It is 0 if there were no commits.
 	CommitMS float64 `json:"commit_ms"`
-	// Resources is absent on a witness, while mysqld is not running, and in older releases.
+	// Resources is absent on a witness, and while mysqld is not running.
 	Resources *Resources `json:"resources,omitempty"`
-	// Statements and Sessions are absent in older releases. Sessions is also absent while mysqld does not respond.
+	// Sessions is absent while mysqld does not respond.
 	Statements *StatementLoad `json:"statements,omitempty"`
 	Sessions   *SessionLoad   `json:"sessions,omitempty"`
 }

@@ -14,7 +14,7 @@ const ConsolePath = "/console/"
 type CallerInfo struct {
 	Name   string `json:"name"`
 	Role   string `json:"role"`             // the stored name of Access
-	Access string `json:"access,omitempty"` // viewer, operator or admin; older releases omit it
+	Access string `json:"access,omitempty"` // viewer, operator or admin
 }
 
 // Addresses returns the addresses that a client tries, in order.

@@ -159,7 +159,7 @@ type FollowCompared struct {
 	// Differ has one sentence for each chunk of rows that differs from the source's.
 	Differ []string `json:"differ,omitempty"`
 	// Differences describes each chunk of rows that differs, with the row keys in a separate field
-	// so that they can be redacted. Earlier releases send only Differ.
+	// so that they can be redacted.
 	Differences []RowDifference `json:"differences,omitempty"`
 	// Skipped are tables that cannot be compared, with reasons.
 	Skipped []rowdata.Message `json:"skipped,omitempty"`
@@ -188,18 +188,6 @@ func (c *FollowCompared) SetDifferences(list []RowDifference) {
 	for _, d := range list {
 		c.Differ = append(c.Differ, d.String())
 	}
-}
-
-// AllDifferences returns a copy of Differences. If the result comes from an earlier release, only
-// Differ is set, and each of its sentences is converted to a RowDifference. A sentence can contain
-// row keys anywhere. The whole sentence therefore goes into the field Keys, which is hidden from
-// callers with the role "viewer".
-func (c *FollowCompared) AllDifferences() []RowDifference {
-	list := append([]RowDifference(nil), c.Differences...)
-	for _, text := range c.Differ[min(len(list), len(c.Differ)):] {
-		list = append(list, RowDifference{Summary: "a table", Keys: rowdata.Value(text)})
-	}
-	return list
 }
 
 // FollowCheck asks whether the leader can replicate from a source server. For the account and the

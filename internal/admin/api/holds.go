@@ -30,7 +30,7 @@ func (h Hold) String() string {
 	return printable(h.By)
 }
 
-// Holds returns the holds on the member. Releases before 1.4 report none.
+// Holds returns the holds on the member.
 func (m MemberStatus) Holds() []Hold {
 	if m.Maintenance == nil {
 		return nil
@@ -51,8 +51,7 @@ func DescribeOwners(holds []Hold) string {
 
 // EndedBy returns the holds that an operator releases by ending a member's maintenance: the operator's own, or else
 // those that may be the same person's. Holds without an owner are always included, and those of restarts never. It
-// returns a refusal if the maintenance belongs only to others. A request without a name has come through a release
-// before 1.4, and ends every maintenance.
+// returns a refusal if the maintenance belongs only to others. A request without a name ends every maintenance.
 func EndedBy(holds []Hold, by string) ([]Hold, error) {
 	holds = slices.DeleteFunc(slices.Clone(holds), func(h Hold) bool { return h.ForRestart })
 	isOwner := func(h Hold) bool { return h.By == by }

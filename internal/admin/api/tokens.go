@@ -28,7 +28,7 @@ type TokenRequest struct {
 var tokenName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,63}$`)
 
 // check validates the request. It also converts the role to its stored name, such as "look" for
-// "viewer", because members of earlier releases know only that name.
+// "viewer".
 func (r *TokenRequest) check() error {
 	r.Role = StoredRole(r.Role)
 	switch {
@@ -117,7 +117,7 @@ func (r *RevokeRequest) logAttrs() []any {
 type RedeemRequest struct {
 	Token string `json:"token"`
 	// For describes the node that wants to join. It lets the cluster refuse the node without using
-	// up the token. This field is sent as query parameters, which older releases ignore.
+	// up the token. This field is sent as query parameters.
 	For *AddRequest `json:"-"`
 }
 

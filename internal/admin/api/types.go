@@ -258,7 +258,7 @@ type Engine struct {
 	State        string `json:"state"`
 	Version      string `json:"version"`
 	GTIDExecuted string `json:"gtid_executed"`
-	// Vendor is "MySQL" or "Percona Server". Witnesses and older releases omit it.
+	// Vendor is "MySQL" or "Percona Server". Witnesses omit it.
 	Vendor string `json:"vendor,omitempty"`
 	// Reason explains why mysqld is not running. It is empty while mysqld runs.
 	Reason rowdata.Message `json:"reason,omitempty"`

@@ -136,7 +136,7 @@ func redactByType(pointer any) (done bool) {
 	case *api.EngineFinding: // the server's error about an object can quote the literals in its definition
 		v.Affected = []string{rowdata.Redacted}
 	case *api.FollowCompared:
-		list := v.AllDifferences()
+		list := slices.Clone(v.Differences)
 		for i := range list {
 			list[i].Keys = ""
 		}

@@ -46,7 +46,7 @@ func plant(v reflect.Value, name string) {
 // hold row data. Every caller gets the same response object, as can happen on a real node.
 func plantedHandlers() []Handler {
 	follow := planted[api.FollowStatus]()
-	follow.Compared.Differ = append(follow.Compared.Differ, "[earlier release]")
+	follow.Compared.Differ = append(follow.Compared.Differ, "[sentence with keys]")
 	history := []events.Event{
 		planted[events.Event](),
 		{ID: "a", Node: 1, Kind: events.MasterStarted, Epoch: 1, Cause: events.CauseFirst, Reason: "[first master]"},
@@ -76,7 +76,7 @@ func TestReadOnlyRoleSeesNoRowData(t *testing.T) {
 		"FollowPause.Statement", "FollowPause.Reason", "FollowStatus.Skipped", "FollowCompared.Differ", "FollowCompared.Skipped",
 		"FollowCompared.Problem", "RowDifference.Keys", "BackupTrial.Defect", "BackupVerification.Defect", "BackupVerification.Error",
 		"crash report", "repeated crash report", "omitted statement", "key range", "internal error", "stream error",
-		"log error", "log reason", "log statement", "log exit", "log unknown", "earlier release", "access-key", "internal state",
+		"log error", "log reason", "log statement", "log exit", "log unknown", "sentence with keys", "access-key", "internal state",
 	}
 	public := []string{
 		"Session.User", "Audit.Table", "Problem.Name", "Problem.Hint", "RowDifference.Summary",

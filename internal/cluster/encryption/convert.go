@@ -33,7 +33,7 @@ var (
 
 type encryptRequest struct {
 	api.TableName
-	// ID identifies the request for callAbandon. It is empty in releases before 1.4.
+	// ID identifies the request for callAbandon.
 	ID string `json:"id,omitempty"`
 }
 

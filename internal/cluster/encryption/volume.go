@@ -108,7 +108,7 @@ func (s *Service) onCheckVolume(ctx context.Context, _ paxos.NodeID, _ peers.Not
 	return reply, nil
 }
 
-// volumeFaults checks the key volumes of all members. A member that is down, or runs an earlier release, cannot be checked.
+// volumeFaults checks the key volumes of all members. A member that is down cannot be checked.
 func (s *Service) volumeFaults(ctx context.Context, members []paxos.Member) map[paxos.NodeID]string {
 	var ids []paxos.NodeID
 	for _, m := range members {

@@ -53,8 +53,7 @@ type Options struct {
 	Clocks bool
 	// LogPipes routes each node's log output through a pipe whose reader can be stalled.
 	LogPipes bool
-	// Split gives each node a splitting port. Nodes that run an earlier release fail to start if
-	// Split is set.
+	// Split gives each node a splitting port.
 	Split bool
 	// Encrypted turns on encryption at rest.
 	Encrypted bool

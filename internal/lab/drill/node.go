@@ -53,9 +53,7 @@ type Node struct {
 }
 
 // localReadEnv holds environment variables that make a node's read-only port always serve that
-// node's own data, as the drill's checks require. The drill uses environment variables because it
-// can also run earlier releases. Those releases ignore unknown variables, but reject unknown keys
-// in the configuration file. A cluster-wide setting overrides the environment variables.
+// node's own data, as the drill's checks require. A cluster-wide setting overrides the environment variables.
 var localReadEnv = []string{"PHXSQL_READ_PORT_FORWARD=never", "PHXSQL_READ_PORT_MAX_STALENESS=0s"}
 
 // limitsEnv returns the environment variables that set the connection limits.

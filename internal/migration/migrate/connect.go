@@ -136,9 +136,6 @@ const dropAccountTimeout = 5 * time.Second
 // state, the cluster has no master.
 func refuseReplicating(ctx context.Context, c *api.Client) error {
 	st, err := api.GetFollowStatus.Call(ctx, c)
-	if refused, ok := errors.AsType[*api.Error](err); ok && refused.Status == http.StatusNotFound {
-		return nil // not an error: the node does not support replication from a source, but --copy-only works without it
-	}
 	if err == nil && st.State != api.FollowNone {
 		err = hint.Usage("the cluster is already replicating from "+st.Source, "'phxsql import status' shows its progress; 'phxsql import abort' stops it")
 	}

@@ -485,7 +485,7 @@ func (n *node) localSnapshot(ctx context.Context) (*sql.Conn, func(), error) {
 func (f *Replicator) announcedDifferences(st State) []api.RowDifference {
 	for _, s := range f.announcements() {
 		if s.Source == st.Addr() && s.Compared != nil && len(s.Compared.Differ) > 0 {
-			return s.Compared.AllDifferences()
+			return slices.Clone(s.Compared.Differences)
 		}
 	}
 	return nil

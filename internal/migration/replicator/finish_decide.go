@@ -225,13 +225,12 @@ func (t *transaction) isLateWrite() bool {
 // supersedeOutcome takes the result of source.supersede, and returns an error if the cut-over must
 // fail. Only a successful supersede request proves that the primary cluster stays read-only. Seeing
 // super_read_only there is no proof, because a master also sets it temporarily, for example while
-// its log volume is full. A failed request causes only a notice if the cut-over is forced, or if
-// the primary runs a release that does not support the request.
+// its log volume is full. A failed request causes only a notice if the cut-over is forced.
 func supersedeOutcome(err error, force bool) ([]api.Problem, error) {
 	switch {
 	case err == nil:
 		return nil, nil
-	case force, wire.HasCode(err, wire.CodeUnknownVariable):
+	case force:
 		return []api.Problem{{
 			Name: problem.SourceNotTold, Reason: "the former primary cluster has not recorded the cut-over: " + err.Error(),
 			Hint: remedy.Of(problem.SourceNotTold, remedy.English),

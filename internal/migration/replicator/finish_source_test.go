@@ -11,10 +11,10 @@ import (
 )
 
 // Unless the primary cluster has recorded the cut-over, it might become writable again. The
-// cut-over must then fail, except if it is forced or the primary runs an earlier release.
+// cut-over must then fail, except if it is forced.
 func TestCutoverFailsUnlessPrimaryClusterRecordsIt(t *testing.T) {
 	refused := &mysql.MySQLError{Number: 1105, Message: "phxsql: the cluster is not in read-only mode"}
-	earlierRelease := &mysql.MySQLError{Number: wire.CodeUnknownVariable}
+	unknown := &mysql.MySQLError{Number: wire.CodeUnknownVariable}
 	for _, c := range []struct {
 		answer  error
 		force   bool
@@ -25,7 +25,7 @@ func TestCutoverFailsUnlessPrimaryClusterRecordsIt(t *testing.T) {
 		{answer: refused, want: refused},
 		{answer: context.DeadlineExceeded, want: context.DeadlineExceeded},
 		{answer: refused, force: true, notices: 1},
-		{answer: earlierRelease, notices: 1},
+		{answer: unknown, want: unknown},
 	} {
 		if notices, err := supersedeOutcome(c.answer, c.force); !errors.Is(err, c.want) || len(notices) != c.notices {
 			t.Errorf("%v, force %t: got %v, %v", c.answer, c.force, notices, err)

@@ -28,7 +28,7 @@ const (
 
 var hashedPattern = regexp.MustCompile(`(?s)^(.*?) \.\.\. .* #([0-9a-f]{64})$`)
 
-// IsHashed reports whether the pattern has the third form, which earlier releases do not know.
+// IsHashed reports whether the pattern has the third form.
 func (p Pattern) IsHashed() bool { return hashedPattern.MatchString(string(p)) }
 
 func hashOf(fingerprint []byte) string {
@@ -65,9 +65,6 @@ func (p Pattern) Matcher() Matcher {
 	s, _ := readBoth(&lexer, nil)
 	return Matcher{exact: exact, general: string(s.General), open: open}
 }
-
-// Generalizes reports whether the pattern has a part that matches only itself in earlier releases.
-func (m Matcher) Generalizes() bool { return m.exact != m.general }
 
 // Matches reports whether a statement matches the pattern.
 func (m Matcher) Matches(s Statement) bool {

@@ -36,8 +36,8 @@ func (r *rewriter) flushLogs(s sqltext.Tokens) {
 // LogTables are the tables in the mysql schema that clients may empty.
 var LogTables = []string{"general_log", "slow_log"}
 
-// TruncateProcedure names the stored procedure that empties one of LogTables. A master of an earlier release
-// lacks it, and so rejects the call. It would refuse the TRUNCATE itself only at the commit, with a failover.
+// TruncateProcedure names the stored procedure that empties one of LogTables. The master would
+// refuse the TRUNCATE itself only at the commit, with a failover.
 func TruncateProcedure(table string) string { return "phxsql_truncate_" + table }
 
 func (r *rewriter) truncateLog(s stmt) {

@@ -14,7 +14,7 @@ import (
 // docs/internals/proxy.md.
 type Inventory struct {
 	UserLock       string   `json:"user_lock,omitempty"`  // name of one of the session's GET_LOCK locks
-	UserLocks      []string `json:"user_locks,omitempty"` // the names of all of them; releases before 1.2 omit it
+	UserLocks      []string `json:"user_locks,omitempty"` // the names of all of them
 	OtherLock      bool     `json:"other_lock,omitempty"`
 	Handler        bool     `json:"handler,omitempty"` // HANDLER or LOCK TABLES is in effect
 	TemporaryTable bool     `json:"temporary_table,omitempty"`

@@ -23,7 +23,7 @@ var errorPhrases = []struct {
 
 // ErrorText rewords the text of an error for an operator. For example, "dial tcp 10.0.0.2:3308:
 // connect: connection refused" becomes "cannot connect to 10.0.0.2:3308: connection refused". It works
-// on text, because many errors have come from other members, possibly of earlier releases.
+// on text, because many errors have come from other members.
 func ErrorText(text string) string {
 	for _, p := range errorPhrases {
 		text = p.pattern.ReplaceAllString(text, p.plain)

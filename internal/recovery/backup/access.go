@@ -120,8 +120,8 @@ func (b *Backup) advancing() bool {
 	return time.Since(b.advanced) < stalledAfter
 }
 
-// check writes a probe and lets the sender look for it. A sender that is unknown, cannot read the
-// target or runs an earlier release proves nothing, so only the write counts then.
+// check writes a probe and lets the sender look for it. A sender that is unknown or cannot read the
+// target proves nothing, so only the write counts then.
 func (c AccessCheck) check(ctx context.Context, target string) (complete bool, err error) {
 	b := c.Backup
 	if b.advancing() {

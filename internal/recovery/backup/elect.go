@@ -18,8 +18,6 @@ type Candidate struct {
 	// is taking a full backup.
 	IsSender, Copying bool
 	Ability
-	// Earlier is set if the member runs a release that neither announces nor considers abilities.
-	Earlier bool
 }
 
 const (
@@ -57,11 +55,8 @@ func (e *Election) Sender(all []Candidate, now time.Time) paxos.NodeID {
 // replaces none, both are the same.
 func usualAndBest(all []Candidate) (usual, best Candidate) {
 	usual = first(all, rank)
-	if usual.Earlier { // it sends in any case, and no other member of that release does
-		return usual, usual
-	}
-	sending := slices.ContainsFunc(all, func(c Candidate) bool { return c.IsSender && !c.Earlier })
-	all = slices.DeleteFunc(slices.Clone(all), func(c Candidate) bool { return c.Earlier || (sending && c.Unchecked && !c.IsSender) })
+	sending := slices.ContainsFunc(all, func(c Candidate) bool { return c.IsSender })
+	all = slices.DeleteFunc(slices.Clone(all), func(c Candidate) bool { return sending && c.Unchecked && !c.IsSender })
 	best = first(all, func(c Candidate) int {
 		if c.IsSender && c.Obstacle >= CannotCopy { // it gives way only to a member that can do more
 			return int(c.Obstacle) * ranks

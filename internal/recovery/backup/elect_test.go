@@ -19,24 +19,22 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// From any state, the members settle on one sender. It is as able as any, unless an earlier release decides otherwise.
+// From any state, the members settle on one sender. It is as able as any.
 func TestElectionSettlesOnTheMostAbleMember(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		all := make([]Candidate, rapid.IntRange(1, 5).Draw(t, "members"))
 		master, preferred := rapid.IntRange(0, 5).Draw(t, "master"), rapid.IntRange(0, 5).Draw(t, "preferred")
 		for n := range all {
 			all[n] = Candidate{ID: paxos.NodeID(n + 1), Master: n == master, Preferred: n == preferred, IsSender: rapid.Bool().Draw(t, "sends")}
-			if all[n].Earlier = rapid.IntRange(0, 4).Draw(t, "release") == 4; !all[n].Earlier {
-				all[n].Obstacle = Obstacle(rapid.IntRange(0, 3).Draw(t, "obstacle"))
-			}
+			all[n].Obstacle = Obstacle(rapid.IntRange(0, 3).Draw(t, "obstacle"))
 		}
 		var e Election
 		var settled paxos.NodeID
 		for second := range int64(90) {
-			now, earlier := e.Sender(all, time.Unix(second, 0)), first(all, rank).ID
+			now := e.Sender(all, time.Unix(second, 0))
 			senders := 0
 			for n, c := range all {
-				if all[n].IsSender = (c.Earlier && c.ID == earlier) || (!c.Earlier && c.ID == now); all[n].IsSender {
+				if all[n].IsSender = c.ID == now; all[n].IsSender {
 					senders++
 				}
 			}
@@ -46,7 +44,7 @@ func TestElectionSettlesOnTheMostAbleMember(t *testing.T) {
 			settled = now
 		}
 		for _, c := range all {
-			if !c.Earlier && c.obstacle() < all[settled-1].Obstacle {
+			if c.obstacle() < all[settled-1].Obstacle {
 				t.Fatalf("member %d is more able: %+v", c.ID, all)
 			}
 		}

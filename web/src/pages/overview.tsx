@@ -69,7 +69,7 @@ function partitionNote(status: Status, { leader, hears, other_voters }: NonNulla
   return t("quorumNeeds", (hears?.length ?? 0) + votes, voters, Math.floor(voters / 2) + 1);
 }
 
-/** Says what the cluster waits for. A node of an earlier release names a failed master as the leader. */
+/** Says what the cluster waits for. */
 function outageNote(status: Status, outage: Schema["Outage"]): string {
   const m = membersOf(status).find((m) => m.id === (outage.leader ?? outage.lease_holder));
   if (!m) return t("electing");
@@ -192,7 +192,7 @@ function Node({ status, member: m }: { status: Status; member: Member }) {
   );
 }
 
-/** Formats the sessions in a member's mysqld and their limit. An earlier release reports no limit. */
+/** Formats the sessions in a member's mysqld and their limit. */
 function connectionsOf(m: Member): string | undefined {
   const usage = m.clients?.connections?.find((u) => u.name === "server");
   return usage?.limit ? `${exact(usage.used)} / ${exact(usage.limit)}` : m.load && count(m.load.connections);

@@ -6,7 +6,7 @@ import { t } from "../i18n";
 
 const sum = (list: number[]) => list.reduce((a, b) => a + b, 0);
 
-/** Shows whether statements finish. Members of earlier releases report none of these figures. */
+/** Shows whether statements finish. */
 export function Workload({ status }: { status: Status }) {
   const members = membersOf(status).filter((m) => m.alive && m.load?.statements);
   const latency = Math.max(0, ...members.map((m) => m.load?.statements?.latency_ms ?? 0));

@@ -16,8 +16,7 @@ import (
 // maxGroups limits the groups of one search. The statements of further groups are counted as missing.
 const maxGroups = 5000
 
-// selection filters, groups, orders and limits the merged records of all members. It does not rely on their
-// filters, because a member of an earlier release ignores the conditions that it does not know.
+// selection filters, groups, orders and limits the merged records of all members.
 type selection struct {
 	query api.ClientLogQuery
 	send  func(api.ClientRecord) error

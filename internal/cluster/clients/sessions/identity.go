@@ -121,7 +121,7 @@ type owner struct {
 	ID     uint32          `json:"id"`
 }
 
-// owners asks the other members for the sessions of links. A master of an earlier release reports none.
+// owners asks the other members for the sessions of links.
 func (c *Clients) owners(ctx context.Context, links []proxy.ClientKey) map[proxy.ClientKey]owner {
 	if len(links) == 0 {
 		return nil

@@ -42,7 +42,7 @@ func (c *Clients) handleMigrations() {
 	})
 }
 
-// Detached implements proxy.Members. A member of an earlier release reports nothing.
+// Detached implements proxy.Members.
 func (m *Members) Detached(ctx context.Context, add func(proxy.Detached)) {
 	m.Peers.EachAlive(func(id paxos.NodeID) {
 		var d proxy.Detached

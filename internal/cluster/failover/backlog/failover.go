@@ -13,8 +13,8 @@ import (
 // because MySQL rounds the lag to whole seconds.
 const NoticeableLag = 2 * time.Second
 
-// Of returns the backlog of a member, or nil if the backlog is negligible. A member that runs an
-// older release reports no backlog, so its replication lag is used instead.
+// Of returns the backlog of a member, or nil if the backlog is negligible. If a lagging member
+// has not reported a backlog, its replication lag is used instead.
 func Of(m api.MemberStatus) *api.Backlog {
 	switch {
 	case m.LagTransactions == 0:

@@ -145,7 +145,7 @@ func (m *Monitor) evidence() *evidence {
 	return &e
 }
 
-// others returns the members that test their ports. Those of earlier releases do not.
+// others returns the members that test their ports.
 func (m *Monitor) others() []api.MemberStatus {
 	return slices.DeleteFunc(m.o.Others(), func(o api.MemberStatus) bool { return o.Clients == nil || len(o.Clients.Ports) == 0 })
 }

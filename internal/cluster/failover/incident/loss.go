@@ -78,7 +78,7 @@ func (x *Examiner) explainLostMember(member paxos.NodeID, c proxy.ServerConnecti
 	return proxy.LossByCommand
 }
 
-// askLastCrash reports no crash if the member is slow, or runs an earlier release.
+// askLastCrash reports no crash if the member is slow.
 func (x *Examiner) askLastCrash(member paxos.NodeID, req crashRequest, limit time.Duration) (answer crashAnswer) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()

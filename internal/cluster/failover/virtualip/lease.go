@@ -97,8 +97,7 @@ func (k *Keeper) askAwaiting(ctx context.Context, v View, r Request, awaited fun
 	return false
 }
 
-// call sends a request to one member, and reports whether it was granted. A member of an
-// earlier release responds with an error, and so grants nothing.
+// call sends a request to one member, and reports whether it was granted.
 func (k *Keeper) call(ctx context.Context, to paxos.NodeID, r Request) bool {
 	ctx, cancel := context.WithTimeout(ctx, max(minCallTimeout, r.For/3))
 	defer cancel()

@@ -25,8 +25,8 @@ const (
 )
 
 // snapshot describes the contents of an InnoDB buffer pool as two compressed JSON documents: the
-// list of cached pages, and the key ranges that those pages hold. Earlier PhxSQL releases write and
-// read only the first document. The field version is a hash of the data.
+// list of cached pages, and the key ranges that those pages hold. A file of an earlier release has
+// only the first document. The field version is a hash of the data.
 type snapshot struct {
 	version string
 	data    []byte

@@ -124,7 +124,7 @@ func peakSessions(a, b *api.SessionLoad) *api.SessionLoad {
 }
 
 // historyQuery selects the series with one step, because the whole history of many members exceeds the size of
-// a message. Earlier releases request and return all series.
+// a message.
 type historyQuery struct {
 	Step time.Duration `json:"step"`
 }
@@ -133,7 +133,7 @@ type historyQuery struct {
 func (h *history) part(q historyQuery) *history {
 	var part history
 	for i, r := range loadResolutions {
-		if q.Step == 0 || q.Step == r.step {
+		if q.Step == r.step {
 			part[i] = slices.Clone(h[i])
 			for j, step := range part[i] {
 				part[i][j].Value = slices.Clone(step.Value)

@@ -56,7 +56,7 @@ func (r *Recorder) ownMasterReads(context.Context, paxos.NodeID, peers.Nothing) 
 	return mostFrequent(reads), nil
 }
 
-// masterReads returns the value of api.TopSQL.MasterReads. It omits members that fail or run an earlier release.
+// masterReads returns the value of api.TopSQL.MasterReads. It omits members that fail.
 func (r *Recorder) masterReads(ctx context.Context) (reads []api.MasterRead) {
 	if st, err := r.o.Status(ctx); err != nil || len(st.MasterReads) == 0 {
 		return nil

@@ -232,8 +232,7 @@ func identify(d diagnostics.Digest) api.Statement {
 }
 
 // truncated reports whether a statement text appears to be truncated: it has maxText bytes, or up
-// to three fewer because an incomplete last character was removed. The check needs only the text,
-// so it also works for statements from members that run an earlier release.
+// to three fewer because an incomplete last character was removed.
 func truncated(text string) bool { return len(text) > maxText-utf8.UTFMax }
 
 // difference returns how much a digest's counters have grown. It subtracts modulo 2^64, because the

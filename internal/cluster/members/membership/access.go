@@ -24,7 +24,7 @@ import (
 // AccessKey is the settings key prefix for admin API tokens. The token ID follows it.
 const AccessKey journal.Prefix[tokenRecord] = "access."
 
-// RPCs to the leader for admin API tokens. Older releases do not support them.
+// RPCs to the leader for admin API tokens.
 var (
 	callAddAccess       = peers.Declare[addTokenRequest, tokenRecord]("access_add")
 	callRevokeAccess    = peers.Declare[api.RevokeRequest, api.TokenInfo]("access_revoke")

@@ -52,7 +52,7 @@ func updateLost(dir string, edit func([]paxos.NodeID) []paxos.NodeID) error {
 // nothing if id is 0.
 //
 // Writing the ID to the replicated log can fail because of the member itself, for example because
-// it runs an older release. Such a failure must not prevent the removal. recordRemoval then stores
+// it cannot be reached. Such a failure must not prevent the removal. recordRemoval then stores
 // the ID in lost-members.json, and retireLost writes it to the log later. If recordRemoval returns
 // an error, the member must not be removed.
 func (s *Service) recordRemoval(ctx context.Context, id paxos.NodeID) error {

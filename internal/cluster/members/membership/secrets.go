@@ -62,7 +62,7 @@ var errOtherSecret = &api.Error{Problem: api.Problem{Name: problem.OtherSecret, 
 // nextRotationStep returns an error that gives the reason.
 //
 // The parameter others lists the secrets of each running member, starting with the secret that the
-// member presents. A member of an older release has an empty list.
+// member presents.
 func nextRotationStep(now, files fingerprints, others map[paxos.NodeID][]string) (fingerprints, error) {
 	all := func(what string, good func(list []string) bool) error {
 		for id, list := range others {

@@ -162,8 +162,7 @@ func (t *TokenService) Redeem(ctx context.Context, req api.RedeemRequest) (api.R
 	return res, callRedeem.CallLeader(ctx, t.o.Peers, r, &res)
 }
 
-// redemption is the form of api.RedeemRequest that is sent between members. Older releases read
-// only the Token field.
+// redemption is the form of api.RedeemRequest that is sent between members.
 type redemption struct {
 	Token string             `json:"token"`
 	Node  paxos.NodeID       `json:"node,omitempty"` // ID of the joining node; Key is that node's public key

@@ -17,10 +17,10 @@ import (
 // knows as compromised. A node that presents a compromised secret must also authenticate with its
 // own key, which is registered in the log.
 //
-// Secrets are marked as compromised only once the log has the keys of all members. Members that run
-// an older release have no key, so marking a secret earlier could lock them out during an upgrade.
+// Secrets are marked as compromised only once the log has the keys of all members. Marking one
+// earlier could lock out a member whose key is not registered yet.
 
-// These settings cannot be set in a configuration file, and older releases ignore them.
+// These settings cannot be set in a configuration file.
 const (
 	// NodeKey is the key prefix for node keys. The node ID follows it, and the value is an
 	// identity.PublicKey.
@@ -127,7 +127,7 @@ func (t *trust) missing(now *journal.Settings, ms paxos.Members, announced map[p
 }
 
 // register adds a node's key to the settings change c. It does nothing if the key is already
-// registered, or if the node runs an older release and has no key.
+// registered, or if the node has not announced a key.
 func (t *trust) register(c *entry.Change, id paxos.NodeID, key identity.PublicKey) {
 	if key.Valid() && t.keys[id] != key {
 		c.Assign(nodeKeyName(id), string(key))

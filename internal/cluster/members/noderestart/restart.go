@@ -43,7 +43,7 @@ var (
 
 type restartRequest struct {
 	ID        paxos.NodeID `json:"id"`
-	DrainWait *api.Seconds `json:"drain_wait,omitempty"` // earlier releases ignore it
+	DrainWait *api.Seconds `json:"drain_wait,omitempty"`
 }
 
 const (
@@ -235,7 +235,7 @@ func (r *Restarter) onRestartSelf(ctx context.Context, _ paxos.NodeID, req resta
 	return peers.Nothing{}, nil
 }
 
-// CheckRestart returns the refusal of a member that could not start again. Releases before 1.4 lack the call.
+// CheckRestart returns the refusal of a member that could not start again.
 func (r *Restarter) CheckRestart(ctx context.Context, id paxos.NodeID) error {
 	return callCheckSelf.Call(ctx, r.o.Peers, id, peers.Nothing{}, nil)
 }

@@ -35,7 +35,7 @@ var callCancel = peers.Declare[peers.Nothing, peers.Nothing]("switchover_cancel"
 
 // CancelSwitchover ends the wait of the master's switchover, if there is one, and releases the postponed work. A
 // switchover that has begun to hold all clients completes. CancelSwitchover can be called on any member. If the master does
-// not get the call, or runs a release before 1.4, its request continues until switchover.limit.
+// not get the call, its request continues until switchover.limit.
 func (c *Coordinator) CancelSwitchover(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
 	defer cancel()

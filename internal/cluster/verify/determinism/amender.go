@@ -176,7 +176,6 @@ func (a *Amender) withValues(event []byte, values variables, tables []table.Name
 		event = queryevent.WithTimeZone(event, values[timeZone])
 	}
 	delete(values, timeZone)
-	// Releases before 1.3 read only the last object, and refuse a variable that they do not know.
 	return queryevent.WithVariables(a.withServerStopwords(event, tables), values)
 }
 
