@@ -8,12 +8,14 @@ import (
 	"io"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
+	"github.com/phxsql/phxsql/internal/cluster/members/rolling"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -38,7 +40,8 @@ func configCommand(std stdio) *cobra.Command {
 		Long: `Validate a configuration file and report all errors, without changing anything. The command
 checks the file, the machine (directories, secret, ports) and the mysqld options, which the
 installed MySQL validates. It fails if the node would not start or could not create its cluster,
-and if a key or a PHXSQL_ variable would have no effect. It can be run while the node is running.
+and if a key or a PHXSQL_ variable would have no effect. It can be run while the node is running,
+and then also fails if the cluster has a setting with which this program would refuse clients.
 Environment variables apply as they do for the node; if FILE is "", only they are checked.`,
 		Args: oneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,20 +64,22 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 		fmt.Fprintln(out, "warning:", f)
 	}
 	path = cmp.Or(path, "the environment")
+	removed := config.RemovedOptions(c.Engine.Options, config.EditOfNode(path, os.Environ()))
 	faults := append(config.CheckStart(&c), checkBinding(ctx, c)...)
+	faults = slices.Concat(faults, removed, checkClusterSettings(ctx, &c, out))
 	forming := c.Node.ID == 0 && !running // a node that uses bootstrap.members has no ID until it joins or creates a cluster
 	if forming {
 		faults = slices.Concat(faults, config.CheckListed(&c), checkCreation(c))
 	}
 	for _, f := range config.Ineffective(&c, os.Environ()) {
+		if slices.ContainsFunc(removed, func(r config.Fault) bool { return r.Key == f.Key }) {
+			continue
+		}
 		if running { // only warn: the node can start despite this fault, so the fault must not block a restart or an upgrade
 			fmt.Fprintln(out, "warning:", f)
 		} else {
 			faults = append(faults, f)
 		}
-	}
-	for _, d := range config.Deprecations(&c) {
-		fmt.Fprintln(out, "warning:", d.Fault)
 	}
 	for _, f := range c.KeyVolumeWarnings() {
 		fmt.Fprintln(out, "warning:", f)
@@ -110,6 +115,30 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 	}
 	fmt.Fprintf(out, "%s: OK\n", path)
 	return nil
+}
+
+// askNodeTimeout limits the request of checkClusterSettings.
+const askNodeTimeout = 5 * time.Second
+
+// checkClusterSettings returns the cluster-wide values with which this program would refuse clients, if
+// the node is running and can be asked for them. It may not respond at the address in a changed file.
+func checkClusterSettings(ctx context.Context, c *config.Config, out io.Writer) config.Faults {
+	if !c.Running() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, askNodeTimeout)
+	defer cancel()
+	var res api.SettingsResult
+	cred, err := c.CommandCredentials()
+	if err == nil {
+		client := api.NewClient([]string{adminAddr(c)}, api.ClientTLS(cred))
+		defer client.Close()
+		res, err = api.GetSettings.Call(ctx, client)
+	}
+	if err != nil {
+		fmt.Fprintln(out, "warning: the cluster's settings were not checked:", err)
+	}
+	return rolling.RemovedSettings(res.Settings)
 }
 
 // checkBinding detects a data directory that was copied or moved from another host. It returns a

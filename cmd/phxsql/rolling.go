@@ -31,6 +31,9 @@ series. The cluster continues if this command is interrupted; see 'phxsql operat
 	}, func(ctx context.Context, c *api.Client, _ []string) (rolling.Result, error) {
 		if outdated {
 			o.SkipVersion = buildVersion()
+			if err := rolling.CheckRemoved(ctx, c); err != nil {
+				return rolling.Result{}, err
+			}
 		}
 		return rolling.Restart(ctx, c, o)
 	})

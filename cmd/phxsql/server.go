@@ -57,6 +57,10 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	if err != nil {
 		return err
 	}
+	// The agent checks this too, but only after it has opened the data directory.
+	if removed := config.RemovedOptions(cfg.Engine.Options, config.EditOfNode(path, os.Environ())); len(removed) > 0 {
+		return removed
+	}
 	for _, f := range config.Ineffective(&cfg, os.Environ()) {
 		log.Warn("setting is ineffective or harmful", telemetry.KeyName, f.Key, telemetry.KeyReason, f.Reason, telemetry.KeyHint, f.Hint)
 	}

@@ -158,12 +158,7 @@ func (a *Agent) newAdminServer() *apiserver.Server {
 	return apiserver.New(so)
 }
 
-// adminTLS returns the TLS configuration of the admin port. With TLS passthrough, the proxy has no
-// certificate for generic clients, and browsers are not supported.
+// adminTLS returns the TLS configuration of the admin port.
 func adminTLS(a *Agent) *tls.Config {
-	cfg := api.ServerTLS(a.creds)
-	if a.frontend.ports == nil {
-		return cfg
-	}
-	return api.ForGenericClients(cfg, func() *tls.Config { return a.frontend.ports.Config(false) })
+	return api.ForGenericClients(api.ServerTLS(a.creds), func() *tls.Config { return a.frontend.ports.Config(false) })
 }

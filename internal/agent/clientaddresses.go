@@ -37,9 +37,8 @@ func (d *frontend) applySettings(p *proxy.Proxy, c *config.Config) {
 	p.SetRequireTLS(logins.RequireTLS)
 	d.passwords.SetRequireTLS(logins.RequireTLS)
 	p.SetLoginTimeout(logins.Timeout)
-	if d.ports != nil {
-		d.ports.SetPolicy(logins.TLS)
-	}
+	d.ports.SetPolicy(logins.TLS)
+	p.RefuseClients(logins.Refusal)
 	p.EnforceHosts(c.Proxy.AccountHosts == config.HostsEnforce)
 	p.SetClientAddresses(c.Proxy.ClientAddresses)
 }
@@ -49,7 +48,7 @@ func (d *frontend) problems(c config.Proxy, serves bool) []api.Problem {
 	if d.addresses == nil || (!serves && !c.ClientAddresses) { // a new node does not have the cluster's settings yet
 		return nil
 	}
-	p := hostState{passes: c.ClientAddresses, policy: c.AccountHosts, fault: d.addresses.Fault(), opaque: d.ports == nil}.problem()
+	p := hostState{passes: c.ClientAddresses, policy: c.AccountHosts, fault: d.addresses.Fault()}.problem()
 	if p.Name == "" {
 		return nil
 	}
@@ -61,7 +60,6 @@ type hostState struct {
 	passes bool   // the value of addressesKey
 	policy string // the value of config.AccountHostsKey
 	fault  error  // why this system cannot pass addresses
-	opaque bool   // TLS passthrough hides logins from the proxy
 }
 
 // problem returns the zero value if there is nothing to report.
@@ -88,8 +86,6 @@ func (h hostState) problem() api.Problem {
 	case h.policy == config.HostsWarn:
 		p.Name = problem.ClientAddresses
 		p.Reason += open
-	case h.opaque:
-		p.Reason += "with TLS passthrough, " + open
 	default:
 		p.Reason += "clients on other machines can use only accounts for the host '%'"
 	}

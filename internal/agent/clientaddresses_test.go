@@ -16,7 +16,6 @@ func TestUnenforcedHostsAreReportedUnlessAccepted(t *testing.T) {
 	}{
 		{hostState{passes: true, policy: config.HostsEnforce}, "", ""},
 		{hostState{passes: true, policy: config.HostsEnforce, fault: errors.ErrUnsupported}, problem.AccountHosts, "only accounts"},
-		{hostState{passes: true, policy: config.HostsEnforce, fault: errors.ErrUnsupported, opaque: true}, problem.AccountHosts, "can log in"},
 		{hostState{passes: true, policy: config.HostsWarn, fault: errors.ErrUnsupported}, problem.ClientAddresses, "localhost"},
 		{hostState{policy: config.HostsWarn, fault: errors.ErrUnsupported}, problem.AccountHosts, "can log in"},
 		{hostState{policy: config.HostsEnforce}, problem.AccountHosts, "can log in"},

@@ -60,14 +60,8 @@ func (a *Agent) membersInContact() (list []api.MemberStatus) {
 }
 
 // certificates lists the certificates that this node presents or trusts.
-func (a *Agent) certificates(ctx context.Context) (list []api.Certificate) {
-	if ports := a.frontend.ports; ports != nil {
-		list = clientpath.Describe(ports.InUse(), time.Now())
-	} else if a.proxy.UsesServer() {
-		if expires, err := a.db.Sessions.CertificateExpires(ctx); err == nil && !expires.IsZero() {
-			list = append(list, api.Certificate{Use: clientpath.UseClients, Expires: expires})
-		}
-	}
+func (a *Agent) certificates(context.Context) []api.Certificate {
+	list := clientpath.Describe(a.frontend.ports.InUse(), time.Now())
 	if expires := a.creds.Expires(); !expires.IsZero() {
 		list = append(list, api.Certificate{Use: clientpath.UseNode, Expires: expires.UTC(), Automatic: true})
 	}

@@ -57,7 +57,6 @@ func (a *Agent) setMaintenance(ctx context.Context, req api.MaintenanceRequest) 
 }
 
 func (a *Agent) dismiss(ctx context.Context, d proxy.Dismissal) int {
-	d.Busy = busySessions(a.db.Server)
 	began := time.Now()
 	interrupted := a.proxy.Dismiss(ctx, d)
 	if a.departure.Stopping() {

@@ -23,7 +23,6 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/pki"
-	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
@@ -39,9 +38,8 @@ type frontend struct {
 	db     *mysqld.Server
 	keys   *membership.Keys
 
-	ports         *pki.Ports        // nil if TLS is passed through to mysqld
+	ports         *pki.Ports
 	options       map[string]string // mysqld's options
-	notices       []api.Problem     // see api.MemberStatus.Notices
 	passwords     *passwords.Shared
 	addresses     *clientaddr.Addresses
 	credentials   *accountcache.Cache[[]credential.Account]
@@ -51,26 +49,12 @@ type frontend struct {
 
 // open initializes the parts that must exist before mysqld starts.
 func (d *frontend) open(advertised config.Addresses, witness bool) error {
-	d.noteDeprecations(witness)
 	if err := d.openTLS(advertised, witness); err != nil || witness {
 		return err
 	}
 	var err error
 	d.addresses, err = clientaddr.New()
 	return err
-}
-
-// noteDeprecations logs the deprecated modes that this node uses, and makes them notices in its
-// status.
-func (d *frontend) noteDeprecations(witness bool) {
-	for _, f := range config.Deprecations(d.cfg) {
-		if witness && f.Name != problem.TLSPassthrough { // a witness has no mysqld
-			continue
-		}
-		notice := api.Problem{Name: f.Name, Reason: f.Key + " " + f.Reason, Hint: f.Hint}
-		d.notices = append(d.notices, notice)
-		d.log.Warn("deprecated mode in use", telemetry.KeyReason, notice.Reason, telemetry.KeyHint, notice.Hint)
-	}
 }
 
 // attach gives the frontend the components that do not exist yet when open is called.
@@ -82,7 +66,7 @@ func (d *frontend) attach(db *mysqld.Server, p *peers.Peers, k *membership.Keys)
 
 // configureProxy sets the proxy options that the frontend provides.
 func (d *frontend) configureProxy(o *proxy.Options) {
-	o.TLS = d.security()
+	o.TLS = d.ports
 	o.NeedsTLS = d.needsTLS
 	o.Passwords = d.passwords.Cache()
 	o.Member = d.mayBeMember
@@ -108,16 +92,14 @@ func (d *frontend) configureServer(c *mysqld.Config) {
 // presents to the proxy.
 const tlsDir = "tls"
 
-// openTLS decides whether the proxy or mysqld terminates the TLS connections of clients. Normally
-// the proxy terminates the connections, and applies mysqld's TLS options. If the proxy does not
-// support one of those options, such as tls_ciphersuites, it passes TLS through to mysqld.
+// openTLS loads the certificates with which the proxy terminates the TLS connections of clients.
 func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
+	if faults := config.RemovedOptions(d.cfg.Engine.Options, config.EditOfNode("the node's configuration file", os.Environ())); len(faults) > 0 {
+		return faults
+	}
 	dir := filepath.Dir(d.cfg.SocketPath())
 	t := config.ClientTLSOf(d.cfg)
 	d.options = t.Options
-	if _, passes := t.Passthrough(); passes {
-		return removeCACertificate(dir)
-	}
 	hosts := []string{"localhost", "127.0.0.1", "::1"}
 	for _, addr := range []string{advertised.Split, advertised.RW, advertised.RO} {
 		if h, _, err := net.SplitHostPort(addr); err == nil {
@@ -137,15 +119,13 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 	if err != nil {
 		return hint.Add(err, "see proxy.tls_cert, proxy.tls_key, proxy.tls_client_ca and engine.options.ssl_crl")
 	}
+	d.ports = ports
 	if witness {
-		d.ports = ports
 		return nil
 	}
-	files := filepath.Join(dir, tlsDir)
-	if err := ports.ServerFiles(files); err != nil {
+	if err := ports.ServerFiles(filepath.Join(dir, tlsDir)); err != nil {
 		return err
 	}
-	d.ports = ports
 	d.options = d.serverOptions(d.cfg)
 	return nil
 }
@@ -154,9 +134,6 @@ func (d *frontend) openTLS(advertised config.Addresses, witness bool) error {
 // presents to the proxy.
 func (d *frontend) serverOptions(c *config.Config) map[string]string {
 	options := config.ClientTLSOf(c).Options
-	if d.ports == nil {
-		return options
-	}
 	for option, name := range map[string]string{"ssl_ca": "ca.pem", "ssl_cert": "cert.pem", "ssl_key": "key.pem"} {
 		options[option] = filepath.Join(filepath.Dir(c.SocketPath()), tlsDir, name)
 	}
@@ -175,25 +152,13 @@ func secondSecret(s *identity.Secret) *pki.Source {
 
 // renew updates the certificates and the password file after the cluster's secrets have changed.
 func (d *frontend) renew() {
-	if d.ports != nil {
-		if err := d.ports.Renew(pki.Source{Derive: d.secret.Derive, Cluster: d.secret.Fingerprint()}, secondSecret(d.secret)); err != nil {
-			d.log.Error("client port certificates not renewed", telemetry.KeyError, err, telemetry.KeyHint, "restart this node")
-		}
-		if _, err := os.Stat(d.authorityPath()); err == nil { // update ca.pem only if it exists; a missing file means that mysqld has not served clients yet
-			d.writeCACertificate()
-		}
+	if err := d.ports.Renew(pki.Source{Derive: d.secret.Derive, Cluster: d.secret.Fingerprint()}, secondSecret(d.secret)); err != nil {
+		d.log.Error("client port certificates not renewed", telemetry.KeyError, err, telemetry.KeyHint, "restart this node")
+	}
+	if _, err := os.Stat(d.authorityPath()); err == nil { // update ca.pem only if it exists; a missing file means that mysqld has not served clients yet
+		d.writeCACertificate()
 	}
 	d.passwords.Reseal()
-}
-
-// removeCACertificate removes the cluster's CA certificate, ca.pem, from mysqld's data directory, so
-// that mysqld can generate its own certificates. MySQL generates none while a ca.pem exists.
-func removeCACertificate(dir string) error {
-	path := filepath.Join(dir, "data", "ca.pem")
-	if b, err := os.ReadFile(path); err == nil && pki.IsAuthority(b) {
-		return os.Remove(path)
-	}
-	return nil
 }
 
 func unique(list []string) []string {
@@ -205,14 +170,6 @@ func unique(list []string) []string {
 		}
 	}
 	return out
-}
-
-// security returns the certificates for the proxy, or nil if TLS is passed through.
-func (d *frontend) security() proxy.Security {
-	if d.ports == nil {
-		return nil
-	}
-	return d.ports
 }
 
 // hopLabel is the key derivation label for the keys that members use when they forward client
@@ -240,7 +197,7 @@ func (d *frontend) needsTLS(ctx context.Context, user string) bool {
 
 // clientCA returns the cluster's CA, unless this node presents a certificate that it has not signed.
 func (d *frontend) clientCA(context.Context) (api.CA, error) {
-	if d.ports == nil || d.ports.HasOwnCertificate() {
+	if d.ports.HasOwnCertificate() {
 		return api.CA{}, api.Refused("other_ca", "this node presents a certificate that the cluster's CA has not signed",
 			"give clients the CA of your own certificate; for one that mysqld has generated, that is "+d.authorityPath())
 	}
@@ -255,9 +212,6 @@ func (d *frontend) authorityPath() string {
 // where MySQL users expect it. An existing file is kept, unless a crash has truncated it or it
 // belongs to a previous cluster secret.
 func (d *frontend) writeCACertificate() {
-	if d.ports == nil {
-		return
-	}
 	path, whole := d.authorityPath(), d.ports.Authority()
 	b, err := os.ReadFile(path)
 	if err == nil && (bytes.Equal(b, whole) || (!bytes.HasPrefix(whole, b) && !pki.IsAuthority(b))) {

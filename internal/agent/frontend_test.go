@@ -30,31 +30,24 @@ func testFrontend(t *testing.T, options map[string]string) *frontend {
 	return &frontend{cfg: &c, secret: secret, log: slog.New(slog.DiscardHandler)}
 }
 
-// TLS options for clients normally apply to the proxy. If
-// the proxy does not support one of the options, mysqld keeps all the options and terminates TLS
-// itself.
-func TestTLSTerminationDependsOnOptions(t *testing.T) {
+// TLS options for clients apply to the proxy. The node does not start with one that the proxy lacks.
+func TestTLSOptionsApplyToProxy(t *testing.T) {
 	d := testFrontend(t, map[string]string{"require-secure-transport": "ON", "tls_version": "TLSv1.3", "max_allowed_packet": "1G"})
 	if err := d.openTLS(config.Addresses{RW: "db1:3306"}, false); err != nil {
 		t.Fatal(err)
 	}
-	if _, has := d.options["require-secure-transport"]; has || d.security() == nil || d.options["tls_version"] != "TLSv1.3" {
-		t.Errorf("the proxy has %v, and the server %v", d.security(), d.options)
+	if _, has := d.options["require-secure-transport"]; has || d.options["tls_version"] != "TLSv1.3" {
+		t.Errorf("options of the server: %v", d.options)
 	}
 	if d.options["max_allowed_packet"] != "1G" || d.options["ssl_key"] == "" {
 		t.Errorf("options of the server: %v", d.options)
 	}
 
-	d = testFrontend(t, map[string]string{"ssl_crlpath": "revoked", "ssl_cert": "own.pem"})
-	if err := d.openTLS(config.Addresses{}, false); err != nil {
-		t.Fatal(err)
-	}
-	if d.security() != nil || d.options["ssl_cert"] != "own.pem" || d.options["ssl_ca"] != "" {
-		t.Errorf("TLS ends at the node; options of the server: %v", d.options)
-	}
-	d.noteDeprecations(false)
-	if len(d.notices) != 1 || !strings.HasPrefix(d.notices[0].Reason, "engine.options.ssl_crlpath ") {
-		t.Errorf("notices: %v", d.notices)
+	for _, witness := range []bool{false, true} {
+		d = testFrontend(t, map[string]string{"ssl_crlpath": "revoked"})
+		if err := d.openTLS(config.Addresses{}, witness); err == nil || !strings.HasPrefix(err.Error(), "engine.options.ssl_crlpath: ") {
+			t.Errorf("with ssl_crlpath: %v", err)
+		}
 	}
 
 	d = testFrontend(t, map[string]string{"ssl_cert": "own.pem", "ssl_key": "own.key"})
@@ -104,9 +97,6 @@ func TestProxyHonorsRequireSecureTransport(t *testing.T) {
 // The cluster's CA is not offered to clients if it would not verify the node.
 func TestClientCAIsRefusedForAnotherCertificate(t *testing.T) {
 	d := testFrontend(t, nil)
-	if ca, err := d.clientCA(t.Context()); err == nil {
-		t.Errorf("with TLS passthrough: %q", ca.PEM)
-	}
 	if err := d.openTLS(config.Addresses{}, false); err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/protocol"
 	"github.com/phxsql/phxsql/paxos"
@@ -21,7 +20,6 @@ import (
 // method allows, and an undo calls hold; only the control loop calls the other methods.
 type gates struct {
 	proxy *proxy.Proxy
-	busy  proxy.Busy
 	// addr finds the read-write port of a member.
 	addr  func(paxos.NodeID) (string, bool)
 	lease func() bool
@@ -88,7 +86,7 @@ func (g *gates) Drain(done func()) {
 	g.setDraining(true)
 	g.drained.Store(false)
 	go func() {
-		if left, _ := g.proxy.DrainForSwitchover(ctx, g.busy); left == 0 && ctx.Err() == nil {
+		if left, _ := g.proxy.DrainForSwitchover(ctx); left == 0 && ctx.Err() == nil {
 			g.drained.Store(true)
 			done()
 		}
@@ -194,21 +192,4 @@ func parseKey(b []byte) (*rsa.PrivateKey, error) {
 		return nil, fmt.Errorf("not an RSA key")
 	}
 	return k, nil
-}
-
-// busySessions returns a function that lists the server connections with an open transaction.
-func busySessions(s *mysqld.Server) proxy.Busy {
-	return func(ctx context.Context) (map[uint32]bool, error) {
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
-		open, err := s.Sessions.InTransaction(ctx)
-		if err != nil {
-			return nil, err
-		}
-		ids := make(map[uint32]bool, len(open))
-		for id := range open {
-			ids[uint32(id)] = true
-		}
-		return ids, nil
-	}
 }

@@ -33,7 +33,7 @@ func (g *gates) hold(ctx context.Context, limit time.Duration) (left int, releas
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	left, err = g.proxy.Drain(ctx, g.busy)
+	left, err = g.proxy.Drain(ctx)
 	if err != nil && left == 0 { // another drain has begun
 		g.release()
 		return 0, nil, err

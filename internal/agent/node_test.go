@@ -57,6 +57,7 @@ func realConfig(t *testing.T) config.Config {
 // node is a node that runs in this process.
 type node struct {
 	cfg    config.Config
+	agent  *Agent
 	client *api.Client
 	stop   context.CancelFunc
 	ended  chan error
@@ -66,12 +67,12 @@ func startNode(t *testing.T, cfg config.Config) *node {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	n := &node{cfg: cfg, stop: cancel, ended: make(chan error, 1)}
-	ready := make(chan struct{})
+	started := make(chan *Agent)
 	go func() {
-		n.ended <- Run(ctx, cfg, Options{Logger: slog.New(slog.DiscardHandler), Ready: func() { close(ready) }})
+		n.ended <- Run(ctx, cfg, Options{Logger: slog.New(slog.DiscardHandler), started: started})
 	}()
 	select {
-	case <-ready:
+	case n.agent = <-started:
 	case err := <-n.ended:
 		t.Fatal(err)
 	}
@@ -180,6 +181,7 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	if _, err := api.ChangeSettings.Call(ctx, n.client, api.SettingsRequest{Set: startupOptions}); err != nil {
 		t.Fatal(err)
 	}
+	storeRemovedSetting(t, ctx, n)
 	if err := n.end(); err != nil {
 		t.Fatal(err)
 	}
@@ -199,6 +201,7 @@ func TestSingleNodeLifecycle(t *testing.T) {
 
 	n = startNode(t, cfg)
 	n.waitMaster(t, second.Epoch)
+	refusesClientsUntilSettingIsUnset(t, ctx, n, db)
 	var rows int
 	if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM t.x").Scan(&rows); err != nil || rows != 2 {
 		t.Errorf("%d rows after a restart, %v", rows, err)

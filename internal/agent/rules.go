@@ -7,6 +7,6 @@ import (
 func newRules(a *Agent) *rules.Rules {
 	return rules.New(rules.Options{
 		Self: a.cfg.Node.ID, Journal: a.journal.Journal, Change: a.settings.Change, Peers: a.peers, Proxy: a.proxy,
-		PassesTLS: a.frontend.ports == nil, Pattern: a.activity.FindPattern,
+		Pattern: a.activity.FindPattern,
 	})
 }

@@ -116,7 +116,6 @@ func (a *Agent) member() api.MemberStatus {
 	m.Problems = slices.Insert(m.Problems, 0, a.roster.Problems()...)
 	m.Report(a.frontend.problems(a.settings.Now().Proxy, s.Serves())...)
 	m.Report(releaseNotices(m)...)
-	m.Report(a.frontend.notices...)
 	m.Report(a.settings.Unenforced()...)
 	m.Report(a.searches.Notices()...)
 	problems, notices := a.virtualIP.Problems()

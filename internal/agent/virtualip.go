@@ -123,8 +123,4 @@ func (a *Agent) listenOn(ctx context.Context, address netip.Addr) (stop func(), 
 
 // certify adds the virtual IP address to the certificate of the client ports. Passing the zero
 // netip.Addr removes the virtual IP from the certificate.
-func (d *frontend) certify(address netip.Addr) {
-	if d.ports != nil {
-		d.ports.SetVirtualIP(address)
-	}
-}
+func (d *frontend) certify(address netip.Addr) { d.ports.SetVirtualIP(address) }

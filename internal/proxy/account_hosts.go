@@ -2,14 +2,12 @@ package proxy
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/phxsql/phxsql/internal/mysql/credential"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
-	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
 // Where the system prevents passing client addresses, the server sees every client as localhost. The node
@@ -54,18 +52,12 @@ func (s *session) uncheckedAddress() string {
 
 // checkLoginHost examines the login before the server gets it. It sends a refusal with the sequence
 // number seq. After an error, the session must end.
-func (s *session) checkLoginHost(seq byte) error {
+func (s *session) checkLoginHost(user string, seq byte) error {
 	client := s.uncheckedAddress()
-	s.mu.Lock()
-	login, phase := s.handshake.Login, s.handshake.Phase
-	s.mu.Unlock()
-	switch {
-	case client == "", login.TLS: // TLS passthrough hides the user, which the node's status reports
+	if client == "" {
 		return nil
-	case phase == protocol.PhaseOpaque:
-		return fmt.Errorf("read the login: %w", protocol.ErrProtocol)
 	}
-	if err := s.checkHost(login.User, client); !errors.Is(err, errAccountHost) {
+	if err := s.checkHost(user, client); !errors.Is(err, errAccountHost) {
 		return err
 	}
 	denied := hostDenied(client)

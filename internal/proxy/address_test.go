@@ -44,10 +44,10 @@ func (s *dialRecorder) last() string {
 func TestServerSeesClientAddress(t *testing.T) {
 	s := realMysqld(t)
 	seen := &dialRecorder{}
-	master, _ := masterNode(t, func(o *Options) { s.withTLSTermination(o); o.DialServer = seen.dial(s.socket) })
+	master, _ := masterNode(t, func(o *Options) { s.withAccounts(o); o.DialServer = seen.dial(s.socket) })
 	master.SetClientAddresses(true)
 	opt := testOptions(s.socket)
-	s.withTLSTermination(&opt)
+	s.withAccounts(&opt)
 	other := startNode(t, opt)
 	other.SetRoute(Remote(master.rw))
 	for _, n := range []*node{master, other} {
@@ -66,7 +66,7 @@ func TestServerSeesClientAddress(t *testing.T) {
 func TestClientAddressIsKeptWhenHeaderArrivesLate(t *testing.T) {
 	s := realMysqld(t)
 	seen := &dialRecorder{}
-	master, _ := masterNode(t, func(o *Options) { s.withTLSTermination(o); o.DialServer = seen.dial(s.socket) })
+	master, _ := masterNode(t, func(o *Options) { s.withAccounts(o); o.DialServer = seen.dial(s.socket) })
 	master.SetClientAddresses(true)
 	for _, port := range []string{master.rw, master.ro} {
 		sendLateHeader(t, port)

@@ -27,6 +27,10 @@ func (s *session) connect() ([]byte, bool) {
 			"connections from this address must begin with a PROXY protocol header (proxy.trusted_proxies)")})
 		return nil, false
 	}
+	if reason := *s.port.proxy.clientRefusal.Load(); reason != "" && !s.migration.inProgress() {
+		s.finish(ending{kind: endRefused, failure: failure(wire.CodeBadHandshake, stateRefused, reason)})
+		return nil, false
+	}
 	if !s.port.rw {
 		return s.connectReads(hold)
 	}
@@ -206,7 +210,7 @@ func (s *session) adopt(conn net.Conn, down *connReader, w resolvedRoute) error 
 		h.Phase = protocol.PhaseOpaque
 		s.tap = newTap(s.port.proxy)
 	}
-	h.TerminatesTLS, h.RequireTLS = opt.TLS != nil, s.port.proxy.requireTLS.Load()
+	h.RequireTLS = s.port.proxy.requireTLS.Load()
 	socket.Pair(s.socket, conn)
 	s.server = conn
 	s.serverReader = down

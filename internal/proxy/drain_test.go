@@ -100,28 +100,6 @@ func named(what string, err error) error {
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// busyByProcessList implements Busy with the query that a node uses.
-func busyByProcessList(db *sql.DB) Busy {
-	return func(ctx context.Context) (map[uint32]bool, error) {
-		rows, err := db.QueryContext(ctx, `SELECT p.ID, p.COMMAND <> 'Sleep' OR t.trx_mysql_thread_id IS NOT NULL
-			FROM information_schema.PROCESSLIST p LEFT JOIN information_schema.INNODB_TRX t ON t.trx_mysql_thread_id = p.ID`)
-		if err != nil {
-			return nil, err
-		}
-		defer rows.Close()
-		busy := map[uint32]bool{}
-		for rows.Next() {
-			var id uint32
-			var is bool
-			if err := rows.Scan(&id, &is); err != nil {
-				return nil, err
-			}
-			busy[id] = is
-		}
-		return busy, rows.Err()
-	}
-}
-
 // TestDrainUnderLoad repeatedly drains a master under load and counts client errors. Busy sessions
 // are closed immediately after a response, so their clients see no error. Sessions that pause are
 // closed while idle, and a command that races with the close fails. The test logs the number of
@@ -143,19 +121,14 @@ func TestDrainUnderLoad(t *testing.T) {
 		{"tls, paced", master.rw, 100 * time.Millisecond, withTLS},
 		{"hop and tls, paced", other.rw, 100 * time.Millisecond, withTLS},
 	} {
-		t.Run(c.name, func(t *testing.T) { drainUnderLoad(t, master, s, c.addr, c.pause, c.change) })
+		t.Run(c.name, func(t *testing.T) { drainUnderLoad(t, master, c.addr, c.pause, c.change) })
 	}
 }
 
-func drainUnderLoad(t *testing.T, master *node, s *realServer, addr string, pause time.Duration, change func(*mysql.Config)) {
+func drainUnderLoad(t *testing.T, master *node, addr string, pause time.Duration, change func(*mysql.Config)) {
 	db := openDB(t, addr, "sha2", change)
 	db.SetMaxOpenConns(16)
 	db.SetMaxIdleConns(16)
-	local, err := sql.Open("mysql", "root@unix("+s.socket+")/")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer local.Close()
 	before := master.Stats().RW
 	l := startLoad(db, 12, pause)
 	enough := int64(200)
@@ -172,7 +145,7 @@ func drainUnderLoad(t *testing.T, master *node, s *realServer, addr string, paus
 		testenv.Eventually(t, "work goes on", func() bool { return l.work.Load() > start+enough })
 		ctx, cancel := context.WithTimeout(context.Background(), testLimit)
 		begin := time.Now()
-		left, err := master.Drain(ctx, busyByProcessList(local))
+		left, err := master.Drain(ctx)
 		cancel()
 		if left != 0 || err != nil {
 			t.Errorf("drain: %d left, %v", left, err)
@@ -213,7 +186,7 @@ func TestDrainWaitsForTheTransaction(t *testing.T) {
 	}
 	result := make(chan int, 1)
 	go func() {
-		left, err := master.Drain(t.Context(), nil)
+		left, err := master.Drain(t.Context())
 		if err != nil {
 			left = -1
 		}
@@ -243,7 +216,7 @@ func TestDrainTimeoutKeepsRemainingSessions(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if left, err := master.Drain(ctx, nil); left != 1 || err != nil {
+	if left, err := master.Drain(ctx); left != 1 || err != nil {
 		t.Errorf("left %d, %v", left, err)
 	}
 	master.Resume()
@@ -258,7 +231,7 @@ func TestDrainTimeoutKeepsRemainingSessions(t *testing.T) {
 // A new connection waits until the drain ends.
 func TestNewSessionsWaitForTheEndOfADrain(t *testing.T) {
 	master, _ := masterNode(t, nil)
-	if left, err := master.Drain(t.Context(), nil); left != 0 || err != nil {
+	if left, err := master.Drain(t.Context()); left != 0 || err != nil {
 		t.Fatal(left, err)
 	}
 	db := openDB(t, master.rw, "sha2", nil)

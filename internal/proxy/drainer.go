@@ -92,10 +92,8 @@ func (d *drainer) counts() bool {
 	}
 }
 
-// sweep migrates or closes the session if it has been idle for the grace period. If the idle
-// session is opaque (TLS passthrough), sweep does neither and returns true. The caller must then
-// ask the server whether the session is busy.
-func (d *drainer) sweep(grace time.Duration) (ask bool) {
+// sweep migrates or closes the session if it has been idle for the grace period.
+func (d *drainer) sweep(grace time.Duration) {
 	s, dispatcher := d.s, &d.s.dispatcher
 	if d.activity != s.activity || d.quietSince.IsZero() {
 		d.activity = s.activity
@@ -111,8 +109,6 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	case phase == protocol.PhaseCommand && s.role == roleForwarded:
 		d.notify()
 	case quiet < grace, d.closing == nil && time.Now().Before(d.retryAt), unread(s.socket):
-	case phase == protocol.PhaseOpaque && quiet >= opaqueGraceFactor*grace:
-		return true
 	case phase < protocol.PhaseCommand && quiet >= loginGrace && s.handshake.Connecting():
 		s.stop(ending{kind: endDrained})
 	case phase != protocol.PhaseCommand || !dispatcher.ready():
@@ -121,7 +117,6 @@ func (d *drainer) sweep(grace time.Duration) (ask bool) {
 	case d.closable() && (!d.expectsCommand() || quiet >= nextCommandGrace):
 		s.stop(d.ending())
 	}
-	return false
 }
 
 // handOff starts the migration of an idle session, whose dispatcher must be ready.

@@ -71,7 +71,7 @@ func (n *claimingNodes) behaviorsAfter(scripts [][]string, event func()) (all []
 func (n *claimingNodes) drainAndFailOver() {
 	ctx, cancel := context.WithTimeout(n.t.Context(), testLimit)
 	defer cancel()
-	if left, err := n.all[n.master].Drain(ctx, nil); left != 0 || err != nil {
+	if left, err := n.all[n.master].Drain(ctx); left != 0 || err != nil {
 		n.t.Errorf("drain: %d left, %v", left, err)
 	}
 	n.failOver()

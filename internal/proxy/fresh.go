@@ -66,8 +66,8 @@ func (d *dispatcher) awaitFreshData() result {
 	return nextOrRefuse(d.s.stages.reads.await(d.s, &d.command))
 }
 
-// await waits until the local server's data is fresh enough for command c. For an opaque session
-// (TLS passthrough), c is nil. Any error other than errDetached is a *wire.Error that must be sent
+// await waits until the local server's data is fresh enough for command c. For an opaque session,
+// c is nil. Any error other than errDetached is a *wire.Error that must be sent
 // to the client.
 func (p *readPolicy) await(s *session, c *state.Command) error {
 	opt := &s.port.proxy.opt

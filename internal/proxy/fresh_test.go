@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // A query that reads gtid_executed waits until the follower has added the GTIDs of all applied
@@ -50,22 +52,27 @@ func (r readsVariable) UserVariable(context.Context, uint32, string) (string, er
 	return r.value.Load().(string), nil
 }
 
-// With TLS passthrough, the proxy cannot see the statement with which a client requests fresh
+// The proxy cannot see the statements that follow COM_CLONE, with which a client might request fresh
 // reads. It must therefore read the setting from the server.
-func TestFreshReadsCanBeRequestedWithTLSPassthrough(t *testing.T) {
+func TestOpaqueSessionCanRequestFreshReads(t *testing.T) {
 	var waits atomic.Int32
 	var value atomic.Value
 	value.Store("")
-	n, _ := masterNode(t, func(opt *Options) {
+	n, f := fakeMaster(t, func(opt *Options) {
 		opt.Inspector = readsVariable{value: &value}
 		opt.Fresh = func(context.Context, time.Duration) error { waits.Add(1); return nil }
 	})
-	db := openDB(t, n.ro, "sha2", withTLS)
+	client, server := f.logIn(t, n.ro)
+	exchange := func(packet []byte) {
+		write(t, client, packet)
+		readPacket(t, server)
+		write(t, server, okPacket(1, 0))
+		readPacket(t, client)
+	}
+	exchange(command(wire.ComClone, ""))
 	for _, requested := range []string{"", readsFresh, readsAny} {
 		value.Store(requested)
-		if _, err := db.ExecContext(t.Context(), "SELECT * FROM k"); err != nil {
-			t.Fatal(err)
-		}
+		exchange(command(wire.ComQuery, "SELECT * FROM k"))
 		if got := waits.Swap(0); (got > 0) != (requested == readsFresh) {
 			t.Errorf("with %q, the read has waited %d times", requested, got)
 		}

@@ -237,8 +237,8 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 	return rest, true
 }
 
-// passOpaque forwards the client's bytes to the server without parsing them, for example for TLS
-// passthrough.
+// passOpaque forwards the client's bytes to the server without parsing them, as for a clone
+// or an external server.
 func (in *inbound) passOpaque(server net.Conn, b []byte) bool {
 	if err := in.s.stages.reads.await(in.s, nil); err != nil {
 		in.s.finish(ending{kind: endCut})
@@ -277,7 +277,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	server, user := s.server, h.Login.User
 	s.mu.Unlock()
 	if err == nil && !step.StartTLS && first {
-		err = s.checkLoginHost(seq)
+		err = s.checkLoginHost(user, seq)
 	}
 	if err == nil && !step.StartTLS && first {
 		err = s.checkLoginBlock(seq)

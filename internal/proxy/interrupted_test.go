@@ -62,7 +62,7 @@ func startFailoverFixture(t *testing.T) *failoverFixture {
 	start := func() *node {
 		opt := testOptions(l.socket)
 		opt.Key = l.key
-		l.withTLSTermination(&opt)
+		l.withAccounts(&opt)
 		l.withTracking(t, &opt)
 		opt.Passwords = passwords
 		opt.Outcomes = &l.outcomes
@@ -301,7 +301,7 @@ func TestReadsWaitForFreshData(t *testing.T) {
 	fail := false
 	s := realMysqld(t)
 	n, _ := masterNode(t, func(o *Options) {
-		s.withTLSTermination(o)
+		s.withAccounts(o)
 		o.Fresh = func(_ context.Context, lag time.Duration) error {
 			lags = append(lags, lag)
 			if fail {

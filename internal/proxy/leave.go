@@ -55,8 +55,6 @@ type Dismissal struct {
 	AwaitLongOperations func(context.Context)
 	// NoInterrupt leaves those sessions open that would lose something. Dismiss then returns their number.
 	NoInterrupt bool
-	// Busy may be nil.
-	Busy Busy
 	// Reason is given to the clients whose commands are interrupted in the end.
 	Reason string
 }
@@ -104,10 +102,10 @@ func (p *Proxy) Dismiss(ctx context.Context, d Dismissal) (interrupted int) {
 // dismissalRun is one call of Dismiss.
 type dismissalRun struct {
 	Dismissal
-	proxy                 *Proxy
-	began                 time.Time
-	asked                 time.Time // when Busy was last called
-	used                  bool      // a session has been active since the beginning
+	proxy *Proxy
+	began time.Time
+
+	used                  bool // a session has been active since the beginning
 	sessions, interrupted int
 }
 
@@ -146,7 +144,7 @@ func (r *dismissalRun) awaitLongOperations(ctx context.Context) (waited bool) {
 		defer cancel()
 		r.AwaitLongOperations(ctx)
 	})
-	for await(nil, ctx.Done(), patientSweepInterval) && r.sweep(ctx, afterResponse) {
+	for await(nil, ctx.Done(), patientSweepInterval) && r.sweep(afterResponse) {
 		waited = time.Since(began) >= nextCommandGrace
 	}
 	return waited
@@ -158,7 +156,7 @@ func (r *dismissalRun) step(ctx context.Context, level urgency, limit time.Durat
 	if level == atPing {
 		interval, hurry = patientSweepInterval, r.Hurry
 	}
-	for end := time.Now().Add(limit); ctx.Err() == nil && time.Now().Before(end) && r.sweep(ctx, level); {
+	for end := time.Now().Add(limit); ctx.Err() == nil && time.Now().Before(end) && r.sweep(level); {
 		if !await(ctx.Done(), hurry, interval) {
 			return
 		}
@@ -166,10 +164,9 @@ func (r *dismissalRun) step(ctx context.Context, level urgency, limit time.Durat
 }
 
 // sweep closes the idle sessions that the level permits, and reports whether the step should continue.
-func (r *dismissalRun) sweep(ctx context.Context, level urgency) (wait bool) {
+func (r *dismissalRun) sweep(level urgency) (wait bool) {
 	unused := !r.used && time.Since(r.began) >= unusedAfter
 	routed := r.proxy.rw.routeFor(false).route.Kind != RouteNone
-	var opaque []*session
 	r.each(func(s *session) {
 		r.observe(s, level)
 		wait = wait || s.isWorthWaitingFor(routed)
@@ -178,15 +175,12 @@ func (r *dismissalRun) sweep(ctx context.Context, level urgency) (wait bool) {
 		case level >= atBegin && s.isPostponed() && s.dispatcher.ready() && s.hasNothingToLose():
 			s.recordHarm(true, "[unavailable] its long operation had not begun, and "+r.Reason)
 			s.stop(ending{kind: endDrained, failure: notExecuted(r.Reason)})
-		case s.isOpaqueAndIdle():
-			opaque = append(opaque, s)
 		case s.mayCloseIdle(unused):
 			s.stop(s.dismissed())
 		case level == overdue && s.dispatcher.ready() && s.inbound.quiet() && s.hasOpenTransaction():
 			r.interrupt(s)
 		}
 	})
-	r.closeOpaque(ctx, opaque)
 	return wait
 }
 
@@ -204,26 +198,6 @@ func (r *dismissalRun) observe(s *session, level urgency) {
 	}
 	l.activity = s.activity
 	l.level = max(l.level, level)
-}
-
-// closeOpaque closes those of the idle sessions with TLS passthrough that the local server reports as not busy.
-func (r *dismissalRun) closeOpaque(ctx context.Context, idle []*session) {
-	if len(idle) == 0 || r.Busy == nil || time.Since(r.asked) < busyInterval {
-		return
-	}
-	busy, err := r.Busy(ctx)
-	r.asked = time.Now()
-	if err != nil {
-		r.proxy.log.Debug("cannot determine busy connections", "err", err)
-		return
-	}
-	for _, s := range idle {
-		s.mu.Lock()
-		if s.activity == s.leaving.activity && !busy[s.handshake.Greeting.Connection] && !unread(s.socket) {
-			s.stop(ending{kind: endDrained})
-		}
-		s.mu.Unlock()
-	}
 }
 
 func (r *dismissalRun) interrupt(s *session) {

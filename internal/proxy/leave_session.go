@@ -185,12 +185,6 @@ func (s *session) isNew() bool {
 	return time.Since(s.accepted) < nextCommandGrace && s.leaving.committed.IsZero()
 }
 
-// isOpaqueAndIdle reports whether only the local server can tell if the session may be closed.
-func (s *session) isOpaqueAndIdle() bool {
-	return s.handshake.Phase == protocol.PhaseOpaque && s.target.Kind == RouteLocal &&
-		time.Since(s.leaving.quietSince) >= opaqueGraceFactor*s.port.proxy.opt.DrainGrace
-}
-
 // hasOwnClient reports whether a client has connected to this node and is past the login, unlike a probe.
 func (s *session) hasOwnClient() bool {
 	return !s.isForwarded() && (s.loginState.loggedIn() || s.handshake.Phase == protocol.PhaseOpaque)

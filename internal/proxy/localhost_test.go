@@ -31,7 +31,13 @@ func localhostNode(t *testing.T, trusted ...netip.Prefix) *node {
 // proxy has connected again. The client is logged in afterward.
 func switchesToLocalhost(t *testing.T, c *testClient, prefix []byte) bool {
 	write(t, c.conn, prefix)
-	readPacket(t, c.conn)
+	if header.StartsV2(prefix) {
+		if _, err := markedGreeting(newConnReader(c.conn)); err != nil {
+			t.Fatal(err)
+		}
+	} else {
+		readPacket(t, c.conn)
+	}
 	login := wire.Login{Capabilities: wire.CapProtocol41 | wire.CapPluginAuth | wire.CapLenencAuth, Charset: 45, User: "blank", Plugin: wire.CachingSHA2}
 	write(t, c.conn, wire.AppendPacket(nil, 1, login.Append(nil)))
 	_, response := readPacket(t, c.conn)

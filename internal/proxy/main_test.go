@@ -62,11 +62,17 @@ func realMysqld(tb testing.TB) *realServer {
 	return mysqldReal
 }
 
-func startServer() (*realServer, error) {
+// testPorts returns the certificates that the proxies and the real server share.
+var testPorts = sync.OnceValue(func() *pki.Ports {
 	ports, err := pki.New(pki.Options{Derive: derive, Cluster: "test"})
 	if err != nil {
-		return nil, err
+		panic(err)
 	}
+	return ports
+})
+
+func startServer() (*realServer, error) {
+	ports := testPorts()
 	server, err := mysqltest.Launch(context.Background(), mysqltest.Options{
 		Args: []string{
 			"--ssl-ca=../tls/ca.pem", "--ssl-cert=../tls/cert.pem", "--ssl-key=../tls/key.pem", // relative to the data directory
@@ -119,9 +125,8 @@ func (s *realServer) needsTLS(ctx context.Context, user string) bool {
 	return err != nil || n > 0
 }
 
-// withTLSTermination makes the proxy terminate TLS.
-func (s *realServer) withTLSTermination(opt *Options) {
-	opt.TLS = s.ports
+// withAccounts lets the proxy look up which accounts need TLS, and keep passwords.
+func (s *realServer) withAccounts(opt *Options) {
 	opt.NeedsTLS = s.needsTLS
 	opt.Passwords = authcache.New()
 }
@@ -173,7 +178,7 @@ type node struct {
 
 func testOptions(socket string) Options {
 	return Options{Socket: socket, SigningKeyFor: func(string) []byte { return hopSecret }, VerificationKeysOf: keysOfNodes(hopSecret),
-		Node: 1, HoldLimit: testLimit, LoginLimit: testLimit}
+		TLS: testPorts(), Node: 1, HoldLimit: testLimit, LoginLimit: testLimit}
 }
 
 // startNode starts a proxy without routes.

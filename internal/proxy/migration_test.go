@@ -33,7 +33,7 @@ func startNodes(t *testing.T, changes ...func(*Options)) *nodes {
 	for range 3 {
 		opt := testOptions(s.socket)
 		opt.Key = s.key
-		s.withTLSTermination(&opt)
+		s.withAccounts(&opt)
 		opt.Passwords = passwords
 		s.withTracking(t, &opt)
 		for _, change := range changes {
@@ -62,7 +62,7 @@ func (n *nodes) route() {
 // switchOver makes the next member the master.
 func (n *nodes) switchOver(t *testing.T) {
 	old := n.all[n.master]
-	if left, err := old.Drain(t.Context(), busyByProcessList(nil)); left != 0 || err != nil {
+	if left, err := old.Drain(t.Context()); left != 0 || err != nil {
 		t.Errorf("drain: %d left, %v", left, err)
 	}
 	old.SetRoute(None("no master is known"))
@@ -232,7 +232,7 @@ func TestUnmigratableSessionDelaysDrain(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			drained := make(chan int, 1)
 			go func() {
-				left, _ := n.all[0].Drain(ctx, nil)
+				left, _ := n.all[0].Drain(ctx)
 				drained <- left
 			}()
 			testenv.Eventually(t, "the drain has begun", func() bool { return n.all[0].Proxy.rw.drain.Load() != nil })

@@ -29,8 +29,7 @@ type Options struct {
 	// Key returns the local server's RSA key. Without the key, clients need TLS to complete their
 	// first login to a caching_sha2_password account.
 	Key protocol.KeySource
-	// TLS, if set, makes the proxy terminate client TLS. If it is nil, TLS passes through to the
-	// server. Such sessions are called opaque, because the proxy cannot parse them.
+	// TLS terminates the TLS of clients. It is required.
 	TLS Security
 	// NeedsTLS reports whether the local server requires TLS for accounts with this user name. If
 	// NeedsTLS is nil, the proxy assumes that every account requires TLS.
@@ -161,7 +160,7 @@ type Options struct {
 	HoldLimit time.Duration
 	// LoginLimit is the time allowed between the server's greeting and the end of the client's
 	// login. A session that exceeds the limit is closed. The limit covers only the part of the
-	// login that the proxy can observe; TLS passthrough hides the rest.
+	// login that the proxy can observe.
 	LoginLimit time.Duration
 	// DialLimit is how long one attempt to connect to a member may take.
 	DialLimit time.Duration
@@ -241,13 +240,10 @@ const (
 	// another command. After this time, the session is closed. The wait is needed because a busy
 	// machine can delay the command.
 	nextCommandGrace = 500 * time.Millisecond
-	// opaqueGraceFactor multiplies DrainGrace for opaque sessions (TLS passthrough), which must be
-	// idle for longer before a drain closes them.
-	opaqueGraceFactor = 3
 	// sweepInterval is how often a drain checks the sessions of a port.
 	sweepInterval = 5 * time.Millisecond
-	// busyInterval is the shortest time between two queries with which a drain asks the server for
-	// its busy connections; see Busy.
+	// busyInterval is the shortest time between two calls of Recovery.LockWaiters. More frequent reads
+	// of INNODB_TRX would return the same stale result forever.
 	busyInterval = 120 * time.Millisecond
 	// inspectTimeout limits one inspection, a query for the locks and other resources that the
 	// sessions hold. inspectPause is the longest pause between two inspections.

@@ -204,10 +204,8 @@ func (s *session) parseHandshake(b []byte) (step protocol.Step, rest []byte) {
 	h := &s.handshake
 	greets := h.Phase == protocol.PhaseGreeting
 	step, rest = h.FromServer(s.conversation.SkipMessages(b))
-	// Give a client of the read-only port a cluster-wide connection ID, but only if the proxy
-	// terminates TLS. With TLS passthrough, the proxy could not translate that ID in a KILL,
-	// and the server would receive an ID that it does not know.
-	if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && s.role != roleReadRelay && h.TerminatesTLS && s.port.proxy.opt.Members != nil {
+	// Give a client of the read-only port a cluster-wide connection ID.
+	if greets && h.Phase == protocol.PhaseLogin && !s.port.rw && s.role != roleReadRelay && s.port.proxy.opt.Members != nil {
 		s.port.ids.replaceHandshakeID(s, step.ToClient)
 	}
 	s.authenticated(step)

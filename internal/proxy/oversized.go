@@ -51,7 +51,7 @@ func (p *Proxy) RefuseOversized(ctx context.Context, server Transactions, rows i
 		case s != nil && s.parses(id):
 			s.refuseTransaction(check, rows)
 		case slices.ContainsFunc(p.ro.all(), func(s *session) bool { return s.parses(id) }): // a read-only session can write only to temporary tables
-		default: // a scheduled event, or a session with TLS passthrough
+		default: // a scheduled event, or an opaque session
 			p.log.Warn("session terminated: its transaction exceeds flow.max_transaction_rows", "connection", id)
 			err = errors.Join(err, server.End(ctx, uint64(id)))
 		}
@@ -60,8 +60,7 @@ func (p *Proxy) RefuseOversized(ctx context.Context, server Transactions, rows i
 }
 
 // parses reports whether two conditions hold: the session has the given connection ID on the local
-// server, and the proxy can parse the session's commands. With TLS passthrough, for example, the
-// proxy cannot parse them.
+// server, and the proxy can parse the session's commands.
 func (s *session) parses(id uint32) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

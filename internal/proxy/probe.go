@@ -202,7 +202,7 @@ func (r *Prober) ask(ctx context.Context, addr string, known *probed) (*PathFaul
 		return nil, nil
 	}
 	known.unrecognized = 0
-	if err != nil || !answer.TLS || p.opt.TLS == nil {
+	if err != nil || !answer.TLS {
 		return answer.Fault, err
 	}
 	states := tlsStates{p.opt.TLS.MemberState(), answer.TLSState}
@@ -256,7 +256,7 @@ func (pt *port) answerProbe(c net.Conn, probe []byte) {
 		answer.Fault = &PathFault{Cause: CauseMemberTLS, Reason: err.Error()}
 	case hop.Node != opt.Node:
 		answer.Fault = pt.localFault(pt.routeFor(true).route)
-		answer.TLS = answer.Fault == nil && opt.TLS != nil
+		answer.TLS = answer.Fault == nil
 	}
 	if answer.TLS {
 		answer.TLSState = opt.TLS.MemberState()

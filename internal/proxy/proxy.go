@@ -59,6 +59,7 @@ type Proxy struct {
 	statements      statementCounters
 	sizeChecks      atomic.Uint64 // number of calls of RefuseOversized
 	requireTLS      atomic.Bool
+	clientRefusal   atomic.Pointer[string]  // see RefuseClients
 	loginTimeout    atomic.Int64            // a time.Duration
 	logging         atomic.Pointer[Logging] // nil if no command is logged
 	clientAddresses atomic.Bool
@@ -80,6 +81,9 @@ func New(opt Options) (*Proxy, error) {
 	if opt.Socket == "" {
 		return nil, fmt.Errorf("create proxy: no server socket is specified")
 	}
+	if opt.TLS == nil {
+		return nil, fmt.Errorf("create proxy: no TLS configuration is specified")
+	}
 	opt = opt.withDefaults()
 	p := &Proxy{opt: opt, log: opt.Logger, done: make(chan struct{}), listeners: map[net.Listener]struct{}{}}
 	p.defaults.Lifetime = opt.ConfirmInterval
@@ -90,6 +94,7 @@ func New(opt Options) (*Proxy, error) {
 	p.SetLimits(opt.MaxSessions, opt.HoldLimit)
 	p.SetLoginTimeout(opt.LoginLimit)
 	p.SetReads(Reads{})
+	p.RefuseClients("")
 	p.rw = newPort(p, "rw", true)
 	p.ro = newPort(p, "ro", false)
 	p.readRoute.local = p.ro.route
@@ -115,6 +120,9 @@ func (p *Proxy) SetLimits(maxSessions int, hold time.Duration) {
 
 // SetRequireTLS sets whether new clients without TLS are refused.
 func (p *Proxy) SetRequireTLS(on bool) { p.requireTLS.Store(on) }
+
+// RefuseClients makes all ports refuse new sessions for the given reason. The reason "" admits them again.
+func (p *Proxy) RefuseClients(reason string) { p.clientRefusal.Store(&reason) }
 
 // SetClientAddresses sets whether the local server sees the real address of each new client. See
 // Options.DialServer.
@@ -158,8 +166,8 @@ func (p *Proxy) SetRoute(r Route) {
 // Cut disconnects all sessions of the read-write port from their servers. A session that can
 // migrate waits for the next master. The others end, and Cut returns their number. If the client of
 // an ended session is waiting for a response, it gets an error packet. No error packet is sent in
-// the middle of a response, or in an opaque session (TLS passthrough). Connections that are waiting
-// for a route keep waiting.
+// the middle of a response, or in an opaque session. Connections that are waiting for
+// a route keep waiting.
 //
 // No data that is read from the server after Cut is called ever reaches a client.
 func (p *Proxy) Cut(reason string) int {

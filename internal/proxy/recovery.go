@@ -29,8 +29,8 @@ type Recovery interface {
 	Received() uint64
 	// ClockOffset returns how far the clock of the member at an address is ahead of this node's. It must not block.
 	ClockOffset(addr string) time.Duration
-	// LockWaiters returns the local server's connections that wait for a row lock. It is subject to the cache that
-	// Busy describes.
+	// LockWaiters returns the local server's connections that wait for a row lock. It reads INNODB_TRX,
+	// which the server refreshes only if it has not been read for 100 ms.
 	LockWaiters(ctx context.Context) ([]uint64, error)
 	// Revoke records in the log that the given connections of the local server can make no claim.
 	Revoke(ctx context.Context, connections []uint32) error

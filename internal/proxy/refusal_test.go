@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"strings"
@@ -86,4 +87,16 @@ func TestReadLockIsReleasedWithIncompleteGTIDSet(t *testing.T) {
 	if _, err := conn.ExecContext(t.Context(), "UNLOCK TABLES"); err != nil {
 		t.Errorf("UNLOCK TABLES: %v", err)
 	}
+}
+
+func TestClientsAreRefusedUntilTheReasonIsWithdrawn(t *testing.T) {
+	n, f := fakeMaster(t, nil)
+	n.RefuseClients("a setting cannot be enforced")
+	for _, addr := range []string{n.rw, n.ro} {
+		if _, got := readPacket(t, dial(t, addr)); !bytes.Contains(got, []byte("a setting cannot be enforced")) {
+			t.Errorf("got %q", got)
+		}
+	}
+	n.RefuseClients("")
+	f.logIn(t, n.rw)
 }

@@ -9,7 +9,7 @@ import (
 // ReportedVariable is what the proxy has seen of one system variable of a session.
 type ReportedVariable struct {
 	// Reset is as in Variables. It is zero if the Guard may have missed what the session is
-	// executing: with TLS passthrough, during a command of 16 MiB or more, and for a connection that
+	// executing: in an opaque session, during a command of 16 MiB or more, and for a connection that
 	// does not belong to the proxy.
 	Reset time.Time
 	// Value is the last value that the server has reported since the time Reset, or "".

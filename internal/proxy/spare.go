@@ -6,7 +6,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/socket"
-	"github.com/phxsql/phxsql/internal/proxy/protocol"
 )
 
 // When a limit on sessions has been reached, the proxy accepts Options.SpareSessions further
@@ -17,10 +16,9 @@ import (
 // Options.MayUseSpare. It is MySQL's connect_timeout, because a server at its limit is often slow.
 const spareLookupTimeout = 10 * time.Second
 
-// spareSessions returns the number of sessions that may exceed a limit. There are none if TLS
-// passes through to the server, because the proxy then cannot see the user name.
+// spareSessions returns the number of sessions that may exceed a limit.
 func (p *Proxy) spareSessions() int {
-	if p.opt.TLS == nil || p.opt.MayUseSpare == nil {
+	if p.opt.MayUseSpare == nil {
 		return 0
 	}
 	return p.opt.SpareSessions
@@ -70,13 +68,6 @@ func (s *session) admitLogin(user string, seq byte) error {
 
 // admitUser applies the limit on the sessions of a user, and returns the refusal if there is one.
 func (s *session) admitUser(user string) *wire.Error {
-	s.mu.Lock()
-	opaque := s.handshake.Phase == protocol.PhaseOpaque
-	s.mu.Unlock()
-	if opaque { // TLS passthrough hides the result of the login
-		socket.HandOff(s.socket)
-		s.repayPlace()
-	}
 	if s.freeUserPlace(user) {
 		return nil
 	}

@@ -39,7 +39,7 @@ type PortStats struct {
 	Refused    uint64 // connections that got no server, and logins that failed in the proxy
 	Logins     uint64 // successful logins of this node's own clients
 	Denied     uint64 // logins that the server or the proxy refused
-	Late       uint64 // commands that arrived after their session had ended; not counted for TLS passthrough
+	Late       uint64 // commands that arrived after their session had ended; not counted for opaque sessions
 	Queries    uint64 // statements sent to the local server; in an opaque session, each read from the client counts as one
 	FromClient uint64 // bytes received from clients
 	ToClient   uint64 // bytes sent to clients

@@ -96,7 +96,7 @@ func TestStreamOutlivesItsServer(t *testing.T) {
 		client, id := h.open(t, f, map[string]string{"rw": n.rw, "ro": n.ro}[port])
 		write(t, client, command(wire.ComPing, ""))
 		h.deliver(t, client, 1)
-		if left, err := n.Drain(t.Context(), nil); left != 0 || err != nil {
+		if left, err := n.Drain(t.Context()); left != 0 || err != nil {
 			t.Errorf("drained: %d left, %v", left, err)
 		}
 		n.Cut("the server is lost")
@@ -151,7 +151,7 @@ func TestDrainInterruptsForwardedStream(t *testing.T) {
 	readPacket(t, server) // SET SESSION wait_timeout
 	write(t, server, okPacket(1, 0))
 	h.deliver(t, client, 1)
-	if left, err := master.Drain(t.Context(), nil); left != 0 || err != nil {
+	if left, err := master.Drain(t.Context()); left != 0 || err != nil {
 		t.Errorf("drained: %d left, %v", left, err)
 	}
 	readInterruption(t, client, 2)

@@ -116,12 +116,12 @@ func (d *drainer) hasFinished(plan *switchoverPlan, late bool) bool {
 
 // DrainForSwitchover is like Drain, but follows PrepareSwitchover. It neither waits for overdue sessions nor
 // counts them, and it admits the connections that open transactions may be waiting for; see stragglers.
-func (p *Proxy) DrainForSwitchover(ctx context.Context, busy Busy) (left int, err error) {
+func (p *Proxy) DrainForSwitchover(ctx context.Context) (left int, err error) {
 	plan := p.plan.Swap(nil)
 	if plan == nil {
-		return p.Drain(ctx, busy)
+		return p.Drain(ctx)
 	}
 	w := newStragglers(p.rw, *plan)
 	defer w.endAdmission()
-	return p.drain(ctx, busy, w.awaited)
+	return p.drain(ctx, w.awaited)
 }

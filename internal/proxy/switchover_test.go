@@ -33,7 +33,7 @@ func (n *nodes) prepareSwitchover(t *testing.T, wait time.Duration) (finish func
 	old.PrepareSwitchover(ctx, wait)
 	return func() {
 		defer cancel()
-		if left, err := old.DrainForSwitchover(ctx, nil); left != 0 || err != nil {
+		if left, err := old.DrainForSwitchover(ctx); left != 0 || err != nil {
 			t.Errorf("the drain still waits for %d sessions: %v", left, err)
 		}
 		n.loseMaster()

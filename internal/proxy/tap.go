@@ -64,7 +64,7 @@ func (t *tap) clientPacket(packet []byte) {
 	h, payload := &t.handshake, packet[wire.HeaderSize:]
 	switch {
 	case h.Phase < protocol.PhaseCommand:
-		if _, err := h.FromClient(bytes.Clone(packet)); err != nil || h.Phase == protocol.PhaseOpaque {
+		if step, err := h.FromClient(bytes.Clone(packet)); err != nil || step.StartTLS {
 			t.giveUp(skipOpaque)
 		}
 	case t.conversation.Continue(packet):

@@ -32,7 +32,7 @@ func tlsNodes(t *testing.T, change ...func(*Options)) (master, other *node, s *r
 	t.Helper()
 	s = realMysqld(t)
 	with := func(opt *Options) {
-		s.withTLSTermination(opt)
+		s.withAccounts(opt)
 		for _, f := range change {
 			f(opt)
 		}

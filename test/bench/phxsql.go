@@ -35,7 +35,6 @@ var variants = map[string]variant{
 	"encrypted": {Options: drill.Options{Nodes: 3, Encrypted: true}},
 	"unbounded": {Options: drill.Options{Nodes: 3, Extra: "[flow]\nmax_lag = \"0s\"\n"}},
 	"unbatched": {Options: drill.Options{Nodes: 3, Extra: "[replication]\nbatched_apply = false\n"}},
-	"pfs-off":   {Options: drill.Options{Nodes: 3, Extra: "performance_schema = false\n"}},
 	"pfs-full":  {Options: drill.Options{Nodes: 3, Extra: "performance_schema = true\n"}},
 	// The variant "near" uses the same traffic shaping as "far", but adds almost no delay. It shows
 	// how much CPU time the simulation of network delay itself costs.

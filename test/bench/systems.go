@@ -35,7 +35,7 @@ const systemsHelp = `systems to compare; ratios are relative to the first:
   encrypted     three nodes with encryption at rest
   unbounded     three nodes without flow control
   unbatched     three nodes without batched apply
-  pfs-off       three nodes without the Performance Schema; pfs-full has MySQL's defaults
+  pfs-full      three nodes with MySQL's defaults for the Performance Schema
   near, far     three nodes on links with no delay and with 1.5 ms each way; needs root
   standalone    one server that syncs every commit
   semisync      lossless semi-sync whose replicas sync; those of semisync-lax do not

@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/proxy/programs"
 )
@@ -56,7 +57,11 @@ func startServers(t *testing.T) *servers {
 	go s.programs.Run(t.Context())
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)
-	s.proxy, err = proxy.New(proxy.Options{Socket: s.earlier.Socket, Inspector: sessions, Programs: s.programs})
+	ports, err := pki.New(pki.Options{Derive: func(string) []byte { return make([]byte, 32) }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.proxy, err = proxy.New(proxy.Options{TLS: ports, Socket: s.earlier.Socket, Inspector: sessions, Programs: s.programs})
 	must(t, err)
 	t.Cleanup(func() { s.proxy.Close() })
 	s.proxy.SetRoute(proxy.Local())

@@ -710,8 +710,8 @@ const groups = {
       "去掉该设置；手册的读写分离页面列出了这些设置",
     ],
     unknown_state: [
-      "None is needed if engine.performance_schema is on: the state is checked",
-      "开启 engine.performance_schema 时无需处理：会向主库核实",
+      "None is needed: the state is checked",
+      "无需处理：会向主库核实",
     ],
     login: ["Connect again, and check the account's limits", "重新连接，并检查账号的限制"],
     short: [

@@ -155,8 +155,8 @@ type Engine struct {
 	Basedir string `toml:"basedir"`
 	// BufferPoolSize is the size of InnoDB's buffer pool.
 	BufferPoolSize Size `toml:"buffer_pool_size" scope:"cluster"`
-	// PerformanceSchema configures MySQL's Performance Schema. The valid values are "lean", true
-	// (MySQL's defaults) and false.
+	// PerformanceSchema configures MySQL's Performance Schema. The valid values are "lean" and
+	// true (MySQL's defaults).
 	PerformanceSchema mysqld.PerformanceSchema `toml:"performance_schema"`
 	// MaxConnections limits the sessions of the mysqld.
 	MaxConnections int `toml:"max_connections" scope:"cluster"`

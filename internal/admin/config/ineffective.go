@@ -35,12 +35,6 @@ func Ineffective(c *Config, environ []string) Faults {
 		used := slices.ContainsFunc(at.named(""), func(a namedAddress) bool { return hostOf(a.addr) == c.Advertise.Host })
 		k.add(used, "advertise.host", "has no effect, because every address already has a host", "remove it, or set advertise.peer and the other addresses")
 	}
-	if option := ClientTLSOf(c).ServerOption; option != "" {
-		for key, path := range map[string]string{"proxy.tls_cert": c.Proxy.TLSCert, "proxy.tls_client_ca": c.Proxy.TLSClientCA} {
-			k.add(path == "", key, "has no effect, because engine.options."+option+" makes mysqld terminate TLS",
-				"use mysqld's options ssl_cert, ssl_key and ssl_ca, or remove that option")
-		}
-	}
 	if path := c.Backup.CredentialsFile; path != "" {
 		k.fault("backup.credentials_file", readable(path))
 	}

@@ -28,6 +28,8 @@ type Logins struct {
 	RequireTLS bool
 	// Timeout is the time in which a client must send its credentials.
 	Timeout time.Duration
+	// Refusal, if not empty, is why no client may log in.
+	Refusal string
 }
 
 // LoginsOf returns the rules of a configuration. It skips the values that Unenforced reports.
@@ -41,6 +43,10 @@ func LoginsOf(c *Config) Logins {
 		if apply := loginOptions[mysqld.NormalizeOption(name)]; apply != nil {
 			_ = apply(&l, options[name])
 		}
+	}
+	// Such an option comes from the cluster's settings, because a node does not start with one in its file.
+	if removed := RemovedOptions(options, EditOfCluster); len(removed) > 0 {
+		l.Refusal = "this node cannot enforce the setting " + removed[0].Key + "; " + EditOfCluster(removed[0].Key)
 	}
 	return l
 }

@@ -48,8 +48,8 @@ func TestEverySecurityVariableOfServerIsClassified(t *testing.T) {
 
 func TestLoginOptionIsEnforcedOrRefused(t *testing.T) {
 	for _, o := range []struct {
-		name, value          string
-		refused, passthrough bool
+		name, value      string
+		refused, removed bool
 	}{
 		{"tls-version", "TLSv1.3", false, false},
 		{"tls_version", "TLSv1.1,TLSv1.2", true, false},
@@ -79,11 +79,11 @@ func TestLoginOptionIsEnforcedOrRefused(t *testing.T) {
 		if faults := Discouraged(map[string]string{OptionKey(o.name): o.value}); (len(faults) > 0) != o.refused {
 			t.Errorf("%+v: the faults are %v", o, faults)
 		}
-		if _, passes := ClientTLSOf(&c).Passthrough(); passes != o.passthrough {
-			t.Errorf("%+v: passthrough is %v", o, passes)
+		if refusal := LoginsOf(&c).Refusal; (refusal != "") != o.removed {
+			t.Errorf("%+v: the refusal of clients is %q", o, refusal)
 		}
 		if why, _ := optionFault(o.name, o.value); why != "" {
-			t.Errorf("%+v: an existing node would not start: %s", o, why)
+			t.Errorf("%+v: an existing file would not load: %s", o, why)
 		}
 	}
 }

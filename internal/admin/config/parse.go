@@ -152,14 +152,12 @@ func (b *binder) value(key string, v any, dst reflect.Value) {
 
 func (b *binder) performanceSchema(key string, v any, dst *mysqld.PerformanceSchema) {
 	switch v {
-	case "lean":
+	case "lean", false: // see removedKeys
 		*dst = mysqld.PerformanceSchemaLean
 	case true:
 		*dst = mysqld.PerformanceSchemaFull
-	case false:
-		*dst = mysqld.PerformanceSchemaOff
 	default:
-		b.fault(key, `must be "lean", true or false, not `+describe(v), quotesHint(key, v, reflect.Bool))
+		b.fault(key, `must be "lean" or true, not `+describe(v), quotesHint(key, v, reflect.Bool))
 	}
 }
 

@@ -1,12 +1,15 @@
 package config
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
 func TestRemovedKeysAreIgnoredAndNamed(t *testing.T) {
@@ -15,11 +18,12 @@ func TestRemovedKeysAreIgnoredAndNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	want, wantErr := Parse([]byte(base))
-	for key := range removedKeys {
-		if slices.Contains(allKeys(), key) {
-			t.Errorf("%s is still a key", key)
+	for key, r := range removedKeys {
+		value := cmp.Or(r.value, `"1GiB"`)
+		if slices.Contains(allKeys(), key) == IsRemoved(key) {
+			t.Errorf("%s is still a key, or has lost more than a value", key)
 		}
-		text, err := SetKeys(base, Values{key: `"1GiB"`})
+		text, err := SetKeys(base, Values{key: value})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -27,7 +31,7 @@ func TestRemovedKeysAreIgnoredAndNamed(t *testing.T) {
 		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		environ := []string{envPrefix + strings.ToUpper(strings.ReplaceAll(key, ".", "_")) + "=1GiB"}
+		environ := []string{envPrefix + strings.ToUpper(strings.ReplaceAll(key, ".", "_")) + "=" + strings.Trim(value, `"`)}
 		if got, err := parse(Default(), []byte(text), environ); !reflect.DeepEqual(got, want) || !reflect.DeepEqual(err, wantErr) {
 			t.Errorf("%s changes the configuration: %v", key, err)
 		}
@@ -36,8 +40,44 @@ func TestRemovedKeysAreIgnoredAndNamed(t *testing.T) {
 				t.Errorf("the warnings for %s are %v", key, warnings)
 			}
 		}
-		if why, _ := WhyNotShared(key); IsShared(key) || !strings.Contains(why, "was removed") {
+		if why, _ := WhyNotShared(key); IsShared(key) || (IsRemoved(key) && !strings.Contains(why, "was removed")) {
 			t.Errorf("%s can be set cluster-wide, or is refused because it %s", key, why)
+		}
+	}
+}
+
+// Each file has every key of its release, with the default. Add one for each release.
+func TestFilesOfAllReleasesLoad(t *testing.T) {
+	paths, _ := filepath.Glob("testdata/releases/*.toml")
+	if len(paths) == 0 {
+		t.Fatal("no files were found")
+	}
+	for _, path := range paths {
+		c, err := Load(path)
+		if faults := RemovedOptions(c.Engine.Options, EditOfNode(path, nil)); err != nil || len(faults) > 0 {
+			t.Errorf("%s: %v, %v", path, err, faults)
+		}
+		if got := c.Engine.PerformanceSchema; got != mysqld.PerformanceSchemaLean { // the first builds have false
+			t.Errorf("%s: the Performance Schema has the level %d", path, got)
+		}
+	}
+}
+
+func TestRemovedOptionIsReportedWithItsEdit(t *testing.T) {
+	for want, c := range map[string]struct {
+		text    string
+		environ []string
+	}{
+		"delete ssl-crlpath from the table [engine.options] of node.toml; put them into one file, and set ssl_crl": {text: "ssl-crlpath = '/crl'"},
+		"delete ssl_fips_mode from the table [engine.options] of node.toml":                                        {text: "ssl_fips_mode = true"},
+		"unset the variable PHXSQL_ENGINE_OPTIONS_SSL_CAPATH; put them into one file, and set proxy.tls_client_ca": {
+			environ: []string{"PHXSQL_ENGINE_OPTIONS_SSL_CAPATH=/ca"},
+		},
+	} {
+		cfg, err := parse(Default(), []byte("node.id = 1\n[engine.options]\n"+c.text), c.environ)
+		faults := RemovedOptions(cfg.Engine.Options, EditOfNode("node.toml", c.environ))
+		if err != nil || len(faults) != 1 || faults[0].Hint != want {
+			t.Errorf("got %v, %v; want the hint %q", faults, err, want)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func TestParsePerformanceSchemaSetting(t *testing.T) {
 		"":                            mysqld.PerformanceSchemaLean,
 		`performance_schema = "lean"`: mysqld.PerformanceSchemaLean,
 		"performance_schema = true":   mysqld.PerformanceSchemaFull,
-		"performance_schema = false":  mysqld.PerformanceSchemaOff,
+		"performance_schema = false":  mysqld.PerformanceSchemaLean,
 	} {
 		c, err := Parse([]byte("[node]\nid = 1\n[engine]\n" + line))
 		if got := c.Server(install.Install{}).PerformanceSchema; err != nil || got != want {

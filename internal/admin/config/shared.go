@@ -100,7 +100,7 @@ func (c Config) Overlay(values map[string]string) (Config, error) {
 // WhyNotShared explains why a key cannot be set cluster-wide.
 func WhyNotShared(key string) (why, hint string) {
 	if IsRemoved(key) {
-		return removedFault(key).Reason, ""
+		return removedKeys[key].reason(), ""
 	}
 	if key == "consensus.heartbeat" || key == "consensus.clock_error" {
 		return "cannot be changed while the cluster is running", "stop all members, change every configuration file, then start them"

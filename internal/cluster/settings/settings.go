@@ -106,7 +106,6 @@ type effective struct {
 	// memory limits the buffer pool. tooLargePool is the cluster's size if it does not fit, and otherwise 0.
 	memory       peers.Memory
 	tooLargePool config.Size
-	passesTLS    bool // mysqld terminates the TLS of clients
 }
 
 // New returns the settings of a node, and registers the peer calls.
@@ -193,7 +192,6 @@ func (sh *Shared) reload() <-chan struct{} {
 	}
 	now := &effective{Config: c, log: s, memory: currentMemory(sh.file())}
 	now.Engine.BufferPoolSize, now.tooLargePool = chooseBufferPool(s, now.memory)
-	_, now.passesTLS = config.ClientTLSOf(sh.file()).Passthrough()
 	sh.now.Store(now)
 	zone := c.Engine.TimeZone
 	if zone == "" {
@@ -201,9 +199,7 @@ func (sh *Shared) reload() <-chan struct{} {
 	}
 	sh.o.Server.Options.Configure(c.Engine.Options, zone)
 	options := clusterOptions(sh.file(), sharedValues(s))
-	if !now.passesTLS {
-		maps.Copy(options, config.InnerTLSOptions(&c))
-	}
+	maps.Copy(options, config.InnerTLSOptions(&c))
 	sh.o.Server.Options.SetClusterWide(options)
 	sh.o.Server.Options.KeepLoggedCascades(keepsLoggedCascades(s))
 	sh.o.Server.Options.SetMaxConnections(c.Engine.MaxConnections)

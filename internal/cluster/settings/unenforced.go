@@ -2,12 +2,11 @@ package settings
 
 import (
 	"context"
-	"strings"
+	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -34,19 +33,22 @@ func (k optionKeeper) watchCipherAccounts(ctx context.Context) {
 	}
 }
 
-// Unenforced returns a notice for each security setting that does not have its effect on this node.
+// Unenforced returns a problem or a notice for each security setting that does not have its effect on this node.
 func (sh *Shared) Unenforced() []api.Problem {
-	return unenforced(sh.Now(), sh.now.Load().passesTLS, sh.requiresCipher.Load())
+	return unenforced(sh.Now(), sh.requiresCipher.Load())
 }
 
-func unenforced(c *config.Config, passesTLS, requiresCipher bool) (notices []api.Problem) {
+func unenforced(c *config.Config, requiresCipher bool) (notices []api.Problem) {
+	removed := config.RemovedOptions(c.Engine.Options, config.EditOfCluster)
+	for _, f := range removed {
+		notices = append(notices, api.Problem{Name: problem.RemovedSetting, Reason: "it refuses clients, because " + f.Key + " " + f.Reason, Hint: f.Hint})
+	}
 	for _, f := range config.Unenforced(c.Engine.Options) {
-		option := mysqld.NormalizeOption(strings.TrimPrefix(f.Key, config.OptionKey("")))
-		if !passesTLS || !mysqld.IsTLSOption(option) {
+		if !slices.ContainsFunc(removed, func(r config.Fault) bool { return r.Key == f.Key }) {
 			notices = append(notices, api.Problem{Name: problem.NotEnforced, Reason: f.Key + " is not supported: " + f.Reason, Hint: f.Hint})
 		}
 	}
-	if requiresCipher && !passesTLS {
+	if requiresCipher {
 		notices = append(notices, api.Problem{Name: problem.NotEnforced,
 			Reason: "an account has REQUIRE CIPHER, which mysqld compares with the node's cipher instead of the client's",
 			Hint:   "see the column ssl_cipher of mysql.user; use REQUIRE SSL, and restrict all clients with tls_version and ssl_cipher"})

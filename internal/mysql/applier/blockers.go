@@ -58,7 +58,7 @@ func (b Blockers) clear(ctx context.Context, waiters, reason string, guess bool)
 		guess = err != nil || len(possible) > 0
 	}
 	clients, others, err := b.Blockers(ctx, waiters, 0)
-	if !guess && len(clients) > 1 && b.Config().PerformanceSchema {
+	if !guess && len(clients) > 1 {
 		clients, err = b.Unblocked(ctx, clients)
 	}
 	if guess && len(clients) == 0 && !others {

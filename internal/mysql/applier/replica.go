@@ -253,8 +253,7 @@ func (r *Replica) status(ctx context.Context) (ReplicaStatus, error) {
 
 // workerError returns the error message of the worker that stopped a replication channel. If there
 // is no such message, it returns the coordinator's message, which does not name the failed
-// statement. The query works even if the Performance Schema is disabled, because the server always
-// fills replication_applier_status_by_worker.
+// statement.
 func workerError(ctx context.Context, c *sqladmin.Client, channel, coordinator string) (message string) {
 	err := c.DB().QueryRowContext(ctx, `SELECT LAST_ERROR_MESSAGE FROM performance_schema.replication_applier_status_by_worker
 		WHERE CHANNEL_NAME = ? AND LAST_ERROR_NUMBER <> 0 ORDER BY LAST_ERROR_TIMESTAMP LIMIT 1`, channel).Scan(&message)

@@ -68,7 +68,7 @@ func TestEveryReasonToStopUnderEveryLock(t *testing.T) {
 
 func newLockRig(t *testing.T) *lockRig {
 	g := &lockRig{}
-	g.source, g.replica = pairWith(t, sqltest.Config{LeanPerformanceSchema: true})
+	g.source, g.replica = pairWith(t, sqltest.Config{})
 	g.from = forward(t, g.source)
 	g.replicate(t, "CREATE DATABASE d", "CREATE TABLE d.t (id INT PRIMARY KEY, n INT)", "INSERT INTO d.t VALUES (1, 0)",
 		"CREATE USER reader IDENTIFIED BY 'Secret-1'", "GRANT SELECT, LOCK TABLES, RELOAD, BACKUP_ADMIN ON *.* TO reader")

@@ -64,8 +64,8 @@ type LockHolder struct {
 }
 
 // LockHolder finds the table for which the given session is waiting, and returns another session
-// that holds a lock on that table. It returns the zero value if the Performance Schema is disabled,
-// or if the session is waiting for something other than a table.
+// that holds a lock on that table. It returns the zero value if the
+// session is waiting for something other than a table.
 func (r *Replica) LockHolder(ctx context.Context, waiter uint64) (LockHolder, error) {
 	var h LockHolder
 	err := r.QueryRows(ctx, "find the holder of a lock", `SELECT wanted.OBJECT_SCHEMA, wanted.OBJECT_NAME, holder.PROCESSLIST_ID

@@ -6,7 +6,6 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest/sqltest"
 )
 
-// The queries for the node's status must work without the Performance Schema.
 func TestIdleServerHasNoAppliersOrLockHolders(t *testing.T) {
 	t.Parallel()
 	s := startServer(t, sqltest.Config{})

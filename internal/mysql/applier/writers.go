@@ -73,16 +73,12 @@ func (w *writerWatch) check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	tolerance := writerTolerance
-	if !w.blockers.Config().PerformanceSchema {
-		tolerance = guessAfter
-	}
 	var confirmed []uint32
 	for _, id := range found {
 		since, known := earlier[id]
 		if !known {
 			since = time.Now()
-		} else if time.Since(since) >= tolerance {
+		} else if time.Since(since) >= writerTolerance {
 			confirmed = append(confirmed, id)
 		}
 		w.suspects[id] = since

@@ -118,7 +118,7 @@ func TestReplicaRollsBackPreparedXATransactionThatBlocksDDL(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
 	ctx := sqltest.Context(t)
-	source, replica := pairWith(t, sqltest.Config{LeanPerformanceSchema: true})
+	source, replica := pairWith(t, sqltest.Config{})
 	for _, q := range []string{
 		"CREATE DATABASE d", "CREATE TABLE d.t (a INT PRIMARY KEY)", "CREATE TABLE d.u (a INT PRIMARY KEY)",
 		"CREATE TRIGGER d.idle AFTER INSERT ON d.t FOR EACH ROW DELETE FROM d.u",

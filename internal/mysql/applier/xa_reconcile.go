@@ -104,9 +104,7 @@ func (s *Controls) WaitsForPrepared(ctx context.Context) (bool, error) {
 	for id, w := range c.Waits {
 		switch {
 		case !isApplier(id):
-		// Without the Performance Schema, the blockers are unknown, so any row lock wait of the
-		// applier counts.
-		case w.Lock == diagnostics.RowLock && (slices.Contains(w.Blockers, 0) || !s.Config().PerformanceSchema):
+		case w.Lock == diagnostics.RowLock && slices.Contains(w.Blockers, 0):
 			return true, nil
 		// The applier waits for a metadata lock that no client holds. If the blocker seems to be
 		// another worker, it is really a prepared transaction, whose locks the server shows under

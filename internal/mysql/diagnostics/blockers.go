@@ -18,13 +18,8 @@ const blockersPerLookup = 200
 // The result others is set if there is such a session. The parameter waiters is a condition on the process list.
 // A statement that has run for the time long counts as blocking FLUSH TABLES.
 //
-// Row locks are matched to sessions by thread ID, which is exact for the shared locks of readers. Without the
-// Performance Schema, Blockers returns the PossibleBlockers.
+// Row locks are matched to sessions by thread ID, which is exact for the shared locks of readers.
 func (s Queries) Blockers(ctx context.Context, waiters string, long time.Duration) (blockers []uint32, others bool, err error) {
-	if !s.Config().PerformanceSchema {
-		blockers, err = s.PossibleBlockers(ctx, waiters)
-		return blockers, false, err
-	}
 	waits, err := s.currentWaits(ctx, long)
 	if err != nil || len(waits) == 0 {
 		return nil, false, err
@@ -44,10 +39,6 @@ func (s Queries) BlockingReaders(ctx context.Context, waiters string, readers []
 	waiters += " AND command <> 'Sleep' AND id NOT IN (" + idList(readers) + ")"
 	onlyReaders := func(ids []uint32, err error) ([]uint32, error) {
 		return slices.DeleteFunc(ids, func(id uint32) bool { return !slices.Contains(readers, id) }), err
-	}
-	if !s.Config().PerformanceSchema {
-		blockers, err = onlyReaders(s.PossibleBlockers(ctx, waiters))
-		return blockers, nil, err
 	}
 	chain, err := s.Where(ctx, waiters)
 	if err != nil || len(chain) == 0 {
@@ -159,9 +150,9 @@ func (s Queries) RowLockHolders(ctx context.Context) ([]uint32, error) {
 	return s.ClientsWhere(ctx, "id IN (SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_rows_locked > 0)")
 }
 
-// BackupLockHolders returns the clients that hold the backup lock. Without the Performance Schema, it returns all clients.
+// BackupLockHolders returns the clients that hold the backup lock.
 func (s Queries) BackupLockHolders(ctx context.Context) ([]uint32, error) {
-	return s.ClientsWhere(ctx, `NOT @@performance_schema OR id IN (SELECT t.processlist_id FROM performance_schema.metadata_locks l
+	return s.ClientsWhere(ctx, `id IN (SELECT t.processlist_id FROM performance_schema.metadata_locks l
 		JOIN performance_schema.threads t ON t.thread_id = l.owner_thread_id
 		WHERE l.object_type = 'BACKUP LOCK' AND l.lock_type = 'SHARED' AND l.lock_status = 'GRANTED')`)
 }

@@ -65,7 +65,7 @@ func newContention() Contention {
 	return Contention{Transactions: map[uint32]int64{}, TransactionIDs: map[uint32]uint64{}, Waits: map[uint32]LockWait{}}
 }
 
-// Contention returns the lock waits and their blockers. Without the Performance Schema, it finds no blockers.
+// Contention returns the lock waits and their blockers.
 func (s Queries) Contention(ctx context.Context, processes map[uint32]sqladmin.Process) (Contention, error) {
 	return s.LastingContention(ctx, processes, 0)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // ErrNoDigests is returned if the server collects no statement statistics.
-var ErrNoDigests = errors.New("statement digests are disabled: see engine.performance_schema")
+var ErrNoDigests = errors.New("statement digests are disabled: see the performance_schema options in engine.options")
 
 // maxDigests limits the number of digests that are read, in case performance_schema_digests_size is
 // larger.

@@ -10,8 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
 
-// The queries that inspect tables for the node's status must work without the Performance Schema,
-// and must not wait for locked tables.
+// The queries that inspect tables for the node's status must not wait for locked tables.
 func TestKeylessTablesAreFoundWithoutOpeningThem(t *testing.T) {
 	s := startServer(t, sqltest.Config{})
 	client := sql.OpenDB(sqltest.Connector(t, s))

@@ -34,7 +34,7 @@ type Config struct {
 	VolumeSize int64
 	// MaxConnections limits the sessions; zero means 2000.
 	MaxConnections int
-	// PerformanceSchema selects what the Performance Schema collects. The zero value disables it.
+	// PerformanceSchema selects what the Performance Schema collects.
 	PerformanceSchema PerformanceSchema
 	// StrictFlush makes InnoDB sync its redo log at every commit. Commits are durable either way,
 	// because they are in the replicated log.

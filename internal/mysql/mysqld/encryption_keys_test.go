@@ -22,7 +22,6 @@ func TestRefusedRotationChangesNoKey(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t)
 	cfg.KeyDir = t.TempDir()
-	cfg.PerformanceSchema = PerformanceSchemaLean
 	s := openServer(t, cfg)
 	var refusing atomic.Bool
 	s.Encryption.ApproveRotation = func(context.Context) error {

@@ -199,7 +199,7 @@ func (c Config) identity(f *optionFile) {
 	f.flag("skip_name_resolve")
 	f.set("max_connections", c.MaxConnections+reservedConnections)
 	f.set("innodb_buffer_pool_size", c.BufferPool)
-	f.set("performance_schema", onOff(c.PerformanceSchema != PerformanceSchemaOff))
+	f.set("performance_schema", "ON")
 	f.common()
 	f.set("partial_revokes", "ON")         // the init file turns it off once account.Clients.Convert has run
 	f.set("persisted_globals_load", "OFF") // SET PERSIST must not undo this file

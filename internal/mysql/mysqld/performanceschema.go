@@ -6,10 +6,8 @@ import "strings"
 type PerformanceSchema uint8
 
 const (
-	// PerformanceSchemaOff disables the Performance Schema.
-	PerformanceSchemaOff PerformanceSchema = iota
 	// PerformanceSchemaLean applies LeanPerformanceSchemaOptions. It takes about 70 MiB of memory.
-	PerformanceSchemaLean
+	PerformanceSchemaLean PerformanceSchema = iota
 	// PerformanceSchemaFull keeps MySQL's defaults. It takes about 240 MiB of memory.
 	PerformanceSchemaFull
 )

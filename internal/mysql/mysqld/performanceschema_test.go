@@ -10,7 +10,6 @@ import (
 
 func TestReducedPerformanceSchemaStillExposesSessionState(t *testing.T) {
 	cfg := testConfig(t)
-	cfg.PerformanceSchema = PerformanceSchemaLean
 	cfg.Options = map[string]string{"performance_schema_digests_size": "123", "performance_schema_instrument": "wait/io/socket/%=ON"}
 	s := startServer(t, cfg)
 	client := sql.OpenDB(sqltest.Connector(t, s))
@@ -45,11 +44,9 @@ func TestReducedPerformanceSchemaStillExposesSessionState(t *testing.T) {
 	}
 }
 
-func TestPerformanceSchemaIsNotTunedWhenOffOrFull(t *testing.T) {
-	for level, want := range map[PerformanceSchema]string{PerformanceSchemaOff: "OFF", PerformanceSchemaFull: "ON"} {
-		file := Config{PerformanceSchema: level}.runOptionFile()
-		if strings.Count(file, "performance_schema") != 1 || !strings.Contains(file, "performance_schema="+want) {
-			t.Errorf("want only performance_schema=%s in:\n%s", want, file)
-		}
+func TestFullPerformanceSchemaIsNotTuned(t *testing.T) {
+	file := Config{PerformanceSchema: PerformanceSchemaFull}.runOptionFile()
+	if strings.Count(file, "performance_schema") != 1 || !strings.Contains(file, "performance_schema=ON") {
+		t.Errorf("want only performance_schema=ON in:\n%s", file)
 	}
 }

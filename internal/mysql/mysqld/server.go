@@ -122,16 +122,15 @@ func open(cfg Config) (*Server, error) {
 
 func (s *Server) adminConfig() sqladmin.Config {
 	return sqladmin.Config{
-		Socket:            s.cfg.path(socketName),
-		DataDir:           s.cfg.path(dataName),
-		ServerID:          s.cfg.ServerID,
-		PerformanceSchema: s.cfg.PerformanceSchema != PerformanceSchemaOff,
-		OwnsDigests:       s.cfg.PerformanceSchema == PerformanceSchemaLean,
-		EventScheduler:    s.cfg.schedulerWanted(),
-		NeverSearched:     s.cfg.NeverSearched,
-		Password:          func() string { return s.Agents.Password() },
-		CopiesAllowed:     func() bool { return s.Agents.CopiesAllowed() },
-		Logger:            s.cfg.Logger,
+		Socket:         s.cfg.path(socketName),
+		DataDir:        s.cfg.path(dataName),
+		ServerID:       s.cfg.ServerID,
+		OwnsDigests:    s.cfg.PerformanceSchema == PerformanceSchemaLean,
+		EventScheduler: s.cfg.schedulerWanted(),
+		NeverSearched:  s.cfg.NeverSearched,
+		Password:       func() string { return s.Agents.Password() },
+		CopiesAllowed:  func() bool { return s.Agents.CopiesAllowed() },
+		Logger:         s.cfg.Logger,
 	}
 }
 

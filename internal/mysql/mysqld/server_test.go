@@ -331,7 +331,6 @@ func TestOnlyRepeatedCrashesAtStartDelayRestart(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
 	cfg := testConfig(t)
-	cfg.PerformanceSchema = PerformanceSchemaLean
 	s := startServer(t, cfg)
 	exited, pid := s.Exited(), s.PID()
 	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {

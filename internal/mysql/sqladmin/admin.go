@@ -43,8 +43,6 @@ var (
 type Config struct {
 	Socket, DataDir string
 	ServerID        uint32
-	// PerformanceSchema is set if the Performance Schema is enabled.
-	PerformanceSchema bool
 	// OwnsDigests is set if the agent may truncate
 	// performance_schema.events_statements_summary_by_digest.
 	OwnsDigests bool

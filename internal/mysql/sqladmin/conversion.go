@@ -166,13 +166,6 @@ func (c *conversion) copyIf(ctx context.Context, statement string, verify func(c
 
 // holdTable gives the checker a shared metadata lock, which the copy must wait for before it commits.
 func (c *conversion) holdTable(ctx context.Context) error {
-	var instrumented bool
-	if err := c.QueryRow(ctx, "read performance_schema", "SELECT @@performance_schema", &instrumented); err != nil {
-		return err
-	}
-	if !instrumented {
-		return fmt.Errorf("%w: its computed values cannot be verified while engine.performance_schema is off", ErrNotPreserved)
-	}
 	return table.Exec(ctx, c.checker, "START TRANSACTION", "SELECT 1 FROM "+c.name.Quoted()+" LIMIT 0")
 }
 

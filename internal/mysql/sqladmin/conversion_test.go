@@ -140,7 +140,7 @@ func TestConversionChangesOnlyEncryption(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
 	stock := mysqltest.Start(t, mysqltest.Options{})
-	s := managed.StartWritable(t, mysqld.Config{KeyDir: t.TempDir(), PerformanceSchema: mysqld.PerformanceSchemaLean})
+	s := managed.StartWritable(t, mysqld.Config{KeyDir: t.TempDir()})
 	tables := sqladmin.Tablespaces{Client: s.Client}
 	inNewSession(t, stock.DB, conversionSchema...)
 	inNewSession(t, s.DB(), conversionSchema...)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/table"
 )
@@ -47,18 +46,4 @@ func (s *Sessions) BufferPoolUsage(ctx context.Context) (u BufferPoolUsage, err 
 		FROM information_schema.innodb_metrics WHERE subsystem = 'buffer' AND status = 'enabled'`, &pages, &free, &u.Misses, &pageSize)
 	u.Used, u.Size = (pages-min(free, pages))*pageSize, pages*pageSize
 	return u, err
-}
-
-// CertificateExpires returns when the certificate that the server has loaded expires, or zero if it has none.
-func (s *Sessions) CertificateExpires(ctx context.Context) (time.Time, error) {
-	var text string
-	const query = "SELECT value FROM performance_schema.tls_channel_status WHERE channel = 'mysql_main' AND property = 'Ssl_server_not_after'"
-	if err := s.QueryRow(ctx, "read the certificate's expiry", query, &text); err != nil || text == "" {
-		return time.Time{}, err
-	}
-	expires, err := time.Parse("Jan _2 15:04:05 2006 GMT", text)
-	if err != nil {
-		return time.Time{}, fmt.Errorf("read the certificate's expiry: %w", err)
-	}
-	return expires, nil
 }

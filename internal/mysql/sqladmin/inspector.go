@@ -60,9 +60,6 @@ func (c *Client) NewInspector() (*Inspector, error) {
 // Close closes the connections.
 func (i *Inspector) Close() error { return errors.Join(i.db.Close(), i.monitor.Close()) }
 
-// Enabled reports whether the server has the Performance Schema.
-func (i *Inspector) Enabled() bool { return i.cfg.PerformanceSchema }
-
 // Connect opens the two connections that Inspect needs. They are opened in advance, because a lock
 // might block logins later.
 func (i *Inspector) Connect(ctx context.Context) error {
@@ -115,10 +112,7 @@ func Inspect[T any](ctx context.Context, i *Inspector, f func(context.Context) (
 func (i *Inspector) waits(ctx context.Context) (waits bool) {
 	ctx, cancel := context.WithTimeout(ctx, inspectionTimeout)
 	defer cancel()
-	query := "SELECT PROCESSLIST_USER AS user, PROCESSLIST_STATE AS state FROM performance_schema.threads"
-	if !i.Enabled() {
-		query = "SHOW PROCESSLIST"
-	}
+	const query = "SELECT PROCESSLIST_USER AS user, PROCESSLIST_STATE AS state FROM performance_schema.threads"
 	sessions, err := table.Records[map[string]string](ctx, i.monitor, query)
 	for _, s := range sessions {
 		waits = waits || s["state"] == "Waiting for acl cache lock" || (s["user"] == AgentUser && s["state"] == "Waiting for table flush")

@@ -15,7 +15,7 @@ import (
 // that without waiting for a timeout, whatever else is waiting for the lock.
 func TestInspectDetectsTheLockOfAnAccountStatement(t *testing.T) {
 	t.Parallel()
-	s := startServer(t, sqltest.Config{LeanPerformanceSchema: true})
+	s := startServer(t, sqltest.Config{})
 	sqltest.SetWritable(t, s, false)
 	ctx := sqltest.Context(t)
 	inspector, err := s.NewInspector()

@@ -12,7 +12,7 @@ import (
 
 func TestTableHoldEndsItsSession(t *testing.T) {
 	t.Parallel()
-	s, db := addClient(t, startServer(t, sqltest.Config{LeanPerformanceSchema: true}))
+	s, db := withClient(t)
 	ctx := sqltest.Context(t)
 	must := func(err error) {
 		t.Helper()

@@ -26,26 +26,6 @@ func SessionsOf(db *sql.DB) *Sessions {
 	return &Sessions{Client: &Client{db: db, globals: new(globalChanges), cfg: Config{Logger: slog.New(slog.DiscardHandler)}}}
 }
 
-// openTransactionsQuery adds the owners of metadata locks to INNODB_TRX, because that table is not
-// refreshed while another program polls it.
-const openTransactionsQuery = `SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_mysql_thread_id <> 0
-	UNION SELECT processlist_id FROM performance_schema.metadata_locks JOIN performance_schema.threads ON thread_id = owner_thread_id
-	WHERE lock_duration = 'TRANSACTION' AND processlist_id <> CONNECTION_ID()`
-
-// InTransaction returns the connection IDs of the sessions with an open transaction. A transaction
-// that has not accessed any table yet is not included. One that has just ended may still be included.
-func (s *Sessions) InTransaction(ctx context.Context) (map[uint64]bool, error) {
-	ids, err := s.IDs(ctx, openTransactionsQuery)
-	if err != nil {
-		return nil, fmt.Errorf("list open transactions: %w", err)
-	}
-	open := make(map[uint64]bool, len(ids))
-	for _, id := range ids {
-		open[id] = true
-	}
-	return open, nil
-}
-
 // LockWaiters returns the connections that wait for a row lock. It reads INNODB_TRX, which is a cache.
 func (s *Sessions) LockWaiters(ctx context.Context) ([]uint64, error) {
 	return s.IDs(ctx, "SELECT trx_mysql_thread_id FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'")

@@ -31,8 +31,8 @@ func (i *Inventory) HoldsResources() bool {
 }
 
 // ErrNotInstrumented is returned if the Performance Schema shows only part of a session's state, or
-// nothing.
-var ErrNotInstrumented = errors.New("the Performance Schema is disabled or incomplete")
+// nothing. That can happen if the user has disabled instruments.
+var ErrNotInstrumented = errors.New("the Performance Schema is incomplete")
 
 // inventoryQuery returns one row for each item of session state. The columns are the item's kind,
 // owner, name and text. The owner is a thread ID, or a connection ID for a temporary table. Only

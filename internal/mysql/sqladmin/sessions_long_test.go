@@ -75,30 +75,6 @@ func TestSchedulesSayWhenEventsAreDue(t *testing.T) {
 	}
 }
 
-func TestOpenTransactionIsSeenWhileInnoDBTransactionsArePolled(t *testing.T) {
-	t.Parallel()
-	s, db := addClient(t, startServer(t, sqltest.Config{LeanPerformanceSchema: true}))
-	ctx := sqltest.Context(t)
-	pollTransactions(t, s)
-	conn, err := db.Conn(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	var id uint64
-	if err := conn.QueryRowContext(ctx, "SELECT CONNECTION_ID()").Scan(&id); err != nil {
-		t.Fatal(err)
-	}
-	for _, statement := range []string{"SELECT * FROM d.t", "INSERT INTO d.t VALUES (1)"} {
-		if err := table.Exec(ctx, conn, "BEGIN", statement); err != nil {
-			t.Fatal(err)
-		}
-		if open, err := s.Sessions.InTransaction(ctx); err != nil || !open[id] {
-			t.Errorf("after %s, the open transactions %v lack connection %d: %v", statement, open, id, err)
-		}
-	}
-}
-
 // pollTransactions reads INNODB_TRX until the test ends, so often that the server does not refresh it.
 func pollTransactions(t *testing.T, s *Server) {
 	t.Helper()

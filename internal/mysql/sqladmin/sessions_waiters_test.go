@@ -105,7 +105,7 @@ func TestWaiterNeverGetsTheLockOfABusySession(t *testing.T) {
 func TestWaiterNeverGetsTheNamedLockOfAnEndedSession(t *testing.T) {
 	t.Parallel()
 	const waiters = 40
-	s, db := addClient(t, startServer(t, sqltest.Config{LeanPerformanceSchema: true}))
+	s, db := withClient(t)
 	ctx := sqltest.Context(t)
 	db.SetMaxOpenConns(0)
 	conn, err := db.Conn(ctx)
@@ -140,7 +140,7 @@ func TestWaiterNeverGetsTheNamedLockOfAnEndedSession(t *testing.T) {
 // In a chain of named locks, the holders wait too, so the process list does not tell which must end first.
 func TestWaiterNeverGetsTheNamedLockOfAWaitingSession(t *testing.T) {
 	t.Parallel()
-	s, db := addClient(t, startServer(t, sqltest.Config{LeanPerformanceSchema: true}))
+	s, db := withClient(t)
 	ids, clients := chainNamedLocks(t, s, db)
 	if err := s.Sessions.EndHolders(sqltest.Context(t), ids); err != nil {
 		t.Error(err)
@@ -151,9 +151,10 @@ func TestWaiterNeverGetsTheNamedLockOfAWaitingSession(t *testing.T) {
 	}
 }
 
-func TestChainOfNamedLocksIsKeptWithoutThePerformanceSchema(t *testing.T) {
+func TestChainOfNamedLocksIsKeptWithoutTheirInstrument(t *testing.T) {
 	t.Parallel()
 	s, db := withClient(t)
+	sqltest.Exec(t, s, "UPDATE performance_schema.setup_instruments SET enabled = 'NO' WHERE name = 'wait/lock/metadata/sql/mdl'")
 	ids, _ := chainNamedLocks(t, s, db)
 	if err := s.Sessions.EndHolders(sqltest.Context(t), ids); !errors.Is(err, ErrNotInstrumented) {
 		t.Errorf("the error is %v, want %v", err, ErrNotInstrumented)

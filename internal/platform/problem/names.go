@@ -149,19 +149,18 @@ var (
 
 // Configuration.
 var (
-	BufferPoolTooLarge   = declare("buffer_pool_too_large", Fault, public)
-	BufferPoolResizing   = declare("buffer_pool_resizing", Notice, public)
-	OptionsDiffer        = declare("options_differ", Fault, redacted)
-	UnsafeCascades       = declare("unsafe_cascades", Varies, redacted)
-	TimeZoneMissing      = declare("time_zone_missing", Fault, public)
-	ReadsForwarded       = declare("reads_forwarded", Notice, public)
-	TLSPassthrough       = declare("tls_passthrough", Notice, public)
-	NotEnforced          = declare("not_enforced", Notice, redacted)
-	PerformanceSchemaOff = declare("performance_schema_off", Notice, public)
-	ClientAddresses      = declare("client_addresses", Fault, public)
-	AccountHosts         = declare("account_hosts", Notice, public)
-	EngineOutdated       = declare("engine_outdated", Notice, public)
-	AlertNotDelivered    = declare("alert_not_delivered", Notice, public)
+	BufferPoolTooLarge = declare("buffer_pool_too_large", Fault, public)
+	BufferPoolResizing = declare("buffer_pool_resizing", Notice, public)
+	OptionsDiffer      = declare("options_differ", Fault, redacted)
+	UnsafeCascades     = declare("unsafe_cascades", Varies, redacted)
+	TimeZoneMissing    = declare("time_zone_missing", Fault, public)
+	ReadsForwarded     = declare("reads_forwarded", Notice, public)
+	RemovedSetting     = declare("removed_setting", Fault, redacted)
+	NotEnforced        = declare("not_enforced", Notice, redacted)
+	ClientAddresses    = declare("client_addresses", Fault, public)
+	AccountHosts       = declare("account_hosts", Notice, public)
+	EngineOutdated     = declare("engine_outdated", Notice, public)
+	AlertNotDelivered  = declare("alert_not_delivered", Notice, public)
 )
 
 // Backups.

@@ -66,7 +66,7 @@ var Explanations = []Explanation{
 	{Snapshot, "followers cannot reproduce the transaction's snapshot", "read with autocommit, or at READ COMMITTED"},
 	{Held, "the session holds a lock, a temporary table, a handler or a cursor", "release it, or use a separate connection for it"},
 	{Setting, "a setting of the session applies only to the master", "remove the setting; the manual's page on splitting lists them"},
-	{UnknownState, "a stored program or dynamic SQL may have changed the session", "none is needed if engine.performance_schema is on: the state is checked"},
+	{UnknownState, "a stored program or dynamic SQL may have changed the session", "none is needed: the state is checked"},
 	{Login, "the session cannot log in to followers with the same account and roles", "connect again, and check the account's limits"},
 	{Short, "the query is so short that followers would not relieve the master", "use a connection pool with autocommit, and reuse prepared statements"},
 	{Warning, "the query raises warnings that followers cannot pass on", "run SHOW WARNINGS after the query, and correct it"},

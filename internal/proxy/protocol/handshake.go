@@ -19,7 +19,7 @@ const (
 	PhaseLogin                 // the client's handshake response comes next
 	PhaseAuth                  // the authentication exchange, up to OK or ERR
 	PhaseCommand               // commands and responses; see Conversation
-	PhaseOpaque                // bytes are relayed without parsing, for example TLS that the server terminates
+	PhaseOpaque                // bytes are relayed without parsing, for example those of a clone
 )
 
 // MaxLoginPacket limits the size of a packet in the connection phase. A longer packet ends the
@@ -44,9 +44,8 @@ type Config struct {
 	// NativeHash is optional. It returns an account's mysql_native_password hash if the proxy
 	// converts that account's logins to caching_sha2_password, and nil otherwise.
 	NativeHash func(user string) []byte
-	// TerminatesTLS is set if the proxy terminates client TLS, and RequireTLS if clients must use
-	// TLS.
-	TerminatesTLS, RequireTLS bool
+	// RequireTLS is set if clients must use TLS.
+	RequireTLS bool
 	// OverTCP is set if the local server is not reached through its Unix socket.
 	OverTCP bool
 	// PassCompression leaves compression to the server. The proxy then cannot parse a compressed
@@ -192,12 +191,12 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 	switch {
 	case l.TLS && h.Secure:
 		return Step{}, fmt.Errorf("read login: second SSL request: %w", ErrProtocol)
-	case l.TLS && h.TerminatesTLS:
+	case l.TLS:
 		return Step{StartTLS: true}, nil
-	case !l.TLS && !h.Secure && h.RequireTLS:
+	case !h.Secure && h.RequireTLS:
 		return h.refuse(wire.CodeSecureTransportRequired, "HY000",
 			"connections without TLS are not allowed (proxy.require_tls); connect with --ssl-mode=REQUIRED")
-	case !ok && h.TerminatesTLS: // the server might accept it, for example as an SSL request, without the proxy's checks
+	case !ok: // the server might accept it, for example as an SSL request, without the proxy's checks
 		return h.refuse(wire.CodeBadHandshake, "08S01", "Bad handshake")
 	}
 	h.Login = l
@@ -205,10 +204,6 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 	h.Caps = l.Capabilities & h.Greeting.Capabilities
 	h.auth.plugin, h.auth.response = l.Plugin, l.AuthResponse
 	step := h.forward(packet)
-	if !ok || l.TLS {
-		h.Phase = PhaseOpaque
-		return step, nil
-	}
 	if !h.PassCompression {
 		h.Compression, h.Caps = h.Caps&capsCompress, h.Caps&^capsCompress
 	}

@@ -9,23 +9,19 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
-func TestEncryptedOrCompressedTrafficIsRelayedUnparsed(t *testing.T) {
-	for name, login := range map[string][]byte{
-		"TLS":         truncate(loginResponse(capsNew|wire.CapSSL, ""), wire.TLSRequestSize),
-		"compression": loginResponse(capsNew|wire.CapCompress, wire.CachingSHA2),
-	} {
-		h := Handshake{Config: Config{PassCompression: true, Track: true}}
-		h.FromServer(greetingPacket(1, capsNew|wire.CapSSL|wire.CapCompress, wire.CachingSHA2))
-		step, err := h.FromClient(login)
-		h.FromServer(okPacket(2, 2))
-		if err != nil || h.Phase != PhaseOpaque || !bytes.Equal(step.ToServer, login) {
-			t.Errorf("%s: phase %d, %x, %v", name, h.Phase, step.ToServer, err)
-		}
+func TestPassedCompressionIsRelayedUnparsed(t *testing.T) {
+	login := loginResponse(capsNew|wire.CapCompress, wire.CachingSHA2)
+	h := Handshake{Config: Config{PassCompression: true, Track: true}}
+	h.FromServer(greetingPacket(1, capsNew|wire.CapSSL|wire.CapCompress, wire.CachingSHA2))
+	step, err := h.FromClient(login)
+	h.FromServer(okPacket(2, 2))
+	if err != nil || h.Phase != PhaseOpaque || !bytes.Equal(step.ToServer, login) {
+		t.Errorf("phase %d, %x, %v", h.Phase, step.ToServer, err)
 	}
 }
 
 func TestMalformedLoginDoesNotBypassProxy(t *testing.T) {
-	h := Handshake{Config: Config{TerminatesTLS: true}}
+	var h Handshake
 	h.FromServer(greetingPacket(1, capsNew|wire.CapSSL, wire.CachingSHA2))
 	request := wire.Login{Capabilities: capsNew | wire.CapSSL, TLS: true}
 	if step, err := h.FromClient(wire.AppendPacket(nil, 1, append(request.Append(nil), 1))); err == nil || step.ToServer != nil {

@@ -36,7 +36,7 @@ func TestRestoreConfig(member config.Config, dir string, bufferPool int64) confi
 	c.Proxy.TrustedProxies = ""
 	c.Proxy.VirtualIP = ""
 	c.Engine.BufferPoolSize, c.Engine.MaxConnections = config.Size(bufferPool), testRestoreConnections
-	c.Engine.PerformanceSchema, c.Engine.StrictFlush = mysqld.PerformanceSchemaOff, false
+	c.Engine.PerformanceSchema, c.Engine.StrictFlush = mysqld.PerformanceSchemaLean, false
 	return c
 }
 

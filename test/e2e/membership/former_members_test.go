@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/pki"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/internal/recovery/quorumloss"
 	"github.com/phxsql/phxsql/paxos"
@@ -140,7 +141,12 @@ func (f *formerMember) checkPeerPortRejects(t *testing.T, who string, at *drill.
 // instead of trusting the client address that the proxy sends.
 func (f *formerMember) checkForwardingRejected(t *testing.T, c *drill.Cluster, at *drill.Node, id paxos.NodeID) {
 	t.Helper()
+	ports, err := pki.New(pki.Options{Derive: f.secret.Derive})
+	if err != nil {
+		t.Fatal(err)
+	}
 	p, err := proxy.New(proxy.Options{
+		TLS:    ports,
 		Socket: filepath.Join(t.TempDir(), "none"), Node: uint64(id), HoldLimit: 10 * time.Second,
 		SigningKeyFor: func(string) []byte { return f.secret.Derive("proxy hop") },
 	})

@@ -64,12 +64,11 @@ func inOneSession(ctx context.Context, db *sql.DB, statements ...string) error {
 }
 
 // TestGrantsMatchStockServer checks that account statements have the same effect on a cluster as on
-// a stock MySQL server. The cluster has one node. Its proxy does not terminate TLS, but passes it
-// through to mysqld.
+// a stock MySQL server.
 func TestGrantsMatchStockServer(t *testing.T) {
 	testenv.OnlyFull(t)
 	fixture.Parallel(t)
-	c := fixture.Start(t, drill.Options{Nodes: 1, Extra: "[engine.options]\ntls_ciphersuites = \"TLS_AES_128_GCM_SHA256\"\n"})
+	c := fixture.Start(t, drill.Options{Nodes: 1})
 	server := mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: fixture.Engine}})
 	ctx := fixture.Timeout(t, 3*time.Minute)
 	cluster := grantServer{open: func(with drill.Setting) *sql.DB {

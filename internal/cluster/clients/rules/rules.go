@@ -6,7 +6,6 @@ package rules
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -78,8 +77,6 @@ type Options struct {
 	Change  journal.ChangeFunc
 	Peers   *peers.Peers
 	Proxy   *proxy.Proxy
-	// PassesTLS is set if this node's proxy cannot see the statements of clients that use TLS.
-	PassesTLS bool
 	// Pattern looks up a recorded or running statement by a prefix of its digest.
 	Pattern func(ctx context.Context, prefix string) (digest string, p fingerprint.Pattern, err error)
 }
@@ -174,11 +171,7 @@ func (r *Rules) onCounts(ctx context.Context, _ paxos.NodeID, through paxos.Inst
 		return report{}, err
 	}
 	r.apply()
-	res := report{Counts: r.Counts()}
-	if r.o.PassesTLS {
-		res.Incomplete = []string{fmt.Sprintf("member %d passes TLS through to mysqld, so rules do not apply to its clients that use TLS", r.o.Self)}
-	}
-	return res, nil
+	return report{Counts: r.Counts()}, nil
 }
 
 // collect gathers every member's counters for the rules. Each member first waits until it has

@@ -26,7 +26,7 @@ type session struct {
 	user, state, text string
 	running           bool
 	// thread is the kernel's thread ID, and event identifies the running statement within the session. Both are
-	// zero without the Performance Schema.
+	// zero if the Performance Schema does not show the session.
 	thread int
 	event  uint64
 	step   uint64 // like event, for the innermost statement of a stored program

@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
+	"github.com/phxsql/phxsql/internal/cluster/members/rolling"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
@@ -37,6 +38,31 @@ func (p *plan) planConfiguration() {
 	for _, m := range p.members {
 		p.checkChange(m)
 		p.noteDrift(m)
+	}
+	if p.o.Upgrade || len(p.joiners) > 0 {
+		p.checkRemoved()
+	}
+}
+
+// checkRemoved refuses to bring this release into a cluster that uses what it has removed and cannot ignore.
+func (p *plan) checkRemoved() {
+	unset := func(key string) string {
+		return "run 'phxsql deploy' with --unset " + key + " first, without --upgrade and new hosts"
+	}
+	faults := rolling.RemovedSettings(slices.Collect(maps.Values(p.members[0].Settings)))
+	others := p.staying()
+	for _, m := range p.members {
+		file, _ := host.Parse(m.Values) // the host has loaded it
+		for _, f := range config.RemovedOptions(file.Engine.Options, unset) {
+			p.fault(m, f.Key+" "+f.Reason, f.Hint)
+			others = slices.DeleteFunc(others, func(member api.MemberStatus) bool { return member.ID == m.ID })
+		}
+		for _, f := range m.newValues().Removed(func(key string) string { return "--unset " + key + " deletes it" }) {
+			p.note("note: %s: %s", m.name, f)
+		}
+	}
+	for _, f := range append(faults, rolling.PassthroughMembers(others)...) {
+		p.faults = append(p.faults, f.String())
 	}
 }
 

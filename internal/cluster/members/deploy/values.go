@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"net"
@@ -124,8 +125,17 @@ func (o *Options) checkValues(m *machine) error {
 	if faults := config.Discouraged(map[string]string{backupTargetKey: o.BackupTarget}); len(faults) > 0 {
 		return faults
 	}
-	_, err := host.Parse(applied(config.Values{"node.id": "1"}, values))
-	return err
+	c, err := host.Parse(applied(config.Values{"node.id": "1"}, values))
+	if err != nil {
+		return err
+	}
+	edit := func(key string) string {
+		return "delete " + key + " from " + cmp.Or(o.File, "the command line") + ", and use --unset for the hosts that have it"
+	}
+	if faults := config.RemovedOptions(c.Engine.Options, edit); len(faults) > 0 {
+		return faults
+	}
+	return nil
 }
 
 // fingerprint identifies a command line that adds hosts, so that its repetition is recognized.

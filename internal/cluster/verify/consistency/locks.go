@@ -180,8 +180,8 @@ func (r *reader) watch(running context.Context, t Table) (killed bool, err error
 }
 
 // waitsQuery returns a query that reports whether any session waits for a metadata lock on the
-// table. Without the Performance Schema, the query looks for the table's name in waiting
-// statements.
+// table. If the user has disabled the instrument for such locks, the query looks for the table's
+// name in waiting statements.
 func (r *reader) waitsQuery(t Table) (string, []any) {
 	if r.instrumented {
 		return `SELECT EXISTS (SELECT 1 FROM performance_schema.metadata_locks

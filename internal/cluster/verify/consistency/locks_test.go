@@ -65,7 +65,7 @@ func background(f func() error) <-chan error {
 func TestCheckToleratesConcurrentDDL(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
-	h := testDatabase{managed.Start(t, mysqld.Config{PerformanceSchema: mysqld.PerformanceSchemaLean})}
+	h := testDatabase{managed.Start(t, mysqld.Config{})}
 	for name, test := range map[string]func(*testing.T, testDatabase){
 		"PauseHoldsNoLock": pauseHoldsNoLock, "QueryGivesWay": queryYieldsToDDL, "LockedTableIsUnknown": lockedTableIsUnknown,
 		"CanceledScanEnds": canceledScanEnds, "ReadersAgree": readersAgree,

@@ -32,7 +32,7 @@ var childKeys = []string{", PRIMARY KEY (id)", ", PRIMARY KEY (id DESC)", ", UNI
 func TestOrphansAreFound(t *testing.T) {
 	testenv.OnlyFull(t)
 	t.Parallel()
-	s := managed.Start(t, mysqld.Config{PerformanceSchema: mysqld.PerformanceSchemaLean})
+	s := managed.Start(t, mysqld.Config{})
 	writer, end, err := s.Session(t.Context())
 	if err != nil {
 		t.Fatal(err)

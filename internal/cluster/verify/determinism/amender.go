@@ -104,10 +104,6 @@ func (a *Amender) amend(ctx context.Context, logged, events []byte, whole bool) 
 	var amended []byte
 	var err error
 	switch {
-	case !a.m.o.Server.Enabled():
-		if !changesRows {
-			a.definitions = definitions{outdated: true}
-		}
 	case changesRows:
 		a.startSurvey(ctx)
 		amended = a.rows(ctx, first, rest, whole)
@@ -340,7 +336,7 @@ func (a *Amender) checkNumbering(ctx context.Context, name table.Name, n rewrite
 		name, numberingHint), err)
 }
 
-const numberingHint = "send it as a separate statement, without LOCK TABLES and without TLS passthrough"
+const numberingHint = "send it as a separate statement, without LOCK TABLES"
 
 // needs reports what must be logged before an ALTER TABLE assigns AUTO_INCREMENT values: the order
 // of the rows, the table's AUTO_INCREMENT counter, or both. The assigned values can depend on the

@@ -216,9 +216,6 @@ func (x *examination) judge(steps []programs.Step) error {
 
 // userVariable returns a session's user variable, or "" if it cannot be read.
 func (m *Master) userVariable(ctx context.Context, connection uint32, name string) string {
-	if !m.o.Server.Enabled() {
-		return ""
-	}
 	text, _ := sqladmin.SessionsOf(m.o.Server.DB()).UserVariable(ctx, connection, name)
 	return text
 }

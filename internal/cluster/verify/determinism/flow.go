@@ -129,7 +129,7 @@ func (f *flow) firstState() (s sessionState, err error) {
 			return s, err
 		}
 	}
-	if f.informed && f.c != nil && f.m.o.Server.Enabled() {
+	if f.informed && f.c != nil {
 		if err := f.readSession(); err != nil {
 			return s, err
 		}
@@ -486,7 +486,7 @@ func (f *flow) useTables(s *programs.Statement, state sessionState) sessionState
 			f.checkPinned(s, i)
 		}
 	}
-	if !f.m.o.Server.Enabled() || (f.c != nil && !f.c.Executes) {
+	if f.c != nil && !f.c.Executes {
 		return state
 	}
 	var targets []table.Name

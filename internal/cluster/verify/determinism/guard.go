@@ -264,9 +264,6 @@ func (m *Master) startWatch(ctx context.Context, c *proxy.GuardedCommand, s scri
 			return nil, err
 		}
 	}
-	if !m.o.Server.Enabled() {
-		return func() {}, nil
-	}
 	// If the command may run ALTER TABLE indirectly, through EXECUTE or CALL, set
 	// innodb_parallel_read_threads to 1. A parallel table rebuild would number the rows in an
 	// unpredictable order. ALGORITHM=COPY would prevent that too, but the proxy cannot add the
@@ -363,8 +360,6 @@ func (m *Master) admitNumbering(ctx context.Context, c *proxy.GuardedCommand, w 
 		return refusal(err.Error())
 	case !order && !counter:
 		return nil
-	case !server.Enabled():
-		obstacle = "engine.performance_schema is off; enable it"
 	case s.locks == takesLocks || (locks.Locked && s.locks == keepsLocks):
 		obstacle = "the session has locked the table; run UNLOCK TABLES first"
 	case order && layout.DocumentID:

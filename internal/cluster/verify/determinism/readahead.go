@@ -48,7 +48,7 @@ func (m *Master) readAhead(ctx context.Context, c *proxy.GuardedCommand, s scrip
 		c.Session.ZoneInDoubt = false
 		forZone = !mayChangeZone(c.Script, s) && m.readingProvesZone(c.Connection)
 	}
-	if !m.o.Server.Enabled() || (!forDDL && !forZone) {
+	if !forDDL && !forZone {
 		return nil
 	}
 	own, err := m.readInTurn(ctx, c.Connection, forDDL)

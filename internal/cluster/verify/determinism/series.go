@@ -92,7 +92,7 @@ func (m *Master) partsThatMayRun(ctx context.Context, c *proxy.GuardedCommand, s
 		return parts, nil
 	}
 	var texts []string
-	if t := parts[0]; t.Is(0, "prepare") && t.Is(3, "@") && m.o.Server.Enabled() {
+	if t := parts[0]; t.Is(0, "prepare") && t.Is(3, "@") {
 		text, err := sqladmin.SessionsOf(m.o.Server.DB()).UserVariable(ctx, c.Connection, strings.ToLower(t.At(4).Value()))
 		if err != nil {
 			return nil, err

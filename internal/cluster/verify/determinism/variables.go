@@ -154,8 +154,7 @@ func (m *Master) verify(ctx context.Context, logged variables, read func(context
 // the session, if any, and the changes that the server has reported to the proxy.
 //
 // The estimate can be wrong, because the proxy does not see all changes. It misses those made by a
-// procedure that is still running, by init_connect, by a scheduled event, or in a session with TLS
-// passthrough.
+// procedure that is still running, by init_connect, or by a scheduled event.
 func (a *Amender) derive(connection uint32, names []string) variables {
 	tracked := a.m.o.Variables(connection)
 	layers := []variables{a.m.globalsAt(tracked.Reset)}

@@ -36,7 +36,7 @@ func (m *Master) admitXA(ctx context.Context, c *proxy.GuardedCommand, steps []p
 	}
 	changed, prepares, alone := readXA(headsOf(c.Script, steps))
 	server := m.o.Server
-	if !prepares || !server.Enabled() {
+	if !prepares {
 		return nil, nil
 	}
 	written, err := server.Written(ctx, c.Connection)

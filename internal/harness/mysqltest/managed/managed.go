@@ -76,9 +76,6 @@ func StartComponents(t *testing.T, c sqltest.Config) sqltest.Components {
 		ServerID: cmp.Or(c.ServerID, 7), BufferPool: c.BufferPool, MaxConnections: 50,
 		Options: c.Options, StartTimeout: sqltest.Timeout,
 	}
-	if c.LeanPerformanceSchema {
-		cfg.PerformanceSchema = mysqld.PerformanceSchemaLean
-	}
 	s := Start(t, cfg)
 	return sqltest.Components{Process: s, Admin: s.Admin, Controls: s.Controls, Accounts: s.Accounts, Agents: s.Agents, Copies: s.Clones}
 }

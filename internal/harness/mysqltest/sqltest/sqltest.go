@@ -38,10 +38,9 @@ type Process interface {
 
 // Config holds fields of mysqld.Config. A zero field selects the default for tests.
 type Config struct {
-	ServerID              uint32
-	BufferPool            int64
-	LeanPerformanceSchema bool
-	Options               map[string]string
+	ServerID   uint32
+	BufferPool int64
+	Options    map[string]string
 }
 
 // Components holds the fields of a running mysqld.Server. Most fields have the type any, because

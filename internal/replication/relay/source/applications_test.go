@@ -147,18 +147,6 @@ func (b *batchRig) checkReadersAreEnded() {
 	}
 }
 
-// checkReadersAreEndedWithoutInstruments needs a follower without the Performance Schema.
-func (b *batchRig) checkReadersAreEndedWithoutInstruments() {
-	_, stop := b.endReaders()
-	defer stop()
-	for _, lock := range [][]string{{"BEGIN", "SELECT COUNT(*) FROM marks FOR SHARE"}, {"LOCK TABLES marks READ"}} {
-		_, end := b.reader(lock...)
-		defer end()
-		b.master.exec("INSERT INTO marks VALUES ()")
-		b.catchUp()
-	}
-}
-
 // checkUnloggedCascadesAreBatched checks which changes of a parent table are batched if the follower must
 // execute cascades itself.
 func (b *batchRig) checkUnloggedCascadesAreBatched() {

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/tabledef"
 )
@@ -85,7 +84,7 @@ func longValues(n int) string {
 // server. In a later transaction, it keeps other rows from being indexed.
 func TestBatchesWithUnloggedCascades(t *testing.T) {
 	testenv.OnlyFull(t)
-	b := newBatchRig(t, mysqld.PerformanceSchemaOff, "loose_innodb_native_foreign_keys")
+	b := newBatchRig(t, "loose_innodb_native_foreign_keys")
 	b.applyAsBacklog("CREATE TABLE p (k VARCHAR(9) PRIMARY KEY)",
 		"CREATE TABLE c (id INT PRIMARY KEY, k VARCHAR(9), s TEXT, FULLTEXT (k, s), FOREIGN KEY (k) REFERENCES p (k) ON DELETE SET NULL)",
 		"INSERT INTO p SELECT id FROM numbers", "INSERT INTO c SELECT id, id, 'apple' FROM numbers", "DELETE FROM p WHERE k = '100'")
@@ -100,7 +99,6 @@ func TestBatchesWithUnloggedCascades(t *testing.T) {
 		}
 	}
 	b.checkUnloggedCascadesAreBatched()
-	b.checkReadersAreEndedWithoutInstruments()
 }
 
 // repeatChanges repeats statements with the numbers from 1 to 60 in place of "#".

@@ -70,7 +70,7 @@ func TestBatchedApply(t *testing.T) {
 	if *batchNativeKeys {
 		enabled = append(enabled, "loose_innodb_native_foreign_keys")
 	}
-	b := newBatchRig(t, mysqld.PerformanceSchemaLean, enabled...)
+	b := newBatchRig(t, enabled...)
 	faults := []func(){b.kill, b.stop, b.reconnect, b.readUnderLock, b.kill, b.restartReplication, b.shutDown}
 	for i := range *batchFaults {
 		b.interrupt(faults[i%len(faults)])
@@ -100,7 +100,7 @@ func TestBatchedApply(t *testing.T) {
 }
 
 // newBatchRig starts the servers, with the given boolean options turned on.
-func newBatchRig(t *testing.T, instruments mysqld.PerformanceSchema, enabled ...string) *batchRig {
+func newBatchRig(t *testing.T, enabled ...string) *batchRig {
 	// Set a short lock wait timeout. MySQL does not detect a deadlock between a row lock and FLUSH
 	// TABLES, so only the timeout ends it.
 	args, options := []string{"--innodb-flush-log-at-trx-commit=2", "--sync-binlog=0", "--innodb-lock-wait-timeout=5"}, map[string]string{}
@@ -109,7 +109,7 @@ func newBatchRig(t *testing.T, instruments mysqld.PerformanceSchema, enabled ...
 	}
 	master := newRig(t, args...)
 	b := &batchRig{rig: master, dir: mysqltest.Dir(t), rng: rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
-	b.follower = managed.Start(t, mysqld.Config{Dir: b.dir, ServerID: 102, Options: options, PerformanceSchema: instruments,
+	b.follower = managed.Start(t, mysqld.Config{Dir: b.dir, ServerID: 102, Options: options,
 		Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	must(t, err)

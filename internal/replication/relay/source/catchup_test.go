@@ -18,7 +18,6 @@ import (
 
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/table"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -112,7 +111,7 @@ func TestCatchUpDrill(t *testing.T) {
 	if *catchUpWorkloads == 0 {
 		testenv.RunBy(t, "catch-up-drill")
 	}
-	b := newBatchRig(t, mysqld.PerformanceSchemaLean, "loose_innodb_native_foreign_keys")
+	b := newBatchRig(t, "loose_innodb_native_foreign_keys")
 	b.cached.Store(true)
 	b.source.renewAfter = renewAfter
 	b.createTenants(*catchUpTables)

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 )
 
@@ -15,7 +14,7 @@ import (
 // hangs if SET GLOBAL gtid_purged waits for such a lock.
 func TestLocksOnGTIDTable(t *testing.T) {
 	testenv.OnlyFull(t)
-	b := newBatchRig(t, mysqld.PerformanceSchemaLean)
+	b := newBatchRig(t)
 	b.cached.Store(true)
 	defer func() {
 		if t.Failed() {

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
-	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
 // xaScript runs steps on the master, each named by a letter. It waits for the follower after each step, so
@@ -66,7 +65,7 @@ func (s *xaScript) run(script string) {
 // Ordinary transactions would hide it, because a worker's next one also commits the earlier statement.
 func TestStatementsAmongXATransactionsAreCommitted(t *testing.T) {
 	testenv.OnlyFull(t)
-	s := &xaScript{batchRig: newBatchRig(t, mysqld.PerformanceSchemaLean)}
+	s := &xaScript{batchRig: newBatchRig(t)}
 	s.run("PNPD")
 	const kinds = "PPPOCRNED"
 	var script strings.Builder
