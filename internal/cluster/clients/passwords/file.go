@@ -22,6 +22,7 @@ import (
 
 const (
 	passwordsFile   = "passwords"
+	segmentsDir     = "passwords.d"
 	passwordsLabel  = "client passwords file"
 	usersPerSegment = 128
 )
@@ -29,6 +30,7 @@ const (
 // files is the stored form of a cache. It is not safe for concurrent use.
 type files struct {
 	path   string // of the first segment
+	dir    string // of the others
 	secret *identity.Secret
 	keys   *keystore.Store
 
@@ -39,23 +41,21 @@ type files struct {
 
 func newFiles(dir string, secret *identity.Secret, keys *keystore.Store) *files {
 	return &files{
-		path: filepath.Join(dir, passwordsFile), secret: secret, keys: keys,
+		path: filepath.Join(dir, passwordsFile), dir: filepath.Join(dir, segmentsDir), secret: secret, keys: keys,
 		segments: [][]string{nil}, segmentOf: map[string]int{}, outdated: map[int]bool{},
 	}
 }
-
-func (f *files) dir() string { return f.path + ".d" }
 
 func (f *files) pathOf(segment int) string {
 	if segment == 0 {
 		return f.path
 	}
-	return filepath.Join(f.dir(), strconv.Itoa(segment))
+	return filepath.Join(f.dir, strconv.Itoa(segment))
 }
 
 // load merges the readable files into a cache. The next call of store rewrites or removes all files.
 func (f *files) load(cache *authcache.Cache) (failure error) {
-	entries, _ := os.ReadDir(f.dir()) // a small cache has no such directory
+	entries, _ := os.ReadDir(f.dir) // a small cache has no such directory
 	for _, entry := range entries {
 		n, err := strconv.ParseUint(entry.Name(), 10, 16)
 		for err == nil && len(f.segments) <= int(n) {
@@ -114,7 +114,7 @@ func (f *files) note(cache *authcache.Cache) {
 
 // store writes the outdated segments. After a failure, the next call tries again.
 func (f *files) store(cache *authcache.Cache) error {
-	for segment, users := range slices.Backward(f.segments) { // the file of an earlier release is replaced last
+	for segment, users := range slices.Backward(f.segments) { // records that overflow a segment are written before they leave it
 		if !f.outdated[segment] {
 			continue
 		}
@@ -129,7 +129,7 @@ func (f *files) store(cache *authcache.Cache) error {
 // remove deletes all files.
 func (f *files) remove() error {
 	f.invalidate()
-	return errors.Join(os.RemoveAll(f.path), os.RemoveAll(f.path+".new"), os.RemoveAll(f.dir()))
+	return errors.Join(os.RemoveAll(f.path), os.RemoveAll(f.path+".new"), os.RemoveAll(f.dir))
 }
 
 func (f *files) write(segment int, records []authcache.Record) error {
@@ -143,7 +143,7 @@ func (f *files) write(segment int, records []authcache.Record) error {
 	}
 	sealed, err := f.secret.Seal(passwordsLabel, text)
 	if err == nil && segment > 0 {
-		err = os.MkdirAll(f.dir(), 0o700)
+		err = os.MkdirAll(f.dir, 0o700)
 	}
 	if err != nil {
 		return err

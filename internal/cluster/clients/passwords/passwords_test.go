@@ -110,7 +110,7 @@ func TestFileOfEarlierReleaseIsSplitAndOneChangeWritesOneSegment(t *testing.T) {
 		must(t, save(f, cache))
 	}
 	requireStored(t, f, authcache.New())
-	if left, _ := os.ReadDir(f.dir()); len(left) != 0 {
+	if left, _ := os.ReadDir(f.dir); len(left) != 0 {
 		t.Errorf("%d empty segments remain", len(left))
 	}
 }

@@ -25,7 +25,7 @@ import (
 // Anything else is kept. The file that marks the directory as the node's is the last.
 // TestNodeFilesMatchSource compares the list with the packages that create the files.
 var nodeFiles = strings.Fields(`
-	mysqld mysqld.next mysqld.next.log activity repaired trial .creating .discard restoring passwords sync.probe node.key node.key.new
+	mysqld mysqld.next mysqld.next.log activity repaired trial .creating .discard restoring passwords passwords.d sync.probe node.key node.key.new
 	mysql-series backup-target errant.gtid journal-index.json.gz events.jsonl events.jsonl.[0-9]
 	actions.log actions.log.[0-9]* clients.log clients.log.[0-9]* slow.log slow.log.[0-9]* access.log access.log.[0-9]*
 	access-periods.json address.json addresses.json alerts.json alter.json audit.json backup-location.json fork.json join.json journal.json
