@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/members/rolling"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/install"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
@@ -41,7 +42,8 @@ func configCommand(std stdio) *cobra.Command {
 checks the file, the machine (directories, secret, ports) and the mysqld options, which the
 installed MySQL validates. It fails if the node would not start or could not create its cluster,
 and if a key or a PHXSQL_ variable would have no effect. It can be run while the node is running,
-and then also fails if the cluster has a setting with which this program would refuse clients.
+and then also fails if the node's release is too old for an upgrade to this program, or if the
+cluster has a setting with which this program would refuse clients.
 Environment variables apply as they do for the node; if FILE is "", only they are checked.`,
 		Args: oneArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -133,12 +135,24 @@ func checkClusterSettings(ctx context.Context, c *config.Config, out io.Writer) 
 	if err == nil {
 		client := api.NewClient([]string{adminAddr(c)}, api.ClientTLS(cred))
 		defer client.Close()
+		if faults := checkRunningRelease(ctx, client); faults != nil {
+			return faults
+		}
 		res, err = api.GetSettings.Call(ctx, client)
 	}
 	if err != nil {
 		fmt.Fprintln(out, "warning: the cluster's settings were not checked:", err)
 	}
 	return rolling.RemovedSettings(res.Settings)
+}
+
+// checkRunningRelease returns a fault if an upgrade of the running node would skip a release.
+func checkRunningRelease(ctx context.Context, client *api.Client) config.Faults {
+	_, err := api.ListOperations.Call(ctx, client)
+	if refusal, ok := errors.AsType[*api.Error](peers.ExplainSkippedRelease(err)); ok && refusal.Name == "old_release" {
+		return config.Faults{{Key: "node.data_dir", Reason: refusal.Reason, Hint: refusal.Hint}}
+	}
+	return nil
 }
 
 // checkBinding detects a data directory that was copied or moved from another host. It returns a

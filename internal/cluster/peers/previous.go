@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/paxos"
@@ -120,12 +121,30 @@ func IsTooOld(ctx context.Context, o transport.Options, member transport.Peer) b
 	return answered && strings.HasPrefix(e.Text, transport.UnknownMethod) // 1.4 has added the method
 }
 
-// ExplainSkippedRelease converts the errors with which a cluster refuses api.StartOperation if it
-// has members before 1.4. It returns any other error unchanged.
+// ExplainSkippedRelease converts the errors with which members before 1.4 refuse the routes for
+// planned operations. It returns any other error unchanged.
 func ExplainSkippedRelease(err error) error {
 	refusal, refused := errors.AsType[*api.Error](err)
 	if refused && (refusal.Name == "no_such_route" || (refusal.Name == "old_release" && strings.HasPrefix(refusal.Reason, "these members run"))) {
 		return api.Refused("old_release", "a member runs a release before PhxSQL "+release.PreviousName, release.SkipHint).Because(err)
 	}
 	return err
+}
+
+// PassthroughMembers returns a fault for each member of release 1.4 that runs with TLS passthrough, even if its
+// file has been corrected since. No TLS session can be forwarded between such a member and an upgraded one.
+func PassthroughMembers(members []api.MemberStatus) (faults config.Faults) {
+	for _, m := range members {
+		for _, notice := range m.Notices {
+			if notice.Name != "tls_passthrough" {
+				continue
+			}
+			key, _, _ := strings.Cut(notice.Reason, " ")
+			faults = append(faults, config.Fault{
+				Key: m.DisplayName(), Reason: "it runs with TLS passthrough, which was removed, because of " + key,
+				Hint: "delete " + key + " from its file or environment, and restart it with PhxSQL 1.4; 'phxsql config check' there names the replacement",
+			})
+		}
+	}
+	return faults
 }

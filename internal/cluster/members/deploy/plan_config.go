@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/cluster/members/deploy/host"
 	"github.com/phxsql/phxsql/internal/cluster/members/rolling"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/mysqld"
 )
 
@@ -61,7 +62,7 @@ func (p *plan) checkRemoved() {
 			p.note("note: %s: %s", m.name, f)
 		}
 	}
-	for _, f := range append(faults, rolling.PassthroughMembers(others)...) {
+	for _, f := range append(faults, peers.PassthroughMembers(others)...) {
 		p.faults = append(p.faults, f.String())
 	}
 }

@@ -3,10 +3,10 @@ package rolling
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
+	"github.com/phxsql/phxsql/internal/cluster/peers"
 )
 
 // CheckRemoved returns an error if the cluster uses something that this release of PhxSQL has removed and
@@ -20,7 +20,7 @@ func CheckRemoved(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return err
 	}
-	faults := append(RemovedSettings(settings.Settings), PassthroughMembers(st.Members)...)
+	faults := append(RemovedSettings(settings.Settings), peers.PassthroughMembers(st.Members)...)
 	if len(faults) > 0 {
 		return fmt.Errorf("no member was restarted: %w", faults)
 	}
@@ -36,22 +36,4 @@ func RemovedSettings(settings []api.Setting) config.Faults {
 		}
 	}
 	return config.RemovedOptions(config.SharedOptions(values), config.EditOfCluster)
-}
-
-// PassthroughMembers returns a fault for each member of release 1.4 that runs with TLS passthrough, even if its
-// file has been corrected since. No TLS session can be forwarded between such a member and an upgraded one.
-func PassthroughMembers(members []api.MemberStatus) (faults config.Faults) {
-	for _, m := range members {
-		for _, notice := range m.Notices {
-			if notice.Name != "tls_passthrough" {
-				continue
-			}
-			key, _, _ := strings.Cut(notice.Reason, " ")
-			faults = append(faults, config.Fault{
-				Key: m.DisplayName(), Reason: "it runs with TLS passthrough, which was removed, because of " + key,
-				Hint: "delete " + key + " from its file or environment, and restart it with PhxSQL 1.4; 'phxsql config check' there names the replacement",
-			})
-		}
-	}
-	return faults
 }
