@@ -106,6 +106,20 @@ func (r storedRelease) checkContent(t *testing.T, c *drill.Cluster) {
 		t.Error("the partial revoke is lost")
 	}
 	r.checkSettings(t, c)
+	checkNoRemains(t, c.Nodes[0])
+}
+
+// checkNoRemains looks for the procedures and the replication credentials of the builds before 1.0.
+func checkNoRemains(t *testing.T, n *drill.Node) {
+	t.Helper()
+	const query = "SELECT GROUP_CONCAT(name) FROM (SELECT routine_name AS name FROM information_schema.routines " +
+		"WHERE routine_schema = 'mysql' AND routine_name RLIKE '^phxsql_(grant|keep_grants|record_patterns|revoke_all|revoke_dynamic)$' " +
+		"UNION SELECT 'credentials' FROM mysql.slave_master_info WHERE user_password <> '') AS remains"
+	var remains sql.NullString
+	fixture.NoError(t, fixture.OpenSocket(t, n).QueryRowContext(t.Context(), query).Scan(&remains))
+	if remains.Valid {
+		t.Errorf("mysqld still has %s", remains.String)
+	}
 }
 
 // checkRules applies only to a node, because a restored cluster does not inherit rules.

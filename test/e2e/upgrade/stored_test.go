@@ -36,6 +36,7 @@ type storedRelease struct {
 
 	encrypted     bool
 	noBackup      bool
+	longRestore   bool // only the long suite restores the backup
 	noCascade     bool // the foreign key has ON DELETE RESTRICT
 	partialRevoke bool // an account has a partial revoke, which postpones the conversion of grants
 }
@@ -48,7 +49,13 @@ const (
 )
 
 var storedReleases = []storedRelease{
+	{name: "108ec59", minor: firstBuild, noBackup: true},                   // the build has no backups
+	{name: "a22f06f", minor: secondBuild, noBackup: true, noCascade: true}, // package recovery has an archive of this build
+	{name: "2aca8ef9", minor: thirdBuild, partialRevoke: true},
 	{name: "1.0", minor: 0},
+	{name: "1.1", minor: 1, longRestore: true},
+	{name: "1.2", minor: 2, longRestore: true},
+	{name: "1.3", minor: 3, longRestore: true},
 	{name: "1.4", minor: 4},
 }
 
@@ -222,6 +229,9 @@ func TestStoredBackupsAreRestorable(t *testing.T) {
 }
 
 func (r storedRelease) testBackup(t *testing.T) {
+	if r.longRestore {
+		testenv.OnlyLong(t)
+	}
 	ctx := fixture.Timeout(t, 10*time.Minute)
 	stored := t.TempDir()
 	r.unpack(t, stored, backupDir, backupKey)
