@@ -79,11 +79,14 @@ func parse(c Config, data []byte, environ []string) (Config, error) {
 // decodeTOML returns the tree of a file. The error is of type Faults.
 func decodeTOML(data []byte) (tree map[string]any, err error) {
 	// Without the final line feed, ErrorWithPosition panics for a file that ends in an escape sequence.
-	_, err = toml.Decode(textfile.Decode(data)+"\n", &tree)
-	if syntax, ok := errors.AsType[toml.ParseError](err); ok {
+	text := textfile.Decode(data) + "\n"
+	_, err = toml.Decode(text, &tree)
+	switch syntax, ok := errors.AsType[toml.ParseError](err); {
+	case ok && strings.Contains(text, "[node]"):
 		return nil, Faults{{Reason: strings.TrimSpace(strings.TrimPrefix(syntax.ErrorWithPosition(), "toml: error: "))}}
-	}
-	if err != nil {
+	case ok: // the file is not quoted, because it can be a secret or a key that was given by mistake
+		return nil, Faults{{Reason: fmt.Sprintf("line %d, column %d: %s", syntax.Position.Line, syntax.Position.Col, syntax.Message)}}
+	case err != nil:
 		return nil, Faults{{Reason: err.Error()}}
 	}
 	return tree, nil

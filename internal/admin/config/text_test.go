@@ -30,7 +30,7 @@ func TestConfigFileEncodingsAndSyntaxHints(t *testing.T) {
 	for text, want := range map[string]string{
 		"[node]\nid = 1\nname = “db1”":    "3 | name = “db1”\n                 ^",
 		"[node]\nid =\u00a01":             `found '\u00a0'`,
-		"node:\n  id: 1\n":                "1 | node:\n              ^",
+		"node:\n  id: 1\n":                "line 1",
 		"[node]\nid = 1\nid = 2\n":        "already been defined",
 		"[node]\nID = 1\n":                `write "node.id"`,
 		"[node]\nid = \"1\"\n":            "write 1 without quotes",
@@ -49,9 +49,17 @@ func TestConfigFileEncodingsAndSyntaxHints(t *testing.T) {
 	}
 }
 
+func TestSecretGivenAsConfigurationIsNotQuoted(t *testing.T) {
+	for _, text := range []string{"c2VjcmV0private+x=\n", "c2VjcmV0private=\n", "# public key: age1\nAGE-SECRET-KEY-private\n"} {
+		if _, err := Parse([]byte(text)); err == nil || strings.Contains(err.Error(), "private") {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
+
 func FuzzSyntaxErrorsDoNotPanic(f *testing.F) {
 	for _, seed := range []string{`"\`, `a = """\`, "a = '\t", "[a\n", "\xff\xfe\x00"} {
 		f.Add([]byte(seed))
 	}
-	f.Fuzz(func(_ *testing.T, data []byte) { _, _ = decodeTOML(data) })
+	f.Fuzz(func(_ *testing.T, data []byte) { _, _ = decodeTOML(append([]byte("[node]\n"), data...)) })
 }
