@@ -17,7 +17,6 @@ func (a *Agent) buildPlanned() {
 		AwaitVerified: a.awaitVerified, Unverified: a.checker.Unverified, VerifyChanges: a.checker.VerifyChanges,
 		Clients: a.sessions, Chosen: a.group.Chosen, Logger: a.log,
 		PreviewDeparture: a.departure.Preview,
-		Pin:              func(ctx context.Context, master paxos.NodeID) error { return a.preference.Pin(ctx, master) },
 		Members: func() []api.MemberStatus {
 			st, _ := a.Status(context.Background()) // never fails
 			return st.Members

@@ -42,7 +42,7 @@ func (w *world) requestMaintenance(m *machine, owner string) *maintenance {
 }
 
 // isEnding reports whether a running operation ends an owner's maintenance. It cannot tell that a request through the
-// route of release 1.3 is later than itself.
+// unrecorded route is later than itself.
 func (w *world) isEnding(m *machine, owner string) bool {
 	return slices.ContainsFunc(w.runningOperations(), func(op *operation) bool {
 		return op.Kind == api.OperationEndMaintenance && op.Target == m.id && (op.By == owner || op.AcceptOtherOwner)

@@ -168,7 +168,6 @@ func (n *node) buildOperations() {
 		VerifyChanges: func(context.Context, paxos.NodeID) *api.Error { return nil },
 		Chosen:        func() paxos.Instance { return 0 },
 		Unverified:    func(paxos.NodeID) *api.Error { return nil },
-		Pin:           func(ctx context.Context, master paxos.NodeID) error { return n.preference.Pin(ctx, master) },
 	})
 	n.pauses.Admit = n.planned.Admit
 	n.preference = placement.New(placement.Options{

@@ -20,7 +20,7 @@ const (
 	operationMaxWait = 20 * time.Second // longer than switchover.limit
 )
 
-// requests holds the commands that start a recorded operation. The other commands use the routes of release 1.3.
+// requests holds the commands that start a recorded operation. The other commands use the routes that wait for their result.
 var requests = map[string]api.OperationRequest{
 	"order switchover":             {Kind: api.OperationSwitchover},
 	"order switchover to":          {Kind: api.OperationSwitchover, MaxWait: api.Seconds(operationMaxWait)},

@@ -179,9 +179,9 @@ func (n *node) serve(ctx context.Context, c *command) (err error) {
 	who := fmt.Sprint(c.target.id)
 	switch c.kind {
 	case "switchover":
-		_, err = n.planned.Switchover(ctx, api.SwitchoverRequest{})
+		_, err = n.operations.Switchover(ctx, api.SwitchoverRequest{})
 	case "switchover to":
-		_, err = n.planned.Switchover(ctx, api.SwitchoverRequest{To: who})
+		_, err = n.operations.Switchover(ctx, api.SwitchoverRequest{To: who})
 	case "automatic move to":
 		err = n.planned.MoveTo(ctx, c.target.id)
 	case "begin maintenance":
@@ -207,7 +207,7 @@ func (n *node) serve(ctx context.Context, c *command) (err error) {
 	return err
 }
 
-// beginMaintenance sends the requests of 'phxsql maintenance begin' in release 1.3.
+// beginMaintenance uses the route for maintenance that records no operation.
 func (n *node) beginMaintenance(ctx context.Context, c *command) error {
 	w, m := n.w, c.target
 	req := api.MaintenanceRequest{Member: fmt.Sprint(m.id)}

@@ -58,9 +58,7 @@ type Options struct {
 	VerifyChanges func(context.Context, paxos.NodeID) *api.Error
 	// PreviewDeparture is departure.Node.Preview.
 	PreviewDeparture func(context.Context) (api.SwitchoverPreview, error)
-	// Pin keeps the master role on a member that an operator has chosen.
-	Pin    func(ctx context.Context, master paxos.NodeID) error
-	Logger *slog.Logger
+	Logger           *slog.Logger
 }
 
 // Coordinator admits planned operations. It is safe for concurrent use.

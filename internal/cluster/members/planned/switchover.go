@@ -3,7 +3,6 @@ package planned
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -23,37 +22,6 @@ type switchoverRequest struct {
 	// For is the change for which the master makes way.
 	For capacity.Change `json:"for,omitzero"`
 	api.Interruption
-}
-
-// Switchover makes a member the master. It can be called on any member. If the caller names the
-// target, the target stays the master afterward: the cluster does not switch back automatically to
-// the member that its settings prefer as the master.
-func (c *Coordinator) Switchover(ctx context.Context, req api.SwitchoverRequest) (res api.SwitchoverResult, err error) {
-	target, err := c.Find(req.To)
-	if err != nil {
-		return res, err
-	}
-	began := time.Now()
-	err = c.request(ctx, target, req.Interruption)
-	res.Took = api.Seconds(time.Since(began))
-	res.Harmed, res.Incomplete = c.o.Clients.Harmed(ctx, began)
-	return res, res.AddTo(err)
-}
-
-func (c *Coordinator) request(ctx context.Context, target paxos.NodeID, i api.Interruption) error {
-	former := c.o.Peers.Master()
-	// A master of release 1.2 would accept a target in maintenance.
-	if slices.ContainsFunc(c.o.Members(), func(m api.MemberStatus) bool { return m.ID == target && m.Alive && m.Leaving() }) {
-		return capacity.CanTakeOver(capacity.Member{Alive: true, Leaving: true}, capacity.Planned, false)
-	}
-	if err := callSwitchover.CallMaster(ctx, c.o.Peers, target, switchoverRequest{To: target, Interruption: i}, nil); err != nil {
-		return err
-	}
-	c.awaitNewMaster(ctx, former, target)
-	if target == 0 {
-		return nil
-	}
-	return c.o.Pin(ctx, target)
 }
 
 // StepDown asks the master to hand its role to any other member, unless the cluster cannot afford the change that
@@ -210,18 +178,6 @@ func (c *Coordinator) switchOver(ctx context.Context, req control.SwitchRequest)
 	req.Limit, req.Drain = limits.Limit.D(), limits.Drain.D()
 	req.Excluded = append(req.Excluded, c.unreachable(ctx)...)
 	return c.o.Loop.Switchover(ctx, req)
-}
-
-// awaitNewMaster waits until this node's status shows the new master after a switchover. The wait
-// is needed because the former master's response can arrive before the new master's announcement. A
-// target of zero means any member other than the former master. The switchover has succeeded even
-// if the wait times out.
-func (c *Coordinator) awaitNewMaster(ctx context.Context, former, target paxos.NodeID) {
-	_, _ = retry.Within(ctx, peers.AnnouncedWithin, 10*time.Millisecond, func() (bool, error) {
-		st := api.Status{Members: c.o.Members()}
-		m, ok := st.CurrentMaster()
-		return ok && (m.ID == target || (target == 0 && m.ID != former)), nil
-	})
 }
 
 // Find returns the member that has the given ID, name or host name. For the empty string it returns
