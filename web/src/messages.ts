@@ -709,10 +709,7 @@ const groups = {
       "Remove the setting; the manual's page on splitting lists them",
       "去掉该设置；手册的读写分离页面列出了这些设置",
     ],
-    unknown_state: [
-      "None is needed: the state is checked",
-      "无需处理：会向主库核实",
-    ],
+    unknown_state: ["None is needed: the state is checked", "无需处理：会向主库核实"],
     login: ["Connect again, and check the account's limits", "重新连接，并检查账号的限制"],
     short: [
       "Use a connection pool with autocommit, and reuse prepared statements",

@@ -101,7 +101,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   port_blocked: ["其他成员都无法连接该节点的某个客户端端口，客户端很可能也连不上。", "在该机器的防火墙中放行此端口，并检查节点配置中的 listen 和 advertise 两节。"],
   port_unreachable: ["节点无法连接主库的端口、源服务器或自己的端口。", "检查通往该地址途中的防火墙，以及该地址上成员的异常。"],
   preferred_member_unknown: ["首选节点中没有保存数据的投票成员。", "修正 switchover.prefer。'phxsql status' 会列出各成员。"],
-  reader_log_at_risk: ["运行中的成员里，最多只有一个还能提供已登记的 binlog 订阅端所需的日志。其他成员是后来克隆的、已停止，或运行较早的版本。", "先让该订阅端追平，再替换、移除或重建原因中指出的成员。如果不再使用该订阅端，请执行 'phxsql reader forget NAME'。"],
+  reader_log_at_risk: ["运行中的成员里，最多只有一个还能提供已登记的 binlog 订阅端所需的日志。其他成员是后来克隆的，或已停止。", "先让该订阅端追平，再替换、移除或重建原因中指出的成员。如果不再使用该订阅端，请执行 'phxsql reader forget NAME'。"],
   reader_lost: ["已登记的 binlog 订阅端所需的日志已被清理。", "让该订阅端重做快照，并从那里继续。如果不再使用它，请执行 'phxsql reader forget NAME'。"],
   reads_forwarded: ["该节点的只读端口因所示原因，正把新会话转发到其他节点。", "客户端无需处理。是否转发由 read_port.forward 控制。"],
   rebuilding: ["节点需要或正在克隆其他节点的数据。", "无需处理。重建会自动进行，进度见 'phxsql status'。"],
