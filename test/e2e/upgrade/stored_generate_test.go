@@ -26,6 +26,7 @@ const storedTimings = "[consensus]\nlease = \"2s\"\n[health]\nstall_limit = \"30
 
 // TestStoreRelease is the generator of testdata/releases; see 'make store-release'.
 func TestStoreRelease(t *testing.T) {
+	testenv.OnlyFull(t)
 	if *storeName == "" {
 		t.Skip(testenv.OtherSuite + "'make store-release' runs this generator")
 	}
