@@ -62,7 +62,8 @@ func TestLogDumpReadsDataDirectoryOfStoppedNode(t *testing.T) {
 		t.Fatalf("exit %d: %s", code, errOut)
 	}
 	golden.Compare(t, "log_offline.golden", out)
-	if _, out, _ = phxsql(t, "", "log", "dump", "--data-dir", dir, "--start-position", "4", "--stop-position", "4"); strings.Count(out, "\n") != 1 || !strings.Contains(out, "VOID") {
+	_, out, _ = phxsql(t, "", "log", "dump", "--data-dir", dir, "--start-position", "4", "--stop-position", "4")
+	if strings.Count(out, "\n") != 1 || !strings.Contains(out, "VOID") {
 		t.Errorf("one entry: %s", out)
 	}
 }

@@ -242,7 +242,7 @@ func (l *link) DoAll(payloads [][]byte) (responses []*protocol.Response, err err
 // query runs a query on the follower, after the follower has caught up with the master. It waits
 // for the result for as long as the follower is healthy. Meanwhile it calls keepAlive, so that the
 // client's idle session on the master does not reach wait_timeout.
-func (l *link) query(o *state.Offload, f Follower, keepAlive func() error) (r followerResult, err error) {
+func (l *link) query(o *state.Offload, keepAlive func() error) (r followerResult, err error) {
 	payload, err := l.mirror.Command(l, o)
 	if err != nil {
 		return r, err

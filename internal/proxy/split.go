@@ -346,7 +346,7 @@ func (d *dispatcher) runOn(follower Follower, o *state.Offload) (r followerResul
 	var why placement.Reason
 	l, err := d.linkTo(follower, o)
 	if err == nil {
-		r, err = l.query(o, follower, d.keepMasterAlive)
+		r, err = l.query(o, d.keepMasterAlive)
 		err = d.linkFailed(l, err)
 	}
 	if err == nil && r.Err == nil {

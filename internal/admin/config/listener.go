@@ -22,8 +22,8 @@ func PortHolder(port string) string {
 	if err != nil {
 		return ""
 	}
-	v4, _ := proc.NetTCP()
-	v6, _ := proc.NetTCP6() // fails on a machine without IPv6
+	v4, _ := proc.NetTCP()  //nolint:staticcheck // slower than netlink, but it only explains an error
+	v6, _ := proc.NetTCP6() //nolint:staticcheck // likewise; it fails on a machine without IPv6
 	sockets := map[string]bool{}
 	for _, s := range slices.Concat(v4, v6) {
 		if s.St == tcpListen && s.LocalPort == n {

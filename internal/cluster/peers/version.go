@@ -38,7 +38,8 @@ func (p *Peers) Admit(h transport.Hello) error {
 	number := p.releaseOf(h)
 	switch {
 	case number < release.Previous:
-		return fmt.Errorf("node %d runs a release before PhxSQL %s, and an upgrade cannot skip a release: %w", h.Node, release.PreviousName, transport.ErrWrongRelease)
+		return fmt.Errorf("node %d runs a release before PhxSQL %s, and an upgrade cannot skip a release: %w",
+			h.Node, release.PreviousName, transport.ErrWrongRelease)
 	case number < release.Current && p.AtLeast(number+1):
 		return fmt.Errorf("node %d runs PhxSQL %s, but the cluster has completed its upgrade from that release: %w",
 			h.Node, release.PreviousName, transport.ErrWrongRelease)

@@ -103,7 +103,8 @@ func TestMemberWithoutCallOfPreviousReleaseIsTooOld(t *testing.T) {
 		}
 		t.Cleanup(func() { ln.Close() })
 		return transport.Options{
-			Node: id, Listener: ln, Insecure: true, Self: func() transport.Hello { return transport.Hello{} }, Admit: func(transport.Hello) error { return nil },
+			Node: id, Listener: ln, Insecure: true,
+			Self: func() transport.Hello { return transport.Hello{} }, Admit: func(transport.Hello) error { return nil },
 		}
 	}
 	member, err := transport.New(options(2))

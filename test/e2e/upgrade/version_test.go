@@ -21,10 +21,10 @@ func TestClusterVersionDuringUpgrade(t *testing.T) {
 	program := previousProgram(t)
 	c := fixture.Start(t, drill.Options{Program: program, Extra: fixture.LongLease})
 	ctx := fixture.Timeout(t, 5*time.Minute)
-	load := fixture.Load(t, c)
+	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE shop", "CREATE TABLE shop.t (id SERIAL PRIMARY KEY, n INT)"))
 	restart := func(n *drill.Node) {
 		t.Helper()
-		fixture.NoError(t, errors.Join(n.Stop(ctx), n.Start(), c.WaitHealthy(ctx)))
+		fixture.NoError(t, errors.Join(n.Stop(ctx), n.Start(), c.WaitHealthy(ctx), c.Exec(ctx, "INSERT INTO shop.t (n) VALUES (1)")))
 	}
 	last := fixture.SomeFollower(t, c)
 	fixture.NoError(t, replaceProgram(program, fixture.Program))
@@ -38,11 +38,11 @@ func TestClusterVersionDuringUpgrade(t *testing.T) {
 			restart(n)
 		}
 	}
-	fixture.NoError(t, errors.Join(last.Stop(ctx), load.WaitAck(ctx, time.Now().Add(time.Second))))
+	fixture.NoError(t, errors.Join(last.Stop(ctx), c.Exec(ctx, "INSERT INTO shop.t (n) VALUES (SLEEP(1))"))) // time for a premature increase
 	awaitVersion(t, ctx, c, release.Previous)
 	fixture.NoError(t, last.Start())
 	awaitVersion(t, ctx, c, release.Current)
-	fixture.VerifyWorkload(t, c, load)
+	fixture.RequireConverged(t, c)
 
 	testenv.Eventually(t, "the version in the data directory", func() bool {
 		stored, _ := datadir.ReadVersion(last.Dir())

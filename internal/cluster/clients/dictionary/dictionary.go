@@ -135,7 +135,7 @@ func (r *Reader) findTraits(ctx context.Context, req traitsRequest) (traits diag
 	for {
 		err = callTraits.CallLeader(ctx, r.peers, req, &traits)
 		if err == nil {
-			return traits, err
+			return traits, nil
 		}
 		traits, err = r.localTraits(ctx, req)
 		if err == nil || retry.Sleep(ctx, traitsPause) != nil {

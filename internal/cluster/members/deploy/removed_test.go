@@ -64,9 +64,11 @@ func TestUpgradeIsRefusedWhileRemovedOptionIsInUse(t *testing.T) {
 		"still running":  {upgrade, running, "delete " + key + " from its file or environment, and restart it"},
 		"in the cluster": {upgrade, inCluster, "run 'phxsql config unset " + key + "'"},
 		"a new host":     {Options{Replace: "db3"}, running, "runs with TLS passthrough"},
-		"both at once":   {Options{Upgrade: true, Replace: "db3", HostValues: map[string]config.Values{"db1": unset}}, inFile, "with --unset " + key + " first"},
-		"the remedy":     {Options{Values: unset}, func(m *machine) { inFile(m); running(m) }, "[db1 map[" + key + ":]]"},
-		"a harmless one": {upgrade, func(m *machine) { m.Values["engine.performance_schema"] = "false" }, "note: db1: engine.performance_schema: the value false"},
+		"both at once": {Options{Upgrade: true, Replace: "db3", HostValues: map[string]config.Values{"db1": unset}},
+			inFile, "with --unset " + key + " first"},
+		"the remedy": {Options{Values: unset}, func(m *machine) { inFile(m); running(m) }, "[db1 map[" + key + ":]]"},
+		"a harmless one": {upgrade, func(m *machine) { m.Values["engine.performance_schema"] = "false" },
+			"note: db1: engine.performance_schema: the value false"},
 	} {
 		all := site()
 		c.change(all["db1"])
