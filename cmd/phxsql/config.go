@@ -150,7 +150,7 @@ func checkClusterSettings(ctx context.Context, c *config.Config, out io.Writer) 
 func checkRunningRelease(ctx context.Context, client *api.Client) config.Faults {
 	_, err := api.ListOperations.Call(ctx, client)
 	if refusal, ok := errors.AsType[*api.Error](peers.ExplainSkippedRelease(err)); ok && refusal.Name == "old_release" {
-		return config.Faults{{Key: "node.data_dir", Reason: refusal.Reason, Hint: refusal.Hint}}
+		return config.Faults{{Reason: refusal.Reason, Hint: refusal.Hint + "; for an upgrade with downtime, stop the node first"}}
 	}
 	return nil
 }

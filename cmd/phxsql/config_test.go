@@ -119,7 +119,7 @@ func TestConfigCheckRejectsInvalidEnvironmentVariables(t *testing.T) {
 		"BACKUP_CREDENTIALS_FILE=missing":                        "backup.credentials_file",
 		"PROXY_TLS_CERT=short PROXY_TLS_KEY=short":               "proxy.tls_cert",
 		"ENGINE_OPTIONS_SSL_CA=missing":                          "proxy.tls_client_ca",
-		"PROXY_TLS_CLIENT_CA=a ENGINE_OPTIONS_SSL_CRLPATH=b":     "makes mysqld terminate TLS",
+		"PROXY_TLS_CLIENT_CA=a ENGINE_OPTIONS_SSL_CRLPATH=b":     "needs TLS passthrough, which was removed",
 		"BOOTSTRAP_RESTORE_FROM=/b BOOTSTRAP_RESTORE_KEY_FILE=k": "bootstrap.restore_key_file",
 	} {
 		t.Run(variables, func(t *testing.T) {

@@ -22,6 +22,7 @@ import (
 type fakeNode struct {
 	status  Status
 	err     error
+	refusal error // see StartOperation
 	init    api.InitRequest
 	to      string
 	request any
@@ -42,11 +43,6 @@ func (f *fakeNode) Init(_ context.Context, r api.InitRequest) (api.InitResult, e
 		res.Password = "drawn-password"
 	}
 	return res, f.err
-}
-
-func (f *fakeNode) Switchover(_ context.Context, r api.SwitchoverRequest) (api.SwitchoverResult, error) {
-	f.to = r.To
-	return api.SwitchoverResult{}, f.err
 }
 
 func (f *fakeNode) AddMember(_ context.Context, r api.AddRequest) (api.MembersResult, error) {
@@ -93,11 +89,6 @@ func (f *fakeNode) ChangeSettings(_ context.Context, req api.SettingsRequest) (a
 	return f.settings, f.err
 }
 
-func (f *fakeNode) RestartMember(_ context.Context, r api.RestartRequest) (api.RestartResult, error) {
-	f.to = r.Member
-	return api.RestartResult{Member: r.Member}, f.err
-}
-
 func (f *fakeNode) Accounts(context.Context) (api.AccountList, error) {
 	return api.AccountList{Accounts: []api.Account{{User: "app", Host: "%", Admin: true}, {User: "root", Host: "localhost", Locked: true}}}, f.err
 }
@@ -126,11 +117,11 @@ func (f *fakeNode) LogDump(_ context.Context, r api.LogRange, fn func(api.LogEnt
 func (f *fakeNode) handlers() []apiserver.Handler {
 	return []apiserver.Handler{
 		apiserver.Handle(api.InitCluster, f.Init),
-		apiserver.Handle(api.Switchover, f.Switchover),
+		apiserver.HandleResource(api.ListOperations, func(context.Context) (api.OperationList, error) { return api.OperationList{}, nil }),
+		apiserver.Handle(api.StartOperation, f.StartOperation),
 		apiserver.Handle(api.AddMember, f.AddMember),
 		apiserver.Handle(api.RemoveMember, f.RemoveMember),
 		apiserver.Handle(api.ChangeRole, f.ChangeRole),
-		apiserver.Handle(api.RestartMember, f.RestartMember),
 		apiserver.HandleResource(api.ListTokens, f.Tokens),
 		apiserver.Handle(api.CreateToken, f.CreateToken),
 		apiserver.Handle(api.RevokeToken, f.RevokeToken),

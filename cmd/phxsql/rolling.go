@@ -30,15 +30,12 @@ series. The cluster continues if this command is interrupted; see 'phxsql operat
 		Args: noArgs,
 	}, func(ctx context.Context, c *api.Client, _ []string) (rolling.Result, error) {
 		if outdated {
-			o.SkipVersion = buildVersion()
-			if err := rolling.CheckRemoved(ctx, c); err != nil {
-				return rolling.Result{}, err
-			}
+			return rolling.RestartOutdated(ctx, c, buildVersion(), o)
 		}
 		return rolling.Restart(ctx, c, o)
 	})
 	restartFlags(cmd, &o)
-	cmd.Flags().BoolVar(&outdated, "outdated", false, "skip the members that already run this program's release of PhxSQL")
+	cmd.Flags().BoolVar(&outdated, "outdated", false, "skip the members that already run this program's release of PhxSQL, and fail unless all run it afterward")
 	cmd.MarkFlagsMutuallyExclusive("outdated", "engine-only")
 	return cmd
 }

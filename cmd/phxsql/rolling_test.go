@@ -9,12 +9,12 @@ import (
 
 // A restart that would certainly cost the quorum is refused before any switchover or request.
 func TestMemberRestartSelectsOneMember(t *testing.T) {
-	n := &fakeNode{status: healthy(), err: api.Refused("no_majority", "refused by the leader", "")}
+	n := &fakeNode{status: healthy(), refusal: api.Refused("no_majority", "refused by the leader", "")}
 	n.status.Members[0].Alive = false
 	cfg := node(t, n)
 	for _, c := range []struct{ who, requested, want string }{
 		{"node9", "", "no member has the name"},
-		{"", "", "no member has the name"},
+		{"", "", "no member is specified"},
 		{"node1", "", "node1 is unreachable"},
 		{"node2", "", "would lose its quorum"},
 		{"node3", "", "would lose its quorum"},
@@ -24,7 +24,7 @@ func TestMemberRestartSelectsOneMember(t *testing.T) {
 			t.Errorf("%q: exit %d, requested %q\n%s", c.who, code, n.to, errOut)
 		}
 	}
-	n = &fakeNode{status: healthy(), err: n.err}
+	n = &fakeNode{status: healthy(), refusal: n.refusal}
 	_, _, errOut := phxsql(t, "", "member", "restart", "node3", "--config", node(t, n))
 	if n.to != "3" || !strings.Contains(errOut, "refused by the leader") {
 		t.Errorf("with a quorum: requested %q\n%s", n.to, errOut)
@@ -32,11 +32,30 @@ func TestMemberRestartSelectsOneMember(t *testing.T) {
 }
 
 func TestRepeatedUpgradeSkipsFinishedMembers(t *testing.T) {
-	n := &fakeNode{status: healthy(), err: api.Refused("no_majority", "refused by the leader", "")}
+	n := &fakeNode{status: healthy(), refusal: api.Refused("no_majority", "refused by the leader", "")}
 	n.status.Members[0].Version = buildVersion()
 	n.status.Members[1].Version = buildVersion()
 	_, _, errOut := phxsql(t, "", "rolling-restart", "--outdated", "--config", node(t, n))
 	if n.to != "3" {
 		t.Errorf("requested %q\n%s", n.to, errOut)
+	}
+}
+
+func TestUpgradeFailsIfMemberKeepsItsRelease(t *testing.T) {
+	for version, want := range map[string]int{buildVersion(): exitDone, "1.4.0+old": exitFailed} {
+		n := &fakeNode{status: healthy()}
+		n.status.Members[0].Version = buildVersion()
+		n.status.Members[1].Version = buildVersion()
+		n.status.Members[2].Version = version
+		code, _, errOut := phxsql(t, "", "rolling-restart", "--outdated", "--config", node(t, n))
+		if code != want || strings.Contains(errOut, "node3 runs PhxSQL 1.4.0+old") != (want == exitFailed) {
+			t.Errorf("with %s: exit %d: %s", version, code, errOut)
+		}
+	}
+}
+
+func TestUnknownCommandIsReportedBeforeItsFlags(t *testing.T) {
+	if code, _, errOut := phxsql(t, "", "recover", "--config", "x"); code != exitUsage || !strings.Contains(errOut, "recover-quorum") {
+		t.Errorf("exit %d: %s", code, errOut)
 	}
 }

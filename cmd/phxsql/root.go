@@ -96,6 +96,9 @@ To try it, run 'phxsql demo'.`,
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		if args := cmd.Flags().Args(); cmd.HasAvailableSubCommands() && len(args) > 0 && cmd.ValidateArgs(args) != nil {
+			return cmd.ValidateArgs(args) // the flag belongs to a command that does not exist
+		}
 		if err.Error() == "unknown flag: --json" && cmd.Flags().Lookup("output") != nil {
 			return hint.Usage(err.Error(), "use -o json")
 		}

@@ -61,7 +61,7 @@ func serve(ctx context.Context, path string, cfg config.Config, io stdio) error 
 	if removed := config.RemovedOptions(cfg.Engine.Options, config.EditOfNode(path, os.Environ())); len(removed) > 0 {
 		return removed
 	}
-	for _, f := range config.Ineffective(&cfg, os.Environ()) {
+	for _, f := range append(config.Ineffective(&cfg, os.Environ()), config.Removed(path, os.Environ())...) {
 		log.Warn("setting is ineffective or harmful", telemetry.KeyName, f.Key, telemetry.KeyReason, f.Reason, telemetry.KeyHint, f.Hint)
 	}
 	self, err := findSelf(path)

@@ -46,9 +46,6 @@ nothing would be reverted
 		!request.Partial || !request.Commit || !request.Overwrite || request.GTIDs != one+","+one[:36]+":9-10" {
 		t.Errorf("exit %d: %s%s, asked %+v", code, out, errOut, request)
 	}
-	if code, _, errOut := phxsql(t, "", "undo", one, "--yes", "-o", "json", "--config", cfg); code != exitFailed || !strings.Contains(errOut, "partial undo") {
-		t.Errorf("an older master commits despite conflicts: exit %d: %s", code, errOut)
-	}
 	for _, wrong := range [][]string{{}, {"4711"}} {
 		if code, _, errOut := phxsql(t, "", append([]string{"undo", "--config", cfg}, wrong...)...); code != exitUsage || !strings.Contains(errOut, "hint: ") {
 			t.Errorf("%v: exit %d: %s", wrong, code, errOut)

@@ -263,6 +263,10 @@ func (a *Agent) buildVersion(ctx context.Context) error {
 			return a.settings.Change(ctx, change)
 		},
 	}
+	// A node that has run this release starts in any case, because the quorum can depend on it.
+	if done, err := a.migrationRecord().Load(); done > 0 || err != nil {
+		return err
+	}
 	return a.version.CheckRunning(ctx, transport.Options{
 		Node: a.cfg.Node.ID, Listener: a.listeners.peer, Self: a.roster.Hello, Credentials: a.creds, Resolver: a.resolver,
 	})

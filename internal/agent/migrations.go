@@ -14,6 +14,9 @@ var nodeMigrations = migrations.List[*Agent]{
 
 // migrate runs the pending migrations of the node's files.
 func (a *Agent) migrate(ctx context.Context) error {
-	record := migrations.File(filepath.Join(a.cfg.Node.DataDir, "migrations.json"))
-	return nodeMigrations.Run(ctx, a, migrations.Options{Record: record, AtLeast: a.peers.AtLeast, Logger: a.log})
+	return nodeMigrations.Run(ctx, a, migrations.Options{Record: a.migrationRecord(), AtLeast: a.peers.AtLeast, Logger: a.log})
+}
+
+func (a *Agent) migrationRecord() migrations.File {
+	return migrations.File(filepath.Join(a.cfg.Node.DataDir, "migrations.json"))
 }

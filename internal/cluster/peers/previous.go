@@ -142,7 +142,8 @@ func PassthroughMembers(members []api.MemberStatus) (faults config.Faults) {
 			key, _, _ := strings.Cut(notice.Reason, " ")
 			faults = append(faults, config.Fault{
 				Key: m.DisplayName(), Reason: "it runs with TLS passthrough, which was removed, because of " + key,
-				Hint: "delete " + key + " from its file or environment, and restart it with PhxSQL 1.4; 'phxsql config check' there names the replacement",
+				Hint: "delete " + key + " from its file or environment; 'phxsql config check' there names the replacement; then reinstall 1.4 and " +
+					"restart it, or run 'phxsql member restart' with this release, which fails TLS sessions to and from other members with passthrough",
 			})
 		}
 	}

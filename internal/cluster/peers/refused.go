@@ -41,6 +41,9 @@ func (p *Peers) Refused() []api.Problem {
 		if !slices.Contains(permanentRefusals, r.Reason) || time.Since(r.Last) > refusedFor || (r.Ambiguous && explainedByClock(r, st.Peers)) {
 			continue
 		}
+		if r.Reason == problem.WrongRelease { // the fault is the other node's; see Unreachable
+			continue
+		}
 		who := "a machine"
 		if r.Node != 0 {
 			who = fmt.Sprintf("node %d", r.Node)
@@ -65,7 +68,13 @@ func (p *Peers) Unreachable(id paxos.NodeID) api.Problem {
 	found := api.Problem{
 		Name: problem.Unreachable, Reason: "there has been no recent contact with this member",
 	}
-	for _, s := range p.o.Transport.Status().Peers {
+	st := p.o.Transport.Status()
+	for _, r := range st.Refused {
+		if r.Node == id && r.Reason == problem.WrongRelease && time.Since(r.Last) < refusedFor {
+			return connectionProblem(r.Reason, api.OneLine(r.Error))
+		}
+	}
+	for _, s := range st.Peers {
 		if s.ID != id || s.Connected || s.LastError == "" {
 			continue
 		}

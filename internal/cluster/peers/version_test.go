@@ -10,6 +10,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
+	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -20,9 +21,12 @@ type versioned struct {
 	Transport
 	version  release.Number
 	rechecks int
+	links    transport.Status
 }
 
 func (*versioned) Handle(string, transport.CallHandler) {}
+
+func (v *versioned) Status() transport.Status { return v.links }
 
 func newVersioned() *versioned {
 	v := &versioned{version: release.Previous}
@@ -93,6 +97,16 @@ func TestNodesBelowClusterVersionAreRefused(t *testing.T) {
 	v.version = release.Current
 	expect("1.4 after the upgrade", second, false)
 	expect("this release", transport.Hello{Node: 2, Boot: "third", Release: release.Current}, true)
+}
+
+func TestWrongReleaseIsProblemOfRefusedMember(t *testing.T) {
+	v := newVersioned()
+	v.links.Refused = []transport.Refusal{{Node: 2, Reason: problem.WrongRelease, Last: time.Now()}}
+	own := v.Refused()
+	refused, other := v.Unreachable(2), v.Unreachable(3)
+	if len(own) > 0 || refused.Name != problem.WrongRelease || other.Name != problem.Unreachable {
+		t.Errorf("this node has %v, the refused one %v, and another %v", own, refused, other)
+	}
 }
 
 func TestMemberWithoutCallOfPreviousReleaseIsTooOld(t *testing.T) {

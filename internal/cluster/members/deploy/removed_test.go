@@ -61,7 +61,7 @@ func TestUpgradeIsRefusedWhileRemovedOptionIsInUse(t *testing.T) {
 		want   string
 	}{
 		"in a file":      {upgrade, inFile, "with --unset " + key + " first"},
-		"still running":  {upgrade, running, "delete " + key + " from its file or environment, and restart it"},
+		"still running":  {upgrade, running, "delete " + key + " from its file or environment;"},
 		"in the cluster": {upgrade, inCluster, "run 'phxsql config unset " + key + "'"},
 		"a new host":     {Options{Replace: "db3"}, running, "runs with TLS passthrough"},
 		"both at once": {Options{Upgrade: true, Replace: "db3", HostValues: map[string]config.Values{"db1": unset}},

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/capacity"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
+	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
@@ -157,6 +158,10 @@ func (s *Service) invite(ctx context.Context, ms paxos.Members, req api.AddReque
 	if err := s.callNew(ctx, req.ID, invitation, &ans); err != nil {
 		if _, ok := errors.AsType[*api.Error](err); ok {
 			return ans, err
+		}
+		if errors.Is(err, transport.ErrWrongRelease) {
+			return ans, api.Refused(problem.WrongRelease, fmt.Sprintf("node %d runs an earlier release than the cluster's version allows", req.ID),
+				"install the members' release of PhxSQL on its machine").Because(err)
 		}
 		return ans, unreachable(req.ID, req.Peer, err, "it must be running with this cluster's secret; check that the members can reach its peer address")
 	}

@@ -182,11 +182,11 @@ func (s *Service) callNew(ctx context.Context, id paxos.NodeID, req joinRequest,
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	began := time.Now()
+	final := []string{problem.WrongSecret, problem.CertificateExpired, problem.WrongRelease}
 	go func() {
 		for range retry.Every(ctx, rejectionPollInterval) {
 			for _, p := range s.o.Transport.Status().Peers {
-				if p.ID == id && !p.Connected && p.LastErrorAt.After(began) &&
-					(p.Reason == transport.Reason(transport.ErrWrongSecret) || p.Reason == transport.Reason(transport.ErrCertificateExpired)) {
+				if p.ID == id && !p.Connected && p.LastErrorAt.After(began) && slices.Contains(final, p.Reason) {
 					cancel()
 				}
 			}

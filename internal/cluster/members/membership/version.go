@@ -55,11 +55,9 @@ func (v *Version) Get() release.Number {
 }
 
 // CheckRunning refuses the start of this node if another member is running a release that is too
-// old for it. Call it before anything changes that such a release could not read.
+// old for it. Call it at the first start with this release, before anything changes that such a
+// release could not read.
 func (v *Version) CheckRunning(ctx context.Context, o transport.Options) error {
-	if v.Stored == release.Current {
-		return nil
-	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	members := slices.DeleteFunc(v.Roster.Known(), func(m paxos.Member) bool { return m.ID == o.Node })
@@ -71,7 +69,7 @@ func (v *Version) CheckRunning(ctx context.Context, o transport.Options) error {
 	asking.Wait()
 	if i := slices.Index(tooOld, true); i >= 0 {
 		return hint.Add(fmt.Errorf("member %d runs a release before PhxSQL %s, and an upgrade cannot skip a release", members[i].ID, release.PreviousName),
-			release.SkipHint)
+			release.SkipHint+"; for an upgrade with downtime, stop that member")
 	}
 	return nil
 }

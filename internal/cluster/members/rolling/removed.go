@@ -9,9 +9,12 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 )
 
-// CheckRemoved returns an error if the cluster uses something that this release of PhxSQL has removed and
+// checkRemoved returns an error if the cluster uses something that this release of PhxSQL has removed and
 // cannot ignore. Each member checks that before its own restart too, but others may have been upgraded by then.
-func CheckRemoved(ctx context.Context, c *api.Client) error {
+func checkRemoved(ctx context.Context, c *api.Client) error {
+	if _, err := api.ListOperations.Call(ctx, c); err != nil {
+		return peers.ExplainSkippedRelease(err)
+	}
 	st, err := c.Status(ctx)
 	if err != nil {
 		return err

@@ -3,11 +3,16 @@
 package rolling
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/members/operations"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -47,6 +52,39 @@ func (o Options) request(c *api.Client, kind api.OperationKind, member string) a
 // upgrade any member to a later MySQL series.
 func Restart(ctx context.Context, c *api.Client, o Options) (Result, error) {
 	return RestartSelected(ctx, c, nil, false, o)
+}
+
+// RestartOutdated is like Restart for the members that do not run the given version of PhxSQL. It
+// fails if one of them has come back with another version.
+func RestartOutdated(ctx context.Context, c *api.Client, version string, o Options) (Result, error) {
+	if err := checkRemoved(ctx, c); err != nil {
+		return Result{}, err
+	}
+	o.SkipVersion = version
+	res, err := Restart(ctx, c, o)
+	if err != nil {
+		return res, err
+	}
+	var outdated error
+	_, err = retry.Within(ctx, operations.StatusDelay, pollInterval, func() (bool, error) {
+		outdated = checkVersions(ctx, c, version)
+		return outdated == nil, nil
+	})
+	return res, cmp.Or(outdated, err)
+}
+
+func checkVersions(ctx context.Context, c *api.Client, version string) error {
+	st, err := c.Status(ctx)
+	if err != nil {
+		return fmt.Errorf("check the members' versions: %w", err)
+	}
+	for _, m := range st.Members {
+		if m.Version != version {
+			return hint.Add(fmt.Errorf("%s runs PhxSQL %s instead of %s", m.DisplayName(), cmp.Or(m.Version, "of an unknown version"), version),
+				"install this version on its machine, and repeat the command")
+		}
+	}
+	return nil
 }
 
 // RestartSelected is like Restart for some of the members. With patch, it restarts only their mysqld
