@@ -19,7 +19,8 @@ func (f *fakeNode) StartOperation(ctx context.Context, r api.OperationRequest) (
 	}
 	x := &failingExecutor{node: f}
 	op, err := operations.New(r, x.status())
-	if x.op = op; err == nil {
+	x.op = op
+	if err == nil {
 		operations.Drive(ctx, x)
 	}
 	return x.op, err

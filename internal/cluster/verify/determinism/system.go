@@ -27,6 +27,14 @@ type systemCheck struct {
 
 // Amend implements tail.Amender.
 func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (tail.Amendment, error) {
+	return a.checkAndAmend(ctx, logged, whole, a.amend)
+}
+
+// amendFunc has the parameters of Amender.amend.
+type amendFunc func(ctx context.Context, logged, events []byte, whole bool) (tail.Amendment, error)
+
+// checkAndAmend calls amend for a transaction that passes the systemCheck.
+func (a *Amender) checkAndAmend(ctx context.Context, logged []byte, whole bool, amend amendFunc) (tail.Amendment, error) {
 	a.closeScanner()
 	events := binlog.Uncompressed(logged)
 	if first, _, err := binlog.Cut(events); whole && err == nil && first.Type() != binlog.TransactionPayload {
@@ -36,14 +44,14 @@ func (a *Amender) Amend(ctx context.Context, logged []byte, whole bool) (tail.Am
 				return tail.Amendment{}, err
 			}
 		}
-		return a.amend(ctx, logged, events, whole)
+		return amend(ctx, logged, events, whole)
 	}
 	check := &systemCheck{m: a.m}
 	a.scanner = rowevent.NewScanner(func(event binlog.Event) error { return check.event(ctx, event) })
 	if err := a.scan(logged, whole); err != nil {
 		return tail.Amendment{}, err
 	}
-	amendment, err := a.amend(ctx, logged, events, whole)
+	amendment, err := amend(ctx, logged, events, whole)
 	observe := amendment.Observe
 	amendment.Observe = func(part []byte, last bool) error {
 		if err := a.scan(part, last); err != nil || observe == nil {

@@ -1,6 +1,7 @@
 package determinism
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
 	"github.com/phxsql/phxsql/internal/mysql/sqladmin"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/replication/relay/tail"
 )
 
 // queryOn returns a query event of the given connection.
@@ -47,6 +49,7 @@ func compressed(t *testing.T, events []byte) []byte {
 }
 
 func TestClientChangesToTheSystemSchemaAreRefusedAtCommit(t *testing.T) {
+	unchanged := func(context.Context, []byte, []byte, bool) (tail.Amendment, error) { return tail.Amendment{}, nil }
 	const (
 		client  = 7
 		zones   = 8
@@ -89,8 +92,7 @@ func TestClientChangesToTheSystemSchemaAreRefusedAtCommit(t *testing.T) {
 				})
 				m.scratches["phxsql_scratch_1"] = target{writers: []uint32{scratch}}
 				a := &Amender{m: m}
-				a.survey.Store(&survey{})
-				amendment, err := a.Amend(t.Context(), events[:min(size, len(events))], size >= len(events))
+				amendment, err := a.checkAndAmend(t.Context(), events[:min(size, len(events))], size >= len(events), unchanged)
 				for at := size; at < len(events) && err == nil; at += size {
 					err = amendment.Observe(events[at:min(at+size, len(events))], at+size >= len(events))
 				}

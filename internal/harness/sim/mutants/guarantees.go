@@ -35,7 +35,7 @@ var guarantees = []Mutant{
 
 	{Name: "rename-before-sync", Guarantee: 4, Why: "a state file is replaced by one that is not synced",
 		File: "internal/platform/datadir/statefile.go", Test: "TestFileIsReplacedOnlyAfterSuccessfulSync",
-		Old: `write(f), f.Sync(),`, New: `write(f),`},
+		Old: `write(f), f.Sync()`, New: `write(f)`},
 	{Name: "crashed-server-stays-down", Guarantee: 4, Why: "a crashed mysqld is not started again",
 		File: "internal/cluster/failover/decide/decide.go", Test: "TestFailoverDecisionScenarios",
 		Old: `if e.Wait <= 0 {`, New: `if false {`},
