@@ -35,7 +35,8 @@ series. The cluster continues if this command is interrupted; see 'phxsql operat
 		return rolling.Restart(ctx, c, o)
 	})
 	restartFlags(cmd, &o)
-	cmd.Flags().BoolVar(&outdated, "outdated", false, "skip the members that already run this program's release of PhxSQL, and fail unless all run it afterward")
+	cmd.Flags().BoolVar(&outdated, "outdated", false,
+		"skip the members that already run this program's release of PhxSQL, and fail unless all run it afterward")
 	cmd.MarkFlagsMutuallyExclusive("outdated", "engine-only")
 	return cmd
 }

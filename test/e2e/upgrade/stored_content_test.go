@@ -152,6 +152,9 @@ func canRead(t *testing.T, db *sql.DB, table string) bool {
 // checkAccess logs in with each stored password, and checks what the account can do.
 func (r storedRelease) checkAccess(t *testing.T, c *drill.Cluster) {
 	t.Helper()
+	if r.minor == firstBuild { // it has ignored the pattern, which takes effect when the master has converted the grants
+		testenv.Eventually(t, "the grant on a pattern", func() bool { return canRead(t, logIn(t, c, "pattern"), "team1.t") })
+	}
 	wildcards := r.minor >= 0 // before 1.0, the underscore in a grant on app_1 matched only itself
 	for _, a := range []struct {
 		user, table string
