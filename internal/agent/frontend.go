@@ -23,6 +23,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
 	"github.com/phxsql/phxsql/internal/platform/pki"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
@@ -71,6 +72,7 @@ func (d *frontend) configureProxy(o *proxy.Options) {
 	o.Passwords = d.passwords.Cache()
 	o.Member = d.mayBeMember
 	o.Locate = d.peers.ClientAddrs
+	o.PredatesEncryption = d.predatesEncryption
 	o.Inspector, o.Trackers = d.db.Sessions, trackerSettings(d.options)
 	o.Generation = d.db.GlobalsGeneration
 	o.Trusted, _ = d.cfg.Proxy.Trusted() // validated when the configuration was loaded
@@ -179,6 +181,16 @@ const hopLabel = "proxy hop"
 func (d *frontend) proofFor(addr string) []byte {
 	id, _ := d.peers.MemberAt(addr)
 	return d.keys.SigningKeyFor(id, hopLabel)
+}
+
+// predatesEncryption implements proxy.Options.PredatesEncryption. It does not wait for the cluster's
+// version, or sessions between two upgraded members would remain unencrypted after the upgrade.
+func (d *frontend) predatesEncryption(addr string) bool {
+	if d.peers.AtLeast(release.V5) {
+		return false
+	}
+	_, member := d.peers.MemberAt(addr)
+	return member != nil && member.Release < release.V5
 }
 
 func (d *frontend) proofsOf(node uint64) [][]byte {

@@ -258,9 +258,21 @@ func (in *inbound) loginDone() { in.loginOnce.Do(func() { close(in.loginSent) })
 // login handles a packet of the handshake.
 func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 	s, h := in.s, &in.s.handshake
+	if in.requestsEncryption(packet) {
+		login, err := in.acceptEncryption(bytes.Clone(rest))
+		if err != nil {
+			in.failLogin(err)
+			return nil, false
+		}
+		return login, true
+	}
 	packet, err := s.chooseHost(packet)
 	if err != nil {
 		s.finish(ending{kind: endRefused})
+		return nil, false
+	}
+	if err := s.encryptForLogin(packet); err != nil {
+		in.failLogin(err)
 		return nil, false
 	}
 	s.mu.Lock()
@@ -293,8 +305,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 		err = errors.Join(err, s.write(step.ToClient))
 	}
 	if err != nil {
-		s.port.proxy.log.Debug("login failed", "port", s.port.name, "client", s.addr(), "err", err)
-		s.finish(ending{kind: endRefused, cause: err})
+		in.failLogin(err)
 		return nil, false
 	}
 	if len(step.ToServer) > 0 && server != nil {
@@ -302,6 +313,12 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 		_, _ = server.Write(step.ToServer) // a failure is detected by the next read from the server
 	}
 	return rest, true
+}
+
+func (in *inbound) failLogin(err error) {
+	s := in.s
+	s.port.proxy.log.Debug("login failed", "port", s.port.name, "client", s.addr(), "err", err)
+	s.finish(ending{kind: endRefused, cause: err})
 }
 
 // closed handles the end of the client's stream. A client that has only half-closed its connection

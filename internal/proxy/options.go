@@ -153,6 +153,9 @@ type Options struct {
 	// must not be used for anything else. Without keys, no member accepts forwarded connections.
 	SigningKeyFor      func(addr string) []byte
 	VerificationKeysOf func(node uint64) [][]byte
+	// PredatesEncryption, if set, reports whether the member at addr runs a release that accepts TLS
+	// only for clients that use TLS. It must not block.
+	PredatesEncryption func(addr string) bool
 	// Node is this node's ID, which is sent to the member that a connection is forwarded to.
 	Node uint64
 	// HoldLimit is how long a new connection to the read-write port waits for a master. After that

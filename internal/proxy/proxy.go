@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"net"
@@ -38,6 +39,7 @@ type Proxy struct {
 	tlsAccounts coalesce.Queries[string, bool] // shares concurrent calls of Options.NeedsTLS for the same user name
 	spareUsers  coalesce.Queries[string, bool] // does the same for Options.MayUseSpare
 	loops       *socket.Loops
+	tickets     tls.ClientSessionCache // see encryptionTo
 
 	plan         atomic.Pointer[switchoverPlan]
 	displacement displacement
@@ -86,6 +88,7 @@ func New(opt Options) (*Proxy, error) {
 	}
 	opt = opt.withDefaults()
 	p := &Proxy{opt: opt, log: opt.Logger, done: make(chan struct{}), listeners: map[net.Listener]struct{}{}}
+	p.tickets = tls.NewLRUClientSessionCache(maxTickets)
 	p.defaults.Lifetime = opt.ConfirmInterval
 	p.inspections.inspector = opt.Inspector
 	p.inspections.log = opt.Logger

@@ -176,7 +176,8 @@ func (s *session) logInAt(r Route, server net.Conn, greeting []byte, login wire.
 	}
 	// Reads must not be buffered. The caller reads from the socket directly after the login, and
 	// would miss any bytes left in a buffer.
-	conn := client.New(&readAhead{server, greeting}, client.Options{
+	below := &readAhead{server, greeting}
+	conn := client.New(below, client.Options{
 		MaxPacket: protocol.MaxLoginPacket, Secure: r.Kind == RouteLocal && !h.OverTCP, NativeDigest: digest, SHA256Auth: true,
 	})
 	g, err := conn.ReadGreeting()
@@ -190,19 +191,22 @@ func (s *session) logInAt(r Route, server net.Conn, greeting []byte, login wire.
 	if digest != nil {
 		login.Plugin, login.AuthResponse = wire.NativePassword, wire.NativeScramble(digest, g.Nonce)
 	}
-	if server, err = s.secure(r, conn, server, &login); err != nil {
+	if h.Secure {
+		server, err = s.secure(r, conn, server, &login)
+	} else if s.port.proxy.needsEncryption(r) {
+		server, err = s.port.proxy.encryptForRelogin(r.Addr, server)
+		below.Conn = server
+	}
+	if err != nil {
 		return g, nil, nil, err
 	}
 	ok, err := conn.Authenticate(&login, password, g.Nonce)
 	return g, server, ok, err
 }
 
-// secure starts TLS with the server of route r, if the session needs TLS there. It returns the
+// secure starts TLS with the server of route r, if a client with TLS needs it there. It returns the
 // connection to use from then on.
 func (s *session) secure(r Route, conn *client.Conn, server net.Conn, login *wire.Login) (net.Conn, error) {
-	if !s.handshake.Secure {
-		return server, nil
-	}
 	config, err := s.port.proxy.innerTLS(r, wire.AppendPacket(nil, 1, login.Append(nil)), s.certificate)
 	if config == nil || err != nil {
 		return server, err

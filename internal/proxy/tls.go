@@ -31,7 +31,7 @@ type Security interface {
 	// ToServer returns the configuration for TLS to the local server, on behalf of a client with
 	// this certificate, which may be nil.
 	ToServer(client *x509.Certificate) (*tls.Config, error)
-	// ToMember returns the configuration for TLS to another member's read-write port.
+	// ToMember returns the configuration for TLS to another member's client port. The caller may modify it.
 	ToMember(client *x509.Certificate) (*tls.Config, error)
 	// MemberState summarizes everything on this node that decides whether TLS between members succeeds.
 	MemberState() string
@@ -48,17 +48,16 @@ const needsTLSTimeout = 2 * time.Second
 func (in *inbound) startTLS(early []byte) ([]byte, error) {
 	s := in.s
 	sec, forwarded := s.port.proxy.opt.TLS, s.forwarded()
-	below := newTLSTransport(s.socket, early)
-	c := tls.Server(below, sec.Config(forwarded))
-	if err := below.handshake(c); err != nil {
-		return nil, fmt.Errorf("%w: %w", errClientTLS, err)
+	c, err := tlsFromClient(s.socket, early, sec.Config(forwarded))
+	if err != nil {
+		return nil, err
 	}
 	cert, err := sec.Client(c.ConnectionState(), forwarded)
 	if err != nil {
 		return nil, err
 	}
 	s.mu.Lock()
-	s.client, s.certificate = tlsConn{c, below}, cert
+	s.client, s.certificate = c, cert
 	s.mu.Unlock()
 	packet, err := readLogin(c)
 	if err == nil {
@@ -71,19 +70,32 @@ func (in *inbound) startTLS(early []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if inner == nil {
-		s.mu.Lock()
-		s.handshake.TLSStarted(false)
-		s.mu.Unlock()
-		return packet, nil
+	if inner != nil {
+		if err := s.startInnerTLS(s.handshake.TLSRequest(packet), inner); err != nil {
+			return nil, err
+		}
 	}
-	return packet, s.startInnerTLS(packet, inner)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.handshake.TLSStarted(inner != nil)
+	return packet, nil
 }
 
-// startInnerTLS starts TLS with the server. If the master has been lost since its greeting, the next one gets the login.
-func (s *session) startInnerTLS(login []byte, config *tls.Config) error {
+// tlsFromClient terminates the TLS of a client or of a forwarding member, whose first bytes have already been read.
+func tlsFromClient(c net.Conn, early []byte, conf *tls.Config) (tlsConn, error) {
+	below := newTLSTransport(c, early)
+	down := tls.Server(below, conf)
+	if err := below.handshake(down); err != nil {
+		return tlsConn{}, fmt.Errorf("%w: %w", errClientTLS, err)
+	}
+	return tlsConn{down, below}, nil
+}
+
+// startInnerTLS sends a request for TLS to the server, and starts TLS. If the master has been lost since its
+// greeting, the next one gets the login.
+func (s *session) startInnerTLS(request []byte, config *tls.Config) error {
 	var server tlsConn
-	_, err := s.server.Write(s.handshake.TLSRequest(login))
+	_, err := s.server.Write(request)
 	lost := err != nil
 	if lost {
 		err = fmt.Errorf("send SSL request: %w", err)
@@ -98,7 +110,6 @@ func (s *session) startInnerTLS(login []byte, config *tls.Config) error {
 	} else if !lost || !s.migration.loseServerBeforeLogin() {
 		return err
 	}
-	s.handshake.TLSStarted(true)
 	return nil
 }
 
@@ -112,9 +123,9 @@ func tlsToServer(c net.Conn, conf *tls.Config) (tlsConn, error) {
 	return tlsConn{up, below}, nil
 }
 
-// innerTLS returns the configuration for TLS between this proxy and the target of route r, or nil
-// if no TLS is needed. A connection to another member always uses TLS. The local server is reached
-// over a Unix socket, so TLS is used there only for accounts that require it.
+// innerTLS returns the configuration for TLS between this proxy and the target of route r, for a
+// client that uses TLS. The result is nil if no TLS is needed: the local server is reached over a
+// Unix socket, so TLS is used there only for accounts that require it.
 func (p *Proxy) innerTLS(r Route, packet []byte, cert *x509.Certificate) (*tls.Config, error) {
 	opt := &p.opt
 	if r.Kind == RouteRemote {

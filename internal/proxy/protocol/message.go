@@ -28,6 +28,9 @@ const (
 	DrainStarted
 	// DrainCanceled withdraws an earlier DrainStarted.
 	DrainCanceled
+	// Encrypt is the only message in the other direction. It precedes the login of a client without
+	// TLS, and is followed by a TLS handshake between the two members.
+	Encrypt
 )
 
 const positionSize = wire.HeaderSize + 8
