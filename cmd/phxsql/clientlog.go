@@ -39,7 +39,7 @@ func slowLogCommand(io stdio) *cobra.Command {
 		Short: "Print the slow queries of all members",
 		Long: `Print the slow queries of all members, oldest first, in the format of MySQL's slow query log.
 The log has the statements that took at least a second, or long_query_time if that is set, and those
-that were killed or timed out. The role viewer gets them without values.
+that were killed or timed out. Values are replaced with ?, and comments are omitted.
 
 If entries may be missing, for example because a member is down, the command says so on standard
 error, and exits with 4.`,

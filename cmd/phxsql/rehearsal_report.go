@@ -60,7 +60,7 @@ func renderRehearsedStatement(w io.Writer, n int, s api.RehearsedStatement) {
 		}
 	}
 	for _, sample := range samples {
-		fmt.Fprintln(w, "   sample:\n     "+strings.ReplaceAll(cmp.Or(sample, "(requires the role operator)"), "\n", "\n     "))
+		fmt.Fprintln(w, "   sample:\n     "+strings.ReplaceAll(cmp.Or(sample, "(requires the role admin)"), "\n", "\n     "))
 	}
 	fmt.Fprintln(w)
 }

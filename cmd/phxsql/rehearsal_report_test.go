@@ -28,7 +28,7 @@ func TestRehearsalReportInTerminal(t *testing.T) {
 	renderRehearsal(&b, api.Rehearsal{Verdict: report.Verdict, Report: report})
 	got := b.String()
 	for _, want := range []string{
-		"1ms -> 12ms (ratio 12.0)", "\n     USE `a`;\n     SELECT 1;\n", "requires the role operator",
+		"1ms -> 12ms (ratio 12.0)", "\n     USE `a`;\n     SELECT 1;\n", "requires the role admin",
 		"explain_format", "Not checked, inconclusive (everything): it fails\n  select nosuch\n",
 		"(results): it varies\n  select rand\n",
 		"<0.1%", "Differences in 1 of 2 statements (>99.9% of the traffic)",

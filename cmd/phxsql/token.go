@@ -32,9 +32,9 @@ members store only what they need to verify it. --role voter, witness or learner
 that role.
 
 With --access viewer, operator or admin, the token authenticates users and programs to the admin
-API and cannot be used to join. viewer is read-only, operator also allows switchovers, settings,
-restarts and backups, and admin allows everything. The token is valid until it is revoked or
-its --lifetime has elapsed.`,
+API and cannot be used to join. viewer is read-only, operator also allows switchovers, restarts,
+backups and the settings that cannot expose data, and admin allows everything. Only admin sees the
+values of rows. The token is valid until it is revoked or its --lifetime has elapsed.`,
 		Example: `  phxsql token create > token.txt
   phxsql token create --access viewer --name prometheus > phxsql.token`,
 		Args: cobra.MatchAll(noArgs, func(cmd *cobra.Command, _ []string) error {

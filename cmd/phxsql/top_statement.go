@@ -99,7 +99,7 @@ func renderPlan(w io.Writer, p api.StatementPlan) {
 	if !p.SampleTime.IsZero() {
 		fmt.Fprintf(w, "\nSample from member %d, took %s at %s\n", p.Member, latencyText(p.SampleSeconds), p.SampleTime.Local().Format(time.DateTime))
 		if p.Sample == "" {
-			p.Sample = "(requires the role operator)"
+			p.Sample = "(requires the role admin)"
 		}
 		fmt.Fprintln(w, singleLine(string(p.Sample)))
 	}

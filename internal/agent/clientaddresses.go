@@ -35,7 +35,6 @@ func (d *frontend) applySettings(p *proxy.Proxy, c *config.Config) {
 	d.passAddresses.Store(c.Proxy.ClientAddresses)
 	logins := config.LoginsOf(c)
 	p.SetRequireTLS(logins.RequireTLS)
-	d.passwords.SetRequireTLS(logins.RequireTLS)
 	p.SetLoginTimeout(logins.Timeout)
 	d.ports.SetPolicy(logins.TLS)
 	p.RefuseClients(logins.Refusal)

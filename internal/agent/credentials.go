@@ -38,10 +38,8 @@ func (d *frontend) cacheAccounts(log accountcache.Log) {
 }
 
 func openPasswords(a *Agent) *passwords.Shared {
-	chosenAtStart := a.group.Chosen()
 	return passwords.Open(passwords.Options{
-		Config: &a.cfg, Secret: a.secret, Keys: a.keyStore, Peers: a.peers, Logger: a.component("proxy"),
-		Replayed:      func() bool { return a.journal.Through() >= chosenAtStart && a.settings.Followed() },
+		Config: &a.cfg, Peers: a.peers, Logger: a.component("proxy"),
 		BeforeRemoval: func() { a.proxy.PrepareForPasswordRemoval() },
 		Hashes: func(ctx context.Context, users []string) (authcache.Hashes, error) {
 			if a.witness() {

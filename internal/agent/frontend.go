@@ -152,7 +152,7 @@ func secondSecret(s *identity.Secret) *pki.Source {
 	return &pki.Source{Derive: s.Second().Derive, Cluster: s.Second().Fingerprint()}
 }
 
-// renew updates the certificates and the password file after the cluster's secrets have changed.
+// renew updates the certificates after the cluster's secrets have changed.
 func (d *frontend) renew() {
 	if err := d.ports.Renew(pki.Source{Derive: d.secret.Derive, Cluster: d.secret.Fingerprint()}, secondSecret(d.secret)); err != nil {
 		d.log.Error("client port certificates not renewed", telemetry.KeyError, err, telemetry.KeyHint, "restart this node")
@@ -160,7 +160,6 @@ func (d *frontend) renew() {
 	if _, err := os.Stat(d.authorityPath()); err == nil { // update ca.pem only if it exists; a missing file means that mysqld has not served clients yet
 		d.writeCACertificate()
 	}
-	d.passwords.Reseal()
 }
 
 func unique(list []string) []string {

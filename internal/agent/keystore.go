@@ -5,11 +5,11 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 )
 
-// sealedFiles lists the node's own files that can contain rows, keys of rows, statements, errors that quote them, or passwords.
+// sealedFiles lists the node's own files that can contain rows, keys of rows, statements, or errors that quote them.
 var sealedFiles = keystore.Files{
 	Whole: []string{
 		"journal.json", "journal-index.json.gz", "audit.json", "verification.json", "rehearsal.json", "activity/*",
-		"mysqld/discarded/*/tail.binlog", "mysqld/data*/phxsql_repair.json", "passwords", "passwords.d/*",
+		"mysqld/discarded/*/tail.binlog", "mysqld/data*/phxsql_repair.json",
 	},
 	Lines: []string{
 		"events.jsonl", "repaired/*.sql", "actions.log", "actions.log.[0-9]", "clients.log", "clients.log.[0-9]",

@@ -172,6 +172,7 @@ func TestSingleNodeLifecycle(t *testing.T) {
 	}
 	findsRows(t, n, db)
 	undoesTransactions(t, ctx, n, db)
+	forgetsPasswords(t, ctx, n, db)
 	// Rotate the passwords of the agent's MySQL accounts now, so that they are derived from the
 	// current cluster secret. The test replaces that secret below, and the node must still start.
 	if res, err := api.RotateAccounts.Call(ctx, n.client, api.RotateRequest{}); err != nil || len(res.Done) != 1 {
@@ -199,8 +200,10 @@ func TestSingleNodeLifecycle(t *testing.T) {
 		t.Error("the server outlives its node")
 	}
 
+	checkMigrated := plantOldFiles(t, cfg.Node.DataDir)
 	n = startNode(t, cfg)
 	n.waitMaster(t, second.Epoch)
+	checkMigrated()
 	refusesClientsUntilSettingIsUnset(t, ctx, n, db)
 	var rows int
 	if err := db.QueryRowContext(ctx, "SELECT COUNT(*) FROM t.x").Scan(&rows); err != nil || rows != 2 {

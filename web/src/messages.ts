@@ -313,7 +313,7 @@ export const messages = {
   sampleAndPlan: ["Sample and plan", "样本与执行计划"],
   explainAgain: ["Explain again", "重新获取"],
   sampleOf: ["This sample took {0} on {1} at {2}.", "该样本于 {2} 在 {1} 上执行，耗时 {0}。"],
-  sampleHidden: ["The sample contains values, and requires the role operator.", "样本包含数据值，需要 operator 角色。"],
+  sampleHidden: ["The sample contains values, and requires the role admin.", "样本包含数据值，需要 admin 角色。"],
   noPlan: ["Not explained: {0}", "未生成执行计划：{0}"],
   planNote: ["The plan is the current one. The sample was not executed.", "这是当前的执行计划，样本未被执行。"],
   planAsSelect: [

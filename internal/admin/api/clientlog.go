@@ -26,8 +26,6 @@ type ClientLogQuery struct {
 	Digest string `json:"digest,omitempty"`
 	// Search selects the statements that contain this text, in any case.
 	Search string `json:"search,omitempty"`
-	// WithoutValues restricts Search to the text that the role viewer may see; see HideValues.
-	WithoutValues bool `json:"without_values,omitempty"`
 	// Slowest orders slow queries by their duration, longest first.
 	Slowest bool `json:"-"`
 	// Group returns a RecordGroup for each digest and database. The greatest total time comes first, unless Slowest is set.
@@ -35,9 +33,6 @@ type ClientLogQuery struct {
 	// Limit selects only this many records: the newest, or with Slowest or Group the first. With these, 0 means MaxClientRecords.
 	Limit int `json:"limit,omitempty"`
 }
-
-// HideValues is called for the role viewer, which must not learn values by searching for them.
-func (q *ClientLogQuery) HideValues() { q.WithoutValues = true }
 
 func (q *ClientLogQuery) params() []param {
 	return []param{
@@ -104,7 +99,8 @@ type ClientRecord struct {
 	// Reason explains a refused login, the end of a session, or the event incomplete.
 	Reason string `json:"reason,omitempty"`
 	// GTID is the set of transactions that the statement's command has committed.
-	GTID      string        `json:"gtid,omitempty"`
+	GTID string `json:"gtid,omitempty"`
+	// Statement has no values of rows. For a slow query, it repeats Normalized, and occurs only in responses.
 	Statement rowdata.Value `json:"statement,omitempty"`
 	// Normalized is a slow query without its literals and comments.
 	Normalized string `json:"normalized,omitempty"`

@@ -89,12 +89,12 @@ var (
 
 // The routes for client sessions.
 var (
-	// ListSessions lists the client sessions on all running members. Statements are hidden from
-	// callers with the role "viewer".
+	// ListSessions lists the client sessions on all running members. Statements are shown only to
+	// callers with the role "admin".
 	ListSessions = resource[SessionList]("/v1/sessions", AccessViewer, statusTimeout,
 		Route{Summary: "All client sessions"})
 	// ListActiveSessions lists sessions and their lock waits on all members that respond. Literals
-	// in statements are hidden from callers with the role "viewer".
+	// in statements are shown only to callers with the role "admin".
 	ListActiveSessions = get[SessionQuery, ActiveSessions]("/v1/sessions/active", AccessViewer, noTimeout,
 		Route{Summary: "Sessions with their transactions and lock waits", Console: true})
 	// ListInterruptedSessions lists the sessions that the running members have recently closed or rolled back.
@@ -125,7 +125,7 @@ var (
 // The routes for the logs of clients' statements. Each merges the records of all members that respond, and
 // ends with a record of the event "incomplete" for each gap.
 var (
-	// ReadSlowLog returns slow queries. Their literals are hidden from callers with the role "viewer".
+	// ReadSlowLog returns slow queries, without their literals.
 	ReadSlowLog = stream[ClientLogQuery, ClientRecord]("/v1/slow-log", AccessViewer,
 		Route{Summary: "The slow queries of all members", ItemField: "record", EarlyHeader: true, Console: true})
 	// ReadAccessLog returns the records of the access log.
@@ -274,7 +274,7 @@ var (
 	GetSettingsHistory = resource[SettingsHistory]("/v1/config/history", AccessViewer, noTimeout,
 		Route{Summary: "The changes of the settings", Console: true})
 	// ChangeSettings changes cluster-wide settings, and returns when the change is committed to the
-	// log. Some settings require AccessAdmin; see SettingsRequest.role.
+	// log. Some settings require AccessAdmin; see SettingRole.
 	ChangeSettings = post[SettingsRequest, SettingsResult]("/v1/config/change", AccessOperator, changeTimeout,
 		Route{Summary: "Change cluster-wide settings", LogMessage: "settings change requested", Console: true})
 )

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
 	"github.com/phxsql/phxsql/paxos"
 )
@@ -60,7 +59,7 @@ type SettingsChange struct {
 	// Internal lists the keys in Set and Unset that hold internal state and are not settings.
 	Internal []string `json:"internal,omitempty"`
 	// Public is the list of keys in Set that are user settings rather than internal state. The
-	// values of all other keys are hidden from callers with the role "viewer".
+	// values of all other keys are shown only to callers with the role "admin".
 	Public []string `json:"-"`
 }
 
@@ -71,27 +70,6 @@ type SettingsHistory struct {
 
 // MaxBy limits a caller's self-reported identity, in bytes.
 const MaxBy = 200
-
-// accountSettings are the mysqld options that run SQL in clients' sessions, or change clients'
-// privileges.
-var accountSettings = []string{"init_connect", "mandatory_roles", "activate_all_roles_on_login", "activate_mandatory_roles"}
-
-// role returns the access level that the request needs. Changing a mysqld option such as
-// init_connect or mandatory_roles requires AccessAdmin; see accountSettings. So does the access log,
-// which only that role may read.
-func (r *SettingsRequest) role() Access {
-	for _, key := range slices.Concat(slices.Collect(maps.Keys(r.Set)), r.Unset) {
-		name, isOption := strings.CutPrefix(strings.ToLower(key), "mysqld.")
-		if !isOption {
-			name, isOption = strings.CutPrefix(name, "engine.options.")
-		}
-		abbreviates := func(setting string) bool { return strings.HasPrefix(setting, sqltext.CanonicalOption(name)) } // mysqld accepts abbreviated option names
-		if strings.HasPrefix(key, "access_log.") || (isOption && slices.ContainsFunc(accountSettings, abbreviates)) {
-			return AccessAdmin
-		}
-	}
-	return AccessOperator
-}
 
 func (r *SettingsRequest) check() error {
 	if len(r.Set)+len(r.Unset) == 0 {

@@ -75,14 +75,15 @@ func TestMetricsCanRequireAuthentication(t *testing.T) {
 	}
 }
 
-// Changing a setting that runs SQL in clients' sessions, such as init_connect, requires the role
+// Changing a setting that exposes data, or runs SQL in clients' sessions, requires the role
 // "admin". This also holds for other spellings of the key, such as abbreviations.
-func TestSettingsThatRunSQLRequireAdminRole(t *testing.T) {
+func TestSettingsThatExposeDataRequireAdminRole(t *testing.T) {
 	s := newServer(&fakeNode{}, Options{})
 	for key, privileged := range map[string]bool{
 		"mysqld.init_connect": true, "mysqld.maximum_init_conn": true, "mysqld.mandatory_roles": true, "mysqld.sql_mode": false,
 		"engine.options.init_connect": true, "engine.options.mandatory_roles": true, "mysqld.Loose-Init-Connect": true,
 		"access_log.enabled": true, "access_log.writes": true, "access_log.max_size": true, "slow_log.enabled": false,
+		"backup.target": true, "backup.public_key": true, "proxy.require_tls": true, "mysqld.general_log": true, "mysqld.Wait-Timeout": false,
 	} {
 		for _, role := range []string{"operate", "members"} {
 			r := httptest.NewRequest(api.ChangeSettings.Method, "https://node"+api.ChangeSettings.Path, strings.NewReader(`{"set":{"`+key+`":"x"}}`))

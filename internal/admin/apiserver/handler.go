@@ -86,9 +86,6 @@ func HandleStream[Request, Item any](e api.Stream[Request, Item], f func(ctx con
 			s.fail(w, r, err)
 			return
 		}
-		if search, ok := any(&req).(interface{ HideValues() }); ok && callerOf(r.Context()).Role == api.AccessViewer {
-			search.HideValues()
-		}
 		out := &lineWriter{w: w, r: r}
 		flush := func() {
 			if e.EarlyHeader { // such a stream can pause for a long time, so its items must not wait in a buffer

@@ -54,6 +54,8 @@ func TestOtherReadsAreRecordedIfTheyRevealRows(t *testing.T) {
 		expect("viewer", false)
 		expect("admin", true)
 		expect("admin", false)
+		expect("operator", false)
+		plan.Error = "unknown column 4111"
 		expect("operator", true)
 		<-time.After(pollInterval)
 		expect("admin", true)

@@ -17,10 +17,11 @@ import (
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// Callers with the role "viewer" must not see row data. Every response passes through visibleTo,
-// which searches all nested fields and redacts them according to their Go type. The text of
-// problems, events and log records can quote mysqld errors, which may contain row data. Such text
-// is redacted unless the problem's declaration, telemetry.IsPublicKey or the lists below mark it as safe.
+// Only callers with the role "admin" see row data. Every response passes through visibleTo, which
+// searches all nested fields and redacts them according to their Go type. The text of problems,
+// events and log records can quote mysqld errors, which may contain row data. For the role "viewer",
+// such text is redacted unless the problem's declaration, telemetry.IsPublicKey or the lists below
+// mark it as safe.
 var (
 	publicKinds  = []events.Kind{events.Repaired, events.Outvoted, events.ReaderLost, events.VirtualIPAcquired, events.StatementRefused, events.StatementEnded}
 	publicCauses = []events.Cause{
@@ -36,8 +37,12 @@ var endpointCredentials = regexp.MustCompile(`(?i)(endpoint=(?:https?(?:://|%3A%
 // visibleTo returns the response without the data that the caller may not see. It does not modify
 // the original, which can share memory with the node's state.
 func visibleTo(ctx context.Context, response any) any {
-	if callerOf(ctx).Role == api.AccessViewer {
+	switch callerOf(ctx).Role {
+	case api.AccessViewer:
 		return redacted(response)
+	case api.AccessOperator:
+		response = rule(redactValues).applyTo(response)
+	default:
 	}
 	if a, ok := ctx.Value(actionKey{}).(*recorder); ok {
 		a.examine(response)
@@ -45,56 +50,63 @@ func visibleTo(ctx context.Context, response any) any {
 	return response
 }
 
+// redacted returns what a viewer sees of a response.
 func redacted(response any) any {
-	v := reflect.ValueOf(&response).Elem()
-	redact(v)
+	return rule(func(pointer any) bool { return redactValues(pointer) || redactMessages(pointer) }).applyTo(response)
+}
+
+// rule redacts the value at a pointer according to its type. It returns true if the fields of the
+// value need no further redaction.
+type rule func(pointer any) (done bool)
+
+func (r rule) applyTo(response any) any {
+	r.redact(reflect.ValueOf(&response).Elem())
 	return response
 }
 
 // redact removes row data from v, which must be addressable. Data that v points to may be shared,
 // so redact copies such data before changing it.
-func redact(v reflect.Value) {
-	if redactByType(v.Addr().Interface()) || v.IsZero() {
+func (r rule) redact(v reflect.Value) {
+	if r(v.Addr().Interface()) || v.IsZero() {
 		return
 	}
 	switch v.Kind() {
 	case reflect.Struct:
 		for field, value := range v.Fields() {
 			if field.IsExported() {
-				redact(value)
+				r.redact(value)
 			}
 		}
 	case reflect.Pointer:
-		v.Set(redactedCopy(v.Elem()).Addr())
+		v.Set(r.redactedCopy(v.Elem()).Addr())
 	case reflect.Interface:
-		v.Set(redactedCopy(v.Elem()))
+		v.Set(r.redactedCopy(v.Elem()))
 	case reflect.Slice:
 		v.Set(reflect.AppendSlice(reflect.MakeSlice(v.Type(), 0, v.Len()), v))
 		fallthrough
 	case reflect.Array:
 		for i := range v.Len() {
-			redact(v.Index(i))
+			r.redact(v.Index(i))
 		}
 	case reflect.Map:
 		m := reflect.MakeMapWithSize(v.Type(), v.Len())
 		for key, value := range v.Seq2() {
-			m.SetMapIndex(key, redactedCopy(value))
+			m.SetMapIndex(key, r.redactedCopy(value))
 		}
 		v.Set(m)
 	default:
 	}
 }
 
-func redactedCopy(v reflect.Value) reflect.Value {
+func (r rule) redactedCopy(v reflect.Value) reflect.Value {
 	c := reflect.New(v.Type()).Elem()
 	c.Set(v)
-	redact(c)
+	r.redact(c)
 	return c
 }
 
-// redactByType applies the redaction rule for the type of a value, if that type can hold row data.
-// It returns true if the fields of the value need no further redaction.
-func redactByType(pointer any) (done bool) {
+// redactValues is the rule for the fields that hold rows, keys, literals or credentials.
+func redactValues(pointer any) (done bool) {
 	switch v := pointer.(type) {
 	case *string:
 		*v = endpointCredentials.ReplaceAllString(*v, "$1")
@@ -102,6 +114,30 @@ func redactByType(pointer any) (done bool) {
 		*v = ""
 	case *[]rowdata.Value:
 		*v = nil
+	case *api.LogEntry: // remove Detail, which can quote row data, unless this is a membership entry or a chunk
+		if v.Kind != paxos.Membership.String() && v.Kind != entry.Chunk.String() {
+			v.Detail = ""
+		}
+	case *api.SettingsChange: // hide the values of internal keys, which hold state such as the statement at which an import is paused
+		v.Set = maps.Clone(v.Set)
+		for key := range v.Set {
+			if !slices.Contains(v.Public, key) {
+				v.Set[key] = rowdata.AdminOnly
+			}
+		}
+	case *api.FollowCompared:
+		list := slices.Clone(v.Differences)
+		for i := range list {
+			list[i].Keys = ""
+		}
+		v.SetDifferences(list)
+	}
+	return false
+}
+
+// redactMessages is the rule for diagnostic text, which an operator needs.
+func redactMessages(pointer any) (done bool) {
+	switch v := pointer.(type) {
 	case *rowdata.Message:
 		redactUnless(false, v)
 	case *api.Problem:
@@ -119,28 +155,11 @@ func redactByType(pointer any) (done bool) {
 		redactUnless(public || v.Old != v.New, &v.Observed)
 	case *telemetry.EventAttr:
 		redactUnless(telemetry.IsPublicKey(v.Key), &v.Value)
-	case *api.LogEntry: // remove Detail, which can quote row data, unless this is a membership entry or a chunk
-		if v.Kind != paxos.Membership.String() && v.Kind != entry.Chunk.String() {
-			v.Detail = ""
-		}
-	case *api.SettingsChange: // hide the values of internal keys, which hold state such as the statement at which an import is paused
-		v.Set = maps.Clone(v.Set)
-		for key := range v.Set {
-			if !slices.Contains(v.Public, key) {
-				v.Set[key] = rowdata.Redacted
-			}
-		}
 	case *api.OperationEntry: // a viewer cannot list interrupted sessions
 		v.Omitted += len(v.Harmed)
 		v.Harm = api.Harm{}
 	case *api.EngineFinding: // the server's error about an object can quote the literals in its definition
 		v.Affected = []string{rowdata.Redacted}
-	case *api.FollowCompared:
-		list := slices.Clone(v.Differences)
-		for i := range list {
-			list[i].Keys = ""
-		}
-		v.SetDifferences(list)
 	}
 	return false
 }

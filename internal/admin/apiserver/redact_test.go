@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -70,13 +71,16 @@ func plantedHandlers() []Handler {
 	}
 }
 
-func TestReadOnlyRoleSeesNoRowData(t *testing.T) {
-	private := []string{
-		"Session.Statement", "LogEntry.Detail", "Audit.Range", "Event.Reason", "Problem.Reason", "Engine.Reason", "MemberStatus.Ineligible",
-		"FollowPause.Statement", "FollowPause.Reason", "FollowStatus.Skipped", "FollowCompared.Differ", "FollowCompared.Skipped",
-		"FollowCompared.Problem", "RowDifference.Keys", "BackupTrial.Defect", "BackupVerification.Defect", "BackupVerification.Error",
+func TestOnlyAdminSeesRowData(t *testing.T) {
+	values := []string{
+		"Session.Statement", "LogEntry.Detail", "Audit.Range", "FollowPause.Statement", "FollowStatus.Skipped", "FollowCompared.Differ",
+		"RowDifference.Keys", "sentence with keys", "access-key", "internal state",
+	}
+	messages := []string{
+		"Event.Reason", "Problem.Reason", "Engine.Reason", "MemberStatus.Ineligible", "FollowPause.Reason", "FollowCompared.Skipped",
+		"FollowCompared.Problem", "BackupTrial.Defect", "BackupVerification.Defect", "BackupVerification.Error",
 		"crash report", "repeated crash report", "omitted statement", "key range", "internal error", "stream error",
-		"log error", "log reason", "log statement", "log exit", "log unknown", "sentence with keys", "access-key", "internal state",
+		"log error", "log reason", "log statement", "log exit", "log unknown",
 	}
 	public := []string{
 		"Session.User", "Audit.Table", "Problem.Name", "Problem.Hint", "RowDifference.Summary",
@@ -97,7 +101,8 @@ func TestReadOnlyRoleSeesNoRowData(t *testing.T) {
 	log.LogAttrs(t.Context(), slog.LevelInfo, "planted", attrs...)
 	s := newServer(n, Options{Handlers: plantedHandlers(), Events: ring, Console: http.NotFoundHandler()})
 
-	for _, role := range []string{"look", "operate"} { // "look" goes first, to check that redaction leaves the node's state unchanged
+	private := map[string][]string{"look": slices.Concat(values, messages), "operate": values}
+	for _, role := range []string{"look", "operate", "members"} { // "look" goes first, to check that redaction leaves the node's state unchanged
 		var all strings.Builder
 		for _, r := range api.Routes() {
 			route := r.Pattern()
@@ -106,18 +111,14 @@ func TestReadOnlyRoleSeesNoRowData(t *testing.T) {
 			}
 			body := requestWithToken(s, route, role, true).Body.String()
 			all.WriteString(body)
-			for _, name := range private {
-				if role == "look" && strings.Contains(body, "["+name+"]") {
-					t.Errorf("%s shows %s to the role look", route, name)
+			for _, name := range private[role] {
+				if strings.Contains(body, "["+name+"]") {
+					t.Errorf("%s shows %s to the role %s", route, name, role)
 				}
 			}
 		}
-		want := public
-		if role == "operate" {
-			want = append(private, public...)
-		}
-		for _, name := range want {
-			if !strings.Contains(all.String(), "["+name+"]") {
+		for _, name := range slices.Concat(values, messages, public) {
+			if !slices.Contains(private[role], name) && !strings.Contains(all.String(), "["+name+"]") {
 				t.Errorf("no route shows %s to the role %s", name, role)
 			}
 		}

@@ -27,8 +27,7 @@ import (
 )
 
 // A SET GLOBAL statement from an administrator is converted to a change of the cluster settings, so
-// that it applies to all members. It may change only the settings that the admin API role
-// "operator" may change.
+// that it applies to all members. It may not change the accountOptions.
 
 // effectPoll is the interval at which SetGlobals checks whether a change is in effect.
 const effectPoll = 10 * time.Millisecond
@@ -136,9 +135,9 @@ func (sh *Shared) globalsRequest(now *journal.Settings, c proxy.GlobalChange) (a
 		req.Unset = append(req.Unset, key)
 	}
 	followCollation(&req)
-	if need := api.ChangeSettings.RoleFor(&req); need > api.AccessOperator {
+	if changesAccounts(req) {
 		return req, &api.Error{Status: http.StatusForbidden, Problem: api.Problem{Name: "not_allowed",
-			Reason: "this option runs SQL in other sessions or changes their privileges", Hint: "use 'phxsql config set' with the role " + need.String()}}
+			Reason: "this option runs SQL in other sessions or changes their privileges", Hint: "use 'phxsql config set' with the role admin"}}
 	}
 	_, err := settingsChange(sh.file(), now, req)
 	return req, err

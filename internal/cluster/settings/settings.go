@@ -128,12 +128,6 @@ func (sh *Shared) file() *config.Config { return cmp.Or(sh.replaced.Load(), sh.o
 // At returns the log position of the last change that is in effect on this node.
 func (sh *Shared) At() paxos.Instance { return sh.now.Load().log.At }
 
-// Followed reports whether Run has passed all changes that the journal has read to its callback.
-func (sh *Shared) Followed() bool {
-	s, _ := sh.o.Journal.Settings()
-	return paxos.Instance(sh.followed.Load()) >= s.At
-}
-
 // Now returns this node's effective configuration. The result is immutable.
 func (sh *Shared) Now() *config.Config { return &sh.now.Load().Config }
 

@@ -345,14 +345,19 @@ func (n *Node) Shape(out, in netlab.Shape) error { return n.cluster.net.ShapeLin
 // Listen listens on an address in the node's network namespace. If Options.Namespaces is set, only
 // this node can reach the listener.
 func (n *Node) Listen(addr string) (ln net.Listener, err error) {
-	listen := func() error {
+	err = n.InNamespace(func() (err error) {
 		ln, err = net.Listen("tcp", addr)
 		return err
-	}
+	})
+	return ln, err
+}
+
+// InNamespace calls a function in the node's network namespace, if it has one.
+func (n *Node) InNamespace(do func() error) error {
 	if n.cluster.net == nil {
-		return ln, listen()
+		return do()
 	}
-	return ln, n.cluster.net.Within(n.ID, listen)
+	return n.cluster.net.Within(n.ID, do)
 }
 
 // PID returns the process ID of the agent, which must be running.

@@ -145,14 +145,6 @@ func describesObject(tokens sqltext.Tokens, i int, class Class) bool {
 	return class == Account && before.Is("user", "role", "exists", "grant", "revoke", "on", "to", "from", "for", ",")
 }
 
-// MayHavePassword reports whether a text must be logged without its values. Besides account statements, that
-// applies to SET and PREPARE, which can hold parts of such a statement in any spelling.
-func MayHavePassword(script *sqltext.Script) bool {
-	return MentionsSecret(script.Text) || slices.ContainsFunc(script.Statements, func(s sqltext.Statement) bool {
-		return ClassOf(&s) == Account || s.Verb.Is("set", "prepare")
-	})
-}
-
 // secretWords occur in each statement that takes a password or a key: mysql:// begins the connection string
 // of a FEDERATED table, and aes_ the names of the encryption functions.
 var secretWords = []string{"identified", "password", "mysql://", "aes_"}

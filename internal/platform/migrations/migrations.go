@@ -19,6 +19,9 @@ type Step[T any] struct {
 	// Needs is set if the previous release cannot read the result. The step and all later ones then
 	// wait until the cluster's version has reached this number.
 	Needs release.Number
+	// RepeatUntil is set if the previous release would store the old form again after a return to it.
+	// The step then runs although it is recorded, until the cluster's version has reached this number.
+	RepeatUntil release.Number
 	// Apply makes its changes durable before it returns. It must complete an interrupted call, and
 	// leave the current form unchanged: new, cloned and restored data has no record.
 	Apply func(context.Context, T) error
@@ -49,16 +52,20 @@ func (l List[T]) Run(ctx context.Context, target T, o Options) error {
 	if err != nil {
 		return fmt.Errorf("read the record of migrations: %w", err)
 	}
+	before := func(version release.Number) bool { return version != 0 && (o.AtLeast == nil || !o.AtLeast(version)) }
 	for i, step := range l {
 		number := i + 1
-		if number <= done {
+		if number <= done && !before(step.RepeatUntil) {
 			continue
 		}
-		if step.Needs != 0 && (o.AtLeast == nil || !o.AtLeast(step.Needs)) {
+		if before(step.Needs) {
 			return nil
 		}
 		if err := step.Apply(ctx, target); err != nil {
 			return fmt.Errorf("%s (migration %d): %w", step.Name, number, err)
+		}
+		if number <= done {
+			continue
 		}
 		if err := o.Record.Store(ctx, number); err != nil {
 			return fmt.Errorf("record migration %d: %w", number, err)

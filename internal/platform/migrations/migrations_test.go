@@ -82,6 +82,18 @@ func TestStepsWaitForClusterVersion(t *testing.T) {
 	x.expect(t, x.run(t, list, atLeast), "b", "record", "c", "record")
 }
 
+func TestStepIsRepeatedWhileNodeCanHaveRunPreviousRelease(t *testing.T) {
+	list := List[*target]{step("a", 0), step("b", 0)}
+	list[0].RepeatUntil = release.Current
+	x := newTarget(t)
+	version := release.Previous
+	atLeast := func(n release.Number) bool { return version >= n }
+	x.expect(t, x.run(t, list, atLeast), "a", "record", "b", "record")
+	x.expect(t, x.run(t, list, atLeast), "a")
+	version = release.Current
+	x.expect(t, x.run(t, list, atLeast))
+}
+
 func TestPreviousReleaseKeepsLongerRecord(t *testing.T) {
 	list := List[*target]{step("a", 0), step("b", 0)}
 	x := newTarget(t)

@@ -1,5 +1,5 @@
-// Package authcache stores encrypted passwords, so that the proxy can authenticate a client to any
-// server of the cluster.
+// Package authcache keeps encrypted passwords in memory, so that the proxy can authenticate a
+// client to any server of the cluster.
 package authcache
 
 import (
@@ -48,7 +48,7 @@ type Cache struct {
 	changes []change // oldest first
 	swept   Version  // see Sweep
 
-	unstored, unreviewed, missing userSet
+	unreviewed, missing userSet
 
 	changed    notify.Broadcast // signaled when the records change
 	missed     notify.Wakeup
@@ -87,7 +87,7 @@ const (
 func New() *Cache {
 	return &Cache{
 		users: map[string]*cachedUser{}, limit: maxUsers, removed: map[string]removals{},
-		unstored: userSet{}, unreviewed: userSet{}, missing: userSet{}, missed: notify.NewWakeup(), unverified: notify.NewWakeup(),
+		unreviewed: userSet{}, missing: userSet{}, missed: notify.NewWakeup(), unverified: notify.NewWakeup(),
 	}
 }
 
@@ -244,7 +244,7 @@ func (p *Cache) recordsOf(user string) []Record {
 	return nil
 }
 
-// set replaces a user's records, and reports whether their stored form has changed. The caller holds mu.
+// set replaces a user's records, and reports whether their shared form has changed. The caller holds mu.
 func (p *Cache) set(user string, records []Record) (changed bool) {
 	u := cmp.Or(p.users[user], &cachedUser{})
 	changed = !slices.EqualFunc(u.records, records, sameRecord)
@@ -262,7 +262,6 @@ func (p *Cache) set(user string, records []Record) (changed bool) {
 			u.used = records[0].Learned
 		}
 	}
-	p.unstored[user] = struct{}{}
 	p.changed.Send()
 	return true
 }

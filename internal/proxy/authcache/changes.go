@@ -67,13 +67,6 @@ func (p *Cache) ChangedSince(v Version, n int) (users []string, next Version) {
 	return users, p.version
 }
 
-// TakeUnstored returns the users that have changed or have been removed since the last call.
-func (p *Cache) TakeUnstored() []string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.unstored.take(len(p.unstored))
-}
-
 // RecordsOf returns the records of the given users.
 func (p *Cache) RecordsOf(users ...string) (all []Record) {
 	p.mu.Lock()

@@ -137,9 +137,9 @@ func (s *splitting) logsFollowerQueries(t *testing.T) {
 	c, runs := s.connect(t, s.nodes[2].Split), 0
 	s.onFollower(t, func() {
 		runs++
-		c.value(sumQuery + " /* logged */")
+		c.value(strings.Replace(sumQuery, "()", "() AS logged", 1) + " /* s3cret */")
 	})
-	records := s.awaitRecords(t, api.ReadSlowLog.Call, "/* logged */", runs)
+	records := s.awaitRecords(t, api.ReadSlowLog.Call, "AS logged", runs)
 	last := records[len(records)-1]
 	if len(records) != runs || last.Server == 0 || int(last.Server) == s.nodes[0].ID || int(last.Node) != s.nodes[2].ID || last.RowsSent != 1 {
 		t.Errorf("%d records of %d queries; the last is %+v", len(records), runs, last)
@@ -163,9 +163,9 @@ func (s *splitting) logsEndedQueries(t *testing.T) {
 	wg.Wait()
 	for _, c := range sessions {
 		c.requireRuleError(1226, query)
-		c.exec("DO 'after the refusal'")
+		c.exec("SELECT 's3cret' AS after_the_refusal")
 	}
-	s.awaitRecords(t, api.ReadSlowLog.Call, "after the refusal", len(sessions))
+	s.awaitRecords(t, api.ReadSlowLog.Call, "after_the_refusal", len(sessions))
 	if records := s.awaitRecords(t, api.ReadSlowLog.Call, "AS ended", 0); len(records) != len(sessions) || records[0].Code != 1226 {
 		t.Errorf("%+v", records)
 	}

@@ -105,7 +105,7 @@ func TestSplittingRulesAndAccounts(t *testing.T) {
 	t.Run("second_connection", func(t *testing.T) { checkSecondConnection(t, c) })
 	t.Run("accounts_at_localhost", func(t *testing.T) { checkLocalhostAccount(t, c) })
 	t.Run("failed_logins", func(t *testing.T) { compareLockouts(t, c, stock) })
-	t.Run("stored_passwords", func(t *testing.T) { checkStoredPasswords(t, c) })
+	t.Run("cached_passwords", func(t *testing.T) { checkCachedPasswords(t, c) })
 	t.Run("accounts", func(t *testing.T) { compareAccounts(t, c, stock) })
 }
 

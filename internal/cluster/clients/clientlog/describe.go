@@ -115,7 +115,7 @@ var aborts = []uint16{
 	1317, // ER_QUERY_INTERRUPTED
 }
 
-// slow returns one record for the whole command.
+// slow returns one record for the whole command. It has no literal, because any can be a secret.
 func (d *describer) slow(e *proxy.CommandEvent) []api.ClientRecord {
 	r, script := d.command(e)
 	r.Event, r.Seconds = api.RecordQuery, e.Took.Round(time.Microsecond).Seconds()
@@ -127,13 +127,8 @@ func (d *describer) slow(e *proxy.CommandEvent) []api.ClientRecord {
 	if e.Sent {
 		r.Server = d.member(e.Server)
 	}
-	validity := validityOf(&r)
-	r.Normalized = statementField(logtext.ScriptWithoutValues(script, validity))
+	r.Normalized = statementField(logtext.ScriptWithoutValues(script, validityOf(&r)))
 	r.NormalizedSummary = logtext.Summary(r.Normalized)
-	r.Statement = rowdata.Value(r.Normalized)
-	if validity != logtext.Invalid && !logtext.MayHavePassword(script) {
-		r.Statement = rowdata.Value(statementField(e.Text))
-	}
 	return []api.ClientRecord{r}
 }
 

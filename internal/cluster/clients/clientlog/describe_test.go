@@ -83,19 +83,20 @@ func TestPasswordsAreNeverLogged(t *testing.T) {
 	}
 	for _, text := range []string{
 		"SET @p = 's3cret'", "PREPARE s FROM 'CREATE USER a IDENTIFIED BY ''s3cret'''", "UPDATE u SET password = SHA2('s3cret', 256)",
-		"CREATE TABLE t (a INT) CONNECTION 'mysql://a:s3cret@h/d/t'",
+		"CREATE TABLE t (a INT) CONNECTION 'mysql://a:s3cret@h/d/t'", "SELECT name FROM u WHERE hash = SHA2('s3cret', 256)", "CALL set_pw('s3cret')",
+		"SELECT 's3cret' INTO @pw", "SELECT 1 /* s3cret */",
 	} {
 		check(text, 0, 1142)
 	}
 	check("CRATE USER a IDENTIFED BY s3cret", wire.CodeSyntax)
 }
 
-// Neither the access log nor a viewer gets a row's value, even if it lacks its quotes.
+// No log has a row's value, even if it lacks its quotes.
 func TestRowValuesAreHidden(t *testing.T) {
 	check := func(text string, code uint16) {
 		e := query(text, code, 0)
 		e.Writes = true
-		shown := fmt.Sprint(new(describer).access(e), new(describer).slow(e)[0].Normalized)
+		shown := fmt.Sprint(new(describer).access(e), new(describer).slow(e))
 		if strings.Contains(shown, "s3cret") || strings.Contains(shown, "4111") {
 			t.Errorf("%s with error %d: %s", text, code, shown)
 		}

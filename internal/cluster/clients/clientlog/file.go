@@ -151,7 +151,11 @@ func (f *file) add(e event) {
 
 func (f *file) encode(r api.ClientRecord) {
 	r.Time, r.Node = r.Time.UTC().Truncate(time.Microsecond), f.node
-	e := json.NewEncoder(&f.batch)
+	writeRecord(&f.batch, r)
+}
+
+func writeRecord(b *bytes.Buffer, r api.ClientRecord) {
+	e := json.NewEncoder(b)
 	e.SetEscapeHTML(false)
 	_ = e.Encode(r) // cannot fail: the fields are texts, finite numbers and a current time
 }

@@ -52,7 +52,7 @@ func matches(q *api.ClientLogQuery, r *api.ClientRecord) bool {
 		return false
 	}
 	has := func(text string) bool { return strings.Contains(strings.ToLower(text), strings.ToLower(q.Search)) }
-	return q.Search == "" || has(r.Normalized) || (!q.WithoutValues && has(string(r.Statement)))
+	return q.Search == "" || has(r.Normalized) || has(string(r.Statement))
 }
 
 func (f *filter) hasGTID(text []byte) bool {

@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/mysql/fingerprint"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
+	"github.com/phxsql/phxsql/internal/platform/rowdata"
 )
 
 // maxGroups limits the groups of one search. The statements of further groups are counted as missing.
@@ -42,6 +43,9 @@ func (s *selection) needsAll() bool {
 func (s *selection) add(r api.ClientRecord) error {
 	q := &s.query
 	r.Digest = digestOf(r.Normalized)
+	if r.Event == api.RecordQuery || r.Event == api.RecordPrepare { // a member of the previous release sends the literals
+		r.Statement = rowdata.Value(r.Normalized)
+	}
 	switch {
 	case !matches(q, &r), !strings.HasPrefix(r.Digest, strings.ToLower(q.Digest)):
 	case q.Group:

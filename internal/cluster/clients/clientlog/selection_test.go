@@ -27,9 +27,9 @@ func TestSlowQueriesAreSearchedRankedAndGrouped(t *testing.T) {
 		t.Fatalf("%+v", g)
 	}
 	for q, want := range map[api.ClientLogQuery]string{
-		{Search: "gIFT", Limit: 1}:               "[8]",
-		{Search: "gift", WithoutValues: true}:    "[]",
-		{Search: "CARTS", WithoutValues: true}:   "[8]",
+		{Search: "nOTE", Limit: 1}:               "[8]",
+		{Search: "gift"}:                         "[]",
+		{Search: "CARTS"}:                        "[8]",
 		{Schema: "hr"}:                           "[2]",
 		{Digest: groups[0].Digest[:8], Limit: 3}: "[5 2 3]",
 		{Slowest: true, Limit: 2}:                "[8 5]",

@@ -59,21 +59,24 @@ func (e *exchanger) onChanges(_ context.Context, _ paxos.NodeID, req changesRequ
 	}, nil
 }
 
-// exchange reports whether a peer has responded, and whether more changes are waiting. A new member does not know its
-// peers at first.
+// exchange reports whether it knows peers and all have responded, and whether more changes are waiting. A new
+// member does not know its peers at first.
 func (e *exchanger) exchange(ctx context.Context) (answered, more bool) {
 	users, next := e.cache.ChangedSince(e.sent, usersPerMessage)
 	e.sent, more = next, len(users) == usersPerMessage
 	req := changesRequest{Records: e.cache.RecordsOf(users...), Since: e.received, Missed: e.cache.TakeMissed()}
 	e.received = map[paxos.NodeID]cursor{}
-	for _, r := range callChanges.AskEach(ctx, e.peers, e.peers.Others(), req) {
+	others := e.peers.Others()
+	answered = len(others) > 0
+	for _, r := range callChanges.AskEach(ctx, e.peers, others, req) {
 		if r.Err != nil {
+			answered = false
 			e.received[r.Node] = req.Since[r.Node]
 			continue
 		}
 		e.cache.Merge(r.Value.Records)
 		e.received[r.Node] = r.Value.Next
-		answered, more = true, more || r.Value.More
+		more = more || r.Value.More
 	}
 	return answered, more
 }

@@ -1,39 +1,19 @@
 package passwords
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/transport"
 	"github.com/phxsql/phxsql/internal/mysql/queryevent"
-	"github.com/phxsql/phxsql/internal/platform/datadir"
-	"github.com/phxsql/phxsql/internal/platform/identity"
-	"github.com/phxsql/phxsql/internal/platform/keystore"
 	"github.com/phxsql/phxsql/internal/proxy/authcache"
 	"github.com/phxsql/phxsql/paxos"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func secretOf(t *testing.T, letter string) *identity.Secret {
-	secret, err := identity.NewSecret(bytes.Repeat([]byte(letter), 32))
-	must(t, err)
-	return secret
-}
 
 // add gives a cache the users with numbers from first up to end.
 func add(cache *authcache.Cache, first, end int) *authcache.Cache {
@@ -46,73 +26,6 @@ func add(cache *authcache.Cache, first, end int) *authcache.Cache {
 func contents(cache *authcache.Cache) string {
 	records, _ := cache.Records()
 	return fmt.Sprint(records)
-}
-
-func save(f *files, cache *authcache.Cache) error {
-	f.note(cache)
-	return f.store(cache)
-}
-
-func requireStored(t *testing.T, f *files, want *authcache.Cache) {
-	t.Helper()
-	got := authcache.New()
-	if err := newFiles(filepath.Dir(f.path), f.secret, f.keys).load(got); err != nil || contents(got) != contents(want) {
-		t.Fatalf("the files differ from the cache: %v", err)
-	}
-}
-
-func TestFailedWriteOfPasswordCacheIsRetried(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "missing")
-	f, cache := newFiles(dir, secretOf(t, "s"), nil), add(authcache.New(), 0, 1)
-	if save(f, cache) == nil {
-		t.Fatal("no error without a directory")
-	}
-	must(t, errors.Join(os.Mkdir(dir, 0o700), save(f, cache)))
-	requireStored(t, f, cache)
-}
-
-func TestFilesAreUnreadableWithoutSecretAndKeys(t *testing.T) {
-	dir, secret := t.TempDir(), secretOf(t, "s")
-	must(t, datadir.Claim(dir, 1))
-	nodeKeys, err := keystore.Open(dir, filepath.Join(t.TempDir(), "keys"))
-	must(t, err)
-	for _, keys := range []*keystore.Store{nil, nodeKeys} {
-		f, cache := newFiles(dir, secret, keys), add(authcache.New(), 0, usersPerSegment+1)
-		must(t, save(f, cache))
-		requireStored(t, f, cache)
-		for segment := range 2 {
-			if b, err := os.ReadFile(f.pathOf(segment)); err != nil || bytes.Contains(b, []byte("app00")) {
-				t.Errorf("segment %d reveals user names: %v", segment, err)
-			}
-			if _, err := newFiles(dir, secretOf(t, "x"), keys).read(segment); err == nil {
-				t.Errorf("another secret opens segment %d", segment)
-			}
-			if _, err := newFiles(dir, secret, nil).read(segment); (err == nil) != (keys == nil) {
-				t.Errorf("segment %d without the node's keys: %v", segment, err)
-			}
-		}
-	}
-}
-
-func TestFileOfEarlierReleaseIsSplitAndOneChangeWritesOneSegment(t *testing.T) {
-	const users = 10_000
-	f, cache := newFiles(t.TempDir(), secretOf(t, "s"), nil), authcache.New()
-	records, _ := add(authcache.New(), 0, users).Records()
-	must(t, errors.Join(f.write(0, records), f.load(cache), save(f, cache)))
-	requireStored(t, f, add(authcache.New(), 0, users))
-
-	f.note(add(cache, users, users+1))
-	if len(f.outdated) != 1 || slices.ContainsFunc(f.segments, func(s []string) bool { return len(s) > usersPerSegment }) {
-		t.Errorf("one more user has changed %d of %d segments", len(f.outdated), len(f.segments))
-	}
-	for more := true; more; { // all accounts are dropped
-		more, _ = cache.Review(time.Now(), func([]string) (authcache.Hashes, error) { return nil, nil })
-		must(t, save(f, cache))
-	}
-	requireStored(t, f, authcache.New())
-	if left, _ := os.ReadDir(f.dir); len(left) != 0 {
-		t.Errorf("%d empty segments remain", len(left))
-	}
 }
 
 // network connects two nodes, and counts the bytes of their calls.
