@@ -78,9 +78,6 @@ func (sh *Shared) storeGlobals(ctx context.Context, c proxy.GlobalChange) error 
 			return err
 		}
 	}
-	if err := sh.adjustValues(ctx, req.Set); err != nil {
-		return err
-	}
 	res, err := sh.requestChange(ctx, req)
 	if err != nil && strings.Contains(err.Error(), "unknown variable") { // the running server knows the variable, but its option parser does not
 		return refuse(wire.CodePrivilegeNeeded, "an option file cannot set this variable: "+err.Error(), "set it in each session")
@@ -92,17 +89,6 @@ func (sh *Shared) storeGlobals(ctx context.Context, c proxy.GlobalChange) error 
 		return api.Unavailable(problem.OptionsDiffer, "the setting is stored, but is not in effect yet: "+err.Error(), "see 'phxsql status'")
 	}
 	sh.awaitMembers(ctx, res.At) // each member's own ports enforce options such as tls_version
-	return nil
-}
-
-// adjustValues replaces each option's value with the nearest one that mysqld supports, as SET GLOBAL
-// does on a single server. The stored setting is then the one that takes effect.
-func (sh *Shared) adjustValues(ctx context.Context, set map[string]string) (err error) {
-	for name, value := range config.SharedOptions(set) {
-		if set[config.OptionKey(name)], err = mysqld.AdjustedValue(ctx, sh.o.Server.Install(), name, value); err != nil {
-			return err
-		}
-	}
 	return nil
 }
 

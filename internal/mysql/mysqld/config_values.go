@@ -30,9 +30,9 @@ func CheckValues(ctx context.Context, in install.Install, options map[string]str
 	return errors.Join(faults...)
 }
 
-// AdjustedValue returns the value that mysqld would use for an option. That is the given text, unless
+// adjustedValue returns the value that mysqld would use for an option. That is the given text, unless
 // mysqld would change its meaning.
-func AdjustedValue(ctx context.Context, in install.Install, name, value string) (string, error) {
+func adjustedValue(ctx context.Context, in install.Install, name, value string) (string, error) {
 	if value == "" || slices.Contains(dependOnFileLimit, canonical(name)) {
 		return value, nil
 	}
@@ -54,7 +54,7 @@ func AdjustedValue(ctx context.Context, in install.Install, name, value string) 
 }
 
 func checkValue(ctx context.Context, in install.Install, name, value string) error {
-	used, err := AdjustedValue(ctx, in, name, value)
+	used, err := adjustedValue(ctx, in, name, value)
 	switch {
 	case err != nil || used == value:
 		return err

@@ -95,10 +95,9 @@ func globalVariables(t *testing.T, c *drill.Cluster) {
 	direct.expect("@@GLOBAL.local_infile, @@GLOBAL.time_zone, @@GLOBAL.event_scheduler", "1 SYSTEM OFF")
 	direct.expect(persisted, "event_scheduler=OFF,long_query_time=0.5")
 	direct.exec("RESET PERSIST event_scheduler")
-	direct.exec("SET GLOBAL join_buffer_size = 1000001") // mysqld rounds the value, and the rounded value is stored
-	direct.expect("@@GLOBAL.join_buffer_size, (SELECT variable_value FROM performance_schema.persisted_variables WHERE variable_name = 'join_buffer_size')",
-		"999936 999936")
-	direct.exec("RESET PERSIST join_buffer_size")
+	direct.refused("SET GLOBAL join_buffer_size = 1000001", 1227, "would use 999936")
+	forwarded.refused("SET GLOBAL group_concat_max_len = 0", 1227, "its range is 4 to")
+	direct.expect("@@GLOBAL.group_concat_max_len", "1024")
 	direct.refused("SET GLOBAL innodb_io_capacity = 4000000000", 1227, "would exceed innodb_io_capacity_max")
 	const cpuCounters = "(SELECT MAX(status = 'enabled') FROM information_schema.innodb_metrics WHERE subsystem = 'cpu')"
 	for range 2 { // setting these variables triggers an action, so the same assignment must work twice
