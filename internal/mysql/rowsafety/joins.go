@@ -26,7 +26,7 @@ func (s Session) CheckJoins(text string) (reason string, err error) {
 		if len(b.tables) < 2 {
 			continue
 		}
-		c := &catalog{session: s, primaryKeys: map[name][]string{}}
+		c := &catalog{session: s, primaryKeys: map[name][]string{}, views: map[name]view{}}
 		c.loadSettings()
 		loaded := map[name]bool{}
 		for _, r := range b.tables {
@@ -35,8 +35,8 @@ func (s Session) CheckJoins(text string) (reason string, err error) {
 		if c.err != nil {
 			return "", c.err
 		}
-		for _, r := range b.tables {
-			switch found := c.follow(trigger{table: c.table(r.table), event: b.changes[0].event, body: &body{changes: b.changes}}); {
+		for _, changed := range slices.CompactFunc(c.throughViews(b.changes), func(a, b change) bool { return a.table == b.table }) {
+			switch found := c.follow(trigger{table: changed.table, event: b.changes[0].event, body: &body{changes: b.changes}}); {
 			case found == nil:
 			case found.corrected:
 				s.warnOfReaders("the statement", *found)
@@ -50,6 +50,7 @@ func (s Session) CheckJoins(text string) (reason string, err error) {
 }
 
 // loadAncestors reads the keys of a table, and of all parent tables whose changes cascade to it.
+// For a view, it reads the query, and does the same for the tables of that.
 func (c *catalog) loadAncestors(table name, loaded map[name]bool) {
 	if loaded[table] || c.err != nil {
 		return
@@ -59,8 +60,16 @@ func (c *catalog) loadAncestors(table name, loaded map[name]bool) {
 	if definition, c.err = c.session.definition(table); definition == nil {
 		return
 	}
+	d := ddl.Parse(definition)
+	if d.Kind == ddl.View {
+		c.views[table] = readView(definition.From(definition.Find(d.Next, "as")+1), columnList(definition, d.Next), c.session.Schema)
+		for _, r := range c.views[table].tables {
+			c.loadAncestors(c.table(r.table), loaded)
+		}
+		return
+	}
 	known := len(c.foreignKeys)
-	c.alterTable(table, ddl.Parse(definition).Clauses)
+	c.alterTable(table, d.Clauses)
 	for _, k := range slices.Clone(c.foreignKeys[known:]) {
 		if k.onUpdate != "" || k.onDelete != "" {
 			c.loadAncestors(k.parent, loaded)

@@ -90,11 +90,11 @@ func (s Session) columns(table name) ([]column, error) {
 	return columns, err
 }
 
-// definition returns the output of SHOW CREATE TABLE, or nothing for a view. Unlike a query of information_schema,
-// that statement neither begins a transaction nor makes one take its snapshot.
+// definition returns the output of SHOW CREATE TABLE for a table or view. Unlike a query of
+// information_schema, that statement neither begins a transaction nor makes one take its snapshot.
 func (s Session) definition(table name) (sqltext.Tokens, error) {
 	rows, err := s.Query("SHOW CREATE TABLE " + s.Mode.Name(table.schema) + "." + s.Mode.Name(table.name))
-	if len(rows) != 1 || len(rows[0]) != 2 { // the result for a view has more columns
+	if len(rows) != 1 || len(rows[0]) < 2 {
 		return nil, err
 	}
 	s.Mode.NoBackslashEscapes = false
