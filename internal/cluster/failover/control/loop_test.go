@@ -352,9 +352,8 @@ func TestClonedMemberIsVerifiedUnderLoad(t *testing.T) {
 	})
 }
 
-// A node with new data is not promoted as long as another voter could have verified data. If the
-// node is the only voter, it is promoted, because there is nothing to compare its data with.
-func TestSoleVoterIsPromotedWithoutVerification(t *testing.T) {
+// Only an operator can promote a node with new data, even if it is the only voter.
+func TestSoleVoterWithUnverifiedDataNeedsForcedPromotion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, l := newTestLoop(t)
 		l.post(func() { l.data.distrust() })
@@ -367,6 +366,13 @@ func TestSoleVoterIsPromotedWithoutVerification(t *testing.T) {
 		w.mu.Lock()
 		w.members.List = w.members.List[:1]
 		w.mu.Unlock()
+		settle()
+		if s := l.last.Load(); !s.Unverified || s.Serves() {
+			t.Fatalf("as the only voter: unverified %v, gate %d", s.Unverified, s.View.Gate)
+		}
+		if _, err := (&Control{l: l}).Promote(t.Context(), true); err != nil {
+			t.Fatal(err)
+		}
 		settle()
 		if s := l.last.Load(); s.Unverified || !s.Serves() {
 			t.Errorf("unverified %v, gate %d", s.Unverified, s.View.Gate)

@@ -189,7 +189,6 @@ func (l *loop) others() []decide.Peer {
 			p.Gate = a.Member.Master || a.Draining
 			p.Behind = a.Member.LagTransactions
 			p.Near = a.Near
-			p.Unverified = a.Unverified
 			p.Rank, p.ElectableIn = l.o.rank(m.ID), l.o.Peers.ElectableIn(m.ID, l.o.lease(), l.now)
 			p.Rebuilding = slices.ContainsFunc(a.Member.Problems, func(p api.Problem) bool { return p.Name == problem.Rebuilding })
 			p.Current = l.lead.epochAt != 0 && a.Counted >= l.lead.epochAt

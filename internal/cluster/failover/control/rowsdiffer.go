@@ -67,12 +67,10 @@ func (l *loop) authoritative() bool {
 // trustData marks this node's data as verified and correct. It is called when the data has become
 // the reference for the other members; see loop.authoritative.
 func (l *loop) trustData() {
-	how := "no other member has verified data to compare it with"
 	if l.data.accepted {
-		how = "an operator has promoted it without verification"
 		l.promoted()
 	}
-	l.verified(l.data.generation, how)
+	l.verified(l.data.generation, "an operator has promoted it without verification")
 	if l.data.difference() == "" {
 		return
 	}

@@ -1,10 +1,6 @@
 package decide
 
-import (
-	"slices"
-
-	"github.com/phxsql/phxsql/paxos"
-)
+import "slices"
 
 // Ineligible returns why this node's data rules out its promotion, or "". An ineligible node still
 // votes, and sends log entries to a candidate that lacks them. A node is always eligible if an
@@ -16,17 +12,12 @@ func (v *View) Ineligible() string {
 		return ""
 	case r.Differs != "":
 		return r.Differs
-	case r.Unverified && v.ImportState == ImportNone && v.verifiedMayReturn():
+	case r.Unverified && v.ImportState == ImportNone:
 		// This case excludes a cluster that replicates from an external server. There, a member
 		// with unverified data may lead, because the leader does not become the master.
-		return "its data is new and has not been verified against a master, and a member with verified data may return"
+		return "its data is new and has not been verified against a master"
 	}
 	return ""
-}
-
-// verifiedMayReturn reports whether another voter has, or may have, verified data.
-func (v *View) verifiedMayReturn() bool {
-	return slices.ContainsFunc(v.Peers, func(p Peer) bool { return p.Role == paxos.Voter && !(p.Alive && p.Unverified) })
 }
 
 // Replaceable reports whether another member is the master or could become the master.

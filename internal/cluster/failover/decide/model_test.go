@@ -292,8 +292,6 @@ func (m *model) peer(line string) {
 			p.Near = true
 		case w == "declined":
 			p.Declined = true
-		case w == "unproved":
-			p.Unverified = true
 		case w == "rebuilding":
 			p.Rebuilding = true
 		case w == "witness":

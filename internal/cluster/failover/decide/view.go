@@ -331,8 +331,6 @@ type Peer struct {
 	Current bool
 	// Applied is set if the peer has applied everything in this node's log.
 	Applied bool
-	// Unverified is set if the peer's data is new and has not been verified.
-	Unverified bool
 	// Rebuilding is set if the peer needs a clone of another member.
 	Rebuilding bool
 	// Declined is set if a recent leadership transfer to the peer has failed.

@@ -9,7 +9,7 @@
 //
 //   - It serves no reads, and is not a donor.
 //   - It does not vote, if it is a new member.
-//   - It is not promoted while a member with verified data may return.
+//   - It becomes the master only if an operator forces its promotion.
 //
 // Invariants:
 //
