@@ -33,21 +33,14 @@ type origin struct {
 	log *slog.Logger
 }
 
-// Check returns an error if the nodes must not create a new cluster. One such case is that
-// backup.target holds backups of an earlier cluster. Hosts that have lost all their disks look like
-// new hosts, so those backups are the only sign that a cluster existed.
+// Check returns an error if the nodes must not create a new cluster. Hosts that have lost all their
+// disks look like new hosts. The operator's permission must therefore be current, and backup.target
+// must hold no backups of an earlier cluster.
 func (o origin) Check(ctx context.Context) error {
-	if !o.cfg.Bootstrap.Create {
-		return hint.Add(errors.New("all hosts are empty, and bootstrap.create is false"), "attach the members' disks, or set it to true to start over")
+	if b, now := o.cfg.Bootstrap, time.Now(); !b.MayCreate(now) {
+		return creationNotAllowed(b, now)
 	}
-	if b := o.cfg.Bootstrap; b.RestoreFrom == "" {
-		if b.CreationExpired(time.Now()) {
-			return hint.Add(
-				fmt.Errorf("all hosts are empty, and bootstrap.create_until has passed (%s)", b.CreateUntil),
-				"attach the members' disks, or set bootstrap.restore_from; "+
-					"to start over without the data, remove that limit (in the Helm chart: bootstrap.create=true)",
-			)
-		}
+	if o.cfg.Bootstrap.RestoreFrom == "" {
 		if _, err := o.password(); err != nil {
 			return err
 		}
@@ -75,6 +68,17 @@ func (o origin) Check(ctx context.Context) error {
 		)
 	}
 	return nil
+}
+
+// creationNotAllowed returns the refusal for a bootstrap.create_until that is missing or has passed.
+func creationNotAllowed(b config.Bootstrap, now time.Time) error {
+	state := "is not set"
+	if b.CreateUntil != "" {
+		state = "has passed (" + b.CreateUntil + ")"
+	}
+	return hint.Add(errors.New("all hosts are empty, and bootstrap.create_until "+state), fmt.Sprintf(
+		"if a cluster has existed, attach its disks, or also set bootstrap.restore_from; to create a cluster, set bootstrap.create_until = %q "+
+			"(in the Helm chart: bootstrap.create=true), and restart the node", now.Add(time.Hour).UTC().Format(time.RFC3339)))
 }
 
 // password reads the password of the first account.

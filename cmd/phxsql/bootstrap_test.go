@@ -19,6 +19,8 @@ func TestBootstrapChecksPreconditionsOfNewCluster(t *testing.T) {
 			t.Errorf("got %v, want %q", err, want)
 		}
 	}
+	check("create_until is not set")
+	cfg.Bootstrap.CreateUntil = "9001-01-01T00:00:00Z"
 	check("read password")
 	os.WriteFile(cfg.Bootstrap.PasswordFile, []byte("short\n"), 0o600)
 	check("at least 8")
@@ -41,6 +43,7 @@ func TestBootstrapChecksPreconditionsOfNewCluster(t *testing.T) {
 	// bootstrap.restore_from. The backups in backup.target may be newer than the one to restore.
 	cfg.Bootstrap.RestoreFrom = t.TempDir()
 	check("holds backups of cluster EARLIER")
-	cfg.Bootstrap.Create = false
-	check("bootstrap.create is false")
+	// A bootstrap.restore_from that was left in the file must not bring back old data either.
+	cfg.Backup.Target, cfg.Bootstrap.CreateUntil = "", "2001-01-01T00:00:00Z"
+	check("create_until has passed")
 }

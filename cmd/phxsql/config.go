@@ -199,7 +199,8 @@ func checkCreation(c config.Config) (faults config.Faults) {
 		}
 	}
 	switch b := c.Bootstrap; {
-	case !b.Create:
+	case b.CreateUntil == "" && b.PasswordFile == "" && b.RestoreFrom == "": // the node is only meant to join
+	case b.CreateUntil != "" && !b.MayCreate(time.Now()):
 	case b.RestoreFrom != "":
 		_, err := archive.ReadKeys(b.RestoreKeyFile)
 		add("bootstrap.restore_key_file", err)

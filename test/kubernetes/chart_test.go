@@ -70,7 +70,8 @@ func TestChart(t *testing.T) {
 		"fork.from=X,fork.ordinal=1":          `["fork","--cluster","X","--donor","db-phxsql-1.shop.svc"]`,
 		"move.fromNamespace=old":              `["member","move","--former-host","db-phxsql-$(POD_INDEX).old.svc"]`,
 		"bootstrap.create=auto":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "2`,
-		"bootstrap.create=true":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: ""`,
+		"bootstrap.create=true":               `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "9999`,
+		"bootstrap.create=false":              `PHXSQL_BOOTSTRAP_CREATE_UNTIL: "1970`,
 
 		"zoneLabel=topology.kubernetes.io/zone":           "metadata.labels['topology.kubernetes.io/zone']",
 		"backup.podIdentity=true":                         "credential_source = EcsContainer",

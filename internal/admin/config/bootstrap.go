@@ -19,10 +19,9 @@ type Bootstrap struct {
 	// Members lists the hosts of all members, separated by commas. All members must use the same
 	// ports.
 	Members string `toml:"members"`
-	// Create allows the nodes to create a new cluster if none of the hosts has data.
-	Create bool `toml:"create"`
-	// CreateUntil is a deadline in RFC 3339 format. After it, a new cluster can be created only by
-	// restoring a backup. Empty means no deadline.
+	// CreateUntil is a time in RFC 3339 format, until which the nodes create a cluster if none of the
+	// hosts has data. If it is empty, they never do. Reinstalled hosts look like new ones, so the
+	// permission must expire by itself.
 	CreateUntil string `toml:"create_until"`
 	// CreateSecret makes an empty node generate the cluster secret if its file is missing. All nodes
 	// must share that file.
@@ -55,10 +54,10 @@ func (b Bootstrap) RestoreTime() (time.Time, error) {
 	return time.Parse(time.RFC3339, b.RestoreAt)
 }
 
-// CreationExpired reports whether CreateUntil has passed.
-func (b Bootstrap) CreationExpired(now time.Time) bool {
+// MayCreate reports whether CreateUntil allows the nodes to create a cluster at the given time.
+func (b Bootstrap) MayCreate(at time.Time) bool {
 	until, err := time.Parse(time.RFC3339, b.CreateUntil)
-	return err == nil && now.After(until)
+	return err == nil && !at.After(until)
 }
 
 // SplitHosts splits a list at commas and spaces.
@@ -94,8 +93,8 @@ func (c *Config) checkBootstrap(k *checker) {
 	for key, addr := range map[string]string{"advertise.peer": c.Advertise.Peer, "advertise.admin": c.Advertise.Admin} {
 		k.add(addr == "", key, "must not be set with bootstrap.members", "use advertise.host; all members listen on the same ports")
 	}
-	k.add(b.PasswordFile != "" || b.RestoreFrom != "" ||
-		!b.Create, "bootstrap.password_file", "is required to create a cluster", "specify a file with the password of bootstrap.user")
+	k.add(b.PasswordFile != "" || b.RestoreFrom != "" || !b.MayCreate(time.Now()),
+		"bootstrap.password_file", "is required to create a cluster", "specify a file with the password of bootstrap.user")
 	if b.RestoreFrom != "" {
 		_, err := ParseTarget(b.RestoreFrom)
 		k.fault("bootstrap.restore_from", err)

@@ -53,17 +53,17 @@ func TestEnvironmentVariablesOverrideConfigFile(t *testing.T) {
 func TestInvalidEnvironmentVariablesAreRejected(t *testing.T) {
 	const auto = "PHXSQL_BOOTSTRAP_PASSWORD_FILE=p PHXSQL_BOOTSTRAP_MEMBERS="
 	for variables, want := range map[string]string{
-		"PHXSQL_NODE_ID=one":                                 `not the string "one", in PHXSQL_NODE_ID`,
-		"PHXSQL_NODE_ID=1 PHXSQL_BACKUP_TRAGET=/b":           `unknown key, in PHXSQL_BACKUP_TRAGET (did you mean "backup.target"?)`,
-		"PHXSQL_NODE_ID=1 PHXSQL_ENGINE_OPTIONS_LOG_BIN=x":   "engine.options.log_bin",
-		"PHXSQL_NODE_ID=1 PHXSQL_BOOTSTRAP_RESTORE_FROM=/b":  "requires bootstrap.members",
-		"PHXSQL_BOOTSTRAP_MEMBERS=a":                         "bootstrap.password_file",
-		auto + "a,b PHXSQL_NODE_ID=1":                        "node.id: must not be set",
-		auto + "a,a":                                         "listed twice",
-		auto + "a:3308":                                      "not a host name",
-		auto + "a PHXSQL_ADVERTISE_PEER=a:1":                 "advertise.peer",
-		auto + "a PHXSQL_BOOTSTRAP_RESTORE_AT=yesterday":     "is not a time",
-		auto + "a PHXSQL_BOOTSTRAP_RESTORE_FROM=ftp://a/b/c": "bootstrap.restore_from",
+		"PHXSQL_NODE_ID=one":                                                            `not the string "one", in PHXSQL_NODE_ID`,
+		"PHXSQL_NODE_ID=1 PHXSQL_BACKUP_TRAGET=/b":                                      `unknown key, in PHXSQL_BACKUP_TRAGET (did you mean "backup.target"?)`,
+		"PHXSQL_NODE_ID=1 PHXSQL_ENGINE_OPTIONS_LOG_BIN=x":                              "engine.options.log_bin",
+		"PHXSQL_NODE_ID=1 PHXSQL_BOOTSTRAP_RESTORE_FROM=/b":                             "requires bootstrap.members",
+		"PHXSQL_BOOTSTRAP_MEMBERS=a PHXSQL_BOOTSTRAP_CREATE_UNTIL=9001-01-01T00:00:00Z": "bootstrap.password_file",
+		auto + "a,b PHXSQL_NODE_ID=1":                                                   "node.id: must not be set",
+		auto + "a,a":                                                                    "listed twice",
+		auto + "a:3308":                                                                 "not a host name",
+		auto + "a PHXSQL_ADVERTISE_PEER=a:1":                                            "advertise.peer",
+		auto + "a PHXSQL_BOOTSTRAP_RESTORE_AT=yesterday":                                "is not a time",
+		auto + "a PHXSQL_BOOTSTRAP_RESTORE_FROM=ftp://a/b/c":                            "bootstrap.restore_from",
 	} {
 		if _, err := load("", strings.Fields(variables), 0); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v", variables, err)

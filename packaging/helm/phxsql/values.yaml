@@ -21,8 +21,8 @@ auth:
   existingSecret: ""
 
 bootstrap:
-  # Create an empty cluster when all volumes are empty: true, false, or auto, which allows it only
-  # in the first hour after "helm install". A restore needs auto or true.
+  # Create or restore a cluster when all volumes are empty: true, false, or auto, which allows it
+  # only for an hour after "helm install", or after a change of the values under "restore".
   create: auto
   # An SQL file that auth.user runs once in a new cluster, but not in a restored one. Name either
   # a Secret or a ConfigMap.

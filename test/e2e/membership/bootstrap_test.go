@@ -63,6 +63,7 @@ func autoNodes(t *testing.T) ([]*autoNode, []string) {
 		n := &autoNode{t: t, dir: filepath.Join(dir, fmt.Sprint("node", i)), rw: at(0), adminAt: at(3)}
 		n.env = append(os.Environ(), "PHXSQL_NODE_DATA_DIR="+n.dir, "PHXSQL_CLUSTER_SECRET_FILE="+secret,
 			"PHXSQL_BOOTSTRAP_MEMBERS="+strings.Join(hosts, ","), "PHXSQL_BOOTSTRAP_PASSWORD_FILE="+password,
+			"PHXSQL_BOOTSTRAP_CREATE_UNTIL="+time.Now().Add(time.Hour).Format(time.RFC3339),
 			"PHXSQL_LISTEN_RW="+at(0), "PHXSQL_LISTEN_RO="+at(1), "PHXSQL_LISTEN_PEER="+at(2), "PHXSQL_LISTEN_ADMIN="+at(3),
 			"PHXSQL_ENGINE_BUFFER_POOL_SIZE="+drill.SmallBufferPool, "PHXSQL_CONSENSUS_LEASE=2s", "PHXSQL_PORT=tcp://"+at(0))
 		t.Cleanup(n.kill)

@@ -77,7 +77,7 @@ func TestBootstrapSettingsHarmfulAfterDiskLossAreReported(t *testing.T) {
 		"no record, but not first": {"b,a,c", "a,b,c", false, os.ErrPermission, ""},
 	} {
 		cfg := config.Default()
-		cfg.Bootstrap.Members = c.listed
+		cfg.Bootstrap.Members, cfg.Bootstrap.CreateUntil = c.listed, "9001-01-01T00:00:00Z"
 		self := api.Discovery{Host: "a", Hosts: cfg.Bootstrap.Hosts(), Known: config.SplitHosts(c.members)}
 		if c.committed {
 			self.Hosts = self.Known

@@ -5,12 +5,16 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/config"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 )
+
+// setupTime is how far ahead bootstrap.create_until may lie without counting as a risk.
+const setupTime = 24 * time.Hour
 
 // membershipRecordPath returns the path of the membership record, which shows that a host has been
 // a member of a cluster. The file must survive the loss of the data directory. It is therefore
@@ -52,7 +56,7 @@ func risks(cfg *config.Config, self api.Discovery, committed bool, recordErr err
 			Reason: fmt.Sprintf("bootstrap.members is %s on this node, but the cluster has %s", strings.Join(listed, ","), strings.Join(want, ",")),
 		})
 	}
-	if recordErr != nil && b.Create && b.CreateUntil == "" && cfg.Backup.Target == "" && len(listed) > 0 && listed[0] == self.Host {
+	if recordErr != nil && b.MayCreate(time.Now().Add(setupTime)) && cfg.Backup.Target == "" && len(listed) > 0 && listed[0] == self.Host {
 		ps = append(ps, api.Problem{
 			Name:   problem.CreationAllowed,
 			Reason: "if all disks were lost, this node would create an empty cluster, because it cannot record its membership elsewhere: " + recordErr.Error(),

@@ -40,7 +40,6 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- $restore := $v.bootstrap.restore -}}
 {{- $keys := dict
   "cluster_trust_secret" true
-  "bootstrap_create" (ne (toString $v.bootstrap.create) "false")
   "bootstrap_report_outdated" false
   "bootstrap_user" $v.auth.user
   "bootstrap_password_file" "/etc/phxsql/password"
@@ -167,7 +166,6 @@ spec:
         {{- if .env }}
         {{- include "phxsql.env" .root | trim | nindent 8 }}
         {{- else }}
-        - {name: PHXSQL_BOOTSTRAP_CREATE, value: "false"}
         {{- with include "phxsql.keyDir" .root }}
         - {name: PHXSQL_ENCRYPTION_KEY_DIR, value: {{ quote . }}}
         {{- end }}

@@ -1,14 +1,25 @@
 {{- $name := printf "%s-creation" (include "phxsql.name" .) -}}
-{{- $until := "" -}}
-{{- if eq (toString .Values.bootstrap.create) "auto" -}}
-{{- $kept := dig "data" "PHXSQL_BOOTSTRAP_CREATE_UNTIL" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) -}}
-{{- $until = ternary (dateInZone "2006-01-02T15:04:05Z" (dateModify "1h" now) "UTC") ($kept | default "1970-01-01T00:00:00Z") .Release.IsInstall -}}
+{{- $restore := .Values.bootstrap.restore | toJson | sha256sum -}}
+{{- $until := "1970-01-01T00:00:00Z" -}}
+{{- if eq (toString .Values.bootstrap.create) "true" -}}
+{{- $until = "9999-01-01T00:00:00Z" -}}
+{{- else if eq (toString .Values.bootstrap.create) "auto" -}}
+{{- $before := lookup "v1" "ConfigMap" .Release.Namespace $name -}}
+{{- $kept := dig "data" "PHXSQL_BOOTSTRAP_CREATE_UNTIL" "" $before -}}
+{{- $restores := and .Values.bootstrap.restore.from (ne $restore (dig "metadata" "annotations" "checksum/restore" "" $before)) -}}
+{{- if or .Release.IsInstall $restores -}}
+{{- $until = dateInZone "2006-01-02T15:04:05Z" (dateModify "1h" now) "UTC" -}}
+{{- else if and $kept (not (hasPrefix "9999" $kept)) -}}
+{{- $until = $kept -}}
 {{- end -}}
-# After this time, pods whose volumes are all empty wait instead of creating an empty cluster.
+{{- end -}}
+# After this time, pods whose volumes are all empty wait instead of creating a cluster.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: {{ $name }}
   labels: {{- include "phxsql.labels" . | nindent 4 }}
+  annotations:
+    checksum/restore: {{ quote $restore }}
 data:
   PHXSQL_BOOTSTRAP_CREATE_UNTIL: {{ quote $until }}

@@ -66,7 +66,6 @@ spec:
           args: {{ . }}
           envFrom: [{configMapRef: {name: {{ $name }}}}]
           env:
-            - {name: PHXSQL_BOOTSTRAP_CREATE, value: "false"}
             {{- with include "phxsql.keyDir" $ }}
             - {name: PHXSQL_ENCRYPTION_KEY_DIR, value: {{ quote . }}}
             {{- end }}
