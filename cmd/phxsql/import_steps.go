@@ -91,21 +91,21 @@ func importAbortCommand(io stdio) *cobra.Command {
 paused import, and cancels a cut-over that is not complete. The copied data stays in the cluster, and
 the next import from the same source reuses it. With --remove it is dropped.
 
-Point applications back at the source first: afterward, the cluster's ports lead to its own copy.
-The command is refused while clients use the read-write ports.`,
+Point applications back at the source first: afterward, the copied databases are read-only, and the
+imported accounts are locked. 'phxsql import finish --accept data_loss' opens the copy as it is.`,
 		Args: noArgs,
 	}, io.out, func(ctx context.Context, c *api.Client, _ []string) (migrate.Aborted, error) {
 		return migrate.Abort(ctx, c, req, remove, func(err error) { fmt.Fprintln(io.err, "warning:", err) })
 	}, renderAborted)
-	acceptFlag(cmd, &req.Force, "connected_clients", "abort although clients use the read-write ports; they then write to the cluster's copy")
+	acceptFlag(cmd, &req.Force, "connected_clients", "abort during an upgrade of the cluster, although the copy may then accept writes")
 	cmd.Flags().BoolVar(&remove, "remove", false, "drop everything that the import has created in the cluster")
 	return cmd
 }
 
 func renderAborted(w io.Writer, done migrate.Aborted) error {
 	if done.Source != "" {
-		fmt.Fprintf(w, "the cluster has stopped replicating from %s; its ports now serve its own data\n"+
-			"writes through the cluster no longer reach that server\n", done.Source)
+		fmt.Fprintf(w, "the cluster has stopped replicating from %s; point all applications back at that server\n"+
+			"the copy accepts no writes\n", done.Source)
 	}
 	if done.Removed > 0 {
 		fmt.Fprintf(w, "removed: %d schemas, tables, accounts and other objects\n", done.Removed)

@@ -21,7 +21,10 @@ writes fail with error 1290 and scheduled events do not run, while reads and bin
 on. The mode survives failovers and restarts. The command returns when the last write has committed.
 
 Use it before a planned switchover to a standby cluster. 'phxsql standby promote' turns it off. After the
-standby has taken over, and after a failback, 'off' is refused: both sides would accept writes.`,
+standby has taken over, and after a failback, 'off' is refused: both sides would accept writes.
+
+After an outage, a primary cluster refuses writes until its standby has connected. If that standby is
+lost, and has not been promoted, 'off' ends the wait.`,
 		ValidArgs: []string{"on", "off"},
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 || (args[0] != "on" && args[0] != "off") {

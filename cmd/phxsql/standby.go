@@ -43,8 +43,9 @@ func standbyPromoteCommand(io stdio) *cobra.Command {
 For a planned switchover, first run 'phxsql read-only on' on the primary. The command then waits for
 the last transaction, so nothing is lost. It is refused if rows differ.
 
-If the primary is lost, add --accept data_loss. Transactions that have not arrived are then missing, and the
-former primary still accepts writes if it returns: keep applications away from it.
+If the primary is lost, add --accept data_loss. Transactions that have not arrived are then missing. The
+former primary starts read-only after an outage. If it is only cut off, it accepts writes until this
+cluster reaches it.
 
 'phxsql standby rejoin' makes the former primary the standby.`,
 		Example: `  phxsql standby promote

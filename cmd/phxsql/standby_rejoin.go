@@ -17,7 +17,7 @@ func standbyRejoinCommand(io stdio) *cobra.Command {
 		Long: `Replicate from the cluster that has taken over from this one, without a new copy. If this cluster has
 transactions that the other one lacks, the command names them and changes nothing.
 
-Read-only mode stays set, so that 'phxsql import abort' cannot leave two writable clusters. The next
+Read-only mode is set, so that 'phxsql import abort' cannot leave two writable clusters. The next
 'phxsql standby promote' ends it.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -45,6 +45,9 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 		FormerSource: a.failback.FormerSource, AwaitCompleteGTIDSet: a.db.Batches.Settle,
 		Executed: streams.readPortExecuted, MasterExecuted: streams.masterExecuted,
 		Follows: streams.follows, MayRead: streams.mayRead, OtherReaders: b.otherReaders,
+		Standby: func(ctx context.Context, r binlogserver.StandbyReport) error {
+			return a.readOnly.standbys.Report(ctx, r)
+		},
 		Supersede:  func(ctx context.Context) error { return a.readOnly.supersede(ctx, "standby") },
 		ServerUUID: func() gtid.UUID { return clusterUUID(a.roster.Cluster()) }, MaxConnections: a.db.Options.ClientLimit,
 		Retention:    func() time.Duration { return a.settings.Now().Log.Period() },

@@ -29,11 +29,7 @@ func newReplicator(a *Agent) *replicator.Replicator {
 		Behind: func() uint64 { return o.last().View.Engine.Behind }, Lag: lag, Expedite: a.db.WaitExecuted,
 		Replicates: o.replicates, KeepsData: o.keepsData, WhyNotPromotable: o.unfit,
 		Members: func() []paxos.Member { return a.group.Leader().Members.List },
-		Clients: func() replicator.Clients {
-			rw := a.proxy.Stats().RW
-			return replicator.Clients{Sessions: rw.Open + rw.Waiting + rw.Deferred, Bytes: rw.FromClient}
-		},
-		Change: a.settings.Change, IsOwnAddr: o.isMemberAddr,
+		Cluster: a.roster.Cluster, Change: a.settings.Change, IsOwnAddr: o.isMemberAddr,
 		Record: a.events.Record, Logger: a.component("follower"),
 	})
 	a.db.retries = f.Retries

@@ -48,6 +48,7 @@ func Run(ctx context.Context, cfg config.Config, opt Options) error {
 		a.log.Info("node restarting")
 		a.shutdown(a.restart.DrainWait(), ctx.Done())
 		if ctx.Err() == nil {
+			a.readOnly.standbys.RecordRestart()
 			return ErrRestart
 		}
 	case <-a.tasks.ctx.Done():
@@ -125,7 +126,7 @@ func (a *Agent) start() {
 			t.cancel(err)
 		}
 	})
-	t.start(a.backups.Run, a.backups.checkAccess, a.fork.Run, a.replicator.Run, a.accounts.Run, a.db.errant.Run, a.checker.Serve)
+	t.start(a.backups.Run, a.backups.checkAccess, a.fork.Run, a.replicator.Run, a.readOnly.standbys.Run, a.accounts.Run, a.db.errant.Run, a.checker.Serve)
 
 	// Monitor and assist mysqld. A witness has no mysqld.
 	if !a.witness() {

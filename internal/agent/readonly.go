@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/replicator"
+	"github.com/phxsql/phxsql/internal/migration/standbys"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -44,12 +45,19 @@ type readOnlyMode struct {
 	fencing  *fencing
 	events   *eventscheduler.Scheduler
 	sessions *sessions.Clients
+	standbys *standbys.Guard
+	importer *replicator.Replicator
 }
 
 func newReadOnlyMode(a *Agent) *readOnlyMode {
 	m := &readOnlyMode{peers: a.peers, settings: a.settings, loop: a.loop, journal: a.journal.Journal, chosen: a.group.Chosen}
 	m.fencing, m.sessions = &a.db.fencing, a.sessions
-	m.events = &a.db.events
+	m.events, m.importer = &a.db.events, a.replicator
+	m.standbys = standbys.New(standbys.Options{
+		Self: a.cfg.Node.ID, Dir: a.cfg.Node.DataDir, Journal: m.journal, Peers: a.peers, Change: a.settings.Change, Wake: a.loop.Wake,
+		Leads:         func() bool { return a.group.Leader().Ready && a.group.LeaseValid() },
+		AwaitReadOnly: func(ctx context.Context) error { return m.await(ctx, true, time.Now()) }, Logger: a.log,
+	})
 	m.fencing.wanted = a.wantsReadOnly
 	m.fencing.drain = func() time.Duration { return a.settings.Now().Switchover.Drain.D() }
 	callReadOnly.Handle(a.peers, m.onRequest)
@@ -60,7 +68,10 @@ func newReadOnlyMode(a *Agent) *readOnlyMode {
 }
 
 // wantsReadOnly reports whether the master must refuse writes.
-func (a *Agent) wantsReadOnly() bool { return a.settings.ReadOnly() || a.retention.RefusesWrites() }
+func (a *Agent) wantsReadOnly() bool {
+	// Ask the guard first, because the promotion of a standby replaces its refusal with read-only mode.
+	return a.readOnly.standbys.RefusesWrites() || a.settings.ReadOnly() || a.retention.RefusesWrites()
+}
 
 // supersede records that an external server has replaced this cluster as the primary.
 func (m *readOnlyMode) supersede(ctx context.Context, by string) error {
@@ -87,6 +98,11 @@ func (m *readOnlyMode) onRequest(ctx context.Context, _ paxos.NodeID, req api.Re
 	if err := m.settings.ChangeReadOnly(ctx, req); err != nil {
 		return api.ReadOnlyResult{}, err
 	}
+	if !on {
+		if err := m.standbys.Dismiss(ctx, req.By); err != nil {
+			return api.ReadOnlyResult{}, err
+		}
+	}
 	if err := m.await(ctx, on, began); err != nil || !on {
 		return api.ReadOnlyResult{}, err
 	}
@@ -100,6 +116,9 @@ func (m *readOnlyMode) onRequest(ctx context.Context, _ paxos.NodeID, req api.Re
 	}
 	ended, through, err := m.events.Handover(ctx)
 	if err != nil {
+		return api.ReadOnlyResult{}, err
+	}
+	if res.LockedAccounts, err = m.importer.LockedOnSource(ctx); err != nil {
 		return api.ReadOnlyResult{}, err
 	}
 	res.EventsStartedThrough = through

@@ -245,7 +245,7 @@ func (a *Agent) Status(context.Context) (api.Status, error) {
 		})
 	}
 	failovers, _ := a.incidents.Problems()
-	st.Problems = slices.Concat(st.Problems, a.bootstrap.SQLProblems(), a.rules.Problems(), failovers)
+	st.Problems = slices.Concat(st.Problems, a.bootstrap.SQLProblems(), a.rules.Problems(), failovers, a.readOnly.standbys.Problems())
 	st.Problems = append(st.Problems, mixedVendors(st.Members)...)
 	st.Problems = append(st.Problems, a.peers.ClusterClockProblems()...)
 	if belongs {

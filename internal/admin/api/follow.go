@@ -249,8 +249,8 @@ type FollowResult struct {
 
 // FollowAbort stops replication from the source server.
 type FollowAbort struct {
-	// Force aborts the import even if clients are using the source server through the cluster's
-	// ports.
+	// Force aborts the import even if a member runs the previous release, which leaves the copy
+	// writable.
 	Force bool   `json:"force,omitempty"`
 	By    string `json:"by,omitempty"`
 }

@@ -46,7 +46,16 @@ type ReadOnlyResult struct {
 	DisabledEvents []EventName `json:"disabled_events,omitempty"`
 	// EventsStartedThrough is the latest due time for which the cluster may have started an event.
 	EventsStartedThrough time.Time `json:"events_started_through,omitzero"`
+	// LockedAccounts lists the accounts that a failback unlocks on the former source server, where
+	// the cut-over has locked them.
+	LockedAccounts []AccountName `json:"locked_accounts,omitempty"`
 	Harm
+}
+
+// AccountName names an account.
+type AccountName struct {
+	User string `json:"user"`
+	Host string `json:"host"`
 }
 
 // EventName names a scheduled event.

@@ -2,6 +2,7 @@ package settings
 
 import (
 	"context"
+	"errors"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -17,28 +18,32 @@ const ReadOnlyKey journal.Key[bool] = "read_only"
 // has been turned off, even if the mode is later turned on again.
 const supersededKey journal.Key[bool] = "read_only.superseded"
 
-func superseded(s *journal.Settings) bool {
-	return ReadOnlyKey.IsSet(s) && supersededKey.ChangedAt(s) > ReadOnlyKey.ChangedAt(s)
+// IsSuperseded reports whether a server outside this cluster has taken over the writes.
+func IsSuperseded(s *journal.Settings) bool {
+	return ReadOnlyKey.IsSet(s) && supersededKey.ChangedAt(s) >= ReadOnlyKey.ChangedAt(s)
 }
 
-// MarkSuperseded extends the settings change c to record that a server outside this cluster has
-// taken over the writes. The cluster must be in read-only mode. Afterward, only the cut-over of an
+// MarkSuperseded extends the settings change c to turn read-only mode on, and to record that a
+// server outside this cluster has taken over the writes. Afterward, only the cut-over of an
 // import or a request with --accept split_brain turns that mode off.
 func MarkSuperseded(c *entry.Change, now *journal.Settings) error {
 	switch {
 	case !ReadOnlyKey.IsSet(now):
-		return api.Refused("not_read_only", "the cluster is not in read-only mode", "run 'phxsql read-only on' first")
-	case superseded(now):
+		return errors.Join(ReadOnlyKey.Set(c, true), supersededKey.Set(c, true))
+	case IsSuperseded(now):
 		return nil
 	}
 	return supersededKey.Set(c, true)
 }
 
 // Supersede records in the replicated log that a server outside this cluster has taken over the
-// writes; see MarkSuperseded. It works only on the leader.
+// writes; see MarkSuperseded. It works only on the leader, and in read-only mode.
 func (sh *Shared) Supersede(ctx context.Context, by string) error {
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		c := entry.Change{By: by}
+		if !ReadOnlyKey.IsSet(now) {
+			return c, api.Refused("not_read_only", "the cluster is not in read-only mode", "run 'phxsql read-only on' first")
+		}
 		err := MarkSuperseded(&c, now)
 		return c, err
 	})
@@ -48,7 +53,7 @@ func (sh *Shared) Supersede(ctx context.Context, by string) error {
 // Superseded reports whether a server outside this cluster has taken over the writes.
 func (sh *Shared) Superseded() bool {
 	s, _ := sh.o.Journal.Settings()
-	return superseded(s)
+	return IsSuperseded(s)
 }
 
 // ReadOnly reports whether the cluster is in read-only mode. It reads the latest settings from the
@@ -66,7 +71,7 @@ func (sh *Shared) ChangeReadOnly(ctx context.Context, req api.ReadOnlyRequest) e
 	_, err := sh.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		c := entry.Change{By: req.By}
 		switch {
-		case !on && superseded(now) && !req.Force:
+		case !on && IsSuperseded(now) && !req.Force:
 			return c, api.Refused("superseded", "another server has taken over from this cluster, and both would accept writes",
 				"'phxsql standby rejoin' makes this cluster its standby; if the other server accepts no writes, use --accept split_brain")
 		case !on:

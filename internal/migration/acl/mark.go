@@ -29,6 +29,8 @@ type mark struct {
 	// Password holds the fingerprint of the account's credentials, if they were converted to
 	// another authentication plugin. Otherwise it is empty.
 	Password string `json:"password,omitempty"`
+	// Abandoned is true if the account is locked only because its import was aborted.
+	Abandoned bool `json:"abandoned,omitempty"`
 }
 
 func (a *Account) mark() mark {
@@ -126,12 +128,12 @@ func removeAttribute(account Name, key string) string {
 }
 
 // Unmark returns the ALTER USER statements that remove a completed import's metadata from the
-// ATTRIBUTE of each account. Metadata that is left behind is harmless.
+// ATTRIBUTE of each account, and unlock the accounts that an abort has locked.
 func Unmark(ctx context.Context, cluster Queryer) ([]string, error) {
 	accounts, err := Read(ctx, cluster)
-	var statements []string
+	statements := unlockImported(accounts)
 	for _, a := range accounts {
-		if a.mark() != (mark{}) {
+		if decode(a.Attribute)[markKey] != nil {
 			statements = append(statements, removeAttribute(a.Name, markKey))
 		}
 	}

@@ -61,6 +61,9 @@ func Open(ctx context.Context, c *mysql.Config) (*Server, error) {
 	if err == nil {
 		allowed, err = importer.MayFailBack(ctx, s.db)
 	}
+	if wire.HasCode(err, wire.CodeAccountLocked) {
+		err = hint.Add(err, lockedHint)
+	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to %s: %w", c.Addr, err), s.Close())
 	}

@@ -71,6 +71,7 @@ var checks = []check{
 	{"what is not copied", (*checker).omissions},
 	{"accounts", (*checker).accounts},
 	{"writers that read_only does not stop", (*checker).fencing},
+	{"account locks", (*checker).accountLocks},
 	{"sessions without a binary log", (*checker).unloggedSessions},
 	{"the MySQL series", (*checker).engine},
 	{"options", withoutQueries((*assessment).options)},

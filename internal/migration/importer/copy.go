@@ -111,6 +111,9 @@ func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, 
 	if err != nil {
 		return c.res, err
 	}
+	if err := reopenDatabases(ctx, c.main); err != nil {
+		return c.res, err
+	}
 	c.creator = &objectCreator{to: c.main, record: record}
 	err = c.end(ctx, c.run(ctx))
 	return c.res, err

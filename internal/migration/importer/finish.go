@@ -13,7 +13,8 @@ import (
 )
 
 // Forget cleans up after the cut-over. It drops the schema phxsql_import, which holds the import's
-// Record, and removes the import's metadata from the ATTRIBUTE of each account. It is idempotent.
+// Record, and removes the import's metadata from the ATTRIBUTE of each account. It opens the copy of
+// an aborted import for writes. It is idempotent.
 func Forget(ctx context.Context, c *Cluster) error {
 	s := c.session("0")
 	defer s.Close()
@@ -21,6 +22,9 @@ func Forget(ctx context.Context, c *Cluster) error {
 }
 
 func removeRecord(ctx context.Context, s *reconnect.Session) error {
+	if err := reopenDatabases(ctx, s); err != nil {
+		return err
+	}
 	return s.Retry(ctx, "remove the record of the import", func(conn *sql.Conn) error {
 		statements, err := acl.Unmark(ctx, conn)
 		if err != nil {
@@ -49,13 +53,16 @@ func Remove(ctx context.Context, c *Cluster) (removed int, err error) {
 func removeImport(ctx context.Context, s *reconnect.Session) (removed int, err error) {
 	var r *Record
 	var later []acl.Name
+	var abandoned []string
 	err = s.Retry(ctx, "list the imported objects", func(conn *sql.Conn) (err error) {
 		if r, err = readRecord(ctx, conn); err == nil && r != nil {
 			later, err = acl.Created(ctx, conn, r.Source)
+		} else if err == nil {
+			abandoned, err = AbandonedDatabases(ctx, conn)
 		}
 		return err
 	})
-	if err != nil {
+	if err != nil || len(abandoned) > 0 { // without a record, nothing is dropped, so the data must stay read-only
 		return 0, err
 	}
 	if r == nil { // the schema can exist without a record
@@ -63,6 +70,9 @@ func removeImport(ctx context.Context, s *reconnect.Session) (removed int, err e
 	}
 	for _, name := range later {
 		r.created[accountID(name)] = ""
+	}
+	if err := reopenDatabases(ctx, s); err != nil {
+		return 0, err
 	}
 	m := &objectCreator{to: s, record: r}
 	all := slices.Collect(maps.Keys(r.created))

@@ -210,6 +210,9 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 	}
 	end, err := setReadOnly(ctx, c, true)
 	if err == nil {
+		err = s.CheckMayUnlock(ctx, end)
+	}
+	if err == nil {
 		wait, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
 		err = s.Await(wait, failback.Position{File: end.File, Offset: end.Position})
@@ -229,7 +232,7 @@ func FinishFailback(ctx context.Context, c *api.Client, s *failback.Server, limi
 	case err != nil:
 		return err
 	}
-	if err := errors.Join(supersede(ctx, c), s.EnableEvents(ctx, end), forgetFailback(ctx, c)); err != nil {
+	if err := errors.Join(supersede(ctx, c), s.UnlockAccounts(ctx, end), s.EnableEvents(ctx, end), forgetFailback(ctx, c)); err != nil {
 		return hint.Add(err, "the source server accepts writes; repeat the command to complete the failback")
 	}
 	return s.Detach(ctx)

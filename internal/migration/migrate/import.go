@@ -132,15 +132,18 @@ func (i *Import) restored(ctx context.Context, c *api.Client) (at importer.Posit
 		return at, hint.Add(errors.New("the cluster has taken over from "+st.Ended.Source+", and would send its clients to the source server"),
 			"restore a new cluster from the backups; or, if the other cluster has taken over from this one, run 'phxsql standby rejoin'")
 	}
-	var own *gtid.Set
 	err = withTarget(ctx, c, func(to *importer.Cluster) (err error) {
+		var own *gtid.Set
 		at, own, err = importer.Restored(ctx, i.src, to)
-		return err
+		if err == nil && !own.Empty() {
+			err = refuseOwnWrites(ctx, c, own)
+		}
+		if err != nil {
+			return err
+		}
+		return importer.Reopen(ctx, to)
 	})
-	if err != nil || own.Empty() {
-		return at, err
-	}
-	return at, refuseOwnWrites(ctx, c, own)
+	return at, err
 }
 
 // refuseOwnWrites fails if one of the given transactions has changed rows of an application.

@@ -6,7 +6,10 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -19,10 +22,9 @@ const releaseTimeout = 15 * time.Second
 // AbortFollow ends the import, and returns once a master is serving. If the source might still be
 // read-only after an interrupted cut-over, the returned status reports this as a problem.
 func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.FollowStatus, error) {
-	if !req.Force {
-		if err := f.checkNoClients(ctx); err != nil {
-			return api.FollowStatus{}, err
-		}
+	if !req.Force && !f.o.Peers.AtLeast(release.V5) {
+		return api.FollowStatus{}, api.Refused("old_release", "not all members have been upgraded, so the copy may accept writes after the abort",
+			"complete the upgrade; or point all applications back at the source, and use --accept connected_clients")
 	}
 	if err := callLeader(ctx, f.node, callAbort, req); err != nil {
 		return api.FollowStatus{}, err
@@ -36,6 +38,7 @@ func (f *Replicator) AbortFollow(ctx context.Context, req api.FollowAbort) (api.
 		return res, err
 	}
 	f.mirror.awaitEvents(ctx)
+	f.reporter.awaitFinal(ctx)
 	return res, nil
 }
 
@@ -55,7 +58,8 @@ func (f *Replicator) onAbort(ctx context.Context, _ paxos.NodeID, req api.Follow
 // abort ends an import that the operator has aborted. It runs on the leader, and first waits until
 // the leader's server has applied the whole replicated log. Until then, a transaction of the source
 // could still fail to apply. The leader would have to void it (make all members skip it), which is
-// possible only while the import is active.
+// possible only while the import is active. It then closes the copy. If the servers reject that, the
+// whole cluster becomes read-only instead.
 func (f *Replicator) abort(ctx context.Context, st State) error {
 	if st.Release {
 		if err := f.cutover.release(ctx, st); err == nil || time.Since(st.Since) < releaseTimeout {
@@ -65,7 +69,16 @@ func (f *Replicator) abort(ctx context.Context, st State) error {
 	if err := f.applier.writer.interrupt(func() error { return nil }); err != nil {
 		return err
 	}
-	_ = f.applyNow(ctx, readyTimeout, f.voidedAt()) // the result is checked below, against gtid_executed
+	if f.applyNow(ctx, readyTimeout, f.voidedAt()) != nil {
+		return nil //nolint:nilerr // the next call of leaderStep tries again
+	}
+	var unclosed error
+	if s, _ := f.o.Journal.Settings(); !settings.IsSuperseded(s) { // a former primary stays read-only, and must get no transactions of its own
+		unclosed = f.closeCopy(ctx)
+	}
+	if unclosed != nil && !cannotClose(unclosed) {
+		return unclosed
+	}
 	have, err := f.o.Server.Executed(ctx)
 	if err != nil {
 		return err
@@ -75,7 +88,12 @@ func (f *Replicator) abort(ctx context.Context, st State) error {
 			return entry.Change{}, errNotApplied
 		}
 		c := endImport(systemAuthor, now)
-		err := holdEvents(now, &c)
+		err := errors.Join(holdEvents(now, &c), addFinalReport(&c, st, binlogserver.StandbyLeaves))
+		if unclosed != nil && !settings.ReadOnlyKey.IsSet(now) {
+			f.o.Logger.Error("the copy cannot be closed, so the cluster becomes read-only", telemetry.KeyError, unclosed,
+				telemetry.KeyHint, "point all applications back at the source, and run 'phxsql read-only off'")
+			err = errors.Join(err, settings.ReadOnlyKey.Set(&c, true))
+		}
 		return c, err
 	})
 	if errors.Is(err, errNotApplied) {

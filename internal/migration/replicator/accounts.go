@@ -44,6 +44,7 @@ func (m *mirror) readSourceAccounts(ctx context.Context, s *mirrorSessions) (err
 	if s.job.Source, err = acl.Read(ctx, s.source); err != nil {
 		return err
 	}
+	m.ignoreOwnLocks(s.job.Source)
 	st, _ := m.state()
 	if !st.LocksRequested && (s.cluster || reflect.DeepEqual(s.job.Source, m.observed)) {
 		return nil

@@ -14,10 +14,12 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/filter"
 	"github.com/phxsql/phxsql/internal/migration/importer"
+	"github.com/phxsql/phxsql/internal/migration/standbys"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
+	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 	"github.com/phxsql/phxsql/paxos"
@@ -44,7 +46,6 @@ func (f *Replicator) register() {
 	callResume.Handle(f.o.Peers, f.onResume)
 	callFailure.Handle(f.o.Peers, f.applier.onFailure)
 	callReach.Handle(f.o.Peers, f.onReach)
-	callClients.Handle(f.o.Peers, f.onClients)
 	callCheck.Handle(f.o.Peers, f.onCheck)
 	f.mirror.registerAccounts()
 }
@@ -80,6 +81,9 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 	if err := checkNotReplicating(current); err != nil {
 		return 0, err
 	}
+	if err := f.checkCopyIsOpen(ctx); err != nil {
+		return 0, err
+	}
 	sealed, err := f.o.Secret.Seal(passwordLabel, []byte(req.Password))
 	if err != nil {
 		return 0, err
@@ -113,17 +117,24 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 	if st.GTIDs, err = storeSet(ctx, f.o.Change, st.GTIDs); err != nil {
 		return 0, err
 	}
-	return f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
+	at, err := f.change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		if err := cmp.Or(checkNotReplicating(now), checkStored(now, st.GTIDs)); err != nil {
 			return entry.Change{}, err
 		}
 		c := endImport(req.By, now)
 		err := errors.Join(stateKey.Set(&c, st), eventsKey.Set(&c, events))
-		if req.Back && settings.ReadOnlyKey.IsSet(now) {
+		finalReportKey.Unset(&c, now)
+		lockedKey.Unset(&c, now)
+		standbys.Forget(&c, now)
+		if req.Back {
 			err = errors.Join(err, settings.MarkSuperseded(&c, now))
 		}
 		return c, err
 	})
+	if err == nil && st.Primary { // report before the command returns; the reporter repeats that, and shows a refusal
+		_ = f.account.withSource(st, func(src *source) error { return f.report(ctx, src, binlogserver.StandbyReplicates) })
+	}
+	return at, err
 }
 
 // checkNotReplicating returns an error if the cluster already has a replication source.
@@ -135,7 +146,7 @@ func checkNotReplicating(s *journal.Settings) error {
 }
 
 // probeSource verifies that the source's binary log can be read from the required position, and
-// sets st.Anchor.
+// sets st.Anchor and st.Primary.
 func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.FollowStart) (sourceInfo, error) {
 	creds := login{Addrs: st.Addrs(), User: st.User, Password: req.Password, TLS: st.TLS, CA: st.CA}
 	refused := func(err error) error {
@@ -170,7 +181,7 @@ func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.Follow
 		defer r.conn.Close() //nolint:errcheck // the connection was only used as a probe
 		_ = r.conn.SetDeadline(time.Now().Add(dialTimeout))
 		err = r.readStart()
-		st.Anchor = r.anchor()
+		st.Anchor, st.Primary = r.anchor(), r.events.trusted
 	}
 	if errors.Is(err, ErrPurged) {
 		return a, api.Refused("source_purged", err.Error(), "increase the binary log retention on the source, and run the import again")

@@ -21,5 +21,6 @@
 //   - The import ends only when the leader's server has applied the whole log.
 //   - If a cut-over makes the source read-only but does not complete, the source is made writable
 //     again.
+//   - No master serves the copy of an aborted import before that copy refuses writes.
 //   - Memory use is bounded regardless of transaction size.
 package replicator

@@ -136,6 +136,11 @@ func (m *mirror) reconcileEvents(ctx context.Context, s *mirrorSessions, final b
 	return notices, nil
 }
 
+// eventStatement returns an ALTER EVENT with the session settings that the event must keep.
+func eventStatement(e sqladmin.Event, text string) Statement {
+	return Statement{Schema: e.Schema, Text: text, SQLMode: e.SQLMode, TimeZone: e.TimeZone, Client: e.ClientID, Collation: e.CollationID}
+}
+
 const startScheduler = "phxsql config set " + config.RunEventsKey + " true"
 
 // alterEvent enables or disables a scheduled event. It does not retry a statement that the server
@@ -146,9 +151,7 @@ func (m *mirror) alterEvent(ctx context.Context, own *sql.Conn, e sqladmin.Event
 		err = m.refused[text]
 	}
 	if err == nil {
-		err = m.executeMirrored(ctx, Statement{
-			Schema: e.Schema, Text: text, SQLMode: e.SQLMode, TimeZone: e.TimeZone, Client: e.ClientID, Collation: e.CollationID,
-		})
+		err = m.executeMirrored(ctx, eventStatement(e, text))
 	}
 	if wire.IsServerError(err) {
 		m.refused[text] = err

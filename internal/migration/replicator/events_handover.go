@@ -91,8 +91,8 @@ func releaseEvents(run string) func(*journal.Settings, *entry.Change) error {
 }
 
 // holdEvents keeps the imported scheduled events from running when an import ends. It turns the
-// event scheduler off, in the same settings change that ends the import. It cannot disable the
-// individual events yet: unlike a settings change, ALTER EVENT is not possible in every state of
+// event scheduler off, in the same settings change that ends the import. It cannot rely on the
+// individual events being disabled: unlike a settings change, ALTER EVENT is not possible in every state of
 // the cluster. Later, the master disables the events and restores the scheduler's previous setting;
 // see settleEvents.
 func holdEvents(now *journal.Settings, c *entry.Change) error {

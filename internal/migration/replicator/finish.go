@@ -14,6 +14,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
@@ -92,7 +93,12 @@ func (c *cutover) takeOver(ctx context.Context, st State, r *stream, src *source
 		err = c.checkNothingFollows(ctx, st, src, last)
 	}
 	if err == nil && stopped && !r.readsCluster() {
-		h.notices = append(h.notices, src.persistReadOnly(ctx)...)
+		h.notices = append(h.notices, src.persistReadOnly(ctx, c.lockedAccounts())...)
+	}
+	if err == nil && st.Force && st.Primary { // stop the primary's writes before this cluster accepts any; conclude has a failed report repeated
+		if c.report(ctx, src, binlogserver.StandbyPromoted) == nil {
+			_, _ = c.progress.pollSource(ctx, src) // only for the list of lost transactions
+		}
 	}
 	if err == nil && stopped && r.readsCluster() {
 		var notices []api.Problem
@@ -145,6 +151,9 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
 	defer context.AfterFunc(r.ended, func() { lost(context.Cause(r.ended)) })()
+	if err := c.lockAccounts(ctx, st, src); err != nil && !st.Force {
+		return last, false, err
+	}
 	if !st.ReadOnly {
 		err = src.quiesce(ctx)
 	}
@@ -183,14 +192,28 @@ func wrapWaitError(err error) error {
 // release makes the source writable again after a failed or aborted cut-over, and then clears
 // State.Release.
 func (c *cutover) release(ctx context.Context, st State) error {
-	if err := c.account.withSource(st, func(src *source) error { return src.release(ctx, st) }); err != nil {
+	err := c.account.withSource(st, func(src *source) error {
+		if !st.ReadOnly {
+			if err := src.release(ctx, st); err != nil {
+				return err
+			}
+		}
+		return src.setLocks(ctx, c.lockedAccounts(), false)
+	})
+	if err != nil {
 		return err
 	}
-	return c.update(ctx, func(st *State) bool {
-		was := st.Release
-		st.Release = false
-		return was
+	_, err = c.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
+		is, ok := ReadState(now)
+		if !ok || !is.Release {
+			return entry.Change{}, nil
+		}
+		is.Release, is.Locks = false, false
+		change, err := stateKey.Change(systemAuthor, is)
+		lockedKey.Unset(&change, now)
+		return change, err
 	})
+	return err
 }
 
 // logContains reports whether the cluster's log holds all transactions up to the given position in
@@ -255,6 +278,9 @@ func (c *cutover) conclude(ctx context.Context, st State, complete bool, h hando
 		}
 		change := endImport(systemAuthor, now)
 		err := errors.Join(checkStored(now, stored), endedKey.Set(&change, e), h.apply(now, &change), recordCutover(c, st, left, now, &change))
+		if st.Force {
+			err = errors.Join(err, addFinalReport(&change, st, binlogserver.StandbyPromoted))
+		}
 		return change, err
 	})
 	if err == nil {

@@ -136,7 +136,7 @@ func (st *State) beginCutover(req api.FollowFinish, found fencing, notices []api
 
 // failCutover records that the cut-over in progress has failed.
 func (st *State) failCutover(why error) {
-	st.Release = !st.ReadOnly
+	st.Release = !st.ReadOnly || st.Locks
 	st.Finishing = false
 	st.Force = false
 	st.Refused = why.Error()
@@ -160,7 +160,7 @@ func (st State) refusal() error {
 
 // beginAbort records that an abort begins at the given time. It cancels a cut-over in progress.
 func (st *State) beginAbort(now time.Time) {
-	st.Release = st.mayHaveFenced()
+	st.Release = st.mayHaveFenced() || st.Locks
 	st.Aborting = true
 	st.Finishing = false
 	st.Force = false
@@ -175,10 +175,14 @@ func (st State) abortProblem() *api.Problem {
 	if !st.Release {
 		return nil
 	}
-	return &api.Problem{
+	p := &api.Problem{
 		Name: problem.SourceReadOnly, Reason: "the source was unreachable, and may still be read-only from the interrupted cut-over",
 		Hint: "run 'SET GLOBAL read_only = OFF' on " + st.Addr() + ", and on MySQL 8.0 or later 'RESET PERSIST IF EXISTS super_read_only'",
 	}
+	if st.Locks {
+		p.Hint += "; run ALTER USER ... ACCOUNT UNLOCK there for the accounts that 'phxsql config history' lists under " + string(lockedKey)
+	}
+	return p
 }
 
 // isResumable reports whether a cut-over that has run for the given time stays in progress after an
@@ -247,6 +251,9 @@ func forcedNotices(st State, answered time.Time) []api.Problem {
 		Reason: "the source was not made read-only; while it runs, and when it returns, it accepts writes that never reach the cluster",
 		Hint:   remedy.Of(problem.SourceWritable, remedy.English),
 	}}
+	if st.Primary {
+		notices[0].Reason = "if the former primary cluster still runs, it accepts writes that never reach this cluster, until this cluster reaches it"
+	}
 	if st.byPosition() {
 		// If the source has no GTIDs, the result of the cut-over already says that everything after
 		// a given binary log position may be missing. No further warning is needed.

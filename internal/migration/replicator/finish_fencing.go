@@ -68,6 +68,9 @@ func (c *cutover) checkFencing(ctx context.Context, st State, req api.FollowFini
 		if err := src.checkSoleWriter(ctx); err != nil && !req.Force {
 			return err
 		}
+		if _, err := c.accountsToLock(ctx, src, req.Accept); err != nil && !req.Force {
+			return err
+		}
 		a, err := src.info(ctx)
 		if f.readOnly, f.hadReadOnly = a.superRO, a.readOnly; err != nil || f.readOnly {
 			return err

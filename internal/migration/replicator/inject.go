@@ -29,6 +29,8 @@ type Statement struct {
 	TimeZone string
 	// Client and Collation are collation IDs; 0 stands for utf8mb4.
 	Client, Collation uint16
+
+	atAbort bool // only such statements are executed once the import is being aborted
 }
 
 // injector assigns GTID numbers to the transactions that the import itself issues.
@@ -65,7 +67,7 @@ func (a *applier) inject(ctx context.Context, s Statement) (gtid.GTID, error) {
 	own, err := gtid.ParseUUID(st.Own)
 	epoch, leads := a.o.Leads()
 	switch {
-	case err != nil || !leads || st.Aborting || a.failure.persists():
+	case err != nil || !leads || st.Aborting != s.atAbort || a.failure.persists():
 		return gtid.GTID{}, errStateChanged
 	case len(s.Schema) > math.MaxUint8 || len(s.TimeZone) > math.MaxUint8:
 		return gtid.GTID{}, errors.New("the name of the database or time zone is too long")

@@ -78,8 +78,8 @@ type Options struct {
 	Change journal.ChangeFunc
 	// IsOwnAddr reports whether an address is a client port of a member of this cluster.
 	IsOwnAddr func(addr string) bool
-	// Clients returns the current use of this node's read-write port.
-	Clients func() Clients
+	// Cluster returns the ID of this cluster.
+	Cluster func() string
 	Record  func(events.Event)
 	Logger  *slog.Logger
 }
@@ -95,6 +95,7 @@ type Replicator struct {
 	applier    applier
 	mirror     mirror
 	cutover    cutover
+	reporter   reporter
 }
 
 // New returns a Replicator, and registers its RPC handlers.
@@ -102,6 +103,7 @@ func New(o Options) *Replicator {
 	n := &node{o}
 	f := &Replicator{node: n}
 	f.account.o = &n.o
+	f.reporter.node, f.reporter.account.o = n, &n.o
 	f.applier = applier{node: n, writer: writer{to: o.Log}}
 	f.mirror = mirror{node: n, account: &f.account, applier: &f.applier}
 	f.cutover = cutover{node: n, account: &f.account, comparison: &f.comparison, mirror: &f.mirror, progress: &f.progress, status: f.Status,
@@ -129,6 +131,7 @@ func (f *Replicator) Run(ctx context.Context) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() { f.applier.watchFailures(ctx) })
+	watching.Go(func() { f.reporter.run(ctx) })
 	for ctx.Err() == nil {
 		s, changed := f.o.Journal.Settings()
 		st, ok := ReadState(s)
@@ -367,6 +370,12 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 		f.recordPosition(r)
 		f.anchor.advance(st, r.reachedAnchor())
 		f.account.reseal(ctx, now)
+		if r.readsCluster() && !now.Primary { // an earlier release has started the import
+			if err := f.update(ctx, func(st *State) bool { st.Primary = true; return true }); err != nil {
+				return err
+			}
+			now.Primary = true
+		}
 		switch {
 		case now.Finishing:
 			endComparing() // stop the comparison, because it can hold transactions back

@@ -28,7 +28,8 @@ const passwordLabel = "follow"
 // Descriptions returns the functions that format this package's settings for display in the
 // settings history. The keys are the names of the settings.
 func Descriptions() map[string]func(value string) string {
-	return map[string]func(string) string{string(stateKey): describeState, string(formerKey): describeFormer}
+	return map[string]func(string) string{string(stateKey): describeState, string(formerKey): describeFormer,
+		string(finalReportKey): describeState}
 }
 
 // systemAuthor is the author of settings changes that no operator requested.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/admin/remedy"
+	"github.com/phxsql/phxsql/internal/migration/acl"
 	"github.com/phxsql/phxsql/internal/migration/hosting"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -141,7 +142,7 @@ func (s *source) persistsReadOnly(ctx context.Context) (persisted bool, err erro
 // on MySQL 5.7. Otherwise, an application that still connects to the source could make writes that
 // are never replicated. The statement does not change the current value, because another leader may
 // have made the source writable again. Like quiesce, it ignores the cancellation of ctx.
-func (s *source) persistReadOnly(ctx context.Context) []api.Problem {
+func (s *source) persistReadOnly(ctx context.Context, locked []acl.Name) []api.Problem {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), queryTimeout)
 	defer cancel()
 	var a sourceInfo
@@ -153,6 +154,9 @@ func (s *source) persistReadOnly(ctx context.Context) []api.Problem {
 	switch {
 	case a.superRO:
 		return nil
+	case len(locked) > 0:
+		reason = "its MySQL version lacks SET PERSIST; root, the import's account and scheduled events could then write, " +
+			"and these accounts are locked there until a failback: " + listAccounts(locked)
 	case wire.HasCode(err, wire.CodeSyntax):
 		reason = "its MySQL version lacks SET PERSIST"
 	case wire.HasCode(err, wire.CodePrivilegeNeeded):

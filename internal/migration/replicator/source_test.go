@@ -25,7 +25,7 @@ func TestPersistedReadOnlyModeIsUndoneByRelease(t *testing.T) {
 	if err := src.quiesce(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if notices := src.persistReadOnly(ctx); notices != nil {
+	if notices := src.persistReadOnly(ctx, nil); notices != nil {
 		t.Fatal(notices)
 	}
 	expect("1 ON")
@@ -33,7 +33,7 @@ func TestPersistedReadOnlyModeIsUndoneByRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("0")
-	if notices := src.persistReadOnly(ctx); notices == nil { // as a former leader might
+	if notices := src.persistReadOnly(ctx, nil); notices == nil { // as a former leader might
 		t.Error("a writable source is not reported")
 	}
 	expect("0 OFF")

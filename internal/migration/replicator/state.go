@@ -28,6 +28,9 @@ type State struct {
 	// cluster. The leader can replicate from any of them.
 	Others []string `json:"others,omitempty"`
 
+	// Primary is true once the source is known to be a PhxSQL cluster; see reporter.
+	Primary bool `json:"primary,omitempty"`
+
 	// GTIDs is the GTID set that the cluster's copy of the data contained when replication began.
 	// It is empty if the source has no GTIDs. A large set is stored in separate settings, and this
 	// field then refers to them. State.initial returns the set in either case.
@@ -90,11 +93,13 @@ type State struct {
 	// read_only does not apply to. From then on, the cluster does not copy the locks of those
 	// accounts, nor a stop of the source's event scheduler.
 	LocksRequested bool `json:"locks_requested,omitempty"`
+	// Locks is true while lockedKey lists accounts that a cut-over may have locked on the source.
+	Locks bool `json:"locks,omitempty"`
 	// Aborting is true if the operator has aborted the import. The import ends once the leader's
 	// server has applied the whole log.
 	Aborting bool `json:"aborting,omitempty"`
 	// Release is true if the source must be made writable again, because a failed or aborted
-	// cut-over might have left it read-only.
+	// cut-over might have left it read-only, or its accounts locked.
 	Release bool `json:"release,omitempty"`
 	// Refused is the reason why the last cut-over failed, and Hint is the remedy.
 	Refused string `json:"refused,omitempty"`

@@ -51,7 +51,7 @@ func (f *Replicator) Status() *api.FollowStatus {
 	if p != nil && leads {
 		s.Problem = pausedProblem(p)
 	}
-	s.Skipped, s.Notices = slices.Clone(s.Skipped), f.mirror.notices()
+	s.Skipped, s.Notices = slices.Clone(s.Skipped), append(f.mirror.notices(), f.reporter.notices()...)
 	s.State, s.Source = api.FollowRunning, st.Addr()
 	if st.Finishing {
 		s.State = api.FollowFinishing

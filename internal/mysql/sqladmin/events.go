@@ -13,6 +13,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/reconnect"
 	"github.com/phxsql/phxsql/internal/mysql/sqltext"
 	"github.com/phxsql/phxsql/internal/mysql/table"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 )
 
@@ -61,6 +62,12 @@ type Event struct {
 // must restore the status that the event had on the source.
 func (e Event) replicated() bool {
 	return e.Status == "REPLICA_SIDE_DISABLED" || e.Status == "SLAVESIDE_DISABLED"
+}
+
+// staysInactive reports whether the failure to disable or drop the event is harmless: its database is
+// read-only, and its status keeps it from running.
+func (e Event) staysInactive(err error) bool {
+	return e.replicated() && wire.HasCode(err, wire.CodeSchemaReadOnly)
 }
 
 // Events manages the scheduled events of a server.
@@ -181,7 +188,8 @@ func (t Takeover) apply(ctx context.Context, conn *sql.Conn, events []Event) err
 	for _, e := range events {
 		action := t.decide(e)
 		if action == dropEvent { // IF EXISTS, because a former master drops it unlogged when it restarts
-			if _, err := conn.ExecContext(ctx, "DROP EVENT IF EXISTS "+sqltext.Name(e.Schema)+"."+sqltext.Name(e.Name)); err != nil {
+			_, err := conn.ExecContext(ctx, "DROP EVENT IF EXISTS "+sqltext.Name(e.Schema)+"."+sqltext.Name(e.Name))
+			if err != nil && !e.staysInactive(err) {
 				failed = append(failed, fmt.Errorf("drop event %s.%s: %w", e.Schema, e.Name, err))
 			}
 		} else if action != keepEvent {
@@ -272,6 +280,9 @@ func AlterEvents(ctx context.Context, conn *sql.Conn, events []Event, enable fun
 	for i, e := range events {
 		if failed[i] == nil {
 			failed[i] = e.alter(ctx, conn, texts[i])
+		}
+		if !enable(e) && e.staysInactive(failed[i]) {
+			failed[i] = nil
 		}
 		if failed[i] != nil {
 			failed[i] = fmt.Errorf("alter event %s.%s: %w", e.Schema, e.Name, failed[i])

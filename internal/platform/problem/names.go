@@ -183,6 +183,8 @@ var (
 	NotFollowed               = declare("not_followed", Fault, redacted)
 	SourceRefuses             = declare("source_refuses", Fault, redacted)
 	ImportPaused              = declare("import_paused", Fault, redacted)
+	StandbyAwaited            = declare("standby_awaited", Fault, public)
+	StandbyUnknown            = declare("standby_unknown", CommandNotice, redacted)
 	NotTakenOver              = declare("not_taken_over", Fault, redacted)
 	PasswordNeeded            = declare("password_needed", CommandNotice, redacted)
 	UnmatchedHost             = declare("unmatched_host", CommandNotice, redacted)

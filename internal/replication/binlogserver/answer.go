@@ -34,6 +34,8 @@ func (s *Server) statement(ctx context.Context, x Session, st statement, text st
 		return writeResultSet(x, []column{{"Variable_name", typeText}, {"Value", typeText}}, nil)
 	case statementSupersede:
 		return s.supersede(ctx, x)
+	case statementStandby:
+		return s.standby(ctx, x, st.rest)
 	case statementCutover:
 		return s.showCutover(x, st.column)
 	case statementReplicas, statementSlaveHosts:

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -87,6 +88,8 @@ type Options struct {
 	// Supersede, if set, records that a standby cluster is taking over from this cluster; see
 	// SupersedeStatement.
 	Supersede func(ctx context.Context) error
+	// Standby, if set, receives the reports of standby clusters.
+	Standby func(context.Context, StandbyReport) error
 	// AwaitCompleteGTIDSet, if set, waits until the server's gtid_executed has none of the
 	// temporary gaps that arise when a follower applies several transactions as one batch. It is
 	// called before a binary log position is derived from gtid_executed, as for SHOW BINARY LOG
@@ -167,6 +170,8 @@ func (s *Server) taken(script *sqltext.Script, command byte) statement {
 			takes = len(st.rest) == 0
 		case statementSupersede:
 			takes = len(st.rest) == 0 && s.o.Supersede != nil
+		case statementStandby:
+			takes = s.o.Standby != nil
 		case statementGTIDMode:
 			takes = len(st.rest) == 0 && s.formerSource() != nil
 		}
@@ -239,7 +244,10 @@ func queryOf(x Session) query {
 	}
 }
 
-func (run query) mayRead() error {
+func (run query) mayRead() error { return run.needs("REPLICATION SLAVE", rewrite.ReadPrivilege) }
+
+// needs returns an error unless the account has one of the global privileges. The error names the first.
+func (run query) needs(anyOf ...string) error {
 	grants, err := run("SHOW GRANTS")
 	if err != nil {
 		return err
@@ -250,11 +258,10 @@ func (run query) mayRead() error {
 			continue
 		}
 		for p := range strings.SplitSeq(strings.TrimPrefix(privileges, "GRANT "), ",") {
-			switch strings.TrimSpace(p) {
-			case rewrite.ReadPrivilege, "REPLICATION SLAVE", "ALL PRIVILEGES":
+			if p = strings.TrimSpace(p); p == "ALL PRIVILEGES" || slices.Contains(anyOf, p) {
 				return nil
 			}
 		}
 	}
-	return refusal(wire.CodePrivilegeNeeded, stateDenied, "Access denied; you need (at least one of) the REPLICATION SLAVE privilege(s) for this operation")
+	return refusal(wire.CodePrivilegeNeeded, stateDenied, "Access denied; you need (at least one of) the %s privilege(s) for this operation", anyOf[0])
 }

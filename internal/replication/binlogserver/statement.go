@@ -23,6 +23,7 @@ const (
 	statementCutover
 	statementSnapshot
 	statementSupersede
+	statementStandby
 )
 
 // statement is a statement that this package handles.
@@ -50,6 +51,7 @@ var statementPrefixes = []struct {
 	{[]string{"select", "@@", "global", ".", "gtid_mode"}, statementGTIDMode},
 	{[]string{"select", "@@", "global", ".", "phxsql_cutover_gtids"}, statementCutover},
 	{[]string{"do", "@@", "global", ".", "phxsql_supersede"}, statementSupersede},
+	{[]string{"do", "@@", "global", ".", "phxsql_standby"}, statementStandby},
 }
 
 // maxTokens is greater than the number of tokens in any statement that this package handles, except

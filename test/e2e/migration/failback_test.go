@@ -16,6 +16,7 @@ import (
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -56,6 +57,7 @@ func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
 	r := &failbackRun{t: t, ctx: fixture.Timeout(t, 10*time.Minute), legacy: series == "5.7", gtids: gtids}
 	r.source = mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, series)}, TCP: true, Args: args})
 	r.source.Exec(t, "CREATE USER mover IDENTIFIED BY 'secret-1', app IDENTIFIED BY 'secret-2'", "GRANT ALL ON *.* TO mover",
+		"CREATE USER web IDENTIFIED BY 'secret-1', retired IDENTIFIED BY 'secret-1'", "GRANT INSERT ON shop.* TO web, retired",
 		"CREATE DATABASE shop", "CREATE TABLE shop.t (id INT PRIMARY KEY)", "INSERT INTO shop.t VALUES (1)",
 		"CREATE EVENT shop.daily ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1",
 		"CREATE TABLE shop.halves (id INT PRIMARY KEY, half DOUBLE AS (id / 2) STORED)",
@@ -74,7 +76,6 @@ func (r *failbackRun) run() {
 	copied := fixture.PlantEvents(t, r.source.DB, "ev_copied", "mover")
 	fixture.MustRun(t, r.ctx, r.cluster, "import", "--source", to, "--exclude", "archive.log")
 	replicated := fixture.PlantEvents(t, r.source.DB, "ev_replicated", "mover")
-	r.abortIsRefusedWithClient()
 	r.source.Exec(t, "SET GLOBAL super_read_only = ON")
 	if out, err := r.cluster.Run(r.ctx, "import", "finish"); err != nil || strings.Contains(out, "read_only_not_persisted") != r.legacy {
 		t.Fatalf("%v\n%s", err, out)
@@ -124,9 +125,11 @@ func (r *failbackRun) run() {
 	if err := r.source.Restart(r.ctx); err != nil {
 		t.Fatal(err)
 	}
+	r.lockedOnSource(r.legacy) // MySQL 5.7 has forgotten super_read_only
 	if r.legacy {
 		r.source.Exec(t, "SET GLOBAL super_read_only = ON")
 	}
+	r.write("ALTER USER retired ACCOUNT LOCK")
 	r.write("INSERT INTO shop.t (id) VALUES (5)", "CREATE DEFINER = ghost TRIGGER shop.orphan BEFORE DELETE ON shop.halves FOR EACH ROW DO 1")
 	testenv.EventuallyNil(t, "the failback", func() error { // retry, because the failback is refused until the source server has reconnected
 		out, err := r.cluster.Run(r.ctx, "import", "failback", "finish", "--source", to)
@@ -139,6 +142,7 @@ func (r *failbackRun) run() {
 		return nil
 	})
 	r.verify()
+	r.lockedOnSource(false)
 	for _, events := range []fixture.EventProbe{copied, replicated, returned} {
 		events.Check(r.source.DB)
 	}
@@ -155,18 +159,14 @@ func (r *failbackRun) refused(message string, args ...string) {
 	}
 }
 
-// abortIsRefusedWithClient checks that 'import abort' is refused while the cluster forwards a
-// client's session to the source server. After an abort, that client would write to the cluster's
-// copy instead.
-func (r *failbackRun) abortIsRefusedWithClient() {
-	db := fixture.OpenAs(r.t, r.cluster.Nodes[len(r.cluster.Nodes)-1].RW, "mover", "secret-1")
+// lockedOnSource checks whether the application's account is locked on the source server.
+func (r *failbackRun) lockedOnSource(want bool) {
+	r.t.Helper()
+	db := fixture.OpenAs(r.t, r.source.Addr, "web", "secret-1")
 	defer db.Close()
-	source := r.value(r.source.DB, "SELECT @@server_uuid")
-	testenv.Eventually(r.t, "a session on the source", func() bool {
-		var uuid string
-		return db.QueryRowContext(r.ctx, "SELECT @@server_uuid").Scan(&uuid) == nil && uuid == source
-	})
-	r.refused("they would write to the copy", "import", "abort")
+	if _, err := db.ExecContext(r.ctx, "DO 1"); wire.HasCode(err, wire.CodeAccountLocked) != want || (!want && err != nil) {
+		r.t.Fatalf("a login at the source server: %v", err)
+	}
 }
 
 // refusedIfChangesAreDiscarded changes the options of the source server while it replicates.
@@ -336,6 +336,7 @@ func (r *failbackRun) verify() {
 		"SELECT GROUP_CONCAT(event_name ORDER BY event_name) FROM information_schema.events WHERE status = 'ENABLED' AND event_name <> 'future'": "added,daily",
 		"SELECT HEX(routine_name) FROM information_schema.routines WHERE routine_schema = 'shop'":                                                "636166C3A9",
 		"SELECT CONCAT(process_priv, repl_slave_priv, reload_priv) FROM mysql.user WHERE user = 'app'":                                           "YYN",
+		"SELECT account_locked FROM mysql.user WHERE user = 'retired'":                                                                           "Y",
 		"SELECT COUNT(*) FROM mysql.user WHERE user LIKE 'cluster-%' OR user = 'root' AND host = '%'":                                            "0",
 	} {
 		if got := r.value(r.source.DB, query); got != want {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/harness/testenv"
+	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
 
@@ -79,8 +80,24 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	source.server.Exec(t, "CREATE USER u_new IDENTIFIED WITH sha256_password BY 'new'", "GRANT SELECT, INSERT ON *.* TO u_new")
 	shows(own, users, "u_both,u_former,u_new,u_web")
 	reset(true, "u_web@%", "u_web", "wp")
+	const write = "INSERT INTO shop.ticks VALUES ()"
+	connected, err := fixture.OpenAs(t, node.RW, "u_web", "wp").Conn(ctx)
+	fixture.NoError(t, err)
+	defer connected.Close()
+	_, err = connected.ExecContext(ctx, write)
+	fixture.NoError(t, err)
 	run(true, "", "import", "abort")
-	shows(own, events, "ON: own ENABLED,parked DISABLED,tick DISABLED,was_off DISABLED,was_on DISABLED")
+	if _, err := connected.ExecContext(ctx, write); err == nil {
+		t.Error("a connected session writes after the abort")
+	}
+	fixture.NoError(t, node.KillServer())
+	testenv.EventuallyNil(t, "a write to the cluster's own data", func() error { return c.Exec(ctx, "CREATE TABLE IF NOT EXISTS local.t (id INT PRIMARY KEY)") })
+	if err := c.Exec(ctx, write); !wire.HasCode(err, wire.CodeSchemaReadOnly) {
+		t.Errorf("the cluster's own account writes to the copy: %v", err)
+	}
+	const locked = "SELECT GROUP_CONCAT(user ORDER BY user) FROM mysql.user WHERE user LIKE 'u\\_%' AND account_locked = 'Y'"
+	shows(own, locked, "u_former,u_new,u_web")
+	shows(own, "SELECT CONCAT(@@event_scheduler, ': ', GROUP_CONCAT(event_name)) FROM information_schema.events WHERE status = 'ENABLED'", "ON: own")
 	run(false, "has not taken over", "import", "finish")
 	inCluster("DROP EVENT local.own")
 
@@ -95,6 +112,8 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	reset(true, "u_late@%", "u_late", "late")
 	reset(true, "u_both@%", "u_both", "of the source")
 	source.server.Exec(t, "RENAME USER u_late TO u_last")
+	run(false, "GRANT CREATE USER", "import", "finish")
+	source.server.Exec(t, "GRANT CREATE USER ON *.* TO "+moverUser)
 	res, err := finishWhenCaughtUp(ctx, c)
 	if err != nil || len(res.Notices) != 2 || !strings.Contains(res.Notices[0].Reason, "shop.tick, shop.was_off") ||
 		res.Notices[1].Name != "read_only_not_persisted" {
@@ -102,6 +121,8 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	}
 	t.Logf("writes were paused for %v", time.Duration(res.Pause))
 	shows(own, users, "u_both,u_last,u_new,u_web")
+	shows(own, locked, "")
+	shows(source.own, locked, "u_new,u_web")
 	for user, password := range map[string]string{"u_web": "wp", "u_last": "late", "u_both": "of the source", moverUser: sourcePassword} {
 		shows(fixture.OpenAs(t, node.RW, user, password), "SELECT COUNT(id) >= 0 FROM shop.ticks", "1")
 	}

@@ -348,7 +348,11 @@ func (m *migration) finish(v victim) (killed bool, err error) {
 		defer m.load.pause()()
 	}
 	began := time.Now()
-	c := m.background("import", "finish")
+	args := []string{"import", "finish"}
+	if m.source == "5.7" { // the source gets super_read_only as an option, so that its accounts stay comparable; see migrationSource.fenced
+		args = append(args, "--accept", "read_only_not_persisted")
+	}
+	c := m.background(args...)
 	if m.action == unloggedLate {
 		m.writeAfterComparison(c, began)
 	}

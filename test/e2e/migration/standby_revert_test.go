@@ -32,6 +32,7 @@ func TestStandbyStopsReplicatingAfterPrimaryRevertsToOldSnapshot(t *testing.T) {
 		fixture.NoError(t, offline())
 		fixture.NoError(t, node.Start())
 		fixture.NoError(t, primary.WaitServing(ctx))
+		testenv.Eventually(t, "the standby's report", func() bool { return fixture.CheckValue(primary, node, "SELECT @@GLOBAL.super_read_only", "0") == nil })
 	}
 	replicated := func() (rows string) {
 		db := fixture.OpenAs(t, standby.Nodes[0].RO, "mover", "secret-1")

@@ -139,9 +139,8 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	if err := first.Nodes[0].Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := first.WaitHealthy(ctx); err != nil {
-		t.Fatal(err)
-	}
+	requireReadOnly(t, ctx, first, "INSERT INTO shop.t VALUES (3)")
+	requireSuperseded(t, ctx, first)
 	if err := follow(first, second, res.GTIDs, true); err != nil {
 		t.Fatal(err)
 	}
@@ -167,16 +166,15 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	if err := second.Nodes[0].Start(); err != nil {
 		t.Fatal(err)
 	}
-	if err := second.WaitHealthy(ctx); err != nil {
-		t.Fatal(err)
-	}
+	requireSuperseded(t, ctx, second)
 	if err := follow(second, first, res.GTIDs, true); err == nil || !strings.Contains(err.Error(), "without these transactions") {
 		t.Errorf("a cluster with %s follows one that had %s: %v", only, res.GTIDs, err)
 	}
 
 	// A standby sends SupersedeStatement to tell its primary that it is taking over. The primary
 	// then refuses to leave read-only mode. A writable primary must reject the statement, because
-	// the standby's account could otherwise stop the primary's writes.
+	// any reader of the binary log could otherwise stop the primary's writes.
+	fixture.MustRun(t, ctx, second, "read-only", "off", "--accept", "split_brain")
 	site := fixture.OpenAs(t, second.Nodes[0].RW, "site", "secret-1")
 	if _, err := site.ExecContext(ctx, binlogserver.SupersedeStatement); err == nil || !strings.Contains(err.Error(), "not in read-only mode") {
 		t.Errorf("superseding a writable cluster: %v", err)
@@ -187,6 +185,19 @@ func TestStandbyClusterTakesOver(t *testing.T) {
 	}
 	if out, err := second.Run(ctx, "read-only", "off"); err == nil || !strings.Contains(err.Error(), "has taken over") {
 		t.Errorf("a superseded cluster resumes writes: %v\n%s", err, out)
+	}
+}
+
+// requireSuperseded waits until a former primary has learned of the promotion of its standby.
+func requireSuperseded(t *testing.T, ctx context.Context, c *drill.Cluster) {
+	t.Helper()
+	testenv.Eventually(t, "read-only mode", func() bool {
+		st, err := c.Status(ctx)
+		return err == nil && st.ReadOnly
+	})
+	fixture.NoError(t, c.WaitHealthy(ctx))
+	if out, err := c.Run(ctx, "read-only", "off"); err == nil || !strings.Contains(err.Error(), "has taken over") {
+		t.Fatalf("the former primary resumes writes: %v\n%s", err, out)
 	}
 }
 

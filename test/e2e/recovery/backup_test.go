@@ -49,6 +49,11 @@ func refuseStandbyInUse(t *testing.T, s *fixture.Backup, n *drill.Node) {
 	db, err := s.Cluster.Open(n.RW, "site")
 	fixture.NoError(t, err)
 	defer db.Close()
+	fixture.MustRun(t, ctx, s.Cluster, "import", "abort", "--remove", "--config", n.Config()) // there is no copy to remove
+	if _, err := db.ExecContext(ctx, "REPLACE INTO t VALUES (8)"); err == nil {
+		t.Error("an aborted standby accepts a write")
+	}
+	fixture.MustRun(t, ctx, s.Cluster, "import", "finish", "--accept", "data_loss", "--config", n.Config())
 	_, err = db.ExecContext(ctx, "REPLACE INTO t VALUES (8)")
 	fixture.NoError(t, err)
 	out, err := s.Cluster.Run(ctx, "import", "--config", n.Config(), "--source", s.Cluster.User+"@"+s.Cluster.Nodes[0].RW, "--no-copy")
