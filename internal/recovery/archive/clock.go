@@ -8,13 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/paxos"
 )
 
-// maxClockSkew is how far commit times may go backward without being recorded as a clockStep, and
-// how far a clockStep may precede the time to restore without causing a refusal. A restore can
-// therefore omit commits from at most twice this period before that time.
+// maxClockSkew is how far commit times may go backward without being recorded as a clockStep.
 const maxClockSkew = 5 * time.Second
 
 // ErrClockStep means that no position in the log separates the commits before a time from those
@@ -74,16 +73,46 @@ func (a *Archive) RecordClockSteps(ctx context.Context, c *Clock, e paxos.Entry)
 	return nil
 }
 
-// checkClock fails if the log after the first keep transactions of instance i has a commit from
-// well before the time to restore.
-func (l *Log) checkClock(i paxos.Instance, keep int) error {
-	for _, c := range l.clockSteps {
-		if (c.instance > i || (c.instance == i && c.index >= keep)) && l.moment.At.Sub(c.committed) > maxClockSkew {
-			return hint.Add(fmt.Errorf("%w: position %d was committed after %v, but the later position %d at %v",
-				ErrClockStep, i, l.moment, c.instance, RecoveryTarget{At: c.committed.In(l.moment.At.Location())}),
-				"a master's clock was wrong, or the log was imported from MySQL 5.7, which records when statements begin; "+
-					"select the position with --before, using a GTID from 'phxsql log find' or 'phxsql log dump'")
+// checkClock fails if the log has a commit from up to the time to restore behind the cut, which lies
+// after the first keep transactions of instance i.
+//
+// Commit times that go backward by at most maxClockSkew have no marker. The check therefore reads on
+// until the times are that far past the time to restore, and no marker leads back into that period.
+func (l *Log) checkClock(ctx context.Context, c *cutter, i paxos.Instance, keep int) error {
+	if l.moment.At.IsZero() || l.ignoresClock {
+		return nil
+	}
+	horizon, through := l.moment.At.Add(maxClockSkew), i
+	for _, s := range l.clockSteps {
+		switch behind := s.instance > i || (s.instance == i && s.index >= keep); {
+		case !behind || s.committed.After(horizon):
+		case !s.committed.After(l.moment.At):
+			return l.clockError(c, s.committed)
+		default:
+			through = max(through, s.instance)
 		}
 	}
+	isRead := c.first != (gtid.GTID{}) // otherwise the log continues with other keys
+	for next := i + 1; isRead && c.omitted.IsZero() && next <= l.end && (next <= through || !c.last.After(horizon)); next++ {
+		_, _, err := c.at(next)
+		if _, gap := errors.AsType[*GapError](err); gap || IsLost(err) || errors.Is(err, ErrWrongKey) || errors.Is(err, ErrKeyNotCached) || errors.Is(err, ErrMixed) {
+			break // the restorable log ends here
+		}
+		if err := errors.Join(err, ctx.Err()); err != nil {
+			return err
+		}
+	}
+	if !c.omitted.IsZero() {
+		return l.clockError(c, c.omitted)
+	}
 	return nil
+}
+
+func (l *Log) clockError(c *cutter, omitted time.Time) error {
+	advice := "select the position with --before, using a GTID from 'phxsql log find' or 'phxsql log dump'"
+	if c.first != (gtid.GTID{}) {
+		advice = fmt.Sprintf("--before %v restores everything before the first commit after that time; 'phxsql log find' shows the GTIDs of later ones", c.first)
+	}
+	return hint.Add(fmt.Errorf("%w: a commit at %v follows one that is later than %v", ErrClockStep, RecoveryTarget{At: omitted.In(l.moment.At.Location())}, l.moment),
+		"the masters' clocks differed, or the log was imported from MySQL 5.7, which records when statements begin; "+advice)
 }

@@ -27,22 +27,23 @@ type Inventory struct {
 	CopyBytes, LogBytes int64
 	Objects             int
 
-	archive     *Archive
-	keys        KeyHistory
-	runs        map[string][]Span      // the ranges that intact log objects cover, in order, by the fingerprint of their keys
-	suspect     []Span                 // the log objects that were known to be damaged when they were listed
-	lastLogged  paxos.Instance         // the last instance of any log object
-	parts       map[string]storedParts // by backup name
-	completions []completionMarker
-	keyMarkers  []keyMarker
-	repairs     []Repair
-	clockSteps  []clockStep
-	longTerm    map[string]bool  // IDs of the full backups that are marked as long-term; see longTermPath
-	marks       []string         // paths of the objects that have a damage marker, even if the marker is obsolete
-	marked      []string         // those of them whose marker is in effect
-	damaged     map[string]error // the known damage, by object path
-	checked     bool             // whether the damage is the result of Check
-	currentErr  error
+	archive      *Archive
+	keys         KeyHistory
+	runs         map[string][]Span      // the ranges that intact log objects cover, in order, by the fingerprint of their keys
+	suspect      []Span                 // the log objects that were known to be damaged when they were listed
+	lastLogged   paxos.Instance         // the last instance of any log object
+	parts        map[string]storedParts // by backup name
+	completions  []completionMarker
+	keyMarkers   []keyMarker
+	repairs      []Repair
+	clockSteps   []clockStep
+	ignoresClock bool             // see IgnoreClockSteps
+	longTerm     map[string]bool  // IDs of the full backups that are marked as long-term; see longTermPath
+	marks        []string         // paths of the objects that have a damage marker, even if the marker is obsolete
+	marked       []string         // those of them whose marker is in effect
+	damaged      map[string]error // the known damage, by object path
+	checked      bool             // whether the damage is the result of Check
+	currentErr   error
 }
 
 // storedParts summarizes the data parts of a full backup.
@@ -187,7 +188,7 @@ func (v *Inventory) IgnoreDamageMarkers() { clear(v.damaged) }
 func (v *Inventory) IgnoreRepairs() { v.repairs = nil }
 
 // IgnoreClockSteps allows a restore to a time to omit later transactions with earlier commit times.
-func (v *Inventory) IgnoreClockSteps() { v.clockSteps = nil }
+func (v *Inventory) IgnoreClockSteps() { v.ignoresClock = true }
 
 // intact returns the ranges of the log objects that are not known to be damaged.
 func (v *Inventory) intact() []Span {

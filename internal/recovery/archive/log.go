@@ -36,9 +36,10 @@ type Log struct {
 	end     paxos.Instance // last instance before the first gap
 	gap     *GapError      // the gap after end; nil if end is the end of the archive
 
-	clockSteps []clockStep
-	keyHistory KeyHistory
-	onRelease  func(string) error
+	clockSteps   []clockStep
+	ignoresClock bool
+	keyHistory   KeyHistory
+	onRelease    func(string) error
 
 	reading    sync.Mutex     // held while an object is read; guards the fields below
 	spans      []Span         // the log objects listed so far, ordered by their last instance; nil until the first read
@@ -65,7 +66,7 @@ func (v *Inventory) Log(ctx context.Context, base journal.Base, m RecoveryTarget
 	r := v.contiguousFrom(v.intact(), base.Next)
 	return &Log{
 		archive: v.archive, keys: keys, base: base, moment: m, to: r.to, end: r.last, gap: r.gap, unreadable: map[Span]error{},
-		clockSteps: v.clockSteps, keyHistory: v.keys, ctx: ctx, chosen: base.Next - 1,
+		clockSteps: v.clockSteps, ignoresClock: v.ignoresClock, keyHistory: v.keys, ctx: ctx, chosen: base.Next - 1,
 	}
 }
 
@@ -243,14 +244,14 @@ func (l *Log) Advance(ctx context.Context) (end paxos.Instance, err error) {
 			return 0, err
 		}
 		if l.endsAtKeyChange(ctx, i) {
-			return l.cut(i, 0, c.newest)
+			return l.cut(ctx, &c, i, 0)
 		}
 		keep, found, err := c.at(i)
 		if err != nil {
 			return 0, err
 		}
 		if found {
-			return l.cut(i, keep, c.newest)
+			return l.cut(ctx, &c, i, keep)
 		}
 		l.publish(i, nil, c.newest)
 	}
@@ -276,21 +277,21 @@ func (l *Log) publish(i paxos.Instance, last *paxos.Entry, newest time.Time) {
 
 // cut ends the log at a point in time that falls within instance i. It keeps the given number of
 // that entry's transactions, drops the rest, and returns the last instance to apply.
-func (l *Log) cut(i paxos.Instance, keep int, newest time.Time) (paxos.Instance, error) {
-	if err := l.checkClock(i, keep); err != nil {
+func (l *Log) cut(ctx context.Context, c *cutter, i paxos.Instance, keep int) (paxos.Instance, error) {
+	if err := l.checkClock(ctx, c, i, keep); err != nil {
 		return 0, err
 	}
 	if keep == 0 {
 		return i - 1, nil
 	}
-	e, err := l.read(l.ctx, i)
+	e, err := l.read(ctx, i)
 	if err == nil {
 		e, err = truncate(e, keep)
 	}
 	if err != nil {
 		return 0, err
 	}
-	l.publish(i, &e, newest)
+	l.publish(i, &e, c.newest)
 	return i, nil
 }
 

@@ -32,7 +32,7 @@ type script struct {
 	epoch     uint64
 	gno       int64
 	clock     time.Time
-	stepsBack bool // whether the clock is sometimes set back by a minute
+	stepsBack bool // whether the clock is sometimes set back by up to a minute
 }
 
 type committedTxn struct {
@@ -54,7 +54,7 @@ func (s *script) add(v entry.Value) {
 func (s *script) txn(t *rapid.T, size int) (entry.Txn, []byte, time.Time) {
 	s.gno++
 	if s.stepsBack && rapid.IntRange(0, 9).Draw(t, "step back") == 0 {
-		s.clock = s.clock.Add(-time.Minute)
+		s.clock = s.clock.Add(-rapid.SampledFrom([]time.Duration{3 * time.Second, 8 * time.Second, time.Minute}).Draw(t, "step"))
 	}
 	s.clock = s.clock.Add(time.Duration(rapid.IntRange(-300, 2000).Draw(t, "later")) * time.Millisecond)
 	g := gtid.GTID{Source: gtid.Source{UUID: gtid.UUID{0xaa}}, GNO: s.gno}
@@ -172,7 +172,7 @@ func executed(ctx context.Context, a *Archive, base journal.Base, m RecoveryTarg
 
 // The archive yields exactly the transactions committed up to the point in time, regardless of how
 // many writers there were and how its objects overlap. If a clock was set back, it refuses a time
-// rather than omit a transaction from well before that time.
+// rather than omit a transaction from before that time.
 func TestArchiveRestoresExactPointInTime(t *testing.T) {
 	to, keys := testKeys(t)
 	rapid.Check(t, func(t *rapid.T) {
@@ -186,6 +186,9 @@ func TestArchiveRestoresExactPointInTime(t *testing.T) {
 		switch rapid.IntRange(0, 2).Draw(t, "moment") {
 		case 1:
 			m.At = startTime.Add(time.Duration(rapid.IntRange(0, 30_000).Draw(t, "at")) * time.Millisecond)
+			if len(s.committed) > 0 && rapid.Bool().Draw(t, "at a commit") {
+				m.At = rapid.SampledFrom(s.committed).Draw(t, "commit").time
+			}
 		case 2:
 			if len(s.committed) == 0 {
 				return
@@ -194,13 +197,15 @@ func TestArchiveRestoresExactPointInTime(t *testing.T) {
 		}
 		want, _ := s.upTo(m)
 		got, err := executed(t.Context(), a, journal.Base{Next: 1}, m, keys)
-		omits := func(d time.Duration) bool {
-			return slices.ContainsFunc(s.committed, func(c committedTxn) bool { return !want.Contains(c.gtid) && c.time.Before(m.At.Add(-d)) })
-		}
-		if errors.Is(err, ErrClockStep) && omits(5*time.Second) {
+		omits := slices.ContainsFunc(s.committed, func(c committedTxn) bool { return !want.Contains(c.gtid) && !c.time.After(m.At) })
+		if errors.Is(err, ErrClockStep) && omits {
+			first := s.committed[slices.IndexFunc(s.committed, func(c committedTxn) bool { return !want.Contains(c.gtid) })]
+			if advice := hint.Of(err); !strings.Contains(advice, "--before "+first.gtid.String()+" ") {
+				t.Fatalf("%v: the hint is %q, want --before %v", m, advice, first.gtid)
+			}
 			return
 		}
-		if err != nil || !got.Equal(want) || omits(10*time.Second) {
+		if err != nil || !got.Equal(want) || omits {
 			t.Fatalf("%v: got %v, %v, want %v", m, got, err, want)
 		}
 	})

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -42,14 +43,16 @@ func (m RecoveryTarget) excludes(g gtid.GTID, committed time.Time) bool {
 	return (m.Before != (gtid.GTID{}) && g == m.Before) || (!m.At.IsZero() && committed.After(m.At))
 }
 
-// errPastMoment stops the iteration over the transactions of an entry.
-var errPastMoment = errors.New("past the recovery target")
-
 // cutter locates a point in time in the log.
 type cutter struct {
 	moment RecoveryTarget
 	txns   *journal.Transactions
-	newest time.Time // the latest commit time that was seen
+	newest time.Time // the latest commit time before the point
+
+	// These fields describe the transactions behind the point.
+	first   gtid.GTID // the first of them; zero until it is found
+	last    time.Time // the commit time of the last one that was read
+	omitted time.Time // a commit time that is not after RecoveryTarget.At; zero if there is none
 
 	version   uint32             // the latest MySQL version that was seen
 	onRelease func(string) error // see Log.OnRelease; may be nil
@@ -65,8 +68,12 @@ func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 		if err != nil {
 			return fmt.Errorf("read %v at instance %d: %w", g, i, err)
 		}
-		if c.moment.excludes(g, committed) {
-			return errPastMoment
+		if c.first != (gtid.GTID{}) || c.moment.excludes(g, committed) {
+			c.first, c.last = cmp.Or(c.first, g), committed
+			if !committed.After(c.moment.At) {
+				c.omitted = committed
+			}
+			return nil
 		}
 		keep++
 		if committed.After(c.newest) {
@@ -74,10 +81,7 @@ func (c *cutter) at(i paxos.Instance) (keep int, found bool, err error) {
 		}
 		return c.noteRelease()
 	})
-	if errors.Is(err, errPastMoment) {
-		return keep, true, nil
-	}
-	return keep, false, err
+	return keep, c.first != (gtid.GTID{}), err
 }
 
 // noteRelease reports the MySQL release that wrote the current transaction, if it is the latest so far.
