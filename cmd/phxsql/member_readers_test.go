@@ -1,12 +1,10 @@
 package main
 
 import (
-	"context"
 	"strings"
 	"testing"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
 func TestRemovalWarnsOfLastCopyOfReadersLog(t *testing.T) {
@@ -18,7 +16,8 @@ func TestRemovalWarnsOfLastCopyOfReadersLog(t *testing.T) {
 	list := api.ReaderList{Kept: []api.KeptReader{
 		{Name: "behind", Kept: 1, Through: 50}, {Name: "new", Kept: 20}, {Name: "recent", Kept: 1, Through: 99}, {Name: "lost", Kept: 1, Through: 2},
 	}}
-	cfg := node(t, n, apiserver.HandleResource(api.ListReaders, func(context.Context) (api.ReaderList, error) { return list, nil }))
+	n.readers = list
+	cfg := node(t, n)
 	for args, warns := range map[string]bool{"member remove 2": true, "member replace node2 --with 5=db5": true, "member remove 1": false} {
 		code, _, errOut := phxsql(t, "", append(strings.Fields(args), "--config", cfg)...)
 		for _, r := range list.Kept {

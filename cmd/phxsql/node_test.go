@@ -20,6 +20,7 @@ import (
 
 // fakeNode is the node that the commands under test connect to.
 type fakeNode struct {
+	readers api.ReaderList
 	status  Status
 	err     error
 	refusal error // see StartOperation
@@ -118,6 +119,7 @@ func (f *fakeNode) handlers() []apiserver.Handler {
 	return []apiserver.Handler{
 		apiserver.Handle(api.InitCluster, f.Init),
 		apiserver.HandleResource(api.ListOperations, func(context.Context) (api.OperationList, error) { return api.OperationList{}, nil }),
+		apiserver.HandleResource(api.ListReaders, func(context.Context) (api.ReaderList, error) { return f.readers, nil }),
 		apiserver.Handle(api.StartOperation, f.StartOperation),
 		apiserver.Handle(api.AddMember, f.AddMember),
 		apiserver.Handle(api.RemoveMember, f.RemoveMember),

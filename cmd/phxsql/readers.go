@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/platform/display"
+	"github.com/phxsql/phxsql/internal/platform/hint"
 )
 
 func readersCommand(io stdio) *cobra.Command {
@@ -44,11 +46,47 @@ the whole log is retained.`,
 	forget := apiCommand(&cobra.Command{
 		Use:   "forget NAME",
 		Short: "Stop retaining the log for a reader",
-		Args:  oneArg,
+		Long: `Stop retaining the log for a reader, forget the position at which it was last seen, and undo
+'phxsql reader allow'.`,
+		Args: oneArg,
 	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.KeptReader, error) {
 		return api.ForgetReader.Call(ctx, c, api.ReaderRequest{Name: args[0], By: c.By})
 	}, renderForgotten)
-	return collection("reader", "List the readers of the binary log, and retain the log for them", list, keep, forget)
+	return collection("reader", "List the readers of the binary log, and retain the log for them", list, keep, allowReaderCommand(io), forget)
+}
+
+func allowReaderCommand(io stdio) *cobra.Command {
+	accepted := false
+	cmd := apiCommand(&cobra.Command{
+		Use:   "allow NAME --accept " + api.MissingCascades,
+		Short: "Let a reader read a log that lacks the changes of cascading foreign keys",
+		Long: `With native foreign keys, the binary log lacks the rows that ON DELETE and ON UPDATE actions
+change. While the schema has such actions, the cluster refuses each reader that would miss these
+rows. This command lifts the refusal for one reader, also for actions that are added later. The
+reader can then resume at its position. Replicas, standby clusters and mysqlbinlog do not need it.
+
+NAME is as for 'phxsql reader keep', but no log is retained. 'phxsql reader forget' undoes the command.`,
+		Example: "  phxsql reader allow debezium --accept " + api.MissingCascades,
+		Args:    oneArg,
+	}, io.out, func(ctx context.Context, c *api.Client, args []string) (api.AllowedReader, error) {
+		if !accepted {
+			return api.AllowedReader{}, hint.Usage("the reader will not receive the rows that foreign keys change or delete",
+				"add --accept "+api.MissingCascades+" if it does not need them")
+		}
+		res, err := api.AllowReader.Call(ctx, c, api.ReaderRequest{Name: args[0], By: c.By})
+		if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Name == "no_such_route" { // the node is yet to be upgraded
+			_, err = api.KeepReader.Call(ctx, c, api.ReaderRequest{Name: api.AllowedPrefix + args[0], By: c.By})
+			res.Name = args[0]
+		}
+		return res, err
+	}, renderAllowed)
+	acceptFlag(cmd, &accepted, api.MissingCascades, "the reader does not need the rows that foreign keys change")
+	return cmd
+}
+
+func renderAllowed(w io.Writer, r api.AllowedReader) error {
+	_, err := fmt.Fprintf(w, "%s may now read the log without the rows that foreign keys change\n", tableCell(r.Name))
+	return err
 }
 
 func renderKept(w io.Writer, r api.KeptReader) error {
@@ -57,6 +95,10 @@ func renderKept(w io.Writer, r api.KeptReader) error {
 }
 
 func renderForgotten(w io.Writer, r api.KeptReader) error {
+	if r.Kept == 0 && r.Seen.IsZero() { // it was not registered
+		_, err := fmt.Fprintf(w, "the cluster has forgotten the reader %s\n", tableCell(r.Name))
+		return err
+	}
 	_, err := fmt.Fprintf(w, "the log is no longer retained for %s; it %s\n", tableCell(r.Name), readsText(r))
 	return err
 }
@@ -96,6 +138,9 @@ func renderReaders(w io.Writer, list api.ReaderList) error {
 	}
 	if err := t.Flush(); err != nil {
 		return err
+	}
+	for _, name := range list.Allowed {
+		fmt.Fprintf(w, "allowed to miss cascaded changes: %s\n", tableCell(name))
 	}
 	renderIncomplete(w, list.Incomplete)
 	for _, note := range list.Notes {

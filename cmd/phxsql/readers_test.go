@@ -13,14 +13,14 @@ import (
 // readNode is a fake node from which a replica reads the binary log.
 type readNode struct{}
 
-func (readNode) Readers(context.Context) (api.ReaderList, error) {
+func (readNode) readers() api.ReaderList {
 	return api.ReaderList{Readers: []api.Reader{{
 		Server: 2, ID: 4711, Account: "cdc@%", Name: "orders\nx", ServerID: 9, File: "binlog.000007", Position: 1234, Behind: 3 << 20,
 		Since: time.Now().Add(-90 * time.Minute),
 	}}, Kept: []api.KeptReader{
 		{Name: "cdc", Server: 2, Seen: time.Now(), Connected: true, File: "binlog.000007", Position: 1234, Behind: 3 << 20},
 		{Name: "away", Server: 2, Seen: time.Now().Add(-time.Hour), File: "binlog.000001", Position: 4, Lost: true}, {Name: "new"},
-	}, Incomplete: []string{"member 3 is silent"}, Notes: []string{"cascades are not logged"}}, nil
+	}, Allowed: []string{"ghost"}, Incomplete: []string{"member 3 is silent"}, Notes: []string{"cascades are not logged"}}
 }
 
 func (readNode) KeepReader(_ context.Context, req api.ReaderRequest) (api.KeptReader, error) {
@@ -33,7 +33,7 @@ func (readNode) ForgetReader(_ context.Context, req api.ReaderRequest) (api.Kept
 
 func TestBinlogReaderCommands(t *testing.T) {
 	var n readNode
-	cfg := node(t, &fakeNode{}, apiserver.HandleResource(api.ListReaders, n.Readers),
+	cfg := node(t, &fakeNode{readers: n.readers()},
 		apiserver.Handle(api.KeepReader, n.KeepReader), apiserver.Handle(api.ForgetReader, n.ForgetReader))
 	for _, c := range []struct{ args, want string }{
 		{"", "2:4711   cdc@%    orders x  binlog.000007:1234  3.0 MiB  1h30m\n"},
@@ -43,11 +43,29 @@ func TestBinlogReaderCommands(t *testing.T) {
 		{"", "has not connected yet\n"},
 		{"-o json", `"position": 1234,`},
 		{"keep debezium", "the log is now retained for debezium; it has not connected yet\n"},
+		{"allow debezium --accept missing_cascades", "debezium may now read the log without the rows that foreign keys change\n"},
+		{"", "allowed to miss cascaded changes: ghost\n"},
 		{"forget debezium", "the log is no longer retained for debezium; it was last seen 1h00m ago\n"},
 	} {
 		args := append([]string{"readers"}, strings.Fields(c.args)...)
 		if code, out, errOut := phxsql(t, "", append(args, "--config", cfg)...); code != exitDone || !strings.Contains(out, c.want) {
 			t.Errorf("readers %s: exit %d: %s%s", c.args, code, out, errOut)
 		}
+	}
+}
+
+// A node of the previous release lacks the route, and stores the acceptance as a registration.
+func TestReaderIsAllowedOnlyWithAcceptance(t *testing.T) {
+	names := make(chan string, 2)
+	cfg := node(t, &fakeNode{}, apiserver.Handle(api.KeepReader, func(_ context.Context, req api.ReaderRequest) (api.KeptReader, error) {
+		names <- req.Name
+		return api.KeptReader{}, nil
+	}))
+	if code, _, errOut := phxsql(t, "", "reader", "allow", "cdc", "--config", cfg); code == exitDone || len(names) > 0 {
+		t.Fatalf("without --accept: exit %d: %s", code, errOut)
+	}
+	code, _, errOut := phxsql(t, "", "reader", "allow", "cdc", "--accept", "missing_cascades", "--config", cfg)
+	if code != exitDone || len(names) != 1 || <-names != "missing_cascades:cdc" {
+		t.Errorf("exit %d: %s", code, errOut)
 	}
 }

@@ -28,6 +28,7 @@ type restoreTable struct {
 	table, database, into string
 	to, user              string
 	keepReferences        bool
+	missingRows           bool // the user accepts that CDC tools miss the restored rows
 	password              passwordSource
 }
 
@@ -40,6 +41,7 @@ func (t *restoreTable) flags(cmd *cobra.Command) {
 	f.StringVar(&t.user, "user", "", "with --table or --database: the account that creates the objects")
 	f.BoolVar(&t.keepReferences, "keep-references", false,
 		"with --database and --into: also restore the foreign keys, views and stored programs that use live databases")
+	acceptFlag(cmd, &t.missingRows, "missing_rows", "with --table or --database, restore although CDC tools will not receive the rows")
 	t.password.flags(cmd)
 }
 
@@ -78,6 +80,7 @@ type partialRestore struct {
 }
 
 type restoreTarget interface {
+	AcceptMissingRows()
 	Check(context.Context) error
 	Close() error
 }
@@ -100,6 +103,9 @@ func (o *restoreOptions) preparePartialRestore(ctx context.Context, io stdio) (*
 	r, err := open(io)
 	if err != nil {
 		return nil, err
+	}
+	if t.missingRows {
+		r.AcceptMissingRows()
 	}
 	if err := r.Check(ctx); err != nil {
 		return nil, errors.Join(err, r.Close())
@@ -201,6 +207,8 @@ func (o *restoreOptions) restorePartial(ctx context.Context, io stdio, options r
 		return err
 	}
 	fmt.Fprintf(io.out, "%s\nthe rows match the backup; finished in %v\n", summary, time.Since(began).Round(time.Second))
-	fmt.Fprintln(io.err, "note: change data capture tools have seen the rows only under temporary names, and need a new snapshot of the restored tables")
+	if o.table.missingRows {
+		fmt.Fprintln(io.err, "note: change data capture tools have seen the rows only under temporary names, and need a new snapshot of the restored tables")
+	}
 	return nil
 }

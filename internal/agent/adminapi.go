@@ -49,6 +49,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.Handle(api.Undo, a.changes.Undo),
 		apiserver.HandleResource(api.ListReaders, a.listReaders),
 		apiserver.Handle(api.KeepReader, a.readers.KeepReader),
+		apiserver.Handle(api.AllowReader, a.readers.kept.Allow),
 		apiserver.Handle(api.ForgetReader, a.readers.ForgetReader),
 
 		apiserver.HandleResource(api.ListRules, a.rules.List),

@@ -32,11 +32,13 @@ type binlogReaders struct {
 	caughtUp func() (paxos.Instance, bool)
 	log      *slog.Logger
 	kept     *readers.Registry
+	cascades *cascadeRules
 }
 
 func newBinlogReaders(a *Agent) *binlogReaders {
 	b := &binlogReaders{self: a.cfg.Node.ID, peers: a.peers, journal: a.journal.Journal, caughtUp: a.caughtUp, log: a.component("binlog")}
 	streams := newStreamSupport(a)
+	b.cascades = newCascadeRules(streams)
 	members := func() []paxos.Member { return a.group.Leader().Members.List }
 	shared := history.New(history.Options{Self: b.self, Journal: b.journal, Log: a.group, Members: members, Peers: a.peers})
 	b.Server = binlogserver.New(binlogserver.Options{
@@ -50,8 +52,9 @@ func newBinlogReaders(a *Agent) *binlogReaders {
 		},
 		Supersede:  func(ctx context.Context) error { return a.readOnly.supersede(ctx, "standby") },
 		ServerUUID: func() gtid.UUID { return clusterUUID(a.roster.Cluster()) }, MaxConnections: a.db.Options.ClientLimit,
-		Retention:    func() time.Duration { return a.settings.Now().Log.Period() },
-		LastSeen:     func(r binlogserver.Reader) (string, journal.Position, bool) { return b.kept.LastSeen(r) },
+		Retention: func() time.Duration { return a.settings.Now().Log.Period() },
+		LastSeen:  func(r binlogserver.Reader) (string, journal.Position, bool) { return b.kept.LastSeen(r) },
+		Cascades:  b.cascades, CountTools: func() int { return b.kept.CountTools() },
 		StreamEnding: func() { b.kept.RecordPositions() },
 	})
 	b.kept = readers.New(readers.Options{
@@ -81,7 +84,7 @@ func (b *binlogReaders) localReaders() []api.Reader {
 	for _, r := range b.Server.Readers() {
 		list = append(list, api.Reader{
 			Server: b.self, ID: r.Connection, Account: r.Account, Name: r.Name, ServerID: r.ServerID,
-			File: r.File, Position: r.Position, Behind: r.Behind, Since: r.Since,
+			File: r.File, Position: r.Position, Behind: r.Behind, Since: r.Since, Replica: r.Replica,
 		})
 	}
 	return list
@@ -101,7 +104,7 @@ func (b *binlogReaders) otherReaders(ctx context.Context) (all []binlogserver.Re
 // Readers lists the readers on all reachable members.
 func (b *binlogReaders) Readers(ctx context.Context) (api.ReaderList, error) {
 	lists, incomplete := callReaders.AskAll(ctx, b.peers, peers.Nothing{})
-	list := api.ReaderList{Readers: slices.Concat(lists...), Kept: b.kept.List(), Incomplete: incomplete}
+	list := api.ReaderList{Readers: slices.Concat(lists...), Kept: b.kept.List(), Allowed: b.kept.Allowed(), Incomplete: incomplete}
 	slices.SortFunc(list.Readers, func(a, b api.Reader) int {
 		return cmp.Or(cmp.Compare(a.Server, b.Server), cmp.Compare(a.ID, b.ID))
 	})

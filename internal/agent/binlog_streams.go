@@ -8,6 +8,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/mysql/account"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -40,6 +41,9 @@ func newStreamSupport(a *Agent) streamSupport {
 // servesStreams implements proxy.Options.ServesStreams. The local log must have everything that was committed before the
 // request, because a non-blocking dump stops at its end.
 func (s streamSupport) servesStreams(ctx context.Context) bool {
+	if s.witness() && !s.peers.AtLeast(release.V5) { // it cannot learn the foreign keys from the leader yet
+		return false
+	}
 	newest, err := s.group.ReadIndex(ctx)
 	return err == nil && s.journal.WaitThrough(ctx, newest) == nil && len(s.journal.Binlog().Files) > 0
 }

@@ -169,7 +169,7 @@ func (a *Agent) start() {
 	// stops the proxy.
 	a.admin = a.newAdminServer()
 	t.start(a.programs.Run, a.claims.Run)
-	t.start(a.frontend.passwords.Run, a.lockouts.Run, a.clientLogs.Run, a.readers.ensureFilesKnown, a.readers.kept.Run)
+	t.start(a.frontend.passwords.Run, a.lockouts.Run, a.clientLogs.Run, a.readers.ensureFilesKnown, a.readers.kept.Run, a.readers.cascades.keepRecord)
 	for _, port := range a.clientPorts() {
 		t.startCritical(func(context.Context) error { return port.serve(port.listener) })
 	}

@@ -27,7 +27,7 @@ func (a *Agent) announcement() (peers.Announcement, bool) {
 		Near: s.Lag <= peers.NearLag, CatchingUp: a.arriving(s), Counted: s.Counted, SwitchingOver: switchesOver(&s.View),
 		Draining: s.View.Gate == decide.GateDraining, WillLeave: a.departure.Stopping() || a.planned.MakesWay(),
 		ReadsClosed: !s.View.Reads || a.withdrawn() || a.proxy.AvoidsLocalReads(),
-		Readers:     a.readers.kept.Known(), SplitPort: a.listeners.splitPort(),
+		Readers:     a.readers.kept.Known(), Tools: a.readers.kept.Tools(), SplitPort: a.listeners.splitPort(),
 		Log: a.wal.Identity(), Member: a.member(), Options: a.commonOptions(), Memory: a.settings.Memory(),
 		Key: a.key.Public(), ElectableIn: new(a.group.ElectableIn()), Outage: s.AnnouncedOutage(time.Now()),
 		SystemTimeZone: a.systemTimeZone(), Unresponsive: s.Unresponsive,

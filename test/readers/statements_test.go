@@ -159,6 +159,6 @@ func (r *run) restoreTable() {
 	fixture.NoError(r.T, os.WriteFile(passwordFile, []byte(r.cluster.Password), 0o600))
 	r.execute("CREATE DATABASE restored")
 	r.command("restore", "--from", backup.Target, "--key-file", backup.Key, "--latest", "--dir", filepath.Join(dir, "aside"),
-		"--table", database+".items", "--into", "restored.items",
+		"--table", database+".items", "--into", "restored.items", "--accept", "missing_rows",
 		"--host", r.master().RW, "--user", r.cluster.User, "--password-file", passwordFile)
 }

@@ -28,6 +28,8 @@ type Reader struct {
 	Position uint64    `json:"position"`
 	Behind   uint64    `json:"behind"`
 	Since    time.Time `json:"since"`
+	// Replica is true for a MySQL replica, mysqlbinlog or a standby cluster.
+	Replica bool `json:"replica,omitempty"`
 }
 
 // Session returns the identifier of the reader's session, MEMBER:ID, as used on the command line.
@@ -60,6 +62,25 @@ type KeptReader struct {
 	// Lost is true if the reader cannot continue, because all members have purged log entries that
 	// it still needs.
 	Lost bool `json:"lost,omitempty"`
+	// Replica is true if the reader was a MySQL replica, mysqlbinlog or a standby cluster when it was
+	// last connected.
+	Replica bool `json:"replica,omitempty"`
+}
+
+// MissingCascades is the name of the risk that AllowReader accepts.
+const MissingCascades = "missing_cascades"
+
+// AllowedPrefix begins the name of a registration that stands for AllowReader, and retains no log. The
+// reader's name follows it. Release 1.4 stores such a name like any other, so a reader can be allowed
+// before the upgrade that would stop it.
+const AllowedPrefix = MissingCascades + ":"
+
+// CascadesNote begins the note of a ReaderList about the rows that foreign keys change.
+const CascadesNote = "foreign keys change rows of "
+
+// AllowedReader names a reader that may read a log which lacks the rows that foreign keys change.
+type AllowedReader struct {
+	Name string `json:"name"`
 }
 
 // ReaderRequest names a reader.
@@ -88,6 +109,8 @@ type ReaderList struct {
 	Readers []Reader `json:"readers"`
 	// Kept are the readers for which the log is retained, connected or not.
 	Kept []KeptReader `json:"kept"`
+	// Allowed names the readers that may read a log which lacks the rows that foreign keys change.
+	Allowed []string `json:"allowed,omitempty"`
 	// Incomplete describes the members whose readers are not known, with the reasons.
 	Incomplete []string `json:"silent,omitempty"`
 	// Notes warn about data changes that are not in the binary log, and that readers therefore do

@@ -157,7 +157,10 @@ var (
 	// is disconnected.
 	KeepReader = post[ReaderRequest, KeptReader]("/v1/readers/keep", AccessOperator, commitTimeout,
 		Route{Summary: "Retain the log for a reader", LogMessage: "log retention for a reader requested"})
-	// ForgetReader reverses KeepReader.
+	// AllowReader lets a reader read a binary log that lacks the rows which foreign keys change.
+	AllowReader = post[ReaderRequest, AllowedReader]("/v1/readers/allow", AccessOperator, commitTimeout,
+		Route{Summary: "Accept that a reader misses cascaded changes", LogMessage: "stream without cascaded changes requested"})
+	// ForgetReader reverses KeepReader and AllowReader, and clears the reader's last position.
 	ForgetReader = post[ReaderRequest, KeptReader]("/v1/readers/forget", AccessOperator, commitTimeout,
 		Route{Summary: "Stop retaining the log for a reader", LogMessage: "reader removal requested"})
 )

@@ -82,6 +82,8 @@ type Announcement struct {
 	Memory *Memory `json:"memory,omitempty"`
 	// Readers holds the positions of the registered binary log readers, as known to the sender.
 	Readers []api.KeptReader `json:"readers,omitempty"`
+	// Tools holds the last positions of the readers that are not replicas, as known to the sender.
+	Tools []Tool `json:"tools,omitempty"`
 	// SplitPort is the TCP port of the sender's splitting port, unless its read-write port has the same number.
 	SplitPort uint16 `json:"split_port,omitempty"`
 	// Unresponsive is set while the sender's server does not answer the agent's polls.

@@ -10,26 +10,16 @@ import (
 // Tables inspects client tables.
 type Tables struct{ *sqladmin.Client }
 
-// Cascades maps each parent table to the child tables that it changes through foreign key actions.
-// The names have the form schema.table.
-func (t *Tables) Cascades(ctx context.Context) (children map[string][]string, err error) {
-	return t.cascades(ctx, "TRUE")
-}
-
-// UnloggedCascades returns the foreign key cascades whose row changes are missing from the binary
-// log, in the same form as Cascades. It returns nothing if the server logs those changes.
-func (t *Tables) UnloggedCascades(ctx context.Context) (children map[string][]string, err error) {
-	return t.cascades(ctx, "TRUE /*!90600 AND @@GLOBAL.innodb_native_foreign_keys */")
-}
-
 // hasAction selects the foreign keys that change rows of their table.
 const hasAction = "(update_rule IN ('CASCADE', 'SET NULL') OR delete_rule IN ('CASCADE', 'SET NULL'))"
 
-func (t *Tables) cascades(ctx context.Context, condition string) (map[string][]string, error) {
+// Cascades maps each parent table to the child tables that it changes through foreign key actions.
+// The names have the form schema.table.
+func (t *Tables) Cascades(ctx context.Context) (map[string][]string, error) {
 	keys, err := sqladmin.CollectRows(ctx, t.DB(),
 		"SELECT DISTINCT CONCAT(unique_constraint_schema, '.', referenced_table_name), CONCAT(constraint_schema, '.', table_name)"+
-			" FROM information_schema.referential_constraints WHERE "+hasAction+" AND "+
-			condition+" ORDER BY 1, 2", nil, func(k *[2]string) []any { return []any{&k[0], &k[1]} })
+			" FROM information_schema.referential_constraints WHERE "+hasAction+" ORDER BY 1, 2",
+		nil, func(k *[2]string) []any { return []any{&k[0], &k[1]} })
 	if err != nil {
 		return nil, fmt.Errorf("list foreign keys: %w", err)
 	}

@@ -32,6 +32,8 @@ type staging struct {
 	marker  table.Name
 	db      *sql.DB
 	session *reconnect.Session
+
+	acceptsMissingRows bool
 }
 
 const (
@@ -63,7 +65,7 @@ func newStaging(cluster *mysql.Config, into table.Name) (*staging, error) {
 		Busy: hint.Add(fmt.Errorf("another restore into %s is in progress", strings.TrimSuffix(into.String(), ".")),
 			"wait for it to finish, or choose another name"),
 		IsPermanent: func(err error) bool {
-			permanent := []error{errRowCount, errForeignMarker, errNotEmpty, table.ErrInexact, table.ErrOriginal}
+			permanent := []error{errRowCount, errForeignMarker, errNotEmpty, ErrReaders, table.ErrInexact, table.ErrOriginal}
 			return slices.ContainsFunc(permanent, func(e error) bool { return errors.Is(err, e) })
 		},
 	})
@@ -110,8 +112,11 @@ func (s *staging) claim(ctx context.Context) error {
 }
 
 // probe tests whether the account has the privileges that a restore needs. It creates, changes and
-// drops the marker table.
+// drops the marker table. It also fails if publish would fail because of CDC tools.
 func (s *staging) probe(ctx context.Context) error {
+	if err := s.checkReaders(ctx); err != nil {
+		return err
+	}
 	if err := s.claim(ctx); err != nil {
 		return fmt.Errorf("create a test table in %s: %w", s.marker.Schema, err)
 	}
@@ -163,6 +168,10 @@ func (s *staging) cleanUp(ctx context.Context, remove func(context.Context) erro
 func (s *staging) publish(ctx context.Context, tables []*tableCopy) error {
 	if len(tables) == 0 {
 		return nil
+	}
+	// A tool can have begun to read while the rows were loaded.
+	if err := s.session.Retry(ctx, "publish the restored tables", func(*sql.Conn) error { return s.checkReaders(ctx) }); err != nil {
+		return err
 	}
 	var renames []string
 	for _, t := range tables {

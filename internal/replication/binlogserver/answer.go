@@ -36,6 +36,8 @@ func (s *Server) statement(ctx context.Context, x Session, st statement, text st
 		return s.supersede(ctx, x)
 	case statementStandby:
 		return s.standby(ctx, x, st.rest)
+	case statementCountTools:
+		return writeResultSet(x, []column{{st.column, typeBigint}}, [][]string{{strconv.Itoa(s.o.CountTools())}})
 	case statementCutover:
 		return s.showCutover(x, st.column)
 	case statementReplicas, statementSlaveHosts:

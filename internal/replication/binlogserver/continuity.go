@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 
-	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -16,8 +15,9 @@ import (
 // repeat changes without noticing.
 
 // checkContinuity refuses a request by GTID that does not continue the log from one position.
-func (s *Server) checkContinuity(ctx context.Context, x Session, r *request, client Reader) error {
-	if r.executed == nil || hasExactSet(x, r) {
+// The set of a replica says exactly which transactions it wants.
+func (s *Server) checkContinuity(ctx context.Context, r *request, client Reader) error {
+	if r.executed == nil || client.Replica {
 		return nil
 	}
 	if err := s.awaitUnknownSources(ctx, r.executed); err != nil {
@@ -39,14 +39,6 @@ func (s *Server) checkContinuity(ctx context.Context, x Session, r *request, cli
 			omission.GTID, journal.FileName(omission.At.File), omission.At.Pos)
 	}
 	return s.checkJump(r.executed, start, client)
-}
-
-// hasExactSet reports whether the client's GTID set is known to say which transactions it wants.
-// That is true of a MySQL replica, of mysqlbinlog and of a standby cluster. The variable
-// @replica_uuid does not identify a replica, because Canal sets it too.
-func hasExactSet(x Session, r *request) bool {
-	program := x.Attribute("program_name")
-	return program == "mysqld" || program == "mysqlbinlog" || r.serverID == binlog.ClusterReplicaID
 }
 
 // awaitUnknownSources waits until this member's log is up to date, if the set has a UUID that is not
@@ -75,7 +67,7 @@ func (s *Server) awaitCaughtUp(ctx context.Context) error {
 	return err
 }
 
-// checkJump refuses a registered reader that asks for the oldest retained transaction, although it
+// checkJump refuses a reader that asks for the oldest retained transaction, although it
 // was last seen at an earlier position. Debezium before 3.2 does that: it adds gtid_purged to its
 // set for each UUID that it has not seen. The set of a new snapshot also has retained transactions.
 // The dump would begin to read the log at start.

@@ -116,7 +116,7 @@ func TestUnknownUUIDNeedsAnUpToDateLog(t *testing.T) {
 	}
 }
 
-// A registered reader that claims to have exactly the purged transactions is refused if it was last
+// A reader that claims to have exactly the purged transactions is refused if it was last
 // seen before their end. After a new snapshot, it is served.
 func TestRegisteredReaderCannotJumpOverPurgedLog(t *testing.T) {
 	l := newLog()
@@ -144,7 +144,7 @@ func TestRegisteredReaderCannotJumpOverPurgedLog(t *testing.T) {
 		{"jump", log.Purged, early, true, true},
 		{"new snapshot", log.Executed, early, true, false},
 		{"seen at the oldest position", log.Purged, oldest.Files().Position(), true, false},
-		{"not registered", log.Purged, early, false, false},
+		{"never seen", log.Purged, early, false, false},
 	} {
 		s.o.LastSeen = func(Reader) (string, journal.Position, bool) { return "cdc", c.seen, c.registered }
 		got := refusalOf(t, s, "", dumpGTIDCommand(c.set, flagNonBlock))

@@ -12,6 +12,7 @@ import (
 	"github.com/phxsql/phxsql/internal/mysql/semisync"
 	"github.com/phxsql/phxsql/internal/mysql/wire"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
+	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
@@ -43,6 +44,8 @@ type dump struct {
 	executed   func(context.Context) (*gtid.Set, error) // returns the current value for applied
 	waiting    atomic.Bool                              // the dump has sent all that it can send now
 	clock      binlog.Clock
+	txn        entry.Txn           // the latest transaction that was visited
+	cascades   *cascadeGuard       // nil if the reader needs none
 	send       *rowevent.Corrector // sends transaction events
 }
 
@@ -71,14 +74,17 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	if err != nil {
 		return err
 	}
-	if former == nil {
-		if err := s.checkContinuity(ctx, x, &r, client.Reader); err != nil {
-			return err
-		}
+	client.Replica = client.Replica || former != nil
+	if err := s.checkContinuity(ctx, &r, client.Reader); err != nil {
+		return err
+	}
+	cascades, err := s.guardCascades(ctx, client.Reader)
+	if err != nil {
+		return err
 	}
 	f := from.Files()
 	client.NonBlocking = r.nonBlocking()
-	d := &dump{ctx: ctx, s: s, r: r, reader: client, out: newEventWriter(x, 1), file: f, from: from, applied: &gtid.Set{}}
+	d := &dump{ctx: ctx, s: s, r: r, reader: client, out: newEventWriter(x, 1), file: f, from: from, applied: &gtid.Set{}, cascades: cascades}
 	d.executed = s.o.Executed
 	if x.ReadWrite() && s.o.MasterExecuted != nil {
 		d.executed = s.o.MasterExecuted
@@ -95,7 +101,7 @@ func (s *Server) dump(ctx context.Context, x Session, r request) error {
 	log.Info("binary log reader connected", telemetry.KeyFrom, r.String())
 	go d.watch(ctx, interrupt)
 	err = d.run(ctx)
-	if s.o.StreamEnding != nil && !r.nonBlocking() {
+	if s.o.StreamEnding != nil && (!r.nonBlocking() || !client.Replica) {
 		s.o.StreamEnding()
 	}
 	if errors.Is(err, context.Canceled) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/phxsql/phxsql/internal/mysql/binlog"
 	"github.com/phxsql/phxsql/internal/platform/display"
 )
 
@@ -46,7 +47,7 @@ func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 			" (phxsql: SET @source_binlog_checksum = 'CRC32' before the dump)")
 	}
 	r := reader{
-		Reader:   Reader{Name: readerName(row[3]), Account: string(row[5]), ServerID: serverID, Since: time.Now()},
+		Reader:   Reader{Name: readerName(row[3]), Account: string(row[5]), ServerID: serverID, Since: time.Now(), Replica: isReplica(x, serverID)},
 		checksum: strings.EqualFold(string(row[0]), "CRC32"), semisync: len(row[2]) > 0 && string(row[2]) != "0", replica: row[6] != nil,
 		canal: string(row[7]) == "1",
 	}
@@ -57,9 +58,16 @@ func queryReaderOptions(x Session, serverID uint32) (reader, error) {
 		r.heartbeat = time.Duration(ns)
 	}
 	if r.Name == "" && serverID != 0 {
-		r.Name = "server-" + strconv.FormatUint(uint64(serverID), 10)
+		r.Name = NameOfServer(serverID)
 	}
 	return r, nil
+}
+
+// isReplica reports whether a client is a MySQL replica, mysqlbinlog or a standby cluster. The variable
+// @replica_uuid does not identify a replica, because Canal sets it too.
+func isReplica(x Session, serverID uint32) bool {
+	program := x.Attribute("program_name")
+	return program == "mysqld" || program == "mysqlbinlog" || serverID == binlog.ClusterReplicaID
 }
 
 // maxName is the length in bytes to which the name of a binary log reader is truncated. Truncation

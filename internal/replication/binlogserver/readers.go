@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,7 +32,20 @@ type Reader struct {
 	Through paxos.Instance
 	// NonBlocking is set for a non-blocking dump, which stops at the end of the log.
 	NonBlocking bool
+	// Replica is set if a MySQL server executes the events: for a replica, mysqlbinlog or a standby cluster.
+	Replica bool
 }
+
+// User returns the user name of the reader's account.
+func (r Reader) User() string {
+	if at := strings.LastIndexByte(r.Account, '@'); at >= 0 {
+		return r.Account[:at]
+	}
+	return r.Account
+}
+
+// NameOfServer returns the name of a reader that has announced only a server ID.
+func NameOfServer(id uint32) string { return "server-" + strconv.FormatUint(uint64(id), 10) }
 
 // progress records how much of the log has been sent to a reader. It is safe for concurrent use.
 type progress struct {

@@ -76,8 +76,12 @@ type Options struct {
 	// that position is not known yet. This decides which error a reader gets if it is ahead of the
 	// member's log: a retryable error while the member lags, and a fatal error otherwise.
 	CaughtUp func() (paxos.Instance, bool)
-	// LastSeen, if set, returns the name under which a reader is registered, and the position at
-	// which it was last seen. It returns false if there is no such position.
+	// Cascades, if set, makes the server refuse the streams that would lack rows; see cascadeGuard.
+	Cascades CascadeRules
+	// CountTools, if set, returns the result of CountToolsStatement.
+	CountTools func() int
+	// LastSeen, if set, returns the position at which a reader was last seen, and the name under which
+	// that is recorded. It returns false if there is no such position.
 	LastSeen func(Reader) (name string, at journal.Position, ok bool)
 	// StreamEnding, if set, is called at the end of a stream, while Server.Readers still lists its
 	// final position.
@@ -172,6 +176,8 @@ func (s *Server) taken(script *sqltext.Script, command byte) statement {
 			takes = len(st.rest) == 0 && s.o.Supersede != nil
 		case statementStandby:
 			takes = s.o.Standby != nil
+		case statementCountTools:
+			takes = len(st.rest) == 0 && s.o.CountTools != nil
 		case statementGTIDMode:
 			takes = len(st.rest) == 0 && s.formerSource() != nil
 		}

@@ -24,7 +24,12 @@ const (
 	statementSnapshot
 	statementSupersede
 	statementStandby
+	statementCountTools
 )
+
+// CountToolsStatement returns the number of readers that are not replicas, and that are connected or
+// can resume. It needs no privilege, because a restore into the cluster runs it with any account.
+const CountToolsStatement = "SELECT @@GLOBAL.phxsql_cdc_readers"
 
 // statement is a statement that this package handles.
 type statement struct {
@@ -50,6 +55,7 @@ var statementPrefixes = []struct {
 	{[]string{"select", "@@", "global", ".", "port"}, statementPort},
 	{[]string{"select", "@@", "global", ".", "gtid_mode"}, statementGTIDMode},
 	{[]string{"select", "@@", "global", ".", "phxsql_cutover_gtids"}, statementCutover},
+	{[]string{"select", "@@", "global", ".", "phxsql_cdc_readers"}, statementCountTools},
 	{[]string{"do", "@@", "global", ".", "phxsql_supersede"}, statementSupersede},
 	{[]string{"do", "@@", "global", ".", "phxsql_standby"}, statementStandby},
 }

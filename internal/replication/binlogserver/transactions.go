@@ -45,6 +45,7 @@ func (d *dump) Transaction(t *entry.Txn, at journal.Position) (bool, error) {
 			return false, err
 		}
 	}
+	d.txn = *t
 	d.last.set(end)
 	d.out.pos, d.atTxnStart = at.Pos, true
 	return d.begun && (d.r.executed == nil || !d.r.executed.Contains(t.GTID)), nil
@@ -52,10 +53,14 @@ func (d *dump) Transaction(t *entry.Txn, at journal.Position) (bool, error) {
 
 // Events implements journal.Visitor. It sends a part of a transaction.
 func (d *dump) Events(b []byte) error {
-	d.lastSent = time.Now()
 	if !d.atTxnStart {
+		d.lastSent = time.Now()
 		return d.send.Write(b)
 	}
+	if err := d.checkCascades(b); err != nil {
+		return err
+	}
+	d.lastSent = time.Now()
 	d.atTxnStart = false
 	gtid, rest := d.clock.Next(b)
 	if err := d.send.Write(gtid); err != nil {

@@ -45,6 +45,9 @@ func TestDroppedDatabaseIsRestoredOnAllMembers(t *testing.T) {
 	s.Await(t)
 	args := []string{"restore", "--from", s.Target, "--key-file", s.Key, "--dir", mysqltest.Dir(t), "--at", s.At.Format(time.RFC3339Nano),
 		"--database", "shop", "--host", c.Nodes[0].RW, "--user", "ann", "--password-file", password}
+	fixture.MustRun(t, ctx, c, "reader", "keep", "cdc")
+	fixture.CheckRefused(t, c, "--accept missing_rows", args...)
+	args = append(args, "--accept", "missing_rows")
 	if out, err := c.Run(ctx, args...); err != nil || !strings.Contains(out, `"shop.tidy" is disabled`) {
 		t.Fatal(out, err)
 	}

@@ -51,6 +51,7 @@ func (p *plan) checkRemoved() {
 		return "run 'phxsql deploy' with --unset " + key + " first, without --upgrade and new hosts"
 	}
 	faults := rolling.RemovedSettings(slices.Collect(maps.Values(p.members[0].Settings)))
+	faults = append(faults, p.refusedReaders()...)
 	others := p.staying()
 	for _, m := range p.members {
 		file, _ := host.Parse(m.Values) // the host has loaded it
@@ -65,6 +66,16 @@ func (p *plan) checkRemoved() {
 	for _, f := range append(faults, peers.PassthroughMembers(others)...) {
 		p.faults = append(p.faults, f.String())
 	}
+}
+
+// refusedReaders returns rolling.RefusedReaders for a member that knows the foreign keys, which a witness does not.
+func (p *plan) refusedReaders() config.Faults {
+	for _, m := range p.members {
+		if len(m.Readers.Notes) > 0 {
+			return rolling.RefusedReaders(*m.Status, m.Readers)
+		}
+	}
+	return nil
 }
 
 func (m *machine) isChanged() bool { return len(m.change.Values)+len(m.change.Files) > 0 }

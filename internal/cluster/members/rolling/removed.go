@@ -24,6 +24,11 @@ func checkRemoved(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	faults := append(RemovedSettings(settings.Settings), peers.PassthroughMembers(st.Members)...)
+	readers, err := checkReaders(ctx, c, st)
+	if err != nil {
+		return err
+	}
+	faults = append(faults, readers...)
 	if len(faults) > 0 {
 		return fmt.Errorf("no member was restarted: %w", faults)
 	}

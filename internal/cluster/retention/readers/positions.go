@@ -3,7 +3,6 @@ package readers
 import (
 	"cmp"
 	"maps"
-	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
@@ -68,7 +67,7 @@ func (p positions) observe(self paxos.NodeID, now time.Time, live []binlogserver
 				connections[key] = number
 			}
 			at := api.KeptReader{Name: name, Kept: old.Kept, Connection: number,
-				Through: r.Through, File: r.File, Position: r.Position, Server: self, Seen: now.UTC()}
+				Through: r.Through, File: r.File, Position: r.Position, Server: self, Seen: now.UTC(), Replica: r.Replica}
 			if newer(at, old) {
 				old = at
 			}
@@ -87,9 +86,5 @@ type connection struct {
 // isNamed reports whether name refers to the given binary log reader. The name can be the reader's
 // own name, its account (user@host), or just the user part of that account.
 func isNamed(r binlogserver.Reader, name string) bool {
-	user := r.Account
-	if at := strings.LastIndexByte(user, '@'); at >= 0 {
-		user = user[:at]
-	}
-	return name == r.Name || name == r.Account || name == user
+	return name == r.Name || name == r.Account || name == r.User()
 }

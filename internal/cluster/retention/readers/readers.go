@@ -32,11 +32,12 @@ const (
 	// saveEvery is how often changed positions are written to disk.
 	saveEvery = 20 * time.Second
 	fileName  = "readers.json"
+	toolsFile = "reader-tools.json"
 	// knownAfter is how long a node waits after its start before it reports readers as lost. A
 	// reader is lost if the log entries that it needs next have been trimmed. The wait gives the
 	// node time to learn the readers' positions from all other members.
 	knownAfter = time.Minute
-	// maxKept limits the number of registered readers.
+	// maxKept limits the number of registered readers, and separately that of allowed readers.
 	maxKept = 64
 )
 
@@ -70,21 +71,28 @@ type Registry struct {
 
 	mu          sync.Mutex
 	positions   positions
+	tools       tools
 	connections map[connection]int64
 	lost        map[string]bool
 	saved       time.Time
+	savedTools  tools
 	changed     bool
 }
 
 // New returns a tracker that starts from the reader positions that this node last stored, and
 // registers the peer calls.
 func New(o Options) *Registry {
-	k := &Registry{o: o, began: time.Now(), positions: positions{}, connections: map[connection]int64{}, lost: map[string]bool{}}
+	k := &Registry{o: o, began: time.Now(), positions: positions{}, tools: tools{}, connections: map[connection]int64{}, lost: map[string]bool{}}
 	stored, _, err := datadir.Load[positions](filepath.Join(o.Dir, fileName))
 	if err != nil {
 		o.Logger.Warn("reader positions not known: the log is retained until they are", telemetry.KeyError, err)
 	}
 	maps.Copy(k.positions, stored)
+	seen, _, err := datadir.Load[[]peers.Tool](filepath.Join(o.Dir, toolsFile))
+	if err != nil {
+		o.Logger.Warn("positions of CDC tools not known until another member announces them", telemetry.KeyError, err)
+	}
+	k.tools.merge(seen)
 	callKeep.Handle(o.Peers, k.onKeep)
 	callForget.Handle(o.Peers, k.onForget)
 	return k
@@ -111,11 +119,12 @@ func (k *Registry) poll(now time.Time) {
 	defer k.mu.Unlock()
 	before := maps.Clone(k.positions)
 	k.refresh(now)
+	k.tools.observe(now, live)
 	k.positions.observe(k.o.Self, now, live, k.connections)
 	maps.DeleteFunc(k.connections, func(c connection, _ int64) bool {
 		return !slices.ContainsFunc(live, func(r binlogserver.Reader) bool { return r.Connection == c.id && r.Since.Equal(c.since) })
 	})
-	k.changed = k.changed || !maps.Equal(before, k.positions)
+	k.changed = k.changed || !maps.Equal(before, k.positions) || !maps.Equal(k.savedTools, k.tools)
 	k.detectLost(first, now.Sub(k.began) > knownAfter)
 }
 
@@ -151,6 +160,7 @@ func (k *Registry) refresh(now time.Time) {
 	for _, m := range k.o.Members() {
 		if an, _, ok := k.o.Peers.Get(m.ID, now); ok && m.ID != k.o.Self {
 			k.positions.merge(an.Readers)
+			k.tools.merge(an.Tools)
 		}
 	}
 }
@@ -159,7 +169,9 @@ func (k *Registry) refresh(now time.Time) {
 func registered(s *journal.Settings) map[string]paxos.Instance {
 	names := map[string]paxos.Instance{}
 	for name := range readerKeys.All(s) {
-		names[name] = readerKeys.Key(name).ChangedAt(s)
+		if !isAllowance(name) {
+			names[name] = readerKeys.Key(name).ChangedAt(s)
+		}
 	}
 	return names
 }
@@ -181,8 +193,9 @@ func (k *Registry) firstAnywhere(now time.Time) paxos.Instance {
 func (k *Registry) save(now time.Time) error {
 	k.mu.Lock()
 	due := k.changed && now.Sub(k.saved) >= saveEvery
-	current := maps.Clone(k.positions)
+	current, seen := maps.Clone(k.positions), slices.Collect(maps.Values(k.tools))
 	if due {
+		k.savedTools = maps.Clone(k.tools)
 		k.saved, k.changed = now, false
 	}
 	k.mu.Unlock()
@@ -190,6 +203,9 @@ func (k *Registry) save(now time.Time) error {
 		return nil
 	}
 	err := datadir.Save(filepath.Join(k.o.Dir, fileName), current)
+	if err == nil && len(seen) > 0 {
+		err = datadir.Save(filepath.Join(k.o.Dir, toolsFile), seen)
+	}
 	if err != nil {
 		k.mu.Lock()
 		k.changed = true // try again when the next write is due
@@ -271,7 +287,7 @@ func (k *Registry) Keep(ctx context.Context, req api.ReaderRequest) (res api.Kep
 	return res, callKeep.CallLeader(ctx, k.o.Peers, req, &res)
 }
 
-// Forget unregisters a reader. It can be called on any member.
+// Forget removes a reader's registration, its last position and the effect of Allow. It can be called on any member.
 func (k *Registry) Forget(ctx context.Context, req api.ReaderRequest) (res api.KeptReader, err error) {
 	return res, callForget.CallLeader(ctx, k.o.Peers, req, &res)
 }
@@ -281,7 +297,10 @@ func (k *Registry) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderReq
 		if readerKeys.Key(req.Name).IsSet(now) {
 			return entry.Change{}, nil
 		}
-		if len(registered(now)) >= maxKept {
+		if isAllowance(req.Name) && len(allowed(now)) >= maxKept {
+			return entry.Change{}, api.Refused("too_many_readers", fmt.Sprintf("%d readers are already allowed", maxKept), "remove one with 'phxsql reader forget NAME'")
+		}
+		if !isAllowance(req.Name) && len(registered(now)) >= maxKept {
 			return entry.Change{}, api.Refused("too_many_readers",
 				fmt.Sprintf("the log is already retained for %d readers", maxKept), "remove one with 'phxsql reader forget NAME'")
 		}
@@ -292,12 +311,18 @@ func (k *Registry) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderReq
 
 func (k *Registry) onForget(ctx context.Context, _ paxos.NodeID, req api.ReaderRequest) (api.KeptReader, error) {
 	was := k.lookup(req.Name)
+	k.mu.Lock()
+	wasSeen := k.tools.forget(req.Name, time.Now())
+	k.mu.Unlock()
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
-		if !readerKeys.Key(req.Name).IsSet(now) {
+		c := entry.Change{By: req.By}
+		readerKeys.Key(req.Name).Unset(&c, now)
+		allowedKeys.Key(req.Name).Unset(&c, now)
+		if len(c.Unset) == 0 && !wasSeen {
 			return entry.Change{}, api.NotFound("unknown_reader",
-				fmt.Sprintf("the log is not retained for a reader named %s", req.Name), "'phxsql reader list' lists the registered readers")
+				fmt.Sprintf("the cluster knows no reader named %s", req.Name), "'phxsql reader list' lists the registered readers")
 		}
-		return entry.Change{By: req.By, Unset: []string{string(readerKeys.Key(req.Name))}}, nil
+		return c, nil
 	})
 	k.poll(time.Now())
 	return was, err

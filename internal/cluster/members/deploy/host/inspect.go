@@ -24,6 +24,7 @@ import (
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/hint"
 	"github.com/phxsql/phxsql/internal/platform/identity"
+	"github.com/phxsql/phxsql/internal/platform/release"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -61,6 +62,7 @@ type Facts struct {
 	RunningEngine   string                 // like Engine, for the running mysqld
 	Settings        map[string]api.Setting // the cluster-wide keys
 	SettingsChanges []api.SettingsChange   // their latest changes, oldest first
+	Readers         api.ReaderList         // empty once all members have been upgraded
 	Users           []string               // the names of the usable client accounts; nil if they are unknown
 }
 
@@ -132,6 +134,11 @@ func (s *server) askNode(ctx context.Context, f *Facts) error {
 			if !a.Locked && a.User != "root" { // these exist before the first account
 				f.Users = append(f.Users, a.User)
 			}
+		}
+	}
+	if f.Status.ClusterVersion < release.V5 {
+		if f.Readers, err = api.ListReaders.Call(ctx, c); err != nil {
+			return err
 		}
 	}
 	history, err := api.GetSettingsHistory.Call(ctx, c)

@@ -30,7 +30,7 @@ var nodeFiles = strings.Fields(`
 	actions.log actions.log.[0-9]* clients.log clients.log.[0-9]* slow.log slow.log.[0-9]* access.log access.log.[0-9]*
 	access-periods.json address.json addresses.json alerts.json alter.json audit.json backup-location.json fork.json join.json journal.json
 	lost-members.json maintenance.json maintenance-holds.json mastery.json migrations.json mysql-earlier.json readers.json rehearsal.json
-	tokens.json trust.json verification.json node.json`)
+	reader-tools.json tokens.json trust.json verification.json node.json`)
 
 // keyFiles matches what a node creates in its key directory.
 var keyFiles = []string{keystore.FilePattern, keystore.FilePattern + ".tmp", keystore.ProbeName, "mysql", "trial", "test-restore"}
