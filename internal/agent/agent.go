@@ -138,18 +138,19 @@ type Agent struct {
 	relays
 
 	// The client ports.
-	frontend   frontend
-	clientLogs *clientlog.Logs
-	proxy      *proxy.Proxy
-	dictionary *dictionary.Reader
-	programs   *programs.Catalog
-	sessions   *sessions.Clients
-	readers    *binlogReaders
-	clientPath *clientpath.Monitor
-	virtualIP  *virtualip.Keeper
-	staleness  *freshness.Monitor
-	forwarder  *readforward.Forwarder
-	searches   *searchGuard
+	frontend       frontend
+	clientLogs     *clientlog.Logs
+	proxy          *proxy.Proxy
+	dictionary     *dictionary.Reader
+	programs       *programs.Catalog
+	sessions       *sessions.Clients
+	readers        *binlogReaders
+	clientPath     *clientpath.Monitor
+	virtualIP      *virtualip.Keeper
+	staleness      *freshness.Monitor
+	accountChanges *accountChanges
+	forwarder      *readforward.Forwarder
+	searches       *searchGuard
 
 	// Failover and switchover.
 	loop        *control.Control

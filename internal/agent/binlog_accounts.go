@@ -8,18 +8,16 @@ import (
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
 	"github.com/phxsql/phxsql/internal/platform/telemetry"
-	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/paxos"
 )
 
 // readerAccountsTimeout limits the reading of the accounts, for which a client's statement waits.
 const readerAccountsTimeout = 2 * time.Second
 
-// readerAccounts implements proxy.LogReaders. It has the users that are registered as readers, and those that may read the
+// readerAccounts has the users that are registered as readers, and those that may read the
 // binary log but have no global right to write. The second condition excludes administrators, and applications with GRANT ALL.
 type readerAccounts struct {
 	agent *Agent
-	reads *freshness.Reads
 
 	loading sync.Mutex
 	list    atomic.Pointer[readerUsers]
@@ -34,7 +32,7 @@ type readerUsers struct {
 	applied   bool           // the server had applied these transactions
 }
 
-// Has implements proxy.LogReaders.
+// Has implements proxy.Options.IsLogReader.
 func (r *readerAccounts) Has(user string, beforeWait func()) bool {
 	if r.agent.readers.kept.IsRegistered(user) {
 		return true
@@ -86,6 +84,3 @@ func (r *readerAccounts) read(list *readerUsers) error {
 	}
 	return nil
 }
-
-// AwaitFresh implements proxy.LogReaders. Unlike other fresh reads, it also succeeds in a cluster that replicates from a source.
-func (r *readerAccounts) AwaitFresh(ctx context.Context) error { return r.reads.Wait(ctx, 0) }

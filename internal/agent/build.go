@@ -327,21 +327,14 @@ func (a *Agent) buildProxy() (*gates, error) {
 	})
 	po.OnConnection, po.OnCommand = a.clientLogs.OnConnection, a.clientLogs.OnCommand
 	reads := freshness.New(a.group, a.journal, a.db)
-	po.Fresh, po.AwaitCompleteGTIDSet = a.freshReads(reads), a.db.Batches.Settle
-	po.LogReaders = &readerAccounts{agent: a, reads: reads}
+	a.configureFreshReads(&po, g, reads)
+	po.AwaitCompleteGTIDSet = a.db.Batches.Settle
 	po.ExplainLoss = a.incidents.ExplainLoss
 	po.Outage = a.describeOutage
 	po.Promoting = a.leaderIsPromoting
 	po.Credentials = a.frontend.serveCredentials()
 	po.Lockouts = a.lockouts
 	po.Writable, po.WritesLocally = func() bool { return g.term() != paxos.Ballot{} }, a.db.WritesLocally
-	a.staleness = freshness.NewMonitor(a.group, a.appliedThrough)
-	po.Staleness = func() time.Duration {
-		if g.allows() { // the master has every acknowledged write
-			return 0
-		}
-		return a.staleness.Staleness()
-	}
 	po.PublishGTIDsEagerly = a.db.Batches.Ledger().AddWaiter
 	a.dictionary = dictionary.New(a.peers, a.journal.Journal, a.db.Server, a.witness)
 	po.Outcomes = outcome.New(a.journal.Journal, a.group, a.traitsAt)

@@ -36,7 +36,9 @@ func (a *Agent) buildChecks(ctx context.Context) {
 		CatchUp: a.catchUp, Logger: a.component("audit"),
 	})
 	a.journal.Statements.OnChange(a.checker.ObserveChange)
+	a.accountChanges = newAccountChanges(a)
 	a.journal.OnStatement(func(s journal.Statement) {
+		a.accountChanges.observe(s)
 		a.checker.Observe(s)
 		a.inputs.Observe(s)
 		a.lockouts.Observe(s)

@@ -131,7 +131,7 @@ func noMaster(st api.Status) api.Problem {
 		since = "for " + api.RoundedTime(time.Duration(*s))
 	}
 	p.Reason = "no member has accepted writes " + since +
-		": clients of the read-write ports wait, and are refused after a timeout; the read-only ports serve data within read_port.max_staleness"
+		": clients of the read-write ports wait, and are refused after a timeout; the read-only ports serve only sessions that accept old data"
 	p.Hint = outageHint(st.Outage, st.Members)
 	if _, waits := noEligibleMember(st.Members); waits {
 		p.Reason, p.Hint = "no member has accepted writes "+since, "see no_eligible_member"

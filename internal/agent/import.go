@@ -1,8 +1,6 @@
 package agent
 
 import (
-	"context"
-	"errors"
 	"strings"
 	"time"
 
@@ -13,7 +11,6 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/migration/replicator"
-	"github.com/phxsql/phxsql/internal/proxy/freshness"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -101,22 +98,6 @@ func (j journalAdapter) importSourceAddr() (string, bool) {
 	s, _ := j.Settings()
 	st, ok := replicator.ReadState(s)
 	return strings.Join(st.Addrs(), ","), ok && st.Host != ""
-}
-
-// freshReads returns the value of proxy.Options.Fresh. It refuses a fresh read while the cluster
-// replicates from a source server. The read-write ports then forward writes to the source, which
-// acknowledges them before they are in this cluster's log.
-func (a *Agent) freshReads(reads *freshness.Reads) func(ctx context.Context, lag time.Duration) error {
-	return func(ctx context.Context, lag time.Duration) error {
-		if err := reads.Wait(ctx, lag); err != nil || lag > 0 {
-			return err
-		}
-		if _, replicates := a.journal.importSourceAddr(); replicates {
-			return errors.New("the cluster replicates asynchronously from a source server; " +
-				"read through the read-write port, or send SET @phxsql_reads = 'any' as a command of its own")
-		}
-		return nil
-	}
 }
 
 // isMemberAddr reports whether addr is a client port of a member.

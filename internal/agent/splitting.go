@@ -53,10 +53,7 @@ func splitOptions(a *Agent, reads *freshness.Reads) proxy.SplitOptions {
 // confirmCommitted waits, on the master, until its server has committed the log through a position.
 func (c *splitCluster) confirmCommitted(ctx context.Context, _ paxos.NodeID, through uint64) (freshness.Confirmation, error) {
 	a := c.agent
-	err := c.Observe(ctx, through)
-	if err == nil {
-		err = a.db.AwaitSet(ctx, a.journal.Executed())
-	}
+	err := a.awaitCommitted(ctx, through)
 	if err == nil && !a.serves() {
 		err = peers.NotMaster()
 	}

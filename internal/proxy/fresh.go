@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -20,6 +21,8 @@ type Reads struct {
 	// client before the read began.
 	Lag time.Duration
 }
+
+func (r *Reads) fresh() bool { return r.Wait && r.Lag == 0 }
 
 // The keywords that ParseReads accepts in addition to a duration.
 const (
@@ -58,92 +61,123 @@ type readPolicy struct {
 	// server.
 	changed, direct bool
 	hasLocked       bool // the session has locked tables; see readPolicy.limitStaleness
-	reader          readerReads
+	scope           readScope
 }
 
-// awaitFreshData is the stage that delays a command of the read-only port as its session has requested.
+// awaitFreshData is the stage that delays a command of the read-only port until the local server's
+// data is fresh enough for it.
 func (d *dispatcher) awaitFreshData() result {
-	return nextOrRefuse(d.s.stages.reads.await(d.s, &d.command))
+	s, p := d.s, &d.s.stages.reads
+	if s.port.rw || s.port.proxy.opt.Fresh == nil || s.role == roleReadRelay {
+		return next()
+	}
+	s.stages.unconfirmed.Store(false)
+	err := p.await(s, &d.command)
+	if err != nil { // the command is not executed, so it assigns and locks nothing
+		p.changed = false
+		s.mu.Lock()
+		p.scope.end(s, true)
+		s.mu.Unlock()
+	}
+	return nextOrRefuse(err)
 }
 
-// await waits until the local server's data is fresh enough for command c. For an opaque session,
-// c is nil. Any error other than errDetached is a *wire.Error that must be sent
-// to the client.
+// await returns errDetached, or a *wire.Error that must be sent to the client.
 func (p *readPolicy) await(s *session, c *state.Command) error {
-	opt := &s.port.proxy.opt
-	if s.port.rw || opt.Fresh == nil || s.role == roleReadRelay {
-		return nil
-	}
-	if c == nil { // any command of an opaque session may have assigned @phxsql_reads
-		p.changed, p.direct = true, false
+	if c.Code() == wire.ComChangeUser {
+		s.stages.login.await(s)
 	}
 	p.refresh(s)
-	reads, err := p.current(s.port.proxy)
-	if c != nil {
-		forReader := p.reader.mustWait(s, c) && p.isDefault()
-		assigns := p.observe(c, opt.Programs)
-		if !readsData(c) {
-			return nil
-		}
-		if assigns { // this command assigns @phxsql_reads and may thereby request fresh reads, so it must wait for fresh data too
-			reads, err = Reads{Wait: true}, nil
-		} else if forReader {
-			return p.awaitForReader(s, c)
-		}
+	needed := p.scope.needsFreshData(s, c)
+	assigns := p.observe(c, s.port.proxy.opt.Programs)
+	switch {
+	case !readsData(c):
+		return nil
+	case assigns: // the command may request fresh reads for its own later statements
+		return awaitRequested(s, Reads{Wait: true})
+	case p.isDefault():
+		return p.awaitDefault(s, c, needed)
 	}
-	if c != nil && !reads.Wait && p.isDefault() {
-		err := p.limitStaleness(s, c)
-		p.changed = p.changed && err == nil
-		return err
-	}
-	if err == nil && reads.Wait && (reads.Lag == 0 || opt.Staleness() >= reads.Lag) {
-		err = s.awaitData(c, s.port.proxy.limits.Load().hold, func(ctx context.Context) error {
-			return noFreshData(opt.Fresh(ctx, reads.Lag))
-		})
-	} else {
-		err = noFreshData(err)
-	}
+	reads, err := ParseReads(p.value)
 	if err != nil {
-		p.changed = false // the command is not executed, so it cannot assign the variable
+		return noFreshData(fmt.Errorf("the variable @%s: %w", statement.ReadPolicyVariable, err))
+	}
+	return awaitRequested(s, reads)
+}
+
+// awaitRequested applies a session's own requirement, which has no exceptions.
+func awaitRequested(s *session, reads Reads) error {
+	proxy := s.port.proxy
+	if hasSource := proxy.opt.HasSource; reads.fresh() && hasSource != nil && hasSource() {
+		return noFreshData(errors.New("the cluster replicates asynchronously from a source server; " +
+			"read through the read-write port, or send SET @phxsql_reads = 'any' as a command of its own"))
+	}
+	return awaitReads(s, reads, proxy.limits.Load().hold, noFreshData)
+}
+
+// awaitDefault applies the node's requirement. The parameter needed is the decision of readScope.
+//
+// Readers of the binary log always get fresh data. Such a tool reads tables on one connection, and
+// the log on another. With older tables, it would overwrite a new row with an old one.
+func (p *readPolicy) awaitDefault(s *session, c *state.Command, needed bool) error {
+	proxy := s.port.proxy
+	reads := *proxy.reads.Load()
+	if needed && !reads.fresh() && p.scope.readsLog(s) {
+		reads = Reads{Wait: true}
+	}
+	if reads.Lag == 0 {
+		if err := p.limitStaleness(s, c); err != nil {
+			return err
+		}
+	}
+	if !needed {
+		return nil
+	}
+	limit := proxy.limits.Load().hold
+	if proxy.refusesForwardedReads() && s.hasOtherReadServer() {
+		limit = minStaleWait
+	}
+	err := awaitReads(s, reads, limit, func(err error) error { return &staleError{err} })
+	if stale, ok := errors.AsType[*staleError](err); ok {
+		return s.refuseStaleRead(noFreshDataText + stale.Error())
 	}
 	return err
 }
 
-// awaitForReader is like await, for a command that needs fresh data because its user reads the binary log.
-func (p *readPolicy) awaitForReader(s *session, c *state.Command) error {
-	proxy := s.port.proxy
-	err := s.awaitData(c, proxy.limits.Load().hold, func(ctx context.Context) error {
-		if err := proxy.opt.LogReaders.AwaitFresh(ctx); err != nil {
-			return noFreshData(fmt.Errorf("%w; that is the default for accounts that read the binary log, unless they run SET @phxsql_reads = 'any'", err))
+// staleError is the failure of a wait for fresh data.
+type staleError struct{ error }
+
+// awaitReads holds a command until the data meets a requirement, for at most the given time. It
+// passes a failure of that wait through the function wrap.
+func awaitReads(s *session, reads Reads, limit time.Duration, wrap func(error) error) error {
+	opt := &s.port.proxy.opt
+	if !reads.Wait || (reads.Lag > 0 && opt.Staleness() < reads.Lag) {
+		return nil
+	}
+	err := s.awaitData(limit, func(ctx context.Context) error {
+		if err := opt.Fresh(ctx, reads.Lag); err != nil {
+			return wrap(err)
 		}
 		return nil
 	})
-	if err != nil {
-		p.changed = false
-		p.reader.refused(s)
+	if err != nil || !reads.fresh() {
 		return err
 	}
-	p.hasLocked = p.hasLocked || locksTables(c)
-	return nil
+	s.stages.unconfirmed.Store(true)
+	return s.stages.login.check(s)
 }
 
-// noFreshData converts an error, which can be nil, into the refusal of a read.
+const noFreshDataText = "this node cannot serve fresh data now: "
+
+// noFreshData converts an error into the refusal of a read.
 func noFreshData(err error) error {
-	if err == nil {
-		return nil
-	}
-	return new(failure(wire.CodeQueryTimeout, stateGeneral, "this node cannot serve fresh data now: "+err.Error()))
+	return new(failure(wire.CodeQueryTimeout, stateGeneral, noFreshDataText+err.Error()))
 }
 
-// awaitData holds command c while a function waits for the local server, for at most the given time. It returns errors as
-// dispatcher.hold does. For an opaque session, c is nil.
-func (s *session) awaitData(c *state.Command, limit time.Duration, wait func(context.Context) error) error {
+// awaitData holds the current command while a function waits for the local server, for at most the
+// given time. It returns errors as dispatcher.hold does.
+func (s *session) awaitData(limit time.Duration, wait func(context.Context) error) error {
 	socket.HandOff(s.socket)
-	if c == nil {
-		ctx, cancel := s.context(limit)
-		defer cancel()
-		return wait(ctx)
-	}
 	return s.dispatcher.hold(lifecycle.FreshData, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
@@ -180,7 +214,7 @@ func (d *dispatcher) settleGTIDs() result {
 	if !locks && !readsUnderLock && effects&statement.ReadsGTIDs == 0 {
 		return next()
 	}
-	err := s.awaitData(c, s.port.proxy.limits.Load().hold, func(ctx context.Context) error {
+	err := s.awaitData(s.port.proxy.limits.Load().hold, func(ctx context.Context) error {
 		if err := opt.AwaitCompleteGTIDSet(ctx); err != nil {
 			return new(failure(wire.CodeQueryTimeout, stateGeneral, "this node cannot report its GTID set now: "+err.Error()))
 		}
@@ -213,7 +247,8 @@ func readsData(c *state.Command) bool {
 // the command can run.
 func (p *readPolicy) observe(c *state.Command, programs state.Programs) bool {
 	if c.Code() == wire.ComReset {
-		*p = readPolicy{}
+		p.value, p.hasLocked = "", false
+		p.scope.isolation = isolationLevel{}
 	}
 	indirect := c.Indirect(programs)
 	effects := indirect | c.Analysis.Effects
@@ -228,12 +263,13 @@ func (p *readPolicy) refresh(s *session) {
 	if !p.changed {
 		return
 	}
+	p.changed = false
 	value, known := s.dispatcher.state.UserVariable(statement.ReadPolicyVariable)
 	if known && p.direct {
-		*p = readPolicy{value: value, hasLocked: p.hasLocked, reader: p.reader}
+		p.value = value
 		return
 	}
-	*p = readPolicy{value: readsFresh, hasLocked: p.hasLocked, reader: p.reader}
+	p.value = readsFresh
 	if inspector := s.port.proxy.opt.Inspector; inspector != nil {
 		socket.HandOff(s.socket)
 		ctx, cancel := s.context(inspectTimeout)
@@ -247,15 +283,4 @@ func (p *readPolicy) refresh(s *session) {
 // isDefault reports whether the session has no requirement of its own.
 func (p *readPolicy) isDefault() bool {
 	return p.value == "" || strings.EqualFold(p.value, "null") || strings.EqualFold(p.value, "default")
-}
-
-func (p *readPolicy) current(proxy *Proxy) (Reads, error) {
-	if p.isDefault() {
-		return *proxy.reads.Load(), nil
-	}
-	r, err := ParseReads(p.value)
-	if err != nil {
-		return r, fmt.Errorf("the variable @%s: %w", statement.ReadPolicyVariable, err)
-	}
-	return r, nil
 }

@@ -240,10 +240,6 @@ func (in *inbound) next(b []byte) (rest []byte, ok bool) {
 // passOpaque forwards the client's bytes to the server without parsing them, as for a clone
 // or an external server.
 func (in *inbound) passOpaque(server net.Conn, b []byte) bool {
-	if err := in.s.stages.reads.await(in.s, nil); err != nil {
-		in.s.finish(ending{kind: endCut})
-		return false
-	}
 	if in.s.awaitRecovery(in.s.done) && hungUp(in.s.socket) {
 		in.s.finish(ending{kind: endClosed})
 		return false
@@ -292,6 +288,7 @@ func (in *inbound) login(packet, rest []byte) ([]byte, bool) {
 		err = s.checkLoginHost(user, seq)
 	}
 	if err == nil && !step.StartTLS && first {
+		s.stages.login.await(s)
 		err = s.checkLoginBlock(seq)
 	}
 	if err == nil && !step.StartTLS {

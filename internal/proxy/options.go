@@ -61,8 +61,16 @@ type Options struct {
 	// call. A nonzero lag allows the server's data to be stale by up to that duration. If Fresh is
 	// nil, reads never wait.
 	Fresh func(ctx context.Context, lag time.Duration) error
-	// LogReaders, if set, gives the users that read the binary log fresh data by default. It requires Fresh.
-	LogReaders LogReaders
+	// HasSource, if set, reports whether the cluster replicates from a source server. The source
+	// then acknowledges writes before Fresh can know of them.
+	HasSource func() bool
+	// Confirmer, if set, confirms that the master has committed what a fresh read has seen.
+	Confirmer *freshness.Confirmer
+	// AccountChanges, if set, lets the logins of the read-only port wait for the current accounts.
+	AccountChanges AccountChanges
+	// IsLogReader, if set, reports whether a user reads the binary log. It calls beforeWait before
+	// it blocks.
+	IsLogReader func(user string, beforeWait func()) bool
 	// Staleness returns an upper bound on the staleness of the local server's data, or
 	// freshness.Unknown. It is called for each read on the read-only port, and must be cheap. If it is
 	// nil, the staleness is unknown.

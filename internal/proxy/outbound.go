@@ -109,6 +109,7 @@ func (s *session) deliver(b []byte) bool {
 	step := s.parseServerBytes(b, chosen)
 	out := step.ToClient
 	unconfirmed := s.takeUnconfirmedRead()
+	fresh := len(out) > 0 && !s.conversation.Pending() && s.stages.unconfirmed.Swap(false)
 	ends := s.ending != nil
 	stays := s.server != nil
 	if ends {
@@ -127,6 +128,9 @@ func (s *session) deliver(b []byte) bool {
 		s.writing.Lock()
 	}
 	defer s.writing.Unlock()
+	if fresh && !s.confirmFreshRead() {
+		return false
+	}
 	if step.LoggedIn || step.Refused != nil {
 		s.settleLogin(step.Refused)
 		out = s.countAttempt(step.Refused, out)

@@ -147,7 +147,7 @@ func init() {
 		{on: responded | needsNoResponse, ended: func(s *session, e commandEnd) { s.stages.replay.end(s, e) }},
 		{on: responded, ended: (*session).settleRelease},
 		{on: serverResponded, ended: (*session).settleTableLocks},
-		{on: serverResponded, ended: func(s *session, e commandEnd) { s.stages.reads.reader.end(s, e) }},
+		{on: serverResponded, ended: func(s *session, e commandEnd) { s.stages.reads.scope.end(s, e.response.Code != 0) }},
 		{on: serverResponded, ended: (*session).noteUnknownState},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.stages.guard.commandEnded() }},
 		{on: attemptCauses, ended: func(s *session, _ commandEnd) { s.dispatcher.settleRollback() }},
@@ -174,6 +174,8 @@ type stageStates struct {
 	sample       commandSample
 	rules        ruleState
 	reads        readPolicy
+	login        loginAge
+	unconfirmed  atomic.Bool // the current command is a fresh read; see confirmFreshRead
 	gtids        gtidState
 	interception interception
 	stream       streamState

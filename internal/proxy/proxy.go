@@ -54,7 +54,7 @@ type Proxy struct {
 	replays      replays
 
 	reads           atomic.Pointer[Reads]
-	readerLocks     readerLocks
+	readLocks       readLocks
 	maxStaleness    atomic.Int64 // a time.Duration; see SetMaxStaleness
 	readRoute       readRoute
 	forwardFailures atomic.Uint64

@@ -87,7 +87,7 @@ func (p *readPolicy) limitStaleness(s *session, c *state.Command) error {
 	proxy := s.port.proxy
 	limit := time.Duration(proxy.maxStaleness.Load())
 	if limit > 0 && !p.hasLocked && proxy.opt.Staleness() >= limit && !c.Analysis.Has(statement.Kill) {
-		if err := awaitStaleness(s, c, limit); err != nil {
+		if err := awaitStaleness(s, limit); err != nil {
 			return err
 		}
 	}
@@ -98,34 +98,51 @@ func (p *readPolicy) limitStaleness(s *session, c *state.Command) error {
 // awaitStaleness handles a read while the local server's data may be staler than the limit. It lets
 // an open transaction continue. Otherwise it can wait briefly for the server to catch up. If the
 // data is still too stale, it ends the session or returns an error; see readPolicy.limitStaleness.
-func awaitStaleness(s *session, c *state.Command, limit time.Duration) error {
+func awaitStaleness(s *session, limit time.Duration) error {
 	p := s.port.proxy
-	s.mu.Lock()
-	inTransaction, forwarded := s.conversation.Status()&wire.StatusInTransaction != 0, s.role == roleForwardedRead
-	s.mu.Unlock()
-	if inTransaction {
+	if s.inTransactionNow() {
 		return nil
 	}
 	socket.HandOff(s.socket)
 	if p.ReadsForwardedTo() == "" {
-		if err := p.catchUp(s, c, limit); !errors.Is(err, errStillStale) {
+		if err := p.catchUp(s, limit); !errors.Is(err, errStillStale) {
 			return err
 		}
 	}
-	problem := fmt.Sprintf("%s, and read_port.max_staleness is %v", describeStaleness(p.opt.Staleness()), limit)
-	if (forwarded || p.ReadsForwardedTo() != "") && !s.dispatcher.state.MayHold() {
+	return s.refuseStaleRead(fmt.Sprintf("%s, and read_port.max_staleness is %v", describeStaleness(p.opt.Staleness()), limit))
+}
+
+// refuseStaleRead returns the error for a read that the local server cannot serve. If a new
+// connection can reach another member, and the session has nothing to lose, refuseStaleRead ends
+// the session and returns errDetached.
+func (s *session) refuseStaleRead(problem string) error {
+	if s.hasOtherReadServer() && !s.inTransactionNow() && !s.dispatcher.state.MayHold() {
 		s.finish(ending{kind: endCut, failure: failure(wire.CodeShutdown, stateLost, problem+": the statement was not executed; connect again")})
 		return errDetached
 	}
-	return new(failure(wire.CodeQueryTimeout, stateGeneral, problem+"; to read it anyway, run SET @phxsql_reads = 'any'"))
+	return new(failure(wire.CodeQueryTimeout, stateGeneral, problem+"; to read older data, run SET @phxsql_reads = 'any'"))
+}
+
+// hasOtherReadServer reports whether the client's next connection can be served by another member.
+func (s *session) hasOtherReadServer() bool {
+	s.mu.Lock()
+	forwarded := s.role == roleForwardedRead
+	s.mu.Unlock()
+	return forwarded || s.port.proxy.ReadsForwardedTo() != ""
+}
+
+func (s *session) inTransactionNow() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.serverInTransaction()
 }
 
 var errStillStale = errors.New("the local server has not caught up")
 
 // catchUp holds a command briefly for the local server. It returns errStillStale if the data is then still not within the limit.
-func (p *Proxy) catchUp(s *session, c *state.Command, limit time.Duration) error {
+func (p *Proxy) catchUp(s *session, limit time.Duration) error {
 	_, available := p.localReads()
-	return s.awaitData(c, max(minStaleWait, p.limits.Load().hold-available), func(ctx context.Context) error {
+	return s.awaitData(max(minStaleWait, p.limits.Load().hold-available), func(ctx context.Context) error {
 		if p.opt.Fresh(ctx, limit) == nil || p.opt.Staleness() < limit {
 			return nil
 		}

@@ -79,7 +79,7 @@ func parse(c Config, data []byte, environ []string) (Config, error) {
 // decodeTOML returns the tree of a file. The error is of type Faults.
 func decodeTOML(data []byte) (tree map[string]any, err error) {
 	// Without the final line feed, ErrorWithPosition panics for a file that ends in an escape sequence.
-	text := textfile.Decode(data) + "\n"
+	text := withoutSampledDefaults(textfile.Decode(data)) + "\n"
 	_, err = toml.Decode(text, &tree)
 	switch syntax, ok := errors.AsType[toml.ParseError](err); {
 	case ok && strings.Contains(text, "[node]"):

@@ -2,6 +2,7 @@ package config
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -32,6 +33,13 @@ func (r removal) reason() string {
 	}
 	return reason
 }
+
+// sampledReads matches proxy.reads in a copy of an earlier release's sample file, whose default was
+// "any". Below the sample's own comment, that line is not the operator's choice of stale reads.
+var sampledReads = regexp.MustCompile(`(?m)^(#.*"500ms"(?:, is the maximum staleness|: no older than that)\.\r?\n)reads = "any"`)
+
+// withoutSampledDefaults blanks such a line, and keeps the numbers of the others.
+func withoutSampledDefaults(text string) string { return sampledReads.ReplaceAllString(text, "$1") }
 
 // IsRemoved reports whether a key is accepted only because an earlier release has used it.
 func IsRemoved(key string) bool {
@@ -80,7 +88,12 @@ func Removed(path string, environ []string) Faults {
 			values.Put(key, value)
 		}
 	}
-	return values.Removed(EditOfNode(path, environ))
+	warnings := values.Removed(EditOfNode(path, environ))
+	if sampledReads.MatchString(text) {
+		warnings = append(warnings, Fault{"proxy.reads", `the value "any" comes from the sample file of an earlier release, and has no effect`,
+			EditOfNode(path, nil)("proxy.reads") + "; to allow stale reads, run 'phxsql config set proxy.reads any'"})
+	}
+	return warnings
 }
 
 // Removed returns a warning for each removed key or value.

@@ -63,6 +63,33 @@ func TestFilesOfAllReleasesLoad(t *testing.T) {
 	}
 }
 
+func TestReadsAreFreshUnlessOperatorHasChosenOtherwise(t *testing.T) {
+	const earlierComment = `# it began. A duration, such as "500ms", is the maximum staleness.`
+	for _, c := range []struct {
+		text, want string
+		warnings   int
+	}{
+		{"[proxy]\n", "fresh", 0},
+		{"[proxy]\n" + earlierComment + "\nreads = \"any\"\n", "fresh", 1},
+		{"[proxy]\r\n" + earlierComment + "\r\nreads = \"any\"\r\n", "fresh", 1},
+		{"[proxy]\n" + earlierComment + "\nreads = \"2s\"\n", "2s", 0},
+		{"[proxy]\nreads = \"any\"\n", "any", 0},
+		{strings.Replace(Sample, `reads = "fresh"`, `reads = "any"`, 1), "any", 0},
+	} {
+		path := filepath.Join(t.TempDir(), "node.toml")
+		if !strings.Contains(c.text, "[node]") {
+			c.text += "[node]\nid = 1\n"
+		}
+		if err := os.WriteFile(path, []byte(c.text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		cfg, err := Load(path)
+		if warnings := Removed(path, nil); err != nil || cfg.Proxy.Reads != c.want || len(warnings) != c.warnings {
+			t.Errorf("%.100q: got %q, %v, %v; want %q", c.text, cfg.Proxy.Reads, warnings, err, c.want)
+		}
+	}
+}
+
 func TestRemovedOptionIsReportedWithItsEdit(t *testing.T) {
 	for want, c := range map[string]struct {
 		text    string

@@ -465,6 +465,15 @@ func (c *Cluster) Open(addr, database string, with ...Setting) (*sql.DB, error) 
 	return openPool(cfg, with)
 }
 
+// AnyReads is the Setting for sessions of a read-only port that must see a node's data as it is,
+// without waiting for the node to catch up.
+func AnyReads(cfg *mysql.Config) {
+	if cfg.Params == nil {
+		cfg.Params = map[string]string{}
+	}
+	cfg.Params["@phxsql_reads"] = "'any'"
+}
+
 func openPool(cfg *mysql.Config, with []Setting) (*sql.DB, error) {
 	cfg.Logger = &mysql.NopLogger{}
 	for _, set := range with {

@@ -48,7 +48,7 @@ func (r *Registers) idle(port string) registerOp {
 		}
 		wait(r.ctx, idlePoll)
 	}
-	return r.randomOp()
+	return r.randomOp(port)
 }
 
 // portState reports whether a port has stopped responding, and whether the master behind that port

@@ -101,8 +101,8 @@ func (l registersLoad) Check(context.Context) (Finding, error) {
 	n, unknown := l.Counts()
 	f := Finding{Load: "registers", Acked: n - unknown,
 		Summary: fmt.Sprintf("%d operations, %d with an unknown outcome; %d reads on connections that were opened before a failover; "+
-			"%d reads on splitting ports",
-			n, unknown, l.staleReadProbes, l.SplitReads())}
+			"%d reads on splitting ports, and %d on read-only ports",
+			n, unknown, l.staleReadProbes, l.SplitReads(), l.ReadOnlyReads())}
 	err := l.Verify()
 	switch {
 	case err != nil && l.staleReads:

@@ -29,9 +29,10 @@ const (
 )
 
 // Registers is a workload that checks linearizability. It reads and writes single rows (registers)
-// through all read-write and splitting ports, and records the start, end and result of each
-// operation. Clients keep their connections as long as possible, to test that neither a deposed
-// master nor a partitioned follower serves stale reads to clients that are still connected.
+// through all read-write and splitting ports, reads them through all read-only ports, and records
+// the start, end and result of each operation. Clients keep their connections as long as possible,
+// to test that neither a deposed master nor a partitioned follower serves stale reads to clients
+// that are still connected.
 type Registers struct {
 	*clientGroup
 	target      Target
@@ -57,6 +58,7 @@ type Registers struct {
 	// stale reads.
 	staleReadProbes int
 	splitReads      int           // number of reads that a splitting port has answered
+	readOnlyReads   int           // the same for the read-only ports
 	lastOperation   map[int]int64 // the Recorder's time at the end of each client's last operation
 	failed          []clientError
 }
@@ -96,6 +98,9 @@ func startRegistersOf(ctx context.Context, r *Registers, clients int) (*Register
 		if err == nil && p.Split != "" {
 			err = r.startClients(env, p.Split, (clients+1)/2, r.idleClients/2)
 		}
+		if err == nil {
+			err = r.startClients(env, p.RO, (clients+3)/4, r.idleClients/2)
+		}
 		if err != nil {
 			r.Stop()
 			return nil, err
@@ -110,7 +115,7 @@ func (r *Registers) startClients(env Env, port string, active, idle int) (err er
 		id := r.clients
 		r.clients++
 		if i < active {
-			err = r.client(env, port, registersSchema, r.pause, func(conn *sql.Conn) error { return r.execute(conn, port, id, r.randomOp()) })
+			err = r.client(env, port, registersSchema, r.pause, func(conn *sql.Conn) error { return r.execute(conn, port, id, r.randomOp(port)) })
 		} else {
 			err = r.startIdleClient(env, port, id)
 		}
@@ -118,9 +123,9 @@ func (r *Registers) startClients(env Env, port string, active, idle int) (err er
 	return err
 }
 
-// randomOp returns a random operation; two thirds are reads.
-func (r *Registers) randomOp() registerOp {
-	op := registerOp{key: r.base() + r.random.IntN(registers), write: r.random.IntN(3) == 0}
+// randomOp returns a random operation. Two thirds are reads, or all on a read-only port.
+func (r *Registers) randomOp(port string) registerOp {
+	op := registerOp{key: r.base() + r.random.IntN(registers), write: r.random.IntN(3) == 0 && !r.isReadOnlyPort(port)}
 	if op.write {
 		op.value = r.next.Add(1)
 	}
@@ -166,6 +171,8 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 		r.acked = ackedWrite{op.key, call}
 	case !op.write && r.isSplitPort(port):
 		r.splitReads++
+	case !op.write && r.isReadOnlyPort(port):
+		r.readOnlyReads++
 	}
 	r.history = append(r.history, porcupine.Operation{ClientId: client, Input: op, Call: call, Output: got, Return: end})
 	return cmp.Or(err, unfinished)
@@ -173,6 +180,10 @@ func (r *Registers) execute(conn *sql.Conn, port string, client int, op register
 
 func (r *Registers) isSplitPort(port string) bool {
 	return slices.ContainsFunc(r.ports, func(p Ports) bool { return p.Split == port })
+}
+
+func (r *Registers) isReadOnlyPort(port string) bool {
+	return slices.ContainsFunc(r.ports, func(p Ports) bool { return p.RO == port })
 }
 
 // readForm is the way in which a client sends a read: as a plain query, as a prepared statement, or
@@ -187,7 +198,7 @@ const (
 )
 
 func (r *Registers) readFormOf(port string, client int) readForm {
-	if !r.isSplitPort(port) {
+	if !r.isSplitPort(port) && !r.isReadOnlyPort(port) {
 		return readAsText
 	}
 	return readForm(client) % readForms
@@ -304,6 +315,13 @@ func (r *Registers) SplitReads() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.splitReads
+}
+
+// ReadOnlyReads returns how many of the recorded reads used a read-only port.
+func (r *Registers) ReadOnlyReads() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.readOnlyReads
 }
 
 // registerModel is a register that holds the value that was written last.

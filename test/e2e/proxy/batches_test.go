@@ -30,7 +30,7 @@ func snapshotsOfBatchedFollower(t *testing.T, c *drill.Cluster) {
 	write, err := c.Open(master.RW, "batched")
 	fixture.NoError(t, err)
 	defer write.Close()
-	read, err := c.Open(follower.RO, "")
+	read, err := c.Open(follower.RO, "", drill.AnyReads) // a fresh read would close the gaps
 	fixture.NoError(t, err)
 	defer read.Close()
 

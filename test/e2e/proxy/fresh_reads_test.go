@@ -12,8 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
-
 	"github.com/phxsql/phxsql/internal/lab/drill"
 	"github.com/phxsql/phxsql/test/e2e/fixture"
 )
@@ -24,13 +22,68 @@ func TestFreshReads(t *testing.T) {
 	fixture.Parallel(t)
 	c := fixture.Start(t, drill.Options{})
 	snapshotsOfBatchedFollower(t, c)
+	dumpsBesideWrites(t, c)
+	loginsSeeAccountChanges(t, c)
 	freshReads(t, c, fixture.Size(2, 5))
 	noStaleAnswer(fixture.Timeout(t, 5*time.Minute), t, c)
 }
 
+// dumpsBesideWrites dumps a table on a follower while it is written. The dump's locks block the
+// follower's replication. Each dump must succeed, and have the rows that preceded it.
+func dumpsBesideWrites(t *testing.T, c *drill.Cluster) {
+	t.Helper()
+	ctx := fixture.Timeout(t, 2*time.Minute)
+	fixture.NoError(t, c.Exec(ctx, "CREATE DATABASE dumped", "CREATE TABLE dumped.t (id INT PRIMARY KEY)"))
+	master := fixture.Master(t, c, ctx)
+	write := fixture.OpenAs(t, master.RW, c.User, c.Password)
+	var acknowledged atomic.Int64
+	var writer sync.WaitGroup
+	writing, stop := context.WithCancel(ctx)
+	defer writer.Wait()
+	defer stop()
+	insert := func() {
+		if _, err := write.ExecContext(ctx, fmt.Sprintf("INSERT INTO dumped.t VALUES (%d)", acknowledged.Load()+1)); err != nil {
+			t.Error(err)
+			stop()
+			return
+		}
+		acknowledged.Add(1)
+	}
+	insert()
+	writer.Go(func() {
+		for writing.Err() == nil {
+			insert()
+		}
+	})
+	for _, locking := range []string{"--lock-tables", "--lock-all-tables", "--single-transaction"} {
+		last := acknowledged.Load()
+		args := append(fixture.ClientArgs(t, c, fixture.OtherNode(c, master).RO), locking, "--set-gtid-purged=OFF", "dumped")
+		if dump := fixture.RunWithInput(t, fixture.Engine.Command(ctx, "mysqldump", args...), ""); !strings.Contains(dump, fmt.Sprintf("(%d)", last)) {
+			t.Errorf("the dump with %s lacks row %d", locking, last)
+		}
+	}
+}
+
+// loginsSeeAccountChanges logs in on a follower right after each change of a password.
+func loginsSeeAccountChanges(t *testing.T, c *drill.Cluster) {
+	t.Helper()
+	ctx := fixture.Timeout(t, time.Minute)
+	master := fixture.Master(t, c, ctx)
+	write := fixture.OpenAs(t, master.RW, c.User, c.Password)
+	_, err := write.ExecContext(ctx, "CREATE USER changing IDENTIFIED BY 'password-0'; GRANT SELECT ON dumped.* TO changing")
+	fixture.NoError(t, err)
+	for i := range 10 {
+		_, err := write.ExecContext(ctx, fmt.Sprintf("ALTER USER changing IDENTIFIED BY 'password-%d'", i+1))
+		fixture.NoError(t, err)
+		db := fixture.OpenAs(t, fixture.OtherNode(c, master).RO, "changing", fmt.Sprintf("password-%d", i))
+		if _, err := db.ExecContext(ctx, "SELECT COUNT(*) FROM dumped.t"); err == nil {
+			t.Errorf("round %d: the former password was accepted", i)
+		}
+	}
+}
+
 // freshReads kills the master the given number of times, and checks throughout that reads on a
-// follower see the client's latest write. Each reading connection sets @phxsql_reads = 'fresh'
-// through the driver's connection parameters.
+// follower see the client's latest write, with default settings.
 func freshReads(t *testing.T, c *drill.Cluster, kills int) {
 	t.Helper()
 	ctx := fixture.Timeout(t, time.Duration(kills+3)*time.Minute)
@@ -38,7 +91,6 @@ func freshReads(t *testing.T, c *drill.Cluster, kills int) {
 		t.Fatal(err)
 	}
 	raiseConnectTimeout(ctx, t, c)
-	requestFresh := func(c *mysql.Config) { c.Params = map[string]string{"@phxsql_reads": "'fresh'"} }
 	for range kills {
 		if err := c.WaitHealthy(ctx); err != nil {
 			t.Fatal(err)
@@ -59,7 +111,7 @@ func freshReads(t *testing.T, c *drill.Cluster, kills int) {
 				t.Fatal(err)
 			}
 			defer write.Close()
-			read, err := c.Open(n.RO, "fresh", requestFresh)
+			read, err := c.Open(n.RO, "fresh")
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -126,7 +178,7 @@ func seesOwnWrite(ctx context.Context, write, read *sql.DB, id, v int) error {
 }
 
 // noStaleAnswer checks that a fresh read fails, instead of returning stale data, when the node
-// cannot confirm that its data is current. Reads that do not request fresh data must still succeed.
+// cannot confirm that its data is current. Reads that request old data must still succeed.
 func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 	t.Helper()
 	if err := c.WaitHealthy(ctx); err != nil {
@@ -168,7 +220,7 @@ func noStaleAnswer(ctx context.Context, t *testing.T, c *drill.Cluster) {
 	for _, x := range []struct {
 		mode string
 		ok   bool
-	}{{"any", true}, {"fresh", false}, {"no such thing", false}, {"1h", true}, {"any", true}} {
+	}{{"any", true}, {"default", false}, {"fresh", false}, {"no such thing", false}, {"1h", true}, {"any", true}} {
 		if _, err := conn.ExecContext(ctx, fmt.Sprintf("SET @phxsql_reads = '%s'", x.mode)); err != nil {
 			t.Errorf("%s: %v", x.mode, err)
 		}

@@ -1,0 +1,199 @@
+package proxy
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/phxsql/phxsql/internal/mysql/wire"
+	"github.com/phxsql/phxsql/internal/proxy/freshness"
+)
+
+// freshNode is a node that counts the waits for fresh data. The user sha2 reads the binary log.
+type freshNode struct {
+	waits    atomic.Int32
+	sessions []*sql.Conn
+}
+
+func startFreshNode(t *testing.T, reads Reads, users ...string) *freshNode {
+	t.Helper()
+	f := new(freshNode)
+	n, server := masterNode(t, func(opt *Options) {
+		realMysqld(t).withTracking(t, opt)
+		opt.Fresh = func(context.Context, time.Duration) error {
+			f.waits.Add(1)
+			return nil
+		}
+		opt.IsLogReader = func(user string, _ func()) bool { return user == "sha2" }
+	})
+	n.SetReads(reads)
+	server.exec(t, "GRANT RELOAD ON *.* TO sha2@localhost, blank@localhost")
+	t.Cleanup(func() { server.exec(t, "REVOKE RELOAD ON *.* FROM sha2@localhost, blank@localhost") })
+	for _, user := range users {
+		c, err := openDB(t, n.ro, user, nil).Conn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = c.Close() })
+		f.sessions = append(f.sessions, c)
+	}
+	return f
+}
+
+// waitStep is a statement and the number of its waits. A statement with the comment "fails" must fail.
+type waitStep struct {
+	session int
+	query   string
+	waits   int32
+}
+
+func (f *freshNode) run(t *testing.T, steps []waitStep) {
+	t.Helper()
+	for i, c := range steps {
+		if _, err := f.sessions[c.session].ExecContext(t.Context(), c.query); (err != nil) != strings.HasSuffix(c.query, "/* fails */") {
+			t.Fatalf("step %d, %s: %v", i, c.query, err)
+		}
+		if got := f.waits.Swap(0); got != c.waits {
+			t.Errorf("step %d: session %d has waited %d times for %s, want %d", i, c.session, got, c.query, c.waits)
+		}
+	}
+}
+
+const readK = "SELECT * FROM k"
+
+func TestOnlyReadsOfReplicatedDataWaitByDefault(t *testing.T) {
+	startFreshNode(t, Reads{Wait: true}, "blank").run(t, []waitStep{
+		{0, readK, 1},
+		{0, "TABLE k", 1},
+		{0, "SHOW CREATE TABLE k", 1},
+		{0, "SHOW TABLES", 1},
+		{0, "SELECT table_name FROM information_schema.tables LIMIT 1", 1},
+		{0, "SET @n = (SELECT COUNT(*) FROM k)", 1},
+		{0, "SELECT created_just_now() /* fails */", 1},
+		{0, "SELECT t.version() /* fails */", 1},
+		{0, "SHOW STATUS WHERE 1 IN (SELECT id FROM k)", 1},
+		{0, "SELECT 1 FROM information_schema.processlist, k", 1},
+		{0, "SELECT 1 FROM information_schema.processlist JOIN k", 1},
+		{0, "SELECT 1 FROM information_schema.processlist WHERE id IN (SELECT id FROM k)", 1},
+		{0, "SELECT 1", 0},
+		{0, "SELECT VERSION(), DATABASE(), CONCAT('a', 'b') FROM DUAL", 0},
+		{0, "SET NAMES utf8mb4", 0},
+		{0, "SHOW GLOBAL STATUS LIKE 'Uptime'", 0},
+		{0, "SHOW FULL PROCESSLIST", 0},
+		{0, "SELECT COUNT(*) FROM information_schema.processlist WHERE time > 1", 0},
+		{0, "SET @phxsql_reads = 'any'", 0},
+		{0, readK, 0},
+	})
+}
+
+func TestTransactionWaitsUntilItHasSnapshot(t *testing.T) {
+	startFreshNode(t, Reads{Wait: true}, "blank").run(t, []waitStep{
+		{0, "BEGIN", 0}, {0, "SHOW TABLES", 1}, {0, "SELECT UUID()", 1}, {0, "SELECT * FROM missing /* fails */", 1},
+		{0, readK, 1}, {0, readK, 0}, {0, "SHOW CREATE TABLE k", 0}, {0, readK + " FOR SHARE", 1},
+		{0, "BEGIN", 0}, {0, readK, 1}, {0, "COMMIT AND CHAIN", 0}, {0, readK, 1}, {0, "COMMIT", 0}, {0, readK, 1},
+
+		{0, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ", 0},
+		{0, "START TRANSACTION /*!40100 WITH CONSISTENT SNAPSHOT */", 1}, {0, "SAVEPOINT a", 0}, {0, readK, 0},
+		{0, "ROLLBACK TO SAVEPOINT a", 0}, {0, readK, 0}, {0, "COMMIT", 0},
+
+		{0, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED", 0}, {0, "BEGIN", 0}, {0, readK, 1}, {0, readK, 1}, {0, "COMMIT", 0},
+		{0, "SET autocommit = 0", 0}, {0, readK, 1}, {0, readK, 0}, {0, "ROLLBACK", 0},
+
+		{0, "SET transaction_isolation = 'SERIALIZABLE'", 0}, {0, readK, 1}, {0, readK, 1}, {0, "COMMIT", 0},
+		{0, readK, 1}, {0, readK, 1},
+		{0, "SET transaction_isolation = 'REPEATABLE-READ'", 0}, {0, readK, 1}, {0, "COMMIT", 0}, // the open transaction keeps its level
+		{0, readK, 1}, {0, readK, 0}, {0, "COMMIT", 0},
+	})
+}
+
+func TestOnlyDumpIsExemptWhileItLocksTables(t *testing.T) {
+	const (
+		dump, worker = 0, 1
+		snapshot     = "START TRANSACTION WITH CONSISTENT SNAPSHOT"
+	)
+	startFreshNode(t, Reads{Wait: true}, "blank", "blank").run(t, []waitStep{
+		{dump, "LOCK TABLES missing READ /* fails */", 1}, {dump, readK, 1},
+		{dump, "LOCK TABLES k READ", 1}, {dump, readK, 0}, {worker, readK, 1}, {worker, snapshot, 1}, {worker, "COMMIT", 0},
+		{dump, "FLUSH TABLE WITH READ LOCK /* fails */", 0}, {dump, readK, 0},
+		{dump, "UNLOCK TABLES", 0}, {dump, readK, 1},
+		{dump, "LOCK TABLES k READ", 1}, {dump, "BEGIN", 0}, {dump, readK, 1}, {dump, "COMMIT", 0}, // BEGIN releases table locks
+		{dump, "FLUSH TABLES WITH READ LOCK", 1}, {dump, snapshot, 0}, {worker, readK, 1}, {worker, snapshot, 0}, {worker, readK, 0},
+		{dump, "UNLOCK TABLES", 0}, {dump, readK, 0}, {worker, readK, 0}, {dump, "COMMIT", 0}, {worker, "COMMIT", 0},
+		{worker, snapshot, 1},
+	})
+}
+
+func TestLogReadersGetFreshDataIfOthersDoNot(t *testing.T) {
+	const reader, second, other = 0, 1, 2
+	startFreshNode(t, Reads{}, "sha2", "sha2", "blank").run(t, []waitStep{
+		{other, readK, 0},
+		{reader, readK, 1},
+		{reader, "SHOW GLOBAL VARIABLES LIKE 'binlog_checksum'", 0},
+		{reader, "SET @source_binlog_checksum = 'CRC32'", 0},
+		{reader, "LOCK TABLES k READ", 1}, {reader, readK, 0}, {second, readK, 0}, {reader, "UNLOCK TABLES", 0}, {second, readK, 1},
+		{reader, "LOCK TABLES missing READ /* fails */", 1}, {second, readK, 1},
+		{reader, "FLUSH TABLES WITH READ LOCK", 1}, {reader, "BEGIN", 0}, {second, readK, 0}, // BEGIN keeps the global lock
+		{reader, "UNLOCK TABLES", 0}, {reader, "COMMIT", 0},
+		{reader, "FLUSH TABLES k WITH READ LOCK", 1}, {reader, "BEGIN", 0}, {second, readK, 1}, {reader, "COMMIT", 0},
+		{reader, "SET @phxsql_reads = 'any'", 0}, {reader, readK, 0},
+	})
+}
+
+// laggingAccounts is a follower that has applied the log through position 5, and cannot catch up.
+type laggingAccounts struct{ last atomic.Uint64 }
+
+func (*laggingAccounts) Await(context.Context) (uint64, error) { return 5, errors.New("no master") }
+func (a *laggingAccounts) Last() uint64                        { return a.last.Load() }
+
+func TestLoginWithOutdatedAccountsGetsNoFreshRead(t *testing.T) {
+	accounts := new(laggingAccounts)
+	n, _ := masterNode(t, func(opt *Options) {
+		opt.Fresh = func(context.Context, time.Duration) error { return nil }
+		opt.AccountChanges = accounts
+	})
+	n.SetReads(Reads{Wait: true})
+	for _, last := range []uint64{5, 6} {
+		accounts.last.Store(last)
+		conn, err := openDB(t, n.ro, "blank", nil).Conn(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if _, err := conn.ExecContext(t.Context(), readK); (last == 5 && err != nil) || (last == 6 && !wire.HasCode(err, wire.CodeShutdown)) {
+			t.Errorf("with a change of accounts at position %d: %v", last, err)
+		}
+	}
+}
+
+func TestFreshReadIsAnsweredOnlyAfterMasterHasCommitted(t *testing.T) {
+	var chosen, committed atomic.Uint64
+	n, _ := masterNode(t, func(opt *Options) {
+		opt.Writable = func() bool { return false }
+		opt.Fresh = func(context.Context, time.Duration) error { return nil }
+		opt.Confirmer = &freshness.Confirmer{Chosen: chosen.Load, Ask: func(_ context.Context, through uint64) (freshness.Confirmation, error) {
+			if committed.Add(1) < through { // the master needs several requests
+				return freshness.Confirmation{}, errors.New("no leader")
+			}
+			return freshness.Confirmation{Through: through}, nil
+		}}
+	})
+	n.SetReads(Reads{Wait: true})
+	conn, err := openDB(t, n.ro, "blank", nil).Conn(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	chosen.Store(3)
+	if _, err := conn.ExecContext(t.Context(), readK); err != nil || committed.Load() != 3 {
+		t.Errorf("the read has ended with %v when the master was at position %d", err, committed.Load())
+	}
+	chosen.Store(1000)
+	n.SetLimits(100, 200*time.Millisecond)
+	if _, err := conn.ExecContext(t.Context(), readK); err == nil {
+		t.Error("an unconfirmed read was answered")
+	}
+}

@@ -1,0 +1,107 @@
+package statement
+
+import "github.com/phxsql/phxsql/internal/mysql/sqltext"
+
+// DataUse says which version of the replicated data a statement depends on.
+type DataUse uint8
+
+// The uses of replicated data.
+const (
+	// UsesLatestData is for a locking read, and for each statement that is not known to belong to
+	// another class.
+	UsesLatestData DataUse = iota
+	// UsesNoData is for a statement that shows only constants, the session or the state of its
+	// server, such as SHOW PROCESSLIST.
+	UsesNoData
+	// UsesDefinitions is for a statement that locks no rows and may take no snapshot, such as SHOW,
+	// USE, or a query of information_schema.
+	UsesDefinitions
+	// UsesSnapshot is for a query of a table that locks no rows.
+	UsesSnapshot
+	// TakesSnapshot is for START TRANSACTION WITH CONSISTENT SNAPSHOT.
+	TakesSnapshot
+)
+
+// DataUse classifies the statement, whose tokens are t.
+func (s *Statement) DataUse(t sqltext.Tokens) DataUse {
+	query := s.Kind == Select || t.Is(0, "with")
+	switch {
+	case s.Begins && t.Find(0, "snapshot") > 0:
+		return TakesSnapshot
+	case s.Begins, s.Kind == ShowWarnings, s.Kind == Diagnostics, s.Kind == GetDiagnostics:
+		return UsesNoData
+	case (query || s.Kind == Set || showsServer(t)) && !mayReadTables(t):
+		return UsesNoData
+	case s.Kind == Show, s.Kind == Prepare:
+		return UsesDefinitions
+	case !query || locksRows(t):
+		return UsesLatestData
+	case namesUserTable(t):
+		return UsesSnapshot
+	}
+	return UsesDefinitions
+}
+
+// showsServer reports whether a statement is a SHOW of something that is not replicated.
+func showsServer(t sqltext.Tokens) bool {
+	subject := 1
+	if t.Is(subject, "global", "session", "local", "full", "storage") {
+		subject++
+	}
+	return t.Is(0, "show") && t.Is(subject, "variables", "status", "processlist", "engine", "engines", "plugins", "replica", "replicas",
+		"slave", "master", "binary", "collation", "character", "charset")
+}
+
+// mayReadTables reports whether a statement may read a replicated table, either by its name or
+// through a function that is not known to be built in.
+func mayReadTables(t sqltext.Tokens) bool {
+	for i, one := range t {
+		switch {
+		case one.Is("table", "join", "straight_join"), one.Is("from") && !isServerTable(t.From(i+1)):
+			return true
+		case one.IsName() && t.Is(i+1, "("):
+			name := callName(one.Text)
+			if one.Kind != sqltext.Word || t.Is(i-1, ".") || (!portableCalls[name].is(one) && !serverCalls[name].is(one)) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// isServerTable reports whether the tokens after FROM name only one table, which shows the server's state.
+func isServerTable(t sqltext.Tokens) bool {
+	end := 3
+	switch {
+	case t.Is(0, "dual"):
+		end = 1
+	case t.At(0).Lower() == "performance_schema" && t.Is(1, "."):
+	case t.At(0).Lower() == "information_schema" && t.Is(1, ".") && t.Is(2, "processlist", "innodb_trx", "innodb_metrics"):
+	default:
+		return false
+	}
+	return end >= len(t) || t.Is(end, "where", "group", "order", "limit", ")", ";")
+}
+
+// serverCalls are the built-in functions, other than portableCalls, with which drivers and
+// monitoring tools ask about their session or their server.
+var serverCalls = wordsByName(callName, `connection_id current_user database found_rows gtid_subset gtid_subtract last_insert_id now row_count
+	schema session_user sleep sysdate system_user user utc_timestamp version wait_for_executed_gtid_set`)
+
+func namesUserTable(t sqltext.Tokens) bool {
+	for i := range t {
+		if name := t.At(i + 1); t.Is(i, "from", "table") && name.IsName() && !name.Is("dual") && !IsSystemSchema(name.Value()) {
+			return true
+		}
+	}
+	return false
+}
+
+func locksRows(t sqltext.Tokens) bool {
+	for i := range t {
+		if (t.Is(i, "for") && t.Is(i+1, "share")) || t.Is(i, "update", "delete", "lock") {
+			return true
+		}
+	}
+	return false
+}
