@@ -112,7 +112,12 @@ func awaitRequested(s *session, reads Reads) error {
 		return noFreshData(errors.New("the cluster replicates asynchronously from a source server; " +
 			"read through the read-write port, or send SET @phxsql_reads = 'any' as a command of its own"))
 	}
-	return awaitReads(s, reads, proxy.limits.Load().hold, noFreshData)
+	return awaitReads(s, reads, func(ctx context.Context) error {
+		if err := proxy.opt.Fresh(ctx, reads.Lag); err != nil {
+			return noFreshData(err)
+		}
+		return nil
+	})
 }
 
 // awaitDefault applies the node's requirement. The parameter needed is the decision of readScope.
@@ -133,11 +138,7 @@ func (p *readPolicy) awaitDefault(s *session, c *state.Command, needed bool) err
 	if !needed {
 		return nil
 	}
-	limit := proxy.limits.Load().hold
-	if proxy.refusesForwardedReads() && s.hasOtherReadServer() {
-		limit = minStaleWait
-	}
-	err := awaitReads(s, reads, limit, func(err error) error { return &staleError{err} })
+	err := awaitReads(s, reads, func(ctx context.Context) error { return s.awaitUnlessStale(ctx, reads.Lag) })
 	if stale, ok := errors.AsType[*staleError](err); ok {
 		return s.refuseStaleRead(noFreshDataText + stale.Error())
 	}
@@ -147,19 +148,30 @@ func (p *readPolicy) awaitDefault(s *session, c *state.Command, needed bool) err
 // staleError is the failure of a wait for fresh data.
 type staleError struct{ error }
 
-// awaitReads holds a command until the data meets a requirement, for at most the given time. It
-// passes a failure of that wait through the function wrap.
-func awaitReads(s *session, reads Reads, limit time.Duration, wrap func(error) error) error {
-	opt := &s.port.proxy.opt
-	if !reads.Wait || (reads.Lag > 0 && opt.Staleness() < reads.Lag) {
+// awaitUnlessStale waits for the local server, and returns a *staleError if that fails. It gives up
+// once the server lags so far that another member would serve the client's next connection.
+func (s *session) awaitUnlessStale(ctx context.Context, lag time.Duration) error {
+	proxy := s.port.proxy
+	for {
+		step, cancel := context.WithTimeout(ctx, minStaleWait)
+		err := proxy.opt.Fresh(step, lag)
+		cancel()
+		if err == nil {
+			return nil
+		}
+		if !errors.Is(err, context.DeadlineExceeded) || ctx.Err() != nil || (proxy.refusesForwardedReads() && s.hasOtherReadServer()) {
+			return &staleError{err}
+		}
+	}
+}
+
+// awaitReads holds a command while the function waits for data that meets a requirement.
+func awaitReads(s *session, reads Reads, wait func(context.Context) error) error {
+	proxy := s.port.proxy
+	if !reads.Wait || (reads.Lag > 0 && proxy.opt.Staleness() < reads.Lag) {
 		return nil
 	}
-	err := s.awaitData(limit, func(ctx context.Context) error {
-		if err := opt.Fresh(ctx, reads.Lag); err != nil {
-			return wrap(err)
-		}
-		return nil
-	})
+	err := s.awaitData(proxy.limits.Load().hold, wait)
 	if err != nil || !reads.fresh() {
 		return err
 	}

@@ -185,7 +185,7 @@ tests:
               runbook_url: https://github.com/phxsql/phxsql/blob/main/docs/operate/troubleshooting.md#phxsqllag
               summary: db2 is 40s behind
               description: >-
-                Its reads are stale by this replication lag. Cause: lock.
+                Its reads wait for this replication lag. Cause: lock.
                 'phxsql status' shows its backlog and the time left.
   - name: a full disk
     interval: 1m

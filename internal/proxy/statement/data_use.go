@@ -76,12 +76,15 @@ func isServerTable(t sqltext.Tokens) bool {
 	case t.Is(0, "dual"):
 		end = 1
 	case t.At(0).Lower() == "performance_schema" && t.Is(1, "."):
-	case t.At(0).Lower() == "information_schema" && t.Is(1, ".") && t.Is(2, "processlist", "innodb_trx", "innodb_metrics"):
+	case t.At(0).Lower() == "information_schema" && t.Is(1, ".") && t.Is(2, serverViews...):
 	default:
 		return false
 	}
 	return end >= len(t) || t.Is(end, "where", "group", "order", "limit", ")", ";")
 }
+
+// serverViews are the tables of information_schema that monitoring tools read by default.
+var serverViews = []string{"processlist", "innodb_trx", "innodb_metrics", "innodb_cmp", "innodb_cmpmem", "innodb_buffer_pool_stats"}
 
 // serverCalls are the built-in functions, other than portableCalls, with which drivers and
 // monitoring tools ask about their session or their server.

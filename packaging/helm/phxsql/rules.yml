@@ -60,7 +60,7 @@ groups:
           runbook_url: https://github.com/phxsql/phxsql/blob/main/docs/operate/troubleshooting.md#phxsqllag
           summary: "{{ $labels.instance }} is {{ $value | humanizeDuration }} behind"
           description: >-
-            Its reads are stale by this replication lag.
+            Its reads wait for this replication lag.
             {{ with printf `phxsql_engine_lag_cause_info{job="phxsql",instance=%q}` $labels.instance | query }}
             {{- with first . }}Cause: {{ .Labels.cause }}. {{ end }}{{ end -}}
             'phxsql status' shows its backlog and the time left.

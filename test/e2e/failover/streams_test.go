@@ -155,7 +155,7 @@ func replicaReconnects(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	replica.verify(t)
 }
 
-// readerGetsNoStaleRows lets a follower lag. An administrator reads its old rows, and the reader's account does not.
+// readerGetsNoStaleRows lets a follower lag. A session can ask for its old rows, and the reader's account does not get them.
 func readerGetsNoStaleRows(t *testing.T, ctx context.Context, c *drill.Cluster) {
 	master, err := c.Master(ctx)
 	fixture.NoError(t, err)
@@ -167,7 +167,7 @@ func readerGetsNoStaleRows(t *testing.T, ctx context.Context, c *drill.Cluster) 
 	_, err = db.ExecContext(ctx, "LOCK TABLES locked READ")
 	fixture.NoError(t, err)
 	fixture.NoError(t, c.Exec(ctx, "INSERT INTO shop.locked VALUES (1)"))
-	if got := strings.TrimSpace(fixture.MySQLClient(t, ctx, c, port, "SELECT COUNT(*) FROM shop.locked")); got != "0" {
+	if got := strings.TrimSpace(fixture.MySQLClient(t, ctx, c, port, "SET @phxsql_reads = 'any'; SELECT COUNT(*) FROM shop.locked")); got != "0" {
 		t.Errorf("an administrator counts %s rows on a follower that is blocked", got)
 	}
 	reader, rows := fixture.OpenAs(t, port, "outside", "secret-1"), 0

@@ -500,7 +500,7 @@ type alterSession struct {
 
 func (r *alterRound) connect(addr string, statements ...string) *alterSession {
 	r.Helper()
-	db, err := r.c.Open(addr, "")
+	db, err := r.c.Open(addr, "", drill.AnyReads) // a follower is examined while it applies the statement
 	r.must(err)
 	conn, err := db.Conn(r.ctx)
 	r.must(err)

@@ -238,35 +238,9 @@ func sessionTarget(t *testing.T, c *drill.Cluster, port func(*drill.Node) string
 	return sessiondiff.Target{DB: db, Endpoints: endpoints}
 }
 
-// readOnlyTarget returns the read-only ports as a target. Its function Endpoints also waits until
-// every node has the initial rows of the batch.
+// readOnlyTarget returns the read-only ports as a target.
 func readOnlyTarget(t *testing.T, c *drill.Cluster) sessiondiff.Target {
-	target := sessionTarget(t, c, func(n *drill.Node) string { return n.RO })
-	endpoints := target.Endpoints
-	target.Endpoints = func(ctx context.Context) ([]sessiondiff.Endpoint, error) {
-		for _, n := range c.Nodes {
-			if err := readFresh(ctx, c, n); err != nil {
-				return nil, err
-			}
-		}
-		return endpoints(ctx)
-	}
-	return target
-}
-
-// readFresh returns when a node has applied all acknowledged writes.
-func readFresh(ctx context.Context, c *drill.Cluster, n *drill.Node) error {
-	db, err := c.Open(n.RO, "")
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	db.SetMaxOpenConns(1)
-	if _, err := db.ExecContext(ctx, "SET @phxsql_reads = 'fresh'"); err != nil {
-		return err
-	}
-	_, err = db.ExecContext(ctx, "SELECT COUNT(*) FROM sd.ro")
-	return err
+	return sessionTarget(t, c, func(n *drill.Node) string { return n.RO })
 }
 
 // quietOracle is the testing.TB for the stock MySQL server that provides the expected results. Its

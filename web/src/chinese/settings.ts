@@ -57,7 +57,7 @@ export const settings: Record<string, string> = {
   "proxy.log_clients": "把每次登录、登录失败和断开记录到数据目录的 clients.log。",
   "proxy.max_connections": "每个客户端端口的连接数上限。",
   "proxy.reads":
-    '只读端口的读一致性。"any" 读取实例现有的数据，受 read_port.max_staleness 限制。"fresh" 能读到此前已确认的全部提交。时长（如 "500ms"）表示允许的最大延迟。',
+    '只读端口的读一致性。"fresh" 能读到此前已确认的全部提交。时长（如 "500ms"）表示允许的最大延迟。"any" 读取实例现有的数据，受 read_port.max_staleness 限制。',
   "proxy.require_tls": "拒绝不使用 TLS 的客户端。",
   "proxy.tls_legacy_ciphers": "同时接受使用 CBC 和 SHA-1 的 TLS 1.2 加密套件，供旧客户端使用。",
   "proxy.virtual_ip":
@@ -65,7 +65,7 @@ export const settings: Record<string, string> = {
   "read_port.forward":
     '何时把新会话转发到其他成员。"stale"：本节点有延迟、被隔离或正在重建时。"master"：本节点是主库时也转发。"never"：从不转发。',
   "read_port.max_staleness":
-    'proxy.reads 为 "any" 且会话未设置 @phxsql_reads 时，读操作允许的最大延迟。不会中断事务或导出。"0s" 表示不限。',
+    '数据延迟达到该值后，端口拒绝所有查询，除非 proxy.reads 为时长或会话设置了 @phxsql_reads。不会中断事务或导出。"0s" 表示不限。',
   "replication.batched_apply":
     "每秒超过 200 个事务时，从库收集 50 ms（CPU 饱和时最多 200 ms）内的事务并合并回放，可节省大部分 CPU 时间。速率较低时也会合并事务内的语句。从库的 SHOW REPLICA STATUS 和动态 SQL 可能在 250 ms 内显示 GTID 空洞；其他读取 GTID 集合的语句得到准确值，但会使合并暂停同样长的时间。为 false 时不合并。",
   "replication.concurrent_alter":
