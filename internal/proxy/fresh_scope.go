@@ -114,8 +114,8 @@ func (l *isolationLevel) observe(c *state.Command, programs state.Programs, inTr
 	}
 	l.begun = l.overridden && inTransaction
 
-	effects := c.Indirect(programs) | (c.Analysis.Effects & statement.RunsDynamicSQL)
-	indirect := effects&(statement.RunsDynamicSQL|statement.SetsSystemVariables) != 0
+	effects, _ := programs.Effects(c.Analysis.Names)
+	indirect := effects&statement.SetsSystemVariables != 0 || c.Analysis.Has(statement.Call, statement.Execute, statement.Compound)
 	text := ""
 	if c.Analysis.Has(statement.Set) {
 		text = strings.ToLower(c.Text)

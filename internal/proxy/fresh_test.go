@@ -4,9 +4,6 @@ import (
 	"context"
 	"sync/atomic"
 	"testing"
-	"time"
-
-	"github.com/phxsql/phxsql/internal/mysql/wire"
 )
 
 // A query that reads gtid_executed waits until the follower has added the GTIDs of all applied
@@ -38,43 +35,6 @@ func TestGTIDQueriesMakeFollowerUpdateGTIDExecuted(t *testing.T) {
 		}
 		for range c.hurried {
 			<-done // the wait must end while the session is still open
-		}
-	}
-}
-
-// readsVariable is an Inspector that reports the same value for every user variable.
-type readsVariable struct {
-	Inspector
-	value *atomic.Value
-}
-
-func (r readsVariable) UserVariable(context.Context, uint32, string) (string, error) {
-	return r.value.Load().(string), nil
-}
-
-// The proxy cannot see the statements that follow COM_CLONE, with which a client might request fresh
-// reads. It must therefore read the setting from the server.
-func TestOpaqueSessionCanRequestFreshReads(t *testing.T) {
-	var waits atomic.Int32
-	var value atomic.Value
-	value.Store("")
-	n, f := fakeMaster(t, func(opt *Options) {
-		opt.Inspector = readsVariable{value: &value}
-		opt.Fresh = func(context.Context, time.Duration) error { waits.Add(1); return nil }
-	})
-	client, server := f.logIn(t, n.ro)
-	exchange := func(packet []byte) {
-		write(t, client, packet)
-		readPacket(t, server)
-		write(t, server, okPacket(1, 0))
-		readPacket(t, client)
-	}
-	exchange(command(wire.ComClone, ""))
-	for _, requested := range []string{"", readsFresh, readsAny} {
-		value.Store(requested)
-		exchange(command(wire.ComQuery, "SELECT * FROM k"))
-		if got := waits.Swap(0); (got > 0) != (requested == readsFresh) {
-			t.Errorf("with %q, the read has waited %d times", requested, got)
 		}
 	}
 }

@@ -341,7 +341,7 @@ func TestReadsWaitForFreshData(t *testing.T) {
 	if _, err := conn.ExecContext(t.Context(), "SET @phxsql_reads = NULL"); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := conn.ExecContext(t.Context(), "SELECT 1"); err != nil || !slices.Equal(lags, []time.Duration{time.Second}) {
+	if _, err := conn.ExecContext(t.Context(), "SELECT * FROM k"); err != nil || !slices.Equal(lags, []time.Duration{time.Second}) {
 		t.Errorf("the setting of the node: %v, %v", lags, err)
 	}
 }

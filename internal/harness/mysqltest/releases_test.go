@@ -9,7 +9,7 @@ import (
 )
 
 func TestOlderMySQLSeriesCanBeStarted(t *testing.T) {
-	testenv.OnlyFull(t)
+	testenv.OnlyLong(t)
 	t.Parallel()
 	for _, series := range []string{"5.7", "8.0", "8.4"} {
 		t.Run(series, func(t *testing.T) {

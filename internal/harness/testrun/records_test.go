@@ -13,7 +13,7 @@ import (
 const runProduct = `if err := exec.Command(os.Getenv("PHXSQL_TEST_PROGRAM")).Run(); err != nil { t.Fatal(err) }` + "\n"
 
 func TestSecondRunRepeatsOnlyWhatHasChanged(t *testing.T) {
-	testenv.OnlyFull(t)
+	testenv.OnlyLong(t)
 	testenv.NotShort(t)
 	m := newModule(t)
 	client := filepath.Join(m.outside, "client")

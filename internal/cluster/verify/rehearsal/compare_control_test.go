@@ -88,7 +88,7 @@ func (g queryGenerator) write() string {
 
 // The servers have the same build and the same rows, in another physical order, with other statistics and costs.
 func TestComparisonOfSameBuildFindsNothing(t *testing.T) {
-	testenv.OnlyFull(t)
+	testenv.OnlyLong(t)
 	g := queryGenerator{rand.New(rand.NewPCG(testenv.Seed(t, 1), 0))}
 	p := startPair(t, "", "")
 	const columns = "k INT, r INT, word VARCHAR(20), f DOUBLE, price DECIMAL(9, 2), day DATE, body TEXT, doc JSON, KEY (k), KEY (r), KEY (word)"
