@@ -303,7 +303,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	a.frontend.cacheAccounts(accountLog{a})
 	a.frontend.passwords = openPasswords(a)
 	a.lockouts = newLockouts(a)
-	g := &gates{addr: a.peers.RWAddr, importSource: a.journal.importSourceAddr,
+	g := &gates{addr: a.peers.RWAddr, importSource: a.routeToSource,
 		lease: a.group.LeaseValid, term: func() paxos.Ballot { return a.group.Leader().Term }, serves: a.frontend.writeCACertificate}
 	po := proxy.Options{
 		Socket: a.db.Socket(), Gate: g.allows, Key: serverKey(filepath.Join(filepath.Dir(a.db.Socket()), "data", "private_key.pem")),

@@ -24,8 +24,8 @@ type gates struct {
 	addr  func(paxos.NodeID) (string, bool)
 	lease func() bool
 	term  func() paxos.Ballot // returns the term in which this node is the leader, or zero
-	// importSource returns the address of the source server that the cluster replicates from.
-	importSource func() (string, bool)
+	// importSource returns the route to the source server that the cluster replicates from.
+	importSource func() proxy.Route
 	epoch        func() uint64 // returns the log position at which the newest epoch has begun
 	serves       func()        // called when the local server begins to serve
 
@@ -123,11 +123,7 @@ func (g *gates) RouteTo(r decide.Route) {
 	g.routesToSource = r.Kind == decide.RouteExternal
 	switch r.Kind {
 	case decide.RouteExternal:
-		if addr, ok := g.importSource(); ok {
-			g.setRoute(proxy.ToSource(addr))
-			return
-		}
-		g.setRoute(proxy.None("the cluster's source server is not known"))
+		g.setRoute(g.importSource())
 	case decide.RouteLocal:
 		g.setRoute(proxy.Local())
 	case decide.RouteRemote:

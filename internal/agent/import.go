@@ -11,6 +11,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/consensus/host"
 	"github.com/phxsql/phxsql/internal/migration/replicator"
+	"github.com/phxsql/phxsql/internal/proxy"
 	"github.com/phxsql/phxsql/paxos"
 )
 
@@ -92,12 +93,24 @@ func importEpoch(s *control.Snapshot) (uint64, bool) {
 		v.Epoch.State == decide.EpochChosen && v.Epoch.Newest == v.Epoch.Own && v.Epoch.Node == v.Self
 }
 
-// importSourceAddr returns the address of the source server that the cluster replicates from; see
-// proxy.ToSource.
-func (j journalAdapter) importSourceAddr() (string, bool) {
-	s, _ := j.Settings()
+// routeToSource returns the route of the read-write ports while the cluster replicates from a source.
+func (a *Agent) routeToSource() proxy.Route {
+	s, _ := a.journal.Settings()
 	st, ok := replicator.ReadState(s)
-	return strings.Join(st.Addrs(), ","), ok && st.Host != ""
+	switch {
+	case !ok || st.Host == "":
+		return proxy.None("the cluster's source server is not known")
+	case a.fork.Inherits(st.From):
+		return proxy.None("this cluster is a fork, and its clients must not write to the source of its original; run 'phxsql import abort'")
+	}
+	return proxy.ToSource(strings.Join(st.Addrs(), ","))
+}
+
+// hasSource reports whether the cluster replicates from a source server.
+func (a *Agent) hasSource() bool {
+	s, _ := a.journal.Settings()
+	_, ok := replicator.ReadState(s)
+	return ok
 }
 
 // isMemberAddr reports whether addr is a client port of a member.

@@ -22,10 +22,7 @@ var callConfirmVisible = peers.Declare[uint64, freshness.Confirmation]("confirm_
 // configureFreshReads sets the options with which the read-only port provides fresh data.
 func (a *Agent) configureFreshReads(po *proxy.Options, g *gates, reads *freshness.Reads) {
 	po.Fresh = reads.Wait
-	po.HasSource = func() bool {
-		_, replicates := a.journal.importSourceAddr()
-		return replicates
-	}
+	po.HasSource = a.hasSource
 	po.IsLogReader = (&readerAccounts{agent: a}).Has
 
 	a.accountChanges.reads = reads

@@ -99,6 +99,13 @@ func NewForkGuard(o ForkGuardOptions) (*ForkGuard, error) {
 // Pending reports whether this fork still has the original cluster's replicated settings.
 func (k *ForkGuard) Pending() bool { return k.pending.Load() != nil }
 
+// Inherits reports whether this cluster is a fork, and a log position other than 0 belongs to its original.
+func (k *ForkGuard) Inherits(position paxos.Instance) bool {
+	pending := k.Pending() // before the settings, which change first
+	s, _ := k.o.Settings()
+	return pending || (position != 0 && position < originalsKey.ChangedAt(s))
+}
+
 func originals(s *journal.Settings) []string {
 	return strings.Fields(strings.ReplaceAll(originalsKey.Get(s), ",", " "))
 }
