@@ -10,6 +10,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/failover/decide"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/zoneinfo"
 	"github.com/phxsql/phxsql/internal/replication/entry"
 	"github.com/phxsql/phxsql/internal/replication/journal"
@@ -70,13 +71,15 @@ func (a *Agent) arriving(s *control.Snapshot) bool {
 }
 
 // needsVerification reports whether this node's data is new and must be verified. That is the case
-// if the node is joining a cluster, or is a member that has lost its data.
+// if the node is joining a cluster, or is a member that has lost its data. A founding member whose log
+// has only the first membership has lost nothing: it was stopped before it had created its data.
 func (a *Agent) needsVerification() bool {
 	if w, joins := a.pendingJoin.Get(); joins {
 		return api.RoleOf(w.Role) != paxos.Witness
 	}
 	m, ok := a.group.Leader().Members.Find(a.cfg.Node.ID)
-	return ok && m.Role != paxos.Witness && !a.db.Data.Initialized() && a.db.Data.Damaged() == nil
+	_, last := a.wal.Bounds(datadir.LogGroup)
+	return ok && last > 1 && m.Role != paxos.Witness && !a.db.Data.Initialized() && a.db.Data.Damaged() == nil
 }
 
 // localNode exposes this node to package membership.
