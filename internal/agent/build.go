@@ -347,6 +347,7 @@ func (a *Agent) buildProxy() (*gates, error) {
 	a.claims.Group, a.claims.Sessions = a.group, a.db.Sessions
 	po.Recovery = a.claims
 	po.Guard = a.inputs
+	po.Counters = newAutoIncrement(a)
 	po.EndSession = a.db.Sessions.EndAndWait
 	po.Split = splitOptions(a, reads)
 	po.RecordedVariables = determinism.DDLVariables

@@ -47,6 +47,9 @@ func (d *localServer) MakeReadOnly(ctx context.Context) error {
 	}
 	giveUp(nil) // nothing blocks the demotion any longer
 	d.events.End(demoting)
+	if d.saveCounters != nil {
+		d.saveCounters(demoting)
+	}
 	return nil
 }
 

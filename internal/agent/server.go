@@ -38,6 +38,9 @@ type localServer struct {
 	// recordOptions, if not nil, records the server's startup options in the log before the server
 	// becomes writable.
 	recordOptions func(context.Context) error
+	// These functions, if not nil, are the steps of package autoincrement. MakeWritable restores the
+	// counters only after the read-only mode; the proxy does so at the end of a recovery phase.
+	reviewCounters, saveCounters, restoreCounters func(context.Context)
 	// retries reports whether restarting the applier is enough to recover from a replication error;
 	// see replicator.Replicator.Retries. The field is set before the server first starts.
 	retries func(executed *gtid.Set, errno int, message string) bool
@@ -301,7 +304,9 @@ func (d *localServer) MakeWritable(ctx context.Context) error {
 	if err := d.Binlog.SetReadOnly(ctx, false); err != nil {
 		return err
 	}
-	d.fenced.Store(false)
+	if d.fenced.Swap(false) && d.restoreCounters != nil {
+		d.restoreCounters(ctx)
+	}
 	return d.Binlog.CheckSemiSync(ctx)
 }
 

@@ -127,6 +127,8 @@ type Options struct {
 	WritesLocally func() bool
 	// Searches, if set, refuses the full-text searches that could miss rows.
 	Searches SearchGuard
+	// Counters, if set, keeps the next master from generating an AUTO_INCREMENT value again.
+	Counters Counters
 	// Outage, if set, may explain to a refused client why the read-write port has no route. It returns
 	// "" if it has nothing to add, and must not block.
 	Outage func() string

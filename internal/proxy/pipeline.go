@@ -69,6 +69,7 @@ var trackedStages = []stage{
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).substitutePrepare},
 	{on: anyOrigin, run: (*dispatcher).guardSearches},
 	{on: anyOrigin, run: (*dispatcher).consultGuard},
+	{on: anyOrigin, run: (*dispatcher).noteInserts},
 	{on: anyOrigin, run: (*dispatcher).translate},
 	{on: afterWait, run: (*dispatcher).confirmRelease},
 	{on: anyOrigin, exceptSelect: true, run: (*dispatcher).addWarnings},
@@ -99,6 +100,7 @@ var forwardedStages = []stage{
 	{on: anyOrigin, run: (*dispatcher).intercept},
 	{on: anyOrigin, run: (*dispatcher).guardSearches},
 	{on: anyOrigin, run: (*dispatcher).consultGuard},
+	{on: anyOrigin, run: (*dispatcher).noteInserts},
 	{on: anyOrigin, run: (*dispatcher).setGlobals},
 	{on: anyOrigin, run: (*dispatcher).bindVariables},
 	{on: anyOrigin, run: (*dispatcher).limitTransaction},
@@ -170,6 +172,7 @@ func init() {
 // stageStates holds what the stages remember about a session. Each part belongs to the file of its stage.
 type stageStates struct {
 	recognizer   recognizer
+	schemas      selectedSchemas
 	record       commandRecord
 	sample       commandSample
 	rules        ruleState

@@ -91,6 +91,9 @@ func (p *Proxy) runPhase(phase *recoveryPhase) {
 	late := phase.claimants
 	phase.claimants = nil
 	phase.mu.Unlock()
+	if p.opt.Counters != nil {
+		p.opt.Counters.Restore(context.Background())
+	}
 	p.recoveryTook.Store(int64(time.Since(began)))
 	p.phase.CompareAndSwap(phase, nil)
 	close(phase.over)

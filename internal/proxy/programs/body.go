@@ -28,6 +28,8 @@ const (
 	SetsVariables
 	// SearchesRows marks UPDATE and DELETE.
 	SearchesRows
+	// InsertsRows marks INSERT and REPLACE.
+	InsertsRows
 )
 
 // TimeZone is the first of Variables.
@@ -150,6 +152,8 @@ func traitsOf(t sqltext.Tokens) (traits Traits) {
 			traits |= Executes
 		case k.Is("update", "delete") && !t.Is(i-1, "for", "key"):
 			traits |= SearchesRows
+		case k.Is("insert", "replace") && !t.Is(i+1, "("):
+			traits |= InsertsRows
 		}
 	}
 	return traits

@@ -56,6 +56,8 @@ type Options struct {
 	// VerifyChanges returns a refusal unless the definitions and accounts that a member has changed
 	// equal the master's; see consistency.Checker.VerifyChanges.
 	VerifyChanges func(context.Context, paxos.NodeID) *api.Error
+	// ReviewCounters is autoincrement.Keeper.Review. It may be nil.
+	ReviewCounters func(context.Context)
 	// PreviewDeparture is departure.Node.Preview.
 	PreviewDeparture func(context.Context) (api.SwitchoverPreview, error)
 	Logger           *slog.Logger

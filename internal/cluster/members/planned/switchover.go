@@ -176,6 +176,11 @@ func (c *Coordinator) attempt(ctx context.Context, p *preparation, unverified []
 func (c *Coordinator) switchOver(ctx context.Context, req control.SwitchRequest) error {
 	limits := c.o.Settings().Switchover
 	req.Limit, req.Drain = limits.Limit.D(), limits.Drain.D()
+	if c.o.ReviewCounters != nil {
+		reviewing, cancel := context.WithTimeout(ctx, req.Limit/2)
+		c.o.ReviewCounters(reviewing)
+		cancel()
+	}
 	req.Excluded = append(req.Excluded, c.unreachable(ctx)...)
 	return c.o.Loop.Switchover(ctx, req)
 }
