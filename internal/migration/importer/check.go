@@ -68,6 +68,7 @@ var checks = []check{
 	{"triggers", (*checker).cascadeTriggers},
 	{"the filter", (*checker).selection},
 	{"stored programs", (*checker).storedPrograms},
+	{"stopwords", (*checker).stopwords},
 	{"what is not copied", (*checker).omissions},
 	{"accounts", (*checker).accounts},
 	{"writers that read_only does not stop", (*checker).fencing},
@@ -86,8 +87,8 @@ var checks = []check{
 	{"definitions", (*checker).tryDefinitions},
 }
 
-// Check reports the properties of the source server that affect a migration. It changes nothing on
-// the source. If the cluster argument is nil, the checks that need a cluster are omitted.
+// Check reports the properties of the source server that affect a migration. It leaves the
+// source unchanged. If the cluster argument is nil, the checks that need a cluster are omitted.
 func Check(ctx context.Context, source *Source, to *Cluster, facts Facts) (Report, error) {
 	r := Report{Address: source.address, Version: source.variables["version"], Findings: []Finding{}}
 	list := checks

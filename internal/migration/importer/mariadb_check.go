@@ -25,6 +25,7 @@ var mariaDBChecks = []check{
 	{"stored programs", (*checker).storedPrograms},
 	{"accounts", (*checker).accounts},
 	{"accounts", (*checker).mariaDBAccounts},
+	{"stopwords", (*checker).stopwords},
 	{"what is not copied", (*checker).omissions},
 	{"the MySQL series", (*checker).engine},
 	{"options", withoutQueries((*assessment).mariaDBOptions)},
