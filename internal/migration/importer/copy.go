@@ -19,7 +19,7 @@ import (
 type Options struct {
 	// Workers is the number of sessions that copy rows concurrently.
 	Workers int
-	// Verify compares all rows by checksum after they are written.
+	// Verify compares all rows by checksum after they are written. CopyOnly implies it.
 	Verify bool
 	// LeaveOut lets the copy continue without the views and stored programs that the cluster
 	// rejects.
@@ -62,8 +62,6 @@ type Result struct {
 	// WritePause is the longest time for which writes on the source server were paused to start a
 	// snapshot. Failed attempts at a snapshot are not counted.
 	WritePause time.Duration `json:"-"`
-	// Verified is true if all rows were compared with the source server.
-	Verified bool `json:"-"`
 	// Locked lists the accounts that need a new password. LeftOut lists the objects that the
 	// cluster rejected.
 	Locked  []string `json:"locked_accounts,omitempty"`
@@ -99,9 +97,8 @@ type copier struct {
 // resumes the copy, even with a different filter. Beside live data, a copy that fails or is
 // canceled removes what it has created instead.
 func Copy(ctx context.Context, source *Source, to *Cluster, o Options) (Result, error) {
-	// Always verify a copy from MariaDB. For other sources, rows are compared during the
-	// replication that follows the copy, but a MariaDB source cannot be replicated.
-	o.Verify = o.Verify || source.Version.MariaDB || source.Beside != nil
+	// Rows are compared before a cut-over, but nothing follows a copy without replication.
+	o.Verify = o.Verify || o.CopyOnly || source.Version.MariaDB || source.Beside != nil
 	c := &copier{o: o, source: source, to: to, main: to.session("0"), throttle: throttle{rate: o.Rate}}
 	defer c.main.Close()
 	if err := c.main.Retry(ctx, "connect to the cluster", func(*sql.Conn) error { return nil }); err != nil {
@@ -181,7 +178,7 @@ func (c *copier) runRound(ctx context.Context) error {
 	}
 	defer s.close()
 	tables := byKind(all, catalog.Table)
-	c.res = Result{WritePause: max(c.res.WritePause, s.writePause), Tables: len(tables), Verified: c.o.Verify}
+	c.res = Result{WritePause: max(c.res.WritePause, s.writePause), Tables: len(tables)}
 	c.generated = nil
 	c.done.rows.Store(0)
 	c.done.same.Store(0)

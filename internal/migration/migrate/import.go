@@ -255,9 +255,6 @@ func (i *Import) copy(ctx context.Context, c *api.Client, to *importer.Cluster, 
 	}
 	res.Seconds = api.Seconds(time.Since(began))
 	i.OnCopied(res)
-	if i.CopyOnly && !res.Verified {
-		i.OnMessage("the copied rows were not compared with the source server; --verify does that")
-	}
 	return nil
 }
 
