@@ -58,14 +58,21 @@ func (c *checker) fencing(ctx context.Context) error {
 
 // unloggedSessions reports that a hosted service turns the binary log off in its own sessions.
 func (c *checker) unloggedSessions(ctx context.Context) error {
-	if c.facts.CopyOnly || c.service == hosting.None {
+	if c.facts.CopyOnly || c.member {
 		return nil
 	}
 	var a Activity
 	if err := a.readSessions(ctx, c.conn, true); err != nil && !wire.IsServerError(err) {
 		return err
 	}
-	if a.Switches > 0 || a.Unlogged > 0 {
+	if !a.Observed || a.Undigested > 0 {
+		c.report.add(Finding{
+			Name: problem.UnloggedUnchecked, Severity: Note,
+			What: "the Performance Schema does not show whether sessions set sql_log_bin, so the cut-over refuses while large tables are written",
+			Do:   "turn on its statement digests; or, if no session sets sql_log_bin, add --accept " + problem.UnloggedUnchecked + " to 'phxsql import finish'",
+		})
+	}
+	if c.service != hosting.None && (a.Switches > 0 || a.Unlogged > 0) {
 		c.report.add(Finding{
 			Name: problem.UnloggedWrites, Severity: Note, What: "sessions on the source server set sql_log_bin, which can make the cut-over refuse",
 			Do: "if only the service's own sessions do that, add --accept " + problem.UnloggedWrites + " to 'phxsql import finish'",

@@ -95,7 +95,23 @@ func (s suspectTables) refusal() error {
 			"or cut over anyway: 'phxsql import finish --accept "+problem.UnloggedWrites+"'")
 }
 
-// notices reports the tables for which the cut-over cannot rule out unlogged changes.
+// uncheckedRefusal returns an error if unlogged changes can neither be ruled out nor be looked for
+// while writes are stopped, unless the operator has accepted that.
+func (s suspectTables) uncheckedRefusal(accept []string) error {
+	if len(s.unchecked) == 0 || slices.Contains(accept, problem.UnloggedUnchecked) {
+		return nil
+	}
+	return api.Refused(problem.UnloggedUnchecked, s.uncheckedNotice().Reason,
+		"stop the writes to these tables until a new comparison has ended; or, if no session turns off sql_log_bin, "+
+			"cut over anyway: 'phxsql import finish --accept "+problem.UnloggedUnchecked+"'")
+}
+
+func (s suspectTables) uncheckedNotice() api.Problem {
+	return notice(problem.UnloggedUnchecked, "the source's Performance Schema does not show whether sessions have turned off the binary log, "+
+		"and these tables were in use since their comparison", namesOf(s.unchecked), remedy.Of(problem.UnloggedUnchecked, remedy.English))
+}
+
+// notices reports the tables for which the operator has accepted that unlogged changes are not ruled out.
 func (s suspectTables) notices(accept []string) []api.Problem {
 	verify := remedy.Of(problem.UnloggedUnchecked, remedy.English)
 	switch {
@@ -104,6 +120,5 @@ func (s suspectTables) notices(accept []string) []api.Problem {
 	case len(s.unchecked) == 0:
 		return nil
 	}
-	return []api.Problem{notice(problem.UnloggedUnchecked, "the source's Performance Schema does not show whether sessions have turned off the binary log, "+
-		"and these tables were in use since their comparison", namesOf(s.unchecked), verify)}
+	return []api.Problem{s.uncheckedNotice()}
 }

@@ -1,6 +1,7 @@
 package replicator
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -160,11 +161,12 @@ func TestUnloggedChangesAreComparedRefusedOrReported(t *testing.T) {
 		"none":      {want: "proceed"},
 		"few rows":  {suspects: suspectTables{required: tables, rows: fewRows}, want: "proceed"},
 		"many rows": {suspects: suspectTables{required: tables, rows: fewRows + 1}, want: "refuse unlogged_writes"},
-		"unchecked": {suspects: suspectTables{unchecked: tables}, want: "proceed unlogged_unchecked"},
+		"unchecked": {suspects: suspectTables{unchecked: tables}, want: "refuse unlogged_unchecked"},
+		"waived":    {suspects: suspectTables{unchecked: tables}, accept: problem.UnloggedUnchecked, want: "proceed unlogged_unchecked"},
 		"accepted":  {accept: problem.UnloggedWrites, want: "proceed unlogged_writes"},
 	} {
-		err := c.suspects.refusal()
-		if got := verdictOf(c.suspects.notices(strings.Fields(c.accept)), err); got != c.want {
+		err, unchecked := c.suspects.refusal(), c.suspects.uncheckedRefusal(strings.Fields(c.accept))
+		if got := verdictOf(c.suspects.notices(strings.Fields(c.accept)), cmp.Or(err, unchecked)); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
 		if err != nil && (!strings.HasSuffix(err.Error(), "s.large, s.small") || !strings.HasSuffix(hint.Of(err), "--accept unlogged_writes'")) {

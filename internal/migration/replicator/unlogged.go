@@ -44,7 +44,7 @@ type suspectTables struct {
 	required      []table.Name // tables that must be compared again
 	rows          int64        // estimated number of rows in the required tables
 	precautionary []table.Name // small tables that are compared again as a precaution
-	unchecked     []table.Name // tables that are not compared again, although their logged changes could hide unlogged changes
+	unchecked     []table.Name // tables that are too large to compare again, although their logged changes could hide unlogged changes
 }
 
 // suspect finds the tables that may have changed without binary logging, by comparing two readings
@@ -67,6 +67,7 @@ func suspect(before, now importer.Activity, logged func(table.Name) bool) (s sus
 		s.cause, all = "tables have changed without an entry in the source's binary log", false
 	}
 	var spent importer.TableActivity
+	var uncheckedRows int64
 	for _, name := range slices.SortedFunc(maps.Keys(tables), func(a, b table.Name) int {
 		return cmp.Or(cmp.Compare(tables[a].Bytes, tables[b].Bytes), cmp.Compare(a.String(), b.String()))
 	}) {
@@ -81,8 +82,11 @@ func suspect(before, now importer.Activity, logged func(table.Name) bool) (s sus
 			spent.Rows = spent.Rows + t.Rows
 			spent.Bytes = spent.Bytes + t.Bytes
 		case !now.Observes(before):
-			s.unchecked = append(s.unchecked, name)
+			s.unchecked, uncheckedRows = append(s.unchecked, name), uncheckedRows+t.Rows
 		}
+	}
+	if s.rows+uncheckedRows <= fewRows {
+		s.precautionary, s.unchecked = append(s.precautionary, s.unchecked...), nil
 	}
 	return s
 }
@@ -106,7 +110,11 @@ func (c *cutover) findUnlogged(ctx context.Context, st State, accept []string) (
 		return s, err
 	}
 	maps.DeleteFunc(now.Tables, func(n table.Name, _ importer.TableActivity) bool { return slices.Contains(accept, n.String()) })
-	return suspect(base.Activity, now, func(n table.Name) bool { return c.altered.loggedSince(n, base.at.Add(-clockSlack)) }), nil
+	s = suspect(base.Activity, now, func(n table.Name) bool { return c.altered.loggedSince(n, base.at.Add(-clockSlack)) })
+	if r := c.stream.Load(); r != nil && r.readsCluster() { // a cluster logs every change
+		s.unchecked = nil
+	}
+	return s, nil
 }
 
 // suspectUnlogged calls findUnlogged. If the suspected tables are too large to compare while writes
@@ -115,15 +123,15 @@ func (c *cutover) suspectUnlogged(ctx context.Context, st State, accept []string
 	if s, err = c.findUnlogged(ctx, st, accept); err != nil {
 		return s, err
 	}
-	if err = s.refusal(); err != nil {
+	if err = cmp.Or(s.refusal(), s.uncheckedRefusal(accept)); err != nil {
 		c.altered.record(nil)
 	}
 	return s, err
 }
 
 // checkUnlogged looks for changes that bypassed the source's binary log, while the source still
-// accepts writes; see suspectUnlogged. It returns notices about the tables for which the cut-over
-// cannot rule out such changes.
+// accepts writes; see suspectUnlogged. It returns notices about the risks that the operator has
+// accepted.
 func (c *cutover) checkUnlogged(ctx context.Context, st State, accept []string) ([]api.Problem, error) {
 	if !comparesRows(accept) {
 		return nil, nil

@@ -30,11 +30,14 @@ func TestTablesThatMayHaveUnloggedChangesAreFound(t *testing.T) {
 		"logged writes":   {func(_, now *importer.Activity) { write(now) }, true, "[] [d.small] []"},
 		"unlogged writes": {func(_, now *importer.Activity) { write(now) }, false, "[d.small d.large] [] []"},
 		"unobserved":      {func(_, now *importer.Activity) { write(now); now.Observed = false }, true, "[] [d.small] [d.large]"},
-		"digests full":    {func(_, now *importer.Activity) { write(now); now.Undigested++ }, true, "[] [d.small] [d.large]"},
-		"truncated":       {func(_, now *importer.Activity) { now.Tables[large] = importer.TableActivity{} }, false, "[d.large] [] []"},
-		"switched":        {func(_, now *importer.Activity) { now.Switches, now.Tables = 1, nil }, true, "[d.small d.large] [] []"},
-		"older session":   {func(before, _ *importer.Activity) { before.Unlogged = 1 }, true, "[d.small d.large] [] []"},
-		"restarted":       {func(_, now *importer.Activity) { now.Started = 150 }, true, "[d.small d.large] [] []"},
+		"unobserved, few rows": {func(_, now *importer.Activity) {
+			now.Tables[large], now.Observed = importer.TableActivity{Changed: 100, Rows: fewRows}, false
+		}, true, "[] [d.large] []"},
+		"digests full":  {func(_, now *importer.Activity) { write(now); now.Undigested++ }, true, "[] [d.small] [d.large]"},
+		"truncated":     {func(_, now *importer.Activity) { now.Tables[large] = importer.TableActivity{} }, false, "[d.large] [] []"},
+		"switched":      {func(_, now *importer.Activity) { now.Switches, now.Tables = 1, nil }, true, "[d.small d.large] [] []"},
+		"older session": {func(before, _ *importer.Activity) { before.Unlogged = 1 }, true, "[d.small d.large] [] []"},
+		"restarted":     {func(_, now *importer.Activity) { now.Started = 150 }, true, "[d.small d.large] [] []"},
 	} {
 		before, now := reading(100), reading(200)
 		c.change(&before, &now)
