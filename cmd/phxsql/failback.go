@@ -11,6 +11,8 @@ import (
 	"github.com/phxsql/phxsql/internal/admin/api"
 	"github.com/phxsql/phxsql/internal/migration/failback"
 	"github.com/phxsql/phxsql/internal/migration/migrate"
+	"github.com/phxsql/phxsql/internal/platform/hint"
+	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
 func failbackCommand(io stdio) *cobra.Command {
@@ -24,22 +26,30 @@ func failbackCommand(io stdio) *cobra.Command {
 
 // withFormerSource makes cmd open two connections and pass them to f: one to the cluster, and one
 // to the MySQL server from which the cluster was migrated. The flag --source gives that server's
-// address.
+// address. The TLS settings default to those of the import.
 func withFormerSource(cmd *cobra.Command, io stdio, f func(context.Context, *api.Client, *failback.Server) error) *cobra.Command {
 	var t target
-	former := sourceFlags{tls: "preferred"}
+	var former sourceFlags
 	t.flags(cmd)
 	former.password.flags(cmd)
 	cmd.Flags().StringVar(&former.address, "source", "", "the source server and an account with SUPER, RELOAD and EVENT, as USER@HOST:PORT")
-	cmd.Flags().StringVar(&former.ca, "tls-ca", "", "file with the CA that has signed the source server's certificate")
+	former.tlsFlags(cmd)
 	cmd.Args = noArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		source, err := former.resolve(cmd.Context(), io)
-		if err != nil {
-			return err
-		}
 		return t.use(func(c *api.Client) error {
+			st, err := api.GetFollowStatus.Call(cmd.Context(), c)
+			if err != nil {
+				return err
+			}
+			former.recorded = st.Security
+			source, err := former.resolve(cmd.Context(), io)
+			if err != nil {
+				return err
+			}
 			s, err := failback.Open(cmd.Context(), source.Config)
+			if errors.Is(err, pki.ErrOtherCertificate) {
+				return hint.Add(err, "if the source server's certificate was replaced since the import, add --tls-ca FILE")
+			}
 			if err != nil {
 				return err
 			}
@@ -50,16 +60,17 @@ func withFormerSource(cmd *cobra.Command, io stdio, f func(context.Context, *api
 }
 
 func failbackStartCommand(io stdio) *cobra.Command {
-	var via string
-	var force bool
+	var o migrate.FailbackOptions
 	cmd := withFormerSource(&cobra.Command{
 		Use:   "start --source USER@HOST:PORT",
 		Short: "Make the source server a replica of the cluster",
 		Long: `Make the source server a replica of the cluster, from the cut-over on. The command creates the
 account ` + failback.User + `, has the log kept for it, and returns when the server has caught up.
-Repeat it to continue at another member.`,
+Repeat it to continue at another member.
+
+The server verifies the cluster's certificate, unless you have turned TLS off with --tls false.`,
 	}, io, func(ctx context.Context, c *api.Client, s *failback.Server) error {
-		link, err := migrate.StartFailback(ctx, c, s, via, force)
+		link, err := migrate.StartFailback(ctx, c, s, o)
 		if err != nil {
 			return err
 		}
@@ -73,8 +84,10 @@ Repeat it to continue at another member.`,
 			"to fail back:  phxsql import failback finish --source USER@HOST:PORT\nto cancel:     phxsql import failback stop\n", link.Addr)
 		return err
 	})
-	cmd.Flags().StringVar(&via, "via", "", "HOST:PORT at which the source server reaches the cluster (default: the master's read-write port)")
-	acceptFlag(cmd, &force, "source_changes", "start although the source server has committed transactions since the cut-over")
+	cmd.Flags().StringVar(&o.Via, "via", "", "HOST:PORT at which the source server reaches the cluster (default: the master's read-write port)")
+	cmd.Flags().StringVar(&o.ClusterCA, "cluster-ca", "",
+		"`path` of the cluster's CA certificate on the source server's machine, or "+migrate.NoClusterCA+" (default: the command stores it there)")
+	acceptFlag(cmd, &o.Force, "source_changes", "start although the source server has committed transactions since the cut-over")
 	return cmd
 }
 

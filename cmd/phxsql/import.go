@@ -47,6 +47,9 @@ verified, and is removed if it fails or if the selected data changes on the sour
 A pattern for --include or --exclude is DB or DB.TABLE. * matches any characters, and backticks quote
 a name. --exclude takes precedence.
 
+The source server must use TLS, unless you add --tls false. The command prints the fingerprint of its
+CA or certificate, and the import refuses any other until 'phxsql import trust'.
+
 The source account's password comes from --password-file, --password-stdin or the environment
 variable ` + importer.PasswordVariable + `, or from a prompt.`,
 		Example: `  phxsql import --source root@old-db:3306 --check
@@ -57,7 +60,7 @@ variable ` + importer.PasswordVariable + `, or from a prompt.`,
 	})
 	cmd.Flags().BoolVar(&o.CopyOnly, "copy-only", false, "copy a consistent snapshot and do not replicate")
 	cmd.MarkFlagsMutuallyExclusive("no-copy", "copy-only")
-	cmd.AddCommand(importStatusCommand(io), importFinishCommand(io), importAbortCommand(io), failbackCommand(io))
+	cmd.AddCommand(importStatusCommand(io), importFinishCommand(io), importAbortCommand(io), importTrustCommand(io), failbackCommand(io))
 	cmd.AddCommand(importResumeCommands(io)...)
 	return cmd
 }
@@ -71,12 +74,10 @@ func (o *importOptions) command(io stdio, cmd *cobra.Command) *cobra.Command {
 	outputFlag(cmd, &o.output)
 	f := cmd.Flags()
 	f.StringVar(&o.source.address, "source", "", "the source server, as USER@HOST:PORT; for a cluster, several members separated by commas")
-	f.StringVar(&o.source.tls, "tls", "preferred",
-		"TLS from this command and all members to the source server: preferred, true (verified), skip-verify or false")
-	f.StringVar(&o.source.ca, "tls-ca", "", "file with the CA of the source server's certificate; this command and all members refuse any other server")
+	o.source.tlsFlags(cmd)
 	f.BoolVar(&o.check, "check", false, "only check the source server and try its definitions in the cluster, if there is one")
 	f.BoolVar(&o.NoCopy, "no-copy", false, "replicate without a copy: this cluster was restored from backups of the source cluster")
-	f.BoolVar(&o.Verify, "verify", false, "compare all rows by checksum after they are copied")
+	f.BoolVar(&o.Verify, "verify", false, "compare all rows by checksum after they are copied, which a copy without replication always does")
 	f.StringSliceVar(&o.Accept, "accept", nil,
 		"names of findings that must not stop the import; "+importer.AcceptLeftOut+" omits the views and stored programs that the cluster rejects")
 	f.StringArrayVar(&o.Filter.Include, "include", nil, "migrate only the databases and tables that match this `pattern`; can be repeated")

@@ -43,6 +43,7 @@ func renderImport(w io.Writer, st api.FollowStatus) error {
 	fmt.Fprintf(w, "%s %s (MySQL %s): %s\n", st.State, st.Source, orDash(singleLine(st.Version)), how)
 	fmt.Fprintf(w, "at %s:%d, %d transactions read, %d to apply, %s behind\n", orDash(singleLine(st.File)),
 		st.Position, st.Transactions, st.Unapplied, lag)
+	renderSecurity(w, st.Security)
 	renderCompared(w, st.Compared)
 	if len(st.Skipped) > 0 {
 		fmt.Fprintln(w, "transactions that were skipped or changed:")

@@ -1,10 +1,14 @@
 package main
 
 import (
+	"context"
 	"strings"
 	"testing"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/apiserver"
 )
 
 // A restart that would certainly cost the quorum is refused before any switchover or request.
@@ -38,6 +42,30 @@ func TestRepeatedUpgradeSkipsFinishedMembers(t *testing.T) {
 	_, _, errOut := phxsql(t, "", "rolling-restart", "--outdated", "--config", node(t, n))
 	if n.to != "3" {
 		t.Errorf("requested %q\n%s", n.to, errOut)
+	}
+}
+
+func TestUpgradeNamesImportWithoutTLS(t *testing.T) {
+	for name, c := range map[string]struct {
+		reason   string
+		security *api.SourceTLS
+		stops    bool
+	}{
+		"no TLS":            {reason: mysql.ErrNoTLS.Error(), stops: true},
+		"TLS":               {reason: "x509: certificate signed by unknown authority"},
+		"explicitly no TLS": {reason: mysql.ErrNoTLS.Error(), security: &api.SourceTLS{TLS: "false"}},
+	} {
+		n := &fakeNode{status: healthy(), refusal: api.Refused("no_majority", "refused by the leader", "")}
+		n.status.Members[0].Follow = &api.FollowStatus{State: api.FollowRunning, Source: "old:3306"}
+		cfg := node(t, n,
+			apiserver.HandleResource(api.GetFollowStatus, func(context.Context) (api.FollowStatus, error) { return api.FollowStatus{Security: c.security}, nil }),
+			apiserver.Handle(api.CheckFollow, func(context.Context, api.FollowCheck) (api.FollowStatus, error) {
+				return api.FollowStatus{Problem: &api.Problem{Reason: c.reason}}, nil
+			}))
+		_, _, errOut := phxsql(t, "", "rolling-restart", "--outdated", "--config", cfg)
+		if strings.Contains(errOut, "old:3306: the source has no TLS") != c.stops || (n.to == "") != c.stops {
+			t.Errorf("%s: requested %q\n%s", name, n.to, errOut)
+		}
 	}
 }
 

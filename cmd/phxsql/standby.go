@@ -15,7 +15,7 @@ func standbyCommand(io stdio) *cobra.Command {
 }
 
 func standbyCreateCommand(io stdio) *cobra.Command {
-	o := importOptions{finish: "promote:             phxsql standby promote"}
+	o := importOptions{finish: "promote:             phxsql standby promote", source: sourceFlags{standby: true}}
 	return o.command(io, &cobra.Command{
 		Use:   "create --source USER@HOST:PORT,HOST:PORT",
 		Short: "Make this cluster the standby of a primary cluster",

@@ -9,7 +9,7 @@ import (
 
 func standbyRejoinCommand(io stdio) *cobra.Command {
 	var t target
-	var from sourceFlags
+	from := sourceFlags{standby: true}
 	var gtids string
 	cmd := &cobra.Command{
 		Use:   "rejoin --source USER@HOST:PORT",
@@ -37,7 +37,7 @@ Read-only mode is set, so that 'phxsql import abort' cannot leave two writable c
 	t.flags(cmd)
 	from.password.flags(cmd)
 	cmd.Flags().StringVar(&from.address, "source", "", "ports of the other cluster, as USER@HOST:PORT,HOST:PORT")
-	cmd.Flags().StringVar(&from.ca, "tls-ca", "", "file with the CA that has signed the other cluster's certificates: members refuse any other server")
+	from.tlsFlags(cmd)
 	cmd.Flags().StringVar(&gtids, "gtid", "", "the other cluster's GTID set at the cut-over (default: read from that cluster)")
 	return cmd
 }

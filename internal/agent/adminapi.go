@@ -125,6 +125,7 @@ func (a *Agent) adminHandlers() []apiserver.Handler {
 		apiserver.Handle(api.StartFollow, a.replicator.StartFollow),
 		apiserver.Handle(api.FinishFollow, a.replicator.FinishFollow),
 		apiserver.Handle(api.ResumeFollow, a.replicator.ResumeFollow),
+		apiserver.Handle(api.TrustFollow, a.replicator.TrustFollow),
 		apiserver.Handle(api.AbortFollow, a.replicator.AbortFollow),
 		apiserver.Handle(api.SetFormerSource, a.failback.SetFormerSource),
 	}

@@ -28,6 +28,10 @@ func newReplicator(a *Agent) *replicator.Replicator {
 		Replicates: o.replicates, KeepsData: o.keepsData, WhyNotPromotable: o.unfit,
 		Members: func() []paxos.Member { return a.group.Leader().Members.List },
 		Cluster: a.roster.Cluster, Change: a.settings.Change, IsOwnAddr: o.isMemberAddr,
+		MarkUnverified: func() error {
+			defer a.loop.MarkUnverified()
+			return a.db.Data.MarkUnverified()
+		},
 		Record: a.events.Record, Logger: a.component("follower"),
 	})
 	a.db.retries = f.Retries

@@ -1,10 +1,12 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
@@ -26,8 +28,12 @@ type FollowStart struct {
 	// CA is the PEM certificate of the authority that signed the source server's certificate. If CA
 	// is set, the server must use TLS with a certificate from that authority.
 	CA string `json:"ca,omitempty"`
-	// TLS is the TLS mode if CA is not set: preferred (the default), true, skip-verify or false.
+	// TLS is the TLS mode if CA is not set: true, skip-verify or false. By default, the server must
+	// use TLS with a certificate that matches Pins.
 	TLS string `json:"tls,omitempty"`
+	// Pins holds the server's certificate or its CA, as in SourceTLS. By default, the leader pins
+	// what the server presents first.
+	Pins string `json:"pins,omitempty"`
 	// GTIDs is the set of transactions that the cluster already has, if the source uses GTIDs.
 	// Otherwise File and Position locate the first missing transaction in the source's binary log.
 	GTIDs    string `json:"gtids,omitempty"`
@@ -87,8 +93,50 @@ type FollowStatus struct {
 	// Compared is the result of comparing rows with the source; empty until a comparison has begun.
 	Compared *FollowCompared `json:"compared,omitempty"`
 	Problem  *Problem        `json:"problem,omitempty"`
+	// Security holds the TLS settings for the source, or for the source of the last cut-over. It is
+	// set only in the responses of the routes for an import.
+	Security *SourceTLS `json:"security,omitempty"`
 	// Ended describes the last cut-over, if the cluster is not replicating.
 	Ended *FollowResult `json:"ended,omitempty"`
+}
+
+// SourceTLS holds the TLS settings for connections to a source server; see FollowStart.
+type SourceTLS struct {
+	TLS string `json:"tls,omitempty"`
+	CA  string `json:"ca,omitempty"`
+	// Pins holds the remembered certificates in PEM format. A CA has the header Name, with the name
+	// that it has certified for the server.
+	Pins string `json:"pins,omitempty"`
+}
+
+// FollowTrust replaces the TLS settings of an import. Exactly one of Fingerprints, CA and TLS must
+// be set; for the last two, see FollowStart.
+type FollowTrust struct {
+	// Fingerprints lists the SHA-256 fingerprints of the certificates to pin, as hexadecimal bytes
+	// with colons. The source must present them now.
+	Fingerprints []string `json:"fingerprints,omitempty"`
+	CA           string   `json:"ca,omitempty"`
+	TLS          string   `json:"tls,omitempty"`
+	By           string   `json:"by,omitempty"`
+}
+
+func (r *FollowTrust) check() error {
+	given := slices.DeleteFunc([]bool{len(r.Fingerprints) > 0, r.CA != "", r.TLS != ""}, func(is bool) bool { return !is })
+	if len(given) != 1 {
+		return BadRequest("bad_trust", "exactly one way to accept the source is required", "specify fingerprints, a CA, or a TLS mode")
+	}
+	return cmp.Or(checkTLSMode(r.TLS), checkBy(r.By))
+}
+
+func (r *FollowTrust) logAttrs() []any {
+	return []any{telemetry.KeyReason, cmp.Or(strings.Join(r.Fingerprints, " "), r.TLS, "another CA"), telemetry.KeyUser, r.By}
+}
+
+func checkTLSMode(mode string) error {
+	if !slices.Contains([]string{"", "true", "skip-verify", "false"}, mode) {
+		return BadRequest("bad_tls", fmt.Sprintf("unknown TLS mode %q", mode), "omit it to require TLS, or use false for a source without TLS")
+	}
+	return nil
 }
 
 // FollowPause describes a transaction of the source that the cluster cannot apply.
@@ -198,6 +246,7 @@ type FollowCheck struct {
 	Password string   `json:"password"`
 	CA       string   `json:"ca,omitempty"`
 	TLS      string   `json:"tls,omitempty"`
+	Pins     string   `json:"pins,omitempty"`
 	By       string   `json:"by,omitempty"`
 }
 
@@ -282,7 +331,7 @@ func (r *FollowStart) check() error {
 		return BadRequest("bad_place", "the start position is not specified",
 			"specify either the GTID set that the data contains, or a file and position in the source server's binary log")
 	}
-	return checkBy(r.By)
+	return cmp.Or(checkTLSMode(r.TLS), checkBy(r.By))
 }
 
 func (r *FollowStart) logAttrs() []any {

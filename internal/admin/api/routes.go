@@ -347,6 +347,9 @@ var (
 	// ResumeFollow retries, skips or replaces the transaction at which an import is paused.
 	ResumeFollow = post[FollowResume, FollowStatus]("/v1/follow/resume", AccessAdmin, changeTimeout,
 		Route{Summary: "Continue a paused import", LogMessage: "import resumption requested"})
+	// TrustFollow accepts another certificate of the source server, or changes the TLS mode.
+	TrustFollow = post[FollowTrust, FollowStatus]("/v1/follow/trust", AccessAdmin, changeTimeout,
+		Route{Summary: "Accept another certificate of the source server", LogMessage: "change of an import's TLS requested"})
 	// AbortFollow stops replication and leaves the source server unchanged.
 	AbortFollow = post[FollowAbort, FollowStatus]("/v1/follow/abort", AccessAdmin, 10*time.Minute,
 		Route{Summary: "End an import", LogMessage: "import abort requested"})

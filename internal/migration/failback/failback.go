@@ -41,6 +41,9 @@ type Server struct {
 	About api.FormerSource
 	// ReadOnly is the server's super_read_only.
 	ReadOnly bool
+	// Plain means that the operator has turned TLS off for this server. Its replication may then also
+	// be unencrypted.
+	Plain bool
 }
 
 // Open connects to the server.
@@ -51,7 +54,7 @@ func Open(ctx context.Context, c *mysql.Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{db: db}
+	s := &Server{db: db, Plain: c.TLS == nil}
 	err = s.db.QueryRowContext(ctx, "SELECT @@GLOBAL.server_uuid, @@GLOBAL.version, @@GLOBAL.gtid_mode = 'ON', @@GLOBAL.super_read_only").
 		Scan(&s.About.UUID, &s.About.Version, &s.About.GTIDs, &s.ReadOnly)
 	if err == nil {
@@ -196,21 +199,20 @@ type Link struct {
 	Host     string
 	Port     int
 	Password string // password of the failback account; see the constant User
+	CAFile   string // the cluster's CA certificate on the server's machine; if empty, any certificate is accepted
 }
 
 // Start makes the former source server replicate from the cluster. The parameters from and through
 // are positions in the cluster's binary log: replication begins at the first, and Start returns
-// when the server has reached the second. Start tries TLS first, and falls back to an unencrypted
-// connection after a TLS error. It reports whether TLS is used.
+// when the server has reached the second. It reports whether TLS is used.
 func (s *Server) Start(ctx context.Context, l Link, from, through Position) (tls bool, err error) {
-	const errnoTLS = "2026"
-	change := "CHANGE REPLICATION SOURCE TO SOURCE_HOST = ?, SOURCE_PORT = ?, SOURCE_USER = ?, SOURCE_PASSWORD = ?, SOURCE_SSL = ?," +
+	change := "CHANGE REPLICATION SOURCE TO SOURCE_HOST = ?, SOURCE_PORT = ?, SOURCE_USER = ?, SOURCE_PASSWORD = ?, SOURCE_SSL = ?, SOURCE_SSL_CA = ?," +
 		" SOURCE_LOG_FILE = ?, SOURCE_LOG_POS = ?, SOURCE_AUTO_POSITION = 0, SOURCE_CONNECT_RETRY = 1, SOURCE_RETRY_COUNT = 1000000"
 	if !s.NeedsNativePassword() {
 		change += ", GET_SOURCE_PUBLIC_KEY = 1"
 	}
 	for ssl := 1; ; ssl = 0 {
-		if err := s.exec(ctx, change, l.Host, l.Port, User, l.Password, ssl, from.File, from.Offset); err != nil {
+		if err := s.exec(ctx, change, l.Host, l.Port, User, l.Password, ssl, l.CAFile, from.File, from.Offset); err != nil {
 			return false, err
 		}
 		if err := s.CheckAppliesAll(ctx); err != nil { // the server shows its filters only once the channel exists
@@ -225,6 +227,10 @@ func (s *Server) Start(ctx context.Context, l Link, from, through Position) (tls
 		}
 		if err := s.exec(ctx, "STOP REPLICA"); err != nil {
 			return false, err
+		}
+		if !s.Plain || l.CAFile != "" {
+			return false, hint.Add(errors.New("the source server cannot connect to the cluster with TLS: "+r.Problem),
+				"check --cluster-ca and --via; if the two have no TLS version in common, --tls false allows plain text")
 		}
 	}
 }

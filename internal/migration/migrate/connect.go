@@ -51,6 +51,7 @@ func (s Source) startReplication(ctx context.Context, c *api.Client, at importer
 	req.Others = e.Addrs[1:]
 	req.By = c.By
 	req.TLS = string(e.TLS)
+	req.Pins = e.Pins
 	req.GTIDs = at.GTIDs
 	if at.GTIDs == "" {
 		req.File, req.Position = at.File, at.Offset
@@ -62,7 +63,8 @@ func (s Source) startReplication(ctx context.Context, c *api.Client, at importer
 // finding if the test fails or cannot be run.
 func (s Source) checkFromLeader(ctx context.Context, c *api.Client) []importer.Finding {
 	e := s.endpoint
-	st, err := api.CheckFollow.Call(ctx, c, api.FollowCheck{Addrs: e.Addrs, User: e.User, Password: e.Password, CA: e.CA, TLS: string(e.TLS), By: c.By})
+	req := api.FollowCheck{Addrs: e.Addrs, User: e.User, Password: e.Password, CA: e.CA, TLS: string(e.TLS), Pins: e.Pins, By: c.By}
+	st, err := api.CheckFollow.Call(ctx, c, req)
 	switch {
 	case err != nil:
 		return []importer.Finding{{Name: "leader_unchecked", Severity: importer.Note,

@@ -28,12 +28,24 @@ type FailbackLink struct {
 	Notices   []api.Problem // what the operator must know about the replication
 }
 
+// FailbackOptions are the settings of the replication to the former source server.
+type FailbackOptions struct {
+	// Via is the address at which the server reaches the cluster; the default is the master's.
+	Via string
+	// Force accepts a server that has committed transactions since the cut-over.
+	Force bool
+	// ClusterCA is the path of the cluster's CA certificate on the server's machine, or NoClusterCA.
+	// By default, the file is created.
+	ClusterCA string
+}
+
+// NoClusterCA is the value of FailbackOptions.ClusterCA with which the server accepts any certificate.
+const NoClusterCA = "none"
+
 // StartFailback makes the former source server a replica of the cluster, and returns when that
-// server has caught up. The parameter via is the address at which the server reaches the cluster;
-// the default is the master's address. If the parameter force is true, the server is accepted even
-// if it has committed transactions since the cut-over.
-func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via string, force bool) (res FailbackLink, err error) {
-	link, err := failbackLink(ctx, c, via)
+// server has caught up.
+func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, o FailbackOptions) (res FailbackLink, err error) {
+	link, err := failbackLink(ctx, c, o.Via)
 	if err != nil {
 		return res, err
 	}
@@ -50,10 +62,13 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 	if err != nil {
 		return res, err
 	}
-	if !r.Configured && !force {
+	if !r.Configured && !o.Force {
 		if res.Notices, err = checkUnchanged(ctx, s, cutover); err != nil {
 			return res, err
 		}
+	}
+	if link.CAFile, err = clusterCAFile(ctx, c, s, o); err != nil {
+		return res, err
 	}
 	differences, err := s.Differences(ctx)
 	if err != nil {
@@ -82,6 +97,26 @@ func StartFailback(ctx context.Context, c *api.Client, s *failback.Server, via s
 		err = errors.Join(err, s.Detach(ctx))
 	}
 	return res, err
+}
+
+// clusterCAFile returns the file with which the server verifies the cluster's certificate, or "" if
+// the operator has waived that.
+func clusterCAFile(ctx context.Context, c *api.Client, s *failback.Server, o FailbackOptions) (file string, err error) {
+	switch {
+	case o.ClusterCA == NoClusterCA, o.ClusterCA == "" && s.Plain:
+		return "", nil
+	case o.ClusterCA != "":
+		return o.ClusterCA, nil
+	}
+	ca, err := api.GetCA.Call(ctx, c)
+	if err == nil {
+		file, err = s.StoreCA(ctx, ca.PEM)
+	}
+	if err != nil {
+		return "", hint.Add(fmt.Errorf("store the cluster's CA certificate on the source server: %w", err),
+			"copy the output of 'phxsql ca', or your own CA, to that machine, and add --cluster-ca PATH; --cluster-ca "+NoClusterCA+" accepts any certificate")
+	}
+	return file, nil
 }
 
 // setFormerSource tells the cluster which server will replicate from it, and adds a notice if that server does not get the

@@ -29,9 +29,10 @@ func (a *sourceAccount) login(st State) (login, error) {
 		return login{}, hint.Add(fmt.Errorf("decrypt the password of the source account: %w", err),
 			"the cluster secret has changed: run 'phxsql import abort', then the same 'phxsql import' again")
 	}
-	all := st.Addrs()
-	n := int(a.addrOffset.Load()) % len(all)
-	return login{Addrs: slices.Concat(all[n:], all[:n]), User: st.User, Password: string(password), TLS: st.TLS, CA: st.CA}, nil
+	creds := st.login(string(password))
+	n := int(a.addrOffset.Load()) % len(creds.Addrs)
+	creds.Addrs = slices.Concat(creds.Addrs[n:], creds.Addrs[:n])
+	return creds, nil
 }
 
 // reseal re-encrypts the source account's password after a rotation of the cluster secret. This is

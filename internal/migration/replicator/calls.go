@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
-	"github.com/phxsql/phxsql/internal/admin/remedy"
 	"github.com/phxsql/phxsql/internal/cluster/peers"
 	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/migration/filter"
@@ -17,7 +16,6 @@ import (
 	"github.com/phxsql/phxsql/internal/migration/standbys"
 	"github.com/phxsql/phxsql/internal/mysql/endpoint"
 	"github.com/phxsql/phxsql/internal/mysql/gtid"
-	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/internal/replication/entry"
@@ -46,6 +44,8 @@ func (f *Replicator) register() {
 	callResume.Handle(f.o.Peers, f.onResume)
 	callFailure.Handle(f.o.Peers, f.applier.onFailure)
 	callReach.Handle(f.o.Peers, f.onReach)
+	callTrust.Handle(f.o.Peers, f.onTrust)
+	callReturned.Handle(f.o.Peers, f.onReturned)
 	callCheck.Handle(f.o.Peers, f.onCheck)
 	f.mirror.registerAccounts()
 }
@@ -89,7 +89,7 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 		return 0, err
 	}
 	st := State{Host: req.Host, Port: req.Port, User: req.User, Password: sealed, CA: req.CA, Others: req.Others, GTIDs: req.GTIDs, File: req.File,
-		Position: max(4, req.Position), TLS: endpoint.TLSMode(req.TLS)}
+		Position: max(4, req.Position), TLS: endpoint.TLSMode(req.TLS), Pins: req.Pins}
 	st.Filter = filter.Filter{Include: req.Include, Exclude: req.Exclude}
 	if err := st.Filter.Validate(); err != nil {
 		return 0, api.BadRequest("bad_filter", err.Error(), "a pattern is db or db.table, where * matches any characters")
@@ -97,6 +97,11 @@ func (f *Replicator) onStart(ctx context.Context, _ paxos.NodeID, req api.Follow
 	if i := slices.IndexFunc(st.Addrs(), f.o.IsOwnAddr); i >= 0 {
 		return 0, api.Refused("own_member", st.Addrs()[i]+" is a port of this cluster", "specify the other server")
 	}
+	pins, err := firstPins(ctx, st)
+	if err != nil {
+		return 0, sourceRefuses(err)
+	}
+	st.Pins = cmp.Or(st.Pins, pins)
 	a, err := f.probeSource(ctx, &st, &req)
 	if err != nil {
 		return 0, err
@@ -148,25 +153,22 @@ func checkNotReplicating(s *journal.Settings) error {
 // probeSource verifies that the source's binary log can be read from the required position, and
 // sets st.Anchor and st.Primary.
 func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.FollowStart) (sourceInfo, error) {
-	creds := login{Addrs: st.Addrs(), User: st.User, Password: req.Password, TLS: st.TLS, CA: st.CA}
-	refused := func(err error) error {
-		return api.Refused(problem.SourceRefuses, err.Error(), remedy.Of(problem.SourceRefuses, remedy.English)).Because(err)
-	}
+	creds := st.login(req.Password)
 	src, err := openSource(creds)
 	if err != nil {
-		return sourceInfo{}, refused(err)
+		return sourceInfo{}, sourceRefuses(err)
 	}
 	defer src.close()
 	a, err := src.info(ctx)
 	if err != nil {
-		return a, refused(err)
+		return a, sourceRefuses(err)
 	}
 	if err := a.validate(req); err != nil {
 		return a, err
 	}
 	values, err := importer.Settings(ctx, src.db)
 	if err != nil {
-		return a, refused(err)
+		return a, sourceRefuses(err)
 	}
 	st.Settings = settingSums(values)
 	if req.Back {
@@ -187,7 +189,7 @@ func (f *Replicator) probeSource(ctx context.Context, st *State, req *api.Follow
 		return a, api.Refused("source_purged", err.Error(), "increase the binary log retention on the source, and run the import again")
 	}
 	if err != nil {
-		return a, cmp.Or(f.checkUnusedGTIDs(ctx, *st, src, a), refused(err))
+		return a, cmp.Or(f.checkUnusedGTIDs(ctx, *st, src, a), sourceRefuses(err))
 	}
 	return a, nil
 }
@@ -239,14 +241,16 @@ func (f *Replicator) checkNoErrantTransactions(ctx context.Context, st State, sr
 func (f *Replicator) FollowStatus(context.Context) (api.FollowStatus, error) {
 	status := f.Status()
 	if status == nil {
-		return api.FollowStatus{Ended: f.ended()}, nil
+		return api.FollowStatus{Ended: f.ended(), Security: f.security()}, nil
 	}
 	for _, m := range f.o.Peers.All(peers.AliveFor) {
 		if announced := m.Member.Follow; !status.Leading && announced != nil && (announced.Leading || announced.Connected || announced.Problem != nil) {
 			status = announced
 		}
 	}
-	return withPause(*status, f.paused()), nil
+	st := withPause(*status, f.paused())
+	st.Security = f.security()
+	return st, nil
 }
 
 var errNotReplicating = api.Refused("follows_nobody", "no import is replicating into the cluster", "'phxsql status' shows the master")

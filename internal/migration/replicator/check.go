@@ -21,7 +21,8 @@ func (f *Replicator) CheckFollow(ctx context.Context, req api.FollowCheck) (st a
 }
 
 func (f *Replicator) onCheck(ctx context.Context, _ paxos.NodeID, req api.FollowCheck) (st api.FollowStatus, _ error) {
-	if err := f.tryDump(ctx, login{Addrs: req.Addrs, User: req.User, Password: req.Password, TLS: endpoint.TLSMode(req.TLS), CA: req.CA}); err != nil {
+	creds := login{Addrs: req.Addrs, User: req.User, Password: req.Password, TLS: endpoint.TLSMode(req.TLS), CA: req.CA, Pins: req.Pins}
+	if err := f.tryDump(ctx, creds); err != nil {
 		st.Problem = &api.Problem{Name: problem.SourceRefuses, Reason: err.Error(),
 			Hint: remedy.Of(problem.SourceRefuses, remedy.English)}
 	}

@@ -28,6 +28,8 @@ type formerSource struct {
 	api.FormerSource
 	User string          `json:"user,omitempty"` // the account with which the import logged in
 	Left sourceAtCutover `json:"left,omitzero"`
+	// Security holds the import's TLS settings, which the commands of a failback also use.
+	Security *api.SourceTLS `json:"security,omitempty"`
 }
 
 // recordCutover adds two things to c, the settings change that completes a cut-over. First, it
@@ -36,7 +38,7 @@ type formerSource struct {
 // a standby.
 func recordCutover(f *cutover, st State, left sourceAtCutover, now *journal.Settings, c *entry.Change) error {
 	settings.ReadOnlyKey.Unset(c, now)
-	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User, Left: left}
+	former := formerSource{FormerSource: api.FormerSource{GTIDs: !st.byPosition()}, User: st.User, Left: left, Security: new(st.security())}
 	for _, s := range append(f.announcements(), f.status()) {
 		if s != nil && s.UUID != "" {
 			former.UUID, former.Version = s.UUID, s.Version

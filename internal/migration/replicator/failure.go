@@ -193,12 +193,16 @@ func (a *applier) onFailure(ctx context.Context, _ paxos.NodeID, text string) (v
 
 // askMembers asks the other data members that are up whether they have applied a transaction, and
 // combines their answers. Until the failure has lasted for unknownTimeout, a member that cannot tell
-// or does not answer counts as pending.
-func (a *applier) askMembers(ctx context.Context, g gtid.GTID, failingFor time.Duration) (all verdict) {
+// or does not answer counts as pending. The second result lists those members, and the ones that are down.
+func (a *applier) askMembers(ctx context.Context, g gtid.GTID, failingFor time.Duration) (all verdict, absent []paxos.NodeID) {
 	var up []paxos.NodeID
 	for _, m := range a.o.Members() {
-		if _, alive := a.o.Peers.Alive(m.ID); m.ID != a.o.Self && m.Role != paxos.Witness && (alive || a.o.Peers.Reaches(m.ID)) {
+		switch _, alive := a.o.Peers.Alive(m.ID); {
+		case m.ID == a.o.Self || m.Role == paxos.Witness:
+		case alive || a.o.Peers.Reaches(m.ID):
 			up = append(up, m.ID)
+		default:
+			absent = append(absent, m.ID)
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, peers.AskLimit)
@@ -207,8 +211,11 @@ func (a *applier) askMembers(ctx context.Context, g gtid.GTID, failingFor time.D
 		unknown := r.Err != nil || r.Value.Unknown
 		all.Applied = all.Applied || r.Value.Applied
 		all.Pending = all.Pending || r.Value.Pending || (unknown && failingFor < unknownTimeout)
+		if unknown {
+			absent = append(absent, r.Node)
+		}
 	}
-	return all
+	return all, absent
 }
 
 // watchFailures periodically calls resolve while this node's server fails to apply a transaction.
@@ -234,7 +241,7 @@ func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
 	if g, named := failedGTID(cur.message); (named && g != first.GTID) || journal.Voided(a.o.Journal).Contains(first.GTID) {
 		return nil // the applier will get past this transaction when it restarts
 	}
-	all := a.askMembers(ctx, first.GTID, time.Since(cur.since))
+	all, absent := a.askMembers(ctx, first.GTID, time.Since(cur.since))
 	a.failure.update(cur.executed, func(is *applyFailure) { is.txn, is.appliedElsewhere = first.GTID, is.appliedElsewhere || all.Applied })
 	st, _ := a.state()
 	epoch, leads := a.o.Leads()
@@ -243,7 +250,7 @@ func (a *applier) resolve(ctx context.Context, cur applyFailure) error {
 	if !leads || !cur.persists || cur.appliedElsewhere || all.Applied || all.Pending || st.From == 0 || first.Instance < st.From {
 		return nil
 	}
-	return a.writer.interrupt(func() error { return a.void(ctx, st, epoch, cur, first) })
+	return a.writer.interrupt(func() error { return a.void(ctx, st, epoch, cur, first, absent) })
 }
 
 // refusal records why the servers rejected a statement that the import itself issued. Only the most
@@ -258,7 +265,7 @@ type refusal struct {
 // The same settings change records the consequence, which is usually a pause of the import. If the
 // pause were recorded by a separate change, the operator could resume the import before the
 // transaction is canceled. The next leader would then pause the import again.
-func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFailure, first journal.Missing) error {
+func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFailure, first journal.Missing, absent []paxos.NodeID) error {
 	voiding := func(c *entry.Change) error {
 		if now, leads := a.o.Leads(); !leads || now != epoch {
 			return errStateChanged
@@ -268,7 +275,7 @@ func (a *applier) void(ctx context.Context, st State, epoch uint64, cur applyFai
 			return err
 		}
 		set.Union(journal.Voided(a.o.Journal))
-		return journal.VoidKey.Set(c, set.String())
+		return errors.Join(journal.VoidKey.Set(c, set.String()), a.listAbsent(c, absent))
 	}
 	var err error
 	if first.GTID.UUID.String() == st.Own {

@@ -64,8 +64,9 @@ func TestLeaderWaitsForMemberThatMayHaveAppliedFailedTransaction(t *testing.T) {
 		}
 		leader := &applier{node: &node{Options{Self: 1, Peers: p, Members: func() []paxos.Member { return members }}}}
 		for failingFor, want := range map[time.Duration]bool{persistsAfter: c.waits, unknownTimeout: false} {
-			if got := leader.askMembers(t.Context(), gtid.GTID{GNO: 1}, failingFor); got != (verdict{Pending: want}) {
-				t.Errorf("%s, after %v: %+v", name, failingFor, got)
+			got, absent := leader.askMembers(t.Context(), gtid.GTID{GNO: 1}, failingFor)
+			if got != (verdict{Pending: want}) || (len(absent) > 0) != (c.waits || c.down) {
+				t.Errorf("%s, after %v: %+v, absent: %v", name, failingFor, got, absent)
 			}
 		}
 	}

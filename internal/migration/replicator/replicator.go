@@ -70,6 +70,8 @@ type Options struct {
 	// KeepsData reports whether this node has a MySQL server and will keep that server's data. It
 	// returns false if the data is about to be replaced.
 	KeepsData func() bool
+	// MarkUnverified durably marks this node's data as unverified, so that it is compared with another member's.
+	MarkUnverified func() error
 	// Members returns the members of the cluster.
 	Members func() []paxos.Member
 	// WhyNotPromotable returns why this node could not become the master, or "".
@@ -132,6 +134,7 @@ func (f *Replicator) Run(ctx context.Context) {
 	defer watching.Wait()
 	watching.Go(func() { f.applier.watchFailures(ctx) })
 	watching.Go(func() { f.reporter.run(ctx) })
+	watching.Go(func() { f.watchAbsence(ctx) })
 	for ctx.Err() == nil {
 		s, changed := f.o.Journal.Settings()
 		st, ok := ReadState(s)
@@ -229,6 +232,9 @@ var errStateChanged = errors.New("the state of the import has changed")
 func (f *Replicator) read(nodeCtx context.Context, st State, epoch uint64) error {
 	ctx, cancel := context.WithCancelCause(nodeCtx)
 	defer cancel(nil)
+	if err := f.pinSource(ctx, st); err != nil {
+		return err
+	}
 	creds, err := f.account.login(st)
 	if err != nil {
 		return err
@@ -363,7 +369,7 @@ func (f *Replicator) watch(ctx context.Context, st State, r *stream, src *source
 		case <-tick.C:
 		}
 		now, ok := f.state()
-		if epoch, leads := f.o.Leads(); !ok || !leads || epoch != r.feed.epoch || !now.sameSource(st) ||
+		if epoch, leads := f.o.Leads(); !ok || !leads || epoch != r.feed.epoch || !now.sameSource(st) || now.security() != st.security() ||
 			now.Aborting || now.Release || f.paused() != nil || f.voidedAt() != r.voidedAt {
 			return errStateChanged
 		}

@@ -24,6 +24,8 @@ type State struct {
 	CA       string `json:"ca,omitempty"` // PEM of the CA that signed the source's certificate
 	// TLS is the TLS mode for connections to the source.
 	TLS endpoint.TLSMode `json:"tls,omitempty"`
+	// Pins identifies the source in the default TLS mode; see endpoint.Endpoint.
+	Pins string `json:"pins,omitempty"`
 	// Others holds the host:port addresses of the source's other members, if the source is a
 	// cluster. The leader can replicate from any of them.
 	Others []string `json:"others,omitempty"`

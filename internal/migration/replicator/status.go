@@ -1,6 +1,7 @@
 package replicator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -163,10 +164,7 @@ func (p *progress) recordPosition(r *stream) {
 func (p *progress) setError(err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	next := hint.Of(err)
-	if next == "" {
-		next = remedy.Of(problem.NotFollowed, remedy.English)
-	}
+	next := cmp.Or(trustHint(err), hint.Of(err), remedy.Of(problem.NotFollowed, remedy.English))
 	if errors.Is(err, errDiverged) {
 		next = divergedHint
 	} else if isPermanent(err) {

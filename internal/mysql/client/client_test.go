@@ -93,7 +93,7 @@ func TestInvalidHandshakeDoesNotRevealThePassword(t *testing.T) {
 
 func TestNoCredentialsAreSentIfRequiredTLSIsUnavailable(t *testing.T) {
 	s := newScript(greeting(wire.CachingSHA2), okPacket)
-	if err := New(s, Options{}).Handshake(Config{TLS: &tls.Config{}, RequireTLS: true}); err == nil || s.out.Len() > 0 {
+	if err := New(s, Options{}).Handshake(Config{TLS: &tls.Config{}}); err == nil || s.out.Len() > 0 {
 		t.Errorf("got %v after sending %q", err, &s.out)
 	}
 }

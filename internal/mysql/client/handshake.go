@@ -19,11 +19,12 @@ type Config struct {
 	Collation byte
 	// PacketLimit is the maximum packet size that is announced to the server, in bytes.
 	PacketLimit uint32
-	// TLS, if not nil, is used when the server supports TLS.
+	// TLS, if not nil, is required. Without it, the handshake fails before any credentials are sent.
 	TLS *tls.Config
-	// RequireTLS makes the handshake fail if TLS is not available, before any credentials are sent.
-	RequireTLS bool
 }
+
+// ErrNoTLS means that TLS is required, but the server lacks it.
+var ErrNoTLS = errors.New("the server does not support TLS")
 
 // Handshake performs the whole connection phase. A caller that needs its own capability flags or
 // connection attributes calls ReadGreeting, StartTLS and Authenticate instead.
@@ -41,8 +42,8 @@ func (c *Conn) Handshake(cfg Config) error {
 		if err != nil {
 			return fmt.Errorf("begin TLS: %w", err)
 		}
-	} else if cfg.RequireTLS {
-		return errors.New("the server does not support TLS")
+	} else if cfg.TLS != nil {
+		return ErrNoTLS
 	}
 	if c.o.LegacyAuth {
 		login.Plugin = g.Plugin

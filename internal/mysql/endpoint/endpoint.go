@@ -39,6 +39,8 @@ type Endpoint struct {
 	// CA is the certificate of a certificate authority, in PEM format. If it is set, the server
 	// must present a certificate from that authority, regardless of the mode in Endpoint.TLS.
 	CA string
+	// Pins identifies the server in the mode TLSPinned. It is the encoded result of Probe.
+	Pins string
 }
 
 var errNoAddress = errors.New("connect to the server: no address is known")
@@ -54,7 +56,7 @@ func (e Endpoint) connect(ctx context.Context) (net.Conn, error) {
 
 // Config returns the driver configuration for Open.
 func (e Endpoint) Config() (*mysql.Config, error) {
-	conf, required, err := e.tlsConfig()
+	conf, err := e.tlsConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -65,14 +67,14 @@ func (e Endpoint) Config() (*mysql.Config, error) {
 	c.Addr = e.Addrs[0]
 	c.Timeout = Timeout
 	c.DialFunc = func(ctx context.Context, _, _ string) (net.Conn, error) { return e.connect(ctx) }
-	c.TLS, c.AllowFallbackToPlaintext = conf, !required
+	c.TLS = conf
 	return c, nil
 }
 
 // Dial connects and logs in, for a caller that uses the protocol directly. The connection's
 // deadline remains set to Timeout.
 func (e Endpoint) Dial(ctx context.Context, o client.Options) (*client.Conn, error) {
-	conf, required, err := e.tlsConfig()
+	conf, err := e.tlsConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -80,15 +82,20 @@ func (e Endpoint) Dial(ctx context.Context, o client.Options) (*client.Conn, err
 	if err != nil {
 		return nil, err
 	}
-	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
-	_ = nc.SetDeadline(time.Now().Add(Timeout))
-	c := client.New(nc, o)
-	err = c.Handshake(client.Config{User: e.User, Password: e.Password, Collation: collationID, PacketLimit: 1 << 30, TLS: conf, RequireTLS: required})
+	c, err := handshake(ctx, nc, o, client.Config{User: e.User, Password: e.Password, TLS: conf})
 	if err != nil {
 		_ = nc.Close()
 		return nil, fmt.Errorf("log in to %s as %s: %w", nc.RemoteAddr(), e.User, err)
 	}
 	return c, nil
+}
+
+func handshake(ctx context.Context, nc net.Conn, o client.Options, login client.Config) (*client.Conn, error) {
+	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
+	_ = nc.SetDeadline(time.Now().Add(Timeout))
+	login.Collation, login.PacketLimit = collationID, 1<<30
+	c := client.New(nc, o)
+	return c, c.Handshake(login)
 }
 
 // Open returns a pool that connects on first use. Each session runs SET NAMES, because a server can

@@ -2,49 +2,84 @@ package endpoint
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
+	"slices"
 
+	"github.com/go-sql-driver/mysql"
+
+	"github.com/phxsql/phxsql/internal/mysql/client"
 	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
-// TLSMode determines whether a connection uses TLS. The zero value means TLSPreferred.
+// TLSMode determines whether a connection uses TLS, and which certificate it accepts. No mode falls
+// back to plain text.
 type TLSMode string
 
 // The TLS modes. Their names are those of the flag --tls.
 const (
-	TLSPreferred  TLSMode = "preferred"   // use TLS if the server has it, and do not verify the certificate
+	// TLSPinned requires TLS, and a certificate that matches Endpoint.Pins, if there are any.
+	TLSPinned     TLSMode = ""
 	TLSUnverified TLSMode = "skip-verify" // require TLS, and do not verify the certificate
 	TLSVerified   TLSMode = "true"        // require TLS, and a trusted certificate for the first address
 	TLSOff        TLSMode = "false"
 )
 
-// tlsConfig returns the TLS configuration, or nil if TLS is off. It also reports whether a server
-// without TLS must be refused.
-func (e Endpoint) tlsConfig() (conf *tls.Config, required bool, err error) {
+// Check returns an error if the mode is unknown.
+func (m TLSMode) Check() error {
+	if !slices.Contains([]TLSMode{TLSPinned, TLSUnverified, TLSVerified, TLSOff}, m) {
+		return fmt.Errorf("the TLS mode %q is not true, skip-verify or false", m)
+	}
+	return nil
+}
+
+// LacksTLS reports whether a connection has failed because the server does not support TLS.
+func LacksTLS(err error) bool {
+	return errors.Is(err, client.ErrNoTLS) || errors.Is(err, mysql.ErrNoTLS)
+}
+
+// tlsConfig returns the TLS configuration, or nil if TLS is off.
+func (e Endpoint) tlsConfig() (conf *tls.Config, err error) {
 	if len(e.Addrs) == 0 {
-		return nil, false, errNoAddress
+		return nil, errNoAddress
 	}
 	switch {
 	case e.CA != "":
 		conf, err = pki.SignedBy([]byte(e.CA))
-		required = true
 	case e.TLS == TLSOff:
-		return nil, false, nil
+		return nil, nil
 	case e.TLS == TLSVerified:
-		conf, required = &tls.Config{MinVersion: tls.VersionTLS12}, true
+		conf = &tls.Config{MinVersion: tls.VersionTLS12}
 		conf.ServerName, _, err = net.SplitHostPort(e.Addrs[0])
-	case e.TLS == "", e.TLS == TLSPreferred, e.TLS == TLSUnverified:
-		// as in MySQL's clients; MySQL 5.7 may support only TLS 1.1 or older
-		conf, required = &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10}, e.TLS == TLSUnverified
+	case e.TLS == TLSPinned && e.Pins != "":
+		conf, err = e.pinned()
 	default:
-		err = fmt.Errorf("the TLS mode %q is not preferred, true, skip-verify or false", e.TLS)
+		conf, err = unverified(), e.TLS.Check()
 	}
 	if err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	conf.CipherSuites = cipherSuites()
-	return conf, required, nil
+	return conf, nil
+}
+
+// unverified returns a configuration that accepts any certificate. It allows TLS 1.0, because MySQL
+// 5.7 may support only TLS 1.1 or older.
+func unverified() *tls.Config {
+	return &tls.Config{InsecureSkipVerify: true, MinVersion: tls.VersionTLS10, CipherSuites: cipherSuites()}
+}
+
+func (e Endpoint) pinned() (*tls.Config, error) {
+	pins, err := pki.ParsePins(e.Pins)
+	var hosts []string
+	for _, addr := range e.Addrs {
+		host, _, _ := net.SplitHostPort(addr)
+		hosts = append(hosts, host)
+	}
+	conf := unverified()
+	conf.VerifyConnection = func(cs tls.ConnectionState) error { return pins.Verify(cs.PeerCertificates, hosts) }
+	return conf, err
 }
 
 // cipherSuites returns Go's default suites, followed by those with RSA key exchange. RSA is the

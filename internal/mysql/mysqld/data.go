@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"github.com/phxsql/phxsql/internal/platform/datadir"
 )
 
 // Data manages the server's data directory, and any previous data directory that has been replaced.
@@ -28,6 +30,16 @@ func (d *Data) Damaged() error {
 // data. The data of a new member is unverified, and so is data that has replaced earlier data,
 // until MarkVerified is called.
 func (d *Data) Unverified() bool { return d.cfg.unproved() }
+
+// MarkUnverified records that the current data, if there is any, must be compared again.
+func (d *Data) MarkUnverified() error {
+	m, err := d.cfg.readMarker(dataName)
+	if err != nil {
+		return nil //nolint:nilerr // data without a marker is replaced, and then unverified
+	}
+	m.Unverified = true
+	return datadir.Save(filepath.Join(d.cfg.path(dataName), markerName), m)
+}
 
 // MarkVerified records that the current data has been verified against a healthy member's data. It
 // also removes the previous data directory, unless that directory is retained for inspection.

@@ -136,6 +136,14 @@ func (a *authority) server(hosts []string, now time.Time) (*tls.Certificate, err
 	return a.issue(serverTemplate(hosts), nil, now)
 }
 
+// withChain appends the CA to a newly issued certificate, as mysqld does, so that a client can pin it.
+func (a *authority) withChain(c *tls.Certificate, err error) (*tls.Certificate, error) {
+	if err == nil {
+		c.Certificate = append(c.Certificate, a.cert.Raw)
+	}
+	return c, err
+}
+
 func serverTemplate(hosts []string) *x509.Certificate {
 	tmpl := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: hosts[0]},

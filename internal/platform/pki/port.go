@@ -264,7 +264,7 @@ func (p *Ports) forClients(now time.Time) (*tls.Certificate, error) {
 	if p.own.cert != nil {
 		return p.own.cert, nil
 	}
-	return renewed(&p.issued, now, func() (*tls.Certificate, error) { return p.public.server(p.hosts(), now) })
+	return renewed(&p.issued, now, func() (*tls.Certificate, error) { return p.public.withChain(p.public.server(p.hosts(), now)) })
 }
 
 func (p *Ports) rsaCertificate() (*tls.Certificate, error) {
@@ -275,7 +275,9 @@ func (p *Ports) rsaCertificate() (*tls.Certificate, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.opt.Now()
-	return renewed(&p.issuedRSA, now, func() (*tls.Certificate, error) { return p.public.certify(key, serverTemplate(p.hosts()), nil, now) })
+	return renewed(&p.issuedRSA, now, func() (*tls.Certificate, error) {
+		return p.public.withChain(p.public.certify(key, serverTemplate(p.hosts()), nil, now))
+	})
 }
 
 // hosts returns the names and addresses for this node's certificate. The caller holds mu.

@@ -140,7 +140,7 @@ func (r *copyRun) run(t *testing.T) {
 
 // command returns the command that copies the application.
 func (r *copyRun) command() []string {
-	return []string{"import", "--source", moverUser + "@" + r.from.addr, "--copy-only", "--include", r.schema}
+	return []string{"import", "--source", moverUser + "@" + r.from.addr, tlsFlag(r.from.series), "--copy-only", "--include", r.schema}
 }
 
 // args extends command. It accepts the global privileges of the account that defines the application's objects.

@@ -44,17 +44,18 @@ type failbackRun struct {
 	ctx     context.Context
 	legacy  bool // the source is MySQL 5.7
 	gtids   bool
+	tls     string // the flag --tls
 	source  *mysqltest.Server
 	cluster *drill.Cluster
 }
 
 func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
 	// Deliberately use server ID 1, which a cluster member also has.
-	args := []string{"--server-id=1", "--log-bin=old", "--binlog-format=ROW", "--event-scheduler=ON"}
+	args := []string{"--server-id=1", "--log-bin=old", "--binlog-format=ROW", "--event-scheduler=ON", "--secure-file-priv=" + t.TempDir()}
 	if gtids {
 		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
 	}
-	r := &failbackRun{t: t, ctx: fixture.Timeout(t, 10*time.Minute), legacy: series == "5.7", gtids: gtids}
+	r := &failbackRun{t: t, ctx: fixture.Timeout(t, 10*time.Minute), legacy: series == "5.7", gtids: gtids, tls: tlsFlag(series)}
 	r.source = mysqltest.Start(t, mysqltest.Options{Template: mysqltest.Template{Engine: mysqltest.Series(t, series)}, TCP: true, Args: args})
 	r.source.Exec(t, "CREATE USER mover IDENTIFIED BY 'secret-1', app IDENTIFIED BY 'secret-2'", "GRANT ALL ON *.* TO mover",
 		"CREATE USER web IDENTIFIED BY 'secret-1', retired IDENTIFIED BY 'secret-1'", "GRANT INSERT ON shop.* TO web, retired",
@@ -74,7 +75,7 @@ func newFailbackRun(t *testing.T, series string, gtids bool) *failbackRun {
 func (r *failbackRun) run() {
 	t, to := r.t, "mover@"+r.source.Addr
 	copied := fixture.PlantEvents(t, r.source.DB, "ev_copied", "mover")
-	fixture.MustRun(t, r.ctx, r.cluster, "import", "--source", to, "--exclude", "archive.log")
+	fixture.MustRun(t, r.ctx, r.cluster, "import", "--source", to, r.tls, "--exclude", "archive.log")
 	replicated := fixture.PlantEvents(t, r.source.DB, "ev_replicated", "mover")
 	r.source.Exec(t, "SET GLOBAL super_read_only = ON")
 	if out, err := r.cluster.Run(r.ctx, "import", "finish"); err != nil || strings.Contains(out, "read_only_not_persisted") != r.legacy {
@@ -220,7 +221,7 @@ func (r *failbackRun) excludedTableSurvives() {
 // on the cluster, because it keeps running on the source server.
 func (r *failbackRun) copiedEventStaysDisabled(from string) {
 	r.source.Exec(r.t, "CREATE DATABASE jobs", "CREATE DEFINER = mover EVENT jobs.mail ON SCHEDULE EVERY 1 DAY STARTS '2037-01-01' DO SELECT 1")
-	fixture.MustRun(r.t, r.ctx, r.cluster, "import", "--source", from, "--copy-only", "--include", "jobs")
+	fixture.MustRun(r.t, r.ctx, r.cluster, "import", "--source", from, r.tls, "--copy-only", "--include", "jobs")
 	db := fixture.OpenAs(r.t, r.cluster.Nodes[0].RW, r.cluster.User, r.cluster.Password)
 	if status := r.value(db, "SELECT status FROM information_schema.events WHERE event_schema = 'jobs'"); status != "DISABLED" {
 		r.t.Errorf("the copied event is %s", status)

@@ -72,7 +72,7 @@ func newHostedMigration(t *testing.T, model hostedmysql.Model, seed uint64) host
 	t.Cleanup(service.Close)
 	m := &migration{t: t, ctx: fixture.Timeout(t, 10*time.Minute), random: rand.New(rand.NewPCG(seed, 1))}
 	m.migrationPlan = migrationPlan{seed: seed, source: model.Series, inCopy: noVictim}
-	m.from = &migrationSource{t: t, series: model.Series, addr: service.Addr, own: service.Server.DB, needsRoles: true}
+	m.from = &migrationSource{t: t, series: model.Series, addr: service.Addr, tls: withoutTLS, own: service.Server.DB, needsRoles: true}
 	m.from.db = fixture.OpenAs(t, service.Addr, hostedmysql.Admin, hostedmysql.Password)
 	fixture.NoError(t, service.SetParameter(m.ctx, "log_bin_trust_function_creators", "ON")) // for the load's triggers
 	mustExec(t, m.from.db, "CREATE USER mover IDENTIFIED BY '"+sourcePassword+"'; GRANT SELECT, RELOAD, PROCESS, SHOW VIEW, TRIGGER, EVENT, "+

@@ -31,7 +31,7 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	link := newFaultProxy(t, nil, addr, source.Addr)
 	m := importFixture{t, fixture.Start(t, drill.Options{Nodes: 1, Extra: fixture.LongLease}), source}
 	fixture.ImportPassword(m.c, "secret-1")
-	m.run("import", "--source", "mover@"+addr)
+	m.run("import", "--source", "mover@"+addr, withoutTLS)
 
 	// After RESET MASTER on the source server, the cut-over must be refused, even if the operator
 	// skips the comparison of rows.
@@ -40,7 +40,7 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	m.sourceIsWritable()
 	m.run("import", "abort")
 	source.exec("DELETE FROM shop.t WHERE id = 2")
-	m.run("import", "--source", "mover@"+addr)
+	m.run("import", "--source", "mover@"+addr, withoutTLS)
 
 	// finishAfter runs the cut-over. It delays the given requests to the source, one after the other,
 	// and executes the statements before the last request.
@@ -133,16 +133,16 @@ func TestCutOverComparesTablesAlteredAfterInitialChecks(t *testing.T) {
 	m.run("import", "finish")
 	source.exec("SET GLOBAL read_only = OFF", "CREATE DATABASE blog", "CREATE TABLE blog.t (id INT PRIMARY KEY)")
 	m.refusesReplicationBesideLiveData(addr)
-	m.run("import", "--source", "mover@"+addr, "--include", "blog")
+	m.run("import", "--source", "mover@"+addr, withoutTLS, "--include", "blog")
 	m.run("import", "abort")
 	m.refused("has not taken over", "import", "finish")
-	m.refused("earlier_copy", "import", "--source", "mover@"+addr, "--copy-only", "--include", "shop")
+	m.refused("earlier_copy", "import", "--source", "mover@"+addr, withoutTLS, "--copy-only", "--include", "shop")
 	m.run("import", "abort", "--remove")
 	m.has("SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = 'blog'", "0")
 
 	// A log rotation after the last transaction is harmless. So is a write to a table that is not
 	// imported, such as a hosted service's heartbeat table.
-	m.run("import", "--source", "mover@"+addr, "--include", "blog")
+	m.run("import", "--source", "mover@"+addr, withoutTLS, "--include", "blog")
 	err = finishAfter([]string{stopWrites, "mysql.user"},
 		"FLUSH BINARY LOGS", "SET GLOBAL super_read_only = OFF", "UPDATE shop.u SET c = c + 1", "FLUSH BINARY LOGS", stopWrites)
 	if err != nil {

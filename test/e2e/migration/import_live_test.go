@@ -11,7 +11,7 @@ import (
 // source that also has the database blog. It ends by dropping shop in the cluster.
 func (m importFixture) refusesReplicationBesideLiveData(addr string) {
 	t := m.t
-	second := []string{"import", "--source", "mover@" + addr, "--include", "blog"}
+	second := []string{"import", "--source", "mover@" + addr, withoutTLS, "--include", "blog"}
 	if out, err := m.c.Run(t.Context(), append(second, "--check")...); err == nil || !strings.Contains(out, "stops: cluster_in_use") {
 		t.Fatalf("the check returned %v\n%s", err, out)
 	}
@@ -35,6 +35,7 @@ func (m importFixture) refusesReplicationBesideLiveData(addr string) {
 	// The leader checks again, because the first rows can arrive during the copy.
 	fixture.NoError(t, m.c.Exec(t.Context(), emptyRecord...))
 	start := m.source.startRequest()
+	start.TLS = "false"
 	if _, err := api.StartFollow.Call(t.Context(), m.c.API(), start); err == nil || !strings.Contains(err.Error(), "databases of its own") {
 		t.Fatalf("the leader returned %v", err)
 	}
@@ -48,7 +49,7 @@ func (m importFixture) refusesReplicationBesideLiveData(addr string) {
 // without being accepted, and that a selection of nothing is no success.
 func (m importFixture) refusesAccessToLiveData(addr string) {
 	copyOf := func(schema string) []string {
-		return []string{"import", "--source", "mover@" + addr, "--copy-only", "--include", schema}
+		return []string{"import", "--source", "mover@" + addr, withoutTLS, "--copy-only", "--include", schema}
 	}
 	m.refused("filter_unmatched", copyOf("nosuch")...)
 	m.source.exec("CREATE VIEW blog.v AS SELECT * FROM shop.u", "CREATE USER reporter",

@@ -158,6 +158,13 @@ func TestImportPausesAndResumes(t *testing.T) {
 		}
 		return nil
 	})
+	// The others cannot know whether the killed node has applied the failed transaction.
+	testenv.EventuallyNil(t, "the verification of the node that was down", func() error {
+		if out := m.run("events"); !strings.Contains(out, "is replicating; ") {
+			return fmt.Errorf("the events are %s", out)
+		}
+		return nil
+	})
 	m.refused("paused", "import", "finish")
 	m.refused("paused", "import", "finish", "--accept", "data_loss")
 	m.sourceIsWritable()
@@ -225,11 +232,11 @@ func TestImportFromMySQL57(t *testing.T) {
 		t.Fatal(err)
 	}
 	fixture.ImportPassword(c, "secret-1")
-	importFixture{t, c, source}.refused("ALTER DATABASE `shop` COLLATE utf8_general_ci", "import", "--source", "mover@"+source.Addr)
+	importFixture{t, c, source}.refused("ALTER DATABASE `shop` COLLATE utf8_general_ci", "import", "--source", "mover@"+source.Addr, withoutTLS)
 	if err := c.Exec(t.Context(), "ALTER DATABASE shop COLLATE utf8_general_ci"); err != nil {
 		t.Fatal(err)
 	}
-	m := startImport(t, c, source)
+	m := startImport(t, c, source, withoutTLS)
 
 	source.exec("USE shop", "BEGIN", "INSERT INTO t VALUES (1, 'a')", "CREATE TEMPORARY TABLE scratch (a INT)", "DROP TEMPORARY TABLE scratch", "COMMIT",
 		"SET binlog_format = STATEMENT", "INSERT INTO mysql.heartbeat VALUES ()", "SET binlog_format = ROW",
@@ -299,9 +306,9 @@ func TestImportFromMySQL57(t *testing.T) {
 	// operator must then set the variable.
 	source.exec("REVOKE SUPER ON *.* FROM mover", "INSERT INTO shop.t VALUES (5, 'e')")
 	source.exec(implicitIndexes...)
-	m.refused("cluster_in_use", "import", "--source", "mover@"+source.Addr, "--accept", "not_innodb")
+	m.refused("cluster_in_use", "import", "--source", "mover@"+source.Addr, "--accept", "not_innodb", withoutTLS)
 	fixture.NoError(t, c.Exec(t.Context(), "DELETE FROM own.t"))
-	m = startImport(t, c, source, "--accept", "not_innodb")
+	m = startImport(t, c, source, "--accept", "not_innodb", withoutTLS)
 	source.exec(replaceImplicitIndexes...)
 	source.exec("CHANGE MASTER TO MASTER_HOST = 'unused'", "START SLAVE SQL_THREAD")
 	m.refused("is a replica", "import", "finish")

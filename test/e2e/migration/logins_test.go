@@ -76,7 +76,7 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	inCluster("CREATE DATABASE local", "CREATE EVENT local.own"+every+"DO DO 1",
 		"CREATE USER u_both IDENTIFIED BY 'of the cluster'", "GRANT SELECT ON shop.* TO u_both")
 
-	run(true, "phxsql import finish", "import", "--source", from)
+	run(true, "phxsql import finish", "import", "--source", from, withoutTLS)
 	source.server.Exec(t, "CREATE USER u_new IDENTIFIED WITH sha256_password BY 'new'", "GRANT SELECT, INSERT ON *.* TO u_new")
 	shows(own, users, "u_both,u_former,u_new,u_web")
 	reset(true, "u_web@%", "u_web", "wp")
@@ -101,7 +101,7 @@ func TestImportHandlesChangesToAccountsAndScheduledEvents(t *testing.T) {
 	run(false, "has not taken over", "import", "finish")
 	inCluster("DROP EVENT local.own")
 
-	run(true, "phxsql import finish", "import", "--source", from)
+	run(true, "phxsql import finish", "import", "--source", from, withoutTLS)
 	source.server.Exec(t, "DROP USER u_former", "CREATE USER u_late IDENTIFIED BY 'late'",
 		"GRANT SELECT (id) ON shop.ticks TO u_late", "SET GLOBAL event_scheduler = OFF",
 		"CREATE EVENT shop.late"+every+"DISABLE DO DO 1", "ALTER EVENT shop.was_on DISABLE", "ALTER EVENT shop.was_off ENABLE",

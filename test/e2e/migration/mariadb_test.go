@@ -38,7 +38,7 @@ func newMariaDBImport(t *testing.T, from *mariaDBServer, series string) *mariaDB
 }
 
 func (m *mariaDBImport) command(more ...string) []string {
-	return append([]string{"import", "--source", moverUser + "@" + m.from.addr}, more...)
+	return append([]string{"import", "--source", moverUser + "@" + m.from.addr, withoutTLS}, more...)
 }
 
 // check runs 'phxsql import --check' and returns its report. The command must fail, because the

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha1"
 	"database/sql"
@@ -34,7 +35,7 @@ var acceptedFindings = []string{"not_innodb"}
 
 func (m *migration) importArgs(more ...string) []string {
 	accepted := strings.Join(slices.Concat(acceptedFindings, m.accepted), ",")
-	return append([]string{"import", "--source", moverUser + "@" + m.from.addr, "--accept", accepted}, more...)
+	return append([]string{"import", "--source", moverUser + "@" + m.from.addr, cmp.Or(m.from.tls, tlsFlag(m.source)), "--accept", accepted}, more...)
 }
 
 // dropInvalidViews drops the source server's views that refer to missing tables or columns. The

@@ -27,6 +27,7 @@ type migrationSource struct {
 	t      *testing.T
 	series string
 	addr   string
+	tls    string  // the flag --tls, if it does not follow from the series
 	db     *sql.DB // connects as authorUser
 	own    *sql.DB // reads the source's own data, even if the source is a cluster that forwards its writes
 
@@ -73,7 +74,8 @@ func startMigrationSource(t *testing.T, plan migrationPlan) *migrationSource {
 }
 
 func (s *migrationSource) startServer(gtids bool) {
-	args := []string{"--server-id=77", "--log-bin=source", "--binlog-format=ROW", "--skip-name-resolve", "--loose-mysql-native-password=ON"}
+	args := []string{"--server-id=77", "--log-bin=source", "--binlog-format=ROW", "--skip-name-resolve", "--loose-mysql-native-password=ON",
+		"--secure-file-priv=" + s.t.TempDir()}
 	if gtids {
 		args = append(args, "--gtid-mode=ON", "--enforce-gtid-consistency=ON")
 	}

@@ -89,7 +89,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   not_created: ["使用自动成员管理时，空节点正在等待 bootstrap.members 中的第一台主机创建集群。", "如果持续出现，请查看第一台主机的日志。"],
   not_encrypted: ["设置了 encryption.key_dir 的节点仍有数据以明文存储。", "用 'phxsql encryption status' 查看尚未加密的内容，并完成转换。"],
   not_enforced: ["某项安全设置没有生效，或可能使节点自身无法登录。", "删除该设置，或改用 'phxsql status' 给出的替代方案。"],
-  not_followed: ["集群当前没有从源库复制。", "确认每个成员都能连上源库。连接会自动重试，详情见 'phxsql import status'。"],
+  not_followed: ["集群当前没有从源库复制。", "确认每个成员都能连上源库。连接会自动重试，详情见 'phxsql import status'。如果源库更换了证书，请执行 'phxsql import trust'。"],
   not_listed: ["使用自动成员管理时，空节点的主机不在集群的主机列表中，因此无法加入。", "在一个成员上执行 'phxsql member set'，并在列表中包含该主机。"],
   not_taken_over: ["最近 10 分钟内有一次割接失败，复制仍在继续。", "排除 'phxsql import status' 显示的原因，然后重新执行 'phxsql import finish'。"],
   on_probation: ["该节点刚出现过磁盘或 MySQL 实例异常。在最长 5 分钟内，仅当其他节点都不能担任时，它才担任领导者。", "无需处理，到期自动解除。反复出现时，请排查原因中提到的那个异常。"],

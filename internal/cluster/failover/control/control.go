@@ -80,7 +80,7 @@ func (c *Control) PreferCopy(data int, reason string) {
 	c.l.post(func() { c.l.data.prefer(data, reason) })
 }
 
-// MarkUnverified marks the data of a joining node as unverified, so that it will be compared with
+// MarkUnverified marks the data of this node as unverified, so that it will be compared with
 // another member's data.
 func (c *Control) MarkUnverified() { c.l.post(func() { c.l.data.distrust() }) }
 

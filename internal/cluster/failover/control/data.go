@@ -67,7 +67,7 @@ func (d *data) replaced() {
 		applied: d.applied}
 }
 
-// distrust marks the data of a joining node as unverified.
+// distrust marks existing data as unverified, for example when the node joins.
 func (d *data) distrust() {
 	if !d.unverified {
 		d.unverified = true

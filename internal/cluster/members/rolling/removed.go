@@ -29,6 +29,7 @@ func checkRemoved(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	faults = append(faults, readers...)
+	faults = append(faults, importWithoutTLS(ctx, c, st.Members)...)
 	if len(faults) > 0 {
 		return fmt.Errorf("no member was restarted: %w", faults)
 	}
