@@ -24,16 +24,12 @@ func (p *Proxy) needsEncryption(r Route) bool {
 	return r.Kind == RouteRemote && (p.opt.PredatesEncryption == nil || !p.opt.PredatesEncryption(r.Addr))
 }
 
-// encryptionTo returns the configuration for the TLS that follows protocol.Encrypt. It has no client
-// certificate, because the hop header has authenticated this node.
-func (p *Proxy) encryptionTo(addr string) (*tls.Config, error) {
-	config, err := p.opt.TLS.ToMember(nil)
-	if err != nil {
-		return nil, err
-	}
-	config.GetClientCertificate = nil
+// encryptionTo returns the configuration for the TLS that follows protocol.Encrypt. A session is
+// resumed only while Security.MemberState is unchanged, so it does not outlast a change of the CA.
+func (p *Proxy) encryptionTo(addr string) *tls.Config {
+	config := p.opt.TLS.ToMemberWithoutClient()
 	config.ClientSessionCache = memberTicket{p.tickets, addr + " " + p.opt.TLS.MemberState()}
-	return config, nil
+	return config
 }
 
 // memberTicket is one entry of a cache. Package tls would choose the entry by the server name, which all members share.
@@ -62,24 +58,16 @@ func (s *session) encryptForLogin(packet []byte) error {
 	if login, ok := wire.ParseLogin(packet[wire.HeaderSize:]); !ok || login.TLS {
 		return nil
 	}
-	config, err := p.encryptionTo(target.Addr)
-	if err != nil {
-		return err
-	}
 	socket.HandOff(s.socket)
-	return s.startInnerTLS(protocol.Encrypt.Append(nil), config)
+	return s.startInnerTLS(protocol.Encrypt.Append(nil), p.encryptionTo(target.Addr))
 }
 
 // encryptForRelogin is like encryptForLogin, for a login that the proxy performs on behalf of the client.
 func (p *Proxy) encryptForRelogin(addr string, member net.Conn) (net.Conn, error) {
-	config, err := p.encryptionTo(addr)
-	if err != nil {
-		return nil, err
-	}
 	if _, err := member.Write(protocol.Encrypt.Append(nil)); err != nil {
 		return nil, fmt.Errorf("request TLS: %w", err)
 	}
-	return tlsToServer(member, config)
+	return tlsToServer(member, p.encryptionTo(addr))
 }
 
 // requestsEncryption reports whether a packet is a forwarding member's protocol.Encrypt.

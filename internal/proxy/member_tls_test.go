@@ -8,8 +8,10 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
+	"github.com/phxsql/phxsql/internal/platform/pki"
 )
 
 // recordingRelay passes connections on to a port, and keeps their bytes.
@@ -120,5 +122,32 @@ func TestEncryptionBetweenMembersIsResumed(t *testing.T) {
 	}
 	if resumed == 0 {
 		t.Error("each connection had a full handshake")
+	}
+}
+
+func TestEncryptionBetweenMembersDependsOnSecretButNotOnClocks(t *testing.T) {
+	s := realMysqld(t)
+	after := func(years int) func() time.Time { return func() time.Time { return time.Now().AddDate(years, 0, 0) } }
+	for name, c := range map[string]struct {
+		master pki.Options
+		works  bool
+	}{
+		"clock is ahead":  {pki.Options{Derive: derive, Now: after(30)}, true},
+		"clock is behind": {pki.Options{Derive: derive, Now: after(-30)}, true},
+		"other secret":    {pki.Options{Derive: func(label string) []byte { return derive("other " + label) }}, false},
+	} {
+		c.master.Cluster = "test"
+		ports, err := pki.New(c.master)
+		if err != nil {
+			t.Fatal(err)
+		}
+		master, _ := masterNode(t, func(o *Options) { o.TLS = ports })
+		other := startNode(t, testOptions(s.socket))
+		other.SetRoute(Remote(master.rw))
+		for range 2 { // the second handshake can be a resumption
+			if err := openDB(t, other.rw, "sha2", nil).Ping(); (err == nil) != c.works {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
 	}
 }

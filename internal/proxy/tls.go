@@ -31,8 +31,10 @@ type Security interface {
 	// ToServer returns the configuration for TLS to the local server, on behalf of a client with
 	// this certificate, which may be nil.
 	ToServer(client *x509.Certificate) (*tls.Config, error)
-	// ToMember returns the configuration for TLS to another member's client port. The caller may modify it.
+	// ToMember returns the configuration for TLS to another member's client port.
 	ToMember(client *x509.Certificate) (*tls.Config, error)
+	// ToMemberWithoutClient is like ToMember, for a client without TLS. The caller may modify the result.
+	ToMemberWithoutClient() *tls.Config
 	// MemberState summarizes everything on this node that decides whether TLS between members succeeds.
 	MemberState() string
 }

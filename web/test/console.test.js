@@ -139,7 +139,7 @@ describe("console", { timeout: 600_000 }, () => {
     await inspect("rehearsal");
     await press(region("Statements"), statement.text);
     const details = await page.getByRole("dialog").innerText();
-    for (const text of [sample, "a\\u{202e}b", "requires the role operator"]) assert.ok(details.includes(text), text);
+    for (const text of [sample, "a\\u{202e}b", "requires the role admin"]) assert.ok(details.includes(text), text);
     await inspect("rehearsal-statement");
     await page.keyboard.press("Escape");
     await page.unrouteAll({ behavior: "ignoreErrors" });
@@ -244,16 +244,18 @@ describe("console", { timeout: 600_000 }, () => {
       new RegExp(`SLEEP[^]*${session} .*blocks 1[^]*row lock behind ${session}`),
     );
 
-    await cluster.sql("DO SLEEP(1), '<b>confidential'");
+    await cluster.sql("DO SLEEP(1) AS `<b>pause`, 'confidential'");
+    const logged = "DO SLEEP(?) AS `<b>pause`, ?";
     await visit("Slow queries");
-    await region("Slow query log").getByRole("button", { name: "DO SLEEP(1), '<b>confidential'" }).click();
-    await page.getByRole("dialog").getByText("DO SLEEP(1), '<b>confidential'").waitFor();
+    await region("Slow query log").getByRole("button", { name: logged }).click();
+    await page.getByRole("dialog").getByText(logged).waitFor();
+    assert.doesNotMatch(await page.content(), /confidential/);
     await page.keyboard.press("Escape");
-    await page.getByLabel("Statement contains").fill("CONFIDENTIAL");
+    await page.getByLabel("Statement contains").fill("PAUSE");
     await page.keyboard.press("Enter");
     await page.getByLabel("Sort by").selectOption("slowGrouped");
-    await region("Slow query log").getByRole("button", { name: "DO SLEEP(?), ?" }).click();
-    await region("Slow query log").getByRole("button", { name: "DO SLEEP(1), '<b>confidential'" }).waitFor();
+    await region("Slow query log").getByRole("button", { name: logged }).click();
+    await region("Slow query log").getByRole("button", { name: logged }).waitFor();
     await inspect("slow");
     await visit("Queries");
 
@@ -271,7 +273,7 @@ describe("console", { timeout: 600_000 }, () => {
     assert.doesNotMatch(await look.content(), /private|mystery/);
     assert.ok(await look.getByRole("button", { name: "End…" }).first().isDisabled());
     await visit("Slow queries", look);
-    await region("Slow query log", look).getByText("DO SLEEP(?), ?").waitFor();
+    await region("Slow query log", look).getByText(logged).waitFor();
     assert.doesNotMatch(await look.content(), /confidential/);
     await look.getByLabel("Statement contains").fill("confidential");
     await look.keyboard.press("Enter");

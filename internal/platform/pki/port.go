@@ -388,6 +388,26 @@ func (p *Ports) ToMember(client *x509.Certificate) (*tls.Config, error) {
 	return cfg, nil
 }
 
+// ToMemberWithoutClient is like ToMember, for a client that does not use TLS. It presents no
+// certificate. It verifies the member's certificate except for its dates, because a wrong clock on
+// either node must not keep such a client from the master.
+func (p *Ports) ToMemberWithoutClient() *tls.Config {
+	options := x509.VerifyOptions{Roots: p.current().inner.pool, DNSName: innerName, CurrentTime: authorityFrom}
+	verify := func(cs tls.ConnectionState) error {
+		if cs.DidResume { // the first handshake has verified it
+			return nil
+		}
+		leaf := *cs.PeerCertificates[0] // package tls refuses a server without one
+		leaf.NotBefore, leaf.NotAfter = authorityFrom, authorityUntil
+		_, err := leaf.Verify(options)
+		return err
+	}
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13, Time: p.opt.Now, ServerName: innerName,
+		InsecureSkipVerify: true, VerifyConnection: verify, //nolint:gosec // verify replaces the default verification
+	}
+}
+
 // MemberState summarizes everything on this node that decides whether TLS between members succeeds: the
 // CA, and the clock to the minute. It contains no secret.
 func (p *Ports) MemberState() string {

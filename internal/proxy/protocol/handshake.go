@@ -75,8 +75,9 @@ type Handshake struct {
 	serverTLS     bool // the proxy's connection to the server also uses TLS
 	auth          authentication
 	in            Assembler
-	seq           byte // sequence number of the last packet, as the client sees it
-	clientWaiting bool // the last packet came from the client
+	head          []byte // the client's first bytes; see CheckRelayed
+	seq           byte   // sequence number of the last packet, as the client sees it
+	clientWaiting bool   // the last packet came from the client
 }
 
 // Step is the result of one packet in a handshake.
@@ -194,8 +195,7 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 	case l.TLS:
 		return Step{StartTLS: true}, nil
 	case !h.Secure && h.RequireTLS:
-		return h.refuse(wire.CodeSecureTransportRequired, "HY000",
-			"connections without TLS are not allowed (proxy.require_tls); connect with --ssl-mode=REQUIRED")
+		return h.refuseWithoutTLS()
 	case !ok: // the server might accept it, for example as an SSL request, without the proxy's checks
 		return h.refuse(wire.CodeBadHandshake, "08S01", "Bad handshake")
 	}
@@ -211,6 +211,26 @@ func (h *Handshake) login(packet []byte) (Step, error) {
 	h.requestPassword(step.ToServer)
 	h.readPassword(l.AuthResponse)
 	return step, nil
+}
+
+func (h *Handshake) refuseWithoutTLS() (Step, error) {
+	return h.refuse(wire.CodeSecureTransportRequired, "HY000",
+		"connections without TLS are not allowed (proxy.require_tls); connect with --ssl-mode=REQUIRED")
+}
+
+// CheckRelayed enforces RequireTLS for a session that is in PhaseOpaque from its beginning. It must
+// see the client's bytes before the server does. Its results are as for FromClient.
+func (h *Handshake) CheckRelayed(b []byte) (Step, error) {
+	const size = wire.HeaderSize + 2 // includes the capability flag for TLS
+	if !h.RequireTLS || len(h.head) == size {
+		return Step{}, nil
+	}
+	h.head = append(h.head, b[:min(len(b), size-len(h.head))]...)
+	if len(h.head) < size || uint32(binary.LittleEndian.Uint16(h.head[wire.HeaderSize:]))&wire.CapSSL != 0 {
+		return Step{}, nil
+	}
+	h.seq = h.head[3]
+	return h.refuseWithoutTLS()
 }
 
 // adjust edits the capability flags in a client's handshake response or SSL request before the

@@ -36,10 +36,10 @@ const (
 // TestNothingCrossesBetweenNodesInPlainText captures all traffic between the nodes, during a join, a
 // switchover, and the work of clients with and without TLS on every port.
 func TestNothingCrossesBetweenNodesInPlainText(t *testing.T) {
-	testenv.OnlyFull(t)
+	testenv.OnlyLong(t)
 	fixture.Parallel(t)
 	ctx := fixture.Timeout(t, 5*time.Minute)
-	c := fixture.Prepare(t, drill.Options{Namespaces: true, Split: true, SkipTimeZones: true, Extra: fixture.LongLease}, fixture.Engine)
+	c := fixture.Prepare(t, drill.Options{Namespaces: true, Split: true, SkipTimeZones: true, Extra: fixture.LongLease + fixture.SmallLog}, fixture.Engine)
 	markers := []string{markedUser, markedPassword, markedRow, markedStatement}
 	traffic := startCapture(t, c.Nodes, markers...)
 	late := c.Nodes[2] // joins later, in the same namespace
@@ -52,6 +52,7 @@ func TestNothingCrossesBetweenNodesInPlainText(t *testing.T) {
 		CREATE USER %s IDENTIFIED BY '%s'; GRANT SELECT, INSERT, REPLICATION SLAVE, REPLICATION CLIENT ON *.* TO %[2]s`,
 		markedRow, markedUser, markedPassword))
 	fixture.NoError(t, err)
+	fixture.FillAndPurgeLog(t, c, 24) // so that the new node must clone
 	fixture.JoinNode(t, c, late.ID, "1 voter, 2 voter, 3 voter")
 	fixture.MustRun(t, ctx, c, "config", "set", "read_port.forward", "master")
 	fixture.RequireConverged(t, c)
