@@ -2,11 +2,13 @@ package migration
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/phxsql/phxsql/internal/admin/api"
+	"github.com/phxsql/phxsql/internal/admin/events"
 	"github.com/phxsql/phxsql/internal/harness/mysqltest"
 	"github.com/phxsql/phxsql/internal/harness/testenv"
 	"github.com/phxsql/phxsql/internal/lab/drill"
@@ -102,6 +104,24 @@ func unloggedRow(id int) []string {
 	}
 }
 
+// verifiesAbsentMember calls pause while a member is down. The others cannot know whether that member
+// applies the failed transaction, so it must be verified on its return.
+func (m importFixture) verifiesAbsentMember(except *drill.Node, pause func()) {
+	m.t.Helper()
+	leader := importLeader(m.t, m.c)
+	absent := m.c.Nodes[slices.IndexFunc(m.c.Nodes, func(n *drill.Node) bool { return n != leader && n != except })]
+	fixture.NoError(m.t, absent.KillAll())
+	pause()
+	fixture.NoError(m.t, absent.Start())
+	testenv.EventuallyNil(m.t, "the verification of the member that was down", func() error {
+		list, err := fixture.Events(m.t.Context(), m.c, absent)
+		if !slices.ContainsFunc(list, func(e events.Event) bool { return e.Kind == events.Rebuilt && int(e.Node) == absent.ID }) {
+			return fmt.Errorf("the events are %v: %w", list, err)
+		}
+		return nil
+	})
+}
+
 // A transaction that no member can apply pauses the import. The members stay healthy, even if the
 // leader is lost. Once the operator has decided how to proceed, the later transactions are applied
 // exactly once.
@@ -158,13 +178,6 @@ func TestImportPausesAndResumes(t *testing.T) {
 		}
 		return nil
 	})
-	// The others cannot know whether the killed node has applied the failed transaction.
-	testenv.EventuallyNil(t, "the verification of the node that was down", func() error {
-		if out := m.run("events"); !strings.Contains(out, "is replicating; ") {
-			return fmt.Errorf("the events are %s", out)
-		}
-		return nil
-	})
 	m.refused("paused", "import", "finish")
 	m.refused("paused", "import", "finish", "--accept", "data_loss")
 	m.sourceIsWritable()
@@ -179,8 +192,10 @@ func TestImportPausesAndResumes(t *testing.T) {
 	}
 	m.refused("one DDL statement", "import", "replace", "DELETE FROM shop.t")
 	m.run("import", "replace", "CREATE TABLE shop.page (id BIGINT PRIMARY KEY, url TEXT, hash CHAR(32) AS (LEFT(url, 32)) VIRTUAL)")
-	source.exec("INSERT INTO shop.page (id) VALUES (1)")
-	m.paused("cannot be converted")
+	m.verifiesAbsentMember(leader, func() {
+		source.exec("INSERT INTO shop.page (id) VALUES (1)")
+		m.paused("cannot be converted")
+	})
 	m.refused("doesn't exist", "import", "retry", "--run-first", "ALTER TABLE shop.missing MODIFY id INT")
 	m.run("import", "retry", "--run-first", "ALTER TABLE shop.page MODIFY id INT")
 	m.agrees("SELECT COUNT(*) FROM shop.page")
