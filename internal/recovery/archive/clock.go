@@ -95,8 +95,8 @@ func (l *Log) checkClock(ctx context.Context, c *cutter, i paxos.Instance, keep 
 	isRead := c.first != (gtid.GTID{}) // otherwise the log continues with other keys
 	for next := i + 1; isRead && c.omitted.IsZero() && next <= l.end && (next <= through || !c.last.After(horizon)); next++ {
 		_, _, err := c.at(next)
-		if _, gap := errors.AsType[*GapError](err); gap || IsLost(err) || errors.Is(err, ErrWrongKey) || errors.Is(err, ErrKeyNotCached) || errors.Is(err, ErrMixed) {
-			break // the restorable log ends here
+		if endsRestorableLog(err) {
+			break
 		}
 		if err := errors.Join(err, ctx.Err()); err != nil {
 			return err
@@ -108,11 +108,18 @@ func (l *Log) checkClock(ctx context.Context, c *cutter, i paxos.Instance, keep 
 	return nil
 }
 
+// endsRestorableLog reports whether an error means that no restore can pass the entry that caused it.
+func endsRestorableLog(err error) bool {
+	_, gap := errors.AsType[*GapError](err)
+	return gap || IsLost(err) || errors.Is(err, ErrWrongKey) || errors.Is(err, ErrKeyNotCached) || errors.Is(err, ErrMixed)
+}
+
 func (l *Log) clockError(c *cutter, omitted time.Time) error {
 	advice := "select the position with --before, using a GTID from 'phxsql log find' or 'phxsql log dump'"
 	if c.first != (gtid.GTID{}) {
 		advice = fmt.Sprintf("--before %v restores everything before the first commit after that time; 'phxsql log find' shows the GTIDs of later ones", c.first)
 	}
-	return hint.Add(fmt.Errorf("%w: a commit at %v follows one that is later than %v", ErrClockStep, RecoveryTarget{At: omitted.In(l.moment.At.Location())}, l.moment),
+	at := RecoveryTarget{At: omitted.In(l.moment.At.Location())}
+	return hint.Add(fmt.Errorf("%w: a commit at %v follows one that is later than %v", ErrClockStep, at, l.moment),
 		"the masters' clocks differed, or the log was imported from MySQL 5.7, which records when statements begin; "+advice)
 }

@@ -56,7 +56,8 @@ func changeOf(kind binlog.Type, mapFlags, rowsFlags byte) []byte {
 
 // A tool is refused before the first transaction that may lack rows, and gets no part of it. All other streams are whole.
 func TestStreamThatWouldLackRowsIsRefused(t *testing.T) {
-	const referenced, unchecked, logged = 0x02, 0x02, 0x10
+	const referenced = 0x02              // a flag of table maps
+	const unchecked, logged = 0x02, 0x10 // flags of row events
 	var (
 		items    = []string{"shop.items"}
 		deletion = changeOf(binlog.DeleteRows, referenced, 0)

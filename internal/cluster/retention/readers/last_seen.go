@@ -92,13 +92,13 @@ func (k *Registry) LastSeen(client binlogserver.Reader) (name string, at journal
 	k.mu.Lock()
 	own := k.tools[toolKey(client.Account, client.ServerID)]
 	k.mu.Unlock()
-	name, at, ok = client.User(), binlogserver.PositionOf(own.File, own.Position), own.File != ""
+	at, ok = binlogserver.PositionOf(own.File, own.Position), own.File != ""
 	for _, r := range registered {
 		if seen := binlogserver.PositionOf(r.File, r.Position); isNamed(client, r.Name) && r.File != "" && (!ok || !at.Before(seen)) {
 			return r.Name, seen, true
 		}
 	}
-	return name, at, ok
+	return client.User(), at, ok
 }
 
 // CountTools returns the number of readers that are not known to be replicas, and that are connected

@@ -298,7 +298,8 @@ func (k *Registry) onKeep(ctx context.Context, _ paxos.NodeID, req api.ReaderReq
 			return entry.Change{}, nil
 		}
 		if isAllowance(req.Name) && len(allowed(now)) >= maxKept {
-			return entry.Change{}, api.Refused("too_many_readers", fmt.Sprintf("%d readers are already allowed", maxKept), "remove one with 'phxsql reader forget NAME'")
+			return entry.Change{}, api.Refused("too_many_readers",
+				fmt.Sprintf("%d readers are already allowed", maxKept), "remove one with 'phxsql reader forget NAME'")
 		}
 		if !isAllowance(req.Name) && len(registered(now)) >= maxKept {
 			return entry.Change{}, api.Refused("too_many_readers",
