@@ -27,7 +27,7 @@ func newReplicator(a *Agent) *replicator.Replicator {
 		Behind: func() uint64 { return o.last().View.Engine.Behind }, Lag: lag, Expedite: a.db.WaitExecuted,
 		Replicates: o.replicates, KeepsData: o.keepsData, WhyNotPromotable: o.unfit,
 		Members: func() []paxos.Member { return a.group.Leader().Members.List },
-		Cluster: a.roster.Cluster, Change: a.settings.Change, IsOwnAddr: o.isMemberAddr,
+		Cluster: a.roster.Cluster, Inherited: a.fork.Inherits, Change: a.settings.Change, IsOwnAddr: o.isMemberAddr,
 		MarkUnverified: func() error {
 			defer a.loop.MarkUnverified()
 			return a.db.Data.MarkUnverified()

@@ -13,6 +13,9 @@ import (
 // configuration key: no node's file can set it, and a restored cluster does not inherit it.
 const ReadOnlyKey journal.Key[bool] = "read_only"
 
+// StandbysKey names the setting that lists the standby clusters of this cluster; see package standbys.
+const StandbysKey = "standbys"
+
 // supersededKey records that a server outside this cluster has taken over the writes. The key
 // applies only to the period of read-only mode in which it was set. It is ignored after that mode
 // has been turned off, even if the mode is later turned on again.

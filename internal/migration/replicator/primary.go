@@ -95,7 +95,8 @@ func (r *reporter) run(ctx context.Context) {
 
 func (r *reporter) step(ctx context.Context, s *journal.Settings) error {
 	st, _ := ReadState(s)
-	if _, leads := r.o.Leads(); leads && st.Primary && !st.Finishing && !st.Aborting {
+	// A fork stays unknown to the primary, so that its promotion does not stop the writes there.
+	if _, leads := r.o.Leads(); leads && st.Primary && !st.Finishing && !st.Aborting && !r.o.Inherited(st.From) {
 		return r.sendRegular(ctx, st)
 	}
 	r.disconnect()

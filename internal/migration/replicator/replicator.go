@@ -82,6 +82,8 @@ type Options struct {
 	IsOwnAddr func(addr string) bool
 	// Cluster returns the ID of this cluster.
 	Cluster func() string
+	// Inherited reports whether this cluster is a fork, and its original has made the change at a log position.
+	Inherited func(paxos.Instance) bool
 	Record  func(events.Event)
 	Logger  *slog.Logger
 }

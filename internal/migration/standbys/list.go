@@ -5,11 +5,12 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/replication/binlogserver"
 	"github.com/phxsql/phxsql/internal/replication/journal"
 )
 
-const key journal.Key[list] = "standbys"
+const key journal.Key[list] = settings.StandbysKey
 
 // maxStandbys limits the list. At the limit, a new standby replaces a dismissed one, or is refused.
 const maxStandbys = 256

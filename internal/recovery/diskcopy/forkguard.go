@@ -15,6 +15,7 @@ import (
 	"github.com/phxsql/phxsql/internal/cluster/insight/alert"
 	"github.com/phxsql/phxsql/internal/cluster/members/bootstrap"
 	"github.com/phxsql/phxsql/internal/cluster/members/membership"
+	"github.com/phxsql/phxsql/internal/cluster/settings"
 	"github.com/phxsql/phxsql/internal/platform/datadir"
 	"github.com/phxsql/phxsql/internal/platform/problem"
 	"github.com/phxsql/phxsql/internal/platform/retry"
@@ -145,7 +146,7 @@ func (k *ForkGuard) Run(ctx context.Context) {
 }
 
 // separate updates the replicated settings of a new fork. It records the original cluster's ID, and
-// removes the backup target, virtual IP, hosts, alert URLs and join tokens inherited from that cluster.
+// removes the backup target, virtual IP, hosts, alert URLs, standbys and join tokens inherited from that cluster.
 func (k *ForkGuard) separate(ctx context.Context, p *pendingFork) error {
 	_, err := k.o.Change(ctx, func(now *journal.Settings) (entry.Change, error) {
 		list := originals(now)
@@ -155,7 +156,7 @@ func (k *ForkGuard) separate(ctx context.Context, p *pendingFork) error {
 		c, err := originalsKey.Change("fork", strings.Join(append(list, p.From), ","))
 		for key := range now.Values {
 			if key == "backup.target" || key == config.VirtualIPKey || key == string(bootstrap.HostsKey) || membership.TokenKey.Matches(key) ||
-				alert.URLKey.Matches(key) {
+				alert.URLKey.Matches(key) || key == settings.StandbysKey {
 				c.Unset = append(c.Unset, key)
 			}
 		}
