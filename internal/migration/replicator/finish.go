@@ -151,7 +151,8 @@ func (c *cutover) awaitLastTransaction(ctx context.Context, st State, r *stream,
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
 	defer context.AfterFunc(r.ended, func() { lost(context.Cause(r.ended)) })()
-	if err := c.lockAccounts(ctx, st, src); err != nil && !st.Force {
+	// Use a new session, which has the privileges that the account was granted after a refusal.
+	if err := c.account.withSource(st, func(src *source) error { return c.lockAccounts(ctx, st, src) }); err != nil && !st.Force {
 		return last, false, err
 	}
 	if !st.ReadOnly {

@@ -65,7 +65,7 @@ type reporter struct {
 	account sourceAccount
 	refusal atomic.Pointer[string] // why the primary does not accept the regular report, or nil
 
-	src     *source // nil unless the last regular report has succeeded
+	src     *source // kept open between regular reports; may be nil
 	sentFor string  // the State.Own of the import that src belongs to
 }
 
@@ -134,6 +134,9 @@ func (r *reporter) sendRegular(ctx context.Context, st State) error {
 		r.refusal.Store(new("it runs an earlier release"))
 	case wire.HasCode(err, wire.CodePrivilegeNeeded):
 		r.refusal.Store(new("the account " + st.User + " lacks RELOAD there"))
+	case wire.HasCode(err, wire.CodeUnknown, wire.CodeSyntax):
+		r.refusal.Store(new(err.Error()))
+		r.disconnect()
 	default:
 		r.disconnect()
 	}

@@ -19,6 +19,9 @@ func (s *Server) statement(ctx context.Context, x Session, st statement, text st
 	case statementGrants:
 		return showGrants(x, text)
 	}
+	if st.kind == statementStandby {
+		return s.standby(ctx, x, st.rest)
+	}
 	if len(st.rest) > 0 {
 		return refusal(wire.CodeSyntax, stateDenied, "phxsql: this statement must stand alone, without %q", st.rest[0].Text)
 	}
@@ -34,8 +37,6 @@ func (s *Server) statement(ctx context.Context, x Session, st statement, text st
 		return writeResultSet(x, []column{{"Variable_name", typeText}, {"Value", typeText}}, nil)
 	case statementSupersede:
 		return s.supersede(ctx, x)
-	case statementStandby:
-		return s.standby(ctx, x, st.rest)
 	case statementCountTools:
 		return writeResultSet(x, []column{{st.column, typeBigint}}, [][]string{{strconv.Itoa(s.o.CountTools())}})
 	case statementCutover:

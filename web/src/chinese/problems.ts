@@ -116,6 +116,7 @@ export const problems: Record<string, readonly [meaning: string, remedy: string]
   several_clusters: ["使用自动成员管理时，列出的主机属于不同的集群，因此空节点无法加入。", "修正 bootstrap.members，或停止另一个集群的节点。"],
   source_refuses: ["领导者无法读取源库的 binlog，迁移不能开始。", "确认每个成员都能连上源库，能从自己的地址登录，且账号具有 REPLICATION SLAVE 和 REPLICATION CLIENT 权限。"],
   sql_file_failed: ["新集群的 SQL 文件未执行完。", "修正该文件，然后在所有主机上用空数据目录重建集群；或手动补完，再去掉 bootstrap.sql_file 并重启该主机。"],
+  standby_awaited: ["集群在中断之后拒绝写入，因为它的灾备集群可能已在此期间被提升。灾备集群连上后即恢复写入。", "启动灾备集群，或恢复两个站点之间的网络。只有确认灾备集群没有被提升时，才执行 'phxsql read-only off'。"],
   starting: ["使用自动成员管理时，空节点正在询问其他主机是否已有集群。", "无需处理。该节点随后会加入或创建集群。"],
   statement_refused: ["自动规则正在拒绝一条已使两个 mysqld 崩溃的语句，直到所示时间。", "用 'phxsql why' 查看崩溃情况，然后修改该语句或升级 MySQL。'phxsql rule remove NAME' 可重新允许该语句。"],
   step_failing: ["节点的某个操作（如启动 mysqld）失败。", "该操作会自动重试。如果一直失败，请排除所示的原因。'phxsql config check FILE' 可检查无效参数。"],
