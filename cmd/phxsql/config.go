@@ -122,8 +122,9 @@ func checkConfig(ctx context.Context, path string, running bool, out io.Writer) 
 // askNodeTimeout limits the request of checkClusterSettings.
 const askNodeTimeout = 5 * time.Second
 
-// checkClusterSettings returns the cluster-wide values with which this program would refuse clients, if
-// the node is running and can be asked for them. It may not respond at the address in a changed file.
+// checkClusterSettings returns the cluster-wide values with which this program would refuse clients, and
+// an import that it would stop, if the node is running and can be asked for them. It may not respond at the
+// address in a changed file.
 func checkClusterSettings(ctx context.Context, c *config.Config, out io.Writer) config.Faults {
 	if !c.Running() {
 		return nil
@@ -131,6 +132,7 @@ func checkClusterSettings(ctx context.Context, c *config.Config, out io.Writer) 
 	ctx, cancel := context.WithTimeout(ctx, askNodeTimeout)
 	defer cancel()
 	var res api.SettingsResult
+	var imports config.Faults
 	cred, err := c.CommandCredentials()
 	if err == nil {
 		client := api.NewClient([]string{adminAddr(c)}, api.ClientTLS(cred))
@@ -138,12 +140,14 @@ func checkClusterSettings(ctx context.Context, c *config.Config, out io.Writer) 
 		if faults := checkRunningRelease(ctx, client); faults != nil {
 			return faults
 		}
-		res, err = api.GetSettings.Call(ctx, client)
+		if res, err = api.GetSettings.Call(ctx, client); err == nil {
+			imports, err = rolling.ImportWithoutTLS(ctx, client)
+		}
 	}
 	if err != nil {
 		fmt.Fprintln(out, "warning: the cluster's settings were not checked:", err)
 	}
-	return rolling.RemovedSettings(res.Settings)
+	return append(rolling.RemovedSettings(res.Settings), imports...)
 }
 
 // checkRunningRelease returns a fault if an upgrade of the running node would skip a release.

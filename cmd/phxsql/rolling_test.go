@@ -58,7 +58,9 @@ func TestUpgradeNamesImportWithoutTLS(t *testing.T) {
 		n := &fakeNode{status: healthy(), refusal: api.Refused("no_majority", "refused by the leader", "")}
 		n.status.Members[0].Follow = &api.FollowStatus{State: api.FollowRunning, Source: "old:3306"}
 		cfg := node(t, n,
-			apiserver.HandleResource(api.GetFollowStatus, func(context.Context) (api.FollowStatus, error) { return api.FollowStatus{Security: c.security}, nil }),
+			apiserver.HandleResource(api.GetFollowStatus, func(context.Context) (api.FollowStatus, error) {
+				return api.FollowStatus{State: api.FollowRunning, Source: "old:3306", Security: c.security}, nil
+			}),
 			apiserver.Handle(api.CheckFollow, func(context.Context, api.FollowCheck) (api.FollowStatus, error) {
 				return api.FollowStatus{Problem: &api.Problem{Reason: c.reason}}, nil
 			}))

@@ -29,7 +29,11 @@ func checkRemoved(ctx context.Context, c *api.Client) error {
 		return err
 	}
 	faults = append(faults, readers...)
-	faults = append(faults, importWithoutTLS(ctx, c, st.Members)...)
+	imports, err := ImportWithoutTLS(ctx, c)
+	if err != nil {
+		return err
+	}
+	faults = append(faults, imports...)
 	if len(faults) > 0 {
 		return fmt.Errorf("no member was restarted: %w", faults)
 	}
