@@ -49,6 +49,9 @@ func TestStreamWithoutCascadedRowsNeedsAcceptance(t *testing.T) {
 	fixture.NoError(t, c.Exec(ctx, "DELETE FROM shop.orders WHERE id = 'cascaded'"))
 	running.requireRefusal(t, "cascaded", "shop.items")
 	openStream(t, c.Nodes[0].RO).requireRefusal(t, "cascaded", "'phxsql reader allow outside --accept missing_cascades'")
+	newExternalReplica(t, c, port).verify(t)
+	fixture.RunWithInput(t, fixture.Engine.Command(ctx, "mysqlbinlog", fixture.ClientArgs(t, c, port)[0], "--user=outside", "--password=secret-1",
+		"--read-from-remote-server", late.file), "")
 
 	run("reader", "allow", "outside", "--accept", "missing_cascades")
 	if list := run("reader", "list"); !strings.Contains(list, "allowed to miss cascaded changes: outside") || strings.Contains(list, "LOG KEPT FOR") {
