@@ -68,7 +68,7 @@ var routesBelowAdmin = map[Access]string{
 		GET/v1/sessions/interrupted GET/v1/switchover/preview POST/v1/alerts/test POST/v1/audit POST/v1/backups/now
 		POST/v1/backups/verify POST/v1/config/change POST/v1/engine/put-back POST/v1/engine/try POST/v1/members/maintenance
 		POST/v1/members/restart POST/v1/members/series POST/v1/operations POST/v1/operations/cancel POST/v1/pause
-		POST/v1/read-only POST/v1/readers/forget POST/v1/readers/keep POST/v1/rehearsal/start POST/v1/rehearsal/stop
+		POST/v1/read-only POST/v1/readers/allow POST/v1/readers/forget POST/v1/readers/keep POST/v1/rehearsal/start POST/v1/rehearsal/stop
 		POST/v1/rules POST/v1/rules/mode POST/v1/rules/remove POST/v1/sessions/end POST/v1/switchover
 	`,
 }

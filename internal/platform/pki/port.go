@@ -404,7 +404,7 @@ func (p *Ports) ToMemberWithoutClient() *tls.Config {
 	}
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, Time: p.opt.Now, ServerName: innerName,
-		InsecureSkipVerify: true, VerifyConnection: verify, //nolint:gosec // verify replaces the default verification
+		InsecureSkipVerify: true, VerifyConnection: verify, // replaces the default verification
 	}
 }
 

@@ -109,7 +109,7 @@ func TestMergeMatchesModel(t *testing.T) {
 	for i := range 1500 {
 		all = append(all, api.ClientRecord{
 			Time: start.Add(time.Duration(i) * time.Second), Node: paxos.NodeID(1 + random.IntN(2)), Event: api.RecordQuery,
-			User: fmt.Sprint("u", random.IntN(3)), Seconds: float64(random.IntN(5)), Statement: rowdata.Value(strings.Repeat("\x01", random.IntN(1200))),
+			User: fmt.Sprint("u", random.IntN(3)), Seconds: float64(random.IntN(5)), Normalized: strings.Repeat("\x01", random.IntN(1200)),
 		})
 	}
 	for _, f := range files[:2] {
@@ -128,7 +128,7 @@ func TestMergeMatchesModel(t *testing.T) {
 			want = want[max(0, len(want)-q.Limit):]
 		}
 		got, gaps := readAll(t, q, files...)
-		same := slices.EqualFunc(got, want, func(a, b api.ClientRecord) bool { return a.Time.Equal(b.Time) && a.Statement == b.Statement })
+		same := slices.EqualFunc(got, want, func(a, b api.ClientRecord) bool { return a.Time.Equal(b.Time) && string(a.Statement) == b.Normalized })
 		if !same || !slices.Equal(gaps, []string{"member 3: its log cannot be read: down"}) {
 			t.Fatalf("%+v: %d records, want %d; %q", q, len(got), len(want), gaps)
 		}
